@@ -51,7 +51,7 @@ func (c *Cache) keep(i int, img *image.RGBA) {
 		c.full.Store(true)
 		c.bytes.Add(-n)
 	} else if !c.images[i].CompareAndSwap(nil, img) {
-		c.bytes.Add(-n)
+		c.bytes.Add(-n) // Another goroutine has stored the image first.
 	}
 }
 
@@ -91,15 +91,16 @@ var scratches = sync.Pool{New: func() any { return new(codec.Scratch) }}
 func (c *Cache) useOnce(i int, t *Transform, r random.Rand, do func(raster.Pixels)) error {
 	s := scratches.Get().(*codec.Scratch)
 	defer scratches.Put(s)
-	// s.Rows tells the decoder how many rows of a w x h image are needed, and nil means all. Decoding can stop below the crop,
-	// but damage then goes unnoticed. So it stops early only for a file that has been decoded whole before. s.Intact passes that
-	// fact in, and afterwards says whether this decoding was free of warnings.
-	if s.Rows, s.Intact = nil, c.intact[i].Load(); s.Intact {
+	// Decoding can stop below the crop, but damage then goes unnoticed. So it stops early only for a file that has been decoded whole
+	// before. s.Rows tells the decoder how many rows of a w x h image are needed, and nil means all.
+	s.Intact = c.intact[i].Load()
+	s.Rows = nil
+	if s.Intact {
 		s.Rows = func(w, h int) int { return t.trainingView(w, h, new(r)).area.Max.Y }
 	}
 	img, err := c.split.decodeInto(i, s)
 	if err == nil {
-		c.intact[i].Store(s.Intact)
+		c.intact[i].Store(s.Intact) // The decoder sets Intact if it has met no warning.
 		do(raster.Of(img))
 	}
 	return err

@@ -28,15 +28,26 @@ func (s *Split) Dataset(i int) string {
 // combination collects the rows of several sets.
 type combination struct {
 	set *Set
-	// splits has the rows of each part, such as "train" or "query". The rows of Rest are under partUnlabelled and partRest.
-	splits map[string][]rows.Row
-	// rows has the original image of each row in splits, under the same key and index.
-	rows map[string]pass
+	// byPart has the rows of each part, such as "train" or "query". The rows of Rest are under partUnlabelled and partRest.
+	byPart map[string][]rows.Row
+	// originals has the original image of each row in byPart, under the same key and index.
+	originals map[string]pass
 
-	// last has the highest camera, group, super class, episode and line numbers of the datasets added so far.
-	last    rows.Row
-	supers  bool // whether any dataset has super classes
-	queries bool // whether any dataset has separate queries and gallery
+	highest    rowNumbers // highest numbers in the datasets added so far
+	hasSupers  bool       // whether any dataset has super classes
+	hasGallery bool       // whether any dataset has separate queries and gallery
+}
+
+// rowNumbers has one number for each numbering that continues from one dataset to the next.
+type rowNumbers struct{ camera, group, super, episode, line int }
+
+// raiseTo makes each number at least that of a row.
+func (n *rowNumbers) raiseTo(row rows.Row) {
+	n.camera = max(n.camera, row.Camera)
+	n.group = max(n.group, row.Group)
+	n.super = max(n.super, row.Super)
+	n.episode = max(n.episode, row.Episode)
+	n.line = max(n.line, row.Line)
 }
 
 // The keys under which a combination keeps the rows of neither split.
@@ -45,46 +56,52 @@ const (
 	partRest       = "rest"
 )
 
-// combine merges sets that Set.whole has returned into one. The result reads their files, so they must stay open. names has the
+// combine merges sets that Set.withAllRows has returned into one. The result reads their files, so they must stay open. names has the
 // name of each set, and note receives remarks for the user. The result is Halved, that is without given splits, only if all sets are.
 func combine(names []string, sets []*Set, note func(format string, args ...any)) (*Set, error) {
-	c := &combination{splits: map[string][]rows.Row{}, rows: map[string]pass{}}
+	c := &combination{byPart: map[string][]rows.Row{}, originals: map[string]pass{}}
 	c.set = &Set{Name: strings.Join(names, "+"), Layout: LayoutTable, Halved: true, datasets: names}
 	for _, s := range sets {
 		c.set.Halved = c.set.Halved && s.Halved
-		c.set.undrawable = cmp.Or(c.set.undrawable, s.undrawable)
-		c.queries = c.queries || s.Test.QueryImages > 0
-		c.supers = c.supers || slices.ContainsFunc(s.Train.Images, func(im Image) bool { return im.Super > 0 })
+		c.set.drawRefusal = cmp.Or(c.set.drawRefusal, s.drawRefusal)
+		c.hasGallery = c.hasGallery || s.Test.QueryImages > 0
+		c.hasSupers = c.hasSupers || slices.ContainsFunc(s.Train.Images, func(im Image) bool { return im.Super > 0 })
 	}
 	for k, s := range sets {
 		switch {
 		// A benchmark must be tested on unseen classes, so one with a class in both splits is refused.
 		case s.IsBenchmark() && len(s.ClassesInBoth()) > 0:
-			return nil, fmt.Errorf("%s: %s", names[k], s.leak())
+			return nil, fmt.Errorf("%s: %s", names[k], s.leakNote())
 		// This dataset has no given splits, but another has. partsOf then puts all its images into the training split.
 		case s.Halved && !c.set.Halved:
 			note("%s has no test split, so all its images are trained on", names[k])
 		// Another dataset has a gallery, so partsOf would compare these test images only with each other. But their classes are
 		// training classes, so they are meant to be compared with the training images.
-		case c.queries && s.Test.QueryImages == 0 && s.testsKnownClasses():
+		case c.hasGallery && s.Test.QueryImages == 0 && s.testsKnownClasses():
 			return nil, fmt.Errorf("the test images of %s are searched among its training images, and another dataset has a gallery of its own; give %[1]s a query and a gallery split too", names[k])
 		}
 		if s.IsBenchmark() {
 			note("the images of %s are turned as their EXIF data say, unlike in published results; data.exif_rotation=off keeps all images as they are stored", names[k])
 		}
-		c.add(k, names[k], s)
+		c.addRows(k, names[k], s)
+		c.addNotes(names[k], s)
 	}
+	c.buildSplits()
+	return c.set, nil
+}
+
+// buildSplits makes Train, Test and Rest of the rows that were added.
+func (c *combination) buildSplits() {
 	origin := &union{}
 	c.set.Train = c.split(origin, rows.PartTrain, rows.PartVal)
-	c.set.Train.validation = len(rows.ClassesOf(c.splits[rows.PartVal]))
+	c.set.Train.validationClasses = len(rows.ClassesOf(c.byPart[rows.PartVal]))
 	c.set.Test = c.split(origin, rows.PartQuery, rows.PartGallery, rows.PartTest)
-	c.set.Test.QueryImages = len(c.splits[rows.PartQuery])
+	c.set.Test.QueryImages = len(c.byPart[rows.PartQuery])
 	c.set.Rest = c.split(origin, partUnlabelled, partRest)
-	c.set.Rest.trainable = len(c.splits[partUnlabelled])
-	for _, it := range slices.Concat(c.splits[partUnlabelled], c.splits[partRest]) {
+	c.set.Rest.unlabelledForTraining = len(c.byPart[partUnlabelled])
+	for _, it := range slices.Concat(c.byPart[partUnlabelled], c.byPart[partRest]) {
 		c.set.Rest.parts = append(c.set.Rest.parts, it.Part)
 	}
-	return c.set, nil
 }
 
 // testsKnownClasses reports whether a class of Test is also one of Train.
@@ -96,77 +113,96 @@ func (s *Set) testsKnownClasses() bool {
 	return slices.ContainsFunc(s.Test.Classes, func(name string) bool { return trained[rows.Canonical(name)] })
 }
 
-// add adds the rows of dataset k.
-func (c *combination) add(k int, name string, s *Set) {
-	// first has the offsets from which this dataset continues the numbering of cameras, groups, super classes, episodes and lines.
-	first := c.last
-	// after continues a numbering from offset. 0 means none, and is not offset.
-	after := func(offset, n int) int { return min(n, 1) * (offset + n) }
-	// folders has the folder that goes between the dataset's name and the paths of each split.
+// addRows adds the rows of the set s, which is dataset k and has the given name.
+func (c *combination) addRows(k int, name string, s *Set) {
+	offset := c.highest
+	folders := s.pathFolders()
+	// The rows of a dataset keep the order of their lines. Rows without a line are numbered after the last line.
+	lastLine := 0
+	for _, row := range s.rows() {
+		lastLine = max(lastLine, row.line())
+	}
+	for i, original := range s.rows() {
+		im := original.image()
+		row := rows.Row{
+			Path:    path.Join(name, folders[original.split], im.Path),
+			Box:     im.Box,
+			Cells:   original.cells(),
+			Part:    s.Part(original.split, original.index),
+			Camera:  offsetUnlessZero(im.Camera, offset.camera),
+			Group:   offsetUnlessZero(im.Group, offset.group),
+			Episode: offset.episode + 1 + im.Episode,
+			Line:    offset.line + cmp.Or(original.line(), lastLine+i+1),
+		}
+		if c.hasSupers {
+			row.Super = offset.super + 1 + im.Super
+		}
+		parts := c.partsOf(s, original, row.Part)
+		if original.label() != "" {
+			isValidation, isTest := parts[0] == rows.PartVal, original.split == s.Test
+			row.Class = rows.Class{Name: name + "/" + original.label(), Number: classSortKey(k, isValidation, isTest, im.Class)}
+		}
+		for _, part := range parts {
+			c.byPart[part] = append(c.byPart[part], row)
+			c.originals[part] = append(c.originals[part], original)
+		}
+		c.highest.raiseTo(row)
+	}
+}
+
+// offsetUnlessZero adds an offset to the number of a camera or a group. The number 0 means none, and stays 0.
+func offsetUnlessZero(number, offset int) int { return min(number, 1) * (offset + number) }
+
+// pathFolders returns, for each split, the folder that goes between the dataset's name and the paths of its images.
+func (s *Set) pathFolders() map[*Split]string {
+	// An older pack records no folders, and its splits can have the same paths. These folders keep them apart.
+	fallbacks := [3]string{rows.PartTrain, rows.PartTest, ""}
 	folders := map[*Split]string{}
 	for i, folder := range s.folders() {
-		folders[s.splits()[i]] = cmp.Or(folder, []string{rows.PartTrain, rows.PartTest, ""}[i]) // The splits of an older pack can have the same paths.
+		folders[s.splits()[i]] = cmp.Or(folder, fallbacks[i])
 	}
-	// The rows of a dataset keep the order of their lines. listed is its last line, and rows without a line are numbered after it.
-	listed := 0
-	for _, row := range s.rows() {
-		listed = max(listed, row.line())
-	}
+	return folders
+}
+
+// addNotes adds the warnings and the corrections (see Set.Corrections) of the set s, which has the given name.
+func (c *combination) addNotes(name string, s *Set) {
 	for _, text := range s.warnings {
 		c.set.warnings = append(c.set.warnings, name+": "+text)
 	}
-	for place, row := range s.rows() {
-		im := row.image()
-		it := rows.Row{
-			Path: path.Join(name, folders[row.split], im.Path), Box: im.Box, Cells: row.cells(), Part: s.Part(row.split, row.index),
-			Camera: after(first.Camera, im.Camera), Group: after(first.Group, im.Group), Episode: first.Episode + 1 + im.Episode,
-			Line: first.Line + cmp.Or(row.line(), listed+place+1),
-		}
-		if c.supers {
-			it.Super = first.Super + 1 + im.Super
-		}
-		parts := c.partsOf(s, row, it.Part)
-		if row.label() != "" {
-			it.Class = rows.Class{Name: name + "/" + row.label(), Number: classNumber(k, parts[0] == rows.PartVal, row.split == s.Test, im.Class)}
-		}
-		for _, part := range parts {
-			c.splits[part] = append(c.splits[part], it)
-			c.rows[part] = append(c.rows[part], row)
-		}
-		c.last = rows.Row{
-			Camera: max(c.last.Camera, it.Camera), Group: max(c.last.Group, it.Group), Super: max(c.last.Super, it.Super),
-			Episode: max(c.last.Episode, it.Episode), Line: max(c.last.Line, it.Line),
+	for _, correction := range s.corrections {
+		// Set.Corrections looks for WebP images itself, and would name that correction twice.
+		if correction != "WebP" {
+			c.set.corrections = append(c.set.corrections, correction)
 		}
 	}
-	// s.corrected names what is read differently from the first release (see Set.Corrections). That method looks for WebP images
-	// itself, and would otherwise name that correction twice.
-	c.set.corrected = append(c.set.corrected, slices.DeleteFunc(slices.Clone(s.corrected), func(name string) bool { return name == "WebP" })...)
 }
 
-// classNumber returns the sort key of a class. It keeps the order of the datasets and of their classes, but puts all validation
-// classes last. second says that the class is from the test split of its dataset.
-func classNumber(dataset int, validates, second bool, class int) int64 {
-	number := int64(dataset)<<33 | int64(class)
-	if second {
-		number |= 1 << 32
+// classSortKey returns the sort key of a class. It keeps the order of the datasets and of their classes, but puts all validation
+// classes last. isTest says that the class is from the test split of its dataset.
+func classSortKey(dataset int, isValidation, isTest bool, class int) int64 {
+	// The class takes the lowest 32 bits of the key.
+	const testBit, datasetShift, validationBit = 1 << 32, 33, 1 << 62
+	key := int64(dataset)<<datasetShift | int64(class)
+	if isTest {
+		key |= testBit
 	}
-	if validates {
-		number |= 1 << 62
+	if isValidation {
+		key |= validationBit
 	}
-	return number
+	return key
 }
 
 // partsOf returns the parts of the combined set that get a row, given the row's part in its own set s. If another dataset has a
 // gallery, a test image that is compared with all others becomes both a query and a gallery image. It does not match itself.
 func (c *combination) partsOf(s *Set, row imageRef, part string) []string {
 	switch {
-	case row.split == s.Rest && row.index < s.Rest.trainable:
+	case row.split == s.Rest && row.index < s.Rest.unlabelledForTraining:
 		return []string{partUnlabelled}
 	case row.split == s.Rest:
 		return []string{partRest}
 	case s.Halved && !c.set.Halved:
 		return []string{rows.PartTrain}
-	case part == rows.PartTest && c.queries:
+	case part == rows.PartTest && c.hasGallery:
 		return []string{rows.PartQuery, rows.PartGallery}
 	}
 	return []string{part}
@@ -177,12 +213,12 @@ func (c *combination) split(origin *union, parts ...string) *Split {
 	var items []rows.Row
 	first := len(origin.rows)
 	for _, part := range parts {
-		items = append(items, c.splits[part]...)
-		origin.rows = append(origin.rows, c.rows[part]...)
+		items = append(items, c.byPart[part]...)
+		origin.rows = append(origin.rows, c.originals[part]...)
 	}
 	s := newSplit("", items)
 	s.origin = origin
-	s.numbers = span(len(origin.rows))[first:]
+	s.originIndices = span(len(origin.rows))[first:]
 	return s
 }
 
@@ -193,14 +229,14 @@ func (s *Set) twinParts() []string {
 		return nil
 	}
 	parts := make([]string, len(s.Test.Images))
-	first := map[Image]int{}
+	lastIndex := map[Image]int{}
 	for i, im := range s.Test.Images {
 		parts[i] = s.Part(s.Test, i)
-		if twin, seen := first[im]; seen {
+		if twin, isRepeated := lastIndex[im]; isRepeated {
 			parts[twin] = rows.PartTest
 			parts[i] = rows.PartTest
 		}
-		first[im] = i
+		lastIndex[im] = i
 	}
 	return parts
 }

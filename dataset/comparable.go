@@ -19,7 +19,7 @@ func (s *Set) noteNotComparable(format string, args ...any) {
 
 // noteDifferences warns of a copy of a benchmark that has other counts or was resized, in whichever format it is stored.
 func (s *Set) noteDifferences() {
-	layout := cmp.Or(s.packedAs, s.Layout)
+	layout := cmp.Or(s.packedLayout, s.Layout)
 	published, err := PublishedCounts(layout)
 	if err != nil || s.onlyBorrows(layout) {
 		return
@@ -28,11 +28,15 @@ func (s *Set) noteDifferences() {
 	if len(differences) > 0 {
 		s.noteNotComparable("%s", strings.Join(differences, ", and "))
 	}
+	s.noteResizing(layout, published)
+}
 
-	// The check for resizing follows. It cannot judge In-Shop and Market-1501, which are published in one size, nor a raw pack
+// noteResizing warns if the images of a benchmark seem to have been resized to one size.
+func (s *Set) noteResizing(layout string, published Published) {
+	// The check cannot judge In-Shop and Market-1501, which are published in one size, nor a raw pack
 	// with resized images (Store > 0), which does not record the sizes of the original files.
-	packed, _ := s.Packed()
-	if layout == LayoutInShop || layout == LayoutMarket || packed.Store > 0 {
+	delivery, _ := s.Packed()
+	if layout == LayoutInShop || layout == LayoutMarket || delivery.Store > 0 {
 		return
 	}
 	side := s.Test.commonShorterSide()
@@ -43,16 +47,16 @@ func (s *Set) noteDifferences() {
 
 // noteOtherLayout warns if the layout of a benchmark was asked for, but the dataset was opened as a table, shards or a pack whose
 // splits are not the published ones.
-func (s *Set) noteOtherLayout(asked string) {
-	published, err := PublishedCounts(asked)
-	found := cmp.Or(s.packedAs, s.Layout)
-	// No warning is due if asked is no benchmark, if the set has that layout, if it is only to be embedded, or if it has given
+func (s *Set) noteOtherLayout(askedLayout string) {
+	published, err := PublishedCounts(askedLayout)
+	foundLayout := cmp.Or(s.packedLayout, s.Layout)
+	// No warning is due if askedLayout is no benchmark, if the set has that layout, if it is only to be embedded, or if it has given
 	// splits with the published counts.
-	if err != nil || found == asked || s.forEmbedding || !s.Halved && len(published.Differences(s)) == 0 {
+	if err != nil || foundLayout == askedLayout || s.forEmbedding || !s.Halved && len(published.Differences(s)) == 0 {
 		return
 	}
 	s.noteNotComparable("the dataset has the layout %s and not %s, so it lacks the published split of %s; give a copy as in `metrix help docs/reference/datasets.md`, "+
-		"or pass --layout auto for other data", found, asked, published.Name)
+		"or pass --layout auto for other data", foundLayout, askedLayout, published.Name)
 }
 
 // onlyBorrows reports whether a dataset has the layout of a benchmark without being a copy of it or a stand-in for it. DukeMTMC-reID

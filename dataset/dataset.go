@@ -64,24 +64,25 @@ type Split struct {
 	// CamerasAlone says that for an image with a camera, only the camera excludes matches, and its group does not.
 	CamerasAlone bool
 
-	// validation is the number of validation classes, which choose the best network. They are the last Classes.
-	validation int
-	// partless is the number of images that have no split, in a table whose other rows have one. They are the last Images.
-	partless int
+	// validationClasses is the number of classes that choose the best network. They are the last Classes.
+	validationClasses int
+	// rowsWithoutPart is the number of images that have no split, in a table whose other rows have one. They are the last Images.
+	rowsWithoutPart int
 
 	cells []*rows.Cells // other table cells of each image, see Columns; nil if no image has any
 	lines []int         // line of each image in its table or shards, from 1; nil if not recorded
 
-	parts     []string // part of each image, in a Rest that Open has set aside; see Set.Part
-	trainable int      // number of images at the start of such a Rest that Set.WithUnlabelled adds
+	// The next two fields are for the split that holds the rows outside Train and Test.
+	parts                 []string // part of each image; see Set.Part
+	unlabelledForTraining int      // number of images at the start that Set.WithUnlabelled adds to Train
 
-	places []int // index of each image in Set.Pool, if the split comes from Select
+	poolIndices []int // index of each image in Set.Pool, if the split comes from Select
 
-	origin  source      // source of the images; nil means plain files
-	numbers []int       // index of each image in origin, if origin addresses images by index
-	decoder decoder     // turns stored bytes into the delivered pixels
-	standIn *standIns   // replaces broken images; nil if they are not replaced
-	files   *splitFiles // state of the files when training began; nil if they are not watched
+	origin        source      // source of the images; nil means plain files
+	originIndices []int       // index of each image in origin, if origin addresses images by index
+	decoder       decoder     // turns stored bytes into the delivered pixels
+	standIn       *standIns   // replaces broken images; nil if they are not replaced
+	files         *splitFiles // state of the files when training began; nil if they are not watched
 }
 
 // Set is an opened dataset. The package comment defines its terms, such as row, part and note.
@@ -111,19 +112,20 @@ type Set struct {
 	// Denied are the folders that the user may not read, relative to Root. Only OpenImages goes on without them.
 	Denied []string
 
-	tree      fileTree     // file tree in which the set was found
-	packedAs  string       // for a pack, the layout of the files that it was made from
-	pattern   string       // pattern that took the classes from the file names; see Origin
-	corrected []string     // see Corrections
-	notes     phrase.Notes // remarks for the user; see Notes
-	warnings  []string     // the notes that a pack of the set stores
+	tree         fileTree     // file tree in which the set was found
+	packedLayout string       // for a pack, the layout of the files that it was made from
+	pattern      string       // pattern that took the classes from the file names; see Origin
+	corrections  []string     // see Corrections
+	notes        phrase.Notes // remarks for the user; see Notes
+	warnings     []string     // the notes that a pack of the set stores
 
-	aside *Split // rows that a run neither trains on with a label nor scores; may be nil
+	// asideRows has the rows that a run neither trains on with a label nor scores. It may be nil. OpenImages shows them as Rest.
+	asideRows *Split
 	// unlabelled counts the rows without a label.
 	unlabelled unlabelledRows
 	// refusal is the error with which Open refuses the set. It is nil if the set can be trained on.
-	refusal    error
-	undrawable error // undrawable is what CheckDraw returns.
+	refusal     error
+	drawRefusal error // drawRefusal is what CheckDraw returns.
 	// census counts the images that were found when the set was opened, for the note on those left out.
 	census       census
 	forEmbedding bool // whether OpenImages has returned the set
@@ -136,8 +138,8 @@ type Set struct {
 	packedFolders  [3]string // for a pack, the result of Set.folders for its original files
 	packedPrefixes [3]string // for a pack, the result of packfile.Header.Prefixes
 
-	from   *Set // set that this one was derived from and shares its files with; see HoldOut and Divide
-	pooled bool // whether the image paths are those of from.Pool()
+	parent       *Set // set that this one was derived from and shares its files with; see HoldOut and Divide
+	hasPoolPaths bool // whether the image paths are those of parent.Pool()
 }
 
 // ByClass returns, for each dense class, the indices into s.Images of its images, ascending.
@@ -192,8 +194,8 @@ func (s *Split) File(i int) string {
 func (s *Set) Digest() string {
 	// The paths of a divided set are relative to the pool of its original set, so the digest includes that of the original.
 	pool := ""
-	if s.pooled {
-		pool = s.from.Digest()
+	if s.hasPoolPaths {
+		pool = s.parent.Digest()
 	}
 	return packfile.DigestOf(pool, s.Train.splitRows(nil), s.Test.splitRows(nil))
 }
@@ -216,7 +218,7 @@ func (s *Set) Part(split *Split, i int) string {
 	case split.parts != nil:
 		return split.parts[i]
 	// The last images of the split may be rows to which their table gives no split.
-	case i >= len(split.Images)-split.partless:
+	case i >= len(split.Images)-split.rowsWithoutPart:
 		return ""
 	case split == s.Train && split.validates(split.Images[i].Class):
 		return rows.PartVal
@@ -234,9 +236,9 @@ func (s *Set) Part(split *Split, i int) string {
 }
 
 // validates reports whether a class is for validation.
-func (s *Split) validates(class int) bool { return class >= len(s.Classes)-s.validation }
+func (s *Split) validates(class int) bool { return class >= len(s.Classes)-s.validationClasses }
 
 // Validates reports whether a set has classes for validation.
-func (s *Set) Validates() bool { return s.Train.validation > 0 }
+func (s *Set) Validates() bool { return s.Train.validationClasses > 0 }
 
 func (im Image) annotated() bool { return packfile.Image(im).Annotated() }

@@ -158,7 +158,7 @@ func (d *decoder) decodeBox(data []byte, box image.Rectangle) (*image.RGBA, erro
 
 // decodePart is decodeBox without the resizing. It also reports whether transparent pixels were laid over black instead of white.
 func (d *decoder) decodePart(data []byte, box image.Rectangle) (img *image.RGBA, onBlack bool, err error) {
-	var whole image.Rectangle
+	var whole image.Rectangle // bounds of the upright image before the crop, for the error below
 	crop := func(img *image.RGBA) *image.RGBA {
 		img = codec.Upright(img, d.orientation(data))
 		whole = img.Rect
@@ -171,8 +171,11 @@ func (d *decoder) decodePart(data []byte, box image.Rectangle) (img *image.RGBA,
 	// so codec.DecodePart gets the crop as a function. It also serves all files if Go's decoder is used.
 	if d.turbo == nil || codec.MayBeTransparent(data) {
 		img, onBlack, err = codec.DecodePart(data, crop)
-	} else if img, err = d.turbo.Decode(data, nil); err == nil {
-		img = crop(img)
+	} else {
+		img, err = d.turbo.Decode(data, nil)
+		if err == nil {
+			img = crop(img)
+		}
 	}
 	if err == nil && img.Rect.Empty() {
 		return nil, false, fmt.Errorf("its bounding box %v lies outside its %dx%d pixels", box, whole.Dx(), whole.Dy())

@@ -58,8 +58,8 @@ func (d Delivery) Validate() error {
 	return nil
 }
 
-// of returns d for files of a layout, with its defaults filled in.
-func (d Delivery) of(layout string) Delivery {
+// withDefaults returns d for files of a layout, with its defaults filled in.
+func (d Delivery) withDefaults(layout string) Delivery {
 	if d.Decoder == "" {
 		d.Decoder = DecoderGo
 	}
@@ -77,7 +77,8 @@ func (d Delivery) decoder(layout string) (out decoder, err error) {
 	if err := d.Validate(); err != nil {
 		return out, err
 	}
-	if out.delivery = d.of(layout); out.delivery.Decoder == DecoderTurbo {
+	out.delivery = d.withDefaults(layout)
+	if out.delivery.Decoder == DecoderTurbo {
 		out.turbo, err = codec.OpenTurbo()
 	}
 	return out, err
@@ -88,15 +89,15 @@ func (d Delivery) decoder(layout string) (out decoder, err error) {
 // any other is an error that says how to get it. The zero Delivery is that of a set just opened
 // from files. The returned set shares the memory of s.
 func (s *Set) With(d Delivery) (*Set, error) {
-	if made, packed := s.Packed(); packed {
-		asked := d.of(s.packedAs)
+	if ofPack, isRawPack := s.Packed(); isRawPack {
+		requested := d.withDefaults(s.packedLayout)
 		// The decoders differ only for JPEG files, so a pack without any can stand for both.
-		if asked.Decoder != made.Decoder && !s.mayHaveJPEG() {
-			asked.Decoder = made.Decoder
+		if requested.Decoder != ofPack.Decoder && !s.mayHaveJPEG() {
+			requested.Decoder = ofPack.Decoder
 		}
-		return s, cmp.Or(d.Validate(), made.agrees(s.Root, asked))
+		return s, cmp.Or(d.Validate(), ofPack.checkEquals(s.Root, requested))
 	}
-	decoder, err := d.decoder(cmp.Or(s.packedAs, s.Layout))
+	decoder, err := d.decoder(cmp.Or(s.packedLayout, s.Layout))
 	if err != nil {
 		return nil, err
 	}
@@ -104,11 +105,13 @@ func (s *Set) With(d Delivery) (*Set, error) {
 	out.Train, out.Test = &train, &test
 	if s.Rest != nil {
 		rest := *s.Rest
-		rest.decoder, out.Rest = decoder, &rest
+		rest.decoder = decoder
+		out.Rest = &rest
 	}
 	train.decoder, test.decoder = decoder, decoder
 	if d.ReplaceBroken {
-		train.standIn, test.standIn = &standIns{seed: d.Seed}, &standIns{blank: true}
+		train.standIn = &standIns{seed: d.Seed}
+		test.standIn = &standIns{blank: true}
 	}
 	return &out, nil
 }
@@ -142,15 +145,15 @@ func (s *Set) mayHaveJPEG() bool {
 	})
 }
 
-// agrees returns an error if the raw pack at root, which was made with the delivery m, cannot deliver its images as d says.
-func (m Delivery) agrees(root string, d Delivery) error {
+// checkEquals returns an error if the raw pack at root, which was made with d, cannot deliver its images as requested.
+func (d Delivery) checkEquals(root string, requested Delivery) error {
 	for _, c := range []struct {
 		key, flag     string
 		packed, asked any
 	}{
-		{"data.store", "side", m.Store, d.Store},
-		{"data.decoder", "decoder", m.Decoder, d.Decoder},
-		{"data.exif_rotation", "exif-rotation", m.ExifRotation, d.ExifRotation},
+		{"data.store", "side", d.Store, requested.Store},
+		{"data.decoder", "decoder", d.Decoder, requested.Decoder},
+		{"data.exif_rotation", "exif-rotation", d.ExifRotation, requested.ExifRotation},
 	} {
 		if c.packed != c.asked {
 			return errprefix.Dataset.Errorf("%s is packed with %s %v, but the recipe says %s: %v; set %s: %v, or pack the files again "+

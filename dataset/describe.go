@@ -160,15 +160,15 @@ func countSupers(splits ...*Split) int {
 
 // measure returns the file size of each image, and the width and height of at most packfile.MaxSampled images of each split.
 // It sets only the fields bytes, which is -1 for a missing file, and size, which is zero for an image that is not sampled.
-func measure(ctx context.Context, images pass) ([]check, error) {
-	files := make([]check, len(images))
-	measured := progress.Begin(ctx, "files measured", len(files))
+func measure(ctx context.Context, images pass) ([]fileCheck, error) {
+	files := make([]fileCheck, len(images))
+	countMeasured := progress.Begin(ctx, "files measured", len(files))
 	err := images.each(ctx, statWorkers, func(k int) error {
-		defer measured(1)
+		defer countMeasured(1)
 		s, i := images[k].split, images[k].index
 		files[k].bytes = s.source().size(s, i)
-		every := (len(s.Images) + packfile.MaxSampled - 1) / packfile.MaxSampled
-		if i%every == 0 {
+		stride := (len(s.Images) + packfile.MaxSampled - 1) / packfile.MaxSampled
+		if i%stride == 0 {
 			_, files[k].size = s.source().header(s, i)
 		}
 		return nil
@@ -176,8 +176,9 @@ func measure(ctx context.Context, images pass) ([]check, error) {
 	return files, err
 }
 
-func describeSplit(s *Split, files []check) SplitInfo {
-	info := SplitInfo{Contents: s.contents(), Names: inText(s.Classes), Validation: s.validation, Histogram: histogram(s.perClass())}
+// describeSplit summarises a split. files has the result of measure for each of its images.
+func describeSplit(s *Split, files []fileCheck) SplitInfo {
+	info := SplitInfo{Contents: s.contents(), Names: inText(s.Classes), Validation: s.validationClasses, Histogram: histogram(s.perClass())}
 	info.Supers = countSupers(s)
 	var widths, heights []int
 	for _, f := range files {
@@ -190,7 +191,9 @@ func describeSplit(s *Split, files []check) SplitInfo {
 			widths, heights = append(widths, f.size.X), append(heights, f.size.Y)
 		}
 	}
-	info.Sampled, info.Width, info.Height = len(widths), spread(widths), spread(heights)
+	info.Sampled = len(widths)
+	info.Width = spread(widths)
+	info.Height = spread(heights)
 	return info
 }
 
@@ -271,12 +274,13 @@ func (s *SplitInfo) describe(b *strings.Builder, name string) {
 		fmt.Fprintf(b, "  %s pixels wide, %s high (%s sampled)\n", s.Width.ends(), s.Height.ends(), phrase.Count(s.Sampled, "image", "images"))
 	}
 	fmt.Fprintf(b, "  %s:\n", s.PerClass.images())
+	const longestBar = 40 // characters
 	most := 1
 	for _, bin := range s.Histogram {
 		most = max(most, bin.Classes)
 	}
 	for _, bin := range s.Histogram {
-		bar := strings.Repeat("#", max(1, 40*bin.Classes/most))
+		bar := strings.Repeat("#", max(1, longestBar*bin.Classes/most))
 		fmt.Fprintf(b, "  %5d %-7s %5d %-7s %s\n", bin.Images, phrase.Word(bin.Images, "image:", "images:"), bin.Classes, phrase.Word(bin.Classes, "class", "classes"), bar)
 	}
 }

@@ -97,7 +97,7 @@ func TestBoxInOneColumn(t *testing.T) {
 	_, err = Open(writeTable(t, t.TempDir(), "path,identity,bbox\n1.jpg,a,8 8 16\n"), LayoutAuto)
 	require.ErrorContains(t, err, "four numbers")
 
-	require.Empty(t, boxNotes(set.Train, "train", []check{{size: image.Pt(20, 20)}}))
-	require.Empty(t, boxNotes(set.Test, "test", []check{{size: image.Pt(20, 20)}}))
-	require.Len(t, boxNotes(set.Train, "train", []check{{size: image.Pt(12, 12)}}), 1)
+	require.Empty(t, boxNotes(set.Train, "train", []fileCheck{{size: image.Pt(20, 20)}}))
+	require.Empty(t, boxNotes(set.Test, "test", []fileCheck{{size: image.Pt(20, 20)}}))
+	require.Len(t, boxNotes(set.Train, "train", []fileCheck{{size: image.Pt(12, 12)}}), 1)
 }

@@ -18,9 +18,9 @@ const faintDark = "nearly black, as 16-bit files with at most 14 bits in use; sc
 // file, and is only called for images that are dark all over.
 func faint(img *image.RGBA, read func() ([]byte, error)) string {
 	// A 16-bit value with at most 14 bits in use is below this after it is reduced to 8 bits.
-	const darkest = 1 << (14 - 8)
+	const faintLimit = 1 << (14 - 8)
 	for px := img.Pix; len(px) > 0; px = px[4:] {
-		if max(px[0], px[1], px[2]) >= darkest {
+		if max(px[0], px[1], px[2]) >= faintLimit {
 			return ""
 		}
 	}
@@ -30,7 +30,9 @@ func faint(img *image.RGBA, read func() ([]byte, error)) string {
 		return "" // The file has changed since it was decoded.
 	}
 	config, err := f.Config(bytes.NewReader(data))
-	if m := config.ColorModel; err == nil && (m == color.Gray16Model || m == color.RGBA64Model || m == color.NRGBA64Model) {
+	model := config.ColorModel
+	has16Bits := model == color.Gray16Model || model == color.RGBA64Model || model == color.NRGBA64Model
+	if err == nil && has16Bits {
 		return faintDark
 	}
 	return ""
@@ -46,20 +48,21 @@ func (s *Split) Faint(i int, img *image.RGBA) string {
 // or "" if it finds none. Verify checks all images.
 func (s *Set) Faint() string {
 	// The limits are the images and the bytes of each split. They are low because commands run this check when they start.
-	const samples, budget = 16, 16 << 20
-	spent := map[*Split]int{}
+	const samples, maxBytesRead = 16, 16 << 20
+	bytesRead := map[*Split]int{}
 	for _, im := range sampleOf(samples, s.Train, s.Test).inOrder() {
-		if spent[im.split] >= budget {
+		if bytesRead[im.split] >= maxBytesRead {
 			continue
 		}
-		if format, _ := im.split.source().header(im.split, im.index); format == "" || format == "JPEG" { // A JPEG file has 8 bits and is opaque.
+		// A JPEG file has only 8 bits. The format is empty for an unreadable file, and in a pack.
+		if format, _ := im.split.source().header(im.split, im.index); format == "" || format == "JPEG" {
 			continue
 		}
 		img, data, err := im.split.decodeFile(im.index, nil)
 		if err != nil {
 			continue // The code that uses the image reports the error.
 		}
-		spent[im.split] += len(data)
+		bytesRead[im.split] += len(data)
 		if why := faint(img, func() ([]byte, error) { return data, nil }); why != "" {
 			return fmt.Sprintf("images such as %q are read as %s (`metrix data verify` counts them)", im.split.Images[im.index].Path, why)
 		}
@@ -68,7 +71,7 @@ func (s *Set) Faint() string {
 }
 
 // faintNotes returns a sentence about the faint images of a split, if it has any.
-func faintNotes(s *Split, name string, checks []check) []string {
+func faintNotes(s *Split, name string, checks []fileCheck) []string {
 	var paths []string
 	for i := range checks {
 		if checks[i].faint != "" {

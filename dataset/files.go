@@ -30,15 +30,15 @@ import (
 //
 // A split of the set that NewFiles returns refuses a file that has changed since, unless its content hash is still the same.
 type Files struct {
-	parts [2]*splitFiles // files of the training and the test split
+	splits [2]*splitFiles // files of the training and the test split
 }
 
 // splitFiles has the metadata and the content hashes of the files of one split. A mark is the metadata of a file: its size, its
 // times of modification and change, and its inode.
 type splitFiles struct {
-	split *Split
-	marks []listing.Mark  // metadata of each file at the last Refresh; nil for a pack
-	sums  []atomic.Uint64 // content hash of each file; 0 until it is known
+	split  *Split
+	marks  []listing.Mark  // metadata of each file at the last Refresh; nil for a pack
+	hashes []atomic.Uint64 // content hash of each file; 0 until it is known
 }
 
 const (
@@ -55,33 +55,33 @@ func NewFiles(ctx context.Context, set *Set) (*Set, *Files, error) {
 	}
 	out, train, test := *set, *set.Train, *set.Test
 	out.Train, out.Test = &train, &test
-	c := &Files{parts: [2]*splitFiles{{split: &train}, {split: &test}}}
-	for _, p := range c.parts {
-		p.split.files = p
+	f := &Files{splits: [2]*splitFiles{{split: &train}, {split: &test}}}
+	for _, files := range f.splits {
+		files.split.files = files
 		// Plain files and archives can change during a run, and are watched. A pack has checksums of its own.
-		tree, mutable := p.split.source().(fileTree)
+		tree, mutable := files.split.source().(fileTree)
 		// If ctx has a table of known file hashes, the files are looked up in it, so that they need not be read again.
 		if hashes := filehash.From(ctx); mutable && hashes != nil {
 			tree.hashes = cmp.Or(tree.hashes, new(atomic.Pointer[filehash.Table]))
 			tree.hashes.Store(hashes)
-			p.split.origin = tree
+			files.split.origin = tree
 		}
 	}
-	return &out, c, c.Refresh(ctx)
+	return &out, f, f.Refresh(ctx)
 }
 
 // Refresh records the current metadata of the files, and forgets their content hashes. No image may be in use.
-func (c *Files) Refresh(ctx context.Context) error {
-	for _, p := range c.parts {
-		p.sums = make([]atomic.Uint64, len(p.split.Images))
-		if _, mutable := p.split.source().(fileTree); !mutable {
+func (f *Files) Refresh(ctx context.Context) error {
+	for _, files := range f.splits {
+		files.hashes = make([]atomic.Uint64, len(files.split.Images))
+		if _, mutable := files.split.source().(fileTree); !mutable {
 			continue
 		}
-		p.marks = make([]listing.Mark, len(p.split.Images))
-		found := progress.Begin(ctx, "files found", len(p.marks))
-		err := parallel.Each(ctx, statWorkers, len(p.marks), func(i int) error {
+		files.marks = make([]listing.Mark, len(files.split.Images))
+		found := progress.Begin(ctx, "files found", len(files.marks))
+		err := parallel.Each(ctx, statWorkers, len(files.marks), func(i int) error {
 			defer found(1)
-			p.marks[i] = listing.MarkAt(p.split.File(i))
+			files.marks[i] = listing.MarkAt(files.split.File(i))
 			return nil
 		})
 		if err != nil {
@@ -93,37 +93,37 @@ func (c *Files) Refresh(ctx context.Context) error {
 
 // Identity returns a hash of the files' metadata, which is equal on two machines only if they use the same files.
 // It is 0 if no inode is known, as in a pack.
-func (c *Files) Identity() uint64 {
-	h, known := sha256.New(), false
-	for _, p := range c.parts {
-		for _, m := range p.marks {
+func (f *Files) Identity() uint64 {
+	h, hasInode := sha256.New(), false
+	for _, files := range f.splits {
+		for _, m := range files.marks {
 			binary.Write(h, binary.LittleEndian, m) //nolint:errcheck // a hash takes everything
-			known = known || m.Inode != 0
+			hasInode = hasInode || m.Inode != 0
 		}
 	}
-	if !known {
+	if !hasInode {
 		return 0
 	}
 	return shortHash(h.Sum(nil))
 }
 
 // Sums returns a content hash for each image, training images first: the first 48 bits of its file's SHA-256. The hash is 0 if the
-// file cannot be read, or was written to before it was hashed. Only files whose hash is unknown are read. read is called once
+// file cannot be read, or was written to before it was hashed. Only files whose hash is unknown are read. countDone is called once
 // for each image, to report progress.
-func (c *Files) Sums(ctx context.Context, read func()) ([]uint64, error) {
-	unknown := slices.DeleteFunc(everyImage(c.parts[0].split, c.parts[1].split), func(im imageRef) bool {
-		return im.split.files.sums[im.index].Load() != 0
+func (f *Files) Sums(ctx context.Context, countDone func()) ([]uint64, error) {
+	unhashed := slices.DeleteFunc(everyImage(f.splits[0].split, f.splits[1].split), func(im imageRef) bool {
+		return im.split.files.hashes[im.index].Load() != 0
 	})
-	for range c.Len() - len(unknown) {
-		read()
+	for range f.Len() - len(unhashed) {
+		countDone()
 	}
-	// true asks only for the hashes, so files that the table of known hashes has are not prefetched.
-	err := unknown.readEach(ctx, hashers, true, func(k int) error {
-		defer read()
-		p, i := unknown[k].split.files, unknown[k].index
-		_ = Persistently(ctx, func() error { // Persistently retries a failed read. The hash stays 0 if the file cannot be read in the end.
-			sum, err := p.sum(i)
-			p.sums[i].CompareAndSwap(0, sum)
+	err := unhashed.readEach(ctx, hashers, wantHash, func(k int) error {
+		defer countDone()
+		files, i := unhashed[k].split.files, unhashed[k].index
+		// The hash stays 0 if the file cannot be read after all retries.
+		_ = Persistently(ctx, func() error {
+			sum, err := files.contentHash(i)
+			files.hashes[i].CompareAndSwap(0, sum)
 			return err
 		})
 		return ctx.Err()
@@ -132,58 +132,59 @@ func (c *Files) Sums(ctx context.Context, read func()) ([]uint64, error) {
 		return nil, err
 	}
 	var all []uint64
-	for _, p := range c.parts {
-		for i := range p.sums {
-			all = append(all, p.sums[i].Load())
+	for _, files := range f.splits {
+		for i := range files.hashes {
+			all = append(all, files.hashes[i].Load())
 		}
 	}
 	return all, nil
 }
 
 // Len is the number of images.
-func (c *Files) Len() int { return len(c.parts[0].split.Images) + len(c.parts[1].split.Images) }
+func (f *Files) Len() int { return len(f.splits[0].split.Images) + len(f.splits[1].split.Images) }
 
 // Adopt takes over the result of Sums from another process that has read the same files.
-func (c *Files) Adopt(sums []uint64) {
-	for _, p := range c.parts {
-		for i := range p.sums {
-			p.sums[i].Store(sums[i])
+func (f *Files) Adopt(sums []uint64) {
+	for _, files := range f.splits {
+		for i := range files.hashes {
+			files.hashes[i].Store(sums[i])
 		}
-		sums = sums[len(p.sums):]
+		sums = sums[len(files.hashes):]
 	}
 }
 
 // at converts an index in the result of Sums to the image's split and its index in that split.
-func (c *Files) at(i int) (*splitFiles, int) {
-	if n := len(c.parts[0].split.Images); i >= n {
-		return c.parts[1], i - n
+func (f *Files) at(i int) (*splitFiles, int) {
+	if n := len(f.splits[0].split.Images); i >= n {
+		return f.splits[1], i - n
 	}
-	return c.parts[0], i
+	return f.splits[0], i
 }
 
 // File returns the path of an image, given its index in the result of Sums.
-func (c *Files) File(i int) string {
-	p, i := c.at(i)
-	return p.split.File(i)
+func (f *Files) File(i int) string {
+	files, i := f.at(i)
+	return files.split.File(i)
 }
 
 // Usable returns an error if an image cannot be used on this machine. i is its index in the result of Sums.
-func (c *Files) Usable(i int) error {
-	p, i := c.at(i)
-	_, _, err := p.split.decodeFile(i, nil)
+func (f *Files) Usable(i int) error {
+	files, i := f.at(i)
+	_, _, err := files.split.decodeFile(i, nil)
 	return err
 }
 
-// sum returns the content hash of image i, or 0 if its file was written to since Refresh.
-func (p *splitFiles) sum(i int) (_ uint64, err error) {
+// contentHash returns the content hash of image i, or 0 if its file was written to since Refresh.
+func (files *splitFiles) contentHash(i int) (_ uint64, err error) {
 	var sum [sha256.Size]byte
 	var mark listing.Mark
-	if tree, isFile := p.split.source().(fileTree); isFile {
-		sum, mark, err = tree.hash(p.split, i)
+	if tree, isFile := files.split.source().(fileTree); isFile {
+		sum, mark, err = tree.hash(files.split, i)
 	} else {
-		sum, err = p.split.source().sum(p.split, i)
+		sum, err = files.split.source().sum(files.split, i)
 	}
-	if err != nil || p.marks != nil && !p.marks[i].Unwritten(mark) {
+	wasWritten := files.marks != nil && !files.marks[i].Unwritten(mark)
+	if err != nil || wasWritten {
 		return 0, err
 	}
 	return shortHash(sum[:]), nil
@@ -193,30 +194,30 @@ var errChanged = errors.New("it has changed since training began; restore it, or
 
 // check returns errChanged if image i has changed since Refresh. data and mark are the contents and metadata that were just read.
 // Touching a file or making a link to it does not change the image.
-func (p *splitFiles) check(i int, data []byte, mark listing.Mark) error {
+func (files *splitFiles) check(i int, data []byte, mark listing.Mark) error {
 	// Nothing is compared if the split is not watched, if it is a pack, or if the file's metadata are known and unchanged.
-	if p == nil || p.marks == nil || mark == p.marks[i] && mark != (listing.Mark{}) {
+	if files == nil || files.marks == nil || mark == files.marks[i] && mark != (listing.Mark{}) {
 		return nil
 	}
-	return p.compare(i, data, mark)
+	return files.compare(i, data, mark)
 }
 
 // checkBroken is check for data that cannot be decoded, and trusts no earlier mark.
-func (p *splitFiles) checkBroken(i int, data []byte) error {
-	if p == nil || p.marks == nil {
+func (files *splitFiles) checkBroken(i int, data []byte) error {
+	if files == nil || files.marks == nil {
 		return nil
 	}
-	return p.compare(i, data, listing.MarkAt(p.split.File(i)))
+	return files.compare(i, data, listing.MarkAt(files.split.File(i)))
 }
 
 // compare returns errChanged if data does not have the content hash of image i. If no hash is known yet and the file was not written
 // to, it records the hash of data.
-func (p *splitFiles) compare(i int, data []byte, mark listing.Mark) error {
+func (files *splitFiles) compare(i int, data []byte, mark listing.Mark) error {
 	hash := sha256.Sum256(data)
-	if p.sums[i].Load() == 0 && p.marks[i].Unwritten(mark) {
-		p.sums[i].CompareAndSwap(0, shortHash(hash[:]))
+	if files.hashes[i].Load() == 0 && files.marks[i].Unwritten(mark) {
+		files.hashes[i].CompareAndSwap(0, shortHash(hash[:]))
 	}
-	if p.sums[i].Load() != shortHash(hash[:]) {
+	if files.hashes[i].Load() != shortHash(hash[:]) {
 		return errChanged
 	}
 	return nil
@@ -239,7 +240,7 @@ func (e *FileError) Mended() bool {
 func (s *Split) Sum(i int) (string, error) {
 	sum, err := s.Stamp(i)
 	// Raw packs of earlier releases laid all transparent images over white. A file is now laid over black if it would be blank on white.
-	if p, raw := s.origin.(*rawPack); raw && p.allOnWhite && err == nil {
+	if pack, isRaw := s.origin.(*rawPack); isRaw && pack.allOnWhite && err == nil {
 		sum += " on white" // Any of its images may have other pixels than its file.
 	}
 	return sum, err
@@ -252,17 +253,18 @@ func (s *Split) Stamp(i int) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	file, d := hex.EncodeToString(sum[:]), s.decoder.delivery
+	stamp, d := hex.EncodeToString(sum[:]), s.decoder.delivery
 	if box := s.Images[i].Box; !box.Empty() {
-		file += box.String()
+		stamp += box.String()
 	}
 	// Version 0 of the pack format decoded lossy WebP files with too little contrast. The suffixes keep features that were cached
 	// for those pixels apart from the features of correctly decoded images.
-	switch p, raw := s.origin.(*rawPack); {
-	case raw && p.first:
-		file += " pack 0" // A pack of version 0 has other pixels for WebP files, whatever their names.
+	pack, isRaw := s.origin.(*rawPack)
+	switch {
+	case isRaw && pack.isVersion0:
+		stamp += " pack 0" // A pack of version 0 has other pixels for WebP files, whatever their names.
 	case codec.IsWebP(s.Images[i].Path):
-		file += " WebP" // Caches may hold the features of a pack of version 0 under the plain hash.
+		stamp += " WebP" // Caches may hold the features of a pack of version 0 under the plain hash.
 	}
-	return fmt.Sprintf("%s %d %t %t", file, d.Store, d.Decoder == DecoderTurbo, d.ExifRotation == RotationOn), nil
+	return fmt.Sprintf("%s %d %t %t", stamp, d.Store, d.Decoder == DecoderTurbo, d.ExifRotation == RotationOn), nil
 }

@@ -33,20 +33,20 @@ func (s *Set) MayHaveImagesOnBlack() bool {
 		return false
 	}
 	images := s.rows()
-	namedOpaque := func(im imageRef) bool { return codec.HasOpaqueName(im.image().Path) }
+	hasOpaqueName := func(im imageRef) bool { return codec.HasOpaqueName(im.image().Path) }
 	// The images whose extensions allow transparency are read first. The others follow, since an extension may be wrong.
-	likely := slices.DeleteFunc(slices.Clone(images), namedOpaque)
-	misnamed := slices.DeleteFunc(images, func(im imageRef) bool { return !namedOpaque(im) })
-	var bytes int64
-	for k, im := range slices.Concat(likely, misnamed) {
-		if k == mostImages || bytes > mostBytes {
+	mayBeTransparent := slices.DeleteFunc(slices.Clone(images), hasOpaqueName)
+	opaqueByName := slices.DeleteFunc(images, func(im imageRef) bool { return !hasOpaqueName(im) })
+	var bytesRead int64
+	for k, im := range slices.Concat(mayBeTransparent, opaqueByName) {
+		if k == mostImages || bytesRead > mostBytes {
 			// The limit is reached. Any unread image whose extension allows transparency may be on black.
-			return k < len(likely)
+			return k < len(mayBeTransparent)
 		}
 		if im.split.MayBeOnBlack(im.index) {
 			return true
 		}
-		bytes += im.split.source().size(im.split, im.index)
+		bytesRead += im.split.source().size(im.split, im.index)
 	}
 	return false
 }
@@ -54,27 +54,27 @@ func (s *Set) MayHaveImagesOnBlack() bool {
 // noteBlankImages adds a note on the all-white images of a raw pack that has laid all transparency over white. It finds them by
 // their checksums.
 func (s *Set) noteBlankImages(p *rawPack) {
-	var white []byte
-	sums := map[int64]uint32{} // checksum of an all-white image of each size in bytes
-	var blank []string
+	var whitePixels []byte
+	whiteChecksums := map[int64]uint32{} // checksum of an all-white image of each size in bytes
+	var blankPaths []string
 	for _, im := range everyImage(s.Train, s.Test) {
 		if codec.HasOpaqueName(im.image().Path) {
 			continue
 		}
-		stored := p.images[im.split.numbers[im.index]]
+		stored := p.images[im.split.originIndices[im.index]]
 		size := stored.Bytes()
-		if _, known := sums[size]; !known {
-			for int64(len(white)) < size {
-				white = append(white, 0xff)
+		if _, known := whiteChecksums[size]; !known {
+			for int64(len(whitePixels)) < size {
+				whitePixels = append(whitePixels, 0xff)
 			}
-			sums[size] = packfile.Checksum(white[:size])
+			whiteChecksums[size] = packfile.Checksum(whitePixels[:size])
 		}
-		if stored.CRC == sums[size] {
-			blank = append(blank, im.image().Path)
+		if stored.CRC == whiteChecksums[size] {
+			blankPaths = append(blankPaths, im.image().Path)
 		}
 	}
-	if len(blank) > 0 {
+	if len(blankPaths) > 0 {
 		s.note("an earlier release has packed %s (%s); if they are white on a transparent ground, pack the files again",
-			phrase.Count(len(blank), "blank image", "blank images"), phrase.FirstOf(blank))
+			phrase.Count(len(blankPaths), "blank image", "blank images"), phrase.FirstOf(blankPaths))
 	}
 }

@@ -20,11 +20,11 @@ type Layout struct {
 	Marks, Advice string
 }
 
-// added has the layouts that Register has added.
-var added registry.List[Layout]
+// registeredLayouts has the layouts that Register has added.
+var registeredLayouts registry.List[Layout]
 
 // Register adds a layout that recipes can name. A program must call it before anything else. It panics if the name is taken.
-func Register(l Layout) { added.Add("layout", l.Name, Layouts(), l) }
+func Register(l Layout) { registeredLayouts.Add("layout", l.Name, Layouts(), l) }
 
 // Layouts returns the names of all layouts that Open accepts.
 func Layouts() []string {
@@ -35,23 +35,24 @@ func Layouts() []string {
 	return append(names, LayoutFolder, LayoutPack, LayoutNested, LayoutNames, LayoutTable)
 }
 
+// registered returns the registered layouts in the form that package layouts takes.
 func registered() (all []layouts.Indexed) {
-	for _, l := range added.All() {
+	for _, l := range registeredLayouts.All() {
 		all = append(all, layouts.Indexed{Name: l.Name, Usual: l.Usual, Has: l.Has, Marks: l.Marks, Advice: l.Advice})
 	}
 	return all
 }
 
-// openRegistered opens the set at root with a layout that Register has added. The set reads its images through the file tree of o,
-// and v completes it for training, embedding or packing.
-func openRegistered(l Layout, root string, o layouts.Reader, v viewer) (*Set, error) {
+// openRegistered opens the set at root with a layout that Register has added. The set reads its images through the file tree of reader,
+// and view completes it for training, embedding or packing.
+func openRegistered(l Layout, root string, reader layouts.Reader, view viewer) (*Set, error) {
 	set, err := l.Open(root)
 	if err != nil {
 		return nil, err
 	}
-	set.own(o.FS)
+	set.adoptTree(reader.FS)
 	if len(set.Train.Images) == 0 {
 		set.refusal = errprefix.Dataset.Errorf("%s has no training images; unpack them beside the others", set.Root)
 	}
-	return set, v.ofSet(set)
+	return set, view.ofSet(set)
 }

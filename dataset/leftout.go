@@ -23,7 +23,7 @@ func (s *Set) WithoutLeftOut() *Set {
 		}
 		kept := slices.DeleteFunc(span(len(all.Images)), func(i int) bool { return imageRef{all, i}.isLeftOut() })
 		if len(kept) < len(all.Images) {
-			*split = all.only(kept)
+			*split = all.keepRows(kept)
 		}
 	}
 	return &out

@@ -22,7 +22,7 @@ import (
 // remarks returns the set's notes, except those on unread images and denied folders. They are the notes recorded when it was
 // opened, then those on placeholder labels, on unlabelled rows and on why no test split can be drawn, and last the total left out.
 func (s *Set) remarks() []string {
-	notes := slices.Concat(s.notes.Texts(), s.placeholderLabels(), []string{s.unlabelled.note(s.isCatalogue()), s.noteUndrawable(), s.account()})
+	notes := slices.Concat(s.notes.Texts(), s.placeholderLabels(), []string{s.unlabelled.note(s.isCatalogue()), s.noteUndrawable(), s.leftOutNote()})
 	return slices.DeleteFunc(notes, func(note string) bool { return note == "" })
 }
 
@@ -60,33 +60,33 @@ func (s *Set) NotesWith(code event.Code) []string {
 // spell them differently. It fails if two different labels would be written as the same text (disk.Text).
 func (s *Set) checkLabels() error {
 	s.noteSimilarLabels()
-	odd := func(label string) bool { return !utf8.ValidString(label) || rows.Canonical(label) != label }
-	if !slices.ContainsFunc(s.Train.Classes, odd) && !slices.ContainsFunc(s.Test.Classes, odd) {
+	isUnusual := func(label string) bool { return !utf8.ValidString(label) || rows.Canonical(label) != label }
+	if !slices.ContainsFunc(s.Train.Classes, isUnusual) && !slices.ContainsFunc(s.Test.Classes, isUnusual) {
 		return nil
 	}
 	labels := slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.Train.Classes, s.Test.Classes))))
-	// spellings groups the labels by their canonical form. undecoded has those that are not UTF-8, as disk.Text escapes them.
+	// spellings groups the labels by their canonical form. escapedLabels has those that are not UTF-8, as disk.Text escapes them.
 	spellings := map[string][]string{}
-	var undecoded []string
+	var escapedLabels []string
 	for _, label := range labels {
-		read := rows.Canonical(label)
-		spellings[read] = append(spellings[read], label)
+		canonical := rows.Canonical(label)
+		spellings[canonical] = append(spellings[canonical], label)
 		text := disk.Text(label)
 		if text == label {
 			continue
 		}
-		if _, taken := slices.BinarySearch(labels, text); taken {
+		if _, collides := slices.BinarySearch(labels, text); collides {
 			return errprefix.Dataset.Errorf("%s has a label that is not UTF-8 and is written as %s, and another label with this very text; rename one", s.Root, text)
 		}
-		undecoded = append(undecoded, text)
+		escapedLabels = append(escapedLabels, text)
 	}
-	// partless counts the rows without a split. Their labels keep their spelling, so no merging is reported for such a set.
-	if s.Test.partless == 0 {
+	// The labels of rows without a split keep their spelling, so no merging is reported for such a set.
+	if s.Test.rowsWithoutPart == 0 {
 		rows.NoteAlike(spellings, &s.notes)
 	}
-	if len(undecoded) > 0 {
+	if len(escapedLabels) > 0 {
 		s.note("%s not UTF-8, and written with %%XX for such bytes, as in %s; for readable names, unpack or rename the folders with their code page",
-			phrase.Count(len(undecoded), "label is", "labels are"), undecoded[0])
+			phrase.Count(len(escapedLabels), "label is", "labels are"), escapedLabels[0])
 	}
 	return nil
 }
@@ -117,14 +117,14 @@ func (s *Set) placeholderLabels() []string {
 func (s *Set) noteUnusedFlags(r Reading) {
 	flag := ""
 	switch {
-	// The set is no pack, or the pack does not record the layout of its files (packedAs).
-	case s.Layout != LayoutPack || s.packedAs == "":
-	case r.Pattern != "" && s.packedAs != LayoutNames:
+	// The set is no pack, or the pack does not record the layout of its files (packedLayout).
+	case s.Layout != LayoutPack || s.packedLayout == "":
+	case r.Pattern != "" && s.packedLayout != LayoutNames:
 		flag = "--pattern"
 	// The pack took its labels from folder or file names, so no column or label file is read.
-	case r.Label != "" && layouts.LabelsInPaths(s.packedAs):
+	case r.Label != "" && layouts.LabelsInPaths(s.packedLayout):
 		flag = "--label"
-	case layouts.LabelsInPaths(r.Layout) && r.Layout != s.packedAs:
+	case layouts.LabelsInPaths(r.Layout) && r.Layout != s.packedLayout:
 		flag = "--layout " + r.Layout
 	}
 	if flag != "" {

@@ -37,19 +37,18 @@ import (
 func isPack(tree listing.FS, dir string) bool {
 	entries, _ := tree.Folders().ReadDir(dir) // A folder that cannot be listed may still have an index.
 	return tree.IsFile(filepath.Join(dir, packfile.AboutFile)) || slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
-		begun, _ := filepath.Match("_begun-*-of-*", e.Name()) // Package parts writes these markers before the first part.
-		return begun || strings.HasSuffix(e.Name(), ".pack")
+		isMarker, _ := filepath.Match("_begun-*-of-*", e.Name()) // Package parts writes these markers before the first part.
+		return isMarker || strings.HasSuffix(e.Name(), ".pack")
 	})
 }
 
-// pack is the source of an encoded pack, which stores the original image files. Package packfile describes the format.
 // pack is the source of an encoded pack, which stores the original image files. Package packfile describes the format.
 // The embedded packFile has the bytes of all images. A part is here one of the files in which a large pack stores them.
 type pack struct {
 	packFile
 	images   []packfile.Stored // where each image is stored, training images first
 	combined bool              // whether the pack combines several datasets
-	parts    []int64           // bytes of the images of each part; see packfile.Header.Parts
+	parts    []int64           // bytes of the images and thumbnails of each part; see packfile.Header.Parts
 	// gauge measures how long reads take, from which ahead decides whether prefetching is worth while.
 	gauge prefetch.Gauge
 	ahead *prefetcher
@@ -70,8 +69,8 @@ func (p *pack) Close() error {
 // rawPack is the source of a raw pack, which stores decoded pixels.
 type rawPack struct {
 	*pack
-	first   bool      // whether the pack has version 0
-	buffers sync.Pool // pool of *[]byte, each for the pixels of one image
+	isVersion0 bool      // whether the pack has version 0
+	buffers    sync.Pool // pool of *[]byte, each for the pixels of one image
 
 	allOnWhite bool // whether all transparency was laid over white; see packfile.Header.BlackGrounds
 }
@@ -151,8 +150,45 @@ func whyNoPack(path string, missing error) error {
 
 // open builds the set that the index describes. The images of the index must fill the size bytes of src.
 func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
+	for _, folder := range x.Folders {
+		if folder != "" && !filepath.IsLocal(folder) {
+			return nil, fmt.Errorf("the folder %q leads out of the dataset", phrase.Clip(folder))
+		}
+	}
+	splits, imagesEnd, err := x.openSplits(path, src, size)
+	if err != nil {
+		return nil, err
+	}
+	set := x.newSet(path)
+	set.Train, set.Test = splits[0], splits[1]
+	// The images must end where the file ends, unless the pack is in parts, which also hold thumbnails.
+	hasExtraBytes := imagesEnd != size && x.Parts == nil
+	if hasExtraBytes || set.Digest() != x.Digest {
+		return nil, errors.New("it is damaged")
+	}
+	if rest := splits[restIndex]; len(rest.Images) > 0 {
+		set.takeRest(rest)
+	}
+	if x.Datasets != nil {
+		set.note("the pack combines %s, and searches each test set in its own gallery", phrase.FirstOf(x.Datasets))
+	}
+	if x.Version == 0 {
+		set.completeVersion0(x.Layout)
+	}
+	// Earlier releases laid all transparent images over white, which made white drawings blank.
+	if raw, ok := set.Train.origin.(*rawPack); ok && raw.allOnWhite {
+		set.noteBlankImages(raw)
+	}
+	return set, nil
+}
+
+// restIndex is the index of Rest in an array of Train, Test and Rest.
+const restIndex = 2
+
+// newSet returns a set with what the header of the pack at path says. It has no splits yet.
+func (x *packIndex) newSet(path string) *Set {
 	set := &Set{
-		Name: x.Name, Root: path, Layout: LayoutPack, Halved: x.Halved, packedAs: x.Layout, corrected: x.Corrections,
+		Name: x.Name, Root: path, Layout: LayoutPack, Halved: x.Halved, packedLayout: x.Layout, corrections: x.Corrections,
 		warnings: x.Warnings, packedFolders: x.Folders, datasets: x.Datasets,
 		packedPrefixes: x.Prefixes(), pattern: x.Pattern,
 	}
@@ -160,9 +196,9 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 		set.refusal = errprefix.Dataset.Errorf("%s was packed from images without the labels or splits that training needs, so it can only be embedded", path)
 	}
 	if x.Undrawable != "" {
-		set.undrawable = errprefix.Dataset.Errorf("when %s was packed: %s; then pack it again", path, x.Undrawable)
+		set.drawRefusal = errprefix.Dataset.Errorf("when %s was packed: %s; then pack it again", path, x.Undrawable)
 		if x.TestRows {
-			set.undrawable = layouts.WithTestRows(set.undrawable)
+			set.drawRefusal = layouts.WithTestRows(set.drawRefusal)
 		}
 	}
 	// Columns is the hash of the file with the table's other columns. That file is read only on demand.
@@ -174,61 +210,42 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 	}
 	// Copies is the note on identical images, which was worked out when the pack was written.
 	set.note("%s", x.Copies)
-	for _, folder := range x.Folders {
-		if folder != "" && !filepath.IsLocal(folder) {
-			return nil, fmt.Errorf("the folder %q leads out of the dataset", phrase.Clip(folder))
-		}
-	}
+	return set
+}
+
+// openSplits returns Train, Test and Rest, which read their images from the size bytes of src. It also returns the offset at which
+// the last image ends.
+func (x *packIndex) openSplits(path string, src packFile, size int64) (splits [3]*Split, imagesEnd int64, err error) {
 	p := newPack(src)
 	p.combined = x.Datasets != nil
 	p.parts = x.Parts
 	p.images = make([]packfile.Stored, 0, len(x.Train.stored)+len(x.Test.stored)+len(x.rest.stored))
 	origin := x.source(p)
-	end := int64(0)
-	var splits [3]*Split
-	for k, listed := range []packSplit{x.Train, x.Test, x.rest} {
-		// The rest, which is the third split, may be empty. So may any split of a pack that is only for embedding.
-		s, err := listed.open(k == 2 || x.Untrainable)
+	for k, inIndex := range []packSplit{x.Train, x.Test, x.rest} {
+		mayBeEmpty := k == restIndex || x.Untrainable
+		s, err := inIndex.open(mayBeEmpty)
 		if err != nil {
-			return nil, err
+			return splits, 0, err
 		}
 		s.Root = path
 		s.origin = origin
 		s.decoder.delivery = x.delivery()
-		for i, pixels := range listed.stored {
+		for i, im := range inIndex.stored {
 			// Before version 3, all packs were raw, and the index has no offsets: each image follows the one before.
 			if x.Version < packfile.EncodedVersion {
-				pixels.Offset, pixels.Length = end, 0
+				im.Offset = imagesEnd
+				im.Length = 0
 			}
-			if pixels.Offset < 0 || pixels.Bytes() > size-pixels.Offset {
-				return nil, fmt.Errorf("%s has %d bytes, too few for its images", packfile.ImagesFile, size)
+			if im.Offset < 0 || im.Bytes() > size-im.Offset {
+				return splits, 0, fmt.Errorf("%s has %d bytes, too few for its images", packfile.ImagesFile, size)
 			}
-			end = max(end, pixels.Offset+pixels.Bytes())
-			s.numbers[i] = len(p.images)
-			p.images = append(p.images, pixels)
+			imagesEnd = max(imagesEnd, im.Offset+im.Bytes())
+			s.originIndices[i] = len(p.images)
+			p.images = append(p.images, im)
 		}
 		splits[k] = s
 	}
-	set.Train, set.Test = splits[0], splits[1]
-	// The images must end where the file ends, unless the pack is in parts, which also hold thumbnails. The digest of the rows
-	// must be the one that was recorded.
-	if end != size && x.Parts == nil || set.Digest() != x.Digest {
-		return nil, errors.New("it is damaged")
-	}
-	if len(splits[2].Images) > 0 {
-		set.takeRest(splits[2])
-	}
-	if x.Datasets != nil {
-		set.note("the pack combines %s, and searches each test set in its own gallery", phrase.FirstOf(x.Datasets))
-	}
-	if x.Version == 0 {
-		set.completeVersion0(x.Layout)
-	}
-	// Earlier releases laid all transparent images over white, which made white drawings blank.
-	if raw, ok := origin.(*rawPack); ok && raw.allOnWhite {
-		set.noteBlankImages(raw)
-	}
-	return set, nil
+	return splits, imagesEnd, nil
 }
 
 // source returns p as an encoded or a raw source, as the index says.
@@ -236,17 +253,17 @@ func (x *packIndex) source(p *pack) source {
 	if x.Encoded() {
 		return p
 	}
-	return &rawPack{pack: p, first: x.Version == 0, allOnWhite: !x.BlackGrounds}
+	return &rawPack{pack: p, isVersion0: x.Version == 0, allOnWhite: !x.BlackGrounds}
 }
 
 // checkPackedPath is rows.CheckPath, except that it treats a backslash as part of a file name.
 func checkPackedPath(name string) error { return rows.CheckPath(strings.ReplaceAll(name, `\`, "_")) }
 
-// open checks a split of an index and converts it to a Split. It allocates Split.numbers, which the caller fills.
+// open checks a split of an index and converts it to a Split. It allocates Split.originIndices, which the caller fills.
 func (x *packSplit) open(mayBeEmpty bool) (*Split, error) {
 	s := &Split{
-		Images: x.images, Classes: x.Classes, validation: x.Validation, QueryImages: x.QueryImages, partless: x.partless,
-		parts: x.parts, trainable: x.trainable, numbers: make([]int, len(x.images)),
+		Images: x.images, Classes: x.Classes, validationClasses: x.Validation, QueryImages: x.QueryImages, rowsWithoutPart: x.rowsWithoutPart,
+		parts: x.parts, unlabelledForTraining: x.unlabelledForTraining, originIndices: make([]int, len(x.images)),
 	}
 	n := len(s.Images)
 	if s.QueryImages < 0 || s.QueryImages > n || s.QueryImages == n && !mayBeEmpty {
@@ -265,8 +282,8 @@ func (x *packSplit) open(mayBeEmpty bool) (*Split, error) {
 
 // takeRest gives a pack its rows of neither split, and counts those without a label.
 func (s *Set) takeRest(rest *Split) {
-	s.aside = rest
-	s.unlabelled = unlabelledRows{forTraining: rest.trainable, inFolder: layouts.LabelsInPaths(s.packedAs)}
+	s.asideRows = rest
+	s.unlabelled = unlabelledRows{forTraining: rest.unlabelledForTraining, inFolder: layouts.LabelsInPaths(s.packedLayout)}
 	for _, im := range rest.Images {
 		if rest.Classes[im.Class] == "" {
 			s.unlabelled.count++
@@ -286,28 +303,29 @@ func (s *Set) takeRest(rest *Split) {
 // did not record how many classes validate, which only their folder val shows, and it decoded lossy WebP with too little contrast.
 func (s *Set) completeVersion0(layout string) {
 	train := s.Train.Images
-	folder := func(i int) string { return strings.Split(train[i].Path, "/")[0] }
-	if last := len(train) - 1; layout == LayoutFolder && folder(0) == rows.PartTrain && folder(last) == rows.PartVal {
+	topFolder := func(i int) string { return strings.Split(train[i].Path, "/")[0] }
+	if last := len(train) - 1; layout == LayoutFolder && topFolder(0) == rows.PartTrain && topFolder(last) == rows.PartVal {
 		// The classes from that of the first image in val onwards are the validation classes.
-		s.Train.validation = len(s.Train.Classes) - train[slices.IndexFunc(train, func(im Image) bool { return strings.HasPrefix(im.Path, rows.PartVal+"/") })].Class
+		firstVal := slices.IndexFunc(train, func(im Image) bool { return strings.HasPrefix(im.Path, rows.PartVal+"/") })
+		s.Train.validationClasses = len(s.Train.Classes) - train[firstVal].Class
 	}
-	washed := 0
+	webPImages := 0
 	for _, split := range []*Split{s.Train, s.Test} {
 		for _, im := range split.Images {
 			if codec.IsWebP(im.Path) {
-				washed++
+				webPImages++
 			}
 		}
 	}
-	if washed > 0 {
-		s.note("%s is of a version that stored lossy WebP images with too little contrast (%s); pack the files again, unless you resume a run that began with it", s.Root, phrase.Count(washed, "image", "images"))
+	if webPImages > 0 {
+		s.note("%s is of a version that stored lossy WebP images with too little contrast (%s); pack the files again, unless you resume a run that began with it", s.Root, phrase.Count(webPImages, "image", "images"))
 	}
 }
 
 // view calls use with image i, which is valid until use returns.
 func (p *rawPack) view(s *Split, i int, use func(raster.Pixels)) error {
-	im := p.images[s.numbers[i]]
-	stored, found := p.ahead.Take(wanted{imageRef: imageRef{s, i}})
+	im := p.images[s.originIndices[i]]
+	stored, found := p.ahead.Take(readRequest{imageRef: imageRef{s, i}})
 	if !found {
 		buf, _ := p.buffers.Get().(*[]byte)
 		if buf == nil {
@@ -329,12 +347,15 @@ var errDamaged = errors.New("its pixels are damaged; copy the pack again, or pac
 // fill reads the bytes of an image and compares them with their checksum.
 func (p *pack) fill(dst []byte, s *Split, i int) (err error) {
 	defer p.gauge.Observe(time.Now(), len(dst))
-	im := p.images[s.numbers[i]]
+	im := p.images[s.originIndices[i]]
 	// The reader of a pack in a bucket caches what it downloads, and is given the checksum test to apply itself.
 	if remote := s.remote(); remote != nil {
 		err = remote.Read(dst, im.Offset, im.Matches)
-	} else if _, err = p.ReadAt(dst, im.Offset); err == nil && !im.Matches(dst) {
-		err = errDamaged
+	} else {
+		_, err = p.ReadAt(dst, im.Offset)
+		if err == nil && !im.Matches(dst) {
+			err = errDamaged
+		}
 	}
 	if err != nil {
 		return &FileError{File: p.Name(), Err: fmt.Errorf("image %d: %w", i, err)}
@@ -342,10 +363,10 @@ func (p *pack) fill(dst []byte, s *Split, i int) (err error) {
 	return nil
 }
 
-func (p *pack) size(s *Split, i int) int64 { return p.images[s.numbers[i]].Bytes() }
+func (p *pack) size(s *Split, i int) int64 { return p.images[s.originIndices[i]].Bytes() }
 
 func (p *pack) read(s *Split, i int) ([]byte, error) {
-	w := wanted{imageRef: imageRef{s, i}}
+	w := readRequest{imageRef: imageRef{s, i}}
 	stored, found := p.ahead.Take(w)
 	if found {
 		return stored.data, nil
@@ -355,24 +376,25 @@ func (p *pack) read(s *Split, i int) ([]byte, error) {
 }
 
 // fetch reads an image for the prefetcher, or for read. fits reports whether there is memory for that many bytes.
-func (p *pack) fetch(w wanted, fits func(bytes int64) bool) (fetched, error) {
+func (p *pack) fetch(w readRequest, fits func(bytes int64) bool) (readResult, error) {
 	size := p.size(w.split, w.index)
 	if !fits(size) {
-		return fetched{}, archive.ErrNoRoom
+		return readResult{}, archive.ErrNoRoom
 	}
 	data := make([]byte, size)
-	return fetched{data: data}, p.fill(data, w.split, w.index)
+	return readResult{data: data}, p.fill(data, w.split, w.index)
 }
 
 // sum returns the SHA-256 that the index has for the original file of image i.
 func (p *pack) sum(s *Split, i int) (sum [sha256.Size]byte, err error) {
-	if sum = p.images[s.numbers[i]].SHA256; sum == [sha256.Size]byte{} {
+	sum = p.images[s.originIndices[i]].SHA256
+	if sum == [sha256.Size]byte{} {
 		err = errDamaged
 	}
 	return sum, err
 }
 
 func (p *pack) header(s *Split, i int) (string, image.Point) {
-	im := p.images[s.numbers[i]]
+	im := p.images[s.originIndices[i]]
 	return "", image.Pt(int(im.Width), int(im.Height))
 }

@@ -238,8 +238,8 @@ func TestShortenedWhileOpen(t *testing.T) {
 // smallIndex is a valid index of two images of 2x1 pixels.
 func smallIndex() *packIndex {
 	split := func(path string) packSplit {
-		im := packed{Image: Image{Path: path}, Width: 2, Height: 1, CRC: packfile.Checksum(make([]byte, 6)), SHA256: path}
-		return packSplit{Classes: []string{"a"}, Images: []packed{im}}
+		im := imageEntry{Image: Image{Path: path}, Width: 2, Height: 1, CRC: packfile.Checksum(make([]byte, 6)), SHA256: path}
+		return packSplit{Classes: []string{"a"}, Images: []imageEntry{im}}
 	}
 	x := &packIndex{Header: packfile.Header{Name: "n", Decoder: DecoderGo, Resampling: packfile.StoreVersion}, Train: split("a/1.jpg"), Test: split("a/2.jpg")}
 	set := Set{Train: &Split{Images: []Image{x.Train.Images[0].Image}, Classes: x.Train.Classes}, Test: &Split{Images: []Image{x.Test.Images[0].Image}, Classes: x.Test.Classes}}

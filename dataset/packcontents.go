@@ -19,7 +19,7 @@ import (
 // packContents is what the index of a pack says: the rows of a set, and where each is stored.
 type packContents struct {
 	PackOptions
-	set         *Set              // result of Set.whole
+	set         *Set              // result of Set.withAllRows
 	images      []packfile.Stored // stored image of each row; zero for an unusable row
 	corrections []string          // see Set.Corrections
 
@@ -28,7 +28,7 @@ type packContents struct {
 	source string
 }
 
-// exceedsSplits reports whether a result of Set.whole has rows outside its two splits, or cells of other columns.
+// exceedsSplits reports whether a result of Set.withAllRows has rows outside its two splits, or cells of other columns.
 func (s *Set) exceedsSplits() bool {
 	return len(s.Rest.Images) > 0 || s.Train.cells != nil || s.Test.cells != nil
 }
@@ -42,8 +42,8 @@ func (c packContents) mayOmit(s *Split) bool {
 
 // usable returns the contents without the unusable rows, and reports these rows in a note.
 func (c packContents) usable() (packContents, error) {
-	unusable := func(im packfile.Stored) bool { return im.Width == 0 }
-	first := slices.IndexFunc(c.images, unusable)
+	isUnusable := func(im packfile.Stored) bool { return im.Width == 0 }
+	first := slices.IndexFunc(c.images, isUnusable)
 	if first < 0 {
 		return c, nil
 	}
@@ -52,18 +52,18 @@ func (c packContents) usable() (packContents, error) {
 	images := c.images
 	for _, split := range []**Split{&set.Train, &set.Test, &set.Rest} {
 		n := len((*split).Images)
-		kept := slices.DeleteFunc(span(n), func(i int) bool { return unusable(images[i]) })
+		kept := slices.DeleteFunc(span(n), func(i int) bool { return isUnusable(images[i]) })
 		if len(kept) < n {
-			*split = (*split).only(kept)
+			*split = (*split).keepRows(kept)
 		}
 		images = images[n:]
 	}
-	before := len(c.images)
+	allRows := len(c.images)
 	c.set = &set
-	c.images = slices.DeleteFunc(slices.Clone(c.images), unusable)
-	omitted := packfile.NoteUnusable(before-len(c.images), example.image().Path)
-	set.warnings = append(slices.Clip(set.warnings), omitted)
-	c.tell(omitted)
+	c.images = slices.DeleteFunc(slices.Clone(c.images), isUnusable)
+	note := packfile.NoteUnusable(allRows-len(c.images), example.image().Path)
+	set.warnings = append(slices.Clip(set.warnings), note)
+	c.tell(note)
 	if len(c.images) == 0 {
 		return c, fmt.Errorf("none of its images can be read, such as %s", example.split.File(example.index))
 	}
@@ -71,12 +71,7 @@ func (c packContents) usable() (packContents, error) {
 }
 
 // writeIndex writes the files of the index, in the lowest format version that suffices, so that earlier releases can read the pack.
-// The pack is complete once the last file is written. The version decides where the images are listed:
-//
-//   - Versions 1 and 2 are raw packs, and list them in packfile.AboutFile. Version 2 adds cameras, episodes and boxes.
-//   - EncodedVersion lists them as compressed JSON in packfile.ListFile. A large pack gets the binary records too.
-//   - RecordsVersion has only the binary records. It serves packs with rows of neither split, in parts, of several datasets, or
-//     only for embedding.
+// The pack is complete once the last file is written.
 func (c packContents) writeIndex(put packfile.PutFile) error {
 	c, err := c.usable()
 	if err != nil {
@@ -86,69 +81,97 @@ func (c packContents) writeIndex(put packfile.PutFile) error {
 	set := *c.set
 	set.Train, set.Test, set.Rest = set.Train.inText(), set.Test.inText(), set.Rest.inText()
 	c.set = &set
-	x := c.header()
-	rows := set.rows()
-	var summary RowSummary
-	// The user is told of identical images, which are the copies.
+	summary, copiesNote, err := c.summarize()
+	if err != nil {
+		return err
+	}
+	c.tell(copiesNote)
+	header := c.header()
+	header.Copies = copiesNote
+	if set.exceedsSplits() || header.Version == packfile.RecordsVersion {
+		if err := c.addFoldersAndColumns(put, &header); err != nil {
+			return err
+		}
+	}
+	return c.writeImageLists(put, header, summary)
+}
+
+// summarize returns the summary of all rows, and the note on identical images.
+func (c packContents) summarize() (summary RowSummary, copiesNote string, err error) {
+	rows := c.set.rows()
 	var copies packfile.CopyCounter
-	for _, k := range set.byLine() {
+	for _, k := range c.set.byLine() {
 		packfile.Summarize(&summary, packfile.Image(rows[k].image()), rows[k].cells())
 		copies.Add(c.images[k], rows[k].image().Box, rows[k].label())
 	}
-	x.Copies, err = copies.Note(context.Background())
-	if err != nil {
-		return err
-	}
-	c.tell(x.Copies)
-	// The folders of the splits, the line numbers and the other columns are stored only if the set has more than its two splits,
-	// or if the format is that of the records.
-	if set.exceedsSplits() || x.Version == packfile.RecordsVersion {
-		for k, folder := range set.folders() {
-			x.Folders[k] = disk.Text(folder)
-		}
-		if slices.ContainsFunc(rows, func(row imageRef) bool { return row.line() > 0 || row.cells() != nil }) {
-			err = x.WriteColumns(put, rows.packRows())
-		}
-	}
-	switch {
-	case err != nil:
-	case x.Version < packfile.EncodedVersion:
-		return put(packfile.AboutFile, func(out io.Writer) error { return c.list(out, x) })
-	case x.Version == packfile.EncodedVersion:
-		err = put(packfile.ListFile, func(out io.Writer) error {
-			z := gzip.NewWriter(out)
-			return errors.Join(c.list(z, x), z.Close())
-		})
-	}
-	// An encoded pack of many rows gets the records beside its JSON list, so that tasks can read it in pieces.
-	if err == nil && (x.Version == packfile.RecordsVersion || len(c.images) >= leastRecordRows) {
-		err = x.WriteRecords(put, c.splitRows(), summary, c.byOffset(x.Prefixes()))
-	}
-	if err != nil {
-		return err
-	}
-	return x.WriteAbout(put)
+	copiesNote, err = copies.Note(context.Background())
+	return summary, copiesNote, err
 }
+
+// addFoldersAndColumns records the folders of the splits in the header. If any row has a line number or other cells, it writes those.
+func (c packContents) addFoldersAndColumns(put packfile.PutFile, header *packfile.Header) error {
+	for k, folder := range c.set.folders() {
+		header.Folders[k] = disk.Text(folder)
+	}
+	rows := c.set.rows()
+	if !slices.ContainsFunc(rows, func(row imageRef) bool { return row.line() > 0 || row.cells() != nil }) {
+		return nil
+	}
+	return header.WriteColumns(put, rows.packRows())
+}
+
+// writeImageLists writes the files that list the images, and last packfile.AboutFile. The version decides where the images are listed:
+//
+//   - Versions 1 and 2 are raw packs, and list them in packfile.AboutFile. Version 2 adds cameras, episodes and boxes.
+//   - EncodedVersion lists them as compressed JSON in packfile.ListFile. A large pack gets the binary records too, so that tasks can
+//     read it in pieces.
+//   - RecordsVersion has only the binary records. It serves packs with rows of neither split, in parts, of several datasets, or
+//     only for embedding.
+func (c packContents) writeImageLists(put packfile.PutFile, header packfile.Header, summary RowSummary) error {
+	if header.Version < packfile.EncodedVersion {
+		return put(packfile.AboutFile, func(out io.Writer) error { return c.writeJSON(out, header) })
+	}
+	if header.Version == packfile.EncodedVersion {
+		err := put(packfile.ListFile, func(out io.Writer) error {
+			z := gzip.NewWriter(out)
+			return errors.Join(c.writeJSON(z, header), z.Close())
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if header.Version == packfile.RecordsVersion || len(c.images) >= leastRecordRows {
+		if err := header.WriteRecords(put, c.splitRows(), summary, c.byOffset(header.Prefixes())); err != nil {
+			return err
+		}
+	}
+	return header.WriteAbout(put)
+}
+
+// The format versions of raw packs whose index is JSON; see packfile.Version.
+const (
+	rawVersion          = 1
+	annotatedRawVersion = 2 // Some images have a camera, an episode or a box.
+)
 
 // header returns the index without the images. It starts from the version of an encoded pack, lowers it for a raw pack, and raises
 // it to RecordsVersion for contents that the older formats cannot describe.
 func (c packContents) header() packfile.Header {
 	set := c.set
 	x := packfile.Header{
-		Version: packfile.EncodedVersion, Name: set.Name, Digest: set.Digest(), Layout: cmp.Or(set.packedAs, set.Layout),
-		Resampling: packfile.StoreVersion, Corrections: c.corrections, Halved: set.Halved, Untrainable: !set.trainable(),
+		Version: packfile.EncodedVersion, Name: set.Name, Digest: set.Digest(), Layout: cmp.Or(set.packedLayout, set.Layout),
+		Resampling: packfile.StoreVersion, Corrections: c.corrections, Halved: set.Halved, Untrainable: !set.isTrainable(),
 		Datasets: set.datasets, Parts: c.parts, Source: c.source, Rules: packfile.Rules, Warnings: set.warnings,
-		Undrawable: packfile.UndrawableText(set.undrawable), TestRows: set.MarksTestRows(), Pattern: set.pattern,
+		Undrawable: packfile.UndrawableText(set.drawRefusal), TestRows: set.MarksTestRows(), Pattern: set.pattern,
 	}
 	if !c.Encoded {
-		d := c.of(x.Layout)
-		x.Version, x.Store, x.Decoder, x.ExifRotation, x.DecoderVersion = 1, d.Store, d.Decoder, d.ExifRotation, set.Train.decoderVersion()
-		// BlackGrounds says that a transparent image was laid over black if it would be blank on white. That does not hold for pixels
-		// that come from a raw pack of an earlier release, which used white for all.
-		from, repacked := set.Train.origin.(*rawPack)
-		x.BlackGrounds = !repacked || !from.allOnWhite
+		d := c.withDefaults(x.Layout)
+		x.Version = rawVersion
+		x.Store, x.Decoder, x.ExifRotation = d.Store, d.Decoder, d.ExifRotation
+		x.DecoderVersion = set.Train.decoderVersion()
+		x.BlackGrounds = true // Package codec lays a transparent image over black if it would be blank on white.
 		if slices.ContainsFunc(set.Train.Images, Image.annotated) || slices.ContainsFunc(set.Test.Images, Image.annotated) {
-			x.Version = 2
+			x.Version = annotatedRawVersion
 		}
 	}
 	if len(set.Rest.Images) > 0 || x.Untrainable || x.Parts != nil || x.Datasets != nil {
@@ -158,27 +181,33 @@ func (c packContents) header() packfile.Header {
 	return x
 }
 
-// list writes an index in JSON, with the images of both splits. It writes each object without its closing brace, and then streams
-// the list of images into it.
-func (c packContents) list(out io.Writer, x packfile.Header) error {
-	index, images := &indexWriter{out: out}, c.images
-	index.write("", x, true)
-	for k, s := range []*Split{c.set.Train, c.set.Test} {
-		index.write([]string{`,"Train":`, `,"Test":`}[k], packSplit{Classes: s.Classes, Validation: s.validation, QueryImages: s.QueryImages, Count: len(s.Images)}, true)
-		index.write(`,"Images":[`, nil, false)
-		for i, im := range images[:len(s.Images)] {
-			entry := packed{Image: s.Images[i], Width: int(im.Width), Height: int(im.Height), CRC: im.CRC, SHA256: hex.EncodeToString(im.SHA256[:])}
-			if c.Encoded {
-				entry.Offset, entry.Bytes = im.Offset, im.Length
-			}
-			// Every entry but the first follows a comma.
-			index.write(","[:min(i, 1)], entry, false)
+// writeJSON writes an index in JSON, with the images of both splits. It leaves each object open, and streams the list of images into it.
+func (c packContents) writeJSON(out io.Writer, header packfile.Header) error {
+	w := &indexWriter{out: out}
+	w.openObject(header)
+	w.text(`,"Train":`)
+	c.writeSplitJSON(w, c.set.Train, c.images)
+	w.text(`,"Test":`)
+	c.writeSplitJSON(w, c.set.Test, c.images[len(c.set.Train.Images):])
+	w.text("}\n")
+	return w.err
+}
+
+// writeSplitJSON writes a split as a packSplit. stored begins with the split's images.
+func (c packContents) writeSplitJSON(w *indexWriter, s *Split, stored []packfile.Stored) {
+	w.openObject(packSplit{Classes: s.Classes, Validation: s.validationClasses, QueryImages: s.QueryImages, Count: len(s.Images)})
+	w.text(`,"Images":[`)
+	for i, im := range stored[:len(s.Images)] {
+		entry := imageEntry{Image: s.Images[i], Width: int(im.Width), Height: int(im.Height), CRC: im.CRC, SHA256: hex.EncodeToString(im.SHA256[:])}
+		if c.Encoded {
+			entry.Offset, entry.Bytes = im.Offset, im.Length
 		}
-		index.write("]}", nil, false)
-		images = images[len(s.Images):]
+		if i > 0 {
+			w.text(",")
+		}
+		w.value(entry)
 	}
-	index.write("}\n", nil, false)
-	return index.err
+	w.text("]}")
 }
 
 // inText returns a copy of the split whose class names and paths are valid UTF-8, as JSON requires.

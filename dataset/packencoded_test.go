@@ -64,7 +64,7 @@ func TestOldPackHasSumsOfItsOwn(t *testing.T) {
 	s := opened(t, OpenPack, "testdata/pack-0").Train
 	old, err := s.Sum(0)
 	require.NoError(t, err)
-	s.origin.(*rawPack).first = false
+	s.origin.(*rawPack).isVersion0 = false
 	repacked, err := s.Sum(0)
 	require.NoError(t, err)
 	require.NotEqual(t, old, repacked)

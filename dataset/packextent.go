@@ -7,6 +7,6 @@ func (s *Split) Extent(i int) (offset, length int64) {
 	if p == nil {
 		return 0, 0
 	}
-	im := &p.images[s.numbers[i]]
+	im := &p.images[s.originIndices[i]]
 	return im.Offset, im.Bytes()
 }

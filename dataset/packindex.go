@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/dataset/internal/phrase"
@@ -31,18 +32,18 @@ type packSplit struct {
 	Classes     []string
 	Validation  int `json:",omitempty"` // number of validation classes, which are the last ones
 	QueryImages int
-	Count       int      `json:",omitempty"` // len(Images), for preallocation; earlier releases did not record it
-	Images      []packed `json:",omitzero"`  // stays empty in a reader, which fills images and stored
+	Count       int          `json:",omitempty"` // len(Images), for preallocation; earlier releases did not record it
+	Images      []imageEntry `json:",omitzero"`  // stays empty in a reader, which fills images and stored
 
 	images []Image
 	stored []packfile.Stored
 
-	partless, trainable int // These fields and parts are as in Split.
-	parts               []string
+	rowsWithoutPart, unlabelledForTraining int // These fields and parts are as in Split.
+	parts                                  []string
 }
 
-// packed is the entry of an image in the JSON index.
-type packed struct {
+// imageEntry is the entry of an image in the JSON index.
+type imageEntry struct {
 	Image
 	Width, Height int
 	CRC           uint32 // CRC-32C of the stored bytes
@@ -164,24 +165,26 @@ func decodeEach(d *json.Decoder, open json.Delim, next func() error) error {
 
 // decode reads a split of an index of size bytes.
 func (s *packSplit) decode(d *json.Decoder, size int64) error {
-	const shortest = 128 // lower bound of the bytes of an image's entry
-	var im packed
+	const minEntryBytes = 128 // lower bound of the bytes of an image's entry
+	const maxSide = 1 << 24
+	var im imageEntry
 	return decodeObject(d, s, map[string]func() error{"Images": func() error {
-		room := max(0, min(s.Count, int(size/shortest)))
-		s.images, s.stored = slices.Grow(s.images[:0], room), slices.Grow(s.stored[:0], room)
+		// A damaged count must not cause a huge allocation.
+		capacity := max(0, min(s.Count, int(size/minEntryBytes)))
+		s.images, s.stored = slices.Grow(s.images[:0], capacity), slices.Grow(s.stored[:0], capacity)
 		return decodeEach(d, '[', func() error {
-			im = packed{}
+			im = imageEntry{}
 			if err := d.Decode(&im); err != nil {
 				return err
 			}
-			if min(im.Width, im.Height) < 1 || max(im.Width, im.Height) > 1<<24 {
+			if min(im.Width, im.Height) < 1 || max(im.Width, im.Height) > maxSide {
 				return fmt.Errorf("image %q has %dx%d pixels", phrase.Clip(im.Path), im.Width, im.Height)
 			}
-			pixels := packfile.Stored{Offset: im.Offset, Length: max(0, im.Bytes), Width: int32(im.Width), Height: int32(im.Height), CRC: im.CRC}
+			stored := packfile.Stored{Offset: im.Offset, Length: max(0, im.Bytes), Width: int32(im.Width), Height: int32(im.Height), CRC: im.CRC}
 			if sum, err := hex.DecodeString(im.SHA256); err == nil && len(sum) == sha256.Size {
-				pixels.SHA256 = [sha256.Size]byte(sum)
+				stored.SHA256 = [sha256.Size]byte(sum)
 			}
-			s.images, s.stored = append(s.images, im.Image), append(s.stored, pixels)
+			s.images, s.stored = append(s.images, im.Image), append(s.stored, stored)
 			return nil
 		})
 	}})
@@ -193,17 +196,21 @@ type indexWriter struct {
 	err error
 }
 
-// write writes text, and then v as JSON unless it is nil. With open, the object v is left without its closing brace.
-func (w *indexWriter) write(text string, v any, open bool) {
-	var b []byte
-	if v != nil && w.err == nil {
-		b, w.err = json.Marshal(v)
+// text writes JSON text as it is.
+func (w *indexWriter) text(s string) {
+	if w.err == nil {
+		_, w.err = io.WriteString(w.out, s)
 	}
-	if w.err != nil {
-		return
-	}
-	if open {
-		b = b[:len(b)-1]
-	}
-	_, w.err = fmt.Fprintf(w.out, "%s%s", text, b)
+}
+
+// value writes v as JSON.
+func (w *indexWriter) value(v any) { w.text(w.marshal(v)) }
+
+// openObject writes the struct v as JSON without its closing brace, so that further members can follow.
+func (w *indexWriter) openObject(v any) { w.text(strings.TrimSuffix(w.marshal(v), "}")) }
+
+func (w *indexWriter) marshal(v any) string {
+	text, err := json.Marshal(v)
+	w.err = cmp.Or(w.err, err)
+	return string(text)
 }

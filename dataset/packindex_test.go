@@ -43,20 +43,22 @@ func writeBlackPack(t testing.TB, dir string, images int) {
 	for i := range split.Images {
 		split.Images[i] = Image{Path: fmt.Sprintf("products/%d/%d.jpg", i/10, i), Class: i / 10}
 	}
-	entry := packed{Width: 1, Height: 1, CRC: packfile.Checksum(make([]byte, 3)), SHA256: hexSum(nil)}
+	entry := imageEntry{Width: 1, Height: 1, CRC: packfile.Checksum(make([]byte, 3)), SHA256: hexSum(nil)}
 	require.NoError(t, writeSynced(filepath.Join(dir, packfile.AboutFile), func(out io.Writer) error {
 		index := &indexWriter{out: out}
-		index.write("", packIndex{Header: packfile.Header{Version: 1, Resampling: packfile.StoreVersion, Digest: (&Set{Train: split, Test: split}).Digest()}}, true)
+		index.openObject(packIndex{Header: packfile.Header{Version: 1, Resampling: packfile.StoreVersion, Digest: (&Set{Train: split, Test: split}).Digest()}})
 		for _, name := range []string{`,"Train":`, `,"Test":`} {
-			index.write(name, packSplit{Classes: split.Classes, Count: len(split.Images)}, true)
+			index.text(name)
+			index.openObject(packSplit{Classes: split.Classes, Count: len(split.Images)})
 			separator := `,"Images":[`
 			for _, entry.Image = range split.Images {
-				index.write(separator, entry, false)
+				index.text(separator)
+				index.value(entry)
 				separator = ","
 			}
-			index.write("]}", nil, false)
+			index.text("]}")
 		}
-		index.write("}", nil, false)
+		index.text("}")
 		return index.err
 	}))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, packfile.ImagesFile), make([]byte, 3*images), 0o644))

@@ -71,7 +71,7 @@ func TestPartsOfShardsHaveTheRowsOfOneMachine(t *testing.T) {
 			require.Equal(t, sequence(t, want), sequence(t, got), source)
 			require.Equal(t, want.Train.Images, got.Train.Images, source)
 			require.Equal(t, []any{want.Name, want.Digest(), want.Layout, want.Corrections(), want.Test.Classes},
-				[]any{got.Name, got.Digest(), got.packedAs, got.Corrections(), got.Test.Classes}, source)
+				[]any{got.Name, got.Digest(), got.packedLayout, got.Corrections(), got.Test.Classes}, source)
 		}
 		require.NoError(t, want.Close())
 	}

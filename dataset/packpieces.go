@@ -47,10 +47,11 @@ func (x *packIndex) openPieces(dir string) (Pieces, error) {
 		return nil, errors.Join(errprefix.Dataset.Errorf("open pack %s: %w", dir, err), images.Close())
 	}
 	p := &PackPieces{packIndex: x, dir: dir, pieces: pieces, images: images, imageBytes: imageBytes}
-	// The error stands unless the offsets of the header fit the file. The summary lies before the first piece.
-	err = p.damaged(errors.New("it is not that of " + packfile.AboutFile))
+	// The offsets of the header must fit the file. The summary lies before the first piece.
 	if x.Pieces[0] > 0 && slices.IsSorted(x.Pieces) && x.Pieces[p.Len()] == size {
 		err = p.decode(0, x.Pieces[0], p.decodeSummary)
+	} else {
+		err = p.damaged(errors.New("it is not that of " + packfile.AboutFile))
 	}
 	if err != nil {
 		return nil, errors.Join(err, p.Close())
@@ -89,9 +90,9 @@ func (p *PackPieces) decodeSummary(r *record.Reader) {
 }
 
 // Read returns a piece as the test split of a set, which must not be closed, and the index of each row in the whole dataset.
-func (p *PackPieces) Read(piece int) (set *Set, places []int, err error) {
-	err = p.decode(p.Pieces[piece], p.Pieces[piece+1], func(r *record.Reader) { set, places = p.decodePiece(r) })
-	return set, places, err
+func (p *PackPieces) Read(piece int) (set *Set, rowIndices []int, err error) {
+	err = p.decode(p.Pieces[piece], p.Pieces[piece+1], func(r *record.Reader) { set, rowIndices = p.decodePiece(r) })
+	return set, rowIndices, err
 }
 
 // decodePiece reads the records of one piece, and returns the results of Read. A fault in the records is recorded in r.
@@ -101,14 +102,14 @@ func (p *PackPieces) decodePiece(r *record.Reader) (*Set, []int) {
 	empty := Split{Root: p.dir, origin: p.source(images), decoder: decoder{delivery: p.delivery()}}
 	s := empty
 	count := r.UpTo(packfile.MostRowsPerPart)
-	places := make([]int, count)
+	rowIndices := make([]int, count)
 	s.Images = make([]Image, count)
 	s.Classes = make([]string, count) // Each row has its own entry.
 	s.parts = make([]string, count)
-	s.numbers = span(count)
+	s.originIndices = span(count)
 	images.images = make([]packfile.Stored, count)
 	for i := 0; i < count && r.OK(); i++ {
-		places[i] = r.UpTo(p.summary.Rows - 1)
+		rowIndices[i] = r.UpTo(p.summary.Rows - 1)
 		name := r.Text()
 		s.Classes[i] = r.Text()
 		s.parts[i] = r.Text()
@@ -122,5 +123,5 @@ func (p *PackPieces) decodePiece(r *record.Reader) (*Set, []int) {
 	}
 	decodeColumns(r, []*Split{&s})
 	s.lines = nil // The rows stay in the order of their images.
-	return &Set{Name: p.Name, Root: p.dir, Layout: LayoutPack, Halved: p.Halved, packedAs: p.Layout, pattern: p.Pattern, Train: &empty, Test: &s}, places
+	return &Set{Name: p.Name, Root: p.dir, Layout: LayoutPack, Halved: p.Halved, packedLayout: p.Layout, pattern: p.Pattern, Train: &empty, Test: &s}, rowIndices
 }

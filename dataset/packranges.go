@@ -18,9 +18,8 @@ import (
 // writeInRanges writes a pack whose parts are ranges of its rows. Every task has opened the set. A part is here one file of the
 // pack, and a task one of the processes that write them. trainable is false for a pack that can only be embedded.
 func (c packContents) writeInRanges(ctx context.Context, dir string) (trainable bool, err error) {
-	// order has the indices of all rows as they are stored: in storageOrder, unless their source is read faster in another order.
-	all, byClass := c.set.rows(), c.storageOrder()
-	order := pick(byClass, slices.Concat(pass(pick(all, byClass)).batches()...)) // Parquet files keep their own order.
+	all := c.set.rows()
+	order := c.rangeOrder(all)
 	ranges := slices.Collect(slices.Chunk(order, packfile.RowsPerPart(len(order))))
 	id, present, err := c.identify(ctx, pick(all, order))
 	if err != nil {
@@ -38,46 +37,56 @@ func (c packContents) writeInRanges(ctx context.Context, dir string) (trainable 
 		x := &packfile.PartIndex{Images: w.images, Bytes: w.size}
 		return x, appendThumbnails(x, out, w.thumbnails)
 	}
-	index := func(parts []*packfile.PartIndex) (packContents, error) {
-		c := c
-		c.images = make([]packfile.Stored, len(all))
-		for k, x := range parts {
-			if len(x.Images) != len(ranges[k]) {
-				return c, fmt.Errorf("part %d has %d of %d images; delete it, and repeat the command", k, len(x.Images), len(ranges[k]))
-			}
-			for i, row := range ranges[k] {
-				c.images[row] = x.Images[i]
-			}
-		}
-		c.corrections = c.set.Corrections()
-		// A finished part records only that an image is unusable, and not why. Had this command met the image, it would have failed then.
-		return c, c.checkUsable(func(int) error { return errors.New("an earlier command has skipped it") })
-	}
+	index := func(parts []*packfile.PartIndex) (packContents, error) { return c.withImagesOf(parts, ranges) }
 	finish := func(ctx context.Context, finished packfile.FinishedParts) error {
 		return indexParts(ctx, finished, index)
 	}
-	return partedPack{parts: len(ranges), id: id, options: c.describeRows(), write: write, finish: finish}.do(ctx, dir, c.PackOptions)
+	return partedPack{parts: len(ranges), id: id, options: c.hashOfRows(), write: write, finish: finish}.do(ctx, dir, c.PackOptions)
+}
+
+// rangeOrder returns the indices of all rows in the order in which the parts store them. That is storageOrder, unless the source is
+// read faster in another order, as Parquet files are.
+func (c packContents) rangeOrder(all pass) []int {
+	byClass := c.storageOrder()
+	readingOrder := slices.Concat(pass(pick(all, byClass)).batches()...)
+	return pick(byClass, readingOrder)
+}
+
+// withImagesOf returns the contents with the images that the finished parts have stored. ranges has the rows of each part.
+func (c packContents) withImagesOf(parts []*packfile.PartIndex, ranges [][]int) (packContents, error) {
+	c.images = make([]packfile.Stored, c.set.countRows())
+	for k, x := range parts {
+		if len(x.Images) != len(ranges[k]) {
+			return c, fmt.Errorf("part %d has %d of %d images; delete it, and repeat the command", k, len(x.Images), len(ranges[k]))
+		}
+		for i, row := range ranges[k] {
+			c.images[row] = x.Images[i]
+		}
+	}
+	c.corrections = c.set.Corrections()
+	// A finished part records only that an image is unusable, and not why. Had this command met the image, it would have failed then.
+	return c, c.checkUsable(func(int) error { return errors.New("an earlier command has skipped it") })
 }
 
 // identify returns a hash of everything that determines the stored bytes of the rows, and which rows have their files. It reads no
 // image: a file counts as unchanged while its size and modification time are the same.
 func (c packContents) identify(ctx context.Context, rows pass) (id string, present []bool, err error) {
 	present = make([]bool, len(rows))
-	marks := make([][sha256.Size]byte, len(rows))
-	found := progress.Begin(ctx, "files found", len(rows))
+	rowHashes := make([][sha256.Size]byte, len(rows))
+	countFound := progress.Begin(ctx, "files found", len(rows))
 	err = parallel.Each(ctx, statWorkers, len(rows), func(k int) error {
-		defer found(1)
+		defer countFound(1)
 		im, version := rows[k].image(), rows[k].version()
 		present[k] = version != ""
-		marks[k] = sha256.Sum256(fmt.Append(nil, im.Path, im.Box, version))
+		rowHashes[k] = sha256.Sum256(fmt.Append(nil, im.Path, im.Box, version))
 		return nil
 	})
 	h := sha256.New()
 	if !c.Encoded {
 		fmt.Fprintln(h, c.set.Train.decoder.delivery, packfile.StoreVersion)
 	}
-	for _, mark := range marks {
-		h.Write(mark[:])
+	for _, rowHash := range rowHashes {
+		h.Write(rowHash[:])
 	}
 	return fmt.Sprintf("rows %x", h.Sum(nil)), present, err
 }
@@ -98,8 +107,8 @@ func (r imageRef) version() string {
 	return fmt.Sprint(info.Size(), info.ModTime().UnixNano())
 }
 
-// describeRows returns a hash of what the index says of the rows.
-func (c packContents) describeRows() string {
+// hashOfRows returns a hash of what the index says of the rows.
+func (c packContents) hashOfRows() string {
 	h := sha256.New()
 	fmt.Fprintln(h, c.set.Halved, c.set.refusal != nil)
 	// The records are hashed with empty entries for the stored images, which are not known yet. c is a copy.

@@ -19,8 +19,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
-// readRecords calls decode on a records file of a pack. Unless sum is empty, the file must have that SHA-256.
-func readRecords(dir, name, sum string, decode func(*record.Reader)) error {
+// readRecords calls decode on a records file of a pack. Unless wantSHA256 is empty, the file must have that hash.
+func readRecords(dir, name, wantSHA256 string, decode func(*record.Reader)) error {
 	src, size, err := openSource(dir, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s is missing; copy the whole folder of the pack", name)
@@ -31,13 +31,13 @@ func readRecords(dir, name, sum string, decode func(*record.Reader)) error {
 	defer src.Close() //nolint:errcheck // nothing was written
 	hash := sha256.New()
 	in := &failingReader{Reader: progress.Reading(io.NewSectionReader(src, 0, size), name, size)}
-	if sum != "" {
+	if wantSHA256 != "" {
 		in.Reader = io.TeeReader(in.Reader, hash)
 	}
 	r := record.NewReader(bufio.NewReaderSize(in, int(min(size, 4<<20))))
 	decode(r)
 	err = r.Close()
-	if err == nil && sum != "" && sum != hex.EncodeToString(hash.Sum(nil)) {
+	if err == nil && wantSHA256 != "" && wantSHA256 != hex.EncodeToString(hash.Sum(nil)) {
 		err = errors.New("it belongs to another pack")
 	}
 	// in.err is an error of the disk or the network. It takes precedence, because it makes an intact file look damaged.
@@ -49,19 +49,19 @@ func readRecords(dir, name, sum string, decode func(*record.Reader)) error {
 
 // decodeRecords reads packfile.RecordsFile: for each of the three splits its classes, its counts, and then its images.
 func (x *packIndex) decodeRecords(r *record.Reader) {
-	// A damaged count must not cause a huge allocation. So the lists grow by at most room images, or by 256 times the number of
+	// A damaged count must not cause a huge allocation. So the lists grow by at most minGrowth images, or by 256 times the number of
 	// images read so far if that is more.
-	const room = 1 << 12
+	const minGrowth = 1 << 12
 	for _, s := range []*packSplit{&x.Train, &x.Test, &x.rest} {
 		*s = packSplit{Classes: r.Texts(), Count: r.UpTo(packfile.MaxImages)}
 		// UpTo reads a number, and fails r if it exceeds the limit. See Split for the meaning of these counts.
 		s.Validation = r.UpTo(len(s.Classes))
 		s.QueryImages = r.UpTo(s.Count)
-		s.partless = r.UpTo(s.Count)
-		s.trainable = r.UpTo(s.Count)
+		s.rowsWithoutPart = r.UpTo(s.Count)
+		s.unlabelledForTraining = r.UpTo(s.Count)
 		for i := 0; i < s.Count && r.OK(); i++ {
 			if i == cap(s.images) {
-				more := min(s.Count-i, max(room, 256*i))
+				more := min(s.Count-i, max(minGrowth, 256*i))
 				s.images, s.stored = slices.Grow(s.images, more), slices.Grow(s.stored, more)
 			}
 			im := Image(packfile.DecodeImage(r))
@@ -69,12 +69,12 @@ func (x *packIndex) decodeRecords(r *record.Reader) {
 			if s == &x.rest {
 				s.parts = append(s.parts, r.Text())
 			}
-			pixels := packfile.DecodeStored(r)
-			if min(pixels.Width, pixels.Height) < 1 {
+			stored := packfile.DecodeStored(r)
+			if min(stored.Width, stored.Height) < 1 {
 				r.Fail(fmt.Errorf("image %q has no pixels", phrase.Clip(im.Path)))
 			}
 			s.images = append(s.images, im)
-			s.stored = append(s.stored, pixels)
+			s.stored = append(s.stored, stored)
 		}
 	}
 }
@@ -113,14 +113,14 @@ func decodeColumns(r *record.Reader, splits []*Split) {
 // RestDigest returns a hash of the rows and columns that Digest leaves out: the images of neither split, such as those without a
 // label, and the other columns of a table. It reads those images. It returns "" if the set has no such rows or columns.
 func (s *Set) RestDigest() (string, error) {
-	set, err := s.whole()
+	set, err := s.withAllRows()
 	if err != nil || !set.exceedsSplits() {
 		return "", err
 	}
 	h := sha256.New()
 	rest := pass(everyImage(set.Rest).inOrder())
-	// The window prefetches ahead of the position that Reach reports. true asks for the hashes alone.
-	ahead := rest.window(span(len(rest)), true)
+	// The window prefetches ahead of the position that Reach reports.
+	ahead := rest.window(span(len(rest)), wantHash)
 	defer ahead.Close()
 	for k, row := range rest {
 		ahead.Reach(k)
@@ -128,7 +128,7 @@ func (s *Set) RestDigest() (string, error) {
 		im := row.image()
 		fmt.Fprintf(h, "%d %q %q %q %v %x\n", row.index, disk.Text(im.Path), row.label(), set.Part(row.split, row.index), im.Box, sum)
 	}
-	fmt.Fprintln(h, set.Rest.trainable, set.folders())
+	fmt.Fprintln(h, set.Rest.unlabelledForTraining, set.folders())
 	err = packfile.EncodeColumns(h, set.rows().packRows())
 	return hex.EncodeToString(h.Sum(nil)[:8]), err
 }

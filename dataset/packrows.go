@@ -14,12 +14,14 @@ func (r imageRef) packRow() packfile.Row {
 	return packfile.Row{Image: packfile.Image(r.image()), Part: element(r.split.parts, r.index), Line: r.line()}
 }
 
+// withCells is packRow with the cells.
 func (r imageRef) withCells() packfile.Row {
 	row := r.packRow()
 	row.Cells = packfile.EncodeCells(r.cells())
 	return row
 }
 
+// packRows yields the rows with their cells, in the form that package packfile encodes.
 func (p pass) packRows() iter.Seq[packfile.Row] {
 	return mapped(slices.Values(p), imageRef.withCells)
 }
@@ -37,7 +39,7 @@ func (s *Split) splitRows(images []packfile.Stored) packfile.SplitRows {
 	}
 	return packfile.SplitRows{
 		Classes: slices.Values(s.Classes), Rows: rows, ClassCount: len(s.Classes), RowCount: len(s.Images),
-		Validation: s.validation, Queries: s.QueryImages, Partless: s.partless, Trainable: s.trainable,
+		Validation: s.validationClasses, Queries: s.QueryImages, Partless: s.rowsWithoutPart, Trainable: s.unlabelledForTraining,
 	}
 }
 
@@ -78,6 +80,7 @@ func (c packContents) byOffset(folders [3]string) iter.Seq[packfile.Row] {
 	})
 }
 
+// mapped yields the result of convert for each value.
 func mapped[From, To any](values iter.Seq[From], convert func(From) To) iter.Seq[To] {
 	return func(yield func(To) bool) {
 		values(func(value From) bool { return yield(convert(value)) })

@@ -44,7 +44,7 @@ func mergesLikeTheReference(t *testing.T, source string, skipBroken bool) bool {
 				return r.indexListings(ctx, f, told, finished)
 			}
 			m, err := f.Prepare(ctx, finished, false)
-			entangled = err == nil && m.Entangled != ""
+			entangled = err == nil && m.WhyNotMerged != ""
 			return r.mergeShards(ctx, f, told, finished)
 		}
 		_, err := p.do(t.Context(), pack, opt)

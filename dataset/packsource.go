@@ -17,7 +17,7 @@ import (
 // packFile reads one file of a pack: a local file, or an object in a store, of which this machine caches parts.
 type packFile = vfs.LargeFile
 
-// openSource opens one file of the pack in dir.
+// openSource opens the file with a name in the pack at dir, which is on a disk or in a bucket.
 func openSource(dir, name string) (src packFile, size int64, err error) {
 	return vfs.OpenLarge(context.Background(), dir, name)
 }
@@ -50,19 +50,19 @@ func (s *Set) LimitCache(bytes int64) {
 // first, so the images are read again for the upload, and only the index and any spool are written to this machine.
 // A spool is a temporary file of the stored images, for a source that is slow to read in the order of the pack.
 func packToStore(ctx context.Context, address string, w *packWriter) (err error) {
-	to, err := bucket.Open(ctx, address)
+	store, err := bucket.Open(ctx, address)
 	if err != nil {
 		return err
 	}
-	defer to.Close() //nolint:errcheck // everything is written by then
-	empty := func() error {
-		files, err := to.List(ctx, "")
+	defer store.Close() //nolint:errcheck // everything is written by then
+	checkEmpty := func() error {
+		files, err := store.List(ctx, "")
 		if err == nil && len(files) > 0 {
 			err = errprefix.Dataset.Errorf("pack: %s already exists; remove it or give another folder", address)
 		}
 		return err
 	}
-	if err := empty(); err != nil {
+	if err := checkEmpty(); err != nil {
 		return err
 	}
 	folder, err := scratch.NewFolder(scratch.Cache())
@@ -76,16 +76,16 @@ func packToStore(ctx context.Context, address string, w *packWriter) (err error)
 	if err := w.write(ctx, io.Discard, temp); err != nil {
 		return err
 	}
-	if err := empty(); err != nil { // another command may have been faster
+	if err := checkEmpty(); err != nil { // another command may have been faster
 		return err
 	}
 	// This releases all prefetches that the upload leaves behind.
-	defer w.keepNewest(0)
-	if err := to.PutFrom(ctx, packfile.ImagesFile, w, w.size); err != nil {
+	defer w.keepNewestPrefetches(0)
+	if err := store.PutFrom(ctx, packfile.ImagesFile, w, w.size); err != nil {
 		return err
 	}
 	for _, name := range w.indexFiles {
-		if err := to.Put(ctx, name, filepath.Join(temp, name)); err != nil {
+		if err := store.Put(ctx, name, filepath.Join(temp, name)); err != nil {
 			return err
 		}
 	}
@@ -100,69 +100,71 @@ func (w *packWriter) ReadAt(dst []byte, offset int64) (n int, err error) {
 			return n, io.EOF
 		}
 		// w.order lists the images by ascending offset, so this finds the one that holds the byte at.
-		place := sort.Search(len(w.order), func(k int) bool { return w.images[w.order[k]].Offset > at }) - 1
-		image := w.order[place]
-		if at == w.images[image].Offset {
-			w.prefetchAfter(place)
+		position := sort.Search(len(w.order), func(k int) bool { return w.images[w.order[k]].Offset > at }) - 1
+		row := w.order[position]
+		if at == w.images[row].Offset {
+			w.prefetchAfter(position)
 		}
-		data, err := w.reload(image)
+		data, err := w.reload(row)
 		if err != nil {
 			return n, err
 		}
-		n += copy(dst[n:], data[at-w.images[image].Offset:])
+		n += copy(dst[n:], data[at-w.images[row].Offset:])
 	}
 	return n, nil
 }
 
-// prefetchAfter prefetches the next images for an upload stream that has reached the given index of w.order.
-func (w *packWriter) prefetchAfter(place int) {
-	// At every 32nd image, the next 32 are prefetched. An upload has several streams, and each leaves its last list unfinished,
-	// so only the newest mostLists lists are kept.
-	const images, mostLists = 32, 16
-	if place%images != 0 || w.spool != nil {
+// prefetchAfter prefetches the next images for an upload stream that has reached the given position in w.order.
+func (w *packWriter) prefetchAfter(position int) {
+	// At every 32nd image, the next 32 are prefetched. An upload has several streams, and each leaves its last prefetch unfinished,
+	// so only the newest ones are kept.
+	const images, maxPrefetches = 32, 16
+	if position%images != 0 || w.spool != nil {
 		return
 	}
-	release := pass(pick(w.rows, w.order[place+1:min(place+1+images, len(w.order))])).prefetch(false)
-	w.keepNewest(mostLists, release)
+	nextRows := w.order[position+1 : min(position+1+images, len(w.order))]
+	release := pass(pick(w.rows, nextRows)).prefetch(wantBytes)
+	w.keepNewestPrefetches(maxPrefetches, release)
 }
 
-// keepNewest records the release functions of further prefetches, and calls all but the newest ones, whose number is given.
-func (w *packWriter) keepNewest(newest int, added ...func()) {
-	w.announcing.Lock()
-	defer w.announcing.Unlock()
+// keepNewestPrefetches records the release functions of further prefetches, and then releases all but the newest n prefetches.
+func (w *packWriter) keepNewestPrefetches(n int, added ...func()) {
+	w.releasesMu.Lock()
+	defer w.releasesMu.Unlock()
 	w.releases = append(w.releases, added...)
-	for len(w.releases) > newest {
+	for len(w.releases) > n {
 		w.releases[0]()
 		w.releases = w.releases[1:]
 	}
 }
 
 // reload returns the stored bytes of an image. It keeps the last few, since each stream of an upload reads an image piece by piece.
-func (w *packWriter) reload(image int) (data []byte, err error) {
+func (w *packWriter) reload(row int) (data []byte, err error) {
 	for k := range w.recent {
-		if r := w.recent[k].Load(); r != nil && r.image == image {
+		if r := w.recent[k].Load(); r != nil && r.row == row {
 			return r.data, nil
 		}
 	}
-	s, i := w.rows[image].split, w.rows[image].index
+	s, i := w.rows[row].split, w.rows[row].index
 	// The bytes come from the spool if there is one, from the file for an encoded pack, and by decoding again for a raw pack.
 	switch {
 	case w.spool != nil:
-		data, err = w.fetch(image)
+		data, err = w.fetch(row)
 	case w.Encoded:
 		data, err = s.source().read(s, i)
 	default:
-		data, _, err = w.load(image)
+		data, _, err = w.load(row)
 	}
-	if err != nil || !w.images[image].Matches(data) {
+	if err != nil || !w.images[row].Matches(data) {
 		return nil, cmp.Or(err, errprefix.Dataset.Errorf("%s has changed while it was packed; repeat the command", s.File(i)))
 	}
-	w.recent[w.reloads.Add(1)%uint32(len(w.recent))].Store(&reloaded{image, data})
+	slot := w.reloads.Add(1) % uint32(len(w.recent))
+	w.recent[slot].Store(&recentImage{row, data})
 	return data, nil
 }
 
-// reloaded has the stored bytes of an image that reload has read recently.
-type reloaded struct {
-	image int
-	data  []byte
+// recentImage has the stored bytes of an image that reload has read recently.
+type recentImage struct {
+	row  int
+	data []byte
 }

@@ -30,11 +30,12 @@ func (w *packWriter) fillSpool(ctx context.Context, dir string) (err error) {
 	}
 	w.spool = &spool{file: file, offsets: make([]int64, len(images))}
 	var end atomic.Int64
-	return images.readEach(ctx, w.threads(), false, func(image int) error {
+	return images.readEach(ctx, w.threads(), wantBytes, func(image int) error {
 		data, entry, err := w.load(image)
 		if err != nil {
 			return err
 		}
+		// Each image reserves the next bytes of the file.
 		offset := end.Add(entry.Bytes()) - entry.Bytes()
 		w.images[image] = entry
 		w.spool.offsets[image] = offset

@@ -20,40 +20,40 @@ func appendThumbnails(x *packfile.PartIndex, out io.Writer, all []packfile.Thumb
 	return err
 }
 
-// readThumbnails sets found[k] to the thumbnail of images[k] if the pack has one, and calls done for each thumbnail that it finds.
+// readThumbnails sets thumbnails[k] to the thumbnail of images[k] if the pack has one, and calls done for each thumbnail that it finds.
 // A thumbnail is a tiny copy of an image, which serves to find near-duplicates. A pack in parts has them at the end of each part,
 // and any other pack in packfile.ThumbnailsFile.
-func (p *pack) readThumbnails(ctx context.Context, images pass, found []thumbnail.Thumbnail, done func()) error {
-	// The parts are read as one joined file, and ends has the offset at which each ends.
-	ends := slices.Clone(p.parts)
-	for k := 1; k < len(ends); k++ {
-		ends[k] += ends[k-1]
+func (p *pack) readThumbnails(ctx context.Context, images pass, thumbnails []thumbnail.Thumbnail, done func()) error {
+	// The parts are read as one joined file, and partEnds has the offset at which each ends.
+	partEnds := slices.Clone(p.parts)
+	for k := 1; k < len(partEnds); k++ {
+		partEnds[k] += partEnds[k-1]
 	}
-	// wanted maps, for each part, the key of a thumbnail to the indices of the images that need it. The extra map gets all images
+	// indicesByKey maps, for each part, the key of a thumbnail to the indices of the images that need it. The extra map gets all images
 	// of a pack without parts.
-	wanted := make([]map[packfile.ThumbnailKey][]int, len(ends)+1)
+	indicesByKey := make([]map[packfile.ThumbnailKey][]int, len(partEnds)+1)
 	for k, im := range images {
-		stored := p.images[im.split.numbers[im.index]]
-		part, _ := slices.BinarySearch(ends, stored.Offset+1)
-		if wanted[part] == nil {
-			wanted[part] = map[packfile.ThumbnailKey][]int{}
+		stored := p.images[im.split.originIndices[im.index]]
+		part, _ := slices.BinarySearch(partEnds, stored.Offset+1)
+		if indicesByKey[part] == nil {
+			indicesByKey[part] = map[packfile.ThumbnailKey][]int{}
 		}
 		key := packfile.KeyOf(stored.SHA256, im.image().Box)
-		wanted[part][key] = append(wanted[part][key], k)
+		indicesByKey[part][key] = append(indicesByKey[part][key], k)
 	}
-	return parallel.Each(ctx, hashers, len(wanted), func(part int) (err error) {
+	return parallel.Each(ctx, hashers, len(indicesByKey), func(part int) (err error) {
 		take := func(t *packfile.Thumbnail) {
-			for _, k := range wanted[part][t.Key] {
-				found[k] = t.Pixels
+			for _, k := range indicesByKey[part][t.Key] {
+				thumbnails[k] = t.Pixels
 				done()
 			}
-			delete(wanted[part], t.Key)
+			delete(indicesByKey[part], t.Key)
 		}
 		dir := images[0].split.Root
 		switch {
-		case wanted[part] == nil:
-		case part < len(ends):
-			err = packfile.ReadThumbnails(io.NewSectionReader(p, ends[part]-p.parts[part], p.parts[part]), take)
+		case indicesByKey[part] == nil: // No image of this part is wanted.
+		case part < len(partEnds):
+			err = packfile.ReadThumbnails(io.NewSectionReader(p, partEnds[part]-p.parts[part], p.parts[part]), take)
 		default:
 			err = readThumbnailsFile(dir, take)
 		}

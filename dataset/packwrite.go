@@ -105,7 +105,7 @@ func (opt PackOptions) contents(set *Set) (packContents, error) {
 	}
 	set, err := set.With(opt.delivery())
 	if err == nil {
-		set, err = set.whole()
+		set, err = set.withAllRows()
 	}
 	if err != nil {
 		return packContents{}, err
@@ -122,10 +122,12 @@ func (c packContents) writeWhole(ctx context.Context, dir string) error {
 	if bucket.Is(dir) {
 		return packToStore(ctx, dir, w)
 	}
-	if entries, err := os.ReadDir(dir); err == nil && len(entries) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
+	entries, err := os.ReadDir(dir)
+	isFree := err == nil && len(entries) == 0 || errors.Is(err, fs.ErrNotExist)
+	if !isFree {
 		return errprefix.Dataset.Errorf("pack: %s already exists; remove it or give another folder", dir)
 	}
-	err := listing.WriteFolder(dir, func(temp string) error {
+	err = listing.WriteFolder(dir, func(temp string) error {
 		err := writeSynced(filepath.Join(temp, packfile.ImagesFile), func(out io.Writer) error { return w.write(ctx, out, temp) })
 		return cmp.Or(err, w.spool.remove(), disk.Sync(temp))
 	})
@@ -151,15 +153,15 @@ type packWriter struct {
 	size  int64
 	spool *spool // spool is nil if the images are read from the set as they are needed.
 
-	progress sync.Mutex // progress guards loaded and the calls of Progress.
-	loaded   int
+	progressMu   sync.Mutex // progressMu guards loadedImages and the calls of Progress.
+	loadedImages int
 
 	// recent is a ring of the images that an upload has read last, and reloads is its position; see reload.
-	recent  [16]atomic.Pointer[reloaded]
+	recent  [16]atomic.Pointer[recentImage]
 	reloads atomic.Uint32
 
-	// announcing guards releases, the functions that release the prefetches of an upload.
-	announcing sync.Mutex
+	// releasesMu guards releases, the functions that release the prefetches of an upload.
+	releasesMu sync.Mutex
 	releases   []func()
 }
 
@@ -169,10 +171,10 @@ func newPackWriter(c packContents, rows pass) *packWriter {
 }
 
 // load returns the bytes that are stored for an image, and its entry without the offset. Both are empty if the image is left out.
-func (w *packWriter) load(image int) ([]byte, packfile.Stored, error) {
-	s, i := w.rows[image].split, w.rows[image].index
-	img, data, thumb, err := w.decode(image)
-	if errors.Is(err, fs.ErrNotExist) && element(w.present, image) {
+func (w *packWriter) load(row int) ([]byte, packfile.Stored, error) {
+	s, i := w.rows[row].split, w.rows[row].index
+	img, data, thumb, err := w.decode(row)
+	if errors.Is(err, fs.ErrNotExist) && element(w.present, row) {
 		return nil, packfile.Stored{}, fmt.Errorf("%s has vanished since the command began; check that this machine still has the data, and repeat it", s.File(i))
 	}
 	// A missing or broken image is left out if no run would use it, or if SkipBroken is set.
@@ -183,8 +185,8 @@ func (w *packWriter) load(image int) ([]byte, packfile.Stored, error) {
 		return nil, packfile.Stored{}, err
 	}
 	im := packfile.Stored{Width: int32(img.Rect.Dx()), Height: int32(img.Rect.Dy()), Length: int32(len(data)), SHA256: sha256.Sum256(data)}
-	if !w.hasThumbnail(image) {
-		w.thumbnails[image] = packfile.Thumbnail{Key: packfile.KeyOf(im.SHA256, s.Images[i].Box), Pixels: thumb}
+	if !w.hasThumbnail(row) {
+		w.thumbnails[row] = packfile.Thumbnail{Key: packfile.KeyOf(im.SHA256, s.Images[i].Box), Pixels: thumb}
 	}
 	if !w.Encoded {
 		// A raw pack stores the pixels. A Length of 0 says that their size follows from the width and height.
@@ -223,20 +225,20 @@ func (w *packWriter) decode(row int) (img *image.RGBA, data []byte, t thumbnail.
 
 // countLoaded reports that another image has been loaded.
 func (w *packWriter) countLoaded() {
-	w.progress.Lock()
-	defer w.progress.Unlock()
-	w.loaded++
+	w.progressMu.Lock()
+	defer w.progressMu.Unlock()
+	w.loadedImages++
 	if w.Progress != nil {
-		w.Progress(w.loaded, len(w.images))
+		w.Progress(w.loadedImages, len(w.images))
 	}
 }
 
 // fetch returns the bytes that are stored for an image, from the spool or else by loading it.
-func (w *packWriter) fetch(image int) (data []byte, err error) {
+func (w *packWriter) fetch(row int) (data []byte, err error) {
 	if w.spool != nil {
-		return w.spool.read(image, w.images[image].Bytes())
+		return w.spool.read(row, w.images[row].Bytes())
 	}
-	data, w.images[image], err = w.load(image)
+	data, w.images[row], err = w.load(row)
 	if err == nil {
 		w.countLoaded()
 	}
@@ -273,54 +275,73 @@ func (c packContents) storageOrder() []int {
 	var order []int
 	for _, s := range c.set.splits() {
 		first := len(order)
-		own := span(len(s.Images))
+		inSplit := span(len(s.Images))
 		if c.Encoded {
-			slices.SortStableFunc(own, func(a, b int) int { return s.Images[a].Class - s.Images[b].Class })
+			slices.SortStableFunc(inSplit, func(a, b int) int { return s.Images[a].Class - s.Images[b].Class })
 		}
-		for _, i := range own {
+		for _, i := range inSplit {
 			order = append(order, first+i)
 		}
 	}
 	return order
 }
 
-// store writes the images of the rows to out, in the given order.
+// imagesPerThread is the number of images that each thread loads before they are written. That is few enough for the memory, and
+// keeps all threads busy.
+const imagesPerThread = 8
+
+// store writes the images of the rows to out, in the given order. It loads a chunk of them in parallel, and then writes that.
 func (w *packWriter) store(ctx context.Context, out io.Writer, order []int) error {
 	threads := w.threads()
-	data := make([][]byte, 8*threads)      // A chunk is small enough for the memory, and keeps all threads busy.
-	boxed := map[[sha256.Size]byte]int64{} // offset of each stored file that has boxes, by its hash
-	chunks := slices.Collect(slices.Chunk(order, len(data)))
-	// The window prefetches ahead of the position that Reach reports. false asks for the bytes, and not only the hashes.
-	ahead := w.rows.window(order, false)
+	chunkSize := imagesPerThread * threads
+	data := make([][]byte, chunkSize)
+	boxedFiles := fileOffsets{}
+	// The window prefetches ahead of the position that Reach reports.
+	ahead := w.rows.window(order, wantBytes)
 	defer ahead.Close()
-	for n, part := range chunks {
-		err := parallel.Each(ctx, threads, len(part), func(k int) (err error) {
+	for start := 0; start < len(order); start += chunkSize {
+		chunk := order[start:min(start+chunkSize, len(order))]
+		err := parallel.Each(ctx, threads, len(chunk), func(k int) (err error) {
 			if w.spool == nil {
-				ahead.Reach(n*len(data) + k)
+				ahead.Reach(start + k)
 			}
-			data[k], err = w.fetch(part[k])
+			data[k], err = w.fetch(chunk[k])
 			return err
 		})
-		for k := 0; k < len(part) && err == nil; k++ {
-			im, shared := &w.images[part[k]], false
-			// The image is unusable, and is left out.
-			if im.Width == 0 {
-				continue
-			}
-			// Several boxes of one file share its bytes in an encoded pack, so the file is written only for the first.
-			if im.Offset, shared = boxed[im.SHA256]; !shared {
-				im.Offset, w.size, w.order = w.size, w.size+im.Bytes(), append(w.order, part[k])
-				_, err = out.Write(data[k])
-			}
-			if w.Encoded && !w.rows[part[k]].image().Box.Empty() {
-				boxed[im.SHA256] = im.Offset
-			}
-		}
 		if err != nil {
 			return err
 		}
+		for k, row := range chunk {
+			if err := w.appendImage(out, row, data[k], boxedFiles); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
+}
+
+// fileOffsets has the offsets of some stored files, by their SHA-256.
+type fileOffsets map[[sha256.Size]byte]int64
+
+// appendImage writes the bytes of a row after those written so far, and sets the row's offset. In an encoded pack, the boxes of one
+// file share its bytes, so the file is written only for the first. boxedFiles records such files.
+func (w *packWriter) appendImage(out io.Writer, row int, data []byte, boxedFiles fileOffsets) error {
+	im := &w.images[row]
+	if im.Width == 0 {
+		return nil // The image is unusable, and is left out.
+	}
+	if offset, isStored := boxedFiles[im.SHA256]; isStored {
+		im.Offset = offset
+		return nil
+	}
+	im.Offset = w.size
+	w.size += im.Bytes()
+	w.order = append(w.order, row)
+	if w.Encoded && !w.rows[row].image().Box.Empty() {
+		boxedFiles[im.SHA256] = im.Offset
+	}
+	_, err := out.Write(data)
+	return err
 }
 
 // writeSynced creates a file and syncs it to the disk, so that it survives a power cut.

@@ -44,6 +44,7 @@ func (r Reading) OpenPieces(ctx context.Context, path string) (Pieces, error) {
 		return x.openPieces(path)
 	case bucket.Is(path) && !errors.Is(err, fs.ErrNotExist):
 		return nil, errprefix.Dataset.Errorf("open pack %s: %w", path, err)
+	// The user has asked for a pack, so OpenImages reports that it is none.
 	case r.Layout == LayoutPack:
 		return nil, nil
 	}

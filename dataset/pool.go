@@ -11,10 +11,10 @@ import (
 // Pool returns the images of both splits as one split, training images first. Classes with the same CanonicalLabel are merged.
 // Broken images are left out as in a test split. For a set from Divide or HoldOut, it returns the pool of the original set.
 func (s *Set) Pool() *Split {
-	if s.from != nil {
-		return s.from.Pool()
+	if s.parent != nil {
+		return s.parent.Pool()
 	}
-	pool := &Split{Root: s.Train.Root, origin: s.Train.origin, numbers: slices.Concat(s.Train.numbers, s.Test.numbers), decoder: s.Train.decoder}
+	pool := &Split{Root: s.Train.Root, origin: s.Train.origin, originIndices: slices.Concat(s.Train.originIndices, s.Test.originIndices), decoder: s.Train.decoder}
 	pool.Images = slices.Grow(pool.Images, len(s.Train.Images)+len(s.Test.Images))
 	if s.Train.Root != s.Test.Root {
 		pool.Root = s.Root
@@ -22,30 +22,46 @@ func (s *Set) Pool() *Split {
 	if s.Train.standIn != nil {
 		pool.standIn = &standIns{blank: true}
 	}
-	numbers := map[string]int{}
+	classByName := map[string]int{} // class in the pool of each canonical name
 	for _, split := range []*Split{s.Train, s.Test} {
-		classes := make([]int, len(split.Classes))
-		for c, name := range split.Classes {
-			n, ok := numbers[rows.Canonical(name)]
-			if !ok {
-				n, pool.Classes = len(pool.Classes), append(pool.Classes, name)
-				numbers[rows.Canonical(name)] = n
-			}
-			classes[c] = n
-		}
-		// below is the split's folder relative to the pool's root, which prefixes its paths. Rel cannot fail: both paths are absolute,
-		// or both are relative.
-		below, _ := filepath.Rel(pool.Root, split.Root)
-		// Only splits that address their images by number, as those of a pack do, can have the same paths. They get train or test instead.
-		if split.numbers != nil {
-			below = map[bool]string{true: rows.PartTrain, false: rows.PartTest}[split == s.Train]
-		}
+		poolClasses := pool.mergeClasses(split.Classes, classByName)
+		prefix := s.poolPrefix(pool.Root, split)
 		for _, im := range split.Images {
-			im.Class, im.Path = classes[im.Class], path.Join(filepath.ToSlash(below), im.Path)
+			im.Class = poolClasses[im.Class]
+			im.Path = path.Join(prefix, im.Path)
 			pool.Images = append(pool.Images, im)
 		}
 	}
 	return pool
+}
+
+// mergeClasses adds those names to the split's classes that classByName lacks, and returns the class of each name.
+func (s *Split) mergeClasses(names []string, classByName map[string]int) []int {
+	classes := make([]int, len(names))
+	for k, name := range names {
+		canonical := rows.Canonical(name)
+		class, exists := classByName[canonical]
+		if !exists {
+			class = len(s.Classes)
+			s.Classes = append(s.Classes, name)
+			classByName[canonical] = class
+		}
+		classes[k] = class
+	}
+	return classes
+}
+
+// poolPrefix returns the folder that precedes the paths of Train or Test in a pool with the given root.
+func (s *Set) poolPrefix(poolRoot string, split *Split) string {
+	if split.originIndices == nil {
+		folder, _ := filepath.Rel(poolRoot, split.Root) // Both paths are absolute, or both are relative.
+		return filepath.ToSlash(folder)
+	}
+	// The splits of a pack have one root and can have the same paths, so their names keep them apart.
+	if split == s.Train {
+		return rows.PartTrain
+	}
+	return rows.PartTest
 }
 
 // Select returns a split of the images with the given indices, in that order, and of their classes. It has no queries.
@@ -54,55 +70,61 @@ func (s *Split) Select(images []int) *Split {
 	if s.standIn != nil {
 		out.standIn = &standIns{seed: s.standIn.seed, blank: s.standIn.blank}
 	}
-	out.Images, out.places = slices.Grow(out.Images, len(images)), slices.Grow(out.places, len(images))
-	kept, number := make([]bool, len(s.Classes)), make([]int, len(s.Classes))
+	out.Images = slices.Grow(out.Images, len(images))
+	out.poolIndices = slices.Grow(out.poolIndices, len(images))
+	isKept, newClass := make([]bool, len(s.Classes)), make([]int, len(s.Classes))
 	for _, i := range images {
 		if class := s.Images[i].Class; class != noClass {
-			kept[class] = true
+			isKept[class] = true
 		}
 	}
 	for class, name := range s.Classes {
-		number[class] = len(out.Classes)
-		if kept[class] {
+		newClass[class] = len(out.Classes)
+		if isKept[class] {
 			out.Classes = append(out.Classes, name)
 		}
 	}
 	for _, i := range images {
 		im := s.Images[i]
 		if im.Class != noClass {
-			im.Class = number[im.Class]
+			im.Class = newClass[im.Class]
 		}
-		out.Images, out.places = append(out.Images, im), append(out.places, s.place(i))
-		if s.numbers != nil {
-			out.numbers = append(out.numbers, s.numbers[i])
+		out.Images = append(out.Images, im)
+		out.poolIndices = append(out.poolIndices, s.poolIndex(i))
+		if s.originIndices != nil {
+			out.originIndices = append(out.originIndices, s.originIndices[i])
 		}
 	}
 	return out
 }
 
-// place returns the index in the pool of image i. s is a pool, a training split, or a selection from one of these.
-func (s *Split) place(i int) int {
-	if s.places != nil {
-		return s.places[i]
+// poolIndex returns the index in the pool of image i. s is a pool, a training split, or a selection from one of these.
+func (s *Split) poolIndex(i int) int {
+	if s.poolIndices != nil {
+		return s.poolIndices[i]
 	}
 	return i
 }
 
 // Place returns the index in Pool of image i of Train or Test.
 func (s *Set) Place(split *Split, i int) int {
-	if split == s.Test && s.from == nil {
+	if split == s.Test && s.parent == nil {
 		return len(s.Train.Images) + i
 	}
-	return split.place(i)
+	return split.poolIndex(i)
 }
 
 // Divide returns a set with other splits, which were selected from the pool of s. The result shares the files of s, and its Close
 // closes them. If s replaces broken images, so does the result: Divide copies train for that, but changes test in place.
 func (s *Set) Divide(train, test *Split) *Set {
-	out, own := *s, *train
-	out.from, out.Train, out.Test, out.Halved, out.pooled = s, &own, test, false, true
+	out := *s
+	out.parent = s
+	out.Train, out.Test = new(*train), test
+	out.Halved = false
+	out.hasPoolPaths = true
 	if s.Train.standIn != nil {
-		own.standIn, test.standIn = &standIns{seed: s.Train.standIn.seed}, &standIns{blank: true}
+		out.Train.standIn = &standIns{seed: s.Train.standIn.seed}
+		out.Test.standIn = &standIns{blank: true}
 	}
 	return &out
 }
@@ -112,15 +134,18 @@ func (s *Set) Divide(train, test *Split) *Set {
 func (s *Set) WithSplits(train, test *Split, validation int) *Set {
 	out := *s
 	out.Train, out.Test, out.Rest = new(*train), new(*test), nil
-	out.Train.places, out.Test.places = nil, nil
-	out.Train.validation = validation
+	out.Train.poolIndices, out.Test.poolIndices = nil, nil
+	out.Train.validationClasses = validation
 	return &out
 }
 
 // WithoutNotes returns the set without the notes and doubts from its opening, for a caller that has given it other splits.
 func (s *Set) WithoutNotes() *Set {
 	out := *s
-	out.notes, out.census, out.undrawable, out.unlabelled = nil, census{}, nil, unlabelledRows{}
+	out.notes = nil
+	out.census = census{}
+	out.drawRefusal = nil
+	out.unlabelled = unlabelledRows{}
 	return &out
 }
 

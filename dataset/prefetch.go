@@ -11,15 +11,23 @@ import (
 	"github.com/metrixml/metrix/internal/storage/prefetch"
 )
 
-// wanted is a request for an image: for its bytes, or with onlySum for its hash alone.
-type wanted struct {
+// readGoal says what a reader needs of an image. A file whose hash is known need not be read for wantHash.
+type readGoal bool
+
+const (
+	wantBytes readGoal = false
+	wantHash  readGoal = true
+)
+
+// readRequest is a request for an image.
+type readRequest struct {
 	imageRef
-	onlySum bool
+	goal readGoal
 }
 
-// fetched is the result of reading an image from storage. For a pack, only data is set.
+// readResult is the result of reading an image from storage. For a pack, only data is set.
 // The table of file hashes remembers the hash of each file that was read, so that an unchanged file need not be read for it again.
-type fetched struct {
+type readResult struct {
 	data []byte
 	// mark is the metadata of the file after the read. A member of an archive has a mark only if it is watched or hashed.
 	mark listing.Mark
@@ -30,7 +38,7 @@ type fetched struct {
 }
 
 // prefetcher reads the images of one source ahead.
-type prefetcher = prefetch.Pool[wanted, fetched]
+type prefetcher = prefetch.Pool[readRequest, readResult]
 
 // alwaysFits is the memory check for a read that is not a prefetch. It accepts every size.
 func alwaysFits(int64) bool { return true }
@@ -38,17 +46,21 @@ func alwaysFits(int64) bool { return true }
 // Prefetch announces that some images will be read soon, once for each time that they are listed. Sum counts as a read, except in
 // a pack. If the storage is slow, Prefetch begins to read many images at a time, within a memory limit. release frees the images
 // that were not used.
-func (s *Split) Prefetch(images []int) (release func()) { return s.passOver(images).prefetch(false) }
+func (s *Split) Prefetch(images []int) (release func()) {
+	return s.passOver(images).prefetch(wantBytes)
+}
 
 // PrefetchSums is Prefetch for images of which only Sum is needed. It reads no image whose hash is known.
-func (s *Split) PrefetchSums(images []int) (release func()) { return s.passOver(images).prefetch(true) }
+func (s *Split) PrefetchSums(images []int) (release func()) {
+	return s.passOver(images).prefetch(wantHash)
+}
 
 // Ahead prefetches the images that list returns, for a caller that will use them all and so needs no release.
 func (s *Split) Ahead(list func() []int) { s.Prefetch(list()) }
 
 // Prefetch is Split.Prefetch for the images that are not in the cache.
 func (c *Cache) Prefetch(images []int) (release func()) {
-	return slices.DeleteFunc(c.split.passOver(images), func(im imageRef) bool { return c.images[im.index].Load() != nil }).prefetch(false)
+	return slices.DeleteFunc(c.split.passOver(images), func(im imageRef) bool { return c.images[im.index].Load() != nil }).prefetch(wantBytes)
 }
 
 // passOver returns the pass over the images with the given indices. It skips indices that are out of range.
@@ -63,31 +75,31 @@ func (s *Split) passOver(images []int) pass {
 }
 
 // prefetch announces the images to their sources, of which a combined set has several.
-func (p pass) prefetch(onlySums bool) (release func()) {
+func (p pass) prefetch(goal readGoal) (release func()) {
 	spans := map[*bucket.Reader][]bucket.Span{}
-	images := map[*prefetcher][]wanted{}
+	requests := map[*prefetcher][]readRequest{}
 	for _, row := range p {
 		// A row of a combined set refers to an image of one of the original sets.
 		row = row.original()
-		packed, remote := row.split.pack(), row.split.remote()
+		pack, remote := row.split.pack(), row.split.remote()
 		tree, _ := row.split.origin.(fileTree)
 		switch {
 		// Plain files and archives have a prefetcher in their tree. The cases below concern packs.
 		case tree.ahead != nil:
-			images[tree.ahead] = append(images[tree.ahead], wanted{row, onlySums})
-		case onlySums: // The index of a pack has the hashes.
+			requests[tree.ahead] = append(requests[tree.ahead], readRequest{row, goal})
+		case goal == wantHash: // The index of a pack has the hashes.
 		case remote != nil: // A bucket joins neighbouring images into one request.
-			im := &packed.images[row.split.numbers[row.index]]
+			im := &pack.images[row.split.originIndices[row.index]]
 			spans[remote] = append(spans[remote], bucket.Span{Offset: im.Offset, Length: im.Bytes(), Valid: im.Matches})
-		case packed != nil:
-			images[packed.ahead] = append(images[packed.ahead], wanted{imageRef: row})
+		case pack != nil:
+			requests[pack.ahead] = append(requests[pack.ahead], readRequest{imageRef: row})
 		}
 	}
 	for remote, list := range spans {
 		remote.Ahead(list)
 	}
 	var releases []func()
-	for pool, list := range images {
+	for pool, list := range requests {
 		releases = append(releases, pool.Announce(list))
 	}
 	return func() {
@@ -98,15 +110,15 @@ func (p pass) prefetch(onlySums bool) (release func()) {
 }
 
 // window returns a sliding window that prefetches the images at the given indices of p, in that order.
-func (p pass) window(places []int, onlySums bool) *prefetch.Window {
-	return prefetch.NewWindow(len(places), func(lo, hi int) func() { return pass(pick(p, places[lo:hi])).prefetch(onlySums) })
+func (p pass) window(indices []int, goal readGoal) *prefetch.Window {
+	return prefetch.NewWindow(len(indices), func(lo, hi int) func() { return pass(pick(p, indices[lo:hi])).prefetch(goal) })
 }
 
 // readEach is like each, but prefetches, for a visit that reads its image once or needs only its hash. The number of threads does
 // not limit the reads in flight.
-func (p pass) readEach(ctx context.Context, threads int, onlySums bool, visit func(k int) error) error {
+func (p pass) readEach(ctx context.Context, threads int, goal readGoal, visit func(k int) error) error {
 	for _, batch := range p.batches() {
-		ahead := p.window(batch, onlySums)
+		ahead := p.window(batch, goal)
 		err := parallel.Each(ctx, threads, len(batch), func(n int) error {
 			ahead.Reach(n)
 			return visit(batch[n])

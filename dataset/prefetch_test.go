@@ -112,7 +112,7 @@ func TestAPrefetchedFileIsJudgedAsItWasRead(t *testing.T) {
 		_, err = s.Decode(1)
 		require.NoError(t, err, "a failed prefetch is repeated")
 
-		file, err := s.origin.(fileTree).fetch(wanted{imageRef: imageRef{s, 2}}, func(size int64) bool {
+		file, err := s.origin.(fileTree).fetch(readRequest{imageRef: imageRef{s, 2}}, func(size int64) bool {
 			return os.Truncate(s.File(2), size+1) == nil // The file is open by now.
 		})
 		require.NoError(t, err)

@@ -74,15 +74,15 @@ func (p Published) Differences(set *Set) []string {
 	}
 	compare("train", Count{len(set.Train.Images), len(set.Train.Classes)}, p.Train)
 	query, gallery := set.Test.queryCounts()
-	divided := query != nil
-	switch published := p.Query != (Count{}); {
-	case published && divided:
+	hasGallery, shouldHaveGallery := query != nil, p.Query != (Count{})
+	switch {
+	case shouldHaveGallery && hasGallery:
 		compare("query", *query, p.Query)
 		compare("gallery", *gallery, p.Gallery)
 		return out
-	case published:
+	case shouldHaveGallery:
 		out = append(out, fmt.Sprintf("the test split has no queries and gallery, unlike %s; open it with layout %s", p.Name, p.Layout))
-	case divided:
+	case hasGallery:
 		out = append(out, fmt.Sprintf("the test split has queries and a gallery, unlike %s", p.Name))
 	}
 	compare("test", Count{len(set.Test.Images), len(set.Test.Classes)}, p.Test)
@@ -90,7 +90,7 @@ func (p Published) Differences(set *Set) []string {
 }
 
 // IsBenchmark reports whether the set, or the source of a pack, has the layout of a benchmark. Its test classes must then be unseen.
-func (s *Set) IsBenchmark() bool { return IsBenchmark(cmp.Or(s.packedAs, s.Layout)) }
+func (s *Set) IsBenchmark() bool { return IsBenchmark(cmp.Or(s.packedLayout, s.Layout)) }
 
 // IsPublished reports whether a layout is that of a published dataset, which is scored as its authors have split it.
 func IsPublished(layout string) bool {
@@ -98,10 +98,10 @@ func IsPublished(layout string) bool {
 }
 
 // IsPublished reports whether the set, or the source of a pack, has the layout of a published dataset.
-func (s *Set) IsPublished() bool { return IsPublished(cmp.Or(s.packedAs, s.Layout)) }
+func (s *Set) IsPublished() bool { return IsPublished(cmp.Or(s.packedLayout, s.Layout)) }
 
-// leak returns a note on the classes that a benchmark has in both splits, or "" if there are none.
-func (s *Set) leak() string {
+// leakNote returns a note on the classes that a benchmark has in both splits, or "" if there are none.
+func (s *Set) leakNote() string {
 	if !s.IsBenchmark() || len(s.ClassesInBoth()) == 0 {
 		return ""
 	}

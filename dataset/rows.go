@@ -10,25 +10,25 @@ import (
 )
 
 // Each row of a set is an image of Train, Test or Rest, with its class, its part, its line in the table and its other cells.
-// Whatever copies or checks a set calls Set.whole, and goes through Set.rows.
+// Whatever copies or checks a set calls Set.withAllRows, and goes through Set.rows.
 
-// whole returns the set with all its rows and columns. Its Rest is not nil. It shares the files of s, and reads no image.
+// withAllRows returns the set with all its rows and columns. Its Rest is not nil. It shares the files of s, and reads no image.
 // A set that was divided has only the images of its splits.
-func (s *Set) whole() (*Set, error) {
+func (s *Set) withAllRows() (*Set, error) {
 	out, train, test := *s, *s.Train, *s.Test
 	out.Train = &train
 	out.Test = &test
-	// The rows of neither split are in Rest after OpenImages, and in aside after Open. s.from is set if s was derived from another
-	// set. The stored cells then do not fit its splits, and are not loaded.
+	// The rows of neither split are in Rest after OpenImages, and in asideRows after Open. The stored cells do not fit the splits of a
+	// set that was derived from a parent, and are not loaded for it.
 	rest := s.Rest
-	if s.from == nil {
-		rest = cmp.Or(rest, s.aside)
+	if s.parent == nil {
+		rest = cmp.Or(rest, s.asideRows)
 	} else {
 		out.readCells = nil
 	}
-	own := *cmp.Or(rest, &Split{Root: train.Root, origin: train.origin})
-	own.decoder = train.decoder
-	out.Rest = &own
+	restCopy := *cmp.Or(rest, &Split{Root: train.Root, origin: train.origin})
+	restCopy.decoder = train.decoder
+	out.Rest = &restCopy
 	return &out, out.loadCells()
 }
 
@@ -75,7 +75,7 @@ func element[T any](list []T, i int) (value T) {
 // It is nil for other sets.
 func (s *Set) Order() []int {
 	// The lines are unknown for a derived set, for one whose cells have not been loaded yet, and for one without a table or shards.
-	if s.from != nil || s.readCells != nil || !slices.ContainsFunc(s.splits(), func(split *Split) bool { return split.lines != nil }) {
+	if s.parent != nil || s.readCells != nil || !slices.ContainsFunc(s.splits(), func(split *Split) bool { return split.lines != nil }) {
 		return nil
 	}
 	return s.byLine()
@@ -86,7 +86,8 @@ func (s *Set) byLine() []int {
 	all := s.rows()
 	order := span(len(all))
 	slices.SortStableFunc(order, func(a, b int) int {
-		return cmp.Compare(uint(all[a].line()-1), uint(all[b].line()-1)) // Rows without a line come last.
+		// The line 0 wraps around to the largest number, so rows without a line come last.
+		return cmp.Compare(uint(all[a].line()-1), uint(all[b].line()-1))
 	})
 	return slices.CompactFunc(order, func(a, b int) bool {
 		return s.datasets != nil && all[a].line() == all[b].line() && all[a].image() == all[b].image()
@@ -102,49 +103,52 @@ func span(n int) []int {
 	return numbers
 }
 
-// trainable reports whether Open could have returned a set: it has both splits, and each of their images has a label and a part.
-func (s *Set) trainable() bool {
+// isTrainable reports whether Open could have returned a set: it has both splits, and each of their images has a label and a part.
+func (s *Set) isTrainable() bool {
 	for _, split := range []*Split{s.Train, s.Test} {
-		if len(split.Images) <= split.QueryImages || split.partless > 0 || slices.Contains(split.Classes, "") {
+		if len(split.Images) <= split.QueryImages || split.rowsWithoutPart > 0 || slices.Contains(split.Classes, "") {
 			return false
 		}
 	}
 	return s.refusal == nil
 }
 
-// only returns a split of the images with the ascending indices kept. Unlike Select, it keeps their cells, lines and parts, and
+// keepRows returns a split of the images with the ascending indices kept. Unlike Select, it keeps their cells, lines and parts, and
 // the counts of queries and validation classes. Classes that have no image left are dropped.
-func (s *Split) only(kept []int) *Split {
+func (s *Split) keepRows(kept []int) *Split {
 	out := s.Select(kept)
-	out.places = nil
+	out.poolIndices = nil
 	out.cells, out.lines, out.parts = pick(s.cells, kept), pick(s.lines, kept), pick(s.parts, kept)
-	// below counts the kept images whose old index is less than end.
-	below := func(end int) int {
+	// countKeptBefore counts the kept images whose old index is less than end.
+	countKeptBefore := func(end int) int {
 		n, _ := slices.BinarySearch(kept, end)
 		return n
 	}
-	out.QueryImages = below(s.QueryImages)
-	out.trainable = below(s.trainable)
-	out.partless = len(kept) - below(len(s.Images)-s.partless)
+	out.QueryImages = countKeptBefore(s.QueryImages)
+	out.unlabelledForTraining = countKeptBefore(s.unlabelledForTraining)
+	out.rowsWithoutPart = len(kept) - countKeptBefore(len(s.Images)-s.rowsWithoutPart)
 	// The validation classes are the last ones, so their number follows from the lowest that is left.
 	for k, i := range kept {
 		if s.validates(s.Images[i].Class) {
-			out.validation = max(out.validation, len(out.Classes)-out.Images[k].Class)
+			out.validationClasses = max(out.validationClasses, len(out.Classes)-out.Images[k].Class)
 		}
 	}
 	return out
 }
 
 // pick returns the elements of list at the given indices, or nil if list is nil.
-func pick[T any](list []T, places []int) (picked []T) {
-	for k := 0; list != nil && k < len(places); k++ {
-		picked = append(picked, element(list, places[k]))
+func pick[T any](list []T, indices []int) (picked []T) {
+	if list == nil {
+		return nil
+	}
+	for _, i := range indices {
+		picked = append(picked, element(list, i))
 	}
 	return picked
 }
 
 // folders returns the root folders of Train, Test and Rest, relative to the deepest folder that holds all three and the set's root.
-func (s *Set) folders() (below [3]string) {
+func (s *Set) folders() (relative [3]string) {
 	if s.Layout == LayoutPack {
 		return s.packedFolders
 	}
@@ -156,9 +160,9 @@ func (s *Set) folders() (below [3]string) {
 	// This rewrites the paths in items to be relative to their common folder.
 	s.tree.CommonFolder(items, "/")
 	for k, it := range items[1:] {
-		below[k] = filepath.ToSlash(filepath.Dir(it.Path))
+		relative[k] = filepath.ToSlash(filepath.Dir(it.Path))
 	}
-	return below
+	return relative
 }
 
 // Columns returns the text of image i in the other columns of its table, by their names: all columns but those of the path, the label,

@@ -163,7 +163,7 @@ func foundRows(t *testing.T, data string) (rows map[string]string, paths []strin
 // training is what a run depends on, with the unlabelled images that are intact.
 func training(t *testing.T, data string) []string {
 	set := opened(t, Reading{}.Open, data).WithUnlabelled()
-	lines := []string{fmt.Sprint(set.Halved, set.Train.validation, set.Train.Classes, set.Test.Classes)}
+	lines := []string{fmt.Sprint(set.Halved, set.Train.validationClasses, set.Train.Classes, set.Test.Classes)}
 	for _, row := range everyImage(set.Train, set.Test) {
 		img, err := row.split.Decode(row.index)
 		if !Unusable(err) {
@@ -334,7 +334,7 @@ func FuzzPackRecords(f *testing.F) {
 		if err != nil {
 			return
 		}
-		set.Rest = set.aside
+		set.Rest = set.asideRows
 		decodeColumns(stream(t, columns), set.splits())
 		require.Len(t, set.Order(), len(set.rows()))
 		for _, row := range set.rows() {

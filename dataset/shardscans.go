@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/metrixml/metrix/dataset/internal/layouts"
 	"github.com/metrixml/metrix/dataset/internal/listing"
 	"github.com/metrixml/metrix/dataset/internal/packfile"
 	"github.com/metrixml/metrix/internal/message/errprefix"
@@ -45,7 +46,7 @@ type Scanned struct {
 type ScanVisitor func(images *Set, out io.Writer) (faults map[int]error, err error)
 
 // ErrWhole says that shards must be opened as a whole, because their pixels depend on their rows: on bounding boxes, or on the layout.
-// Its message ends with its code, since it reaches other tasks as text.
+// Its message ends with its code, since it reaches other tasks as text. The caller then opens the shards whole, and shows no error.
 var ErrWhole = errors.New(event.Event{Code: event.WholeShards, Text: "the shards must be opened as a whole"}.Tagged())
 
 // scannedImages is the number of images that a visitor gets at a time, which keeps several GPUs busy.
@@ -54,7 +55,7 @@ const scannedImages = 4096
 func (s *ShardPieces) Len() int { return len(s.Shards) }
 
 func (s *ShardPieces) Digest() string {
-	return fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, s.Shards, s.Notes, s.Others)))
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, s.Shards, s.LabelFiles, s.OtherArchives)))
 }
 
 // Scan reads a shard once, and writes its scan to f: what visit makes of the images, then a listing, and then the parsed rows.
@@ -63,21 +64,7 @@ func (s *ShardPieces) Scan(ctx context.Context, shard int, f *os.File, visit Sca
 		written := &packfile.CountingWriter{}
 		out := io.MultiWriter(file, written)
 		x, err := packfile.ScanShard(ctx, s.Place, s.Shards[shard], shard, scannedImages, func(x *packfile.PartIndex, names []string, files [][]byte) error {
-			held := &heldFiles{files: files, sums: make([][sha256.Size]byte, len(files))}
-			parallel.For(runtime.GOMAXPROCS(0), len(files), func(_, i int) { held.sums[i] = sha256.Sum256(files[i]) })
-			images := &Split{Root: s.Address, Classes: []string{""}, origin: held}
-			for i, name := range names {
-				// An image without a name is called by its number in the shard.
-				images.Images = append(images.Images, Image{Path: s.Shards[shard].Name + "/" + cmp.Or(name, strconv.Itoa(len(x.Images)+i))})
-			}
-			faults, err := visit(&Set{Root: s.Address, Layout: LayoutTable, Train: &Split{Root: s.Address, origin: held}, Test: images}, out)
-			for i, sum := range held.sums {
-				if faults[i] != nil {
-					x.Faults[len(x.Images)] = faults[i].Error()
-				}
-				x.Images = append(x.Images, packfile.Stored{SHA256: sum})
-			}
-			return err
+			return s.visitBatch(shard, x, names, files, out, visit)
 		})
 		if err != nil {
 			return nil, err
@@ -92,16 +79,35 @@ func (s *ShardPieces) Scan(ctx context.Context, shard int, f *os.File, visit Sca
 	})
 }
 
+// visitBatch passes some image files of a shard to visit, which writes to out. It adds their hashes and faults to the index x.
+func (s *ShardPieces) visitBatch(shard int, x *packfile.PartIndex, names []string, files [][]byte, out io.Writer, visit ScanVisitor) error {
+	source := &memorySource{files: files, hashes: make([][sha256.Size]byte, len(files))}
+	parallel.For(runtime.GOMAXPROCS(0), len(files), func(_, i int) { source.hashes[i] = sha256.Sum256(files[i]) })
+	images := &Split{Root: s.Address, Classes: []string{""}, origin: source}
+	for i, name := range names {
+		// An image without a name is called by its number in the shard.
+		name = cmp.Or(name, strconv.Itoa(len(x.Images)+i))
+		images.Images = append(images.Images, Image{Path: s.Shards[shard].Name + "/" + name})
+	}
+	faults, err := visit(&Set{Root: s.Address, Layout: LayoutTable, Train: &Split{Root: s.Address, origin: source}, Test: images}, out)
+	for i, hash := range source.hashes {
+		if faults[i] != nil {
+			x.Faults[len(x.Images)] = faults[i].Error()
+		}
+		x.Images = append(x.Images, packfile.Stored{SHA256: hash})
+	}
+	return err
+}
+
 // Open returns the dataset of all scans.
 func (s *ShardPieces) Open(ctx context.Context, folder *parts.Folder, scans *parts.Manifest) (out Scanned, err error) {
 	finished := packfile.FinishedParts{Folder: folder, Names: scans.Parts}
-	// true plans the merge of the rows for an index of embeddings, and not for a pack.
-	m, err := s.Prepare(ctx, finished, true)
+	m, err := s.Prepare(ctx, finished, layouts.ForIndex)
 	if err != nil {
 		return out, s.Explain(err)
 	}
-	// Entangled gives the reason why the rows of one shard depend on other shards. All rows are then held in memory.
-	if m.Entangled != "" {
+	// If the rows of one shard depend on other shards, all rows are held in memory.
+	if m.WhyNotMerged != "" {
 		out.Set, out.Written, err = s.openWhole(ctx, finished)
 		return out, err
 	}
@@ -124,8 +130,8 @@ func (s *ShardPieces) Open(ctx context.Context, folder *parts.Folder, scans *par
 // readLines is Scanned.Read.
 func (s *ShardPieces) readLines(ctx context.Context, lines *packfile.Lines, first, end int) (*Set, error) {
 	root := filepath.Join(listing.Absolute(lines.Root), lines.Folder)
-	held := &heldFiles{faults: map[int]error{}}
-	test := &Split{Root: root, origin: held}
+	source := &memorySource{faults: map[int]error{}}
+	test := &Split{Root: root, origin: source}
 	err := lines.Read(ctx, first, end, func(line packfile.Line) {
 		i := len(test.Images)
 		test.Images = append(test.Images, Image(packfile.ImageOf(line.Row, i)))
@@ -133,14 +139,14 @@ func (s *ShardPieces) readLines(ctx context.Context, lines *packfile.Lines, firs
 		test.parts = append(test.parts, line.Part)
 		test.cells = append(test.cells, line.Cells)
 		test.lines = append(test.lines, line.Line)
-		held.sums = append(held.sums, line.SHA256)
+		source.hashes = append(source.hashes, line.SHA256)
 		if line.Fault != "" {
-			held.faults[i] = errors.New(line.Fault)
+			source.faults[i] = errors.New(line.Fault)
 		}
 	})
 	set := &Set{
 		Name: lines.Name, Root: root, Layout: lines.Layout, Halved: lines.Assignment.Halved, Unread: lines.Unread,
-		Train: &Split{Root: root, origin: held}, Test: test, notes: lines.Remarks(), forEmbedding: true,
+		Train: &Split{Root: root, origin: source}, Test: test, notes: lines.Remarks(), forEmbedding: true,
 	}
 	return s.withAddresses(set), err
 }
@@ -148,11 +154,11 @@ func (s *ShardPieces) readLines(ctx context.Context, lines *packfile.Lines, firs
 // withAddresses replaces the internal path of the shards with the address that the user gave, in the set's roots and notes.
 func (s *ShardPieces) withAddresses(set *Set) *Set {
 	for _, split := range set.splits() {
-		split.Root = s.Told(split.Root)
+		split.Root = s.WithAddress(split.Root)
 	}
-	set.Root = s.Told(set.Root)
+	set.Root = s.WithAddress(set.Root)
 	for i, note := range set.notes {
-		set.notes[i].Text = s.Told(note.Text)
+		set.notes[i].Text = s.WithAddress(note.Text)
 	}
 	return set
 }
@@ -170,56 +176,56 @@ func (s *ShardPieces) openWhole(ctx context.Context, finished packfile.FinishedP
 	defer set.tree.Close()
 	auto := Delivery{ExifRotation: RotationAuto}
 	// The scans delivered whole images, rotated as those of a table are. They are of no use if the layout or a box asks for other pixels.
-	if auto.of(set.Layout) != auto.of(LayoutTable) || slices.ContainsFunc(set.rows(), func(r imageRef) bool { return !r.image().Box.Empty() }) {
+	if auto.withDefaults(set.Layout) != auto.withDefaults(LayoutTable) || slices.ContainsFunc(set.rows(), func(r imageRef) bool { return !r.image().Box.Empty() }) {
 		return nil, nil, ErrWhole
 	}
 	for _, split := range set.splits() {
-		split.origin = sumsOf(split, scans)
+		split.origin = hashesOf(split, scans)
 	}
 	return s.withAddresses(set), written, nil
 }
 
-// sumsOf returns a source with the content hashes and faults of a split's images. It follows their references into the scans.
-func sumsOf(s *Split, scans []*packfile.PartIndex) *heldFiles {
-	held := &heldFiles{sums: make([][sha256.Size]byte, len(s.Images)), faults: map[int]error{}}
+// hashesOf returns a source with the content hashes and faults of a split's images. It follows their references into the scans.
+func hashesOf(s *Split, scans []*packfile.PartIndex) *memorySource {
+	source := &memorySource{hashes: make([][sha256.Size]byte, len(s.Images)), faults: map[int]error{}}
 	for i := range s.Images {
 		im, err := imageRef{s, i}.follow(scans)
 		if err != nil {
-			held.faults[i] = err
+			source.faults[i] = err
 		}
-		held.sums[i] = im.SHA256
+		source.hashes[i] = im.SHA256
 	}
-	return held
+	return source
 }
 
-// heldFiles is the source of one split whose files, or only their hashes, are in memory.
-type heldFiles struct {
+// memorySource is the source of one split whose files, or only their hashes, are in memory.
+type memorySource struct {
 	files  [][]byte
-	sums   [][sha256.Size]byte
+	hashes [][sha256.Size]byte
 	faults map[int]error
 }
 
-func (h *heldFiles) read(s *Split, i int) ([]byte, error) {
+func (h *memorySource) read(s *Split, i int) ([]byte, error) {
 	if h.files == nil {
 		return nil, errprefix.Dataset.Errorf("the scan of its shard has nothing for %s; repeat the command with another --out", s.File(i))
 	}
 	return slices.Clone(h.files[i]), nil
 }
 
-func (h *heldFiles) sum(s *Split, i int) ([sha256.Size]byte, error) {
+func (h *memorySource) sum(s *Split, i int) ([sha256.Size]byte, error) {
 	if fault := h.faults[i]; fault != nil {
-		return h.sums[i], &FileError{File: s.Root + "/" + s.Images[i].Path, Broken: true, Err: fault}
+		return h.hashes[i], &FileError{File: s.Root + "/" + s.Images[i].Path, Broken: true, Err: fault}
 	}
-	return h.sums[i], nil
+	return h.hashes[i], nil
 }
 
-func (h *heldFiles) size(_ *Split, i int) int64 { return int64(len(element(h.files, i))) }
+func (h *memorySource) size(_ *Split, i int) int64 { return int64(len(element(h.files, i))) }
 
-func (h *heldFiles) header(_ *Split, i int) (string, image.Point) {
+func (h *memorySource) header(_ *Split, i int) (string, image.Point) {
 	return readHeader(bytes.NewReader(element(h.files, i)))
 }
 
-func (*heldFiles) Close() error { return nil }
+func (*memorySource) Close() error { return nil }
 
 // openCopies is OpenImages for shards in a bucket, which it copies to this machine if they fit its cache.
 func (r Reading) openCopies(ctx context.Context, address string) (*Set, error) {
@@ -228,7 +234,7 @@ func (r Reading) openCopies(ctx context.Context, address string) (*Set, error) {
 		return nil, cmp.Or(err, errprefix.Dataset.Errorf("%s holds no shards in the layout %q", address, r.Layout))
 	}
 	defer f.Close()
-	copies, err := f.CopyToCache(ctx, slices.Concat(f.Shards, f.Notes), f.Others)
+	copies, err := f.CopyToCache(ctx, slices.Concat(f.Shards, f.LabelFiles), f.OtherArchives)
 	if err != nil {
 		return nil, errprefix.Dataset.Errorf("%w", err)
 	}

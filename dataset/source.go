@@ -63,7 +63,7 @@ func (t fileTree) Close() error {
 func (t fileTree) size(s *Split, i int) int64 { return t.fileSize(s.File(i)) }
 
 func (t fileTree) read(s *Split, i int) ([]byte, error) {
-	file, err := t.load(wanted{imageRef: imageRef{s, i}})
+	file, err := t.load(readRequest{imageRef: imageRef{s, i}})
 	return file.data, err
 }
 
@@ -74,7 +74,7 @@ func (t fileTree) sum(s *Split, i int) ([sha256.Size]byte, error) {
 
 // hash is like sum, but also returns the mark of the file: its size, times and inode, which show whether it has changed.
 func (t fileTree) hash(s *Split, i int) ([sha256.Size]byte, listing.Mark, error) {
-	file, err := t.load(wanted{imageRef{s, i}, true})
+	file, err := t.load(readRequest{imageRef{s, i}, wantHash})
 	if file.entry != nil {
 		return file.entry.Hash, file.mark, nil
 	}
@@ -82,11 +82,11 @@ func (t fileTree) hash(s *Split, i int) ([sha256.Size]byte, listing.Mark, error)
 }
 
 // load returns a file as it was prefetched, or else fetches it. It adds the file to the table of hashes.
-func (t fileTree) load(w wanted) (file fetched, err error) {
+func (t fileTree) load(w readRequest) (file readResult, err error) {
 	file, found := t.ahead.Take(w)
-	if !found && w.onlySum {
+	if !found && w.goal == wantHash {
 		// A file that was prefetched whole gives its hash too.
-		file, found = t.ahead.Take(wanted{imageRef: w.imageRef})
+		file, found = t.ahead.Take(readRequest{imageRef: w.imageRef})
 	}
 	if !found {
 		file, err = t.fetch(w, alwaysFits)
@@ -103,23 +103,23 @@ func (t fileTree) load(w wanted) (file fetched, err error) {
 
 // fetch does all the I/O that an image needs. It leaves hashing and decoding to its consumer. fits reports whether there is memory
 // for that many bytes, which limits prefetching.
-func (t fileTree) fetch(w wanted, fits func(bytes int64) bool) (fetched, error) {
+func (t fileTree) fetch(w readRequest, fits func(bytes int64) bool) (readResult, error) {
 	name := w.split.File(w.index)
 	table, key, mark := t.tableOf(name)
 	if table != nil {
 		entry, known := table.Get(key)
 		// The table can answer in two ways: with the hash alone, or with contents that it has kept.
-		if known && w.onlySum && fits(0) {
-			return fetched{entry: &entry, mark: mark}, nil
+		if known && w.goal == wantHash && fits(0) {
+			return readResult{entry: &entry, mark: mark}, nil
 		}
 		data := table.Contents(key)
 		if data != nil && fits(int64(len(data))) {
-			return fetched{data: data, mark: mark}, nil
+			return readResult{data: data, mark: mark}, nil
 		}
 	}
 	data, info, err := t.ReadIfFits(name, maxBytes, fits)
 	if err != nil {
-		return fetched{}, &FileError{File: name, Broken: errors.Is(err, archive.ErrDamaged), Err: err}
+		return readResult{}, &FileError{File: name, Broken: errors.Is(err, archive.ErrDamaged), Err: err}
 	}
 	// A member of an archive has no info of its own. Its mark costs a further request, made only if Files watches the split.
 	if info != nil {
@@ -127,7 +127,7 @@ func (t fileTree) fetch(w wanted, fits func(bytes int64) bool) (fetched, error) 
 	} else if w.split.files != nil {
 		mark = listing.MarkAt(name)
 	}
-	return fetched{data: data, mark: mark, key: key}, nil
+	return readResult{data: data, mark: mark, key: key}, nil
 }
 
 // forget makes the next read of a file go to the disk.
@@ -169,7 +169,7 @@ func (t fileTree) tableOf(file string) (*filehash.Table, filehash.Key, listing.M
 // readMarked returns the stored bytes of image i, and the mark that its file had then. The mark is zero for a pack.
 func (s *Split) readMarked(i int) ([]byte, listing.Mark, error) {
 	if tree, isFile := s.source().(fileTree); isFile {
-		file, err := tree.load(wanted{imageRef: imageRef{s, i}})
+		file, err := tree.load(readRequest{imageRef: imageRef{s, i}})
 		return file.data, file.mark, err
 	}
 	data, err := s.source().read(s, i)

@@ -28,33 +28,33 @@ func (r Reading) Table(ctx context.Context, path string) (table []byte, notes []
 	images := everyImage(split)
 	header := newTableHeader(images)
 	// all.LeftOut says for each row whether a run would leave it out. The column for that is added only if some row needs it.
-	marks := slices.Contains(all.LeftOut, true)
-	place := slices.IndexFunc(header.names, isLeftOutColumn) // A table that this method has written has the column already.
-	if marks && place < 0 {
-		header.addOwn(columns.LeftOut)
-		place = header.own[columns.LeftOut]
+	needsColumn := slices.Contains(all.LeftOut, true)
+	leftOutColumn := slices.IndexFunc(header.names, isLeftOutColumn) // A table that this method has written has the column already.
+	if needsColumn && leftOutColumn < 0 {
+		header.addStandard(columns.LeftOut)
+		leftOutColumn = header.standard[columns.LeftOut]
 	}
-	lines, leftOut := [][]string{header.names}, 0
-	// needed is what the user must give a row so that it is used. It includes a split if the other rows have one.
-	needed := "a label"
+	lines, leftOutRows := [][]string{header.names}, 0
+	// remedy is what the user must give a row so that it is used. It includes a split if the other rows have one.
+	remedy := "a label"
 	for k, row := range images {
-		own := header.lines(row, disk.Text(row.image().Path), all.Rows[k].Part)
+		rowLines := header.lines(row, disk.Text(row.image().Path), all.Rows[k].Part)
 		if all.LeftOut[k] {
-			leftOut++
-			for _, line := range own {
-				line[place] = "yes"
+			leftOutRows++
+			for _, line := range rowLines {
+				line[leftOutColumn] = "yes"
 			}
 		} else if all.Rows[k].Part != "" {
-			needed = "a label and a split"
+			remedy = "a label and a split"
 		}
-		lines = append(lines, own...)
+		lines = append(lines, rowLines...)
 	}
 	rows.NoteChangeable(all.Rows, &all.Notes)
 	all.Notes.Add("%s", SimilarLabels(split.Classes))
 	notes = append(all.Notes.Texts(), "the table has "+phrase.Count(len(images), "image", "images"))
-	if marks {
+	if needsColumn {
 		notes = append(notes, fmt.Sprintf("a run on %s leaves out %d of them, which have yes in the column %s; to use one, clear that cell, and give it %s",
-			path, leftOut, columns.LeftOut, needed))
+			path, leftOutRows, columns.LeftOut, remedy))
 	}
 	table, err = usertext.CSV(lines)
 	return table, notes, err
@@ -62,23 +62,23 @@ func (r Reading) Table(ctx context.Context, path string) (table []byte, notes []
 
 // listAll lists every image at path, with the rows that a run would leave out. It refuses a bucket and a pack.
 func (r Reading) listAll(ctx context.Context, path string) (all *layouts.AllRows, err error) {
-	o := r.onDisk(true)
-	end := o.BeginScan(ctx)
-	defer func() { err = errors.Join(err, end(), o.Close()) }()
+	reader := r.diskReader(keepCells)
+	endScan := reader.BeginScan(ctx)
+	defer func() { err = errors.Join(err, endScan(), reader.Close()) }()
 	switch {
 	case bucket.Is(path):
 		return nil, errprefix.Dataset.Errorf("a table cannot name the images in %s; copy them to a disk first", path)
 	// A table file is listed as it is. Any other path must first pass the checks of a folder.
-	case o.IsTable(path):
-	case isPack(o.FS, path):
+	case reader.IsTable(path):
+	case isPack(reader.FS, path):
 		return nil, errPackHasNoFiles(path)
 	default:
-		err = r.check(path, o)
+		err = r.check(path, reader)
 	}
 	if err != nil {
 		return nil, err
 	}
-	all, err = o.ListAll(path)
+	all, err = reader.ListAll(path)
 	if err == nil && len(all.Rows) == 0 {
 		return nil, errprefix.Dataset.Errorf("%s holds no image in a supported format; give the folder of the images", path)
 	}

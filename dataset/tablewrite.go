@@ -18,7 +18,7 @@ func (s *Set) Table(r *Report) ([]byte, error) {
 	if s.Layout == LayoutPack {
 		return nil, errPackHasNoFiles(s.Root)
 	}
-	set, err := s.whole()
+	set, err := s.withAllRows()
 	if err != nil {
 		return nil, err
 	}
@@ -26,11 +26,11 @@ func (s *Set) Table(r *Report) ([]byte, error) {
 	if order := set.Order(); set.oneTable && order != nil { // Super classes are numbered in line order, and batches depend on that.
 		rows = pick(rows, order)
 	}
-	bad := map[*Split]map[string]bool{set.Train: r.Train.faulty(), set.Test: r.Test.faulty(), set.Rest: r.Rest.faulty()}
+	faultyPaths := map[*Split]map[string]bool{set.Train: r.Train.faulty(), set.Test: r.Test.faulty(), set.Rest: r.Rest.faulty()}
 	rows = slices.DeleteFunc(rows, func(row imageRef) bool {
 		// A row is dropped if its file is faulty, or if it lies in neither split (only those have parts of their own), has a label
 		// and is not marked in the column left_out.
-		return bad[row.split][row.image().Path] || row.split.parts != nil && row.label() != "" && !row.isLeftOut()
+		return faultyPaths[row.split][row.image().Path] || row.split.parts != nil && row.label() != "" && !row.isLeftOut()
 	})
 	header := newTableHeader(rows)
 	lines := [][]string{header.names}
@@ -66,35 +66,37 @@ func (s *SplitReport) faulty() map[string]bool {
 
 // tableHeader is the header of a table that is being written, with the index of each column.
 type tableHeader struct {
-	names  []string
-	own    map[string]int // index of each column that comes from an Image, by name
-	others map[string]int // index of each other column, by name
+	names    []string
+	standard map[string]int // index of each column with a documented name, such as path or camera
+	others   map[string]int // index of each other column, by its name in the original table
 }
 
 // newTableHeader returns the header for some rows: path, label and split, then the fields of Image that the rows use, and then the
 // other columns of their original table.
 func newTableHeader(rows pass) *tableHeader {
-	h := &tableHeader{own: map[string]int{}, others: map[string]int{}}
+	h := &tableHeader{standard: map[string]int{}, others: map[string]int{}}
 	others := otherNamesOf(rows)
-	some := func(has func(Image) bool) bool {
+	anyImage := func(has func(Image) bool) bool {
 		return slices.ContainsFunc(rows, func(row imageRef) bool { return has(row.image()) })
 	}
-	// read says how the other columns would be understood when the table is opened. They come after two columns, hence 2+place below.
-	read := columns.Naming{Label: columns.Label}.Find(slices.Concat([]string{columns.Path, columns.Label}, others), columns.NoColumn)
-	h.addOwn(columns.Path, columns.Label, columns.Split)
-	if some(func(im Image) bool { return im.Camera > 0 || !im.Box.Empty() }) {
-		h.addOwn(columns.Camera)
-		h.addOwn(columns.BoxColumns[0].Names[:]...)
+	// recognised says how the other columns would be understood when the table is opened.
+	leading := []string{columns.Path, columns.Label}
+	recognised := columns.Naming{Label: columns.Label}.Find(slices.Concat(leading, others), columns.NoColumn)
+	h.addStandard(columns.Path, columns.Label, columns.Split)
+	if anyImage(func(im Image) bool { return im.Camera > 0 || !im.Box.Empty() }) {
+		h.addStandard(columns.Camera)
+		h.addStandard(columns.BoxColumns[0].Names[:]...)
 	}
-	if some(func(im Image) bool { return im.Group > 0 }) {
-		h.addOwn(columns.Group)
+	if anyImage(func(im Image) bool { return im.Group > 0 }) {
+		h.addStandard(columns.Group)
 	}
 	// If one of the other columns will be read as the super class, the table needs no such column of its own.
-	if some(func(im Image) bool { return im.Super > 0 }) && !read.Has(columns.Super) {
-		h.addOwn(columns.Super)
+	if anyImage(func(im Image) bool { return im.Super > 0 }) && !recognised.Has(columns.Super) {
+		h.addStandard(columns.Super)
 	}
-	for place, name := range others {
-		h.addOther(name, slices.Contains(read.Box, 2+place), others)
+	for k, name := range others {
+		isBox := slices.Contains(recognised.Box, len(leading)+k)
+		h.addOther(name, isBox, others)
 	}
 	return h
 }
@@ -117,32 +119,32 @@ func otherNamesOf(rows pass) (names []string) {
 	return names
 }
 
-func (h *tableHeader) addOwn(names ...string) {
+func (h *tableHeader) addStandard(names ...string) {
 	for _, name := range names {
-		h.own[name] = len(h.names)
+		h.standard[name] = len(h.names)
 		h.names = append(h.names, name)
 	}
 }
 
-// addOther adds one of the other columns. A camera or group column replaces the table's own, so that the original text is written
-// and not a number. A column that a reader would mistake for one of the table's own, or for a box, gets the suffix _1.
+// addOther adds one of the other columns. A camera or group column replaces the standard one, so that the original text is written
+// and not a number. A column that a reader would mistake for a standard column, or for a box, gets the suffix _1.
 func (h *tableHeader) addOther(name string, isBox bool, others []string) {
 	key := columns.Key(name)
-	place, taken := h.own[key]
-	if taken && (key == columns.Camera || key == columns.Group) && h.names[place] == key {
-		h.names[place] = name
-		h.others[name] = place
+	index, isStandard := h.standard[key]
+	if isStandard && (key == columns.Camera || key == columns.Group) && h.names[index] == key {
+		h.names[index] = name
+		h.others[name] = index
 		return
 	}
-	written := name
-	// The suffix is repeated until the name is no own column, no other column and no column of a box.
-	for mistaken := taken || isBox; mistaken; {
-		written += "_1"
-		_, taken = h.own[columns.Key(written)]
-		mistaken = taken || slices.Contains(others, written) || slices.Contains(columns.BoxColumns[0].Names[:], columns.Key(written))
+	newName := name
+	// The suffix is repeated until the name is no standard column, no other column and no column of a box.
+	for isAmbiguous := isStandard || isBox; isAmbiguous; {
+		newName += "_1"
+		_, isStandard = h.standard[columns.Key(newName)]
+		isAmbiguous = isStandard || slices.Contains(others, newName) || slices.Contains(columns.BoxColumns[0].Names[:], columns.Key(newName))
 	}
 	h.others[name] = len(h.names)
-	h.names = append(h.names, written)
+	h.names = append(h.names, newName)
 }
 
 // lines returns the output lines of a row: one for each line that lists the image in its original table, or else a single line.
@@ -152,13 +154,13 @@ func (h *tableHeader) lines(row imageRef, file, part string) [][]string {
 	// The first three columns are always the path, the label and the split.
 	copy(line, []string{file, disk.Text(row.label()), part})
 	for name, number := range map[string]int{columns.Camera: im.Camera, columns.Group: im.Group, columns.Super: im.Super} {
-		if place, has := h.own[name]; has && number > 0 {
-			line[place] = strconv.Itoa(number)
+		if index, has := h.standard[name]; has && number > 0 {
+			line[index] = strconv.Itoa(number)
 		}
 	}
 	for k, v := range []int{im.Box.Min.X, im.Box.Min.Y, im.Box.Max.X, im.Box.Max.Y} {
 		if !im.Box.Empty() {
-			line[h.own[columns.BoxColumns[0].Names[k]]] = strconv.Itoa(v)
+			line[h.standard[columns.BoxColumns[0].Names[k]]] = strconv.Itoa(v)
 		}
 	}
 	cells := row.cells()

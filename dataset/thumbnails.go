@@ -105,8 +105,7 @@ func (s *Split) Thumbnails(ctx context.Context, images []int, done func()) ([]th
 		}
 	}
 	missing := slices.DeleteFunc(span(len(all)), func(k int) bool { return found[k] != thumbnail.Thumbnail{} })
-	// false prefetches the bytes of the images, and not only their hashes.
-	err := pass(pick(all, missing)).readEach(ctx, runtime.GOMAXPROCS(0), false, func(n int) error {
+	err := pass(pick(all, missing)).readEach(ctx, runtime.GOMAXPROCS(0), wantBytes, func(n int) error {
 		defer done()
 		k := missing[n]
 		// Persistently retries a failed read. Unusable then says that the file is missing or broken.

@@ -149,7 +149,7 @@ func (t *Transform) levels(colours augment.Tint) (l levels) {
 
 // resize writes a view of src to the planes of dst.
 func (t *Transform) resize(dst []float32, src raster.Pixels, v view, l *levels) {
-	n, plane := t.Bounds().X, t.area()
+	stride, plane := t.Bounds().X, t.area()
 	// With FixedCrop, the window may cover only some of the result, or none. The remainder is black padding.
 	if t.isPadded(v) {
 		l.blacken(dst, plane)
@@ -159,12 +159,12 @@ func (t *Transform) resize(dst []float32, src raster.Pixels, v view, l *levels) 
 	}
 	left, width := v.place.X, v.window.Dx()
 	if v.flip {
-		left = n - left - width
+		left = stride - left - width
 	}
 	rows := t.rows(src, v)
 	defer rows.Release()
 	for y := range v.window.Dy() {
-		at := (v.place.Y+y)*n + left
+		at := (v.place.Y+y)*stride + left
 		l.lookUp(dst[at:][:width], dst[plane+at:], dst[2*plane+at:], rows.At(y), v.flip)
 	}
 }
@@ -223,14 +223,14 @@ const maxAspect = 8
 // trimLongSide cuts the ends, which the centre crop never shows, off an extremely long image: a
 // 1 x 1000000 image resized by its short side would otherwise need gigabytes.
 func trimLongSide(r image.Rectangle, result image.Point) image.Rectangle {
-	w, h := maxAspect*r.Dy()*max(1, result.X/result.Y), maxAspect*r.Dx()*max(1, result.Y/result.X)
-	if cut := r.Dx() - w; cut > 0 {
+	maxWidth, maxHeight := maxAspect*r.Dy()*max(1, result.X/result.Y), maxAspect*r.Dx()*max(1, result.Y/result.X)
+	if cut := r.Dx() - maxWidth; cut > 0 {
 		r.Min.X += cut / 2
-		r.Max.X = r.Min.X + w
+		r.Max.X = r.Min.X + maxWidth
 	}
-	if cut := r.Dy() - h; cut > 0 {
+	if cut := r.Dy() - maxHeight; cut > 0 {
 		r.Min.Y += cut / 2
-		r.Max.Y = r.Min.Y + h
+		r.Max.Y = r.Min.Y + maxHeight
 	}
 	return r
 }
@@ -255,11 +255,11 @@ func (t *Transform) centre(w, h int) (full image.Point, window image.Rectangle) 
 func shorterSide(w, h, side int) image.Point { return cover(w, h, image.Pt(side, side)) }
 
 // cover returns the smallest size in the proportions of a w x h image that covers a rectangle.
-func cover(w, h int, least image.Point) image.Point {
-	if w*least.Y < h*least.X {
-		return image.Pt(least.X, int(float64(least.X)*float64(h)/float64(w)))
+func cover(w, h int, target image.Point) image.Point {
+	if w*target.Y < h*target.X {
+		return image.Pt(target.X, int(float64(target.X)*float64(h)/float64(w)))
 	}
-	return image.Pt(int(float64(least.Y)*float64(w)/float64(h)), least.Y)
+	return image.Pt(int(float64(target.Y)*float64(w)/float64(h)), target.Y)
 }
 
 // fit returns img with its shorter side resized to side. It returns img itself if side is 0, or if the image is no larger.
@@ -277,8 +277,9 @@ func fit(img *image.RGBA, side int) *image.RGBA {
 	rs.Start(nil, src, image.Rect(0, 0, src.W, src.H), full, out.Rect)
 	for y := range full.Y {
 		row := out.Pix[y*out.Stride:][:4*full.X]
+		copy(row, rs.At(y))
 		// The resampler leaves the fourth byte of each pixel at 0, so the alpha of the copied row is set to opaque.
-		for alpha := copy(row, rs.At(y)) - 1; alpha > 0; alpha -= 4 {
+		for alpha := len(row) - 1; alpha > 0; alpha -= 4 {
 			row[alpha] = 255
 		}
 	}

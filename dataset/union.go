@@ -11,7 +11,7 @@ type union struct{ rows pass }
 // original returns the row that a row of a combined set came from. For other sets, it returns r.
 func (r imageRef) original() imageRef {
 	if u, combined := r.split.origin.(*union); combined {
-		return u.rows[r.split.numbers[r.index]]
+		return u.rows[r.split.originIndices[r.index]]
 	}
 	return r
 }
@@ -42,19 +42,19 @@ func (*union) Close() error { return nil }
 // batchesBySource is batches for the rows of a combined set. It returns the batches of each dataset in turn.
 func (p pass) batchesBySource() (all [][]int) {
 	var sources []source
-	places := map[source][]int{}
+	indicesOf := map[source][]int{}
 	originals := make(pass, len(p))
 	for k, row := range p {
 		originals[k] = row.original()
 		from := originals[k].split.source()
-		if places[from] == nil {
+		if indicesOf[from] == nil {
 			sources = append(sources, from)
 		}
-		places[from] = append(places[from], k)
+		indicesOf[from] = append(indicesOf[from], k)
 	}
 	for _, from := range sources {
-		for _, batch := range pass(pick(originals, places[from])).batches() {
-			all = append(all, pick(places[from], batch))
+		for _, batch := range pass(pick(originals, indicesOf[from])).batches() {
+			all = append(all, pick(indicesOf[from], batch))
 		}
 	}
 	return all

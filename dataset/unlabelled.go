@@ -52,31 +52,31 @@ func (u unlabelledRows) note(isCatalogue bool) string {
 // the folder "unlabelled". Their Class is -1, and they are not in Pool. Rows of a validation or test split are not added.
 // The result shares the files of s.
 func (s *Set) WithUnlabelled() *Set {
-	// aside has the rows of neither split. Its first rest.trainable rows are the unlabelled ones that may be trained on.
-	rest := s.aside
-	if rest == nil || rest.trainable == 0 {
+	// The rows of neither split begin with the unlabelled ones that may be trained on.
+	rest := s.asideRows
+	if rest == nil || rest.unlabelledForTraining == 0 {
 		return s
 	}
 	out, train, test := *s, *s.Train, *s.Test
 	out.Train = &train
 	out.Test = &test
 	out.unlabelled.used = true
-	if s.from == nil {
+	if s.parent == nil {
 		// Set.Place counts on from the end of Train, which grows here. So the test images record their places in the pool first.
-		out.from = s
-		test.places = make([]int, len(test.Images))
-		for i := range test.places {
-			test.places[i] = s.Place(s.Test, i)
+		out.parent = s
+		test.poolIndices = make([]int, len(test.Images))
+		for i := range test.poolIndices {
+			test.poolIndices[i] = s.Place(s.Test, i)
 		}
 	}
 	// The added images need paths relative to the root of Train. packedFolders has the original folders of Train, Test and Rest.
 	trainRoot, restRoot := listing.Absolute(train.Root), rest.Root
 	if s.Layout == LayoutPack { // A pack uses the paths of its files, so that both have the same digest.
-		trainRoot, restRoot = "/"+s.packedFolders[0], "/"+s.packedFolders[2]
-		train.numbers = slices.Concat(train.numbers, rest.numbers[:rest.trainable])
+		trainRoot, restRoot = "/"+s.packedFolders[0], "/"+s.packedFolders[restIndex]
+		train.originIndices = slices.Concat(train.originIndices, rest.originIndices[:rest.unlabelledForTraining])
 	}
 	train.Images = slices.Clone(train.Images)
-	for _, im := range rest.Images[:rest.trainable] {
+	for _, im := range rest.Images[:rest.unlabelledForTraining] {
 		path, _ := filepath.Rel(trainRoot, filepath.Join(restRoot, filepath.FromSlash(im.Path))) // Both paths are absolute.
 		train.Images = append(train.Images, Image{Path: filepath.ToSlash(path), Class: noClass, Box: im.Box})
 	}

@@ -84,7 +84,7 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 	if set == nil {
 		return nil, errNoSet
 	}
-	set, err := set.whole()
+	set, err := set.withAllRows()
 	if err != nil {
 		return nil, err
 	}
@@ -94,64 +94,85 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 		unlabelled: hasNoLabels(set.Train.Classes, set.Test.Classes),
 	}
 	if as != "" {
-		published, err := PublishedCounts(as)
-		if err != nil {
+		if err := r.compareWithPublished(set, as); err != nil {
 			return nil, err
 		}
-		r.Published, r.Differences = published.Name, published.Differences(set)
-		counts := storedtext.NotComparable + strings.Join(r.Differences, ", and ")
-		r.Notes = slices.DeleteFunc(r.Notes, func(note string) bool { return note == counts }) // Differences says the same.
 	}
-	var sums []string // content hashes, in the order of their first file
-	twins := set.twinParts()
-	bySum := map[string][]FileRef{}
-	// all has the outcomes for Train, Test and Rest, in this order. The loop below consumes the first two, and leaves those of Rest.
-	all, err := checkImages(ctx, set.rows())
+	checks, err := checkImages(ctx, set.rows())
 	if err != nil {
 		return nil, errprefix.Dataset.Errorf("verify %s: %w", set.Root, err)
 	}
-	for _, part := range []struct {
-		name   string
-		split  *Split
-		report *SplitReport
-	}{{"train", set.Train, &r.Train}, {"test", set.Test, &r.Test}} {
-		s := part.split
-		checks := all[:len(s.Images)]
-		all = all[len(s.Images):]
-		*part.report = reportSplit(s, checks)
-		where := part.name
-		if set.Halved {
-			where = "the dataset"
-		}
-		r.Notes = slices.Concat(r.Notes, faintNotes(s, where, checks), boxNotes(s, where, checks))
-		for i, im := range s.Images {
-			sum := checks[i].sum
-			// A combined set lists some images both as a query and in the gallery. These twins are no duplicates, so only one entry counts.
-			if sum == "" || s == set.Test && i < s.QueryImages && element(twins, i) == rows.PartTest {
-				continue
-			}
-			if bySum[sum] == nil {
-				sums = append(sums, sum)
-			}
-			bySum[sum] = append(bySum[sum], FileRef{part.name, disk.Text(imageRef{s, i}.label()), disk.Text(im.Path)})
-		}
+	trainEnd := len(set.Train.Images)
+	testEnd := trainEnd + len(set.Test.Images)
+	trainChecks, testChecks, restChecks := checks[:trainEnd], checks[trainEnd:testEnd], checks[testEnd:]
+
+	trainName, testName := "train", "test"
+	if set.Halved {
+		trainName, testName = "the dataset", "the dataset"
 	}
-	r.Duplicates = duplicates(sums, bySum)
+	r.Train = r.checkSplit(set.Train, trainName, trainChecks)
+	r.Test = r.checkSplit(set.Test, testName, testChecks)
+	r.Duplicates = findDuplicates(set, checks[:testEnd])
 	if len(set.Rest.Images) > 0 {
-		r.Rest = reportSplit(set.Rest, all)
+		// The classes of these rows play no part in a run, so they are not reported.
+		r.Rest = r.checkSplit(set.Rest, restName, restChecks)
 		r.Rest.Contents = Contents{Images: r.Rest.Images, Bytes: r.Rest.Bytes}
 		r.Rest.Single = []string{}
-		r.Notes = slices.Concat(r.Notes, faintNotes(set.Rest, restName, all), boxNotes(set.Rest, restName, all))
 	}
 	r.Notes = append([]string{}, r.Notes...) // never null in JSON
-	// Of the rows of Rest, a run can read only the first trainable ones, which are its unlabelled images. Faults of the others do
-	// not count, except in a pack, where they show damage.
+
+	// Of the rows of Rest, a run can read only the unlabelled images at the start. Faults of the others do not count, except in a
+	// pack, where they show damage.
 	if set.Layout != LayoutPack {
-		all = all[:set.Rest.trainable]
+		restChecks = restChecks[:set.Rest.unlabelledForTraining]
 	}
-	faulty := slices.ContainsFunc(all, func(c check) bool { return c.reason != "" })
-	r.OK = r.Train.usable() && r.Test.usable() && !faulty && !r.Leaks()
+	restIsFaulty := slices.ContainsFunc(restChecks, func(c fileCheck) bool { return c.reason != "" })
+	r.OK = r.Train.usable() && r.Test.usable() && !restIsFaulty && !r.Leaks()
 	return r, nil
+}
+
+// compareWithPublished records how the counts of a set differ from those of the benchmark with the given layout.
+func (r *Report) compareWithPublished(set *Set, layout string) error {
+	published, err := PublishedCounts(layout)
+	if err != nil {
+		return err
+	}
+	r.Published = published.Name
+	r.Differences = published.Differences(set)
+	// One of the set's notes may say the same as Differences.
+	sameNote := storedtext.NotComparable + strings.Join(r.Differences, ", and ")
+	r.Notes = slices.DeleteFunc(r.Notes, func(note string) bool { return note == sameNote })
+	return nil
+}
+
+// checkSplit returns the report on a split, and adds the notes on its faint images and its boxes, which call it by name.
+func (r *Report) checkSplit(s *Split, name string, checks []fileCheck) SplitReport {
+	r.Notes = slices.Concat(r.Notes, faintNotes(s, name, checks), boxNotes(s, name, checks))
+	return reportSplit(s, checks)
+}
+
+// findDuplicates returns the groups of identical files in Train and Test. checks has the outcomes for the images of both.
+func findDuplicates(set *Set, checks []fileCheck) []Duplicate {
+	var hashes []string // content hashes, in the order of their first file
+	filesByHash := map[string][]FileRef{}
+	testParts := set.twinParts()
+	for k, row := range everyImage(set.Train, set.Test) {
+		splitName := "train"
+		if row.split == set.Test {
+			splitName = "test"
+		}
+		// A combined set lists some images both as a query and in the gallery. These twins are no duplicates, so only one entry counts.
+		isTwinQuery := row.split == set.Test && row.index < set.Test.QueryImages && element(testParts, row.index) == rows.PartTest
+		hash := checks[k].sum
+		if hash == "" || isTwinQuery {
+			continue
+		}
+		if filesByHash[hash] == nil {
+			hashes = append(hashes, hash)
+		}
+		filesByHash[hash] = append(filesByHash[hash], FileRef{splitName, disk.Text(row.label()), disk.Text(row.image().Path)})
+	}
+	return duplicates(hashes, filesByHash)
 }
 
 // Leaks reports whether the set is a benchmark and has classes in both splits, although its test classes must be unseen.
@@ -162,8 +183,8 @@ func (r *Report) Leaks() bool {
 
 func (s *SplitReport) usable() bool { return len(s.Missing) == 0 && len(s.Unreadable) == 0 }
 
-// check is the outcome for one file.
-type check struct {
+// fileCheck is the outcome for one file.
+type fileCheck struct {
 	bytes   int64
 	sum     string // SHA-256 in hexadecimal; "" if it was not read
 	missing bool
@@ -173,10 +194,10 @@ type check struct {
 }
 
 // checkImages returns the outcome for each image.
-func checkImages(ctx context.Context, images pass) ([]check, error) {
-	checks := make([]check, len(images))
+func checkImages(ctx context.Context, images pass) ([]fileCheck, error) {
+	checks := make([]fileCheck, len(images))
 	checked := progress.Begin(ctx, "images checked", len(images))
-	err := images.readEach(ctx, runtime.GOMAXPROCS(0), false, func(k int) error {
+	err := images.readEach(ctx, runtime.GOMAXPROCS(0), wantBytes, func(k int) error {
 		defer checked(1)
 		checks[k] = images[k].split.check(images[k].index)
 		return nil
@@ -185,16 +206,16 @@ func checkImages(ctx context.Context, images pass) ([]check, error) {
 }
 
 // check reads image i and decodes it. The pixels of a raw pack need no decoding, and reading them verifies their checksum.
-func (s *Split) check(i int) check {
+func (s *Split) check(i int) fileCheck {
 	data, err := s.source().read(s, i)
 	if err != nil {
-		return check{missing: errors.Is(err, fs.ErrNotExist), reason: errors.Unwrap(err).Error()}
+		return fileCheck{missing: errors.Is(err, fs.ErrNotExist), reason: errors.Unwrap(err).Error()}
 	}
 	if _, decoded := s.origin.(pixelSource); decoded {
 		sum, _ := s.origin.sum(s, i) // zeros if the index has none
-		return check{bytes: int64(len(data)), sum: hex.EncodeToString(sum[:])}
+		return fileCheck{bytes: int64(len(data)), sum: hex.EncodeToString(sum[:])}
 	}
-	c := check{bytes: int64(len(data)), sum: hexSum(data)}
+	c := fileCheck{bytes: int64(len(data)), sum: hexSum(data)}
 	if img, err := codec.Decode(data); err != nil {
 		c.reason = err.Error()
 	} else {
@@ -209,7 +230,7 @@ func hexSum(data []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-func reportSplit(s *Split, checks []check) SplitReport {
+func reportSplit(s *Split, checks []fileCheck) SplitReport {
 	r := SplitReport{Contents: s.contents(), Single: []string{}, Missing: []string{}, Unreadable: []BadFile{}}
 	for i, c := range checks {
 		r.Bytes += c.bytes
@@ -231,12 +252,17 @@ func reportSplit(s *Split, checks []check) SplitReport {
 // ClassesInBoth returns the sorted names of the classes that have images in more than one part of the set (training, validation,
 // test). Names with the same CanonicalLabel count as one class.
 func (s *Set) ClassesInBoth() []string {
-	parts := map[string]int{} // for each name, a bit for each part that has it
+	firstValidation := len(s.Train.Classes) - s.Train.validationClasses
+	classesOfParts := [][]string{s.Train.Classes[:firstValidation], s.Train.Classes[firstValidation:], s.Test.Classes}
+	firstPart := map[string]int{} // first part that has each canonical name
 	both := map[string]bool{}
-	for bit, classes := range [][]string{s.Train.Classes[:len(s.Train.Classes)-s.Train.validation], s.Train.Classes[len(s.Train.Classes)-s.Train.validation:], s.Test.Classes} {
+	for part, classes := range classesOfParts {
 		for _, name := range classes {
-			seen := rows.Canonical(name)
-			if parts[seen] |= 1 << bit; parts[seen] != 1<<bit {
+			canonical := rows.Canonical(name)
+			first, exists := firstPart[canonical]
+			if !exists {
+				firstPart[canonical] = part
+			} else if first != part {
 				both[name] = true
 			}
 		}
@@ -245,14 +271,14 @@ func (s *Set) ClassesInBoth() []string {
 }
 
 // duplicates returns the groups of two or more files that have the same content hash.
-func duplicates(sums []string, bySum map[string][]FileRef) []Duplicate {
+func duplicates(hashes []string, filesByHash map[string][]FileRef) []Duplicate {
 	out := []Duplicate{}
-	for _, sum := range sums {
-		files := bySum[sum]
+	for _, hash := range hashes {
+		files := filesByHash[hash]
 		if len(files) < 2 {
 			continue
 		}
-		g := Duplicate{SHA256: sum, Files: files}
+		g := Duplicate{SHA256: hash, Files: files}
 		for _, f := range files[1:] {
 			g.AcrossSplits = g.AcrossSplits || f.Split != files[0].Split
 			g.AcrossClass = g.AcrossClass || f.Class != files[0].Class
@@ -264,12 +290,15 @@ func duplicates(sums []string, bySum map[string][]FileRef) []Duplicate {
 
 // mostlyOutside reports whether less than half of a box lies in an image, whichever way its EXIF data rotate it.
 func mostlyOutside(box image.Rectangle, size image.Point) bool {
-	inside := func(w, h int) int { part := box.Intersect(image.Rect(0, 0, w, h)); return part.Dx() * part.Dy() }
-	return 2*max(inside(size.X, size.Y), inside(size.Y, size.X)) < box.Dx()*box.Dy()
+	areaInside := func(w, h int) int {
+		overlap := box.Intersect(image.Rect(0, 0, w, h))
+		return overlap.Dx() * overlap.Dy()
+	}
+	return 2*max(areaInside(size.X, size.Y), areaInside(size.Y, size.X)) < box.Dx()*box.Dy()
 }
 
 // boxNotes counts the boxes of a split that lie mostly outside their images.
-func boxNotes(s *Split, name string, checks []check) []string {
+func boxNotes(s *Split, name string, checks []fileCheck) []string {
 	var paths []string
 	for i, c := range checks {
 		if c.size.X > 0 && mostlyOutside(s.Images[i].Box, c.size) {

@@ -121,18 +121,18 @@ func (s *SplitReport) describeFaults(b *strings.Builder) {
 
 func (r *Report) describeDuplicates(b *strings.Builder) {
 	lines := make([]string, len(r.Duplicates))
-	splits := 0
+	acrossSplits := 0
 	for i, d := range r.Duplicates {
 		lines[i] = r.nameCopies(d.Files)
 		if d.AcrossSplits {
-			splits++
+			acrossSplits++
 		}
 	}
-	across := " of files with equal content"
+	ending := " of files with equal content"
 	if !r.halved {
-		across += fmt.Sprintf(", %d of them across the splits", splits)
+		ending += fmt.Sprintf(", %d of them across the splits", acrossSplits)
 	}
-	list(b, lines, "group"+across, "groups"+across)
+	list(b, lines, "group"+ending, "groups"+ending)
 }
 
 // nameCopies names a few of some files with equal content, among them one of each split. A set without given splits shows
@@ -140,14 +140,14 @@ func (r *Report) describeDuplicates(b *strings.Builder) {
 func (r *Report) nameCopies(files []FileRef) string {
 	const few = 5
 	var names []string
-	named := map[string]bool{}
+	splitIsNamed := map[string]bool{}
 	for _, f := range files {
 		switch {
 		case r.halved && len(names) < few:
 			names = append(names, f.Path)
-		case !r.halved && (len(names) < few || !named[f.Split]):
+		case !r.halved && (len(names) < few || !splitIsNamed[f.Split]):
 			names = append(names, f.Split+" "+f.Path)
-			named[f.Split] = true
+			splitIsNamed[f.Split] = true
 		}
 	}
 	text := strings.Join(names, " = ")

@@ -12,10 +12,10 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 )
 
-// account compares the rows with the files below root, whose listings the tree has cached. It counts the images that are not rows, and
+// accountForImages compares the rows with the files below root, whose listings the tree has cached. It counts the images that are not rows, and
 // notes the archives and folders that it does not open. table is the file that lists the rows, or "". labelled says that the paths
 // have labels too.
-func (d *Survey) account(root, table string, labelled bool) {
+func (d *Survey) accountForImages(root, table string, labelled bool) {
 	l := &ledger{Survey: d, root: root, rowsIn: map[string][]int32{}}
 	l.index()
 	l.visit(".")
@@ -41,26 +41,27 @@ type ledger struct {
 	// rowsIn has the indices of the rows in each folder. The folders and archives above those folders have an entry too.
 	rowsIn map[string][]int32
 
-	omitted  int
-	example  string
-	unopened []string
+	omitted  int      // number of images that are not rows
+	example  string   // first file or folder with such images
+	unopened []string // archives and folders whose images were not counted
 }
 
 // index fills rowsIn. Rows of one folder usually follow each other, so the folder's path is worked out only when it changes.
 func (l *ledger) index() {
-	start := below(l.root, l.Root)
-	last, folder := "/", ""
+	start := relativeThroughLinks(l.root, l.Root)
+	lastFolder, folder := "/", ""
 	for i, it := range l.items {
-		own, _ := path.Split(it.Path)
-		if own != last {
-			last = own
-			folder = path.Join(start, own)
+		rowFolder, _ := path.Split(it.Path)
+		if rowFolder != lastFolder {
+			lastFolder = rowFolder
+			folder = path.Join(start, rowFolder)
 			l.addAbove(folder)
 		}
 		l.rowsIn[folder] = append(l.rowsIn[folder], int32(i))
 	}
 }
 
+// addAbove gives the folders above a folder their entries in rowsIn.
 func (l *ledger) addAbove(folder string) {
 	for path.Dir(folder) != folder {
 		folder = path.Dir(folder)
@@ -84,11 +85,11 @@ func (l *ledger) visit(folder string) {
 		}
 		name := path.Join(folder, e.Name())
 		_, leadsToRows := l.rowsIn[name]
-		switch regular := e.Type().IsRegular(); {
-		case leadsToRows && !regular:
+		switch isFile := e.Type().IsRegular(); {
+		case leadsToRows && !isFile:
 			l.visit(name)
 		case leadsToRows: // An archive with rows is not searched for further images.
-		case !regular || codec.Named(name) != nil || listing.IsImageArchive(name):
+		case !isFile || codec.Named(name) != nil || listing.IsImageArchive(name):
 			l.count(name)
 		}
 	}
@@ -109,8 +110,8 @@ func (l *ledger) count(name string) {
 	}
 }
 
-// below is like relative, but follows links if the result would lead out of root, as it may for a table with absolute paths.
-func below(root, folder string) string {
+// relativeThroughLinks is like relative, but follows links if the result would lead out of root, as it may for a table with absolute paths.
+func relativeThroughLinks(root, folder string) string {
 	rel := relative(root, folder)
 	if !strings.HasPrefix(rel, "..") {
 		return rel
@@ -139,7 +140,7 @@ func (s *Survey) noteUnused(parts ...string) {
 			case slices.ContainsFunc(parts, func(p string) bool { return path.Dir(p) == name }):
 				folders = append(folders, name)
 			default:
-				images, _, _ := s.Tree.CountImages(filepath.Join(s.Root, name)) // Survey.account names what is not counted.
+				images, _, _ := s.Tree.CountImages(filepath.Join(s.Root, name)) // Survey.accountForImages names what is not counted.
 				if images > 0 {
 					names = append(names, name)
 					total += images

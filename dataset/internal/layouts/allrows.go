@@ -20,11 +20,10 @@ type AllRows struct {
 	LeftOut []bool     // LeftOut says for each row that a run on the dataset does not use it.
 	Notes   phrase.Notes
 
-	reader Reader
-	// listed has the paths of Rows, and classes the labels of the dataset's own rows.
-	listed  map[string]bool
-	labels  map[string][]string // labels has up to two labels of the rows of each folder.
-	classes map[string]bool
+	reader       Reader
+	hasPath      map[string]bool     // paths of Rows
+	folderLabels map[string][]string // up to two labels of the dataset's own rows in each folder
+	classes      map[string]bool     // labels of the dataset's own rows
 	// nested says that the labels are paths of folders, as in the layout Nested.
 	nested bool
 }
@@ -34,7 +33,7 @@ type AllRows struct {
 func (r Reader) ListAll(name string) (*AllRows, error) {
 	r.KeepsCells = true
 	r.keepsSplitNames = true
-	all := &AllRows{reader: r, listed: map[string]bool{}, classes: map[string]bool{}, labels: map[string][]string{}}
+	all := &AllRows{reader: r, hasPath: map[string]bool{}, classes: map[string]bool{}, folderLabels: map[string][]string{}}
 	root := listing.Absolute(name)
 	d, err := r.Read(root)
 	isTable := r.IsTable(root) // A Parquet file counts as a table too.
@@ -45,8 +44,7 @@ func (r Reader) ListAll(name string) (*AllRows, error) {
 		all.nested = d.Layout == Nested
 		refusal := d.Check()
 		all.addSurvey(d, refusal != nil)
-		// ofLines are the notes that hold for every use of the rows.
-		all.Notes.Join(d.ofLines...)
+		all.Notes.Join(d.rowNotes...)
 		if refusal != nil {
 			all.Notes.Add("a run would refuse these images as they are, so check the labels and the splits: %v", refusal)
 		}
@@ -74,7 +72,7 @@ func (r Reader) ListAll(name string) (*AllRows, error) {
 func (all *AllRows) add(it rows.Row, leftOut bool) {
 	all.Rows = append(all.Rows, it)
 	all.LeftOut = append(all.LeftOut, leftOut)
-	all.listed[it.Path] = true
+	all.hasPath[it.Path] = true
 }
 
 // addSurvey adds the rows of the dataset. refused says that a run would refuse the whole dataset.
@@ -92,8 +90,8 @@ func (all *AllRows) addSurvey(d *Survey, refused bool) {
 		all.add(it, it.LeftOut || role == roles.Aside && !refused)
 		all.classes[it.Class.Name] = true
 		folder := path.Dir(it.Path)
-		if labels := all.labels[folder]; len(labels) < 2 && !slices.Contains(labels, it.Class.Name) {
-			all.labels[folder] = append(labels, it.Class.Name)
+		if labels := all.folderLabels[folder]; len(labels) < 2 && !slices.Contains(labels, it.Class.Name) {
+			all.folderLabels[folder] = append(labels, it.Class.Name)
 		}
 	}
 }
@@ -103,10 +101,10 @@ func (all *AllRows) addImages(root, folder string) error {
 	files := listing.Lister{Tree: all.reader.FS, Root: root}
 	images, err := files.ListImages(root, folder)
 	// If the dataset has rows, a run uses only those, so the other images are marked as left out. Otherwise none is marked.
-	leftOut := len(all.labels) > 0
+	leftOut := len(all.folderLabels) > 0
 	for _, image := range images {
 		file := path.Join(root, image)
-		if !all.listed[file] {
+		if !all.hasPath[file] {
 			all.add(rows.Row{Path: file, Class: rows.Class{Name: all.labelOf(root, image)}}, leftOut)
 		}
 	}
@@ -120,7 +118,7 @@ func (all *AllRows) addImages(root, folder string) error {
 func (all *AllRows) labelOf(root, image string) string {
 	folder := path.Dir(image)
 	name := path.Base(folder)
-	switch labels := all.labels[path.Join(root, folder)]; {
+	switch labels := all.folderLabels[path.Join(root, folder)]; {
 	case len(labels) == 1:
 		return labels[0]
 	// No label is guessed if the folder's rows disagree, or if the folder is the root, an archive, a split or that of unlabelled images.
@@ -151,14 +149,14 @@ func (all *AllRows) addArchive(root, file string) {
 	if stores, _ := formats.StoresImages(r.FS, file); !archive.Is(file) || archive.IsParquet(file) && !stores {
 		return
 	}
-	leftOut := len(all.labels) > 0
+	leftOut := len(all.folderLabels) > 0
 	d, err := r.Read(file)
-	// listed says that a table or label files gave the labels. Other images of the archive get theirs from their folders below.
-	if err == nil && d.listed {
+	// A table or label files may have given labels. Other images of the archive get theirs from their folders below.
+	if err == nil && d.hasListing {
 		for _, it := range d.items {
-			own := rows.Row{Path: path.Join(listing.Absolute(d.Root), it.Path), Class: it.Class, Box: it.Box, Cells: it.Cells}
-			if !all.listed[own.Path] {
-				all.add(own, leftOut)
+			row := rows.Row{Path: path.Join(listing.Absolute(d.Root), it.Path), Class: it.Class, Box: it.Box, Cells: it.Cells}
+			if !all.hasPath[row.Path] {
+				all.add(row, leftOut)
 			}
 		}
 	}
@@ -166,6 +164,6 @@ func (all *AllRows) addArchive(root, file string) {
 		err = all.addImages(root, name)
 	}
 	if err != nil {
-		all.Notes.Add("%s is not listed: %v", filepath.FromSlash(name), err)
+		all.Notes.Add("%s is not hasPath: %v", filepath.FromSlash(name), err)
 	}
 }

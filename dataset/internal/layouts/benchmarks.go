@@ -23,40 +23,40 @@ type Indexed struct {
 }
 
 // Known returns the layouts in the order in which Auto tries them.
-func (t Reader) Known() []Indexed {
+func (r Reader) Known() []Indexed {
 	return append([]Indexed{
-		{SOP, SOPFolder, t.hasSOP, t.listSOP, SOPTrain,
+		{SOP, SOPFolder, r.hasSOP, r.listSOP, SOPTrain,
 			"give the folder " + SOPFolder + " or its parent"},
-		{CUB, CUBFolder, t.hasCUB, t.listCUB, CUBImages + " and " + CUBLabels,
+		{CUB, CUBFolder, r.hasCUB, r.listCUB, CUBImages + " and " + CUBLabels,
 			"give the folder " + CUBFolder + " or its parent"},
-		{Cars, "", t.hasCars, t.listCars, CarsIndex + " or " + CarsFolder,
+		{Cars, "", r.hasCars, r.listCars, CarsIndex + " or " + CarsFolder,
 			"give the folder that holds both"},
-		{InShop, inShopFolder, t.hasInShop, t.listInShop, InShopIndex,
+		{InShop, inShopFolder, r.hasInShop, r.listInShop, InShopIndex,
 			"give the folder that holds Eval and Img, or the file and img"},
-		{Market, MarketFolder, t.hasMarket, t.listMarket, MarketTrain + " and " + MarketGallery,
+		{Market, MarketFolder, r.hasMarket, r.listMarket, MarketTrain + " and " + MarketGallery,
 			"give the folder " + MarketFolder + " or its parent"},
-		{MSMT, "", t.hasMSMT, t.listMSMT, "list_train.txt, list_val.txt, list_query.txt and list_gallery.txt beside train and test",
+		{MSMT, "", r.hasMSMT, r.listMSMT, "list_train.txt, list_val.txt, list_query.txt and list_gallery.txt beside train and test",
 			"give the folder that holds them"},
-		{Omniglot, "", t.hasOmniglot, t.listOmniglot, "one-shot runs or " + omniglotTest,
+		{Omniglot, "", r.hasOmniglot, r.listOmniglot, "one-shot runs or " + omniglotTest,
 			"unpack " + omniglotTrain + " and " + omniglotRuns + " into one folder"},
-	}, t.Registered...)
+	}, r.Registered...)
 }
 
 // find returns the published layout of the set at path, and the set's root. The root is path itself, or else its only subfolder
 // that is such a set, or the subfolder with the usual name. With Auto, found may be nil.
-func (t Reader) find(path, name string) (found *Indexed, root string, err error) {
-	wanted := slices.DeleteFunc(t.Known(), func(l Indexed) bool { return name != Auto && name != l.Name })
+func (r Reader) find(path, name string) (found *Indexed, root string, err error) {
+	wanted := slices.DeleteFunc(r.Known(), func(l Indexed) bool { return name != Auto && name != l.Name })
 	if i := slices.IndexFunc(wanted, func(l Indexed) bool { return l.Has(path) }); i >= 0 {
 		return &wanted[i], path, nil
 	}
-	entries, err := t.ReadDir(path)
+	entries, err := r.ReadDir(path)
 	if err != nil {
 		return nil, "", errprefix.Dataset.Errorf("list %s: %w", path, err)
 	}
-	folders := t.Subfolders(path, entries)
+	folders := r.Subfolders(path, entries)
 	// The folders beside a benchmark may be large, and nothing else needs their listings.
 	if !slices.ContainsFunc(wanted, func(l Indexed) bool { return slices.Contains(folders, l.Usual) }) {
-		t.ListTogether(path, folders)
+		r.ListTogether(path, folders)
 	}
 	tried := progress.Logged("checks for a benchmark done", len(wanted)*len(folders)) // A registered layout asks the disk itself.
 	defer tried(len(wanted) * len(folders))
@@ -65,7 +65,7 @@ func (t Reader) find(path, name string) (found *Indexed, root string, err error)
 		// If the subfolder with the usual name has the layout, the others are not considered for it.
 		usual := l.Usual != "" && l.Has(filepath.Join(path, l.Usual))
 		for _, folder := range folders {
-			if err := t.Folders().Err(); err != nil {
+			if err := r.Folders().Err(); err != nil {
 				return nil, "", err
 			}
 			tried(1)
@@ -88,8 +88,8 @@ func (t Reader) find(path, name string) (found *Indexed, root string, err error)
 }
 
 // openIndexFile opens a text or MATLAB index. If the file is missing, the error says what to do.
-func (t Reader) openIndexFile(file string) (io.ReadCloser, error) {
-	f, _, err := t.Open(file)
+func (r Reader) openIndexFile(file string) (io.ReadCloser, error) {
+	f, _, err := r.Open(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, errprefix.Dataset.Errorf("%s is missing; unpack the whole archive", file)
 	}
@@ -101,7 +101,7 @@ func (t Reader) openIndexFile(file string) (io.ReadCloser, error) {
 
 // holdsBenchmark reports whether a folder or one of its subfolders has a published layout. An error, such as that for two
 // benchmarks, counts as yes.
-func (t Reader) holdsBenchmark(dir string) bool {
-	l, _, err := t.find(dir, Auto)
+func (r Reader) holdsBenchmark(dir string) bool {
+	l, _, err := r.find(dir, Auto)
 	return l != nil || err != nil
 }

@@ -23,17 +23,17 @@ const (
 	CUBClasses = "classes.txt"
 )
 
-func (t Reader) hasCUB(dir string) bool {
-	return t.IsFile(filepath.Join(dir, CUBImages)) && t.IsFile(filepath.Join(dir, CUBLabels))
+func (r Reader) hasCUB(dir string) bool {
+	return r.IsFile(filepath.Join(dir, CUBImages)) && r.IsFile(filepath.Join(dir, CUBLabels))
 }
 
-func (t Reader) listCUB(d *Survey) error {
+func (r Reader) listCUB(d *Survey) error {
 	root := d.Root
-	paths, err := t.readNumbered(filepath.Join(root, CUBImages), "image id", rows.CheckPath)
+	paths, err := r.readNumbered(filepath.Join(root, CUBImages), "image id", rows.CheckPath)
 	if err != nil {
 		return err
 	}
-	labels, err := t.readNumbered(filepath.Join(root, CUBLabels), "image id", func(text string) error {
+	labels, err := r.readNumbered(filepath.Join(root, CUBLabels), "image id", func(text string) error {
 		_, rest, err := cutNumber(text, "class id", 1)
 		if err == nil && rest != "" {
 			err = fmt.Errorf("%q follows the class id; a line is \"image_id class_id\"", phrase.Clip(rest))
@@ -44,8 +44,8 @@ func (t Reader) listCUB(d *Survey) error {
 		return err
 	}
 	var names map[int64]string
-	if file := filepath.Join(root, CUBClasses); t.IsFile(file) {
-		if names, err = t.readNumbered(file, "class id", nil); err != nil {
+	if file := filepath.Join(root, CUBClasses); r.IsFile(file) {
+		if names, err = r.readNumbered(file, "class id", nil); err != nil {
 			return err
 		}
 	}
@@ -63,9 +63,9 @@ func (t Reader) listCUB(d *Survey) error {
 
 // readNumbered reads a file of lines "number text" with unique numbers of 1 or more. what names the number in errors, and check,
 // which may be nil, validates each text.
-func (t Reader) readNumbered(file, what string, check func(text string) error) (map[int64]string, error) {
+func (r Reader) readNumbered(file, what string, check func(text string) error) (map[int64]string, error) {
 	out := map[int64]string{}
-	err := t.readLinesOf(file, func(text string) error {
+	err := r.readLinesOf(file, func(text string) error {
 		n, rest, err := cutNumber(text, what, 1)
 		if err != nil {
 			return err

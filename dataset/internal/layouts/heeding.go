@@ -30,15 +30,15 @@ func (s *Survey) applyListing(r Reader, listed *Survey, name string) {
 		return
 	}
 	byPath := make(rowsByPath, len(listed.items))
-	folder := below(s.Root, listed.Root)
+	folder := relativeThroughLinks(s.Root, listed.Root)
 	for i, it := range listed.items {
 		file := path.Join(folder, it.Path)
 		byPath[file] = append(byPath[file], &listed.items[i])
 	}
-	// trainedTest says that a run could train on images that the listing marks for testing. drawnTest says the same of a run that
-	// draws its own test split. The first error of each kind is kept.
-	s.trainedTest = cmp.Or(s.trainedTest, s.trainsOnTestRows(listed, byPath, name), listed.trainedTest)
-	s.drawnTest = cmp.Or(s.drawnTest, listed.drawnTest)
+	// Any run may train on images that the listing marks for testing, or only a run that draws its test split. The first error of
+	// each kind is kept.
+	s.testRowsErr = cmp.Or(s.testRowsErr, s.trainsOnTestRows(listed, byPath, name), listed.testRowsErr)
+	s.testRowsIfDrawErr = cmp.Or(s.testRowsIfDrawErr, listed.testRowsIfDrawErr)
 	if !s.tookAnnotations {
 		s.takeAnnotations(listed, byPath, name)
 	}
@@ -112,19 +112,19 @@ func (s *Survey) takeAnnotations(listed *Survey, byPath rowsByPath, name string)
 			items = append(items, it)
 		}
 		for _, row := range byPath[it.Path] {
-			own := it
-			own.Box = row.Box
-			own.Cells, own.Line = row.Cells, row.Line // An index and a pack keep the names of groups and cameras as columns.
+			annotated := it
+			annotated.Box = row.Box
+			annotated.Cells, annotated.Line = row.Cells, row.Line // An index and a pack keep the names of groups and cameras as columns.
 			if adds.groups {
-				own.Group = row.Group
+				annotated.Group = row.Group
 			}
 			if adds.cameras {
-				own.Camera = row.Camera
+				annotated.Camera = row.Camera
 			}
-			if class, exists := classes[rows.Canonical(row.Class.Name)]; exists && hasBox(own) {
-				own.Class = class
+			if class, exists := classes[rows.Canonical(row.Class.Name)]; exists && hasBox(annotated) {
+				annotated.Class = class
 			}
-			items = append(items, own)
+			items = append(items, annotated)
 		}
 	}
 	s.items = items

@@ -45,13 +45,13 @@ func readLines(r io.Reader, name string, verbatim bool, use func(text string) er
 }
 
 // readLinesOf is readLines of a file.
-func (t Reader) readLinesOf(file string, use func(text string) error) error {
-	f, err := t.openIndexFile(file)
+func (r Reader) readLinesOf(file string, use func(text string) error) error {
+	f, err := r.openIndexFile(file)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	return readLines(f, file, t.Verbatim, use)
+	return readLines(f, file, r.Verbatim, use)
 }
 
 // cutNumber cuts the first word off a line and parses it as a whole number, which must be least or more. what names it in errors.

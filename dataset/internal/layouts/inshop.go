@@ -31,14 +31,14 @@ func inShopIndexes(root string) []string {
 	}
 }
 
-func (t Reader) hasInShop(dir string) bool {
-	return slices.ContainsFunc(inShopIndexes(dir), t.IsFile)
+func (r Reader) hasInShop(dir string) bool {
+	return slices.ContainsFunc(inShopIndexes(dir), r.IsFile)
 }
 
-func (t Reader) listInShop(d *Survey) error {
+func (r Reader) listInShop(d *Survey) error {
 	root := d.Root
 	indexes := inShopIndexes(root)
-	items, err := t.parseInShop(indexes[slices.IndexFunc(indexes, t.IsFile)])
+	items, err := r.parseInShop(indexes[slices.IndexFunc(indexes, r.IsFile)])
 	if err != nil {
 		return err
 	}
@@ -47,7 +47,7 @@ func (t Reader) listInShop(d *Survey) error {
 			return errprefix.Dataset.Errorf("%s in %s lists no image as %s; unpack the whole archive again", InShopIndex, root, name)
 		}
 	}
-	images, err := t.inShopRoot(root)
+	images, err := r.inShopRoot(root)
 	if err != nil {
 		return err
 	}
@@ -72,28 +72,29 @@ func (t Reader) listInShop(d *Survey) error {
 func InShopParts() []string { return []string{rows.PartTrain, rows.PartQuery, rows.PartGallery} }
 
 // inShopRoot returns the folder in which img lies: Img as published, or the root itself.
-func (t Reader) inShopRoot(root string) (string, error) {
+func (r Reader) inShopRoot(root string) (string, error) {
 	for _, dir := range []string{filepath.Join(root, "Img"), root} {
-		if t.IsFolder(filepath.Join(dir, InShopImages)) {
+		if r.IsFolder(filepath.Join(dir, InShopImages)) {
 			return dir, nil
 		}
 	}
 	return "", errprefix.Dataset.Errorf("%s holds neither Img/%s nor %s; unpack img.zip in its folder Img", root, InShopImages, InShopImages)
 }
 
-func (t Reader) parseInShop(file string) ([]rows.Row, error) {
+func (r Reader) parseInShop(file string) ([]rows.Row, error) {
 	var (
-		items []rows.Row
-		total int64
-		seen  = map[string]bool{}
-		line  int
+		items    []rows.Row
+		total    int64
+		isListed = map[string]bool{}
+		line     int
 	)
-	err := t.readLinesOf(file, func(text string) (err error) {
+	err := r.readLinesOf(file, func(text string) (err error) {
 		line++
 		switch line {
 		case 1:
 			var rest string
-			if total, rest, err = cutNumber(text, "number of images", 1); err == nil && rest != "" {
+			total, rest, err = cutNumber(text, "number of images", 1)
+			if err == nil && rest != "" {
 				err = fmt.Errorf("the first line is %q; it must be the number of images", phrase.Clip(text))
 			}
 			return err
@@ -104,10 +105,10 @@ func (t Reader) parseInShop(file string) ([]rows.Row, error) {
 			return nil
 		}
 		it, err := parseItem(text)
-		if err == nil && seen[it.Path] {
+		if err == nil && isListed[it.Path] {
 			err = fmt.Errorf("image %q is a duplicate; an image has one line", phrase.Clip(it.Path))
 		}
-		seen[it.Path] = true
+		isListed[it.Path] = true
 		items = append(items, it)
 		return err
 	})
@@ -122,13 +123,14 @@ func parseItem(text string) (rows.Row, error) {
 	if len(f) != 3 {
 		return rows.Row{}, fmt.Errorf("the line has %d words; it must be %q", len(f), InShopHeader)
 	}
-	if !slices.Contains(InShopParts(), f[2]) {
-		return rows.Row{}, fmt.Errorf("the evaluation status is %q; it must be %s", phrase.Clip(f[2]), strings.Join(InShopParts(), ", "))
+	name, item, status := f[0], f[1], f[2]
+	if !slices.Contains(InShopParts(), status) {
+		return rows.Row{}, fmt.Errorf("the evaluation status is %q; it must be %s", phrase.Clip(status), strings.Join(InShopParts(), ", "))
 	}
-	if !strings.HasPrefix(f[0], InShopImages+"/") {
-		return rows.Row{}, fmt.Errorf("the image name is %q; it must begin with %s/", phrase.Clip(f[0]), InShopImages)
+	if !strings.HasPrefix(name, InShopImages+"/") {
+		return rows.Row{}, fmt.Errorf("the image name is %q; it must begin with %s/", phrase.Clip(name), InShopImages)
 	}
-	return rows.Row{Path: f[0], Class: rows.Class{Name: f[1]}, Part: f[2]}, rows.CheckPath(f[0])
+	return rows.Row{Path: name, Class: rows.Class{Name: item}, Part: status}, rows.CheckPath(name)
 }
 
 // category is the kind of clothes: WOMEN/Dresses of img/WOMEN/Dresses/id_00000002/02_1_front.jpg.

@@ -17,16 +17,16 @@ const (
 	MarketGallery = "bounding_box_test"
 )
 
-func (t Reader) hasMarket(dir string) bool {
-	return t.IsFolder(filepath.Join(dir, MarketTrain)) && t.IsFolder(filepath.Join(dir, MarketGallery))
+func (r Reader) hasMarket(dir string) bool {
+	return r.IsFolder(filepath.Join(dir, MarketTrain)) && r.IsFolder(filepath.Join(dir, MarketGallery))
 }
 
 // listMarket leaves junk images out. Distractors, of the identity 0000, are a class of the gallery that no query has.
-func (t Reader) listMarket(d *Survey) error {
+func (r Reader) listMarket(d *Survey) error {
 	root := d.Root
 	labels := &labeller{layout: Names, pattern: identityAndCamera}
 	for _, folder := range [][2]string{{MarketTrain, rows.PartTrain}, {MarketQuery, rows.PartQuery}, {MarketGallery, rows.PartGallery}} {
-		some, _, err := d.listLabelled(t, labels, root, folder[0])
+		some, _, err := d.listLabelled(r, labels, root, folder[0])
 		if err == nil && len(some) == 0 {
 			err = errprefix.Dataset.Errorf("%s holds no image with a name like 0002_c1s1_000451_03.jpg", filepath.Join(root, folder[0]))
 		}

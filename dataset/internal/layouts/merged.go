@@ -23,26 +23,19 @@ import (
 
 // readMerged reads the chosen archives below root as one folder.
 func (r Reader) readMerged(root string, files choice.Files) (*Survey, error) {
-	shards := files.Shards
 	dir := listing.Absolute(root)
-	var err error
-	archives := make([]unpacking, len(shards))
-	listed := progress.Logged("archives listed", len(shards))
-	for i, s := range shards {
-		listed(1)
-		archives[i], err = r.listArchive(dir, s)
-		if err != nil {
-			return nil, err
-		}
+	archives, err := r.listArchives(dir, files.Shards)
+	if err != nil {
+		return nil, err
 	}
-	// about collects the notes and refusals that concern the archives themselves. They are added to the survey of the view below.
-	about := r.newShards(root, files)
-	var others []unpacking
-	view, err := r.merge(dir, archives)
+	// ofArchives collects the notes and refusals that concern the archives themselves. They are added to the survey of the view below.
+	ofArchives := r.newShards(root, files)
 	// The archives are first merged as they are. If that gives a benchmark, its folders stay. Otherwise planUnpacking decides where
-	// each archive goes, and sets apart the others, which belong to no split.
+	// each archive goes, and sets apart those that belong to no split.
+	var withoutSplit []unpacking
+	view, err := r.merge(dir, archives)
 	if err != nil || !view.holdsBenchmark(dir) {
-		archives, others, err = r.planUnpacking(about, archives)
+		archives, withoutSplit, err = r.planUnpacking(ofArchives, archives)
 		if err != nil {
 			return nil, err
 		}
@@ -51,48 +44,76 @@ func (r Reader) readMerged(root string, files choice.Files) (*Survey, error) {
 	if err != nil {
 		return nil, err
 	}
-
-	// repeated has the paths that several archives have, apart from READMEs and the like. That is an error if the file is a table of
-	// labels that may be read, or, further down, if the labels turn out not to be in the paths.
-	repeated := slices.DeleteFunc(view.Repeated(), func(name string) bool { return listing.Documentation.MatchString(path.Base(name)) })
-	table := slices.IndexFunc(repeated, choice.IsTableName)
-	if table >= 0 && (r.detects() || r.Label != "") {
-		return nil, view.errRepeated(dir, repeated[table])
-	}
-	unpacked := func(err error) error {
-		return fmt.Errorf("%w; its %s read as if unpacked into it", err, phrase.Count(len(archives), "archive is", "archives are"))
-	}
-	d, err := view.Read(dir)
+	d, err := view.readView(dir, len(archives))
 	if err != nil {
-		return nil, unpacked(err)
+		return nil, err
 	}
-	if len(repeated) > 0 && !LabelsInPaths(d.Layout) {
-		return nil, view.errRepeated(dir, repeated[0])
-	}
-	// Unknown says where labelled rows are set apart under a split name that means no part, which may explain the refusal.
-	if d.Refusal != nil && about.policy.Unknown != "" {
-		d.Refusal = fmt.Errorf("%w; %s", d.Refusal, about.policy.Unknown)
-	}
-	if d.Refusal != nil {
-		d.Refusal = unpacked(d.Refusal)
-	}
-	d.Refusal = cmp.Or(about.Refusal, d.Refusal)
-	d.policy.Unknown = cmp.Or(d.policy.Unknown, about.policy.Unknown)
-	d.drawnTest = cmp.Or(d.drawnTest, about.drawnTest)
-	d.Omitted += about.Omitted
+	d.takeRefusals(ofArchives, len(archives))
+	d.Omitted += ofArchives.Omitted
 	// amend applies the change to d now, and to the survey of all images when that is listed.
 	d.amend(func(amended *Survey) {
 		// Only the survey of all images, for embedding, gets the archives that belong to no split.
 		if amended != d {
-			r.addArchives(amended, dir, others)
+			r.addArchives(amended, dir, withoutSplit)
 		}
-		amended.Notes = slices.Concat(about.Notes, amended.Notes)
+		amended.Notes = slices.Concat(ofArchives.Notes, amended.Notes)
 		amended.leaveView(view.FS, r.FS, dir)
 	})
-	if d.listed || LabelsInPaths(d.Layout) {
-		r.noteSharedClasses(d, root, shards)
+	if d.hasListing || LabelsInPaths(d.Layout) {
+		r.noteSharedClasses(d, root, files.Shards)
 	}
 	return d, nil
+}
+
+// listArchives returns the archives below dir with their files.
+func (r Reader) listArchives(dir string, shards []choice.Shard) (archives []unpacking, err error) {
+	archives = make([]unpacking, len(shards))
+	countListed := progress.Logged("archives listed", len(shards))
+	for i, s := range shards {
+		countListed(1)
+		archives[i], err = r.listArchive(dir, s)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return archives, nil
+}
+
+// readView reads the merged view of some archives in dir. r is a result of merge. It refuses a path that several archives have, if
+// the labels could not tell the copies apart.
+func (r Reader) readView(dir string, archives int) (*Survey, error) {
+	repeated := slices.DeleteFunc(r.Repeated(), func(name string) bool { return listing.Documentation.MatchString(path.Base(name)) })
+	table := slices.IndexFunc(repeated, choice.IsTableName)
+	if table >= 0 && (r.detects() || r.Label != "") {
+		return nil, r.errRepeated(dir, repeated[table])
+	}
+	d, err := r.Read(dir)
+	if err != nil {
+		return nil, explainUnpacking(err, archives)
+	}
+	if len(repeated) > 0 && !LabelsInPaths(d.Layout) {
+		return nil, r.errRepeated(dir, repeated[0])
+	}
+	return d, nil
+}
+
+// explainUnpacking adds to an error about a folder that it stands for some archives.
+func explainUnpacking(err error, archives int) error {
+	return fmt.Errorf("%w; its %s read as if unpacked into it", err, phrase.Count(archives, "archive is", "archives are"))
+}
+
+// takeRefusals adds to the survey of a merged view what speaks against a run on its archives, which ofArchives has collected.
+func (d *Survey) takeRefusals(ofArchives *Survey, archives int) {
+	// Unknown says where labelled rows are set apart under a split name that means no part, which may explain the refusal.
+	if d.Refusal != nil && ofArchives.policy.Unknown != "" {
+		d.Refusal = fmt.Errorf("%w; %s", d.Refusal, ofArchives.policy.Unknown)
+	}
+	if d.Refusal != nil {
+		d.Refusal = explainUnpacking(d.Refusal, archives)
+	}
+	d.Refusal = cmp.Or(ofArchives.Refusal, d.Refusal)
+	d.policy.Unknown = cmp.Or(d.policy.Unknown, ofArchives.policy.Unknown)
+	d.testRowsIfDrawErr = cmp.Or(d.testRowsIfDrawErr, ofArchives.testRowsIfDrawErr)
 }
 
 // addArchives adds the images of archives below dir that belong to no split.
@@ -108,19 +129,19 @@ func (r Reader) addArchives(d *Survey, dir string, archives []unpacking) {
 }
 
 // errRepeated refuses a file name that several archives have, if a table or label file needs the name to be unique.
-func (t Reader) errRepeated(dir, name string) error {
-	origins := t.Origins(filepath.Join(dir, name))
+func (r Reader) errRepeated(dir, name string) error {
+	origins := r.Origins(filepath.Join(dir, name))
 	return errprefix.Dataset.Errorf("%s holds several archives with the same file (%s and %s); give one archive, unpack and join them, or "+
 		"read the classes from the paths with --layout", dir, origins[0], origins[1])
 }
 
 // merge returns a reader whose tree shows the files of the archives as if unpacked into dir, beside dir's own tables and notes.
-func (t Reader) merge(dir string, archives []unpacking) (Reader, error) {
-	view := t
-	view.FS = listing.FS{Tree: t.Merged(dir)}
+func (r Reader) merge(dir string, archives []unpacking) (Reader, error) {
+	view := r
+	view.FS = listing.FS{Tree: r.Merged(dir)}
 	view.merged = true
 	var err error
-	t.Walk(dir, func(file string) bool {
+	r.Walk(dir, func(file string) bool {
 		rel, _ := filepath.Rel(dir, file) // The file lies below dir.
 		if choice.IsTableName(file) || filepath.Dir(rel) == "." && listing.MayHoldLabels.MatchString(file) && !archive.Is(file) {
 			err = view.Place(file, filepath.ToSlash(rel))
@@ -148,7 +169,8 @@ func (s *Survey) leaveView(view, base listing.FS, dir string) {
 		if len(origins) > 1 {
 			repeated = append(repeated, it.Path)
 		}
-		for _, it.Path = range origins {
+		for _, origin := range origins {
+			it.Path = origin
 			items = append(items, it)
 		}
 	}
@@ -166,7 +188,7 @@ func (s *Survey) leaveView(view, base listing.FS, dir string) {
 	s.items = items
 	// The paths of each split are to be relative to the deepest folder that holds its images.
 	s.bases = nil
-	s.narrows = true
+	s.narrowsRoot = true
 	s.Unread = slices.Clone(s.Unread)
 	for i, name := range s.Unread {
 		rel, _ := filepath.Rel(root, view.Origins(filepath.Join(s.Root, name))[0]) // Both are absolute.
@@ -178,20 +200,20 @@ func (s *Survey) leaveView(view, base listing.FS, dir string) {
 	s.Tree = base
 	s.Root = root
 
-	// Corrected names what the first release read differently. No run on archives is older than the correction for split folders,
+	// Corrections names what the first release read differently. No run on archives is older than the correction for split folders,
 	// so none has recorded it.
-	s.Corrected = slices.DeleteFunc(s.Corrected, func(name string) bool { return name == splitFolders })
+	s.Corrections = slices.DeleteFunc(s.Corrections, func(name string) bool { return name == splitFolders })
 }
 
 // listArchive returns an archive below dir with its files.
-func (t Reader) listArchive(dir string, s choice.Shard) (unpacking, error) {
+func (r Reader) listArchive(dir string, s choice.Shard) (unpacking, error) {
 	a := unpacking{Shard: s}
 	file := filepath.Join(dir, s.Path)
-	_, err := t.ReadDir(file)
+	_, err := r.ReadDir(file)
 	if err != nil {
 		return a, errprefix.Dataset.Errorf("%w", err)
 	}
-	t.Walk(file, func(member string) bool {
+	r.Walk(file, func(member string) bool {
 		a.files = append(a.files, strings.TrimPrefix(filepath.ToSlash(member[len(file):]), "/"))
 		return true
 	})

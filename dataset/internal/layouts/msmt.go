@@ -26,39 +26,39 @@ func msmtParts() []string {
 func msmtList(part string) string { return "list_" + part + ".txt" }
 
 // msmtFolder returns the folder of the side train or test, or "". The second edition, whose faces are blurred, has other names.
-func (t Reader) msmtFolder(root, side string) string {
+func (r Reader) msmtFolder(root, side string) string {
 	for _, name := range []string{side, "mask_" + side + "_v2"} {
-		if t.IsFolder(filepath.Join(root, name)) {
+		if r.IsFolder(filepath.Join(root, name)) {
 			return name
 		}
 	}
 	return ""
 }
 
-func (t Reader) hasMSMT(dir string) bool {
-	lacks := func(part string) bool { return !t.IsFile(filepath.Join(dir, msmtList(part))) }
-	return !t.Verbatim && !slices.ContainsFunc(msmtParts(), lacks) && t.msmtFolder(dir, rows.PartTrain) != "" && t.msmtFolder(dir, rows.PartTest) != ""
+func (r Reader) hasMSMT(dir string) bool {
+	lacks := func(part string) bool { return !r.IsFile(filepath.Join(dir, msmtList(part))) }
+	return !r.Verbatim && !slices.ContainsFunc(msmtParts(), lacks) && r.msmtFolder(dir, rows.PartTrain) != "" && r.msmtFolder(dir, rows.PartTest) != ""
 }
 
-func (t Reader) listMSMT(d *Survey) error {
+func (r Reader) listMSMT(d *Survey) error {
 	var cameras rows.Numbering
-	seen := map[string]bool{}
+	isListed := map[string]bool{}
 	for _, part := range msmtParts() {
 		side := rows.PartTrain
 		if part == rows.PartQuery || part == rows.PartGallery {
 			side = rows.PartTest
 		}
-		folder, file := t.msmtFolder(d.Root, side), filepath.Join(d.Root, msmtList(part))
+		folder, file := r.msmtFolder(d.Root, side), filepath.Join(d.Root, msmtList(part))
 		var items []rows.Row
-		err := t.readLinesOf(file, func(text string) error {
+		err := r.readLinesOf(file, func(text string) error {
 			it, camera, err := parseMSMT(text, side)
 			if err != nil {
 				return err
 			}
-			if seen[side+"/"+it.Path] {
+			if isListed[side+"/"+it.Path] {
 				return fmt.Errorf("image %q is a duplicate; an image has one line in one list", phrase.Clip(it.Path))
 			}
-			seen[side+"/"+it.Path] = true
+			isListed[side+"/"+it.Path] = true
 			it.Camera = cameras.Of(camera)
 			items = append(items, it)
 			return nil

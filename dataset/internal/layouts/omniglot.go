@@ -23,9 +23,9 @@ const (
 )
 
 // firstFolder returns the first of some names that is a folder of root; "" if none is.
-func (t Reader) firstFolder(root string, names ...string) string {
+func (r Reader) firstFolder(root string, names ...string) string {
 	for _, name := range names {
-		if t.IsFolder(filepath.Join(root, name)) {
+		if r.IsFolder(filepath.Join(root, name)) {
 			return name
 		}
 	}
@@ -33,26 +33,26 @@ func (t Reader) firstFolder(root string, names ...string) string {
 }
 
 // omniglotRun returns the folder of run number n below root, from 1; "" if there is none.
-func (t Reader) omniglotRun(root string, n int) string {
+func (r Reader) omniglotRun(root string, n int) string {
 	name := fmt.Sprintf("run%02d", n)
-	if run := t.firstFolder(root, name, path.Join(omniglotRuns, name)); run != "" && t.IsFile(filepath.Join(root, run, OmniglotAnswers)) {
+	if run := r.firstFolder(root, name, path.Join(omniglotRuns, name)); run != "" && r.IsFile(filepath.Join(root, run, OmniglotAnswers)) {
 		return run
 	}
 	return ""
 }
 
-func (t Reader) hasOmniglot(dir string) bool {
-	return t.omniglotRun(dir, 1) != "" || t.firstFolder(dir, omniglotTrain) != "" && t.firstFolder(dir, omniglotTest) != ""
+func (r Reader) hasOmniglot(dir string) bool {
+	return r.omniglotRun(dir, 1) != "" || r.firstFolder(dir, omniglotTrain) != "" && r.firstFolder(dir, omniglotTest) != ""
 }
 
 // listOmniglot gives no training images if the folder has only the runs.
-func (t Reader) listOmniglot(d *Survey) error {
+func (r Reader) listOmniglot(d *Survey) error {
 	root := d.Root
-	folders := map[string]string{rows.PartTrain: t.firstFolder(root, omniglotTrain, omniglotTrain+"_small1", omniglotTrain+"_small2")}
+	folders := map[string]string{rows.PartTrain: r.firstFolder(root, omniglotTrain, omniglotTrain+"_small1", omniglotTrain+"_small2")}
 	used := []string{folders[rows.PartTrain]}
-	for n := 1; t.omniglotRun(root, n) != ""; n++ {
-		run := t.omniglotRun(root, n)
-		queries, gallery, err := t.readRun(root, run, n)
+	for n := 1; r.omniglotRun(root, n) != ""; n++ {
+		run := r.omniglotRun(root, n)
+		queries, gallery, err := r.readRun(root, run, n)
 		if err != nil {
 			return err
 		}
@@ -82,17 +82,18 @@ func (t Reader) listOmniglot(d *Survey) error {
 }
 
 // readRun reads the answers of a one-shot run. Its classes get the name of the run as a prefix, and its paths are relative to root.
-func (t Reader) readRun(root, run string, episode int) (queries, gallery []rows.Row, err error) {
-	seen := map[string]bool{}
-	err = t.readLinesOf(filepath.Join(root, run, OmniglotAnswers), func(text string) error {
+func (r Reader) readRun(root, run string, episode int) (queries, gallery []rows.Row, err error) {
+	inGallery := map[string]bool{}
+	err = r.readLinesOf(filepath.Join(root, run, OmniglotAnswers), func(text string) error {
 		query, answer, err := parseAnswer(text)
 		if err != nil {
 			return err
 		}
 		name := rows.Class{Name: path.Base(run) + "/" + strings.TrimSuffix(path.Base(answer), path.Ext(answer))}
 		queries = append(queries, rows.Row{Path: path.Join(path.Dir(run), query), Class: name, Episode: episode})
-		if !seen[answer] {
-			seen[answer], gallery = true, append(gallery, rows.Row{Path: path.Join(path.Dir(run), answer), Class: name, Episode: episode})
+		if !inGallery[answer] {
+			inGallery[answer] = true
+			gallery = append(gallery, rows.Row{Path: path.Join(path.Dir(run), answer), Class: name, Episode: episode})
 		}
 		return nil
 	})

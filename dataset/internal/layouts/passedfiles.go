@@ -47,14 +47,14 @@ func accompanies(t listing.FS, file string, extensions ...string) bool {
 // files with its extension. An empty name is ignored.
 func (s *Survey) mention(file string) {
 	if file != "" {
-		s.mentioned = append(s.mentioned, filepath.Base(file))
+		s.mentionedFiles = append(s.mentionedFiles, filepath.Base(file))
 	}
 }
 
 // notePassed adds a note on the unused files below root that may hold labels, unless another note mentions them. These are the
 // files that were passed over when the images were listed; Pass records them in Passed.
 func (s *Survey) notePassed(root string) {
-	mentioned := slices.Concat(s.labelFiles, s.mentioned)
+	mentioned := slices.Concat(s.labelFiles, s.mentionedFiles)
 	var names []string
 	root = listing.Absolute(root)
 	for _, file := range s.Passed {
@@ -75,11 +75,11 @@ func (s *Survey) notePassed(root string) {
 var labelTable = regexp.MustCompile(`(?i)(train|label|class|anno).*\.(csv|tsv|jsonl?|parquet|txt|xlsx?|mat)$`)
 
 // LabelTableIn returns a file of a folder whose name suggests that it labels the images, or "".
-func (t Reader) LabelTableIn(dir string) string {
-	entries, _ := t.ReadDir(dir) // dir may be a table file, which has no entries.
+func (r Reader) LabelTableIn(dir string) string {
+	entries, _ := r.ReadDir(dir) // dir may be a table file, which has no entries.
 	for _, e := range entries {
 		file := filepath.Join(dir, e.Name())
-		if labelTable.MatchString(e.Name()) && !listing.Hidden(e.Name()) && !accompanies(t.FS, file, ".tar", ".jpg", ".png") {
+		if labelTable.MatchString(e.Name()) && !listing.Hidden(e.Name()) && !accompanies(r.FS, file, ".tar", ".jpg", ".png") {
 			return file
 		}
 	}

@@ -41,7 +41,7 @@ func (rel Relations) Of(path, label string, cell func(column string) string) (ca
 	}
 	for _, name := range rel.names {
 		if camera == "" {
-			camera = (&labeller{pattern: name}).group(path, "camera")
+			camera = (&labeller{pattern: name}).capture(path, "camera")
 		}
 	}
 	return rows.Canonical(camera), rows.Canonical(group)
@@ -51,7 +51,7 @@ func (rel Relations) Of(path, label string, cell func(column string) string) (ca
 func (rel Relations) inPattern(path, label string) (camera, group string) {
 	for more := true; more; _, path, more = strings.Cut(path, "/") {
 		if rows.Canonical(rel.pattern.class(path)) == rows.Canonical(label) {
-			return rel.pattern.group(path, "camera"), rel.pattern.related(path)
+			return rel.pattern.capture(path, "camera"), rel.pattern.groupName(path)
 		}
 	}
 	return "", ""

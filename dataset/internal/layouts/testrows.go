@@ -31,7 +31,7 @@ func marksTestRows(format string, args ...any) error {
 
 // refuseDraw forbids drawing a test split, because a column or a partition that is not called split marks rows for testing.
 func (d *Survey) refuseDraw(kind, key string) {
-	d.drawnTest = cmp.Or(d.drawnTest, marksTestRows("the %s %s sets rows apart for testing, and a drawn split would train on them; "+
+	d.testRowsIfDrawErr = cmp.Or(d.testRowsIfDrawErr, marksTestRows("the %s %s sets rows apart for testing, and a drawn split would train on them; "+
 		"call the %[1]s split, or give it another name if it means something else", kind, key))
 }
 
@@ -39,7 +39,7 @@ func (d *Survey) refuseDraw(kind, key string) {
 // have affected the split. err may be nil.
 func (d *Survey) checkUnreadable(r Reader, err error) {
 	if lost := new(schema.LostColumnError); errors.As(err, lost) && !r.Verbatim {
-		d.drawnTest = marksTestRows("a drawn split would ignore the column %s of a table that cannot be read: %v; correct it, or pass --layout %s to ignore it",
+		d.testRowsIfDrawErr = marksTestRows("a drawn split would ignore the column %s of a table that cannot be read: %v; correct it, or pass --layout %s to ignore it",
 			lost.Column, errprefix.Dataset.Without(err), d.Layout)
 	}
 }
@@ -52,9 +52,9 @@ func (d *Survey) checkPartitions(r Reader, shards []choice.Shard) {
 }
 
 // labelledByValue counts the labelled rows with each value of a column such as subset.
-func labelledByValue(sums []*Summary) map[string]int {
+func labelledByValue(summaries []*Summary) map[string]int {
 	byValue := map[string]int{}
-	for _, s := range sums {
+	for _, s := range summaries {
 		for part, n := range s.Census {
 			byValue[strings.TrimPrefix(part, rows.Possible)] += n.Labelled
 		}
@@ -71,7 +71,7 @@ func (d *Survey) checkTrainingTable(table choice.Shard, items []rows.Row) {
 		}
 	}
 	if table.Part == rows.PartTrain && tests > 0 && tests < len(items) {
-		d.trainedTest = marksTestRows("%s sets %s apart for testing, but its folder is for training; move them, or remove the column split",
+		d.testRowsErr = marksTestRows("%s sets %s apart for testing, but its folder is for training; move them, or remove the column split",
 			table.Path, phrase.Count(tests, "image", "images"))
 	}
 }
@@ -79,11 +79,11 @@ func (d *Survey) checkTrainingTable(table choice.Shard, items []rows.Row) {
 // trainsOnTestRows returns an error if a run on the paths could train on images that a listing sets apart for testing. A listing that
 // marks all images for testing sets none apart.
 func (s *Survey) trainsOnTestRows(listed *Survey, byPath rowsByPath, name string) error {
-	own, theirs := s.assignment(), listed.assignment()
+	ofPaths, ofListing := s.assignment(), listed.assignment()
 	tests, others, example := 0, 0, ""
 	for _, it := range s.items {
 		// Only the images that a run on the paths would train or validate on count.
-		if role, _ := own.OfRow(it); role > roles.Val {
+		if role, _ := ofPaths.OfRow(it); role > roles.Val {
 			continue
 		}
 		row := byPath.first(it.Path)
@@ -93,7 +93,7 @@ func (s *Survey) trainsOnTestRows(listed *Survey, byPath rowsByPath, name string
 		}
 		// An image is set apart if the listing names a test part for it. If the paths have no splits, the role Test is enough, which
 		// the split val has where there is no test.
-		if role, _ := theirs.OfRow(*row); !isForTesting(row.Part) && (role != roles.Test || !own.Halved) {
+		if role, _ := ofListing.OfRow(*row); !isForTesting(row.Part) && (role != roles.Test || !ofPaths.Halved) {
 			others++
 			continue
 		}

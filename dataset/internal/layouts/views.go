@@ -24,9 +24,11 @@ type View struct {
 	Halved     bool
 	Embeds     bool  // Embeds says that the view is from ForEmbedding.
 	Undrawable error // Undrawable says why no test split may be drawn from the rows.
-	// Validating counts the validation rows at the end of Train. Queries counts the queries at the start of Test, and Partless the rows
-	// without a split at its end. Trainable counts the rows at the start of Rest that a run may train on without a label.
-	Validating, Queries, Partless, Trainable int
+
+	ValidationRows int // number of validation rows, which end Train
+	Queries        int // number of queries, which begin Test
+	Partless       int // number of rows without a split, which end Test
+	Trainable      int // number of rows that begin Rest, and that a run may train on without a label
 
 	Unlabelled int          // Unlabelled counts the rows of Rest without a label, except those that a note in Aside covers.
 	Aside      phrase.Notes // Aside says which parts are left out.
@@ -49,23 +51,22 @@ func (d *Survey) ForTraining() *View {
 func (d *Survey) ForEmbedding() (*View, error) {
 	// unlikeRun collects notes on how the embedded rows differ from those that a run would use.
 	var unlikeRun phrase.Notes
-	if d.listed {
+	if d.hasListing {
 		counts := roles.CensusOf(d.items)
 		ofRun := roles.Assign(counts, d.policy)
 		ofRun.ExplainIndex(counts, &unlikeRun)
 		noteLeftOut(counts, ", but embed indexes such rows", &unlikeRun)
 	}
-	unlikeRun.Join(d.ofLines...)
+	unlikeRun.Join(d.rowNotes...)
 	// A folder may have images that are no rows. They are embedded too, so the survey of all images replaces d.
-	if d.everything != nil {
-		all, err := d.everything(d)
+	if d.listAllImages != nil {
+		all, err := d.listAllImages(d)
 		if err != nil {
 			return nil, err
 		}
 		d = all
 	}
-	// narrows asks for paths relative to the deepest folder that holds all images.
-	if d.narrows {
+	if d.narrowsRoot {
 		d.Root = Group{d.Root, d.items}.narrowed().Root
 	}
 	// Rows without any splits all go into Test.
@@ -73,31 +74,38 @@ func (d *Survey) ForEmbedding() (*View, error) {
 		d.Notes.Join(unlikeRun...)
 		return &View{Survey: d, Embeds: true, Train: Group{Root: d.Root}, Test: Group{d.Root, d.items}}, nil
 	}
-	d.Notes.Join(d.byLine...)
+	d.Notes.Join(d.indexNotes...)
 	d.Notes.Join(unlikeRun...)
-	d.narrows = false // All paths of an index are relative to one folder.
+	d.narrowsRoot = false // All paths of an index are relative to one folder.
 	p := d.policy
-	p.EveryRow = d.listed
+	p.EveryRow = d.hasListing
 	p.KeepsLoneSplit = d.OneTable
 	v := d.divide(p)
 	v.Embeds = true
 	v.Aside = nil
+	v.arrangeRestForIndex()
+	return v, nil
+}
+
+// arrangeRestForIndex puts the rows of neither split where an index of embeddings has them.
+func (v *View) arrangeRestForIndex() {
+	// A lone test split counts as no split, so left-out rows must not keep its name.
+	hasLoneTestSplit := len(v.Train.Rows)+v.Queries == 0
 	for i, it := range v.Rest.Rows {
-		if it.LeftOut && len(v.Train.Rows)+v.Queries == 0 { // A lone test split counts as no split, so left-out rows must not keep its name.
+		if it.LeftOut && hasLoneTestSplit {
 			v.Rest.Rows[i].Part = ""
 		}
 	}
 	// If the remaining rows of a listing name no split, they follow the test split and do not form a list of their own.
-	if d.listed && !slices.ContainsFunc(v.Rest.Rows, func(it rows.Row) bool { return it.Part != "" }) {
+	if v.hasListing && !slices.ContainsFunc(v.Rest.Rows, func(it rows.Row) bool { return it.Part != "" }) {
 		v.Partless = len(v.Rest.Rows)
 		v.Test.Rows = slices.Concat(v.Test.Rows, v.Rest.Rows)
 		v.Rest.Rows = nil
 	}
-	if !d.sorts {
+	if !v.sortsRows {
 		slices.SortStableFunc(v.Rest.Rows, func(a, b rows.Row) int { return strings.Compare(a.Path, b.Path) })
 	}
 	v.Trainable = 0
-	return v, nil
 }
 
 // divide sorts the rows by their roles under the policy p, and cuts them into Train, Test and Rest. The survey loses its rows.
@@ -105,57 +113,64 @@ func (d *Survey) divide(p roles.Policy) *View {
 	counts := roles.CensusOf(d.items)
 	a := roles.Assign(counts, p)
 	v := &View{Survey: d, Halved: a.Halved && !p.Halves, Undrawable: d.undrawable(a)}
-	a.Explain(counts, d.where, &v.Aside)
-	of := make([]roles.Role, len(d.items))
+	a.Explain(counts, d.partSources, &v.Aside)
+	sizes, unlabelled := d.orderRows(&a)
+	v.Unlabelled = unlabelled
+	used := Group{d.Root, d.items[:len(d.items)-sizes[roles.Unlabelled]-sizes[roles.Aside]]}
+	v.Rest = Group{d.Root, d.items[len(used.Rows):]}
+	d.items = nil
+	d.listAllImages = nil
+	if !p.EveryRow {
+		noteLeftOut(counts, "", &d.Notes)
+	}
+	if d.hasListing {
+		d.normaliseRows(used.Rows)
+	}
+	if d.narrowsRoot {
+		used = used.narrowed()
+		d.Root = used.Root
+	}
+	trainingRows := sizes[roles.Train] + sizes[roles.Val]
+	if a.Halved {
+		trainingRows = halve(used.Rows)
+	}
+	v.Train = Group{used.Root, used.Rows[:trainingRows]}.within(d.bases)
+	v.Test = Group{used.Root, used.Rows[trainingRows:]}.within(d.bases)
+	v.ValidationRows = sizes[roles.Val]
+	v.Queries = sizes[roles.Query]
+	v.Trainable = sizes[roles.Unlabelled]
+	return v
+}
+
+// orderRows gives the rows their final labels and parts, and sorts them by role. It returns the number of rows of each role, and
+// the number for View.Unlabelled.
+func (d *Survey) orderRows(a *roles.Assignment) (sizes [roles.Count]int, unlabelled int) {
 	// The rows of a held-out part without real labels lose theirs.
 	for i, it := range d.items {
 		_, d.items[i].Class.Name = a.OfRow(it)
 	}
 	// Rows of shards are sorted by class and file name. Those from paths are sorted by class if they are to be halved. The rows of
 	// a table keep their order.
-	if d.sorts {
+	if d.sortsRows {
 		slices.SortStableFunc(d.items, func(x, y rows.Row) int { return rows.CompareSamples(x.Class, y.Class, x.Path, y.Path) })
-	} else if a.Halved && !d.listed {
+	} else if a.Halved && !d.hasListing {
 		slices.SortStableFunc(d.items, func(x, y rows.Row) int { return x.Class.Compare(y.Class) })
 	}
-	var sizes [roles.Count]int
+	roleOf := make([]roles.Role, len(d.items))
 	for i := range d.items {
 		it := &d.items[i]
-		of[i], _ = a.OfRow(*it)
-		sizes[of[i]]++
+		roleOf[i], _ = a.OfRow(*it)
+		sizes[roleOf[i]]++
 		// Hidden parts and left-out rows have notes of their own.
 		if it.Class.Name == "" && !a.Hidden[it.Part] && !it.LeftOut {
-			v.Unlabelled++
+			unlabelled++
 		}
 		if it.Part == rows.PartOther {
 			it.Part = ""
 		}
 	}
-	sortByRole(d.items, of, sizes)
-	used := Group{d.Root, d.items[:len(d.items)-sizes[roles.Unlabelled]-sizes[roles.Aside]]}
-	v.Rest = Group{d.Root, d.items[len(used.Rows):]}
-	d.items = nil
-	d.everything = nil
-	if !p.EveryRow {
-		noteLeftOut(counts, "", &d.Notes)
-	}
-	if d.listed {
-		d.normaliseRows(used.Rows)
-	}
-	if d.narrows {
-		used = used.narrowed()
-		d.Root = used.Root
-	}
-	trains := sizes[roles.Train] + sizes[roles.Val]
-	if a.Halved {
-		trains = halve(used.Rows)
-	}
-	v.Train = Group{used.Root, used.Rows[:trains]}.within(d.bases)
-	v.Test = Group{used.Root, used.Rows[trains:]}.within(d.bases)
-	v.Validating = sizes[roles.Val]
-	v.Queries = sizes[roles.Query]
-	v.Trainable = sizes[roles.Unlabelled]
-	return v
+	sortByRole(d.items, roleOf, sizes)
+	return sizes, unlabelled
 }
 
 // noteLeftOut counts the rows that are marked as left out.
@@ -169,21 +184,22 @@ func describeLeftOut(n int) string {
 	return "a run leaves out " + phrase.Count(n, "row that has", "rows that have") + " yes in the column " + columns.LeftOut
 }
 
-// sortByRole is a stable counting sort that makes no copy of the rows. of has the role of each row, and sizes counts each role.
-func sortByRole(items []rows.Row, of []roles.Role, sizes [roles.Count]int) {
+// sortByRole is a stable counting sort that makes no copy of the rows. roleOf has the role of each row, and sizes counts each role.
+func sortByRole(items []rows.Row, roleOf []roles.Role, sizes [roles.Count]int) {
 	var next [roles.Count]int
 	for r := 1; r < len(next); r++ {
 		next[r] = next[r-1] + sizes[r-1]
 	}
-	places := make([]int, len(items))
-	for i, r := range of {
-		places[i] = next[r]
+	targets := make([]int, len(items))
+	for i, r := range roleOf {
+		targets[i] = next[r]
 		next[r]++
 	}
+	// Each swap moves one row to its target.
 	for i := range items {
-		for to := places[i]; to != i; to = places[i] {
+		for to := targets[i]; to != i; to = targets[i] {
 			items[i], items[to] = items[to], items[i]
-			places[i], places[to] = places[to], to
+			targets[i], targets[to] = targets[to], to
 		}
 	}
 }
@@ -191,15 +207,15 @@ func sortByRole(items []rows.Row, of []roles.Role, sizes [roles.Count]int) {
 // halve puts the rows of the first half of the classes first, and returns their number.
 func halve(items []rows.Row) int {
 	classes := rows.ClassesOf(items)
-	of := make([]roles.Role, len(items))
+	roleOf := make([]roles.Role, len(items))
 	var sizes [roles.Count]int
 	for i, it := range items {
 		if it.Class.Compare(classes[roles.FirstHalf(len(classes))-1]) > 0 {
-			of[i] = roles.Test
+			roleOf[i] = roles.Test
 		}
-		sizes[of[i]]++
+		sizes[roleOf[i]]++
 	}
-	sortByRole(items, of, sizes)
+	sortByRole(items, roleOf, sizes)
 	return sizes[roles.Train]
 }
 
@@ -209,7 +225,7 @@ const OneCamera = "the cameras are not used, because all images have the same on
 // normaliseRows unifies the spellings of labels, and drops a camera that all rows have.
 func (d *Survey) normaliseRows(items []rows.Row) {
 	if rows.Unify(items, &d.Notes) {
-		d.Corrected = append(d.Corrected, Alike)
+		d.Corrections = append(d.Corrections, Alike)
 	}
 	if len(items) > 0 && items[0].Camera > 0 && !slices.ContainsFunc(items, func(it rows.Row) bool { return it.Camera != items[0].Camera }) {
 		d.Notes.Add(OneCamera)

@@ -12,13 +12,13 @@ import (
 // classList numbers the classes of rows that arrive sorted by label. It holds in memory only the unsorted classes: those with several
 // spellings, whose rows do not arrive together. Numbers are provisional until sort is called.
 type classList struct {
-	names *record.Spill[string]
-	count int
-	last  string
+	names *record.Spill[string] // labels of the numbered classes, ascending
+	count int                   // number of names
+	last  string                // last of names
 
-	unsorted rows.Numbering
-	finals   []int // finals has the final number of each unsorted class.
-	gaps     []int // gaps has, for each unsorted class in the order of names, the number of sorted classes before it.
+	unsorted rows.Numbering // unsorted numbers the unsorted classes from 1.
+	finals   []int          // finals has the final number of each unsorted class.
+	gaps     []int          // gaps has, for each unsorted class in the order of names, the number of sorted classes before it.
 }
 
 // number returns the provisional number of a label. The labels must arrive in ascending order.
@@ -36,27 +36,27 @@ func (c *classList) numberUnsorted(label string) int { return -c.unsorted.Of(lab
 
 // sort inserts the unsorted classes among the others. It moves the names to the spill to, which must be empty.
 func (c *classList) sort(ctx context.Context, to *record.Spill[string]) {
-	waiting := slices.Sorted(maps.Keys(c.unsorted))
-	if len(waiting) == 0 {
+	toInsert := slices.Sorted(maps.Keys(c.unsorted))
+	if len(toInsert) == 0 {
 		return
 	}
-	others := c.names
+	sortedNames := c.names
 	c.names = to
 	c.count = 0
-	c.finals = make([]int, len(waiting))
-	insert := func(n int) {
-		for _, label := range waiting[:n] {
+	c.finals = make([]int, len(toInsert))
+	insertNext := func(n int) {
+		for _, label := range toInsert[:n] {
 			c.gaps = append(c.gaps, c.count-len(c.gaps))
 			c.finals[c.unsorted[label]-1] = c.number(label)
 		}
-		waiting = waiting[n:]
+		toInsert = toInsert[n:]
 	}
-	for label := range others.All(ctx) {
-		n, _ := slices.BinarySearch(waiting, label)
-		insert(n)
+	for label := range sortedNames.All(ctx) {
+		n, _ := slices.BinarySearch(toInsert, label)
+		insertNext(n)
 		c.number(label)
 	}
-	insert(len(waiting))
+	insertNext(len(toInsert))
 }
 
 // final converts a provisional number to the final one. Call it after sort.

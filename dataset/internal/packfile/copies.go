@@ -40,27 +40,28 @@ func (c *CopyCounter) Add(im Stored, box image.Rectangle, label string) {
 // Note returns a note on how many images are copies, or "" if there are none. It ends the count.
 func (c *CopyCounter) Note(ctx context.Context) (string, error) {
 	defer c.images.Close()
+	// The fingerprints come sorted by image, so the copies of an image follow its first one.
 	var first fingerprint
-	copies, disputed, counted := 0, 0, false
+	copies, withSeveralLabels, firstIsCounted := 0, 0, false
 	for next := range c.images.All(ctx) {
 		if next.image != first.image {
 			first = next
-			counted = false
+			firstIsCounted = false
 			continue
 		}
 		copies++
 		first.label = cmp.Or(first.label, next.label)
-		if next.label != 0 && next.label != first.label && !counted {
-			disputed++
-			counted = true
+		if next.label != 0 && next.label != first.label && !firstIsCounted {
+			withSeveralLabels++
+			firstIsCounted = true
 		}
 	}
 	if copies == 0 {
 		return "", c.images.Err()
 	}
 	text := phrase.Count(copies, "image is", "images are") + " identical to another"
-	if disputed > 0 {
-		text += ", and " + phrase.Count(disputed, "image has", "images have") + " copies with different labels"
+	if withSeveralLabels > 0 {
+		text += ", and " + phrase.Count(withSeveralLabels, "image has", "images have") + " copies with different labels"
 	}
 	return text + "; `metrix data verify` lists those with a label", c.images.Err()
 }

@@ -19,9 +19,9 @@ type Lines struct {
 	Summary Summary // Summary also counts the unusable rows.
 	Folder  string  // Folder is the folder below Root that the paths are relative to.
 
-	cameras cameraSet
-	held    *sortedRun // held is the run of the shard heldAt, sorted by line.
-	heldAt  int
+	cameras      cameraSet
+	currentRun   *sortedRun // currentRun is the run of currentShard, sorted by line.
+	currentShard int
 }
 
 // Line is a row with the hash of its image, or with the reason why the image is unusable.
@@ -84,12 +84,12 @@ func (l *Lines) summarize(run *sortedRun) {
 // Read passes the rows from first up to end to take.
 func (l *Lines) Read(ctx context.Context, first, end int, take func(Line)) error {
 	for at := first; at < end; at++ {
-		// Lines count from 1, and before is the number of rows in the earlier shards.
+		// Lines count from 1.
 		shard := l.shardOf(at + 1)
-		if err := l.hold(ctx, shard); err != nil {
+		if err := l.loadRun(ctx, shard); err != nil {
 			return err
 		}
-		row := l.held.sorted[at-l.runs[shard].before]
+		row := l.currentRun.sorted[at-l.runs[shard].rowsBefore]
 		r, label := l.roleOf(row)
 		it := rows.Row{Path: rows.PathFrom(l.Folder, row.Path), Class: rows.Class{Name: label}, Part: l.SplitName(r, row.Part), Line: row.Line}
 		if l.Summary.Restricted {
@@ -98,7 +98,7 @@ func (l *Lines) Read(ctx context.Context, first, end int, take func(Line)) error
 		// header numbers the row's list of column names from 1, and is 0 for a row without cells.
 		if row.header > 0 {
 			text := record.NewPlainReader(row.Cells.text)
-			it.Cells = DecodeCells(text, l.held.Headers[row.header-1])
+			it.Cells = DecodeCells(text, l.currentRun.Headers[row.header-1])
 			if !text.OK() {
 				return fmt.Errorf("the scan with the columns of %s is damaged; repeat the command with another --out", row.Path)
 			}
@@ -108,15 +108,15 @@ func (l *Lines) Read(ctx context.Context, first, end int, take func(Line)) error
 	return nil
 }
 
-// hold makes the run of a shard the one that is held, and sorts it by line.
-func (l *Lines) hold(ctx context.Context, shard int) (err error) {
-	if l.held != nil && l.heldAt == shard {
+// loadRun makes the run of a shard the current one, and sorts it by line.
+func (l *Lines) loadRun(ctx context.Context, shard int) (err error) {
+	if l.currentRun != nil && l.currentShard == shard {
 		return nil
 	}
-	l.heldAt = shard
-	l.held, err = l.runOf(ctx, shard, nil)
+	l.currentShard = shard
+	l.currentRun, err = l.runOf(ctx, shard, nil)
 	if err == nil {
-		slices.SortFunc(l.held.sorted, func(a, b *sortedRow) int { return a.Line - b.Line })
+		slices.SortFunc(l.currentRun.sorted, func(a, b *sortedRow) int { return a.Line - b.Line })
 	}
 	return err
 }

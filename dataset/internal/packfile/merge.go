@@ -28,16 +28,17 @@ type merger struct {
 
 	byClass, byOffset *record.Spill[*sortedRow]
 	labels            *record.Spill[string] // labels of each run, if the set is halved
-	lastTrained       string                // last class of the first half, if the set is halved
+	lastTrainingClass string                // last class of the first half, if the set is halved
 	byRole            [roles.Count]roleRows
 	classes           [roles.Count]*classList // classes of each role; the roles of a split share a list, except for validation
 
 	roots   [3]string // folder that the paths of each split are relative to
 	cameras cameraSet
 	similar *record.Spill[string] // similar has the rows.SimilarEntries of the labels.
-	// namedWebP says that a row of Train or Test has the extension of WebP, which the pack records as a correction.
-	namedWebP bool
-	spills    []interface {
+	// hasWebPName says that a row of Train or Test has the extension of WebP, which the pack records as a correction.
+	hasWebPName bool
+	// spills has all spills of the merger, to check and to close them.
+	spills []interface {
 		Err() error
 		Close()
 	}
@@ -45,12 +46,12 @@ type merger struct {
 
 // roleRows are the rows of a role.
 type roleRows struct {
-	spill *record.Spill[*sortedRow]
-	cells *record.Spill[Row] // lines and cells of the rows, kept apart since only ColumnsFile needs them
-	// listed counts all rows of the role, and usable those without a fault, which are the ones in spill.
-	listed, usable int
-	firstFault     *sortedRow
-	webP           []int // indices of the listed rows that are WebP by their contents, but not by name
+	spill       *record.Spill[*sortedRow]
+	cells       *record.Spill[Row] // lines and cells of the rows, kept apart since only ColumnsFile needs them
+	allCount    int                // number of all rows of the role
+	usableCount int                // number of rows without a fault, which are the ones in spill
+	firstFault  *sortedRow
+	webP        []int // indices, among all rows of the role, of those that are WebP by their contents, but not by name
 }
 
 func newMerger(runs *Merging, header Header) *merger {
@@ -141,7 +142,7 @@ func (m *merger) add(run *sortedRun, start int64) {
 			continue
 		}
 		m.roots[trainSplit] = rows.FolderAbove(m.roots[trainSplit], row.Path)
-		m.namedWebP = m.namedWebP || codec.IsWebP(row.Path) && (m.Flat || m.splitOf(r) != restSplit)
+		m.hasWebPName = m.hasWebPName || codec.IsWebP(row.Path) && (m.Flat || m.splitOf(r) != restSplit)
 		m.addCamera(m.cameras, r, row.Camera)
 		labels = append(labels, class)
 	}
@@ -161,26 +162,27 @@ func (m *merger) add(run *sortedRun, start int64) {
 	m.byOffset.AddSorted(slices.Values(usable))
 }
 
-// halve finds the last class of the training half of a halved set, and stores it in lastTrained.
+// halve finds the last class of the training half of a halved set, and stores it in lastTrainingClass.
 func (m *merger) halve(ctx context.Context) {
 	all := classList{names: m.spillTexts(nil)}
 	for label := range m.labels.All(ctx) {
 		all.number(label)
 	}
-	left := roles.FirstHalf(all.count)
-	for m.lastTrained = range all.names.All(ctx) {
-		left--
-		if left == 0 {
+	classesLeft := roles.FirstHalf(all.count)
+	for label := range all.names.All(ctx) {
+		m.lastTrainingClass = label
+		classesLeft--
+		if classesLeft == 0 {
 			return
 		}
 	}
 }
 
-// place returns the role of a row, and gives it its final label and part, and its path within its split.
-func (m *merger) place(row *sortedRow) (r roles.Role) {
+// finalizeRow returns the role of a row, and gives it its final label and part, and its path within its split.
+func (m *merger) finalizeRow(row *sortedRow) (r roles.Role) {
 	r, row.Label = m.roleOf(row)
 	// Flat says that the rows have no splits, which puts them all into the test split.
-	if m.Flat || r == roles.Train && m.Assignment.Halved && row.Label > m.lastTrained {
+	if m.Flat || r == roles.Train && m.Assignment.Halved && row.Label > m.lastTrainingClass {
 		r = roles.Test
 	}
 	row.Part = m.SplitName(r, row.Part)
@@ -195,41 +197,13 @@ func (m *merger) place(row *sortedRow) (r roles.Role) {
 // divide merges the runs into a list for each role.
 func (m *merger) divide(ctx context.Context) {
 	m.halve(ctx)
-	m.roots[testSplit] = m.roots[trainSplit]
-	m.roots[restSplit] = cmp.Or(m.roots[restSplit], m.roots[trainSplit])
-	// top is the deepest folder that holds both roots. FolderAbove takes a file, hence the imaginary one.
-	top := rows.FolderAbove(m.roots[trainSplit], path.Join(m.roots[restSplit], "file"))
-	for k, root := range m.roots {
-		m.header.Folders[k] = disk.Text(cmp.Or(rows.PathFrom(top, root), "."))
-	}
-	sorted := progress.Begin(ctx, "rows sorted", m.CountRows())
+	m.setFolders()
+	countSorted := progress.Begin(ctx, "rows sorted", m.CountRows())
 	for row := range m.byClass.All(ctx) {
-		sorted(1)
+		countSorted(1)
 		// Sharing counts the classes that shards of different datasets have in common, for a note.
 		m.Sharing.Add(m.shardOf(row.Line), row.Part, row.Label)
-		r := m.place(row)
-		to := &m.byRole[r]
-		if row.webP && !m.namedWebP {
-			to.webP = append(to.webP, to.listed)
-		}
-		to.listed++
-		if row.fault != "" {
-			to.firstFault = cmp.Or(to.firstFault, new(*row))
-			continue
-		}
-		// The rows of a class with several spellings do not arrive together.
-		if len(m.spellings[row.Label]) > 1 {
-			row.Class = m.classes[r].numberUnsorted(row.Label)
-		} else {
-			row.Class = m.classes[r].number(row.Label)
-		}
-		m.usable.Restricted = m.usable.Restricted || row.Camera > 0
-		m.copies.Add(row.Stored, row.Box, row.Label)
-		to.usable++
-		to.cells.Add(m.unpack(row))
-		row.Cells.text = row.Cells.text[:0]
-		row.Label = "" // The class number stands for the label.
-		to.spill.Add(row)
+		m.addToRole(row)
 	}
 	m.byClass.Close()
 	// Roles that share a list of classes follow each other, so Compact visits each list once.
@@ -237,4 +211,42 @@ func (m *merger) divide(ctx context.Context) {
 		list.sort(ctx, m.spillTexts(nil))
 	}
 	m.noteRows(m.cameras, m.similar.All(ctx))
+}
+
+// setFolders completes the roots of the splits, and records them in the header, relative to the folder that holds them all.
+func (m *merger) setFolders() {
+	m.roots[testSplit] = m.roots[trainSplit]
+	m.roots[restSplit] = cmp.Or(m.roots[restSplit], m.roots[trainSplit])
+	// top is the deepest folder that holds both roots. FolderAbove takes a file, hence the imaginary one.
+	top := rows.FolderAbove(m.roots[trainSplit], path.Join(m.roots[restSplit], "file"))
+	for k, root := range m.roots {
+		m.header.Folders[k] = disk.Text(cmp.Or(rows.PathFrom(top, root), "."))
+	}
+}
+
+// addToRole counts the next row in the order of the classes. If the row is usable, it gets its class number and joins the list of its role.
+func (m *merger) addToRole(row *sortedRow) {
+	r := m.finalizeRow(row)
+	list := &m.byRole[r]
+	if row.webP && !m.hasWebPName {
+		list.webP = append(list.webP, list.allCount)
+	}
+	list.allCount++
+	if row.fault != "" {
+		list.firstFault = cmp.Or(list.firstFault, new(*row))
+		return
+	}
+	// The rows of a class with several spellings do not arrive together.
+	if len(m.spellings[row.Label]) > 1 {
+		row.Class = m.classes[r].numberUnsorted(row.Label)
+	} else {
+		row.Class = m.classes[r].number(row.Label)
+	}
+	m.usable.Restricted = m.usable.Restricted || row.Camera > 0
+	m.copies.Add(row.Stored, row.Box, row.Label)
+	list.usableCount++
+	list.cells.Add(m.unpack(row))
+	row.Cells.text = row.Cells.text[:0]
+	row.Label = "" // The class number stands for the label.
+	list.spill.Add(row)
 }

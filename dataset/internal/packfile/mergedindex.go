@@ -24,43 +24,43 @@ func (m *Merging) Merge(ctx context.Context, tell func(...string), unusable func
 	if m.CountRows() > MaxImages {
 		return TooManyImages(m.Root, m.CountRows())
 	}
-	x := Header{Version: RecordsVersion, Name: m.Name, Layout: m.Layout, Resampling: StoreVersion, Source: m.finished.Source, Rules: Rules}
-	x.Parts = m.PartBytes()
-	x.Undrawable = UndrawableText(m.Undrawable)
-	x.TestRows = layouts.MarksTestRows(m.Undrawable)
+	header := Header{Version: RecordsVersion, Name: m.Name, Layout: m.Layout, Resampling: StoreVersion, Source: m.finished.Source, Rules: Rules}
+	header.Parts = m.PartBytes()
+	header.Undrawable = UndrawableText(m.Undrawable)
+	header.TestRows = layouts.MarksTestRows(m.Undrawable)
 	for _, r := range m.runs {
-		// older marks a part that an earlier release wrote without a sorted run. The note concerns Parquet shards, which are not Samples.
-		if r.older && !m.Samples {
+		// An earlier release wrote its parts without sorted runs. The note concerns Parquet shards, which are not Samples.
+		if r.lacksRun && !m.Samples {
 			m.Notes.Add("parts that an earlier release has written keep its texts of dates, UUIDs and lists; if the files have such columns, pack them into another folder")
 		}
 	}
 	// starts has the offset of each part's images in the whole pack.
 	starts := []int64{0}
-	for k, bytes := range x.Parts {
+	for k, bytes := range header.Parts {
 		starts = append(starts, starts[k]+bytes)
 	}
-	merged := newMerger(m, x)
-	defer merged.close()
-	err := m.eachRun(ctx, "parts indexed", func(k int, run *sortedRun) { merged.add(run, starts[m.runs[k].part]) })
+	builder := newMerger(m, header)
+	defer builder.close()
+	err := m.eachRun(ctx, "parts indexed", func(k int, run *sortedRun) { builder.add(run, starts[m.runs[k].part]) })
 	if err != nil {
 		return err
 	}
-	merged.divide(ctx)
-	merged.header.Warnings = m.Warnings(m.Root)
+	builder.divide(ctx)
+	builder.header.Warnings = m.Warnings(m.Root)
 	notes := slices.Concat(m.Remarks(), m.Aside)
 	notes.Tally(len(m.Unread), layouts.UnreadImage, layouts.UnreadImages, " ("+phrase.FirstOf(m.Unread)+")")
 	tell(notes.Texts()...)
 	tell(NoteUndrawable(m.Undrawable))
-	if err := cmp.Or(merged.err(), merged.omit(tell, unusable)); err != nil {
+	if err := cmp.Or(builder.err(), builder.omit(tell, unusable)); err != nil {
 		return err
 	}
-	copies, err := merged.copies.Note(ctx)
+	copies, err := builder.copies.Note(ctx)
 	if err != nil {
 		return err
 	}
 	tell(copies)
-	merged.header.Copies = copies
-	return merged.write(ctx, m.finished.Put(ctx))
+	builder.header.Copies = copies
+	return builder.write(ctx, m.finished.Put(ctx))
 }
 
 // omit reports the images that are left out. It fails if a run needs them and unusable returns an error.
@@ -71,7 +71,7 @@ func (m *merger) omit(tell func(...string), unusable func(first string, why erro
 	for r, list := range m.byRole {
 		first = cmp.Or(first, list.firstFault)
 		if roles.Role(r) < roles.Unlabelled && m.Refusal == nil {
-			needed += list.listed - list.usable
+			needed += list.allCount - list.usableCount
 		}
 	}
 	if first == nil {
@@ -106,18 +106,19 @@ func NoteUnusable(images int, example string) string {
 // holdsWebP reports whether the pack has WebP images, by the same rule as dataset.Set: the names of all files, and the contents of a
 // sample of each split. Early releases decoded WebP differently, so the pack records it as a correction, as its files would.
 func (m *merger) holdsWebP() bool {
-	var sizes, before [3]int
+	var sizes, rowsBefore [3]int
 	for r, list := range m.byRole {
-		sizes[m.splitOf(roles.Role(r))] += list.listed
+		sizes[m.splitOf(roles.Role(r))] += list.allCount
 	}
 	for r, list := range m.byRole {
 		k := m.splitOf(roles.Role(r))
-		if k != restSplit && slices.ContainsFunc(list.webP, func(i int) bool { return (before[k]+i)%SampleStride(sizes[k], MaxSampled) == 0 }) {
+		isSampled := func(i int) bool { return (rowsBefore[k]+i)%SampleStride(sizes[k], MaxSampled) == 0 }
+		if k != restSplit && slices.ContainsFunc(list.webP, isSampled) {
 			return true
 		}
-		before[k] += list.listed
+		rowsBefore[k] += list.allCount
 	}
-	return m.namedWebP
+	return m.hasWebPName
 }
 
 // split returns the rows of the roles from first to last.
@@ -128,7 +129,7 @@ func (m *merger) split(ctx context.Context, first, last roles.Role) (s SplitRows
 		s.ClassCount += list.count
 	}
 	for _, list := range m.byRole[first : last+1] {
-		s.RowCount += list.usable
+		s.RowCount += list.usableCount
 	}
 	s.Classes = inTurn(ctx, names)
 	s.Rows = func(yield func(Row) bool) {
@@ -169,8 +170,8 @@ func (m *merger) unpack(sorted *sortedRow) Row {
 	return row
 }
 
-// write writes the files of the index.
-func (m *merger) write(ctx context.Context, put PutFile) error {
+// splits returns the rows of Train, Test and Rest.
+func (m *merger) splits(ctx context.Context) [3]SplitRows {
 	// With Partless, the rows that are set aside name no split, and form the end of the test split.
 	lastTested := roles.Test
 	if m.Partless {
@@ -178,11 +179,16 @@ func (m *merger) write(ctx context.Context, put PutFile) error {
 	}
 	splits := [3]SplitRows{m.split(ctx, roles.Train, roles.Val), m.split(ctx, roles.Query, lastTested), m.split(ctx, lastTested+1, roles.Aside)}
 	if m.Partless {
-		splits[testSplit].Partless = m.byRole[roles.Aside].usable
+		splits[testSplit].Partless = m.byRole[roles.Aside].usableCount
 	}
 	splits[trainSplit].Validation = m.classes[roles.Val].count
-	splits[testSplit].Queries = m.byRole[roles.Query].usable
-	splits[restSplit].Trainable = m.byRole[roles.Unlabelled].usable
+	splits[testSplit].Queries = m.byRole[roles.Query].usableCount
+	splits[restSplit].Trainable = m.byRole[roles.Unlabelled].usableCount
+	return splits
+}
+
+// completeHeader adds to the header what follows from the splits.
+func (m *merger) completeHeader(splits [3]SplitRows) {
 	x := &m.header
 	x.Halved = m.Assignment.Halved && !m.Flat
 	x.Untrainable = m.Refusal != nil || splits[trainSplit].RowCount == 0 || splits[testSplit].RowCount == splits[testSplit].Queries
@@ -194,21 +200,28 @@ func (m *merger) write(ctx context.Context, put PutFile) error {
 	if m.holdsWebP() {
 		x.Corrections = append(x.Corrections, "WebP")
 	}
+}
+
+// write writes the files of the index.
+func (m *merger) write(ctx context.Context, put PutFile) error {
+	splits := m.splits(ctx)
+	m.completeHeader(splits)
+	x := &m.header
 	// A spill that fails just ends its rows early, so its error must fail the file too.
-	putWhole := func(name string, write func(io.Writer) error) error {
+	putChecked := func(name string, write func(io.Writer) error) error {
 		return put(name, func(out io.Writer) error { return cmp.Or(write(out), m.err()) })
 	}
 	var cells []*record.Spill[Row]
 	for _, list := range m.byRole {
 		cells = append(cells, list.cells)
 	}
-	if err := x.WriteColumns(putWhole, inTurn(ctx, cells)); err != nil {
+	if err := x.WriteColumns(putChecked, inTurn(ctx, cells)); err != nil {
 		return err
 	}
 	prefixes := x.Prefixes()
 	byOffset := func(yield func(Row) bool) {
 		for row := range m.byOffset.All(ctx) {
-			prefix := prefixes[m.splitOf(m.place(row))]
+			prefix := prefixes[m.splitOf(m.finalizeRow(row))]
 			if prefix != "." {
 				row.Path = path.Join(prefix, row.Path)
 			}
@@ -217,10 +230,10 @@ func (m *merger) write(ctx context.Context, put PutFile) error {
 			}
 		}
 	}
-	if err := x.WriteRecords(putWhole, splits, m.usable, byOffset); err != nil {
+	if err := x.WriteRecords(putChecked, splits, m.usable, byOffset); err != nil {
 		return err
 	}
-	return x.WriteAbout(putWhole)
+	return x.WriteAbout(putChecked)
 }
 
 // SampleStride returns the step that picks at most n evenly spaced images out of a number of images.

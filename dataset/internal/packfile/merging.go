@@ -36,35 +36,35 @@ type Merging struct {
 // shardRun describes the run of one shard, and says how to read its rows.
 type shardRun struct {
 	runAbout
-	part     int
-	before   int // before counts the rows of the earlier shards.
-	renumber func(camera, super, group *int)
-	older    bool           // whether the part has no sorted run at all, as in earlier releases
-	stale    bool           // whether the part's run cannot be used, so that the rows are read from its listing
-	schema   *schema.Schema // schema for reading the listing; nil means the shard's own
+	part       int                             // number of the shard's part
+	rowsBefore int                             // rowsBefore counts the rows of the earlier shards.
+	renumber   func(camera, super, group *int) // converts the shard's numbers to those of the whole dataset
+	lacksRun   bool                            // whether the part has no sorted run at all, as in earlier releases
+	isStale    bool                            // whether the part's run cannot be used, so that the rows are read from its listing
+	schema     *schema.Schema                  // schema for reading the listing; nil means the shard's own
 }
 
-// Prepare reads the descriptions of the parts' rows, and plans the merge. The merge is for a pack, or with embeds for an index of embeddings.
-func (f *ShardFolder) Prepare(ctx context.Context, finished FinishedParts, embeds bool) (*Merging, error) {
+// Prepare reads the descriptions of the parts' rows, and plans the merge.
+func (f *ShardFolder) Prepare(ctx context.Context, finished FinishedParts, purpose layouts.Purpose) (*Merging, error) {
 	m := &Merging{folder: f, finished: finished, runs: make([]shardRun, len(f.Shards))}
-	sums := make([]*layouts.Summary, len(f.Shards))
-	var classes atomic.Pointer[map[string][]string] // All shards usually have the same class names, which are then held once.
+	summaries := make([]*layouts.Summary, len(f.Shards))
+	var lastClassNames atomic.Pointer[map[string][]string] // All shards usually have the same class names, which are then held once.
 	describe := func(k int) error {
 		run, err := m.describe(ctx, &m.runs[k])
 		if err != nil {
 			return err
 		}
 		m.runs[k].runAbout = run.runAbout
-		sums[k] = run.Shard
-		if last := classes.Load(); last != nil && maps.EqualFunc(*last, sums[k].Classes, slices.Equal) {
-			sums[k].Classes = *last
+		summaries[k] = run.Shard
+		if last := lastClassNames.Load(); last != nil && maps.EqualFunc(*last, summaries[k].Classes, slices.Equal) {
+			summaries[k].Classes = *last
 		}
-		classes.Store(&sums[k].Classes)
+		lastClassNames.Store(&summaries[k].Classes)
 		return nil
 	}
-	described := progress.Begin(ctx, "parts described", len(sums))
-	err := parallel.Each(ctx, min(16, runtime.GOMAXPROCS(0)), len(sums), func(k int) error {
-		defer described(1)
+	countDescribed := progress.Begin(ctx, "parts described", len(summaries))
+	err := parallel.Each(ctx, min(16, runtime.GOMAXPROCS(0)), len(summaries), func(k int) error {
+		defer countDescribed(1)
 		// The plan has the shards in the order in which they were chosen, but the parts are numbered in the order of their names.
 		m.runs[k].part, _ = slices.BinarySearchFunc(f.Shards, f.Files.Shards[k].Path, func(file listing.File, name string) int { return strings.Compare(file.Name, name) })
 		return describe(k)
@@ -75,20 +75,20 @@ func (f *ShardFolder) Prepare(ctx context.Context, finished FinishedParts, embed
 	files := f.Files
 	files.Shards = slices.Clone(files.Shards)
 	// Plan calls this function for each shard that must be read again with the schema of all shards.
-	m.Plan, err = f.Reader.Plan(f.Dir, files, sums, embeds, func(s schema.Schema, k int) error {
+	m.Plan, err = f.Reader.Plan(f.Dir, files, summaries, purpose, func(s schema.Schema, k int) error {
 		m.runs[k].schema = &s
 		return describe(k)
 	})
-	// Entangled gives the reason why the shards cannot be merged, and must be opened as a whole.
-	if err != nil || m.Entangled != "" {
+	// WhyNotMerged gives the reason why the shards cannot be merged, and must be opened as a whole.
+	if err != nil || m.WhyNotMerged != "" {
 		return m, err
 	}
 	var numbers schema.Numbers
-	before := 0
-	for k, s := range sums {
+	rowsBefore := 0
+	for k, s := range summaries {
 		m.runs[k].renumber = numbers.Continued(s.Outline)
-		m.runs[k].before = before
-		before += s.Rows
+		m.runs[k].rowsBefore = rowsBefore
+		rowsBefore += s.Rows
 	}
 	return m, m.findSpellings(ctx)
 }
@@ -108,15 +108,15 @@ func (m *Merging) findSpellings(ctx context.Context) error {
 	return m.eachRun(ctx, "parts checked for spellings", func(_ int, run *sortedRun) {
 		for _, row := range run.sorted {
 			r, label := m.Assignment.Of(row.Part, row.Label)
-			usual := rows.Canonical(label)
-			known, isOdd := m.spellings[usual]
-			if !isOdd || r >= roles.Unlabelled || slices.Contains(known, label) {
+			canonical := rows.Canonical(label)
+			spellings, isTracked := m.spellings[canonical]
+			if !isTracked || r >= roles.Unlabelled || slices.Contains(spellings, label) {
 				continue
 			}
-			m.spellings[usual] = append(known, label)
-			if len(known) > 0 {
-				m.alike[known[0]] = usual
-				m.alike[label] = usual
+			m.spellings[canonical] = append(spellings, label)
+			if len(spellings) > 0 {
+				m.alike[spellings[0]] = canonical
+				m.alike[label] = canonical
 			}
 		}
 	})
@@ -133,20 +133,20 @@ func (m *Merging) roleOf(row *sortedRow) (roles.Role, string) {
 
 // shardOf returns the shard that has a line.
 func (m *Merging) shardOf(line int) int {
-	return sort.Search(len(m.runs)-1, func(k int) bool { return m.runs[k+1].before >= line })
+	return sort.Search(len(m.runs)-1, func(k int) bool { return m.runs[k+1].rowsBefore >= line })
 }
 
 // runOf returns the run of a shard, with lines, parts, labels and numbers that are valid in the whole dataset. It may reuse the memory
-// of the rows in used.
-func (m *Merging) runOf(ctx context.Context, shard int, used []*sortedRow) (*sortedRun, error) {
+// of the rows in spare.
+func (m *Merging) runOf(ctx context.Context, shard int, spare []*sortedRow) (*sortedRun, error) {
 	r := &m.runs[shard]
-	run, err := m.load(ctx, r, used)
+	run, err := m.load(ctx, r, spare)
 	if err != nil {
 		return nil, err
 	}
 	for _, row := range run.sorted {
 		r.renumber(&row.Camera, &row.Super, &row.Group)
-		row.Line += r.before
+		row.Line += r.rowsBefore
 		row.Part = m.PartOf(shard, row.Path, row.Part)
 		// Names maps numeric labels to class names. Of clears the label of a row whose part has no real labels.
 		_, row.Label = m.Assignment.Of(row.Part, cmp.Or(m.Names[row.Label], row.Label))
@@ -160,14 +160,14 @@ func (m *Merging) runOf(ctx context.Context, shard int, used []*sortedRow) (*sor
 // eachRun passes the runs to use, which must not keep their rows.
 func (m *Merging) eachRun(ctx context.Context, what string, use func(shard int, run *sortedRun)) error {
 	done := progress.Begin(ctx, what, len(m.runs))
-	var used []*sortedRow
+	var spare []*sortedRow
 	for k := range m.runs {
-		run, err := m.runOf(ctx, k, used)
+		run, err := m.runOf(ctx, k, spare)
 		if err != nil {
 			return err
 		}
 		use(k, run)
-		used = run.sorted
+		spare = run.sorted
 		done(1)
 	}
 	return nil
@@ -176,6 +176,7 @@ func (m *Merging) eachRun(ctx context.Context, what string, use func(shard int, 
 // cameraSet has up to two cameras of the rows that train or test.
 type cameraSet map[int]bool
 
+// addCamera adds the camera of a row with the role r to a set, if the row trains or tests.
 func (m *Merging) addCamera(to cameraSet, r roles.Role, camera int) {
 	if r < roles.Unlabelled && !m.Flat && len(to) < 2 {
 		to[camera] = true
@@ -213,18 +214,18 @@ func (m *Merging) describe(ctx context.Context, r *shardRun) (*sortedRun, error)
 		return nil, err
 	}
 	// The stored run is of no use if it needs another schema, or was made with other options or in another version of the format.
-	r.stale = r.schema != nil || run.Reading != readingOf(m.folder.Reader)
-	r.older = run.Reading == ""
-	if r.stale {
+	r.isStale = r.schema != nil || run.Reading != readingOf(m.folder.Reader)
+	r.lacksRun = run.Reading == ""
+	if r.isStale {
 		return m.load(ctx, r, nil)
 	}
 	return run, nil
 }
 
-// load returns a run with its rows. It may reuse the memory of the rows in used.
-func (m *Merging) load(ctx context.Context, r *shardRun, used []*sortedRow) (*sortedRun, error) {
-	if !r.stale {
-		run := &sortedRun{runAbout: r.runAbout, sorted: used[:0]}
+// load returns a run with its rows. It may reuse the memory of the rows in spare.
+func (m *Merging) load(ctx context.Context, r *shardRun, spare []*sortedRow) (*sortedRun, error) {
+	if !r.isStale {
+		run := &sortedRun{runAbout: r.runAbout, sorted: spare[:0]}
 		return run, m.finished.open(ctx, r.part, run.decodeRows)
 	}
 	x, err := m.finished.read(ctx, r.part)

@@ -37,7 +37,7 @@ type PartIndex struct {
 	Images  []Stored
 	Faults  map[int]string // Faults says why an image is unusable, if that is known.
 	Listing *archive.Listing
-	Bytes   int64      // Bytes is the total size of the part's images.
+	Bytes   int64      // Bytes is the total size of the part's images and their thumbnails.
 	run     *sortedRun // run is only written, and may be nil.
 }
 
@@ -109,9 +109,9 @@ func decodePart(s sections) (*PartIndex, error) {
 	x := &PartIndex{Faults: map[int]string{}, Bytes: s.imageBytes}
 	r := record.NewReader(buffered(s.index))
 	// Memory is reserved for at most this many images, since a damaged count must not cause a huge allocation.
-	const believed = 1 << 16
+	const maxReserved = 1 << 16
 	count := r.UpTo(MaxImages)
-	x.Images = make([]Stored, 0, min(count, believed))
+	x.Images = make([]Stored, 0, min(count, maxReserved))
 	for left := count; left > 0 && r.OK(); left-- {
 		im := DecodeStored(r)
 		if im.Offset < 0 || im.Bytes() > x.Bytes-im.Offset {

@@ -52,7 +52,7 @@ func FuzzRun(f *testing.F) {
 			return
 		}
 		runs := &Merging{Plan: &layouts.Plan{Survey: &layouts.Survey{}}, runs: make([]shardRun, 1)}
-		lines := Lines{Merging: runs, Folder: ".", held: run}
+		lines := Lines{Merging: runs, Folder: ".", currentRun: run}
 		_ = lines.Read(t.Context(), 0, len(run.sorted), func(Line) {}) // It must not panic.
 		m := newMerger(runs, Header{})
 		defer m.close()

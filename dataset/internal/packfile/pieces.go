@@ -51,14 +51,15 @@ func (x *Header) encodePieces(file io.Writer, summary Summary, byOffset iter.Seq
 	}
 	x.Pieces = []int64{written.Bytes}
 	piece := make([]Row, 0, RowsPerPart(summary.Rows))
-	left := summary.Rows
+	rowsLeft := summary.Rows
 	for row := range byOffset {
+		// The row goes into the next slot of the piece, and reuses the memory of that slot's cells.
 		piece = piece[:len(piece)+1]
-		kept := &piece[len(piece)-1]
-		row.Cells.text = append(kept.Cells.text[:0], row.Cells.text...) // The next row may overwrite the original.
-		*kept = row
-		left--
-		if len(piece) < cap(piece) && left > 0 {
+		slot := &piece[len(piece)-1]
+		row.Cells.text = append(slot.Cells.text[:0], row.Cells.text...) // The next row may overwrite the original.
+		*slot = row
+		rowsLeft--
+		if len(piece) < cap(piece) && rowsLeft > 0 {
 			continue
 		}
 		if err := encodePiece(out, piece); err != nil {
@@ -115,6 +116,7 @@ func Summarize(s *Summary, im Image, cells *rows.Cells) {
 	}
 }
 
+// keepLongest records a value as the longest of its column, if it is. Of equally long values, the greatest is kept.
 func keepLongest(s *Summary, column, value string) {
 	if s.Longest == nil {
 		s.Longest = map[string]string{}

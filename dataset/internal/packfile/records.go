@@ -145,6 +145,7 @@ func EncodeColumns(out io.Writer, rows iter.Seq[Row]) error {
 	return w.Close()
 }
 
+// writeCells writes the line and the cells of each row, in the format of ColumnsFile.
 func writeCells(w *record.Writer, all iter.Seq[Row]) {
 	var header []string
 	headers := rows.Numbering{}
@@ -156,19 +157,20 @@ func writeCells(w *record.Writer, all iter.Seq[Row]) {
 			w.Int(0)
 			continue
 		}
-		known := len(headers)
+		earlierHeaders := len(headers)
 		if !slices.Equal(header, cells.names) {
 			header = cells.names
 			number = headers.Of(fmt.Sprintf("%q", header))
 		}
 		w.Int(number)
-		if number > known {
+		if number > earlierHeaders {
 			w.Texts(header)
 		}
 		w.Encoded(cells.text)
 	}
 }
 
+// DecodeCells reads what EncodeCells has encoded, given the names of the columns.
 func DecodeCells(r *record.Reader, names []string) *rows.Cells {
 	var lines [][]string
 	for left := r.UpTo(MaxImages); left > 0 && len(names) > 0 && r.OK(); left-- {

@@ -29,7 +29,7 @@ type sortedRun struct {
 type runAbout struct {
 	Reading string // Reading identifies how the labels were read.
 	Shard   *layouts.Summary
-	Bytes   int64      // Bytes is the total size of the part's images.
+	Bytes   int64      // Bytes is PartIndex.Bytes.
 	Headers [][]string // Headers has the names of the rows' cells.
 	// Usable summarises the rows whose images could be decoded.
 	Usable Summary
@@ -95,9 +95,10 @@ func compareRows(a, b *sortedRow) int {
 type headerList struct {
 	names   [][]string
 	numbers rows.Numbering
-	last    int
+	last    int // last result of number; most rows have the names of the row before
 }
 
+// number returns the number of a list of names, which is new if the list is. It is 0 for nil.
 func (h *headerList) number(names []string) int {
 	if names == nil {
 		return 0
@@ -111,6 +112,7 @@ func (h *headerList) number(names []string) int {
 	return h.last
 }
 
+// at is the inverse of number.
 func (h *headerList) at(number int) []string {
 	if number == 0 {
 		return nil
@@ -133,10 +135,13 @@ func (run *sortedRun) decodeAbout(s sections) error {
 	r := record.NewLightReader(buffered(s.about))
 	run.Shard = &layouts.Summary{Outline: &schema.Outline{}}
 	text := r.Text()
-	if err := cmp.Or(r.Close(), json.Unmarshal([]byte(text), &run.runAbout)); err != nil || run.Shard != nil && run.Shard.Outline != nil {
+	if err := cmp.Or(r.Close(), json.Unmarshal([]byte(text), &run.runAbout)); err != nil {
 		return err
 	}
-	return errors.New("its rows have no description")
+	if run.Shard == nil || run.Shard.Outline == nil {
+		return errors.New("its rows have no description")
+	}
+	return nil
 }
 
 func (run *sortedRun) encodeRows(out io.Writer) error {
@@ -152,15 +157,14 @@ func (run *sortedRun) decodeRows(s sections) error {
 	if s.rows == nil {
 		return errors.New("it was replaced while it was read")
 	}
-	r, o := record.NewLightReader(buffered(s.rows)), run.Shard
-	for len(run.sorted) < o.Rows && r.OK() {
+	r, shard := record.NewLightReader(buffered(s.rows)), run.Shard
+	for len(run.sorted) < shard.Rows && r.OK() {
 		run.sorted = slices.Grow(run.sorted, 1)[:len(run.sorted)+1]
 		last := len(run.sorted) - 1
 		row := decodeSorted(r, run.sorted[last])
-		for _, number := range [][2]int{{row.Camera, len(o.Cameras)}, {row.Super, len(o.Supers)}, {row.Group, len(o.Groups)}, {row.header, len(run.Headers)}} {
-			if number[0] < 0 || number[0] > number[1] {
-				r.Fail(errors.New("its rows do not fit their description"))
-			}
+		inRange := func(number, most int) bool { return number >= 0 && number <= most }
+		if !inRange(row.Camera, len(shard.Cameras)) || !inRange(row.Super, len(shard.Supers)) || !inRange(row.Group, len(shard.Groups)) || !inRange(row.header, len(run.Headers)) {
+			r.Fail(errors.New("its rows do not fit their description"))
 		}
 		run.sorted[last] = row
 	}

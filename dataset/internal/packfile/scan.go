@@ -31,9 +31,9 @@ const (
 // TakeImages stores some images, and adds an entry for each to the index of the part. The images of a Parquet file have empty names.
 type TakeImages func(x *PartIndex, names []string, files [][]byte) error
 
-// ScanShard reads a shard, and passes its images to take in their order, in batches of up to most images.
-func ScanShard(ctx context.Context, f *listing.Place, from listing.File, part, most int, take TakeImages) (*PartIndex, error) {
-	w := &shardScanner{PartIndex: PartIndex{Faults: map[int]string{}}, ctx: ctx, part: part, most: most, take: take}
+// ScanShard reads a shard, and passes its images to take in their order, in batches of up to batchSize images.
+func ScanShard(ctx context.Context, f *listing.Place, from listing.File, part, batchSize int, take TakeImages) (*PartIndex, error) {
+	w := &shardScanner{PartIndex: PartIndex{Faults: map[int]string{}}, ctx: ctx, part: part, batchSize: batchSize, take: take}
 	err := f.Read(ctx, from, func(file *os.File) (err error) {
 		w.Listing, err = archive.Scan(f.Path(from.Name), file, wantedBytes, w.standIn)
 		return err
@@ -50,9 +50,10 @@ const mostWaitingBytes = 128 << 20
 // shardScanner is a scan in progress.
 type shardScanner struct {
 	PartIndex
-	ctx        context.Context
-	part, most int
-	take       TakeImages
+	ctx       context.Context
+	part      int
+	batchSize int // most images that take gets at a time
+	take      TakeImages
 
 	waiting      [][]byte // waiting are the images that have a reference, and are not taken yet.
 	names        []string
@@ -109,7 +110,7 @@ func (w *shardScanner) standIn(name string, data []byte) (string, error) {
 	w.waiting = append(w.waiting, data)
 	w.names = append(w.names, name)
 	w.waitingBytes += len(data)
-	if len(w.waiting) < w.most && w.waitingBytes < mostWaitingBytes {
+	if len(w.waiting) < w.batchSize && w.waitingBytes < mostWaitingBytes {
 		return string(reference), nil
 	}
 	return string(reference), w.flush()

@@ -21,9 +21,10 @@ type ShardFolder struct {
 	Files  choice.Files
 
 	Shards []listing.File // Shards are the chosen files, in the order of the parts.
-	// Notes are the files beside the shards that may have labels, and Others the other archives. Both are part of a pack's identity.
-	Notes  []listing.File
-	Others []string
+	// LabelFiles are the files beside the shards that may have labels. OtherArchives are the archives that are no shards.
+	// Both are part of a pack's identity.
+	LabelFiles    []listing.File
+	OtherArchives []string
 }
 
 // FindShards returns the shards of a place, and takes ownership of the place. r reads the place's tree. The result is nil if the place
@@ -37,7 +38,7 @@ func FindShards(ctx context.Context, at *listing.Place, r layouts.Reader) (*Shar
 	return f, nil
 }
 
-// list chooses the shards of the place, and fills Shards, Notes and Others. It leaves Shards nil if there are none to scan.
+// list chooses the shards of the place, and fills Shards, LabelFiles and OtherArchives. It leaves Shards nil if there are none to scan.
 // A folder with AboutFile is a pack, and has none.
 func (f *ShardFolder) list(ctx context.Context) (err error) {
 	switch {
@@ -49,19 +50,19 @@ func (f *ShardFolder) list(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	var shards, notes []string
+	var shards, labelFiles []string
 	for _, s := range f.Files.Shards {
 		shards = append(shards, s.Path)
 	}
-	unscannable := slices.IndexFunc(shards, func(name string) bool { return !archive.Scannable(name) })
+	firstZip := slices.IndexFunc(shards, func(name string) bool { return !archive.Scannable(name) })
 	const remedy = "%s holds %s, such as %s, which are not read in a bucket; copy it to a disk, and pack it there"
 	// On a disk, a single shard or any zip file is left to the code that opens a dataset as a whole. A bucket has no such fallback,
 	// so zip files and loose images are errors there. CheckFormats then explains unsupported formats, and returns nil otherwise.
 	switch {
-	case !bucket.Is(f.Address) && (len(shards) < 2 || unscannable >= 0):
+	case !bucket.Is(f.Address) && (len(shards) < 2 || firstZip >= 0):
 		return nil
-	case unscannable >= 0:
-		return errprefix.Dataset.Errorf(remedy, f.Dir, "zip files", shards[unscannable])
+	case firstZip >= 0:
+		return errprefix.Dataset.Errorf(remedy, f.Dir, "zip files", shards[firstZip])
 	case shards == nil && f.Files.Loose != "":
 		return errprefix.Dataset.Errorf(remedy, f.Dir, "image files", f.Files.Loose)
 	case shards == nil:
@@ -75,15 +76,15 @@ func (f *ShardFolder) list(ctx context.Context) (err error) {
 	}
 	for _, name := range f.Files.Beside {
 		if archive.Is(name) && !choice.IsTableName(name) {
-			f.Others = append(f.Others, name)
+			f.OtherArchives = append(f.OtherArchives, name)
 		} else if name == choice.HubReadme || listing.MayHoldLabels.MatchString(name) {
-			notes = append(notes, name)
+			labelFiles = append(labelFiles, name)
 		}
 	}
 	slices.Sort(shards)
 	f.Shards, err = f.Describe(ctx, shards)
 	if err == nil {
-		f.Notes, err = f.Describe(ctx, notes)
+		f.LabelFiles, err = f.Describe(ctx, labelFiles)
 	}
 	return err
 }
