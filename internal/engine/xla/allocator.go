@@ -21,7 +21,7 @@ const (
 // chooseAllocator turns off virtual memory management where it does not work, unless the user's flags mention that option. It must be
 // called before the plugin is loaded. restore puts the user's value of XLA_FLAGS back, and may be called more than once.
 func (p *Plugin) chooseAllocator() (restore func(), err error) {
-	if !p.gpu() || !gpudriver.VMMFails() {
+	if !p.isGPU() || !gpudriver.VMMFails() {
 		return func() {}, nil
 	}
 	flags, err := xlaflags.Read()
@@ -31,8 +31,8 @@ func (p *Plugin) chooseAllocator() (restore func(), err error) {
 	if strings.Contains(flags, vmmOption) || !p.hasOption(vmmOption) {
 		return func() {}, nil
 	}
-	own := os.Getenv(xlaflags.Env)
-	restore = func() { _ = os.Setenv(xlaflags.Env, own) } // a value that the variable has had before cannot be refused
+	userValue := os.Getenv(xlaflags.Env)
+	restore = func() { _ = os.Setenv(xlaflags.Env, userValue) } // a value that the variable has had before cannot be refused
 	return restore, os.Setenv(xlaflags.Env, xlaflags.With(flags, withoutVMM))
 }
 

@@ -8,37 +8,50 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// attention sees queries, keys and values as [rows][heads][tokens][channels of a head]. The softmax is in single
-// precision; its result is saved for the backward pass in the precision of the activations.
-func (l *lowering) attention(layer *model.Attention, x tensor) (tensor, back) {
-	n, count, size := x.dims[0], x.dims[1]*x.dims[2], x.dims[3]/3/layer.Heads
-	if l.fused && x.kind == "bf16" && gpumemory.CanFuseHeads(size) {
+// attention writes multi-head self-attention. The channels of x are the queries, the keys and the values, one after the other. The softmax
+// is in single precision, and its result is saved for the backward pass in the precision of the activations.
+func (l *lowering) attention(layer *model.Attention, x tensor) (tensor, backwardFunc) {
+	n, tokens, headSize := x.dims[0], x.dims[1]*x.dims[2], x.dims[3]/3/layer.Heads
+	if l.usesFusedAttention && x.dtype == "bf16" && gpumemory.CanFuseHeads(headSize) {
 		return l.fusedAttention(layer, x)
 	}
-	// Tokens are padded with zeros to a multiple of gpumemory.TokenMultiple, for the tensor cores. Padded keys get the score -Inf.
-	padding, none := -count&(gpumemory.TokenMultiple-1), make([]int, 4)
-	split := func(v tensor) tensor {
-		v = l.transpose(l.reshape(v, n, count, layer.Heads, size), 0, 2, 1, 3)
-		return l.pad(v, l.number(tensor{kind: v.kind}, 0), none, []int{0, 0, padding, 0}, none)
+	channels := layer.Heads * headSize
+	// Tokens are padded with zeros to a multiple of gpumemory.TokenMultiple, for the tensor cores.
+	padding := -tokens & (gpumemory.TokenMultiple - 1)
+	// splitHeads turns a channels-last value into [rows][heads][padded tokens][headSize], and mergeHeads turns it back.
+	splitHeads := func(v tensor) tensor {
+		v = l.transpose(l.reshape(v, n, tokens, layer.Heads, headSize), 0, 2, 1, 3)
+		none := make([]int, 4)
+		return l.pad(v, l.constant(tensor{dtype: v.dtype}, 0), none, []int{0, 0, padding, 0}, none)
 	}
-	merge := func(v tensor) tensor {
-		return l.reshape(l.transpose(l.leading(count, v, 2), 0, 2, 1, 3), n, x.dims[1], x.dims[2], layer.Heads*size)
+	mergeHeads := func(v tensor) tensor {
+		return l.reshape(l.transpose(l.leading(tokens, v, 2), 0, 2, 1, 3), n, x.dims[1], x.dims[2], channels)
 	}
-	take := func(i int) tensor { return split(l.narrow(x, 3, i*layer.Heads*size, (i+1)*layer.Heads*size)) }
-	q, k, v, scale := take(0), take(1), take(2), 1/math.Sqrt(float64(size))
-	s := l.scale(l.dot("f32", 2, q, k, 3, 3), scale) // [rows][heads][queries][keys]
+	q := splitHeads(l.narrow(x, 3, 0, channels))
+	k := splitHeads(l.narrow(x, 3, channels, 2*channels))
+	v := splitHeads(l.narrow(x, 3, 2*channels, 3*channels))
+
+	const batchDims = 2 // rows and heads
+	scale := 1 / math.Sqrt(float64(headSize))
+	scores := l.scale(l.dot("f32", batchDims, q, k, 3, 3), scale) // [rows][heads][queries][keys]
+	// Padded keys get the score -Inf.
 	if padding > 0 {
-		key := l.numbering(s, 3)
-		s = l.do("select", l.compare("LT", key, l.fill(key, strconv.Itoa(count))), s, l.lowest(s))
+		key := l.iota(scores, 3)
+		scores = l.do("select", l.compare("LT", key, l.literal(key, strconv.Itoa(tokens))), scores, l.minusInfinity(scores))
 	}
-	e := l.do("exponential", l.do("subtract", s, l.spread(l.largest(s, 3), s, 0, 1, 2)))
-	p := l.as(x.kind, l.do("divide", e, l.spread(l.sum(e, 3), e, 0, 1, 2)))
-	return merge(l.dot(x.kind, 2, p, v, 3, 2)), func(dy tensor) tensor {
-		dy = split(dy)
-		dp, wide := l.as("f32", l.dot(x.kind, 2, dy, v, 3, 3)), l.as("f32", p)
-		ds := l.do("subtract", dp, l.spread(l.sum(l.do("multiply", dp, wide), 3), dp, 0, 1, 2))
-		ds = l.as(x.kind, l.scale(l.do("multiply", wide, ds), scale))
-		dq, dk, dv := l.dot(x.kind, 2, ds, k, 3, 2), l.dot(x.kind, 2, ds, q, 2, 2), l.dot(x.kind, 2, p, dy, 2, 2)
-		return l.join(3, merge(dq), merge(dk), merge(dv))
+	overKeys := func(perQuery tensor) tensor { return l.broadcast(perQuery, scores, 0, 1, 2) }
+	exps := l.do("exponential", l.do("subtract", scores, overKeys(l.reduceMax(scores, 3))))
+	p := l.convert(x.dtype, l.do("divide", exps, overKeys(l.sum(exps, 3))))
+	return mergeHeads(l.dot(x.dtype, batchDims, p, v, 3, 2)), func(dy tensor) tensor {
+		dy = splitHeads(dy)
+		dp := l.convert("f32", l.dot(x.dtype, batchDims, dy, v, 3, 3))
+		p32 := l.convert("f32", p)
+		// The backward pass of the softmax is p (dp - SUM dp p).
+		dScores := l.do("subtract", dp, overKeys(l.sum(l.do("multiply", dp, p32), 3)))
+		dScores = l.convert(x.dtype, l.scale(l.do("multiply", p32, dScores), scale))
+		dq := l.dot(x.dtype, batchDims, dScores, k, 3, 2)
+		dk := l.dot(x.dtype, batchDims, dScores, q, 2, 2)
+		dv := l.dot(x.dtype, batchDims, p, dy, 2, 2)
+		return l.concat(3, mergeHeads(dq), mergeHeads(dk), mergeHeads(dv))
 	}
 }

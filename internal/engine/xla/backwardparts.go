@@ -16,110 +16,138 @@ type leg struct {
 	program
 	// part is the range of parameters whose gradients the leg returns, as one vector. It may be empty. After that vector, the leg of
 	// a head returns the gradient with respect to its input.
-	part engine.Part
-	// takes names the values of earlier programs that the leg reads. leaves names the values that it returns for later legs, after
-	// its own results. ends names the values that no later leg reads, which can then be freed.
-	takes, leaves, ends []string
+	part     engine.Part
+	imports  []string // names of the values of earlier programs that the leg reads
+	exports  []string // names of the values that the leg returns for later legs, after its own results
+	lastUses []string // the imports that no later leg reads, which can then be freed
 }
 
-// leastLeg is the least number of gradients of a leg, except for the last leg. It is as many as workers sum at a time.
-const leastLeg = 2 << 20
+// minLegGradients is the least number of gradients of a leg, except for the last leg. It is as many as workers sum at a time.
+const minLegGradients = 2 << 20
 
-// lastLeg bounds the gradients of the last leg, which has the first layers. It is small because its gradients alone are summed
+// maxLastLegGradients bounds the gradients of the last leg, which has the first layers. It is small because its gradients alone are summed
 // while nothing else is computed.
-const lastLeg = 1 << 19
+const maxLastLegGradients = 1 << 19
 
 // section is a range of consecutive layers, with their parameters and their backward pass.
 type section struct {
 	part      engine.Part
-	back      back
+	backward  backwardFunc
 	allFrozen bool // nothing is trained from the input to the end of the section
 }
 
-// sections writes the forward pass through the layers of a stage. It also cuts the layers into the sections of the backward pass,
+// forwardSections writes the forward pass through the layers of a stage. It also cuts the layers into the sections of the backward pass,
 // and returns the last section first.
-func (l *lowering) sections(s model.Stage, x tensor) (tensor, []section, error) {
+func (l *lowering) forwardSections(s model.Stage, x tensor) (tensor, []section, error) {
 	lo, hi := l.network.StageRange(s)
-	// l.reached is the end offset of the parameters that the layers written so far have read, so it gives each layer its range.
-	l.reached = lo
-	var all []section
+	// paramsEnd grows with each parameter that a layer reads, and so gives each layer its range.
+	l.paramsEnd = lo
+	var layers []section
 	for _, layer := range l.network.Layers(s) {
-		from := l.reached
-		y, b, err := l.layers([]model.Layer{layer}, x)
+		from := l.paramsEnd
+		y, backward, err := l.layers([]model.Layer{layer}, x)
 		if err != nil {
 			return x, nil, err
 		}
-		x, all = y, append(all, section{engine.Part{Lo: from, Hi: l.reached}, b, l.allFrozen})
+		layers = append(layers, section{engine.Part{Lo: from, Hi: l.paramsEnd}, backward, l.allFrozen})
+		x = y
 	}
-	// Layers are merged into sections from the last layer on. The backbone is cut when a section has leastLeg gradients, and where
-	// the remaining layers have at most lastLeg. The head is never cut.
-	cut := []section{{part: engine.Part{Lo: hi, Hi: hi}, back: func(dy tensor) tensor { return dy }, allFrozen: l.allFrozen}}
-	for _, earlier := range slices.Backward(all) {
-		last := &cut[len(cut)-1]
-		// first says that this layer and all before it are few enough for the last leg, and that the section so far is not.
-		first := earlier.part.Hi <= lastLeg && last.part.Hi > lastLeg
-		if s == model.Backbone && (first || last.part.Len() >= leastLeg) {
-			cut = append(cut, earlier)
-			continue
-		}
-		later := last.back
-		last.part.Lo = earlier.part.Lo
-		last.back = func(dy tensor) tensor {
-			// The zero tensor means that nothing before these layers is trained, so the backward pass ends here.
-			if dy = later(dy); dy.from == nil {
-				return dy
-			}
-			return earlier.back(dy)
+	// The layers are merged from the last on, beginning with an empty section. The head is never cut.
+	sections := []section{{part: engine.Part{Lo: hi, Hi: hi}, backward: func(dy tensor) tensor { return dy }, allFrozen: l.allFrozen}}
+	for _, layer := range slices.Backward(layers) {
+		current := &sections[len(sections)-1]
+		// The last leg begins where this layer and all before it are few enough for it.
+		beginsLastLeg := layer.part.Hi <= maxLastLegGradients && current.part.Hi > maxLastLegGradients
+		if s == model.Backbone && (beginsLastLeg || current.part.Len() >= minLegGradients) {
+			sections = append(sections, layer)
+		} else {
+			current.prepend(layer)
 		}
 	}
-	return x, cut, nil
+	return x, sections, nil
+}
+
+// prepend extends a section by the layers just before it.
+func (s *section) prepend(earlier section) {
+	laterBackward := s.backward
+	s.part.Lo = earlier.part.Lo
+	s.backward = func(dy tensor) tensor {
+		dy = laterBackward(dy)
+		if !dy.exists() { // nothing before the later layers is trained
+			return dy
+		}
+		return earlier.backward(dy)
+	}
+}
+
+// legDraft is a leg whose program is not finished, because later legs may still ask for its values.
+type legDraft struct {
+	*function
+	part    engine.Part
+	results []tensor
 }
 
 // backwardLegs writes the legs of the backward pass, from the gradient with respect to y down to the first trained layer.
-func (l *lowering) backwardLegs(s model.Stage, y tensor, sections []section) (legs []leg) {
-	var functions []*function
-	var results [][]tensor
+func (l *lowering) backwardLegs(s model.Stage, y tensor, sections []section) []leg {
+	var drafts []legDraft
 	var dy tensor
 	for i, section := range sections {
 		if section.allFrozen {
 			break
 		}
-		l.begin()
+		l.beginFunction()
 		// The leg reads its own parameters by an offset that is an argument, so that equal blocks get the same text (lowering.weight).
-		l.own, l.offset = section.part, l.reshape(l.input("i32", 1))
+		l.legPart, l.legOffset = section.part, l.reshape(l.input("i32", 1))
 		// The first leg takes the caller's gradient, which is a flat vector of floats with the channels first.
 		if i == 0 {
-			dy = l.as(y.kind, l.channelsLast(l.reshape(l.input("f32", y.size()), y.dims[0], y.dims[3], y.dims[1], y.dims[2])))
+			dy = l.convert(y.dtype, l.channelsLast(l.reshape(l.input("f32", y.size()), y.dims[0], y.dims[3], y.dims[1], y.dims[2])))
 		}
 		clear(l.gradients)
-		dy = section.back(dy)
+		dy = section.backward(dy)
 		// Frozen parameters within the section get zeros, so that the leg's gradients form one contiguous vector.
-		l.zeros(l.network.Params, l.gradients, func(p model.Param) bool { return p.Offset >= section.part.Lo && p.Offset < section.part.Hi })
-		var out []tensor
+		l.zeroFrozen(l.network.Params, l.gradients, func(p model.Param) bool { return p.Offset >= section.part.Lo && p.Offset < section.part.Hi })
+		draft := legDraft{function: l.function, part: section.part}
 		if section.part.Len() > 0 {
-			block, _ := l.block(l.network.Params, l.gradients)
-			out = append(out, block)
+			gradients, _ := l.concatViews(l.network.Params, l.gradients)
+			draft.results = append(draft.results, gradients)
 		}
 		if s == model.Head {
-			out = append(out, l.flat(l.channelsFirst(dy)))
+			draft.results = append(draft.results, l.flatFloats(l.channelsFirst(dy)))
 		}
-		functions, results, legs = append(functions, l.function), append(results, out), append(legs, leg{part: section.part})
+		drafts = append(drafts, draft)
 	}
-	// Going backwards finds the last leg that reads each saved value. uses counts the legs with the same text, such as those of equal
-	// blocks. Each gets a loaded copy of its own (copies.go), unless they are more than mostUses.
-	later, uses := map[string]bool{}, map[unique.Handle[string]]int{}
-	for i, f := range slices.Backward(functions) {
-		x := &legs[i]
-		x.program, x.takes, x.leaves = f.program(append(results[i], f.left...)...), names(f.saved), names(f.left)
-		x.text = unique.Make(renumbered(x.text.Value()))
-		x.copy = uses[x.text]
-		x.stableAddresses = true
-		uses[x.text]++
-		for _, name := range x.takes {
-			if !later[name] {
-				later[name], x.ends = true, append(x.ends, name)
+	legs := make([]leg, len(drafts))
+	for i, d := range drafts {
+		p := d.program(append(d.results, d.exports...)...)
+		p.text = unique.Make(renumbered(p.text.Value()))
+		p.stableAddresses = true
+		legs[i] = leg{program: p, part: d.part, imports: namesOf(d.imports), exports: namesOf(d.exports)}
+	}
+	findLastUses(legs)
+	assignCopies(legs)
+	return legs
+}
+
+// findLastUses enters each imported value in the lastUses of the last leg that reads it.
+func findLastUses(legs []leg) {
+	readLater := map[string]bool{}
+	for i := range slices.Backward(legs) {
+		for _, name := range legs[i].imports {
+			if !readLater[name] {
+				readLater[name] = true
+				legs[i].lastUses = append(legs[i].lastUses, name)
 			}
 		}
+	}
+}
+
+// assignCopies gives each of the legs with the same text, such as those of equal blocks, its own loaded copy of the program (copies.go).
+// If they are more than mostUses, they share one.
+func assignCopies(legs []leg) {
+	uses := map[unique.Handle[string]]int{}
+	for i := range slices.Backward(legs) {
+		legs[i].copy = uses[legs[i].text]
+		uses[legs[i].text]++
 	}
 	for i := range legs {
 		if uses[legs[i].text] > mostUses {
@@ -127,7 +155,6 @@ func (l *lowering) backwardLegs(s model.Stage, y tensor, sections []section) (le
 			legs[i].copy = 0
 		}
 	}
-	return legs
 }
 
 // renumbered names the values of a program in the order in which they appear, so that equal programs have equal texts.

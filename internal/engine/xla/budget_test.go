@@ -254,7 +254,7 @@ func TestNVIDIABudgetsOfBackbones(t *testing.T) {
 		t.Run(arch, func(t *testing.T) {
 			m, err := model.Build(model.Spec{Arch: arch, Side: 224, Dim: 512})
 			require.NoError(t, err)
-			s, err := newStage(m, engine.BF16, key{stage: model.Backbone, mode: engine.Train, rows: 128}, m.NumParams())
+			s, err := newStage(m, engine.BF16, stageKey{stage: model.Backbone, mode: engine.Train, rows: 128}, m.NumParams())
 			require.NoError(t, err)
 			requireWithin(t, most, card.costOfStage(t, s))
 		})

@@ -17,38 +17,38 @@ import (
 // client is a device that this process has opened. Several goroutines may use it.
 type client struct {
 	*plugin
-	*compiled
+	*sharedState
 	client, device handle
 	platform       string // what the plugin calls its devices
-	kind           string // the device's name
-	card           string // the number and name of a GPU, for errors; empty for other devices
+	deviceName     string // the device's name
+	gpuName        string // the number and name of a GPU, for errors; empty for other devices
 	ordinal        int    // the number of the GPU
 	version        string // see Plugin.version
 	pluginVersion  string // the part of version that the plugin itself reports
 	options        []byte // options with which programs are compiled
-	devices        int    // number of the plugin's devices that are in use; all run the same programs
-	joint          []byte // first client only: options of programs that run on all devices together
+	deviceCount    int    // number of the plugin's devices that are in use; all run the same programs
+	jointOptions   []byte // first client only: options of programs that run on all devices together
 }
 
-func (c *client) several() bool { return c.devices > 1 }
+func (c *client) hasSeveralDevices() bool { return c.deviceCount > 1 }
 
-// compiled is the state that the clients of a plugin's devices share, above all their compiled programs.
-type compiled struct {
-	mu        sync.Mutex
-	programs  map[program]*executable
-	written   sync.Map // programs by purpose; see once
-	constants sync.Map // numbers that stay on a device; see client.resident
-	launched  sync.Map // the launches that have run before; see execute
+// sharedState is the state that the clients of a plugin's devices share, above all their compiled programs.
+type sharedState struct {
+	mu              sync.Mutex
+	programs        map[program]*executable
+	programTexts    sync.Map // the texts of programs, by programKey; see programFor
+	constants       sync.Map // numbers that stay on a device; see client.residentInt
+	earlierLaunches sync.Map // the set of launches that have run before; see execute
 	// firstRuns keeps the first runs of programs apart from collectives (firstrun.go). locks are the page-locked vectors of the host
 	// (lock.go), and leases the buffers that are lent to NCCL (views.go).
 	firstRuns firstRuns
 	locks     locks
 	leases    leases
-	packs     sync.Mutex // see uploadPacked
-	cards     []*client  // all clients, if their devices are GPUs
-	// exchanged tracks buffers in which a GPU's failure may appear (failure.go). handlers belongs to signals_linux.go, and budget is
+	packMu    sync.Mutex // see uploadPacked
+	gpus      []*client  // all clients, if their devices are GPUs
+	// exchanges tracks buffers in which a GPU's failure may appear (failure.go). handlers belongs to signals_linux.go, and budget is
 	// the worker's plan for the memory of its GPUs.
-	exchanged exchanged
+	exchanges exchangeWatch
 	handlers  handlers
 	budget    gpumemory.Budget
 
@@ -61,19 +61,19 @@ type compiled struct {
 	fusedAttention bool // see FuseAttention
 }
 
-// purpose is a cache key with all that the text of a program depends on.
-type purpose struct {
+// programKey is a cache key with all that the text of a program depends on.
+type programKey struct {
 	name  string
 	sizes [4]int
 	more  any // any further comparable value
 }
 
-// once returns the program for a purpose, and calls write only the first time. Writing the small programs anew in each step would
+// programFor returns the program for a key, and calls write only the first time. Writing the small programs anew in each step would
 // take longer than launching them.
-func (c *compiled) once(key purpose, write func() program) program {
-	p, known := c.written.Load(key)
+func (c *sharedState) programFor(key programKey, write func() program) program {
+	p, known := c.programTexts.Load(key)
 	if !known {
-		p, _ = c.written.LoadOrStore(key, write())
+		p, _ = c.programTexts.LoadOrStore(key, write())
 	}
 	return p.(program)
 }
@@ -90,10 +90,10 @@ type option struct {
 
 // Kinds of options.
 const (
-	integer  = 1
-	integers = 2
-	fraction = 3
-	flag     = 4
+	optionInt   = 1
+	optionInts  = 2
+	optionFloat = 3
+	optionBool  = 4
 )
 
 func newOption(name string, kind int32, value handle) option {
@@ -120,6 +120,10 @@ func openClients(from *Plugin, ordinals []int) ([]*client, error) {
 	if err != nil {
 		return nil, err
 	}
+	options, err := from.clientOptions(ordinals)
+	if err != nil {
+		return nil, err
+	}
 	// The arguments of PJRT calls mirror its C structs. Each begins with a header, and room is spare space at its end.
 	args := struct {
 		header
@@ -128,50 +132,62 @@ func openClients(from *Plugin, ordinals []int) ([]*client, error) {
 		callbacks [4]uintptr
 		client    handle
 		_         room
-	}{}
-	if from.gpu() { // other plugins refuse these options
-		devices := make([]int64, len(ordinals))
-		for i, o := range ordinals {
-			devices[i] = int64(o)
-		}
-		options := []option{newOption("preallocate", flag, nil), newOption("memory_fraction", fraction, nil), newOption("visible_devices", integers, handle(&devices[0]))}
-		share, err := gpumemory.Fraction()
-		if err != nil {
-			return nil, err
-		}
-		// The value of an option is a union in C, so a number is written over the handle.
-		*(*float32)(handle(&options[1].value)) = float32(cmp.Or(from.budget.Share, share))
-		options[2].count = uintptr(len(devices))
-		args.options, args.count = &options[0], uintptr(len(options))
-	} else if len(ordinals) > usualDevices {
-		options := []option{newOption("cpu_device_count", integer, nil)}
-		*(*int64)(handle(&options[0].value)) = int64(len(ordinals))
-		args.options, args.count = &options[0], uintptr(len(options))
-	}
+	}{options: unsafe.SliceData(options), count: uintptr(len(options))}
 	if err := call(p, clientCreate, &args); err != nil {
 		return nil, errprefix.XLA.Errorf("the plugin %s finds no device that it can use: %w", p.path, err)
 	}
 	restoreFlags() // XLA has read the flags, and the version must have the user's own
-	first := client{plugin: p, client: args.client, compiled: &compiled{programs: map[program]*executable{}, budget: from.budget}, devices: len(ordinals)}
+	first := client{plugin: p, client: args.client, sharedState: &sharedState{programs: map[program]*executable{}, budget: from.budget}, deviceCount: len(ordinals)}
 	first.patience.timeout = usualTimeout
 	clients, ids := make([]*client, len(ordinals)), make([]uint64, len(ordinals))
 	for i := range clients {
 		// Every client is a copy of first, so all share the plugin's client and the compiled state.
 		c := first
 		clients[i] = &c
-		if ids[i], err = c.describe(i, ordinals[i], from); err != nil {
+		ids[i], err = c.describe(i, ordinals[i], from)
+		if err != nil {
 			return nil, errors.Join(err, first.Close())
 		}
 	}
-	if from.gpu() {
-		first.cards = clients
+	if from.isGPU() {
+		first.gpus = clients
 	}
-	clients[0].joint = compileOptions(clients[0].platform, ids, from.toolkit())
+	clients[0].jointOptions = compileOptions(clients[0].platform, ids, from.toolkit())
 	return clients, nil
 }
 
+// clientOptions returns the settings with which the plugin opens some devices. A plugin refuses the settings of another kind of device.
+// The value of an option is a union in C, so a number is written over the handle.
+func (p *Plugin) clientOptions(ordinals []int) ([]option, error) {
+	if !p.isGPU() {
+		if len(ordinals) <= usualDevices {
+			return nil, nil
+		}
+		options := []option{newOption("cpu_device_count", optionInt, nil)}
+		*(*int64)(handle(&options[0].value)) = int64(len(ordinals))
+		return options, nil
+	}
+	share, err := gpumemory.Fraction()
+	if err != nil {
+		return nil, err
+	}
+	devices := make([]int64, len(ordinals))
+	for i, o := range ordinals {
+		devices[i] = int64(o)
+	}
+	options := []option{
+		newOption("preallocate", optionBool, nil),
+		newOption("memory_fraction", optionFloat, nil),
+		newOption("visible_devices", optionInts, handle(&devices[0])),
+	}
+	memoryFraction, visibleDevices := &options[1], &options[2]
+	*(*float32)(handle(&memoryFraction.value)) = float32(cmp.Or(p.budget.Share, share))
+	visibleDevices.count = uintptr(len(devices))
+	return options, nil
+}
+
 // describe fills in the client's device, names, versions and compile options. It returns the ID by which programs name the device.
-func (c *client) describe(number, ordinal int, from *Plugin) (own uint64, err error) {
+func (c *client) describe(number, ordinal int, from *Plugin) (deviceNumber uint64, err error) {
 	// ask calls a function of the plugin on one object. The answer is in the fields first and second, such as a list and its length.
 	// After an error, ask does nothing more.
 	ask := func(f entry, object handle) *question {
@@ -190,14 +206,14 @@ func (c *client) describe(number, ordinal int, from *Plugin) (own uint64, err er
 	}
 	c.device = unsafe.Slice((*handle)(devices.first), devices.second)[number]
 	// XLA ignores the choice of GPUs of all but the first client of a process.
-	if got := int32(uintptr(ask(deviceOrdinal, c.device).first)); err == nil && from.gpu() && int(got) != ordinal {
+	if got := int32(uintptr(ask(deviceOrdinal, c.device).first)); err == nil && from.isGPU() && int(got) != ordinal {
 		return 0, errprefix.XLA.Errorf("GPU %d was asked for, but this process already uses GPU %d in its place; open all GPUs at once", ordinal, got)
 	}
 	description := ask(deviceDescription, c.device).first
 	id := uintptr(ask(deviceID, description).first)
-	c.kind = ask(deviceKind, description).text()
-	if from.gpu() {
-		c.card = fmt.Sprintf("GPU %d (%s)", ordinal, c.kind)
+	c.deviceName = ask(deviceKind, description).text()
+	if from.isGPU() {
+		c.gpuName = fmt.Sprintf("GPU %d (%s)", ordinal, c.deviceName)
 		c.ordinal = ordinal
 	}
 	c.pluginVersion = strings.Join(strings.Fields(ask(platformVersion, c.client).text()), " ")
@@ -205,7 +221,7 @@ func (c *client) describe(number, ordinal int, from *Plugin) (own uint64, err er
 	c.platform = ask(platformName, c.client).text()
 	// With several devices, a program is compiled for none in particular, so that all of them can run it.
 	fixed := []uint64{uint64(id)}
-	if c.several() {
+	if c.hasSeveralDevices() {
 		fixed = nil
 	}
 	c.options = compileOptions(c.platform, fixed, from.toolkit())
@@ -220,7 +236,7 @@ func (c *client) Close() error {
 	}
 	c.unwatch()
 	c.endLeases()
-	for _, end := range c.firstRuns.pending {
+	for _, end := range c.firstRuns.collectiveEnds {
 		c.destroy(eventDestroy, end.event)
 	}
 	for _, x := range c.constants.Range {
@@ -261,8 +277,8 @@ func upload[E element](c *client, x []E) (handle, error) {
 	return sent, err
 }
 
-// lend starts to copy a vector to the device, and does not wait. x must not change until the event done.
-func lend[E element](c *client, x []E) (sent, done handle, err error) {
+// startUpload starts to copy a vector to the device, and does not wait. x must not change until the event done.
+func startUpload[E element](c *client, x []E) (sent, done handle, err error) {
 	const untilDone = 1
 	return transfer(c, x, untilDone)
 }
@@ -287,21 +303,21 @@ func transfer[E element](c *client, x []E, semantics int32) (sent, done handle, 
 		_         room
 	}{client: c.client, data: unsafe.SliceData(x), kind: kind, dims: &length, dimCount: 1, semantics: semantics, device: c.device}
 	err = call(c.plugin, bufferFromHost, &args)
-	return args.buffer, args.done, c.blame(err)
+	return args.buffer, args.done, c.annotate(err)
 }
 
 // download waits until a buffer has been computed, and copies it to dst. The buffer must be as long as dst.
 func download[E element](c *client, dst []E, buffer handle) error {
-	c = c.owner(buffer)
-	event, err := begin(c, dst, buffer)
+	c = c.ownerOf(buffer)
+	event, err := beginDownload(c, dst, buffer)
 	if err != nil {
 		return err
 	}
 	return c.await(event)
 }
 
-// begin starts a download, and returns the event of its end. dst must stay alive until then.
-func begin[E element](c *client, dst []E, buffer handle) (event handle, err error) {
+// beginDownload starts a download, and returns the event of its end. dst must stay alive until then.
+func beginDownload[E element](c *client, dst []E, buffer handle) (event handle, err error) {
 	args := struct {
 		header
 		buffer, layout handle
@@ -311,7 +327,7 @@ func begin[E element](c *client, dst []E, buffer handle) (event handle, err erro
 		_              room
 	}{buffer: buffer, data: unsafe.SliceData(dst), size: uintptr(len(dst)) * unsafe.Sizeof(dst[0])}
 	err = call(c.plugin, bufferToHost, &args)
-	return args.event, c.blame(err)
+	return args.event, c.annotate(err)
 }
 
 // await waits for an event, and destroys it. It does nothing for a nil event.
@@ -321,7 +337,7 @@ func (c *client) await(event handle) error {
 	}
 	defer c.destroy(eventDestroy, event)
 	_, err := c.ask(eventAwait, event)
-	return c.blame(err)
+	return c.annotate(err)
 }
 
 // wait waits until a buffer has been computed.
@@ -330,14 +346,15 @@ func (c *client) wait(buffer handle) error {
 	if err != nil {
 		return err
 	}
-	return c.owner(buffer).await(q.first)
+	return c.ownerOf(buffer).await(q.first)
 }
 
 // free frees buffers. A buffer that a program is using lives until that program has ended.
 func (c *client) free(buffers ...handle) {
 	var q question // reused for all buffers, since a step frees thousands
-	for _, q.object = range buffers {
-		if q.object != nil {
+	for _, buffer := range buffers {
+		if buffer != nil {
+			q.object = buffer
 			_ = call(c.plugin, bufferDestroy, &q) // even if the call fails, the buffer is not used any more
 		}
 	}

@@ -14,21 +14,21 @@ func (r *replica) clipFactor(active engine.Part) (float32, error) {
 	if limit == 0 {
 		return 1, nil
 	}
-	// r.given is the packed gradients of the update as floats. If the host has not sent them, they are made from the device's own sums.
-	if r.given == nil {
+	// If the host has not sent the packed gradients as floats, they are made from the device's own sums.
+	if r.reducedGradients == nil {
 		u := &update{invocation: newInvocation(r.client), replica: r}
 		results, err := u.invocation.run(u.gradients(active))
 		if err != nil {
 			return 0, err
 		}
-		r.given = results[0]
+		r.reducedGradients = results[0]
 	}
 	v := newInvocation(r.client)
 	trained := trainedIn(r.training, active)
-	gradients, sum := v.argument("f32", trained.size(), r.given), v.number(tensor{kind: "f64"}, 0)
+	gradients, sum := v.argument("f32", trained.size(), r.reducedGradients), v.constant(tensor{dtype: "f64"}, 0)
 	at := 0
 	for _, p := range trained {
-		x := v.as("f64", v.narrow(gradients, 0, at, at+p.Len()))
+		x := v.convert("f64", v.narrow(gradients, 0, at, at+p.Len()))
 		at += p.Len()
 		sum = v.do("add", sum, v.sum(v.do("multiply", x, x), 0))
 	}
@@ -54,5 +54,5 @@ func (b *builder) clipValue(x tensor, limit float64) tensor {
 		return x
 	}
 	limit = float64(float32(limit))
-	return b.do("maximum", b.do("minimum", x, b.number(x, limit)), b.number(x, -limit))
+	return b.do("maximum", b.do("minimum", x, b.constant(x, limit)), b.constant(x, -limit))
 }

@@ -19,7 +19,7 @@ const mostCopies = 8
 // mostUses is how many layers of a stage may each have their own copy of one program. A program with more uses is program.shared.
 const mostUses = 2
 
-// forShard returns the copy of a program for a device's shard i. Each shard has mostUses copies, one for each layer that uses the program.
+// sumsForShard returns the copy of a program for a device's shard i. Each shard has mostUses copies, one for each layer that uses the program.
 func (p program) forShard(i int) program {
 	if !p.shared {
 		p.copy += mostUses * min(i, mostCopies-1)
@@ -27,11 +27,11 @@ func (p program) forShard(i int) program {
 	return p
 }
 
-// slots says which copies of a stage's programs a tape is using.
-type slots []bool
+// copySlots says which copies of a stage's programs a tape is using.
+type copySlots []bool
 
-// take marks the first free slot as used, and returns its index.
-func (s *slots) take() int {
+// acquire marks the first free slot as used, and returns its index.
+func (s *copySlots) acquire() int {
 	i := slices.Index(*s, false)
 	if i < 0 {
 		*s = append(*s, true)
@@ -70,7 +70,7 @@ func (a accelerator) MoveToSlot(images engine.DeviceRows, number int) error {
 		delete(a.imageSlots, slot)
 		defer a.free(earlier...)
 		// The program takes the slot's buffers as donated arguments, so its results have their addresses.
-		p := a.once(purpose{"move", [4]int{x.n, x.shape.Size()}, slot.floats}, func() program { return move(slot, x.shape.Size()) })
+		p := a.programFor(programKey{"move", [4]int{x.n, x.shape.Size()}, slot.floats}, func() program { return moveProgram(slot, x.shape.Size()) })
 		moved, err := a.run(p, slices.Concat(earlier, buffers)...)
 		if err != nil {
 			return err
@@ -87,8 +87,8 @@ func (a accelerator) MoveToSlot(images engine.DeviceRows, number int) error {
 	return nil
 }
 
-// move returns the program that overwrites the buffers of a slot with images of size values each.
-func move(slot imageSlot, size int) program {
+// moveProgram returns the program that overwrites the buffers of a slot with images of size values each.
+func moveProgram(slot imageSlot, size int) program {
 	b := &builder{function: &function{}}
 	images := func() []tensor {
 		if slot.floats {

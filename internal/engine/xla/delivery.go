@@ -13,20 +13,20 @@ import (
 
 // delivery holds the gradients of an update, as far as they have reached a device.
 type delivery struct {
-	given handle    // the gradients on the device, as a packed vector
-	tail  []float32 // the beginning of given, if the device has yet to fetch it by itself
+	reducedGradients handle    // the gradients on the device, as a packed vector
+	tail             []float32 // the beginning of reducedGradients, if the device has yet to fetch it by itself
 
 	// Only the first device keeps the following fields, for all devices.
 
-	delivered int    // how many sums at the end of given have been uploaded
-	held      *piece // a piece that has been uploaded, but is not yet part of given
-	noRoom    bool   // the device has no room for pieces in this step
+	uploadedSums int    // how many sums at the end of reducedGradients have been uploaded
+	heldPiece    *piece // a piece that has been uploaded, but is not yet part of reducedGradients
+	noRoom       bool   // the device has no room for pieces in this step
 }
 
-// piece is a range of the packed sums: n sums from the index at on, in a vector of length all.
+// piece is a range of the packed sums: size sums from the index offset on, in a vector of vectorSize.
 type piece struct {
-	at, n, all int
-	shares     [][]handle // by device
+	offset, size, vectorSize int
+	shares                   [][]handle // by device
 }
 
 const (
@@ -52,18 +52,18 @@ func (g *gradients) Deliver(from int) (err error) {
 	active := host.Active(g.blocks, false)
 	all := trainedIn(g.training, active).size()
 	missing := trainedIn(g.training, engine.Part{Hi: from}).size()
-	n := all - g.delivered - missing
+	n := all - g.uploadedSums - missing
 	n -= n % len(g.receivers())
 	// If nothing is missing, the update is about to follow, and deliverRest takes what is left.
 	if n <= 0 || missing == 0 || n < min(pieceRatio*missing, fullPiece) {
 		return nil
 	}
 	// The first piece needs room for the whole vector and for itself, at 4 bytes each.
-	if g.delivered == 0 && !g.hasRoom(4*int64(all+n)) {
+	if g.uploadedSums == 0 && !g.hasRoom(4*int64(all+n)) {
 		g.noRoom = true
 		return nil
 	}
-	if err := g.hold(active, n); err != nil {
+	if err := g.uploadPiece(active, n); err != nil {
 		return err
 	}
 	// A copy waits for the programs that were launched before it. So a long piece stays held, and the next copy overlaps with its
@@ -77,17 +77,17 @@ func (g *gradients) Deliver(from int) (err error) {
 // deliverRest completes the gradients of the active weights on the devices, except for a tail, which fetchTail then uploads.
 func (g *gradients) deliverRest(active engine.Part) error {
 	trained := trainedIn(g.training, active)
-	n := trained.size() - g.delivered
+	n := trained.size() - g.uploadedSums
 	switch {
-	case n == 0:
+	case n == 0: // all sums have been uploaded
 	// A short rest is a tail only if earlier pieces have already created the vector into which it goes.
-	case g.delivered > 0 && n <= longestTail:
+	case g.uploadedSums > 0 && n <= longestTail:
 		tail := packed(trained.window(0, n), active.Of(g.blocks.Sums))
-		for _, one := range g.receivers() {
-			one.tail = tail
+		for _, peer := range g.receivers() {
+			peer.tail = tail
 		}
 	default:
-		if err := g.hold(active, n); err != nil {
+		if err := g.uploadPiece(active, n); err != nil {
 			return err
 		}
 	}
@@ -99,91 +99,91 @@ func (g *gradients) fetchTail(active engine.Part) error {
 	if g.tail == nil {
 		return nil
 	}
-	sent, err := lendForStep(g, g.client, g.tail)
+	sent, err := uploadForStep(g, g.client, g.tail)
 	if err != nil {
 		return err
 	}
-	return g.insertOn([]*gradients{g}, &piece{n: len(g.tail), all: trainedIn(g.training, active).size(), shares: [][]handle{{sent}}})
+	return g.insertOn([]*gradients{g}, &piece{size: len(g.tail), vectorSize: trainedIn(g.training, active).size(), shares: [][]handle{{sent}}})
 }
 
-// hold uploads the n packed sums that precede the sums on the devices, and then inserts the piece that was held before. The sums on
+// uploadPiece uploads the n packed sums that precede the sums on the devices, and then inserts the piece that was held before. The sums on
 // the host must not change until the next step.
-func (g *gradients) hold(active engine.Part, n int) (err error) {
+func (g *gradients) uploadPiece(active engine.Part, n int) (err error) {
 	trained := trainedIn(g.training, active)
-	p := &piece{at: trained.size() - g.delivered - n, n: n, all: trained.size()}
-	p.shares, err = g.lendShares(packed(trained.window(p.at, p.at+n), active.Of(g.blocks.Sums)))
+	p := &piece{offset: trained.size() - g.uploadedSums - n, size: n, vectorSize: trained.size()}
+	p.shares, err = g.uploadShares(packed(trained.window(p.offset, p.offset+n), active.Of(g.blocks.Sums)))
 	if err != nil {
 		return err
 	}
 	err = g.insertHeld()
-	g.held = p
-	g.delivered += n
+	g.heldPiece = p
+	g.uploadedSums += n
 	return err
 }
 
-// insertHeld inserts the held piece, if there is one, into given on all receivers.
+// insertHeld inserts the held piece, if there is one, into reducedGradients on all receivers.
 func (g *gradients) insertHeld() error {
-	p := g.held
-	g.held = nil
+	p := g.heldPiece
+	g.heldPiece = nil
 	if p == nil {
 		return nil
 	}
 	return g.insertOn(g.receivers(), p)
 }
 
-// insertOn inserts a piece into given on the devices that have its shares, and frees the shares.
+// insertOn inserts a piece into reducedGradients on the devices that have its shares, and frees the shares.
 func (g *gradients) insertOn(devices []*gradients, p *piece) error {
 	// On a single device, a piece that is the whole vector needs no insertion.
-	if p.n == p.all && len(devices) == 1 {
-		g.given = p.shares[0][0]
+	if p.size == p.vectorSize && len(devices) == 1 {
+		g.reducedGradients = p.shares[0][0]
 		return nil
 	}
 	defer g.free(slices.Concat(p.shares...)...)
-	first := g.given == nil
+	first := g.reducedGradients == nil
 	arguments := make([][]handle, len(devices))
-	for d, one := range devices {
-		offset, err := one.resident(p.at)
+	for d, peer := range devices {
+		offset, err := peer.residentInt(p.offset)
 		if err != nil {
 			return err
 		}
 		arguments[d] = append(slices.Clip(p.shares[d]), offset)
 		if !first {
-			arguments[d] = append(arguments[d], one.given)
+			arguments[d] = append(arguments[d], peer.reducedGradients)
 		}
 	}
-	key := purpose{"insert piece", [4]int{len(devices), p.n, p.all}, first}
-	results, err := g.runOnAll(g.once(key, func() program { return insertPiece(len(devices), p.n, p.all, first) }), arguments)
+	key := programKey{"insert piece", [4]int{len(devices), p.size, p.vectorSize}, first}
+	results, err := g.runOnAll(g.programFor(key, func() program { return insertPieceProgram(len(devices), p.size, p.vectorSize, first) }), arguments)
 	if err != nil {
 		return err
 	}
-	for d, one := range devices {
-		g.free(one.given)
-		one.given = results[d][0]
+	for d, peer := range devices {
+		g.free(peer.reducedGradients)
+		peer.reducedGradients = results[d][0]
 	}
 	return nil
 }
 
 // forgetDelivery frees the gradients of an update that have reached the device.
 func (g *gradients) forgetDelivery() {
-	g.free(g.given)
-	if g.held != nil {
-		g.free(slices.Concat(g.held.shares...)...)
+	g.free(g.reducedGradients)
+	if g.heldPiece != nil {
+		g.free(slices.Concat(g.heldPiece.shares...)...)
 	}
 	g.delivery = delivery{}
 }
 
-// insertPiece returns the program that gathers n floats, and writes them into a vector of length all. For the first piece, the
+// insertPieceProgram returns the program that gathers n floats, and writes them into a vector of length all. For the first piece, the
 // program creates that vector.
-func insertPiece(devices, n, all int, first bool) program {
+func insertPieceProgram(devices, n, vectorSize int, first bool) program {
 	b := &builder{function: &function{}}
-	piece := b.gathered("f32", n, devices)
+	piece := b.allGatherInput("f32", n, devices)
 	at := b.input("i32", 1)
 	if first {
-		return b.program(b.amongZeros(all, at, piece))
+		return b.program(b.amongZeros(vectorSize, at, piece))
 	}
-	given := b.input("f32", all)
-	b.donate(given, 0)
-	return b.program(b.insert(given, at, piece))
+	vector := b.input("f32", vectorSize)
+	b.donate(vector, 0)
+	return b.program(b.insert(vector, at, piece))
 }
 
 // insert is like overwrite, for a position that is known only when the program runs.
@@ -191,13 +191,13 @@ func (b *builder) insert(x, at, values tensor) tensor {
 	if values.size() == x.size() {
 		return values
 	}
-	return b.op("dynamic_update_slice", "", x.kind, x.dims, x, values, b.reshape(at))
+	return b.op("dynamic_update_slice", "", x.dtype, x.dims, x, values, b.reshape(at))
 }
 
 // amongZeros is insert into a vector of n zeros.
 func (b *builder) amongZeros(n int, at, values tensor) tensor {
-	zero := b.as(values.kind, b.integer(tensor{kind: "i32"}, 0))
-	return b.insert(b.spread(zero, tensor{dims: []int{n}}), at, values)
+	zero := b.convert(values.dtype, b.intConstant(tensor{dtype: "i32"}, 0))
+	return b.insert(b.broadcast(zero, tensor{dims: []int{n}}), at, values)
 }
 
 // receivers returns the devices to which the first device sends: all devices that sum together, or else only itself.
@@ -205,24 +205,24 @@ func (g *gradients) receivers() []*gradients {
 	if !g.joined {
 		return []*gradients{g}
 	}
-	all := make([]*gradients, len(g.all))
-	for d, one := range g.all {
-		all[d] = one.gradients
+	all := make([]*gradients, len(g.allDevices))
+	for d, peer := range g.allDevices {
+		all[d] = peer.gradients
 	}
 	return all
 }
 
-// lendShares starts to copy x to the receivers. Each gets its share, and all get the remainder. x must not change until the next step.
-func (g *gradients) lendShares(x []float32) ([][]handle, error) {
+// uploadShares starts to copy x to the receivers. Each gets its share, and all get the remainder. x must not change until the next step.
+func (g *gradients) uploadShares(x []float32) ([][]handle, error) {
 	devices := g.receivers()
 	n := len(x) / len(devices)
 	shares := make([][]handle, len(devices))
-	for d, one := range devices {
+	for d, peer := range devices {
 		for _, part := range [][]float32{x[n*d:][:n], x[n*len(devices):]} {
 			if len(part) == 0 {
 				continue
 			}
-			sent, err := lendForStep(g, one.client, part)
+			sent, err := uploadForStep(g, peer.client, part)
 			if err != nil {
 				g.free(slices.Concat(shares...)...)
 				return nil, err
@@ -233,21 +233,21 @@ func (g *gradients) lendShares(x []float32) ([][]handle, error) {
 	return shares, nil
 }
 
-// send gives all of x to every device that sums with this one. It uploads shares with lendShares, and the devices then gather them.
-func (g *gradients) send(x []float32) (all [][]handle, err error) {
-	shares, err := g.lendShares(x)
+// uploadToAll gives all of x to every device that sums with this one. It uploads shares with uploadShares, and the devices then gather them.
+func (g *gradients) uploadToAll(x []float32) (all [][]handle, err error) {
+	shares, err := g.uploadShares(x)
 	if err != nil {
 		return nil, err
 	}
 	defer g.free(slices.Concat(shares...)...)
-	key := purpose{name: "gather floats", sizes: [4]int{len(g.all), len(x)}}
-	return g.together(g.once(key, func() program { return gather("f32", len(g.all), len(x)) }), shares)
+	key := programKey{name: "gather floats", sizes: [4]int{len(g.allDevices), len(x)}}
+	return g.runCollective(g.programFor(key, func() program { return allGatherProgram("f32", len(g.allDevices), len(x)) }), shares)
 }
 
 // runOnAll runs a program on the devices that have arguments: on all of them together, or else on this device alone.
 func (g *gradients) runOnAll(p program, arguments [][]handle) ([][]handle, error) {
 	if len(arguments) > 1 {
-		return g.together(p, arguments)
+		return g.runCollective(p, arguments)
 	}
 	results, err := g.run(p, arguments[0]...)
 	return [][]handle{results}, err

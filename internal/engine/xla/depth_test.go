@@ -12,7 +12,7 @@ import (
 )
 
 func backboneOf(t testing.TB, m *model.Network, mode engine.Mode, rows int) *stage {
-	s, err := newStage(m, engine.BF16, key{stage: model.Backbone, mode: mode, rows: rows}, m.NumParams())
+	s, err := newStage(m, engine.BF16, stageKey{stage: model.Backbone, mode: mode, rows: rows}, m.NumParams())
 	require.NoError(t, err)
 	return s
 }

@@ -12,21 +12,20 @@ import (
 )
 
 // The devices of a worker sum their gradients among themselves. Of a sum of n gradients, each of the D devices keeps a share of n/D, and
-// all keep the rest, which has fewer than D. Each device downloads its share to the host, or uploads it from there, over its own
+// all keep the remainder, which has fewer than D. Each device downloads its share to the host, or uploads it from there, over its own
 // connection. For the update, the devices then gather each other's shares.
 //
-// The receiver g is the first device, and g.all has all of them. In a sum (sums.go), shard has floats that have not been converted yet,
-// whole has the exact integers, and left counts the shards that have yet to add theirs. total says that the sum is over all devices;
-// whole is then this device's share. g.rounds says whether a part's gradients are rounded first (engine.Training.Short).
+// The receiver g is the first device. Each device has an exactSum (sums.go) for each leg of the backward pass. A shard's gradients begin
+// as floats, and are converted to integers before they are added. If short is set, they are rounded first (engine.Training.Short).
 //
 // If a run has a single worker, its devices instead sum all gradients in one all-reduce after the backward pass. A device runs its
 // programs in order, so a collective overlaps with nothing, and each collective costs a launch.
 
 // Join implements multidevice.Joint. It checks that the devices sum correctly (joincheck.go), and then marks them as joined.
 func (g *gradients) Join(all []engine.Replica) error {
-	g.all = nil
-	for _, one := range all {
-		g.all = append(g.all, one.(*replica))
+	g.allDevices = nil
+	for _, peer := range all {
+		g.allDevices = append(g.allDevices, peer.(*replica))
 	}
 	if err := g.checkJoint(); err != nil {
 		return err
@@ -36,23 +35,23 @@ func (g *gradients) Join(all []engine.Replica) error {
 			return errprefix.XLA.Errorf("%d gradients cannot be shared by %d devices", x.size(), len(all))
 		}
 	}
-	for _, one := range g.all {
-		one.joined = true
+	for _, peer := range g.allDevices {
+		peer.joined = true
 	}
 	return nil
 }
 
-// together runs a program on all devices at the same time.
-func (g *gradients) together(p program, arguments [][]handle) ([][]handle, error) {
+// runCollective runs a program on all devices at the same time.
+func (g *gradients) runCollective(p program, arguments [][]handle) ([][]handle, error) {
 	g.collectives.Lock()
 	defer g.collectives.Unlock()
-	return g.jointly().execute(p, nil, arguments...)
+	return g.jointClient().execute(p, nil, arguments...)
 }
 
-// jointly returns the first client with the options of programs that run on all devices together.
-func (c *client) jointly() *client {
+// jointClient returns the first client with the options of programs that run on all devices together.
+func (c *client) jointClient() *client {
 	joint := *c
-	joint.options = c.joint
+	joint.options = c.jointOptions
 	return &joint
 }
 
@@ -61,7 +60,7 @@ func (c *client) jointly() *client {
 func (g *gradients) Shares() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.link == nil && (g.asked || g.wanted)
+	return g.link == nil && (g.hostAsked || g.hostAskedBefore)
 }
 
 // Total implements multidevice.Joint. It adds up the sums that are complete on all devices. The order does not matter for integers.
@@ -71,35 +70,35 @@ func (g *gradients) Total() (err error) {
 	defer g.mu.Unlock()
 	for i := range g.sums {
 		x := &g.sums[i]
-		if !x.total && g.complete(i) {
-			err = errors.Join(err, g.add(g.ofAll(i), g.rounds(x.part)))
+		if !x.isShare && g.isComplete(i) {
+			err = errors.Join(err, g.reduceScatterSum(g.sumOnEachDevice(i), g.rounds(x.part)))
 		}
-		if x.total && g.asked {
+		if x.isShare && g.hostAsked {
 			err = errors.Join(err, g.downloadSum(x))
 		}
 	}
 	return err
 }
 
-// ofAll returns sum i of each device.
-func (g *gradients) ofAll(i int) []*sum {
-	all := make([]*sum, len(g.all))
-	for d, one := range g.all {
-		all[d] = &one.sums[i]
+// sumOnEachDevice returns sum i of each device.
+func (g *gradients) sumOnEachDevice(i int) []*exactSum {
+	all := make([]*exactSum, len(g.allDevices))
+	for d, peer := range g.allDevices {
+		all[d] = &peer.sums[i]
 	}
 	return all
 }
 
-// complete reports whether all devices have finished their shards' contributions to sum i. It takes the locks of the other devices,
+// isComplete reports whether all devices have finished their shards' contributions to sum i. It takes the locks of the other devices,
 // but not that of g, which Total already holds.
-func (g *gradients) complete(i int) bool {
-	for _, one := range g.all {
-		if one.gradients != g {
-			one.mu.Lock()
+func (g *gradients) isComplete(i int) bool {
+	for _, peer := range g.allDevices {
+		if peer.gradients != g {
+			peer.mu.Lock()
 		}
-		left := one.sums[i].left
-		if one.gradients != g {
-			one.mu.Unlock()
+		left := peer.sums[i].shardsLeft
+		if peer.gradients != g {
+			peer.mu.Unlock()
 		}
 		if left > 0 {
 			return false
@@ -108,63 +107,61 @@ func (g *gradients) complete(i int) bool {
 	return true
 }
 
-// add reduce-scatters a sum: each device's own sum is replaced by its share of the sum over all devices. Gradients that are still
+// reduceScatterSum reduce-scatters a sum: each device's own sum is replaced by its share of the sum over all devices. Gradients that are still
 // floats are rounded if short is set.
-func (g *gradients) add(all []*sum, short bool) error {
-	own, s, err := g.summands(all, short)
+func (g *gradients) reduceScatterSum(sums []*exactSum, short bool) error {
+	buffers, s, err := g.summandBuffers(sums, short)
 	if err != nil {
 		return err
 	}
-	results, err := g.together(g.once(purpose{"scatter", [4]int{len(all)}, fmt.Sprint(s)}, func() program { return scatter(s, len(all)) }), own)
+	results, err := g.runCollective(g.programFor(programKey{"scatter", [4]int{len(sums)}, fmt.Sprint(s)}, func() program { return reduceScatterProgram(s, len(sums)) }), buffers)
 	if err != nil {
 		return err
 	}
-	for d, x := range all {
-		g.free(own[d]...)
-		x.shard, x.whole, x.largest, x.total = nil, results[d][0], results[d][1], true
+	for d, x := range sums {
+		g.free(buffers[d]...)
+		x.shardFloats, x.integers, x.largestBits, x.isShare = nil, results[d][0], results[d][1], true
 		if len(results[d]) > 2 {
-			x.rest = results[d][2]
+			x.remainder = results[d][2]
 		}
 	}
 	return nil
 }
 
-// summands returns what each device adds to a sum, in the form that builder.summand takes. The summands are floats if each device
-// has a single shard that has not been converted yet.
-func (g *gradients) summands(all []*sum, short bool) (own [][]handle, s summand, err error) {
-	floats := !slices.ContainsFunc(all, func(x *sum) bool { return x.shard == nil || x.whole != nil })
-	for d, x := range all {
-		var none []handle
-		switch {
-		case floats:
-			own = append(own, []handle{x.shard})
-			continue
-		case x.shard != nil:
-			err = g.all[d].accumulate(x, short)
-		case x.whole == nil: // the device had no shard
-			if none, err = g.all[d].run(zeroSummand(x.size())); err == nil {
-				x.whole, x.largest = none[0], none[1]
-			}
+// summandBuffers returns the buffers that each device adds to a sum, and their description. sums has each device's own sum. The summands stay
+// floats if every device has a single shard that has not been converted yet. Otherwise all become integers.
+func (g *gradients) summandBuffers(sums []*exactSum, short bool) (buffers [][]handle, _ summand, err error) {
+	if !slices.ContainsFunc(sums, func(x *exactSum) bool { return x.shardFloats == nil || x.integers != nil }) {
+		for _, x := range sums {
+			buffers = append(buffers, []handle{x.shardFloats})
 		}
-		own = append(own, []handle{x.whole, x.largest})
-		if err != nil {
-			return nil, s, err
-		}
+		return buffers, sums[0].floatSummand(short), nil
 	}
-	return own, all[0].summand(floats, short), nil
+	for d, x := range sums {
+		if x.shardFloats != nil {
+			err = g.allDevices[d].accumulate(x, short)
+		} else {
+			err = g.allDevices[d].ensureIntegers(x)
+		}
+		if err != nil {
+			return nil, summand{}, err
+		}
+		buffers = append(buffers, []handle{x.integers, x.largestBits})
+	}
+	return buffers, summand{n: sums[0].size()}, nil
 }
 
-// zeroSummand returns the program that makes what a device without a shard adds to a sum of n gradients.
-func zeroSummand(n int) program {
+// zeroSummandProgram returns the program that makes what a device without a shard adds to a sum of n gradients.
+func zeroSummandProgram(n int) program {
 	b := &builder{function: &function{}}
-	return b.program(b.fill(tensor{kind: "i64", dims: []int{n}}, "0"), b.fill(tensor{kind: "i32"}, "0"))
+	return b.program(b.literal(tensor{dtype: "i64", dims: []int{n}}, "0"), b.literal(tensor{dtype: "i32"}, "0"))
 }
 
-// scatter returns the program that adds up the summands of all devices. Its results are the device's share, the largest magnitude
-// among all summands, and the rest if there is one.
-func scatter(s summand, devices int) program {
+// reduceScatterProgram returns the program that adds up the summands of all devices. Its results are the device's share, the largest magnitude
+// among all summands, and the remainder if there is one.
+func reduceScatterProgram(s summand, devices int) program {
 	b := &builder{function: &function{}}
-	x, largest := b.summand(s)
+	x, largest := b.summandInput(s)
 	n := x.size()
 	share := n / devices
 	results := []tensor{
@@ -177,78 +174,80 @@ func scatter(s summand, devices int) program {
 	return b.program(results...)
 }
 
-// allReduce returns the program that gives every device the given sums over all devices, and then the largest magnitude among
+// allReduceProgram returns the program that gives every device the given sums over all devices, and then the largest magnitude among
 // their summands.
-func allReduce(devices int, summands ...summand) program {
+func allReduceProgram(devices int, summands ...summand) program {
 	b := &builder{function: &function{}}
 	var results []tensor
 	var largest tensor
 	for i, s := range summands {
-		x, top := b.summand(s)
+		x, top := b.summandInput(s)
 		if !s.floats {
 			b.donate(x, i)
 		}
 		if i > 0 {
 			top = b.do("maximum", largest, top)
 		}
-		results, largest = append(results, b.allReduce("add", x, devices)), top
+		results = append(results, b.allReduce("add", x, devices))
+		largest = top
 	}
 	return b.program(append(results, b.allReduce("maximum", largest, devices))...)
 }
 
 // sumEverywhere all-reduces, in one collective, the sums that are complete and have not been added up yet.
 func (g *gradients) sumEverywhere() error {
-	var open []int
+	var indices []int
 	var summands []summand
-	arguments := make([][]handle, len(g.all))
+	arguments := make([][]handle, len(g.allDevices))
 	for i, x := range g.sums {
-		if x.total || !g.complete(i) {
+		if x.isShare || !g.isComplete(i) {
 			continue
 		}
-		own, s, err := g.summands(g.ofAll(i), g.rounds(x.part))
+		buffers, s, err := g.summandBuffers(g.sumOnEachDevice(i), g.rounds(x.part))
 		if err != nil {
 			return err
 		}
-		open, summands = append(open, i), append(summands, s)
-		for d := range own {
-			arguments[d] = append(arguments[d], own[d]...)
+		indices = append(indices, i)
+		summands = append(summands, s)
+		for d := range buffers {
+			arguments[d] = append(arguments[d], buffers[d]...)
 		}
 	}
-	if len(open) == 0 {
+	if len(indices) == 0 {
 		return nil
 	}
-	key := purpose{"all-reduce", [4]int{len(g.all)}, fmt.Sprint(summands)}
-	results, err := g.together(g.once(key, func() program { return allReduce(len(g.all), summands...) }), arguments)
+	key := programKey{"all-reduce", [4]int{len(g.allDevices)}, fmt.Sprint(summands)}
+	results, err := g.runCollective(g.programFor(key, func() program { return allReduceProgram(len(g.allDevices), summands...) }), arguments)
 	if err != nil {
 		return err
 	}
-	for d, one := range g.all {
+	for d, peer := range g.allDevices {
 		g.free(arguments[d]...)
-		for k, i := range open {
-			x := &one.sums[i]
-			x.shard, x.whole, x.largest = nil, results[d][k], nil
+		for k, i := range indices {
+			x := &peer.sums[i]
+			x.shardFloats, x.integers, x.largestBits = nil, results[d][k], nil
 		}
 		// The collective returns a single largest magnitude for all its sums, which the first of them keeps.
-		one.sums[open[0]].largest = results[d][len(open)]
+		peer.sums[indices[0]].largestBits = results[d][len(indices)]
 	}
 	return nil
 }
 
 func (b *builder) allReduce(operation string, x tensor, devices int) tensor {
-	return b.op("all_reduce", region(operation, x.kind)+fmt.Sprintf(" {%s}", everyone(devices)), x.kind, x.dims, x)
+	return b.op("all_reduce", region(operation, x.dtype)+fmt.Sprintf(" {%s}", allDevicesGroup(devices)), x.dtype, x.dims, x)
 }
 
 func (b *builder) reduceScatter(x tensor, devices int) tensor {
-	attributes := region("add", x.kind) + fmt.Sprintf(" {scatter_dimension = 0 : i64, %s}", everyone(devices))
-	return b.op("reduce_scatter", attributes, x.kind, []int{x.size() / devices}, x)
+	attributes := region("add", x.dtype) + fmt.Sprintf(" {scatter_dimension = 0 : i64, %s}", allDevicesGroup(devices))
+	return b.op("reduce_scatter", attributes, x.dtype, []int{x.size() / devices}, x)
 }
 
 func (b *builder) allGather(x tensor, devices int) tensor {
-	return b.op("all_gather", fmt.Sprintf("{all_gather_dim = 0 : i64, %s}", everyone(devices)), x.kind, []int{x.size() * devices}, x)
+	return b.op("all_gather", fmt.Sprintf("{all_gather_dim = 0 : i64, %s}", allDevicesGroup(devices)), x.dtype, []int{x.size() * devices}, x)
 }
 
-// everyone returns the attribute that puts all devices into one group of a collective.
-func everyone(devices int) string {
+// allDevicesGroup returns the attribute that puts all devices into one group of a collective.
+func allDevicesGroup(devices int) string {
 	group := make([]string, devices)
 	for i := range group {
 		group[i] = fmt.Sprint(i)
@@ -263,80 +262,90 @@ func (g *gradients) Spread(headOnly bool) (err error) {
 	active := host.Active(b, headOnly)
 	// If the host updates the weights, each device's replica needs the gradients only in its blocks.
 	if !host.Moves(t) {
-		for _, one := range g.all[1:] {
-			copy(active.Of(one.blocks.Sums), active.Of(b.Sums))
+		for _, peer := range g.allDevices[1:] {
+			copy(active.Of(peer.blocks.Sums), active.Of(b.Sums))
 		}
 		return nil
 	}
 	// If the host has the reduced gradients, the devices get those that have not been delivered yet (delivery.go).
-	if !g.alone {
+	if !g.staysOnDevice {
 		return g.deliverRest(active)
 	}
-	// Otherwise the gradients have stayed on the devices. A link has summed them already.
+	// Otherwise the gradients have stayed on the devices, which now sum them, unless a link has done so already.
 	if g.link == nil {
-		// checkAll checks that the summands of all sums were in range.
-		if err := errors.Join(g.sumEverywhere(), g.checkAll(nil, nil)); err != nil {
+		if err := errors.Join(g.sumEverywhere(), g.checkAllRanges(nil, nil)); err != nil {
 			return err
 		}
 	}
-	for _, one := range g.all {
-		one.alone = true
+	for _, peer := range g.allDevices {
+		peer.staysOnDevice = true
 		// If the devices do not have the proxies' gradients, the host's are copied to each device's blocks.
-		if g.onDevice() < b.Proxies.Hi {
-			copy(b.Proxies.Of(one.blocks.Sums), b.Proxies.Of(b.Sums))
+		if g.deviceGradientsEnd() < b.Proxies.Hi {
+			copy(b.Proxies.Of(peer.blocks.Sums), b.Proxies.Of(b.Sums))
 		}
 	}
-	// Sums that have been split into shares all the same, such as those of the proxies, are gathered again.
-	var trained, sizes []int
-	shares := make([][]handle, len(g.all))
+	return g.gatherShares()
+}
+
+// gatherShares gives every device the whole of each sum that has been split into shares, as that of the proxies is in any step.
+func (g *gradients) gatherShares() error {
+	var indices, sizes []int
+	shares := make([][]handle, len(g.allDevices))
 	for i, x := range g.sums {
-		if x.total {
-			trained, sizes = append(trained, i), append(sizes, x.size())
-			for d, one := range g.all {
-				shares[d] = append(shares[d], one.sums[i].own()...)
-			}
+		if !x.isShare {
+			continue
+		}
+		indices = append(indices, i)
+		sizes = append(sizes, x.size())
+		for d, peer := range g.allDevices {
+			shares[d] = append(shares[d], peer.sums[i].shareBuffers()...)
 		}
 	}
-	if len(trained) == 0 {
+	if len(indices) == 0 {
 		return nil
 	}
-	sums, err := g.together(gather("i64", len(g.all), sizes...), shares)
-	for d := 0; d < len(sums) && err == nil; d++ {
+	results, err := g.runCollective(allGatherProgram("i64", len(g.allDevices), sizes...), shares)
+	if err != nil {
+		return err
+	}
+	for d, peer := range g.allDevices {
 		g.free(shares[d]...)
-		for k, i := range trained {
-			x := &g.all[d].sums[i]
-			x.whole, x.rest, x.total = sums[d][k], nil, false
+		for k, i := range indices {
+			x := &peer.sums[i]
+			x.integers, x.remainder, x.isShare = results[d][k], nil, false
 		}
 	}
-	return err
+	return nil
 }
 
-// own returns a device's buffers of a sum over all devices: its share, and the rest if there is one.
-func (x *sum) own() []handle {
-	if x.rest == nil {
-		return []handle{x.whole}
+// shareBuffers returns a device's buffers of a sum over all devices: its share, and the remainder if there is one.
+func (x *exactSum) shareBuffers() []handle {
+	if x.remainder == nil {
+		return []handle{x.integers}
 	}
-	return []handle{x.whole, x.rest}
+	return []handle{x.integers, x.remainder}
 }
 
-// gather returns the program that all-gathers vectors of the given sizes. Each device starts with its share and the rest of each vector.
-func gather(kind string, devices int, sizes ...int) program {
+// allGatherProgram returns the program that all-gathers vectors of the given sizes. Each device starts with its share and the remainder
+// of each vector.
+func allGatherProgram(kind string, devices int, sizes ...int) program {
 	b := &builder{function: &function{}}
 	all := make([]tensor, len(sizes))
 	for i, n := range sizes {
-		all[i] = b.gathered(kind, n, devices)
+		all[i] = b.allGatherInput(kind, n, devices)
 	}
 	return b.program(all...)
 }
 
-// gathered declares a device's share and the rest of a vector of n numbers as inputs, unless they are empty. It returns the whole vector.
-func (b *builder) gathered(kind string, n, devices int) tensor {
+// allGatherInput declares a device's share and the remainder of a vector of n numbers as inputs, unless they are empty. It returns the
+// whole vector.
+func (b *builder) allGatherInput(kind string, n, devices int) tensor {
 	if devices == 1 || n < devices {
 		return b.input(kind, n)
 	}
 	x := b.allGather(b.input(kind, n/devices), devices)
 	if n%devices > 0 {
-		x = b.join(0, x, b.input(kind, n%devices))
+		x = b.concat(0, x, b.input(kind, n%devices))
 	}
 	return x
 }

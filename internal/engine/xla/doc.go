@@ -33,17 +33,17 @@
 //   - A collective is a program that runs on all devices of a worker together, and exchanges data among them.
 //   - A link lets the devices of all workers sum with NCCL (link.go).
 //   - A fused step keeps the head, mixup and the loss on the devices (fusion.go).
-//   - Devices are joined if they sum among themselves. They are alone if the host does not need their gradients.
+//   - Devices are joined if they sum among themselves. A device's share of a sum is the part that it keeps after a reduce-scatter.
 //   - A handle is an object of the plugin, mostly a buffer on a device. Launches and copies return at once, and an event marks
-//     their end. An arrival is such an event with its device. client.once writes a program only the first time (client.go).
-//   - A tensor is a value in a program's text, and a builder has a method for each operation (mlir.go). do is element-wise,
-//     spread broadcasts, as converts, narrow and window slice, lookup gathers, numbering is an iota, and number and fill are constants.
-//   - A lowering is a builder for layers (layers.go). Its methods return a layer's output, and a function of the type back that
+//     their end. programFor writes a program only the first time (client.go).
+//   - A tensor is a value in a program's text, and a builder has a method for each operation (mlir.go). Its method do applies any
+//     element-wise operation. dx is the gradient of the loss with respect to x.
+//   - A lowering is a builder for layers (layers.go). Its methods return a layer's output, and a backwardFunc that
 //     writes the backward pass. An invocation is a builder that also collects the buffers of the arguments (invocation.go).
-//   - A comparison is the batch as one term of the loss sees it, with a copy for each device (lossrun.go). The type share writes the
+//   - A comparison is the batch as one term of the loss sees it, with a copy for each device (comparison.go). A shardLoss writes the
 //     program for the anchors of one shard (lossprogram.go), and the type terms has their similarities and labels (loss.go).
 //   - The clean loss is the loss without mixup. A mix is lambda times its first row, plus 1 - lambda times a partner.
-//   - The type sum is one exact sum on a device (sums.go). It comes with the largest magnitude among its summands, from which the
+//   - An exactSum (sums.go) comes with the largest magnitude among its summands, from which the
 //     host learns whether they were in range.
 //   - The active weights are those that an update changes. A group is a range of weights with the same hyperparameters.
 package xla

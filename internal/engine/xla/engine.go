@@ -48,7 +48,7 @@ func IsEarlier(description string) bool {
 }
 
 func (d *device) description(version string) string {
-	text := fmt.Sprintf("xla: %s (%s), plugin %s with PJRT 0.%d, %v", d.kind, version, filepath.Base(d.path), d.minor, d.precision)
+	text := fmt.Sprintf("xla: %s (%s), plugin %s with PJRT 0.%d, %v", d.deviceName, version, filepath.Base(d.path), d.minor, d.precision)
 	if d.fusesAttention() {
 		text += ", fused attention"
 	}

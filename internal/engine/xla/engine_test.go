@@ -106,7 +106,7 @@ func TestCompiledProgramsAreKept(t *testing.T) {
 	b := &builder{function: &function{}}
 	x := b.input("f32", 3)
 	double := b.program(b.do("add", x, x))
-	path := d.cached(double.text.Value())
+	path := d.cachePath(double.text.Value())
 	require.NoFileExists(t, path)
 	for _, broken := range []bool{false, false, true} {
 		if broken {
@@ -143,7 +143,7 @@ func TestLook(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, cuda, p.Path)
 		require.Equal(t, toolkit, p.toolkit())
-		require.True(t, p.gpu() && p.Accelerates())
+		require.True(t, p.isGPU() && p.Accelerates())
 		_, err = p.Open(engine.F32, 0)
 		require.ErrorContains(t, err, "xla: loading the plugin "+cuda)
 	}
@@ -216,7 +216,7 @@ func TestDevicesSumAmongThemselves(t *testing.T) {
 	require.NoError(t, err)
 	defer func() { require.NoError(t, clients[0].Close()) }()
 	joint := *clients[0]
-	joint.options = joint.joint
+	joint.options = joint.jointOptions
 	for _, n := range []int{3, 7} { // the second leaves a rest
 		var own [][]handle
 		want := make([]int64, n)
@@ -228,11 +228,11 @@ func TestDevicesSumAmongThemselves(t *testing.T) {
 			}
 			sent, err := upload(c, x)
 			require.NoError(t, err)
-			largest, err := c.one(pick(int32(5 - i)))
+			largest, err := c.runSingle(pick(int32(5 - i)))
 			require.NoError(t, err)
 			own = append(own, []handle{sent, largest})
 		}
-		shares, err := joint.execute(scatter(summand{n: n}, 3), nil, own...)
+		shares, err := joint.execute(reduceScatterProgram(summand{n: n}, 3), nil, own...)
 		require.NoError(t, err)
 		for i, c := range clients {
 			got, largest := make([]int64, n/3), make([]int32, 1)
@@ -242,7 +242,7 @@ func TestDevicesSumAmongThemselves(t *testing.T) {
 			c.free(append(own[i], shares[i][1])...)
 			shares[i] = append(shares[i][:1], shares[i][2:]...)
 		}
-		all, err := joint.execute(gather("i64", 3, n), nil, shares...)
+		all, err := joint.execute(allGatherProgram("i64", 3, n), nil, shares...)
 		require.NoError(t, err)
 		for i, c := range clients {
 			got := make([]int64, n)
@@ -256,5 +256,5 @@ func TestDevicesSumAmongThemselves(t *testing.T) {
 // pick is a program that returns a number.
 func pick(v int32) program {
 	b := &builder{function: &function{}}
-	return b.program(b.fill(tensor{kind: "i32"}, fmt.Sprint(v)))
+	return b.program(b.literal(tensor{dtype: "i32"}, fmt.Sprint(v)))
 }

@@ -14,10 +14,10 @@ import (
 // which the other GPUs would wait for ever. So no collective is launched with an argument that has failed. The method Failure finds
 // a failure after the launch, and works even while all other calls hang.
 
-// exchanged tracks the buffers that GPUs exchange with each other, until they have been computed.
-type exchanged struct {
+// exchangeWatch tracks the buffers that GPUs exchange with each other, until they have been computed.
+type exchangeWatch struct {
 	mu      sync.Mutex
-	pending []arrival
+	pending []deviceEvent
 	failure error // the first failure of a GPU
 }
 
@@ -30,48 +30,48 @@ type cardError struct {
 func (e cardError) Error() string { return fmt.Sprintf("%s has failed: %v", e.card, e.error) }
 func (e cardError) Unwrap() error { return e.error }
 
-// blame adds the name of this device, if it is a GPU, to an error of the plugin. It also adds advice if an allocation has failed.
-func (c *client) blame(err error) error {
+// annotate adds the name of this device, if it is a GPU, to an error of the plugin. It also adds advice if an allocation has failed.
+func (c *client) annotate(err error) error {
 	if err == nil || errors.As(err, new(cardError)) {
 		return err
 	}
 	// Held is the memory of the GPU that other processes have, which may be the cause.
 	err = advise(err, c.memoryFigure, c.budget.Held)
-	if c.card == "" {
+	if c.gpuName == "" {
 		return err
 	}
-	return cardError{c.card, err}
+	return cardError{c.gpuName, err}
 }
 
-// owner returns the client of the GPU that has a buffer.
-func (c *client) owner(buffer handle) *client {
-	if len(c.cards) < 2 {
+// ownerOf returns the client of the GPU that has a buffer.
+func (c *client) ownerOf(buffer handle) *client {
+	if len(c.gpus) < 2 {
 		return c
 	}
 	q, err := c.ask(bufferDevice, buffer)
-	at := slices.IndexFunc(c.cards, func(other *client) bool { return other.device == q.first })
+	at := slices.IndexFunc(c.gpus, func(other *client) bool { return other.device == q.first })
 	if err != nil || at < 0 {
 		return c
 	}
-	return c.cards[at]
+	return c.gpus[at]
 }
 
-// watch adds buffers, grouped by device, to the buffers that Failure checks, and then calls Failure.
-func (c *client) watch(buffers ...[]handle) error {
+// watchBuffers adds buffers, grouped by device, to the buffers that Failure checks, and then calls Failure.
+func (c *client) watchBuffers(buffers ...[]handle) error {
 	// Only several GPUs can wait for each other.
-	if len(c.cards) < 2 {
+	if len(c.gpus) < 2 {
 		return nil
 	}
-	x := &c.exchanged
-	for _, own := range buffers {
-		owner := c.owner(own[0])
-		for _, buffer := range own {
+	x := &c.exchanges
+	for _, ofDevice := range buffers {
+		owner := c.ownerOf(ofDevice[0])
+		for _, buffer := range ofDevice {
 			q, err := c.ask(bufferReady, buffer)
 			if err != nil {
-				return owner.blame(err)
+				return owner.annotate(err)
 			}
 			x.mu.Lock()
-			x.pending = append(x.pending, arrival{owner, q.first})
+			x.pending = append(x.pending, deviceEvent{owner, q.first})
 			x.mu.Unlock()
 		}
 	}
@@ -80,11 +80,11 @@ func (c *client) watch(buffers ...[]handle) error {
 
 // Failure returns the error of a GPU for which others may be waiting, or nil. It does not block, and any goroutine may call it.
 func (c *client) Failure() error {
-	x := &c.exchanged
+	x := &c.exchanges
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	// A buffer that has been computed is no longer watched. Awaiting its event returns at once, with its error if it has failed.
-	x.pending = slices.DeleteFunc(x.pending, func(a arrival) bool {
+	x.pending = slices.DeleteFunc(x.pending, func(a deviceEvent) bool {
 		if !c.hasHappened(a.event) {
 			return false
 		}
@@ -96,7 +96,7 @@ func (c *client) Failure() error {
 
 // noteFailure makes err what Failure returns, unless a GPU has failed before.
 func (c *client) noteFailure(err error) {
-	x := &c.exchanged
+	x := &c.exchanges
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.failure = cmp.Or(x.failure, err)
@@ -108,12 +108,12 @@ const slowCall = time.Second
 // failedSlowly returns the error in the result of a call that has taken long. That saves time: the allocator waits ten seconds for memory
 // before it fails, and each further call would wait as long.
 func (c *client) failedSlowly(began time.Time, result handle) error {
-	if c.card == "" || time.Since(began) < slowCall {
+	if c.gpuName == "" || time.Since(began) < slowCall {
 		return nil
 	}
 	q, err := c.ask(bufferReady, result)
 	if err != nil {
-		return c.blame(err)
+		return c.annotate(err)
 	}
 	if c.hasHappened(q.first) {
 		return c.await(q.first)
@@ -139,7 +139,7 @@ func (c *client) forgiveNCCL(failure error) {
 		return
 	}
 	c.unwatch()
-	x := &c.exchanged
+	x := &c.exchanges
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.failure = nil
@@ -147,7 +147,7 @@ func (c *client) forgiveNCCL(failure error) {
 
 // unwatch forgets all watched buffers.
 func (c *client) unwatch() {
-	x := &c.exchanged
+	x := &c.exchanges
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, a := range x.pending {

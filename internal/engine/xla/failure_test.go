@@ -19,7 +19,7 @@ func TestEveryFailedAllocationNamesItsGPU(t *testing.T) {
 	plugin, e := newIdle(t, 2, 80, engine.BF16, 16)
 	r := recipeForGPUs(t, true, "sop/multi_similarity_metrix_feature"+tiny+" batch.shards=2")
 	second := openRun(t, e, r).replica(1).client
-	second.card = "GPU 1"
+	second.gpuName = "GPU 1"
 	second.functions[errorMessage] = purego.NewCallback(func(q *question) uintptr {
 		q.first, q.second = handle(unsafe.StringData(message)), uintptr(len(message))
 		return 0

@@ -46,13 +46,13 @@ func Look() (*Plugin, error) {
 	place := os.Getenv(EnvPlugin)
 	if place == "" {
 		for _, root := range roots() {
-			if _, empty := withoutPlugin.Load(root); empty {
+			if _, empty := rootsWithoutPlugin.Load(root); empty {
 				continue
 			}
-			if p := in(root); p != nil {
+			if p := pluginIn(root); p != nil {
 				return p, nil
 			}
-			withoutPlugin.Store(root, true)
+			rootsWithoutPlugin.Store(root, true)
 		}
 		return nil, ErrNoPlugin
 	}
@@ -63,7 +63,7 @@ func Look() (*Plugin, error) {
 	if !info.IsDir() {
 		return &Plugin{Path: place, root: rootOf(place)}, nil
 	}
-	if p := in(place); p != nil {
+	if p := pluginIn(place); p != nil {
 		return p, nil
 	}
 	return nil, errprefix.XLA.Errorf("there is no plugin in %s, which %s names: install a package there with pip install --target", place, EnvPlugin)
@@ -80,12 +80,12 @@ func rootOf(plugin string) string {
 	return root
 }
 
-// withoutPlugin caches the roots in which Look has found nothing. A search lists the folder of every Python package, and a command
+// rootsWithoutPlugin caches the roots in which Look has found nothing. A search lists the folder of every Python package, and a command
 // calls Look many times.
-var withoutPlugin sync.Map
+var rootsWithoutPlugin sync.Map
 
-// in finds a plugin in a folder of Python packages.
-func in(root string) *Plugin {
+// pluginIn finds a plugin in a folder of Python packages.
+func pluginIn(root string) *Plugin {
 	// The first pattern matches the plugins of JAX, and the second those that are built from XLA itself, such as the one for CPUs.
 	for _, pattern := range []string{"jax_plugins/*/*plugin*.so", "*/pjrt_c_api_*_plugin.so"} {
 		if found, _ := filepath.Glob(filepath.Join(root, pattern)); len(found) > 0 {
@@ -142,8 +142,8 @@ print(sysconfig.get_path("purelib"), sysconfig.get_path("platlib"), sep="\n")`
 // faster.
 func (p *Plugin) Accelerates() bool { return !strings.Contains(filepath.Base(p.Path), "cpu") }
 
-// gpu reports whether the plugin is one of XLA's own GPU plugins, which have settings in common.
-func (p *Plugin) gpu() bool {
+// isGPU reports whether the plugin is one of XLA's own GPU plugins, which have settings in common.
+func (p *Plugin) isGPU() bool {
 	return slices.ContainsFunc([]string{"cuda", "rocm", "oneapi", "gpu"}, func(s string) bool { return strings.Contains(filepath.Base(p.Path), s) })
 }
 

@@ -14,27 +14,27 @@ import (
 // allocates device memory, and so counts as a first run too.
 type firstRuns struct {
 	// gate is locked by the launch of a collective. Compilations and first runs hold its read lock until they have ended.
-	gate sync.RWMutex
-	seen sync.Map // for each launch, how many compilations had ended before it
+	gate               sync.RWMutex
+	compilationsBefore sync.Map // for each launch, how many compilations had ended before it
 
-	begun, ended atomic.Int64 // numbers of compilations that have begun and ended
-	linked       atomic.Bool  // there are collectives with other workers (link.go), even for a single device
+	compilationsBegun, compilationsEnded atomic.Int64 // numbers of compilations that have begun and ended
+	hasLink                              atomic.Bool  // there are collectives with other workers (link.go), even for a single device
 
-	mu      sync.Mutex
-	pending []arrival // the end events of the latest collective, by device
+	mu             sync.Mutex
+	collectiveEnds []deviceEvent // the end events of the latest collective, by device
 }
 
 // launch identifies a program on a device. A collective has no device, and a sum over a link has neither device nor program.
 type launch struct {
 	program, device handle
-	// summed is the number of elements of a sum over a link. NCCL prepares an algorithm when a size first needs it.
-	summed int
+	// sumLength is the number of elements of a sum over a link. NCCL prepares an algorithm when a size first needs it.
+	sumLength int
 }
 
-// warm reports whether a launch has run since the latest compilation ended, with no compilation in progress.
-func (f *firstRuns) warm(l launch) bool {
-	ended, _ := f.seen.Load(l)
-	return ended == f.begun.Load()
+// isWarm reports whether a launch has run since the latest compilation ended, with no compilation in progress.
+func (f *firstRuns) isWarm(l launch) bool {
+	ended, _ := f.compilationsBefore.Load(l)
+	return ended == f.compilationsBegun.Load()
 }
 
 // beginCompiling waits for the running collectives, and holds further ones back until end is called. The caller must call end even
@@ -42,29 +42,33 @@ func (f *firstRuns) warm(l launch) bool {
 func (c *client) beginCompiling() (end func(), err error) {
 	f := &c.firstRuns
 	f.gate.RLock()
-	f.begun.Add(1)
-	return func() { f.ended.Add(1); f.gate.RUnlock() }, c.awaitCollective()
+	f.compilationsBegun.Add(1)
+	end = func() {
+		f.compilationsEnded.Add(1)
+		f.gate.RUnlock()
+	}
+	return end, c.awaitCollective()
 }
 
-// guarded calls start, which launches a program and returns its results by device. It keeps first runs and collectives apart, as
+// launchGuarded calls start, which launches a program and returns its results by device. It keeps first runs and collectives apart, as
 // firstRuns describes.
-func (c *client) guarded(l launch, start func() ([][]handle, error)) ([][]handle, error) {
+func (c *client) launchGuarded(l launch, start func() ([][]handle, error)) ([][]handle, error) {
 	f, collective := &c.firstRuns, l.device == nil
 	switch {
-	// No guard is needed if there are no collectives at all, or for an ordinary program that is warm. Otherwise, a collective takes the
-	// gate alone, and the first run of an ordinary program shares it with other first runs and with compilations.
-	case !c.several() && !f.linked.Load(), !collective && f.warm(l):
+	case !c.hasSeveralDevices() && !f.hasLink.Load(): // there are no collectives at all
 		return start()
-	case collective:
+	case collective: // it takes the gate alone
 		f.gate.Lock()
 		defer f.gate.Unlock()
-	default:
+	case f.isWarm(l): // an ordinary program needs no guard after its first run
+		return start()
+	default: // a first run shares the gate with other first runs, and with compilations
 		f.gate.RLock()
 		defer f.gate.RUnlock()
 	}
-	// ended is read before the launch, so that a compilation which ends meanwhile makes the next launch a first run again.
-	seen, ended := f.warm(l), f.ended.Load()
-	if !seen {
+	// The count is read before the launch, so that a compilation which ends meanwhile makes the next launch a first run again.
+	warm, compilations := f.isWarm(l), f.compilationsEnded.Load()
+	if !warm {
 		if err := c.awaitCollective(); err != nil {
 			return nil, err
 		}
@@ -74,14 +78,14 @@ func (c *client) guarded(l launch, start func() ([][]handle, error)) ([][]handle
 		return nil, err
 	}
 	// A warm collective is not waited for. Its end is recorded for the next first run, which must wait for it.
-	if seen {
+	if warm {
 		return results, c.noteCollective(results)
 	}
 	// A first run holds the gate until it has ended on all devices.
-	for _, own := range results {
-		err = errors.Join(err, c.wait(own[0]))
+	for _, ofDevice := range results {
+		err = errors.Join(err, c.wait(ofDevice[0]))
 	}
-	f.seen.Store(l, ended)
+	f.compilationsBefore.Store(l, compilations)
 	return results, err
 }
 
@@ -91,16 +95,16 @@ func (c *client) noteCollective(results [][]handle) error {
 	f := &c.firstRuns
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, end := range f.pending {
+	for _, end := range f.collectiveEnds {
 		c.destroy(eventDestroy, end.event)
 	}
-	f.pending = f.pending[:0]
-	for _, own := range results {
-		q, err := c.ask(bufferReady, own[0])
+	f.collectiveEnds = f.collectiveEnds[:0]
+	for _, ofDevice := range results {
+		q, err := c.ask(bufferReady, ofDevice[0])
 		if err != nil {
 			return err
 		}
-		f.pending = append(f.pending, arrival{c.owner(own[0]), q.first})
+		f.collectiveEnds = append(f.collectiveEnds, deviceEvent{c.ownerOf(ofDevice[0]), q.first})
 	}
 	return nil
 }
@@ -110,9 +114,9 @@ func (c *client) awaitCollective() (err error) {
 	f := &c.firstRuns
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, end := range f.pending {
+	for _, end := range f.collectiveEnds {
 		err = errors.Join(err, end.await(end.event))
 	}
-	f.pending = f.pending[:0]
+	f.collectiveEnds = f.collectiveEnds[:0]
 	return err
 }

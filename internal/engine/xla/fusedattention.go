@@ -30,30 +30,30 @@ const deterministic = `"force_deterministic": true`
 
 // fusedAttention writes attention as XLA's calls of cuDNN, which never store the scores. The calls take [rows][tokens][heads][channels].
 // They return [rows][heads][tokens][channels], but in the memory order of their inputs.
-func (l *lowering) fusedAttention(layer *model.Attention, x tensor) (tensor, back) {
-	// The channels of x are the queries, the keys and the values, one after the other. count is the number of tokens, and size is the
+func (l *lowering) fusedAttention(layer *model.Attention, x tensor) (tensor, backwardFunc) {
+	// The channels of x are the queries, the keys and the values, one after the other. headSize is the
 	// number of channels of a head.
-	n, count, size := x.dims[0], x.dims[1]*x.dims[2], x.dims[3]/3/layer.Heads
-	split := func(v tensor) tensor { return l.reshape(v, n, count, layer.Heads, size) }
+	n, tokens, headSize := x.dims[0], x.dims[1]*x.dims[2], x.dims[3]/3/layer.Heads
+	split := func(v tensor) tensor { return l.reshape(v, n, tokens, layer.Heads, headSize) }
 	merge := func(v tensor) tensor {
-		return l.reshape(l.transpose(v, 0, 2, 1, 3), n, x.dims[1], x.dims[2], layer.Heads*size)
+		return l.reshape(l.transpose(v, 0, 2, 1, 3), n, x.dims[1], x.dims[2], layer.Heads*headSize)
 	}
-	take := func(i int) tensor { return split(l.narrow(x, 3, i*layer.Heads*size, (i+1)*layer.Heads*size)) }
-	heads := tensor{kind: x.kind, dims: []int{n, layer.Heads, count, size}}
+	third := func(i int) tensor { return split(l.narrow(x, 3, i*layer.Heads*headSize, (i+1)*layer.Heads*headSize)) }
+	heads := tensor{dtype: x.dtype, dims: []int{n, layer.Heads, tokens, headSize}}
 	common := fmt.Sprintf(`"algorithm": {"math_type": "TENSOR_OP_MATH", "workspace_size": "0"}, "fmha_scale": %v, "is_flash_attention": true, `+
 		`"mask_type": "NO_MASK", "dropout_rate": 0, "max_seg_per_batch": 1, "intermediate_tensor_shape": {"element_type": "BF16", `+
 		`"dimensions": [%d, %d, %d, %[4]d], "layout": {"minor_to_major": [3, 2, 1, 0]}, "is_dynamic_dimension": [false, false, false, false]}`,
-		1/math.Sqrt(float64(size)), n, layer.Heads, count)
-	q, k, v := take(0), take(1), take(2)
+		1/math.Sqrt(float64(headSize)), n, layer.Heads, tokens)
+	q, k, v := third(0), third(1), third(2)
 	// The names are XLA's: bmm1 is the product of queries and keys, bmm2 that of scores and values, and each has two gradients.
 	out := l.callCuDNN("fmhaSoftmax", []string{common, overChannels("bmm1"), overTokens("bmm2", 3)},
-		[]tensor{q, k, v}, heads, tensor{kind: "f32", dims: heads.dims[:3]})
+		[]tensor{q, k, v}, heads, tensor{dtype: "f32", dims: heads.dims[:3]})
 	// The second result has the softmax's statistics for each query, from which the backward call computes the scores again.
 	y, statistics := merge(out[0]), out[1]
 	return y, func(dy tensor) tensor {
 		products := []string{common, deterministic, overTokens("bmm1_grad_gemm1", 2), overTokens("bmm1_grad_gemm2", 3), overTokens("bmm2_grad_gemm1", 2), overChannels("bmm2_grad_gemm2")}
 		d := l.callCuDNN("fmhaSoftmaxBackward", products, []tensor{q, k, v, statistics, split(dy), split(y)}, heads, heads, heads)
-		return l.join(3, merge(d[0]), merge(d[1]), merge(d[2]))
+		return l.concat(3, merge(d[0]), merge(d[1]), merge(d[2]))
 	}
 }
 
@@ -72,19 +72,19 @@ func dotNumbers(name string, left, right, leftHeads int) string {
 // callCuDNN writes a custom call whose config has the fields of a CudnnfMHABackendConfig. Its results have the types of like,
 // followed by a workspace.
 func (b *builder) callCuDNN(target string, config []string, operands []tensor, like ...tensor) (results []tensor) {
-	operands = b.local(operands)
-	for _, t := range append(like, tensor{kind: "ui8", dims: []int{0}}) {
-		results = append(results, b.value(t.kind, t.dims))
+	operands = b.importValues(operands)
+	for _, t := range append(like, tensor{dtype: "ui8", dims: []int{0}}) {
+		results = append(results, b.newValue(t.dtype, t.dims))
 	}
-	// layouts gives each tensor's order in memory, from the minor to the major dimension. It is row-major, except that ofFour is the
+	// layouts gives each tensor's order in memory, from the minor to the major dimension. It is row-major, except that order4D is the
 	// order of the tensors with four dimensions.
-	layouts := func(all []tensor, ofFour string) string {
-		return list(all, func(t tensor) string {
-			return fmt.Sprintf("dense<[%s]> : tensor<%dxindex>", []string{"0", "1, 0", "2, 1, 0", ofFour}[len(t.dims)-1], len(t.dims))
+	layouts := func(all []tensor, order4D string) string {
+		return commaSeparated(all, func(t tensor) string {
+			return fmt.Sprintf("dense<[%s]> : tensor<%dxindex>", []string{"0", "1, 0", "2, 1, 0", order4D}[len(t.dims)-1], len(t.dims))
 		})
 	}
 	fmt.Fprintf(&b.body, "%s = \"stablehlo.custom_call\"(%s) {call_target_name = %q, api_version = 2 : i32, backend_config = %q, operand_layouts = [%s], result_layouts = [%s]} : (%s) -> (%s)\n",
-		list(results, name), list(operands, name), "__cudnn$"+target, `{"cudnn_fmha_backend_config": {`+strings.Join(config, ", ")+"}}",
-		layouts(operands, "3, 2, 1, 0"), layouts(results, "3, 1, 2, 0"), list(operands, tensor.String), list(results, tensor.String))
+		commaSeparated(results, nameOf), commaSeparated(operands, nameOf), "__cudnn$"+target, `{"cudnn_fmha_backend_config": {`+strings.Join(config, ", ")+"}}",
+		layouts(operands, "3, 2, 1, 0"), layouts(results, "3, 1, 2, 0"), commaSeparated(operands, tensor.String), commaSeparated(results, tensor.String))
 	return results
 }

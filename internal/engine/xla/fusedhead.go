@@ -8,141 +8,182 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
-// Feature mixup with all negatives takes three programs for each shard (fusedprograms.go): the head; mixup and loss with their backward
-// pass; and the backward pass of the head. They are the same for any number of workers and devices. A mean
-// over the non-zero terms takes a fourth program, which counts them first.
+// This file launches the fused step (fusion.go) of feature mixup with all negatives, and fusedprograms.go writes its programs. The
+// programs are the same for any number of workers and devices. A shard has n rows, the batch has N, and a feature map has F values.
+//
+//  1. Each shard's feature maps [n, F] pass through the head, which gives its embeddings [n, Dim].
+//  2. Every device gathers the embeddings of the batch [N, Dim]. If mixes cross shards, it also gathers the feature maps [N, F].
+//  3. If the loss is a mean over its non-zero terms, each shard counts these terms, and every device gathers the counts.
+//  4. Each shard mixes its feature maps with their partners, and computes the loss and its backward pass.
+//  5. The gradients with respect to the embeddings and the partners are summed exactly over all shards.
+//  6. Each shard's backward pass through the head gives the gradient with respect to its feature maps [n, F].
+//
+// Slices by shard are indexed by the worker's own shards. The worker's shard i is shard f.First+i of the batch.
+
+// mixupResult is what stage 4 gives for one shard. All buffers are on the shard's device.
+type mixupResult struct {
+	loss  handle // the clean and the mixed loss of the first term
+	dMaps handle // [n, F]: the gradient that the shard's feature maps get from the shard's own mixes
+	dHead handle // the gradient that the head's parameters get from these mixes; nil if the head has no parameters
+}
 
 // fuseMixup is Fuse for a step that mixes feature maps with all negatives. It queues the programs, and returns the gradient with respect
 // to each shard's feature maps. finish waits for the shards' losses, and returns them.
 func (a accelerator) fuseMixup(s mixpool.Step) (dMaps []engine.DeviceRows, finish func() ([]engine.Value, error), err error) {
 	f := a.newFusion(s)
-	f.dealMixup()
+	f.copyToDevices(f.mixupComparison(), f.crossesShards())
 	defer f.end()
 	maps := make([]handle, s.Count)
 	for i, x := range s.Maps {
 		maps[i] = x.(*rows).values
 	}
-	values := make([]shardValue, s.Count)
-	mixed, err := f.mixAll(values, maps)
+	partners, err := f.embedAndGather(maps)
 	if err != nil {
 		return nil, nil, err
 	}
-	for i, results := range mixed {
-		// The first result of a shard has the clean and the mixed loss of the first term. report starts its download.
-		err = errors.Join(err, report(f, values[i][0][:], results[0]))
+	losses := make([]shardValue, s.Count)
+	if err := f.compareFurther(losses); err != nil {
+		return nil, nil, err
+	}
+	mixups, err := f.mixShards(maps, partners)
+	if err != nil {
+		return nil, nil, err
+	}
+	const firstTerm = 0
+	for i, mixup := range mixups {
+		err = errors.Join(err, downloadLater(f, losses[i][firstTerm][:], mixup.loss))
 	}
 	if err == nil {
-		dMaps, err = f.backwardHeads(maps, mixed)
+		dMaps, err = f.backwardHeads(maps, mixups)
 	}
-	return dMaps, func() ([]engine.Value, error) { return f.finish(values) }, err
+	return dMaps, func() ([]engine.Value, error) { return f.finish(losses) }, err
 }
 
-// mixAll starts head, mixup and loss of the worker's shards, and returns the results of mixAndCompare. The losses of the further
-// terms are downloaded to values.
-func (f *fusion) mixAll(values []shardValue, maps []handle) ([][]handle, error) {
-	embedded, err := f.eachShard(func(i int, c *comparison) ([]handle, error) { return f.embed(c, f.First+i, maps[i]) })
+// embedAndGather launches stages 1 and 2. It returns the feature maps of the whole batch, by device. These are nil unless mixes
+// cross shards.
+func (f *fusion) embedAndGather(maps []handle) (partners []handle, err error) {
+	embeddings, err := f.eachShard(func(i int, c *comparison) ([]handle, error) { return f.embed(c, f.First+i, maps[i]) })
 	if err != nil {
 		return nil, err
 	}
-	// f.own has a comparison for each device. gather gives every device the rows of the whole batch.
-	partners, counts := make([]handle, len(f.own)), make([]handle, len(f.own))
-	all, err := f.gather("embeddings", column(embedded, 0), f.Batch.Dim, f.Batch.Embeddings)
-	if err == nil && f.crossesShards() {
-		partners, err = f.gather("feature maps", maps, f.network.Features.Size(), nil)
-	}
-	if err != nil {
+	if _, err := f.gatherEmbeddings(column(embeddings, 0)); err != nil {
 		return nil, err
 	}
-	for d, c := range f.own {
-		// The loss program finds the embeddings among the comparison's uploaded vectors, and so does not upload them from the host.
-		c.sent["rows"] = vector{all[d], len(f.Batch.Embeddings)}
+	if !f.crossesShards() {
+		return make([]handle, len(f.comparisons)), nil
 	}
-	if err := f.compareFurther(values); err != nil {
-		return nil, err
-	}
-	start := func(i int, c *comparison) ([]handle, error) {
-		d := i % len(f.own)
+	return f.gatherBatch("feature maps", maps, f.network.Features.Size(), nil)
+}
+
+// mixShards launches stages 3 and 4, and returns the result of each shard. maps is by shard, and partners is by device.
+func (f *fusion) mixShards(maps, partners []handle) (mixups []mixupResult, err error) {
+	counts := make([]handle, len(f.comparisons)) // by device; nil unless stage 3 has run
+	launchShard := func(i int, c *comparison) ([]handle, error) {
+		d := i % len(f.comparisons)
 		return f.mixAndCompare(c, f.First+i, maps[i], partners[d], counts[d])
 	}
-	// A mean over the non-zero terms needs their number first. While counting is set, start runs the program that only counts.
-	if f.own[0].counting {
-		counts, err = f.countTerms(start)
+	if f.comparisons[0].needsCounts {
+		counts, err = f.countTerms(launchShard)
 		if err != nil {
 			return nil, err
 		}
 	}
-	return f.eachShard(start)
+	results, err := f.eachShard(launchShard)
+	if err != nil {
+		return nil, err
+	}
+	mixups = make([]mixupResult, len(results))
+	for i, buffers := range results {
+		mixups[i] = mixupResult{loss: buffers[0], dMaps: buffers[1]}
+		if len(buffers) > 2 {
+			mixups[i].dHead = buffers[2]
+		}
+	}
+	return mixups, nil
 }
 
-// compareFurther starts the further loss terms of the worker's shards. These terms see no mixes.
+// compareFurther launches the terms of a sum of losses that follow the first (lossterms.go), and starts to download their values.
+// These terms see no mixes.
 func (f *fusion) compareFurther(values []shardValue) error {
-	if len(f.own[0].further) == 0 {
+	if len(f.comparisons[0].furtherTerms) == 0 {
 		return nil
 	}
-	if err := countFurther(f.own); err != nil {
+	if err := countFurther(f.comparisons); err != nil {
 		return err
 	}
-	losses, err := f.eachShard(func(i int, c *comparison) ([]handle, error) { return c.shareFurther(f.First + i) })
+	losses, err := f.eachShard(func(i int, c *comparison) ([]handle, error) { return c.addFurtherTerms(f.First + i) })
 	if err != nil {
 		return err
 	}
 	return f.reportLosses(values, losses)
 }
 
-// backwardHeads sums the gradients of the loss, and starts the backward pass through the head for each of the worker's shards. mixed
-// has the results of mixAll. Of a comparison's sums, the first is for the embeddings, and the last for partners from other shards.
-func (f *fusion) backwardHeads(maps []handle, mixed [][]handle) ([]engine.DeviceRows, error) {
-	byEmbeddings, err := f.startTotal("embedding gradients", 0, f.Rows)
-	totals := []*rowSums{byEmbeddings}
-	if err == nil && f.crossesShards() {
-		var byPartners *rowSums
-		byPartners, err = f.startTotal("feature gradients", len(f.own[0].sums)-1, nil)
-		totals = append(totals, byPartners)
+// sumRowGradients launches stage 5. It returns the gradients with respect to the embeddings [N, Dim] and to the partners [N, F]. The
+// latter is nil unless mixes cross shards.
+func (f *fusion) sumRowGradients() (dEmbeddings, dPartners *rowSums, err error) {
+	dEmbeddings, err = f.startTotal("embedding gradients", embeddingsSum, f.Rows)
+	if err != nil {
+		return nil, nil, err
 	}
-	if err == nil {
-		err = f.endTotals(totals...)
+	if !f.crossesShards() {
+		return dEmbeddings, nil, f.endTotals(dEmbeddings)
 	}
+	partnersSum := len(f.comparisons[0].sums) - 1
+	dPartners, err = f.startTotal("feature gradients", partnersSum, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	return dEmbeddings, dPartners, f.endTotals(dEmbeddings, dPartners)
+}
+
+// backwardHeads launches stages 5 and 6, and returns the gradient with respect to each shard's feature maps.
+func (f *fusion) backwardHeads(maps []handle, mixups []mixupResult) ([]engine.DeviceRows, error) {
+	embeddingSums, partnerSums, err := f.sumRowGradients()
 	if err != nil {
 		return nil, err
 	}
 	dMaps := make([]engine.DeviceRows, f.Count)
 	_, err = f.eachShard(func(i int, c *comparison) ([]handle, error) {
-		var sums [2]handle
-		for k, x := range totals {
-			// all is the sum as this shard's device has it. temporary is a buffer that was made just for this shard, or nil.
-			all, temporary, err := f.forShard(x, i, c)
+		dEmbeddings, temporary, err := f.sumsForShard(embeddingSums, i, c)
+		if err != nil {
+			return nil, err
+		}
+		defer f.free(temporary)
+		var dPartners handle
+		if partnerSums != nil {
+			dPartners, temporary, err = f.sumsForShard(partnerSums, i, c)
 			if err != nil {
 				return nil, err
 			}
 			defer f.free(temporary)
-			sums[k] = all
 		}
-		d, err := f.backwardHead(c, f.First+i, maps[i], mixed[i][1:], sums[0], sums[1])
-		if d != nil {
-			dMaps[i] = &rows{on: c.client, n: f.n, shape: f.network.Features, values: d}
+		gradient, err := f.backwardHead(c, f.First+i, maps[i], mixups[i], dEmbeddings, dPartners)
+		if gradient != nil {
+			dMaps[i] = &rows{on: c.client, n: f.shardRows, shape: f.network.Features, values: gradient}
 		}
-		return nil, err
+		return nil, err // the gradient is not returned here, since eachShard would free it with the step
 	})
 	return dMaps, err
 }
 
-// countTerms runs the forward pass of the loss, and gives each device the counts of non-zero terms of all shards.
-func (f *fusion) countTerms(compare func(i int, c *comparison) ([]handle, error)) ([]handle, error) {
-	own, err := f.eachShard(compare)
+// countTerms launches stage 3, and returns the counts of all shards [N, termKinds], by device. launchShard runs the program that only
+// counts as long as comparison.needsCounts is set, which countTerms then clears.
+func (f *fusion) countTerms(launchShard func(i int, c *comparison) ([]handle, error)) ([]handle, error) {
+	shardCounts, err := f.eachShard(launchShard)
 	if err != nil {
 		return nil, err
 	}
-	for _, c := range f.own {
-		c.counting = false
+	for _, c := range f.comparisons {
+		c.needsCounts = false
 	}
-	return f.gather("term counts", column(own, 0), termKinds, nil)
+	return f.gatherBatch("term counts", column(shardCounts, 0), termKinds, nil)
 }
 
 // crossesShards reports whether an image can be mixed with partners from other shards.
 func (f *fusion) crossesShards() bool { return !f.WithinShards && f.training.Shards > 1 }
 
-// dealMixup gives each device its copy of the comparison. The devices make the mixes themselves.
-func (f *fusion) dealMixup() {
+// mixupComparison returns the comparison for a step whose devices make the mixes themselves.
+func (f *fusion) mixupComparison() *comparison {
 	// A non-nil Mix.Rows says that the mixes are rows of their own. Their pairs are listed only if the loss's factors depend on them.
 	f.Mix.Rows = &metrix.MixedRows{}
 	if f.loss.CountsMixes(f.Mix) {
@@ -150,10 +191,10 @@ func (f *fusion) dealMixup() {
 	}
 	x := newComparison(f.replica, f.Comparison)
 	// Without proxies only the equality of labels matters, so the programs can number the classes themselves.
-	if x.own() {
+	if !x.hasProxies() {
 		x.classRows = f.ClassRows
 	}
 	// If the rows of a class are not adjacent, the programs take the rows in the order of their classes.
 	x.orderByClass()
-	f.deal(x, f.crossesShards())
+	return x
 }

@@ -20,79 +20,92 @@ func (a accelerator) FusesLoss(c engine.Comparison) bool {
 // finish waits for the shards' losses, and returns them.
 func (a accelerator) fuseLoss(s mixpool.Step) (dMaps []engine.DeviceRows, finish func() ([]engine.Value, error), err error) {
 	f := a.newFusion(s)
-	// Each device gets its copy of the comparison, without a sum for the feature maps of mixup partners.
-	f.deal(newComparison(f.replica, f.Comparison), false)
+	const withPartners = false // no feature maps are mixed
+	f.copyToDevices(newComparison(f.replica, f.Comparison), withPartners)
 	defer f.end()
 	heads := make([]*tape, s.Count)
-	defer func() {
-		for _, t := range heads {
-			if t != nil {
-				t.Release()
-			}
-		}
-	}()
-	embedded, err := f.eachShard(func(i int, c *comparison) ([]handle, error) {
-		opt := s.Head(i)
-		heads[i] = &tape{replica: c.replica, network: c.network, mode: opt.Mode, rows: f.n, fused: true}
-		err := heads[i].forward(s.Maps[i].(*rows), opt)
-		return []handle{heads[i].embeddings}, err
-	})
+	defer releaseTapes(heads)
+	embeddings, err := f.forwardHeads(heads)
 	if err != nil {
 		return nil, nil, err
 	}
-	values, err := f.compareEmbeddings(column(embedded, 0))
+	values, err := f.compareEmbeddings(embeddings)
 	if err != nil {
 		return nil, nil, err
 	}
-	// Sum 0 of a comparison is that of the gradients with respect to the embeddings. It is totalled over all devices and workers.
-	sums, err := f.startTotal("embedding gradients", 0, s.Rows)
+	// The gradients with respect to the embeddings are summed over all devices and workers.
+	dEmbeddings, err := f.startTotal("embedding gradients", embeddingsSum, s.Rows)
 	if err == nil {
-		err = f.endTotals(sums)
+		err = f.endTotals(dEmbeddings)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	dMaps = make([]engine.DeviceRows, s.Count)
-	_, err = f.eachShard(func(i int, c *comparison) ([]handle, error) {
-		d, err := f.gradientOfShard(c, i, sums)
-		if err != nil {
-			return nil, err
-		}
-		opt := engine.Backward{Stages: engine.HeadOnly, Whole: true, DeviceOut: &rows{on: c.client, values: d[0]}, DeviceMaps: &dMaps[i]}
-		_, err = c.Backward(heads[i], nil, opt)
-		return d, err
-	})
+	dMaps, err = f.backwardTapes(heads, dEmbeddings)
 	return dMaps, func() ([]engine.Value, error) { return f.finish(values) }, err
 }
 
-// compareEmbeddings gathers the embeddings of the worker's shards, and starts their loss. The values are valid only once the downloads
-// in late.figures have ended.
-func (f *fusion) compareEmbeddings(own []handle) (values []shardValue, err error) {
-	home := f.Batch.Embeddings
-	all, err := f.gather("embeddings", own, f.Batch.Dim, home)
+// releaseTapes releases the tapes that are not nil.
+func releaseTapes(tapes []*tape) {
+	for _, t := range tapes {
+		if t != nil {
+			t.Release()
+		}
+	}
+}
+
+// forwardHeads launches the head for each of the worker's shards. It stores the tapes in heads, and returns each shard's embeddings.
+func (f *fusion) forwardHeads(heads []*tape) ([]handle, error) {
+	results, err := f.eachShard(func(i int, c *comparison) ([]handle, error) {
+		opt := f.Head(i)
+		heads[i] = &tape{replica: c.replica, network: c.network, mode: opt.Mode, rows: f.shardRows, staysFused: true}
+		err := heads[i].forward(f.Maps[i].(*rows), opt)
+		return []handle{heads[i].embeddings}, err
+	})
 	if err != nil {
 		return nil, err
 	}
-	for d, c := range f.own {
-		// The loss program finds the embeddings among the comparison's uploaded vectors, and so does not upload them from the host.
-		c.sent["rows"] = vector{all[d], len(home)}
+	return column(results, 0), nil
+}
+
+// backwardTapes launches the backward pass through each shard's head, and returns the gradients with respect to the feature maps.
+func (f *fusion) backwardTapes(heads []*tape, dEmbeddings *rowSums) ([]engine.DeviceRows, error) {
+	dMaps := make([]engine.DeviceRows, f.Count)
+	_, err := f.eachShard(func(i int, c *comparison) ([]handle, error) {
+		dShard, err := f.gradientOfShard(c, i, dEmbeddings)
+		if err != nil {
+			return nil, err
+		}
+		opt := engine.Backward{Stages: engine.HeadOnly, Whole: true, DeviceOut: &rows{on: c.client, values: dShard[0]}, DeviceMaps: &dMaps[i]}
+		_, err = c.Backward(heads[i], nil, opt)
+		return dShard, err
+	})
+	return dMaps, err
+}
+
+// compareEmbeddings gathers the embeddings of the worker's shards, and starts their loss. The values are valid only once the downloads
+// in lateDownloads.resultDownloads have ended.
+func (f *fusion) compareEmbeddings(shards []handle) (values []shardValue, err error) {
+	embeddings, err := f.gatherEmbeddings(shards)
+	if err != nil {
+		return nil, err
 	}
 	// A loss that is a mean over its non-zero terms must count them first. countFurther does the same for the further losses of a sum.
-	if f.own[0].counting {
-		if err := f.own[0].count(f.own); err != nil {
+	if f.comparisons[0].needsCounts {
+		if err := f.comparisons[0].countNonZeroTerms(f.comparisons); err != nil {
 			return nil, err
 		}
 	}
-	if err := countFurther(f.own); err != nil {
+	if err := countFurther(f.comparisons); err != nil {
 		return nil, err
 	}
-	losses, err := f.eachShard(func(i int, c *comparison) ([]handle, error) { return c.shareAll(f.First + i) })
+	losses, err := f.eachShard(func(i int, c *comparison) ([]handle, error) { return c.addAllTerms(f.First + i) })
 	if err != nil {
 		return nil, err
 	}
 	// Embeddings that have not passed through the host are downloaded, since the caller expects them in Batch.Embeddings.
 	if f.amongDevices() {
-		err = report(f, home, all[0])
+		err = downloadLater(f, f.Batch.Embeddings, embeddings[0])
 	}
 	values = make([]shardValue, f.Count)
 	return values, errors.Join(err, f.reportLosses(values, losses))
@@ -101,15 +114,15 @@ func (f *fusion) compareEmbeddings(own []handle) (values []shardValue, err error
 // gradientOfShard returns the rows of the worker's shard i, as floats, from the exact sums of the gradients with respect to all
 // embeddings.
 func (f *fusion) gradientOfShard(c *comparison, i int, sums *rowSums) ([]handle, error) {
-	size := f.n * f.Batch.Dim
+	size := f.shardRows * f.Batch.Dim
 	v := newInvocation(c.client)
 	// Sums that were totalled through the host are not on the device, so the shard's part of them is uploaded.
 	if sums.onDevice == nil {
-		own := v.argument("i64", size, f.lendShard(v, sums, i, c))
-		return v.start(c.once(purpose{name: "floats of a shard", sizes: [4]int{size}}, func() program { return v.program(v.fromUnits(own)) }))
+		shardSums := v.argument("i64", size, f.uploadShardSums(v, sums, i, c))
+		return v.start(c.programFor(programKey{name: "floats of a shard", sizes: [4]int{size}}, func() program { return v.program(v.fromUnits(shardSums)) }))
 	}
-	all, first := v.argument("i64", len(f.Rows), sums.onDevice[i%len(sums.onDevice)]), v.constant((f.First+i)*size)
-	return v.start(c.once(purpose{name: "gradient of a shard", sizes: [4]int{len(f.Rows), size}}, func() program {
-		return v.program(v.fromUnits(v.window(all, v.reshape(first), size)))
+	all, first := v.argument("i64", len(f.Rows), sums.onDevice[i%len(sums.onDevice)]), v.scalarArgument((f.First+i)*size)
+	return v.start(c.programFor(programKey{name: "gradient of a shard", sizes: [4]int{len(f.Rows), size}}, func() program {
+		return v.program(v.fromUnits(v.dynamicSlice(all, v.reshape(first), size)))
 	}))
 }

@@ -19,35 +19,35 @@ func (x *comparison) orderByClass() {
 	x.Batch.Labels = classorder.Apply(x.order, x.Batch.Labels)
 	x.slotOf = classorder.Apply(x.order, x.slotOf)
 	x.Mix.Draws = classorder.Apply(x.order, x.Mix.Draws)
-	x.numbers = appendDraws(x.numbers[:scalars], x.Mix.Draws)
+	x.numbers = appendDraws(x.numbers[:scalarCount], x.Mix.Draws)
 }
 
 // orderOfRows gives the program the row at each position of the order, and the position of each row.
-func (s *share) orderOfRows() (rows, positions tensor) {
-	n := s.of.Batch.Size()
-	both := kept(s, "order", func(x *comparison) []int32 { return append(x.order[:n:n], x.order.Positions()...) })
+func (s *shardLoss) orderOfRows() (rows, positions tensor) {
+	n := s.comparison.Batch.Size()
+	both := batchArgument(s, "order", func(x *comparison) []int32 { return append(x.order[:n:n], x.order.Positions()...) })
 	return s.narrow(both, 0, 0, n), s.narrow(both, 0, n, 2*n)
 }
 
 // orderedShard is the part of the order whose rows a shard mixes with all others.
 type orderedShard struct {
-	*share
+	*shardLoss
 	from      tensor // the shard's first position in the order
 	rows      tensor // the indices of the shard's rows in the batch
 	positions tensor // the position of each row of the batch in the order
 }
 
-func (s *share) orderedShard(from tensor, n int) orderedShard {
+func (s *shardLoss) orderedShard(from tensor, n int) orderedShard {
 	rows, positions := s.orderOfRows()
-	return orderedShard{s, from, s.window(rows, from, n), positions}
+	return orderedShard{s, from, s.dynamicSlice(rows, from, n), positions}
 }
 
 // toBatch returns a tensor with the dimensions of like, which has the values of the shard's rows at their indices in the batch, and
 // zeros elsewhere.
 func (o orderedShard) toBatch(values, like tensor) tensor {
 	n := values.dims[0]
-	at := o.do("subtract", o.positions, o.spread(o.from, o.positions))
-	inside := o.do("and", o.compare("GE", at, o.fill(at, "0")), o.compare("LT", at, o.fill(at, strconv.Itoa(n))))
-	found := o.reshape(o.lookup(o.reshape(values, n, values.size()/n), at), like.dims...) // a gather clamps its indices
-	return o.do("select", o.spread(inside, like, 0), found, o.number(like, 0))
+	at := o.do("subtract", o.positions, o.broadcast(o.from, o.positions))
+	inside := o.do("and", o.compare("GE", at, o.literal(at, "0")), o.compare("LT", at, o.literal(at, strconv.Itoa(n))))
+	found := o.reshape(o.indexSelect(o.reshape(values, n, values.size()/n), at), like.dims...) // a gather clamps its indices
+	return o.do("select", o.broadcast(inside, like, 0), found, o.constant(like, 0))
 }

@@ -12,13 +12,13 @@ import (
 // (fusedhead.go), or no mixup before the embeddings (fusedloss.go). Embeddings are gathered, and their gradients are summed exactly.
 // That happens among the devices if the run has a single worker or the workers have a link (linkstep.go), and otherwise through the host.
 
-// fusion is a fused step of a worker.
+// fusion is a fused step of a worker. The worker's shard i is shard First+i of the batch. The shards go to the devices round-robin.
 type fusion struct {
 	*replica // the replica of the first device
 	mixpool.Step
-	own  []*comparison // each device's copy of the comparison
-	n    int           // rows of a shard
-	left []handle      // buffers to free in end
+	comparisons []*comparison // each device's copy of the comparison, which is the batch as the loss sees it
+	shardRows   int           // rows of a shard
+	temporaries []handle      // buffers to free in end
 }
 
 // Fuse implements mixpool.Device. It returns the gradient with respect to each shard's feature maps. finish waits for the shards'
@@ -33,7 +33,7 @@ func (a accelerator) Fuse(s mixpool.Step) (dMaps []engine.DeviceRows, finish fun
 }
 
 func (a accelerator) newFusion(s mixpool.Step) *fusion {
-	f := &fusion{replica: a.replica, Step: s, n: s.Batch.Size() / a.training.Shards}
+	f := &fusion{replica: a.replica, Step: s, shardRows: s.Batch.Size() / a.training.Shards}
 	// Gather exchanges rows with the other workers, so it is nil for a single worker. Such a worker checks the range of its gradients
 	// a step later, so that its devices need not wait (late.go).
 	f.checksLater = s.Gather == nil
@@ -44,62 +44,61 @@ func (a accelerator) newFusion(s mixpool.Step) *fusion {
 	return f
 }
 
-// deal gives each device its copy of the comparison. The sums of a copy are for the gradients with respect to the embeddings, to the
-// proxies if the loss has any, and to the partners' feature maps if partners is set.
-func (f *fusion) deal(x *comparison, partners bool) {
+// copyToDevices gives each device its copy of the comparison. The sums of a copy are for the gradients with respect to the embeddings, to the
+// proxies if the loss has any, and to the partners' feature maps if withPartners is set.
+func (f *fusion) copyToDevices(x *comparison, withPartners bool) {
 	for _, d := range f.Devices {
 		c := *x
-		c.replica, c.sent = d.(accelerator).replica, map[string]vector{}
-		c.sums = []*sum{{part: engine.Part{Hi: len(f.Rows)}}}
-		// The method own reports that the loss has no proxies.
-		if !x.own() {
-			c.sums = append(c.sums, &sum{part: engine.Part{Hi: f.blocks.Proxies.Len()}})
+		c.replica, c.uploads = d.(accelerator).replica, map[string]vector{}
+		c.sums = []*exactSum{{part: engine.Part{Hi: len(f.Rows)}}}
+		if x.hasProxies() {
+			c.sums = append(c.sums, &exactSum{part: engine.Part{Hi: f.blocks.Proxies.Len()}})
 		}
-		if partners {
-			c.sums = append(c.sums, &sum{part: engine.Part{Hi: f.Batch.Size() * f.network.Features.Size()}})
+		if withPartners {
+			c.sums = append(c.sums, &exactSum{part: engine.Part{Hi: f.Batch.Size() * f.network.Features.Size()}})
 		}
-		c.dealFurther()
-		f.own = append(f.own, &c)
+		c.copyFurtherTerms()
+		f.comparisons = append(f.comparisons, &c)
 	}
 }
 
 // end frees the buffers of the fused step. Buffers that are still being downloaded are freed later.
 func (f *fusion) end() {
-	f.free(slices.DeleteFunc(f.left, func(x handle) bool { return slices.Contains(f.copying, x) })...)
-	for _, c := range f.own {
-		// The embeddings are in left, so they are not freed with the comparison's other vectors.
-		delete(c.sent, "rows")
-		// The buffers in copying are freed once the step's downloads have ended (late.go).
-		for _, v := range c.sent {
-			f.copying = append(f.copying, v.at)
+	f.free(slices.DeleteFunc(f.temporaries, func(x handle) bool { return slices.Contains(f.freeLater, x) })...)
+	for _, c := range f.comparisons {
+		// The embeddings are among the temporaries, so they are not freed with the comparison's other vectors.
+		delete(c.uploads, "rows")
+		// The buffers in freeLater are freed once the step's downloads have ended (late.go).
+		for _, v := range c.uploads {
+			f.freeLater = append(f.freeLater, v.at)
 		}
-		clear(c.sent)
+		clear(c.uploads)
 		for _, x := range c.sums {
-			f.copying = append(f.copying, x.largest)
-			x.largest = nil
+			f.freeLater = append(f.freeLater, x.largestBits)
+			x.largestBits = nil
 		}
 		c.release()
 	}
 }
 
-// report starts the download of a figure of the step, such as a loss. The buffer lives until the download has ended.
-func report[E element](f *fusion, to []E, from handle) error {
-	f.copying = append(f.copying, from)
-	return startDownload(&f.figures, f.client, to, from)
+// downloadLater starts the download of a small result of the step, such as a loss. The buffer lives until the download has ended.
+func downloadLater[E element](f *fusion, to []E, from handle) error {
+	f.freeLater = append(f.freeLater, from)
+	return startDownload(&f.resultDownloads, f.client, to, from)
 }
 
 // eachShard calls do for all of the worker's shards, concurrently for different devices. The buffers that do returns live until
 // fusion.end.
 func (f *fusion) eachShard(do func(i int, c *comparison) ([]handle, error)) ([][]handle, error) {
 	results := make([][]handle, f.Count)
-	err := each(f.own, func(d int, c *comparison) (err error) {
-		for i := d; i < f.Count && err == nil; i += len(f.own) {
-			c.progress()
+	err := eachDevice(f.comparisons, func(d int, c *comparison) (err error) {
+		for i := d; i < f.Count && err == nil; i += len(f.comparisons) {
+			c.reportProgress()
 			results[i], err = do(i, c)
 		}
 		return err
 	})
-	f.left = append(f.left, slices.Concat(results...)...)
+	f.temporaries = append(f.temporaries, slices.Concat(results...)...)
 	return results, err
 }
 
@@ -114,89 +113,114 @@ func column(results [][]handle, at int) (handles []handle) {
 // amongDevices reports whether the devices exchange rows without the host. Without a link, that needs a single worker whose devices
 // have equally many shards.
 func (f *fusion) amongDevices() bool {
-	return f.link != nil || f.Gather == nil && (len(f.own) == 1 || f.joined && f.Count%len(f.own) == 0)
+	return f.link != nil || f.Gather == nil && (len(f.comparisons) == 1 || f.joined && f.Count%len(f.comparisons) == 0)
 }
 
-// gather gives each device the rows of the whole batch, given the rows of the worker's shards. If the rows pass through the host, they
-// are collected in home, or in a new slice if home is nil.
-func (f *fusion) gather(what string, own []handle, width int, home []float32) ([]handle, error) {
-	size, devices := f.n*width, len(f.own)
-	if f.link != nil {
-		return f.gatherOverLink(own, size)
+// gatherEmbeddings gives each device the embeddings of the whole batch, given those of the worker's shards. It enters them among the
+// uploads of each comparison, so that the loss does not upload them from the host. It returns them by device.
+func (f *fusion) gatherEmbeddings(shards []handle) ([]handle, error) {
+	embeddings, err := f.gatherBatch("embeddings", shards, f.Batch.Dim, f.Batch.Embeddings)
+	if err != nil {
+		return nil, err
 	}
-	if f.amongDevices() {
-		arguments := make([][]handle, devices)
-		for i, x := range own {
-			arguments[i%devices] = append(arguments[i%devices], x)
-		}
-		turns := f.Count / devices
-		results, err := f.onAll(f.once(purpose{"gather shards", [4]int{size, turns, devices}, nil}, func() program { return gatherShards(size, turns, devices) }), arguments)
-		return column(results, 0), err
+	for d, c := range f.comparisons {
+		c.uploads["rows"] = vector{embeddings[d], len(f.Batch.Embeddings)}
 	}
-	if home == nil {
-		home = make([]float32, f.Batch.Size()*width)
+	return embeddings, nil
+}
+
+// gatherBatch gives each device the rows of the whole batch, given the rows of the worker's shards. A row has width floats. If the rows
+// pass through the host, they are collected in onHost, or in a new slice if that is nil. what names the exchange among the workers.
+func (f *fusion) gatherBatch(what string, shards []handle, width int, onHost []float32) ([]handle, error) {
+	switch {
+	case f.link != nil:
+		return f.gatherOverLink(shards, f.shardRows*width)
+	case f.amongDevices():
+		return f.gatherAmongDevices(shards, f.shardRows*width)
 	}
-	// This sum only collects the events of the downloads, for which arrive waits.
-	arrived := new(sum)
+	return f.gatherThroughHost(what, shards, width, onHost)
+}
+
+// gatherAmongDevices is gatherBatch for the only worker of a run. A shard has size floats.
+func (f *fusion) gatherAmongDevices(shards []handle, size int) ([]handle, error) {
+	devices := len(f.comparisons)
+	arguments := make([][]handle, devices)
+	for i, x := range shards {
+		arguments[i%devices] = append(arguments[i%devices], x)
+	}
+	perDevice := f.Count / devices
+	key := programKey{name: "gather shards", sizes: [4]int{size, perDevice, devices}}
+	results, err := f.runOnDevices(f.programFor(key, func() program { return gatherShardsProgram(size, perDevice, devices) }), arguments)
+	return column(results, 0), err
+}
+
+// gatherThroughHost downloads the worker's shards, gets the other workers' rows, and uploads the batch to every device.
+func (f *fusion) gatherThroughHost(what string, shards []handle, width int, onHost []float32) ([]handle, error) {
+	if onHost == nil {
+		onHost = make([]float32, f.Batch.Size()*width)
+	}
+	size := f.shardRows * width
+	var downloads pendingEvents
 	var err error
-	for i, shard := range own {
-		err = errors.Join(err, startDownload(arrived, f.client, home[(f.First+i)*size:][:size], shard))
+	for i, shard := range shards {
+		err = errors.Join(err, startDownload(&downloads, f.client, onHost[(f.First+i)*size:][:size], shard))
 	}
-	err = errors.Join(err, arrived.arrive())
+	err = errors.Join(err, downloads.await())
 	if err == nil && f.Gather != nil {
-		err = f.Gather(what, home, width)
+		err = f.Gather(what, onHost, width)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return f.giveAll(home)
+	return f.uploadToDevices(onHost)
 }
 
-// onAll runs a program on all devices. Its results live until fusion.end.
-func (f *fusion) onAll(p program, arguments [][]handle) ([][]handle, error) {
+// runOnDevices runs a program on all devices. Its results live until fusion.end.
+func (f *fusion) runOnDevices(p program, arguments [][]handle) ([][]handle, error) {
 	results, err := f.runOnAll(p, arguments)
 	if err != nil {
 		return nil, err
 	}
-	f.left = append(f.left, slices.Concat(results...)...)
+	f.temporaries = append(f.temporaries, slices.Concat(results...)...)
 	return results, nil
 }
 
-// giveAll starts the copy of a vector to all devices.
-func (f *fusion) giveAll(x []float32) ([]handle, error) {
-	all := make([]handle, len(f.own))
-	for d, c := range f.own {
-		sent, err := lendForStep(f.gradients, c.client, x)
+// uploadToDevices starts the copy of a vector to all devices.
+func (f *fusion) uploadToDevices(x []float32) ([]handle, error) {
+	all := make([]handle, len(f.comparisons))
+	for d, c := range f.comparisons {
+		sent, err := uploadForStep(f.gradients, c.client, x)
 		if err != nil {
 			return nil, err
 		}
-		all[d], f.left = sent, append(f.left, sent)
+		all[d] = sent
+		f.temporaries = append(f.temporaries, sent)
 	}
 	return all, nil
 }
 
 // sumProxies makes the gradient of the proxies one of the sums of the step.
 func (f *fusion) sumProxies() (err error) {
-	// The method own reports that the loss has no proxies.
-	if f.own[0].own() {
+	if !f.comparisons[0].hasProxies() {
 		return nil
 	}
-	all := make([]*sum, len(f.own))
-	for d, c := range f.own {
-		// Sum 1 is that of the proxies. Floats that are left in it become exact sums. Over a link, a device without a shard must add zeros.
-		if all[d] = c.sums[1]; all[d].shard != nil {
-			err = errors.Join(err, c.accumulate(all[d], f.training.Short))
+	sums := make([]*exactSum, len(f.comparisons))
+	for d, c := range f.comparisons {
+		sums[d] = c.sums[proxiesSum]
+		// Floats that are left in the sum become integers. Over a link, a device without a shard must add zeros.
+		if sums[d].shardFloats != nil {
+			err = errors.Join(err, c.accumulate(sums[d], f.training.Short))
 		} else if f.link != nil {
-			err = errors.Join(err, c.complement(all[d]))
+			err = errors.Join(err, c.ensureIntegers(sums[d]))
 		}
 	}
 	// A link sums the proxies' gradients later, with the others. Without one, joined devices sum them now.
 	if err == nil && f.joined && f.link == nil {
-		err = f.add(all, f.training.Short)
+		err = f.reduceScatterSum(sums, f.training.Short)
 	}
-	for d, c := range f.own {
-		if err == nil && all[d].whole != nil {
-			err = c.adoptProxies(all[d])
+	for d, c := range f.comparisons {
+		if err == nil && sums[d].integers != nil {
+			err = c.adoptProxies(sums[d])
 		}
 	}
 	return err
@@ -204,14 +228,14 @@ func (f *fusion) sumProxies() (err error) {
 
 // finish waits for the losses and statistics that the step has computed before its backward pass, and returns each shard's loss.
 func (f *fusion) finish(values []shardValue) ([]engine.Value, error) {
-	// checkEarlier reports gradients of earlier steps that were out of range, and countInto adds up the batch statistics.
-	err := errors.Join(f.figures.arrive(), f.checkEarlier())
-	for _, c := range f.own {
-		err = errors.Join(err, c.countInto(f.blocks))
+	// checkEarlier reports gradients of earlier steps that were out of range, and addLateStatistics adds up the batch statistics.
+	err := errors.Join(f.resultDownloads.await(), f.checkEarlier())
+	for _, c := range f.comparisons {
+		err = errors.Join(err, c.addLateStatistics(f.blocks))
 	}
 	loss := make([]engine.Value, f.Count)
 	for i := range loss {
-		loss[i] = values[i].joined()
+		loss[i] = values[i].value()
 	}
 	return loss, err
 }

@@ -22,10 +22,10 @@ const tileBits = 8
 
 // indexGroups uploads the groupIndex, once.
 func (r *replica) indexGroups() (err error) {
-	if r.groups.table != nil || len(r.trained) == 0 {
+	if r.groups.table != nil || len(r.trainedParts) == 0 {
 		return nil
 	}
-	table := groupTable(r.training.Groups, r.trained.size())
+	table := groupTable(r.training.Groups, r.trainedParts.size())
 	r.groups.rows, r.groups.tiles = len(table), len(table[0])
 	r.groups.table, err = uploadLong(r.client, slices.Concat(table...))
 	return err
@@ -61,15 +61,15 @@ func groupTable(groups []optim.Group, trained int) [][]int32 {
 // argument gives a program the table.
 func (x groupIndex) argument(v *invocation) tensor { return v.argument("i32", x.rows*x.tiles, x.table) }
 
-// numbers returns the group of each weight in a part of a packed vector. table is the result of argument.
-func (x groupIndex) numbers(v *builder, table tensor, part engine.Part) tensor {
-	at := v.numbering(tensor{dims: []int{part.Len()}}, 0)
-	at = v.do("add", at, v.integer(at, part.Lo))
-	tile := v.do("shift_right_logical", at, v.integer(at, tileBits))
-	row := func(i int) tensor { return v.lookup(v.narrow(table, 0, i*x.tiles, (i+1)*x.tiles), tile) }
+// groupOfEachWeight returns the group of each weight in a part of a packed vector. table is the result of argument.
+func (x groupIndex) groupOfEachWeight(v *builder, table tensor, part engine.Part) tensor {
+	at := v.iota(tensor{dims: []int{part.Len()}}, 0)
+	at = v.do("add", at, v.intConstant(at, part.Lo))
+	tile := v.do("shift_right_logical", at, v.intConstant(at, tileBits))
+	row := func(i int) tensor { return v.indexSelect(v.narrow(table, 0, i*x.tiles, (i+1)*x.tiles), tile) }
 	group := row(0)
 	for i := 1; i < x.rows; i++ {
-		group = v.do("add", group, v.as("i32", v.compare("GE", at, row(i))))
+		group = v.do("add", group, v.convert("i32", v.compare("GE", at, row(i))))
 	}
 	return group
 }

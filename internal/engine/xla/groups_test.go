@@ -21,10 +21,10 @@ func TestGroupsAreFoundFromTheirBounds(t *testing.T) {
 		at += size + frozen
 	}
 	c := available(t, engine.F32).(*device).client
-	r := &replica{gradients: &gradients{client: c, training: &engine.Training{Groups: groups}}, trained: packing{{Hi: len(want)}}}
+	r := &replica{gradients: &gradients{client: c, training: &engine.Training{Groups: groups}}, trainedParts: packing{{Hi: len(want)}}}
 	require.NoError(t, r.indexGroups())
 	v := newInvocation(c)
-	results, err := v.run(r.groups.numbers(v.builder, r.groups.argument(v), engine.Part{Lo: 1, Hi: len(want)}))
+	results, err := v.run(r.groups.groupOfEachWeight(v.builder, r.groups.argument(v), engine.Part{Lo: 1, Hi: len(want)}))
 	require.NoError(t, err)
 	defer c.free(r.groups.table, results[0])
 	got := make([]int32, len(want)-1)

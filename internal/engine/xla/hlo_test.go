@@ -85,14 +85,14 @@ func parseHLO(text string) module {
 }
 
 func (t tensor) bytes() int64 {
-	bits, _ := strconv.Atoi(strings.TrimLeft(t.kind, "bfui"))
+	bits, _ := strconv.Atoi(strings.TrimLeft(t.dtype, "bfui"))
 	return int64(t.size()) * int64(max(1, bits/8))
 }
 
 // arrays are the dimensions and bytes of the arrays in a shape.
 func arrays(shape string) (all []tensor, bytes float64) {
 	for _, f := range hloArray.FindAllStringSubmatch(shape, -1) {
-		t := tensor{kind: "i" + f[1]}
+		t := tensor{dtype: "i" + f[1]}
 		for d := range strings.FieldsFuncSeq(f[2], func(r rune) bool { return r == ',' }) {
 			n, _ := strconv.Atoi(d)
 			t.dims = append(t.dims, n)

@@ -124,7 +124,7 @@ func BenchmarkHost(b *testing.B) {
 	})
 	b.Run("evaluation", func(b *testing.B) {
 		x := openRun(b, e, recipeForGPUs(b, true, advisedFineTuning))
-		pixels := slices.Repeat([]byte{1}, together*x.pixels)
+		pixels := slices.Repeat([]byte{1}, evalRowMultiple*x.pixels)
 		unlock := rankingOn(e).LockPixels(pixels)
 		defer unlock()
 		for range 5 {
@@ -190,11 +190,11 @@ func BenchmarkHostOfThePaper(b *testing.B) {
 
 // embedBlocks embeds a block of images on each device, as an evaluation does.
 func (x *idleRun) embedBlocks(t testing.TB, pixels []byte) {
-	images := engine.Input{Pixels: pixels, Mirrored: make([]bool, together), Deviation: [3]float32{1, 1, 1}}
+	images := engine.Input{Pixels: pixels, Mirrored: make([]bool, evalRowMultiple), Deviation: [3]float32{1, 1, 1}}
 	var devices sync.WaitGroup
 	for d := range engine.Devices(x.trainer.Replica()) {
 		devices.Go(func() {
-			tape, err := x.trainer.Replica().Forward(images, together, engine.Forward{Shard: d, Mode: engine.Eval})
+			tape, err := x.trainer.Replica().Forward(images, evalRowMultiple, engine.Forward{Shard: d, Mode: engine.Eval})
 			if assert.NoError(t, err) {
 				tape.Release()
 			}

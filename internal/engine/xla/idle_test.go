@@ -36,7 +36,7 @@ type idle struct {
 	waits               []int  // for each wait for a download, the number of executions before it
 
 	limit    int                  // bytes of each device
-	running  map[*idleProgram]int // first runs and collectives that nobody has waited for
+	running  map[*idleProgram]int // first runs and collectives that noClass has waited for
 	seen     map[launch]bool
 	overlaps int // how often a first run and a collective have overlapped
 
@@ -86,7 +86,7 @@ func newIdle(t testing.TB, devices, gib int, precision engine.Precision, dim int
 	}
 	functions[programExecutable] = purego.NewCallback(func(w *words) uintptr { return uintptr(unsafe.Pointer(p)) }) // nothing to save
 	functions[errorMessage] = functions[errorDestroy]
-	numbers, floats, others := make([]int, devices), &tensor{kind: "f32"}, &tensor{}
+	numbers, floats, others := make([]int, devices), &tensor{dtype: "f32"}, &tensor{}
 	on(deviceMemory, func(w *words) { *(*[2]int)(unsafe.Pointer(&w.at[8])) = [2]int{p.limit, 1} })
 	on(clientCompile, func(w *words) {
 		clear(p.seen) // XLA evicts all CUDA graphs
@@ -111,7 +111,7 @@ func newIdle(t testing.TB, devices, gib int, precision engine.Precision, dim int
 	})
 	on(bufferToHost, func(w *words) {
 		p.bus, w.at[4] = p.bus+w.number(3), handle(&p.download)
-		if (*tensor)(w.at[0]).kind != "f32" {
+		if (*tensor)(w.at[0]).dtype != "f32" {
 			return // large sums go to locked memory, which costs the host nothing
 		}
 		for dst := unsafe.Slice((*float32)(w.at[2]), w.number(3)/4); len(dst) > 0; {
@@ -138,8 +138,8 @@ func newIdle(t testing.TB, devices, gib int, precision engine.Precision, dim int
 	})
 	on(bufferReady, func(w *words) { w.at[1] = w.at[0] }) // a buffer is its own event
 	on(eventAwait, func(w *words) { p.awaited((*tensor)(w.at[0])) })
-	shared, all := client{plugin: &plugin{functions: functions}, compiled: &compiled{programs: map[program]*executable{}}, devices: devices}, []engine.Engine{}
-	shared.verdict.checked.Do(func() { shared.peersIntact = true }) // devices that compute nothing would fail the check
+	shared, all := client{plugin: &plugin{functions: functions}, sharedState: &sharedState{programs: map[program]*executable{}}, deviceCount: devices}, []engine.Engine{}
+	shared.verdict.once.Do(func() { shared.peersIntact = true }) // devices that compute nothing would fail the check
 	for i := range numbers {
 		c := shared
 		c.device = handle(&numbers[i])
@@ -154,7 +154,7 @@ func newIdleProgram(text string) *idleProgram {
 	signature, _, _ = strings.Cut(signature, "\n")
 	for _, f := range resultType.FindAllStringSubmatch(signature, -1) {
 		dims, _ := arrays("f32[" + strings.ReplaceAll(f[1], "x", ",") + "]")
-		p.results = append(p.results, tensor{kind: f[2], dims: dims[0].dims})
+		p.results = append(p.results, tensor{dtype: f[2], dims: dims[0].dims})
 	}
 	return p
 }

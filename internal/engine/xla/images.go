@@ -9,8 +9,8 @@ import (
 	"github.com/metrixml/metrix/internal/engine"
 )
 
-// fill appends n rows of zeros to x.
-func fill(x engine.Input, n, size int) engine.Input {
+// padRows appends n rows of zeros to x.
+func padRows(x engine.Input, n, size int) engine.Input {
 	if n <= 0 {
 		return x
 	}
@@ -22,8 +22,8 @@ func fill(x engine.Input, n, size int) engine.Input {
 	return x
 }
 
-// marks converts flags to bytes, as the program of images takes them.
-func marks(flags []bool) []byte {
+// flagBytes converts flags to bytes, as the program of images takes them.
+func flagBytes(flags []bool) []byte {
 	out := make([]byte, len(flags))
 	for i, set := range flags {
 		if set {
@@ -33,9 +33,9 @@ func marks(flags []bool) []byte {
 	return out
 }
 
-// images returns the program that converts n images from bytes to floats, as engine.Input.Write does. It looks the levels up in a
+// imagesProgram returns the program that converts n images from bytes to floats, as engine.Input.Write does. It looks the levels up in a
 // table, because arithmetic on the device might round differently than on the host.
-func images(n, height, width int, levels [3][256]float32) program {
+func imagesProgram(n, height, width int, levels [3][256]float32) program {
 	b := &builder{function: &function{}}
 	pixels, mirrored := b.input("ui8", n*height*width*3), b.input("ui8", n)
 	var table []byte
@@ -45,10 +45,10 @@ func images(n, height, width int, levels [3][256]float32) program {
 		}
 	}
 	x := b.channelsFirst(b.reshape(pixels, n, height, width, 3))
-	marked := b.spread(b.compare("NE", mirrored, b.fill(mirrored, "0")), x, 0)
-	x = b.as("i32", b.do("select", marked, b.op("reverse", "{dimensions = array<i64: 3>}", x.kind, x.dims, x), x))
-	channel := b.numbering(x, 1)
-	place := b.do("add", x, b.do("multiply", channel, b.fill(channel, "256")))
-	floats := b.lookup(b.fill(tensor{kind: "f32", dims: []int{len(table) / 4}}, fmt.Sprintf("%q", fmt.Sprintf("0x%X", table))), place)
+	marked := b.broadcast(b.compare("NE", mirrored, b.literal(mirrored, "0")), x, 0)
+	x = b.convert("i32", b.do("select", marked, b.op("reverse", "{dimensions = array<i64: 3>}", x.dtype, x.dims, x), x))
+	channel := b.iota(x, 1)
+	place := b.do("add", x, b.do("multiply", channel, b.literal(channel, "256")))
+	floats := b.indexSelect(b.literal(tensor{dtype: "f32", dims: []int{len(table) / 4}}, fmt.Sprintf("%q", fmt.Sprintf("0x%X", table))), place)
 	return b.program(b.reshape(floats, floats.size()))
 }

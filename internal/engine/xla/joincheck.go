@@ -17,14 +17,14 @@ import (
 
 // verdict is the result of checking the devices of a worker.
 type verdict struct {
-	checked sync.Once
-	err     error // why the devices must not sum among themselves
+	once sync.Once
+	err  error // why the devices must not sum among themselves
 }
 
 // checkJoint returns why the worker's devices must not sum among themselves, or nil. Only the first call for an engine checks them.
 func (g *gradients) checkJoint() error {
-	v := &g.compiled.verdict
-	v.checked.Do(func() {
+	v := &g.sharedState.verdict
+	v.once.Do(func() {
 		// watch runs the check under time limits. If it gives up, the check is still hanging in the plugin, and Close must not call that.
 		v.err = g.patience.watch(g.checkSumsAndCopies)
 		g.abandoned.Store(errors.Is(v.err, multidevice.ErrHung))
@@ -34,21 +34,21 @@ func (g *gradients) checkJoint() error {
 
 // checkSumsAndCopies checks the sums and the copies among the devices, and calls enter before each wait. The copies are checked even if
 // the sums have failed, since mixup needs them.
-func (g *gradients) checkSumsAndCopies(enter func(awaited)) error {
-	ofSums := g.checkSums(enter)
-	if errors.Is(ofSums, multidevice.ErrUnusable) {
-		return ofSums
+func (g *gradients) checkSumsAndCopies(enter func(checkPhase)) error {
+	sumsErr := g.checkSums(enter)
+	if errors.Is(sumsErr, multidevice.ErrUnusable) {
+		return sumsErr
 	}
 	// If only NCCL has failed, the GPUs still work one by one, so the failure must not stay recorded against them.
-	if ofSums != nil {
-		g.forgiveNCCL(ofSums)
+	if sumsErr != nil {
+		g.forgiveNCCL(sumsErr)
 	}
 	enter(peerCopies)
 	var devices []*client
-	for _, one := range g.all {
-		devices = append(devices, one.client)
+	for _, peer := range g.allDevices {
+		devices = append(devices, peer.client)
 	}
-	err := errors.Join(ofSums, g.checkPeers(devices))
+	err := errors.Join(sumsErr, g.checkPeers(devices))
 	// An error with a code is shown to the user, and so gets the advice on transfers between GPUs.
 	if err != nil && event.OfError(err).Code != "" {
 		return fmt.Errorf("%w. %s", err, peerAdvice())
@@ -57,23 +57,23 @@ func (g *gradients) checkSumsAndCopies(enter func(awaited)) error {
 }
 
 // checkSums starts NCCL, and sums a test pattern (sumcheck.go) at each trial length.
-func (g *gradients) checkSums(enter func(awaited)) error {
+func (g *gradients) checkSums(enter func(checkPhase)) error {
 	if err := g.startCollectives(enter); err != nil {
 		return err
 	}
 	enter(compilation)
 	// Each device adds the pattern times its own factor, so the result must be the pattern times the total of the factors.
 	// checkSum returns the number of right elements.
-	factors := gpulink.Factors(len(g.all))
+	factors := gpulink.Factors(len(g.allDevices))
 	for _, n := range slices.Concat([]int{gpulink.ShortSum}, gpulink.LongSums()) {
-		p := trialSum(n, len(g.all))
-		if _, err := g.jointly().compile(p); err != nil {
+		p := trialSumProgram(n, len(g.allDevices))
+		if _, err := g.jointClient().compile(p); err != nil {
 			return err
 		}
-		right, err := checkSum(g.all, factors, totalOf(factors), n, func(own []handle) error {
+		right, err := checkSum(g.allDevices, factors, totalOf(factors), n, func(vectors []handle) error {
 			enter(firstSum)
 			defer enter(compilation)
-			return g.sumInPlace(p, own)
+			return g.sumInPlace(p, vectors)
 		})
 		if err != nil {
 			return err
@@ -86,39 +86,39 @@ func (g *gradients) checkSums(enter func(awaited)) error {
 }
 
 // sumInPlace runs a collective with one argument, and replaces each device's argument by its result.
-func (g *gradients) sumInPlace(p program, own []handle) error {
-	results, err := g.together(p, slices.Collect(slices.Chunk(own, 1)))
+func (g *gradients) sumInPlace(p program, vectors []handle) error {
+	results, err := g.runCollective(p, slices.Collect(slices.Chunk(vectors, 1)))
 	for d := range results {
-		g.free(own[d])
-		own[d] = results[d][0]
+		g.free(vectors[d])
+		vectors[d] = results[d][0]
 	}
 	return err
 }
 
 // startCollectives makes XLA start NCCL, and runs no collective. XLA connects all devices of a program before its launch returns. That can
 // take minutes on a healthy machine, and must not count as a sum that hangs.
-func (g *gradients) startCollectives(enter func(awaited)) error {
-	arguments := make([][]handle, len(g.all))
+func (g *gradients) startCollectives(enter func(checkPhase)) error {
+	arguments := make([][]handle, len(g.allDevices))
 	defer func() { g.free(slices.Concat(arguments...)...) }()
-	// Each device first runs a program alone, which shows that it works at all. The result, -1, makes skippedSum skip its sum.
-	for d, one := range g.all {
-		v := newInvocation(one.client)
-		branch, err := v.run(v.do("negate", send(v, []int32{1})))
+	// Each device first runs a program alone, which shows that it works at all. The result, -1, makes skippedSumProgram skip its sum.
+	for d, peer := range g.allDevices {
+		v := newInvocation(peer.client)
+		branch, err := v.run(v.do("negate", uploadArgument(v, []int32{1})))
 		arguments[d] = branch
 		if err == nil {
-			err = one.wait(branch[0])
+			err = peer.wait(branch[0])
 		}
 		if err != nil {
 			return fmt.Errorf("%w: %w", multidevice.ErrUnusable, err)
 		}
 	}
-	joint, p := g.jointly(), skippedSum(len(g.all))
+	joint, p := g.jointClient(), skippedSumProgram(len(g.allDevices))
 	loaded, err := joint.compile(p)
 	if err != nil {
 		return err
 	}
 	enter(startOfNCCL)
-	results, err := joint.guarded(launch{program: loaded}, func() ([][]handle, error) {
+	results, err := joint.launchGuarded(launch{program: loaded}, func() ([][]handle, error) {
 		defer enter(firstSum)
 		return joint.launchCollective(loaded, p.results, arguments)
 	})
@@ -126,24 +126,24 @@ func (g *gradients) startCollectives(enter func(awaited)) error {
 	return err
 }
 
-// skippedSum returns a program that sums only if its argument is 0. The argument never is 0, but the compiler cannot know that.
-func skippedSum(devices int) program {
+// skippedSumProgram returns a program that sums only if its argument is 0. The argument never is 0, but the compiler cannot know that.
+func skippedSumProgram(devices int) program {
 	b := &builder{function: &function{}}
 	x := b.input("i32", 1)
-	inner := &builder{function: &function{}, count: b.count + 2} // its values are numbered after the branch index and the result
-	own := x
-	own.from = inner.function
-	sum := inner.allReduce("add", own, devices)
+	inner := &builder{function: &function{}, valueCount: b.valueCount + 2} // its values are numbered after the branch index and the result
+	vectors := x
+	vectors.definedIn = inner.function
+	sum := inner.allReduce("add", vectors, devices)
 	branches := fmt.Sprintf("({\n%s\"stablehlo.return\"(%s) : (%v) -> ()\n}, {\n\"stablehlo.return\"(%s) : (%[3]v) -> ()\n})", inner.body.String(), sum.name, x, x.name)
-	return b.program(b.op("case", branches, x.kind, x.dims, b.reshape(x)))
+	return b.program(b.op("case", branches, x.dtype, x.dims, b.reshape(x)))
 }
 
-// trialSum returns the program that gives every device the sum of n integers, by all collectives that steps use. One half of the
+// trialSumProgram returns the program that gives every device the sum of n integers, by all collectives that steps use. One half of the
 // vector is scattered and gathered, and the other half is all-reduced.
-func trialSum(n, devices int) program {
+func trialSumProgram(n, devices int) program {
 	b := &builder{function: &function{}}
 	x := b.input("i64", n)
 	half := n / 2 / devices * devices
 	gathered := b.allGather(b.reduceScatter(b.part(x, engine.Part{Hi: half}), devices), devices)
-	return b.program(b.join(0, gathered, b.allReduce("add", b.part(x, engine.Part{Lo: half, Hi: n}), devices)))
+	return b.program(b.concat(0, gathered, b.allReduce("add", b.part(x, engine.Part{Lo: half, Hi: n}), devices)))
 }

@@ -111,12 +111,12 @@ func TestTheCheckMovesAtMost256MiBForEachDevice(t *testing.T) {
 }
 
 // hangIn watches a check that waits for some time in NCCL's start, and then for ever for something. It returns how long that has taken.
-func hangIn(t *testing.T, p patience, start time.Duration, last awaited) (took time.Duration, err error) {
+func hangIn(t *testing.T, p patience, start time.Duration, last checkPhase) (took time.Duration, err error) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, release := context.WithCancel(t.Context())
 		defer release()
 		began := time.Now()
-		err = p.watch(func(enter func(awaited)) error {
+		err = p.watch(func(enter func(checkPhase)) error {
 			enter(startOfNCCL)
 			time.Sleep(start)
 			enter(last)
@@ -134,7 +134,7 @@ func TestAFirstSumThatHangsEndsTheCheck(t *testing.T) {
 	log := defaultLog(t)
 	const slowStart = 9 * time.Minute
 	for _, timeout := range []time.Duration{0, usualTimeout} {
-		for _, last := range []awaited{firstSum, peerCopies} {
+		for _, last := range []checkPhase{firstSum, peerCopies} {
 			took, err := hangIn(t, patience{timeout: timeout}, slowStart, last)
 			require.Greater(t, took, slowStart+time.Minute)
 			require.Less(t, took, slowStart+2*time.Minute)
@@ -151,7 +151,7 @@ func TestAFirstSumThatHangsEndsTheCheck(t *testing.T) {
 
 func TestTheTimeoutHoldsUntilNCCLHasStarted(t *testing.T) {
 	defaultLog(t)
-	for _, last := range []awaited{compilation, startOfNCCL} {
+	for _, last := range []checkPhase{compilation, startOfNCCL} {
 		took, err := hangIn(t, patience{timeout: 5 * time.Minute}, 0, last)
 		require.Equal(t, 5*time.Minute, took)
 		require.Equal(t, event.TimedOut, event.OfError(err).Code)

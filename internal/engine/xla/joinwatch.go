@@ -12,14 +12,14 @@ import (
 	"github.com/metrixml/metrix/internal/message/progress"
 )
 
-// awaited is what the check of a worker's devices waits for.
-type awaited string
+// checkPhase is what the check of a worker's devices waits for.
+type checkPhase string
 
 const (
-	compilation awaited = "the compilation of the first sum among the GPUs"
-	startOfNCCL awaited = "NCCL's start"
-	firstSum    awaited = "the first sum among the GPUs"
-	peerCopies  awaited = "the first copy between the GPUs"
+	compilation checkPhase = "the compilation of the first sum among the GPUs"
+	startOfNCCL checkPhase = "NCCL's start"
+	firstSum    checkPhase = "the first sum among the GPUs"
+	peerCopies  checkPhase = "the first copy between the GPUs"
 )
 
 const (
@@ -46,7 +46,7 @@ func (c *client) SetPatience(timeout time.Duration, stop <-chan struct{}) {
 // limit is how long a wait may last, or 0 for no limit. NCCL's start and the compilation can be slow on a healthy machine, so they get
 // the worker's timeout, and the compilation at least leastCompilation. Sums and copies are quick unless they hang, so they never get
 // more than gpulink.HangLimit, even without a timeout.
-func (p patience) limit(a awaited) time.Duration {
+func (p patience) limit(a checkPhase) time.Duration {
 	switch {
 	case a == startOfNCCL, a == compilation && p.timeout == 0:
 		return p.timeout
@@ -60,27 +60,27 @@ func (p patience) limit(a awaited) time.Duration {
 
 // watch calls check, which announces each of its waits. If a wait lasts too long, watch abandons check, since nothing interrupts the plugin.
 // watch counts ticks, so that time pauses while the process is suspended. It logs progress, which keeps a supervisor from giving up first.
-func (p patience) watch(check func(enter func(awaited)) error) error {
-	entered, ended, gone := make(chan awaited), make(chan error, 1), make(chan struct{})
-	defer close(gone)
+func (p patience) watch(check func(enter func(checkPhase)) error) error {
+	entered, ended, abandoned := make(chan checkPhase), make(chan error, 1), make(chan struct{})
+	defer close(abandoned)
 	go func() {
-		ended <- check(func(a awaited) {
+		ended <- check(func(a checkPhase) {
 			select {
 			case entered <- a:
-			case <-gone:
+			case <-abandoned:
 			}
 		})
 	}()
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	report := progress.Log(slog.Default())
-	now := compilation
+	phase := compilation
 	var waited, elapsed time.Duration
 	for {
 		select {
 		case err := <-ended:
 			return err
-		case now = <-entered:
+		case phase = <-entered:
 			waited = 0
 			tick.Reset(time.Second)
 			continue
@@ -88,13 +88,13 @@ func (p patience) watch(check func(enter func(awaited)) error) error {
 		}
 		waited += time.Second
 		elapsed += time.Second
-		if limit := p.limit(now); limit > 0 && waited >= limit {
-			return overdue(now, limit)
+		if limit := p.limit(phase); limit > 0 && waited >= limit {
+			return overdue(phase, limit)
 		}
 		if waited >= stopGrace && p.stopped() {
-			return hang{fmt.Errorf("the worker was stopped while it waited for %s", now)}
+			return hang{fmt.Errorf("the worker was stopped while it waited for %s", phase)}
 		}
-		report(progress.Status{What: "checks of the GPUs done, waiting for " + string(now), Total: 1, Elapsed: elapsed})
+		report(progress.Status{What: "checks of the GPUs done, waiting for " + string(phase), Total: 1, Elapsed: elapsed})
 	}
 }
 
@@ -113,7 +113,7 @@ type hang struct{ error }
 func (h hang) Unwrap() []error { return []error{h.error, multidevice.ErrHung} }
 
 // overdue is the error of a wait that has reached its limit.
-func overdue(a awaited, limit time.Duration) error {
+func overdue(a checkPhase, limit time.Duration) error {
 	if a == firstSum || a == peerCopies {
 		return hang{event.SumHung.Mark(fmt.Errorf("%s has hung for %v. %s", a, limit, peerAdvice()))}
 	}

@@ -9,82 +9,84 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// late holds what a fused step (fusedhead.go) downloads without keeping a device waiting. The loss and the batch statistics, called
-// figures, are read once the backward pass is queued. The range of the gradients is checked a step later, or before the weights are fetched.
-// That check says whether any summand was too large for an exact sum. A value of the type sum serves here only to collect the events of
-// downloads, for which its method arrive waits.
-type late struct {
-	figures     sum         // tracks the downloads of loss and statistics
-	statistics  [][]float32 // batch statistics of each forward pass; later steps reuse the memory
-	passes      int         // number of forward passes with statistics in this step
-	checksLater bool        // this step checks the range of its gradients later
-	ranges      [2][]*sum   // range checks that are pending: of earlier steps, and of this step
-	outOfRange  error
+// lateDownloads holds what a fused step (fusion.go) downloads without keeping a device waiting. The loss and the batch statistics are
+// read once the backward pass is queued. A range check says whether a summand was too large for an exact sum. Its result is read a step
+// later, or before the weights are fetched.
+type lateDownloads struct {
+	resultDownloads pendingEvents // the downloads of loss and statistics
+	statistics      [][]float32   // batch statistics of each forward pass; later steps reuse the memory
+	countedPasses   int           // number of forward passes with statistics in this step
+	checksLater     bool          // this step checks the range of its gradients later
+	// earlierChecks and stepChecks are the pending range checks of earlier steps and of this step. Each sum has only hostLargest.
+	earlierChecks, stepChecks []*exactSum
+	outOfRange                error // the first failure of these checks
 
 	// A buffer that is freed during its download becomes free at an unpredictable time, which shifts the addresses of later buffers
-	// (copies.go). So these small buffers are kept until the figures have arrived, or until the next step replaces them.
-	copying []handle
-	// largest is the result of the latest range check (checkAll), and rates is the table of the latest update's hyperparameters.
-	largest, rates handle
+	// (copies.go). So these small buffers are kept until the downloads have ended, or until the next step replaces them.
+	freeLater       []handle
+	latestLargest   handle // the result of the latest range check on the device
+	hyperparameters handle // the table of the latest update's hyperparameters
 }
 
-// countLater starts the download of the statistics of a forward pass through the backbone.
-func (t *tape) countLater(allFrozen bool) error {
-	if t.passes == len(t.statistics) {
+// downloadStatisticsLater starts the download of the statistics of a forward pass through the backbone.
+func (t *tape) downloadStatisticsLater(allFrozen bool) error {
+	if t.countedPasses == len(t.statistics) {
 		t.statistics = append(t.statistics, make([]float32, t.blocks.Statistics.Len()))
 	}
-	p, values := t.stages[model.Backbone], t.statistics[t.passes]
-	t.passes++
+	p, values := t.stages[model.Backbone], t.statistics[t.countedPasses]
+	t.countedPasses++
 	clear(values)
-	// counted is the device's buffer with the batch statistics. Without one, the pass counts with zeros.
-	if p.counted == nil {
+	// A pass without live batch norms counts with zeros.
+	if p.batchStatistics == nil {
 		return nil
 	}
 	// The backbone is not trained, so its stage is released at once. The buffer is taken from it, to live until its download has ended.
 	if allFrozen {
-		t.copying = append(t.copying, p.counted)
-		t.stages[model.Backbone].counted = nil
+		t.freeLater = append(t.freeLater, p.batchStatistics)
+		t.stages[model.Backbone].batchStatistics = nil
 	}
-	return startDownload(&t.figures, t.client, p.statistics.Of(values), p.counted)
+	return startDownload(&t.resultDownloads, t.client, p.statistics.Of(values), p.batchStatistics)
 }
 
-// countInto waits for the statistics that countLater has downloaded, and adds them to the sums of a step.
-func (g *gradients) countInto(b *engine.Blocks) error {
-	err := g.figures.arrive()
-	for _, values := range g.statistics[:g.passes] {
+// addLateStatistics waits for the statistics that downloadStatisticsLater has downloaded, and adds them to the sums of a step.
+func (g *gradients) addLateStatistics(b *engine.Blocks) error {
+	err := g.resultDownloads.await()
+	for _, values := range g.statistics[:g.countedPasses] {
 		copy(b.Statistics.Of(b.Sums), values)
 		err = errors.Join(err, host.CountForward(b, g.training))
 	}
-	g.passes = 0
+	g.countedPasses = 0
 	g.freeCopied()
 	return err
 }
 
 func (g *gradients) freeCopied() {
-	g.free(g.copying...)
-	g.copying = nil
+	g.free(g.freeLater...)
+	g.freeLater = nil
 }
 
 // checkLater starts the download of the largest magnitude among the summands of a sum.
 func (g *gradients) checkLater(largest handle) error {
-	x := &sum{top: make([]int32, 1)}
-	g.ranges[1] = append(g.ranges[1], x)
-	return startDownload(x, g.client, x.top, largest)
+	x := &exactSum{hostLargest: make([]int32, 1)}
+	g.stepChecks = append(g.stepChecks, x)
+	return startDownload(&x.downloads, g.client, x.hostLargest, largest)
 }
 
 // checkEarlier returns an error if an earlier step had summands out of range, which makes the weights unusable.
 func (g *gradients) checkEarlier() error {
-	for _, x := range g.ranges[0] {
-		err := x.arrive()
-		g.outOfRange = cmp.Or(g.outOfRange, err, g.check(x))
+	for _, x := range g.earlierChecks {
+		err := x.awaitDownloads()
+		g.outOfRange = cmp.Or(g.outOfRange, err, g.checkRange(x))
 	}
-	g.ranges[0] = nil
+	g.earlierChecks = nil
 	return g.outOfRange
 }
 
 // endStep ends the present step, even if it was given up. Its pending range checks join those of earlier steps.
 func (g *gradients) endStep() {
-	_ = g.figures.arrive() // nobody will read the figures
+	_ = g.resultDownloads.await() // noClass will read the loss and the statistics
 	g.freeCopied()
-	g.passes, g.checksLater, g.ranges = 0, false, [2][]*sum{append(g.ranges[0], g.ranges[1]...)}
+	g.countedPasses, g.checksLater = 0, false
+	g.earlierChecks = append(g.earlierChecks, g.stepChecks...)
+	g.stepChecks = nil
 }

@@ -28,14 +28,14 @@ type link struct {
 	comm    *nccl.Communicator
 	ranks   int // number of devices of all workers
 
-	// follower watches the events of the sums, and keeps the link's tally (linktally.go).
-	follower *follower
+	// tallyKeeper watches the events of the sums, and keeps the link's tally (linktally.go).
+	tallyKeeper *tallyKeeper
 
-	leased []*lease  // buffers that were lent to NCCL since the streams were last idle
-	inputs []arrival // end events of the programs that compute the leased buffers
+	activeLeases  []*lease      // buffers that were lent to NCCL since the streams were last idle
+	summandEvents pendingEvents // end events of the programs that compute the leased buffers
 
-	started int        // how many of the step's sums are queued
-	largest [][]handle // by device: the largest magnitudes among its summands of row gradients
+	queuedSums     int        // how many of the step's sums are queued
+	rowLargestBits [][]handle // by device: the largest magnitudes among its summands of row gradients
 }
 
 // NewLink implements gpulink.Accelerator.
@@ -43,15 +43,15 @@ func (a accelerator) NewLink(devices []engine.Accelerator) (gpulink.Link, error)
 	if len(devices) > 1 && !a.joined {
 		return nil, errors.New("the GPUs of a worker cannot sum among themselves")
 	}
-	l := &link{client: a.client, ranks: len(devices), largest: make([][]handle, len(devices))}
+	l := &link{client: a.client, ranks: len(devices), rowLargestBits: make([][]handle, len(devices))}
 	options := nccl.Options{AbortLimit: abortLimit, Stuck: a.noteFailure}
 	for _, d := range devices {
-		one := d.(accelerator).replica
-		s, err := one.borrowStream()
+		peer := d.(accelerator).replica
+		s, err := peer.borrowStream()
 		if err != nil {
 			return nil, err
 		}
-		l.devices = append(l.devices, one)
+		l.devices = append(l.devices, peer)
 		l.streams = append(l.streams, s)
 		options.Streams = append(options.Streams, s.id)
 	}
@@ -65,20 +65,20 @@ func (a accelerator) NewLink(devices []engine.Accelerator) (gpulink.Link, error)
 		return nil, err
 	}
 	l.comm = l.library.Open(options)
-	l.follower = newFollower()
+	l.tallyKeeper = newTallyKeeper()
 	// From now on, even a single device has collectives, from which the first runs of programs must be kept apart (firstrun.go).
-	l.firstRuns.linked.Store(true)
+	l.firstRuns.hasLink.Store(true)
 	return l, nil
 }
 
 // contexts retains the CUDA contexts of the devices. It returns nil if they are not GPUs.
 func (l *link) contexts() (*nccl.Contexts, error) {
-	if l.card == "" {
+	if l.gpuName == "" {
 		return nil, nil
 	}
 	var ordinals []int
-	for _, one := range l.devices {
-		ordinals = append(ordinals, one.ordinal)
+	for _, peer := range l.devices {
+		ordinals = append(ordinals, peer.ordinal)
 	}
 	return nccl.RetainContexts(ordinals)
 }
@@ -99,7 +99,7 @@ func (l *link) Connect(m gpulink.Member) (trial gpulink.Trial, err error) {
 	trial.Right = make([]int, len(m.LongSums))
 	for i := 0; i < len(m.LongSums) && err == nil; i++ {
 		n := m.LongSums[i]
-		add := func(own []handle) error { return allReduceOver[int64](l, own, n, blocking) }
+		add := func(vectors []handle) error { return allReduceOver[int64](l, vectors, n, blocking) }
 		trial.Right[i], err = checkSum(l.devices, m.Factors[m.First:], totalOf(m.Factors), n, add)
 	}
 	if err == nil {
@@ -117,18 +117,18 @@ func (l *link) Connect(m gpulink.Member) (trial gpulink.Trial, err error) {
 
 // sumFromHost uploads a summand to each device, sums over the link, and returns the result of each device.
 func (l *link) sumFromHost(summands [][]int64) (sums [][]int64, err error) {
-	own := make([]handle, len(l.devices))
-	defer func() { l.free(own...) }()
-	for d, one := range l.devices {
-		own[d], err = copyOf(one.client, summands[d])
+	vectors := make([]handle, len(l.devices))
+	defer func() { l.free(vectors...) }()
+	for d, peer := range l.devices {
+		vectors[d], err = copyOf(peer.client, summands[d])
 		if err != nil {
 			return nil, err
 		}
 	}
-	if err := allReduceOver[int64](l, own, len(summands[0]), blocking); err != nil {
+	if err := allReduceOver[int64](l, vectors, len(summands[0]), blocking); err != nil {
 		return nil, err
 	}
-	for d, x := range own {
+	for d, x := range vectors {
 		sums = append(sums, make([]int64, len(summands[d])))
 		err = errors.Join(err, download(l.client, sums[d], x))
 	}
@@ -138,7 +138,7 @@ func (l *link) sumFromHost(summands [][]int64) (sums [][]int64, err error) {
 // copyOf uploads x and passes it through a program, so that it is the result of a program as all other summands are.
 func copyOf(c *client, x []int64) (handle, error) {
 	v := newInvocation(c)
-	results, err := v.run(v.do("negate", v.do("negate", send(v, x))))
+	results, err := v.run(v.do("negate", v.do("negate", uploadArgument(v, x))))
 	if err != nil {
 		return nil, err
 	}
@@ -148,21 +148,21 @@ func copyOf(c *client, x []int64) (handle, error) {
 // bandwidth times the second of two long sums, and returns what NCCL's own tests call the bus bandwidth.
 func (l *link) bandwidth(ranks int) (float64, error) {
 	n := 1 << 24
-	if l.card == "" { // a CPU stands in for GPUs
+	if l.gpuName == "" { // a CPU stands in for GPUs
 		n = 1 << 12
 	}
 	var took time.Duration
 	for range 2 {
-		own, err := l.zeros(n)
+		vectors, err := l.zeros(n)
 		began := time.Now()
 		if err == nil {
-			err = allReduceOver[int64](l, own, n, blocking)
+			err = allReduceOver[int64](l, vectors, n, blocking)
 		}
 		if err == nil {
 			err = l.awaitSums()
 		}
 		took = time.Since(began)
-		l.free(own...)
+		l.free(vectors...)
 		l.endLeases()
 		if err != nil {
 			return 0, err
@@ -174,65 +174,65 @@ func (l *link) bandwidth(ranks int) (float64, error) {
 
 // zeros returns a vector of n integer zeros on each device, once they are computed. The caller frees them, even after an error.
 func (l *link) zeros(n int) (all []handle, err error) {
-	for _, one := range l.devices {
-		none, err := one.run(zeroSummand(n))
+	for _, peer := range l.devices {
+		results, err := peer.run(zeroSummandProgram(n))
 		if err != nil {
 			return all, err
 		}
-		l.free(none[1])
-		all = append(all, none[0])
-		if err := l.wait(none[0]); err != nil {
+		l.free(results[1])
+		all = append(all, results[0])
+		if err := l.wait(results[0]); err != nil {
 			return all, err
 		}
 	}
 	return all, nil
 }
 
-// role says whether the devices have other work during a sum.
-type role bool
+// sumMode says whether the devices have other work during a sum.
+type sumMode bool
 
 const (
-	blocking   role = true
-	overlapped role = false
+	blocking   sumMode = true
+	overlapped sumMode = false
 )
 
-// allReduceOver queues the sum of vectors of n elements over all devices of all workers. own has a vector for each of the worker's
+// allReduceOver queues the sum of vectors of n elements over all devices of all workers. vectors has one for each of the worker's
 // devices. Each is replaced by the sum, or by nil after an error. Floats are added as the integers of their bits.
-func allReduceOver[E float32 | int64](l *link, own []handle, n int, r role) error {
+func allReduceOver[E float32 | int64](l *link, vectors []handle, n int, r sumMode) error {
 	// Without arguments, endLeases only frees what earlier leases no longer need (views.go).
 	l.endLeases()
-	summands := slices.Clone(own)
-	leased := make([]*lease, len(own))
-	for d, buffer := range own {
+	summands := slices.Clone(vectors)
+	leased := make([]*lease, len(vectors))
+	for d, buffer := range vectors {
 		leased[d] = &lease{buffer: buffer}
 	}
-	l.leased = append(l.leased, leased...)
-	clear(own)
+	l.activeLeases = append(l.activeLeases, leased...)
+	clear(vectors)
 	name, kind := kindOf[E]()
 	integers, bytes := nccl.Int32, 4*int64(n)
 	if name == "i64" {
 		integers, bytes = nccl.Int64, 8*int64(n)
 	}
-	_, err := l.guarded(launch{summed: n}, func() (results [][]handle, err error) {
+	_, err := l.launchGuarded(launch{sumLength: n}, func() (results [][]handle, err error) {
 		addresses, err := l.handOver(leased)
 		if err != nil {
 			return nil, err
 		}
-		// follow enters the sum in the tally. queued must then get its results, or nil if there are none.
-		queued, err := l.follow(summands, bytes, r)
+		// The sum enters the tally. reportResults must then get its results, or nil if there are none.
+		reportResults, err := l.addToTally(summands, bytes, r)
 		if err != nil {
 			return nil, err
 		}
 		err = l.comm.AllReduce(addresses, n, integers)
-		for d := 0; d < len(own) && err == nil; d++ {
+		for d := 0; d < len(vectors) && err == nil; d++ {
 			// NCCL overwrites the summand. A view is a new buffer on the same memory, which is ready once the stream has finished the sum.
-			own[d], err = l.streams[d].view(leased[d], kind, n)
-			results = append(results, own[d:d+1])
+			vectors[d], err = l.streams[d].view(leased[d], kind, n)
+			results = append(results, vectors[d:d+1])
 		}
 		if err != nil {
-			return nil, cmp.Or(err, queued(nil))
+			return nil, cmp.Or(err, reportResults(nil))
 		}
-		return results, queued(own)
+		return results, reportResults(vectors)
 	})
 	return err
 }
@@ -243,16 +243,16 @@ func (l *link) handOver(leased []*lease) (addresses []uintptr, err error) {
 	for d, s := range l.streams {
 		q, err := s.ask(bufferReady, leased[d].buffer)
 		if err != nil {
-			return nil, s.blame(err)
+			return nil, s.annotate(err)
 		}
 		// The host does not wait for a program that is still running. awaitInputs learns of its failure later.
 		if s.hasHappened(q.first) {
 			err = s.await(q.first)
 		} else {
-			l.inputs = append(l.inputs, arrival{s.client, q.first})
+			l.summandEvents = append(l.summandEvents, deviceEvent{s.client, q.first})
 		}
 		if err == nil {
-			err = s.take(leased[d])
+			err = s.acquire(leased[d])
 		}
 		if err != nil {
 			return nil, err
@@ -264,9 +264,7 @@ func (l *link) handOver(leased []*lease) (addresses []uintptr, err error) {
 
 // awaitInputs waits for the summands. NCCL cannot tell that a program has failed to compute one.
 func (l *link) awaitInputs() error {
-	all := sum{copies: l.inputs}
-	l.inputs = nil
-	return all.arrive()
+	return l.summandEvents.await()
 }
 
 // awaitSums waits until the streams are idle.
@@ -274,22 +272,22 @@ func (l *link) awaitSums() error {
 	err := cmp.Or(l.awaitInputs(), l.awaitCollective())
 	err = cmp.Or(l.comm.Err(), err)
 	if err == nil {
-		l.endLeases(l.leased...)
-		l.leased = nil
+		l.endLeases(l.activeLeases...)
+		l.activeLeases = nil
 	}
 	return err
 }
 
 // Close implements gpulink.Link.
 func (l *link) Close() error {
-	close(l.follower.queue)
+	close(l.tallyKeeper.queue)
 	if err := l.comm.Close(); err != nil {
 		return err
 	}
-	<-l.follower.over
+	<-l.tallyKeeper.done
 	_ = cmp.Or(l.awaitInputs(), l.awaitCollective()) // these waits belong to a step that was given up
-	l.free(slices.Concat(l.largest...)...)
-	l.endLeases(l.leased...)
-	l.firstRuns.linked.Store(false)
+	l.free(slices.Concat(l.rowLargestBits...)...)
+	l.endLeases(l.activeLeases...)
+	l.firstRuns.hasLink.Store(false)
 	return nil
 }

@@ -54,7 +54,7 @@ func TestALinkSumsDuringTheBackwardPass(t *testing.T) {
 	var sums, programs []int
 	_, err = w.Backward(tape, ramp(rows*m.Dim), engine.Backward{Whole: true, Ready: func(lo, _ int) {
 		require.NoError(t, w.Start(lo))
-		sums, programs = append(sums, len(w.leased)), append(programs, int(launched.Load()))
+		sums, programs = append(sums, len(w.activeLeases)), append(programs, int(launched.Load()))
 	}})
 	require.NoError(t, err)
 	require.Equal(t, []int{2, 3}, sums, "the head's and a leg's, and then the other leg's")
@@ -98,11 +98,11 @@ func TestAFirstRunWaitsForTheSumsOfALink(t *testing.T) {
 	require.False(t, early.hasHappened(q.first), "the launch does not wait for the other worker")
 	summedBefore := make(chan bool)
 	go func() {
-		none, _ := early.run(zeroSummand(n + 1))
+		none, _ := early.run(zeroSummandProgram(n + 1))
 		early.free(none...)
 		summedBefore <- early.hasHappened(q.first)
 	}()
-	none, err := late.run(zeroSummand(n + 2)) // which takes as long as the other's would without the guard
+	none, err := late.run(zeroSummandProgram(n + 2)) // which takes as long as the other's would without the guard
 	require.NoError(t, err)
 	late.free(none...)
 	other, err := add(late)

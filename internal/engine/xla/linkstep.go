@@ -12,9 +12,9 @@ import (
 
 // Begin implements gpulink.Link. It makes the step that the replicas have just begun sum over the link.
 func (l *link) Begin() {
-	l.started = 0
-	for _, one := range l.devices {
-		one.link = l
+	l.queuedSums = 0
+	for _, peer := range l.devices {
+		peer.link = l
 	}
 }
 
@@ -23,55 +23,53 @@ func (l *link) Begin() {
 // workers run the same collectives, however their calls of Start divide the gradients.
 func (l *link) Start(from int) (err error) {
 	defer nameStage(&err, "summing gradients")
-	for ; l.started < len(l.devices[0].sums); l.started++ {
-		all := make([]*sum, len(l.devices))
-		for d, one := range l.devices {
-			all[d] = &one.sums[l.started]
+	for ; l.queuedSums < len(l.devices[0].sums); l.queuedSums++ {
+		sums := make([]*exactSum, len(l.devices))
+		for d, peer := range l.devices {
+			sums[d] = &peer.sums[l.queuedSums]
 		}
-		if all[0].part.Lo < from {
+		if sums[0].part.Lo < from {
 			return nil
 		}
-		// left counts the shards whose backward pass has yet to add to the sum.
-		if slices.ContainsFunc(all, func(x *sum) bool { return x.left > 0 }) {
-			return fmt.Errorf("the gradients %v are not complete", all[0].part)
+		if slices.ContainsFunc(sums, func(x *exactSum) bool { return x.shardsLeft > 0 }) {
+			return fmt.Errorf("the gradients %v are not complete", sums[0].part)
 		}
-		if err := l.add(all, overlapped); err != nil {
+		if err := l.allReduceSum(sums, overlapped); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// add replaces each device's own sum by the sum over all workers.
-func (l *link) add(all []*sum, r role) error {
-	for d, x := range all {
-		if err := l.devices[d].complement(x); err != nil {
+// allReduceSum replaces each device's own sum by the sum over all workers.
+func (l *link) allReduceSum(sums []*exactSum, r sumMode) error {
+	for d, x := range sums {
+		if err := l.devices[d].ensureIntegers(x); err != nil {
 			return err
 		}
 	}
-	own := make([]handle, len(all))
-	for d, x := range all {
-		own[d] = x.whole
+	vectors := make([]handle, len(sums))
+	for d, x := range sums {
+		vectors[d] = x.integers
 	}
-	err := allReduceOver[int64](l, own, all[0].size(), r)
-	for d, x := range all {
-		x.whole = own[d]
+	err := allReduceOver[int64](l, vectors, sums[0].size(), r)
+	for d, x := range sums {
+		x.integers = vectors[d]
 	}
 	return err
 }
 
-// complement makes x.whole all that this device adds to a sum, which is zeros if it had no shard.
-func (g *gradients) complement(x *sum) error {
-	// x.shard has the floats of the latest shard, which accumulate adds to the exact sum x.whole without rounding them first.
-	if x.shard != nil {
-		return g.accumulate(x, false)
+// ensureIntegers converts all that this device adds to a sum to x.integers. These are zeros if the device had no shard.
+func (g *gradients) ensureIntegers(x *exactSum) error {
+	if x.shardFloats != nil {
+		return g.accumulate(x, noRounding)
 	}
-	if x.whole != nil {
+	if x.integers != nil {
 		return nil
 	}
-	none, err := g.run(g.once(purpose{name: "nothing", sizes: [4]int{x.size()}}, func() program { return zeroSummand(x.size()) }))
+	zeros, err := g.run(g.programFor(programKey{name: "nothing", sizes: [4]int{x.size()}}, func() program { return zeroSummandProgram(x.size()) }))
 	if err == nil {
-		x.whole, x.largest = none[0], none[1]
+		x.integers, x.largestBits = zeros[0], zeros[1]
 	}
 	return err
 }
@@ -81,88 +79,88 @@ func (g *gradients) complement(x *sum) error {
 func (l *link) Wait(computed func()) (err error) {
 	defer nameStage(&err, "summing gradients")
 	// The largest summand of a device is known only once its backward pass has ended, so the wait for it is also the wait for that pass.
-	ranges := make([]sum, len(l.devices))
+	ranges := make([]exactSum, len(l.devices))
 	for d := range ranges {
 		err = errors.Join(err, l.fetchRange(d, &ranges[d]))
 	}
 	err = errors.Join(err, l.awaitInputs())
 	for d := range ranges {
-		err = errors.Join(err, ranges[d].arrive())
-		l.free(ranges[d].largest)
+		err = errors.Join(err, ranges[d].awaitDownloads())
+		l.free(ranges[d].largestBits)
 	}
 	if err != nil {
 		return err
 	}
 	computed()
 	err = l.awaitSums()
-	for d, one := range l.devices {
-		err = cmp.Or(err, one.check(&ranges[d]))
+	for d, peer := range l.devices {
+		err = cmp.Or(err, peer.checkRange(&ranges[d]))
 	}
 	return err
 }
 
 // fetchRange starts the download of the largest magnitude among all summands of device d in this step.
-func (l *link) fetchRange(d int, x *sum) (err error) {
-	// l.largest has the magnitudes of the sums of row gradients. Those of the weights' sums are added to the list.
-	one, all := l.devices[d], l.largest[d]
-	l.largest[d] = nil
-	defer l.free(all...)
-	for _, summed := range one.sums[:l.started] {
-		all = append(all, summed.largest)
+func (l *link) fetchRange(d int, x *exactSum) (err error) {
+	// The list begins with the magnitudes of the rows' gradients, and those of the weights' gradients are appended.
+	peer, magnitudes := l.devices[d], l.rowLargestBits[d]
+	l.rowLargestBits[d] = nil
+	defer l.free(magnitudes...)
+	for _, summed := range peer.sums[:l.queuedSums] {
+		magnitudes = append(magnitudes, summed.largestBits)
 	}
-	p := one.once(purpose{name: "largest of sums", sizes: [4]int{len(all)}}, func() program { return largestOf(nil, len(all)) })
-	x.largest, err = one.one(p, all...)
+	p := peer.programFor(programKey{name: "largest of sums", sizes: [4]int{len(magnitudes)}}, func() program { return largestProgram(nil, len(magnitudes)) })
+	x.largestBits, err = peer.runSingle(p, magnitudes...)
 	if err != nil {
 		return err
 	}
-	x.top = make([]int32, 1)
-	return startDownload(x, one.client, x.top, x.largest)
+	x.hostLargest = make([]int32, 1)
+	return startDownload(&x.downloads, peer.client, x.hostLargest, x.largestBits)
 }
 
-// gatherOverLink is gather over a link, for shards of size floats. Each device puts its shards into a vector of zeros, and the vectors
+// gatherOverLink is gatherBatch over a link, for shards of size floats. Each device puts its shards into a vector of zeros, and the vectors
 // are summed. So workers may have any number of shards.
-func (f *fusion) gatherOverLink(own []handle, size int) ([]handle, error) {
-	all, n := make([]handle, len(f.own)), size*f.training.Shards
-	defer func() { f.left = append(f.left, all...) }()
-	err := each(f.own, func(d int, c *comparison) error {
+func (f *fusion) gatherOverLink(ownShards []handle, size int) ([]handle, error) {
+	batch, n := make([]handle, len(f.comparisons)), size*f.training.Shards
+	defer func() { f.temporaries = append(f.temporaries, batch...) }()
+	err := eachDevice(f.comparisons, func(d int, c *comparison) error {
 		v := newInvocation(c.client)
-		var places, shards []tensor
-		for i := d; i < len(own); i += len(all) {
-			places = append(places, v.constant((f.First+i)*size))
-			shards = append(shards, v.argument("f32", size, own[i]))
+		var offsets, shards []tensor
+		for i := d; i < len(ownShards); i += len(batch) {
+			offsets = append(offsets, v.scalarArgument((f.First+i)*size))
+			shards = append(shards, v.argument("f32", size, ownShards[i]))
 		}
-		results, err := v.start(c.once(purpose{name: "shards among zeros", sizes: [4]int{n, size, len(shards)}}, func() program {
-			x := v.number(tensor{kind: "f32", dims: []int{n}}, 0)
+		results, err := v.start(c.programFor(programKey{name: "shards among zeros", sizes: [4]int{n, size, len(shards)}}, func() program {
+			x := v.constant(tensor{dtype: "f32", dims: []int{n}}, 0)
 			for i, shard := range shards {
-				x = v.insert(x, places[i], shard)
+				x = v.insert(x, offsets[i], shard)
 			}
 			return v.program(x)
 		}))
 		if err == nil {
-			all[d] = results[0]
+			batch[d] = results[0]
 		}
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	return all, allReduceOver[float32](f.link, all, n, blocking)
+	return batch, allReduceOver[float32](f.link, batch, n, blocking)
 }
 
 // totalOverLink gives every device the sum over the devices of all workers, as totalAmongDevices does for a single worker. sums has
 // each device's own sum. Wait checks the range of the summands.
-func (f *fusion) totalOverLink(sums []*sum) (all []handle, err error) {
-	err = each(f.own, func(d int, c *comparison) error { return c.complement(sums[d]) })
+func (f *fusion) totalOverLink(sums []*exactSum) (all []handle, err error) {
+	err = eachDevice(f.comparisons, func(d int, c *comparison) error { return c.ensureIntegers(sums[d]) })
 	if err == nil {
-		err = f.link.add(sums, blocking)
+		err = f.link.allReduceSum(sums, blocking)
 	}
 	if err != nil {
 		return nil, err
 	}
 	for d, x := range sums {
-		all = append(all, x.whole)
-		f.link.largest[d] = append(f.link.largest[d], x.largest)
-		x.largest = nil
+		all = append(all, x.integers)
+		f.link.rowLargestBits[d] = append(f.link.rowLargestBits[d], x.largestBits)
+		x.largestBits = nil
 	}
 	return all, nil
 }

@@ -12,57 +12,57 @@ import (
 // mostFollowed is how many sums the host may be ahead before it waits.
 const mostFollowed = 1024
 
-// followed is a sum that the host has queued. summands has the events at which the devices have computed what they add, bytes is what
-// a device sends, and role says whether the devices can compute meanwhile.
-type followed struct {
-	summands []arrival
-	ends     chan []arrival // receives the sum's end events, or nil if it could not be queued
+// queuedSum is a sum that the host has queued. summands has the events at which the devices have computed what they add, bytes is what
+// a device sends, and mode says whether the devices can compute meanwhile.
+type queuedSum struct {
+	summands pendingEvents
+	ends     chan pendingEvents // receives the sum's end events, or nil if it could not be queued
 	bytes    int64
-	role     role
+	mode     sumMode
 }
 
-// follower keeps the tally of a link.
-type follower struct {
-	queue chan followed
-	open  sync.WaitGroup // the sums that are not counted yet
-	over  chan struct{}
+// tallyKeeper keeps the tally of a link.
+type tallyKeeper struct {
+	queue     chan queuedSum
+	uncounted sync.WaitGroup // the sums that are not counted yet
+	done      chan struct{}
 
 	mu    sync.Mutex
 	tally gpulink.Tally
 }
 
-// newFollower starts a goroutine, which ends some time after queue is closed.
-func newFollower() *follower {
-	f := &follower{queue: make(chan followed, mostFollowed), over: make(chan struct{})}
+// newTallyKeeper starts a goroutine, which ends some time after queue is closed.
+func newTallyKeeper() *tallyKeeper {
+	f := &tallyKeeper{queue: make(chan queuedSum, mostFollowed), done: make(chan struct{})}
 	go func() {
-		defer close(f.over)
+		defer close(f.done)
 		for x := range f.queue {
-			f.follow(x)
-			f.open.Done()
+			f.countSum(x)
+			f.uncounted.Done()
 		}
 	}()
 	return f
 }
 
-// follow counts one sum. It ignores the errors of the events, which the step reports.
-func (f *follower) follow(x followed) {
-	// The method arrive of a sum waits for the events in copies. The sum is made only for that.
-	_ = (&sum{copies: x.summands}).arrive()
-	f.count(func(t *gpulink.Tally) { t.Offered++ })
+// countSum counts one sum. It ignores the errors of the events, which the step reports.
+func (f *tallyKeeper) countSum(x queuedSum) {
+	_ = x.summands.await()
+	f.update(func(t *gpulink.Tally) { t.Offered++ })
 	began := time.Now()
-	_ = (&sum{copies: <-x.ends}).arrive()
+	ends := <-x.ends
+	_ = ends.await()
 	took := time.Since(began)
-	f.count(func(t *gpulink.Tally) {
+	f.update(func(t *gpulink.Tally) {
 		t.Ended++
 		t.Bytes += x.bytes
 		t.Busy += took
-		if x.role == blocking {
+		if x.mode == blocking {
 			t.Blocked += took
 		}
 	})
 }
 
-func (f *follower) count(change func(*gpulink.Tally)) {
+func (f *tallyKeeper) update(change func(*gpulink.Tally)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	change(&f.tally)
@@ -70,36 +70,36 @@ func (f *follower) count(change func(*gpulink.Tally)) {
 
 // Tally implements gpulink.Link. It returns the counts so far, and does not wait.
 func (l *link) Tally() (now gpulink.Tally) {
-	l.follower.count(func(t *gpulink.Tally) { now = *t })
+	l.tallyKeeper.update(func(t *gpulink.Tally) { now = *t })
 	return now
 }
 
 // Total implements gpulink.Link. It is Tally once all queued sums have been counted.
 func (l *link) Total() gpulink.Tally {
-	l.follower.open.Wait()
+	l.tallyKeeper.uncounted.Wait()
 	return l.Tally()
 }
 
-// follow adds a sum of the given size to the tally. The caller must call queued with the sum's results, or with nil after an error.
-func (l *link) follow(summands []handle, bytes int64, r role) (queued func(results []handle) error, err error) {
+// addToTally adds a sum of the given size to the tally. The caller must call reportResults with the sum's results, or with nil after an error.
+func (l *link) addToTally(summands []handle, bytes int64, r sumMode) (reportResults func(results []handle) error, err error) {
 	// In a ring all-reduce, each of n devices sends 2 (n-1)/n times the size of the vector.
-	x := followed{ends: make(chan []arrival, 1), bytes: 2 * bytes * int64(l.ranks-1) / int64(l.ranks), role: r}
-	x.summands, err = l.arrivals(summands)
+	x := queuedSum{ends: make(chan pendingEvents, 1), bytes: 2 * bytes * int64(l.ranks-1) / int64(l.ranks), mode: r}
+	x.summands, err = l.readyEvents(summands)
 	if err != nil {
 		return nil, err
 	}
-	l.follower.count(func(t *gpulink.Tally) { t.Queued++ })
-	l.follower.open.Add(1)
-	l.follower.queue <- x
+	l.tallyKeeper.update(func(t *gpulink.Tally) { t.Queued++ })
+	l.tallyKeeper.uncounted.Add(1)
+	l.tallyKeeper.queue <- x
 	return func(results []handle) error {
-		ends, err := l.arrivals(results)
+		ends, err := l.readyEvents(results)
 		x.ends <- ends
 		return err
 	}, nil
 }
 
-// arrivals returns the events at which buffers are computed, by device.
-func (l *link) arrivals(buffers []handle) (all []arrival, err error) {
+// readyEvents returns the events at which buffers are computed, by device.
+func (l *link) readyEvents(buffers []handle) (all []deviceEvent, err error) {
 	for d, buffer := range buffers {
 		s := l.streams[d]
 		q, err := s.ask(bufferReady, buffer)
@@ -107,9 +107,9 @@ func (l *link) arrivals(buffers []handle) (all []arrival, err error) {
 			for _, a := range all {
 				a.destroy(eventDestroy, a.event)
 			}
-			return nil, s.blame(err)
+			return nil, s.annotate(err)
 		}
-		all = append(all, arrival{s.client, q.first})
+		all = append(all, deviceEvent{s.client, q.first})
 	}
 	return all, nil
 }

@@ -61,11 +61,11 @@ func lock[E element](c *client, x []E) (unlock func()) {
 	}
 	a := l.areas[i]
 	a.users++
-	return sync.OnceFunc(func() { c.release(a) })
+	return sync.OnceFunc(func() { c.unlockArea(a) })
 }
 
-// release unlocks an area if this was its last user.
-func (c *client) release(a *lockedArea) {
+// unlockArea unlocks an area if this was its last user.
+func (c *client) unlockArea(a *lockedArea) {
 	l := &c.locks
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -79,7 +79,7 @@ func (c *client) release(a *lockedArea) {
 // uploadLong is upload without a staging buffer, for vectors as long as the weights. It waits for the copy.
 func uploadLong[E element](c *client, x []E) (handle, error) {
 	defer lock(c, x)()
-	sent, done, err := lend(c, x)
+	sent, done, err := startUpload(c, x)
 	return sent, cmp.Or(err, c.await(done))
 }
 
@@ -103,25 +103,25 @@ func (a accelerator) LockImages(x engine.Input) {
 // lockIfRecent moves a vector to the end of the replica's list of recent batches, and page-locks it if it was already listed. It unlocks
 // the batch that drops out of the list.
 func lockIfRecent[E element](r *replica, x []E) {
-	own := locked{at: unsafe.SliceData(x)}
-	if i := slices.IndexFunc(r.batches, func(other locked) bool { return other.at == own.at }); i >= 0 {
-		own = r.batches[i]
-		r.batches = slices.Delete(r.batches, i, i+1)
-		if own.unlock == nil {
-			own.unlock = lock(r.client, x)
+	batch := lockedVector{at: unsafe.SliceData(x)}
+	if i := slices.IndexFunc(r.recentBatches, func(other lockedVector) bool { return other.at == batch.at }); i >= 0 {
+		batch = r.recentBatches[i]
+		r.recentBatches = slices.Delete(r.recentBatches, i, i+1)
+		if batch.unlock == nil {
+			batch.unlock = lock(r.client, x)
 		}
 	}
 	r.keepBatches(batchBuffers - 1)
-	r.batches = append(r.batches, own)
+	r.recentBatches = append(r.recentBatches, batch)
 }
 
 // keepBatches forgets all but the n latest batches. At most two are being uploaded at a time.
 func (r *replica) keepBatches(n int) {
-	old := max(0, len(r.batches)-n)
-	for _, x := range r.batches[:old] {
+	old := max(0, len(r.recentBatches)-n)
+	for _, x := range r.recentBatches[:old] {
 		if x.unlock != nil {
 			x.unlock()
 		}
 	}
-	r.batches = slices.Delete(r.batches, 0, old)
+	r.recentBatches = slices.Delete(r.recentBatches, 0, old)
 }

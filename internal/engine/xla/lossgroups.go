@@ -20,7 +20,7 @@ type groupShape struct {
 
 func (g groupShape) slots() int { return g.groups * g.classes * g.rows }
 
-// groupNegatives sets x.grouped and x.slotOf from the labels. The slots are laid out as [group][class within the group][row within the
+// groupNegatives sets x.grouping and x.slotOf from the labels. The slots are laid out as [group][class within the group][row within the
 // class]. The first loop numbers classes and rows, and the second adds the offset of each class, once the table's shape is known.
 func (x *comparison) groupNegatives() {
 	labels := x.Batch.Labels
@@ -47,12 +47,12 @@ func (x *comparison) groupNegatives() {
 	for row, label := range labels {
 		x.slotOf[row] += int32((int(groupOf[row])*shape.classes + classes[label].inGroup) * shape.rows)
 	}
-	x.grouped = shape
+	x.grouping = shape
 }
 
 // slotTables lists the slot of each row, and then the row in each slot, with -1 for none.
 func (x *comparison) slotTables() []int32 {
-	rowIn := slices.Repeat([]int32{-1}, x.grouped.slots())
+	rowIn := slices.Repeat([]int32{-1}, x.grouping.slots())
 	for row, slot := range x.slotOf {
 		rowIn[slot] = int32(row)
 	}
@@ -61,58 +61,59 @@ func (x *comparison) slotTables() []int32 {
 
 // slotTables gives the comparison's slot tables to the program. If the labels need no upload, the tables are the same in every step,
 // and become constants.
-func (s *share) slotTables() tensor {
-	if s.of.classRows == 0 {
-		return kept(s, s.of.ofTerm("slots"), (*comparison).slotTables)
+func (s *shardLoss) slotTables() tensor {
+	if s.comparison.classRows == 0 {
+		return batchArgument(s, s.comparison.termKey("slots"), (*comparison).slotTables)
 	}
-	tables := s.of.slotTables()
-	return s.fill(tensor{kind: "i32", dims: []int{len(tables)}}, "["+list(tables, func(i int32) string { return fmt.Sprint(i) })+"]")
+	tables := s.comparison.slotTables()
+	return s.literal(tensor{dtype: "i32", dims: []int{len(tables)}}, "["+commaSeparated(tables, func(i int32) string { return fmt.Sprint(i) })+"]")
 }
 
 // compareGroups returns the clean loss with grouped negatives, and its gradient with respect to s.h, the similarities of the anchors
 // to all rows. It first rearranges the columns of s.h into the slots of the table, [groups x classes][rows].
-func (s *share) compareGroups() (value, dh tensor) {
-	g, n, size := s.of.grouped, s.n, s.of.Batch.Size()
+func (s *shardLoss) compareGroups() (value, dh tensor) {
+	g, n, size := s.comparison.grouping, s.anchorCount, s.comparison.Batch.Size()
 	tables := s.slotTables()
 	slotOf, rowIn := s.narrow(tables, 0, 0, size), s.narrow(tables, 0, size, size+g.slots())
 	byClass := tensor{dims: []int{n, g.groups * g.classes, g.rows}}
-	ofSlots := func(x tensor) tensor { return s.spread(s.reshape(x, byClass.dims[1:]...), byClass, 1, 2) }
+	ofSlots := func(x tensor) tensor { return s.broadcast(s.reshape(x, byClass.dims[1:]...), byClass, 1, 2) }
 
-	h := s.reshape(s.lookupColumns(s.h, rowIn), byClass.dims...)
+	// The similarities and their masks are [anchors][groups x classes][rows of a class].
+	h := s.reshape(s.selectColumns(s.h, rowIn), byClass.dims...)
 	rows := ofSlots(rowIn)
-	filled := s.compare("GE", rows, s.fill(rows, "0"))
-	same := s.compare("EQ", s.spread(s.anchors.labels, byClass, 0), ofSlots(s.lookup(s.columns.labels, rowIn)))
-	isPositive := s.do("and", s.do("and", filled, same), s.compare("NE", rows, s.spread(s.places, byClass, 0)))
+	filled := s.compare("GE", rows, s.literal(rows, "0"))
+	same := s.compare("EQ", s.broadcast(s.anchors.labels, byClass, 0), ofSlots(s.indexSelect(s.columns.labels, rowIn)))
+	isPositive := s.do("and", s.do("and", filled, same), s.compare("NE", rows, s.broadcast(s.anchorIndices, byClass, 0)))
 	isNegative := s.do("and", filled, s.do("not", same))
 
 	// Only one class has positives, so a sum over the classes selects them.
-	zero, own := s.number(h, 0), tensor{dims: []int{n * g.groups, g.rows}}
+	// The terms have a row for each anchor and group: g.rows columns for the positives, and then the slots of the group.
+	zero, positiveRows := s.constant(h, 0), tensor{dims: []int{n * g.groups, g.rows}}
 	inEachGroup := func(x tensor) tensor {
 		positives := s.sum(s.do("select", isPositive, x, zero), 1)
-		return s.reshape(s.spread(positives, tensor{dims: []int{n, g.groups, g.rows}}, 0, 2), own.dims...)
+		return s.reshape(s.broadcast(positives, tensor{dims: []int{n, g.groups, g.rows}}, 0, 2), positiveRows.dims...)
 	}
 	byGroup := func(x tensor) tensor { return s.reshape(x, n*g.groups, g.classes*g.rows) }
-	present := inEachGroup(s.number(h, 1))
-	present = s.compare("GT", present, s.number(present, 0))
-	similar := s.join(1, inEachGroup(h), byGroup(h))
-	positive := s.join(1, present, s.fill(byGroup(isNegative), "false"))
-	negative := s.join(1, s.fill(present, "false"), byGroup(isNegative))
+	present := inEachGroup(s.constant(h, 1))
+	present = s.compare("GT", present, s.constant(present, 0))
+	similar := s.concat(1, inEachGroup(h), byGroup(h))
+	positive := s.concat(1, present, s.literal(byGroup(isNegative), "false"))
+	negative := s.concat(1, s.literal(present, "false"), byGroup(isNegative))
 	// The loss may keep only the informative pairs, as the miner of multi-similarity does.
-	if s.of.loss.mine {
+	if s.comparison.loss.usesMiner {
 		positive, negative = s.mine(similar, positive, negative)
 	}
-	t := terms{builder: s.builder, s: similar, label: s.as("f32", positive), member: s.as("f32", s.do("or", positive, negative))}
-	// false selects the factors of the clean loss, not those of the mixed loss.
-	value, d := s.evaluate(t, false)
+	t := terms{builder: s.builder, s: similar, label: s.convert("f32", positive), member: s.convert("f32", s.do("or", positive, negative))}
+	value, d := s.evaluate(t, cleanPart)
 
 	// The gradient returns to the order of the batch by the inverse gather, because a scatter has no fixed order.
 	dPositives := s.sum(s.reshape(s.leading(g.rows, d, 1), n, g.groups, g.rows), 1)
 	dNegatives := s.reshape(s.narrow(d, 1, g.rows, d.dims[1]), byClass.dims...)
-	d = s.do("select", isPositive, s.spread(dPositives, byClass, 0, 2), dNegatives)
-	return value, s.lookupColumns(s.reshape(d, n, g.slots()), slotOf)
+	d = s.do("select", isPositive, s.broadcast(dPositives, byClass, 0, 2), dNegatives)
+	return value, s.selectColumns(s.reshape(d, n, g.slots()), slotOf)
 }
 
-// lookupColumns takes some columns of a matrix. A gather clamps its indices, so an empty slot (-1) gives column 0, and must be masked.
-func (s *share) lookupColumns(x, at tensor) tensor {
-	return s.transpose(s.lookup(s.transpose(x, 1, 0), at), 1, 0)
+// selectColumns takes some columns of a matrix. A gather clamps its indices, so an empty slot (-1) gives column 0, and must be masked.
+func (s *shardLoss) selectColumns(x, at tensor) tensor {
+	return s.transpose(s.indexSelect(s.transpose(x, 1, 0), at), 1, 0)
 }

@@ -14,9 +14,9 @@ func (a accelerator) Memory() (run gpumemory.Run, limit int64) {
 	b, t := a.blocks, a.training
 	run = gpumemory.Run{
 		Network: a.network, BF16: a.precision == engine.BF16, FusedAttention: a.fusesAttention(), Proxies: b.Proxies.Len(),
-		EMA: len(b.Averages) > 0, ClipNorm: t.ClipNorm > 0, GPUs: a.devices, ThroughHost: t.Short, ByteWire: t.Scaled, NCCL: a.budget.NCCL,
+		EMA: len(b.Averages) > 0, ClipNorm: t.ClipNorm > 0, GPUs: a.deviceCount, ThroughHost: t.Short, ByteWire: t.Scaled, NCCL: a.budget.NCCL,
 	}
-	if len(a.trained) > 0 {
+	if len(a.trainedParts) > 0 {
 		// A device that follows another (multidevice.Follower) has no moments in its own blocks, so they are counted in the leader's.
 		run.Moments = len(host.Moments(cmp.Or(a.leader, b))) / len(b.Weights)
 	}
@@ -46,7 +46,7 @@ func (a accelerator) Reserve(passes, rows int, bytes int64) bool {
 	// Only what is not in use yet is allocated. Each piece is the result of a program that broadcasts one float.
 	for bytes -= a.memoryFigure(usedBytes); bytes >= piece; bytes -= piece {
 		v := newInvocation(a.client)
-		results, err := v.run(v.spread(send(v, []float32{0}), tensor{dims: []int{piece / 4, 1}}, 1))
+		results, err := v.run(v.broadcast(uploadArgument(v, []float32{0}), tensor{dims: []int{piece / 4, 1}}, 1))
 		pieces = append(pieces, results...)
 		if err != nil || a.wait(results[0]) != nil {
 			return false
@@ -64,7 +64,12 @@ func (c *client) hasRoom(bytes int64) bool {
 
 // Indices of the statistics of a device's allocator: the bytes that this process uses, their peak, their limit,
 // and the bytes that the allocator has taken from the driver.
-const usedBytes, peakBytes, limitBytes, poolBytes = -1, 0, 3, 8
+const (
+	usedBytes  = -1 // the plugin returns it apart from the others
+	peakBytes  = 0
+	limitBytes = 3
+	poolBytes  = 8
+)
 
 // memoryFigure returns the allocator's statistic with index i, or 0 if the device does not report it, as a CPU does not.
 func (c *client) memoryFigure(i int) int64 {

@@ -43,37 +43,44 @@ func (c *client) withLeastGraph(kernels uint64) *client {
 // compileOptions returns a serialised CompileOptionsProto. devices lists the devices on which a program runs together, and is empty
 // for a program that may run on any one device. The options select deterministic operations.
 func compileOptions(platform string, devices []uint64, toolkit string) []byte {
-	number, message := appendNumber, appendMessage
-	const (
-		build, portable                           = 3, 4       // fields of CompileOptionsProto
-		ordinal, replicas, partitions, assignment = 1, 4, 5, 9 // fields of ExecutableBuildOptionsProto
-		replicaCount, partitionCount, ids         = 1, 2, 3    // fields of DeviceAssignmentProto
-	)
-	anyDevice := number(nil, ordinal, math.MaxUint64) // -1. Left out it means GPU 0, which the process need not have.
-	options := number(message(nil, build, number(number(anyDevice, replicas, 1), partitions, 1)), portable, 1)
-	// A program for given devices is not portable. It has a replica on each device, so these options replace those above.
-	if count := uint64(len(devices)); count > 0 {
-		var list []byte
-		for _, id := range devices {
-			list = number(list, 1, id)
-		}
-		assigned := message(number(number(nil, replicaCount, count), partitionCount, 1), ids, list)
-		options = message(nil, build, message(number(number(anyDevice, replicas, count), partitions, 1), assignment, assigned))
-	}
-	override := func(name string, value []byte) {
-		options = overridden(options, name, value)
-	}
-	override("xla_gpu_deterministic_ops", number(nil, truthField, 1))
+	on, off := appendNumber(nil, truthField, 1), appendNumber(nil, truthField, 0)
+	options := overridden(placementOptions(devices), "xla_gpu_deterministic_ops", on)
 	if platform == "cpu" { // for tests, whose programs are compiled more often than run
-		override("xla_cpu_multi_thread_eigen", number(nil, truthField, 0))
-		override("xla_backend_optimization_level", number(nil, numberField, 0))
+		options = overridden(options, "xla_cpu_multi_thread_eigen", off)
+		options = overridden(options, "xla_backend_optimization_level", appendNumber(nil, numberField, 0))
 	} else { // the vendor's library computes products, because XLA chooses the tiles of its own kernels by measuring
-		override("xla_gpu_enable_triton_gemm", number(nil, truthField, 0))
+		options = overridden(options, "xla_gpu_enable_triton_gemm", off)
 	}
 	if toolkit != "" {
-		override("xla_gpu_cuda_data_dir", message(nil, textField, []byte(toolkit)))
+		options = overridden(options, "xla_gpu_cuda_data_dir", appendMessage(nil, textField, []byte(toolkit)))
 	}
 	return options
+}
+
+// placementOptions returns the fields of a CompileOptionsProto that say where a program runs. It has a replica on each of the devices.
+// Without devices it is portable, which means that each launch names a device.
+func placementOptions(devices []uint64) []byte {
+	const (
+		buildField, portableField                                     = 3, 4       // of CompileOptionsProto
+		ordinalField, replicasField, partitionsField, assignmentField = 1, 4, 5, 9 // of ExecutableBuildOptionsProto
+		replicaCountField, partitionCountField, devicesField          = 1, 2, 3    // of DeviceAssignmentProto
+		idField                                                       = 1          // of its ComputationDevice
+	)
+	replicas := uint64(max(1, len(devices)))
+	build := appendNumber(nil, ordinalField, math.MaxUint64) // -1. Left out it means GPU 0, which the process need not have.
+	build = appendNumber(build, replicasField, replicas)
+	build = appendNumber(build, partitionsField, 1)
+	if len(devices) == 0 {
+		return appendNumber(appendMessage(nil, buildField, build), portableField, 1)
+	}
+	var ids []byte
+	for _, id := range devices {
+		ids = appendNumber(ids, idField, id)
+	}
+	assignment := appendNumber(nil, replicaCountField, replicas)
+	assignment = appendNumber(assignment, partitionCountField, 1)
+	assignment = appendMessage(assignment, devicesField, ids)
+	return appendMessage(nil, buildField, appendMessage(build, assignmentField, assignment))
 }
 
 // libraries matches the Python packages that, beside the GPU model, decide the bits of a result.
@@ -81,12 +88,12 @@ var libraries = regexp.MustCompile(`^(?:jax|nvidia)_(?:\w+_)?(pjrt|cublas|nvcc|c
 
 // version extends the version that a plugin reports with the versions of the libraries beside it, and with a checksum of the user's
 // XLA_FLAGS. Workers compare the result, and compiled programs are cached under it.
-func (p *Plugin) version(own string) string {
-	own = strings.Join(strings.Fields(own), " ")
+func (p *Plugin) version(version string) string {
+	version = strings.Join(strings.Fields(version), " ")
 	var parts []string
 	packages, _ := os.ReadDir(p.root)
-	for _, one := range packages {
-		if m := libraries.FindStringSubmatch(one.Name()); m != nil && p.gpu() {
+	for _, entry := range packages {
+		if m := libraries.FindStringSubmatch(entry.Name()); m != nil && p.isGPU() {
 			parts = append(parts, m[1]+" "+m[2])
 		}
 	}
@@ -94,7 +101,7 @@ func (p *Plugin) version(own string) string {
 		parts = append(parts, fmt.Sprintf("XLA_FLAGS %08x", crc32.ChecksumIEEE([]byte(flags))))
 	}
 	if len(parts) > 0 {
-		own += " [" + strings.Join(parts, ", ") + "]"
+		version += " [" + strings.Join(parts, ", ") + "]"
 	}
-	return own
+	return version
 }

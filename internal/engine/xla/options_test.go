@@ -23,6 +23,6 @@ func TestVersion(t *testing.T) {
 	plain := available(t, engine.F32).(*device)
 	t.Setenv("XLA_FLAGS", "--xla_cpu_enable_fast_math=false")
 	other := available(t, engine.F32).(*device)
-	require.NotEqual(t, plain.cached("text"), other.cached("text"))
+	require.NotEqual(t, plain.cachePath("text"), other.cachePath("text"))
 	require.Contains(t, other.Description(), "XLA_FLAGS")
 }

@@ -64,8 +64,8 @@ func unpack[E element](p packing, x, values []E) {
 // one such copy is in use at a time.
 func uploadPacked(c *client, p packing, x []float32) (handle, error) {
 	if len(p) > 1 {
-		c.packs.Lock()
-		defer c.packs.Unlock()
+		c.packMu.Lock()
+		defer c.packMu.Unlock()
 	}
 	return uploadLong(c, packed(p, x))
 }
@@ -90,7 +90,7 @@ func (b *builder) pack(p packing, x tensor) tensor {
 	if len(parts) == 1 {
 		return parts[0]
 	}
-	return b.join(0, parts...)
+	return b.concat(0, parts...)
 }
 
 // unpack returns x with its trained parts replaced by the values of a packed vector.

@@ -20,26 +20,26 @@ type tape struct {
 	rows     int
 	hostMaps bool         // the pass took feature maps from the host, or returned them to it
 	stages   [2]stageTape // by model.Stage
-	out      [2][]float32
+	outputs  [2][]float32
 
-	fused      bool   // the embeddings stay on the device
-	embeddings handle // set if fused is; the caller frees them
+	staysFused bool   // the embeddings stay on the device
+	embeddings handle // set if staysFused is; the caller frees them
 }
 
 // stageTape is what a forward pass through a stage has left besides its output. stage is nil if the tape holds nothing of that stage.
 type stageTape struct {
 	*stage
 	// slot says which loaded copy of the stage's programs the tape uses; see copies.go.
-	slot    int
-	counted handle            // statistics of live batch norms
-	values  map[string]handle // values saved for the backward pass, by name
+	slot            int
+	batchStatistics handle            // statistics of live batch norms
+	savedValues     map[string]handle // values saved for the backward pass, by name
 }
 
 // Embeddings implements engine.Tape.
-func (t *tape) Embeddings() []float32 { return t.out[model.Head] }
+func (t *tape) Embeddings() []float32 { return t.outputs[model.Head] }
 
 // Maps implements engine.Tape.
-func (t *tape) Maps() []float32 { return t.out[model.Backbone] }
+func (t *tape) Maps() []float32 { return t.outputs[model.Backbone] }
 
 // Release implements engine.Tape.
 func (t *tape) Release() {
@@ -49,8 +49,8 @@ func (t *tape) Release() {
 
 // release frees what the tape holds of a stage, and gives its copy of the programs back for other tapes.
 func (t *tape) release(s model.Stage) {
-	t.free(t.stages[s].counted)
-	t.free(slices.Collect(maps.Values(t.stages[s].values))...)
+	t.free(t.stages[s].batchStatistics)
+	t.free(slices.Collect(maps.Values(t.stages[s].savedValues))...)
 	if p := t.stages[s]; p.stage != nil {
 		p.slots[p.slot] = false
 	}
@@ -62,14 +62,15 @@ func (r *replica) trains(opt engine.Forward) bool {
 	return opt.Mode != engine.Eval && r.blocks.Optimizer != nil
 }
 
-// together is the multiple to which the rows of a forward pass without a backward pass are padded. Plugins sum in another order for
+// evalRowMultiple is the multiple to which the rows of a forward pass without a backward pass are padded. Plugins sum in another order for
 // other numbers of rows, which rounding to bfloat16 makes visible. With the padding, an image gets the same embedding from the same
 // program, whichever images share its call.
-const together = gpumemory.EvaluatedRows
+const evalRowMultiple = gpumemory.EvaluatedRows
 
 // Forward implements engine.Replica.
 func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tape, error) {
-	t := &tape{replica: r, network: r.network, mode: opt.Mode, rows: n, hostMaps: x.Device == nil && opt.Stages == engine.HeadOnly || opt.Maps}
+	takesHostMaps := x.Device == nil && opt.Stages == engine.HeadOnly
+	t := &tape{replica: r, network: r.network, mode: opt.Mode, rows: n, hostMaps: takesHostMaps || opt.Maps}
 	if opt.Pooled {
 		pooling := mixpool.Of(r.network)
 		if pooling == nil {
@@ -77,20 +78,10 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 		}
 		t.network = pooling.Rest
 	}
-	row := t.network.StageInput(opt.Stages.List()[0])
 	var err error
 	if x.Device == nil {
-		if !r.trains(opt) {
-			t.rows = (n + together - 1) / together * together
-		}
-		if err = x.Check(n, row); err == nil {
-			x.Device, err = accelerator{r}.Upload(x, t.rows, row)
-		}
-		if err == nil {
-			defer x.Device.Release()
-		}
-	}
-	if err == nil {
+		err = t.forwardFromHost(x, opt)
+	} else {
 		err = t.forward(x.Device.(*rows), opt)
 	}
 	if err != nil {
@@ -98,16 +89,32 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 		return nil, errprefix.XLA.Errorf("forward, %d rows: %w", n, err)
 	}
 	// The rows that were added as padding are cut off.
-	for i, out := range t.out {
-		t.out[i] = out[:len(out)/t.rows*n]
+	for i, out := range t.outputs {
+		t.outputs[i] = out[:len(out)/t.rows*n]
 	}
 	return t, nil
 }
 
+// forwardFromHost uploads the rows, and calls forward. It pads t.rows if no backward pass can follow.
+func (t *tape) forwardFromHost(x engine.Input, opt engine.Forward) error {
+	row := t.network.StageInput(opt.Stages.List()[0])
+	if err := x.Check(t.rows, row); err != nil {
+		return err
+	}
+	if !t.trains(opt) {
+		t.rows = (t.rows + evalRowMultiple - 1) / evalRowMultiple * evalRowMultiple
+	}
+	uploaded, err := accelerator{t.replica}.Upload(x, t.rows, row)
+	if err != nil {
+		return err
+	}
+	defer uploaded.Release()
+	return t.forward(uploaded.(*rows), opt)
+}
+
 // forward starts the stages one after the other, each on the output of the stage before.
 func (t *tape) forward(x *rows, opt engine.Forward) error {
-	// take uploads the weights if the host has changed them.
-	if err := t.take(); err != nil {
+	if err := t.uploadWeights(); err != nil {
 		return err
 	}
 	// temporary is the buffer that this function must free. It is set to nil below whenever a buffer passes to another owner.
@@ -116,48 +123,38 @@ func (t *tape) forward(x *rows, opt engine.Forward) error {
 		return err
 	}
 	defer func() { t.free(temporary) }()
-	keep, err := t.keep(opt)
+	dropFactors, err := t.uploadDropFactors(opt)
 	if err != nil {
 		return err
 	}
-	defer t.free(keep...)
+	defer t.free(dropFactors...)
 	for _, s := range opt.Stages.List() {
-		p, err := t.stage(key{s, opt.In(s), t.rows, t.fusesAttention(), opt.Pooled})
-		if err == nil && t.trains(opt) && !opt.Still {
-			err = t.compileBothPasses(p)
-		}
-		if err != nil {
-			return err
-		}
-		// The results are the stage's output, the batch statistics if there are any, and the values that are saved for the backward pass.
-		t.stages[s] = stageTape{stage: p, slot: p.slots.take(), values: make(map[string]handle, len(p.left))}
-		results, err := t.run(p.forward.forShard(t.stages[s].slot), append([]handle{t.weights, t.buffers, values}, keep...)...)
+		values, err = t.forwardStage(s, values, dropFactors, opt)
 		if err != nil {
 			return err
 		}
 		t.free(temporary)
-		values, temporary = results[0], results[0]
+		temporary = values
 		if s == model.Backbone && opt.DeviceMaps != nil {
-			*opt.DeviceMaps, temporary = t.maps(values), nil
+			*opt.DeviceMaps, temporary = t.asRows(values), nil
 		}
-		if p.statistics.Len() > 0 {
-			t.stages[s].counted, results = results[1], results[1:]
-		}
-		keepAs(t.stages[s].values, p.left, results[1:])
-		if t.fused {
+		if t.staysFused {
 			t.embeddings, temporary = values, nil
 		} else if s == model.Head || opt.Maps {
-			t.out[s] = make([]float32, t.rows*t.network.StageOutput(s).Size())
-			if err := download(t.client, t.out[s], values); err != nil {
+			t.outputs[s] = make([]float32, t.rows*t.network.StageOutput(s).Size())
+			if err := download(t.client, t.outputs[s], values); err != nil {
 				return err
 			}
 		}
 	}
-	// Only a fused step goes through the backbone alone. It reads the statistics later, so that the device need not wait (late.go).
-	if opt.Mode == engine.Train && opt.Stages == engine.Both && !opt.Repeat {
-		err = t.count()
-	} else if opt.Mode == engine.Train && opt.Stages == engine.BackboneOnly && !opt.Repeat {
-		err = t.countLater(opt.Still)
+	// The batch statistics of a row count once in a step, so not in a repeated pass, or in a pass through the head alone.
+	if opt.Mode == engine.Train && !opt.Repeat {
+		switch opt.Stages {
+		case engine.Both:
+			err = t.addStatistics()
+		case engine.BackboneOnly: // a fused step reads them later, so that the device need not wait (late.go)
+			err = t.downloadStatisticsLater(opt.Still)
+		}
 	}
 	// No backward pass goes through a frozen backbone, so its saved values are freed at once.
 	if opt.Still {
@@ -166,20 +163,44 @@ func (t *tape) forward(x *rows, opt engine.Forward) error {
 	return err
 }
 
-// maps wraps a buffer of feature maps, or of the gradient with respect to them, as rows.
-func (t *tape) maps(values handle) *rows {
+// forwardStage launches the forward program of a stage, and returns its output. The tape keeps the other results: the batch statistics
+// if there are any, and the values that are saved for the backward pass.
+func (t *tape) forwardStage(s model.Stage, input handle, dropFactors []handle, opt engine.Forward) (output handle, err error) {
+	p, err := t.stage(stageKey{stage: s, mode: opt.In(s), rows: t.rows, fusedAttention: t.fusesAttention(), pooled: opt.Pooled})
+	if err == nil && t.trains(opt) && !opt.Still {
+		err = t.compileBothPasses(p)
+	}
+	if err != nil {
+		return nil, err
+	}
+	record := &t.stages[s]
+	*record = stageTape{stage: p, slot: p.slots.acquire(), savedValues: make(map[string]handle, len(p.savedNames))}
+	results, err := t.run(p.forward.forShard(record.slot), append([]handle{t.weights, t.buffers, input}, dropFactors...)...)
+	if err != nil {
+		return nil, err
+	}
+	output, saved := results[0], results[1:]
+	if p.statistics.Len() > 0 {
+		record.batchStatistics, saved = saved[0], saved[1:]
+	}
+	storeByName(record.savedValues, p.savedNames, saved)
+	return output, nil
+}
+
+// asRows wraps a buffer of feature maps, or of the gradient with respect to them, as rows.
+func (t *tape) asRows(values handle) *rows {
 	return &rows{on: t.client, n: t.rows, shape: t.network.Features, values: values}
 }
 
-// keepAs stores results in values, under their names.
-func keepAs(values map[string]handle, names []string, results []handle) {
+// storeByName stores results in values, under their names.
+func storeByName(values map[string]handle, names []string, results []handle) {
 	for i, name := range names {
 		values[name] = results[i]
 	}
 }
 
-// keep uploads the stochastic depth factors of the rows (engine.Forward.Keep), if the programs take any.
-func (t *tape) keep(opt engine.Forward) ([]handle, error) {
+// uploadDropFactors uploads the stochastic depth factors of the rows (engine.Forward.Keep), if the programs take any.
+func (t *tape) uploadDropFactors(opt engine.Forward) ([]handle, error) {
 	drops := len(t.network.Drops)
 	if drops == 0 || t.mode == engine.Eval {
 		return nil, nil
@@ -191,14 +212,14 @@ func (t *tape) keep(opt engine.Forward) ([]handle, error) {
 	return []handle{sent}, err
 }
 
-// count adds the statistics of live batch norms to the sums of the step.
-func (t *tape) count() error {
+// addStatistics adds the statistics of live batch norms to the sums of the step.
+func (t *tape) addStatistics() error {
 	sums := t.blocks.Statistics.Of(t.blocks.Sums)
 	clear(sums)
 	t.statisticsOnHost = true
 	for _, p := range t.stages {
-		if p.counted != nil {
-			if err := download(t.client, p.statistics.Of(sums), p.counted); err != nil {
+		if p.batchStatistics != nil {
+			if err := download(t.client, p.statistics.Of(sums), p.batchStatistics); err != nil {
 				return err
 			}
 		}
@@ -256,7 +277,7 @@ func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backwar
 	switch {
 	case opt.Stages != engine.HeadOnly:
 	case opt.DeviceMaps != nil:
-		*opt.DeviceMaps, temporary = t.maps(d), nil
+		*opt.DeviceMaps, temporary = t.asRows(d), nil
 	case t.hostMaps:
 		dMaps = make([]float32, t.rows*t.network.Features.Size())
 		err = download(t.client, dMaps, d)
@@ -270,30 +291,10 @@ func (t *tape) backwardStage(s model.Stage, dOut handle, opt engine.Backward) (d
 	p := t.stages[s]
 	atOnce := t.sumsAtOnce(p.stage, opt)
 	for i, leg := range p.legs {
-		// A leg takes the offset of its parameters as an argument, so that equal blocks can share one program.
-		first, err := t.resident(leg.part.Lo)
+		results, err := t.launchLeg(p, i, dOut)
 		if err != nil {
 			return d, err
 		}
-		arguments := []handle{t.weights, t.buffers, first}
-		if i == 0 {
-			arguments = append(arguments, dOut)
-		}
-		for _, name := range leg.takes {
-			arguments = append(arguments, p.values[name])
-		}
-		results, err := t.run(leg.forShard(p.slot), arguments...)
-		// takes are the saved values that the leg reads, ends are those that no later leg reads, and leaves are new ones for later legs.
-		ended := make([]handle, len(leg.ends))
-		for i, name := range leg.ends {
-			ended[i] = p.values[name]
-			delete(p.values, name)
-		}
-		t.free(ended...)
-		if err != nil {
-			return d, err
-		}
-		keepAs(p.values, leg.leaves, results[len(results)-len(leg.leaves):])
 		if s == model.Head {
 			d = results[len(results)-1]
 		}
@@ -301,7 +302,7 @@ func (t *tape) backwardStage(s model.Stage, dOut handle, opt engine.Backward) (d
 			continue
 		}
 		// The leg's gradients are added to the shard's. With atOnce, endLegs completes the shard for all legs together.
-		if err := t.sum(leg.part, results[0], opt.Whole && !atOnce); err != nil {
+		if err := t.addGradients(leg.part, results[0], opt.Whole && !atOnce); err != nil {
 			return d, err
 		}
 		if s == model.Backbone && opt.Ready != nil && !atOnce {
@@ -320,13 +321,43 @@ func (t *tape) backwardStage(s model.Stage, dOut handle, opt engine.Backward) (d
 	return d, err
 }
 
+// launchLeg launches leg i of a stage, and returns its results. Only the first leg takes dOut. The saved values that no later leg reads are
+// freed, and those that the leg exports are stored.
+func (t *tape) launchLeg(p stageTape, i int, dOut handle) ([]handle, error) {
+	leg := &p.legs[i]
+	// A leg takes the offset of its parameters as an argument, so that equal blocks can share one program.
+	offset, err := t.residentInt(leg.part.Lo)
+	if err != nil {
+		return nil, err
+	}
+	arguments := []handle{t.weights, t.buffers, offset}
+	if i == 0 {
+		arguments = append(arguments, dOut)
+	}
+	for _, name := range leg.imports {
+		arguments = append(arguments, p.savedValues[name])
+	}
+	results, err := t.run(leg.forShard(p.slot), arguments...)
+	unneeded := make([]handle, len(leg.lastUses))
+	for k, name := range leg.lastUses {
+		unneeded[k] = p.savedValues[name]
+		delete(p.savedValues, name)
+	}
+	t.free(unneeded...)
+	if err != nil {
+		return nil, err
+	}
+	storeByName(p.savedValues, leg.exports, results[len(results)-len(leg.exports):])
+	return results, nil
+}
+
 // savedPerGradient is the least ratio of saved activations to gradients at which the memory of the gradients does not matter.
 const savedPerGradient = 16
 
 // sumsAtOnce reports whether one program adds the gradients of all legs to the exact sums, which saves launches. It does so unless other
 // devices or workers wait for the first legs, or the gradients would take much memory until then. The bits are the same either way.
 func (t *tape) sumsAtOnce(s *stage, opt engine.Backward) bool {
-	// wanted says that the host asked for the gradients in the step before, and so will probably ask again.
-	awaited := opt.Ready != nil && (t.several() || t.wanted || t.link != nil)
-	return opt.Whole && t.own > 1 && len(s.legs) > 1 && !awaited && s.saved >= savedPerGradient*t.blocks.Backbone.Len()
+	// A host that asked for the gradients in the step before will probably ask again.
+	awaited := opt.Ready != nil && (t.hasSeveralDevices() || t.hostAskedBefore || t.link != nil)
+	return opt.Whole && t.ownShards > 1 && len(s.legs) > 1 && !awaited && s.savedElements >= savedPerGradient*t.blocks.Backbone.Len()
 }

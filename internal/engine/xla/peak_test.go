@@ -96,7 +96,7 @@ func TestTheEstimateKnowsWhatTheProgramsSave(t *testing.T) {
 		run := gpumemory.Run{Network: m, BF16: true, Batch: gpumemory.Batch{Rows: 8}}
 		var saved int64
 		for _, stage := range []model.Stage{model.Backbone, model.Head} {
-			s, err := newStage(m, engine.BF16, key{stage: stage, mode: engine.Frozen, rows: run.Rows}, m.NumParams())
+			s, err := newStage(m, engine.BF16, stageKey{stage: stage, mode: engine.Frozen, rows: run.Rows}, m.NumParams())
 			require.NoError(t, err)
 			for _, x := range newIdleProgram(s.forward.text.Value()).results[1:] {
 				saved += x.bytes()

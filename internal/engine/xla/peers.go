@@ -28,7 +28,7 @@ func (c *client) receive(from *client, buffer handle, floats int) (handle, error
 
 // receiveFromPeer starts a peer-to-peer copy.
 func (c *client) receiveFromPeer(buffer handle) (handle, error) {
-	if err := c.watch([]handle{buffer}); err != nil {
+	if err := c.watchBuffers([]handle{buffer}); err != nil {
 		return nil, err
 	}
 	args := struct {
@@ -37,11 +37,11 @@ func (c *client) receiveFromPeer(buffer handle) (handle, error) {
 		_                      room
 	}{buffer: buffer, device: c.device}
 	err := call(c.plugin, bufferToDevice, &args)
-	return args.copied, c.blame(err)
+	return args.copied, c.annotate(err)
 }
 
 // checkPeers allows peer-to-peer copies if a pattern arrives intact between any two devices. It tries none if they are turned off for NCCL.
-func (c *compiled) checkPeers(devices []*client) error {
+func (c *sharedState) checkPeers(devices []*client) error {
 	if nccl.P2PDisabled() {
 		return nil
 	}

@@ -15,8 +15,8 @@ import (
 // A program gets what differs as arguments, so that it stays the same from step to step. The draws follow the step's other numbers in
 // their vector, and take no upload of their own.
 
-// scalars is how many of the numbers of a step come before the draws: lambda, the weight of the mixed part, and the loss's factors.
-const scalars = 2 + termKinds
+// scalarCount is how many of the numbers of a step come before the draws: lambda, the weight of the mixed part, and the loss's factors.
+const scalarCount = cleanFactorsIndex + termKinds
 
 // appendDraws appends the lambdas of all rows, and then their pair types.
 func appendDraws(numbers []float32, draws []metrix.Draw) []float32 {
@@ -30,23 +30,23 @@ func appendDraws(numbers []float32, draws []metrix.Draw) []float32 {
 }
 
 // draws returns the lambdas and the pair types of n rows of the batch, from the row first on.
-func (s *share) draws(first tensor, n int) (lambdas, types tensor) {
-	all, rows := kept(s, "numbers", func(x *comparison) []float32 { return x.numbers }), len(s.of.Mix.Draws)
-	lambdas = s.part(all, engine.Part{Lo: scalars, Hi: scalars + rows})
-	types = s.part(all, engine.Part{Lo: scalars + rows, Hi: scalars + 2*rows})
-	return s.window(lambdas, first, n), s.window(types, first, n)
+func (s *shardLoss) draws(first tensor, n int) (lambdas, types tensor) {
+	all, rows := batchArgument(s, "numbers", func(x *comparison) []float32 { return x.numbers }), len(s.comparison.Mix.Draws)
+	lambdas = s.part(all, engine.Part{Lo: scalarCount, Hi: scalarCount + rows})
+	types = s.part(all, engine.Part{Lo: scalarCount + rows, Hi: scalarCount + 2*rows})
+	return s.dynamicSlice(lambdas, first, n), s.dynamicSlice(types, first, n)
 }
 
 // perAnchor gives the program a value for each of its anchors, which follows from a row of the anchor's class. A proxy without rows
 // in the batch mixes nothing, and gets the zero value.
-func perAnchor[E element](s *share, of func(x *comparison, row int) E) tensor {
-	return sent(s, func(s *share) []E {
-		values := make([]E, s.n)
+func perAnchor[E element](s *shardLoss, of func(x *comparison, row int) E) tensor {
+	return shardArgument(s, func(s *shardLoss) []E {
+		values := make([]E, s.anchorCount)
 		for i := range values {
-			if s.of.loss.Anchors == metrix.Example {
-				values[i] = of(s.of, s.lo+i)
-			} else if rows := s.of.members[int32(s.lo+i)]; len(rows) > 0 {
-				values[i] = of(s.of, int(rows[0]))
+			if s.comparison.loss.Anchors == metrix.Example {
+				values[i] = of(s.comparison, s.firstAnchor+i)
+			} else if rows := s.comparison.rowsOfClass[int32(s.firstAnchor+i)]; len(rows) > 0 {
+				values[i] = of(s.comparison, int(rows[0]))
 			}
 		}
 		return values
@@ -54,30 +54,30 @@ func perAnchor[E element](s *share, of func(x *comparison, row int) E) tensor {
 }
 
 // pairTypesDiffer reports whether each class has its own pair type.
-func (x *comparison) pairTypesDiffer() bool { return x.own() && x.Mix.Draws != nil }
+func (x *comparison) pairTypesDiffer() bool { return !x.hasProxies() && x.Mix.Draws != nil }
 
 // mixesItself reports whether an anchor is itself mixed with its negatives, and not its positives.
 func (x *comparison) mixesItself(anchor int) bool {
 	if x.pairTypesDiffer() {
 		return x.Mix.Draws[anchor].Pairs == metrix.AnchorNegative
 	}
-	return x.withAnchor()
+	return x.mixesAnchors()
 }
 
 // suitsPairType says which mixes begin with a row that the pair type of an anchor asks for, given the first row of each mix. The
 // result has the dimensions of like: anchors, and mixes.
-func (s *share) suitsPairType(first, like tensor) tensor {
-	if !s.of.pairTypesDiffer() {
+func (s *shardLoss) suitsPairType(first, like tensor) tensor {
+	if !s.comparison.pairTypesDiffer() {
 		relation := "NE"
-		if s.of.withAnchor() {
+		if s.comparison.mixesAnchors() {
 			relation = "EQ"
 		}
-		return s.compare(relation, s.spread(s.places, like, 0), s.spread(first, like, 1))
+		return s.compare(relation, s.broadcast(s.anchorIndices, like, 0), s.broadcast(first, like, 1))
 	}
-	_, types := s.draws(s.first, s.n)
-	wantsPositives := s.compare("NE", types, s.number(types, float64(metrix.AnchorNegative)))
-	itself := s.compare("EQ", s.spread(s.places, like, 0), s.spread(first, like, 1))
-	return s.do("xor", itself, s.spread(wantsPositives, like, 0))
+	_, types := s.draws(s.firstIndex, s.anchorCount)
+	wantsPositives := s.compare("NE", types, s.constant(types, float64(metrix.AnchorNegative)))
+	itself := s.compare("EQ", s.broadcast(s.anchorIndices, like, 0), s.broadcast(first, like, 1))
+	return s.do("xor", itself, s.broadcast(wantsPositives, like, 0))
 }
 
 // findBlocks sets x.blockOf if the blocks follow the order of the classes, and that is not the order of the rows.
@@ -92,23 +92,23 @@ func (x *comparison) findBlocks() {
 }
 
 // amongPartners limits the negatives that are mixed for each anchor to those of its block, and those of the memory.
-func (s *share) amongPartners(negative tensor) tensor {
-	x := s.of
+func (s *shardLoss) amongPartners(negative tensor) tensor {
+	x := s.comparison
 	if x.Mix.Blocks <= 1 || x.loss.Candidates == metrix.Proxy {
 		return negative
 	}
-	size, column := x.Batch.Size()/x.Mix.Blocks, s.numbering(negative, 1)
-	var own, ofColumn tensor
+	size, column := x.Batch.Size()/x.Mix.Blocks, s.iota(negative, 1)
+	var ofAnchor, ofColumn tensor
 	if x.blockOf == nil {
-		own = perAnchor(s, func(_ *comparison, row int) int32 { return int32(row / size) })
-		ofColumn = s.do("divide", column, s.fill(column, strconv.Itoa(size)))
+		ofAnchor = perAnchor(s, func(_ *comparison, row int) int32 { return int32(row / size) })
+		ofColumn = s.do("divide", column, s.literal(column, strconv.Itoa(size)))
 	} else {
-		own = perAnchor(s, func(x *comparison, row int) int32 { return x.blockOf[row] })
-		ofRow := kept(s, "blocks", func(x *comparison) []int32 { return x.blockOf })
+		ofAnchor = perAnchor(s, func(x *comparison, row int) int32 { return x.blockOf[row] })
+		ofRow := batchArgument(s, "blocks", func(x *comparison) []int32 { return x.blockOf })
 		memory := negative.dims[1] - x.Batch.Size()
-		ofColumn = s.spread(s.pad(ofRow, s.fill(tensor{kind: "i32"}, "0"), []int{0}, []int{memory}, []int{0}), negative, 1)
+		ofColumn = s.broadcast(s.pad(ofRow, s.literal(tensor{dtype: "i32"}, "0"), []int{0}, []int{memory}, []int{0}), negative, 1)
 	}
-	inBlock := s.compare("EQ", ofColumn, s.spread(own, negative, 0))
-	inMemory := s.compare("GE", column, s.fill(column, strconv.Itoa(x.Batch.Size())))
+	inBlock := s.compare("EQ", ofColumn, s.broadcast(ofAnchor, negative, 0))
+	inMemory := s.compare("GE", column, s.literal(column, strconv.Itoa(x.Batch.Size())))
 	return s.do("and", negative, s.do("or", inBlock, inMemory))
 }

@@ -76,9 +76,9 @@ type table struct {
 	functions    [unlockMemory + 1]uintptr // older plugins have fewer
 }
 
-// oldest is the oldest minor version of the interface that is accepted. The table has had all that is used here
+// oldestMinor is the oldest minor version of the interface that is accepted. The table has had all that is used here
 // for longer, but plugins of that time do not read today's StableHLO.
-const oldest = 54
+const oldestMinor = 54
 
 // envLogLevel names the variable with the least severity of what XLA logs.
 const envLogLevel = "TF_CPP_MIN_LOG_LEVEL"
@@ -99,8 +99,8 @@ func load(path string) (*plugin, error) {
 	var get func() *table
 	purego.RegisterFunc(&get, address)
 	t := get()
-	if t.major != 0 || t.minor < oldest {
-		return nil, errprefix.XLA.Errorf("%s has interface %d.%d of PJRT, but this program needs 0.%d or newer: update the package", path, t.major, t.minor, oldest)
+	if t.major != 0 || t.minor < oldestMinor {
+		return nil, errprefix.XLA.Errorf("%s has interface %d.%d of PJRT, but this program needs 0.%d or newer: update the package", path, t.major, t.minor, oldestMinor)
 	}
 	// An older plugin's table is shorter than the type table, so only the entries up to bufferReady are taken from it.
 	p := &plugin{path, t.minor, t.functions[:bufferReady+1], t.extensions}
@@ -133,8 +133,8 @@ func (q *question) text() string { return strings.Clone(unsafe.String((*byte)(q.
 // arguments is implemented by the structure of arguments of each function.
 type arguments interface{ setSize(uintptr) }
 
-// run calls a function. Its arguments, and what they point to, stay where they are until it returns.
-func run[A any, P interface {
+// callRaw calls a function. Its arguments, and what they point to, stay where they are until it returns.
+func callRaw[A any, P interface {
 	*A
 	arguments
 }](p *plugin, f entry, args P) uintptr {
@@ -148,7 +148,7 @@ func call[A any, P interface {
 	*A
 	arguments
 }](p *plugin, f entry, args P) error {
-	return p.errorOf(run(p, f, args))
+	return p.errorOf(callRaw(p, f, args))
 }
 
 // errorOf converts the result of a function to a Go error, and destroys the plugin's error object.
@@ -157,8 +157,8 @@ func (p *plugin) errorOf(result uintptr) error {
 		return nil
 	}
 	failure := question{object: *(*handle)(unsafe.Pointer(&result))}
-	run(p, errorMessage, &failure)
-	defer run(p, errorDestroy, &question{object: failure.object})
+	callRaw(p, errorMessage, &failure)
+	defer callRaw(p, errorDestroy, &question{object: failure.object})
 	return &Error{failure.text()}
 }
 

@@ -24,8 +24,8 @@ import (
 // a library is loaded.
 var nvidiaLibrary = regexp.MustCompile(`^(lib(?:cudart|nvrtc|nvrtc-builtins|nvJitLink|cublas|cublasLt|cusparse|cusolver|cufft|cupti|nccl|cudnn\w*)\.so\.\d+)[.\d]*$`)
 
-// pinned returns the paths of NVIDIA's libraries in the Python packages beside the plugin, by their names.
-func (p *Plugin) pinned() map[string]string {
+// bundledLibraries returns the paths of NVIDIA's libraries in the Python packages beside the plugin, by their names.
+func (p *Plugin) bundledLibraries() map[string]string {
 	paths := map[string]string{}
 	found, _ := filepath.Glob(filepath.Join(p.root, "nvidia", "*", "lib", "lib*.so.*"))
 	for _, path := range found {
@@ -39,21 +39,21 @@ func (p *Plugin) pinned() map[string]string {
 // Preload loads NVIDIA's libraries from the Python packages beside the plugin. It must be called before anything else in the process
 // asks for them, because the first library that is loaded under a name serves all later requests.
 func (p *Plugin) Preload() {
-	for _, path := range loadingOrder(p.pinned(), neededBy) {
+	for _, path := range loadingOrder(p.bundledLibraries(), neededBy) {
 		_, _ = purego.Dlopen(path, purego.RTLD_NOW|purego.RTLD_GLOBAL) // the plugin reports any library that it lacks
 	}
 }
 
 // loadingOrder takes the paths of libraries by name, and orders them so that each library follows the libraries that it needs.
 func loadingOrder(paths map[string]string, needs func(path string) []string) (order []string) {
-	left := maps.Clone(paths)
+	pending := maps.Clone(paths)
 	var add func(name string)
 	add = func(name string) {
-		path, due := left[name]
-		if !due {
+		path, isPending := pending[name]
+		if !isPending {
 			return
 		}
-		delete(left, name)
+		delete(pending, name)
 		for _, needed := range needs(path) {
 			add(needed)
 		}
@@ -78,10 +78,9 @@ func neededBy(path string) []string {
 
 // checkUnmixed returns an error if, despite Preload, another library takes the place of one of the libraries beside the plugin.
 func (p *Plugin) checkUnmixed() error {
-	pinned := p.pinned()
-	// First, a library beside the plugin that cannot be loaded is an error if the loader finds another of its name. Second, no other
-	// file of such a name may be mapped into the process.
-	for name, path := range pinned {
+	bundled := p.bundledLibraries()
+	// A library beside the plugin that cannot be loaded is an error if the loader finds another of its name.
+	for name, path := range bundled {
 		_, err := purego.Dlopen(path, purego.RTLD_NOW|purego.RTLD_GLOBAL)
 		if err == nil {
 			continue
@@ -90,11 +89,12 @@ func (p *Plugin) checkUnmixed() error {
 			return usererror.Mark(errprefix.XLA.Errorf("the system's %s would take the place of the one beside the plugin, which cannot be loaded; install the GPU packages again: %w", name, err))
 		}
 	}
+	// No other file of such a name may be mapped into the process.
 	mappings, _ := os.ReadFile("/proc/self/maps") // systems without this file have no such libraries
 	for line := range strings.Lines(string(mappings)) {
 		_, loaded, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " /")
 		match := nvidiaLibrary.FindStringSubmatch(filepath.Base(loaded))
-		if match != nil && pinned[match[1]] != "" && !sameFile("/"+loaded, pinned[match[1]]) {
+		if match != nil && bundled[match[1]] != "" && !sameFile("/"+loaded, bundled[match[1]]) {
 			return usererror.Mark(errprefix.XLA.Errorf("this process has loaded /%s, which would mix with the libraries beside the plugin; remove it from LD_PRELOAD", loaded))
 		}
 	}
@@ -104,7 +104,7 @@ func (p *Plugin) checkUnmixed() error {
 // checkCuBLAS refuses GPUs whose results the plugin's cuBLAS can corrupt. It must be called after Preload. A system may have the cuBLAS
 // of both CUDA 12 and 13, so the one for the plugin's version is tried first.
 func (p *Plugin) checkCuBLAS(ordinals []int) error {
-	if !p.gpu() {
+	if !p.isGPU() {
 		return nil
 	}
 	names := []string{"libcublas.so.12", "libcublas.so.13"}

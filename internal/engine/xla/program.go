@@ -27,16 +27,10 @@ type executable struct {
 // compile compiles a program once in the life of the client. Other programs may be compiled and run meanwhile. Compiled programs are
 // also kept in the user's cache, under a hash of all that they depend on.
 func (c *client) compile(p program) (handle, error) {
-	if c.card == "" { // only GPUs have CUDA graphs, and so need copies
+	if c.gpuName == "" { // only GPUs have CUDA graphs, and so need copies
 		p.copy = 0
 	}
-	c.mu.Lock()
-	x := c.programs[p]
-	if x == nil {
-		x = &executable{}
-		c.programs[p] = x
-	}
-	c.mu.Unlock()
+	x := c.executableOf(p)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.loaded != nil {
@@ -69,23 +63,42 @@ func (c *client) compile(p program) (handle, error) {
 			return loaded, nil
 		}
 	}
-	// No program has MaxInt32 kernels, so a shared program gets no CUDA graph at all.
+	loaded, err := c.loadOrCompile(p)
+	if err != nil {
+		return nil, err
+	}
+	x.loaded = loaded
+	return loaded, nil
+}
+
+// executableOf returns the entry of a program among the compiled ones, and adds an empty entry if there is none.
+func (c *client) executableOf(p program) *executable {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.programs[p] == nil {
+		c.programs[p] = &executable{}
+	}
+	return c.programs[p]
+}
+
+// loadOrCompile loads a program from the user's cache. If that fails, it compiles the program, and saves it there.
+func (c *client) loadOrCompile(p program) (handle, error) {
 	switch {
-	case p.shared:
+	case p.shared: // no program has so many kernels, so this one gets no CUDA graph at all
 		c = c.withLeastGraph(math.MaxInt32)
-	case p.stableAddresses && c.card != "":
+	case p.stableAddresses && c.gpuName != "":
 		c = c.withLeastGraph(2) // CUDA graphs leave out convolutions, and few kernels lie between two of these
 	}
 	text := p.text.Value()
-	path := c.cached(text)
-	loaded, err := c.load(path)
-	if err != nil {
-		if loaded, err = c.translate(text); err != nil {
-			return nil, err
-		}
-		_ = c.save(path, loaded) // without a cache the next process compiles again
+	path := c.cachePath(text)
+	if loaded, err := c.loadFile(path); err == nil {
+		return loaded, nil
 	}
-	x.loaded = loaded
+	loaded, err := c.compileText(text)
+	if err != nil {
+		return nil, err
+	}
+	_ = c.save(path, loaded) // without a cache the next process compiles again
 	return loaded, nil
 }
 
@@ -106,8 +119,8 @@ func newSource(text string) *source {
 	return s
 }
 
-// translate has the plugin compile the text of a program.
-func (c *client) translate(text string) (handle, error) {
+// compileText has the plugin compile the text of a program.
+func (c *client) compileText(text string) (handle, error) {
 	args := struct {
 		header
 		client        handle
@@ -121,9 +134,9 @@ func (c *client) translate(text string) (handle, error) {
 	return args.compiled, err
 }
 
-// cached returns the path of a compiled program in the cache. The hash identifies the plugin by its file. It identifies the host's
+// cachePath returns the path of a compiled program in the cache. The hash identifies the plugin by its file. It identifies the host's
 // processor, for which a plugin also compiles, by its instruction set.
-func (c *client) cached(text string) string {
+func (c *client) cachePath(text string) string {
 	h := sha256.New()
 	if file, err := os.Stat(c.path); err == nil {
 		fmt.Fprintln(h, c.path, file.Size(), file.ModTime().UnixNano())
@@ -131,12 +144,12 @@ func (c *client) cached(text string) string {
 	processor, _ := os.ReadFile("/proc/cpuinfo")
 	_, instructions, _ := bytes.Cut(processor, []byte("flags"))
 	instructions, _, _ = bytes.Cut(instructions, []byte("\n"))
-	fmt.Fprintf(h, "%q %q %q %q %q", c.version, c.kind, instructions, c.options, text)
+	fmt.Fprintf(h, "%q %q %q %q %q", c.version, c.deviceName, instructions, c.options, text)
 	return scratch.Cached(scratch.Programs, hex.EncodeToString(h.Sum(nil)))
 }
 
-// load loads a compiled program from a file.
-func (c *client) load(path string) (handle, error) {
+// loadFile loads a compiled program from a file.
+func (c *client) loadFile(path string) (handle, error) {
 	code, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
@@ -190,7 +203,7 @@ func (c *client) withCode(loaded handle, use func(code []byte) error) error {
 func (c *client) run(p program, arguments ...handle) ([]handle, error) {
 	// With one device, programs are compiled for it, and the launch names none.
 	var device handle
-	if c.several() {
+	if c.hasSeveralDevices() {
 		device = c.device
 	}
 	results, err := c.execute(p, device, arguments)
@@ -211,12 +224,12 @@ func (c *client) execute(p program, device handle, arguments ...[]handle) ([][]h
 	if len(arguments) == 1 {
 		l.device = c.device
 	}
-	if _, again := c.launched.Load(l); !again { // XLA builds cuDNN's plans in a program's first run on a device
-		defer c.launched.Store(l, true)
+	if _, again := c.earlierLaunches.Load(l); !again { // XLA builds cuDNN's plans in a program's first run on a device
+		defer c.earlierLaunches.Store(l, true)
 		restoreHandlers := c.handlers.keep()
 		defer restoreHandlers()
 	}
-	return c.guarded(l, func() ([][]handle, error) {
+	return c.launchGuarded(l, func() ([][]handle, error) {
 		if len(arguments) > 1 {
 			return c.launchCollective(loaded, p.results, arguments)
 		}
@@ -226,21 +239,21 @@ func (c *client) execute(p program, device handle, arguments ...[]handle) ([][]h
 			// A launch that has taken long may have failed for lack of memory, which only its result shows.
 			err = c.failedSlowly(began, results[0][0])
 		}
-		return results, c.blame(err)
+		return results, c.annotate(err)
 	})
 }
 
 // launchCollective is launch on all devices, unless one of them has failed.
 func (c *client) launchCollective(loaded handle, n int, arguments [][]handle) ([][]handle, error) {
 	// On GPUs a failure shows only in the results, so watch tracks the arguments and the results for Failure (failure.go).
-	if err := c.watch(arguments...); err != nil {
+	if err := c.watchBuffers(arguments...); err != nil {
 		return nil, err
 	}
 	results, err := c.launch(loaded, n, nil, arguments)
 	if err != nil {
 		return nil, cmp.Or(c.Failure(), advise(err, c.memoryFigure, c.budget.Held))
 	}
-	return results, c.watch(results...)
+	return results, c.watchBuffers(results...)
 }
 
 // launch calls the plugin to start a compiled program with n results, without the checks of execute.
@@ -276,8 +289,8 @@ func (c *client) launch(loaded handle, n int, device handle, arguments [][]handl
 	return results, call(c.plugin, programExecute, &args)
 }
 
-// one starts a program with a single result.
-func (c *client) one(p program, arguments ...handle) (handle, error) {
+// runSingle starts a program with a single result.
+func (c *client) runSingle(p program, arguments ...handle) (handle, error) {
 	results, err := c.run(p, arguments...)
 	if err != nil {
 		return nil, err

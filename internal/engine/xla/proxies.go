@@ -11,46 +11,46 @@ import (
 
 // adoptProxies makes the gradient of the proxies, which the loss has summed on the device, one of the sums of the step. It then goes to
 // the host as the network's gradients do: only if other workers need it, and during the backward pass.
-func (g *gradients) adoptProxies(x *sum) error {
+func (g *gradients) adoptProxies(x *exactSum) error {
 	if len(trainedIn(g.training, g.blocks.Proxies)) == 0 {
 		return nil
 	}
 	// If the step has a sum of the proxies already, it comes from a comparison of other shards.
 	if earlier := g.sumOf(g.blocks.Proxies); earlier != nil {
-		return g.merge(earlier, x)
+		return g.mergeSums(earlier, x)
 	}
-	// The proxies' sum comes first, where onDevice looks for it. x is emptied, since its buffers now belong to the step.
+	// The proxies' sum comes first, where deviceGradientsEnd looks for it. x is emptied, since its buffers now belong to the step.
 	x.part = g.blocks.Proxies
 	g.sums = slices.Insert(g.sums, 0, *x)
-	*x = sum{}
+	*x = exactSum{}
 	return nil
 }
 
-// merge adds x, the sum of further shards, to dst. Either both are whole, or both are this device's share of a sum over all devices.
-func (g *gradients) merge(dst, x *sum) error {
+// mergeSums adds x, the sum of further shards, to dst. Either both are whole, or both are this device's share of a sum over all devices.
+func (g *gradients) mergeSums(dst, x *exactSum) error {
 	share, rest := dst.size(), 0
-	if dst.total {
-		share, rest = share/g.devices, share%g.devices
+	if dst.isShare {
+		share, rest = share/g.deviceCount, share%g.deviceCount
 	}
-	p := g.once(purpose{name: "merge", sizes: [4]int{share, rest}}, func() program { return merged(share, rest) })
-	arguments := []handle{dst.whole, x.whole, dst.largest, x.largest}
+	p := g.programFor(programKey{name: "merge", sizes: [4]int{share, rest}}, func() program { return mergeProgram(share, rest) })
+	arguments := []handle{dst.integers, x.integers, dst.largestBits, x.largestBits}
 	if rest > 0 {
-		arguments = append(arguments, dst.rest, x.rest)
+		arguments = append(arguments, dst.remainder, x.remainder)
 	}
 	results, err := g.run(p, arguments...)
 	if err != nil {
 		return err
 	}
-	g.free(dst.whole, dst.largest, dst.rest)
-	dst.whole, dst.largest = results[0], results[1]
+	g.free(dst.integers, dst.largestBits, dst.remainder)
+	dst.integers, dst.largestBits = results[0], results[1]
 	if rest > 0 {
-		dst.rest = results[2]
+		dst.remainder = results[2]
 	}
 	return nil
 }
 
-// merged returns the program of merge.
-func merged(share, rest int) program {
+// mergeProgram returns the program of merge.
+func mergeProgram(share, rest int) program {
 	b := &builder{function: &function{}}
 	earlier := b.input("i64", share)
 	b.donate(earlier, 0)
@@ -61,19 +61,19 @@ func merged(share, rest int) program {
 	return b.program(results...)
 }
 
-// onDevice returns the end offset of the gradients that the device has summed in this step. They may include the proxies' gradients.
-func (g *gradients) onDevice() int {
+// deviceGradientsEnd returns the end offset of the gradients that the device has summed in this step. They may include the proxies' gradients.
+func (g *gradients) deviceGradientsEnd() int {
 	if len(g.sums) > 0 && g.sums[0].part == g.blocks.Proxies {
 		return g.blocks.Proxies.Hi
 	}
 	return g.blocks.Proxies.Lo
 }
 
-// proxyBlock is a vector on the device whose last part belongs to the proxies. home is the host's copy of that part.
+// proxyBlock is a vector on the device whose last part belongs to the proxies. onHost is the host's copy of that part.
 type proxyBlock struct {
 	device *handle
 	size   int
-	home   []float32
+	onHost []float32
 }
 
 // proxyBlocks returns the proxyBlock of the weights, and that of each moment if the proxies are trained.
@@ -84,7 +84,7 @@ func (r *replica) proxyBlocks() []proxyBlock {
 		return blocks
 	}
 	for i := range r.moments {
-		blocks = append(blocks, proxyBlock{&r.moments[i], r.trained.size(), b.Proxies.Of(host.Moments(b)[i*len(b.Weights):])})
+		blocks = append(blocks, proxyBlock{&r.moments[i], r.trainedParts.size(), b.Proxies.Of(host.Moments(b)[i*len(b.Weights):])})
 	}
 	return blocks
 }
@@ -93,40 +93,40 @@ func (r *replica) proxyBlocks() []proxyBlock {
 func (r *replica) FetchProxies() (err error) {
 	// The host's values are as new if the device has made no update, if they were fetched since the last one, or if the caller has
 	// written to Blocks since the upload.
-	if !r.ahead || r.proxiesFetched || r.version != r.blocks.Version {
+	if !r.deviceIsNewer || r.proxiesFetched || r.uploadedVersion != r.blocks.Version {
 		return nil
 	}
 	for _, block := range r.proxyBlocks() {
-		err = errors.Join(err, r.bringProxies(block))
+		err = errors.Join(err, r.downloadProxies(block))
 	}
 	r.proxiesFetched = err == nil
 	return err
 }
 
-// bringProxies copies the proxies' part of a vector to the host.
-func (r *replica) bringProxies(x proxyBlock) error {
+// downloadProxies copies the proxies' part of a vector to the host.
+func (r *replica) downloadProxies(x proxyBlock) error {
 	p := &builder{function: &function{}}
-	part, err := r.one(p.program(p.part(p.input("f32", x.size), engine.Part{Lo: x.size - len(x.home), Hi: x.size})), *x.device)
+	part, err := r.runSingle(p.program(p.part(p.input("f32", x.size), engine.Part{Lo: x.size - len(x.onHost), Hi: x.size})), *x.device)
 	if err != nil {
 		return err
 	}
 	defer r.free(part)
-	return download(r.client, x.home, part)
+	return download(r.client, x.onHost, part)
 }
 
 // SendProxies implements engine.ProxyHolder. It overwrites the proxies and their moments on the device with the host's.
 func (r *replica) SendProxies() error {
-	if r.weights == nil || r.version != r.blocks.Version {
-		return nil // take will upload all weights
+	if r.weights == nil || r.uploadedVersion != r.blocks.Version {
+		return nil // uploadWeights will upload all weights
 	}
 	for _, x := range r.proxyBlocks() {
 		v := newInvocation(r.client)
 		all := v.argument("f32", x.size, *x.device)
 		v.donate(all, 0)
-		results, err := v.run(v.overwrite(all, x.size-len(x.home), send(v, x.home)))
+		results, err := v.run(v.overwrite(all, x.size-len(x.onHost), uploadArgument(v, x.onHost)))
 		if err != nil {
 			// The vector was donated to the failed program, so the device's state is lost.
-			return r.lose(err)
+			return r.markLost(err)
 		}
 		r.free(*x.device)
 		*x.device = results[0]

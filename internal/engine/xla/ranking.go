@@ -10,7 +10,7 @@ type gallery struct {
 }
 
 // IsGPU implements gpurank.Device.
-func (a accelerator) IsGPU() bool { return a.card != "" }
+func (a accelerator) IsGPU() bool { return a.gpuName != "" }
 
 // Hold implements gpurank.Device. It uploads the gallery, or returns gpurank.ErrNoRoom.
 func (a accelerator) Hold(shape gpurank.Shape, rows gpurank.Rows) (_ gpurank.Gallery, err error) {
@@ -68,13 +68,13 @@ func search[E element](g *gallery, dst []E, result int, b gpurank.Block) (err er
 	defer nameStage(&err, "ranking")
 	v := newInvocation(g.on)
 	v.arguments = []handle{g.values, g.labels, g.ids, g.groups}
-	send(v, b.X)
-	send(v, b.Labels)
-	send(v, b.IDs)
-	send(v, b.Groups)
-	send(v, b.Lower)
-	send(v, b.Upper)
-	results, err := v.start(g.on.once(purpose{name: "search", more: g.shape}, func() program { return searchProgram(g.shape) }))
+	uploadArgument(v, b.X)
+	uploadArgument(v, b.Labels)
+	uploadArgument(v, b.IDs)
+	uploadArgument(v, b.Groups)
+	uploadArgument(v, b.Lower)
+	uploadArgument(v, b.Upper)
+	results, err := v.start(g.on.programFor(programKey{name: "search", more: g.shape}, func() program { return searchProgram(g.shape) }))
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func search[E element](g *gallery, dst []E, result int, b gpurank.Block) (err er
 // Each query has s.Matches windows, which are ranges of similarities. For each window, the program returns the four fields of a
 // gpurank.Tally, as four vectors one after the other. Its second result is the similarities of the first gpurank.Shown queries.
 func searchProgram(s gpurank.Shape) program {
-	b := &builder{function: &function{}, precision: "HIGHEST"} // not TF32, which the bound on the rounding does not cover
+	b := &builder{function: &function{}, precision: highestPrecision} // not TF32, which the bound on the rounding does not cover
 	n := s.Queries()
 	rows := func(n int) (values, labels, ids, groups tensor) {
 		return b.reshape(b.input("f32", n*s.Dim), n, s.Dim), b.input("i32", n), b.input("i64", n), b.input("i64", n)
@@ -94,28 +94,28 @@ func searchProgram(s gpurank.Shape) program {
 	values, labels, ids, groups := rows(s.Gallery)
 	queries, ownLabels, ownIDs, ownGroups := rows(n)
 	cube := tensor{dims: []int{n, s.Matches, s.Gallery}}
-	ends := func() tensor { return b.spread(b.reshape(b.input("f32", n*s.Matches), n, s.Matches), cube, 0, 1) }
+	ends := func() tensor { return b.broadcast(b.reshape(b.input("f32", n*s.Matches), n, s.Matches), cube, 0, 1) }
 	lower := ends()
 	upper := ends()
 
-	similarities := b.product(queries, values, 1, 1)
+	similarities := b.matmul(queries, values, 1, 1)
 	same := func(own, others tensor) tensor {
-		return b.compare("EQ", b.spread(own, similarities, 0), b.spread(others, similarities, 1))
+		return b.compare("EQ", b.broadcast(own, similarities, 0), b.broadcast(others, similarities, 1))
 	}
 	// Rows with the query's label, ID or group get the similarity -Inf, and so are not counted.
 	related := b.do("or", same(ownIDs, ids), same(ownGroups, groups))
-	similarities = b.do("select", b.do("or", same(ownLabels, labels), related), b.lowest(similarities), similarities)
+	similarities = b.do("select", b.do("or", same(ownLabels, labels), related), b.minusInfinity(similarities), similarities)
 
-	each := b.spread(similarities, cube, 0, 2)
+	each := b.broadcast(similarities, cube, 0, 2)
 	above := b.compare("GT", each, upper)
 	near := b.do("and", b.compare("GE", each, lower), b.compare("LE", each, upper))
-	row := b.numbering(cube, 2)
-	one := b.integer(row, 1)
+	row := b.iota(cube, 2)
+	one := b.intConstant(row, 1)
 	fold := func(operation string, where, x tensor, neutral int) tensor {
-		chosen := b.do("select", where, x, b.integer(x, neutral))
-		return b.reshape(b.reduce(operation, chosen, b.integer(tensor{kind: "i32"}, neutral), 2), n*s.Matches)
+		chosen := b.do("select", where, x, b.intConstant(x, neutral))
+		return b.reshape(b.reduce(operation, chosen, b.intConstant(tensor{dtype: "i32"}, neutral), 2), n*s.Matches)
 	}
-	tallies := b.join(0, fold("add", above, one, 0), fold("add", near, one, 0), fold("minimum", near, row, s.Gallery), fold("maximum", near, row, 0))
+	tallies := b.concat(0, fold("add", above, one, 0), fold("add", near, one, 0), fold("minimum", near, row, s.Gallery), fold("maximum", near, row, 0))
 	p := b.program(tallies, b.reshape(b.leading(gpurank.Shown, similarities, 0), gpurank.Shown*s.Gallery))
 	// A shared program is compiled without CUDA graphs, which would need the same addresses at each launch.
 	p.shared = true

@@ -107,17 +107,17 @@ func BenchmarkEvaluation(b *testing.B) {
 	x := openRun(b, e, recipeForGPUs(b, true, "sop/multi_similarity_metrix_feature batch.shards=1"))
 	embed := func(images engine.Input) func() {
 		return func() {
-			tape, err := x.trainer.Replica().Forward(images, together, engine.Forward{Mode: engine.Eval})
+			tape, err := x.trainer.Replica().Forward(images, evalRowMultiple, engine.Forward{Mode: engine.Eval})
 			require.NoError(b, err)
 			tape.Release()
 		}
 	}
-	pixels := slices.Repeat([]byte{1}, together*x.pixels)
+	pixels := slices.Repeat([]byte{1}, evalRowMultiple*x.pixels)
 	unlock := rankingOn(e).LockPixels(pixels)
 	defer unlock()
 	ms := medianMilliseconds(b, 40,
-		embed(engine.Input{Floats: slices.Repeat([]float32{1}, together*x.pixels)}),
-		embed(engine.Input{Pixels: pixels, Mirrored: make([]bool, together), Deviation: [3]float32{1, 1, 1}}))
+		embed(engine.Input{Floats: slices.Repeat([]float32{1}, evalRowMultiple*x.pixels)}),
+		embed(engine.Input{Pixels: pixels, Mirrored: make([]bool, evalRowMultiple), Deviation: [3]float32{1, 1, 1}}))
 
 	rows, block := zeroRows(searchOfSOP.Gallery, searchOfSOP.Dim), zeroBlock(searchOfSOP)
 	tallies, similarities := make([]gpurank.Tally, len(block.Lower)), make([]float32, gpurank.Shown*searchOfSOP.Gallery)

@@ -24,26 +24,26 @@ type replica struct {
 	threads   int
 	loss      *loss // nil if the host evaluates the loss
 	// These three maps keep the programs that have been written: for the stages, for the loss, and for the update.
-	stages  map[key]*stage
-	scripts map[outline]*script
-	updates map[updateOutline]*updateScript
-	batches []locked // the images of recent batches; see LockImages
+	stages        map[stageKey]*stage
+	scripts       map[outline]*script
+	updates       map[updateOutline]*updateScript
+	recentBatches []lockedVector // the images of recent batches; see LockImages
 
 	leader *engine.Blocks // if not nil, the moments are uploaded from these blocks and not from the replica's own
 
-	weights, buffers handle   // uploaded at the Blocks.Version in version
-	trained          packing  // packing of moments, averages and groups; empty if the host updates the weights
+	weights, buffers handle   // the weights and the running statistics, as of uploadedVersion
+	trainedParts     packing  // packing of moments, averages and groups; empty if the host updates the weights
 	moments          []handle // the optimizer's moments
 	averages         handle   // the EMA of the weights; see engine.Blocks
 	// groups finds each weight's group of the optimizer (groups.go), and xbm is the device's copy of the cross-batch memory.
-	groups         groupIndex
-	xbm            storedMemory
-	version        uint64
-	ahead          bool  // the device has newer weights than Blocks
-	proxiesFetched bool  // despite ahead, Blocks has the present proxies and their moments
-	lost           error // a failed update has destroyed the state on the device; only a new Blocks.Version replaces it
-	closed         bool
-	usedHost       bool // the host has computed the loss of some step
+	groups          groupIndex
+	xbm             storedMemory
+	uploadedVersion uint64
+	deviceIsNewer   bool  // the device has newer weights than Blocks
+	proxiesFetched  bool  // despite deviceIsNewer, Blocks has the present proxies and their moments
+	lostErr         error // a failed update has destroyed the state on the device; only a new Blocks.Version replaces it
+	closed          bool
+	lossRanOnHost   bool // the host has computed the loss of some step
 }
 
 // Extensions implements engine.Extended.
@@ -57,13 +57,13 @@ func (d *device) Open(c engine.Config) (engine.Replica, error) {
 		return nil, err
 	}
 	for _, s := range []model.Stage{model.Backbone, model.Head} { // refuses unknown layers
-		if _, err := newStage(c.Network, d.precision, key{stage: s, mode: engine.Eval, rows: 1}, len(c.Blocks.Weights)); err != nil {
+		if _, err := newStage(c.Network, d.precision, stageKey{stage: s, mode: engine.Eval, rows: 1}, len(c.Blocks.Weights)); err != nil {
 			return nil, errprefix.XLA.Errorf("opening %s: %w", c.Network.Name, err)
 		}
 	}
 	r := &replica{
-		gradients: &gradients{client: d.client, blocks: c.Blocks, training: c.Training, locked: map[string]locked{}, imageSlots: map[imageSlot][]handle{}},
-		precision: d.precision, network: c.Network, threads: c.Threads, loss: newLoss(c.Training), stages: map[key]*stage{},
+		gradients: &gradients{client: d.client, blocks: c.Blocks, training: c.Training, lockedVectors: map[string]lockedVector{}, imageSlots: map[imageSlot][]handle{}},
+		precision: d.precision, network: c.Network, threads: c.Threads, loss: newLoss(c.Training), stages: map[stageKey]*stage{},
 		scripts: map[outline]*script{}, updates: map[updateOutline]*updateScript{},
 	}
 	if c.Training == nil {
@@ -74,7 +74,7 @@ func (d *device) Open(c engine.Config) (engine.Replica, error) {
 		return nil, err
 	}
 	if host.Moves(c.Training) {
-		r.trained = trainedIn(c.Training, engine.Part{Hi: len(c.Blocks.Weights)})
+		r.trainedParts = trainedIn(c.Training, engine.Part{Hi: len(c.Blocks.Weights)})
 	}
 	return r, nil
 }
@@ -82,26 +82,26 @@ func (d *device) Open(c engine.Config) (engine.Replica, error) {
 // Follow implements multidevice.Follower.
 func (r *replica) Follow(leader *engine.Blocks) {
 	r.leader = leader
-	r.follows = true
+	r.isFollower = true
 }
 
-// take uploads what the caller has written to Blocks, unless the device already has that version.
-func (r *replica) take() (err error) {
+// uploadWeights uploads what the caller has written to Blocks, unless the device already has that version.
+func (r *replica) uploadWeights() (err error) {
 	b := r.blocks
 	if r.closed {
 		return errors.New("the replica is closed")
 	}
-	if r.weights != nil && r.version == b.Version {
-		return r.lost
+	if r.weights != nil && r.uploadedVersion == b.Version {
+		return r.lostErr
 	}
-	r.drop()
+	r.freeWeights()
 	state := cmp.Or(r.leader, b)
 	if r.training != nil { // the weights go back and forth throughout a run
 		keepLocked(r.gradients, "weights", b.Weights)
 	}
 	// If the trained weights are contiguous, moments and averages are copied in place, and so are page-locked too. Otherwise packed
 	// copies are transferred instead.
-	if len(r.trained) == 1 {
+	if len(r.trainedParts) == 1 {
 		keepLocked(r.gradients, "moments", host.Moments(state))
 		keepLocked(r.gradients, "averages", b.Averages)
 	}
@@ -112,21 +112,21 @@ func (r *replica) take() (err error) {
 		return sent
 	}
 	r.buffers, err = upload(r.client, b.Buffers)
-	if len(r.trained) > 0 {
+	if len(r.trainedParts) > 0 {
 		for moment := range slices.Chunk(host.Moments(state), len(b.Weights)) {
-			r.moments = append(r.moments, send(r.trained, moment))
+			r.moments = append(r.moments, send(r.trainedParts, moment))
 		}
 		if len(b.Averages) > 0 {
-			r.averages = send(r.trained, b.Averages)
+			r.averages = send(r.trainedParts, b.Averages)
 		}
 	}
 	r.weights = send(packing{{Hi: len(b.Weights)}}, b.Weights)
-	r.version, r.ahead, r.lost = b.Version, false, nil
+	r.uploadedVersion, r.deviceIsNewer, r.lostErr = b.Version, false, nil
 	return err
 }
 
-// drop frees what take has uploaded, and the cross-batch memory.
-func (r *replica) drop() {
+// freeWeights frees what uploadWeights has uploaded, and the cross-batch memory.
+func (r *replica) freeWeights() {
 	r.free(append(r.moments, r.weights, r.buffers, r.averages, r.xbm.at)...)
 	r.xbm = storedMemory{}
 	r.weights, r.buffers, r.averages, r.moments = nil, nil, nil, nil
@@ -139,20 +139,20 @@ func (r *replica) Fetch() (err error) {
 	// Weights are not handed out after a failed update, or if checkEarlier finds that a step's gradients were out of range. There is
 	// nothing to download if the device has made no update, or if the caller has written to Blocks since the upload.
 	r.endStep()
-	if r.lost != nil && r.version == b.Version {
-		return r.lost
+	if r.lostErr != nil && r.uploadedVersion == b.Version {
+		return r.lostErr
 	}
-	if err := r.checkEarlier(); err != nil || !r.ahead || r.version != b.Version {
+	if err := r.checkEarlier(); err != nil || !r.deviceIsNewer || r.uploadedVersion != b.Version {
 		return err
 	}
 	err = download(r.client, b.Weights, r.weights)
 	for i, state := range r.moments {
-		err = errors.Join(err, downloadPacked(r.client, r.trained, host.Moments(b)[i*len(b.Weights):][:len(b.Weights)], state))
+		err = errors.Join(err, downloadPacked(r.client, r.trainedParts, host.Moments(b)[i*len(b.Weights):][:len(b.Weights)], state))
 	}
 	if r.averages != nil {
-		err = errors.Join(err, downloadPacked(r.client, r.trained, b.Averages, r.averages))
+		err = errors.Join(err, downloadPacked(r.client, r.trainedParts, b.Averages, r.averages))
 	}
-	r.ahead = err != nil
+	r.deviceIsNewer = err != nil
 	return err
 }
 
@@ -161,16 +161,16 @@ func (r *replica) Close() error {
 	if peak := r.memoryFigure(peakBytes); peak > 0 && r.training != nil {
 		slog.Info("GPU memory", "peak_bytes", peak, event.PeakGPUMemory.QuietAttr(fmt.Sprint(peak)))
 	}
-	r.drop()
-	r.forget()
+	r.freeWeights()
+	r.freeStep()
 	_ = r.checkEarlier() // this waits for the pending downloads
-	for _, x := range r.locked {
+	for _, x := range r.lockedVectors {
 		x.unlock()
 	}
 	r.keepBatches(0)
 	r.freeImageSlots()
-	r.free(r.groups.table, r.largest, r.rates)
-	r.late = late{}
+	r.free(r.groups.table, r.latestLargest, r.hyperparameters)
+	r.lateDownloads = lateDownloads{}
 	r.groups, r.closed = groupIndex{}, true
 	return nil
 }

@@ -37,8 +37,8 @@ func (x *rows) floats() (values, temporary handle, err error) {
 	case x.mirrored == nil:
 		return x.values, nil, nil
 	}
-	key := purpose{"images", [4]int{x.n, x.shape.H, x.shape.W}, [2][3]float32{x.source.Mean, x.source.Deviation}}
-	values, err = x.on.one(x.on.once(key, func() program { return images(x.n, x.shape.H, x.shape.W, x.source.Levels()) }), x.values, x.mirrored)
+	key := programKey{"images", [4]int{x.n, x.shape.H, x.shape.W}, [2][3]float32{x.source.Mean, x.source.Deviation}}
+	values, err = x.on.runSingle(x.on.programFor(key, func() program { return imagesProgram(x.n, x.shape.H, x.shape.W, x.source.Levels()) }), x.values, x.mirrored)
 	return values, values, err
 }
 
@@ -50,15 +50,18 @@ func (r *replica) Accelerators() []engine.Accelerator { return []engine.Accelera
 
 // Upload implements engine.Accelerator. It starts to copy n rows of the given shape to the device. If x has fewer, it is padded.
 func (a accelerator) Upload(x engine.Input, n int, row model.Shape) (_ engine.DeviceRows, err error) {
-	x = fill(x, n-max(len(x.Floats), len(x.Pixels))/row.Size(), row.Size())
+	x = padRows(x, n-max(len(x.Floats), len(x.Pixels))/row.Size(), row.Size())
 	if err := x.Check(n, row); err != nil {
 		return nil, err
 	}
 	sent := &rows{on: a.client, n: n, shape: row, source: x}
 	if x.Floats != nil {
-		sent.values, sent.done, err = lend(a.client, x.Floats)
-	} else if sent.mirrored, err = upload(a.client, marks(x.Mirrored)); err == nil {
-		sent.values, sent.done, err = lend(a.client, x.Pixels)
+		sent.values, sent.done, err = startUpload(a.client, x.Floats)
+	} else {
+		sent.mirrored, err = upload(a.client, flagBytes(x.Mirrored))
+		if err == nil {
+			sent.values, sent.done, err = startUpload(a.client, x.Pixels)
+		}
 	}
 	if err != nil {
 		sent.Release()
@@ -83,20 +86,22 @@ func (a accelerator) Gather(from []engine.DeviceRows, at []int32) (engine.Device
 	first := from[0].(*rows)
 	v := newInvocation(first.on)
 	var parts []tensor
-	n, sizes := 0, ""
+	n, sizes := 0, "" // sizes lists the rows of each part, for the program's key
 	for _, x := range from {
-		parts, n, sizes = append(parts, v.rows(x)), n+x.(*rows).n, sizes+strconv.Itoa(x.(*rows).n)+" "
+		parts = append(parts, v.rowsArgument(x))
+		n += x.(*rows).n
+		sizes += strconv.Itoa(x.(*rows).n) + " "
 	}
-	var numbers tensor
+	var indices tensor
 	if at != nil {
-		numbers, n = send(v, at), len(at)
+		indices, n = uploadArgument(v, at), len(at)
 	}
-	x, err := v.giveRows(purpose{"gather", [4]int{len(at), first.shape.Size()}, sizes}, n, first.shape, func() tensor {
-		all := v.matrix(v.join(0, parts...), first.shape)
+	x, err := v.startRowsProgram(programKey{"gather", [4]int{len(at), first.shape.Size()}, sizes}, n, first.shape, func() tensor {
+		all := v.matrix(v.concat(0, parts...), first.shape)
 		if at == nil {
 			return all
 		}
-		return v.lookup(all, numbers)
+		return v.indexSelect(all, indices)
 	})
 	if err != nil || x.on == a.client {
 		return orNil(x, err)
@@ -137,35 +142,37 @@ func (a accelerator) Combine(c engine.Combination) (engine.DeviceRows, error) {
 // addTerms adds the terms [lo, hi) of each row to the base. A row may have fewer terms.
 func (a accelerator) addTerms(c engine.Combination, lo, hi int) (*rows, error) {
 	n, v := len(c.Terms), newInvocation(a.client)
-	numbers, weights := make([]int32, (hi-lo)*n), make([]float32, (hi-lo)*n)
+	// Both tables are [terms][rows].
+	indices, weights := make([]int32, (hi-lo)*n), make([]float32, (hi-lo)*n)
 	for i, terms := range c.Terms {
 		for j := lo; j < hi; j++ {
-			term := engine.Term{Row: -1} // no term; a lookup clamps the index to row 0
+			term := engine.Term{Row: -1} // no term; indexSelect clamps the index to row 0
 			if j < len(terms) {
 				term = terms[j]
 			}
-			numbers[(j-lo)*n+i], weights[(j-lo)*n+i] = term.Row, term.Weight
+			indices[(j-lo)*n+i], weights[(j-lo)*n+i] = term.Row, term.Weight
 		}
 	}
-	shape, from, allNumbers, allWeights := c.From.(*rows).shape, v.rows(c.From), send(v, numbers), send(v, weights)
+	shape, from := c.From.(*rows).shape, v.rowsArgument(c.From)
+	allIndices, allWeights := uploadArgument(v, indices), uploadArgument(v, weights)
 	var sum tensor
-	// times needs the zero as an argument. It is sent here, because the function below runs only when the program is first written.
+	// roundedProduct needs the zero as an argument. It is sent here, because the function below runs only when the program is first written.
 	v.sendZero()
 	if c.Base != nil {
-		sum = v.rows(c.Base)
+		sum = v.rowsArgument(c.Base)
 	}
-	key := purpose{"combine", [4]int{n, hi - lo, from.size(), shape.Size()}, [2]bool{c.Base != nil, c.BFloat16}}
-	return v.giveRows(key, n, shape, func() tensor {
+	key := programKey{"combine", [4]int{n, hi - lo, from.size(), shape.Size()}, [2]bool{c.Base != nil, c.BFloat16}}
+	return v.startRowsProgram(key, n, shape, func() tensor {
 		for j := range hi - lo {
-			at := v.narrow(allNumbers, 0, j*n, (j+1)*n)
-			x := v.lookup(v.matrix(from, shape), at)
+			at := v.narrow(allIndices, 0, j*n, (j+1)*n)
+			x := v.indexSelect(v.matrix(from, shape), at)
 			if c.BFloat16 {
 				x = v.toBFloat16(x)
 			}
-			x = v.times(v.spread(v.narrow(allWeights, 0, j*n, (j+1)*n), x, 0), x)
-			if sum.from != nil {
+			x = v.roundedProduct(v.broadcast(v.narrow(allWeights, 0, j*n, (j+1)*n), x, 0), x)
+			if sum.exists() {
 				sum = v.matrix(sum, shape)
-				x = v.do("select", v.spread(v.compare("GE", at, v.fill(at, "0")), x, 0), v.do("add", sum, x), sum)
+				x = v.do("select", v.broadcast(v.compare("GE", at, v.literal(at, "0")), x, 0), v.do("add", sum, x), sum)
 			}
 			sum = x
 		}
@@ -173,25 +180,26 @@ func (a accelerator) addTerms(c engine.Combination, lo, hi int) (*rows, error) {
 	})
 }
 
-// rows gives the program rows, as one vector.
-func (v *invocation) rows(x engine.DeviceRows) tensor {
-	own := x.(*rows)
-	values, temporary, err := own.floats()
-	if own.on != v.device {
+// rowsArgument gives the program rows, as one vector.
+func (v *invocation) rowsArgument(x engine.DeviceRows) tensor {
+	source := x.(*rows)
+	values, temporary, err := source.floats()
+	if source.on != v.device {
 		err = errors.New("the rows are on another device")
 	}
-	v.err, v.own = errors.Join(v.err, err), append(v.own, temporary)
-	return v.argument("f32", own.n*own.shape.Size(), values)
+	v.err = errors.Join(v.err, err)
+	v.temporaries = append(v.temporaries, temporary)
+	return v.argument("f32", source.n*source.shape.Size(), values)
 }
 
 func (v *invocation) matrix(x tensor, row model.Shape) tensor {
 	return v.reshape(x, x.size()/row.Size(), row.Size())
 }
 
-// giveRows starts the program for a purpose, which returns n rows. The program must have all its arguments by now. write is called only
+// startRowsProgram starts the program for a key, which returns n rows. The program must have all its arguments by now. write is called only
 // the first time.
-func (v *invocation) giveRows(key purpose, n int, shape model.Shape, write func() tensor) (*rows, error) {
-	results, err := v.start(v.device.once(key, func() program { return v.program(v.reshape(write(), n*shape.Size())) }))
+func (v *invocation) startRowsProgram(key programKey, n int, shape model.Shape, write func() tensor) (*rows, error) {
+	results, err := v.start(v.device.programFor(key, func() program { return v.program(v.reshape(write(), n*shape.Size())) }))
 	if err != nil {
 		return nil, err
 	}

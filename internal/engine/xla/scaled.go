@@ -19,37 +19,37 @@ func (g *gradients) rounds(part engine.Part) bool {
 
 // scaleShard rounds the gradients of a whole shard to quantisation steps, as gradscale.Scale.Apply does. Gradients that are out of range
 // stay as they are, so that the range check finds them.
-func (r *replica) scaleShard(x *sum) error {
+func (r *replica) scaleShard(x *exactSum) error {
 	s := gradscale.Of(r.blocks, r.training, x.part)
 	if !s.On() {
 		return nil
 	}
 	v := newInvocation(r.client)
-	all, trained := v.argument("f32", x.part.Len(), x.shard), trainedIn(r.training, x.part)
+	all, trained := v.argument("f32", x.part.Len(), x.shardFloats), trainedIn(r.training, x.part)
 	gradients := v.pack(trained, all)
 	exponents := r.stepExponents(v, s, x.part)
-	steps := v.do("round_nearest_even", v.do("multiply", gradients, v.power(v.do("negate", exponents))))
+	steps := v.do("round_nearest_even", v.do("multiply", gradients, v.powerOfTwo(v.do("negate", exponents))))
 	steps = v.clipValue(steps, float64(s.Limit))
-	inRange := v.compare("LE", v.do("abs", gradients), v.number(gradients, float64(s.Range)))
+	inRange := v.compare("LE", v.do("abs", gradients), v.constant(gradients, float64(s.Range)))
 	scaled := v.do("select", inRange, v.scale(steps, math.Ldexp(1, gradscale.UnitExponent)), gradients)
 	results, err := v.run(v.unpack(trained, all, scaled))
 	if err != nil {
 		return err
 	}
-	r.free(x.shard)
-	x.shard = results[0]
+	r.free(x.shardFloats)
+	x.shardFloats = results[0]
 	return nil
 }
 
-// unscaleGiven multiplies r.given, the packed sums of an update, by their quantisation steps and clips them by value, as
+// unscaleReduced multiplies reducedGradients, the packed sums of an update, by their quantisation steps and clips them by value, as
 // gradscale.Scale.Undo does.
-func (r *replica) unscaleGiven(active engine.Part) error {
+func (r *replica) unscaleReduced(active engine.Part) error {
 	b, t := r.blocks, r.training
 	if !t.Scaled {
 		return nil
 	}
 	v := newInvocation(r.client)
-	given := v.argument("f32", trainedIn(t, active).size(), r.given)
+	reduced := v.argument("f32", trainedIn(t, active).size(), r.reducedGradients)
 	var stages []tensor
 	at := 0
 	for _, stage := range []engine.Part{b.Backbone, b.Head, b.Proxies} {
@@ -57,21 +57,21 @@ func (r *replica) unscaleGiven(active engine.Part) error {
 		if stage.Lo < active.Lo || n == 0 {
 			continue
 		}
-		x := v.narrow(given, 0, at, at+n)
+		x := v.narrow(reduced, 0, at, at+n)
 		at += n
 		if s := gradscale.Of(b, t, stage); s.On() {
 			exponents := r.stepExponents(v, s, stage)
-			x = v.do("multiply", x, v.power(v.do("subtract", exponents, v.integer(exponents, gradscale.UnitExponent))))
+			x = v.do("multiply", x, v.powerOfTwo(v.do("subtract", exponents, v.intConstant(exponents, gradscale.UnitExponent))))
 			x = v.clipValue(x, t.ClipValue)
 		}
 		stages = append(stages, x)
 	}
-	results, err := v.run(v.join(0, stages...))
+	results, err := v.run(v.concat(0, stages...))
 	if err != nil {
 		return err
 	}
-	r.free(r.given)
-	r.given = results[0]
+	r.free(r.reducedGradients)
+	r.reducedGradients = results[0]
 	return nil
 }
 
@@ -80,28 +80,28 @@ const floatBias = 127
 
 // stepExponents returns the unbiased exponent of the quantisation step for each trained weight of a part.
 func (r *replica) stepExponents(v *invocation, s gradscale.Scale, part engine.Part) tensor {
-	squares := r.squares(v, part)
+	squares := r.secondMoments(v, part)
 	bits := v.op("bitcast_convert", "", "i32", squares.dims, squares)
-	e := v.do("shift_right_logical", bits, v.integer(bits, 23))
-	e = v.do("add", e, v.spread(v.reshape(v.constant(int(s.Shift))), e)) // the shift changes with Adam's bias correction
-	e = v.do("maximum", v.do("shift_right_arithmetic", e, v.integer(e, 1)), v.integer(e, int(s.Least)))
-	return v.do("subtract", e, v.integer(e, floatBias))
+	e := v.do("shift_right_logical", bits, v.intConstant(bits, 23))
+	e = v.do("add", e, v.broadcast(v.reshape(v.scalarArgument(int(s.Shift))), e)) // the shift changes with Adam's bias correction
+	e = v.do("maximum", v.do("shift_right_arithmetic", e, v.intConstant(e, 1)), v.intConstant(e, int(s.Least)))
+	return v.do("subtract", e, v.intConstant(e, floatBias))
 }
 
-// squares are the second moments of the trained weights of a part.
-func (r *replica) squares(v *invocation, part engine.Part) tensor {
+// secondMoments are the second moments of the trained weights of a part.
+func (r *replica) secondMoments(v *invocation, part engine.Part) tensor {
 	trained := trainedIn(r.training, part)
 	if len(r.moments) == 0 { // the host updates the weights
-		return send(v, packed(trained, gradscale.Squares(r.blocks, part)))
+		return uploadArgument(v, packed(trained, gradscale.Squares(r.blocks, part)))
 	}
 	first := trainedIn(r.training, engine.Part{Hi: part.Lo}).size()
-	return v.window(v.argument("f32", r.trained.size(), r.moments[1]), v.reshape(v.constant(first)), trained.size()) // a dynamic offset lets equal blocks share one program
+	return v.dynamicSlice(v.argument("f32", r.trainedParts.size(), r.moments[1]), v.reshape(v.scalarArgument(first)), trained.size()) // a dynamic offset lets equal blocks share one program
 }
 
-func (b *builder) integer(like tensor, n int) tensor { return b.fill(like, fmt.Sprint(n)) }
+func (b *builder) intConstant(like tensor, n int) tensor { return b.literal(like, fmt.Sprint(n)) }
 
-// power is 2 to the power of integers, exactly.
-func (b *builder) power(exponents tensor) tensor {
-	bits := b.do("shift_left", b.do("add", exponents, b.integer(exponents, floatBias)), b.integer(exponents, 23))
+// powerOfTwo is 2 to the power of integers, exactly.
+func (b *builder) powerOfTwo(exponents tensor) tensor {
+	bits := b.do("shift_left", b.do("add", exponents, b.intConstant(exponents, floatBias)), b.intConstant(exponents, 23))
 	return b.op("bitcast_convert", "", "f32", bits.dims, bits)
 }

@@ -58,13 +58,13 @@ func TestBudgetOfThePapersStep(t *testing.T) {
 	}
 	x := openIdleRun(t, 1, 80, true, "sop/multi_similarity_metrix_feature")
 	r := x.replica(0)
-	r.card = "GPU 0"
+	r.gpuName = "GPU 0"
 	x.step(t)
 	x.reset()
 	x.step(t)
 	require.LessOrEqual(t, x.executions, 76)
 	require.Len(t, r.imageSlots, 4)
-	require.NotNil(t, r.batches[0].unlock, "the images are page-locked")
+	require.NotNil(t, r.recentBatches[0].unlock, "the images are page-locked")
 	for _, p := range x.programs {
 		if strings.Contains(p.text, "stablehlo.convolution") {
 			require.Equal(t, 1, p.runs, "each shard and block has its own copy")
@@ -84,13 +84,13 @@ func TestSummingAllLegsAtOnceKeepsTheBits(t *testing.T) {
 		for i := range shards {
 			x, err := tr.Forward(engine.Input{Floats: ramp(i + rows*width)[i:]}, rows, engine.Forward{Shard: i})
 			require.NoError(t, err)
-			x.(*tape).stages[model.Backbone].saved = saved
+			x.(*tape).stages[model.Backbone].savedElements = saved
 			_, err = tr.Backward(x, ramp(rows*m.Dim), engine.Backward{Whole: true})
 			require.NoError(t, err)
 		}
 		for _, x := range tr.Replica.(*replica).sums {
 			units := make([]int64, x.size())
-			require.NoError(t, download(d.client, units, x.whole))
+			require.NoError(t, download(d.client, units, x.integers))
 			require.Positive(t, slices.Max(units))
 			sums = append(sums, units...)
 		}

@@ -33,7 +33,7 @@ func TestCompilingKeepsTheSignalHandlers(t *testing.T) {
 			during = actionOfSIGTERM()
 		}
 	}
-	_, err := multidevice.Devices(e)[0].(*device).compile(zeroSummand(1))
+	_, err := multidevice.Devices(e)[0].(*device).compile(zeroSummandProgram(1))
 	require.NoError(t, err)
 	require.NotContains(t, []action{before, {}}, during)
 	require.Equal(t, before, actionOfSIGTERM())
@@ -51,7 +51,7 @@ func TestAFirstRunKeepsTheSignalHandlers(t *testing.T) {
 		}
 	}
 	for _, one := range multidevice.Devices(e) {
-		_, err := one.(*device).run(zeroSummand(1))
+		_, err := one.(*device).run(zeroSummandProgram(1))
 		require.NoError(t, err)
 		require.Equal(t, before, actionOfSIGTERM())
 	}

@@ -19,90 +19,90 @@ type gradients struct {
 	blocks   *engine.Blocks
 	training *engine.Training // nil for a replica that only embeds
 
-	mu       sync.Mutex // Reduce may be called while a Backward goes on
-	sums     []sum
-	own      int     // number of shards that this device has in the step
-	asked    bool    // the host has asked for the gradients of this step
-	wanted   bool    // the host asked for the gradients of the step before
-	alone    bool    // the host does not need the gradients, which stay on the device
-	backbone []int64 // the host's copy of the backbone's sums
+	mu               sync.Mutex // Reduce may be called while a Backward goes on
+	sums             []exactSum
+	ownShards        int     // number of shards that this device has in the step
+	hostAsked        bool    // the host has asked for the gradients of this step
+	hostAskedBefore  bool    // the host asked for the gradients of the step before
+	staysOnDevice    bool    // the host does not need the gradients, which stay on the device
+	hostBackboneSums []int64 // the host's copy of the backbone's sums
 
 	proxiesOnHost    bool // the sums of the proxies' gradients have been written to Blocks.Exact in this step
 	staleProxies     bool // Blocks.Exact still has the proxies' sums of an earlier step
-	follows          bool // this device follows another (multidevice.Follower), so only tape.count writes to its blocks
-	statisticsOnHost bool // tape.count has written statistics to the blocks in this step
+	isFollower       bool // this device follows another (multidevice.Follower), so only tape.addStatistics writes to its blocks
+	statisticsOnHost bool // tape.addStatistics has written statistics to the blocks in this step
 
 	imageSlots map[imageSlot][]handle
 
-	lent   []loan            // uploads that may still be running
-	locked map[string]locked // page-locked vectors of the host, by name
+	pendingUploads []pendingUpload         // uploads that may still be running
+	lockedVectors  map[string]lockedVector // page-locked vectors of the host, by name
 
-	all         []*replica // first device only: the devices that sum among themselves
+	allDevices  []*replica // first device only: the devices that sum among themselves
 	joined      bool       // this device is one of the devices that sum among themselves
 	collectives sync.Mutex // all devices must get collectives in the same order
 
 	link *link // if not nil, the devices of all workers sum among themselves in this step
 
 	delivery
-	late
+	lateDownloads
 }
 
-// sum is the exact sum, over the shards of a step, of gradients that become complete at the same time, such as those of one leg.
-// A sum with only the fields copies and top also serves to wait for other downloads.
-type sum struct {
-	part    engine.Part
-	trained packing // packing of part; nil if nothing in it is frozen
-	shard   handle  // float gradients of the shard in progress, or of the only shard; nil at a shard's beginning
-	whole   handle  // packed sum of the finished shards, in units of exact.Unit; nil before the first
-	largest handle  // bits of the largest magnitude among the summands of whole
-	left    int     // number of this device's shards that are still to come
-	total   bool    // whole is a share of the sum over all devices
-	rest    handle  // the remainder of that sum after the equal shares, if there is one
+// exactSum is the exact sum, over the shards of a step, of gradients that become complete at the same time, such as those of one leg. The
+// floats of a shard collect in shardFloats. When the shard is complete, they are converted and added to integers.
+type exactSum struct {
+	part         engine.Part
+	trainedParts packing // packing of part; nil if nothing in it is frozen
+	shardFloats  handle  // float gradients of the shard in progress, or of the only shard; nil at a shard's beginning
+	integers     handle  // packed sum of the finished shards, in units of exact.Unit; nil before the first
+	largestBits  handle  // bits of the largest magnitude among the summands of integers
+	shardsLeft   int     // number of this device's shards that are still to come
+	isShare      bool    // integers is this device's share of the sum over all devices
+	remainder    handle  // the remainder of that sum after the equal shares, if there is one
 
-	away   bool // the download has begun
-	copies []arrival
-	top    []int32 // the host's copy of largest
-	unpack func()  // if not nil, is called after the downloads
+	downloadBegun bool // the download has begun
+	downloads     pendingEvents
+	hostLargest   []int32 // the host's copy of largestBits
+	afterDownload func()  // if not nil, is called after the downloads
 }
 
 // size is the length of the packed sum.
-func (x *sum) size() int {
-	if x.trained == nil {
+func (x *exactSum) size() int {
+	if x.trainedParts == nil {
 		return x.part.Len()
 	}
-	return x.trained.size()
+	return x.trainedParts.size()
 }
 
 // summand describes what a device adds to a sum.
 type summand struct {
 	n       int
-	trained packing // see sum
+	trained packing // see exactSum
 	floats  bool    // the summand is the float gradients of one shard, and not yet integers
 	short   bool    // floats are rounded first
 }
 
-// summand describes the gradients of a shard, or with floats unset, x.whole and x.largest.
-func (x *sum) summand(floats, short bool) summand {
-	if !floats {
-		return summand{n: x.size()}
-	}
-	return summand{x.part.Len(), x.trained, true, short}
+// floatSummand describes x.shardFloats as a summand, which is rounded first if short is set.
+func (x *exactSum) floatSummand(short bool) summand {
+	return summand{n: x.part.Len(), trained: x.trainedParts, floats: true, short: short}
 }
 
+// noRounding is the argument short for gradients that become integers as they are.
+const noRounding = false
+
 // sumsOf returns a sum for each leg of a network that has trained weights, in the order in which the sums become complete.
-func sumsOf(m *model.Network, p engine.Precision, t *engine.Training, weights int) (sums []sum, err error) {
+func sumsOf(m *model.Network, p engine.Precision, t *engine.Training, weights int) (sums []exactSum, err error) {
 	for _, s := range []model.Stage{model.Head, model.Backbone} {
-		programs, err := newStage(m, p, key{stage: s, mode: engine.Frozen, rows: 1}, weights)
+		programs, err := newStage(m, p, stageKey{stage: s, mode: engine.Frozen, rows: 1}, weights)
 		if err != nil {
 			return nil, err
 		}
 		for _, leg := range programs.legs {
 			switch trained := trainedIn(t, leg.part); trained.size() {
-			case 0:
+			case 0: // the leg has only frozen weights
 			case leg.part.Len():
-				sums = append(sums, sum{part: leg.part})
+				sums = append(sums, exactSum{part: leg.part})
 			default:
-				sums = append(sums, sum{part: leg.part, trained: trained})
+				sums = append(sums, exactSum{part: leg.part, trainedParts: trained})
 			}
 		}
 	}
@@ -111,19 +111,19 @@ func sumsOf(m *model.Network, p engine.Precision, t *engine.Training, weights in
 
 // Begin implements engine.Replica.
 func (g *gradients) Begin(own int) error {
-	g.forget()
+	g.freeStep()
 	// The permanent buffers for images (copies.go) belong to the device's shards, whose number has changed.
-	if own != g.own {
+	if own != g.ownShards {
 		g.freeImageSlots()
 	}
-	g.wanted = g.asked
-	g.own, g.asked, g.alone = own, false, false
+	g.hostAskedBefore = g.hostAsked
+	g.ownShards, g.hostAsked, g.staysOnDevice = own, false, false
 	g.link = nil
 	for i := range g.sums {
-		g.sums[i].left = own
+		g.sums[i].shardsLeft = own
 	}
 	b := g.blocks // the head's sums are not cleared, since they are overwritten if they are needed
-	if !g.follows || g.statisticsOnHost {
+	if !g.isFollower || g.statisticsOnHost {
 		clear(b.ExactOf(engine.Part{Lo: b.Proxies.Hi, Hi: b.Extra.Hi}))
 	}
 	g.statisticsOnHost = false
@@ -143,16 +143,16 @@ func (g *gradients) clearStaleProxies() {
 	g.staleProxies = false
 }
 
-// forget frees the sums of a step.
-func (g *gradients) forget() {
+// freeStep frees the sums of a step.
+func (g *gradients) freeStep() {
 	g.endStep()
 	g.releaseSums()
 	// The proxies' sum exists only for one step (adoptProxies). The uploads that are still running must end before their memory is reused.
-	g.sums = slices.DeleteFunc(g.sums, func(x sum) bool { return x.part == g.blocks.Proxies })
-	for _, copied := range g.lent {
+	g.sums = slices.DeleteFunc(g.sums, func(x exactSum) bool { return x.part == g.blocks.Proxies })
+	for _, copied := range g.pendingUploads {
 		_ = copied.await(copied.event)
 	}
-	g.lent = nil
+	g.pendingUploads = nil
 	g.forgetDelivery()
 }
 
@@ -160,20 +160,20 @@ func (g *gradients) forget() {
 func (g *gradients) releaseSums() {
 	for i := range g.sums {
 		x := &g.sums[i]
-		g.release(x)
-		g.sums[i] = sum{part: x.part, trained: x.trained}
+		g.releaseSum(x)
+		g.sums[i] = exactSum{part: x.part, trainedParts: x.trainedParts}
 	}
 	g.endLeases()
 }
 
-// release frees the buffers of a sum on the devices.
-func (g *gradients) release(x *sum) {
-	_ = x.arrive() // a step that was given up may have left copies behind
-	g.free(x.shard, x.whole, x.largest, x.rest)
+// releaseSum frees the buffers of a sum on the devices.
+func (g *gradients) releaseSum(x *exactSum) {
+	_ = x.awaitDownloads() // a step that was given up may have left copies behind
+	g.free(x.shardFloats, x.integers, x.largestBits, x.remainder)
 }
 
-// sum adds the gradients of a backward pass to the gradients of the shard in progress. whole says that they complete the shard.
-func (r *replica) sum(part engine.Part, gradients handle, whole bool) error {
+// addGradients adds the gradients of a backward pass to the gradients of the shard in progress. whole says that they complete the shard.
+func (r *replica) addGradients(part engine.Part, gradients handle, whole bool) error {
 	g := r.gradients
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -183,28 +183,28 @@ func (r *replica) sum(part engine.Part, gradients handle, whole bool) error {
 		g.free(gradients)
 		return nil
 	}
-	if x.shard != nil {
-		both := []handle{gradients, x.shard}
-		x.shard = nil
+	if x.shardFloats != nil {
+		both := []handle{gradients, x.shardFloats}
+		x.shardFloats = nil
 		var err error
-		gradients, err = g.one(g.once(purpose{name: "plus", sizes: [4]int{part.Len()}}, func() program { return plus(part.Len()) }), both...)
+		gradients, err = g.runSingle(g.programFor(programKey{name: "plus", sizes: [4]int{part.Len()}}, func() program { return addProgram(part.Len()) }), both...)
 		g.free(both...)
 		if err != nil {
 			return err
 		}
 	}
-	x.shard = gradients
+	x.shardFloats = gradients
 	if !whole {
 		return nil
 	}
 	return r.endShard(x)
 }
 
-// endLegs ends a shard's backward pass, whose legs were given to sum with whole unset.
+// endLegs ends a shard's backward pass, whose legs were given to addGradients with whole unset.
 func (r *replica) endLegs(legs []leg) error {
 	r.gradients.mu.Lock()
 	defer r.gradients.mu.Unlock()
-	var all []*sum
+	var all []*exactSum
 	for _, leg := range legs {
 		if x := r.sumOf(leg.part); x != nil {
 			all = append(all, x)
@@ -217,25 +217,26 @@ func (r *replica) endLegs(legs []leg) error {
 }
 
 // endShard adds the gradients of a whole shard to some sums of one stage.
-func (r *replica) endShard(all ...*sum) error {
+func (r *replica) endShard(all ...*exactSum) error {
 	g, part := r.gradients, all[0].part
 	for _, x := range all {
 		if err := r.scaleShard(x); err != nil {
 			return err
 		}
 	}
-	// The floats become integers here, except in two cases with a single shard. Joined devices without a link leave that to their
-	// collective. A worker's only device, again without a link, leaves the backbone's floats to the host, or to the update.
-	if collective := g.joined && g.own == 1 && g.link == nil; !collective && (!g.single() || part.Lo >= g.blocks.Backbone.Hi) {
+	// The floats become integers here, except in two cases in which the device has a single shard and no link.
+	collectiveConverts := g.joined && g.ownShards == 1 && g.link == nil
+	hostOrUpdateConverts := g.hasSingleShard() && part.Lo < g.blocks.Backbone.Hi
+	if !collectiveConverts && !hostOrUpdateConverts {
 		if err := g.accumulateAll(all, g.rounds(part)); err != nil {
 			return err
 		}
 	}
 	var err error
 	for _, x := range all {
-		x.left--
+		x.shardsLeft--
 		// If the host is already waiting, a sum is downloaded as soon as its last shard is in. Joined devices must first add up theirs.
-		if x.left == 0 && g.asked && !g.joined {
+		if x.shardsLeft == 0 && g.hostAsked && !g.joined {
 			err = errors.Join(err, g.downloadSum(x))
 		}
 	}
@@ -243,7 +244,7 @@ func (r *replica) endShard(all ...*sum) error {
 }
 
 // sumOf finds the sum of the gradients with respect to a part of the weights. There is none if all of the part is frozen.
-func (g *gradients) sumOf(part engine.Part) *sum {
+func (g *gradients) sumOf(part engine.Part) *exactSum {
 	for i := range g.sums {
 		if g.sums[i].part == part {
 			return &g.sums[i]
@@ -252,59 +253,61 @@ func (g *gradients) sumOf(part engine.Part) *sum {
 	return nil
 }
 
-// single reports whether the gradients of one shard are all that this worker adds to a sum. The backbone's gradients are then
+// hasSingleShard reports whether the gradients of one shard are all that this worker adds to a sum. The backbone's gradients are then
 // downloaded as floats.
-func (g *gradients) single() bool { return g.own == 1 && !g.several() && g.link == nil }
+func (g *gradients) hasSingleShard() bool {
+	return g.ownShards == 1 && !g.hasSeveralDevices() && g.link == nil
+}
 
 // accumulate converts the gradients of a whole shard to integers, and adds them to the sum. It rounds them first if short is set.
-func (g *gradients) accumulate(x *sum, short bool) error {
-	return g.accumulateAll([]*sum{x}, short)
+func (g *gradients) accumulate(x *exactSum, short bool) error {
+	return g.accumulateAll([]*exactSum{x}, short)
 }
 
 // accumulateAll is accumulate for several sums in one program. The sums must have had the same shards.
-func (g *gradients) accumulateAll(all []*sum, short bool) error {
-	further := all[0].whole != nil
-	var used []handle
+func (g *gradients) accumulateAll(all []*exactSum, short bool) error {
+	addsToEarlier := all[0].integers != nil
+	var arguments []handle
 	var summands []summand
 	for _, x := range all {
-		summands = append(summands, x.summand(true, short))
-		used = append(used, x.shard)
-		if further {
-			used = append(used, x.whole, x.largest)
+		summands = append(summands, x.floatSummand(short))
+		arguments = append(arguments, x.shardFloats)
+		if addsToEarlier {
+			arguments = append(arguments, x.integers, x.largestBits)
 		}
-		x.shard, x.whole, x.largest = nil, nil, nil
+		x.shardFloats, x.integers, x.largestBits = nil, nil, nil
 	}
-	defer g.free(used...)
-	p := g.once(purpose{name: "total", more: fmt.Sprint(summands, further)}, func() program { return total(further, summands...) })
-	results, err := g.run(p, used...)
+	defer g.free(arguments...)
+	p := g.programFor(programKey{name: "total", more: fmt.Sprint(summands, addsToEarlier)}, func() program { return accumulateProgram(addsToEarlier, summands...) })
+	results, err := g.run(p, arguments...)
 	if err != nil {
 		return err
 	}
 	for i, x := range all {
-		x.whole, x.largest = results[2*i], results[2*i+1]
+		x.integers, x.largestBits = results[2*i], results[2*i+1]
 	}
 	return nil
 }
 
-// plus returns the program that adds the n gradients of two backward passes.
-func plus(n int) program {
+// addProgram returns the program that adds the n gradients of two backward passes.
+func addProgram(n int) program {
 	b := &builder{function: &function{}}
 	return b.program(b.do("add", b.input("f32", n), b.input("f32", n)))
 }
 
-// leavingFloats returns the program that rounds and packs the float gradients of a shard for the host.
-func leavingFloats(s summand) program {
+// roundAndPackProgram returns the program that rounds and packs the float gradients of a shard for the host.
+func roundAndPackProgram(s summand) program {
 	b := &builder{function: &function{}}
 	return b.program(b.roundAndPack(s, b.input("f32", s.n)))
 }
 
-// largestOf returns the program that finds the bits of the largest magnitude. Its arguments are float vectors of the given sizes, and then
+// largestProgram returns the program that finds the bits of the largest magnitude. Its arguments are float vectors of the given sizes, and then
 // magnitudes that were found before. known is their number.
-func largestOf(sizes []int, known int) program {
+func largestProgram(sizes []int, known int) program {
 	b := &builder{function: &function{}}
-	largest := b.integer(tensor{kind: "i32"}, 0)
+	largest := b.intConstant(tensor{dtype: "i32"}, 0)
 	for _, n := range sizes {
-		largest = b.do("maximum", largest, b.greatest(b.input("f32", n), 0))
+		largest = b.do("maximum", largest, b.maxMagnitudeBits(b.input("f32", n), 0))
 	}
 	for range known {
 		largest = b.do("maximum", largest, b.input("i32"))
@@ -312,15 +315,15 @@ func largestOf(sizes []int, known int) program {
 	return b.program(largest)
 }
 
-// total returns the program that converts the gradients of a whole shard to integers, as package exact does. If further is set, it adds
-// them to the sums of earlier shards. The program also returns the bits of the largest magnitude so far. As integers, these bits are
-// ordered like the magnitudes, with NaN above all.
-func total(further bool, summands ...summand) program {
+// accumulateProgram returns the program that converts the gradients of a whole shard to integers, as package exact does. If
+// addsToEarlier is set, it adds them to the sums of earlier shards. The program also returns the bits of the largest magnitude so far.
+// As integers, these bits are ordered like the magnitudes, with NaN above all.
+func accumulateProgram(addsToEarlier bool, summands ...summand) program {
 	b := &builder{function: &function{}}
 	var results []tensor
 	for _, s := range summands {
-		units, largest := b.summand(s)
-		if further {
+		units, largest := b.summandInput(s)
+		if addsToEarlier {
 			earlier := b.input("i64", units.size())
 			b.donate(earlier, len(results))
 			units = b.do("add", units, earlier)
@@ -333,20 +336,20 @@ func total(further bool, summands ...summand) program {
 	return p
 }
 
-// summand declares the inputs for a summand, and returns it as packed integers, with its largest magnitude. If the summand is floats, the
+// summandInput declares the inputs for a summand, and returns it as packed integers, with its largest magnitude. If the summand is floats, the
 // program computes both.
-func (b *builder) summand(s summand) (units, largest tensor) {
+func (b *builder) summandInput(s summand) (units, largest tensor) {
 	if !s.floats {
 		return b.input("i64", s.n), b.input("i32")
 	}
 	x := b.input("f32", s.n)
-	return b.toUnits(b.roundAndPack(s, x)), b.greatest(x, 0)
+	return b.toUnits(b.roundAndPack(s, x)), b.maxMagnitudeBits(x, 0)
 }
 
 // roundAndPack rounds the gradients of a shard if s.short is set, and packs them if some weights are frozen.
 func (b *builder) roundAndPack(s summand, x tensor) tensor {
 	if s.short {
-		x = b.round(x)
+		x = b.roundBlocks(x)
 	}
 	if s.trained != nil {
 		x = b.pack(s.trained, x)
@@ -355,28 +358,33 @@ func (b *builder) roundAndPack(s summand, x tensor) tensor {
 }
 
 // toUnits returns gradients as exact summands.
-func (b *builder) toUnits(x tensor) tensor { return b.as("i64", b.scale(b.as("f64", x), 1/exact.Unit)) }
-
-// fromUnits returns exact sums as floats.
-func (b *builder) fromUnits(x tensor) tensor { return b.as("f32", b.scale(b.as("f64", x), exact.Unit)) }
-
-// greatest returns the bits of the largest magnitudes over a dimension.
-func (b *builder) greatest(x tensor, over int) tensor {
-	bits := b.op("bitcast_convert", "", "i32", x.dims, x)
-	return b.reduce("maximum", b.do("and", bits, b.fill(bits, fmt.Sprint(math.MaxInt32))), b.fill(tensor{kind: "i32"}, "0"), over)
+func (b *builder) toUnits(x tensor) tensor {
+	return b.convert("i64", b.scale(b.convert("f64", x), 1/exact.Unit))
 }
 
-// round rounds as exact.AddRounded does. It adds and subtracts a number that is so much larger than the largest value of a block that
+// fromUnits returns exact sums as floats.
+func (b *builder) fromUnits(x tensor) tensor {
+	return b.convert("f32", b.scale(b.convert("f64", x), exact.Unit))
+}
+
+// maxMagnitudeBits returns the bits of the largest magnitudes over a dimension.
+func (b *builder) maxMagnitudeBits(x tensor, over int) tensor {
+	bits := b.op("bitcast_convert", "", "i32", x.dims, x)
+	return b.reduce("maximum", b.do("and", bits, b.literal(bits, fmt.Sprint(math.MaxInt32))), b.literal(tensor{dtype: "i32"}, "0"), over)
+}
+
+// roundBlocks rounds as exact.AddRounded does. It adds and subtracts a number that is so much larger than the largest value of a block that
 // the low bits are lost. That number is 1.5 x 2^9 times the power of two of the largest value, which leaves 15 bits.
-func (b *builder) round(x tensor) tensor {
+func (b *builder) roundBlocks(x tensor) tensor {
 	n := x.size()
 	blocks := (n + exact.Block - 1) / exact.Block
-	full := b.pad(x, b.number(tensor{kind: "f32"}, 0), []int{0}, []int{blocks*exact.Block - n}, []int{0})
+	full := b.pad(x, b.constant(tensor{dtype: "f32"}, 0), []int{0}, []int{blocks*exact.Block - n}, []int{0})
 	full = b.reshape(full, blocks, exact.Block)
-	largest := b.greatest(full, 1)
-	number := func(bits int) tensor { return b.fill(largest, fmt.Sprint(bits)) }
-	large := b.do("or", b.do("add", b.do("and", largest, number(0x7f800000)), number(9<<23)), number(1<<22))
-	large = b.spread(b.op("bitcast_convert", "", "f32", large.dims, large), full, 0)
+	largest := b.maxMagnitudeBits(full, 1)
+	number := func(bits int) tensor { return b.literal(largest, fmt.Sprint(bits)) }
+	const exponentBits, timesTwoToTheNinth, andAHalf = 0x7f800000, 9 << 23, 1 << 22 // in the bits of a float32
+	large := b.do("or", b.do("add", b.do("and", largest, number(exponentBits)), number(timesTwoToTheNinth)), number(andAHalf))
+	large = b.broadcast(b.op("bitcast_convert", "", "f32", large.dims, large), full, 0)
 	full = b.do("subtract", b.do("add", full, large), large)
 	return b.leading(n, b.reshape(full, full.size()), 0)
 }

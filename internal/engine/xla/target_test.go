@@ -48,7 +48,7 @@ const (
 
 // newTarget describes a machine with eight H100s to NVIDIA's plugin, or skips the test.
 func newTarget(t testing.TB) *target {
-	from := in(standin.Packages(t))
+	from := pluginIn(standin.Packages(t))
 	require.NotNil(t, from)
 	p, err := load(from.Path)
 	require.NoError(t, err)
@@ -112,11 +112,11 @@ func lossPrograms(t *testing.T) (texts []string) {
 		loss, b := formOf(f), &builder{function: &function{}, precision: "HIGHEST"}
 		in := func() tensor { return b.input("f32", 4, 12) }
 		factor := b.input("f64", 4)
-		of := terms{builder: b, s: in(), label: in(), member: in(), at: b.input("i32", 4, 2), margin: b.input("f32", 12)}
+		of := terms{builder: b, s: in(), label: in(), member: in(), positiveColumns: b.input("i32", 4, 2), margin: b.input("f32", 12)}
 		y, back := loss.formula(of, [2]tensor{factor, factor})
 		results := []tensor{y, back(factor)}
-		if loss.above != nil {
-			positive, negative := loss.above(of)
+		if loss.nonZeroTerms != nil {
+			positive, negative := loss.nonZeroTerms(of)
 			results = append(results, positive, negative)
 		}
 		texts = append(texts, b.program(results...).text.Value())

@@ -21,16 +21,16 @@ import (
 func (g *gradients) Reduce(part engine.Part, sum func(engine.Summands) error) error {
 	b, t := g.blocks, g.training
 	if part.Lo < b.Proxies.Hi {
-		g.alone = sum == nil && host.Moves(t) && !t.Scaled
+		g.staysOnDevice = sum == nil && host.Moves(t) && !t.Scaled
 	}
-	if g.alone { // the gradients stay where they are
-		part.Lo = max(part.Lo, g.onDevice())
+	if g.staysOnDevice { // the gradients stay where they are
+		part.Lo = max(part.Lo, g.deviceGradientsEnd())
 	}
 	if part.Lo >= part.Hi {
 		return nil
 	}
-	if part.Lo < g.onDevice() {
-		if err := g.bring(part); err != nil {
+	if part.Lo < g.deviceGradientsEnd() {
+		if err := g.fetchSums(part); err != nil {
 			return err
 		}
 	}
@@ -39,14 +39,14 @@ func (g *gradients) Reduce(part engine.Part, sum func(engine.Summands) error) er
 		g.clearStaleProxies()
 	}
 	// What follows the backbone has its exact sums in Blocks.Exact. The backbone's gradients have arrived as floats in Blocks.Sums if the
-	// worker has a single shard, and otherwise as exact sums in g.backbone.
+	// worker has a single shard, and otherwise as exact sums in hostBackboneSums.
 	switch {
 	case part.Lo >= b.Backbone.Hi:
 		return host.Reduce(b, t, part, b.ExactOf(part), nil, sum)
-	case g.single():
+	case g.hasSingleShard():
 		return g.reduceFloats(part, sum)
 	}
-	return host.Reduce(b, t, part, g.backbone[part.Lo:part.Hi], nil, sum)
+	return host.Reduce(b, t, part, g.hostBackboneSums[part.Lo:part.Hi], nil, sum)
 }
 
 // reduceFloats is Reduce for the floats of a single shard. The device has rounded them, so the host must not round again: its blocks for
@@ -62,16 +62,16 @@ func (g *gradients) reduceFloats(part engine.Part, sum func(engine.Summands) err
 	})
 }
 
-// bring waits until the sums of the network's gradients in a part have reached the host.
-func (g *gradients) bring(part engine.Part) (err error) {
+// fetchSums waits until the sums of the network's gradients in a part have reached the host.
+func (g *gradients) fetchSums(part engine.Part) (err error) {
 	defer nameStage(&err, "fetching gradients")
 	// Joined devices first add up their sums among themselves.
 	if g.joined && g.link == nil {
 		err = g.Total()
 	}
-	var needed []*sum
+	var needed []*exactSum
 	g.mu.Lock()
-	g.asked = true
+	g.hostAsked = true
 	keepLocked(g, "sums", g.blocks.Sums)
 	keepLocked(g, "exact sums", g.blocks.Exact)
 	// The sums with trained weights in the part are waited for. The download of any other sum starts too, if that sum is complete.
@@ -80,81 +80,81 @@ func (g *gradients) bring(part engine.Part) (err error) {
 		common := engine.Part{Lo: max(x.part.Lo, part.Lo), Hi: min(x.part.Hi, part.Hi)}
 		if len(trainedIn(g.training, common)) > 0 { // a leg that has only frozen weights in the part may not be complete yet
 			needed = append(needed, x)
-		} else if x.left > 0 || g.joined && !x.total {
+		} else if x.shardsLeft > 0 || g.joined && !x.isShare {
 			continue
 		}
 		err = errors.Join(err, g.downloadSum(x))
 	}
 	g.mu.Unlock()
 	for _, x := range needed {
-		err = errors.Join(err, x.arrive(), g.check(x))
-		if x.left == 0 && x.whole == nil { // the floats of a single shard
-			g.free(x.shard)
-			x.shard = nil
+		err = errors.Join(err, x.awaitDownloads(), g.checkRange(x))
+		if x.shardsLeft == 0 && x.integers == nil { // the floats of a single shard
+			g.free(x.shardFloats)
+			x.shardFloats = nil
 		}
 	}
 	return err
 }
 
 // downloadSum starts the download of a complete sum, once. Of a sum over all devices, each device copies its own share.
-func (g *gradients) downloadSum(x *sum) (err error) {
-	if x.away {
+func (g *gradients) downloadSum(x *exactSum) (err error) {
+	if x.downloadBegun {
 		return nil
 	}
-	x.away = true
-	if x.whole == nil {
-		return g.carryFloats(x)
+	x.downloadBegun = true
+	if x.integers == nil {
+		return g.downloadFloats(x)
 	}
-	all := []*sum{x}
-	if x.total {
-		all = nil
-		for _, one := range g.all {
-			all = append(all, one.sumOf(x.part))
+	shares := []*exactSum{x}
+	if x.isShare {
+		shares = nil
+		for _, peer := range g.allDevices {
+			shares = append(shares, peer.sumOf(x.part))
 		}
 	}
-	room := g.hostSums(x.part)
-	if x.trained == nil {
-		return g.carry(room, all)
+	dst := g.hostSums(x.part)
+	if x.trainedParts == nil {
+		return g.downloadShares(dst, shares)
 	}
 	values := make([]int64, x.size())
-	x.unpack = func() { unpack(x.trained, room, values) }
-	return g.carry(values, all)
+	x.afterDownload = func() { unpack(x.trainedParts, dst, values) }
+	return g.downloadShares(values, shares)
 }
 
-// carryFloats starts the download of a single shard's gradients, if there are any. They are rounded and packed as the gradients of
+// downloadFloats starts the download of a single shard's gradients, if there are any. They are rounded and packed as the gradients of
 // several shards are.
-func (g *gradients) carryFloats(x *sum) error {
-	if x.shard == nil {
+func (g *gradients) downloadFloats(x *exactSum) error {
+	if x.shardFloats == nil {
 		return nil
 	}
-	if s := x.summand(true, g.rounds(x.part)); s.short || s.trained != nil {
-		leaving, err := g.one(g.once(purpose{name: "floats", more: fmt.Sprint(s)}, func() program { return leavingFloats(s) }), x.shard)
+	if s := x.floatSummand(g.rounds(x.part)); s.short || s.trained != nil {
+		floats, err := g.runSingle(g.programFor(programKey{name: "floats", more: fmt.Sprint(s)}, func() program { return roundAndPackProgram(s) }), x.shardFloats)
 		if err != nil {
 			return err
 		}
-		g.free(x.shard)
-		x.shard = leaving
+		g.free(x.shardFloats)
+		x.shardFloats = floats
 	}
-	room := x.part.Of(g.blocks.Sums)
-	if x.trained == nil {
-		return startDownload(x, g.client, room, x.shard)
+	dst := x.part.Of(g.blocks.Sums)
+	if x.trainedParts == nil {
+		return startDownload(&x.downloads, g.client, dst, x.shardFloats)
 	}
 	values := make([]float32, x.size())
-	x.unpack = func() { unpack(x.trained, room, values) }
-	return startDownload(x, g.client, values, x.shard)
+	x.afterDownload = func() { unpack(x.trainedParts, dst, values) }
+	return startDownload(&x.downloads, g.client, values, x.shardFloats)
 }
 
-// carry starts the download of the devices' shares of a sum. The sum all[0] tracks the copies of all devices. It also gets the largest
-// magnitude among the summands, in top, for check.
-func (g *gradients) carry(to []int64, all []*sum) error {
-	x, n := all[0], len(to)/len(all)
-	x.top = make([]int32, 1)
-	err := startDownload(x, g.client, x.top, x.largest)
-	for d, one := range all {
-		err = errors.Join(err, startDownload(x, g.client, to[n*d:][:n], one.whole))
+// downloadShares starts the download of the devices' shares of a sum. The sum shares[0] tracks the copies of all devices. It also gets
+// the largest magnitude among the summands, in hostLargest, for checkRange.
+func (g *gradients) downloadShares(to []int64, shares []*exactSum) error {
+	x, n := shares[0], len(to)/len(shares)
+	x.hostLargest = make([]int32, 1)
+	err := startDownload(&x.downloads, g.client, x.hostLargest, x.largestBits)
+	for d, part := range shares {
+		err = errors.Join(err, startDownload(&x.downloads, g.client, to[n*d:][:n], part.integers))
 	}
-	if x.rest != nil {
-		err = errors.Join(err, startDownload(x, g.client, to[n*len(all):], x.rest))
+	if x.remainder != nil {
+		err = errors.Join(err, startDownload(&x.downloads, g.client, to[n*len(shares):], x.remainder))
 	}
 	return err
 }
@@ -165,42 +165,52 @@ func (g *gradients) hostSums(part engine.Part) []int64 {
 		g.proxiesOnHost = g.proxiesOnHost || part == g.blocks.Proxies
 		return g.blocks.ExactOf(part)
 	}
-	if g.backbone == nil {
-		g.backbone = make([]int64, g.blocks.Backbone.Len())
-		keepLocked(g, "trunk", g.backbone)
+	if g.hostBackboneSums == nil {
+		g.hostBackboneSums = make([]int64, g.blocks.Backbone.Len())
+		keepLocked(g, "trunk", g.hostBackboneSums)
 	}
-	return g.backbone[part.Lo:part.Hi]
+	return g.hostBackboneSums[part.Lo:part.Hi]
 }
 
-// startDownload starts to copy a buffer to the host. x.arrive waits for the copy.
-func startDownload[E element](x *sum, c *client, to []E, from handle) error {
-	c = c.owner(from)
-	event, err := begin(c, to, from)
-	x.copies = append(x.copies, arrival{c, event})
+// startDownload starts to copy a buffer to the host, and adds the end of that copy to events.
+func startDownload[E element](events *pendingEvents, c *client, to []E, from handle) error {
+	c = c.ownerOf(from)
+	event, err := beginDownload(c, to, from)
+	*events = append(*events, deviceEvent{c, event})
 	return err
 }
 
-// arrival is the event at which a copy or a program ends, with the client of its device.
-type arrival struct {
+// deviceEvent is the event at which a copy or a program ends, with the client of its device.
+type deviceEvent struct {
 	*client
 	event handle
 }
 
-// arrive waits for all copies of a sum.
-func (x *sum) arrive() (err error) {
-	for _, a := range x.copies {
+// pendingEvents are events that noClass has waited for yet.
+type pendingEvents []deviceEvent
+
+// await waits for all events, and empties the list. It returns the first error.
+func (p *pendingEvents) await() (err error) {
+	for _, a := range *p {
 		err = cmp.Or(err, a.await(a.event))
 	}
-	if x.unpack != nil {
-		x.unpack()
-	}
-	x.copies, x.unpack = nil, nil
+	*p = nil
 	return err
 }
 
-// check returns exact.ErrRange if a downloaded sum had summands out of range.
-func (g *gradients) check(x *sum) error {
-	if x.top == nil || math.Float32frombits(uint32(x.top[0])) <= float32(exact.Max(g.training.Shards)) {
+// awaitDownloads waits until the downloads of a sum have reached their place on the host.
+func (x *exactSum) awaitDownloads() error {
+	err := x.downloads.await()
+	if x.afterDownload != nil {
+		x.afterDownload()
+		x.afterDownload = nil
+	}
+	return err
+}
+
+// checkRange returns exact.ErrRange if a downloaded sum had summands out of range.
+func (g *gradients) checkRange(x *exactSum) error {
+	if x.hostLargest == nil || math.Float32frombits(uint32(x.hostLargest[0])) <= float32(exact.Max(g.training.Shards)) {
 		return nil
 	}
 	return exact.ErrRange
@@ -209,7 +219,7 @@ func (g *gradients) check(x *sum) error {
 // checkOnDevice checks the range of the sums in a step that leaves them on the device. The gradients of a single shard remain floats,
 // which the update converts.
 func (g *gradients) checkOnDevice() error {
-	if !g.alone || g.joined || g.link != nil {
+	if !g.staysOnDevice || g.joined || g.link != nil {
 		return nil
 	}
 	var floats []handle
@@ -217,75 +227,77 @@ func (g *gradients) checkOnDevice() error {
 	for i := range g.sums {
 		x := &g.sums[i]
 		switch {
-		case x.shard == nil:
-		case x.whole == nil:
-			floats, sizes = append(floats, x.shard), append(sizes, x.part.Len())
+		case x.shardFloats == nil:
+		case x.integers == nil:
+			floats = append(floats, x.shardFloats)
+			sizes = append(sizes, x.part.Len())
 		default:
 			if err := g.accumulate(x, g.rounds(x.part)); err != nil {
 				return err
 			}
 		}
 	}
-	return g.checkAll(floats, sizes)
+	return g.checkAllRanges(floats, sizes)
 }
 
-// checkAll returns exact.ErrRange if the step's sums, or the given float vectors, have summands out of range. With checksLater, it only
+// checkAllRanges returns exact.ErrRange if the step's sums, or the given float vectors, have summands out of range. With checksLater, it only
 // starts the check.
-func (g *gradients) checkAll(floats []handle, sizes []int) error {
+func (g *gradients) checkAllRanges(floats []handle, sizes []int) error {
 	all := slices.Clone(floats)
 	for _, x := range g.sums {
-		if x.largest != nil {
-			all = append(all, x.largest)
+		if x.largestBits != nil {
+			all = append(all, x.largestBits)
 		}
 	}
 	if len(all) == 0 {
 		return nil
 	}
 	largest := all[0]
-	if known := len(all) - len(floats); known > 1 || len(floats) > 0 { // one launch and one download, since each download takes as long as a launch
+	// One program reduces several magnitudes to one, since each download would take as long as a launch.
+	if known := len(all) - len(floats); known > 1 || len(floats) > 0 {
 		var err error
-		g.free(g.largest)
-		p := g.once(purpose{name: "largest", more: fmt.Sprint(sizes, known)}, func() program { return largestOf(sizes, known) })
-		g.largest, err = g.one(p, all...)
+		g.free(g.latestLargest)
+		p := g.programFor(programKey{name: "largest", more: fmt.Sprint(sizes, known)}, func() program { return largestProgram(sizes, known) })
+		g.latestLargest, err = g.runSingle(p, all...)
 		if err != nil {
 			return err
 		}
-		largest = g.largest
+		largest = g.latestLargest
 	}
 	if g.checksLater {
 		return g.checkLater(largest)
 	}
-	x := &sum{top: make([]int32, 1)}
-	return errors.Join(download(g.client, x.top, largest), g.check(x))
+	x := &exactSum{hostLargest: make([]int32, 1)}
+	return errors.Join(download(g.client, x.hostLargest, largest), g.checkRange(x))
 }
 
-// locked is a page-locked vector of the host, which devices can copy without the host's help.
-type locked struct {
+// lockedVector is a page-locked vector of the host, which devices can copy without the host's help.
+type lockedVector struct {
 	at     any
 	unlock func()
 }
 
 // keepLocked page-locks a vector that callers use again in every step. It unlocks the vector that had the same name before.
 func keepLocked[E element](g *gradients, name string, x []E) {
-	was, at := g.locked[name], unsafe.SliceData(x)
+	was, at := g.lockedVectors[name], unsafe.SliceData(x)
 	if was.at == at {
 		return
 	}
 	if was.unlock != nil {
 		was.unlock()
 	}
-	g.locked[name] = locked{at, lock(g.client, x)}
+	g.lockedVectors[name] = lockedVector{at, lock(g.client, x)}
 }
 
-// loan is an upload that may still be running, and the values that it reads.
-type loan struct {
-	arrival
+// pendingUpload is an upload that may still be running, and the values that it reads.
+type pendingUpload struct {
+	deviceEvent
 	values any
 }
 
-// lendForStep starts to upload values to a device, and does not wait. The values must not change until the next step.
-func lendForStep[E element](g *gradients, to *client, values []E) (handle, error) {
-	sent, done, err := lend(to, values)
-	g.lent = append(g.lent, loan{arrival{to, done}, values})
+// uploadForStep starts to upload values to a device, and does not wait. The values must not change until the next step.
+func uploadForStep[E element](g *gradients, to *client, values []E) (handle, error) {
+	sent, done, err := startUpload(to, values)
+	g.pendingUploads = append(g.pendingUploads, pendingUpload{deviceEvent{to, done}, values})
 	return sent, err
 }

@@ -10,38 +10,38 @@ import (
 // A sequence of tokens is an image of one column, so a token is a pixel: [rows][tokens][1][channels].
 
 // gelu multiplies x by the normal distribution function of x. A layer with a Slope uses a logistic approximation of that function.
-func (l *lowering) gelu(layer *model.GELU, x tensor) (tensor, back) {
+func (l *lowering) gelu(layer *model.GELU, x tensor) (tensor, backwardFunc) {
 	if layer.Slope != 0 {
 		return l.logisticGELU(layer, x)
 	}
-	below := func() tensor { // the cumulative distribution function of the normal distribution
-		half := l.number(x, 0.5)
+	cdf := func() tensor { // the cumulative distribution function of the normal distribution
+		half := l.constant(x, 0.5)
 		return l.do("add", half, l.do("multiply", half, l.do("chlo.erf", l.scale(x, math.Sqrt2/2))))
 	}
-	return l.do("multiply", x, below()), func(dy tensor) tensor {
+	return l.do("multiply", x, cdf()), func(dy tensor) tensor {
 		density := l.scale(l.do("exponential", l.scale(l.do("multiply", x, x), -0.5)), 1/math.Sqrt(2*math.Pi))
-		return l.do("multiply", dy, l.do("add", below(), l.do("multiply", x, density)))
+		return l.do("multiply", dy, l.do("add", cdf(), l.do("multiply", x, density)))
 	}
 }
 
-func (l *lowering) layerScale(layer *model.Scale, x tensor) (tensor, back) {
-	weight := l.spread(l.param(layer.W), x, 3)
+func (l *lowering) layerScale(layer *model.Scale, x tensor) (tensor, backwardFunc) {
+	weight := l.broadcast(l.param(layer.W), x, 3)
 	return l.do("multiply", x, weight), func(dy tensor) tensor {
 		if l.network.Trains(layer.W) { // otherwise the input is not saved
-			l.gradient(layer.W, l.sum(l.do("multiply", dy, x), 0, 1, 2))
+			l.setGradient(layer.W, l.sum(l.do("multiply", dy, x), 0, 1, 2))
 		}
 		return l.do("multiply", dy, weight)
 	}
 }
 
 // tokens puts class token and registers before the patches and adds positions.
-func (l *lowering) tokens(layer *model.Tokens, x tensor) (tensor, back) {
+func (l *lowering) tokens(layer *model.Tokens, x tensor) (tensor, backwardFunc) {
 	// skip is the number of tokens before the patches, and class is 1 if there is a class token, and otherwise 0.
 	n, area, c, skip := x.dims[0], x.dims[1]*x.dims[2], x.dims[3], layer.Before()
 	class := skip - layer.Registers
 	vectors := func(r model.Ref, count int) tensor {
 		if r == model.None {
-			return l.number(tensor{kind: "f32", dims: []int{count, c}}, 0)
+			return l.constant(tensor{dtype: "f32", dims: []int{count, c}}, 0)
 		}
 		return l.reshape(l.param(r), count, c)
 	}
@@ -54,31 +54,31 @@ func (l *lowering) tokens(layer *model.Tokens, x tensor) (tensor, back) {
 	if layer.Registers > 0 {
 		added = append(added, vectors(layer.Register, layer.Registers))
 	}
-	table := l.join(0, append(added, l.narrow(positions, 0, class, class+area))...)
-	y := l.pad(l.reshape(x, n, area, c), l.number(tensor{kind: x.kind}, 0), []int{0, skip, 0}, make([]int, 3), make([]int, 3))
-	y = l.do("add", y, l.spread(table, y, 1, 2))
+	table := l.concat(0, append(added, l.narrow(positions, 0, class, class+area))...)
+	y := l.pad(l.reshape(x, n, area, c), l.constant(tensor{dtype: x.dtype}, 0), []int{0, skip, 0}, make([]int, 3), make([]int, 3))
+	y = l.do("add", y, l.broadcast(table, y, 1, 2))
 	return l.reshape(y, n, skip+area, 1, c), func(dy tensor) tensor {
 		dy = l.reshape(dy, y.dims...)
 		d := l.sum(dy, 0)
 		if class > 0 {
-			l.gradient(layer.Class, l.narrow(d, 0, 0, 1))
+			l.setGradient(layer.Class, l.narrow(d, 0, 0, 1))
 		}
 		if layer.Registers > 0 {
-			l.gradient(layer.Register, l.narrow(d, 0, class, skip))
+			l.setGradient(layer.Register, l.narrow(d, 0, class, skip))
 		}
 		if layer.Position != model.None {
-			own := l.narrow(d, 0, skip, skip+area)
+			dPositions := l.narrow(d, 0, skip, skip+area)
 			if class > 0 {
-				own = l.join(0, l.narrow(d, 0, 0, 1), own)
+				dPositions = l.concat(0, l.narrow(d, 0, 0, 1), dPositions)
 			}
-			l.gradient(layer.Position, own)
+			l.setGradient(layer.Position, dPositions)
 		}
 		return l.reshape(l.narrow(dy, 1, skip, skip+area), x.dims...)
 	}
 }
 
 // poolTokens gives the class token, the mean of the patches, or both.
-func (l *lowering) poolTokens(layer *model.PoolTokens, x tensor) (tensor, back) {
+func (l *lowering) poolTokens(layer *model.PoolTokens, x tensor) (tensor, backwardFunc) {
 	n, count, c := x.dims[0], x.dims[1]*x.dims[2], x.dims[3]
 	flat := l.reshape(x, n, count, c)
 	patches := engine.Part{Lo: layer.Skip, Hi: count}
@@ -89,27 +89,27 @@ func (l *lowering) poolTokens(layer *model.PoolTokens, x tensor) (tensor, back) 
 	if layer.Mean {
 		parts = append(parts, l.scale(l.sum(l.narrow(flat, 1, patches.Lo, patches.Hi), 1), 1/float64(patches.Len())))
 	}
-	y := l.join(1, parts...)
+	y := l.concat(1, parts...)
 	return l.reshape(y, n, 1, 1, y.dims[1]), func(dy tensor) tensor {
 		dy = l.reshape(dy, y.dims...)
-		dx := l.number(flat, 0)
-		// give adds the gradient of one pooled part, which begins at the channel from, to the gradients of the tokens p.
-		give := func(from int, p engine.Part) {
-			d := l.spread(l.scale(l.narrow(dy, 1, from, from+c), 1/float64(p.Len())), tensor{dims: []int{n, p.Len(), c}}, 0, 2)
-			dx = l.do("add", dx, l.pad(d, l.number(tensor{kind: d.kind}, 0), []int{0, p.Lo, 0}, []int{0, count - p.Hi, 0}, make([]int, 3)))
+		dx := l.constant(flat, 0)
+		// addGradient adds the gradient of one pooled part, which begins at the channel from, to the gradients of the tokens p.
+		addGradient := func(from int, p engine.Part) {
+			d := l.broadcast(l.scale(l.narrow(dy, 1, from, from+c), 1/float64(p.Len())), tensor{dims: []int{n, p.Len(), c}}, 0, 2)
+			dx = l.do("add", dx, l.pad(d, l.constant(tensor{dtype: d.dtype}, 0), []int{0, p.Lo, 0}, []int{0, count - p.Hi, 0}, make([]int, 3)))
 		}
 		if layer.Class {
-			give(0, engine.Part{Hi: 1})
+			addGradient(0, engine.Part{Hi: 1})
 		}
 		if layer.Mean {
-			give(y.dims[1]-c, patches)
+			addGradient(y.dims[1]-c, patches)
 		}
 		return l.reshape(dx, x.dims...)
 	}
 }
 
 // padVector puts zeros around the channels.
-func (l *lowering) padVector(layer *model.Pad, x tensor) (tensor, back) {
-	y := l.pad(x, l.number(tensor{kind: x.kind}, 0), []int{0, 0, 0, layer.Before}, []int{0, 0, 0, layer.After}, make([]int, 4))
+func (l *lowering) padVector(layer *model.Pad, x tensor) (tensor, backwardFunc) {
+	y := l.pad(x, l.constant(tensor{dtype: x.dtype}, 0), []int{0, 0, 0, layer.Before}, []int{0, 0, 0, layer.After}, make([]int, 4))
 	return y, func(dy tensor) tensor { return l.narrow(dy, 3, layer.Before, layer.Before+x.dims[3]) }
 }

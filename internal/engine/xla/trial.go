@@ -20,10 +20,10 @@ func (p *Plugin) Try(precision engine.Precision, ordinal int) error {
 		kind = "bf16"
 	}
 	pixels := make([]float32, side*side*channels)
-	x := v.reshape(send(v, pixels), 1, side, side, channels)
-	w := v.reshape(send(v, make([]float32, channels*kernel*kernel*channels)), channels, kernel, kernel, channels)
-	y := v.convolve(v.as(kind, x), v.as(kind, w), "[b, 0, 1, f]x[o, 0, 1, i]->[b, 0, 1, f]", windows{1, 1, 1, 1, 1, 1}, x.dims...)
-	results, err := v.run(v.as("f32", v.reshape(y, y.size())))
+	x := v.reshape(uploadArgument(v, pixels), 1, side, side, channels)
+	w := v.reshape(uploadArgument(v, make([]float32, channels*kernel*kernel*channels)), channels, kernel, kernel, channels)
+	y := v.convolve(v.convert(kind, x), v.convert(kind, w), "[b, 0, 1, f]x[o, 0, 1, i]->[b, 0, 1, f]", plainWindow(1, kernel/2), x.dims...)
+	results, err := v.run(v.convert("f32", v.reshape(y, y.size())))
 	if err == nil {
 		defer d.free(results...)
 		err = download(d.client, pixels, results[0])

@@ -17,19 +17,19 @@ type updateScript struct {
 
 // updateOutline is all that the program of an update may depend on, beside the replica's configuration.
 type updateOutline struct {
-	active          engine.Part
-	given, averages bool
-	sums            string // three letters for each sum: whether it is the proxies', has integers, and has floats
+	active                engine.Part
+	hostReduced, averages bool
+	sums                  string // three letters for each sum: whether it is the proxies', has integers, and has floats
 }
 
 func (u *update) outline(active engine.Part) updateOutline {
-	o := updateOutline{active: active, given: u.given != nil, averages: u.averages != nil}
-	if o.given {
+	o := updateOutline{active: active, hostReduced: u.reducedGradients != nil, averages: u.averages != nil}
+	if o.hostReduced {
 		return o
 	}
 	var sums []byte
 	for _, x := range u.sums {
-		sums = append(sums, letter(x.part == u.blocks.Proxies), letter(x.whole != nil), letter(x.shard != nil))
+		sums = append(sums, letter(x.part == u.blocks.Proxies), letter(x.integers != nil), letter(x.shardFloats != nil))
 	}
 	o.sums = string(sums)
 	return o
@@ -52,7 +52,7 @@ func (u *update) prepare(active engine.Part) program {
 		return known.program
 	}
 	u.script = &updateScript{}
-	u.script.program = u.program(u.update(active)...)
+	u.script.program = u.program(u.writeProgram(active)...)
 	if unrecorded := len(u.arguments) - u.recorded; unrecorded != 0 {
 		u.err = errors.Join(u.err, fmt.Errorf("%d arguments of the update were not recorded", unrecorded))
 	}
@@ -62,8 +62,8 @@ func (u *update) prepare(active engine.Part) program {
 	return u.script.program
 }
 
-// need makes a request, and records it if the update is written for later steps too.
-func (u *update) need(request func(u *update) tensor) tensor {
+// recordArgument makes a request, and records it if the update is written for later steps too.
+func (u *update) recordArgument(request func(u *update) tensor) tensor {
 	before := len(u.arguments)
 	x := request(u)
 	u.recorded += len(u.arguments) - before

@@ -59,19 +59,19 @@ func (c *client) borrowStream() (stream, error) {
 	args.size = unsafe.Sizeof(*args)
 	result, _, _ := purego.SyscallN(s.functions.get, uintptr(unsafe.Pointer(args)))
 	s.id = args.stream
-	return s, c.blame(c.errorOf(result))
+	return s, c.annotate(c.errorOf(result))
 }
 
 // lease is a buffer whose memory has been lent to another library.
 type lease struct {
 	buffer  handle
 	address uintptr
-	held    bool        // the plugin keeps the address valid
-	viewed  atomic.Bool // a view of the buffer exists, or a queued program reads one
+	isHeld  bool        // the plugin keeps the address valid
+	hasView atomic.Bool // a view of the buffer exists, or a queued program reads one
 }
 
-// take makes the stream wait for the buffer of a lease, and finds its address.
-func (s stream) take(x *lease) error {
+// acquire makes the stream wait for the buffer of a lease, and finds its address.
+func (s stream) acquire(x *lease) error {
 	args := &struct {
 		size, stream uintptr
 		buffer       handle
@@ -79,12 +79,12 @@ func (s stream) take(x *lease) error {
 	args.size = unsafe.Sizeof(*args)
 	result, _, _ := purego.SyscallN(s.functions.wait, uintptr(unsafe.Pointer(args)))
 	if err := s.errorOf(result); err != nil {
-		return s.blame(err)
+		return s.annotate(err)
 	}
 	if _, err := s.ask(bufferHold, x.buffer); err != nil {
-		return s.blame(err)
+		return s.annotate(err)
 	}
-	x.held = true
+	x.isHeld = true
 	place := struct {
 		header
 		buffer  handle
@@ -93,12 +93,12 @@ func (s stream) take(x *lease) error {
 	}{buffer: x.buffer}
 	err := call(s.plugin, bufferAddress, &place)
 	x.address = place.address
-	return s.blame(err)
+	return s.annotate(err)
 }
 
 // viewEnded is what the plugin calls, on any thread, when it is done with a view.
 var viewEnded = sync.OnceValue(func() uintptr {
-	return purego.NewCallback(func(_ uintptr, x *lease) { x.viewed.Store(false) })
+	return purego.NewCallback(func(_ uintptr, x *lease) { x.hasView.Store(false) })
 })
 
 // view returns the memory of a lease as a vector of n elements. The vector is ready when the stream has done all work queued so far.
@@ -119,12 +119,12 @@ func (s stream) view(x *lease, kind int32, n int) (handle, error) {
 		buffer   handle
 		_        room
 	}{client: s.client.client, address: x.address, dims: &length, dimCount: 1, kind: kind, device: s.device, callback: viewEnded(), argument: x, stream: s.id}
-	x.viewed.Store(true)
+	x.hasView.Store(true)
 	err := call(s.plugin, bufferView, &args)
 	if err != nil {
-		x.viewed.Store(false)
+		x.hasView.Store(false)
 	}
-	return args.buffer, s.blame(err)
+	return args.buffer, s.annotate(err)
 }
 
 // leases holds the leases that no stream works on any more, until their views have ended.
@@ -139,10 +139,10 @@ func (c *client) endLeases(further ...*lease) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.all = slices.DeleteFunc(append(l.all, further...), func(x *lease) bool {
-		if x.viewed.Load() {
+		if x.hasView.Load() {
 			return false
 		}
-		if x.held {
+		if x.isHeld {
 			c.destroy(bufferUnhold, x.buffer)
 		}
 		c.free(x.buffer)

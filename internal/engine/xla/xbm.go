@@ -15,20 +15,20 @@ type storedMemory struct {
 func (x *comparison) memoryRows() (vector, error) {
 	b, stored := x.Batch, &x.replica.xbm
 	size, fresh := len(b.MemoryLabels), x.Enqueued-stored.enqueued
-	// follows says that the device has an earlier state of the same memory, which lacks only the fresh rows.
-	follows := x.Enqueued > 0 && stored.at != nil && stored.n == x.memory*b.Dim
-	if follows && fresh == 0 {
+	// An earlier state of the same memory lacks only the fresh rows.
+	hasEarlierState := x.Enqueued > 0 && stored.at != nil && stored.n == x.paddedMemory*b.Dim
+	if hasEarlierState && fresh == 0 {
 		return stored.vector, nil
 	}
-	var now handle
+	var updated handle
 	var err error
-	if follows && fresh > 0 && fresh < int64(size) {
-		now, err = x.enqueue(int(stored.enqueued%int64(size)), int(fresh))
+	if hasEarlierState && fresh > 0 && fresh < int64(size) {
+		updated, err = x.enqueue(int(stored.enqueued%int64(size)), int(fresh))
 	} else {
-		now, err = uploadLong(x.client, append(slices.Clone(b.Memory), make([]float32, x.memory*b.Dim-len(b.Memory))...))
+		updated, err = uploadLong(x.client, append(slices.Clone(b.Memory), make([]float32, x.paddedMemory*b.Dim-len(b.Memory))...))
 	}
 	x.free(stored.at)
-	*stored = storedMemory{vector{now, x.memory * b.Dim}, x.Enqueued}
+	*stored = storedMemory{vector{updated, x.paddedMemory * b.Dim}, x.Enqueued}
 	return stored.vector, err
 }
 
@@ -38,15 +38,17 @@ func (x *comparison) enqueue(first, n int) (handle, error) {
 	tail := b.Memory[first*b.Dim : min(first+n, size)*b.Dim]
 	v := newInvocation(x.client)
 	old := v.argument("f32", x.xbm.n, x.xbm.at)
-	rows, bounds := send(v, slices.Concat(tail, b.Memory[:n*b.Dim-len(tail)])), send(v, []int32{int32(first), int32(size)})
-	results, err := v.start(x.once(purpose{"enqueue", [4]int{x.memory, n, b.Dim}, nil}, func() program {
-		slot := v.numbering(tensor{dims: []int{x.memory}}, 0)
-		bound := func(i int) tensor { return v.spread(v.reshape(v.narrow(bounds, 0, i, i+1)), slot) }
-		at := v.do("subtract", slot, bound(0))
-		at = v.do("select", v.compare("LT", slot, bound(0)), v.do("add", at, bound(1)), at)
-		replaced := v.do("and", v.compare("LT", at, v.fill(at, strconv.Itoa(n))), v.compare("LT", slot, bound(1)))
-		kept := v.reshape(old, x.memory, b.Dim)
-		return v.program(v.reshape(v.do("select", v.spread(replaced, kept, 0), v.lookup(v.reshape(rows, n, b.Dim), at), kept), old.size()))
+	rows, bounds := uploadArgument(v, slices.Concat(tail, b.Memory[:n*b.Dim-len(tail)])), uploadArgument(v, []int32{int32(first), int32(size)})
+	results, err := v.start(x.programFor(programKey{"enqueue", [4]int{x.paddedMemory, n, b.Dim}, nil}, func() program {
+		slot := v.iota(tensor{dims: []int{x.paddedMemory}}, 0)
+		bound := func(i int) tensor { return v.broadcast(v.reshape(v.narrow(bounds, 0, i, i+1)), slot) }
+		const firstSlot, slotCount = 0, 1 // the elements of bounds
+		// newRow is (slot - first) modulo size. A slot is replaced if that is one of the n new rows, and the slot is not padding.
+		newRow := v.do("subtract", slot, bound(firstSlot))
+		newRow = v.do("select", v.compare("LT", slot, bound(firstSlot)), v.do("add", newRow, bound(slotCount)), newRow)
+		replaced := v.do("and", v.compare("LT", newRow, v.literal(newRow, strconv.Itoa(n))), v.compare("LT", slot, bound(slotCount)))
+		stored := v.reshape(old, x.paddedMemory, b.Dim)
+		return v.program(v.reshape(v.do("select", v.broadcast(replaced, stored, 0), v.indexSelect(v.reshape(rows, n, b.Dim), newRow), stored), old.size()))
 	}))
 	if err != nil {
 		return nil, err

@@ -1,0 +1,188 @@
+package xla
+
+import (
+	"slices"
+
+	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/mixpool"
+	"github.com/metrixml/metrix/internal/numeric/classorder"
+	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/metrix"
+)
+
+// comparison is the batch of a step, as one term of the loss sees it. Programs depend only on its sizes. All that changes from step
+// to step is an argument.
+type comparison struct {
+	*replica
+	engine.Comparison
+	loss                *loss         // one term of the replica's loss
+	furtherTerms        []*comparison // comparisons of the further terms that count in this step; see lossterms.go
+	anchorCount, shards int
+	paddedMemory        int               // rows of the cross-batch memory, with padding
+	rowsOfClass         map[int32][]int32 // the rows of each class, if rows are candidates
+	// classRows, if not 0, says that the classes are numbered in order and that each has this many rows, so labels need no upload.
+	classRows int
+	// order, if not nil, is the order in which programs take the rows. Batch.Labels and Mix.Draws are already in that order.
+	order          classorder.Order
+	blockOf        []int32         // each row's block among Mix.Blocks; nil if the blocks are ranges of rows
+	grouping       groupShape      // the groups of negatives; see lossgroups.go
+	slotOf         []int32         // the slot of each row, if the negatives are grouped
+	firstRowCount  int             // number of first rows of an anchor's mixed pairs, or of its listed positives
+	numbers        []float32       // the numbers of the step; see lambdaIndex
+	needsCounts    bool            // the terms above zero must be counted first, because the factors depend on them
+	classMixes     metrix.Operator // makes the enlarged batch, if it includes mixes within a class
+	enlargedStarts []int           // for each original row, the index of its first row in the enlarged batch
+
+	uploads map[string]vector // the vectors that all shards on this device read, by name
+	// sums has this device's sums of gradients: for the embeddings, for the proxies if there are any, and for mixed rows or the
+	// partners' feature maps if there are any.
+	sums []*exactSum
+}
+
+// Indices in comparison.sums. proxiesSum is valid only if the loss has proxies.
+const embeddingsSum, proxiesSum = 0, 1
+
+func (x *comparison) isProxiesSum(i int) bool { return i == proxiesSum && x.hasProxies() }
+
+// roundsSum reports whether the summands of sum i are rounded first. Those of the proxies are, if those of other weights are.
+func (x *comparison) roundsSum(i int) bool { return x.training.Short && x.isProxiesSum(i) }
+
+// vector is a vector on the device.
+type vector struct {
+	at handle
+	n  int
+}
+
+// compareTerm returns the comparison of one term of the loss, without its factors.
+func compareTerm(r *replica, l *loss, c engine.Comparison) *comparison {
+	x := &comparison{replica: r, Comparison: c, loss: l, anchorCount: metrix.NumAnchors(l.Form, c.Batch), shards: r.training.Shards}
+	if c.Mix.Weight > 0 && l.Virtual {
+		x.enlarge()
+	}
+	c = x.Comparison
+	x.needsCounts = l.Reduction == metrix.MeanOverNonZero
+	x.paddedMemory = mixpool.PaddedMemory(len(c.Batch.MemoryLabels))
+	if c.Mix.Weight > 0 && c.Mix.Rows == nil || x.loss.listsPositives {
+		x.listClassRows()
+	}
+	x.findBlocks()
+	x.groupNegatives()
+	return x
+}
+
+// fits reports whether there is a program for each term of the comparison, and room for its similarities.
+func (x *comparison) fits() bool {
+	_, shards, _ := x.training.LossShard(0)
+	terms := mixpool.Terms{Anchors: x.anchorCount, Firsts: x.firstRowCount, Candidates: x.candidateCount(), Memory: x.paddedMemory, Operator: len(x.classMixes) * len(x.Rows) / x.Batch.Dim}
+	mixable := !x.loss.listsPositives && !x.loss.refusesMixes
+	further := !slices.ContainsFunc(x.furtherTerms, func(term *comparison) bool { return !term.fits() })
+	return terms.Fit(shards) && (mixable || x.Mix.Weight == 0) && further
+}
+
+// enlarge adds the mixes within each class to the batch, as further rows. The device computes them.
+func (x *comparison) enlarge() {
+	x.classMixes, x.enlargedStarts = x.Mix.Enlarged(x.Batch)
+	labels := make([]int32, len(x.classMixes))
+	for i, p := range x.classMixes {
+		labels[i] = x.Batch.Labels[p.I]
+	}
+	x.Batch.Labels, x.Mix, x.anchorCount = labels, metrix.Mix{}, len(labels)
+}
+
+// setFactors fills in the numbers of the step, in the order of lambdaIndex and the constants after it.
+func (x *comparison) setFactors(factors [4]float64) {
+	x.numbers = []float32{float32(x.Mix.Lambda), float32(x.Mix.Weight)}
+	for _, f := range factors {
+		x.numbers = append(x.numbers, float32(f))
+	}
+	x.numbers = appendDraws(x.numbers, x.Mix.Draws)
+}
+
+// hasProxies reports whether the loss has proxies. Without them, the rows of the batch are both anchors and candidates.
+func (x *comparison) hasProxies() bool { return x.loss.UsesProxies() }
+
+// mixesAnchors reports whether every anchor is itself mixed with negatives, and not its positives.
+func (x *comparison) mixesAnchors() bool {
+	return !x.hasProxies() && x.Mix.Draws == nil && x.Mix.Pairs == metrix.AnchorNegative
+}
+
+// candidateCount returns the number of rows or proxies that an anchor is compared with, without the cross-batch memory.
+func (x *comparison) candidateCount() int {
+	if x.loss.Candidates == metrix.Proxy {
+		return x.Batch.Classes()
+	}
+	return x.Batch.Size()
+}
+
+// listClassRows fills rowsOfClass, and sets firstRowCount, which follows from the size of the largest class.
+func (x *comparison) listClassRows() {
+	x.rowsOfClass = map[int32][]int32{}
+	add := func(labels []int32, from int) {
+		for i, class := range labels {
+			x.rowsOfClass[class] = append(x.rowsOfClass[class], int32(from+i))
+			x.firstRowCount = max(x.firstRowCount, len(x.rowsOfClass[class]))
+		}
+	}
+	add(x.Batch.Labels, 0)
+	if x.loss.listsPositives && x.paddedMemory > 0 {
+		add(x.Batch.MemoryLabels, x.candidateCount())
+		x.firstRowCount = mixpool.PaddedFirsts(x.firstRowCount)
+	}
+	switch {
+	case x.loss.listsPositives: // the whole class is listed
+	case x.mixesAnchors(), x.loss.Candidates == metrix.Proxy: // the only first row is the anchor, or its proxy
+		x.firstRowCount = 1
+	case x.pairTypesDiffer(): // an anchor has either itself or its positives
+		x.firstRowCount = max(1, x.firstRowCount-1)
+	case !x.hasProxies(): // the first rows are the class without the anchor
+		x.firstRowCount--
+	}
+}
+
+// firstRowTable lists the first rows of the mixed pairs of the anchors [lo, hi). Each anchor has x.firstRowCount entries, padded with -1.
+func (x *comparison) firstRowTable(lo, hi int) []int32 {
+	table := make([]int32, 0, (hi-lo)*x.firstRowCount)
+	for a := lo; a < hi; a++ {
+		class := int32(a)
+		if x.loss.Anchors == metrix.Example {
+			class = x.Batch.Labels[a]
+		}
+		switch {
+		case x.mixesItself(a):
+			table = append(table, int32(a))
+		case x.loss.Candidates == metrix.Proxy:
+			table = append(table, class)
+		default:
+			for _, p := range x.rowsOfClass[class] {
+				if x.hasProxies() || int(p) != a || x.loss.anchorIsPositive {
+					table = append(table, p)
+				}
+			}
+		}
+		for len(table) < (a-lo+1)*x.firstRowCount {
+			table = append(table, -1)
+		}
+	}
+	return table
+}
+
+// lambdas draws a lambda for each pair of a row in firsts and a column. A row that occurs several times is drawn once, and -1 gets zeros.
+func (x *comparison) lambdas(firsts []int32, columns int) []float32 {
+	firstIndexOf := map[int32]int{}
+	var distinct []int // the indices in firsts at which a row occurs for the first time
+	for i, row := range firsts {
+		if _, ok := firstIndexOf[row]; !ok && row >= 0 {
+			firstIndexOf[row] = i
+			distinct = append(distinct, i)
+		}
+	}
+	out := make([]float32, len(firsts)*columns)
+	lambdasAt := func(i int) []float32 { return out[i*columns:][:columns] }
+	parallel.For(x.threads, len(distinct), func(_, k int) { x.Mix.PerPair(lambdasAt(distinct[k]), int(firsts[distinct[k]])) })
+	for i, row := range firsts {
+		if row >= 0 && firstIndexOf[row] != i {
+			copy(lambdasAt(i), lambdasAt(firstIndexOf[row]))
+		}
+	}
+	return out
+}

@@ -1,0 +1,224 @@
+package xla
+
+import (
+	"github.com/metrixml/metrix/metrix"
+)
+
+// This file writes the loss of mixes, as part of the program of lossprogram.go. A mix is lambda times its first row, plus 1 - lambda times
+// its second row, which is a negative of the anchor.
+
+// compareMixes writes the mixed loss, if there is one. labels are those of the batch.
+func (s *shardLoss) compareMixes(labels tensor) {
+	switch x := s.comparison; {
+	case x.Mix.Weight == 0: // the step has no mixup
+	case s.writeMixes != nil: // a fused step mixes feature maps within the program
+		s.writeMixes(labels)
+	case x.Mix.Rows != nil: // the host has the embeddings of mixed images or feature maps
+		s.compareMixed(s.givenMixes())
+	case x.firstRowCount > 0: // embeddings are mixed, unless no anchor has a first row
+		s.comparePairs()
+	}
+}
+
+// embeddingMixes is what the backward pass through the mixes of embeddings needs. Each anchor has comparison.firstRowCount first rows,
+// and each of these is mixed with m columns. Tensors are [anchors][first rows][m], unless noted.
+type embeddingMixes struct {
+	columns tensor // [m][Dim]
+	firsts  tensor // [anchors x first rows][Dim]
+
+	firstWeight, secondWeight tensor // lambda / |mix| and (1 - lambda) / |mix|
+	similarities              tensor // between each anchor and its mixes
+	isFirstRow                tensor // marks the column of the mix's first row
+	beginsWithAnchor          tensor // marks the mixes whose first row is the anchor; set only if pair types differ
+	zero                      tensor
+}
+
+// comparePairs compares the anchors with mixes of embeddings, without materialising these. For an anchor a, a first row p and a negative n,
+//
+//	s(a, mix(p, n)) = firstWeight h[a, p] + secondWeight h[a, n]
+func (s *shardLoss) comparePairs() {
+	x, m := s.comparison, s.comparison.candidateCount()
+	if x.Mix.Memory {
+		m += x.paddedMemory
+	}
+	e := embeddingMixes{columns: s.leading(m, s.columns.rows, 0)}
+	firstIndices := shardArgument(s, (*shardLoss).firstRowTable) // padded with -1
+	e.firsts = s.indexSelect(e.columns, firstIndices)
+	// g has the similarities between the two rows of each mix.
+	g := s.reshape(s.matmul(e.firsts, e.columns, 1, 1), s.anchorCount, x.firstRowCount, m)
+	lambda := s.lambdas(g)
+	e.firstWeight, e.secondWeight = s.mixWeights(lambda, s.squaredLengths(lambda, g, e.firsts, e.columns))
+
+	firstIndices = s.broadcast(s.reshape(firstIndices, s.anchorCount, x.firstRowCount), g, 0, 1)
+	e.isFirstRow = s.compare("EQ", firstIndices, s.iota(g, 2))
+	e.zero = s.constant(g, 0)
+	hSecond := s.broadcast(s.leading(m, s.h, 1), g, 0, 2)
+	// If the first row is the anchor itself, h[a, p] is the constant 1. Otherwise it is selected from h.
+	hFirst := s.constant(g, 1)
+	if !x.mixesAnchors() {
+		hFirst = s.broadcast(s.sum(s.do("select", e.isFirstRow, hSecond, e.zero), 2), g, 0, 1)
+	}
+	if x.pairTypesDiffer() {
+		e.beginsWithAnchor = s.compare("EQ", firstIndices, s.broadcast(s.anchorIndices, g, 0))
+		hFirst = s.do("select", e.beginsWithAnchor, s.constant(g, 1), hFirst)
+	}
+	e.similarities = s.do("add", s.do("multiply", e.firstWeight, hFirst), s.do("multiply", e.secondWeight, hSecond))
+
+	mixable := s.broadcast(s.mixableNegatives(m), g, 0, 2)
+	member := s.convert("f32", s.do("and", mixable, s.compare("GE", firstIndices, s.literal(firstIndices, "0"))))
+	var dSimilarities tensor
+	s.mixedLoss, dSimilarities = s.evaluate(terms{builder: s.builder, s: e.similarities, label: s.do("multiply", member, lambda), member: member}, mixedPart)
+	s.backwardPairs(e, dSimilarities)
+}
+
+// backwardPairs is the backward pass of comparePairs. The gradient goes to h directly, and to the candidates through the lengths of the mixes.
+func (s *shardLoss) backwardPairs(e embeddingMixes, dSimilarities tensor) {
+	x, m := s.comparison, e.columns.dims[0]
+	dhFirst := s.do("multiply", dSimilarities, e.firstWeight)
+	dhSecond := s.do("multiply", dSimilarities, e.secondWeight)
+	dh := s.sum(dhSecond, 1)
+	if !x.mixesAnchors() {
+		readsH := e.isFirstRow // the constant h[a, a] gets no gradient
+		if x.pairTypesDiffer() {
+			readsH = s.do("and", e.isFirstRow, s.do("not", e.beginsWithAnchor))
+		}
+		perFirstRow := s.broadcast(s.sum(dhFirst, 2), e.zero, 0, 1)
+		dh = s.do("add", dh, s.sum(s.do("select", readsH, perFirstRow, e.zero), 1))
+	}
+	s.dh = s.do("add", s.dh, s.pad(dh, s.constant(tensor{dtype: "f32"}, 0), []int{0, 0}, []int{0, s.h.dims[1] - m}, []int{0, 0}))
+
+	// dg is the gradient with respect to the similarities between the two rows of each mix, [anchors x first rows][m].
+	dg := s.reshape(s.do("negate", s.do("multiply", s.do("multiply", dhFirst, e.secondWeight), e.similarities)), s.anchorCount*x.firstRowCount, m)
+	// The gradient of the first rows goes to their columns by a product, because a scatter has no fixed order.
+	oneHot := s.convert("f32", s.reshape(e.isFirstRow, dg.dims...))
+	dSeconds := s.matmul(dg, e.firsts, 0, 0)
+	dFirsts := s.matmul(oneHot, s.matmul(dg, e.columns, 1, 0), 0, 0)
+	for _, d := range []tensor{dSeconds, dFirsts} {
+		s.dCandidates = s.do("add", s.dCandidates, s.leading(x.candidateCount(), d, 0))
+	}
+}
+
+// firstRowTable lists the first rows of the pairs of the shard's anchors.
+func (s *shardLoss) firstRowTable() []int32 {
+	return s.comparison.firstRowTable(s.firstAnchor, s.firstAnchor+s.anchorCount)
+}
+
+// lambdas returns the lambda of each mixed pair, with the dimensions of g.
+func (s *shardLoss) lambdas(g tensor) tensor {
+	switch mix := s.comparison.Mix; {
+	case mix.PerPair != nil:
+		columns := g.dims[2]
+		return s.reshape(shardArgument(s, func(s *shardLoss) []float32 { return s.comparison.lambdas(s.firstRowTable(), columns) }), g.dims...)
+	case mix.Draws != nil:
+		return s.broadcast(perAnchor(s, func(x *comparison, row int) float32 { return x.Mix.Draws[row].Lambda }), g, 0)
+	}
+	return s.broadcast(s.stepNumber(lambdaIndex), g)
+}
+
+// squaredLengths returns the squared length of the mixes, from the similarities g of their partners. For nearly opposite rows, g gives
+// the length only roughly, which could change whether terms are above zero. So for a mean over the non-zero terms, it is computed from the rows.
+func (s *shardLoss) squaredLengths(lambda, g, firsts, columns tensor) tensor {
+	rest := s.do("subtract", s.constant(lambda, 1), lambda)
+	if s.comparison.loss.Reduction != metrix.MeanOverNonZero {
+		squares := s.do("add", s.do("multiply", lambda, lambda), s.do("multiply", rest, rest))
+		return s.do("add", squares, s.do("multiply", s.scale(s.do("multiply", lambda, rest), 2), g))
+	}
+	lambda, rest, firsts, columns = s.convert("f64", lambda), s.convert("f64", rest), s.convert("f64", firsts), s.convert("f64", columns)
+	g64 := s.reshape(s.matmul(firsts, columns, 1, 1), g.dims...)
+	// squaredNorms broadcasts the squared length of each row along the given dimensions of g.
+	squaredNorms := func(rows tensor, at ...int) tensor {
+		x := s.sum(s.do("multiply", rows, rows), 1)
+		if len(at) > 1 {
+			x = s.reshape(x, g.dims[:2]...)
+		}
+		return s.broadcast(x, g64, at...)
+	}
+	first := s.do("multiply", s.do("multiply", lambda, lambda), squaredNorms(firsts, 0, 1))
+	second := s.do("multiply", s.do("multiply", rest, rest), squaredNorms(columns, 2))
+	return s.convert("f32", s.do("add", s.do("add", first, second), s.do("multiply", s.scale(s.do("multiply", lambda, rest), 2), g64)))
+}
+
+// mixWeights returns lambda and 1 - lambda, divided by the length of each mix. A mix of opposite rows has no direction, and both weights
+// are then 0.
+func (s *shardLoss) mixWeights(lambda, squared tensor) (first, second tensor) {
+	rest := s.do("subtract", s.constant(lambda, 1), lambda)
+	const shortest = 1e-6
+	inverse := s.do("select", s.compare("LT", squared, s.constant(squared, shortest)), s.constant(squared, 0), s.do("rsqrt", squared))
+	return s.do("multiply", lambda, inverse), s.do("multiply", rest, inverse)
+}
+
+// mixableNegatives says which of the first m columns are mixed for an anchor: all its negatives, or only the hardest ones.
+// Of equally similar negatives, the first wins.
+func (s *shardLoss) mixableNegatives(m int) tensor {
+	negative := s.amongPartners(s.leading(m, s.negativeMask, 1))
+	if s.comparison.Mix.Hardest == 0 {
+		return negative
+	}
+	// The rank of a column is the number of harder negatives. Dimension 1 is this column, and dimension 2 is the other.
+	h, cube := s.leading(m, s.h, 1), tensor{dims: []int{s.anchorCount, m, m}}
+	this, other := s.broadcast(h, cube, 0, 1), s.broadcast(h, cube, 0, 2)
+	earlier := s.compare("LT", s.iota(cube, 2), s.iota(cube, 1))
+	harder := s.do("or", s.compare("GT", other, this), s.do("and", s.compare("EQ", other, this), earlier))
+	rank := s.sum(s.convert("f32", s.do("and", harder, s.broadcast(negative, cube, 0, 2))), 2)
+	return s.do("and", negative, s.compare("LT", rank, s.constant(rank, float64(s.comparison.Mix.Hardest))))
+}
+
+// mixedRows are the embeddings of mixes, with a value for each mix in the other fields.
+type mixedRows struct {
+	rows        tensor // [mixes][Dim]
+	firstClass  tensor // the class of the first row
+	secondClass tensor // the class of the second row
+	firstIndex  tensor // the index of the first row in the batch
+	lambda      tensor
+}
+
+// givenMixes gives the program the embeddings of the mixes that the host has.
+func (s *shardLoss) givenMixes() mixedRows {
+	classes := func(x *comparison, rows []int32) (out []int32) {
+		for _, row := range rows {
+			out = append(out, x.Batch.Labels[row])
+		}
+		return out
+	}
+	rows := batchArgument(s, "mixed", func(x *comparison) []float32 { return x.Mix.Rows.Embeddings })
+	return mixedRows{
+		s.reshape(rows, len(s.comparison.Mix.Rows.Lambda), s.comparison.Batch.Dim),
+		batchArgument(s, "first classes", func(x *comparison) []int32 { return classes(x, x.Mix.Rows.First) }),
+		batchArgument(s, "second classes", func(x *comparison) []int32 { return classes(x, x.Mix.Rows.Second) }),
+		batchArgument(s, "firsts", func(x *comparison) []int32 { return x.Mix.Rows.First }),
+		batchArgument(s, "lambdas", func(x *comparison) []float32 { return x.Mix.Rows.Lambda }),
+	}
+}
+
+// compareMixed compares anchors with the embeddings of mixed images or feature maps. An anchor is compared with the mixes whose first row
+// is of its class.
+func (s *shardLoss) compareMixed(m mixedRows) {
+	similar := s.matmul(s.anchors.rows, m.rows, 1, 1)
+	class, other := s.broadcast(m.firstClass, similar, 1), s.broadcast(m.secondClass, similar, 1)
+	used := s.do("and", s.compare("EQ", s.broadcast(s.anchors.labels, similar, 0), class), s.compare("NE", class, other))
+	// If the anchors are rows and not proxies, the pair type says whether a mix must begin with the anchor or with one of its positives.
+	if s.comparison.loss.Anchors == metrix.Example {
+		used = s.do("and", used, s.suitsPairType(m.firstIndex, similar))
+	}
+	member, lambda := s.convert("f32", used), s.broadcast(m.lambda, similar, 1)
+	var dSimilar tensor
+	s.mixedLoss, dSimilar = s.evaluate(terms{builder: s.builder, s: similar, label: s.do("multiply", member, lambda), member: member}, mixedPart)
+	s.dAnchors = s.matmul(dSimilar, m.rows, 1, 0)
+	s.dMixed = s.matmul(dSimilar, s.anchors.rows, 0, 0)
+}
+
+// compareWithOwnClasses is compareMixed for the mixes whose first rows are of the given classes. If proxies are the anchors, it uses the
+// proxies of these classes, whichever shard computes their clean loss.
+func (s *shardLoss) compareWithOwnClasses(m mixedRows, classes tensor) {
+	if s.comparison.loss.Anchors == metrix.Example {
+		s.compareMixed(m)
+		return
+	}
+	ofClasses := *s
+	ofClasses.anchorCount, ofClasses.anchors = classes.size(), side{s.indexSelect(s.allAnchors, classes), classes}
+	ofClasses.compareMixed(m)
+	chosen := tensor{dims: []int{ofClasses.anchorCount, s.allAnchors.dims[0]}} // the gradient goes back by a product, because a scatter has no fixed order
+	chosen = s.convert("f32", s.compare("EQ", s.broadcast(classes, chosen, 0), s.iota(chosen, 1)))
+	s.counts, s.mixedLoss, s.dMixed = ofClasses.counts, ofClasses.mixedLoss, ofClasses.dMixed
+	s.dAllAnchors = s.matmul(chosen, ofClasses.dAnchors, 0, 0)
+}
