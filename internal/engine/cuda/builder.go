@@ -15,7 +15,7 @@ import (
 // Programs are built from commands without a GPU. Commands run in order on one stream.
 type command struct {
 	launch *launch
-	conv   *convolve
+	conv   *convCall
 }
 
 // launch describes one launch of a kernel.
@@ -38,9 +38,9 @@ const (
 	backwardWeights
 )
 
-// convolve describes one call of cuDNN. The call writes y in the direction forward, x in backwardData, and w in
+// convCall describes one call of cuDNN. The call writes y in the direction forward, x in backwardData, and w in
 // backwardWeights.
-type convolve struct {
+type convCall struct {
 	shape     convShape
 	direction int
 	layer     string
@@ -56,61 +56,59 @@ type convShape struct {
 	stride, pad, oh, ow int
 }
 
-// half is the forward or the backward pass of a program.
-type half struct {
-	commands  []command
-	in, out   *buffer // the caller's input and output; either may be nil
-	mirrored  *buffer // says which images are mirrored, if the input is bytes
-	slab      int64   // bytes that the commands need on the slab
-	prepared  bool    // every convolution has its algorithm
-	workspace int64   // bytes that the most demanding of these algorithms needs
+// pass is the forward or the backward pass of a program.
+type pass struct {
+	commands       []command
+	in, out        *buffer // the caller's input and output; either may be nil
+	mirrored       *buffer // says which images are mirrored, if the input is bytes
+	slabBytes      int64   // bytes that the commands need on the slab
+	hasAlgorithms  bool    // every convolution has its algorithm
+	workspaceBytes int64   // bytes that the most demanding of these algorithms needs
 }
 
 // builder turns a graph into commands for n rows.
 type builder struct {
-	g *graph
-	n int
-	// commands are those emitted so far. slab has the buffers on the slab, each with its size and the range of commands that use it.
-	// in, out and mirrored become the fields of those names in the half.
-	commands []command
-	slab     []*lower.Span
-	in, out  *buffer
-	mirrored *buffer
-	tape     int64 // bytes allocated on the tape so far
+	graph     *graph
+	rows      int
+	commands  []command     // the commands emitted so far
+	slab      []*lower.Span // the buffers on the slab, each with the range of commands that use it
+	in, out   *buffer       // see pass
+	mirrored  *buffer
+	tapeBytes int64 // bytes allocated on the tape so far
 }
 
-// now returns the index of the command that is emitted next.
-func (b *builder) now() int { return len(b.commands) }
+// nextCommand returns the index of the command that is emitted next.
+func (b *builder) nextCommand() int { return len(b.commands) }
 
 // temporary allocates a buffer on the slab, which is in use from the next command on.
 func (b *builder) temporary(bytes int64) *buffer {
-	t := &buffer{space: onSlab, Span: lower.Span{Bytes: bytes, First: b.now(), Last: b.now()}}
+	t := &buffer{space: onSlab, Span: lower.Span{Bytes: bytes, First: b.nextCommand(), Last: b.nextCommand()}}
 	b.slab = append(b.slab, &t.Span)
 	return t
 }
 
-// keep allocates a buffer on the tape, or on the slab if no backward pass will follow.
-func (b *builder) keep(bytes int64) *buffer {
-	if b.g.mode == engine.Eval {
+// saveForBackward allocates a buffer on the tape, or on the slab if no backward pass will follow.
+func (b *builder) saveForBackward(bytes int64) *buffer {
+	if b.graph.mode == engine.Eval {
 		return b.temporary(bytes)
 	}
-	t := &buffer{space: onTape, Span: lower.Span{Bytes: bytes, At: b.tape}}
-	b.tape += aligned(bytes)
+	t := &buffer{space: onTape, Span: lower.Span{Bytes: bytes, At: b.tapeBytes}}
+	b.tapeBytes += aligned(bytes)
 	return t
 }
 
-// write allocates the buffer of a value: with keep if the backward pass reads the value, and otherwise as a temporary.
-func (b *builder) write(v *value) *buffer {
-	if v.keep {
-		v.buf = b.keep(v.bytes(b.n))
+// allocateValue allocates the buffer of a value: on the tape if the backward pass reads the value, and otherwise as a temporary.
+func (b *builder) allocateValue(v *value) *buffer {
+	if v.isSaved {
+		v.buf = b.saveForBackward(v.bytes(b.rows))
 	} else {
-		v.buf = b.temporary(v.bytes(b.n))
+		v.buf = b.temporary(v.bytes(b.rows))
 	}
 	return v.buf
 }
 
-// at returns the place of a buffer, or the null pointer for nil.
-func at(b *buffer) place {
+// placeOf returns the place of a buffer, or the null pointer for nil.
+func placeOf(b *buffer) place {
 	if b == nil {
 		return place{}
 	}
@@ -119,36 +117,36 @@ func at(b *buffer) place {
 
 // param returns the place of a parameter.
 func param(b *builder, r model.Ref) place {
-	return place{space: ofParams, at: 4 * int64(b.g.layout.model.Params[r].Offset)}
+	return place{space: ofParams, offset: floatBytes * int64(b.graph.layout.model.Params[r].Offset)}
 }
 
 // grad returns the place of a parameter's gradient.
 func grad(b *builder, r model.Ref) place {
-	return place{space: ofGrads, at: 4 * int64(b.g.layout.model.Params[r].Offset)}
+	return place{space: ofGrads, offset: floatBytes * int64(b.graph.layout.model.Params[r].Offset)}
 }
 
 // statistic returns the place of a batch norm's mean or variance in s, which is ofBuffers or ofStatistics.
 func statistic(b *builder, s space, r model.Ref) place {
-	return place{space: s, at: 4 * int64(b.g.layout.model.Buffers[r].Offset)}
+	return place{space: s, offset: floatBytes * int64(b.graph.layout.model.Buffers[r].Offset)}
 }
 
 // emit appends a command, and marks the buffers of its operands as in use.
 func (b *builder) emit(c command, places ...place) {
 	for _, p := range places {
-		p.buf.use(b.now())
+		p.buf.use(b.nextCommand())
 	}
 	b.commands = append(b.commands, c)
 }
 
-// call emits the launch of a kernel. An argument is a buffer (nil for a null pointer), a place, or a number or struct
+// launch emits the launch of a kernel. An argument is a buffer (nil for a null pointer), a place, or a number or struct
 // of exactly the type that the kernel declares.
-func (b *builder) call(kernel string, g kernels.Geometry, args ...any) {
+func (b *builder) launch(kernel string, g kernels.Geometry, args ...any) {
 	l := &launch{kernel: kernel, geometry: g}
 	var places []place
 	for _, a := range args {
 		switch a := a.(type) {
 		case *buffer:
-			l.args = append(l.args, argument{place: at(a)})
+			l.args = append(l.args, argument{place: placeOf(a)})
 		case place:
 			l.args = append(l.args, argument{place: a})
 		default:
@@ -164,16 +162,16 @@ func (b *builder) call(kernel string, g kernels.Geometry, args ...any) {
 	b.emit(command{launch: l}, places...)
 }
 
-// typed returns the name of the kernel's variant for the element type of v.
-func typed(kernel string, v *value) string {
+// kernelFor returns the name of the kernel's variant for the element type of v.
+func kernelFor(kernel string, v *value) string {
 	if v.bf16 {
 		return kernel + "_bf16"
 	}
 	return kernel + "_f32"
 }
 
-// columns returns the launch geometry of a reduction over area pixels of each image. Channels are read in vectors of 16 bytes.
-func columns(area int, v *value, images int) kernels.Geometry {
+// columnGeometry returns the launch geometry of a reduction over area pixels of each image. Channels are read in vectors of 16 bytes.
+func columnGeometry(area int, v *value, images int) kernels.Geometry {
 	return kernels.Columns(area, v.channels, int(16/elementSize(v.bf16)), images)
 }
 
@@ -181,30 +179,30 @@ func columns(area int, v *value, images int) kernels.Geometry {
 // one buffer for their gradients.
 func (b *builder) addGradient(v *value, d *buffer) {
 	// The input images need no gradient.
-	if v.image {
+	if v.isImage {
 		return
 	}
 	if other := v.gradient; other != nil {
-		sum, n := b.temporary(v.bytes(b.n)), v.size(b.n)
-		b.call(typed("add", v), kernels.Each(n), sum, d, other, n)
+		sum, n := b.temporary(v.bytes(b.rows)), v.size(b.rows)
+		b.launch(kernelFor("add", v), kernels.Each(n), sum, d, other, n)
 		d = sum
 	}
 	v.gradient = d
 }
 
-// take returns the gradient with respect to v, which must be complete, and removes it from v.
-func (b *builder) take(v *value) *buffer {
+// takeGradient returns the gradient with respect to v, which must be complete, and removes it from v.
+func (b *builder) takeGradient(v *value) *buffer {
 	d := v.gradient
 	v.gradient = nil
 	return d
 }
 
 // finish assigns the buffers their offsets on the slab, and returns the finished pass.
-func (b *builder) finish() *half {
+func (b *builder) finish() *pass {
 	// The caller writes the inputs before the first command and reads the output after the last, so no other buffer may have their
 	// memory at those times.
 	b.in.use(0)
 	b.mirrored.use(0)
-	b.out.use(b.now())
-	return &half{commands: b.commands, in: b.in, out: b.out, mirrored: b.mirrored, slab: lower.Plan(b.slab, alignment)}
+	b.out.use(b.nextCommand())
+	return &pass{commands: b.commands, in: b.in, out: b.out, mirrored: b.mirrored, slabBytes: lower.Plan(b.slab, alignment)}
 }

@@ -15,12 +15,13 @@ const (
 	crossCorrelation = 1
 	defaultMath      = 0 // for single precision: TF32 if the GPU has it
 	tensorMath       = 1
+	convertingMath   = 2 // tensor cores, to whose types the factors may be rounded
 	fmaMath          = 3
 	deterministic    = 1
 )
 
-// perf is cudnnConvolution*AlgoPerf_t.
-type perf struct {
+// algorithmPerf is cudnnConvolution*AlgoPerf_t.
+type algorithmPerf struct {
 	algorithm, status int32
 	_                 [2]int32 // cuDNN's estimate of the time
 	memory            uint64
@@ -42,7 +43,7 @@ type convPlan struct {
 const maxPlans = 4096
 
 // plan returns the plan for the shape of c, with the algorithm chosen for the direction of c.
-func (n *dnn) plan(c *convolve) (*convPlan, error) {
+func (n *dnn) plan(c *convCall) (*convPlan, error) {
 	p := n.plans[c.shape]
 	if p == nil {
 		if len(n.plans) >= maxPlans {
@@ -135,38 +136,27 @@ const largestWorkspace = 1 << 30
 // too large is selected only if there is no other. Nothing is benchmarked, since the machines of a run might then disagree.
 func (p *convPlan) choose(n *dnn, direction int) error {
 	const most = 16
-	var found [most]perf
+	var found [most]algorithmPerf
 	var count int32
-	o := p.operands(direction)
-	status := call(n.f.algorithms[direction], n.handle, o[0], o[1], p.conv[direction], o[2], most,
+	descriptors := p.operands(direction)
+	status := call(n.f.algorithms[direction], n.handle, descriptors[0], descriptors[1], p.conv[direction], descriptors[2], most,
 		uintptr(unsafe.Pointer(&count)), uintptr(unsafe.Pointer(&found)))
 	if err := n.check(status, "asking for algorithms"); err != nil {
 		return err
 	}
-	// The precision f32 must not round its factors, so it excludes both math types with tensor cores. tensorMath+1 is
-	// CUDNN_TENSOR_OP_MATH_ALLOW_CONVERSION.
-	exact := !p.shape.bf16 && n.math == fmaMath
-	var best *perf
-	for i := range found[:count] {
-		a := &found[i]
-		if a.status != 0 || a.determinism != deterministic || exact && (a.math == tensorMath || a.math == tensorMath+1) {
-			continue
-		}
-		if best == nil || best.memory > largestWorkspace && a.memory <= largestWorkspace {
-			best = a
-		}
-	}
+	trueF32 := !p.shape.bf16 && n.math == fmaMath
+	best := firstUsable(found[:count], trueF32)
 	if best == nil {
 		return &Error{Refused, fmt.Sprintf("%s: cuDNN %d has no deterministic algorithm for this convolution (%s of %+v): use f32, or a newer cuDNN",
 			n.device.name, n.version, directions[direction], p.shape)}
 	}
-	if exact {
+	if trueF32 {
 		best.math = fmaMath
 	}
 	if err := n.check(call(n.f.setMath, p.conv[direction], uintptr(best.math)), "setting the math of a convolution"); err != nil {
 		return err
 	}
-	status = call(n.f.workspace[direction], n.handle, o[0], o[1], p.conv[direction], o[2], uintptr(best.algorithm), uintptr(unsafe.Pointer(&p.workspace[direction])))
+	status = call(n.f.workspace[direction], n.handle, descriptors[0], descriptors[1], p.conv[direction], descriptors[2], uintptr(best.algorithm), uintptr(unsafe.Pointer(&p.workspace[direction])))
 	if err := n.check(status, "asking for a workspace"); err != nil {
 		return err
 	}
@@ -174,9 +164,25 @@ func (p *convPlan) choose(n *dnn, direction int) error {
 	return nil
 }
 
+// firstUsable returns the first deterministic algorithm whose workspace is not too large, or else the first deterministic one, or nil.
+// With trueF32, factors must not be rounded, which excludes tensor cores.
+func firstUsable(algorithms []algorithmPerf, trueF32 bool) (best *algorithmPerf) {
+	for i := range algorithms {
+		a := &algorithms[i]
+		usesTensorCores := a.math == tensorMath || a.math == convertingMath
+		if a.status != 0 || a.determinism != deterministic || trueF32 && usesTensorCores {
+			continue
+		}
+		if best == nil || best.memory > largestWorkspace && a.memory <= largestWorkspace {
+			best = a
+		}
+	}
+	return best
+}
+
 // run calls cuDNN. x, w, y and workspace are addresses on the GPU. The output is overwritten, not added to.
-func (p *convPlan) run(n *dnn, c *convolve, x, w, y, workspace uintptr) error {
-	o := p.operands(c.direction)
+func (p *convPlan) run(n *dnn, c *convCall, x, w, y, workspace uintptr) error {
+	descriptors := p.operands(c.direction)
 	a, b, out := x, w, y
 	switch c.direction {
 	case backwardData:
@@ -185,8 +191,8 @@ func (p *convPlan) run(n *dnn, c *convolve, x, w, y, workspace uintptr) error {
 		a, b, out = x, y, w
 	}
 	// cuDNN computes out = one x result + zero x out, and takes both factors by address.
-	one, zero := uintptr(unsafe.Pointer(&n.one[0])), uintptr(unsafe.Pointer(&n.one[1]))
-	status := call(n.f.run[c.direction], n.handle, one, o[0], a, o[1], b, p.conv[c.direction],
-		uintptr(p.algorithm[c.direction]), workspace, uintptr(p.workspace[c.direction]), zero, o[2], out)
+	one, zero := uintptr(unsafe.Pointer(&n.oneAndZero[0])), uintptr(unsafe.Pointer(&n.oneAndZero[1]))
+	status := call(n.f.run[c.direction], n.handle, one, descriptors[0], a, descriptors[1], b, p.conv[c.direction],
+		uintptr(p.algorithm[c.direction]), workspace, uintptr(p.workspace[c.direction]), zero, descriptors[2], out)
 	return n.check(status, "layer %s, %s", c.layer, directions[c.direction])
 }

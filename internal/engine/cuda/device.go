@@ -25,7 +25,7 @@ var ptx string
 // A goroutine must call enter before it uses the device, so only one uses it at a time.
 type device struct {
 	mu        sync.Mutex
-	card      cu.Device
+	gpu       cu.Device
 	context   cu.CUContext
 	name      string // the GPU's name in messages, with its number
 	model     string // NVIDIA's name of the product
@@ -33,11 +33,11 @@ type device struct {
 	stream    cu.Stream
 	module    cu.Module
 	functions map[string]uintptr
-	// launch is the address of cuLaunchKernel. The wrapper in gorgonia.org/cu copies only eight bytes of each parameter.
-	launch  uintptr
-	dnn     *dnn
-	scratch scratch
-	closed  bool
+	// launchKernel is the address of cuLaunchKernel. The wrapper in gorgonia.org/cu copies only eight bytes of each parameter.
+	launchKernel uintptr
+	dnn          *dnn
+	scratch      scratch
+	closed       bool
 }
 
 // enter locks the device, locks the goroutine to its thread, and makes the GPU's context current on that thread.
@@ -81,17 +81,17 @@ func call(function uintptr, args ...uintptr) uintptr {
 	return r
 }
 
-// handle returns the driver's raw handle of a stream.
-func handle(s cu.Stream) uintptr { return uintptr(unsafe.Pointer(s.C())) }
+// streamHandle returns the driver's raw handle of a stream.
+func streamHandle(s cu.Stream) uintptr { return uintptr(unsafe.Pointer(s.C())) }
 
 // openDevice retains the primary context of a GPU, and prepares the GPU for use.
 func openDevice(precision engine.Precision, number int, m *probe.Machine) (*device, error) {
-	d := &device{launch: m.Driver.Function("cuLaunchKernel"), functions: map[string]uintptr{}, version: m.CUDA}
+	d := &device{launchKernel: m.Driver.Function("cuLaunchKernel"), functions: map[string]uintptr{}, version: m.CUDA}
 	if err := d.identify(number, m.Devices); err != nil {
 		return nil, err
 	}
 	var err error
-	if d.context, err = d.card.RetainPrimaryCtx(); err != nil {
+	if d.context, err = d.gpu.RetainPrimaryCtx(); err != nil {
 		return nil, d.check(err, "taking hold of it")
 	}
 	if err := d.equip(precision, m); err != nil {
@@ -108,10 +108,10 @@ func (d *device) identify(number int, all []probe.Device) (err error) {
 	}
 	d.model = all[number].Name
 	d.name = fmt.Sprintf("GPU %d (%s)", number, d.model)
-	if d.card, err = cu.GetDevice(number); err != nil {
+	if d.gpu, err = cu.GetDevice(number); err != nil {
 		return d.check(err, "finding it")
 	}
-	major, err := d.card.Attribute(cu.ComputeCapabilityMajor)
+	major, err := d.gpu.Attribute(cu.ComputeCapabilityMajor)
 	if err != nil {
 		return d.check(err, "asking for its compute capability")
 	}
@@ -149,7 +149,7 @@ func (d *device) close() {
 		d.leave()
 	}
 	// Even a context that cannot be entered is released. With its last reference, the driver frees all that lies in it.
-	_ = d.card.ReleasePrimaryCtx()
+	_ = d.gpu.ReleasePrimaryCtx()
 }
 
 // unequip frees what equip has made. The caller must have entered the device.

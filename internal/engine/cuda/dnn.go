@@ -15,14 +15,14 @@ import (
 
 // dnn is a handle of cuDNN. It uses the legacy interface, and only for convolutions.
 type dnn struct {
-	device  *device
-	version int
-	handle  uintptr
-	math    int32 // the math type for single precision, such as CUDNN_FMA_MATH
-	plans   map[convShape]*convPlan
-	one     [2]float32 // the scaling factors 1 and 0, which cuDNN takes by address
-	f       dnnFunctions
-	text    func(status int32) string // cuDNN's message for a status
+	device     *device
+	version    int
+	handle     uintptr
+	math       int32 // the math type for single precision, such as CUDNN_FMA_MATH
+	plans      map[convShape]*convPlan
+	oneAndZero [2]float32 // the scaling factors 1 and 0, which cuDNN takes by address
+	f          dnnFunctions
+	statusText func(status int32) string // cuDNN's message for a status
 }
 
 // dnnFunctions holds the addresses of cuDNN's functions, which are called with purego.SyscallN.
@@ -38,7 +38,7 @@ type dnnFunctions struct {
 const oldestDNN = 8100
 
 func openDNN(d *device, precision engine.Precision, lib probe.Library) (*dnn, error) {
-	n := &dnn{device: d, plans: map[convShape]*convPlan{}, one: [2]float32{1, 0}}
+	n := &dnn{device: d, plans: map[convShape]*convPlan{}, oneAndZero: [2]float32{1, 0}}
 	if err := n.lookUp(lib); err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func openDNN(d *device, precision engine.Precision, lib probe.Library) (*dnn, er
 	if precision == engine.TF32 {
 		n.math = defaultMath
 	}
-	return n, n.check(call(n.f.setStream, n.handle, handle(d.stream)), "giving cuDNN a stream")
+	return n, n.check(call(n.f.setStream, n.handle, streamHandle(d.stream)), "giving cuDNN a stream")
 }
 
 // lookUp finds the addresses of cuDNN's functions in lib.
@@ -76,11 +76,12 @@ func (n *dnn) lookUp(lib probe.Library) error {
 		"cudnnConvolutionBackwardData":                   &f.run[backwardData],
 		"cudnnConvolutionBackwardFilter":                 &f.run[backwardWeights],
 	} {
-		if *target = lib.Function(name); *target == 0 {
+		*target = lib.Function(name)
+		if *target == 0 {
 			return &Error{Unavailable, fmt.Sprintf("%s lacks %s: install cuDNN 9 or 8", lib.Path, name)}
 		}
 	}
-	purego.RegisterFunc(&n.text, text)
+	purego.RegisterFunc(&n.statusText, text)
 	return nil
 }
 
@@ -95,7 +96,7 @@ func (n *dnn) check(status uintptr, operation string, args ...any) error {
 	if err := n.device.check(cu.Synchronize(), "%s", operation); err != nil {
 		return err
 	}
-	return &Error{Refused, fmt.Sprintf("%s: cuDNN refuses: %s: status %d (%s)", n.device.name, operation, code, n.text(code))}
+	return &Error{Refused, fmt.Sprintf("%s: cuDNN refuses: %s: status %d (%s)", n.device.name, operation, code, n.statusText(code))}
 }
 
 func (n *dnn) close() {

@@ -16,11 +16,10 @@
 //
 // run.go executes the commands one after the other on one stream.
 //
-// A builder collects the commands of one pass over n rows; its method call emits the launch of a kernel, whose parameters
+// A builder collects the commands of one pass over n rows; its method launch emits the launch of a kernel, whose parameters
 // kernels/kernels.h lists. A space is an area of GPU memory, such as the slab or the parameters (memory.go). A place is an operand's
-// position in a space, and becomes an address only when the command runs. Sizes and offsets are in bytes, so a factor of 4 stands
-// for float32 and a factor of 8 for an exact sum. A goroutine enters the device (device.enter) before it calls the driver.
-// device.send uploads, and device.bring downloads.
+// position in a space, and becomes an address only when the command runs. Sizes and offsets are in bytes. A goroutine enters the device
+// (device.enter) before it calls the driver.
 //
 // # What lies where
 //

@@ -15,8 +15,8 @@ type value struct {
 	shape    model.Shape
 	channels int  // channels in memory: shape.C, or more if an image is padded
 	bf16     bool // the elements are bfloat16 and not float32
-	image    bool // the value is the backbone's input, which has no gradient
-	keep     bool // the backward pass reads the value
+	isImage  bool // the value is the backbone's input, which has no gradient
+	isSaved  bool // the backward pass reads the value
 	buf      *buffer
 	gradient *buffer // the gradient so far, while the backward pass is being built
 }
@@ -50,7 +50,7 @@ type graph struct {
 	mode   engine.Mode
 	bf16   bool
 	// pixels says how an input of bytes is normalised. It is zero if the input is floats.
-	pixels pixels
+	pixels pixelNorm
 	ops    []op
 	values []*value
 	in     *value
@@ -61,9 +61,9 @@ type graph struct {
 func newGraph(l *layout, stage model.Stage, mode engine.Mode) (*graph, error) {
 	layers := l.model.Layers(stage)
 	g := &graph{layout: l, mode: mode, bf16: l.precision == engine.BF16 && (stage == model.Backbone || convolves(layers))}
-	g.in = g.value(l.model.StageInput(stage), g.bf16)
-	g.in.image = stage == model.Backbone
-	if c, ok := first(layers).(*model.Conv); ok && g.in.image {
+	g.in = g.newValue(l.model.StageInput(stage), g.bf16)
+	g.in.isImage = stage == model.Backbone
+	if c, ok := first(layers).(*model.Conv); ok && g.in.isImage {
 		g.in.channels = paddedChannels(c.In, g.bf16)
 	}
 	// importOp and exportOp convert between the caller's plain floats and the stage's element type and layout.
@@ -106,7 +106,7 @@ func first(layers []model.Layer) model.Layer {
 	return layers[0]
 }
 
-func (g *graph) value(s model.Shape, bf16 bool) *value {
+func (g *graph) newValue(s model.Shape, bf16 bool) *value {
 	v := &value{shape: s, channels: s.C, bf16: bf16}
 	g.values = append(g.values, v)
 	return v
@@ -143,20 +143,20 @@ func (g *graph) layer(l model.Layer, x *value) (y *value) {
 	case *model.Conv:
 		return g.conv(l, x)
 	case *model.Linear: // a convolution of a single pixel, whose channels are all values of a row
-		return g.conv(l.Conv(), g.rows(x))
+		return g.conv(l.Conv(), g.flatten(x))
 	case *model.ReLU:
 		return g.relu(x)
 	case *model.MaxPool:
-		y = g.value(l.Output(x.shape), x.bf16)
+		y = g.newValue(l.Output(x.shape), x.bf16)
 		o = &maxPoolOp{l: l, x: x, y: y}
 	case *model.AvgMaxPool:
-		y = g.value(l.Output(x.shape), false)
+		y = g.newValue(l.Output(x.shape), false)
 		o = &avgMaxOp{x: x, y: y}
 	case *model.L2Norm:
-		x = g.rows(x)
-		y = g.value(x.shape, false)
+		x = g.flatten(x)
+		y = g.newValue(x.shape, false)
 		// The backward pass reads the normalised rows.
-		y.keep = true
+		y.isSaved = true
 		o = &l2Op{x: x, y: y}
 	default:
 		panic(fmt.Sprintf("cuda: a layer of kind %T is unknown", l))
@@ -166,29 +166,29 @@ func (g *graph) layer(l model.Layer, x *value) (y *value) {
 }
 
 func (g *graph) conv(l *model.Conv, x *value) *value {
-	y := g.value(l.Output(x.shape), x.bf16)
+	y := g.newValue(l.Output(x.shape), x.bf16)
 	// The gradient with respect to the weights needs the input.
-	x.keep = true
+	x.isSaved = true
 	g.ops = append(g.ops, &convOp{l: l, weights: g.layout.weightsOf(l, x), x: x, y: y})
 	return y
 }
 
-// rows returns x flattened to plain rows in single precision.
-func (g *graph) rows(x *value) *value {
+// flatten returns x flattened to plain rows in single precision.
+func (g *graph) flatten(x *value) *value {
 	if !x.bf16 && x.area() == 1 {
 		return x
 	}
-	rows := g.value(model.Shape{C: x.shape.Size(), H: 1, W: 1}, false)
+	rows := g.newValue(model.Shape{C: x.shape.Size(), H: 1, W: 1}, false)
 	g.ops = append(g.ops, &flattenOp{x, rows})
 	return rows
 }
 
-// norm adds a norm. The norm also adds other to its output, unless that is nil, and then applies a ReLU if relu is set.
-func (g *graph) norm(l model.Layer, x, other *value, relu bool) *value {
-	y := g.value(x.shape, x.bf16)
+// norm adds a norm. The norm also adds shortcut to its output, unless that is nil, and then applies a ReLU if relu is set.
+func (g *graph) norm(l model.Layer, x, shortcut *value, relu bool) *value {
+	y := g.newValue(x.shape, x.bf16)
 	// The backward pass needs x, and takes the mask of the ReLU from y.
-	x.keep, y.keep = true, y.keep || relu
-	g.ops = append(g.ops, g.newNorm(l, x, other, y, relu))
+	x.isSaved, y.isSaved = true, relu
+	g.ops = append(g.ops, g.newNorm(l, x, shortcut, y, relu))
 	return y
 }
 
@@ -206,18 +206,18 @@ func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error)
 	if err != nil {
 		return nil, err
 	}
-	short, err := g.layers(l.Shortcut, x)
+	shortcut, err := g.layers(l.Shortcut, x)
 	if err != nil {
 		return nil, err
 	}
-	if y.bf16 != short.bf16 || y.channels != short.channels {
+	if y.bf16 != shortcut.bf16 || y.channels != shortcut.channels {
 		return nil, fmt.Errorf("layer %s adds branches of different types: this engine computes it in f32 only", l.Name)
 	}
 	if last != nil {
-		return g.norm(last, y, short, relu), nil
+		return g.norm(last, y, shortcut, relu), nil
 	}
-	sum := g.value(y.shape, y.bf16)
-	g.ops = append(g.ops, &joinOp{a: y, b: short, y: sum})
+	sum := g.newValue(y.shape, y.bf16)
+	g.ops = append(g.ops, &addOp{a: y, b: shortcut, y: sum})
 	if relu {
 		return g.relu(sum), nil
 	}
@@ -225,8 +225,8 @@ func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error)
 }
 
 func (g *graph) relu(x *value) *value {
-	y := g.value(x.shape, x.bf16)
-	y.keep = true
+	y := g.newValue(x.shape, x.bf16)
+	y.isSaved = true
 	g.ops = append(g.ops, &reluOp{x, y})
 	return y
 }

@@ -13,29 +13,32 @@ import (
 type layout struct {
 	model     *model.Network
 	precision engine.Precision
-	weights   map[model.Ref]*weights
+	weights   map[model.Ref]*convWeights
 	bytes     int64 // total size of the copies
 }
 
-// weights is the copy of one convolution's weight.
-type weights struct {
-	of *value // a value with the same element type as the copy
-	// k and c are the output and input channels, taps is the pixels of the kernel, and padded is c with its padding.
-	k, c, taps, padded int
-	copy               place
+// convWeights is the copy of one convolution's weight.
+type convWeights struct {
+	typeOf                  *value // a value with the same element type as the copy
+	outChannels, inChannels int
+	taps                    int // pixels of the kernel
+	paddedChannels          int // inChannels with their padding
+	place                   place
 }
 
-func (w *weights) elements() int64 { return int64(w.k) * int64(w.taps) * int64(w.padded) }
+func (w *convWeights) elements() int64 {
+	return int64(w.outChannels) * int64(w.taps) * int64(w.paddedChannels)
+}
 
 func newLayout(m *model.Network, p engine.Precision) *layout {
-	return &layout{model: m, precision: p, weights: map[model.Ref]*weights{}}
+	return &layout{model: m, precision: p, weights: map[model.Ref]*convWeights{}}
 }
 
 // weightsOf returns the copy of the weights of a convolution that reads x, and reserves its memory on the first call.
-func (l *layout) weightsOf(c *model.Conv, x *value) *weights {
+func (l *layout) weightsOf(c *model.Conv, x *value) *convWeights {
 	w := l.weights[c.W]
 	if w == nil {
-		w = &weights{of: x, k: c.Out, c: c.In, taps: c.Kernel * c.Kernel, padded: x.channels, copy: place{space: ofWeights, at: l.bytes}}
+		w = &convWeights{typeOf: x, outChannels: c.Out, inChannels: c.In, taps: c.Kernel * c.Kernel, paddedChannels: x.channels, place: place{space: ofWeights, offset: l.bytes}}
 		l.bytes += aligned(w.elements() * elementSize(x.bf16))
 		l.weights[c.W] = w
 	}
@@ -44,7 +47,7 @@ func (l *layout) weightsOf(c *model.Conv, x *value) *weights {
 
 // copyWeights emits the commands that make all copies from the parameters.
 func (b *builder) copyWeights() {
-	for ref, w := range b.g.layout.weights {
-		b.call(typed("weights", w.of), kernels.Each(w.elements()), w.copy, param(b, ref), int32(w.k), int32(w.c), int32(w.taps), int32(w.padded))
+	for ref, w := range b.graph.layout.weights {
+		b.launch(kernelFor("weights", w.typeOf), kernels.Each(w.elements()), w.place, param(b, ref), int32(w.outChannels), int32(w.inChannels), int32(w.taps), int32(w.paddedChannels))
 	}
 }

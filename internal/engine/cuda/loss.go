@@ -11,19 +11,19 @@ import (
 func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 	b := r.blocks
 	c.Batch.Proxies = b.Proxies.Of(b.Weights)
-	if r.ahead && b.Proxies.Len() > 0 {
-		if err := r.bringProxies(); err != nil {
+	if r.gpuIsNewer && b.Proxies.Len() > 0 {
+		if err := r.downloadProxies(); err != nil {
 			return nil, err
 		}
 	}
 	return host.Compare(b, r.training, c, nil)
 }
 
-func (r *replica) bringProxies() error {
+func (r *replica) downloadProxies() error {
 	if err := r.device.enter(); err != nil {
 		return err
 	}
 	defer r.device.leave()
 	p := r.blocks.Proxies
-	return r.device.bring(bytesOf(p.Of(r.blocks.Weights)), r.fixed[ofParams].Address+4*uintptr(p.Lo))
+	return r.device.download(bytesOf(p.Of(r.blocks.Weights)), r.fixed[ofParams].Address+floatBytes*uintptr(p.Lo))
 }

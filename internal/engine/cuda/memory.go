@@ -37,10 +37,17 @@ func (b *buffer) use(i int) {
 
 // place is where a command finds an operand: a buffer, or a fixed offset of a space.
 type place struct {
-	space space
-	buf   *buffer
-	at    int64
+	space  space
+	buf    *buffer
+	offset int64
 }
+
+// Sizes of elements, in bytes.
+const (
+	floatBytes = 4
+	indexBytes = 4 // an int32
+	exactBytes = 8 // an element of an exact sum
+)
 
 // alignment is the alignment of every buffer in bytes, as the widest accesses of cuDNN and of the kernels require.
 const alignment = 256

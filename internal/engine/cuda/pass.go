@@ -17,11 +17,11 @@ import (
 // tape is the record of one forward pass through one or both stages. It implements engine.Tape.
 type tape struct {
 	*replica
-	n      int
+	rows   int
 	mode   engine.Mode
 	stages [2]stageTape // by model.Stage
-	// out has each stage's output on the host. That of the backbone is nil unless Forward.Maps was set.
-	out [2][]float32
+	// outputs has each stage's output on the host. That of the backbone is nil unless Forward.Maps was set.
+	outputs [2][]float32
 }
 
 // stageTape is what the backward pass through a stage needs. Its program is nil if the tape holds nothing of that stage.
@@ -31,10 +31,10 @@ type stageTape struct {
 }
 
 // Embeddings implements engine.Tape.
-func (t *tape) Embeddings() []float32 { return t.out[model.Head] }
+func (t *tape) Embeddings() []float32 { return t.outputs[model.Head] }
 
 // Maps implements engine.Tape.
-func (t *tape) Maps() []float32 { return t.out[model.Backbone] }
+func (t *tape) Maps() []float32 { return t.outputs[model.Backbone] }
 
 // Release implements engine.Tape.
 func (t *tape) Release() {
@@ -70,7 +70,7 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 		return nil, err
 	}
 	defer r.device.leave()
-	t := &tape{replica: r, n: n, mode: opt.Mode}
+	t := &tape{replica: r, rows: n, mode: opt.Mode}
 	if err := t.forward(x, stages, opt); err != nil {
 		t.Release()
 		_ = r.memory.Drain() // frees memory for a retry with fewer rows; the first error is the one reported
@@ -83,100 +83,110 @@ var errClosed = errors.New("cuda: the replica is closed")
 
 // forward runs the stages one after the other, each on the output of the stage before.
 func (t *tape) forward(x engine.Input, stages []model.Stage, opt engine.Forward) error {
-	// take uploads the weights if the host has changed them, and pack then renews the copies that convolutions read.
-	if err := t.take(); err != nil {
+	if err := t.uploadWeights(); err != nil {
 		return err
 	}
-	if err := t.pack(); err != nil {
+	if err := t.copyConvWeights(); err != nil {
 		return err
 	}
-	// counts says whether the batch statistics of this pass are added to the sums of the step.
-	counts := opt.Mode == engine.Train && opt.Stages == engine.Both && !opt.Repeat
-	if counts {
-		if err := t.device.zero(t.fixed[ofStatistics].Address, 4*int64(len(t.blocks.Buffers))); err != nil {
+	// The batch statistics of a row count once in a step, so not in a repeated pass, or in a pass through the head alone.
+	addsStatistics := opt.Mode == engine.Train && opt.Stages == engine.Both && !opt.Repeat
+	if addsStatistics {
+		if err := t.device.zero(t.fixed[ofStatistics].Address, floatBytes*int64(len(t.blocks.Buffers))); err != nil {
 			return err
 		}
 	}
-	// A run is one execution of a program's commands on the GPU. Each keeps its slab until this function returns, because the next
-	// stage and the downloads below read its output there.
-	runs := make([]*run, len(stages))
+	// Each execution keeps its slab until this function returns, because the next stage and the downloads read its output there.
+	executions := make([]*execution, len(stages))
+	var previous *execution
 	for i, s := range stages {
-		k := key{stage: s, mode: opt.In(s), n: t.n}
+		k := programKey{stage: s, mode: opt.In(s), rows: t.rows}
 		if i == 0 && x.Floats == nil {
-			k.pixels = pixels{x.Mean, x.Deviation}
+			k.pixels = pixelNorm{x.Mean, x.Deviation}
 		}
-		var err error
-		if runs[i], err = t.ready(k); err != nil {
-			return err
-		}
-		defer runs[i].end()
-		if i > 0 {
-			err = runs[i].follow(runs[i-1])
-		} else {
-			err = runs[i].input(x)
-		}
-		if err == nil {
-			err = runs[i].do()
-		}
+		e, err := t.prepareForward(k)
 		if err != nil {
 			return err
 		}
+		defer e.end()
+		if err := e.runAfter(previous, x); err != nil {
+			return err
+		}
+		executions[i], previous = e, e
 	}
 	for i, s := range stages {
 		if s == model.Head || opt.Maps {
-			t.out[s] = make([]float32, t.n*t.network.StageOutput(s).Size())
-			if err := runs[i].output(t.out[s]); err != nil {
+			t.outputs[s] = make([]float32, t.rows*t.network.StageOutput(s).Size())
+			if err := executions[i].downloadOutput(t.outputs[s]); err != nil {
 				return err
 			}
 		}
 	}
-	if !counts {
-		return nil
+	if addsStatistics {
+		return t.addStatistics()
 	}
-	// The batch statistics of this pass go to the host, which adds them to the step's exact sums.
+	return nil
+}
+
+// addStatistics downloads the batch statistics of a forward pass. The host adds them to the step's exact sums.
+func (t *tape) addStatistics() error {
 	statistics := t.blocks.Statistics.Of(t.blocks.Sums)
-	if err := t.device.bring(bytesOf(statistics), t.fixed[ofStatistics].Address); err != nil {
+	if err := t.device.download(bytesOf(statistics), t.fixed[ofStatistics].Address); err != nil {
 		return err
 	}
 	return host.CountForward(t.blocks, t.training)
 }
 
-// ready prepares a run of the forward pass of the program for k, and allocates the stage's memory on the tape.
-func (t *tape) ready(k key) (*run, error) {
+// runAfter runs the commands on the output of the previous execution, or on x if previous is nil.
+func (r *execution) runAfter(previous *execution, x engine.Input) (err error) {
+	if previous == nil {
+		err = r.uploadInput(x)
+	} else {
+		err = r.copyInputFrom(previous)
+	}
+	if err != nil {
+		return err
+	}
+	return r.runCommands()
+}
+
+// prepareForward prepares an execution of the forward pass of the program for k, and allocates the stage's memory on the tape.
+func (t *tape) prepareForward(k programKey) (*execution, error) {
 	p, err := t.programs.Get(k, func() (*program, error) { return newProgram(t.layout, k) })
 	if err != nil {
 		return nil, err
 	}
 	t.stages[k.stage].program = p
-	if p.tape > 0 {
-		if t.stages[k.stage].memory, err = t.memory.Get(p.tape); err != nil {
+	if p.tapeBytes > 0 {
+		t.stages[k.stage].memory, err = t.memory.Get(p.tapeBytes)
+		if err != nil {
 			return nil, err
 		}
 	}
-	return t.run(p.forward, t.stages[k.stage].memory)
+	return t.newExecution(p.forward, t.stages[k.stage].memory)
 }
 
-// input uploads the caller's rows as the input of the run.
-func (r *run) input(x engine.Input) error {
-	in := r.address(at(r.half.in))
+// uploadInput uploads the caller's rows as the input.
+func (r *execution) uploadInput(x engine.Input) error {
+	in := r.address(placeOf(r.pass.in))
 	if x.Floats != nil {
-		return r.device.send(in, bytesOf(x.Floats))
+		return r.device.upload(in, bytesOf(x.Floats))
 	}
-	if err := r.device.send(in, x.Pixels); err != nil {
+	if err := r.device.upload(in, x.Pixels); err != nil {
 		return err
 	}
-	return r.device.send(r.address(at(r.half.mirrored)), bytesOf(x.Mirrored))
+	return r.device.upload(r.address(placeOf(r.pass.mirrored)), bytesOf(x.Mirrored))
 }
 
-// follow copies the output of the run before to the input of this run.
-func (r *run) follow(before *run) error {
-	to, from := cu.DevicePtr(r.address(at(r.half.in))), cu.DevicePtr(before.address(at(before.half.out)))
-	return r.device.check(cu.MemcpyDtoDAsync(to, from, r.half.in.Bytes, r.device.stream), "handing rows on")
+// copyInputFrom copies the output of the execution before to the input of this one.
+func (r *execution) copyInputFrom(before *execution) error {
+	to, from := cu.DevicePtr(r.address(placeOf(r.pass.in))), cu.DevicePtr(before.address(placeOf(before.pass.out)))
+	return r.device.check(cu.MemcpyDtoDAsync(to, from, r.pass.in.Bytes, r.device.stream), "handing rows on")
 }
 
-// output downloads the result of the run.
-func (r *run) output(dst []float32) error {
-	return r.device.bring(bytesOf(dst), r.address(at(r.half.out)))
+// downloadOutput downloads the result.
+func (r *execution) downloadOutput(dst []float32) error {
+	return r.device.download(bytesOf(dst), r.address(placeOf(r.pass.out)))
 }
 
 // Backward implements engine.Replica.
@@ -197,7 +207,7 @@ func (r *replica) Backward(x engine.Tape, dOut []float32, opt engine.Backward) (
 			return nil, fmt.Errorf("cuda: backward: a tape of an Eval forward cannot go backward: use Frozen")
 		}
 	}
-	if want := t.n * r.network.StageOutput(last).Size(); len(dOut) != want {
+	if want := t.rows * r.network.StageOutput(last).Size(); len(dOut) != want {
 		return nil, fmt.Errorf("cuda: backward of the %v: the gradient has %d floats, the output %d", last, len(dOut), want)
 	}
 	if err := r.device.enter(); err != nil {
@@ -215,32 +225,25 @@ func (r *replica) Backward(x engine.Tape, dOut []float32, opt engine.Backward) (
 
 // backward runs the backward passes of the stages, the last stage first, and releases their memory.
 func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backward) ([]float32, error) {
-	var last *run
+	var previous *execution
 	for i := len(stages) - 1; i >= 0; i-- {
 		s := stages[i]
 		defer t.release(s)
-		h := t.stages[s].program.back()
-		r, err := t.run(h, t.stages[s].memory)
+		h := t.stages[s].program.backwardPass()
+		e, err := t.newExecution(h, t.stages[s].memory)
 		if err != nil {
 			return nil, err
 		}
-		defer r.end()
-		if last == nil {
-			err = r.input(engine.Input{Floats: dOut})
-		} else {
-			err = r.follow(last)
-		}
-		if err == nil {
-			err = r.do()
-		}
+		defer e.end()
+		err = e.runAfter(previous, engine.Input{Floats: dOut})
 		if err == nil && opt.Whole {
 			// The shard is complete, so its gradients are added to the exact sums.
-			err = t.sum(s)
+			err = t.addToExactSums(s)
 		}
 		if err != nil {
 			return nil, err
 		}
-		last = r
+		previous = e
 	}
 	if err := t.device.wait(); err != nil {
 		return nil, err
@@ -250,13 +253,14 @@ func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backwar
 		opt.Ready(lo, hi)
 	}
 	// Only a caller that has given feature maps to the forward pass, or has got them from it, gets their gradient.
-	if opt.Stages != engine.HeadOnly || t.stages[model.Backbone].program != nil && t.Maps() == nil {
+	hostHasMaps := t.stages[model.Backbone].program == nil || t.Maps() != nil
+	if opt.Stages != engine.HeadOnly || !hostHasMaps {
 		return nil, nil
 	}
-	if size := t.n * t.network.Features.Size(); cap(t.dMaps) < size {
+	if size := t.rows * t.network.Features.Size(); cap(t.dMaps) < size {
 		t.dMaps = make([]float32, size)
 	} else {
 		t.dMaps = t.dMaps[:size]
 	}
-	return t.dMaps, last.output(t.dMaps)
+	return t.dMaps, previous.downloadOutput(t.dMaps)
 }

@@ -67,7 +67,7 @@ func forEachProgram(t *testing.T, do func(t *testing.T, p *program)) {
 			for _, s := range []model.Stage{model.Backbone, model.Head} {
 				for _, mode := range allModes {
 					t.Run(fmt.Sprintf("%s-%d/%v/%v/%d", m.Name, m.Input.W, precision, s, mode), func(t *testing.T) {
-						p, err := newProgram(l, key{stage: s, mode: mode, n: 3})
+						p, err := newProgram(l, programKey{stage: s, mode: mode, rows: 3})
 						require.NoError(t, err)
 						do(t, p)
 					})
@@ -84,10 +84,10 @@ func resnet50(t *testing.T) *model.Network {
 }
 
 // halves are a program's directions.
-func halves(p *program) map[string]*half {
-	list := map[string]*half{"forward": p.forward}
+func halves(p *program) map[string]*pass {
+	list := map[string]*pass{"forward": p.forward}
 	if p.mode != engine.Eval {
-		list["backward"] = p.back()
+		list["backward"] = p.backwardPass()
 	}
 	return list
 }
@@ -167,7 +167,7 @@ func TestSlabBuffersLieApart(t *testing.T) {
 					if x.space != onSlab {
 						continue
 					}
-					require.LessOrEqual(t, x.buf.At+x.buf.Bytes, h.slab, name)
+					require.LessOrEqual(t, x.buf.At+x.buf.Bytes, h.slabBytes, name)
 					if _, ok := first[x.buf]; !ok {
 						first[x.buf] = i
 					}
@@ -189,11 +189,11 @@ func TestSlabBuffersLieApart(t *testing.T) {
 func TestProgramsRefuseWhatTheyCannotCompute(t *testing.T) {
 	m, err := model.Build(model.Spec{Arch: "conv4", Side: 16, Dim: 4, Norm: "batch"})
 	require.NoError(t, err)
-	_, err = newProgram(newLayout(m, engine.F32), key{stage: model.Backbone, mode: engine.Train, n: 1 << 24})
+	_, err = newProgram(newLayout(m, engine.F32), programKey{stage: model.Backbone, mode: engine.Train, rows: 1 << 24})
 	assert.ErrorContains(t, err, "too many for one call")
 	m, err = model.Assemble("one", model.Shape{C: 4, H: 1, W: 1}, []model.Layer{&model.BatchNorm{Name: "bn", Channels: 4}}, nil)
 	require.NoError(t, err)
-	_, err = newProgram(newLayout(m, engine.F32), key{stage: model.Backbone, mode: engine.Train, n: 1})
+	_, err = newProgram(newLayout(m, engine.F32), programKey{stage: model.Backbone, mode: engine.Train, rows: 1})
 	assert.ErrorContains(t, err, "batch norm bn sees one value per channel")
 }
 
@@ -205,13 +205,13 @@ func TestCopiesOfWeightsLieApart(t *testing.T) {
 			_, err := newGraph(l, s, engine.Frozen)
 			require.NoError(t, err)
 		}
-		copies := slices.SortedFunc(maps.Values(l.weights), func(a, b *weights) int { return int(a.copy.at - b.copy.at) })
+		copies := slices.SortedFunc(maps.Values(l.weights), func(a, b *convWeights) int { return int(a.place.offset - b.place.offset) })
 		require.Len(t, copies, 54)
 		at := int64(0)
 		for _, w := range copies {
-			assert.LessOrEqual(t, at, w.copy.at)
-			assert.Zero(t, w.copy.at%alignment)
-			at = w.copy.at + w.elements()*elementSize(w.of.bf16)
+			assert.LessOrEqual(t, at, w.place.offset)
+			assert.Zero(t, w.place.offset%alignment)
+			at = w.place.offset + w.elements()*elementSize(w.typeOf.bf16)
 		}
 		assert.LessOrEqual(t, at, l.bytes)
 	}

@@ -18,17 +18,17 @@ type replica struct {
 	blocks   *engine.Blocks
 	training *engine.Training // nil for a replica that only embeds
 
-	// layout says where the copies of the weights lie that convolutions read; see pack.
-	layout   *layout
-	memory   *lower.Pool         // pool of GPU memory
-	fixed    [spaces]lower.Piece // for each space, the memory that lasts as long as the replica, such as the parameters
-	programs *lower.Cache[key, *program]
-	moves    bool // the GPU, and not the host, updates the weights
+	// layout says where the copies of the weights lie that convolutions read; see copyConvWeights.
+	layout       *layout
+	memory       *lower.Pool         // pool of GPU memory
+	fixed        [spaces]lower.Piece // for each space, the memory that lasts as long as the replica, such as the parameters
+	programs     *lower.Cache[programKey, *program]
+	updatesOnGPU bool // the GPU, and not the host, updates the weights
 
-	uploadedVersion uint64 // the Blocks.Version that the GPU has; valid if current is set
-	current         bool
-	ahead           bool // the GPU has newer weights than Blocks
-	packed          bool // the copies of the weights that convolutions read are up to date
+	uploadedVersion    uint64 // the Blocks.Version that the GPU has; valid if hasUploaded is set
+	hasUploaded        bool
+	gpuIsNewer         bool // the GPU has newer weights than Blocks
+	convWeightsCurrent bool // the copies of the weights that convolutions read are up to date
 	// deviceSums implements Reduce, on the sums that it has this replica download.
 	deviceSums host.DeviceSums
 	// dMaps is the result of Backward, whose memory the next call reuses.
@@ -42,9 +42,9 @@ const pieceUnit = 2 << 20
 // open creates a replica. The caller must have entered the device.
 func open(d *device, c engine.Config, precision engine.Precision) (_ *replica, err error) {
 	r := &replica{
-		device: d, network: c.Network, blocks: c.Blocks, training: c.Training, moves: host.Moves(c.Training),
+		device: d, network: c.Network, blocks: c.Blocks, training: c.Training, updatesOnGPU: host.Moves(c.Training),
 		layout:   newLayout(c.Network, precision),
-		programs: lower.NewCache[key, *program](),
+		programs: lower.NewCache[programKey, *program](),
 		memory:   lower.NewPool(pieceUnit, d.alloc, func(x lower.Piece) error { return d.free(x.Address) }),
 	}
 	defer func() {
@@ -57,18 +57,20 @@ func open(d *device, c engine.Config, precision engine.Precision) (_ *replica, e
 			return nil, err
 		}
 	}
-	return r, r.claim()
+	return r, r.allocateFixed()
 }
 
-// claim allocates the memory that lasts as long as the replica.
-func (r *replica) claim() (err error) {
+// allocateFixed allocates the memory that lasts as long as the replica.
+func (r *replica) allocateFixed() (err error) {
 	b := r.blocks
-	sizes := map[space]int{ofParams: 4 * len(b.Weights), ofBuffers: 4 * len(b.Buffers), ofWeights: int(r.layout.bytes)}
+	sizes := map[space]int{ofParams: floatBytes * len(b.Weights), ofBuffers: floatBytes * len(b.Buffers), ofWeights: int(r.layout.bytes)}
 	if r.training != nil {
-		sizes[ofGrads], sizes[ofSums], sizes[ofStatistics] = 4*len(b.Weights), int(r.overflow())+alignment, 4*len(b.Buffers)
+		sizes[ofGrads] = sizes[ofParams]
+		sizes[ofSums] = int(r.overflowFlagOffset()) + alignment
+		sizes[ofStatistics] = sizes[ofBuffers]
 	}
-	if r.moves {
-		sizes[ofMoments] = 4 * len(b.Optimizer.Block())
+	if r.updatesOnGPU {
+		sizes[ofMoments] = floatBytes * len(b.Optimizer.Block())
 	}
 	for s, bytes := range sizes {
 		if r.fixed[s], err = r.memory.Get(int64(bytes)); err != nil {
@@ -78,25 +80,26 @@ func (r *replica) claim() (err error) {
 	return nil
 }
 
-// overflow returns the offset in ofSums of the flag which says that a summand was out of range. The flag follows the sums.
-func (r *replica) overflow() int64 { return aligned(8 * int64(r.blocks.Head.Hi)) }
+// overflowFlagOffset returns the offset in ofSums of the flag which says that a summand was out of range. The flag follows the sums.
+func (r *replica) overflowFlagOffset() int64 { return aligned(exactBytes * int64(r.blocks.Head.Hi)) }
 
-// take uploads what the caller has written to Blocks, unless the GPU has that version. The caller must have entered the device.
-func (r *replica) take() error {
+// uploadWeights uploads what the caller has written to Blocks, unless the GPU has that version. The caller must have entered the device.
+func (r *replica) uploadWeights() error {
 	b := r.blocks
-	if r.current && r.uploadedVersion == b.Version {
+	if r.hasUploaded && r.uploadedVersion == b.Version {
 		return nil
 	}
 	blocks := map[space][]float32{ofParams: b.Weights, ofBuffers: b.Buffers}
-	if r.moves {
+	if r.updatesOnGPU {
 		blocks[ofMoments] = b.Optimizer.Block()
 	}
 	for s, x := range blocks {
-		if err := r.device.send(r.fixed[s].Address, bytesOf(x)); err != nil {
+		if err := r.device.upload(r.fixed[s].Address, bytesOf(x)); err != nil {
 			return err
 		}
 	}
-	r.uploadedVersion, r.current, r.ahead, r.packed = b.Version, true, false, false
+	r.uploadedVersion, r.hasUploaded = b.Version, true
+	r.gpuIsNewer, r.convWeightsCurrent = false, false
 	return nil
 }
 
@@ -105,32 +108,32 @@ func (r *replica) Fetch() error {
 	b := r.blocks
 	// There is nothing to fetch if the GPU has made no update. If the caller has written to Blocks since the last upload, its values
 	// count and must not be overwritten.
-	if !r.ahead || r.uploadedVersion != b.Version {
+	if !r.gpuIsNewer || r.uploadedVersion != b.Version {
 		return nil
 	}
 	if err := r.device.enter(); err != nil {
 		return err
 	}
 	defer r.device.leave()
-	if err := r.device.bring(bytesOf(b.Weights), r.fixed[ofParams].Address); err != nil {
+	if err := r.device.download(bytesOf(b.Weights), r.fixed[ofParams].Address); err != nil {
 		return err
 	}
-	if err := r.device.bring(bytesOf(host.Moments(b)), r.fixed[ofMoments].Address); err != nil {
+	if err := r.device.download(bytesOf(host.Moments(b)), r.fixed[ofMoments].Address); err != nil {
 		return err
 	}
-	r.ahead = false
+	r.gpuIsNewer = false
 	return nil
 }
 
-// pack makes the copies of the weights that convolutions read, unless they are up to date.
-func (r *replica) pack() error {
-	if r.packed {
+// copyConvWeights makes the copies of the weights that convolutions read, unless they are up to date.
+func (r *replica) copyConvWeights() error {
+	if r.convWeightsCurrent {
 		return nil
 	}
-	b := &builder{g: &graph{layout: r.layout}}
+	b := &builder{graph: &graph{layout: r.layout}}
 	b.copyWeights()
-	err := r.now(b)
-	r.packed = err == nil
+	err := r.runNow(b)
+	r.convWeightsCurrent = err == nil
 	return err
 }
 

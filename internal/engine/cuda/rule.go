@@ -11,15 +11,15 @@ import (
 
 // sumsToGradients emits the conversion of a part's exact sums to float gradients, clipped by value if clip is positive.
 func (b *builder) sumsToGradients(part engine.Part, clip float32) {
-	n, gradients := int64(part.Len()), place{space: ofGrads, at: 4 * int64(part.Lo)}
-	b.call("exact_float32", kernels.Each(n), gradients, place{space: ofSums, at: 8 * int64(part.Lo)}, n)
+	n, gradients := int64(part.Len()), place{space: ofGrads, offset: floatBytes * int64(part.Lo)}
+	b.launch("exact_float32", kernels.Each(n), gradients, place{space: ofSums, offset: exactBytes * int64(part.Lo)}, n)
 	if clip > 0 {
-		b.call("clip_value", kernels.Each(n), gradients, clip, n)
+		b.launch("clip_value", kernels.Each(n), gradients, clip, n)
 	}
 }
 
-// move emits the optimizer's update of the active part of the weights.
-func (b *builder) move(t *engine.Training, blocks *engine.Blocks, lr float64, active engine.Part) error {
+// optimizerStep emits the optimizer's update of the active part of the weights.
+func (b *builder) optimizerStep(t *engine.Training, blocks *engine.Blocks, lr float64, active engine.Part) error {
 	first, moves, err := host.NextMoves(blocks, t, lr, active)
 	if err != nil {
 		return err
@@ -29,14 +29,14 @@ func (b *builder) move(t *engine.Training, blocks *engine.Blocks, lr float64, ac
 			continue
 		}
 		g := t.Groups[first+i]
-		n, at := int64(g.Hi-g.Lo), 4*int64(g.Lo)
-		params, grads, moment := place{space: ofParams, at: at}, place{space: ofGrads, at: at}, place{space: ofMoments, at: at}
+		n, at := int64(g.Hi-g.Lo), floatBytes*int64(g.Lo)
+		params, grads, moment := place{space: ofParams, offset: at}, place{space: ofGrads, offset: at}, place{space: ofMoments, offset: at}
 		if t.Optimizer.Name == "sgd" {
-			b.call("sgd", kernels.Each(n), params, moment, grads, float32(m.Rate), float32(m.Decay), float32(t.Optimizer.Momentum), n)
+			b.launch("sgd", kernels.Each(n), params, moment, grads, float32(m.Rate), float32(m.Decay), float32(t.Optimizer.Momentum), n)
 			continue
 		}
-		square := place{space: ofMoments, at: at + 4*int64(len(blocks.Weights))}
-		b.call("adam", kernels.Each(n), params, moment, square, grads, optim.AdamConstantsOf(t.Optimizer, m, t.Optimizer.Name == "adamw"), n)
+		square := place{space: ofMoments, offset: at + floatBytes*int64(len(blocks.Weights))}
+		b.launch("adam", kernels.Each(n), params, moment, square, grads, optim.AdamConstantsOf(t.Optimizer, m, t.Optimizer.Name == "adamw"), n)
 	}
 	return nil
 }

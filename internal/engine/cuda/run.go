@@ -10,24 +10,25 @@ import (
 	"github.com/metrixml/metrix/internal/engine/lower"
 )
 
-// run is one execution of the commands of a forward or backward pass (half). base has the address of each space. A convolution also
+// execution is one run of the commands of a forward or backward pass. base has the address of each space. A convolution also
 // needs a workspace, which is cuDNN's scratch memory. All programs of a replica share one, in the space ofWork.
-type run struct {
+type execution struct {
 	*replica
-	half *half
+	pass *pass
 	slab lower.Piece
 	base [spaces]uintptr
 }
 
-// run prepares an execution of h: every convolution gets its algorithm, and the workspace and the slab are made large enough.
-func (r *replica) run(h *half, tape lower.Piece) (*run, error) {
+// newExecution prepares an execution of h: every convolution gets its algorithm, and the workspace and the slab are made large enough.
+func (r *replica) newExecution(h *pass, tape lower.Piece) (*execution, error) {
 	if err := r.prepare(h); err != nil {
 		return nil, err
 	}
-	x := &run{replica: r, half: h}
-	if h.slab > 0 {
+	x := &execution{replica: r, pass: h}
+	if h.slabBytes > 0 {
 		var err error
-		if x.slab, err = r.memory.Get(h.slab); err != nil {
+		x.slab, err = r.memory.Get(h.slabBytes)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -39,23 +40,23 @@ func (r *replica) run(h *half, tape lower.Piece) (*run, error) {
 }
 
 // prepare chooses algorithms and makes the workspace large enough.
-func (r *replica) prepare(h *half) error {
+func (r *replica) prepare(h *pass) error {
 	if err := r.chooseAlgorithms(h); err != nil {
 		return err
 	}
-	if h.workspace <= r.fixed[ofWork].Bytes {
+	if h.workspaceBytes <= r.fixed[ofWork].Bytes {
 		return nil
 	}
 	// If the allocation fails, there is no workspace, and the next call of any program allocates one again.
 	r.memory.Put(r.fixed[ofWork])
 	var err error
-	r.fixed[ofWork], err = r.memory.Get(h.workspace)
+	r.fixed[ofWork], err = r.memory.Get(h.workspaceBytes)
 	return err
 }
 
-// chooseAlgorithms gives each convolution of h its algorithm, and sets h.workspace.
-func (r *replica) chooseAlgorithms(h *half) error {
-	if h.prepared {
+// chooseAlgorithms gives each convolution of h its algorithm, and sets h.workspaceBytes.
+func (r *replica) chooseAlgorithms(h *pass) error {
+	if h.hasAlgorithms {
 		return nil
 	}
 	for i := range h.commands {
@@ -67,38 +68,38 @@ func (r *replica) chooseAlgorithms(h *half) error {
 		if err != nil {
 			return err
 		}
-		h.workspace = max(h.workspace, p.workspace[c.direction])
+		h.workspaceBytes = max(h.workspaceBytes, p.workspace[c.direction])
 	}
-	h.prepared = true
+	h.hasAlgorithms = true
 	return nil
 }
 
-// end returns the run's slab to the pool.
-func (r *run) end() { r.memory.Put(r.slab) }
+// end returns the execution's slab to the pool.
+func (r *execution) end() { r.memory.Put(r.slab) }
 
-// now immediately runs the commands of b, which belong to no program and need no buffers.
-func (r *replica) now(b *builder) error {
-	x, err := r.run(&half{commands: b.commands}, lower.Piece{})
+// runNow immediately runs the commands of b, which belong to no program and need no buffers.
+func (r *replica) runNow(b *builder) error {
+	x, err := r.newExecution(&pass{commands: b.commands}, lower.Piece{})
 	if err != nil {
 		return err
 	}
-	return x.do()
+	return x.runCommands()
 }
 
 // address resolves a place.
-func (r *run) address(p place) uintptr {
+func (r *execution) address(p place) uintptr {
 	switch {
 	case p.space == nowhere:
 		return 0
 	case p.buf != nil:
 		return r.base[p.space] + uintptr(p.buf.At)
 	}
-	return r.base[p.space] + uintptr(p.at)
+	return r.base[p.space] + uintptr(p.offset)
 }
 
-// do runs the commands.
-func (r *run) do() (err error) {
-	for _, c := range r.half.commands {
+// runCommands runs the commands.
+func (r *execution) runCommands() (err error) {
+	for _, c := range r.pass.commands {
 		if c.conv != nil {
 			err = r.convolve(c.conv)
 		} else {
@@ -111,7 +112,7 @@ func (r *run) do() (err error) {
 	return nil
 }
 
-func (r *run) convolve(c *convolve) error {
+func (r *execution) convolve(c *convCall) error {
 	n := r.device.dnn
 	p, err := n.plan(c)
 	if err != nil {
@@ -127,7 +128,7 @@ type scratch struct {
 }
 
 // launch starts a kernel.
-func (r *run) launch(l *launch) error {
+func (r *execution) launch(l *launch) error {
 	d := r.device
 	f, err := d.function(l.kernel)
 	if err != nil {
@@ -150,8 +151,8 @@ func (r *run) launch(l *launch) error {
 	}
 	g, b := l.geometry.Grid, l.geometry.Block
 	// The first 0 is the size of the dynamic shared memory, and the last is the unused parameter "extra".
-	result := call(d.launch, f, uintptr(g[0]), uintptr(g[1]), uintptr(g[2]), uintptr(b[0]), uintptr(b[1]), uintptr(b[2]),
-		0, handle(d.stream), uintptr(unsafe.Pointer(&s.pointer)), 0)
+	result := call(d.launchKernel, f, uintptr(g[0]), uintptr(g[1]), uintptr(g[2]), uintptr(b[0]), uintptr(b[1]), uintptr(b[2]),
+		0, streamHandle(d.stream), uintptr(unsafe.Pointer(&s.pointer)), 0)
 	if r := int(int32(result)); r != 0 {
 		return translate(r, "starting "+l.kernel, d.name)
 	}
@@ -164,17 +165,17 @@ func bytesOf[T float32 | int64 | int32 | bool](x []T) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(x))), len(x)*int(unsafe.Sizeof(t)))
 }
 
-// send copies x to an address on the GPU, in the order of the stream. The driver has read x when send returns,
+// upload copies x to an address on the GPU, in the order of the stream. The driver has read x when upload returns,
 // since x is not pinned memory.
-func (d *device) send(to uintptr, x []byte) error {
+func (d *device) upload(to uintptr, x []byte) error {
 	if len(x) == 0 {
 		return nil
 	}
 	return d.check(cu.MemcpyHtoDAsync(cu.DevicePtr(to), unsafe.Pointer(&x[0]), int64(len(x)), d.stream), "sending to the card")
 }
 
-// bring waits until the stream is idle, and then copies from an address on the GPU to x.
-func (d *device) bring(x []byte, from uintptr) error {
+// download waits until the stream is idle, and then copies from an address on the GPU to x.
+func (d *device) download(x []byte, from uintptr) error {
 	if len(x) == 0 {
 		return nil
 	}

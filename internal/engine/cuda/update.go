@@ -31,28 +31,29 @@ func (r *replica) Begin(int) error {
 	return nil
 }
 
-// sum adds the gradients of a stage to the exact sums, and clears the gradients for the next shard.
-func (r *replica) sum(s model.Stage) error {
+// addToExactSums adds the gradients of a stage to the exact sums, and clears the gradients for the next shard.
+func (r *replica) addToExactSums(s model.Stage) error {
 	lo, hi := r.network.StageRange(s)
+	n, gradients := int64(hi-lo), place{space: ofGrads, offset: floatBytes * int64(lo)}
 	// limit is the largest magnitude that a summand may have, so that the sum over all shards cannot overflow.
-	n, gradients, limit := int64(hi-lo), place{space: ofGrads, at: 4 * int64(lo)}, float32(exact.Max(r.training.Shards))
+	limit := float32(exact.Max(r.training.Shards))
 	b := &builder{}
 	if r.training.Short {
-		b.call("exact_round", kernels.Blocks((hi-lo+exact.Block-1)/exact.Block), gradients, n)
+		b.launch("exact_round", kernels.Blocks((hi-lo+exact.Block-1)/exact.Block), gradients, n)
 	}
 	// exact_add takes the limit of a summand as the bits of a float, and sets the overflow flag if a gradient exceeds it.
-	b.call("exact_add", kernels.Each(n), place{space: ofSums, at: 8 * int64(lo)}, gradients, int32(math.Float32bits(limit)),
-		place{space: ofSums, at: r.overflow()}, n)
-	if err := r.now(b); err != nil {
+	b.launch("exact_add", kernels.Each(n), place{space: ofSums, offset: exactBytes * int64(lo)}, gradients, int32(math.Float32bits(limit)),
+		place{space: ofSums, offset: r.overflowFlagOffset()}, n)
+	if err := r.runNow(b); err != nil {
 		return err
 	}
-	return r.device.zero(r.fixed[ofGrads].Address+uintptr(gradients.at), 4*n)
+	return r.device.zero(r.fixed[ofGrads].Address+uintptr(gradients.offset), floatBytes*n)
 }
 
 // checkRange asks the GPU whether a summand has been too large for an exact sum.
 func (r *replica) checkRange() error {
 	flag := make([]int32, 1)
-	if err := r.device.bring(bytesOf(flag), r.fixed[ofSums].Address+uintptr(r.overflow())); err != nil {
+	if err := r.device.download(bytesOf(flag), r.fixed[ofSums].Address+uintptr(r.overflowFlagOffset())); err != nil {
 		return err
 	}
 	if flag[0] != 0 {
@@ -63,23 +64,23 @@ func (r *replica) checkRange() error {
 
 // Reduce implements engine.Replica.
 func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) error {
-	return r.deviceSums.Reduce(r.blocks, r.training, part, sum, r.bringSums)
+	return r.deviceSums.Reduce(r.blocks, r.training, part, sum, r.downloadSums)
 }
 
-// bringSums downloads the exact sums of a stage's gradients.
-func (r *replica) bringSums(s model.Stage, dst []int64) error {
+// downloadSums downloads the exact sums of a stage's gradients.
+func (r *replica) downloadSums(s model.Stage, dst []int64) error {
 	if err := r.device.enter(); err != nil {
 		return err
 	}
 	defer r.device.leave()
 	lo, _ := r.network.StageRange(s)
-	if err := r.device.bring(bytesOf(dst), r.fixed[ofSums].Address+8*uintptr(lo)); err != nil {
+	if err := r.device.download(bytesOf(dst), r.fixed[ofSums].Address+exactBytes*uintptr(lo)); err != nil {
 		return err
 	}
 	return r.checkRange()
 }
 
-// Update implements engine.Replica. The host updates the weights if the GPU has no kernel for the update (replica.moves). Otherwise
+// Update implements engine.Replica. The host updates the weights if the GPU has no kernel for the update (replica.updatesOnGPU). Otherwise
 // the gradients that the host has reduced are uploaded. If the network's sums have never left the GPU (host.DeviceSums.Alone), only
 // the proxies' gradients are uploaded, and the GPU converts its own sums.
 func (r *replica) Update(lr float64, headOnly bool) error {
@@ -87,7 +88,7 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 	if r.closed {
 		return errClosed
 	}
-	if !r.moves {
+	if !r.updatesOnGPU {
 		return host.Update(b, t, lr, headOnly)
 	}
 	// active is the range of the weights that this update changes.
@@ -99,33 +100,32 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 		return err
 	}
 	defer r.device.leave()
-	if err := r.take(); err != nil {
+	if err := r.uploadWeights(); err != nil {
 		return err
 	}
 	reduced := active // gradients that the host has
 	if r.deviceSums.Alone {
 		reduced.Lo = b.Proxies.Lo
 	}
-	if err := r.device.send(r.fixed[ofGrads].Address+4*uintptr(reduced.Lo), bytesOf(reduced.Of(b.Sums))); err != nil {
+	if err := r.device.upload(r.fixed[ofGrads].Address+floatBytes*uintptr(reduced.Lo), bytesOf(reduced.Of(b.Sums))); err != nil {
 		return err
 	}
-	c := &builder{}
+	commands := &builder{}
 	if r.deviceSums.Alone {
 		if err := r.checkRange(); err != nil {
 			return err
 		}
-		c.sumsToGradients(engine.Part{Lo: active.Lo, Hi: b.Head.Hi}, float32(t.ClipValue))
+		commands.sumsToGradients(engine.Part{Lo: active.Lo, Hi: b.Head.Hi}, float32(t.ClipValue))
 	}
-	// move emits the optimizer's kernels, and now runs all commands of c.
-	if err := c.move(t, b, lr, active); err != nil {
+	if err := commands.optimizerStep(t, b, lr, active); err != nil {
 		return err
 	}
-	if err := r.now(c); err != nil {
+	if err := r.runNow(commands); err != nil {
 		return fmt.Errorf("cuda: updating: %w", err)
 	}
 	// The GPU now has newer weights than Blocks, and the copies that convolutions read are out of date.
-	r.ahead, r.packed = true, false
+	r.gpuIsNewer, r.convWeightsCurrent = true, false
 	// The host updates the running statistics, and the GPU gets a copy.
 	host.TakeTrained(b, headOnly)
-	return r.device.send(r.fixed[ofBuffers].Address, bytesOf(b.Buffers))
+	return r.device.upload(r.fixed[ofBuffers].Address, bytesOf(b.Buffers))
 }

@@ -9,6 +9,7 @@ func (g Geometry) Slices() int { return g.Grid[1] }
 // A block has 256 threads, which are 8 warps of 32. mostBlocks bounds the grid of Each, and mostSlices the slices of Columns.
 const (
 	threads    = 256
+	warp       = 32
 	mostBlocks = 4096
 	mostSlices = 1024
 	// perThread is the least number of pixels that a thread of Columns handles, if the image has that many.
@@ -19,7 +20,8 @@ func ceil(n, by int) int { return (n + by - 1) / by }
 
 // Each returns the geometry of a kernel over n elements. The blocks stride over them, with about eight elements a thread.
 func Each(n int64) Geometry {
-	blocks := min(max((n+8*threads-1)/(8*threads), 1), mostBlocks)
+	const perBlock = 8 * threads
+	blocks := min(max((n+perBlock-1)/perBlock, 1), mostBlocks)
 	return Geometry{[3]int{int(blocks), 1, 1}, [3]int{threads, 1, 1}}
 }
 
@@ -31,8 +33,9 @@ func Columns(area, c, width, images int) Geometry {
 	if c%width == 0 {
 		vector = width
 	}
+	// A block is x threads across the channels, a power of two up to a warp, by y threads across the pixels.
 	columns, x := ceil(c, vector), 1
-	for x < min(columns, 32) {
+	for x < min(columns, warp) {
 		x *= 2
 	}
 	y := threads / x
@@ -42,7 +45,7 @@ func Columns(area, c, width, images int) Geometry {
 
 // Warps returns the geometry of a kernel over n rows, with a warp for each.
 func Warps(n int) Geometry {
-	return Geometry{[3]int{ceil(n, threads/32), 1, 1}, [3]int{32, threads / 32, 1}}
+	return Geometry{[3]int{ceil(n, threads/warp), 1, 1}, [3]int{warp, threads / warp, 1}}
 }
 
 // Blocks returns the geometry of a kernel over n items, with a block for each.
@@ -50,8 +53,10 @@ func Blocks(n int) Geometry { return Geometry{[3]int{n, 1, 1}, [3]int{threads, 1
 
 // Tiles returns the geometry of a kernel that changes the layout of n images with area pixels and c channels.
 func Tiles(area, c, n int) Geometry {
-	return Geometry{[3]int{ceil(area, 32), ceil(c, 32), n}, [3]int{32, 8, 1}}
+	return Geometry{[3]int{ceil(area, warp), ceil(c, warp), n}, [3]int{warp, threads / warp, 1}}
 }
 
 // Channels returns the geometry of the last step of a reduction to c channels.
-func Channels(c int) Geometry { return Geometry{[3]int{ceil(c, 32), 1, 1}, [3]int{32, 8, 1}} }
+func Channels(c int) Geometry {
+	return Geometry{[3]int{ceil(c, warp), 1, 1}, [3]int{warp, threads / warp, 1}}
+}

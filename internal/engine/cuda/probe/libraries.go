@@ -37,7 +37,8 @@ const onlyLoaded = 4
 func open(names ...string) (Library, error) {
 	runtime.LockOSThread() // the loader keeps its message for the thread that it failed on
 	defer runtime.UnlockOSThread()
-	for _, name := range names { // if an engine has loaded cuBLAS 13, the system's cuBLAS 12 is not the one in use
+	// If an engine has loaded cuBLAS 13, the system's cuBLAS 12 is not the one in use.
+	for _, name := range names {
 		if handle, err := purego.Dlopen(name, purego.RTLD_NOW|purego.RTLD_GLOBAL|onlyLoaded); err == nil && os.Getenv(EnvLibraries) == "" {
 			return Library{Path: name, handle: handle}, nil
 		}
