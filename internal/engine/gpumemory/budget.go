@@ -46,14 +46,14 @@ func NewBudget(gpus []Occupancy, d Demand) (Budget, error) {
 		free = min(free, float64(gpu.Free)/float64(gpu.Total))
 	}
 	bytes := func(share float64) int64 { return int64(share * float64(total)) }
-	alone := d.Alone(len(gpus))
-	// room is the fraction that is left to the driver, and planned is the fraction that the run can count on.
-	room := min(driverShare, 1-share)
-	planned := min(share, free-room)
+	run := d.Alone(len(gpus))
+	// driverRoom is the fraction that is left to the driver, and planned is the fraction that the run can count on.
+	driverRoom := min(driverShare, 1-share)
+	planned := min(share, free-driverRoom)
 	// Within tries ever smaller variants of the run, such as one that recomputes activations. If none fits, it returns the smallest.
-	smallest, fits := alone.Within(bytes(planned))
+	smallest, fits := run.Within(bytes(planned))
 	if !fits && !smallest.FitsButForNCCL(bytes(planned)) { // the run may still train, if the driver gets only its share of what is free
-		planned = min(share, free*(1-room))
+		planned = min(share, free*(1-driverRoom))
 	}
 	b := Budget{Share: share, Empty: int64(share * float64(gpus[0].Total)), Limit: max(1, bytes(planned))}
 	// A fraction that the user has set remains the pool's limit. Only the plan follows the free memory.
@@ -66,8 +66,8 @@ func NewBudget(gpus []Occupancy, d Demand) (Budget, error) {
 		b.Held = bytes(share - planned)
 	}
 	// NCCL's room is taken out of the pool only if the worker will use NCCL, and the run fits without that room.
-	alone.NCCL = true
-	_, fits = alone.Within(b.Limit)
+	run.NCCL = true
+	_, fits = run.Within(b.Limit)
 	b.NCCL = fits && (len(gpus) > 1 || d.UsesFabric != nil && d.UsesFabric(b.Limit))
 	if b.NCCL {
 		b.Share -= ncclBytes / float64(total)

@@ -88,7 +88,7 @@ func (r Run) Bytes() int64 { return total(r.Terms()) }
 // through the network, and counts its saved activations and the weights that are trained.
 func (r Run) Terms() []Term {
 	p := r.pass()
-	weights, trained := floatBytes*int64(r.Network.NumParams()+r.Proxies), floatBytes*(p.trained+int64(r.Proxies))
+	weights, trained := floatBytes*int64(r.Network.NumParams()+r.Proxies), floatBytes*(p.trainedWeights+int64(r.Proxies))
 	moments := int64(r.Moments)
 	terms := []Term{
 		{"weights", weights},
@@ -98,7 +98,7 @@ func (r Run) Terms() []Term {
 		{"images and feature maps", r.rowBytes()},
 		{"libraries", libraryBytes},
 	}
-	// The three phases are the forward and backward passes, the update, and an evaluation. p.trained counts weights, not bytes.
+	// The three phases are the forward and backward passes, the update, and an evaluation.
 	phases := [][]Term{
 		r.passes(p),
 		{{"gradients", r.updateBytes(p)}, {"trained weights without the frozen", when(trained < weights, trained)}},
@@ -117,20 +117,20 @@ func (r Run) BatchBytes() int64 { return r.rowBytes() + r.lossBytes() }
 // passes returns the peak of the forward and backward passes. The first backward pass frees activations while its gradients grow.
 func (r Run) passes(p *pass) []Term {
 	rows := int64(r.Rows)
-	kept := rows * int64(r.Shards*(1+r.MixedImages)) // images whose activations are held at the same time
+	heldImages := rows * int64(r.Shards*(1+r.MixedImages)) // images whose activations are held at the same time
 	if r.Recompute {
-		kept = rows * int64(max(1, r.MixedImages))
+		heldImages = rows * int64(max(1, r.MixedImages))
 	}
-	activations, gradients := kept*p.saved, int64(0)
+	activations, gradients := heldImages*p.savedBytes, int64(0)
 	if r.Recompute && r.Shards+r.MixedImages > 1 { // a later forward pass runs while all gradients of the first backward pass are held
 		gradients = r.gradientBytes(p.tally)
 	}
-	// The peak may lie after any layer of the first backward pass. left counts the layers that this pass has yet to go through.
-	for _, left := range p.after {
-		a := kept*p.saved - rows*(p.saved-left.saved)
-		g := r.gradientBytes(p.tally) - r.gradientBytes(left)
-		if a+g > activations+gradients {
-			activations, gradients = a, g
+	// The peak may lie after any layer of the first backward pass. remaining counts the layers that this pass has yet to go through.
+	for _, remaining := range p.tallyAfterLayer {
+		activationsThen := heldImages*p.savedBytes - rows*(p.savedBytes-remaining.savedBytes)
+		gradientsThen := r.gradientBytes(p.tally) - r.gradientBytes(remaining)
+		if activationsThen+gradientsThen > activations+gradients {
+			activations, gradients = activationsThen, gradientsThen
 		}
 	}
 	return []Term{{"activations", activations}, {"gradients", gradients}, {"workspace", r.workspace(p, rows)}, {"mixup and loss", r.lossBytes()}}
@@ -140,25 +140,25 @@ func (r Run) passes(p *pass) []Term {
 // accumulate an exact sum for each trained weight. The gradients of a single shard stay floats, one for each weight that the backward
 // pass reaches. So do the gradients of mixed images, until their shard is complete.
 func (r Run) gradientBytes(t tally) int64 {
-	return when(r.Shards > 1, exactBytes*t.trained) + when(r.Shards == 1 || r.MixedImages > 0, floatBytes*t.reached)
+	return when(r.Shards > 1, exactBytes*t.trainedWeights) + when(r.Shards == 1 || r.MixedImages > 0, floatBytes*t.reachedWeights)
 }
 
-// updateBytes returns the size of the gradients between the backward pass and the end of the update. own is what the backward passes
+// updateBytes returns the size of the gradients between the backward pass and the end of the update. fromPasses is what the backward passes
 // have left, and floats is one copy of the summed gradients.
 func (r Run) updateBytes(p *pass) int64 {
-	trained, gpus := p.trained+int64(r.Proxies), int64(r.GPUs)
-	own := r.gradientBytes(p.tally) + exactBytes*int64(r.Proxies)
+	trained, gpus := p.trainedWeights+int64(r.Proxies), int64(r.GPUs)
+	fromPasses := r.gradientBytes(p.tally) + exactBytes*int64(r.Proxies)
 	floats := floatBytes * trained
 	if !r.ThroughHost {
 		reduced := when(gpus > 1 && r.Shards == 1, exactBytes*trained) // exact sums are reduced in place, but not floats
-		return own + max(reduced, when(r.ClipNorm, floats))
+		return fromPasses + max(reduced, when(r.ClipNorm, floats))
 	}
 	if gpus > 1 { // each GPU keeps its share of the sums, and gets its share of the result
-		own = (exactBytes*trained + floats) / gpus
+		fromPasses = (exactBytes*trained + floats) / gpus
 	} else if r.Shards == 1 {
-		own = 0
+		fromPasses = 0
 	}
-	return own + floats + when(r.ByteWire, floats)
+	return fromPasses + floats + when(r.ByteWire, floats)
 }
 
 // workspace returns the temporary memory of a program over rows images: the weights in bf16, the input as floats, and the

@@ -46,13 +46,13 @@ const LastResort = "use a smaller model or data.size, or train fewer weights wit
 // Micro returns the largest batch.micro below the present shard size with which the run fits, or 0 if there is none. batch.micro is
 // the recipe's number of rows in a shard. Only shard counts that divide both the classes and the unlabelled rows are tried.
 func (r Run) Micro(limit int64) int {
-	own := r.Rows * r.Shards
+	gpuRows := r.Rows * r.Shards
 	for shards := r.size()/r.Rows + 1; shards <= r.Classes; shards++ {
 		if r.Classes%shards != 0 || r.Unlabelled%shards != 0 {
 			continue
 		}
 		r.Rows, r.Recompute = r.size()/shards, true
-		r.Shards = (own + r.Rows - 1) / r.Rows
+		r.Shards = (gpuRows + r.Rows - 1) / r.Rows
 		if _, fits := r.Within(limit); fits {
 			return r.Rows
 		}

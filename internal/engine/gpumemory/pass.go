@@ -16,58 +16,58 @@ func CanFuseHeads(size int) bool { return size%8 == 0 && size <= 128 }
 // value is an activation of one image.
 type value struct {
 	model.Shape
-	trained bool // a trained weight lies before it, so the backward pass reaches it
-	saved   bool
+	needsGradient bool // a trained weight lies before it, so the backward pass reaches it
+	isSaved       bool
 }
 
 // tally has the totals of the layers that one image has passed so far.
 type tally struct {
-	saved   int64 // bytes saved for the backward pass
-	outputs int64 // output bytes of the layers that the backward pass reaches, unless they are fused with the next layer
-	reached int64 // weights from the first trained layer on; the backward pass returns a float for each
-	trained int64 // the trained weights among the reached ones
+	savedBytes     int64 // bytes saved for the backward pass
+	outputBytes    int64 // output bytes of the layers that the backward pass reaches, unless they are fused with the next layer
+	reachedWeights int64 // weights from the first trained layer on; the backward pass returns a float for each
+	trainedWeights int64 // the trained weights among the reached ones
 }
 
 // pass follows an image through a network, and counts the activations that the engine xla saves for the backward pass.
 type pass struct {
 	network        *model.Network
 	fusedAttention bool
-	width          int64 // bytes of a number between layers
+	elementBytes   int64 // bytes of a number between layers
 
 	tally
-	after   []tally // the tally after each top-level layer
-	scratch int64   // the most bytes that one layer reads and writes
-	frozen  int64   // like scratch, but only of the layers that the backward pass does not reach
+	tallyAfterLayer []tally // the tally after each top-level layer
+	scratch         int64   // the most bytes that one layer reads and writes
+	frozenScratch   int64   // like scratch, but only of the layers that the backward pass does not reach
 }
 
 // pass counts both stages of the run's network. The backward pass always reaches the input of the head.
 func (r Run) pass() *pass {
 	p := &pass{network: r.Network, fusedAttention: r.FusedAttention && r.BF16}
 	for _, s := range []model.Stage{model.Backbone, model.Head} {
-		p.width = floatBytes
+		p.elementBytes = floatBytes
 		if r.BF16 && s == model.Backbone {
-			p.width = bf16Bytes
+			p.elementBytes = bf16Bytes
 		}
-		x := &value{Shape: r.Network.StageInput(s), trained: s == model.Head}
+		x := &value{Shape: r.Network.StageInput(s), needsGradient: s == model.Head}
 		for _, l := range r.Network.Layers(s) {
 			x = p.layer(l, x)
-			p.after = append(p.after, p.tally)
+			p.tallyAfterLayer = append(p.tallyAfterLayer, p.tally)
 		}
 	}
 	return p
 }
 
 // Saved returns the bytes that the forward pass of a shard saves for the backward pass.
-func (r Run) Saved() int64 { return int64(r.Rows) * r.pass().saved }
+func (r Run) Saved() int64 { return int64(r.Rows) * r.pass().savedBytes }
 
 // SavedOnCPU is Saved for the engine onednn, which keeps the output of every layer that the backward pass reaches. The frozen layers
 // before those share their memory.
 func (r Run) SavedOnCPU() int64 {
 	p := r.pass()
-	return int64(r.Rows) * (p.outputs + 2*p.frozen)
+	return int64(r.Rows) * (p.outputBytes + 2*p.frozenScratch)
 }
 
-func (p *pass) bytes(x *value) int64 { return p.width * int64(x.Size()) }
+func (p *pass) bytes(x *value) int64 { return p.elementBytes * int64(x.Size()) }
 
 func (p *pass) layers(layers []model.Layer, x *value) *value {
 	for _, l := range layers {
@@ -79,42 +79,42 @@ func (p *pass) layers(layers []model.Layer, x *value) *value {
 // layer counts one layer, and returns its output.
 func (p *pass) layer(l model.Layer, x *value) *value {
 	weights := weightsOf(l)
-	y := &value{Shape: l.Output(x.Shape), trained: x.trained || p.network.Trains(weights...)}
+	y := &value{Shape: l.Output(x.Shape), needsGradient: x.needsGradient || p.network.Trains(weights...)}
 	var needed []*value // values that the backward pass needs
-	// further is what the layer saves besides the needed values, and scratch is its temporary memory. fused is the output of the layer
+	// extraSaved is what the layer saves besides the needed values, and scratch is its temporary memory. fusedBytes is the output of the layer
 	// before, if the two layers are fused so that only one output counts.
-	var further, scratch, fused int64
+	var extraSaved, scratch, fusedBytes int64
 	switch l := l.(type) {
 	case *model.Residual:
 		main, shortcut := p.layers(l.Main, x), p.layers(l.Shortcut, x)
-		y.trained = main.trained || shortcut.trained
+		y.needsGradient = main.needsGradient || shortcut.needsGradient
 	case *model.Linear, *model.Scale:
 		// Only the gradient of the weight needs the input, so a frozen layer saves nothing.
 		if p.network.Trains(weights[0]) {
 			needed = []*value{x}
 		}
 	case *model.Attention:
-		further, scratch = p.attention(l, x)
+		extraSaved, scratch = p.attention(l, x)
 	case *model.ReLU:
 		needed = []*value{y}
-		fused = p.bytes(x)
+		fusedBytes = p.bytes(x)
 	case *model.MaxPool:
 		needed = []*value{x, y}
-		fused = p.bytes(x)
+		fusedBytes = p.bytes(x)
 	// The backward pass of these layers needs no activation.
 	case *model.Tokens, *model.PoolTokens, *model.Rotary, *model.Pad:
 	default:
 		needed = []*value{x}
 	}
 	p.scratch = max(p.scratch, p.bytes(x)+p.bytes(y)+scratch)
-	if y.trained {
-		p.saved += further
-		p.outputs += p.bytes(y) - fused
+	if y.needsGradient {
+		p.savedBytes += extraSaved
+		p.outputBytes += p.bytes(y) - fusedBytes
 		p.save(needed)
 		p.count(weights)
 	} else {
 		// The frozen layers come first, so the maximum so far is theirs.
-		p.frozen = p.scratch
+		p.frozenScratch = p.scratch
 	}
 	return y
 }
@@ -127,15 +127,15 @@ func (p *pass) attention(l *model.Attention, x *value) (saved, scratch int64) {
 	}
 	tokens := int64((x.H*x.W + TokenMultiple - 1) / TokenMultiple * TokenMultiple)
 	scores := int64(l.Heads) * tokens * tokens
-	return p.width * (tokens*int64(x.C) + scores), (floatBytes + p.width) * scores
+	return p.elementBytes * (tokens*int64(x.C) + scores), (floatBytes + p.elementBytes) * scores
 }
 
 // save counts activations as saved. One that several layers need counts once.
 func (p *pass) save(values []*value) {
 	for _, x := range values {
-		if !x.saved {
-			x.saved = true
-			p.saved += p.bytes(x)
+		if !x.isSaved {
+			x.isSaved = true
+			p.savedBytes += p.bytes(x)
 		}
 	}
 }
@@ -147,9 +147,9 @@ func (p *pass) count(weights []model.Ref) {
 			continue
 		}
 		size := int64(p.network.Params[ref].Size)
-		p.reached += size
+		p.reachedWeights += size
 		if p.network.Trains(ref) {
-			p.trained += size
+			p.trainedWeights += size
 		}
 	}
 }

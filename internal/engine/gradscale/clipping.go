@@ -36,8 +36,8 @@ func Clipped(b *engine.Blocks, factor float32) {
 	c[clippedBy] += (exponent - c[clippedBy]) / c[clippedUpdates]
 }
 
-// unclipped returns the exponent of the factor that turns the second moment into the second moment of unclipped gradients.
-func unclipped(b *engine.Blocks) int {
+// clippingExponent returns the exponent of the factor that turns the second moment into the second moment of unclipped gradients.
+func clippingExponent(b *engine.Blocks) int {
 	if len(b.Clipping) == 0 {
 		return 0
 	}

@@ -74,9 +74,9 @@ func Of(b *engine.Blocks, t *engine.Training, part engine.Part) Scale {
 	// correction is Adam's bias correction of the second moment. Below, the factor of sqrt(2) makes Ilogb round to the nearest exponent.
 	correction := 1 - math.Pow(t.Optimizer.Betas[1], updates)
 	factor := resolution * resolution / float64(t.Shards) / correction // the squared step, as a share of the second moment
-	// unclipped is the term of the exponent that corrects the second moment for optimizer.clip_norm.
+	// clippingExponent corrects the second moment for optimizer.clip_norm.
 	return Scale{
-		Shift: int32(bias + math.Ilogb(factor*math.Sqrt2) + unclipped(b)),
+		Shift: int32(bias + math.Ilogb(factor*math.Sqrt2) + clippingExponent(b)),
 		Least: int32(bias + math.Ilogb(max(exact.Unit, t.Optimizer.Eps*belowEps))),
 		Limit: float32(math.Floor(math.Ldexp(min(largest, exact.Max(t.Shards)), -UnitExponent))),
 		Range: float32(exact.Max(t.Shards)),

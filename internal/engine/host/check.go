@@ -23,15 +23,15 @@ func checkOpen(c engine.Config, open func(*model.Network, *Memory, int) (Net, er
 }
 
 // checkPart refuses the arguments with which Reduce would panic.
-func checkPart(b *engine.Blocks, t *engine.Training, part engine.Part, acc []int64, latest []float32) error {
+func checkPart(b *engine.Blocks, t *engine.Training, part engine.Part, shardSums []int64, lastShard []float32) error {
 	if err := b.CheckStep(t); err != nil {
 		return err
 	}
 	switch {
 	case part.Lo < 0 || part.Lo > part.Hi || part.Hi > len(b.Sums):
 		return fmt.Errorf("engine: the part [%d, %d) is not within the %d sums", part.Lo, part.Hi, len(b.Sums))
-	case acc != nil && len(acc) < part.Len(), latest != nil && len(latest) < part.Len():
-		return fmt.Errorf("engine: %d sums of shards and %d summands are too few for a part of %d", len(acc), len(latest), part.Len())
+	case shardSums != nil && len(shardSums) < part.Len(), lastShard != nil && len(lastShard) < part.Len():
+		return fmt.Errorf("engine: %d sums of shards and %d summands are too few for a part of %d", len(shardSums), len(lastShard), part.Len())
 	}
 	return nil
 }

@@ -28,7 +28,7 @@ func Compare(b *engine.Blocks, t *engine.Training, c engine.Comparison, share Sh
 	if share == nil && t.Shards < 1 {
 		return nil, fmt.Errorf("engine: Training.Shards is %d, but a batch has at least one shard", t.Shards)
 	}
-	x := &comparison{Comparison: c, training: t, ctx: cmp.Or(c.Context, context.Background()), share: share, sum: engine.AsSum(t.Loss)}
+	x := &comparison{Comparison: c, training: t, ctx: cmp.Or(c.Context, context.Background()), share: share, lossSum: engine.AsSum(t.Loss)}
 	grad := metrix.Gradient{Embeddings: make([]float32, len(c.Rows)), Proxies: b.Proxies.Of(b.Sums)}
 	if c.Mixed != nil {
 		grad.Mixed = make([]float32, len(c.Mixed))
@@ -41,16 +41,19 @@ func Compare(b *engine.Blocks, t *engine.Training, c engine.Comparison, share Sh
 		if _, _, evaluates := t.LossShard(shard); !evaluates && share == nil {
 			continue
 		}
-		err := x.ctx.Err()
-		var p engine.Part
-		if err == nil {
-			values[i], p, err = x.evaluate(grad, shard)
+		if err := x.ctx.Err(); err != nil {
+			return nil, err
 		}
-		if err == nil {
-			// Only the proxies' gradients may be rounded to fewer bits. move also zeroes grad for the next shard.
-			err = errors.Join(x.move(c.Rows, grad.Embeddings, false), x.move(c.Mixed, grad.Mixed, false),
-				x.move(b.ExactOf(b.Proxies)[p.Lo:p.Hi], p.Of(grad.Proxies), t.Short))
+		value, proxies, err := x.evaluate(grad, shard)
+		if err != nil {
+			return nil, err
 		}
+		values[i] = value
+		const unrounded = false // only the proxies' gradients may be rounded to fewer bits
+		err = errors.Join(
+			x.addAndClear(c.Rows, grad.Embeddings, unrounded),
+			x.addAndClear(c.Mixed, grad.Mixed, unrounded),
+			x.addAndClear(b.ExactOf(b.Proxies)[proxies.Lo:proxies.Hi], proxies.Of(grad.Proxies), t.Short))
 		if err != nil {
 			return nil, err
 		}
@@ -61,11 +64,11 @@ func Compare(b *engine.Blocks, t *engine.Training, c engine.Comparison, share Sh
 // comparison is a call of Compare in progress.
 type comparison struct {
 	engine.Comparison
-	training *engine.Training
-	ctx      context.Context
-	share    Share
-	sum      *engine.LossSum                                              // nil unless the loss is supervised
-	prepared func(grad metrix.Gradient, lo, hi int) (metrix.Value, error) // made once, for all shards
+	training        *engine.Training
+	ctx             context.Context
+	share           Share
+	lossSum         *engine.LossSum                                              // nil unless the loss is supervised
+	evaluateAnchors func(grad metrix.Gradient, lo, hi int) (metrix.Value, error) // evaluates the first term for a range of anchors; made once
 }
 
 // evaluate adds the gradient of a shard to grad. Outside of the part that it returns, grad.Proxies is unchanged.
@@ -77,14 +80,15 @@ func (x *comparison) evaluate(grad metrix.Gradient, shard int) (v engine.Value, 
 	}
 	// From here on, shard and shards count ranges of anchors.
 	shard, shards, _ := x.training.LossShard(shard)
-	if x.sum == nil {
+	if x.lossSum == nil {
 		v, err = x.training.Loss.Share(grad, x.Batch, x.Mix, shard, shards)
 		return v, proxies, err
 	}
 	// A supervised loss is a sum of terms. The first has the proxies and the mixup, and Complete adds the others below.
-	loss := x.sum.First
-	if x.prepared == nil {
-		if x.prepared, err = loss.Prepare(x.ctx, x.sum.FirstBatch(x.Batch), x.Mix); err != nil {
+	loss := x.lossSum.First
+	if x.evaluateAnchors == nil {
+		x.evaluateAnchors, err = loss.Prepare(x.ctx, x.lossSum.FirstBatch(x.Batch), x.Mix)
+		if err != nil {
 			return v, proxies, err
 		}
 	}
@@ -94,18 +98,18 @@ func (x *comparison) evaluate(grad metrix.Gradient, shard int) (v engine.Value, 
 		proxies.Lo = lo * x.Batch.Dim / exact.Block * exact.Block
 		proxies.Hi = min(proxies.Hi, (hi*x.Batch.Dim+exact.Block-1)/exact.Block*exact.Block)
 	}
-	value, err := x.prepared(grad, lo, hi)
+	value, err := x.evaluateAnchors(grad, lo, hi)
 	if err != nil {
 		return v, proxies, err
 	}
 	grad.Proxies = proxies.Of(grad.Proxies)
-	v, err = x.sum.Complete(x.ctx, grad, engine.Value{Clean: value.Clean, Mixed: value.Total - value.Clean}, x.Batch, shard, shards)
+	v, err = x.lossSum.Complete(x.ctx, grad, engine.Value{Clean: value.Clean, Mixed: value.Total - value.Clean}, x.Batch, shard, shards)
 	return v, proxies, err
 }
 
-// move adds a shard's gradient to the exact sums and then zeroes it, piece by piece while the piece is in the cache. With short, it
+// addAndClear adds a shard's gradient to the exact sums and then zeroes it, piece by piece while the piece is in the cache. With short, it
 // rounds the gradient to fewer bits first.
-func (x *comparison) move(sums []int64, grad []float32, short bool) error {
+func (x *comparison) addAndClear(sums []int64, grad []float32, short bool) error {
 	const piece = 128 * exact.Block
 	return parallel.Each(x.ctx, x.training.Threads, (len(grad)+piece-1)/piece, func(i int) error {
 		part := grad[i*piece : min((i+1)*piece, len(grad))]

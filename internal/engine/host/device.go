@@ -12,7 +12,7 @@ type DeviceSums struct {
 	// Alone says that the worker has no peers, and that its gradients stay on the device because the host does not need them.
 	Alone bool
 
-	backbone []int64
+	backbone []int64 // the host's copy of the backbone's sums
 	onHost   [2]bool // for each model.Stage, whether its sums have been copied to the host
 }
 
@@ -23,8 +23,8 @@ func (d *DeviceSums) Begin(b *engine.Blocks) {
 }
 
 // Reduce implements engine.Replica.Reduce: it sums a part of Blocks.Sums over all workers, by calling sum, which is nil for a worker
-// without peers. bring copies the sums of a stage to the host, and is called at most once per stage and step.
-func (d *DeviceSums) Reduce(b *engine.Blocks, t *engine.Training, part engine.Part, sum func(engine.Summands) error, bring func(s model.Stage, dst []int64) error) error {
+// without peers. download copies the sums of a stage to the host, and is called at most once per stage and step.
+func (d *DeviceSums) Reduce(b *engine.Blocks, t *engine.Training, part engine.Part, sum func(engine.Summands) error, download func(s model.Stage, dst []int64) error) error {
 	if part.Lo < b.Proxies.Hi { // the part has gradients, not only statistics and the caller's sums
 		d.Alone = sum == nil && Moves(t) && t.ClipNorm == 0
 	}
@@ -36,7 +36,7 @@ func (d *DeviceSums) Reduce(b *engine.Blocks, t *engine.Training, part engine.Pa
 	}
 	if part.Lo >= b.Backbone.Hi {
 		if part.Lo < b.Head.Hi {
-			if err := d.bring(model.Head, b.ExactOf(b.Head), bring); err != nil {
+			if err := d.downloadOnce(model.Head, b.ExactOf(b.Head), download); err != nil {
 				return err
 			}
 		}
@@ -45,16 +45,17 @@ func (d *DeviceSums) Reduce(b *engine.Blocks, t *engine.Training, part engine.Pa
 	if d.backbone == nil {
 		d.backbone = bulk.Make[int64](b.Backbone.Len())
 	}
-	if err := d.bring(model.Backbone, d.backbone, bring); err != nil {
+	if err := d.downloadOnce(model.Backbone, d.backbone, download); err != nil {
 		return err
 	}
 	return Reduce(b, t, part, d.backbone[part.Lo:part.Hi], nil, sum)
 }
 
-func (d *DeviceSums) bring(s model.Stage, dst []int64, bring func(model.Stage, []int64) error) error {
+// downloadOnce downloads the sums of a stage, unless the host has them already.
+func (d *DeviceSums) downloadOnce(s model.Stage, dst []int64, download func(model.Stage, []int64) error) error {
 	if d.onHost[s] {
 		return nil
 	}
 	d.onHost[s] = true
-	return bring(s, dst)
+	return download(s, dst)
 }

@@ -18,14 +18,14 @@ func clearAll[T any](x []T, threads int) {
 	})
 }
 
-// convert is engine.Input.Write for images given as bytes, on several threads.
-func convert(dst []float32, x engine.Input, image model.Shape, threads int) {
+// convertImages is engine.Input.Write for images given as bytes, on several threads.
+func convertImages(dst []float32, x engine.Input, image model.Shape, threads int) {
 	size := image.Size()
 	_ = parallel.Ranges(threads, len(x.Mirrored), max(taskValues/size, 1), func(lo, hi int) error { // No task fails.
-		some := x
-		some.Pixels = x.Pixels[lo*size : hi*size]
-		some.Mirrored = x.Mirrored[lo:hi]
-		some.Write(dst[lo*size:hi*size], image.W)
+		chunk := x
+		chunk.Pixels = x.Pixels[lo*size : hi*size]
+		chunk.Mirrored = x.Mirrored[lo:hi]
+		chunk.Write(dst[lo*size:hi*size], image.W)
 		return nil
 	})
 }

@@ -40,35 +40,35 @@ type replica struct {
 	threads  int
 
 	open func(*model.Network) (Net, error)
-	// the head's global pooling, which rows of pooled features skip; set together with rest
-	pooling *mixpool.Pooling
-	rest    Net // the head after its pooling; opened on first use
+	// Rows of pooled features skip the head's global pooling, and enter pooledNet. Both fields are set on first use.
+	pooling   *mixpool.Pooling
+	pooledNet Net // the head after its pooling
 
-	own      int     // number of this worker's shards
-	backbone []int64 // exact sums of the backbone's gradients; empty if own is 1
-	whole    [2]bool // for each stage, whether its gradients in Blocks.Sums are a complete shard's, which the next shard may overwrite
-	pixels   []float32
+	ownShards    int       // number of this worker's shards in the step
+	backboneSums []int64   // exact sums of the backbone's gradients; empty with a single shard
+	shardEnded   [2]bool   // for each stage, whether its gradients in Blocks.Sums are a complete shard's, which the next shard may overwrite
+	pixels       []float32 // images that were given as bytes, as floats
 }
 
-// Begin implements engine.Replica. It zeroes the exact sums for a step in which this worker computes own shards.
-func (r *replica) Begin(own int) error {
-	r.own = own
-	need := 0
-	if own > 1 {
-		need = r.blocks.Backbone.Len()
+// Begin implements engine.Replica. It zeroes the exact sums for a step in which this worker computes so many shards.
+func (r *replica) Begin(ownShards int) error {
+	r.ownShards = ownShards
+	size := 0
+	if ownShards > 1 {
+		size = r.blocks.Backbone.Len()
 	}
-	if len(r.backbone) != need {
-		r.backbone = bulk.Make[int64](need)
+	if len(r.backboneSums) != size {
+		r.backboneSums = bulk.Make[int64](size)
 	}
-	clearAll(r.backbone, r.threads)
+	clearAll(r.backboneSums, r.threads)
 	clearAll(r.blocks.Exact, r.threads)
-	r.whole = [2]bool{true, true}
+	r.shardEnded = [2]bool{true, true}
 	return nil
 }
 
 // tape is a forward pass through one or both stages. A stage's tape is nil after its backward pass, or if the stage was left out.
 type tape struct {
-	of             *replica
+	replica        *replica
 	net            Net
 	mode           engine.Mode
 	backbone, head Tape
@@ -93,14 +93,14 @@ func (t *tape) Release() {
 
 // Forward implements engine.Replica. It passes n rows through both stages, or through the head alone.
 func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tape, error) {
-	net, row, err := r.entrance(opt)
+	net, row, err := r.netFor(opt)
 	if err == nil {
 		err = x.Check(n, row)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("forward: %w", err)
 	}
-	t, rows := &tape{of: r, net: net, mode: opt.Mode}, r.floats(x, n)
+	t, rows := &tape{replica: r, net: net, mode: opt.Mode}, r.asFloats(x, n)
 	// The Net reads two options from its Memory: the factors of stochastic depth, and whether whole feature maps are needed.
 	r.mem.Keep, r.mem.Maps = opt.Keep, opt.Maps || opt.Stages == engine.HeadOnly
 	if opt.Stages == engine.Both {
@@ -128,22 +128,23 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 	return t, err
 }
 
-// entrance returns the network that a forward pass enters, and the shape of its rows.
-func (r *replica) entrance(opt engine.Forward) (_ Net, row model.Shape, err error) {
+// netFor returns the network that a forward pass enters, and the shape of its rows.
+func (r *replica) netFor(opt engine.Forward) (_ Net, row model.Shape, err error) {
 	if !opt.Pooled {
 		return r.net, r.network.StageInput(opt.Stages.List()[0]), nil
 	}
-	if r.rest == nil {
-		if r.pooling = mixpool.Of(r.network); r.pooling == nil {
+	if r.pooledNet == nil {
+		r.pooling = mixpool.Of(r.network)
+		if r.pooling == nil {
 			return nil, row, errors.New("the head does not take pooled features")
 		}
-		r.rest, err = r.open(r.pooling.Rest)
+		r.pooledNet, err = r.open(r.pooling.Rest)
 	}
-	return r.rest, r.pooling.Rest.Features, err
+	return r.pooledNet, r.pooling.Rest.Features, err
 }
 
-// floats returns the rows of x as floats, converting images if necessary.
-func (r *replica) floats(x engine.Input, n int) []float32 {
+// asFloats returns the rows of x as floats, converting images if necessary.
+func (r *replica) asFloats(x engine.Input, n int) []float32 {
 	if x.Floats != nil {
 		return x.Floats
 	}
@@ -151,7 +152,7 @@ func (r *replica) floats(x engine.Input, n int) []float32 {
 	if cap(r.pixels) < size {
 		r.pixels = make([]float32, size)
 	}
-	convert(r.pixels[:size], x, r.network.Input, r.threads)
+	convertImages(r.pixels[:size], x, r.network.Input, r.threads)
 	return r.pixels[:size]
 }
 
@@ -163,26 +164,27 @@ func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 // Backward implements engine.Replica. dOut is the gradient of the embeddings, or with BackboneOnly that of the feature maps.
 // With HeadOnly it returns the gradient of the head's input, and otherwise nil.
 func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) (dMaps []float32, err error) {
-	own, ok := t.(*tape)
-	if !ok || own.of != r || own.mode == engine.Eval {
+	record, ok := t.(*tape)
+	if !ok || record.replica != r || record.mode == engine.Eval {
 		return nil, errors.New("backward: the tape belongs to another replica, or to a forward in the mode Eval")
 	}
 	if opt.Stages != engine.BackboneOnly {
-		if dOut, err = r.backward(own.net, model.Head, &own.head, dOut, nil); err != nil {
+		dOut, err = r.backwardStage(record.net, model.Head, &record.head, dOut, nil)
+		if err != nil {
 			return nil, err
 		}
 		if err := r.endShard(model.Head, opt); err != nil || opt.Stages == engine.HeadOnly {
 			return dOut, err
 		}
 	}
-	if _, err := r.backward(own.net, model.Backbone, &own.backbone, dOut, opt.Ready); err != nil {
+	if _, err := r.backwardStage(record.net, model.Backbone, &record.backbone, dOut, opt.Ready); err != nil {
 		return nil, err
 	}
 	return nil, r.endShard(model.Backbone, opt)
 }
 
-// backward runs the backward pass of one stage, and consumes its tape.
-func (r *replica) backward(net Net, s model.Stage, t *Tape, dOut []float32, ready func(lo, hi int)) ([]float32, error) {
+// backwardStage runs the backward pass of one stage, and consumes its tape.
+func (r *replica) backwardStage(net Net, s model.Stage, t *Tape, dOut []float32, ready func(lo, hi int)) ([]float32, error) {
 	if *t == nil {
 		return nil, fmt.Errorf("backward: the tape of the %v has been consumed", s)
 	}
@@ -190,17 +192,17 @@ func (r *replica) backward(net Net, s model.Stage, t *Tape, dOut []float32, read
 		return nil, fmt.Errorf("backward: the gradient has %d floats, the output of the %v %d", len(dOut), s, want)
 	}
 	r.beginShard(s)
-	own := *t
+	consumed := *t
 	*t = nil
-	return net.Backward(own, dOut, ready)
+	return net.Backward(consumed, dOut, ready)
 }
 
 // beginShard zeroes a stage's gradients for the next shard, if the previous shard is complete.
 func (r *replica) beginShard(s model.Stage) {
-	if r.whole[s] {
+	if r.shardEnded[s] {
 		lo, hi := r.network.StageRange(s)
 		clearAll(r.blocks.Sums[lo:hi], r.threads)
-		r.whole[s] = false
+		r.shardEnded[s] = false
 	}
 }
 
@@ -210,14 +212,13 @@ func (r *replica) endShard(s model.Stage, opt engine.Backward) error {
 	if !opt.Whole {
 		return nil
 	}
-	r.whole[s] = true
+	r.shardEnded[s] = true
 	b := r.blocks
 	switch {
 	case s == model.Head:
 		return r.addShard(b.ExactOf(b.Head), b.Head)
-	// Ready is set only for the worker's last shard.
-	case opt.Ready == nil:
-		return r.addShard(r.backbone, b.Backbone)
+	case opt.Ready == nil: // Ready is set only for the worker's last shard
+		return r.addShard(r.backboneSums, b.Backbone)
 	}
 	return nil
 }
@@ -239,12 +240,12 @@ func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) erro
 		return Reduce(b, r.training, part, b.ExactOf(part), nil, sum)
 	}
 	// The backbone's sums are the exact sums of the earlier shards, plus the last shard's floats in Blocks.Sums.
-	var acc []int64
-	if r.own > 1 {
-		acc = r.backbone[part.Lo:part.Hi]
+	var earlierShards []int64
+	if r.ownShards > 1 {
+		earlierShards = r.backboneSums[part.Lo:part.Hi]
 	}
 	scaleShard(b, r.training, part)
-	return Reduce(b, r.training, part, acc, part.Of(b.Sums), sum)
+	return Reduce(b, r.training, part, earlierShards, part.Of(b.Sums), sum)
 }
 
 // Extensions implements engine.Extended.
@@ -262,8 +263,8 @@ func (r *replica) Fetch() error { return nil }
 
 // Close implements engine.Replica.
 func (r *replica) Close() (err error) {
-	if r.rest != nil {
-		err = r.rest.Close()
+	if r.pooledNet != nil {
+		err = r.pooledNet.Close()
 	}
 	return errors.Join(err, r.net.Close())
 }

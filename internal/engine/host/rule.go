@@ -16,11 +16,11 @@ func Moves(t *engine.Training) bool {
 // Moments returns the per-weight part of the optimizer's state: vectors as long as Blocks.Weights.
 func Moments(b *engine.Blocks) []float32 {
 	all := b.Optimizer.Block()
-	return all[:len(all)-len(steps(b))]
+	return all[:len(all)-len(updateCounts(b))]
 }
 
-// steps returns the optimizer's count of updates for each group.
-func steps(b *engine.Blocks) []float32 {
+// updateCounts returns the optimizer's count of updates for each group.
+func updateCounts(b *engine.Blocks) []float32 {
 	state := b.Optimizer.State()
 	return state[len(state)-1].Data
 }
@@ -35,7 +35,7 @@ func NextMoves(b *engine.Blocks, t *engine.Training, lr float64, active engine.P
 	if err != nil {
 		return 0, nil, err
 	}
-	counts := steps(b)
+	counts := updateCounts(b)
 	for i, g := range t.Groups[first:last] {
 		if g.LRScale == 0 {
 			moves = append(moves, optim.Move{})

@@ -26,22 +26,23 @@ func CountForward(b *engine.Blocks, t *engine.Training) error {
 }
 
 // Reduce implements engine.Replica.Reduce on the host: it leaves the sums over all workers in a part of Blocks.Sums. sum runs the
-// all-reduce, and is nil for a worker without peers. acc has the exact sums of this worker's shards, and latest has the gradients
-// of one more shard, which are not in acc. Either may be nil.
-func Reduce(b *engine.Blocks, t *engine.Training, part engine.Part, acc []int64, latest []float32, sum func(engine.Summands) error) error {
-	if err := checkPart(b, t, part, acc, latest); err != nil {
+// all-reduce, and is nil for a worker without peers. shardSums has the exact sums of this worker's shards, and lastShard has the gradients
+// of one more shard, which are not in shardSums. Either may be nil.
+func Reduce(b *engine.Blocks, t *engine.Training, part engine.Part, shardSums []int64, lastShard []float32, sum func(engine.Summands) error) error {
+	if err := checkPart(b, t, part, shardSums, lastShard); err != nil {
 		return err
 	}
 	// The parts of Blocks.Sums up to the end of the proxies are gradients. Only those are clipped.
 	s := &summands{
-		acc: acc, latest: latest, sums: part.Of(b.Sums), shards: t.Shards, short: t.Short, gradients: min(part.Hi, b.Proxies.Hi) - part.Lo, clip: t.ClipValue,
+		shardSums: shardSums, lastShard: lastShard, totals: part.Of(b.Sums), shards: t.Shards, short: t.Short,
+		gradientCount: min(part.Hi, b.Proxies.Hi) - part.Lo, clip: t.ClipValue,
 	}
 	// Scaled gradients are quantised already, and are clipped only when Update has unscaled them.
 	if gradscale.Of(b, t, part).On() {
 		s.scaled, s.short, s.clip = true, false, 0
 	}
 	if sum == nil {
-		return parallel.Ranges(t.Threads, len(s.sums), taskValues, s.alone)
+		return parallel.Ranges(t.Threads, len(s.totals), taskValues, s.finishAlone)
 	}
 	return sum(s)
 }

@@ -29,11 +29,11 @@ func TestSummands(t *testing.T) {
 		own  []int64
 		from summands
 	}{
-		"sums and a shard": {both, summands{acc: acc, latest: latest}},
-		"sums":             {acc, summands{acc: acc}},
-		"a shard":          {alone, summands{latest: latest}},
+		"sums and a shard": {both, summands{shardSums: acc, lastShard: latest}},
+		"sums":             {acc, summands{shardSums: acc}},
+		"a shard":          {alone, summands{lastShard: latest}},
 	} {
-		c.from.shards, c.from.gradients, c.from.clip, c.from.sums = shards, gradients, clip, make([]float32, n)
+		c.from.shards, c.from.gradientCount, c.from.clip, c.from.totals = shards, gradients, clip, make([]float32, n)
 		const lo = 100
 		got := make([]int64, n-lo)
 		require.NoError(t, c.from.Load(got, lo))
@@ -64,6 +64,6 @@ func TestSummands(t *testing.T) {
 		}
 		require.NotZero(t, clipped)
 		require.NoError(t, c.from.Finish(append([]int64(nil), others[lo:]...), lo))
-		require.Equal(t, want, c.from.sums, name)
+		require.Equal(t, want, c.from.totals, name)
 	}
 }

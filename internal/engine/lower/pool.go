@@ -1,15 +1,18 @@
 package lower
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // Pool keeps pieces of memory that are returned, and lends them again for any request that they are large enough
 // for. After a few steps the same pieces are reused, whatever the numbers of rows.
 type Pool struct {
-	take func(bytes int64) (uintptr, error)
-	give func(Piece) error
-	unit int64 // sizes are multiples of this number of bytes
-	all  map[uintptr]int64
-	idle []Piece // pieces that are not lent, sorted by size
+	allocate   func(bytes int64) (uintptr, error)
+	deallocate func(Piece) error
+	unit       int64             // sizes are multiples of this number of bytes
+	sizes      map[uintptr]int64 // the size of each piece, lent or idle, by address
+	idle       []Piece           // pieces that are not lent, sorted by size
 }
 
 // Piece is memory outside Go's heap.
@@ -18,14 +21,14 @@ type Piece struct {
 	Bytes   int64
 }
 
-// NewPool returns a pool that allocates pieces with take, in multiples of unit bytes, and frees them with give.
-func NewPool(unit int64, take func(int64) (uintptr, error), give func(Piece) error) *Pool {
-	return &Pool{take: take, give: give, unit: unit, all: map[uintptr]int64{}}
+// NewPool returns a pool that allocates pieces with allocate, in multiples of unit bytes, and frees them with deallocate.
+func NewPool(unit int64, allocate func(int64) (uintptr, error), deallocate func(Piece) error) *Pool {
+	return &Pool{allocate: allocate, deallocate: deallocate, unit: unit, sizes: map[uintptr]int64{}}
 }
 
 // search returns the index of the first idle piece of at least the given size, or len(p.idle) if there is none.
 func (p *Pool) search(bytes int64) int {
-	i, _ := slices.BinarySearchFunc(p.idle, bytes, func(x Piece, n int64) int { return int(min(max(x.Bytes-n, -1), 1)) })
+	i, _ := slices.BinarySearchFunc(p.idle, bytes, func(x Piece, n int64) int { return cmp.Compare(x.Bytes, n) })
 	return i
 }
 
@@ -48,23 +51,23 @@ func (p *Pool) Get(bytes int64) (Piece, error) {
 			return Piece{}, err
 		}
 	}
-	address, err := p.take(bytes)
+	address, err := p.allocate(bytes)
 	if err != nil && len(p.idle) > 0 { // freeing the idle pieces may make room
 		if err := p.Drain(); err != nil {
 			return Piece{}, err
 		}
-		address, err = p.take(bytes)
+		address, err = p.allocate(bytes)
 	}
 	if err != nil {
 		return Piece{}, err
 	}
-	p.all[address] = bytes
+	p.sizes[address] = bytes
 	return Piece{address, bytes}, nil
 }
 
 // Put returns a piece to the pool. It ignores the zero Piece, and any piece after Close.
 func (p *Pool) Put(x Piece) {
-	if x.Address != 0 && p.all[x.Address] == x.Bytes {
+	if x.Address != 0 && p.sizes[x.Address] == x.Bytes {
 		p.idle = slices.Insert(p.idle, p.search(x.Bytes), x)
 	}
 }
@@ -72,8 +75,8 @@ func (p *Pool) Put(x Piece) {
 func (p *Pool) free(i int) error {
 	x := p.idle[i]
 	p.idle = slices.Delete(p.idle, i, i+1)
-	delete(p.all, x.Address)
-	return p.give(x)
+	delete(p.sizes, x.Address)
+	return p.deallocate(x)
 }
 
 // Drain frees all idle pieces, so that there is room for pieces of other sizes.
@@ -86,12 +89,12 @@ func (p *Pool) Drain() (err error) {
 
 // Close frees all pieces, lent or not.
 func (p *Pool) Close() (first error) {
-	for address, bytes := range p.all {
-		if err := p.give(Piece{address, bytes}); err != nil && first == nil {
+	for address, bytes := range p.sizes {
+		if err := p.deallocate(Piece{address, bytes}); err != nil && first == nil {
 			first = err
 		}
 	}
-	clear(p.all)
+	clear(p.sizes)
 	p.idle = nil
 	return first
 }

@@ -30,25 +30,26 @@ func (s *Span) Use(step int) {
 func Plan(spans []*Span, alignment int64) (size int64) {
 	order := slices.Clone(spans)
 	slices.SortStableFunc(order, func(a, b *Span) int { return a.First - b.First })
-	room := func(s *Span) int64 { return (s.Bytes + alignment - 1) / alignment * alignment }
+	alignedSize := func(s *Span) int64 { return (s.Bytes + alignment - 1) / alignment * alignment }
 	var placed []*Span // sorted by offset
 	for _, s := range order {
-		lowest, where := int64(0), 0
+		// offset is the start of the gap that is being tried, and position is where s goes in placed.
+		offset, position := int64(0), 0
 		for k, other := range placed {
-			if other.Last < s.First || other.First > s.Last {
+			if other.Last < s.First || other.First > s.Last { // the two are never in use together
 				continue
 			}
-			if lowest+room(s) <= other.At {
+			if offset+alignedSize(s) <= other.At { // s fits below other
 				break
 			}
-			lowest, where = max(lowest, other.At+room(other)), k+1
+			offset, position = max(offset, other.At+alignedSize(other)), k+1
 		}
-		for where < len(placed) && placed[where].At < lowest {
-			where++
+		for position < len(placed) && placed[position].At < offset {
+			position++
 		}
-		s.At = lowest
-		placed = slices.Insert(placed, where, s)
-		size = max(size, lowest+room(s))
+		s.At = offset
+		placed = slices.Insert(placed, position, s)
+		size = max(size, offset+alignedSize(s))
 	}
 	return size
 }

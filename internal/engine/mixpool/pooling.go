@@ -96,8 +96,10 @@ func (p *Pooling) Width() int { return p.blocks() * p.slots * lanes }
 // source returns the index of a pooled channel's slot 0 in a packed feature map, and the range [lo, hi) of the feature map
 // that the slot averages.
 func (p *Pooling) source(channel int) (at, lo, hi int) {
+	block, lane := channel/lanes, channel%lanes
+	at = block*p.slots*lanes + lane
 	// If both are taken, the pooled features have the channels of the class token first, and then those of the mean.
-	at, lo = channel/lanes*p.slots*lanes+channel%lanes, channel%p.in.C*p.positions()
+	lo = channel % p.in.C * p.positions()
 	if p.linear.Class && channel < p.in.C {
 		return at, lo, lo + 1
 	}

@@ -9,10 +9,10 @@ import (
 // member is one device with its copy of what is trained. The first member works on the caller's blocks.
 type member struct {
 	engine.Replica
-	blocks  *engine.Blocks
-	own     int  // this device's shards in the current step
-	left    int  // how many of these shards still await their backward pass
-	follows bool // see Follower
+	blocks     *engine.Blocks
+	shards     int  // number of this device's shards in the current step
+	shardsLeft int  // how many of these shards still await their backward pass
+	isFollower bool // see Follower
 }
 
 // Follower is a replica that updates the weights on its device, if host.Moves says so, and then needs no copy of them on the host.
@@ -28,11 +28,11 @@ func (r *replica) newMember(c engine.Config) (*member, error) {
 		return &member{blocks: r.blocks}, nil
 	}
 	_, follower := r.members[0].Replica.(Follower)
-	m := &member{follows: follower && host.Moves(c.Training)}
+	m := &member{isFollower: follower && host.Moves(c.Training)}
 	weights, groups := len(r.blocks.Weights), c.Training.Groups
 	// A follower shares the caller's weights and needs no moments on the host. Its optimizer only counts updates, so it gets a
 	// single dummy weight for each group.
-	if m.follows {
+	if m.isFollower {
 		m.blocks = &engine.Blocks{Layout: r.blocks.Layout, Live: r.blocks.Live, Weights: r.blocks.Weights, Buffers: make([]float32, len(r.blocks.Buffers))}
 		weights, groups = len(groups), make([]optim.Group, len(groups))
 		for i := range groups {

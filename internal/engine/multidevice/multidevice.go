@@ -23,26 +23,26 @@ import (
 )
 
 // Of combines engines of one kind, one for each device, into an engine whose replicas compute on all of these devices.
-func Of(devices ...engine.Engine) engine.Engine { return several{devices[0], devices} }
+func Of(devices ...engine.Engine) engine.Engine { return severalEngines{devices[0], devices} }
 
-type several struct {
+type severalEngines struct {
 	engine.Engine
 	devices []engine.Engine
 }
 
 // EarlierDescriptions implements engine.Redescribed.
-func (e several) EarlierDescriptions() []string { return engine.Descriptions(e.Engine)[1:] }
+func (e severalEngines) EarlierDescriptions() []string { return engine.Descriptions(e.Engine)[1:] }
 
 // Devices returns the engines that Of has combined into e. For any other engine it returns just e.
 func Devices(e engine.Engine) []engine.Engine {
-	if all, ok := e.(several); ok {
+	if all, ok := e.(severalEngines); ok {
 		return all.devices
 	}
 	return []engine.Engine{e}
 }
 
 // Close releases the devices, if their engines need closing. Closing the first engine closes all.
-func (e several) Close() error {
+func (e severalEngines) Close() error {
 	if c, ok := e.Engine.(io.Closer); ok {
 		return c.Close()
 	}
@@ -50,12 +50,12 @@ func (e several) Close() error {
 }
 
 // Open implements engine.Engine. A replica that does not train has only one device.
-func (e several) Open(c engine.Config) (engine.Replica, error) {
+func (e severalEngines) Open(c engine.Config) (engine.Replica, error) {
 	if c.Training == nil || c.Network == nil || c.Blocks == nil || c.Blocks.Optimizer == nil || len(e.devices) == 1 {
 		return e.Engine.Open(c)
 	}
-	// seen differs from the present version, so that the first call of syncMembers copies the blocks.
-	r := &replica{blocks: c.Blocks, backbone: c.Blocks.Backbone, seen: c.Blocks.Version - 1}
+	// syncedVersion differs from the present version, so that the first call of syncMembers copies the blocks.
+	r := &replica{blocks: c.Blocks, backbone: c.Blocks.Backbone, syncedVersion: c.Blocks.Version - 1}
 	for _, device := range e.devices {
 		m, err := r.newMember(c)
 		if err == nil {
@@ -65,7 +65,7 @@ func (e several) Open(c engine.Config) (engine.Replica, error) {
 		if err != nil {
 			return nil, errors.Join(err, r.Close())
 		}
-		if m.follows {
+		if m.isFollower {
 			m.Replica.(Follower).Follow(r.blocks)
 		}
 		r.members = append(r.members, m)
@@ -106,8 +106,8 @@ func (r *replica) join() error {
 		return err
 	}
 	// An error with a code has a text that is meant for the user.
-	if wrong := event.OfError(err); wrong.Code != "" {
-		slog.Warn("the host adds up gradients, which is slower and gives the same result, because "+wrong.Text, wrong.Code.Attr(""))
+	if problem := event.OfError(err); problem.Code != "" {
+		slog.Warn("the host adds up gradients, which is slower and gives the same result, because "+problem.Text, problem.Code.Attr(""))
 		return nil
 	}
 	slog.Warn("the host adds up gradients, because the devices cannot do it among themselves, for which GPUs need NCCL; the worker's log has the cause",
@@ -117,28 +117,27 @@ func (r *replica) join() error {
 
 // replica implements engine.Several. A member is the replica of one device. The first member works on the caller's blocks, and each
 // other has blocks of its own. A member that follows (Follower) has no copy of the weights and moments, and reads the caller's.
-// A member's field own is the number of its shards in the step, and left counts those that still await their backward pass.
 type replica struct {
 	members  []*member
 	blocks   *engine.Blocks
 	backbone engine.Part
 
-	mu    sync.Mutex
-	seen  uint64              // Version of blocks that all members have
-	busy  int                 // number of devices that have shards in this step
-	ready map[engine.Part]int // for each part of the backbone, how many devices have completed its gradients
+	mu            sync.Mutex
+	syncedVersion uint64              // Version of blocks that all members have
+	busyDevices   int                 // number of devices that have shards in this step
+	readyDevices  map[engine.Part]int // for each part of the backbone, how many devices have completed its gradients
 
-	launched map[engine.Part]chan struct{} // closed when the sum of a part is launched
-	timedOut bool                          // a device's wait in awaitLaunch has timed out in this step
+	sumLaunched map[engine.Part]chan struct{} // closed when the sum of a part is launched
+	timedOut    bool                          // a device's wait in awaitLaunch has timed out in this step
 
-	joint   Joint // the first device, if the devices sum among themselves
-	counted bool  // mergeStatistics has run in this step
+	joint            Joint // the first device, if the devices sum among themselves
+	statisticsMerged bool  // mergeStatistics has run in this step
 }
 
 // tape is an engine.Tape that remembers its device.
 type tape struct {
 	engine.Tape
-	of *member
+	member *member
 }
 
 // Devices implements engine.Several.
@@ -152,8 +151,8 @@ func (r *replica) Accelerators() (all []engine.Accelerator) {
 	return all
 }
 
-// each calls do for all members at the same time.
-func (r *replica) each(do func(m *member) error) error {
+// eachMember calls do for all members at the same time.
+func (r *replica) eachMember(do func(m *member) error) error {
 	errs := make([]error, len(r.members))
 	var calls sync.WaitGroup
 	for i, m := range r.members {
@@ -167,11 +166,11 @@ func (r *replica) each(do func(m *member) error) error {
 func (r *replica) syncMembers() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.seen == r.blocks.Version {
+	if r.syncedVersion == r.blocks.Version {
 		return
 	}
 	for _, m := range r.members[1:] {
-		if !m.follows {
+		if !m.isFollower {
 			bulk.Copy(m.blocks.Weights, r.blocks.Weights)
 			bulk.Copy(host.Moments(m.blocks), host.Moments(r.blocks))
 		}
@@ -180,18 +179,19 @@ func (r *replica) syncMembers() {
 		copy(m.blocks.Clipping, r.blocks.Clipping)
 		m.blocks.Version++
 	}
-	r.seen = r.blocks.Version
+	r.syncedVersion = r.blocks.Version
 }
 
 // Begin implements engine.Replica.
-func (r *replica) Begin(own int) error {
-	r.ready, r.counted = map[engine.Part]int{}, false
-	r.launched, r.timedOut = map[engine.Part]chan struct{}{}, false
-	r.busy = min(own, len(r.members))
+func (r *replica) Begin(ownShards int) error {
+	r.readyDevices, r.statisticsMerged = map[engine.Part]int{}, false
+	r.sumLaunched, r.timedOut = map[engine.Part]chan struct{}{}, false
+	r.busyDevices = min(ownShards, len(r.members))
 	for i, m := range r.members {
-		m.own = (own - i + len(r.members) - 1) / len(r.members)
-		m.left = m.own
-		if err := m.Begin(m.own); err != nil {
+		// Device i has the shards i, i + devices, and so on.
+		m.shards = (ownShards - i + len(r.members) - 1) / len(r.members)
+		m.shardsLeft = m.shards
+		if err := m.Begin(m.shards); err != nil {
 			return err
 		}
 	}
@@ -218,40 +218,48 @@ func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 // Backward implements engine.Replica. In a device's last backward pass of the step, opt.Ready is replaced by a function that counts
 // the devices, so that the caller hears of a part only when all of them have completed it.
 func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) ([]float32, error) {
-	own, ok := t.(*tape)
+	deviceTape, ok := t.(*tape)
 	if !ok {
 		return nil, errors.New("multidevice: the tape belongs to another replica")
 	}
-	var failed error
-	ready := opt.Ready
+	m := deviceTape.member
+	endsShard := opt.Whole && opt.Stages != engine.HeadOnly
+	if endsShard {
+		m.shardsLeft--
+	}
+	var sumErr error
+	callerReady := opt.Ready
 	opt.Ready = nil
-	if opt.Whole && opt.Stages != engine.HeadOnly {
-		if own.of.left--; own.of.left == 0 {
-			opt.Ready = func(lo, hi int) {
-				part := engine.Part{Lo: lo, Hi: hi}
-				shares := r.joint != nil && r.joint.Shares()
-				failed = errors.Join(failed, r.complete(part, ready))
-				if ready != nil && shares { // the other devices are in their last backward pass, or have finished it
-					r.awaitLaunch(part)
-				}
-			}
+	if endsShard && m.shardsLeft == 0 {
+		opt.Ready = func(lo, hi int) {
+			sumErr = errors.Join(sumErr, r.partReady(engine.Part{Lo: lo, Hi: hi}, callerReady))
 		}
 	}
-	dMaps, err := own.of.Backward(own.Tape, dOut, opt)
-	return dMaps, errors.Join(err, failed)
+	dMaps, err := m.Backward(deviceTape.Tape, dOut, opt)
+	return dMaps, errors.Join(err, sumErr)
 }
 
-// complete records that a device has completed a part of the backbone's gradients. When all devices with shards have, it launches
+// partReady is a device's Backward.Ready. callerReady is the caller's, and may be nil.
+func (r *replica) partReady(part engine.Part, callerReady func(lo, hi int)) error {
+	sumsNow := r.joint != nil && r.joint.Shares()
+	err := r.countReadyDevice(part, callerReady)
+	if callerReady != nil && sumsNow { // the other devices are in their last backward pass, or have finished it
+		r.awaitLaunch(part)
+	}
+	return err
+}
+
+// countReadyDevice records that a device has completed a part of the backbone's gradients. When all devices with shards have, it launches
 // their sum if that is not left until after the backward pass (Joint.Shares), calls ready, and ends the waits in awaitLaunch.
-func (r *replica) complete(part engine.Part, ready func(lo, hi int)) error {
+func (r *replica) countReadyDevice(part engine.Part, ready func(lo, hi int)) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.ready[part]++
-	if r.ready[part] < r.busy {
+	r.readyDevices[part]++
+	if r.readyDevices[part] < r.busyDevices {
 		return nil
 	}
-	if r.ready[part] == r.busy {
-		defer close(r.launchOf(part))
+	if r.readyDevices[part] == r.busyDevices {
+		defer close(r.launchedChannel(part))
 	}
 	if r.joint != nil && r.joint.Shares() {
 		if err := r.joint.Total(); err != nil {
@@ -264,12 +272,12 @@ func (r *replica) complete(part engine.Part, ready func(lo, hi int)) error {
 	return nil
 }
 
-// launchOf returns the channel of a part in launched. The caller holds mu.
-func (r *replica) launchOf(part engine.Part) chan struct{} {
-	if r.launched[part] == nil {
-		r.launched[part] = make(chan struct{})
+// launchedChannel returns the channel of a part in sumLaunched. The caller holds mu.
+func (r *replica) launchedChannel(part engine.Part) chan struct{} {
+	if r.sumLaunched[part] == nil {
+		r.sumLaunched[part] = make(chan struct{})
 	}
-	return r.launched[part]
+	return r.sumLaunched[part]
 }
 
 // launchTimeout bounds the wait for a device that is compiling its programs, or has failed.
@@ -280,7 +288,7 @@ const launchTimeout = time.Second
 // on the wait.
 func (r *replica) awaitLaunch(part engine.Part) {
 	r.mu.Lock()
-	launched, timedOut := r.launchOf(part), r.timedOut
+	launched, timedOut := r.launchedChannel(part), r.timedOut
 	r.mu.Unlock()
 	if timedOut {
 		return
@@ -319,9 +327,9 @@ func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) erro
 	}
 	// Even without other workers, the host must add up the devices' summands. It completes them with zeros.
 	if sum == nil {
-		sum = func(own engine.Summands) error { return own.Finish(make([]int64, part.Len()), 0) }
+		sum = func(total engine.Summands) error { return total.Finish(make([]int64, part.Len()), 0) }
 	}
-	return gather(r.members, nil, part, sum)
+	return gatherSummands(r.members, nil, part, sum)
 }
 
 // Receiver is a replica that can take the sums over all workers early, before its update. engine.Replica does not require this.
@@ -344,29 +352,30 @@ func (r *replica) Extensions() engine.Capability { return engine.ExtensionsOf(r.
 
 // mergeStatistics adds the other devices' batch statistics and counts of forward passes to the first device's, once in a step.
 func (r *replica) mergeStatistics() {
-	if r.counted {
+	if r.statisticsMerged {
 		return
 	}
-	r.counted = true
-	figures := engine.Part{Lo: r.blocks.Statistics.Lo, Hi: r.blocks.Extra.Lo}
+	r.statisticsMerged = true
+	statistics := engine.Part{Lo: r.blocks.Statistics.Lo, Hi: r.blocks.Extra.Lo}
 	for _, m := range r.members[1:] {
-		for i, v := range m.blocks.ExactOf(figures) {
-			r.blocks.ExactOf(figures)[i] += v
+		for i, v := range m.blocks.ExactOf(statistics) {
+			r.blocks.ExactOf(statistics)[i] += v
 		}
 	}
 }
 
-// gather collects the summands of all members by nested calls of Reduce, and then calls sum with all of them.
-func gather(from []*member, have summands, part engine.Part, sum func(engine.Summands) error) error {
+// gatherSummands collects the summands of all members by nested calls of Reduce, and then calls sum with all of them. A member's summands
+// are valid only during its call of Reduce. collected has those of the members before.
+func gatherSummands(members []*member, collected summands, part engine.Part, sum func(engine.Summands) error) error {
 	// Devices without a shard have nothing to add. The first device takes part in any case, since it receives the result.
-	for len(from) > 0 && len(have) > 0 && from[0].own == 0 {
-		from = from[1:]
+	for len(members) > 0 && len(collected) > 0 && members[0].shards == 0 {
+		members = members[1:]
 	}
-	if len(from) == 0 {
-		return sum(have)
+	if len(members) == 0 {
+		return sum(collected)
 	}
-	return from[0].Reduce(part, func(own engine.Summands) error {
-		return gather(from[1:], append(have, own), part, sum)
+	return members[0].Reduce(part, func(next engine.Summands) error {
+		return gatherSummands(members[1:], append(collected, next), part, sum)
 	})
 }
 
@@ -394,27 +403,25 @@ func (s summands) Finish(others []int64, lo int) error {
 // Update implements engine.Replica: all members make the same update.
 func (r *replica) Update(lr float64, headOnly bool) error {
 	r.syncMembers()
-	// The other members get Sums from the index from on. If the devices sum among themselves, Spread has given them the gradients, and
-	// only what follows is left to copy: the batch statistics and the caller's sums, which begin at figures.
-	from := 0
+	// Sums has the gradients, and then the batch statistics and the caller's sums. All members need both.
+	gradientsEnd := r.blocks.Proxies.Hi
 	if r.joint != nil {
 		if err := r.joint.Spread(headOnly); err != nil {
 			return err
 		}
-		from = r.blocks.Proxies.Hi
+	} else {
+		for _, m := range r.members[1:] { // copy before the first member clips its gradients on the host
+			copy(m.blocks.Sums[:gradientsEnd], r.blocks.Sums[:gradientsEnd])
+		}
 	}
-	figures := r.blocks.Proxies.Hi
-	for _, m := range r.members[1:] { // copy before the first member clips its gradients on the host
-		copy(m.blocks.Sums[from:figures], r.blocks.Sums[from:figures])
-	}
-	err := r.each(func(m *member) error {
+	err := r.eachMember(func(m *member) error {
 		if m.blocks != r.blocks {
-			copy(m.blocks.Sums[figures:], r.blocks.Sums[figures:])
+			copy(m.blocks.Sums[gradientsEnd:], r.blocks.Sums[gradientsEnd:])
 		}
 		return m.Update(lr, headOnly)
 	})
 	// An update on the host increments Version. All members have made that update, so nothing needs copying.
-	r.seen = r.blocks.Version
+	r.syncedVersion = r.blocks.Version
 	return err
 }
 
@@ -427,8 +434,8 @@ func (r *replica) FetchProxies() error { return engine.FetchProxies(r.members[0]
 // SendProxies implements engine.ProxyHolder.
 func (r *replica) SendProxies() error {
 	b := r.blocks
-	return r.each(func(m *member) error {
-		if m.blocks != b && !m.follows {
+	return r.eachMember(func(m *member) error {
+		if m.blocks != b && !m.isFollower {
 			copy(b.Proxies.Of(m.blocks.Weights), b.Proxies.Of(b.Weights))
 			for i, moment := range m.blocks.ProxyMoments() {
 				copy(moment, b.ProxyMoments()[i])
@@ -440,7 +447,7 @@ func (r *replica) SendProxies() error {
 
 // Close implements engine.Replica.
 func (r *replica) Close() error {
-	return r.each(func(m *member) error { return m.Close() })
+	return r.eachMember(func(m *member) error { return m.Close() })
 }
 
 var _ engine.Several = (*replica)(nil)

@@ -24,8 +24,8 @@ const (
 const (
 	// watchEvery is the interval at which the network is polled for errors.
 	watchEvery = 50 * time.Millisecond
-	// spinning is how long a call is polled without a pause. Go's timers are too coarse for the usual launch.
-	spinning = 500 * time.Microsecond
+	// spinTime is how long a call is polled without a pause. Go's timers are too coarse for the usual launch.
+	spinTime = 500 * time.Microsecond
 )
 
 // config is the beginning of ncclConfig_t, as of version 2.17. NCCL fills in what later versions have added.
@@ -67,10 +67,10 @@ type Communicator struct {
 	library *Library
 	options Options
 
-	failed context.Context // cancelled with the first error as its cause
-	fail   context.CancelCauseFunc
-	over   chan struct{} // closed when the abort has returned, or is stuck
-	stuck  error
+	failed     context.Context // cancelled with the first error as its cause
+	fail       context.CancelCauseFunc
+	abortEnded chan struct{} // closed when the abort has returned, or is stuck
+	stuckErr   error
 
 	mu    sync.Mutex // NCCL allows one call at a time, and none after the abort
 	ranks []uintptr
@@ -78,7 +78,7 @@ type Communicator struct {
 
 // Open returns a communicator that is not connected yet. Its Close must be called.
 func (l *Library) Open(o Options) *Communicator {
-	c := &Communicator{library: l, options: o, over: make(chan struct{}), ranks: make([]uintptr, len(o.Streams))}
+	c := &Communicator{library: l, options: o, abortEnded: make(chan struct{}), ranks: make([]uintptr, len(o.Streams))}
 	c.failed, c.fail = context.WithCancelCause(context.Background())
 	// One goroutine polls until something fails, and then aborts. That abort can hang, so another goroutine times it from the failure on.
 	aborted := make(chan struct{})
@@ -112,10 +112,10 @@ func (c *Communicator) AllReduce(addresses []uintptr, n int, kind Kind) error {
 func (c *Communicator) group(name string, call func(d int) int32) error {
 	c.issue(name, call)
 	for began := time.Now(); c.poll(); {
-		if time.Since(began) < spinning {
+		if time.Since(began) < spinTime {
 			runtime.Gosched()
 		} else {
-			time.Sleep(spinning)
+			time.Sleep(spinTime)
 		}
 	}
 	return context.Cause(c.failed)
@@ -183,19 +183,19 @@ func (c *Communicator) Abort(cause error) { c.fail(cause) }
 // Close aborts the communicator. It fails if that takes too long; kernels may then still be running.
 func (c *Communicator) Close() error {
 	c.fail(errors.New("the communicator is closed"))
-	<-c.over
-	return c.stuck
+	<-c.abortEnded
+	return c.stuckErr
 }
 
 // watch returns once the communicator has failed.
 func (c *Communicator) watch() {
-	looks := time.NewTicker(watchEvery)
-	defer looks.Stop()
+	ticker := time.NewTicker(watchEvery)
+	defer ticker.Stop()
 	for {
 		select {
 		case <-c.failed.Done():
 			return
-		case <-looks.C:
+		case <-ticker.C:
 			c.poll()
 		}
 	}
@@ -219,11 +219,11 @@ func (c *Communicator) abort() {
 }
 
 func (c *Communicator) awaitAbort(aborted <-chan struct{}) {
-	defer close(c.over)
+	defer close(c.abortEnded)
 	select {
 	case <-aborted:
 	case <-time.After(c.options.AbortLimit):
-		c.stuck = fmt.Errorf("NCCL has not stopped within %v, so this worker must end; if that repeats, leave out --transport nccl", c.options.AbortLimit)
-		c.options.Stuck(c.stuck)
+		c.stuckErr = fmt.Errorf("NCCL has not stopped within %v, so this worker must end; if that repeats, leave out --transport nccl", c.options.AbortLimit)
+		c.options.Stuck(c.stuckErr)
 	}
 }

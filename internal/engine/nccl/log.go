@@ -45,12 +45,12 @@ func KeepLog() error {
 	if err := os.Remove(file.Name()); err != nil {
 		return err
 	}
-	kept, err := syscall.Dup(int(file.Fd())) // this descriptor stays open for the life of the process
+	descriptor, err := syscall.Dup(int(file.Fd())) // this descriptor stays open for the life of the process
 	if err != nil {
 		return err
 	}
-	syscall.CloseOnExec(kept)
-	for name, value := range map[string]string{envLevel: "INFO", envTopics: "INIT,NET", envFile: fmt.Sprintf("/proc/%s/fd/%d", process, kept)} {
+	syscall.CloseOnExec(descriptor)
+	for name, value := range map[string]string{envLevel: "INFO", envTopics: "INIT,NET", envFile: fmt.Sprintf("/proc/%s/fd/%d", process, descriptor)} {
 		if err := os.Setenv(name, value); err != nil {
 			return err
 		}

@@ -57,8 +57,8 @@ func setting(variable string) (value string, set bool) {
 // find the home folder.
 func configFiles() []string {
 	const system = "/etc/nccl.conf"
-	if own := os.Getenv(envConfigFile); own != "" {
-		return []string{own, system}
+	if userFile := os.Getenv(envConfigFile); userFile != "" {
+		return []string{userFile, system}
 	}
 	var files []string
 	if home, err := os.UserHomeDir(); err == nil {
