@@ -15,7 +15,9 @@ import (
 
 // Unit is the resolution: 2^-44, about 5.7e-14. It is a few millionths of the 1e-8 that Adam adds to
 // its denominator; smaller gradients have no effect in float32 either.
-const Unit = 1.0 / (1 << 44)
+const Unit = 1.0 / (1 << unitBits)
+
+const unitBits = 44
 
 // limitBits is the number of bits of the largest sum of n summands. One bit beside the sign is spare, for callers
 // that add two values in place of one summand.
@@ -38,7 +40,7 @@ func Add(acc []int64, x []float32, n int) error { return addBlocks(acc, x, n, pa
 // relative to the block's largest magnitude, as AddRounded says.
 func addBlocks(acc []int64, x []float32, n, block int, round bool) error {
 	// Magnitudes are compared as their float32 bits. These have the same order, and put NaN and infinity above all finite numbers.
-	most := math.Float32bits(float32(Max(n)))
+	limit := math.Float32bits(float32(Max(n)))
 	for len(x) > 0 {
 		part := x[:min(len(x), block)]
 		var found uint32
@@ -49,7 +51,7 @@ func addBlocks(acc []int64, x []float32, n, block int, round bool) error {
 		} else {
 			found = addAndMeasure(acc, part)
 		}
-		if found > most {
+		if found > limit {
 			return ErrRange
 		}
 		acc, x = acc[len(part):], x[len(part):]

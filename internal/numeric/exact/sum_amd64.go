@@ -11,7 +11,7 @@ import (
 //go:noescape
 func largestAVX2(x *float32, n int) uint32
 
-// addAVX2 adds wrong integers if the largest magnitude that it returns is not below narrow.
+// addAVX2 adds wrong integers if the largest magnitude that it returns is not below limitOfAVX2.
 //
 //go:noescape
 func addAVX2(acc *int64, x *float32, n int, c float32) (largest uint32)
@@ -33,19 +33,20 @@ func addAVX512(acc *int64, x *float32, n int) (largest uint32)
 //go:noescape
 func float32AVX512(dst *float32, acc *int64, n int) (largest uint32)
 
-// narrow is the smallest float32 with 2^51 units: integers below that fit the fraction of a float64.
-const narrow = 1 << 51 * Unit
+// limitOfAVX2 is the magnitude from which addAVX2 fails. AVX2 cannot convert floats to 64-bit integers, so the loop reads them
+// from the fraction of a float64, which holds fewer than 2^51 units.
+const limitOfAVX2 = 1 << 51 * Unit
 
-// whole is how many of n elements the AVX2 loops handle. It is 0 without AVX2.
-func whole(n int) int {
+// lengthForAVX2 is how many of n elements the AVX2 loops handle. It is 0 without AVX2.
+func lengthForAVX2(n int) int {
 	if !cpu.X86.HasAVX2 {
 		return 0
 	}
 	return n &^ 7
 }
 
-// wholeWide is how many of n elements the AVX-512 loops handle. It is 0 without AVX-512.
-func wholeWide(n int) int {
+// lengthForAVX512 is how many of n elements the AVX-512 loops handle. It is 0 without AVX-512.
+func lengthForAVX512(n int) int {
 	if !cpu.X86.HasAVX512F || !cpu.X86.HasAVX512DQ {
 		return 0
 	}
@@ -53,7 +54,7 @@ func wholeWide(n int) int {
 }
 
 func largest(x []float32) uint32 {
-	n := whole(len(x))
+	n := lengthForAVX2(len(x))
 	if n == 0 {
 		return largestPlain(x)
 	}
@@ -63,8 +64,8 @@ func largest(x []float32) uint32 {
 // add adds x to acc in fixed point, after rounding each element by adding and subtracting c; 0 rounds nothing. largest has the
 // float32 bits of the largest magnitude in x, which decides whether AVX2 can be used.
 func add(acc []int64, x []float32, c float32, largest uint32) {
-	n := whole(len(x))
-	if n > 0 && largest < math.Float32bits(narrow) {
+	n := lengthForAVX2(len(x))
+	if n > 0 && largest < math.Float32bits(limitOfAVX2) {
 		addAVX2(&acc[:n][0], &x[0], n, c)
 		acc, x = acc[n:], x[n:]
 	}
@@ -73,21 +74,22 @@ func add(acc []int64, x []float32, c float32, largest uint32) {
 
 // addAndMeasure adds x to acc in fixed point and returns the float32 bits of its largest magnitude, in one pass where that is possible.
 func addAndMeasure(acc []int64, x []float32) (largest uint32) {
-	n := wholeWide(len(x))
+	n := lengthForAVX512(len(x))
 	if n > 0 {
 		largest = addAVX512(&acc[:n][0], &x[0], n)
 	}
-	if m := whole(len(x)); n == 0 && m > 0 {
-		n, largest = m, addNarrow(acc[:m], x[:m])
+	if m := lengthForAVX2(len(x)); n == 0 && m > 0 {
+		n = m
+		largest = addAndMeasureAVX2(acc[:n], x[:n])
 	}
 	return max(largest, addInTwoPasses(acc[n:], x[n:]))
 }
 
-// addNarrow is addAndMeasure with AVX2. In the rare case that a summand is too large for addAVX2, it subtracts the wrong integers
+// addAndMeasureAVX2 is addAndMeasure with AVX2. In the rare case that a summand is too large for addAVX2, it subtracts the wrong integers
 // again, and uses the plain loop.
-func addNarrow(acc []int64, x []float32) uint32 {
+func addAndMeasureAVX2(acc []int64, x []float32) uint32 {
 	largest := addAVX2(&acc[0], &x[0], len(x), 0)
-	if largest < math.Float32bits(narrow) {
+	if largest < math.Float32bits(limitOfAVX2) {
 		return largest
 	}
 	wrong := make([]int64, len(x))
@@ -101,7 +103,7 @@ func addNarrow(acc []int64, x []float32) uint32 {
 
 // short is shortPlain for whole blocks, of which the AVX2 loop handles 16 numbers at a time.
 func short(dst []byte, x []float32, scale float32) {
-	if whole(len(x)) == 0 {
+	if lengthForAVX2(len(x)) == 0 {
 		shortPlain(dst, x, scale)
 		return
 	}
@@ -110,11 +112,11 @@ func short(dst []byte, x []float32, scale float32) {
 
 // toFloat32 converts the sums of acc to dst, and returns the float32 bits of the largest magnitude.
 func toFloat32(dst []float32, acc []int64) (largest uint32) {
-	if n := wholeWide(len(acc)); n > 0 {
+	if n := lengthForAVX512(len(acc)); n > 0 {
 		largest = float32AVX512(&dst[:n][0], &acc[0], n)
 		dst, acc = dst[n:], acc[n:]
 	}
-	n := whole(len(acc))
+	n := lengthForAVX2(len(acc))
 	if n > 0 {
 		largest = max(largest, float32AVX2(&dst[:n][0], &acc[0], n))
 	}
@@ -122,7 +124,7 @@ func toFloat32(dst []float32, acc []int64) (largest uint32) {
 }
 
 func addIntegers(dst, src []int64) {
-	n := whole(len(dst))
+	n := lengthForAVX2(len(dst))
 	if n > 0 {
 		addIntegersAVX2(&dst[0], &src[0], n)
 	}
