@@ -66,7 +66,7 @@ type bench struct {
 	members      int
 	verbose      bool
 	nats         *natsd.Server
-	coordinators []*exec.Cmd // coordinators
+	coordinators []*exec.Cmd
 	recipe       *recipe.Recipe
 	data         *dataset.Set
 	running      sync.WaitGroup

@@ -10,6 +10,9 @@ import (
 )
 
 func main() {
+	if len(os.Args) < 3 {
+		log.Fatal("usage: train IMAGES OUT [KEY=VALUE...]")
+	}
 	result, err := app.Train(context.Background(), app.TrainOptions{Data: os.Args[1], Out: os.Args[2], Set: os.Args[3:]})
 	if err != nil {
 		log.Fatal(err)

@@ -194,7 +194,7 @@ func (h *handshake) connectLink(ctx context.Context, member gpulink.Member) (gpu
 	}
 }
 
-// checkFirstSums returns declined if one of the trial's sums hangs.
+// checkFirstSums returns a declinedError if one of the trial's sums hangs.
 func (h *handshake) checkFirstSums() error {
 	var counts []sumCounts
 	for _, other := range h.all {
@@ -220,7 +220,7 @@ func (h *handshake) sumOverRing(ctx context.Context, summands [][]int64) ([]int6
 	return copies[int(h.cfg.Rank)*checkedValues:][:checkedValues], err
 }
 
-// exchange sends this worker's report, with a problem that may be nil, and receives all others. It returns declined if any worker
+// exchange sends this worker's report, with a problem that may be nil, and receives all others. It returns a declinedError if any worker
 // has a problem.
 func (h *handshake) exchange(ctx context.Context, problem error) (err error) {
 	if problem != nil {
