@@ -51,7 +51,7 @@ func (store *remote) read(name string) (text []byte, version string, err error) 
 	return text, o.Version, err
 }
 
-// content downloads an object that look has described, or a later version.
+// content downloads an object that metadata has described, or a later version.
 func (store *remote) content(name string, o bucket.Object) ([]byte, error) {
 	if o.Size == 0 {
 		return nil, nil
