@@ -34,6 +34,16 @@ func TestEvalScoresOnlyWhatTheModelWasNotFittedOn(t *testing.T) {
 
 	tiled(t, "some/c%02d/%d.png", 0, 3, 0, 4)
 	require.Contains(t, refusal(t, "eval", "run", "some"), "the model was fitted on every query")
+	says(t, "embed", "run", "photos", "--out=photos.npy")
+	for _, args := range [][]string{
+		{"eval", "--embeddings=photos.npy"},
+		{"eval", "run", "photos", "--index=photos.npy"},
+		{"eval", "run", "photos", "--index=photos.npy", "--calibrate"},
+	} {
+		require.Contains(t, refusal(t, args...), "the model was fitted on every query", args)
+	}
+	require.Equal(t, 72, answers[embeddingsReport](t, "eval", "--embeddings=photos.npy", "--split=all").Metrics.Queries)
+	require.Equal(t, result.Test.Queries, answers[evalReport](t, "eval", "--checkpoint", "run", "--data", "photos").Metrics.Queries)
 	tiled(t, "some/c%02d/%d.png", 0, 3, 6, 8)
 	e := answers[evalReport](t, "eval", "run", "some")
 	require.Equal(t, [2]int{6, 18}, [2]int{e.Metrics.Queries, e.Images})

@@ -85,7 +85,7 @@ func TestEvalInAnIndexCountsWhatSearchAnswers(t *testing.T) {
 	after, err := checkpoint.Hash(path)
 	require.NoError(t, err)
 	require.Equal(t, hash, after, "runs that began from the checkpoint still know it")
-	require.Contains(t, says(t, "eval", "run", "photos", "--index", "index.npy"), "96 of the 96 queries are in the index themselves")
+	require.Contains(t, says(t, "eval", "run", "photos", "--index", "index.npy", "--split", "all"), "96 of the 96 queries are in the index themselves")
 
 	delivered := func() *trained.Network {
 		says(t, "export", "run", "--out", "m.safetensors", "--force")

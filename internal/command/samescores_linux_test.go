@@ -42,7 +42,7 @@ func TestATerminalAndAPipeShowTheSameScores(t *testing.T) {
 		{args: sweep},
 		{args: []string{"compare", "run"}},
 		{args: []string{"eval", "run", w.data, "--nmi", "--geometry", "--rerank", "--far", "0.1"}, all: true},
-		{args: []string{"eval", "--embeddings", "index.npy"}, all: true},
+		{args: []string{"eval", "--embeddings", "index.npy", "--split", "all"}, all: true},
 		{args: []string{"eval", "run", w.data, "--index", "index.npy", "--split", "all", "--threshold", "0.9"}},
 	} {
 		piped := regexp.MustCompile(`the search took .*`).ReplaceAllString(inPipe(c.args...), "")

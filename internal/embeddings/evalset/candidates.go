@@ -36,16 +36,6 @@ func (c candidates) unseen(e split.Exposure) unseenQueries {
 	return unseenQueries{fold, fitted}
 }
 
-// unseenOrFitted is like unseen, for the queries of an index. If no query would be left, it keeps the queries that the model was
-// fitted on, since the user has evidently asked for them.
-func (c candidates) unseenOrFitted(e split.Exposure) unseenQueries {
-	if kept := c.unseen(e); len(kept.Queries) > 0 {
-		return kept
-	}
-	e.Fitted = nil
-	return c.unseen(e)
-}
-
 // check fails if no query is left. name is what the error calls the candidates.
 func (u unseenQueries) check(name string) error {
 	switch {

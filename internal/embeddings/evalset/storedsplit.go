@@ -3,6 +3,7 @@ package evalset
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 
@@ -139,8 +140,11 @@ func (n *Notes) arrange(ctx context.Context, s storedSearch) (queries, gallery r
 		}
 		exposure.Fitted = record.SeenWith("")
 	}
-	kept := candidates{Fold: split.Fold{Queries: q.at}, sums: q.sums, imageSums: q.sums, published: published}.unseenOrFitted(exposure)
+	kept := candidates{Fold: split.Fold{Queries: q.at}, sums: q.sums, imageSums: q.sums, published: published}.unseen(exposure)
 	if err := kept.check(s.name); err != nil {
+		if kept.fitted > 0 {
+			err = fmt.Errorf("%w; `metrix eval --checkpoint RUN --data DATA` scores the images that a run has held out", err)
+		}
 		return queries, gallery, err
 	}
 	q.at = kept.Queries
