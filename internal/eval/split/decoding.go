@@ -32,7 +32,12 @@ func (p *Plan) CheckDecoding(ctx context.Context, limit int) error {
 	if err := p.checkWorkload(ctx, p.drawWorkload, limit); err != nil {
 		return err
 	}
-	if limit == 0 || !p.ChecksNearTraining() {
+	return p.CheckDecodingOfTest(ctx, limit)
+}
+
+// CheckDecodingOfTest is CheckDecoding for a run that is told the near-duplicates of its draw. Its test may still have to decode images.
+func (p *Plan) CheckDecodingOfTest(ctx context.Context, limit int) error {
+	if p.begun || limit == 0 || !p.ChecksNearTraining() {
 		return nil
 	}
 	return p.checkWorkload(ctx, workloadOf(classesOutsideGallery(p.Pool, p.Test)), limit)

@@ -61,4 +61,8 @@ func TestTheDecodingForATestIsRefusedBeforeTraining(t *testing.T) {
 	}
 	decideAnew(t, Source{Data: dir, MostDecoded: 40})
 	requireRefusal(t, Source{Data: dir, MostDecoded: 39}, "40 images are decoded")
+
+	validating := decideAnew(t, Source{Data: dir}, "data.validation=0.3")
+	require.NotEmpty(t, validating.NearDuplicates())
+	require.ErrorContains(t, validating.CheckDecodingOfTest(t.Context(), 39), "40 images are decoded")
 }

@@ -139,18 +139,22 @@ func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision 
 	return p, err
 }
 
-// passNearDuplicates sets NearDuplicates, unless that line is too long for an annotation. The pods then decode the images themselves, and
-// TooMuchDecoding says if they would refuse that. gpus is the number of GPUs of a pod.
+// passNearDuplicates sets NearDuplicates, unless that line is too long for an annotation. TooMuchDecoding says if the pods would
+// refuse the images that are left for them to decode. gpus is the number of GPUs of a pod.
 func (p *Planned) passNearDuplicates(ctx context.Context, j *job.Job, gpus int) {
 	const mostBytes = 128 << 10 // All annotations of an object may have 256 KiB.
 	if line := j.Split.NearDuplicates(); len(line) <= mostBytes {
 		p.NearDuplicates = line
 	}
 	// A dry run has not searched for near-duplicates, so it cannot know the length of the line.
-	if p.NearDuplicates != "" || gpus == 0 || j.Split.BeforeGrouping {
+	if gpus == 0 || j.Split.BeforeGrouping {
 		return
 	}
-	if err := j.Split.CheckDecoding(ctx, job.MostDecoded); err != nil {
+	check := j.Split.CheckDecoding
+	if p.NearDuplicates != "" {
+		check = j.Split.CheckDecodingOfTest
+	}
+	if err := check(ctx, job.MostDecoded); err != nil {
 		p.TooMuchDecoding = err.Error()
 	}
 }
