@@ -91,8 +91,8 @@ func read(folder string) (*identity, error) {
 	return id, err
 }
 
-// now reads the folder again. While its files are being replaced, it returns the last consistent identity.
-func (c *Credentials) now() *identity {
+// currentIdentity reads the folder again. While its files are being replaced, it returns the last consistent identity.
+func (c *Credentials) currentIdentity() *identity {
 	if id, err := read(c.folder); err == nil && id.certificate.Leaf.VerifyHostname(string(c.role)+domain) == nil {
 		c.last.Store(id)
 	}
@@ -106,13 +106,15 @@ func (c *Credentials) With(peer Role) *tls.Config {
 		return nil
 	}
 	name := string(peer) + domain
-	own := func() (*tls.Certificate, error) { return &c.now().certificate, nil }
+	own := func() (*tls.Certificate, error) { return &c.currentIdentity().certificate, nil }
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, ServerName: name,
 		GetCertificate:       func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return own() },
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own() },
 		InsecureSkipVerify:   true, ClientAuth: tls.RequireAnyClientCert,
-		VerifyConnection: func(s tls.ConnectionState) error { return verify(s.PeerCertificates, c.now().authority, name) },
+		VerifyConnection: func(s tls.ConnectionState) error {
+			return verify(s.PeerCertificates, c.currentIdentity().authority, name)
+		},
 	}
 }
 

@@ -68,7 +68,7 @@ func TestRenewedCertificates(t *testing.T) {
 	now, err := Load(filepath.Join(dir, "worker"), Worker)
 	require.NoError(t, err)
 	require.NoError(t, Renew(dir, time.Hour))
-	require.NotEqual(t, before.now().certificate.Leaf.SerialNumber, now.now().certificate.Leaf.SerialNumber)
+	require.NotEqual(t, before.currentIdentity().certificate.Leaf.SerialNumber, now.currentIdentity().certificate.Leaf.SerialNumber)
 	for _, ends := range [][2]*Credentials{{now, before}, {before, now}} {
 		serverErr, clientErr := shake(t, ends[0], ends[1], Worker, Worker)
 		require.NoError(t, errors.Join(serverErr, clientErr))

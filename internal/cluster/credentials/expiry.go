@@ -50,7 +50,7 @@ func (id *identity) firstToExpire(chain []*x509.Certificate) *x509.Certificate {
 
 // nextToExpire returns the certificate of the folder that expires first.
 func (c *Credentials) nextToExpire() *x509.Certificate {
-	id := c.now()
+	id := c.currentIdentity()
 	chain := []*x509.Certificate{id.certificate.Leaf}
 	for _, der := range id.certificate.Certificate[1:] {
 		if intermediate, err := x509.ParseCertificate(der); err == nil {
@@ -92,7 +92,7 @@ func (c *Credentials) ServerWarning(nc *nats.Conn) string {
 	if c == nil || err != nil || len(state.PeerCertificates) == 0 {
 		return ""
 	}
-	return warningOf(c.now().firstToExpire(state.PeerCertificates), "the NATS server's certificate")
+	return warningOf(c.currentIdentity().firstToExpire(state.PeerCertificates), "the NATS server's certificate")
 }
 
 // Watch exports the expiry of this process's certificate as metrics, and passes Warning to warn, until stop is called.
@@ -107,13 +107,13 @@ func (c *Credentials) Watch(warn func(text string, args ...any)) (stop func(), e
 	ctx, cancel := context.WithCancel(context.Background())
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		var said string
-		var saidAt time.Time
+		var lastWarning string
+		var warnedAt time.Time
 		for ctx.Err() == nil {
 			text := c.Warning()
-			if text != "" && (text != said || time.Since(saidAt) >= warnEvery) {
+			if text != "" && (text != lastWarning || time.Since(warnedAt) >= warnEvery) {
 				warn(text)
-				said, saidAt = text, time.Now()
+				lastWarning, warnedAt = text, time.Now()
 			}
 			select {
 			case <-ctx.Done():

@@ -50,7 +50,9 @@ func Claim(folder string, create bool) (release func(), err error) {
 func Issue(folder string) error {
 	entries, err := os.ReadDir(folder)
 	// The folder must be empty or missing. The lock file of Claim and temporary files (disk.Unfinished) do not count.
-	if slices.ContainsFunc(entries, func(e os.DirEntry) bool { return !disk.Unfinished(e.Name()) }) || err != nil && !errors.Is(err, os.ErrNotExist) {
+	hasFiles := slices.ContainsFunc(entries, func(e os.DirEntry) bool { return !disk.Unfinished(e.Name()) })
+	isUnreadable := err != nil && !errors.Is(err, os.ErrNotExist)
+	if hasFiles || isUnreadable {
 		return errors.Join(fmt.Errorf("%s is not an empty folder; name one that is empty or does not exist", folder), err)
 	}
 	authority := template("metrix authority", Validity)

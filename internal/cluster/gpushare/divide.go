@@ -18,11 +18,11 @@ func Known(tasks []claim.Holder) bool {
 
 // valid reports whether cards, which were read from a file, can be used.
 func valid(c *claim.Cards) bool {
-	return c != nil && len(c.Takes) > 0 && within(c.Takes, c)
+	return c != nil && len(c.Takes) > 0 && indicesFit(c.Takes, c)
 }
 
-// within reports whether all indices in takes refer to GPUs that the task sees.
-func within(takes []int, c *claim.Cards) bool {
+// indicesFit reports whether all indices in takes refer to GPUs that the task sees.
+func indicesFit(takes []int, c *claim.Cards) bool {
 	return !slices.ContainsFunc(takes, func(at int) bool { return at < 0 || at >= len(c.UUIDs) })
 }
 
@@ -55,22 +55,22 @@ func Divide(tasks []claim.Holder, complete bool) map[string][]int {
 			continue
 		}
 		// The rivals are the tasks that see some of this task's GPUs, including the task itself.
-		rivals := slices.DeleteFunc(slices.Clone(tasks), func(other claim.Holder) bool { return common(t.Cards, other.Cards) == 0 })
+		rivals := slices.DeleteFunc(slices.Clone(tasks), func(other claim.Holder) bool { return commonGPUs(t.Cards, other.Cards) == 0 })
 		count := len(t.Cards.Takes)
 		if complete {
-			count = part(t, rivals)
+			count = fairCount(t, rivals)
 		}
-		count = min(count, partLeft(t, rivals, load))
+		count = min(count, countBesideRunning(t, rivals, load))
 		// A task without another rival, whose number of GPUs stays the same, keeps its plan.
 		if len(rivals) > 1 || count != len(t.Cards.Takes) {
-			division[t.Name] = choose(t, count, load)
+			division[t.Name] = chooseGPUs(t, count, load)
 		}
 	}
 	return division
 }
 
-// common counts the GPUs that both tasks see.
-func common(a, b *claim.Cards) (n int) {
+// commonGPUs counts the GPUs that both tasks see.
+func commonGPUs(a, b *claim.Cards) (n int) {
 	for _, uuid := range a.UUIDs {
 		if slices.Contains(b.UUIDs, uuid) {
 			n++
@@ -79,18 +79,18 @@ func common(a, b *claim.Cards) (n int) {
 	return n
 }
 
-// divides reports whether two tasks see the same GPUs, and may both change how many they take.
-func divides(a, b *claim.Cards) bool {
-	return a.Flexible && b.Flexible && len(a.UUIDs) == len(b.UUIDs) && common(a, b) == len(a.UUIDs)
+// mayShareEqually reports whether two tasks see the same GPUs, and may both change how many they take.
+func mayShareEqually(a, b *claim.Cards) bool {
+	return a.Flexible && b.Flexible && len(a.UUIDs) == len(b.UUIDs) && commonGPUs(a, b) == len(a.UUIDs)
 }
 
-// partLeft bounds the number of GPUs for a task whose rivals are already training, as when it is restarted after a kill. Rivals are
+// countBesideRunning bounds the number of GPUs for a task whose rivals are already training, as when it is restarted after a kill. Rivals are
 // tasks that see some of the same GPUs. The task gets no more GPUs than the largest such rival has, and no more than are free.
 // Without such a rival or without a free GPU, there is no bound.
-func partLeft(t claim.Holder, rivals []claim.Holder, load map[string]int) int {
+func countBesideRunning(t claim.Holder, rivals []claim.Holder, load map[string]int) int {
 	largest, free := 0, 0
 	for _, r := range rivals {
-		if r.Cards.Settled && divides(t.Cards, r.Cards) {
+		if r.Cards.Settled && mayShareEqually(t.Cards, r.Cards) {
 			largest = max(largest, len(r.Cards.Takes))
 		}
 	}
@@ -102,50 +102,50 @@ func partLeft(t claim.Holder, rivals []claim.Holder, load map[string]int) int {
 	return cmp.Or(min(largest, free), math.MaxInt)
 }
 
-// part returns the number of GPUs for a task. rivals are the tasks that see some of its GPUs, including the task itself.
+// fairCount returns the number of GPUs for a task. rivals are the tasks that see some of its GPUs, including the task itself.
 // Rivals that all see the same GPUs, and may all change their number, get equal parts. The first of them get one GPU each of the
 // remainder, unless all have already planned the equal part. In any other case the task keeps the number that it planned.
-func part(t claim.Holder, rivals []claim.Holder) int {
-	own, seen := len(t.Cards.Takes), len(t.Cards.UUIDs)
-	equal := max(1, seen/len(rivals))
-	already := true
+func fairCount(t claim.Holder, rivals []claim.Holder) int {
+	plannedCount, visible := len(t.Cards.Takes), len(t.Cards.UUIDs)
+	equalCount := max(1, visible/len(rivals))
+	allPlanEqual := true
 	for _, r := range rivals {
 		c := r.Cards
-		if c.Settled || !divides(t.Cards, c) {
-			return own
+		if c.Settled || !mayShareEqually(t.Cards, c) {
+			return plannedCount
 		}
-		already = already && len(c.Takes) == equal
+		allPlanEqual = allPlanEqual && len(c.Takes) == equalCount
 	}
-	place := slices.IndexFunc(rivals, func(r claim.Holder) bool { return r.Name == t.Name })
-	if !already && place < seen-equal*len(rivals) {
-		return equal + 1
+	position := slices.IndexFunc(rivals, func(r claim.Holder) bool { return r.Name == t.Name })
+	if !allPlanEqual && position < visible-equalCount*len(rivals) {
+		return equalCount + 1
 	}
-	return equal
+	return equalCount
 }
 
-// choose returns count GPUs for a task, and adds them to load, the number of workers on each GPU.
-func choose(t claim.Holder, count int, load map[string]int) (takes []int) {
+// chooseGPUs returns count GPUs for a task, and adds them to load, the number of workers on each GPU.
+func chooseGPUs(t claim.Holder, count int, load map[string]int) (takes []int) {
 	c := t.Cards
 	// Among GPUs of equal load, the first in preferred wins: the planned ones, then the others. A task that takes a single GPU
 	// passes over those that another process has filled (Busy).
 	preferred := slices.Clone(c.Takes)
-	for at := range c.UUIDs {
-		if count > 1 || !slices.Contains(c.Busy, at) {
-			preferred = append(preferred, at)
+	for gpu := range c.UUIDs {
+		if count > 1 || !slices.Contains(c.Busy, gpu) {
+			preferred = append(preferred, gpu)
 		}
 	}
-	// each is the number of GPUs per worker. A Joined task gives all its GPUs to one worker.
-	each := max(1, t.Devices)
+	// A Joined task gives all its GPUs to one worker.
+	perWorker := max(1, t.Devices)
 	if c.Joined {
-		each = count
+		perWorker = count
 	}
 	for i := range count {
 		// ofWorker is the GPUs that the present worker already has, which it must not get twice.
-		ofWorker := takes[i-i%min(each, len(c.UUIDs)):]
-		left := slices.DeleteFunc(slices.Clone(preferred), func(at int) bool { return slices.Contains(ofWorker, at) })
-		at := slices.MinFunc(left, func(a, b int) int { return cmp.Compare(load[c.UUIDs[a]], load[c.UUIDs[b]]) })
-		takes = append(takes, at)
-		load[c.UUIDs[at]]++
+		ofWorker := takes[i-i%min(perWorker, len(c.UUIDs)):]
+		candidates := slices.DeleteFunc(slices.Clone(preferred), func(gpu int) bool { return slices.Contains(ofWorker, gpu) })
+		gpu := slices.MinFunc(candidates, func(a, b int) int { return cmp.Compare(load[c.UUIDs[a]], load[c.UUIDs[b]]) })
+		takes = append(takes, gpu)
+		load[c.UUIDs[gpu]]++
 	}
 	return takes
 }
@@ -158,7 +158,7 @@ func Settle(t *claim.Holder, takes []int) {
 	c := *t.Cards
 	t.Cards = &c
 	c.Settled = true
-	if len(takes) == 0 || !within(takes, &c) {
+	if len(takes) == 0 || !indicesFit(takes, &c) {
 		return
 	}
 	// If the number of GPUs changes, a task that gives them all to one worker (Joined) changes that worker's devices. Any other task

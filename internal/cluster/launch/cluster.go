@@ -33,11 +33,11 @@ type Cluster struct {
 	node   *coordinator.Node
 	Client *api.Client
 
-	claim     *claim.Claim // nil in a job, where each task has one
-	published string       // the output folder, once the cluster's address is published there
-	undo      *rundir.Undo // nil in a job, where leadership has the Undo
-	job       job
-	counted   bool // the inventory of tasks and GPUs has been shown
+	claim          *claim.Claim // nil in a job, where each task has one
+	publishedIn    string       // the output folder, once the cluster's address is published there
+	undo           *rundir.Undo // nil in a job, where leadership has the Undo
+	job            job
+	inventoryShown bool // the inventory of tasks and GPUs has been shown
 
 	withoutP2P atomic.Bool // a worker's first all-reduce among its GPUs has hung, so later workers make no peer-to-peer transfers
 }
@@ -89,7 +89,7 @@ func Start(ctx context.Context, o Options) (_ *Cluster, err error) {
 	if err := c.coordinate(ctx, o.Out, o.Volatile || !disk.Lockable(o.Out)); err != nil {
 		return nil, err
 	}
-	c.published = o.Out
+	c.publishedIn = o.Out
 	return c, rundir.Cluster{NATS: c.url, Group: c.group}.Publish(o.Out)
 }
 
@@ -125,8 +125,8 @@ func (c *Cluster) Close() error { return c.End(context.Background(), nil) }
 // End is Close for a command that ends with the error cause, which it returns. A refused resume leaves the output folder unchanged.
 func (c *Cluster) End(ctx context.Context, cause error) error {
 	var errs []error
-	if c.published != "" {
-		errs = append(errs, rundir.Withdraw(c.published))
+	if c.publishedIn != "" {
+		errs = append(errs, rundir.Withdraw(c.publishedIn))
 	}
 	if c.node != nil {
 		errs = append(errs, c.node.Close())

@@ -18,35 +18,36 @@ import (
 )
 
 // vote gives the election (rendezvous.Voter) an observation, and does what it decides. s is the state of the rendezvous, and
-// unreadable is the error of reading it.
+// readErr is the error of reading it.
 //
-// In this file, t.reached says that the task has been connected to a leader at some time. An election after that is a takeover,
-// whose errors do not end the task. Before that, the winner is the job's first leader, and makes its group and certificates.
-func (t *Task) vote(ctx context.Context, s rendezvous.State, unreadable error) error {
-	o := rendezvous.Observation{At: time.Since(t.began), State: s, Unreadable: unreadable != nil, Connected: t.connected()}
+// Once the task has reached a leader, an election is a takeover, whose errors do not end the task. Before that, the winner is the job's
+// first leader, and makes its group and certificates.
+func (t *Task) vote(ctx context.Context, s rendezvous.State, readErr error) error {
+	o := rendezvous.Observation{At: time.Since(t.startTime), State: s, Unreadable: readErr != nil, Connected: t.connected()}
 	if t.leading != nil {
 		o.Leads = t.leading.term
 	}
 	// A task that cannot reach the leader looks at the leader's claim for signs of life.
 	if s.Leader != nil && !o.Connected {
-		leader, there := t.claims.One(ctx, s.Leader.Claim)
-		o.Renewed, o.Gone = leader.Renewed, !there
+		leader, exists := t.claims.One(ctx, s.Leader.Claim)
+		o.Renewed, o.Gone = leader.Renewed, !exists
 	}
-	if t.reached { // task 0 has had its turn
+	if t.hasReachedLeader { // task 0 has had its turn
 		t.voter.NotBefore = 0
 	}
 	var action rendezvous.Action
-	switch t.voter, action = t.voter.Next(o); action {
+	t.voter, action = t.voter.Next(o)
+	switch action {
 	case rendezvous.Resign:
 		t.Note(event.Mishap("another task has become the leader"))
 		t.resign()
 	case rendezvous.Stand:
 		err := t.stand(ctx, s.Term+1)
-		if err == nil || !t.reached {
+		if err == nil || !t.hasReachedLeader {
 			return err
 		}
 		// A failed takeover is remembered for the error with which the task ends if the job stays without a leader.
-		t.refused = err
+		t.connectErr = err
 		if t.leading != nil { // the folder may be away: there will be another term
 			t.Note(event.Mishap(err.Error()))
 			t.resign()
@@ -62,19 +63,24 @@ func (t *Task) stand(ctx context.Context, term int) (err error) {
 		return err
 	}
 	// A task that already has workers takes over a job that is training, and so does not wait for the tasks to arrive.
-	l := &leadership{task: t, term: term, assembled: t.workers != nil, arrived: map[string]bool{t.claim.Name(): true}, stop: make(chan struct{}), claims: claim.NewObserver(claim.OnDisk(t.Out))}
-	t.leading, l.cluster = l, &Cluster{job: l}
+	l := &leadership{
+		task: t, term: term, assembled: t.workers != nil, arrived: map[string]bool{t.claim.Name(): true},
+		stop: make(chan struct{}), claims: claim.NewObserver(claim.OnDisk(t.Out)),
+	}
+	l.cluster = &Cluster{job: l}
+	t.leading = l
 	if t.supervising() {
-		l.inherited = t.workers.run.ID
+		l.inheritedRun = t.workers.run.ID
 	}
 	l.record = rendezvous.Leader{Claim: t.claim.Name(), Group: t.leader.Group, Certificates: t.leader.Certificates, Training: l.assembled}
-	if t.reached { // the workers keep their group and certificates
+	if t.hasReachedLeader { // the workers keep their group and certificates
 		l.arrived[t.leader.Claim] = true
 		t.Note(event.Mishap("the leader is gone; " + t.name() + " takes over"))
 	} else {
 		// The first leader deletes the rendezvous folders that killed jobs have left.
 		t.folder.RemoveOthers()
-		l.record.Group, l.record.Certificates = "job-"+rand.Text()[:12], fmt.Sprintf("certificates-%d", l.term)
+		l.record.Group = "job-" + rand.Text()[:12]
+		l.record.Certificates = fmt.Sprintf("certificates-%d", l.term)
 		if err := credentials.Issue(t.folder.Path(l.record.Certificates)); err != nil {
 			return fmt.Errorf("the certificates of the job: %w", err)
 		}
@@ -103,26 +109,25 @@ func (l *leadership) serve(ctx context.Context) error {
 	}
 	c.group, l.record.Address = l.record.Group, c.server.Address()
 	l.undo = rundir.NewUndo(t.Out, nil)
-	// The coordinator of a job keeps its state in memory.
-	if err := c.coordinate(ctx, t.Out, true); err != nil {
+	const volatile = true // The coordinator of a job keeps its state in memory.
+	if err := c.coordinate(ctx, t.Out, volatile); err != nil {
 		return err
 	}
 	tls, err := filepath.Abs(t.certificates(l.record, credentials.Worker))
 	return errors.Join(err, rundir.Cluster{NATS: c.server.URL(), Group: c.group, TLS: tls}.Publish(t.Out), t.folder.Publish(l.term, l.record))
 }
 
-// led handles the return of Task.Lead. Unless the task was stopped, that is the end of the job. t.forAll says that the job
-// already has an outcome for all tasks, and endAll publishes one.
-func (t *Task) led(ctx context.Context, err error) {
+// handleLeadResult handles the return of Task.Lead. Unless the task was stopped, that is the end of the job.
+func (t *Task) handleLeadResult(ctx context.Context, err error) {
 	t.leading.done = nil
 	switch {
-	// Lead has completed the job, even if a signal came just then. why is reset because end keeps an earlier reason, such as that signal.
-	case err == nil && !t.forAll:
+	// Lead has completed the job, even if a signal came just then. endErr is reset because end keeps an earlier reason, such as that signal.
+	case err == nil && !t.jobHasOutcome:
 		t.endAll(ctx, nil)
 		t.end(nil)
-		t.why = nil
+		t.endErr = nil
 	// Lead has failed by itself, which ends the job for all tasks.
-	case !t.ended && !errors.Is(err, cli.ErrInterrupted):
+	case !t.isEnding && !errors.Is(err, cli.ErrInterrupted):
 		t.fail(ctx, err)
 	default:
 		// Lead was interrupted, or the task was already ending.

@@ -47,11 +47,11 @@ func (t *Run) follow(ctx context.Context, stop, ended <-chan struct{}, c *Cluste
 	defer tick.Stop()
 	waiting, cancel := cli.Until(ctx, stop)
 	defer cancel()
-	// running is the time of the run's last sign of life, and patience is how long the next may take. counted is the time of the
-	// last census.
-	toJoin := max(t.Timeout, leastPatience)
-	patience, running, counted := toJoin, time.Now(), time.Now()
-	reports := int64(0) // progress reports from workers that are still preparing
+	joinTimeout := max(t.Timeout, leastPatience)
+	lastSignOfLife := time.Now()
+	silenceLimit := joinTimeout // how long the next sign of life may take
+	lastCheck := time.Now()     // when checkWorkers was last called
+	reports := int64(0)         // progress reports from workers that are still preparing
 	for {
 		select {
 		case <-ctx.Done():
@@ -64,33 +64,36 @@ func (t *Run) follow(ctx context.Context, stop, ended <-chan struct{}, c *Cluste
 		case <-tick.C:
 		}
 		s := c.status(waiting, t.ID)
-		switch show.Update(s, t.Steps); {
+		show.Update(s, t.Steps)
+		switch {
 		case s == nil: // the workers limit the wait for a coordinator
-			running = time.Now()
+			lastSignOfLife = time.Now()
 		case s.Phase == api.Running: // workers that hang are replaced after Timeout, and the new ones need time too
-			running, patience = time.Now(), t.Timeout+toJoin
+			lastSignOfLife = time.Now()
+			silenceLimit = t.Timeout + joinTimeout
 		case s.Phase == api.Failed:
 			return fmt.Errorf("%s; run %s has %w, and the logs of the workers are in %s", s.Reason, s.Run, ErrFailed, t.Stored.Address(rundir.Logs(t.Out)))
 		case c.job.complete(t): // also while it waits: the workers of an earlier leader may have finished it
 			return nil
-		// The run is not training. Once a second, progress reports of preparing workers restart the wait, and census checks who is left.
-		case time.Since(counted) >= time.Second:
-			counted = time.Now()
+		// The run is not training. Once a second, progress reports of preparing workers restart the wait, and checkWorkers sees who is left.
+		case time.Since(lastCheck) >= time.Second:
+			lastCheck = time.Now()
 			tasks := c.job.tasks(ctx, t)
-			if now := reportsOf(tasks); now != reports {
-				reports = now
-				running = time.Now()
+			if latest := reportsOf(tasks); latest != reports {
+				reports = latest
+				lastSignOfLife = time.Now()
 			}
-			if err := t.census(ctx, c, spec, s, tasks, t.Timeout > 0 && time.Since(running) >= patience); err != nil {
+			overdue := t.Timeout > 0 && time.Since(lastSignOfLife) >= silenceLimit
+			if err := t.checkWorkers(ctx, c, spec, s, tasks, overdue); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-// census checks the workers of a run that is not training. It lowers MinWorkers to the number of workers that are left, and returns
+// checkWorkers checks the workers of a run that is not training. It lowers MinWorkers to the number of workers that are left, and returns
 // an error if none is left or the wait is overdue.
-func (t *Run) census(ctx context.Context, c *Cluster, spec api.Spec, s *api.RunStatus, tasks []claim.Holder, overdue bool) error {
+func (t *Run) checkWorkers(ctx context.Context, c *Cluster, spec api.Spec, s *api.RunStatus, tasks []claim.Holder, overdue bool) error {
 	fault := ""
 	for _, task := range tasks {
 		fault = cmp.Or(fault, task.Fault)
@@ -108,7 +111,7 @@ func (t *Run) census(ctx context.Context, c *Cluster, spec api.Spec, s *api.RunS
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
 		spec.MinWorkers, spec.Resume = workers, true
-		_ = t.create(ctx, c, spec) // the next census repeats it
+		_ = t.create(ctx, c, spec) // the next check repeats it
 	}
 	return nil
 }
@@ -127,19 +130,20 @@ func workersOf(tasks []claim.Holder) (n int) {
 	return n
 }
 
-// lostSteps returns a message with the number of completed steps that no checkpoint holds, or "" if there are none. unsaved is a
+// lostSteps returns a message with the number of completed steps that no checkpoint holds, or "" if there are none. lastStep is a
 // completed step that the step log may lack.
-func (t *Run) lostSteps(ctx context.Context, unsaved int64) string {
+func (t *Run) lostSteps(ctx context.Context, lastStep int64) string {
 	if h, err := rundir.ReadHistory(t.Out); err == nil && len(h.Points) > 0 {
-		unsaved = max(unsaved, h.Points[len(h.Points)-1].Step)
+		lastStep = max(lastStep, h.Points[len(h.Points)-1].Step)
 	}
-	newest, _ := t.Stored.After(ctx, t.Out, -1) // a checkpoint that cannot be read counts as missing
-	saved, _ := checkpoint.StepOf(path.Base(newest))
+	const anyStep = -1
+	newest, _ := t.Stored.After(ctx, t.Out, anyStep) // a checkpoint that cannot be read counts as missing
+	savedStep, _ := checkpoint.StepOf(path.Base(newest))
 	switch {
-	case unsaved <= saved:
+	case lastStep <= savedStep:
 		return ""
-	case saved == 0:
-		return fmt.Sprintf("%d steps are lost: the run has no checkpoint", unsaved)
+	case savedStep == 0:
+		return fmt.Sprintf("%d steps are lost: the run has no checkpoint", lastStep)
 	}
-	return fmt.Sprintf("%d steps are lost: the last checkpoint is of step %d", unsaved-saved, saved)
+	return fmt.Sprintf("%d steps are lost: the last checkpoint is of step %d", lastStep-savedStep, savedStep)
 }

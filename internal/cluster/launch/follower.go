@@ -23,26 +23,26 @@ import (
 
 // follower is the part of every task that runs workers for the leader, which may be the task itself.
 type follower struct {
-	leader  rendezvous.Leader // the leader that was reached last
-	cluster *Cluster          // has only the connection and the client; nil before connecting
-	reached bool              // this task has reached a leader at some time
-	heard   time.Time         // when this task was last connected
-	refused error             // why this task is not connected
+	leader           rendezvous.Leader // the leader that was reached last
+	cluster          *Cluster          // has only the connection and the client; nil before connecting
+	hasReachedLeader bool              // this task has reached a leader at some time
+	lastConnected    time.Time         // when this task was last connected
+	connectErr       error             // why this task is not connected
 
-	changed chan *nats.Msg // a task has written to the rendezvous
+	announcements chan *nats.Msg // a task has written to the rendezvous
 
-	data    string          // the folder of images that Task.Prepare returned
-	workers *workers        // nil before the first assignment
-	ending  <-chan struct{} // workers.done; nil once the task has handled their end
-	told    *loss           // the loss of workers that was last reported in the claim
-	reports int64           // the count of progress reports last written to the claim
-	retired bool            // the workers died too often, and are not replaced
+	data         string          // the folder of images that Task.Prepare returned
+	workers      *workers        // nil before the first assignment
+	workersDone  <-chan struct{} // workers.done; nil once the task has handled their end
+	reportedLoss *loss           // the loss of workers that was last reported in the claim
+	reports      int64           // the count of progress reports last written to the claim
+	retired      bool            // the workers died too often, and are not replaced
 }
 
 func (f *follower) connected() bool { return f.cluster != nil && f.cluster.nc.IsConnected() }
 
 // supervising reports whether this task has workers whose end it has not handled yet.
-func (f *follower) supervising() bool { return f.ending != nil }
+func (f *follower) supervising() bool { return f.workersDone != nil }
 
 // follow keeps this task connected to the leader, and starts workers for the leader's assignment. waiting is like ctx, but also
 // ends when the task is asked to stop. While the previous workers are still stopping, follow does nothing until a later call.
@@ -54,7 +54,7 @@ func (t *Task) follow(ctx, waiting context.Context, s rendezvous.State) error {
 		if t.supervising() { // they have the certificates of another cluster
 			return nil
 		}
-		t.refused = t.connect(*l)
+		t.connectErr = t.connect(*l)
 	}
 	if !t.connected() {
 		return t.overdue(s)
@@ -76,13 +76,13 @@ func (t *Task) follow(ctx, waiting context.Context, s rendezvous.State) error {
 
 // overdue returns an error if the task has had no leader for Timeout.
 func (t *Task) overdue(s rendezvous.State) error {
-	if t.Timeout == 0 || time.Since(t.heard) < t.Timeout {
+	if t.Timeout == 0 || time.Since(t.lastConnected) < t.Timeout {
 		return nil
 	}
 	if s.Leader == nil {
-		return errors.Join(fmt.Errorf("the job has had no leader for %v (--timeout); the logs of the other tasks may say why", t.Timeout), t.refused)
+		return errors.Join(fmt.Errorf("the job has had no leader for %v (--timeout); the logs of the other tasks may say why", t.Timeout), t.connectErr)
 	}
-	why := t.refused
+	why := t.connectErr
 	if why == nil {
 		why = t.cluster.nc.LastError()
 	}
@@ -101,13 +101,15 @@ func (t *Task) connect(l rendezvous.Leader) error {
 	if c.nc, err = cli.ConnectNATS(c.url, t.name(), append(certs.NATS(), nats.SetCustomDialer(t.folder), quiet)...); err != nil {
 		return errors.Unwrap(err)
 	}
-	if _, err := c.nc.ChanSubscribe(c.subjectChanged(), t.changed); err != nil {
+	if _, err := c.nc.ChanSubscribe(c.subjectChanged(), t.announcements); err != nil {
 		c.nc.Close()
 		return err
 	}
 	t.disconnect()
 	c.Client = api.Dial(c.nc, c.group)
-	t.cluster, t.leader, t.reached = c, l, true
+	t.cluster = c
+	t.leader = l
+	t.hasReachedLeader = true
 	return nil
 }
 
@@ -124,7 +126,7 @@ func (f *follower) disconnect() {
 	if f.cluster != nil {
 		f.cluster.nc.Close()
 	}
-	f.workers, f.ending, f.cluster = nil, nil, nil
+	f.workers, f.workersDone, f.cluster = nil, nil, nil
 }
 
 // start starts the workers of an assignment.
@@ -163,7 +165,7 @@ func (t *Task) start(ctx, waiting context.Context, a rendezvous.Assignment) erro
 	if err := w.begin(ctx); err != nil {
 		return err
 	}
-	t.workers, t.ending = w, w.done
+	t.workers, t.workersDone = w, w.done
 	return nil
 }
 
@@ -181,9 +183,9 @@ func (f *follower) dismiss() {
 
 // report tells the leader of progress, and of workers that were lost for good.
 func (t *Task) report() {
-	if w := t.workers; w != nil && (w.lost.Load() != t.told || w.reports.Load() != t.reports) {
+	if w := t.workers; w != nil && (w.lost.Load() != t.reportedLoss || w.reports.Load() != t.reports) {
 		t.reports = w.reports.Load()
-		t.told = w.lost.Load()
+		t.reportedLoss = w.lost.Load()
 		t.claim.Update(func(h *claim.Holder) {
 			h.Workers, h.Fault = t.Workers, ""
 			w.describe(h)
@@ -191,28 +193,31 @@ func (t *Task) report() {
 	}
 }
 
-// supervised handles the end of this task's last worker. A task without workers stays until the job ends, and exits with the job's
+// handleWorkersEnd handles the end of this task's last worker. A task without workers stays until the job ends, and exits with the job's
 // code, because Slurm records the highest exit code of all tasks.
-func (t *Task) supervised(ctx context.Context) {
+func (t *Task) handleWorkersEnd(ctx context.Context) {
 	w := t.workers
-	t.ending = nil
-	// unsaved is the step at which a worker stopped without being able to write its checkpoint.
-	if w.unsaved > 0 {
-		if text := w.run.lostSteps(ctx, w.unsaved); text != "" {
+	t.workersDone = nil
+	// A worker has stopped without being able to write its checkpoint.
+	if w.unsavedStep > 0 {
+		if text := w.run.lostSteps(ctx, w.unsavedStep); text != "" {
 			t.Note(event.About("stopped", "unless other tasks continue, "+text))
 		}
 	}
-	// The workers were asked to stop, or their hardware does not fit the run (misplaced), or the user has to correct an error, or
-	// they died too often. In an elastic job, whose pods come and go, unfit hardware ends only this task.
-	if w.isDismissed() {
+	switch {
+	// The workers were asked to stop.
+	case w.isDismissed():
 		w.lost.Store(nil) // the next assignment starts new workers
-	} else if t.Job.Elastic && w.misplaced != "" {
-		t.end(runspec.Misplaced(w.misplaced, t.cluster.status(ctx, w.run.ID)))
+	// In an elastic job, whose pods come and go, unfit hardware ends only this task.
+	case t.Job.Elastic && w.hardwareMismatch != "":
+		t.end(runspec.Misplaced(w.hardwareMismatch, t.cluster.status(ctx, w.run.ID)))
 		t.leading.abort()
-	} else if usererror.Is(w.err) {
+	// The user has to correct an error.
+	case usererror.Is(w.err):
 		t.fail(ctx, w.err)
-	} else if w.err != nil {
+	// The workers have died too often.
+	case w.err != nil:
 		t.retired = true
-		w.lost.Store(&loss{0, w.err})
+		w.lost.Store(&loss{left: 0, err: w.err})
 	}
 }

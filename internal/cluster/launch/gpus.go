@@ -21,9 +21,9 @@ import (
 // placement is the GPUs of the workers of one process. A card is a GPU, and a share is the workers that one process supervises.
 // A plan is settled once the division can no longer change it. Joined GPUs all belong to one worker.
 type placement struct {
-	gpus  []devices.GPU // the GPUs that the workers can take; nil if their UUIDs are unknown
-	cards *claim.Cards  // the plan as it appears in the claim; nil if gpus is nil
-	dealt bool          // each worker is told its GPUs, and does not derive them from its local rank
+	gpus        []devices.GPU // the GPUs that the workers can take; nil if their UUIDs are unknown
+	cards       *claim.Cards  // the plan as it appears in the claim; nil if gpus is nil
+	assignsGPUs bool          // each worker is told its GPUs, and does not derive them from its local rank
 
 	joined []int // see Settings.JoiningGPUs
 }
@@ -37,7 +37,7 @@ func (s Settings) JoiningGPUs(cards []int) Settings {
 	return s
 }
 
-// place plans the GPUs for a share of the workers.
+// place plans the GPUs for a share of the workers, and stores the plan in s.placement.
 func (s *Settings) place(ctx context.Context, own share) {
 	// Nothing is planned if the task keeps to its launcher's share (Separate), its GPUs are already given (joined), or it can use none.
 	if s.Separate || s.joined != nil || !devices.CanUseGPUs() {
@@ -45,14 +45,15 @@ func (s *Settings) place(ctx context.Context, own share) {
 	}
 	var count devices.Count
 	_ = count.Parse(cmp.Or(s.Devices, os.Getenv(envDevices), "1")) // the workers report an invalid value
-	// each is the number of GPUs per worker. stated says that the user has named a GPU with METRIX_DEVICE.
-	each, stated := count.GPUs(), os.Getenv(envDevice) != ""
+	perWorker := count.GPUs()
+	userNamedGPU := os.Getenv(envDevice) != ""
+
 	p := placement{}
-	// If the process was given several MIG instances, it deals them to its workers in place of whole GPUs. It does not if other runs
+	// If the process was given several MIG instances, it assigns them to its workers in place of whole GPUs. It does not if other runs
 	// share the machine (Beside), or if the workers have a list of GPUs (Cards).
-	if each == 1 && !stated && !s.Beside && len(s.Cards) <= 1 {
+	if perWorker == 1 && !userNamedGPU && !s.Beside && len(s.Cards) <= 1 {
 		p.gpus = devices.Instances(ctx)
-		p.dealt = p.gpus != nil
+		p.assignsGPUs = p.gpus != nil
 	}
 	if p.gpus == nil {
 		p.gpus = devices.Identify()
@@ -60,41 +61,45 @@ func (s *Settings) place(ctx context.Context, own share) {
 	if p.gpus == nil {
 		return
 	}
-	// The plan is settled from the start if the user has named the GPU, or has set several GPUs per worker through METRIX_DEVICES.
-	p.cards = &claim.Cards{OnNode: s.NodeGPUs, Joined: s.JoinsGPUs, Settled: stated || s.Devices == "" && each > 1}
+
+	// The plan is settled from the start if the user has chosen the GPUs through the environment.
+	countFromEnvironment := s.Devices == "" && perWorker > 1
+	p.cards = &claim.Cards{OnNode: s.NodeGPUs, Joined: s.JoinsGPUs, Settled: userNamedGPU || countFromEnvironment}
 	for _, gpu := range p.gpus {
 		p.cards.UUIDs = append(p.cards.UUIDs, gpu.UUID)
 	}
 	// Each worker takes consecutive GPUs from its first one, wrapping round if there are too few.
-	for i := range own.count {
-		first := own.first + i
-		if !p.dealt {
-			first = s.firstGPU(own, i, each)
+	for worker := range own.count {
+		first := own.first + worker
+		if !p.assignsGPUs {
+			first = s.firstGPU(own, worker, perWorker)
 		}
-		for next := range each {
-			p.cards.Takes = append(p.cards.Takes, (first+next)%len(p.gpus))
+		for offset := range perWorker {
+			p.cards.Takes = append(p.cards.Takes, (first+offset)%len(p.gpus))
 		}
 	}
+
 	// The only worker on a machine, if it is told no GPU, takes the first free one.
-	seeksFree := own.count == 1 && each == 1 && !own.shared && !stated && !p.dealt && len(s.FirstGPUs) == 0
-	if seeksFree && len(p.gpus) > 1 {
+	isOnlyWorker := own.count == 1 && perWorker == 1 && !own.shared
+	isToldGPU := userNamedGPU || p.assignsGPUs || len(s.FirstGPUs) > 0
+	if isOnlyWorker && !isToldGPU && len(p.gpus) > 1 {
 		p.passOverBusy()
 	}
 	s.placement = p
 }
 
-// firstGPU returns the first GPU of worker i of a share, if each worker takes each GPUs and none are dealt. It mirrors workers.start.
-func (s *Settings) firstGPU(own share, i, each int) int {
-	stated, err := strconv.Atoi(os.Getenv(envDevice))
+// firstGPU returns the first GPU of worker i of a share, if each worker takes perWorker GPUs and derives them itself. It mirrors workers.start.
+func (s *Settings) firstGPU(own share, i, perWorker int) int {
+	userGPU, err := strconv.Atoi(os.Getenv(envDevice))
 	switch {
-	case err == nil && stated >= 0:
-		return stated
+	case err == nil && userGPU >= 0:
+		return userGPU
 	case len(s.FirstGPUs) > 0 && err != nil:
 		return s.FirstGPUs[i%len(s.FirstGPUs)]
 	case len(s.Cards) > 0:
-		return s.Cards[i%len(s.Cards)] * each
+		return s.Cards[i%len(s.Cards)] * perWorker
 	}
-	return (own.first + i) * each
+	return (own.first + i) * perWorker
 }
 
 // passOverBusy plans for a worker that takes the first free GPU.
@@ -114,16 +119,16 @@ func (p placement) passOverBusy() {
 	p.cards.Takes = free[:1]
 }
 
-// env returns the variables that give worker i its GPUs; workers is the number of workers. It returns nil if GPUs are not dealt.
+// env returns the variables that give worker i its GPUs; workers is the number of workers. It returns nil if the worker derives them.
 func (p placement) env(i, workers int) []string {
 	if p.joined != nil {
 		return []string{envDevice + "=" + strconv.Itoa(p.joined[0]), devices.ListGPUs(p.joined)}
 	}
-	if !p.dealt {
+	if !p.assignsGPUs {
 		return nil
 	}
-	each := len(p.cards.Takes) / workers
-	takes := p.cards.Takes[i*each : (i+1)*each]
+	perWorker := len(p.cards.Takes) / workers
+	takes := p.cards.Takes[i*perWorker : (i+1)*perWorker]
 	if instance := p.gpus[takes[0]].Instance; instance != "" {
 		return []string{devices.EnvVisible + "=" + instance, envDevice + "=0"}
 	}
@@ -149,7 +154,7 @@ func (l *leadership) ofArrived(tasks []claim.Holder) []claim.Holder {
 func (c *Cluster) GPUs(ctx context.Context) int {
 	l := c.job.(*leadership)
 	// own is the leader's claim as it was on arrival. It stands for each missing task, and for a claim without a number of devices.
-	tasks, own := l.ofArrived(l.tasks(ctx, nil)), l.task.planned
+	tasks, own := l.ofArrived(l.tasks(ctx, nil)), l.task.initialClaim
 	gpus := max(0, l.task.Job.Size-len(tasks)) * own.Workers * max(1, own.Devices)
 	for _, task := range tasks {
 		gpus += task.Workers * cmp.Or(task.Devices, own.Devices, 1)
@@ -159,16 +164,16 @@ func (c *Cluster) GPUs(ctx context.Context) int {
 
 // settle fixes this task's GPUs at its first assignment. Later assignments use the same GPUs.
 func (t *Task) settle(ctx context.Context, a rendezvous.Assignment, r *recipe.Recipe) {
-	if t.cards == nil || t.settled || !devices.TakesGPUs(r) {
+	if t.cards == nil || t.gpusSettled || !devices.TakesGPUs(r) {
 		return
 	}
-	t.settled = true
+	t.gpusSettled = true
 	me := claim.Holder{Name: t.claim.Name(), Workers: t.Workers, Devices: t.GPUsPerWorker, Cards: t.cards}
 	me.Host, _ = os.Hostname() // the host appears only in messages
 	// The assignment lists the tasks that were there at the leader's division. A later task divides for itself, among the present claims.
-	takes, expected := a.GPUs[me.Name]
+	takes, isInDivision := a.GPUs[me.Name]
 	var others []claim.Holder
-	if !expected {
+	if !isInDivision {
 		others = t.otherTasks(ctx)
 		takes = gpushare.Divide(append(others, me), false)[me.Name]
 	}
@@ -183,7 +188,7 @@ func (t *Task) settle(ctx context.Context, a rendezvous.Assignment, r *recipe.Re
 	t.GPUsPerWorker = me.Devices
 	t.cards = me.Cards
 	// If the division has named the GPUs, the workers can no longer derive them from their local ranks.
-	t.dealt = t.dealt || len(takes) > 0
+	t.assignsGPUs = t.assignsGPUs || len(takes) > 0
 	t.claim.Update(func(h *claim.Holder) {
 		h.Workers = me.Workers
 		h.Devices = me.Devices
@@ -194,16 +199,16 @@ func (t *Task) settle(ctx context.Context, a rendezvous.Assignment, r *recipe.Re
 // ports returns the offset of each worker's HTTP port (share.ports). The tasks of a node plan equally many workers, but the division
 // of GPUs may give some tasks more. These extra workers get offsets after all planned workers, in turn by task.
 func (t *Task) ports() (ports []int) {
-	if t.planned.Cards == nil {
+	if t.initialClaim.Cards == nil {
 		return nil
 	}
-	planned := t.planned.Workers
-	if t.planned.Cards.Joined && !t.JoinsGPUs { // see splitGPUs
-		planned = t.planned.Devices
+	plannedWorkers := t.initialClaim.Workers
+	if t.initialClaim.Cards.Joined && !t.JoinsGPUs { // see splitGPUs
+		plannedWorkers = t.initialClaim.Devices
 	}
 	for i := range t.Workers {
-		if i < planned {
-			ports = append(ports, t.Job.LocalRank*planned+i)
+		if i < plannedWorkers {
+			ports = append(ports, t.Job.LocalRank*plannedWorkers+i)
 		} else {
 			ports = append(ports, i*t.Job.LocalSize+t.Job.LocalRank)
 		}

@@ -12,7 +12,7 @@ import (
 func TestTasksWithUnequalPartsOfTheGPUsShareNoPort(t *testing.T) {
 	ports := func(planned claim.Holder, workers ...int) (all [][]int) {
 		for rank, n := range workers {
-			task := &Task{Job: rendezvous.Job{LocalRank: rank, LocalSize: len(workers)}, Workers: n, planned: planned}
+			task := &Task{Job: rendezvous.Job{LocalRank: rank, LocalSize: len(workers)}, Workers: n, initialClaim: planned}
 			own := task.share()
 			own.ports = task.ports()
 			all = append(all, nil)

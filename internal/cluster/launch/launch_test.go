@@ -36,7 +36,7 @@ func TestALogThatCannotBeWritten(t *testing.T) {
 	n, err := fmt.Fprintln(w, "hello")
 	require.NoError(t, err)
 	require.Equal(t, 6, n)
-	require.Equal(t, "hello", w.last())
+	require.Equal(t, "hello", w.crashCause())
 }
 
 func TestWorkersOfAMachineGetPortsOfTheirOwn(t *testing.T) {
@@ -80,12 +80,12 @@ func TestCensus(t *testing.T) {
 	c, run, spec := waiting(t)
 	w, ctx := newWorkers(run, c, share{count: 2}, nil), t.Context()
 	c.job.(*oneTask).workers = w
-	require.ErrorContains(t, run.census(ctx, c, spec, c.status(ctx, run.ID), c.job.tasks(ctx, run), true), "0 of 2 workers")
+	require.ErrorContains(t, run.checkWorkers(ctx, c, spec, c.status(ctx, run.ID), c.job.tasks(ctx, run), true), "0 of 2 workers")
 	w.lost.Store(&loss{1, errors.New("worker-1 was killed")})
-	require.NoError(t, run.census(ctx, c, spec, c.status(ctx, run.ID), c.job.tasks(ctx, run), false))
+	require.NoError(t, run.checkWorkers(ctx, c, spec, c.status(ctx, run.ID), c.job.tasks(ctx, run), false))
 	require.Equal(t, 1, c.status(ctx, run.ID).MinWorkers)
 	w.lost.Store(&loss{0, errors.New("worker-0 was killed")})
-	require.ErrorContains(t, run.census(ctx, c, spec, c.status(ctx, run.ID), c.job.tasks(ctx, run), false), "worker-0 was killed")
+	require.ErrorContains(t, run.checkWorkers(ctx, c, spec, c.status(ctx, run.ID), c.job.tasks(ctx, run), false), "worker-0 was killed")
 }
 
 // A worker that has dropped out of a waiting run is replaced after the timeout. One that is still starting is left alone.
@@ -113,7 +113,7 @@ func TestLostSteps(t *testing.T) {
 	run, log := &Run{Out: t.TempDir()}, &tailWriter{to: full{}}
 	require.Empty(t, run.lostSteps(t.Context(), 0))
 	workerLog(log).Error("lost", event.Unsaved.Attr("300"))
-	require.Contains(t, run.lostSteps(t.Context(), log.unsaved), "300 steps are lost")
+	require.Contains(t, run.lostSteps(t.Context(), log.unsavedStep), "300 steps are lost")
 	_, err := checkpoint.Save(rundir.Checkpoints(run.Out), checkpoint.Manifest{Step: 200}, map[string][]checkpoint.Tensor{"model": {{Name: "w", Shape: []int{1}, Data: []float32{1}}}}, 1)
 	require.NoError(t, err)
 	require.Contains(t, run.lostSteps(t.Context(), 300), "100 steps are lost")
@@ -131,10 +131,10 @@ func TestInventory(t *testing.T) {
 
 func TestAConnectedTaskSeldomReadsTheFolder(t *testing.T) {
 	c, _, _ := waiting(t)
-	task := &Task{follower: follower{cluster: c, ending: make(chan struct{})}, looked: time.Now()}
-	require.False(t, task.due())
+	task := &Task{follower: follower{cluster: c, workersDone: make(chan struct{})}, lastRead: time.Now()}
+	require.False(t, task.isTimeToRead())
 	c.nc.Close()
-	require.True(t, task.due())
+	require.True(t, task.isTimeToRead())
 }
 
 // The user hears once where workers compute, and not what was said before the run.
@@ -174,7 +174,7 @@ func TestTheLogKeepsTheCodeOfAHungSum(t *testing.T) {
 	hung := event.Event{Code: event.SumHung, Text: "it has hung"}
 	fmt.Fprintln(w, hung.Tagged())
 	require.Equal(t, hung, event.Parse(log.String()))
-	require.Equal(t, hung.Text, w.last())
+	require.Equal(t, hung.Text, w.crashCause())
 }
 
 // Restarts have no part in that.

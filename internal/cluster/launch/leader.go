@@ -25,12 +25,12 @@ type leadership struct {
 	done    chan error // nil unless Lead runs
 	undo    *rundir.Undo
 
-	record    rendezvous.Leader
-	recipe    []byte          // the job's recipe in canonical form
-	arrived   map[string]bool // names of the tasks that have arrived, including lost ones
-	assembled bool            // the wait for the tasks to arrive is over
-	inherited run.ID          // the run for which this task had workers when its term began
-	claims    *claim.Observer
+	record       rendezvous.Leader
+	recipe       []byte          // the job's recipe in canonical form
+	arrived      map[string]bool // names of the tasks that have arrived, including lost ones
+	assembled    bool            // the wait for the tasks to arrive is over
+	inheritedRun run.ID          // the run for which this task had workers when its term began
+	claims       *claim.Observer
 
 	onCPU    bool             // the job's recipe takes no GPUs
 	division map[string][]int // GPUs of each task that had arrived; see gpushare.Divide
@@ -63,7 +63,7 @@ func (l *leadership) abort() {
 // Inherits reports whether workers of a run have outlived an earlier leader, and so need no checkpoint.
 func (c *Cluster) Inherits(id run.ID) bool {
 	l, several := c.job.(*leadership)
-	return several && l.inherited == id
+	return several && l.inheritedRun == id
 }
 
 // tasks returns the claims of this job's tasks, with the workers that they have or will start for the run t. t may be nil.
@@ -145,7 +145,7 @@ func (l *leadership) linger(ctx context.Context, jobEnded bool) {
 	}
 	// With assembled set, tasks also counts the claims that are not certainly alive, so the wait covers them.
 	l.assembled = true
-	for began := time.Now(); time.Since(began) < patience && ctx.Err() == nil; time.Sleep(pollInterval / 4) {
+	for startTime := time.Now(); time.Since(startTime) < patience && ctx.Err() == nil; time.Sleep(pollInterval / 4) {
 		if len(l.tasks(ctx, nil)) <= 1 {
 			return
 		}

@@ -62,12 +62,12 @@ func (j *oneTask) dismiss(ctx context.Context, t *Run, why error, show Screen) e
 	if err := t.Stored.Pull(ctx); err != nil {
 		return errors.Join(why, err)
 	}
-	// The run was stopped, or this machine's hardware does not fit it (misplaced). Neither matters if the run already has its result.
-	needless := errors.Is(why, ErrStopped) || w.misplaced != ""
-	if why == nil || needless && rundir.Finished(t.Out) {
+	// The run was stopped, or this machine's hardware does not fit it. Neither matters if the run already has its result.
+	isHarmlessIfFinished := errors.Is(why, ErrStopped) || w.hardwareMismatch != ""
+	if why == nil || isHarmlessIfFinished && rundir.Finished(t.Out) {
 		return nil
 	}
-	if text := t.lostSteps(ctx, w.unsaved); text != "" {
+	if text := t.lostSteps(ctx, w.unsavedStep); text != "" {
 		show.Note(event.About("stopped", text))
 	}
 	return why

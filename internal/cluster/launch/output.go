@@ -21,10 +21,10 @@ type tailWriter struct {
 	partial []byte
 
 	// cause picks the reason for a crash out of the output.
-	cause     crash.Cause
-	failure   event.Event // the error with which the worker ended, if that has a code
-	unsaved   int64       // the step at which the worker stopped without a checkpoint; on a full disk, the only record of it
-	misplaced string      // why the worker's hardware does not fit the run
+	cause            crash.Cause
+	failure          event.Event // the error with which the worker ended, if that has a code
+	unsavedStep      int64       // the step at which the worker stopped without a checkpoint; on a full disk, the only record of it
+	hardwareMismatch string      // why the worker's hardware does not fit the run
 }
 
 func (t *tailWriter) Write(b []byte) (int, error) {
@@ -55,9 +55,9 @@ func (t *tailWriter) flush() {
 	case event.PeakGPUMemory, event.KeepsActivations, event.BrokenSums:
 		_, _ = io.WriteString(t.to, e.Tagged()+"\n") // A full disk must not end the process.
 	case event.Unsaved:
-		t.unsaved, _ = strconv.ParseInt(e.Subject, 10, 64)
+		t.unsavedStep, _ = strconv.ParseInt(e.Subject, 10, 64)
 	case event.OtherHardware:
-		t.misplaced = e.Text
+		t.hardwareMismatch = e.Text
 	default:
 		// Any other line is ordinary output or, if it has a code, the error with which the worker ends.
 		if e.Code != "" {
@@ -77,4 +77,4 @@ func (t *tailWriter) markFailure(err error) error {
 	return t.failure.Code.MarkAbout(t.failure.Subject, err)
 }
 
-func (t *tailWriter) last() string { return t.cause.String() }
+func (t *tailWriter) crashCause() string { return t.cause.String() }

@@ -130,8 +130,8 @@ func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show 
 	tasks := c.job.tasks(ctx, t)
 	show = &shared{Screen: show}
 	// Only the first run of a cluster tells the user its tasks and GPUs.
-	if !c.counted {
-		c.counted = true
+	if !c.inventoryShown {
+		c.inventoryShown = true
 		t.announce(c.withoutStale(tasks), show)
 	}
 	// The run starts when all workers have joined, but it can use no more workers than its batch has shards.

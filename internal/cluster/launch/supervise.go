@@ -50,11 +50,11 @@ func (w *workers) begin(ctx context.Context) error {
 // supervise handles the exits of workers, a request to stop, and SIGUSR1, which it passes on as a request for a checkpoint.
 // It returns when no worker is left or ctx ends.
 func (w *workers) supervise(ctx context.Context, checkpoints <-chan os.Signal) {
-	every := 5 * time.Second
+	interval := 5 * time.Second
 	if w.run.Timeout > 0 {
-		every = min(every, max(w.run.Timeout/10, pollInterval))
+		interval = min(interval, max(w.run.Timeout/10, pollInterval))
 	}
-	tick := time.NewTicker(every)
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for dismissed := w.dismissed; len(w.live) > 0; {
 		select {
@@ -70,7 +70,7 @@ func (w *workers) supervise(ctx context.Context, checkpoints <-chan os.Signal) {
 				_ = p.cmd.Process.Signal(syscall.SIGUSR1) // harmless if the process has ended
 			}
 		case <-tick.C:
-			w.watch(ctx, every)
+			w.watch(ctx, interval)
 		}
 	}
 }
@@ -94,13 +94,14 @@ func (w *workers) terminate() {
 }
 
 // watch kills workers that hang: workers that have dropped out of a run that nobody trains, and workers that do not exit. Each call
-// counts as the interval every, instead of reading the clock, so that the timeouts pause while this process is suspended.
-func (w *workers) watch(ctx context.Context, every time.Duration) {
+// counts as one interval, instead of reading the clock, so that the timeouts pause while this process is suspended.
+func (w *workers) watch(ctx context.Context, interval time.Duration) {
 	s := w.cluster.status(ctx, w.run.ID)
 	stranded := w.noteStranding(s)
 	for _, p := range slices.Clone(w.live) {
-		member := s != nil && slices.ContainsFunc(s.Members, func(m api.MemberStatus) bool { return m.Worker == w.instance(p.name) })
-		p.joined, p.overdue = p.joined || member, p.overdue+every
+		isMember := s != nil && slices.ContainsFunc(s.Members, func(m api.MemberStatus) bool { return m.Worker == w.instance(p.name) })
+		p.joined = p.joined || isMember
+		p.overdue += interval
 		switch limit := w.run.Timeout; {
 		// The run is over, so the worker should exit. It needs no replacement.
 		case s != nil && s.Phase.Over():
@@ -115,7 +116,7 @@ func (w *workers) watch(ctx context.Context, every time.Duration) {
 				w.replace(p, fmt.Sprintf("%s did not stop within %v (--timeout), and was killed", p.name, limit))
 			}
 		// The worker has lost its membership and has not joined again, while the run waits for workers.
-		case limit > 0 && s != nil && s.Phase == api.Waiting && p.joined && !member:
+		case limit > 0 && s != nil && s.Phase == api.Waiting && p.joined && !isMember:
 			if p.overdue > limit && (!stranded || p.overdue > limit+leastPatience) { // a stranded worker ends the run itself
 				p.kill()
 				w.replace(p, fmt.Sprintf("%s has made no progress for %v (--timeout), and was killed", p.name, limit))
@@ -129,9 +130,9 @@ func (w *workers) watch(ctx context.Context, every time.Duration) {
 
 // noteStranding reports whether all workers have left the run because they cannot read its images, and tells the user once.
 func (w *workers) noteStranding(s *api.RunStatus) bool {
-	was := w.stranded
+	wasStranded := w.stranded
 	w.stranded = s != nil && s.Phase == api.Waiting && event.NoImages.In(s.Reason)
-	if w.stranded && !was && !w.quiet {
+	if w.stranded && !wasStranded && !w.quiet {
 		w.note(event.Mishap("no worker can read the images in " + w.run.Data + "; the run waits for them until --timeout"))
 	}
 	return w.stranded
@@ -143,8 +144,8 @@ func (w *workers) exited(ctx context.Context, p *process) {
 	if !slices.Contains(w.live, p) { // watch has already dropped the process
 		return
 	}
-	w.unsaved = max(w.unsaved, p.tail.unsaved)
-	w.misplaced = cmp.Or(w.misplaced, p.tail.misplaced)
+	w.unsavedStep = max(w.unsavedStep, p.tail.unsavedStep)
+	w.hardwareMismatch = cmp.Or(w.hardwareMismatch, p.tail.hardwareMismatch)
 	code := p.code()
 	if w.err != nil || code == cli.ExitOK || w.isDismissed() && code == cli.ExitInterrupted {
 		w.drop(p)
@@ -154,7 +155,7 @@ func (w *workers) exited(ctx context.Context, p *process) {
 	leaveCtx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	_ = w.cluster.Client.Leave(leaveCtx, w.run.ID, w.instance(p.name), "")
-	how, log := fmt.Sprintf("%s ended with code %d: %s", p.name, code, p.tail.last()), w.run.Stored.Address(p.log)
+	how, log := fmt.Sprintf("%s ended with code %d: %s", p.name, code, p.tail.crashCause()), w.run.Stored.Address(p.log)
 	if code == -1 {
 		how = fmt.Sprintf("%s was killed (%s)", p.name, p.cmd.ProcessState)
 	}

@@ -46,25 +46,25 @@ type Task struct {
 	// Note tells the user something; it is called from several goroutines.
 	Note func(event.Event)
 
-	folder rendezvous.Folder
-	before rendezvous.State // what the folder said before this task came
-	late   bool             // the job was already training when this task came
-	ip     netip.Addr
-	claim  *claim.Claim
-	claims *claim.Observer
-	began  time.Time
+	folder         rendezvous.Folder
+	stateOnArrival rendezvous.State // what the folder said before this task came
+	cameLate       bool             // the job was already training when this task came
+	ip             netip.Addr
+	claim          *claim.Claim
+	claims         *claim.Observer
+	startTime      time.Time
 
-	planned claim.Holder // this task's claim as it was on arrival
-	settled bool         // this task's GPUs are fixed; see settle
+	initialClaim claim.Holder // this task's claim as it was on arrival
+	gpusSettled  bool         // this task's GPUs are fixed; see settle
 
 	follower
-	voter   rendezvous.Voter
-	eager   time.Time // until this time, the rendezvous is read at every tick
-	looked  time.Time
-	leading *leadership // nil unless this task leads
-	ended   bool        // the task only waits for its workers, and then returns why
-	why     error
-	forAll  bool // the whole job ends with the same outcome as this task
+	voter         rendezvous.Voter
+	pollUntil     time.Time // until this time, the rendezvous is read at every tick
+	lastRead      time.Time
+	leading       *leadership // nil unless this task leads
+	isEnding      bool        // the task only waits for its workers, and then returns endErr
+	endErr        error
+	jobHasOutcome bool // the whole job ends with the same outcome as this task
 }
 
 // Do takes part in the job until the job is complete or has failed, or until stop is closed. After a stop, the other tasks go on
@@ -73,36 +73,20 @@ func (t *Task) Do(ctx context.Context, stop <-chan struct{}) (err error) {
 	if err := rundir.Make(t.Out); err != nil {
 		return err
 	}
-	t.folder, t.claims, t.began = rendezvous.In(t.Out, t.Job), claim.NewObserver(claim.OnDisk(t.Out)), time.Now()
-	t.heard, t.changed = t.began, make(chan *nats.Msg, 1)
-	if t.before, _ = t.folder.Read(); t.before.Leader != nil && t.before.Leader.Training { // the first task finds no folder
-		leader, there := t.claims.One(ctx, t.before.Leader.Claim)
-		t.late = there && !leader.Outdated()
-	}
-	// Task 0, whose output users look at, gets the first chance to lead.
-	if t.Job.Rank > 0 {
-		t.voter.NotBefore = rendezvous.Precedence
-	}
+	t.openRendezvous(ctx)
 	waiting, cancel := cli.Until(ctx, stop)
 	defer cancel()
-	// The task plans its GPUs as if it were alone, which sets t.cards, and publishes that plan in its claim.
-	t.place(waiting, t.share())
-	if t.cards != nil {
-		t.cards.Rank = t.Job.Rank
-		t.cards.Flexible = t.Flexible
-	}
-	t.planned = claim.Holder{Owner: t.Job.ID, Command: command, Workers: t.Workers, GPUs: t.GPUs, Devices: t.GPUsPerWorker, Cards: t.cards}
-	if t.claim, err = rundir.Claim(waiting, claim.OnDisk(t.Out), t.Out, t.planned, nil); waiting.Err() != nil && err != nil {
-		return cli.ErrInterrupted
-	} else if err != nil {
+	if err := t.claimOutput(waiting); err != nil {
 		return err
 	}
+	// leave gets the present ctx, since the guarded one below has ended by then.
 	defer func(ctx context.Context) { err = t.leave(ctx, err) }(ctx)
 	if err := t.folder.Arrive(t.claim.Name()); err != nil {
 		return fmt.Errorf("output folder: %w", err)
 	}
-	// fail tells the other tasks if need be, and marks this one as ended, so loop returns the error at once.
-	if t.ip, err = t.Job.Address(ctx, t.Address); err != nil {
+	t.ip, err = t.Job.Address(ctx, t.Address)
+	if err != nil {
+		// fail tells the other tasks if need be, and marks this one as ending, so loop returns the error at once.
 		t.fail(ctx, cli.Usage(err))
 	}
 	ctx, release := t.claim.Guard(ctx)
@@ -110,11 +94,44 @@ func (t *Task) Do(ctx context.Context, stop <-chan struct{}) (err error) {
 	return t.loop(ctx, waiting, stop)
 }
 
+// openRendezvous finds the folder in which the tasks meet, and notes what it holds before this task arrives.
+func (t *Task) openRendezvous(ctx context.Context) {
+	t.folder = rendezvous.In(t.Out, t.Job)
+	t.claims = claim.NewObserver(claim.OnDisk(t.Out))
+	t.startTime = time.Now()
+	t.lastConnected = t.startTime
+	t.announcements = make(chan *nats.Msg, 1)
+	t.stateOnArrival, _ = t.folder.Read() // The first task finds no folder.
+	if leader := t.stateOnArrival.Leader; leader != nil && leader.Training {
+		leadersClaim, exists := t.claims.One(ctx, leader.Claim)
+		t.cameLate = exists && !leadersClaim.Outdated()
+	}
+	// Task 0, whose output users look at, gets the first chance to lead.
+	if t.Job.Rank > 0 {
+		t.voter.NotBefore = rendezvous.Precedence
+	}
+}
+
+// claimOutput plans the task's GPUs as if it were alone, and takes a claim on the output folder that publishes this plan.
+func (t *Task) claimOutput(waiting context.Context) (err error) {
+	t.place(waiting, t.share())
+	if t.cards != nil {
+		t.cards.Rank = t.Job.Rank
+		t.cards.Flexible = t.Flexible
+	}
+	t.initialClaim = claim.Holder{Owner: t.Job.ID, Command: command, Workers: t.Workers, GPUs: t.GPUs, Devices: t.GPUsPerWorker, Cards: t.cards}
+	t.claim, err = rundir.Claim(waiting, claim.OnDisk(t.Out), t.Out, t.initialClaim, nil)
+	if err != nil && waiting.Err() != nil {
+		return cli.ErrInterrupted
+	}
+	return err
+}
+
 // loop reacts to all events of a task. waiting is like ctx, but also ends when stop is closed.
 func (t *Task) loop(ctx, waiting context.Context, stop <-chan struct{}) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	for !t.ended || t.supervising() || t.leading.working() {
+	for !t.isEnding || t.supervising() || t.leading.working() {
 		select {
 		case <-ctx.Done():
 			return interrupted(ctx)
@@ -122,23 +139,23 @@ func (t *Task) loop(ctx, waiting context.Context, stop <-chan struct{}) error {
 			stop = nil
 			t.leading.interrupt()
 			t.end(cli.ErrInterrupted)
-		case <-t.ending:
-			t.supervised(ctx)
-		case <-t.changed:
-			t.eager = time.Now().Add(eagerness)
+		case <-t.workersDone:
+			t.handleWorkersEnd(ctx)
+		case <-t.announcements:
+			t.pollUntil = time.Now().Add(eagerness)
 		case err := <-t.leading.outcome():
-			t.led(ctx, err)
+			t.handleLeadResult(ctx, err)
 		case <-tick.C:
 			t.report()
 			if t.connected() {
-				t.heard = time.Now()
+				t.lastConnected = time.Now()
 			}
-			if !t.ended && t.due() {
-				t.look(ctx, waiting)
+			if !t.isEnding && t.isTimeToRead() {
+				t.readRendezvous(ctx, waiting)
 			}
 		}
 	}
-	return t.why
+	return t.endErr
 }
 
 // interrupted is the error of a context that has ended.
@@ -157,32 +174,32 @@ const (
 	eagerness = 2 * time.Second
 )
 
-// due reports whether it is time to read the rendezvous.
-func (t *Task) due() bool {
+// isTimeToRead reports whether it is time to read the rendezvous.
+func (t *Task) isTimeToRead() bool {
 	// The task reads at every tick while it has no leader, or waits for an assignment.
 	if !t.connected() || !t.supervising() && !t.retired {
-		t.eager = time.Now().Add(eagerness)
+		t.pollUntil = time.Now().Add(eagerness)
 	}
-	return time.Now().Before(t.eager) || time.Since(t.looked) >= restInterval
+	return time.Now().Before(t.pollUntil) || time.Since(t.lastRead) >= restInterval
 }
 
-// look reads the rendezvous, and does what follows from it.
-func (t *Task) look(ctx, waiting context.Context) {
-	s, unreadable := t.folder.Read()
-	t.looked = time.Now()
-	if errors.Is(unreadable, fs.ErrNotExist) && !t.reached { // the last task of an earlier job has removed it
+// readRendezvous reads the rendezvous, and does what follows from it.
+func (t *Task) readRendezvous(ctx, waiting context.Context) {
+	s, readErr := t.folder.Read()
+	t.lastRead = time.Now()
+	if errors.Is(readErr, fs.ErrNotExist) && !t.hasReachedLeader { // the last task of an earlier job has removed it
 		_ = t.folder.Arrive(t.claim.Name())
 	}
 	if o, ok := t.outcome(s); ok {
 		t.leading.abort()
 		t.end(errorOf(o))
-		t.forAll = true
+		t.jobHasOutcome = true
 		return
 	}
 	// follow connects to the leader and starts the assigned workers. vote takes part in the election of a leader.
 	err := t.follow(ctx, waiting, s)
 	if err == nil {
-		err = t.vote(ctx, s, unreadable)
+		err = t.vote(ctx, s, readErr)
 	}
 	if err != nil && waiting.Err() == nil {
 		t.fail(ctx, err)
@@ -193,7 +210,7 @@ func (t *Task) look(ctx, waiting context.Context) {
 // arrived belong to an earlier job.
 func (t *Task) outcome(s rendezvous.State) (rendezvous.Outcome, bool) {
 	for _, name := range s.Outcomes {
-		if !t.Job.Unique && slices.Contains(t.before.Outcomes, name) {
+		if !t.Job.Unique && slices.Contains(t.stateOnArrival.Outcomes, name) {
 			continue
 		}
 		if o, err := t.folder.Outcome(name); err == nil {
@@ -217,8 +234,9 @@ func errorOf(o rendezvous.Outcome) error {
 
 // end makes the task stop its workers and end. The first reason counts.
 func (t *Task) end(why error) {
-	if !t.ended {
-		t.ended, t.why = true, why
+	if !t.isEnding {
+		t.isEnding = true
+		t.endErr = why
 		t.dismiss()
 	}
 }
@@ -226,7 +244,9 @@ func (t *Task) end(why error) {
 // fail ends this task with an error. It ends the whole job if this task leads. It also does so if the task's input is wrong or the
 // task has never reached the leader, unless the job is elastic or was already training when the task came.
 func (t *Task) fail(ctx context.Context, err error) {
-	if t.leading != nil || !t.late && !t.Job.Elastic && (usererror.Is(err) || !t.reached) {
+	isNeededByJob := !t.cameLate && !t.Job.Elastic
+	cannotStart := usererror.Is(err) || !t.hasReachedLeader
+	if t.leading != nil || isNeededByJob && cannotStart {
 		t.endAll(ctx, err)
 	}
 	t.leading.abort()
@@ -237,12 +257,21 @@ func (t *Task) fail(ctx context.Context, err error) {
 // mistake its outcome for that of an earlier job.
 const siblingTimeout = 5 * time.Second
 
-// endAll tells the other tasks the outcome of the job.
-func (t *Task) endAll(ctx context.Context, err error) {
-	// The wait is needed only if the job's id may have been used before, and only until the task has reached a leader or the others have come.
-	for t.Job.Launcher != "" && !t.Job.Unique && time.Since(t.began) < siblingTimeout && t.arrived() < len(t.before.Tasks)+t.Job.Size && !t.reached && ctx.Err() == nil {
+// awaitSiblings waits until the other tasks have arrived, if they could otherwise miss this task's outcome. That is only possible if the
+// job's id may have been used before, and if this task has not met them through a leader.
+func (t *Task) awaitSiblings(ctx context.Context) {
+	if t.Job.Launcher == "" || t.Job.Unique || t.hasReachedLeader {
+		return
+	}
+	wanted := len(t.stateOnArrival.Tasks) + t.Job.Size
+	for time.Since(t.startTime) < siblingTimeout && t.arrived() < wanted && ctx.Err() == nil {
 		time.Sleep(pollInterval)
 	}
+}
+
+// endAll tells the other tasks the outcome of the job.
+func (t *Task) endAll(ctx context.Context, err error) {
+	t.awaitSiblings(ctx)
 	o := rendezvous.Outcome{Task: t.name(), Usage: usererror.Is(err)}
 	if err != nil {
 		o.Error = event.OfError(err).Tagged()
@@ -250,7 +279,7 @@ func (t *Task) endAll(ctx context.Context, err error) {
 	if failed := persist(ctx, func() error { return t.folder.End(t.claim.Name(), o) }); failed != nil {
 		t.Note(event.Mishap(failed.Error()))
 	}
-	t.forAll = true
+	t.jobHasOutcome = true
 	if t.leading != nil {
 		t.leading.cluster.announce()
 	} else {
@@ -280,8 +309,8 @@ func (t *Task) leave(ctx context.Context, why error) error {
 	if l := t.leading; l != nil {
 		// The leader keeps its servers running for the other tasks for a while. If the job has ended with a refusal, undo then restores the
 		// output folder.
-		l.linger(ctx, t.forAll)
-		if t.forAll && !l.working() {
+		l.linger(ctx, t.jobHasOutcome)
+		if t.jobHasOutcome && !l.working() {
 			why = l.undo.After(ctx, why)
 		}
 		t.resign()

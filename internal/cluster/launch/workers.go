@@ -55,16 +55,16 @@ type workers struct {
 	reports   atomic.Int64         // see claim.Holder.Progress
 
 	// The following fields belong to supervise until done is closed.
-	started  int
-	restarts int // remaining restarts
-	live     []*process
-	exits    chan *process
-	stopped  bool  // the workers have been sent SIGTERM
-	stranded bool  // no worker of the run can read its images
-	unsaved  int64 // the last step of a worker that could not write its checkpoint
-	err      error // why the workers cannot continue
+	startedCount int
+	restarts     int // remaining restarts
+	live         []*process
+	exits        chan *process
+	stopped      bool  // the workers have been sent SIGTERM
+	stranded     bool  // no worker of the run can read its images
+	unsavedStep  int64 // the last step of a worker that could not write its checkpoint
+	err          error // why the workers cannot continue
 
-	misplaced string // why this machine's hardware does not fit the run
+	hardwareMismatch string // why this machine's hardware does not fit the run
 }
 
 // loss describes the latest worker that was not replaced: how many workers are left, and how it ended.
@@ -115,8 +115,8 @@ func newWorkers(t *Run, c *Cluster, own share, note func(event.Event)) *workers 
 	if t.Transport != "" {
 		w.args = append(w.args, "--transport", string(t.Transport))
 	}
-	if only := nccl.OnlyInterface(t.NCCLInterface); only != "" {
-		w.env = append(w.env, nccl.EnvInterface+"="+only)
+	if interfaceName := nccl.OnlyInterface(t.NCCLInterface); interfaceName != "" {
+		w.env = append(w.env, nccl.EnvInterface+"="+interfaceName)
 	}
 	w.stop = sync.OnceFunc(func() { close(w.dismissed) })
 	return w
@@ -125,7 +125,7 @@ func newWorkers(t *Run, c *Cluster, own share, note func(event.Event)) *workers 
 // start starts one more worker. Its slot determines which of the machine's GPUs it takes. The only worker on a machine takes a
 // free GPU.
 func (w *workers) start(slot int) error {
-	name := fmt.Sprintf("%sworker-%d", w.name, w.started)
+	name := fmt.Sprintf("%sworker-%d", w.name, w.startedCount)
 	env := slices.Clone(w.env)
 	// The worker derives its GPU from its local rank. FirstGPUs names the GPU instead, and the placement (gpus.go) overrides both.
 	if cards := w.run.Cards; len(cards) > 0 {
@@ -153,7 +153,7 @@ func (w *workers) start(slot int) error {
 	}
 	p.slot = slot
 	p.withoutP2P = withoutP2P
-	w.started++
+	w.startedCount++
 	w.live = append(w.live, p)
 	return nil
 }
@@ -164,11 +164,11 @@ func (w *workers) relay(e event.Event) {
 		w.reports.Add(1)
 		return
 	}
-	_, again := w.relayed.LoadOrStore(e.Text, true)
+	_, isRepeated := w.relayed.LoadOrStore(e.Text, true)
 	// Advice, warnings and events with a topic come from every task. The remaining events describe the devices and the network, which
 	// only the leading task shows (see quiet).
 	switch {
-	case again || slices.Contains(w.run.Shown, e.Text):
+	case isRepeated || slices.Contains(w.run.Shown, e.Text):
 	case slices.Contains([]event.Code{event.GPUProblem, event.WrongPeerCopy, event.WrongSum, event.FasterNetwork, event.SlowTransport}, e.Code):
 		w.note(event.Advice(e.Text))
 	case e.Code == event.Telemetry:

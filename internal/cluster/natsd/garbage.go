@@ -30,7 +30,7 @@ type pacer struct {
 
 // pace starts a pacer. The pacer does nothing if the user has set GOGC, or if the process has not lowered the GC percentage.
 func pace() *pacer {
-	p := &pacer{percent: read("/gc/gogc:percent")}
+	p := &pacer{percent: readMetric("/gc/gogc:percent")}
 	p.stopped = os.Getenv("GOGC") != "" || p.percent < 0 || p.percent >= defaultPercent
 	p.adjust()
 	return p
@@ -43,8 +43,8 @@ func (p *pacer) adjust() {
 	if p.stopped {
 		return
 	}
-	if read("/gc/gogc:percent") >= 0 { // otherwise bulk.Make has paused the collector
-		used := read("/gc/heap/live:bytes") + read("/gc/scan/stack:bytes") + read("/gc/scan/globals:bytes")
+	if readMetric("/gc/gogc:percent") >= 0 { // otherwise bulk.Make has paused the collector
+		used := readMetric("/gc/heap/live:bytes") + readMetric("/gc/scan/stack:bytes") + readMetric("/gc/scan/globals:bytes")
 		debug.SetGCPercent(max(p.percent, leastGarbage/(max(used, leastHeap)/100)))
 	}
 	runtime.AddCleanup(new(*byte), (*pacer).adjust, p) // an object with a pointer shares its memory with no other
@@ -60,8 +60,8 @@ func (p *pacer) stop() {
 	p.stopped = true
 }
 
-// read returns a metric of the runtime. The percentage of a collector that is off is -1.
-func read(name string) int {
+// readMetric returns a metric of the runtime. The percentage of a collector that is off is -1.
+func readMetric(name string) int {
 	sample := []metrics.Sample{{Name: name}}
 	metrics.Read(sample)
 	return int(sample[0].Value.Uint64())

@@ -11,7 +11,7 @@ import (
 
 const ownPercent = 25
 
-func percent() int { return read("/gc/gogc:percent") }
+func percent() int { return readMetric("/gc/gogc:percent") }
 
 // startWith starts a server in a process with a percentage of its own.
 func startWith(t *testing.T, gogc string, own int) *Server {
@@ -35,7 +35,7 @@ func collectUntil(t *testing.T, paced func() bool) {
 
 func TestOnlyASmallHeapIsCollectedLessOften(t *testing.T) {
 	s := startWith(t, "", ownPercent)
-	garbage := read("/gc/heap/goal:bytes") - read("/gc/heap/live:bytes")
+	garbage := readMetric("/gc/heap/goal:bytes") - readMetric("/gc/heap/live:bytes")
 	require.InEpsilon(t, leastGarbage, garbage, 0.25)
 
 	large := make([]byte, 100/ownPercent*leastGarbage)

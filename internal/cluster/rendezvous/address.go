@@ -22,26 +22,26 @@ func (j Job) Address(ctx context.Context, name string) (netip.Addr, error) {
 	if name == "" && j.OneNode {
 		return netip.AddrFrom4([4]byte{127, 0, 0, 1}), nil
 	}
-	own, err := addresses(net.InterfaceAddrs())
+	nodeAddresses, err := addresses(net.InterfaceAddrs())
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("the addresses of this node: %w", err)
 	}
-	var found []netip.Addr
+	var candidates []netip.Addr
 	if device, err := net.InterfaceByName(name); err == nil {
-		found, _ = addresses(device.Addrs()) // a lack of addresses is reported below
+		candidates, _ = addresses(device.Addrs()) // a lack of addresses is reported below
 	} else if name != "" {
-		found = resolve(ctx, name)
+		candidates = resolve(ctx, name)
 	} else {
 		host, _ := os.Hostname()
 		// The order of preference is the host name's addresses, then the interfaces' addresses, and the loopback only as a last resort.
-		found = slices.Concat(slices.DeleteFunc(slices.Concat(resolve(ctx, host), own), netip.Addr.IsLoopback), own)
+		candidates = slices.Concat(slices.DeleteFunc(slices.Concat(resolve(ctx, host), nodeAddresses), netip.Addr.IsLoopback), nodeAddresses)
 	}
-	for _, a := range found {
-		if slices.Contains(own, a) {
+	for _, a := range candidates {
+		if slices.Contains(nodeAddresses, a) {
 			return a, nil
 		}
 	}
-	return netip.Addr{}, fmt.Errorf("--address %q is neither an interface nor an address of this node, which has %v", name, own)
+	return netip.Addr{}, fmt.Errorf("--address %q is neither an interface nor an address of this node, which has %v", name, nodeAddresses)
 }
 
 // Interface returns the network interface that a value of --address means, or "" if the value is empty or Job.Address rejects it.

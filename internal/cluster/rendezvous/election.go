@@ -41,25 +41,32 @@ const (
 type Voter struct {
 	NotBefore time.Duration // the task does not stand before this time
 
-	term      int  // the highest term seen
-	published bool // the leader of that term has been seen
-	renewed   time.Time
-	at, quiet time.Duration // time of the last observation; time since the leader's last sign of life
+	term        int  // the highest term seen
+	sawLeader   bool // the leader of that term has been seen
+	lastRenewal time.Time
+	at          time.Duration // time of the last observation
+	silence     time.Duration // time since the leader's last sign of life
 }
 
 // Next is one step of the election, as a pure function: it returns the voter's new state and the action to take. A connected task
 // never stands. A folder that cannot be read, or that shows less than it did before, is no evidence against the leader, which could
 // not have renewed its claim there.
 func (v Voter) Next(o Observation) (Voter, Action) {
-	v.at, v.quiet = o.At, v.quiet+min(o.At-v.at, longestGap)
+	v.silence += min(o.At-v.at, longestGap)
+	v.at = o.At
 	s := o.State
-	if o.Unreadable || s.Term < v.term || s.Term == v.term && v.published && s.Leader == nil {
-		v.quiet = 0
+	hasLeader := s.Leader != nil
+	isOutdated := s.Term < v.term || s.Term == v.term && v.sawLeader && !hasLeader
+	if o.Unreadable || isOutdated {
+		v.silence = 0
 		return v, Wait
 	}
-	// A connection, a new term, a newly published leader and a renewed claim are all signs of life, which restart the quiet time.
-	if published := s.Leader != nil; o.Connected || s.Term > v.term || published != v.published || !o.Renewed.Equal(v.renewed) {
-		v.term, v.published, v.renewed, v.quiet = s.Term, published, o.Renewed, 0
+	// A connection, a new term, a newly published leader and a renewed claim are all signs of life, which end the silence.
+	if o.Connected || s.Term > v.term || hasLeader != v.sawLeader || !o.Renewed.Equal(v.lastRenewal) {
+		v.term = s.Term
+		v.sawLeader = hasLeader
+		v.lastRenewal = o.Renewed
+		v.silence = 0
 	}
 	switch {
 	// Another task has won a later term than the one that this task leads.
@@ -69,7 +76,7 @@ func (v Voter) Next(o Observation) (Voter, Action) {
 	case o.Leads > 0 || o.Connected || o.At < v.NotBefore:
 		return v, Wait
 	// Nobody has stood yet, or the winner has not published itself in time, or the published leader is gone or silent.
-	case s.Term == 0, v.quiet >= Startup, v.published && (o.Gone || v.quiet >= Silence):
+	case s.Term == 0, v.silence >= Startup, v.sawLeader && (o.Gone || v.silence >= Silence):
 		return v, Stand
 	}
 	return v, Wait

@@ -60,7 +60,7 @@ type world struct {
 
 type snapshot struct {
 	term, leader int // leader is -1 until it has published
-	renewed      [6]time.Duration
+	lastRenewal  [6]time.Duration
 }
 
 type simulated struct {
@@ -93,7 +93,7 @@ func (w *world) run(d time.Duration) {
 func (w *world) act(i int, k *simulated) {
 	o, seen, mounted := Observation{At: w.now - k.began, Leads: k.leads}, w.folder, w.now >= w.outage
 	if mounted {
-		w.folder.renewed[i] = w.now.Truncate(time.Second)
+		w.folder.lastRenewal[i] = w.now.Truncate(time.Second)
 		if k.leads > 0 && k.leads == w.folder.term && w.now >= k.publishes {
 			w.folder.leader = i
 		}
@@ -111,7 +111,7 @@ func (w *world) act(i int, k *simulated) {
 		o.Unreadable = true
 	default:
 		if o.State.Term = seen.term; seen.leader >= 0 {
-			o.State.Leader, o.Renewed = &Leader{}, time.Time{}.Add(seen.renewed[seen.leader])
+			o.State.Leader, o.Renewed = &Leader{}, time.Time{}.Add(seen.lastRenewal[seen.leader])
 			o.Gone = w.tasks[seen.leader].dead && seen.leader%2 == i%2 // a death is visible only on the same host
 		}
 	}

@@ -4,7 +4,9 @@ import "cmp"
 
 // Devices returns this task's share of the GPUs that its process sees.
 func (j Job) Devices(visible int) int {
-	return max(1, min(visible, cmp.Or(j.GPUs, max(visible, j.NodeGPUs)/j.LocalSize)))
+	// If the launcher does not say how many GPUs the task has, the node's GPUs are divided evenly among its tasks.
+	evenShare := max(visible, j.NodeGPUs) / j.LocalSize
+	return max(1, min(visible, cmp.Or(j.GPUs, evenShare)))
 }
 
 // Keeping is for a task that trains a run of its own beside the launcher's other tasks (Job.Beside). It returns the job with the
@@ -34,16 +36,16 @@ func (j Job) Found(visible int) int {
 	return 0
 }
 
-// FirstGPUs returns the first GPU of each worker of this task, in turn; each is the number of GPUs per worker. The GPUs lie in the
+// FirstGPUs returns the first GPU of each worker of this task, in turn; perWorker is the number of GPUs of a worker. The GPUs lie in the
 // task's share, unless the user has asked for more workers or devices than the share has. The result is nil if the task has no GPUs,
 // or has the node to itself.
-func (j Job) FirstGPUs(visible, workers, each int) (first []int) {
+func (j Job) FirstGPUs(visible, workers, perWorker int) (first []int) {
 	if visible == 0 || j.LocalSize == 1 && j.Beside == "" {
 		return nil
 	}
-	own := max(j.Devices(visible), workers*each)
-	for i := range own / each {
-		first = append(first, (j.LocalRank*own+i*each)%visible)
+	taskGPUs := max(j.Devices(visible), workers*perWorker)
+	for i := range taskGPUs / perWorker {
+		first = append(first, (j.LocalRank*taskGPUs+i*perWorker)%visible)
 	}
 	return first
 }

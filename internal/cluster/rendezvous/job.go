@@ -54,19 +54,20 @@ func InPod() Job {
 func Detect(getenv func(string) string, tasks int) (Job, error) {
 	e := &environment{getenv: getenv}
 	j := Job{Size: 1, Rank: -1, LocalSize: 1, Requeues: getenv("SLURM_JOB_ID") != ""}
-	step, world := getenv("SLURM_STEP_NUM_TASKS"), getenv("WORLD_SIZE")
+	srunTasks := getenv("SLURM_STEP_NUM_TASKS")
+	worldSize := getenv("WORLD_SIZE")
 	// srun may have started torchrun or mpirun, so they are tested before it. Hooks of containers only copy srun's variables to RANK and
 	// WORLD_SIZE, so these mean torchrun only if the size differs from the step's, or torchrun's own run id is set.
 	switch {
-	case step == "" && e.isKubeflowPod() && getenv("PET_NODE_RANK") != "":
+	case srunTasks == "" && e.isKubeflowPod() && getenv("PET_NODE_RANK") != "":
 		e.kubeflow(&j)
-	case getenv("RANK") != "" && world != "" && (world != step || getenv("TORCHELASTIC_RUN_ID") != ""):
+	case getenv("RANK") != "" && worldSize != "" && (worldSize != srunTasks || getenv("TORCHELASTIC_RUN_ID") != ""):
 		e.torchrun(&j)
 	case e.number("OMPI_COMM_WORLD_SIZE", 1) > 1:
 		e.mpirun(&j, "OMPI_COMM_WORLD_SIZE", "OMPI_COMM_WORLD_RANK", "OMPI_COMM_WORLD_LOCAL_SIZE", "OMPI_COMM_WORLD_LOCAL_RANK")
 	case getenv("MPI_LOCALNRANKS") != "" && e.number("PMI_SIZE", 1) > 1: // MPICH and Intel MPI
 		e.mpirun(&j, "PMI_SIZE", "PMI_RANK", "MPI_LOCALNRANKS", "MPI_LOCALRANKID")
-	case step != "":
+	case srunTasks != "":
 		e.srun(&j)
 	// Here Requeues means that this is a batch script of Slurm, which has started the command without srun.
 	case j.Requeues:

@@ -46,12 +46,14 @@ func (j Job) Once(ctx context.Context, dir string, command []string, run func() 
 	poll(ctx, oncePoll, func() bool {
 		_, higher := r.others()
 		for _, path := range higher {
-			_, unanswered := os.Stat(path + answerSuffix) // An earlier call may have answered the request.
-			if answer != nil && !answered[path] && unanswered != nil {
+			_, err := os.Stat(path + answerSuffix) // An earlier call may have answered the request.
+			lacksAnswer := err != nil
+			if answer != nil && !answered[path] && lacksAnswer {
 				answered[path] = disk.WriteFile(path+answerSuffix, answer) == nil
 			}
 		}
-		return len(answered) >= j.Size-1-j.Rank || time.Now().After(deadline)
+		higherRanks := j.Size - 1 - j.Rank
+		return len(answered) >= higherRanks || time.Now().After(deadline)
 	})
 	return nil
 }
@@ -104,20 +106,20 @@ func (r request) others() (lower, higher []string) {
 // awaitAnswer returns the answer that a lower rank has written for this request. It returns nil if no lower rank appears before
 // the deadline, or none is alive any more. A task is alive as long as the contents of its request keep changing.
 func (r request) awaitAnswer(ctx context.Context, deadline time.Time) (answer []byte) {
-	beats, changed := map[string]string{}, time.Now()
+	lastContents, lastSignOfLife := map[string]string{}, time.Now()
 	poll(ctx, oncePoll, func() bool {
 		lower, _ := r.others()
 		// The requests of lower ranks are read only after skew without a sign of life, and only until one is found to have changed.
-		for i := 0; i < len(lower) && time.Since(changed) > skew; i++ {
-			beat, _ := os.ReadFile(lower[i])
-			if string(beat) != beats[lower[i]] {
-				beats[lower[i]] = string(beat)
-				changed = time.Now()
+		for i := 0; i < len(lower) && time.Since(lastSignOfLife) > skew; i++ {
+			contents, _ := os.ReadFile(lower[i])
+			if string(contents) != lastContents[lower[i]] {
+				lastContents[lower[i]] = string(contents)
+				lastSignOfLife = time.Now()
 			}
 		}
 		answer, _ = os.ReadFile(disk.Fresh(r.path + answerSuffix))
-		lowest := r.rank == 0 || len(lower) == 0 && time.Now().After(deadline)
-		return answer != nil || lowest || time.Since(changed) > onceSilence
+		isLowestRank := r.rank == 0 || len(lower) == 0 && time.Now().After(deadline)
+		return answer != nil || isLowestRank || time.Since(lastSignOfLife) > onceSilence
 	})
 	return answer
 }

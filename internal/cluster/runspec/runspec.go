@@ -18,12 +18,12 @@ import (
 type AsBegun func(begun *recipe.Recipe) (*recipe.Recipe, error)
 
 // Join creates the run that spec names with the recipe r, or checks that the existing run has the same recipe. If the recipes
-// differ, it calls the function again, unless that is nil, and overwrites *r if the result matches the run's recipe. If they still
+// differ, it calls resolveAgain, unless that is nil, and overwrites *r if the result matches the run's recipe. If they still
 // differ, it replaces the existing run, provided that nobody has trained it (retake).
-func Join(ctx context.Context, client *api.Client, r *recipe.Recipe, spec api.Spec, again AsBegun) error {
+func Join(ctx context.Context, client *api.Client, r *recipe.Recipe, spec api.Spec, resolveAgain AsBegun) error {
 	err := CreateRun(ctx, client, r, spec)
-	if errors.Is(err, api.ErrConflict) && again != nil { // the defaults may have changed since the run began
-		if same := asBegun(ctx, client, spec.Run, again); same != nil {
+	if errors.Is(err, api.ErrConflict) && resolveAgain != nil { // the defaults may have changed since the run began
+		if same := asBegun(ctx, client, spec.Run, resolveAgain); same != nil {
 			*r = *same
 			err = CreateRun(ctx, client, r, spec)
 		}
@@ -70,12 +70,12 @@ func Describe(ctx context.Context, client *api.Client, id run.ID) (*recipe.Recip
 }
 
 // asBegun returns the recipe with the values of the coordinators' run, or nil if that is another run.
-func asBegun(ctx context.Context, client *api.Client, id run.ID, again AsBegun) *recipe.Recipe {
+func asBegun(ctx context.Context, client *api.Client, id run.ID, resolveAgain AsBegun) *recipe.Recipe {
 	begun, _, err := Describe(ctx, client, id)
 	if err != nil {
 		return nil
 	}
-	r, err := again(begun)
+	r, err := resolveAgain(begun)
 	if err != nil || r.Hash() != begun.Hash() {
 		return nil
 	}

@@ -27,7 +27,7 @@ const (
 
 // installTraces sets the process's tracer provider if the variables name a collector. shutdown sends the pending spans.
 func installTraces(ctx context.Context, res *resource.Resource, warn func(string)) (shutdown func()) {
-	variable, endpoint := chosen(endpoints())
+	variable, endpoint := firstSet(endpoints())
 	off := strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") || strings.EqualFold(os.Getenv("OTEL_TRACES_EXPORTER"), "none")
 	if off || variable == "" {
 		return func() {}
@@ -38,7 +38,7 @@ func installTraces(ctx context.Context, res *resource.Resource, warn func(string
 	}
 	dropMalformed(warn)
 	warnOfSwitches(warn)
-	for _, name := range ofExporter("OTEL_EXPORTER_OTLP_HEADERS") {
+	for _, name := range exporterVariables("OTEL_EXPORTER_OTLP_HEADERS") {
 		dropMalformedPairs(name, warn)
 	}
 	address, _ := url.Parse(endpoint) // collectorProblem has validated the endpoint
@@ -50,7 +50,7 @@ func installTraces(ctx context.Context, res *resource.Resource, warn func(string
 	}
 	c := &collector{SpanExporter: exporter, name: name, warn: warn}
 	var abandon context.CancelFunc
-	c.open, abandon = context.WithCancel(context.Background())
+	c.exportCtx, abandon = context.WithCancel(context.Background())
 	options := []sdktrace.TracerProviderOption{sdktrace.WithBatcher(c), sdktrace.WithResource(res)}
 	if os.Getenv("OTEL_TRACES_SAMPLER") == "" {
 		options = append(options, sdktrace.WithSampler(sdktrace.ParentBased(sdktrace.TraceIDRatioBased(tracedShare))))
@@ -67,7 +67,7 @@ func installTraces(ctx context.Context, res *resource.Resource, warn func(string
 
 // newExporter sends traces by the protocol that the variables name, HTTP if they name none.
 func newExporter(ctx context.Context) (*otlptrace.Exporter, error) {
-	if _, protocol := chosen(protocols()); protocol == "grpc" {
+	if _, protocol := firstSet(protocols()); protocol == "grpc" {
 		return otlptracegrpc.New(ctx)
 	}
 	return otlptracehttp.New(ctx)
@@ -76,19 +76,19 @@ func newExporter(ctx context.Context) (*otlptrace.Exporter, error) {
 // collector is an exporter whose first failure is a warning, and whose later ones are silent.
 type collector struct {
 	sdktrace.SpanExporter
-	open   context.Context // cancelling it aborts all exports
-	name   string
-	warn   func(string)
-	warned sync.Once
+	exportCtx context.Context // cancelling it aborts all exports
+	name      string
+	warn      func(string)
+	warnOnce  sync.Once
 }
 
 // ExportSpans implements sdktrace.SpanExporter.
 func (c *collector) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(c.open, cancel)()
+	defer context.AfterFunc(c.exportCtx, cancel)()
 	err := c.SpanExporter.ExportSpans(ctx, spans)
-	if err != nil && c.open.Err() != nil {
+	if err != nil && c.exportCtx.Err() != nil {
 		err = errors.New("it has not answered in time")
 	}
 	c.report(err)
@@ -98,6 +98,6 @@ func (c *collector) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySp
 // report warns of an error, which may be nil.
 func (c *collector) report(err error) {
 	if err != nil {
-		c.warned.Do(func() { c.warn(fmt.Sprintf("spans are lost, because %s does not take them: %v", c.name, err)) })
+		c.warnOnce.Do(func() { c.warn(fmt.Sprintf("spans are lost, because %s does not take them: %v", c.name, err)) })
 	}
 }

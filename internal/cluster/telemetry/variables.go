@@ -20,8 +20,8 @@ type rule struct {
 	must  string // completes "it must be"
 }
 
-// ofExporter returns the two names of an exporter variable: first the one for traces alone, which has precedence, then name itself.
-func ofExporter(name string) []string {
+// exporterVariables returns the two names of an exporter variable: first the one for traces alone, which has precedence, then name itself.
+func exporterVariables(name string) []string {
 	return []string{strings.Replace(name, "_OTLP_", "_OTLP_TRACES_", 1), name}
 }
 
@@ -35,8 +35,8 @@ func protocols() []string {
 	return []string{"OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "OTEL_EXPORTER_OTLP_PROTOCOL"}
 }
 
-// chosen returns the name and the value of the first of some variables that is set, or two empty texts.
-func chosen(names []string) (name, value string) {
+// firstSet returns the name and the value of the first of some variables that is set, or two empty texts.
+func firstSet(names []string) (name, value string) {
 	for _, name := range names {
 		if value := strings.TrimSpace(os.Getenv(name)); value != "" {
 			return name, value
@@ -50,9 +50,9 @@ func collectorRules() []rule {
 	return []rule{
 		{endpoints(), isEndpoint, "a URL such as http://COLLECTOR:4318"},
 		{protocols(), oneOf("grpc", "http/protobuf", "http/json"), "grpc, http/protobuf or http/json"},
-		{ofExporter("OTEL_EXPORTER_OTLP_CERTIFICATE"), hasCertificates, "the name of a PEM file with certificates"},
-		{ofExporter("OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE"), hasCertificates, "the name of a PEM file with certificates"},
-		{ofExporter("OTEL_EXPORTER_OTLP_CLIENT_KEY"), isReadable, "the name of a file that can be read"},
+		{exporterVariables("OTEL_EXPORTER_OTLP_CERTIFICATE"), hasCertificates, "the name of a PEM file with certificates"},
+		{exporterVariables("OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE"), hasCertificates, "the name of a PEM file with certificates"},
+		{exporterVariables("OTEL_EXPORTER_OTLP_CLIENT_KEY"), isReadable, "the name of a file that can be read"},
 	}
 }
 
@@ -67,8 +67,8 @@ func tuningRules() []rule {
 		{[]string{"OTEL_TRACES_EXPORTER"}, inAnyCase("otlp", "none"), "otlp or none"},
 		{[]string{"OTEL_TRACES_SAMPLER"}, inAnyCase(samplers...), "one of " + strings.Join(samplers, ", ")},
 		{[]string{"OTEL_TRACES_SAMPLER_ARG"}, isShare, "a number from 0 to 1"},
-		{ofExporter("OTEL_EXPORTER_OTLP_COMPRESSION"), oneOf("gzip", "none"), "gzip or none"},
-		{append(ofExporter("OTEL_EXPORTER_OTLP_TIMEOUT"), "OTEL_BSP_EXPORT_TIMEOUT"), isCountFrom(0), "a number of milliseconds"},
+		{exporterVariables("OTEL_EXPORTER_OTLP_COMPRESSION"), oneOf("gzip", "none"), "gzip or none"},
+		{append(exporterVariables("OTEL_EXPORTER_OTLP_TIMEOUT"), "OTEL_BSP_EXPORT_TIMEOUT"), isCountFrom(0), "a number of milliseconds"},
 		{sizes, isCountFrom(1), fmt.Sprint("a whole number from 1 to ", largestCount)},
 		{limits, isInteger, "a whole number"},
 	}
@@ -77,7 +77,7 @@ func tuningRules() []rule {
 // collectorProblem says why the variables name no collector that can be used; "" if they do.
 func collectorProblem() string {
 	for _, r := range collectorRules() {
-		if name, value := chosen(r.names); name != "" && !r.valid(value) {
+		if name, value := firstSet(r.names); name != "" && !r.valid(value) {
 			return fmt.Sprintf("%s must be %s", name, r.must)
 		}
 	}
@@ -88,7 +88,7 @@ func collectorProblem() string {
 func dropMalformed(warn func(string)) {
 	for _, r := range tuningRules() {
 		for _, name := range r.names {
-			if _, value := chosen([]string{name}); value != "" && !r.valid(value) {
+			if _, value := firstSet([]string{name}); value != "" && !r.valid(value) {
 				warn(fmt.Sprintf("%s is ignored, because it must be %s", name, r.must))
 				_ = os.Unsetenv(name) // fails only for a malformed name
 			}
@@ -100,8 +100,8 @@ func dropMalformed(warn func(string)) {
 // may not encrypt.
 func warnOfSwitches(warn func(string)) {
 	isSwitch := inAnyCase("true", "false")
-	for _, name := range append(ofExporter("OTEL_EXPORTER_OTLP_INSECURE"), "OTEL_SDK_DISABLED") {
-		if _, value := chosen([]string{name}); value != "" && !isSwitch(value) {
+	for _, name := range append(exporterVariables("OTEL_EXPORTER_OTLP_INSECURE"), "OTEL_SDK_DISABLED") {
+		if _, value := firstSet([]string{name}); value != "" && !isSwitch(value) {
 			warn(name + " counts as false, because it must be true or false")
 		}
 	}
@@ -109,7 +109,7 @@ func warnOfSwitches(warn func(string)) {
 
 // dropMalformedPairs leaves only the entries of the form key=value in a variable that lists some. The warning has no value, which may be secret.
 func dropMalformedPairs(name string, warn func(string)) {
-	_, value := chosen([]string{name})
+	_, value := firstSet([]string{name})
 	entries := strings.Split(value, ",")
 	valid := slices.DeleteFunc(slices.Clone(entries), func(entry string) bool { return !isPair(entry) })
 	if value != "" && len(valid) < len(entries) {

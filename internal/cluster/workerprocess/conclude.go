@@ -72,21 +72,21 @@ func (p *Process) conclude(ctx, waiting context.Context, q job.Request, isPrepar
 
 // report writes the report unless it is written, and logs what it says.
 func (p *Process) report(ctx context.Context, q job.Request, result *scoring.Result, isWritten bool) (err error) {
-	// If the output folder is in an object store, OpenMirror replaces out by a local copy, which Discard deletes. Otherwise stored is nil.
+	// If the output folder is in an object store, OpenMirror replaces out by a local copy, which Discard deletes. Otherwise mirror is nil.
 	out := p.Out
-	stored, err := rundir.OpenMirror(ctx, &out)
+	mirror, err := rundir.OpenMirror(ctx, &out)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, stored.Discard(ctx)) }()
+	defer func() { err = errors.Join(err, mirror.Discard(ctx)) }()
 	// These are the folders that the report covers: that of the twin, the same recipe without mixup, if it has a result, and the run's own.
 	folders := report.OwnFolders(ctx, out)
 	if !isWritten {
-		if err := p.writeFiles(ctx, stored, folders, q, result); err != nil {
+		if err := p.writeFiles(ctx, mirror, folders, q, result); err != nil {
 			return err
 		}
 	}
-	runs, err := report.ReadOwn(ctx, stored, folders)
+	runs, err := report.ReadOwn(ctx, mirror, folders)
 	if err != nil {
 		return err
 	}
@@ -97,22 +97,22 @@ func (p *Process) report(ctx context.Context, q job.Request, result *scoring.Res
 		}
 	}
 	about := append([]any{"run", result.Run, "selected", outcome.Model}, loggedScores(runs[len(runs)-1].Recipe, result)...)
-	p.log.Info("the run is finished: "+outcome.Verdict, append(about, "result", stored.Address(rundir.ResultFile(out)), "report", stored.Address(rundir.ReportFile(out)))...)
+	p.log.Info("the run is finished: "+outcome.Verdict, append(about, "result", mirror.Address(rundir.ResultFile(out)), "report", mirror.Address(rundir.ReportFile(out)))...)
 	return nil
 }
 
 // writeFiles writes the recipe and the warnings to the last of a run's folders. The report comes last, so it proves that both exist.
-func (p *Process) writeFiles(ctx context.Context, stored *rundir.Mirror, folders []string, q job.Request, result *scoring.Result) error {
+func (p *Process) writeFiles(ctx context.Context, mirror *rundir.Mirror, folders []string, q job.Request, result *scoring.Result) error {
 	out := folders[len(folders)-1]
 	if err := writeRecipe(out, *q.Recipe, result.Engine); err != nil {
 		return err
 	}
 	p.notes.KeepIn(out)
-	page, _, err := report.WriteOwn(ctx, stored, out, folders)
+	page, _, err := report.WriteOwn(ctx, mirror, out, folders)
 	if err != nil {
 		return err
 	}
-	return stored.PushFiles(ctx, rundir.RecipeFile(out), filepath.Join(out, rundir.NotesName), page)
+	return mirror.PushFiles(ctx, rundir.RecipeFile(out), filepath.Join(out, rundir.NotesName), page)
 }
 
 // writeRecipe writes the recipe of a run that an engine has trained, unless the folder has it.
@@ -125,11 +125,11 @@ func writeRecipe(out string, r recipe.Recipe, engine string) error {
 	return rundir.WriteRecipe(out, &r)
 }
 
-// concludeEarly ends the last standalone worker of a run that has stopped or failed with the error ended.
-func (p *Process) concludeEarly(ctx context.Context, q job.Request, engine string, ended error) {
+// concludeEarly ends the last standalone worker of a run that has stopped or failed with the error cause.
+func (p *Process) concludeEarly(ctx context.Context, q job.Request, engine string, cause error) {
 	ctx, cancel := context.WithTimeout(ctx, reportPatience)
 	defer cancel()
-	page, err := p.reportEarly(ctx, q, engine, ended)
+	page, err := p.reportEarly(ctx, q, engine, cause)
 	if err != nil {
 		p.log.Warn("the report of the unfinished run cannot be written", "reason", err)
 	} else if page != "" {
@@ -139,27 +139,27 @@ func (p *Process) concludeEarly(ctx context.Context, q job.Request, engine strin
 
 // reportEarly writes the report of an unfinished run, and returns its address. That is empty for a run that stopped before its first
 // checkpoint, and for one that is finished after all.
-func (p *Process) reportEarly(ctx context.Context, q job.Request, engine string, ended error) (page string, err error) {
-	newest, err := rundir.NewestStep(ctx, p.Out)
-	isStopped := errors.Is(ended, cli.ErrInterrupted)
-	if err != nil || isStopped && newest == 0 {
+func (p *Process) reportEarly(ctx context.Context, q job.Request, engine string, cause error) (page string, err error) {
+	newestStep, err := rundir.NewestStep(ctx, p.Out)
+	isStopped := errors.Is(cause, cli.ErrInterrupted)
+	if err != nil || isStopped && newestStep == 0 {
 		return "", err
 	}
 	// As in report, OpenMirror may replace out by a local copy of a folder in an object store.
 	out := p.Out
-	stored, err := rundir.OpenMirror(ctx, &out)
+	mirror, err := rundir.OpenMirror(ctx, &out)
 	if err != nil {
 		return "", err
 	}
-	defer func() { err = errors.Join(err, stored.Discard(ctx)) }()
-	if err := stored.RemoveOutdatedResult(ctx, out, newest); err != nil {
+	defer func() { err = errors.Join(err, mirror.Discard(ctx)) }()
+	if err := mirror.RemoveOutdatedResult(ctx, out, newestStep); err != nil {
 		return "", err
 	}
 	if result, err := rundir.ReadResult(out); err == nil && result.Finished {
 		return "", nil
 	}
 	files := []string{filepath.Join(out, rundir.NotesName)}
-	if newest > 0 { // Without a checkpoint, the recipe would only bind a corrected command to this one's values.
+	if newestStep > 0 { // Without a checkpoint, the recipe would only bind a corrected command to this one's values.
 		if err := writeRecipe(out, *q.Recipe, engine); err != nil {
 			return "", err
 		}
@@ -167,14 +167,14 @@ func (p *Process) reportEarly(ctx context.Context, q job.Request, engine string,
 	}
 	p.notes.KeepIn(out)
 	if isStopped {
-		page, _, err = report.WriteOwn(ctx, stored, out, []string{out})
+		page, _, err = report.WriteOwn(ctx, mirror, out, []string{out})
 	} else {
-		page, err = report.WriteFailedAs(q.Recipe, out, ended)
+		page, err = report.WriteFailedAs(q.Recipe, out, cause)
 	}
 	if err != nil {
 		return "", err
 	}
-	return stored.Address(page), stored.PushFiles(ctx, append(files, page)...)
+	return mirror.Address(page), mirror.PushFiles(ctx, append(files, page)...)
 }
 
 // loggedScores returns log attributes with the scores of a finished run. As in a table, they cover queries of seen and unseen classes.

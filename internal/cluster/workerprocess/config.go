@@ -63,7 +63,7 @@ func (p *Process) config(j *job.Job, client *api.Client) (*worker.Config, error)
 // useISA is devices.UseISA, except inside another program. There, job.Prepare has limited the libraries already, as far as it could.
 // A further limit would only mislead the program's later runs about the instruction set in use.
 func (p *Process) useISA(level string) error {
-	if p.inside {
+	if p.inHostProgram {
 		return nil
 	}
 	return devices.UseISA(level)

@@ -12,9 +12,9 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// finished reports whether the run has reached its end, so that a worker that comes too late, such as a
+// runIsFinished reports whether the run has reached its end, so that a worker that comes too late, such as a
 // Pod that was restarted, has nothing to complain of.
-func (p *Process) finished(ctx context.Context, client *api.Client) bool {
+func (p *Process) runIsFinished(ctx context.Context, client *api.Client) bool {
 	s, _ := p.status(ctx, client)
 	return s != nil && s.Phase == api.Finished
 }
@@ -30,14 +30,14 @@ func (p *Process) status(ctx context.Context, client *api.Client) (*api.RunStatu
 	return nil, err
 }
 
-// refused turns an object store's rejection of the credentials or the bucket into a usage error, so that a Job fails at once. It does
+// markStoreRefusal turns an object store's rejection of the credentials or the bucket into a usage error, so that a Job fails at once. It does
 // not if the run has begun: then the credentials have expired, and a worker that retries later will find new ones.
-func (p *Process) refused(ctx context.Context, client *api.Client, err error) error {
+func (p *Process) markStoreRefusal(ctx context.Context, client *api.Client, err error) error {
 	if !errors.Is(err, bucket.ErrRefused) {
 		return err
 	}
-	s, unknown := p.status(ctx, client)
-	if unknown != nil || s != nil && (s.Step > 0 || s.Checkpoint != nil || len(s.Members) > 0) {
+	s, statusErr := p.status(ctx, client)
+	if statusErr != nil || s != nil && (s.Step > 0 || s.Checkpoint != nil || len(s.Members) > 0) {
 		return err
 	}
 	return cli.Usage(err)

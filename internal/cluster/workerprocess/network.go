@@ -31,14 +31,14 @@ func (p *Process) ownAddress(ctx context.Context) (netip.Addr, error) {
 // prepareNCCL gives NCCL the interface of --address, and lets the worker read its log. It changes the environment, which belongs to
 // another program if the worker is inside one.
 func (p *Process) prepareNCCL(ctx context.Context) error {
-	if p.Transport != cli.TransportNCCL || p.inside {
+	if p.Transport != cli.TransportNCCL || p.inHostProgram {
 		return nil
 	}
 	if err := nccl.KeepLog(); err != nil {
 		p.log.Warn("NCCL's network cannot be named without a temporary file for its log; set TMPDIR", "error", err)
 	}
-	if only := nccl.OnlyInterface(rendezvous.Interface(ctx, p.Address)); only != "" {
-		return os.Setenv(nccl.EnvInterface, only)
+	if interfaceName := nccl.OnlyInterface(rendezvous.Interface(ctx, p.Address)); interfaceName != "" {
+		return os.Setenv(nccl.EnvInterface, interfaceName)
 	}
 	return nil
 }
@@ -69,20 +69,20 @@ func (p *Process) overNATS(data *nats.Conn, rc allreduce.Config, refuse func(err
 // unless --transport says nats. At the first ring with peers, it logs which network interface is used, and whether a faster one exists.
 func (p *Process) connector(data *nats.Conn, certs *credentials.Credentials, log *slog.Logger, refuse func(error)) func(allreduce.Config) (allreduce.Transport, error) {
 	links := &allreduce.Links{
-		NATS: data, Address: p.own, TLS: certs.With(credentials.Worker), Insecure: p.Insecure, Plaintext: p.Transport == cli.TransportTCP, Logger: log,
+		NATS: data, Address: p.ownIP, TLS: certs.With(credentials.Worker), Insecure: p.Insecure, Plaintext: p.Transport == cli.TransportTCP, Logger: log,
 	}
 	throughNATS := p.Transport == cli.TransportNATS
 	nameNetwork := sync.OnceFunc(func() {
-		own := p.own
-		if !own.IsValid() || throughNATS {
-			own = netdevice.Source(data.ConnectedAddr())
+		address := p.ownIP
+		if !address.IsValid() || throughNATS {
+			address = netdevice.Source(data.ConnectedAddr())
 		}
-		used, advice := netdevice.Describe(netdevice.All(), own)
-		if used != "" && p.Transport == cli.TransportNCCL {
-			used, advice = "without NCCL, "+used, ""
+		description, advice := netdevice.Describe(netdevice.All(), address)
+		if description != "" && p.Transport == cli.TransportNCCL {
+			description, advice = "without NCCL, "+description, ""
 		}
-		if used != "" {
-			log.Info(used, event.Network.Attr(""))
+		if description != "" {
+			log.Info(description, event.Network.Attr(""))
 		}
 		if advice != "" && (!throughNATS || cli.Supervised()) { // --address moves a NATS server only if metrix train has started it
 			log.Warn(advice, event.FasterNetwork.Attr(""))

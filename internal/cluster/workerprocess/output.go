@@ -23,7 +23,7 @@ import (
 
 // A supervised worker neither claims the output folder, nor looks for the result, nor starts the refit: metrix train does all that.
 
-func (p *Process) supervised() bool { return p.inside || cli.Supervised() }
+func (p *Process) supervised() bool { return p.inHostProgram || cli.Supervised() }
 
 // claims returns the claims on the output folder. store is nil unless that folder is in an object store.
 func (p *Process) claims(store *bucket.Folder) *claim.Folder {
@@ -84,9 +84,9 @@ func (p *Process) claim(ctx, waiting context.Context, client *api.Client, store 
 	}, nil
 }
 
-// delivered makes sure that the result of a finished run is in this worker's output folder, and not only in that of another job whose run has
+// checkResultIsHere makes sure that the result of a finished run is in this worker's output folder, and not only in that of another job whose run has
 // the same name. own is what this worker has computed, if it took part.
-func (p *Process) delivered(ctx context.Context, client *api.Client, own *scoring.Result, log *slog.Logger) error {
+func (p *Process) checkResultIsHere(ctx context.Context, client *api.Client, own *scoring.Result, log *slog.Logger) error {
 	if p.supervised() {
 		return nil
 	}

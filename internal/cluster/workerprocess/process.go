@@ -72,17 +72,17 @@ type Process struct {
 	Devices            devices.Count
 	Weight             float64
 
-	log      *slog.Logger
-	inside   bool          // the worker runs inside another program, whose signals and runtime settings it leaves alone
-	late     bool          // the run had finished before this worker came
-	own      netip.Addr    // the IP address that Address names; zero if Address is empty
-	engine   engine.Engine // nil until it is opened
-	gpus     []int         // the GPUs that the engine has opened
-	datasets *split.Opener
-	images   string // the dataset, if File stands for one or Data names it
+	log           *slog.Logger
+	inHostProgram bool          // the worker runs inside another program, whose signals and runtime settings it leaves alone
+	cameLate      bool          // the run had finished before this worker came
+	ownIP         netip.Addr    // the IP address that Address names; zero if Address is empty
+	engine        engine.Engine // nil until it is opened
+	gpus          []int         // the GPUs that the engine has opened
+	datasets      *split.Opener
+	images        string // the dataset, if File stands for one or Data names it
 
 	notes       *rundir.Notes // the warnings and other events that a standalone worker has logged, kept for the report
-	refits      bool          // this worker trains the refit, which has no warnings of its own
+	trainsRefit bool          // this worker trains the refit, which has no warnings of its own
 	wroteResult bool          // this worker wrote the result of the stage that it trained
 	leftLast    bool          // no other worker had the output folder when this one stopped or failed
 }
@@ -127,19 +127,19 @@ func (p *Process) Work(ctx context.Context) error {
 
 // WorkInside is Work for a supervised worker in the process of another program. Closing stop takes the place of a signal.
 func (p *Process) WorkInside(ctx context.Context, stop <-chan struct{}, log *slog.Logger) error {
-	p.log, p.inside = log, true
+	p.log, p.inHostProgram = log, true
 	p.name()
 	return p.work(ctx, stop, new(atomic.Pointer[[2]*nats.Conn]))
 }
 
 // name fills in the names that were not given.
 func (p *Process) name() {
-	process, err := os.Hostname() // in a container, this is the container's name
+	host, err := os.Hostname() // in a container, this is the container's name
 	if err != nil {
-		process = "unknown"
+		host = "unknown"
 	}
-	p.Host = cmp.Or(p.Host, process)
-	p.Name = cmp.Or(p.Name, fmt.Sprintf("%s-%d-%d", process, os.Getpid(), time.Now().UnixNano()))
+	p.Host = cmp.Or(p.Host, host)
+	p.Name = cmp.Or(p.Name, fmt.Sprintf("%s-%d-%d", host, os.Getpid(), time.Now().UnixNano()))
 }
 
 // work connects, and takes part in the run and in its refit.
@@ -148,7 +148,7 @@ func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *a
 	if err != nil {
 		return cli.Usage(err)
 	}
-	p.own, err = p.ownAddress(ctx)
+	p.ownIP, err = p.ownAddress(ctx)
 	if err != nil {
 		return err
 	}
@@ -174,31 +174,31 @@ func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *a
 	options := p.natsOptions(certs)
 	starting, cancel := context.WithTimeout(waiting, p.WaitForGroup)
 	defer cancel()
-	var both [2]*nats.Conn // beats must not queue behind gradients
-	for i, what := range []string{" control", " ring"} {
-		if both[i], err = cli.AwaitNATS(starting, log.Info, p.NATS, p.Name+what, options...); err != nil {
+	var conns [2]*nats.Conn // beats must not queue behind gradients
+	for i, purpose := range []string{" control", " ring"} {
+		if conns[i], err = cli.AwaitNATS(starting, log.Info, p.NATS, p.Name+purpose, options...); err != nil {
 			return err
 		}
-		defer both[i].Close()
+		defer conns[i].Close()
 	}
-	connections.Store(&both)
-	control, data := both[0], both[1]
-	// open is like waiting, but also ends if the server closes one of the connections for good.
-	open, cancel := cli.WhileOpen(waiting, control, data)
+	connections.Store(&conns)
+	control, data := conns[0], conns[1]
+	// connectedCtx is like waiting, but also ends if the server closes one of the connections for good.
+	connectedCtx, cancel := cli.WhileOpen(waiting, control, data)
 	defer cancel()
 	client := api.Dial(control, p.Group)
 	// execute calls the function for each stage. Its p is that stage's Process, and hides the receiver.
-	err = p.execute(ctx, open, client, func(p *Process, j *job.Job) (err error) {
-		if !p.late {
-			err = p.train(ctx, j, client, open.Done(), log, data, certs)
+	err = p.execute(ctx, connectedCtx, client, func(p *Process, j *job.Job) (err error) {
+		if !p.cameLate {
+			err = p.train(ctx, j, client, connectedCtx.Done(), log, data, certs)
 		}
-		if p.late || errors.Is(err, api.ErrRunOver) && p.finished(ctx, client) {
+		if p.cameLate || errors.Is(err, api.ErrRunOver) && p.runIsFinished(ctx, client) {
 			log.Info("the run has already finished, so nothing is trained; use another --run to train again", "run", p.Run)
-			return p.delivered(ctx, client, nil, log)
+			return p.checkResultIsHere(ctx, client, nil, log)
 		}
 		return err
 	})
-	if lost := context.Cause(open); errors.Is(lost, cli.ErrClosed) {
+	if lost := context.Cause(connectedCtx); errors.Is(lost, cli.ErrClosed) {
 		return lost
 	}
 	return err
@@ -221,12 +221,14 @@ func connected(connections *[2]*nats.Conn) error {
 func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, stop <-chan struct{}, log *slog.Logger, data *nats.Conn, certs *credentials.Credentials) (err error) {
 	waiting, cancel := cli.Until(ctx, stop)
 	defer cancel()
+
+	// Open the engine, and configure the worker.
 	cfg, err := p.config(j, client)
 	switch {
 	case waiting.Err() != nil:
 		return cli.ErrInterrupted
 	case runspec.OtherHardware(err) != "":
-		return p.misplaced(ctx, client, log, err)
+		return p.hardwareError(ctx, client, log, err)
 	case err != nil:
 		return err
 	}
@@ -235,9 +237,12 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	// Ring keeps the ring all-reduce even if each worker has a machine of its own.
 	cfg.Ring = p.Transport == cli.TransportNATS
 	cfg.NCCL = p.Transport == cli.TransportNCCL
-	ctx, refuse := context.WithCancelCause(ctx)
-	defer refuse(nil)
-	cfg.Connect = p.connector(data, certs, log, refuse)
+	// The connector calls abort if gradients would leave the machine unencrypted.
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	cfg.Connect = p.connector(data, certs, log, abort)
+
+	// Open the output folder, and claim it.
 	release, err := p.keepRemotely(ctx, cfg)
 	if err != nil {
 		return cli.Usage(err)
@@ -246,68 +251,80 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	if err := runspec.StillOurs(waiting, client, cfg.Run, cfg.Recipe); err != nil {
 		return err
 	}
-	// The context of the claim ends when the claim is released, so the later look for other claims needs the original one.
-	unclaimed := ctx
-	ctx, unclaim, err := p.claim(ctx, waiting, client, cfg.Kept)
+	// claimCtx ends when another run takes the folder, and when the claim is released.
+	claimCtx, unclaim, err := p.claim(ctx, waiting, client, cfg.Kept)
 	if waiting.Err() != nil && err != nil {
 		return cli.ErrInterrupted
 	} else if err != nil {
-		return p.refused(waiting, client, err)
+		return p.markStoreRefusal(waiting, client, err)
 	}
-	// isEarly says that a standalone worker ends before its run has finished. The last such worker writes the run's report.
-	isEarly := false
+	// leavesEarly says that a standalone worker ends before its run has finished. The last such worker writes the run's report.
+	leavesEarly := false
 	defer func() {
 		unclaim()
-		p.leftLast = isEarly && p.isAbandoned(unclaimed, cfg.Kept)
+		p.leftLast = leavesEarly && p.isAbandoned(ctx, cfg.Kept)
 	}()
-	// SIGUSR1 asks for a checkpoint. The worker polls for that request through cfg.Checkpoint.
-	asked := make(chan os.Signal, 1)
-	if !p.inside {
-		signal.Notify(asked, syscall.SIGUSR1)
-		defer signal.Stop(asked)
+
+	// Train.
+	defer p.checkpointOnSignal(cfg)()
+	stalled, unwatch := p.watch(waiting, client, cfg)
+	defer unwatch()
+	boundGPUCheck(cfg.Engine, p.Timeout, waiting.Done())
+	log.Info("worker ready", "run", cfg.Run, "name", cfg.Name, "engine", cfg.Engine.Description(), "threads", cfg.Threads)
+	result, err := untilGPUFails(cfg.Engine, func() (*scoring.Result, error) { return worker.Run(claimCtx, *cfg) })
+	if err == nil {
+		return p.checkResultIsHere(claimCtx, client, result, log)
 	}
+	// A worker that the run has refused has not taken part, and so must not write the run's report.
+	isRefused := errors.Is(err, worker.ErrOtherRecipe) || errors.Is(err, api.ErrUnfit) || runspec.OtherHardware(err) != ""
+	leavesEarly = !isRefused && !p.supervised()
+	if result == nil && cfg.NCCL { // the worker was abandoned, perhaps within an all-reduce
+		new(nccl.Warnings).CopyTo(log)
+	}
+	return p.explainFailure(claimCtx, waiting, client, log, err, stalled())
+}
+
+// checkpointOnSignal makes SIGUSR1 ask the worker for a checkpoint, until stop is called. A host program keeps its signals.
+func (p *Process) checkpointOnSignal(cfg *worker.Config) (stop func()) {
+	signals := make(chan os.Signal, 1)
+	if !p.inHostProgram {
+		signal.Notify(signals, syscall.SIGUSR1)
+	}
+	// The worker calls this after every step.
 	cfg.Checkpoint = func() bool {
 		select {
-		case <-asked:
+		case <-signals:
 			return true
 		default:
 			return false
 		}
 	}
-	stalled, unwatch := p.watch(waiting, client, cfg)
-	defer unwatch()
-	boundGPUCheck(cfg.Engine, p.Timeout, waiting.Done())
-	log.Info("worker ready", "run", cfg.Run, "name", cfg.Name, "engine", cfg.Engine.Description(), "threads", cfg.Threads)
-	result, err := untilGPUFails(cfg.Engine, func() (*scoring.Result, error) { return worker.Run(ctx, *cfg) })
-	// A worker that the run has refused has not taken part, and so must not write the run's report.
-	isRefused := errors.Is(err, worker.ErrOtherRecipe) || errors.Is(err, api.ErrUnfit) || runspec.OtherHardware(err) != ""
-	isEarly = err != nil && !isRefused && !p.supervised()
-	if result == nil && err != nil && cfg.NCCL { // the worker was abandoned, perhaps within an all-reduce
-		new(nccl.Warnings).CopyTo(log)
-	}
+	return func() { signal.Stop(signals) }
+}
+
+// explainFailure turns the error of worker.Run into that of the process. stallErr is not nil if --timeout has stopped the worker.
+func (p *Process) explainFailure(ctx, waiting context.Context, client *api.Client, log *slog.Logger, err, stallErr error) error {
 	switch {
-	case err == nil:
-		return p.delivered(ctx, client, result, log)
 	// Another run has taken the folder, or gradients would have left the machine unencrypted. The cause says more than err.
 	case errors.As(context.Cause(ctx), new(*claim.Taken)), errors.Is(context.Cause(ctx), allreduce.ErrUnencrypted):
 		return cli.Usage(context.Cause(ctx))
-	// p.watch has stopped the worker because of --timeout. This must precede the next case, which would call it an interruption.
-	case errors.Is(err, worker.ErrStopped) && stalled() != nil:
-		return stalled()
+	// A stop because of --timeout must precede the next case, which would call it an interruption.
+	case errors.Is(err, worker.ErrStopped) && stallErr != nil:
+		return stallErr
 	// The worker was asked to stop. It may then also have given up on a call that hangs on its GPUs.
 	case errors.Is(err, worker.ErrStopped), errors.Is(err, multidevice.ErrHung) && waiting.Err() != nil:
 		return cli.ErrInterrupted
 	case runspec.OtherHardware(err) != "":
-		return p.misplaced(ctx, client, log, err)
+		return p.hardwareError(ctx, client, log, err)
 	// No retry can fix these: the pretrained model cannot be used, or the worker does not match the run.
 	case errors.Is(err, trained.ErrPretrained), errors.Is(err, worker.ErrOtherRecipe), errors.Is(err, api.ErrUnfit):
 		return cli.Usage(err)
 	}
-	return p.refused(ctx, client, err)
+	return p.markStoreRefusal(ctx, client, err)
 }
 
-// misplaced is the error of a worker whose hardware does not fit the run.
-func (p *Process) misplaced(ctx context.Context, client *api.Client, log *slog.Logger, refusal error) error {
+// hardwareError is the error of a worker whose hardware does not fit the run.
+func (p *Process) hardwareError(ctx context.Context, client *api.Client, log *slog.Logger, refusal error) error {
 	text := runspec.OtherHardware(refusal)
 	if p.supervised() {
 		log.Error(text, event.OtherHardware.Attr(""))

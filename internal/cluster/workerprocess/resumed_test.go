@@ -15,7 +15,7 @@ func TestASupervisedWorkerTakesTheKeysThatTheHashLacks(t *testing.T) {
 	first.Engine.ISA = "avx2"
 	written, err := recipe.Parse("resumed", first.Canonical(), []string{"eval.geometry=yes", "eval.threshold=0.5", "batch.gradient_cache=on", "engine.isa=auto"})
 	require.NoError(t, err)
-	p := Process{Out: t.TempDir(), inside: true}
+	p := Process{Out: t.TempDir(), inHostProgram: true}
 	require.NoError(t, rundir.WriteRecipe(p.Out, written))
 
 	got, err := p.asResumed(t.Context(), first)
