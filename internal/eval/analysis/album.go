@@ -25,33 +25,33 @@ const (
 
 // album collects the thumbnails that are wanted of a split, so that each image is decoded once.
 type album struct {
-	split  *dataset.Split
-	wanted map[int][]sized // thumbnails to draw, by the index of their image
+	split    *dataset.Split
+	requests map[int][]thumbnailRequest // thumbnails to draw, by the index of their image
 }
 
-type sized struct {
+type thumbnailRequest struct {
 	*history.Thumbnail
-	side    int
-	through *dataset.Transform // nil for the whole image
+	side      int
+	transform *dataset.Transform // nil for the whole image
 }
 
 // add registers a thumbnail of image i and returns it. Its pixels are filled in later, by draw.
 func (a *album) add(i int32, side int) *history.Thumbnail { return a.addInput(i, side, nil) }
 
 // addInput is like add, but the thumbnail shows what the transform makes of the image.
-func (a *album) addInput(i int32, side int, through *dataset.Transform) *history.Thumbnail {
-	if a.wanted == nil {
-		a.wanted = map[int][]sized{}
+func (a *album) addInput(i int32, side int, transform *dataset.Transform) *history.Thumbnail {
+	if a.requests == nil {
+		a.requests = map[int][]thumbnailRequest{}
 	}
 	im := a.split.Images[i]
 	t := &history.Thumbnail{Path: disk.Text(im.Path), Class: disk.Text(a.split.Classes[im.Class])}
-	a.wanted[int(i)] = append(a.wanted[int(i)], sized{t, side, through})
+	a.requests[int(i)] = append(a.requests[int(i)], thumbnailRequest{t, side, transform})
 	return t
 }
 
 // draw fills in the thumbnails. The thumbnail of an unreadable image stays empty.
 func (a *album) draw(ctx context.Context, threads int) error {
-	images := slices.Sorted(maps.Keys(a.wanted))
+	images := slices.Sorted(maps.Keys(a.requests))
 	drawn := progress.Begin(ctx, "thumbnails for the report", len(images))
 	defer a.split.Prefetch(images)()
 	var g errgroup.Group
@@ -62,14 +62,14 @@ func (a *album) draw(ctx context.Context, threads int) error {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
-			img, unreadable := a.split.Decode(i)
-			if unreadable != nil || a.split.Replaced(i) != nil {
+			img, decodeErr := a.split.Decode(i)
+			if decodeErr != nil || a.split.Replaced(i) != nil {
 				return nil
 			}
-			for _, t := range a.wanted[i] {
+			for _, t := range a.requests[i] {
 				shown := img
-				if t.through != nil {
-					shown = inputOf(img, t.through)
+				if t.transform != nil {
+					shown = inputOf(img, t.transform)
 				}
 				var b bytes.Buffer
 				if err := jpeg.Encode(&b, shrink(shown, t.side), &jpeg.Options{Quality: 70}); err != nil {

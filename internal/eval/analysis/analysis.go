@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// The report lists the listedClasses worst classes, and shows an image for the first picturedClasses of them.
-	listedClasses   = 200
-	picturedClasses = 8
+	// The report lists the listedClasses worst classes, and shows an image for the first classesWithExample of them.
+	listedClasses      = 200
+	classesWithExample = 8
 )
 
 // Scored is a finished evaluation, with its embeddings and its per-query results.
@@ -120,7 +120,7 @@ func (a *analyser) worstClasses() (worst []history.ClassScore) {
 			Class: disk.Text(a.Split.Classes[a.classOf(q)]), Unseen: a.Known > 0 && int(q) >= a.Known,
 			Queries: len(c.queries), RecallAt1: c.recall, MAPAtR: c.mapAtR,
 		}
-		if i < picturedClasses {
+		if i < classesWithExample {
 			score.Example = a.album.add(q, smallSide)
 		}
 		worst = append(worst, score)

@@ -108,7 +108,7 @@ func TestTheWorkIsBounded(t *testing.T) {
 	traced := a.errorsToTrace(20_001)
 	require.Len(t, traced, tracedErrors)
 	require.Equal(t, a.classes[77].errors, traced[:3])
-	require.Len(t, mapped(spread(a.classes, mapClasses)), mapImages)
+	require.Len(t, queriesForMap(spread(a.classes, mapClasses)), mapImages)
 }
 
 // BenchmarkReport analyses 60 000 images of 10 000 classes and writes their report, on one thread. It compares that with the

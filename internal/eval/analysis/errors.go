@@ -20,12 +20,12 @@ const (
 )
 
 // search returns the k nearest images of the given queries, with their indices in the split.
-func (a *analyser) search(ctx context.Context, some []int32, k int) ([][]retrieval.Neighbor, error) {
-	if len(some) == 0 {
+func (a *analyser) search(ctx context.Context, queryIndices []int32, k int) ([][]retrieval.Neighbor, error) {
+	if len(queryIndices) == 0 {
 		return nil, nil
 	}
 	queries, gallery := evaluate.Queries(a.Split, a.Rows)
-	found, err := retrieval.Search(ctx, queries.Select(some), gallery, 0, len(some), k, retrieval.Options{Threads: a.threads})
+	found, err := retrieval.Search(ctx, queries.Select(queryIndices), gallery, 0, len(queryIndices), k, retrieval.Options{Threads: a.threads})
 	for _, nearest := range found {
 		for i := range nearest {
 			// The search numbers the gallery from 0, and Gallery() is the index of its first image in the split.
@@ -50,7 +50,7 @@ func (a *analyser) errorsToTrace(total int) (traced []int32) {
 
 // confusions returns the largest entries of the confusion matrix, each with its most confident error.
 // An error is a query whose nearest image is of another class. The more similar that image is, the more confident the error.
-func (a *analyser) confusions(errors []mistake) (most []history.Confusion) {
+func (a *analyser) confusions(errors []mistake) (largest []history.Confusion) {
 	type pair struct {
 		count   int
 		query   int32
@@ -74,13 +74,13 @@ func (a *analyser) confusions(errors []mistake) (most []history.Confusion) {
 	}
 	slices.SortStableFunc(pairs, func(x, y *pair) int { return y.count - x.count })
 	for _, p := range first(pairs, shownPairs) {
-		own := slices.IndexFunc(a.classes, func(c class) bool { return a.classOf(c.queries[0]) == a.classOf(p.query) })
-		most = append(most, history.Confusion{
-			Count: p.count, Of: len(a.classes[own].queries),
+		queryClass := slices.IndexFunc(a.classes, func(c class) bool { return a.classOf(c.queries[0]) == a.classOf(p.query) })
+		largest = append(largest, history.Confusion{
+			Count: p.count, Of: len(a.classes[queryClass].queries),
 			Query: a.album.add(p.query, largeSide), Nearest: a.album.add(p.nearest.Index, largeSide),
 		})
 	}
-	return most
+	return largest
 }
 
 // worstQueries returns the queries whose first match is ranked farthest down, at most one of each class.

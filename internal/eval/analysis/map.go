@@ -12,8 +12,8 @@ const (
 	mapImages  = 600
 )
 
-// mapped returns the queries to show on the map: up to mapImages in all, with the same limit for every class.
-func mapped(classes []class) (queries []int32) {
+// queriesForMap returns the queries to show on the map: up to mapImages in all, with the same limit for every class.
+func queriesForMap(classes []class) (queries []int32) {
 	count := func(perClass int) (n int) {
 		for _, c := range classes {
 			n += min(perClass, len(c.queries))
@@ -33,7 +33,7 @@ func mapped(classes []class) (queries []int32) {
 // project places queries in the unit square with t-SNE, which is not given their labels.
 func (a *analyser) project() (placed []history.Placed) {
 	classes := spread(a.classes, mapClasses)
-	queries := mapped(classes)
+	queries := queriesForMap(classes)
 	if len(queries) < 2 {
 		return nil
 	}

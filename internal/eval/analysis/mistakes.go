@@ -46,33 +46,33 @@ func (a *analyser) trace(ctx context.Context, errors []int32) (all []mistake, er
 // mistakes returns the errors that the report shows, sorted by class and then with the most confident first.
 // traced is a sample of the errors. out must already have ByClass and Confusions, whose errors are shown first.
 func (a *analyser) mistakes(ctx context.Context, traced []mistake, out *history.Analysis) (shown []history.Mistake, err error) {
-	name := func(image int32) string { return disk.Text(a.Split.Classes[a.classOf(image)]) }
-	pictured := func(q int32) bool {
-		return slices.ContainsFunc(first(out.ByClass, picturedClasses), func(c history.ClassScore) bool { return c.Class == name(q) })
+	className := func(image int32) string { return disk.Text(a.Split.Classes[a.classOf(image)]) }
+	isOfClassWithExample := func(q int32) bool {
+		return slices.ContainsFunc(first(out.ByClass, classesWithExample), func(c history.ClassScore) bool { return c.Class == className(q) })
 	}
 	// The sample may lack the classes that the report shows with an image, so their errors are traced separately.
-	var ofClasses []int32
+	var queriesToTrace []int32
 	for _, c := range a.classes {
-		if pictured(c.queries[0]) {
-			ofClasses = append(ofClasses, spread(c.errors, featuredMistakes)...)
+		if isOfClassWithExample(c.queries[0]) {
+			queriesToTrace = append(queriesToTrace, spread(c.errors, featuredMistakes)...)
 		}
 	}
-	wanted, err := a.trace(ctx, ofClasses)
+	featured, err := a.trace(ctx, queriesToTrace)
 	if err != nil {
 		return nil, err
 	}
 	for _, pair := range out.Confusions {
 		ofPair := slices.DeleteFunc(slices.Clone(traced), func(m mistake) bool {
-			return name(m.query) != pair.Query.Class || name(m.nearest.Index) != pair.Nearest.Class
+			return className(m.query) != pair.Query.Class || className(m.nearest.Index) != pair.Nearest.Class
 		})
-		wanted = append(wanted, spread(ofPair, featuredMistakes)...)
+		featured = append(featured, spread(ofPair, featuredMistakes)...)
 	}
 	var chosen []mistake
-	taken := map[int32]bool{}
-	// The wanted errors come first, and an even spread of the sample fills the remaining places.
-	for _, m := range slices.Concat(wanted, spread(traced, shownMistakes)) {
-		if !taken[m.query] && len(chosen) < shownMistakes {
-			taken[m.query] = true
+	isChosen := map[int32]bool{}
+	// The featured errors come first, and an even spread of the sample fills the remaining places.
+	for _, m := range slices.Concat(featured, spread(traced, shownMistakes)) {
+		if !isChosen[m.query] && len(chosen) < shownMistakes {
+			isChosen[m.query] = true
 			chosen = append(chosen, m)
 		}
 	}

@@ -86,57 +86,81 @@ func (e *Embedder) EmbedSource(ctx context.Context, dst []float32, n int, from S
 	return nil
 }
 
-// cachedFeatures fills dst with the features of consecutive images, beginning with image first. It computes the features that the
-// cache lacks, and stores them unless the image has changed meanwhile.
+// cachedFeatures fills dst with the features of consecutive images, beginning with image first. dst has one row of features for each
+// image. It computes the features that the cache lacks, and stores them unless the image has changed meanwhile.
 func (e *Embedder) cachedFeatures(ctx context.Context, dst []float32, first int, from Source) error {
 	backbone := *e
 	backbone.Features = true
 	width := backbone.Width()
-	sums, found := make([]string, len(dst)/width), make([]bool, len(dst)/width)
-	images := indexRange(first, first+len(sums))
+	images := indexRange(first, first+len(dst)/width)
 	defer from.PrefetchSums.announce(images)()
-	if err := parallel.Each(ctx, e.Threads, len(sums), func(i int) error {
-		sums[i], _ = from.Sum(first + i)
-		if found[i] = sums[i] != "" && e.Cache.Load(dst[i*width:][:width], sums[i]); found[i] && from.Cached != nil {
-			from.Cached(first + i)
+	hashes, missing, err := e.loadCached(ctx, dst, width, images, from)
+	if err != nil {
+		return err
+	}
+
+	missingImages := pick(images, missing)
+	computed := make([]float32, len(missing)*width)
+	defer from.Prefetch.announce(missingImages)()
+	err = backbone.embedEach(ctx, computed, len(missing), e.takesBytes(from), func(ctx context.Context, pixels engine.Input, k int) error {
+		return from.load(ctx, pixels, missingImages[k])
+	})
+	if err != nil {
+		return err
+	}
+	missingHashes := make([]string, len(missing))
+	for k, row := range missing {
+		copy(dst[row*width:], computed[k*width:][:width])
+		missingHashes[k] = hashes[row]
+	}
+
+	defer from.PrefetchSums.announce(missingImages)()
+	e.saveUnchanged(computed, width, missingImages, missingHashes, from)
+	return nil
+}
+
+// loadCached fills the rows of dst whose images have cached features. It returns the content hash of each image, which is empty if it is
+// unknown, and the rows that are still missing.
+func (e *Embedder) loadCached(ctx context.Context, dst []float32, width int, images []int, from Source) (hashes []string, missing []int, err error) {
+	hashes = make([]string, len(images))
+	isCached := make([]bool, len(images))
+	err = parallel.Each(ctx, e.Threads, len(images), func(row int) error {
+		hashes[row], _ = from.Sum(images[row]) // Loading the image reports the error.
+		isCached[row] = hashes[row] != "" && e.Cache.Load(dst[row*width:][:width], hashes[row])
+		if isCached[row] && from.Cached != nil {
+			from.Cached(images[row])
 		}
 		return ctx.Err()
-	}); err != nil {
-		return err
-	}
-	var missing []int
-	for i := range found {
-		if !found[i] {
-			missing = append(missing, i)
+	})
+	for row := range images {
+		if !isCached[row] {
+			missing = append(missing, row)
 		}
 	}
-	rows, unchanged := make([]float32, len(missing)*width), make([]bool, len(missing))
-	defer from.Prefetch.announce(pick(images, missing))()
-	if err := backbone.embedEach(ctx, rows, len(missing), e.takesBytes(from), func(ctx context.Context, pixels engine.Input, k int) error {
-		return from.load(ctx, pixels, first+missing[k])
-	}); err != nil {
-		return err
-	}
-	// The files are hashed a second time. Features are cached only if the file is still the same, and the image was no substitute.
-	defer from.PrefetchSums.announce(pick(images, missing))()
-	parallel.For(e.Threads, len(missing), func(_, k int) {
-		if i := missing[k]; sums[i] != "" && from.Intact(first+i) {
-			now, _ := from.Sum(first + i)
-			unchanged[k] = now == sums[i]
+	return hashes, missing, err
+}
+
+// saveUnchanged caches the features of some images, one row for each. It hashes the files a second time, and skips those that no longer
+// have the given hashes, and those for which a substitute was loaded.
+func (e *Embedder) saveUnchanged(features []float32, width int, images []int, hashes []string, from Source) {
+	isUnchanged := make([]bool, len(images))
+	parallel.For(e.Threads, len(images), func(_, row int) {
+		if hashes[row] != "" && from.Intact(images[row]) {
+			hashNow, _ := from.Sum(images[row])
+			isUnchanged[row] = hashNow == hashes[row]
 		}
 	})
-	var keep []float32
-	var kept []string
-	for k, i := range missing {
-		copy(dst[i*width:], rows[k*width:][:width])
-		if unchanged[k] {
-			keep, kept = append(keep, rows[k*width:][:width]...), append(kept, sums[i])
+	var keptFeatures []float32
+	var keptHashes []string
+	for row := range images {
+		if isUnchanged[row] {
+			keptFeatures = append(keptFeatures, features[row*width:][:width]...)
+			keptHashes = append(keptHashes, hashes[row])
 		}
 	}
 	// A cache that cannot be written costs only time, so it gets one warning and no error.
-	if err := e.Cache.Save(keep, kept); err != nil && !e.uncached {
+	if err := e.Cache.Save(keptFeatures, keptHashes); err != nil && !e.cacheFailed {
 		slog.Warn("features cannot be cached for other commands", "error", err)
-		e.uncached = true
+		e.cacheFailed = true
 	}
-	return nil
 }

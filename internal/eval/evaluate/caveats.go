@@ -68,11 +68,15 @@ const fewUnits = 10
 // fewGroups returns a caveat if the queries are of few groups, or if a few large groups outweigh the others (Kish's effective number).
 func fewGroups(plan *split.Plan) []caveat {
 	// Only the queries of known classes count, if there are any. They come first.
-	queries, sizes, squares := plan.Test.Queries[:cmp.Or(plan.Test.Known, len(plan.Test.Queries))], map[int32]int{}, 0
+	queries := plan.Test.Queries[:cmp.Or(plan.Test.Known, len(plan.Test.Queries))]
+	sizes := map[int32]int{} // number of queries of each group
 	for _, q := range queries {
-		// squares is the sum of the squared group sizes. The effective number of groups is the squared number of queries divided by it.
-		squares += 2*sizes[plan.Groups[q]] + 1
 		sizes[plan.Groups[q]]++
+	}
+	// The effective number of groups is the squared number of queries, divided by the sum of the squared sizes.
+	squares := 0
+	for _, size := range sizes {
+		squares += size * size
 	}
 	// There is no caveat if every query is its own group, or if the effective number of groups is at least fewUnits.
 	if len(sizes) == len(queries) || len(queries)*len(queries) >= fewUnits*squares {

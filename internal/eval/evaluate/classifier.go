@@ -153,10 +153,10 @@ func (c *Classifier) chooseByBlend(query []float32, near []retrieval.Neighbor, l
 // sum writes the sum of the images of a class that are not left out to dst, and returns their number.
 func (c *Classifier) sum(dst []float64, class int32, leftOut func(row int32) bool) int {
 	rows := c.rows[class]
-	var without []int32
+	var excluded []int32
 	for i := 0; leftOut != nil && i < len(rows); i++ {
 		if leftOut(rows[i]) {
-			without = append(without, rows[i])
+			excluded = append(excluded, rows[i])
 		}
 	}
 	clear(dst)
@@ -168,8 +168,8 @@ func (c *Classifier) sum(dst []float64, class int32, leftOut func(row int32) boo
 			c.sums.Store(class, slices.Clone(dst))
 		}
 	}
-	c.add(dst, without, -1)
-	return len(rows) - len(without)
+	c.add(dst, excluded, -1)
+	return len(rows) - len(excluded)
 }
 
 func (c *Classifier) add(dst []float64, rows []int32, sign float32) {
@@ -201,7 +201,7 @@ func (c *Classifier) classify(ctx context.Context, dst []search, queries retriev
 	}
 	return parallel.Each(ctx, cmp.Or(opt.Threads, runtime.GOMAXPROCS(0)), len(near), func(q int) error {
 		leftOut := func(row int32) bool { return retrieval.Excluded(&queries, &g, int32(q), row) }
-		dst[q].alone = !slices.ContainsFunc(c.rows[queries.Labels[q]], func(row int32) bool { return !leftOut(row) })
+		dst[q].lacksMatch = !slices.ContainsFunc(c.rows[queries.Labels[q]], func(row int32) bool { return !leftOut(row) })
 		if len(near[q]) > 0 {
 			chosen := c.Choose(queries.X[q*g.Dim:][:g.Dim], near[q], leftOut)
 			dst[q].similarity, dst[q].correct = chosen.Score, g.Labels[chosen.Index] == queries.Labels[q]

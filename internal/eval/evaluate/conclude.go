@@ -25,7 +25,7 @@ type Findings struct {
 
 	InitialResults []retrieval.Result // result of each query of Initial
 
-	near [][2]int // pairs of near-duplicates, found by their embeddings, as indices in plan.Split
+	nearPairs [][2]int // pairs of near-duplicates, found by their embeddings, as indices in plan.Split
 }
 
 // Look examines the embeddings of the test fold, and adds its searches and its related images to the findings. rows are in the
@@ -42,7 +42,7 @@ func (f *Findings) Look(ctx context.Context, plan *split.Plan, rows retrieval.Ro
 	if plan.Settled && !plan.Inherited { // the split has already grouped the near-duplicates
 		return nil
 	}
-	f.near = f.Related.Pairs
+	f.nearPairs = f.Related.Pairs
 	// The pairs index the queries and then the gallery, and images maps those indices to the pool. A query of a known class is a twin
 	// if its near-duplicate in the gallery is a training image.
 	images, _ := plan.Test.Scored()
@@ -83,16 +83,25 @@ func Conclude(result *scoring.Result, r *recipe.Recipe, plan *split.Plan, f *Fin
 	scores := cmp.Or(f.Scores, best)
 	result.Test, result.TestKnown, result.TestNew = &scores.Metrics, scores.Known, scores.New
 	t.Datasets = scores.Datasets
-	t.Related = f.related(plan)
-	t.Prediction, t.Accuracy = r.Eval.Prediction, f.Searches.Accuracy()
-	source, _ := plan.Source()
-	t.Drawn = !plan.Given || source.Halved
-	// t.Threshold gets the effect on the test images of the threshold for "unknown": the recipe's own, or else that of validation.
-	// recalibrate replaces the latter if the test refutes it.
+	t.Related = f.countRelated(plan)
+	t.Prediction = r.Eval.Prediction
+	t.Accuracy = f.Searches.Accuracy()
+	set, _ := plan.Source()
+	t.Drawn = !plan.Given || set.Halved
+	t.Refitted = r.Searches() && split.HasStage(split.RefitStage, r, plan)
+	f.testThresholds(t, r, best)
+	f.addCaveats(t, plan, scores)
+}
+
+// testThresholds measures on the test images the threshold for "unknown", and the trade-off of other thresholds. best is the evaluation
+// that has selected the model.
+func (f *Findings) testThresholds(t *scoring.Tested, r *recipe.Recipe, best *scoring.Evaluation) {
 	switch {
 	case f.Scores == nil: // No query was searched for.
+	// The recipe's own threshold comes first.
 	case r.Eval.Threshold != 0:
 		t.Threshold = f.Searches.Effect(r.Eval.Threshold)
+	// The threshold of validation is replaced if the test refutes it.
 	case best.Threshold != nil:
 		t.Threshold = f.Searches.Effect(best.Threshold.Threshold)
 		// The best model is still that of the earlier run from which this one has started, so that run's calibration stays.
@@ -106,10 +115,16 @@ func Conclude(result *scoring.Result, r *recipe.Recipe, plan *split.Plan, f *Fin
 	}
 	// The trade-off lists the error rates of several thresholds. Those that validation has listed are measured on the test too.
 	t.TradeOff = f.Searches.TradeOff()
-	for i := 0; f.Scores != nil && i < len(best.TradeOff); i++ {
-		t.AtValidation = append(t.AtValidation, *f.Searches.Effect(best.TradeOff[i].Threshold))
+	if f.Scores == nil {
+		return
 	}
-	t.Refitted = r.Searches() && split.HasStage(split.RefitStage, r, plan)
+	for _, effect := range best.TradeOff {
+		t.AtValidation = append(t.AtValidation, *f.Searches.Effect(effect.Threshold))
+	}
+}
+
+// addCaveats adds all reasons to doubt the test scores to t.
+func (f *Findings) addCaveats(t *scoring.Tested, plan *split.Plan, scores *scoring.Evaluation) {
 	warn(t, caveats("not_comparable", "Compare only with runs on the same data.", plan.NotComparable())...)
 	warn(t, f.copiesInTest(plan)...)
 	warn(t, slices.Concat(f.leaks(plan, t), imbalance(plan, scores), fewGroups(plan), thresholdCaveats(t.Threshold))...)
@@ -132,17 +147,19 @@ func countUnlabelled(s *dataset.Split) (n int) {
 	return n
 }
 
-// related counts the test queries that have a related, near-identical or identical training image.
-func (f *Findings) related(plan *split.Plan) (n int) {
-	sums := plan.KnownSums()
-	files := split.SeenIn(sums, plan.Test.Train)
+// countRelated counts the test queries that have a related, near-identical or identical training image.
+func (f *Findings) countRelated(plan *split.Plan) (n int) {
+	hashes := plan.KnownSums()
+	trainingFiles := split.SeenIn(hashes, plan.Test.Train)
 	twins := slices.Sorted(slices.Values(f.Twins))
-	trained := map[int32]bool{} // the groups that have a training image
+	isTrainingGroup := map[int32]bool{}
 	for _, i := range plan.Test.Train {
-		trained[plan.Groups[i]] = true
+		isTrainingGroup[plan.Groups[i]] = true
 	}
 	for _, q := range plan.Test.Queries {
-		if _, twin := slices.BinarySearch(twins, q); twin || trained[plan.Groups[q]] || sums != nil && files.Among(sums[q:q+1]) > 0 {
+		_, hasNearDuplicate := slices.BinarySearch(twins, q)
+		hasIdenticalFile := hashes != nil && trainingFiles.Among(hashes[q:q+1]) > 0
+		if hasNearDuplicate || hasIdenticalFile || isTrainingGroup[plan.Groups[q]] {
 			n++
 		}
 	}

@@ -12,9 +12,9 @@ import (
 // first file. Otherwise the groups of the two files become one. ids has the ID of each image; a query does not find the images
 // with its own ID. A negative ID stands for a class and a camera.
 func joinIdentical(ids []int64, test *dataset.Split) {
-	joined := map[int64]int64{}
+	mergedInto := map[int64]int64{}
 	root := func(id int64) int64 {
-		for next, has := joined[id]; has; next, has = joined[id] {
+		for next, has := mergedInto[id]; has; next, has = mergedInto[id] {
 			id = next
 		}
 		return id
@@ -23,10 +23,10 @@ func joinIdentical(ids []int64, test *dataset.Split) {
 		if ids[i] < 0 || ids[first] < 0 {
 			ids[i] = ids[first]
 		} else if a, b := root(ids[first]), root(ids[i]); a != b {
-			joined[max(a, b)] = min(a, b)
+			mergedInto[max(a, b)] = min(a, b)
 		}
 	}
-	for i := 0; i < len(ids) && len(joined) > 0; i++ {
+	for i := 0; i < len(ids) && len(mergedInto) > 0; i++ {
 		ids[i] = root(ids[i])
 	}
 }
@@ -83,14 +83,14 @@ func pairsWithin(test *dataset.Split, key func(i int) int) (pairs [][2]int) {
 	for g := test.Gallery(); g < len(test.Images); g++ {
 		k := [2]int{key(g), test.Images[g].Class}
 		// An image is skipped if every query that finds it also finds one of those kept so far. That keeps each list short.
-		if own := members[k]; !relations.standFor(own, g) {
-			members[k] = append(own, g)
+		if candidates := members[k]; !relations.cover(candidates, g) {
+			members[k] = append(candidates, g)
 		}
 	}
 	for q := range test.Queries() {
-		own := members[[2]int{key(q), test.Images[q].Class}]
-		if at := slices.IndexFunc(own, func(g int) bool { return !relations.Hides(q, g) }); at >= 0 {
-			pairs = append(pairs, [2]int{q, own[at]})
+		candidates := members[[2]int{key(q), test.Images[q].Class}]
+		if at := slices.IndexFunc(candidates, func(g int) bool { return !relations.Hides(q, g) }); at >= 0 {
+			pairs = append(pairs, [2]int{q, candidates[at]})
 		}
 	}
 	return pairs
@@ -115,11 +115,11 @@ func (f *Findings) copiesInTest(plan *split.Plan) []caveat {
 	test := plan.Split(plan.Test)
 	// sums has the content hashes of the test images only. Training images in the gallery keep 0, and so count as no copies.
 	images, _ := plan.Test.Scored()
-	roles, known := plan.Roles(), plan.KnownSums()
+	roles, poolHashes := plan.Roles(), plan.KnownSums()
 	sums := make([]uint64, len(images))
 	for k, i := range images {
-		if known != nil && roles[i] == split.Tests {
-			sums[k] = known[i]
+		if poolHashes != nil && roles[i] == split.Tests {
+			sums[k] = poolHashes[i]
 		}
 	}
 	remedy := "Remove the copies, which `metrix data verify` lists."
@@ -130,7 +130,7 @@ func (f *Findings) copiesInTest(plan *split.Plan) []caveat {
 	// A drawn split hides related images from each other. In a given split, a query may find them: the near-duplicates from Look, and
 	// the images of its group. Only pairs of two test images count here.
 	if set, _ := plan.Source(); plan.Given && !set.IsPublished() {
-		pairs := slices.Concat(f.near, pairsWithin(test, func(k int) int { return int(plan.Groups[images[k]]) }))
+		pairs := slices.Concat(f.nearPairs, pairsWithin(test, func(k int) int { return int(plan.Groups[images[k]]) }))
 		pairs = slices.DeleteFunc(pairs, func(pair [2]int) bool {
 			return roles[images[pair[0]]] != split.Tests || roles[images[pair[1]]] != split.Tests
 		})

@@ -47,8 +47,8 @@ type Embedder struct {
 	// Frozen runs the network as a training step with frozen batch norm does, which can round differently from an evaluation.
 	Frozen bool
 	// Cache, if not nil, has features of this network in the mode Eval.
-	Cache    *featurecache.Rows
-	uncached bool // writing to Cache has failed, and a warning was logged
+	Cache       *featurecache.Rows
+	cacheFailed bool // writing to Cache has failed, and a warning was logged
 	// Pixels, if not nil, is the buffer for the images in flight. Successive calls grow and reuse it.
 	Pixels *[]float32
 }
@@ -132,30 +132,30 @@ func (e *Embedder) EmbedEach(ctx context.Context, dst []float32, n int, load fun
 
 // embedEach is like EmbedEach, but load writes bytes instead of floats if asBytes is set.
 func (e *Embedder) embedEach(ctx context.Context, dst []float32, n int, asBytes bool, load func(context.Context, engine.Input, int) error) error {
-	size, together := e.Network.Input.Size(), BlockRows*engine.Devices(e.Replica) // a block for each device
-	buffers, memory := e.buffers(n, together, asBytes)
-	if asBytes && n >= leastLockedUses*together {
+	inputSize, roundRows := e.Network.Input.Size(), BlockRows*engine.Devices(e.Replica) // a block for each device
+	buffers, memory := e.buffers(n, roundRows, asBytes)
+	if asBytes && n >= leastLockedUses*roundRows {
 		unlock := e.lock(memory)
 		defer unlock()
 	}
 	// Each round loads into one buffer while the previous round may still compute from the other. With a single buffer, the
 	// computation must end before the next round loads; its error is returned after the loop.
 	var computing errgroup.Group
-	for at := 0; at < n; at += together {
-		rows, pixels := min(together, n-at), buffers[at/together%len(buffers)]
+	for first := 0; first < n; first += roundRows {
+		rows, pixels := min(roundRows, n-first), buffers[first/roundRows%len(buffers)]
 		err := ctx.Err()
 		if err == nil {
 			g, gctx := errgroup.WithContext(ctx)
 			g.SetLimit(e.Threads)
 			for i := range rows {
-				g.Go(func() error { return load(gctx, pixels.Slice(i, i+1, size), at+i) })
+				g.Go(func() error { return load(gctx, pixels.Slice(i, i+1, inputSize), first+i) })
 			}
 			err = g.Wait()
 		}
 		if err := cmp.Or(computing.Wait(), err); err != nil {
 			return err
 		}
-		e.start(&computing, dst[at*e.Width():], pixels, rows, at)
+		e.start(&computing, dst[first*e.Width():], pixels, rows, first)
 		if len(buffers) == 1 && computing.Wait() != nil {
 			break
 		}
@@ -163,28 +163,28 @@ func (e *Embedder) embedEach(ctx context.Context, dst []float32, n int, asBytes 
 	return computing.Wait()
 }
 
-// buffers returns the input buffers for n images, of which together are embedded at a time, and the memory behind them. Accelerators
+// buffers returns the input buffers for n images, of which roundRows are embedded at a time, and the memory behind them. Accelerators
 // get a second buffer, which is filled while they compute.
-func (e *Embedder) buffers(n, together int, asBytes bool) (all []engine.Input, memory []byte) {
-	rows, count := min(together, max(n, 1)), 1
+func (e *Embedder) buffers(n, roundRows int, asBytes bool) (all []engine.Input, memory []byte) {
+	rows, count := min(roundRows, max(n, 1)), 1
 	size := rows * e.Network.Input.Size()
 	if asBytes {
 		// The buffer is made of float32 values, each of which holds four bytes.
 		size = (size + 3) / 4
 	}
-	if len(engine.Accelerators(e.Replica)) > 0 && n > together {
+	if len(engine.Accelerators(e.Replica)) > 0 && n > roundRows {
 		count = 2
 	}
-	room := cmp.Or(e.Pixels, new([]float32))
-	*room = slices.Grow((*room)[:0], count*size)[:count*size]
-	for floats := range slices.Chunk(*room, size) {
+	pool := cmp.Or(e.Pixels, new([]float32))
+	*pool = slices.Grow((*pool)[:0], count*size)[:count*size]
+	for floats := range slices.Chunk(*pool, size) {
 		x := engine.Input{Floats: floats}
 		if asBytes {
 			x = engine.Input{Pixels: dtype.Bytes(floats), Mirrored: make([]bool, rows), Mean: e.Transform.Mean, Deviation: e.Transform.Std}
 		}
 		all = append(all, x)
 	}
-	return all, dtype.Bytes(*room)
+	return all, dtype.Bytes(*pool)
 }
 
 // leastLockedUses is how often the buffers must be filled for page-locking them to cost less than the copies that it saves.
@@ -261,10 +261,11 @@ func Part(rows retrieval.Rows, lo, hi int) retrieval.Rows {
 // Geometry measures alignment, uniformity and utilisation, with and without mixes of the rows.
 func Geometry(ctx context.Context, test, train retrieval.Rows, r *recipe.Recipe, threads int) (*retrieval.Geometry, error) {
 	train.IDs, train.Groups, train.Episodes = nil, nil, nil // These number other images than the IDs of test do.
-	// The last argument separates the random numbers of the two sets.
-	mixedTest, mixedTrain := mixEach(test, r, 1), mixEach(train, r, 0)
-	// Progress counts the rows of uniformity and of utilisation, without and with mixing, which doubles those of uniformity.
-	rows := 5 * test.Len()
+	const trainStream, testStream = 0, 1
+	mixedTest, mixedTrain := mixEach(test, r, testStream), mixEach(train, r, trainStream)
+	// Uniformity and utilisation each visit the rows once without mixing. With mixing, utilisation visits them once, and uniformity twice.
+	const passes = 5
+	rows := passes * test.Len()
 	compared := progress.Begin(ctx, "embeddings compared for the geometry", rows)
 	defer compared(rows)
 	g, err := retrieval.MeasureGeometry(ctx, test, train, mixedTest, mixedTrain, retrieval.Options{Threads: threads, Progress: compared})
@@ -276,17 +277,19 @@ func Geometry(ctx context.Context, test, train retrieval.Rows, r *recipe.Recipe,
 func mixEach(rows retrieval.Rows, r *recipe.Recipe, stream uint64) retrieval.Mixed {
 	mixed := retrieval.Mixed{Rows: retrieval.Rows{X: make([]float32, len(rows.X)), Dim: rows.Dim}}
 	alpha := r.Mix.Config().At(metrix.LevelEmbed).Alpha
-	var o metrix.Operator
+	var pairs metrix.Operator
 	for i := range rows.Labels {
-		d := random.Of(r.Seed, random.Geometry, uint64(i), stream)
-		j := d.IntN(len(rows.Labels))
+		draw := random.Of(r.Seed, random.Geometry, uint64(i), stream)
+		j := draw.IntN(len(rows.Labels))
 		for try := 0; rows.Labels[j] == rows.Labels[i] && try < 100; try++ { // a set of one class has no other
-			j = d.IntN(len(rows.Labels))
+			j = draw.IntN(len(rows.Labels))
 		}
-		p := metrix.Pair{I: int32(i), J: int32(j), Lambda: float32(d.Beta(alpha, alpha))}
-		o, mixed.First, mixed.Lambda = append(o, p), append(mixed.First, p.I), append(mixed.Lambda, p.Lambda)
+		p := metrix.Pair{I: int32(i), J: int32(j), Lambda: float32(draw.Beta(alpha, alpha))}
+		pairs = append(pairs, p)
+		mixed.First = append(mixed.First, p.I)
+		mixed.Lambda = append(mixed.Lambda, p.Lambda)
 	}
-	o.Apply(mixed.Rows.X, rows.X, rows.Dim)
+	pairs.Apply(mixed.Rows.X, rows.X, rows.Dim)
 	metrix.Normalize(mixed.Rows.X, mixed.Rows.X, rows.Dim)
 	return mixed
 }

@@ -28,16 +28,16 @@ func MeasureCrop(ctx context.Context, t *dataset.Transform, splits ...*dataset.S
 		return nil
 	}
 	input := t.Bounds()
-	var wider []float64 // each image's aspect ratio divided by the input's
+	var relativeRatios []float64 // each image's aspect ratio divided by the input's
 	for _, size := range sampleSizes(ctx, splits) {
-		wider = append(wider, float64(size.X*input.Y)/float64(size.Y*input.X))
+		relativeRatios = append(relativeRatios, float64(size.X*input.Y)/float64(size.Y*input.X))
 	}
-	if len(wider) == 0 {
+	if len(relativeRatios) == 0 {
 		return nil
 	}
 	excess := func(ratio float64) float64 { return max(ratio, 1/ratio) }
-	slices.SortFunc(wider, func(a, b float64) int { return cmp.Compare(excess(a), excess(b)) })
-	median := wider[len(wider)/2]
+	slices.SortFunc(relativeRatios, func(a, b float64) int { return cmp.Compare(excess(a), excess(b)) })
+	median := relativeRatios[len(relativeRatios)/2]
 	if excess(median) < muchCropped {
 		return nil
 	}

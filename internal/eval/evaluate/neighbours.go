@@ -32,7 +32,7 @@ const (
 // rows has the embeddings of the whole split, and results has the result of each query.
 func Neighbours(ctx context.Context, split *dataset.Split, rows retrieval.Rows, results []retrieval.Result, threads int) (*history.Neighbours, error) {
 	queries, gallery := Queries(split, rows)
-	spread, worst := choose(results)
+	spread, worst := chooseQueries(results)
 	chosen := append(spread, worst...)
 	if len(chosen) == 0 {
 		return nil, errors.New("no test image has another one of its class")
@@ -54,7 +54,7 @@ func Neighbours(ctx context.Context, split *dataset.Split, rows retrieval.Rows, 
 			return nil, errors.Join(err, g.Wait())
 		}
 		found := history.Query{Class: disk.Text(split.Classes[rows.Labels[q]]), Worst: row >= len(spread)}
-		g.Go(func() error { return tile(sheet, side, row, 0, split, q, color.Black) })
+		g.Go(func() error { return drawTile(sheet, side, row, 0, split, q, color.Black) })
 		for i, nb := range near[0] {
 			at := split.Gallery() + int(nb.Index)
 			same := rows.Labels[at] == rows.Labels[q]
@@ -64,7 +64,7 @@ func Neighbours(ctx context.Context, split *dataset.Split, rows retrieval.Rows, 
 			if same {
 				border = color.RGBA{43, 138, 62, 255}
 			}
-			g.Go(func() error { return tile(sheet, side, row, 1+i, split, at, border) })
+			g.Go(func() error { return drawTile(sheet, side, row, 1+i, split, at, border) })
 		}
 		n.Rows = append(n.Rows, found)
 	}
@@ -89,9 +89,9 @@ func compress(sheet image.Image) ([]byte, error) {
 	}
 }
 
-// choose returns queries that are evenly spread, then the worst: those with the lowest average precision, and of
+// chooseQueries returns queries that are evenly spread, then the worst: those with the lowest average precision, and of
 // these the ones whose first match is the farthest.
-func choose(results []retrieval.Result) (spread, worst []int) {
+func chooseQueries(results []retrieval.Result) (spread, worst []int) {
 	var valid []int
 	for q, r := range results {
 		if r.Valid {
@@ -108,9 +108,9 @@ func choose(results []retrieval.Result) (spread, worst []int) {
 	return spread, valid[:min(worstQueries, len(valid))]
 }
 
-// tile draws an image of the split with a frame into a row of the sheet. Tiles do not overlap, so several can be
+// drawTile draws an image of the split with a frame into a row of the sheet. Tiles do not overlap, so several can be
 // drawn at once.
-func tile(sheet *image.RGBA, side, row, column int, split *dataset.Split, i int, border color.Color) error {
+func drawTile(sheet *image.RGBA, side, row, column int, split *dataset.Split, i int, border color.Color) error {
 	img, err := split.Decode(i)
 	if err != nil {
 		return err

@@ -78,7 +78,7 @@ func TestSheetsFitIntoMessages(t *testing.T) {
 }
 
 func TestFewQueriesAreEachShownOnce(t *testing.T) {
-	spread, worst := choose([]retrieval.Result{{Valid: true, AP: 0.5}, {}, {Valid: true, AP: 1}, {Valid: true, AP: 0.25}})
+	spread, worst := chooseQueries([]retrieval.Result{{Valid: true, AP: 0.5}, {}, {Valid: true, AP: 1}, {Valid: true, AP: 0.25}})
 	require.Equal(t, []int{0, 2, 3}, spread)
 	require.Equal(t, []int{3, 0, 2}, worst)
 }

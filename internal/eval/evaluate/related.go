@@ -44,48 +44,54 @@ type classOfImages struct {
 }
 
 // nearLimits returns the images and the near-duplicate limit of each class of a split, or nil if no class has two unrelated images.
-// locate returns the row of an image. nearDuplicate is the share, NearInFeatures or NearInEmbeddings.
-func nearLimits(split *dataset.Split, locate func(i int32) (*retrieval.Rows, int32), nearDuplicate float32) []classOfImages {
+// locate returns the row of an image. distanceShare is NearInFeatures or NearInEmbeddings.
+func nearLimits(split *dataset.Split, locate func(i int32) (*retrieval.Rows, int32), distanceShare float32) []classOfImages {
 	classes, widest := make([]classOfImages, len(split.Classes)), make([]float32, len(split.Classes))
 	for i, im := range split.Images {
 		if !IsZero(embeddingOf(locate(int32(i)))) {
 			classes[im.Class].images = append(classes[im.Class].images, int32(i))
 		}
 	}
-	var usual []float32 // distances between images that are half their class apart in the order of names
+	var distances []float32 // distances between images that are half their class apart in the order of names
 	for c, class := range classes {
-		own := class.images
-		slices.SortStableFunc(own, func(a, b int32) int {
+		images := class.images
+		slices.SortStableFunc(images, func(a, b int32) int {
 			return naturally(path.Base(split.Images[a].Path), path.Base(split.Images[b].Path))
 		})
-		for k, i := range own {
+		for k, i := range images {
 			rows, row := locate(i)
-			others, other := locate(own[(k+len(own)/2)%len(own)])
+			otherRows, otherRow := locate(images[(k+len(images)/2)%len(images)])
 			// A pair that a search would exclude, such as two images of one group, says nothing about the usual distance.
-			if retrieval.Excluded(rows, others, row, other) {
+			if retrieval.Excluded(rows, otherRows, row, otherRow) {
 				continue
 			}
-			x, y := embeddingOf(rows, row), embeddingOf(others, other)
-			d := float32(1)
-			for k, v := range x {
-				d -= float32(v * y[k])
-			}
-			usual = append(usual, d)
-			widest[c] = max(widest[c], d)
+			x, y := embeddingOf(rows, row), embeddingOf(otherRows, otherRow)
+			distance := cosineDistance(x, y)
+			distances = append(distances, distance)
+			widest[c] = max(widest[c], distance)
 		}
 	}
-	if len(usual) == 0 {
+	if len(distances) == 0 {
 		return nil
 	}
 	// The limit is a share of the median distance of all classes, or of the class's own widest distance if that is smaller.
-	slices.Sort(usual)
+	slices.Sort(distances)
 	for c := range classes {
-		classes[c].limit = nearDuplicate * usual[len(usual)/2]
+		classes[c].limit = distanceShare * distances[len(distances)/2]
 		if len(classes[c].images) > 3 { // enough to show that the class is tighter than others
-			classes[c].limit = min(classes[c].limit, nearDuplicate*widest[c])
+			classes[c].limit = min(classes[c].limit, distanceShare*widest[c])
 		}
 	}
 	return classes
+}
+
+// cosineDistance returns 1 minus the inner product of two unit vectors. The conversion forbids fused multiply-adds.
+func cosineDistance(x, y []float32) float32 {
+	distance := float32(1)
+	for k, v := range x {
+		distance -= float32(v * y[k])
+	}
+	return distance
 }
 
 func embeddingOf(rows *retrieval.Rows, i int32) []float32 {
@@ -93,36 +99,36 @@ func embeddingOf(rows *retrieval.Rows, i int32) []float32 {
 }
 
 // FindNear pairs each query of a test with a near-duplicate in the gallery, if it has one. Unlike FindRelated, it searches only for queries.
-func FindNear(ctx context.Context, test *dataset.Split, queries, gallery retrieval.Rows, nearDuplicate float32, threads int) (pairs [][2]int, err error) {
-	first := int32(test.Gallery())
+func FindNear(ctx context.Context, test *dataset.Split, queries, gallery retrieval.Rows, distanceShare float32, threads int) (pairs [][2]int, err error) {
+	galleryStart := int32(test.Gallery())
 	locate := func(i int32) (*retrieval.Rows, int32) {
-		if i < first {
+		if i < galleryStart {
 			return &queries, i
 		}
-		return &gallery, i - first
+		return &gallery, i - galleryStart
 	}
 	// Few-shot episodes would restrict the search, but a near-duplicate counts in any episode.
 	queries.Episodes, gallery.Episodes = nil, nil
-	for _, class := range nearLimits(test, locate, nearDuplicate) {
-		var asked, searched []int32
+	for _, class := range nearLimits(test, locate, distanceShare) {
+		var classQueries, classGallery []int32
 		for _, i := range class.images {
 			if int(i) < test.Queries() {
-				asked = append(asked, i)
+				classQueries = append(classQueries, i)
 			}
-			if i >= first {
-				searched = append(searched, i-first)
+			if i >= galleryStart {
+				classGallery = append(classGallery, i-galleryStart)
 			}
 		}
-		if len(asked) == 0 || len(searched) == 0 {
+		if len(classQueries) == 0 || len(classGallery) == 0 {
 			continue
 		}
-		found, err := retrieval.Search(ctx, queries.Select(asked), gallery.Select(searched), 0, len(asked), 1, retrieval.Options{Threads: threads})
+		found, err := retrieval.Search(ctx, queries.Select(classQueries), gallery.Select(classGallery), 0, len(classQueries), 1, retrieval.Options{Threads: threads})
 		if err != nil {
 			return nil, err
 		}
-		for k, near := range found {
-			if len(near) > 0 && 1-near[0].Score < class.limit {
-				pairs = append(pairs, [2]int{int(asked[k]), int(first + searched[near[0].Index])})
+		for k, nearest := range found {
+			if len(nearest) > 0 && 1-nearest[0].Score < class.limit {
+				pairs = append(pairs, [2]int{int(classQueries[k]), int(galleryStart + classGallery[nearest[0].Index])})
 			}
 		}
 	}
@@ -130,32 +136,32 @@ func FindNear(ctx context.Context, test *dataset.Split, queries, gallery retriev
 }
 
 // FindRelated compares the images of each class with each other. rows has the split's embeddings, laid out by RowsOf.
-func FindRelated(ctx context.Context, split *dataset.Split, rows retrieval.Rows, nearDuplicate float32, threads int) (r Related, err error) {
+func FindRelated(ctx context.Context, split *dataset.Split, rows retrieval.Rows, distanceShare float32, threads int) (r Related, err error) {
 	// Each image is compared with its 8 nearest neighbours. A neighbour within window positions in the order of names is consecutive.
 	const neighbours, window = 8, 2
 	rows.Episodes = nil
 	locate := func(i int32) (*retrieval.Rows, int32) { return &rows, i }
-	for _, c := range nearLimits(split, locate, nearDuplicate) {
-		own, limit := c.images, c.limit
-		if len(own) < 2 {
+	for _, c := range nearLimits(split, locate, distanceShare) {
+		images, limit := c.images, c.limit
+		if len(images) < 2 {
 			continue
 		}
-		class := rows.Select(own)
-		found, err := retrieval.Search(ctx, class, class, 0, len(own), neighbours, retrieval.Options{Threads: threads})
+		class := rows.Select(images)
+		found, err := retrieval.Search(ctx, class, class, 0, len(images), neighbours, retrieval.Options{Threads: threads})
 		if err != nil {
 			return r, err
 		}
-		for k, near := range found {
+		for k, nearest := range found {
 			// The near-duplicates come first. The nearest image after them is the neighbour that Consecutive counts. Small classes are
 			// skipped, since most of their images are within the window anyway.
-			for ; len(near) > 0 && 1-near[0].Score < limit; near = near[1:] {
-				r.Pairs = append(r.Pairs, [2]int{int(own[k]), int(own[near[0].Index])})
+			for ; len(nearest) > 0 && 1-nearest[0].Score < limit; nearest = nearest[1:] {
+				r.Pairs = append(r.Pairs, [2]int{int(images[k]), int(images[nearest[0].Index])})
 			}
-			if len(near) > 0 && len(own) > 4*window {
-				if apart := int(near[0].Index) - k; max(apart, -apart) <= window {
+			if len(nearest) > 0 && len(images) > 4*window {
+				if apart := int(nearest[0].Index) - k; max(apart, -apart) <= window {
 					r.Consecutive++
 				}
-				r.Chance += float64(min(k, window)+min(len(own)-1-k, window)) / float64(len(own)-1)
+				r.Chance += float64(min(k, window)+min(len(images)-1-k, window)) / float64(len(images)-1)
 				r.Of++
 			}
 		}

@@ -27,9 +27,10 @@ func RelationsOf(split *dataset.Split) *Relations {
 	// A search hides a row that has the query's ID or the query's group. The ID stands for the camera where there is one, so Groups
 	// is needed only if the images have groups too. CamerasAlone says that those groups hide nothing.
 	grouped := dividesClasses(split)
-	r := &Relations{IDs: idsOf(split, true, grouped)}
+	const withCameras, withoutCameras = true, false
+	r := &Relations{IDs: idsOf(split, withCameras, grouped)}
 	if grouped && !split.CamerasAlone && split.HasGroupsBesideCameras() {
-		r.Groups = idsOf(split, false, true)
+		r.Groups = idsOf(split, withoutCameras, grouped)
 	}
 	return r
 }
@@ -48,10 +49,10 @@ func (r *Relations) Hides(query, image int) bool {
 	return retrieval.Excluded(rows, rows, int32(query), int32(image))
 }
 
-// standFor reports whether the images in others can stand for image: every query that finds image also finds one of them. others
-// must have only images for which standFor has reported false. At most two of these share an ID and at most two share a group, so
-// no query has five of them hidden.
-func (r *Relations) standFor(others []int, image int) bool {
+// cover reports whether every query that finds image also finds one of others. The caller builds others by adding only images that were
+// not covered. So at most two of them share an ID, and at most two share a group. A query has one ID and one group, and so cannot have
+// more than four of them hidden.
+func (r *Relations) cover(others []int, image int) bool {
 	var ofID, ofGroup int
 	for _, other := range others {
 		sameID := r.IDs[other] == r.IDs[image]
@@ -65,7 +66,8 @@ func (r *Relations) standFor(others []int, image int) bool {
 			ofGroup++
 		}
 	}
-	return ofID == 2 || ofGroup == 2 || len(others) == 5
+	const mostHidden = 4
+	return ofID == 2 || ofGroup == 2 || len(others) == mostHidden+1
 }
 
 // idsOf returns an ID for each image. It identifies the image's class and camera if cameras count, or else its group if groups count,
@@ -75,14 +77,14 @@ func idsOf(split *dataset.Split, cameras, groups bool) []int64 {
 	n := len(split.Images)
 	ids, queries := make([]int64, n), map[dataset.Image]int{}
 	for i, im := range split.Images {
-		first, copied := queries[im]
+		first, repeatsQuery := queries[im]
 		// An image of the gallery that equals an earlier query gets that query's ID.
 		switch {
 		case im.Camera > 0 && cameras:
 			ids[i] = -(int64(im.Class)<<32 | int64(im.Camera))
 		case im.Group > 0 && groups:
 			ids[i] = int64(n + im.Group)
-		case copied:
+		case repeatsQuery:
 			ids[i] = int64(first)
 		default:
 			ids[i] = int64(i)

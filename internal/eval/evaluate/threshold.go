@@ -30,7 +30,7 @@ type search struct {
 	scoring.Observation
 	similarity float32
 	correct    bool
-	alone      bool // the gallery has no image of the query's class that the query may find
+	lacksMatch bool // the gallery has no image of the query's class that the query may find
 
 	answered bool  // the query has found some image; otherwise the following fields are not set
 	chosen   int32 // the nearest image of the predicted class
@@ -38,12 +38,12 @@ type search struct {
 }
 
 // Searches are the searches on which a threshold for "unknown" is calibrated or measured. A known query has its class in the gallery.
-// For an impostor, which the code calls a stranger, its class is left out of the gallery.
+// An impostor, or stranger, has not: its class is left out of the gallery.
 type Searches struct {
 	Rule string // value of eval.prediction
 	All  bool   // search for every query, and not for at most mostSearches of each kind
 
-	known, strangers []search
+	known, impostors []search
 	// standIns are known queries that were searched for without their class, as a substitute for impostors. Training has pushed
 	// the classes apart, so few of them are accepted.
 	standIns []search
@@ -52,31 +52,32 @@ type Searches struct {
 // Add searches for the queries and records the outcomes. The first known queries are of classes that were trained on. If there are
 // none, every query is searched for twice: with its class in the gallery, and without.
 func (s *Searches) Add(ctx context.Context, queries, gallery retrieval.Rows, known, threads int) error {
-	// own are the queries of known classes, and others the rest. If known is 0, both are all queries.
-	own, others := Part(queries, 0, cmp.Or(known, queries.Len())), Part(queries, known, queries.Len())
-	found, err := s.predict(ctx, own, gallery, false, threads)
+	// If known is 0, both parts have all queries.
+	knownQueries := Part(queries, 0, cmp.Or(known, queries.Len()))
+	otherQueries := Part(queries, known, queries.Len())
+	found, err := s.predict(ctx, knownQueries, gallery, wholeGallery, threads)
 	s.known = append(s.known, found...)
 	if err != nil {
 		return err
 	}
-	if others.Len() > 0 {
-		return s.AddStrangers(ctx, others, gallery, threads)
+	if otherQueries.Len() > 0 {
+		return s.AddStrangers(ctx, otherQueries, gallery, threads)
 	}
 	// All queries are of known classes, so there are no real impostors. The same queries without their class stand in for them.
-	found, err = s.predict(ctx, own, gallery, true, threads)
+	found, err = s.predict(ctx, knownQueries, gallery, withoutOwnClass, threads)
 	s.standIns = append(s.standIns, found...)
 	return err
 }
 
 // AddStrangers adds the searches of queries whose classes were not trained on.
 func (s *Searches) AddStrangers(ctx context.Context, queries, gallery retrieval.Rows, threads int) error {
-	found, err := s.predict(ctx, queries, gallery, true, threads)
-	s.strangers = append(s.strangers, found...)
+	found, err := s.predict(ctx, queries, gallery, withoutOwnClass, threads)
+	s.impostors = append(s.impostors, found...)
 	return err
 }
 
 // HasStrangers reports whether any impostor was searched for.
-func (s *Searches) HasStrangers() bool { return len(s.strangers) > 0 }
+func (s *Searches) HasStrangers() bool { return len(s.impostors) > 0 }
 
 // mostSearches limits the queries of each kind, unless Searches.All is set.
 const mostSearches = 2000
@@ -87,36 +88,51 @@ func MostThresholdPairs(queries, gallery int) int64 {
 	return 2 * int64(min(queries, mostSearches)) * int64(gallery)
 }
 
+// galleryScope says among which images of the gallery a query is searched for.
+type galleryScope int
+
+const (
+	wholeGallery galleryScope = iota
+	withoutOwnClass
+)
+
 // predict searches for the queries, or for an evenly spread sample of them, and predicts their classes. It skips broken images.
-func (s *Searches) predict(ctx context.Context, queries, gallery retrieval.Rows, withoutOwnClass bool, threads int) (all []search, err error) {
-	most := mostSearches
+func (s *Searches) predict(ctx context.Context, queries, gallery retrieval.Rows, scope galleryScope, threads int) (all []search, err error) {
+	sampleSize := min(mostSearches, queries.Len())
 	if s.All {
-		most = queries.Len()
+		sampleSize = queries.Len()
 	}
-	var chosen []int32
-	for k, n := 0, min(most, queries.Len()); k < n; k++ {
-		if q := k * queries.Len() / n; queries.Labels[q] >= 0 {
-			chosen, all = append(chosen, int32(q)), append(all, search{Observation: scoring.Observe(queries, q), similarity: -1})
+	var sample []int32
+	for k := range sampleSize {
+		q := k * queries.Len() / sampleSize
+		if queries.Labels[q] < 0 { // A negative label marks a broken image.
+			continue
 		}
+		sample = append(sample, int32(q))
+		all = append(all, search{Observation: scoring.Observe(queries, q), similarity: -1})
 	}
-	if len(chosen) == 0 {
+	if len(sample) == 0 {
 		return nil, nil
 	}
-	queries = queries.Select(chosen)
-	// A search leaves out the rows with the query's ID, so with the labels as IDs it leaves out the query's whole class.
-	for _, rows := range []*retrieval.Rows{&queries, &gallery} {
-		if withoutOwnClass {
-			rows.IDs, rows.Groups = make([]int64, rows.Len()), nil
-			for i, label := range rows.Labels {
-				rows.IDs[i] = int64(label)
-			}
-		}
+	queries = queries.Select(sample)
+	if scope == withoutOwnClass {
+		queries, gallery = withLabelsAsIDs(queries), withLabelsAsIDs(gallery)
 	}
 	opt := retrieval.Options{Threads: threads}
 	if s.All {
 		opt.Progress = progress.Begin(ctx, "classes predicted", len(all))
 	}
 	return all, NewClassifier(gallery, s.Rule).classify(ctx, all, queries, opt)
+}
+
+// withLabelsAsIDs returns rows whose IDs are their labels. A search leaves out the rows with the query's ID, and so its whole class.
+func withLabelsAsIDs(rows retrieval.Rows) retrieval.Rows {
+	rows.Groups = nil
+	rows.IDs = make([]int64, rows.Len())
+	for i, label := range rows.Labels {
+		rows.IDs[i] = int64(label)
+	}
+	return rows
 }
 
 const (
@@ -134,7 +150,8 @@ func (s *Searches) Threshold() (threshold float64, enough bool) {
 		return 0, false
 	}
 	// The standard error counts groups and not images, since related images are not independent. The share stays at least MostLost/2.
-	return quantile(correct, max(MostLost/2, MostLost-math.Sqrt(MostLost*(1-MostLost)/float64(groups)))), true
+	standardError := math.Sqrt(MostLost * (1 - MostLost) / float64(groups))
+	return quantile(correct, max(MostLost/2, MostLost-standardError)), true
 }
 
 // Calibrate returns the operating point of Threshold if that is of use, or else why there is none. classes is the number of classes
@@ -148,7 +165,7 @@ func (s *Searches) Calibrate(classes int) (point *retrieval.OperatingPoint, whyN
 	case !enough:
 		return nil, fmt.Sprintf("only %d validation images were recognised correctly, too few to calibrate it", s.Accuracy().Count)
 	}
-	e, accepted := s.Effect(threshold), accepts(s.strangers, threshold)
+	e, accepted := s.Effect(threshold), accepts(s.impostors, threshold)
 	if !s.HasStrangers() {
 		accepted = accepts(s.standIns, threshold)
 	}
@@ -163,7 +180,7 @@ func (s *Searches) Calibrate(classes int) (point *retrieval.OperatingPoint, whyN
 func (s *Searches) Accuracy() scoring.Rate {
 	var all []scoring.Observation
 	for _, k := range s.known {
-		if !k.alone {
+		if !k.lacksMatch {
 			all = append(all, k.Is(k.correct))
 		}
 	}
@@ -173,7 +190,7 @@ func (s *Searches) Accuracy() scoring.Rate {
 // UseStandIns uses the stand-ins as impostors, unless there are real ones.
 func (s *Searches) UseStandIns() {
 	if !s.HasStrangers() {
-		s.strangers = s.standIns
+		s.impostors = s.standIns
 	}
 }
 
@@ -184,12 +201,12 @@ func (s *Searches) Verify(v *retrieval.Verification) {
 	for _, k := range s.known {
 		if k.correct {
 			v.Genuine = append(v.Genuine, k.similarity)
-		} else if !k.alone {
+		} else if !k.lacksMatch {
 			// A wrong prediction is an error at every threshold.
 			v.Genuine = append(v.Genuine, float32(math.Inf(-1)))
 		}
 	}
-	impostors := s.strangers
+	impostors := s.impostors
 	if !s.HasStrangers() {
 		impostors = s.standIns
 	}
@@ -200,14 +217,15 @@ func (s *Searches) Verify(v *retrieval.Verification) {
 
 // correct returns the similarities of the correctly recognised images in ascending order, and the number of their groups.
 func (s *Searches) correct() (similarities []float32, groups int) {
-	seen := map[int64]bool{}
+	distinctGroups := map[int64]bool{}
 	for _, k := range s.known {
 		if k.correct {
-			similarities, seen[k.Group] = append(similarities, k.similarity), true
+			similarities = append(similarities, k.similarity)
+			distinctGroups[k.Group] = true
 		}
 	}
 	slices.Sort(similarities)
-	return similarities, len(seen)
+	return similarities, len(distinctGroups)
 }
 
 // quantile returns the value below which at most the given share of ascending values lies.
@@ -238,7 +256,7 @@ func (s *Searches) Effect(threshold float64) *scoring.Effect {
 			lost = append(lost, o)
 		}
 	}
-	return &scoring.Effect{Threshold: threshold, Rejected: scoring.NewRate(rejected), Lost: scoring.NewRate(lost), Accepted: accepts(s.strangers, threshold)}
+	return &scoring.Effect{Threshold: threshold, Rejected: scoring.NewRate(rejected), Lost: scoring.NewRate(lost), Accepted: accepts(s.impostors, threshold)}
 }
 
 func accepts(searches []search, threshold float64) scoring.Rate {

@@ -17,8 +17,8 @@ func drawn(seed uint64, n int, strangers float64) *Searches {
 	s, d := new(Searches), random.Of(seed, random.Test)
 	for i := range n {
 		o := scoring.Observation{Class: int32(i % 20), Group: int64(i)}
-		s.known = append(s.known, search{Observation: o, similarity: float32(0.7 + 0.1*d.Norm()), correct: i%4 > 0, alone: false})
-		s.strangers = append(s.strangers, search{Observation: o, similarity: float32(strangers + 0.1*d.Norm()), correct: false, alone: true})
+		s.known = append(s.known, search{Observation: o, similarity: float32(0.7 + 0.1*d.Norm()), correct: i%4 > 0, lacksMatch: false})
+		s.impostors = append(s.impostors, search{Observation: o, similarity: float32(strangers + 0.1*d.Norm()), correct: false, lacksMatch: true})
 	}
 	return s
 }
@@ -38,7 +38,7 @@ func TestTheThresholdRejectsAtMostATenthOfNewCorrectImages(t *testing.T) {
 
 func TestNoThresholdIsStoredWhereItCannotHelp(t *testing.T) {
 	two := drawn(1, 100, 0.1)
-	two.standIns, two.strangers = two.strangers, nil
+	two.standIns, two.impostors = two.impostors, nil
 	for why, s := range map[string]*Searches{"too few classes": two, "too few to calibrate": drawn(1, 8, 0.4), "of the impostors": drawn(1, 100, 0.7)} {
 		point, whyNot := s.Calibrate(2)
 		require.Nil(t, point)

@@ -26,9 +26,9 @@ type Rows struct {
 	// features. Its rows begin with this cache's rows, so it can answer for this one. It may be nil.
 	wider *Rows
 
-	mu      sync.Mutex
-	index   map[key]rowLocation // nil before the folder is read
-	written int64               // bytes that Save has written
+	mu           sync.Mutex
+	index        map[key]rowLocation // nil before the folder is read
+	writtenBytes int64               // bytes that Save has written
 }
 
 type key [16]byte
@@ -61,14 +61,14 @@ func JoinRows(folder string, r *recipe.Recipe, b *engine.Blocks, e engine.Engine
 		return nil
 	}
 	// The cache is looked up as a head search would open it: with cached features ("keep" is their stored name), and with a head.
-	searched := *r
-	searched.Model.Features = "keep"
-	searched.Model.Head = "residual" // It also fits the features with inner blocks.
-	n, err := searched.NewNetwork()
+	searchRecipe := *r
+	searchRecipe.Model.Features = "keep"
+	searchRecipe.Model.Head = "residual" // It also fits the features with inner blocks.
+	n, err := searchRecipe.NewNetwork()
 	if err != nil {
 		return nil
 	}
-	if rows := OpenRows(folder, &searched, n, b, e); rows.exists() {
+	if rows := OpenRows(folder, &searchRecipe, n, b, e); rows.exists() {
 		return rows
 	}
 	return nil
@@ -89,32 +89,32 @@ func OpenRows(folder string, r *recipe.Recipe, n *model.Network, b *engine.Block
 	if folder == "" || !r.KeepsFeatures() || !engine.Has(e.Name(), engine.BatchInvariant) {
 		return nil
 	}
-	weights := sha256.New()
+	weightsHash := sha256.New()
 	open := func(features model.Shape) *Rows {
 		m := r.Model
-		maker := name(revision, weights.Sum(nil), m.Arch, m.Pool, fmt.Sprint(m.Registers, features), Preprocessing(r.Data.Transform()), e.Description())
-		return &Rows{folder: folder, dir: filepath.Join(folder, maker), width: features.Size()}
+		subfolder := hashedName(revision, weightsHash.Sum(nil), m.Arch, m.Pool, fmt.Sprint(m.Registers, features), Preprocessing(r.Data.Transform()), e.Description())
+		return &Rows{folder: folder, dir: filepath.Join(folder, subfolder), width: features.Size()}
 	}
-	weights.Write(dtype.Bytes(b.Backbone.Of(b.Weights)))
-	weights.Write(dtype.Bytes(b.Buffers))
+	weightsHash.Write(dtype.Bytes(b.Backbone.Of(b.Weights)))
+	weightsHash.Write(dtype.Bytes(b.Buffers))
 	rows := open(n.Features)
 	if r.Model.InnerBlocks == "yes" || engine.Has(e.Name(), engine.Compiles) { // A compiler may fuse the layers of another network otherwise.
 		return rows
 	}
 	// The wider cache is named by the weights that its network would have. Those are this network's weights, followed in a transformer
 	// by a weight and a bias for the norm of each inner block, so the hash is continued with them.
-	with := *r
-	with.Model.InnerBlocks = "yes"
-	wide, err := with.NewNetwork()
+	widerRecipe := *r
+	widerRecipe.Model.InnerBlocks = "yes"
+	widerNetwork, err := widerRecipe.NewNetwork()
 	if err != nil {
 		return rows
 	}
-	final := slices.IndexFunc(n.Params, func(p model.Param) bool { return p.Name == "norm.weight" })
-	for range (len(wide.Params) - len(n.Params)) / 2 { // a transformer's inner norms, which a head search copies from the final one
-		weights.Write(dtype.Bytes(n.Params[final].Slice(b.Weights)))
-		weights.Write(dtype.Bytes(n.Params[final+1].Slice(b.Weights)))
+	finalNorm := slices.IndexFunc(n.Params, func(p model.Param) bool { return p.Name == "norm.weight" })
+	for range (len(widerNetwork.Params) - len(n.Params)) / 2 { // a transformer's inner norms, which a head search copies from the final one
+		weightsHash.Write(dtype.Bytes(n.Params[finalNorm].Slice(b.Weights)))
+		weightsHash.Write(dtype.Bytes(n.Params[finalNorm+1].Slice(b.Weights)))
 	}
-	rows.wider = open(wide.Features)
+	rows.wider = open(widerNetwork.Features)
 	return rows
 }
 
@@ -123,7 +123,7 @@ func keyOf(image string) key {
 	return key(sum[:])
 }
 
-func rowSum(k key, row []float32) uint32 { return sum(k[:]) ^ sum(dtype.Bytes(row)) }
+func rowChecksum(k key, row []float32) uint32 { return checksum(k[:]) ^ checksum(dtype.Bytes(row)) }
 
 // Load fills row with the features of an image, given by its dataset.Split.Sum, and reports whether they are cached.
 func (c *Rows) Load(row []float32, image string) bool {
@@ -154,7 +154,7 @@ func (c *Rows) load(row []float32, image string) bool {
 	now := time.Now()
 	_ = os.Chtimes(*p.file, now, now) // Mark the file as used, for Trim.
 	_, err = f.ReadAt(dtype.Bytes(row), p.offset)
-	return err == nil && rowSum(k, row) == p.sum
+	return err == nil && rowChecksum(k, row) == p.sum
 }
 
 // scan reads the entries of all files, once. If an image has two entries, the newer file's counts, since the older may be damaged.
@@ -177,17 +177,18 @@ func (c *Rows) scan() {
 		}
 		entries := make([]byte, min(n, mostRows)*int64(entryBytes))
 		if _, err := f.ReadAt(entries, 0); err == nil {
-			c.note(file.path, entries)
+			c.addToIndex(file.path, entries)
 		}
 		_ = f.Close() // nothing was written
 	}
 }
 
-// note adds the entries of a file to the index.
-func (c *Rows) note(path string, entries []byte) {
+// addToIndex adds the entries of a file to the index.
+func (c *Rows) addToIndex(path string, entries []byte) {
 	for i := range len(entries) / entryBytes {
 		entry := entries[i*entryBytes:]
-		c.index[key(entry)] = rowLocation{&path, int64(len(entries) + i*4*c.width), binary.LittleEndian.Uint32(entry[len(key{}):])}
+		offset := int64(len(entries) + i*4*c.width) // The rows of float32 follow the entries.
+		c.index[key(entry)] = rowLocation{file: &path, offset: offset, sum: binary.LittleEndian.Uint32(entry[len(key{}):])}
 	}
 }
 
@@ -199,20 +200,21 @@ func (c *Rows) Save(rows []float32, images []string) error {
 	var entries []byte
 	for i, image := range images {
 		k := keyOf(image)
-		entries = binary.LittleEndian.AppendUint32(append(entries, k[:]...), rowSum(k, rows[i*c.width:][:c.width]))
+		entries = binary.LittleEndian.AppendUint32(append(entries, k[:]...), rowChecksum(k, rows[i*c.width:][:c.width]))
 	}
-	path, data := filepath.Join(c.dir, name(images)), append(entries, dtype.Bytes(rows)...)
+	path, data := filepath.Join(c.dir, hashedName(images)), append(entries, dtype.Bytes(rows)...)
 	if err := disk.WriteCached(path, data); err != nil {
 		return err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.scan()
-	c.note(path, entries)
+	c.addToIndex(path, entries)
 	// The cache is trimmed at the first Save, and then whenever another sixteenth of Most has been written.
-	const between = Most / 16
-	before := c.written
-	if c.written += int64(len(data)); before > 0 && before/between == c.written/between {
+	const trimEvery = Most / 16
+	bytesBefore := c.writtenBytes
+	c.writtenBytes += int64(len(data))
+	if bytesBefore > 0 && bytesBefore/trimEvery == c.writtenBytes/trimEvery {
 		return nil
 	}
 	return Trim(c.folder, Most)

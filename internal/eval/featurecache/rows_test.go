@@ -21,7 +21,7 @@ func TestRowsAreFoundInAnyCompanyAndRepaired(t *testing.T) {
 	require.Equal(t, []float32{3, 4}, row)
 	require.False(t, c.Load(row, "d"))
 
-	file := filepath.Join(c.dir, name([]string{"a", "b"}))
+	file := filepath.Join(c.dir, hashedName([]string{"a", "b"}))
 	data, err := os.ReadFile(file)
 	require.NoError(t, err)
 	data[len(data)-1] ^= 1
@@ -38,7 +38,7 @@ func TestRowsAreFoundInAnyCompanyAndRepaired(t *testing.T) {
 func FuzzRows(f *testing.F) {
 	c := rowsIn(f.TempDir())
 	require.NoError(f, c.Save([]float32{1, 2, 3, 4}, []string{"a", "b"}))
-	file := filepath.Join(c.dir, name([]string{"a", "b"}))
+	file := filepath.Join(c.dir, hashedName([]string{"a", "b"}))
 	whole, err := os.ReadFile(file)
 	require.NoError(f, err)
 	f.Add(whole)

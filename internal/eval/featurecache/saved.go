@@ -25,14 +25,16 @@ type Saved struct {
 	prefix string // prefix of the names of the files for this network and these images
 	sizes  []int  // number of values of each block
 
-	mu      sync.Mutex
-	pending []byte
-	due     int       // size in bytes at which pending is written
-	written time.Time // time of the last write
+	mu         sync.Mutex
+	pending    []byte
+	flushBytes int       // size in bytes at which pending is written
+	lastWrite  time.Time // time of the last write
 }
 
 const (
-	savedSuffix = ".features"
+	savedSuffix   = ".features"
+	indexBytes    = 4
+	checksumBytes = 4
 	// A worker writes a file after savedEvery, after savedBytes, or after 1/savedParts of its share, whichever comes first. A killed
 	// worker loses no more than that.
 	savedEvery = time.Minute
@@ -51,7 +53,7 @@ func OpenSaved(ctx context.Context, address string, sizes []int, workers int, ma
 	for _, size := range sizes {
 		bytes += 4 * size
 	}
-	return &Saved{folder: folder, prefix: name(revision, maker), sizes: sizes, due: min(savedBytes, bytes/workers/savedParts), written: time.Now()}, nil
+	return &Saved{folder: folder, prefix: hashedName(revision, maker), sizes: sizes, flushBytes: min(savedBytes, bytes/workers/savedParts), lastWrite: time.Now()}, nil
 }
 
 // Load calls put with each block that any worker has saved. It skips damaged files, whose blocks are then computed again.
@@ -62,9 +64,9 @@ func (s *Saved) Load(ctx context.Context, put func(block int, rows []float32)) e
 			continue
 		}
 		// A file is written once it reaches savedBytes, so it has at most one more block, its index and the checksum.
-		data, err := s.folder.ReadAll(ctx, file, int64(savedBytes+4*slices.Max(s.sizes)+8))
+		data, err := s.folder.ReadAll(ctx, file, int64(savedBytes+4*slices.Max(s.sizes)+indexBytes+checksumBytes))
 		failed = errors.Join(failed, err)
-		if end := len(data) - 4; end > 0 && binary.LittleEndian.Uint32(data[end:]) == sum(data[:end]) {
+		if end := len(data) - checksumBytes; end > 0 && binary.LittleEndian.Uint32(data[end:]) == checksum(data[:end]) {
 			readBlocks(data[:end], s.sizes, put)
 		}
 	}
@@ -73,9 +75,9 @@ func (s *Saved) Load(ctx context.Context, put func(block int, rows []float32)) e
 
 // readBlocks calls put with each block of a file. It stops at the first block whose index or length does not fit sizes.
 func readBlocks(data []byte, sizes []int, put func(block int, rows []float32)) {
-	for len(data) >= 4 {
+	for len(data) >= indexBytes {
 		block := int(binary.LittleEndian.Uint32(data))
-		data = data[4:]
+		data = data[indexBytes:]
 		if block >= len(sizes) || len(data) < 4*sizes[block] {
 			return
 		}
@@ -94,7 +96,7 @@ func (s *Saved) Add(ctx context.Context, block int, rows []float32) error {
 	defer s.mu.Unlock()
 	s.pending = binary.LittleEndian.AppendUint32(s.pending, uint32(block))
 	s.pending = append(s.pending, dtype.Bytes(rows)...)
-	if len(s.pending) < s.due && time.Since(s.written) < savedEvery {
+	if len(s.pending) < s.flushBytes && time.Since(s.lastWrite) < savedEvery {
 		return nil
 	}
 	return s.write(ctx)
@@ -109,12 +111,12 @@ func (s *Saved) write(ctx context.Context) error {
 	// The timeout grows by a second for every 4 MiB.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience+time.Duration(len(s.pending)>>22)*time.Second)
 	defer cancel()
-	checksum := sum(s.pending)
-	data := binary.LittleEndian.AppendUint32(s.pending, checksum)
+	crc := checksum(s.pending)
+	data := binary.LittleEndian.AppendUint32(s.pending, crc)
 	s.pending = nil
-	s.written = time.Now()
+	s.lastWrite = time.Now()
 	// The name has the index of the first block and the checksum, so the files of different workers do not collide.
-	file := fmt.Sprintf("%s-%06d-%08x%s", s.prefix, binary.LittleEndian.Uint32(data), checksum, savedSuffix)
+	file := fmt.Sprintf("%s-%06d-%08x%s", s.prefix, binary.LittleEndian.Uint32(data), crc, savedSuffix)
 	return s.folder.Write(ctx, file, func(f *os.File) error {
 		_, err := f.Write(data)
 		return err

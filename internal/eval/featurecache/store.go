@@ -44,15 +44,15 @@ const header = len(magic) + 2 + 4
 
 // Open returns the store of the network that maker identifies, in a folder that may not exist yet.
 func Open(folder string, maker ...any) *Store {
-	return &Store{filepath.Join(folder, name(revision, maker))}
+	return &Store{filepath.Join(folder, hashedName(revision, maker))}
 }
 
-func name(parts ...any) string {
+func hashedName(parts ...any) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q", parts))
 	return hex.EncodeToString(sum[:16])
 }
 
-func (s *Store) file(images []string) string { return filepath.Join(s.dir, name(images)) }
+func (s *Store) file(images []string) string { return filepath.Join(s.dir, hashedName(images)) }
 
 // Load fills rows with the features of a block of images, given their content hashes, and reports whether they are cached.
 func (s *Store) Load(rows []float32, images []string) bool {
@@ -62,7 +62,7 @@ func (s *Store) Load(rows []float32, images []string) bool {
 	path := s.file(images)
 	data, err := os.ReadFile(path)
 	if err != nil || len(data) != header+4*len(rows) || string(data[:len(magic)]) != magic ||
-		binary.LittleEndian.Uint32(data[header-4:]) != sum(data[header:]) {
+		binary.LittleEndian.Uint32(data[header-4:]) != checksum(data[header:]) {
 		return false
 	}
 	copy(dtype.Bytes(rows), data[header:])
@@ -79,7 +79,7 @@ func (s *Store) Save(rows []float32, images []string) error {
 	data := make([]byte, header, header+4*len(rows))
 	copy(data, magic)
 	data = append(data, dtype.Bytes(rows)...)
-	binary.LittleEndian.PutUint32(data[header-4:], sum(data[header:]))
+	binary.LittleEndian.PutUint32(data[header-4:], checksum(data[header:]))
 	return disk.WriteCached(s.file(images), data)
 }
 
@@ -122,7 +122,7 @@ func byLastUse(paths []string) (files []cacheFile) {
 	return files
 }
 
-func sum(rows []byte) uint32 { return crc32.Checksum(rows, crc32.MakeTable(crc32.Castagnoli)) }
+func checksum(rows []byte) uint32 { return crc32.Checksum(rows, crc32.MakeTable(crc32.Castagnoli)) }
 
 // Preprocessing is the part of the cache's key that says how images are prepared. Its wording, with the fields that are always
 // zero, is that of version 1 of the cache; any other wording would make the features that are cached already unreachable.

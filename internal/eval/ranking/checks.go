@@ -71,7 +71,7 @@ func (s *search) sample() []int32 {
 const sampledShare = 0.25
 
 // checkSimilarities compares each device's similarities of the sample with the host's.
-func (s *search) checkSimilarities(ctx context.Context, held []gpurank.Gallery, sample []int32) error {
+func (s *search) checkSimilarities(ctx context.Context, deviceGalleries []gpurank.Gallery, sample []int32) error {
 	n, queries := s.shape.Gallery, s.queries.Select(sample)
 	want := make([]float32, len(sample)*n)
 	err := retrieval.Scan(ctx, queries, s.gallery, nil, func(row int, scores []float32) {
@@ -90,19 +90,19 @@ func (s *search) checkSimilarities(ctx context.Context, held []gpurank.Gallery, 
 	for i, row := range sample {
 		block[i].row = row
 	}
-	return parallel.Each(ctx, len(held), len(held), func(device int) error {
-		room := s.spaces.Get().(*space)
-		defer s.spaces.Put(room)
-		s.fill(&room.block, block)
-		got := room.similarities(s.shape)
-		if err := held[device].Similarities(got, room.block); err != nil {
+	return parallel.Each(ctx, len(deviceGalleries), len(deviceGalleries), func(device int) error {
+		buffers := s.spaces.Get().(*space)
+		defer s.spaces.Put(buffers)
+		s.fill(&buffers.block, block)
+		got := buffers.similarities(s.shape)
+		if err := deviceGalleries[device].Similarities(got, buffers.block); err != nil {
 			return err
 		}
-		most := sampledShare * s.margin
+		tolerance := sampledShare * s.margin
 		for i, v := range want {
 			// The first test lets two -Inf pass, and the second is written so that NaN fails.
-			if d := got[i] - v; got[i] != v && !(d <= most && d >= -most) {
-				return fmt.Errorf("the GPU's similarity of query %d and gallery row %d is %v, more than %.2g from the host's %v", sample[i/n], i%n, got[i], most, v)
+			if d := got[i] - v; got[i] != v && !(d <= tolerance && d >= -tolerance) {
+				return fmt.Errorf("the GPU's similarity of query %d and gallery row %d is %v, more than %.2g from the host's %v", sample[i/n], i%n, got[i], tolerance, v)
 			}
 		}
 		return nil
@@ -118,10 +118,10 @@ func (s *search) endOnHost(ctx context.Context, crowded, sample []int32) error {
 		return err
 	}
 	for i, row := range rows {
-		own := &s.results[int(row)-s.lo]
+		result := &s.results[int(row)-s.lo]
 		if i < len(crowded) {
-			*own = results[i]
-		} else if *own != results[i] {
+			*result = results[i]
+		} else if *result != results[i] {
 			return fmt.Errorf("the GPU's ranks for query %d differ from the host's", row)
 		}
 	}

@@ -47,13 +47,13 @@ const scoredTogether = 16
 // each of these rows and its similarity, in that order.
 func (s *search) score(ctx context.Context, block []query, list func(q *query, rows []int32) []int32, visit func(q *query, row int32, score float32)) error {
 	var rows, distinct []int32
-	var scores []float32 // for each row in distinct, its similarity with each query in some
-	ends := make([]int, scoredTogether)
-	for some := range slices.Chunk(block, scoredTogether) {
+	var scores []float32 // for each row in distinct, its similarity with each query in group
+	rowEnds := make([]int, scoredTogether)
+	for group := range slices.Chunk(block, scoredTogether) {
 		rows = rows[:0]
-		for i := range some {
-			rows = list(&some[i], rows)
-			ends[i] = len(rows)
+		for i := range group {
+			rows = list(&group[i], rows)
+			rowEnds[i] = len(rows)
 		}
 		if len(rows) == 0 { // Scan would take an empty list for all rows.
 			continue
@@ -62,17 +62,17 @@ func (s *search) score(ctx context.Context, block []query, list func(q *query, r
 		slices.Sort(distinct)
 		distinct = slices.Compact(distinct)
 		scores = scores[:0]
-		err := retrieval.Scan(ctx, s.queries.Select(rowsOf(some)), s.gallery, distinct, func(_ int, ofRow []float32) { scores = append(scores, ofRow...) })
+		err := retrieval.Scan(ctx, s.queries.Select(rowsOf(group)), s.gallery, distinct, func(_ int, ofRow []float32) { scores = append(scores, ofRow...) })
 		if err != nil {
 			return err
 		}
 		first := 0
-		for i := range some {
-			for _, row := range rows[first:ends[i]] {
+		for i := range group {
+			for _, row := range rows[first:rowEnds[i]] {
 				at, _ := slices.BinarySearch(distinct, row)
-				visit(&some[i], row, scores[at*len(some)+i])
+				visit(&group[i], row, scores[at*len(group)+i])
 			}
-			first = ends[i]
+			first = rowEnds[i]
 		}
 	}
 	return nil
@@ -109,7 +109,8 @@ func (s *search) takeTallies(q *query, tallies []gpurank.Tally) error {
 			return fmt.Errorf("the GPU's counts for query %d are impossible", q.row)
 		}
 		// Without the full MAP, the scores need only the first match and the matches among the first q.matches ranks.
-		if !s.opt.MAP && i > 0 && 1+i+int(t.Above) > q.matches {
+		bestRank := 1 + i + int(t.Above) // i matches and t.Above other rows come first.
+		if !s.opt.MAP && i > 0 && bestRank > q.matches {
 			q.windows = q.windows[:i]
 			break
 		}
@@ -165,23 +166,26 @@ func tally(similarities []float32, lower, upper float32) (above int32, near []in
 
 // settle finishes the queries of a block that have no open window: it scores the rows in their windows, and stores their results.
 func (s *search) settle(ctx context.Context, block []query) error {
-	settled := 0
+	settledCount := 0
 	for i := range block {
 		q := &block[i]
 		q.done = !q.crowded && !slices.ContainsFunc(q.windows, func(w window) bool { return w.open })
 		// If more than half of all queries are crowded, the devices save little, and the search is given up.
-		if q.crowded && 2*s.crowded.Add(1) > int64(len(s.results)) {
-			return errCrowded
+		if q.crowded {
+			crowdedQueries := s.crowded.Add(1)
+			if 2*crowdedQueries > int64(len(s.results)) {
+				return errCrowded
+			}
 		}
 	}
-	near := func(q *query, rows []int32) []int32 {
+	listNear := func(q *query, rows []int32) []int32 {
 		for i := 0; i < len(q.windows) && q.done; i++ {
 			rows = append(rows, q.windows[i].near...)
 		}
 		return rows
 	}
-	// The rows are visited in the order in which near has listed them, so each belongs to the first window that still has rows.
-	err := s.score(ctx, block, near, func(q *query, row int32, score float32) {
+	// The rows are visited in the order in which listNear has listed them, so each belongs to the first window that still has rows.
+	err := s.score(ctx, block, listNear, func(q *query, row int32, score float32) {
 		w := &q.windows[slices.IndexFunc(q.windows, func(w window) bool { return len(w.near) > 0 })]
 		w.near = w.near[1:]
 		if w.Follows(row, score) {
@@ -195,10 +199,10 @@ func (s *search) settle(ctx context.Context, block []query) error {
 		if q := &block[i]; q.done {
 			s.results[int(q.row)-s.lo] = q.result(s.opt.MAP)
 			q.windows = nil
-			settled++
+			settledCount++
 		}
 	}
-	s.opt.Progress(settled)
+	s.opt.Progress(settledCount)
 	return nil
 }
 

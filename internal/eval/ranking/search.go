@@ -51,8 +51,8 @@ func (s *search) run(ctx context.Context, devices []gpurank.Device) ([]retrieval
 	// size is the number of queries in a block. No more devices are used than there are blocks.
 	size := s.shape.Queries()
 	devices = devices[:min(len(devices), (len(s.results)+size-1)/size)]
-	held, err := s.hold(ctx, devices)
-	for _, g := range held {
+	deviceGalleries, err := s.uploadGallery(ctx, devices)
+	for _, g := range deviceGalleries {
 		if g != nil {
 			defer g.Release()
 		}
@@ -62,37 +62,37 @@ func (s *search) run(ctx context.Context, devices []gpurank.Device) ([]retrieval
 	}
 	// The devices' arithmetic is checked on a sample of queries now, and their results for that sample at the end.
 	sample := s.sample()
-	if err := s.checkSimilarities(ctx, held, sample); err != nil {
+	if err := s.checkSimilarities(ctx, deviceGalleries, sample); err != nil {
 		return nil, err
 	}
-	s.free = make(chan gpurank.Gallery, len(held))
-	for _, g := range held {
+	s.free = make(chan gpurank.Gallery, len(deviceGalleries))
+	for _, g := range deviceGalleries {
 		s.free <- g
 	}
-	open := make([]query, len(s.results))
-	for i := range open {
-		open[i].row = int32(s.lo + i)
+	unsettled := make([]query, len(s.results))
+	for i := range unsettled {
+		unsettled[i].row = int32(s.lo + i)
 	}
 	// The first pass settles the queries whose windows have at most two rows. The second takes the others, gpurank.Shown at a time,
 	// except for the crowded ones, which the host ranks at the end.
-	open, err = s.pass(ctx, open, size, s.count)
+	unsettled, err = s.pass(ctx, unsettled, size, s.count)
 	if err != nil {
 		return nil, err
 	}
-	crowded := slices.DeleteFunc(slices.Clone(open), func(q query) bool { return !q.crowded })
-	open = slices.DeleteFunc(open, func(q query) bool { return q.crowded })
-	if _, err := s.pass(ctx, open, gpurank.Shown, s.resolveWindows); err != nil {
+	crowded := slices.DeleteFunc(slices.Clone(unsettled), func(q query) bool { return !q.crowded })
+	unsettled = slices.DeleteFunc(unsettled, func(q query) bool { return q.crowded })
+	if _, err := s.pass(ctx, unsettled, gpurank.Shown, s.resolveWindows); err != nil {
 		return nil, err
 	}
 	return s.results, s.endOnHost(ctx, rowsOf(crowded), sample)
 }
 
-// hold uploads the gallery to all devices. After an error, some of the results are nil.
-func (s *search) hold(ctx context.Context, devices []gpurank.Device) ([]gpurank.Gallery, error) {
-	held := make([]gpurank.Gallery, len(devices))
+// uploadGallery uploads the gallery to all devices. After an error, some of the results are nil.
+func (s *search) uploadGallery(ctx context.Context, devices []gpurank.Device) ([]gpurank.Gallery, error) {
+	deviceGalleries := make([]gpurank.Gallery, len(devices))
 	rows := gpurank.Rows{X: s.gallery.X, Labels: s.gallery.Labels, IDs: s.gallery.IDs, Groups: s.gallery.Groups}
-	return held, parallel.Each(ctx, len(devices), len(devices), func(i int) (err error) {
-		held[i], err = devices[i].Hold(s.shape, rows)
+	return deviceGalleries, parallel.Each(ctx, len(devices), len(devices), func(i int) (err error) {
+		deviceGalleries[i], err = devices[i].Hold(s.shape, rows)
 		return err
 	})
 }
@@ -108,9 +108,9 @@ func (s *search) pass(ctx context.Context, all []query, size int, count func(con
 		if err := ctx.Err(); err != nil { // A worker counts this call as progress.
 			return err
 		}
-		room := s.spaces.Get().(*space)
-		defer s.spaces.Put(room)
-		if err := count(ctx, room, blocks[i]); err != nil {
+		buffers := s.spaces.Get().(*space)
+		defer s.spaces.Put(buffers)
+		if err := count(ctx, buffers, blocks[i]); err != nil {
 			return err
 		}
 		return s.settle(ctx, blocks[i])
@@ -126,23 +126,23 @@ func (s *search) onDevice(use func(gpurank.Gallery) error) error {
 }
 
 // count is the first pass, which takes a device's tallies.
-func (s *search) count(ctx context.Context, room *space, block []query) error {
+func (s *search) count(ctx context.Context, buffers *space, block []query) error {
 	if err := s.findMatches(ctx, block); err != nil {
 		return err
 	}
-	s.fill(&room.block, block)
-	err := s.onDevice(func(g gpurank.Gallery) error { return g.Count(room.tallies, room.block) })
+	s.fill(&buffers.block, block)
+	err := s.onDevice(func(g gpurank.Gallery) error { return g.Count(buffers.tallies, buffers.block) })
 	for i := 0; i < len(block) && err == nil; i++ {
-		err = s.takeTallies(&block[i], room.tallies[i*s.shape.Matches:])
+		err = s.takeTallies(&block[i], buffers.tallies[i*s.shape.Matches:])
 	}
 	return err
 }
 
 // resolveWindows is the second pass. It finds the rows of the windows that have more than two, in a device's similarities.
-func (s *search) resolveWindows(_ context.Context, room *space, block []query) error {
-	s.fill(&room.block, block)
-	n, similarities := s.shape.Gallery, room.similarities(s.shape)
-	if err := s.onDevice(func(g gpurank.Gallery) error { return g.Similarities(similarities, room.block) }); err != nil {
+func (s *search) resolveWindows(_ context.Context, buffers *space, block []query) error {
+	s.fill(&buffers.block, block)
+	n, similarities := s.shape.Gallery, buffers.similarities(s.shape)
+	if err := s.onDevice(func(g gpurank.Gallery) error { return g.Similarities(similarities, buffers.block) }); err != nil {
 		return err
 	}
 	for i := range block {
@@ -153,9 +153,9 @@ func (s *search) resolveWindows(_ context.Context, room *space, block []query) e
 
 // space is the host's memory for a block.
 type space struct {
-	block   gpurank.Block
-	tallies []gpurank.Tally
-	shown   []float32
+	block            gpurank.Block
+	tallies          []gpurank.Tally
+	similarityBuffer []float32
 }
 
 func newSpace(s gpurank.Shape) *space {
@@ -166,11 +166,11 @@ func newSpace(s gpurank.Shape) *space {
 }
 
 // similarities returns the buffer for Gallery.Similarities. It is allocated on first use, since few blocks need it.
-func (room *space) similarities(s gpurank.Shape) []float32 {
-	if room.shown == nil {
-		room.shown = make([]float32, gpurank.Shown*s.Gallery)
+func (buffers *space) similarities(s gpurank.Shape) []float32 {
+	if buffers.similarityBuffer == nil {
+		buffers.similarityBuffer = make([]float32, gpurank.Shown*s.Gallery)
 	}
-	return room.shown
+	return buffers.similarityBuffer
 }
 
 // fill writes queries and their windows to the beginning of a block. Nothing reads the results for the rest of it.

@@ -43,13 +43,13 @@ func NearDuplicatesIn(text string) string {
 
 // TakeNearDuplicates makes the opener use the answers in a recipe's text. Without valid answers, the opener decodes the images.
 func (o *Opener) TakeNearDuplicates(text string) {
-	var told answers
-	if json.Unmarshal([]byte(strings.TrimPrefix(NearDuplicatesIn(text), answersTitle)), &told) != nil {
+	var parsed answers
+	if json.Unmarshal([]byte(strings.TrimPrefix(NearDuplicatesIn(text), answersTitle)), &parsed) != nil {
 		return
 	}
-	o.comparing.Lock()
-	defer o.comparing.Unlock()
-	o.told = told
+	o.pairsMu.Lock()
+	defer o.pairsMu.Unlock()
+	o.knownAnswers = parsed
 }
 
 // answering wraps find, a finder for the pool of a plan, so that it is called only for questions that the opener has no answer to.
@@ -57,14 +57,14 @@ func (o *Opener) TakeNearDuplicates(text string) {
 func (o *Opener) answering(dst answers, p *Plan, find finder) finder {
 	return func(classes [][]int) (pairs [][2]int, err error) {
 		question := p.question(classes)
-		o.comparing.Lock()
-		steps, told := o.told[question]
-		o.comparing.Unlock()
-		pairs, valid := p.pairsOf(steps)
-		if !told || !valid {
+		o.pairsMu.Lock()
+		deltas, isAnswered := o.knownAnswers[question]
+		o.pairsMu.Unlock()
+		pairs, valid := p.pairsOf(deltas)
+		if !isAnswered || !valid {
 			pairs, err = find(classes)
 		}
-		dst[question] = stepsOf(pairs)
+		dst[question] = deltasOf(pairs)
 		return pairs, err
 	}
 }
@@ -88,27 +88,27 @@ func (p *Plan) question(classes [][]int) string {
 	return fmt.Sprintf("%.16x", h.Sum(nil))
 }
 
-// stepsOf delta-encodes pairs of image indices.
-func stepsOf(pairs [][2]int) []int {
-	steps, last := make([]int, 0, 2*len(pairs)), 0
+// deltasOf delta-encodes pairs of image indices.
+func deltasOf(pairs [][2]int) []int {
+	deltas, last := make([]int, 0, 2*len(pairs)), 0
 	for _, pair := range pairs {
-		steps = append(steps, pair[0]-last, pair[1]-pair[0])
+		deltas = append(deltas, pair[0]-last, pair[1]-pair[0])
 		last = pair[1]
 	}
-	return steps
+	return deltas
 }
 
-// pairsOf is the inverse of stepsOf. The pairs are valid if each has two images of one class.
-func (p *Plan) pairsOf(steps []int) (pairs [][2]int, valid bool) {
+// pairsOf is the inverse of deltasOf. The pairs are valid if each has two images of one class.
+func (p *Plan) pairsOf(deltas []int) (pairs [][2]int, valid bool) {
 	images, last := p.Pool.Images, 0
-	for ; len(steps) >= 2; steps = steps[2:] {
-		a := last + steps[0]
-		b := a + steps[1]
+	for ; len(deltas) >= 2; deltas = deltas[2:] {
+		a := last + deltas[0]
+		b := a + deltas[1]
 		if min(a, b) < 0 || max(a, b) >= len(images) || images[a].Class != images[b].Class {
 			return nil, false
 		}
 		pairs = append(pairs, [2]int{a, b})
 		last = b
 	}
-	return pairs, len(steps) == 0
+	return pairs, len(deltas) == 0
 }

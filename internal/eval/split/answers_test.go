@@ -38,9 +38,9 @@ func FuzzNearDuplicates(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		o := new(Opener)
 		o.TakeNearDuplicates(answersTitle + text)
-		for _, steps := range o.told {
+		for _, steps := range o.knownAnswers {
 			if pairs, valid := p.pairsOf(steps); valid && len(steps) > 0 {
-				require.Equal(t, steps, stepsOf(pairs))
+				require.Equal(t, steps, deltasOf(pairs))
 			}
 		}
 	})

@@ -25,16 +25,16 @@ func (p *Plan) holdOut(images, held []int) Fold {
 	if !exceeds(len(held), bound) {
 		return p.drawnFold(images, held)
 	}
-	// The bound is shared between known and new ("fresh") classes in the proportion that they have without it. What the new classes
+	// The bound is shared between known and new (novel) classes in the proportion that they have without it. What the new classes
 	// leave unused goes to the known ones. If no two units fit, the two smallest are held out, although they exceed the bound.
 	whole := p.fold(without(images, held), held)
-	known, fresh := p.units(whole)
+	known, novel := p.units(whole)
 	forKnown := bound * whole.Known / len(held)
-	keptFresh := fitting(fresh, bound-forKnown)
-	keptKnown := fitting(known, bound-len(keptFresh))
-	held = slices.Concat(keptKnown, keptFresh)
+	keptNovel := fitting(novel, bound-forKnown)
+	keptKnown := fitting(known, bound-len(keptNovel))
+	held = slices.Concat(keptKnown, keptNovel)
 	if len(held) == 0 {
-		held = twoSmallest(slices.Concat(known, fresh))
+		held = twoSmallest(slices.Concat(known, novel))
 	}
 	slices.Sort(held)
 	f := p.drawnFold(images, held)
@@ -44,7 +44,7 @@ func (p *Plan) holdOut(images, held []int) Fold {
 
 // units divides the queries of a fold into the smallest sets that can be held out independently, in a seeded order. A unit of known
 // classes is a group. A unit of new classes is a class with all that its groups connect it to.
-func (p *Plan) units(f Fold) (known, fresh [][]int) {
+func (p *Plan) units(f Fold) (known, novel [][]int) {
 	n := len(f.Queries)
 	sameGroup := Equal(n, func(q int) (int32, bool) { return p.Groups[f.Queries[q]], true })
 	sameNewClass := Equal(n, func(q int) (int, bool) { return p.Pool.Images[f.Queries[q]].Class, q >= f.Known })
@@ -61,25 +61,25 @@ func (p *Plan) units(f Fold) (known, fresh [][]int) {
 	}
 	for _, root := range random.Of(p.recipe.Seed, random.HeldOutSample).Perm(n) {
 		if isNew[root] {
-			fresh = append(fresh, members[root])
+			novel = append(novel, members[root])
 		} else if members[root] != nil {
 			known = append(known, members[root])
 		}
 	}
-	return known, fresh
+	return known, novel
 }
 
 // fitting returns the images of the first units that fit into a budget. No unit may take more than half of it. The result is nil if
 // fewer than two units fit, since a single unit gives no score.
 func fitting(units [][]int, budget int) (images []int) {
-	taken := 0
+	unitCount := 0
 	for _, unit := range units {
 		if 2*len(unit) <= budget && len(images)+len(unit) <= budget {
 			images = append(images, unit...)
-			taken++
+			unitCount++
 		}
 	}
-	if taken < 2 {
+	if unitCount < 2 {
 		return nil
 	}
 	return images
@@ -101,13 +101,13 @@ func (p *Plan) drawnFold(images, held []int) Fold {
 	}
 	// The gallery is too large. It ends with the queries of new classes, which all stay. Of its training images, those of the queries'
 	// classes are sampled first, evenly over the classes, and images of other classes fill the remaining room.
-	fresh := f.Queries[f.Known:]
-	matches, distractors := p.ofClasses(f.Gallery[:len(f.Gallery)-len(fresh)], f.Queries[:f.Known])
-	room := max(bounds.Gallery-len(fresh), f.Known) // every query keeps a match
+	novel := f.Queries[f.Known:]
+	matches, distractors := p.ofClasses(f.Gallery[:len(f.Gallery)-len(novel)], f.Queries[:f.Known])
+	room := max(bounds.Gallery-len(novel), f.Known) // every query keeps a match
 	matches = p.sample(matches, room, 1)
 	searched := union(matches, p.sample(distractors, room-len(matches), classDepth))
 	f.wholeGallery = len(f.Gallery)
-	f.Gallery = append(searched, fresh...)
+	f.Gallery = append(searched, novel...)
 	return f
 }
 
@@ -127,10 +127,10 @@ func (p *Plan) ofClasses(images, queries []int) (same, others []int) {
 	return same, others
 }
 
-// sample returns up to most of the images, in ascending order. In each round, it takes depth images from each class in turn.
+// sample returns up to limit of the images, in ascending order. In each round, it takes depth images from each class in turn.
 // It does not depend on the seed, so a run that inherits a split has the same gallery.
-func (p *Plan) sample(images []int, most, depth int) []int {
-	if len(images) <= most {
+func (p *Plan) sample(images []int, limit, depth int) []int {
+	if len(images) <= limit {
 		return images
 	}
 	byClass := make([][]int, len(p.Pool.Classes))
@@ -139,21 +139,21 @@ func (p *Plan) sample(images []int, most, depth int) []int {
 	}
 	draw := random.Of(0, random.GallerySample)
 	classes := draw.Perm(len(byClass))
-	taken := make([]int, 0, most)
-	for len(taken) < most {
+	chosen := make([]int, 0, limit)
+	for len(chosen) < limit {
 		classes = slices.DeleteFunc(classes, func(c int) bool { return len(byClass[c]) == 0 })
 		for _, c := range classes {
-			for range min(depth, len(byClass[c]), most-len(taken)) {
-				left := byClass[c]
-				at := draw.IntN(len(left))
-				taken = append(taken, left[at])
-				left[at] = left[0]
-				byClass[c] = left[1:]
+			for range min(depth, len(byClass[c]), limit-len(chosen)) {
+				remaining := byClass[c]
+				at := draw.IntN(len(remaining))
+				chosen = append(chosen, remaining[at])
+				remaining[at] = remaining[0]
+				byClass[c] = remaining[1:]
 			}
 		}
 	}
-	slices.Sort(taken)
-	return taken
+	slices.Sort(chosen)
+	return chosen
 }
 
 // union returns the images of several lists in ascending order, each once.

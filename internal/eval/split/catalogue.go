@@ -23,13 +23,13 @@ func isCatalogue(set *dataset.Set, r *recipe.Recipe) bool {
 	if !r.Searches() || !keepsSplits && !set.Halved {
 		return false
 	}
-	with := set.WithUnlabelled()
+	withUnlabelled := set.WithUnlabelled()
 	// WithUnlabelled returns the set itself if there are no unlabelled images.
-	if with == set {
+	if withUnlabelled == set {
 		return false
 	}
 	sizes := classSizes(set)
-	affordable := !exceeds(len(with.Train.Images)+len(with.Test.Images), r.Model.SearchImages)
+	affordable := !exceeds(len(withUnlabelled.Train.Images)+len(withUnlabelled.Test.Images), r.Model.SearchImages)
 	// A catalogue is bare, or else fewer than half of its classes have four images and a head search can take all its images.
 	return isBare(sizes) || 2*atLeast(4, sizes) < len(sizes) && affordable
 }
@@ -96,7 +96,7 @@ func (p *Plan) Unscored() bool { return p.Bare && p.set.Halved }
 func (p *Plan) drawCatalogue() {
 	all := span(0, len(p.Pool.Images))
 	singles := union(slices.DeleteFunc(p.Pool.ByClass(), func(images []int) bool { return len(images) > 1 })...)
-	p.Test = Fold{Train: all, Queries: singles, Gallery: singles, Known: len(singles), given: true}
+	p.Test = Fold{Train: all, Queries: singles, Gallery: singles, Known: len(singles), isGiven: true}
 	p.Final = all
 	p.Protocol = recipe.ProtocolKnown
 	p.Given = true

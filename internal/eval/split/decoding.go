@@ -26,7 +26,7 @@ func workloadOf(classes [][]int) workload {
 // CheckDecoding returns the error with which a run of the plan is refused, if it may decode at most limit images for near-duplicates.
 // It decodes no image. A run that has begun is never refused.
 func (p *Plan) CheckDecoding(ctx context.Context, limit int) error {
-	if p.begun {
+	if p.hasBegun {
 		return nil
 	}
 	if err := p.checkWorkload(ctx, p.drawWorkload, limit); err != nil {

@@ -34,8 +34,8 @@ func (p *Plan) String() string {
 	if known := f.Queries[:f.Known]; len(known) > 0 {
 		kinds = append(kinds, fmt.Sprintf("%d new images of %d known classes", len(known), classes(known)))
 	}
-	if fresh := f.Queries[f.Known:]; len(fresh) > 0 {
-		kinds = append(kinds, fmt.Sprintf("%d images of %d new classes", len(fresh), classes(fresh)))
+	if novel := f.Queries[f.Known:]; len(novel) > 0 {
+		kinds = append(kinds, fmt.Sprintf("%d images of %d new classes", len(novel), classes(novel)))
 	}
 	from := "held out by the seed"
 	switch {

@@ -17,7 +17,7 @@ type Fold struct {
 	Known                   int // number of queries, at the start, whose classes Train has
 	Copied                  int // number of a given split's queries that are not in Queries, since they have an identical training file
 
-	given        bool // the set has this split, so only the groups that it declares change the scores
+	isGiven      bool // the set has this split, so only the groups that it declares change the scores
 	limited      bool // eval.held_out has lowered the number of queries
 	wholeGallery int  // number of images from which Gallery was sampled; 0 if it is no sample
 }
@@ -48,10 +48,10 @@ func (p *Plan) Split(f Fold) *dataset.Split {
 	s := p.Pool.Select(images)
 	s.QueryImages = queries
 	s.CamerasAlone = !p.groupsBesideCameras
-	if !f.given {
+	if !f.isGiven {
 		p.markGroups(s, images)
 	}
-	if f.given && p.imageSums != nil {
+	if f.isGiven && p.imageSums != nil {
 		s.Identical = Identical(s.Images, pick(p.imageSums, images))
 	}
 	return s
@@ -70,17 +70,17 @@ func (p *Plan) fold(train, held []int) Fold {
 	for _, i := range train {
 		trained[p.Pool.Images[i].Class] = true
 	}
-	var known, fresh []int
+	var known, novel []int
 	for _, i := range held {
 		if trained[p.Pool.Images[i].Class] {
 			known = append(known, i)
 		} else {
-			fresh = append(fresh, i)
+			novel = append(novel, i)
 		}
 	}
-	f := Fold{Train: train, Queries: slices.Concat(known, fresh), Gallery: fresh, Known: len(known)}
+	f := Fold{Train: train, Queries: slices.Concat(known, novel), Gallery: novel, Known: len(known)}
 	if len(known) > 0 {
-		f.Gallery = slices.Concat(p.searchedBy(known, train), fresh)
+		f.Gallery = slices.Concat(p.searchedBy(known, train), novel)
 	}
 	return f
 }
@@ -124,97 +124,135 @@ func (f fraction) folds() int {
 // Of every f.of consecutive turns, f.held are held out, evenly spaced. Each fold shifts that pattern by one turn.
 func (f fraction) holds(turn, fold int) bool { return (turn+f.of-fold)*f.held%f.of < f.held }
 
+// The test and validation are dealt with separate streams of random numbers.
+const (
+	testStream       = 0
+	validationStream = 1
+)
+
+// classGroups lists the groups of one class. Each group is a list of images.
+type classGroups = [][]int
+
 // deal returns the images that each fold of a cross-validation holds out. Classes, and the groups of each class, are shuffled and
 // dealt to the folds in turn, like playing cards. A group that spans several classes goes where it was dealt first, but a class that
-// is trained on always keeps a group. Classes with a single group are never held out. If there are too few classes to hold out new
-// ones and train on two, the folds have known classes. level separates the random numbers of the test and of validation.
-func (p *Plan) deal(images []int, protocol string, part fraction, level uint64) [][]int {
-	byClass, seed := p.groupsByClass(p.Groups, images), p.recipe.Seed
-	// classes has, for each class with two groups or more, its groups, each of which is a list of images.
-	var classes [][][]int
-	for _, c := range random.Of(seed, random.HoldOut, level).Perm(len(byClass)) {
-		if own := byClass[c]; len(own) > 1 {
-			shuffled := make([][]int, len(own))
-			for k, at := range random.Of(seed, random.HoldOut, level, uint64(c)).Perm(len(own)) {
-				shuffled[k] = own[at]
-			}
-			classes = append(classes, shuffled)
-		}
-	}
-	switch {
-	case len(classes) < 3:
-		protocol = recipe.ProtocolKnown
-	case protocol == recipe.ProtocolNew && len(classes) < 4:
-		protocol = recipe.ProtocolBoth
-	}
-	switch {
-	case protocol == recipe.ProtocolNew && part.held*(len(classes)/2) < part.of:
-		part = oneOf(len(classes) / 2) // a single class would always find itself
-	case protocol == recipe.ProtocolBoth && part.total:
-		// Classes and images are both held out, so each gets the share s for which 1 - (1-s)^2 is the total.
-		part = inTotal(1 - math.Sqrt(1-float64(part.held)/float64(part.of)))
-	}
-	// ranks has the turn of each class, which decides the fold that holds it out as a new class. Connected classes share a turn
-	// unless they are more than a fold's share of the classes, or more than a quarter.
-	ranks := p.ranks(classes, min(len(classes)*part.held/part.of, len(classes)/4))
-	turn, dealt := make([]int, len(p.Groups)), 0 // turn in which each group is dealt, from 1
-	for _, own := range classes {
-		for _, group := range own {
-			if first := p.Groups[group[0]]; turn[first] == 0 {
-				dealt++
-				turn[first] = dealt
-			}
-		}
-	}
+// is trained on always keeps a group. Classes with a single group are never held out.
+func (p *Plan) deal(images []int, protocol string, part fraction, stream uint64) [][]int {
+	classes := p.shuffledClasses(images, stream)
+	protocol, part = fitToClasses(protocol, part, len(classes))
+	// Connected classes share a turn, unless they are more than a fold's share of the classes, or more than a quarter.
+	mostConnected := min(len(classes)*part.held/part.of, len(classes)/4)
+	classTurns := p.classTurns(classes, mostConnected)
+	groupTurns := p.groupTurns(classes)
+
 	folds := make([][]int, part.folds())
-	for f := range folds {
+	for fold := range folds {
 		var held []int
-		stays := func(group []int) bool { return !part.holds(turn[p.Groups[group[0]]]-1, f) }
-		for c, own := range classes {
-			// whole says that the fold holds out the entire class, and some that it holds out those of its groups that were dealt to the fold.
-			whole, some := protocol != recipe.ProtocolKnown && part.holds(ranks[c], f), protocol != recipe.ProtocolNew
+		isTrainedOn := func(group []int) bool { return !part.holds(groupTurns[p.Groups[group[0]]], fold) }
+		for c, groups := range classes {
+			holdsClass := protocol != recipe.ProtocolKnown && part.holds(classTurns[c], fold)
+			holdsGroups := protocol != recipe.ProtocolNew
 			// All groups of this class were dealt to the fold. The first stays for training, and the others are held out only if the fold's
 			// share is above a half.
-			if !whole && !slices.ContainsFunc(own, stays) {
-				own, some = own[1:], some && 2*part.held > part.of
+			if !holdsClass && !slices.ContainsFunc(groups, isTrainedOn) {
+				groups = groups[1:]
+				holdsGroups = holdsGroups && 2*part.held > part.of
 			}
-			for _, group := range own {
-				if whole || some && !stays(group) {
+			for _, group := range groups {
+				if holdsClass || holdsGroups && !isTrainedOn(group) {
 					held = append(held, group...)
 				}
 			}
 		}
 		slices.Sort(held)
-		folds[f] = held
+		folds[fold] = held
 	}
 	return folds
 }
 
-// ranks returns the turn in which each class is dealt. Classes that groups connect share a turn, unless their number exceeds most.
-func (p *Plan) ranks(classes [][][]int, most int) []int {
-	connected, first := unionfind.New(len(classes)), map[int32]int{} // the first class of a group
-	for c, own := range classes {
-		for _, group := range own {
-			if other, ok := first[p.Groups[group[0]]]; !ok {
-				first[p.Groups[group[0]]] = c
-			} else {
-				connected.Join(c, other)
+// shuffledClasses returns the classes that have two groups or more among the images. The classes and their groups are in a seeded order.
+func (p *Plan) shuffledClasses(images []int, stream uint64) (classes []classGroups) {
+	byClass, seed := p.groupsByClass(p.Groups, images), p.recipe.Seed
+	for _, c := range random.Of(seed, random.HoldOut, stream).Perm(len(byClass)) {
+		groups := byClass[c]
+		if len(groups) < 2 {
+			continue
+		}
+		shuffled := make(classGroups, len(groups))
+		for to, from := range random.Of(seed, random.HoldOut, stream, uint64(c)).Perm(len(groups)) {
+			shuffled[to] = groups[from]
+		}
+		classes = append(classes, shuffled)
+	}
+	return classes
+}
+
+// fitToClasses returns the protocol and the fraction with which a number of classes can be dealt.
+func fitToClasses(protocol string, part fraction, classes int) (string, fraction) {
+	// Two classes must be left for training. A fold of only new classes needs two more, since a single class would always find itself.
+	switch {
+	case classes < 3:
+		protocol = recipe.ProtocolKnown
+	case protocol == recipe.ProtocolNew && classes < 4:
+		protocol = recipe.ProtocolBoth
+	}
+	switch {
+	// The share grows until a fold has two classes.
+	case protocol == recipe.ProtocolNew && part.held*(classes/2) < part.of:
+		part = oneOf(classes / 2)
+	// Classes and images are both held out, so each gets the share s for which 1 - (1-s)^2 is the total.
+	case protocol == recipe.ProtocolBoth && part.total:
+		part = inTotal(1 - math.Sqrt(1-float64(part.held)/float64(part.of)))
+	}
+	return protocol, part
+}
+
+// groupTurns returns the turn in which each group of the classes is first dealt, by the group's ID.
+func (p *Plan) groupTurns(classes []classGroups) []int {
+	const notDealt = -1
+	turns := slices.Repeat([]int{notDealt}, len(p.Groups))
+	nextTurn := 0
+	for _, groups := range classes {
+		for _, group := range groups {
+			if id := p.Groups[group[0]]; turns[id] == notDealt {
+				turns[id] = nextTurn
+				nextTurn++
 			}
 		}
 	}
-	sizes, ranks, next := make([]int, len(classes)), make([]int, len(classes)), 0
+	return turns
+}
+
+// classTurns returns the turn in which each class is dealt. Classes that groups connect share a turn, unless there are more than
+// mostConnected of them.
+func (p *Plan) classTurns(classes []classGroups, mostConnected int) []int {
+	connected := unionfind.New(len(classes))
+	firstClassOfGroup := map[int32]int{}
+	for c, groups := range classes {
+		for _, group := range groups {
+			id := p.Groups[group[0]]
+			if other, exists := firstClassOfGroup[id]; exists {
+				connected.Join(c, other)
+			} else {
+				firstClassOfGroup[id] = c
+			}
+		}
+	}
+	sizes := make([]int, len(classes)) // number of classes in each connected set, by its root
 	for c := range classes {
 		sizes[connected.Root(c)]++
 	}
+	turns := make([]int, len(classes))
+	nextTurn := 0
 	for c := range classes {
 		// The root of a set is its first class, so its turn is known by now.
-		if root := connected.Root(c); int(root) < c && sizes[root] <= most {
-			ranks[c] = ranks[root]
+		if root := connected.Root(c); int(root) < c && sizes[root] <= mostConnected {
+			turns[c] = turns[root]
 		} else {
-			ranks[c], next = next, next+1
+			turns[c] = nextTurn
+			nextTurn++
 		}
 	}
-	return ranks
+	return turns
 }
 
 // groupsByClass partitions the images by class and then by group, and keeps their order.
@@ -223,19 +261,19 @@ func (p *Plan) groupsByClass(groups []int32, images []int) [][][]int {
 	for _, i := range images {
 		members[p.Pool.Images[i].Class] = append(members[p.Pool.Images[i].Class], i)
 	}
-	// place has each group's position in the current class, counted from 1.
-	byClass, place := make([][][]int, len(members)), make([]int32, len(groups))
-	for c, own := range members {
-		for k, i := range own {
-			if at := place[groups[i]]; at > 0 {
+	// position has each group's position in the current class, counted from 1.
+	byClass, position := make([][][]int, len(members)), make([]int32, len(groups))
+	for c, classImages := range members {
+		for k, i := range classImages {
+			if at := position[groups[i]]; at > 0 {
 				byClass[c][at-1] = append(byClass[c][at-1], i)
 			} else {
-				byClass[c] = append(byClass[c], own[k:k+1:k+1])
-				place[groups[i]] = int32(len(byClass[c]))
+				byClass[c] = append(byClass[c], classImages[k:k+1:k+1])
+				position[groups[i]] = int32(len(byClass[c]))
 			}
 		}
-		for _, i := range own {
-			place[groups[i]] = 0
+		for _, i := range classImages {
+			position[groups[i]] = 0
 		}
 	}
 	return byClass

@@ -16,7 +16,8 @@ func (p *Plan) groupByIndex() {
 	p.Groups = unionfind.New(len(images))
 	// A group is a set of related images, which a split keeps on one side. Three things relate images here: the group that the dataset
 	// declares, a common file, and a name that marks them as augmented copies of one original.
-	if !p.join("of the group column or pattern", Equal(len(images), func(i int) (int, bool) { return images[i].Group, images[i].Group > 0 })) {
+	declaredPairs := Equal(len(images), func(i int) (int, bool) { return images[i].Group, images[i].Group > 0 })
+	if joined := p.join("of the group column or pattern", declaredPairs); !joined {
 		p.dropDeclaredGroups()
 	}
 	p.join("boxes of one photograph", Equal(len(images), func(i int) (string, bool) { return images[i].Path, !images[i].Box.Empty() }))
@@ -56,8 +57,11 @@ func (p Plan) WithNearDuplicates(pairs [][2]int) *Plan {
 // the pairs for the user.
 func (p Plan) WithRelated(kind string, pairs [][2]int) *Plan {
 	next := p
+	if !next.join(kind, pairs) {
+		return &next
+	}
 	// If the draw fails with the new groups, the old plan stays, and the groups are only described in Ungrouped.
-	if next.join(kind, pairs) && next.draw() != nil {
+	if err := next.draw(); err != nil {
 		p.Ungrouped = append(slices.Clone(p.Ungrouped), next.Grouped[len(next.Grouped)-1])
 		return &p
 	}
@@ -86,30 +90,30 @@ func (p *Plan) join(kind string, pairs [][2]int) bool {
 	if len(pairs) == 0 {
 		return false
 	}
-	// The groups are merged in a copy. images has the images of the pairs that join two groups, which the text counts.
-	groups, images := unionfind.Sets(slices.Clone(p.Groups)), map[int]bool{}
+	// The groups are merged in a copy. joinedImages has the images of the pairs that join two groups, which the text counts.
+	groups, joinedImages := unionfind.Sets(slices.Clone(p.Groups)), map[int]bool{}
 	for _, pair := range pairs {
 		if p.Groups[pair[0]] != p.Groups[pair[1]] {
 			groups.Join(pair[0], pair[1])
-			images[pair[0]], images[pair[1]] = true, true
+			joinedImages[pair[0]], joinedImages[pair[1]] = true, true
 		}
 	}
-	roots := map[int32]bool{}
+	joinedGroups := map[int32]bool{}
 	for i := range groups {
 		groups[i] = groups.Root(i)
-		if images[i] {
-			roots[groups[i]] = true
+		if joinedImages[i] {
+			joinedGroups[groups[i]] = true
 		}
 	}
-	if len(images) == 0 {
+	if len(joinedImages) == 0 {
 		return false
 	}
-	text := fmt.Sprintf("%d images in %d groups, %s", len(images), len(roots), kind)
-	if len(roots) == 1 {
-		text = fmt.Sprintf("%d images in one group, %s", len(images), kind)
+	text := fmt.Sprintf("%d images in %d groups, %s", len(joinedImages), len(joinedGroups), kind)
+	if len(joinedGroups) == 1 {
+		text = fmt.Sprintf("%d images in one group, %s", len(joinedImages), kind)
 	}
 	// Only a class with two groups can give both a query and its match. Two such classes must remain, or as many as there were.
-	if p.divisible(groups) < min(2, p.divisible(p.Groups)) {
+	if p.countDivisibleClasses(groups) < min(2, p.countDivisibleClasses(p.Groups)) {
 		p.Ungrouped = append(slices.Clone(p.Ungrouped), text)
 		return false
 	}
@@ -117,10 +121,10 @@ func (p *Plan) join(kind string, pairs [][2]int) bool {
 	return true
 }
 
-// divisible is the number of classes with two groups or more.
-func (p *Plan) divisible(groups []int32) (n int) {
-	for _, own := range p.groupsByClass(groups, span(0, len(groups))) {
-		if len(own) > 1 {
+// countDivisibleClasses is the number of classes with two groups or more.
+func (p *Plan) countDivisibleClasses(groups []int32) (n int) {
+	for _, ofClass := range p.groupsByClass(groups, span(0, len(groups))) {
+		if len(ofClass) > 1 {
 			n++
 		}
 	}

@@ -35,10 +35,10 @@ func (o *Opener) halvedAsParent(ctx context.Context, set *dataset.Set, data stri
 		return set
 	}
 	found, _ := o.find(ctx, stored, data, parent) // The run may have had another dataset.
-	if found.own == nil {
+	if found.runsImages == nil {
 		return set
 	}
-	return withHalvesOf(set, found.own)
+	return withHalvesOf(set, found.runsImages)
 }
 
 // withHalvesOf moves the classes of a halved set to the halves that they have in another, unless that leaves a half empty.

@@ -96,8 +96,8 @@ func (p Plan) withoutCopies() (*Plan, error) {
 	return &p, nil
 }
 
-// unseen returns a given fold without the queries that have an identical training file.
-func (p *Plan) unseen(f Fold) Fold {
+// withoutCopiedQueries returns a given fold without the queries that have an identical training file.
+func (p *Plan) withoutCopiedQueries(f Fold) Fold {
 	if p.imageSums == nil {
 		return f
 	}

@@ -35,32 +35,32 @@ func (c *Record) Apply(plan *Plan, r *recipe.Recipe) (*Plan, error) {
 	if c.Protocol != r.Data.Protocol || r.Data.Validation != 0 && r.Data.Validation != c.Validation {
 		return plan, nil
 	}
-	was := c.find(plan)
-	found := 0
-	for _, im := range was {
+	records := c.find(plan)
+	recordedImages := 0
+	for _, im := range records {
 		if im != nil {
-			found++
+			recordedImages++
 		}
 	}
-	if 2*found <= len(c.images) {
+	if 2*recordedImages <= len(c.images) {
 		return plan, nil
 	}
 	// Images that were in one group in the earlier run are related here too.
-	own := *plan.WithRelated("as in the earlier run", Equal(len(was), func(i int) (uint64, bool) {
-		if was[i] == nil {
+	inherited := *plan.WithRelated("as in the earlier run", Equal(len(records), func(i int) (uint64, bool) {
+		if records[i] == nil {
 			return 0, false
 		}
-		return was[i].group, true
+		return records[i].group, true
 	}))
-	roles := c.roles(&own, was)
+	roles := c.roles(&inherited, records)
 	// The recorded split is of no use if none of its validation images is left, or none of the test images that it has drawn.
-	if !slices.Contains(roles, Validates) || !own.Given && !slices.Contains(roles, Tests) {
+	if !slices.Contains(roles, Validates) || !inherited.Given && !slices.Contains(roles, Tests) {
 		return plan, nil
 	}
-	own.Settled = true
-	own.Inherited = true
-	own.SinceParent, own.ChangedTests = c.changes(&own, was, roles)
-	return own.WithRoles(own.Groups, roles)
+	inherited.Settled = true
+	inherited.Inherited = true
+	inherited.SinceParent, inherited.ChangedTests = c.changes(&inherited, records, roles)
+	return inherited.WithRoles(inherited.Groups, roles)
 }
 
 // fileOfClass is a file with a label.
@@ -73,45 +73,45 @@ func (c *Record) find(plan *Plan) []*recorded {
 	for i, im := range c.images {
 		byFile[fileOfClass{im.sum, im.class}] = &c.images[i]
 	}
-	was, present := make([]*recorded, len(plan.Sums)), map[fileOfClass]bool{}
+	records, isPresent := make([]*recorded, len(plan.Sums)), map[fileOfClass]bool{}
 	for i, sum := range plan.Sums {
 		file := fileOfClass{sum, classTag(plan, i)}
-		was[i] = byFile[file]
-		present[file] = true
+		records[i] = byFile[file]
+		isPresent[file] = true
 	}
-	missing := map[uint64]*recorded{}
+	missingFiles := map[uint64]*recorded{}
 	for i, im := range c.images {
-		if im.sum != 0 && !present[fileOfClass{im.sum, im.class}] {
-			missing[im.sum] = &c.images[i]
+		if im.sum != 0 && !isPresent[fileOfClass{im.sum, im.class}] {
+			missingFiles[im.sum] = &c.images[i]
 		}
 	}
 	for i, sum := range plan.Sums {
-		if was[i] == nil {
-			was[i] = missing[sum]
+		if records[i] == nil {
+			records[i] = missingFiles[sum]
 		}
 	}
-	return was
+	return records
 }
 
 // roles returns the role of each image of a plan, given what find returns.
-func (c *Record) roles(plan *Plan, was []*recorded) []Role {
+func (c *Record) roles(plan *Plan, records []*recorded) []Role {
 	ofRecordedClass := map[uint64]Role{}
 	for _, im := range c.images {
-		lower(ofRecordedClass, im.class, im.role)
+		keepLowest(ofRecordedClass, im.class, im.role)
 	}
 	ofGroup, ofClass := map[int32]Role{}, map[int]Role{} // lowest role among the recorded images of each group and each class
-	for i, im := range was {
+	for i, im := range records {
 		if im == nil {
 			continue
 		}
-		lower(ofGroup, plan.Groups[i], im.role)
-		lower(ofClass, plan.Pool.Images[i].Class, im.role)
+		keepLowest(ofGroup, plan.Groups[i], im.role)
+		keepLowest(ofClass, plan.Pool.Images[i].Class, im.role)
 		if im.class != classTag(plan, i) { // The image's new class counts as held out only if its old class was.
-			lower(ofClass, plan.Pool.Images[i].Class, ofRecordedClass[im.class])
+			keepLowest(ofClass, plan.Pool.Images[i].Class, ofRecordedClass[im.class])
 		}
 	}
-	roles := make([]Role, len(was))
-	for i, im := range was {
+	roles := make([]Role, len(records))
+	for i, im := range records {
 		if im != nil {
 			roles[i] = im.role
 		} else {
@@ -122,8 +122,8 @@ func (c *Record) roles(plan *Plan, was []*recorded) []Role {
 	return roles
 }
 
-// lower keeps the lowest role for a key, in the order Trains, Validates, Tests.
-func lower[K comparable](roles map[K]Role, key K, role Role) {
+// keepLowest keeps the lowest role for a key, in the order Trains, Validates, Tests.
+func keepLowest[K comparable](roles map[K]Role, key K, role Role) {
 	if old, ok := roles[key]; !ok || role < old {
 		roles[key] = role
 	}
@@ -131,14 +131,14 @@ func lower[K comparable](roles map[K]Role, key K, role Role) {
 
 // changes returns how the images of a plan differ from the recorded ones, and how many of the changes are of test images. A record has no
 // paths, so a replaced file counts as removed and added.
-func (c *Record) changes(plan *Plan, was []*recorded, roles []Role) (changes Changes, tests int) {
+func (c *Record) changes(plan *Plan, records []*recorded, roles []Role) (changes Changes, tests int) {
 	count := func(t *Tally, path string, role Role) {
 		t.add(path)
 		if role == Tests {
 			tests++
 		}
 	}
-	for i, im := range was {
+	for i, im := range records {
 		switch path := splitfile.Identify(plan.Pool, i).Path; {
 		case im == nil:
 			count(&changes.Added, path, roles[i])

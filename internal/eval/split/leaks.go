@@ -5,8 +5,9 @@ import "fmt"
 // Leaks returns warnings if the initial model of a run has seen the run's validation or test images.
 func Leaks(seen Seen, plan *Plan) (all []string) {
 	if plan.Folded && len(plan.Validation) > 0 {
-		if queries := plan.Validation[0].Queries; seen.Among(pick(plan.Sums, queries)) > 0 {
-			all = append(all, fmt.Sprintf("the initial model was trained on %d of the %d validation images, so their scores and the threshold are too high", seen.Among(pick(plan.Sums, queries)), len(queries)))
+		queries := plan.Validation[0].Queries
+		if n := seen.Among(pick(plan.Sums, queries)); n > 0 {
+			all = append(all, fmt.Sprintf("the initial model was trained on %d of the %d validation images, so their scores and the threshold are too high", n, len(queries)))
 		}
 	}
 	if n := seen.Among(pick(plan.Sums, plan.Test.Queries)); n > 0 {

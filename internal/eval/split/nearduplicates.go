@@ -52,7 +52,7 @@ func (o *Opener) keepTogether(ctx context.Context, drawn *Plan, parent *Record, 
 		find = o.answering(results, plan, decode)
 	}
 	var largest workload
-	plan, err = plan.grouped(measuring(&largest, find), drawn, parent)
+	plan, err = plan.groupedBy(measuring(&largest, find), drawn, parent)
 	if err != nil {
 		return nil, err
 	}
@@ -60,8 +60,8 @@ func (o *Opener) keepTogether(ctx context.Context, drawn *Plan, parent *Record, 
 	return plan, nil
 }
 
-// grouped returns the plan with the near-duplicates that a finder shows. drawn is the plan before it has inherited from the parent.
-func (p *Plan) grouped(find finder, drawn *Plan, parent *Record) (*Plan, error) {
+// groupedBy returns the plan with the near-duplicates that a finder shows. drawn is the plan before it has inherited from the parent.
+func (p *Plan) groupedBy(find finder, drawn *Plan, parent *Record) (*Plan, error) {
 	if !p.Inherited {
 		return p.withThumbnails(find)
 	}
@@ -76,32 +76,34 @@ func (p *Plan) grouped(find finder, drawn *Plan, parent *Record) (*Plan, error) 
 // drawn, unless a head search will find their near-duplicates by its features.
 func (p *Plan) usesThumbnails() bool {
 	r := p.recipe
-	// An inherited split is already grouped, except for added images. A head search without Featured computes all features.
 	switch {
 	case !r.GroupsNearDuplicates():
 		return false
+	// An inherited split is already grouped, except for added images.
 	case p.Inherited:
 		return !p.OwnValidation && p.SinceParent.Added.Images > 0
+	// A head search without a sample computes the features of all images.
 	case r.Searches() && p.Featured == nil:
 		return false
 	}
-	return p.drawsValidation() || !p.Given && (r.Searches() || !r.DeliversLast())
+	scoresDrawnTest := !p.Given && (r.Searches() || !r.DeliversLast())
+	return p.drawsValidation() || scoresDrawnTest
 }
 
 // duplicatesOfAdded returns the near-duplicate pairs that added images may have brought into an inherited plan. It searches the classes
 // that have both a held-out image and an image that the parent lacks.
 func (p *Plan) duplicatesOfAdded(find finder, parent *Record) ([][2]int, error) {
-	roles, was := p.Roles(), parent.find(p)
-	held, _ := p.comparable(func(i int) bool { return roles[i] != Trains })
-	pairs, err := find(slices.DeleteFunc(held, func(class []int) bool {
-		return !slices.ContainsFunc(class, func(i int) bool { return was[i] == nil })
+	roles, records := p.Roles(), parent.find(p)
+	heldClasses, _ := p.comparableClasses(func(i int) bool { return roles[i] != Trains })
+	pairs, err := find(slices.DeleteFunc(heldClasses, func(class []int) bool {
+		return !slices.ContainsFunc(class, func(i int) bool { return records[i] == nil })
 	}))
-	return p.unrelated(pairs), err
+	return p.newPairs(pairs), err
 }
 
-// unrelated filters the pairs of a finder, and keeps those that would change the groups. As in a head search, near-duplicates stay apart
+// newPairs filters the pairs of a finder, and keeps those that would change the groups. As in a head search, near-duplicates stay apart
 // if the set declares the groups of them all.
-func (p *Plan) unrelated(pairs [][2]int) [][2]int {
+func (p *Plan) newPairs(pairs [][2]int) [][2]int {
 	undeclared := map[int]bool{} // keyed by the first image of a pair
 	for _, pair := range pairs {
 		if p.Pool.Images[pair[0]].Group == 0 || p.Pool.Images[pair[1]].Group == 0 {
@@ -116,66 +118,69 @@ func (p *Plan) drawsValidation() bool { return len(p.Validation) > 0 && !p.OwnVa
 // withThumbnails returns a plan in which no held-out image has a near-duplicate on another side. The plan must have its division.
 func (p *Plan) withThumbnails(find finder) (*Plan, error) {
 	roles := p.Roles()
-	held, others := p.comparable(func(i int) bool { return roles[i] != Trains })
-	pairs, err := find(held)
-	pairs = p.unrelated(pairs)
+	heldClasses, otherClasses := p.comparableClasses(func(i int) bool { return roles[i] != Trains })
+	pairs, err := find(heldClasses)
+	pairs = p.newPairs(pairs)
 	if err != nil || len(pairs) == 0 {
 		return p, err
 	}
-	if p.division == byClasses { // The groups do not decide which classes are held out, unless they leave these classes no match.
-		kept := *p
-		if kept.join(byThumbnails, pairs) && kept.givesScore(kept.Validation[0]) {
-			return &kept, nil
+	switch {
+	// Whole classes are held out. The groups do not decide which ones, unless they leave these classes no match.
+	case p.division == byClasses:
+		joined := *p
+		hasChanged := joined.join(byThumbnails, pairs)
+		if hasChanged && joined.givesScore(joined.Validation[0]) {
+			return &joined, nil
 		}
 		p.indexGroups = true
-		// Comparing the other classes would more than double the cost, so the near-duplicates are moved instead, if that works.
-	} else if countAll(others) > countAll(held) {
+	// Comparing the other classes would more than double the cost, so the near-duplicates are moved instead, if that works.
+	case countAll(otherClasses) > countAll(heldClasses):
 		if moved := p.withMoved(pairs, roles); moved != nil {
 			return moved, nil
 		}
 	}
 	// The split is drawn again with the near-duplicates of all classes.
-	more, err := find(others)
+	otherPairs, err := find(otherClasses)
 	if err != nil {
 		return nil, err
 	}
-	next := p.WithRelated(byThumbnails, slices.Concat(pairs, p.unrelated(more)))
-	if slices.Equal(next.Groups, p.Groups) {
-		return next, nil
+	redrawn := p.WithRelated(byThumbnails, slices.Concat(pairs, p.newPairs(otherPairs)))
+	if slices.Equal(redrawn.Groups, p.Groups) {
+		return redrawn, nil
 	}
 	// The sample of a head search belongs to the old split. chooseDivision draws a new one.
-	next.Featured, next.fitted = nil, nil
-	if err := next.checkOthers(); err != nil {
+	redrawn.Featured, redrawn.fitted = nil, nil
+	if err := redrawn.checkScorableWithGroups(); err != nil {
 		return nil, err
 	}
-	return next, next.chooseDivision()
+	return redrawn, redrawn.chooseDivision()
 }
 
-// comparable lists, by class, the readable images that the run divides. classes has the classes with a wanted image, and others has the
+// comparableClasses lists, by class, the readable images that the run divides. classes has the classes with a wanted image, and others has the
 // rest. Classes in which thumbnails could join nothing are left out.
-func (p *Plan) comparable(wanted func(image int) bool) (classes, others [][]int) {
+func (p *Plan) comparableClasses(wanted func(image int) bool) (classes, others [][]int) {
 	byClass := make([][]int, len(p.Pool.Classes))
 	for _, i := range p.Final {
 		if class := p.Pool.Images[i].Class; p.Sums[i] != 0 {
 			byClass[class] = append(byClass[class], i)
 		}
 	}
-	for _, own := range byClass {
+	for _, images := range byClass {
 		switch {
 		// Thumbnails can join nothing in a class with a single image, or in one whose groups the dataset declares throughout.
-		case len(own) < 2, !slices.ContainsFunc(own, func(i int) bool { return p.Pool.Images[i].Group == 0 }):
-		case slices.ContainsFunc(own, wanted):
-			classes = append(classes, own)
+		case len(images) < 2, !slices.ContainsFunc(images, func(i int) bool { return p.Pool.Images[i].Group == 0 }):
+		case slices.ContainsFunc(images, wanted):
+			classes = append(classes, images)
 		default:
-			others = append(others, own)
+			others = append(others, images)
 		}
 	}
 	return classes, others
 }
 
 func countAll(classes [][]int) (images int) {
-	for _, own := range classes {
-		images += len(own)
+	for _, class := range classes {
+		images += len(class)
 	}
 	return images
 }
@@ -209,44 +214,45 @@ func (p *Plan) givesScore(f Fold) bool {
 	return p.scorable(f, "", func(a, b int) bool { return p.Groups[a] == p.Groups[b] }) == nil
 }
 
-// unite returns roles in which both images of each pair are on one side. A group that has to move is trained on if it spans several
-// classes, since some of these may have had no thumbnails. As in a draw, a class that is trained on keeps a group, and a new class needs
-// two groups.
-func (p *Plan) unite(pairs [][2]int, before []Role) []Role {
-	moves, touched := map[int32]Role{}, map[int]bool{}
+// unite returns roles in which both images of each pair are on one side. The pairs must already be in the plan's groups.
+func (p *Plan) unite(pairs [][2]int, oldRoles []Role) []Role {
+	// A group with images on several sides takes the role of its first image, which is also its ID.
+	groupRoles := map[int32]Role{}
+	hasPair := map[int]bool{} // by class
 	for _, pair := range pairs {
-		// The ID of a group is its first image, so before[group] is that image's role.
-		touched[p.Pool.Images[pair[0]].Class] = true
-		if group := p.Groups[pair[0]]; before[pair[0]] != before[pair[1]] {
-			moves[group] = before[group]
+		hasPair[p.Pool.Images[pair[0]].Class] = true
+		if group := p.Groups[pair[0]]; oldRoles[pair[0]] != oldRoles[pair[1]] {
+			groupRoles[group] = oldRoles[group]
 		}
 	}
+	// Such a group is trained on if it spans several classes, since some of these may have had no thumbnails.
 	for i, group := range p.Groups {
-		if _, moved := moves[group]; moved && p.Pool.Images[i].Class != p.Pool.Images[group].Class {
-			moves[group] = Trains
+		if _, moves := groupRoles[group]; moves && p.Pool.Images[i].Class != p.Pool.Images[group].Class {
+			groupRoles[group] = Trains
 		}
 	}
-	after := func(i int) Role {
-		if role, moved := moves[p.Groups[i]]; moved {
+	newRole := func(image int) Role {
+		if role, moves := groupRoles[p.Groups[image]]; moves {
 			return role
 		}
-		return before[i]
+		return oldRoles[image]
 	}
+	// As in a draw, a class that was trained on keeps a group for training, and a new class needs two groups on its side. Otherwise the
+	// class's group with the lowest role, in the order Trains, Validates, Tests, is trained on.
 	for class, groups := range p.groupsByClass(p.Groups, p.Final) {
-		if !touched[class] {
+		if !hasPair[class] {
 			continue
 		}
-		// least is an image of the class's group with the lowest role, in the order Trains, Validates, Tests. That group is trained on if
-		// the class had training images before, or if no other group has its role, which would leave it without a match.
-		least := slices.MinFunc(groups, func(a, b []int) int { return int(after(a[0])) - int(after(b[0])) })[0]
-		others := slices.ContainsFunc(groups, func(group []int) bool { return group[0] != least && after(group[0]) == after(least) })
-		if !others || len(having(before, Trains, slices.Concat(groups...))) > 0 {
-			moves[p.Groups[least]] = Trains
+		lowestGroup := slices.MinFunc(groups, func(a, b []int) int { return int(newRole(a[0])) - int(newRole(b[0])) })
+		image := lowestGroup[0]
+		hasMatch := slices.ContainsFunc(groups, func(group []int) bool { return group[0] != image && newRole(group[0]) == newRole(image) })
+		if !hasMatch || len(having(oldRoles, Trains, slices.Concat(groups...))) > 0 {
+			groupRoles[p.Groups[image]] = Trains
 		}
 	}
-	roles := slices.Clone(before)
+	roles := slices.Clone(oldRoles)
 	for _, i := range p.Final {
-		roles[i] = after(i)
+		roles[i] = newRole(i)
 	}
 	return roles
 }
@@ -261,24 +267,24 @@ type comparison struct {
 func (o *Opener) finder(ctx context.Context, set *dataset.Set, pool *dataset.Split) finder {
 	key := func(class []int) comparison { return comparison{set, class[0], len(class)} }
 	return func(classes [][]int) (pairs [][2]int, err error) {
-		o.comparing.Lock()
-		defer o.comparing.Unlock()
-		if o.compared == nil {
-			o.compared = map[comparison][][2]int{}
+		o.pairsMu.Lock()
+		defer o.pairsMu.Unlock()
+		if o.pairsByClass == nil {
+			o.pairsByClass = map[comparison][][2]int{}
 		}
-		unknown := slices.DeleteFunc(slices.Clone(classes), func(class []int) bool {
-			_, known := o.compared[key(class)]
-			return known
+		uncached := slices.DeleteFunc(slices.Clone(classes), func(class []int) bool {
+			_, isCached := o.pairsByClass[key(class)]
+			return isCached
 		})
-		found, err := compareWithin(ctx, pool, unknown)
+		found, err := compareWithin(ctx, pool, uncached)
 		if err != nil {
 			return nil, err
 		}
-		for k, class := range unknown {
-			o.compared[key(class)] = found[k]
+		for k, class := range uncached {
+			o.pairsByClass[key(class)] = found[k]
 		}
 		for _, class := range classes {
-			pairs = append(pairs, o.compared[key(class)]...)
+			pairs = append(pairs, o.pairsByClass[key(class)]...)
 		}
 		return pairs, nil
 	}
@@ -289,7 +295,7 @@ func compareWithin(ctx context.Context, pool *dataset.Split, classes [][]int) (p
 	if len(classes) == 0 {
 		return nil, nil
 	}
-	compared := progress.Begin(ctx, thumbnailPhase, countAll(classes))
+	addProgress := progress.Begin(ctx, thumbnailPhase, countAll(classes))
 	pairs = make([][][2]int, len(classes))
 	for first := 0; first < len(classes); {
 		var images, starts []int
@@ -300,7 +306,7 @@ func compareWithin(ctx context.Context, pool *dataset.Split, classes [][]int) (p
 			starts = append(starts, len(images))
 			images = append(images, class...)
 		}
-		thumbnails, err := pool.Thumbnails(ctx, images, func() { compared(1) })
+		thumbnails, err := pool.Thumbnails(ctx, images, func() { addProgress(1) })
 		if err != nil {
 			return nil, err
 		}

@@ -42,9 +42,9 @@ type Opener struct {
 	hashes  filehash.Table // content hashes of the files of head searches
 	folders dircache.Cache
 
-	comparing sync.Mutex
-	compared  map[comparison][][2]int // compared has the near-duplicates of each class whose thumbnails were needed.
-	told      answers                 // near-duplicates that another process has found; see TakeNearDuplicates
+	pairsMu      sync.Mutex
+	pairsByClass map[comparison][][2]int // pairsByClass has the near-duplicates of each class whose thumbnails were needed.
+	knownAnswers answers                 // near-duplicates that another process has found; see TakeNearDuplicates
 }
 
 // opening is the key under which an open dataset is cached.
@@ -145,54 +145,36 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 	if stored != nil {
 		return o.resume(ctx, stored, from, r)
 	}
-	set, err := o.Whole(ctx, from.Data, r)
+	set, indexPlan, err := o.drawFromIndex(ctx, from, r)
 	if err != nil {
 		return nil, err
 	}
-	if err := CheckDraw(set, r); err != nil {
-		return nil, err
-	}
-	// With the protocol of halves, the classes stay in the halves that they had in the earlier run.
-	set = o.halvedAsParent(ctx, set, from.Data, r)
-	plan, err := draw(set, r)
-	if err == nil {
-		err = plan.checkOthers()
-	}
-	if err != nil {
-		return plan, err
-	}
-	// The decoding for the test of a given split is known already, so it is refused before any file is read.
-	if err := plan.CheckDecoding(ctx, from.MostDecoded); err != nil {
-		return nil, err
-	}
-	plan.reading = readingOf(set, from.Data)
-	// copyMark lets another machine tell whether it sees the very same files.
-	plan.copyMark = copyMark(ctx, set)
 	var parent *Record
 	if from.Parent != nil {
 		if parent, err = from.Parent(); err != nil {
 			return nil, err
 		}
 	}
-	recorded := parent != nil
-	// If the set's own test split is used and nothing is held out, the files need not be hashed to form groups.
-	drawsNothing := plan.Given && !plan.OwnValidation && !r.AsksForValidation() && !r.Searches() && !recorded
-	if drawsNothing && (!plan.copiesMatter() || from.Estimated || from.ForTraining) { // Identical files could only change the queries.
-		return plan, nil
+
+	// A run that uses the set's own test split and holds nothing out needs no groups. Identical files could only change its queries,
+	// so the files are hashed only if those must be exact.
+	drawsNothing := indexPlan.Given && !indexPlan.OwnValidation && !r.AsksForValidation() && !r.Searches() && parent == nil
+	needsExactQueries := indexPlan.copiesMatter() && !from.Estimated && !from.ForTraining
+	if drawsNothing && !needsExactQueries {
+		return indexPlan, nil
 	}
-	sums, err := o.hash(o.keepingHashes(ctx, r), set)
+	hashes, err := o.hash(o.keepingHashes(ctx, r), set)
 	if err != nil {
 		return nil, err
 	}
-	// byIndex is the plan from the index alone, without regard to the files' contents.
-	byIndex := plan
-	if plan, err = plan.WithSums(sums).withoutCopies(); err != nil {
+	plan, err := indexPlan.WithSums(hashes).withoutCopies()
+	if err != nil {
 		return nil, err
 	}
 	if drawsNothing && !plan.hasCopies() { // The stored split of a large dataset then need not list its images.
-		return byIndex, nil
+		return indexPlan, nil
 	}
-	if err := plan.checkOthers(); err != nil { // Copies are groups too.
+	if err := plan.checkScorableWithGroups(); err != nil { // Copies are groups too.
 		return nil, err
 	}
 	if plan.Guessed > 0 {
@@ -200,11 +182,40 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 			return nil, err
 		}
 	}
+
 	// A run with one of these protocols inherits no split.
 	if r.Data.Protocol == recipe.ProtocolAll || r.Data.Protocol == recipe.ProtocolTrain || Halves(r) {
 		parent = nil
 	}
 	return o.keepTogether(ctx, plan, parent, from)
+}
+
+// drawFromIndex opens the dataset of a new run, and returns the plan that follows from its index, without regard to the files' contents.
+func (o *Opener) drawFromIndex(ctx context.Context, from Source, r *recipe.Recipe) (*dataset.Set, *Plan, error) {
+	set, err := o.Whole(ctx, from.Data, r)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := CheckDraw(set, r); err != nil {
+		return nil, nil, err
+	}
+	// With the protocol of halves, the classes stay in the halves that they had in the earlier run.
+	set = o.halvedAsParent(ctx, set, from.Data, r)
+	plan, err := draw(set, r)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := plan.checkScorableWithGroups(); err != nil {
+		return nil, nil, err
+	}
+	// The decoding for the test of a given split is known already, so it is refused before any file is read.
+	if err := plan.CheckDecoding(ctx, from.MostDecoded); err != nil {
+		return nil, nil, err
+	}
+	plan.reading = readingOf(set, from.Data)
+	// copyMark lets another machine tell whether it sees the very same files.
+	plan.copyMark = copyMark(ctx, set)
+	return set, plan, nil
 }
 
 // CheckDraw refuses a new run whose data may have a test split that the run would ignore: it would be scored on other images, or be

@@ -64,7 +64,7 @@ type Plan struct {
 	set         *dataset.Set
 	recipe      *recipe.Recipe
 	reading     splitfile.Reading
-	read        []uint64          // content hashes that a worker has read; see NoteSums
+	readHashes  []uint64          // content hashes that a worker has read; see NoteSums
 	imageSums   []uint64          // ImageSums of the pool; nil unless identical files are left out of the scores of its given splits
 	answers     answers           // near-duplicates that thumbnails have shown for this draw
 	copyMark    uint64            // copyMark of the files from which the plan was drawn
@@ -81,7 +81,7 @@ type Plan struct {
 	groupsBesideCameras bool
 
 	// The following fields are set only for a run that has begun.
-	begun       bool
+	hasBegun    bool
 	parts       int     // parts, if not 0, is the number of validation folds, whatever data.validation says.
 	openSet     []Fold  // openSet is what OpenSet returns, if it is stored.
 	stages      []Stage // stages are what Stages returns for a recipe whose data.refit is storedRefit.
@@ -103,7 +103,7 @@ func New(set *dataset.Set, r *recipe.Recipe) (*Plan, error) {
 }
 
 // HasBegun reports whether the plan was taken from a run's folder.
-func (p *Plan) HasBegun() bool { return p.begun }
+func (p *Plan) HasBegun() bool { return p.hasBegun }
 
 // Source returns the undivided set and the recipe of the plan.
 func (p *Plan) Source() (*dataset.Set, *recipe.Recipe) { return p.set, p.recipe }
@@ -115,61 +115,80 @@ func Halves(r *recipe.Recipe) bool {
 
 // draw makes the test and the validation folds for the current groups.
 func (p *Plan) draw() error {
-	set, r, asked := p.set, p.recipe, p.recipe.Data.Protocol
 	p.openSet, p.stages = nil, nil
 	if p.Unscored() {
 		p.drawCatalogue()
 		return nil
 	}
-	// The protocol train, and a bare catalogue, keep the set's splits as auto does.
-	if asked == recipe.ProtocolTrain || p.Bare {
-		asked = recipe.ProtocolAuto
-	}
-	var validation []int
-	p.Test, validation = p.given(set)
-	halves := Halves(r)
-	p.Protocol = p.Test.Protocol()
-	// The cases are: halves are asked for and the given split has known classes, so its classes are halved; the classes of a benchmark
-	// or of halves overlap, which is an error; the given split fits the protocol and is kept; or else the pool is split anew.
-	switch {
-	case asked == recipe.ProtocolHalves && p.Protocol == recipe.ProtocolKnown:
-		p.Test, p.Protocol, p.Given, validation = p.halve(p.Test, validation), recipe.ProtocolNew, true, nil
-	case p.Protocol != recipe.ProtocolNew && (halves || set.IsBenchmark() && !p.begun):
-		return sharedClassesError(set)
-	case halves, !set.Halved && (asked == recipe.ProtocolAuto || asked == p.Protocol):
-		p.Given = true
-	default:
-		p.Protocol, p.Final, validation = asked, span(0, len(p.Pool.Images)), nil
-		if asked == recipe.ProtocolAuto || asked == recipe.ProtocolAll {
-			p.Protocol = recipe.ProtocolBoth
-		}
-		// The test is the first fold that is dealt. The level 0 gives it other random numbers than validation, which has the level 1.
-		p.Test = p.holdOut(p.Final, p.deal(p.Final, p.Protocol, oneOf(testParts), 0)[0])
-		if asked == recipe.ProtocolNew && p.Test.Protocol() != asked {
-			return fmt.Errorf("%s has %d classes, too few to hold out new ones: that takes 4 with two unrelated images or more; use --protocol known", set.Root, len(p.Pool.Classes))
-		}
-		p.Protocol = p.Test.Protocol()
+	ownValidation, err := p.chooseTest()
+	if err != nil {
+		return err
 	}
 	if p.Given {
+		p.Final = p.Test.Train
+		p.Test.isGiven = true
 		// Queries with an identical training file are not scored, which may change the kinds of classes that remain.
-		p.Final, p.Test.given = p.Test.Train, true
-		p.Test = p.unseen(p.Test)
+		p.Test = p.withoutCopiedQueries(p.Test)
 		p.Protocol = p.Test.Protocol()
 	}
 	if err := p.checkTest(); err != nil {
 		return err
 	}
-	p.OwnValidation = len(validation) > 0
+	p.OwnValidation = len(ownValidation) > 0
 	if p.OwnValidation {
-		if r.Data.Validation > 0 {
-			return fmt.Errorf("data.validation is %g, but %s has a split for validation: set data.validation to 0", r.Data.Validation, set.Root)
+		if share := p.recipe.Data.Validation; share > 0 {
+			return fmt.Errorf("data.validation is %g, but %s has a split for validation: set data.validation to 0", share, p.set.Root)
 		}
-		p.Validation = []Fold{p.unseen(p.fold(without(p.Test.Train, validation), validation))}
+		p.Validation = []Fold{p.withoutCopiedQueries(p.fold(without(p.Test.Train, ownValidation), ownValidation))}
 		return nil
 	}
 	if !p.Bare {
 		p.crossValidate()
 	}
+	return nil
+}
+
+// chooseTest sets Test, Protocol and Given. If it keeps the set's own splits, it returns the images that the set marks for validation.
+func (p *Plan) chooseTest() (ownValidation []int, err error) {
+	set, wanted := p.set, p.recipe.Data.Protocol
+	// The protocol train, and a bare catalogue, keep the set's splits as auto does.
+	if wanted == recipe.ProtocolTrain || p.Bare {
+		wanted = recipe.ProtocolAuto
+	}
+	p.Test, ownValidation = p.givenFold(set)
+	p.Protocol = p.Test.Protocol()
+	halves := Halves(p.recipe)
+	switch {
+	// Halves are asked for, and the given split tests known classes. So its classes are halved.
+	case wanted == recipe.ProtocolHalves && p.Protocol == recipe.ProtocolKnown:
+		p.Test = p.halve(p.Test, ownValidation)
+		p.Protocol = recipe.ProtocolNew
+		p.Given = true
+		return nil, nil
+	// Halves and benchmarks must test only new classes.
+	case p.Protocol != recipe.ProtocolNew && (halves || set.IsBenchmark() && !p.hasBegun):
+		return nil, sharedClassesError(set)
+	// The given split fits the protocol.
+	case halves, !set.Halved && (wanted == recipe.ProtocolAuto || wanted == p.Protocol):
+		p.Given = true
+		return ownValidation, nil
+	}
+	return nil, p.drawTest(wanted)
+}
+
+// drawTest ignores the set's own splits, and holds out test images from the whole pool for the wanted protocol.
+func (p *Plan) drawTest(wanted string) error {
+	p.Final = span(0, len(p.Pool.Images))
+	p.Protocol = wanted
+	if wanted == recipe.ProtocolAuto || wanted == recipe.ProtocolAll {
+		p.Protocol = recipe.ProtocolBoth
+	}
+	// The test is the first fold that is dealt.
+	p.Test = p.holdOut(p.Final, p.deal(p.Final, p.Protocol, oneOf(testParts), testStream)[0])
+	if wanted == recipe.ProtocolNew && p.Test.Protocol() != wanted {
+		return fmt.Errorf("%s has %d classes, too few to hold out new ones: that takes 4 with two unrelated images or more; use --protocol known", p.set.Root, len(p.Pool.Classes))
+	}
+	p.Protocol = p.Test.Protocol()
 	return nil
 }
 
@@ -182,7 +201,7 @@ func (p *Plan) crossValidate() {
 		part = inTotal(share)
 	}
 	p.Validation = nil
-	for _, held := range p.deal(p.Test.Train, p.Protocol, part, 1) {
+	for _, held := range p.deal(p.Test.Train, p.Protocol, part, validationStream) {
 		if len(held) == 0 {
 			continue
 		}
@@ -200,7 +219,7 @@ func (p *Plan) OpenSet() (folds []Fold) {
 		return slices.Clone(p.openSet)
 	}
 	images := p.Fitted(p.Test.Train)
-	for _, held := range p.deal(images, recipe.ProtocolBoth, oneOf(validationParts), 1) {
+	for _, held := range p.deal(images, recipe.ProtocolBoth, oneOf(validationParts), validationStream) {
 		if len(held) > 0 {
 			folds = append(folds, p.fold(without(images, held), held))
 		}
@@ -237,8 +256,8 @@ func (p *Plan) Notes() []string {
 // NotComparable returns those of Notes that say that a copy of a benchmark differs from the published one.
 func (p *Plan) NotComparable() []string { return p.Described().NotesWith(event.NotComparable) }
 
-// given returns the set's own splits as a fold, and the training images that the set marks for validation.
-func (p *Plan) given(set *dataset.Set) (f Fold, validation []int) {
+// givenFold returns the set's own splits as a fold, and the training images that the set marks for validation.
+func (p *Plan) givenFold(set *dataset.Set) (f Fold, validation []int) {
 	n, all := len(set.Train.Images), len(p.Pool.Images)
 	for i := range n {
 		if set.Part(set.Train, i) == "val" {

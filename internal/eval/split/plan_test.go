@@ -106,7 +106,7 @@ func TestGivenSplitsDecideTheJob(t *testing.T) {
 	known := &dataset.Set{Train: train, Test: split("test", 0, 2, 2, 2, 2)}
 	p, err := New(known, asking(recipe.ProtocolHalves, 1))
 	require.NoError(t, err)
-	require.Equal(t, Fold{Train: span(0, 8), Queries: span(20, 24), Gallery: span(8, 16), given: true}, p.Test)
+	require.Equal(t, Fold{Train: span(0, 8), Queries: span(20, 24), Gallery: span(8, 16), isGiven: true}, p.Test)
 
 	known.Layout = dataset.LayoutSOP
 	_, err = New(known, asking(recipe.ProtocolAuto, 1))
@@ -262,5 +262,5 @@ func TestADrawnSplitWithOneCameraForEachClassIsRefused(t *testing.T) {
 	r := asking(recipe.ProtocolAuto, 1)
 	p, err := New(set, r)
 	require.NoError(t, err)
-	require.ErrorContains(t, p.checkOthers(), "another camera")
+	require.ErrorContains(t, p.checkScorableWithGroups(), "another camera")
 }

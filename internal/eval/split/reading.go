@@ -28,9 +28,9 @@ func readingOf(set *dataset.Set, path string) splitfile.Reading {
 
 // finding is a dataset as a run has read it.
 type finding struct {
-	set       *dataset.Set // the dataset, including the images that were added since
-	own       *dataset.Set // only the run's images; nil if the dataset has changed in another way
-	otherwise bool         // a new run would read the dataset differently
+	set              *dataset.Set // the dataset, including the images that were added since
+	runsImages       *dataset.Set // only the run's images; nil if the dataset has changed in another way
+	readsDifferently bool         // a new run would read the dataset differently
 }
 
 // AsRun is like Whole, for the run of an inventory, which may be nil. If the dataset still has the run's images, they are read as the run
@@ -54,7 +54,7 @@ func AsScored(ctx context.Context, out, path string, r *recipe.Recipe) *dataset.
 	var o Opener
 	defer o.Close() // Nothing was written.
 	found, _ := o.find(ctx, stored, path, r)
-	if !found.otherwise {
+	if !found.readsDifferently {
 		return nil
 	}
 	// The returned set is taken from the opener, so that the deferred Close leaves its files open.
@@ -72,24 +72,25 @@ func (o *Opener) find(ctx context.Context, f *splitfile.File, path string, r *re
 	set, err := o.Whole(ctx, path, r)
 	found := finding{set: set}
 	switch {
-	// An error from a bucket is returned as it is. A split that an earlier release has stored is looked for as that release read the
-	// dataset (package earlier). Any other is looked for as the recipe reads it, and then with the recorded layout or table.
+	// An error from a bucket is returned as it is.
 	case bucket.Is(path) && err != nil:
+	// The images of a split that an earlier release has stored are looked for as that release read the dataset.
 	case earlier.Reads(f):
 		if read, own := earlier.Find(ctx, o.read, vfs.Abs(path), f, r); read != nil {
-			found = finding{read, own, own != nil && read != set}
+			found = finding{set: read, runsImages: own, readsDifferently: own != nil && read != set}
 		}
+	// Any others are looked for as the recipe reads the dataset, and then with the recorded layout or table.
 	default:
 		if err == nil {
-			found.own = f.Own(set)
+			found.runsImages = f.Own(set)
 		}
 		// The recorded layout is tried if the run's images were not found, or if they were, but with other annotations, such as groups.
-		if found.own == nil || f.Identifies(set) && splitfile.AnnotationsOf(set) != f.Annotations {
+		if found.runsImages == nil || f.Identifies(set) && splitfile.AnnotationsOf(set) != f.Annotations {
 			found = o.findAsDetected(ctx, f, path, r, found)
 		}
 		// The images are all the run's own, but in other halves, since the run has kept those of its parent (see halvedAsParent).
-		if Halves(r) && found.own != nil && !f.Identifies(found.set) && countImages(found.own) == countImages(found.set) {
-			found.set = found.own
+		if Halves(r) && found.runsImages != nil && !f.Identifies(found.set) && countImages(found.runsImages) == countImages(found.set) {
+			found.set = found.runsImages
 		}
 	}
 	if found.set == nil {
@@ -103,12 +104,12 @@ func (o *Opener) find(ctx context.Context, f *splitfile.File, path string, r *re
 }
 
 // findAsDetected looks for the images of a run with the layout or the table that the run has recorded. If they are not there, it returns
-// failed.
-func (o *Opener) findAsDetected(ctx context.Context, f *splitfile.File, path string, r *recipe.Recipe, failed finding) finding {
+// fallback.
+func (o *Opener) findAsDetected(ctx context.Context, f *splitfile.File, path string, r *recipe.Recipe, fallback finding) finding {
 	reading := r.Data.Reading()
 	switch {
 	case reading.Layout != dataset.LayoutAuto:
-		return failed
+		return fallback
 	case f.Reading.Table != "":
 		path = filepath.Join(path, filepath.FromSlash(f.Reading.Table))
 	default:
@@ -116,12 +117,12 @@ func (o *Opener) findAsDetected(ctx context.Context, f *splitfile.File, path str
 	}
 	set, err := o.read(ctx, path, reading, false)
 	if err != nil {
-		return failed
+		return fallback
 	}
 	own := f.Own(set)
 	// If the first reading has found the run's images too, this one is better only if it also has the run's annotations.
-	if own == nil || failed.own != nil && splitfile.AnnotationsOf(set) != f.Annotations {
-		return failed
+	if own == nil || fallback.runsImages != nil && splitfile.AnnotationsOf(set) != f.Annotations {
+		return fallback
 	}
-	return finding{set, own, true}
+	return finding{set: set, runsImages: own, readsDifferently: true}
 }

@@ -109,7 +109,7 @@ func (c *Record) Write(m *checkpoint.Manifest, files map[string][]checkpoint.Ten
 	for _, im := range c.images {
 		images = append(images, im.sum, im.class, im.group, uint64(im.role))
 	}
-	for i, numbers := range [][]uint64{c.Seen, c.Before, images} {
+	for i, numbers := range [][]uint64{c.Seen, c.Before, images} { // in the order of recordTensors
 		t := checkpoint.Tensor{Name: recordTensors()[i], Shape: []int{len(numbers), 2}}
 		for _, n := range numbers {
 			t.Data = append(t.Data, float32(n>>24), float32(n&(1<<24-1)))
@@ -128,15 +128,19 @@ func RecordOf(m checkpoint.Manifest, tensors []checkpoint.Tensor) *Record {
 	if json.Unmarshal([]byte(m.Extra[recordKey]), c) != nil {
 		return nil
 	}
-	var numbers [3][]uint64
+	var numbers [3][]uint64 // the numbers of each of recordTensors
 	for _, t := range tensors {
-		for at, i := 1, slices.Index(recordTensors(), t.Name); i >= 0 && at < len(t.Data); at += 2 {
-			numbers[i] = append(numbers[i], uint64(t.Data[at-1])<<24|uint64(t.Data[at]))
+		i := slices.Index(recordTensors(), t.Name)
+		if i < 0 {
+			continue
+		}
+		for halves := t.Data; len(halves) >= 2; halves = halves[2:] {
+			numbers[i] = append(numbers[i], uint64(halves[0])<<24|uint64(halves[1]))
 		}
 	}
 	c.Seen, c.Before = numbers[0], numbers[1]
 	for n := numbers[2]; len(n) >= 4; n = n[4:] {
-		c.images = append(c.images, recorded{n[0], n[1], n[2], min(Role(n[3]), Tests)})
+		c.images = append(c.images, recorded{sum: n[0], class: n[1], group: n[2], role: min(Role(n[3]), Tests)})
 	}
 	return c
 }

@@ -30,21 +30,20 @@ func (o *Opener) resume(ctx context.Context, f *splitfile.File, from Source, r *
 	if err != nil {
 		return nil, err
 	}
-	// found.own is the dataset with only the run's images, and found.set includes those that were added since.
-	if found.own == nil {
+	if found.runsImages == nil {
 		return nil, o.refuseChanges(ctx, f, found.set, from, r)
 	}
-	added := countImages(found.set) - countImages(found.own)
-	if err := refuseOtherCopy(ctx, f, found.own, added, from, r); err != nil {
+	added := countImages(found.set) - countImages(found.runsImages)
+	if err := refuseOtherCopy(ctx, f, found.runsImages, added, from, r); err != nil {
 		return nil, err
 	}
 	if from.Note != nil && added > 0 {
 		from.Note(fmt.Sprintf("%d images were added since the run began, and are left out of it", added))
 	}
-	if from.Note != nil && found.otherwise {
+	if from.Note != nil && found.readsDifferently {
 		from.Note(fmt.Sprintf("the run keeps the images and labels with which it began, although %s now gives others", from.Data))
 	}
-	set, err := found.own.With(r.Data.Delivery(r.Seed))
+	set, err := found.runsImages.With(r.Data.Delivery(r.Seed))
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +54,7 @@ func (o *Opener) resume(ctx context.Context, f *splitfile.File, from Source, r *
 	plan.Hashes = f.Hashes
 	if f.Reading == nil {
 		plan.reading = readingOf(plan.set, from.Data)
-		plan.reading.Earlier = found.otherwise
+		plan.reading.Earlier = found.readsDifferently
 	}
 	return plan, nil
 }
@@ -77,15 +76,15 @@ func (o *Opener) refuseChanges(ctx context.Context, f *splitfile.File, set *data
 
 // load returns the plan that f, the split.json in the output folder out, describes. set has only the run's own images.
 func load(f *splitfile.File, set *dataset.Set, out string, r *recipe.Recipe) (*Plan, error) {
-	// how says whether the file is this run's own, drawn with its settings. Earlier releases stored no reading and no folds, so for
+	// drawing says whether the file is this run's own, drawn with its settings. Earlier releases stored no reading and no folds, so for
 	// their files it also says how that release drew the folds.
-	how := earlier.Drawing{Own: isDrawnBy(f, r)}
+	drawing := earlier.Drawing{Own: isDrawnBy(f, r)}
 	if f.Reading == nil {
-		set, how = earlier.DrawingOf(f, set, r)
+		set, drawing = earlier.DrawingOf(f, set, r)
 	}
 	p := &Plan{
-		Pool: set.Pool(), set: set, recipe: r, begun: true,
-		copyMark: f.Copy, Parent: (*Parent)(f.Parent), unlabelled: f.Unlabelled, Settled: how.Own && f.Settled, Inherited: how.Own && f.Inherited,
+		Pool: set.Pool(), set: set, recipe: r, hasBegun: true,
+		copyMark: f.Copy, Parent: (*Parent)(f.Parent), unlabelled: f.Unlabelled, Settled: drawing.Own && f.Settled, Inherited: drawing.Own && f.Inherited,
 	}
 	if f.Reading != nil {
 		p.reading = *f.Reading
@@ -96,7 +95,7 @@ func load(f *splitfile.File, set *dataset.Set, out string, r *recipe.Recipe) (*P
 	}
 	groups, roles, valid := p.loadImages(f)
 	// The stored folds are used if they were drawn with this run's settings, and if nobody has edited the roles in the file.
-	if valid && f.Folds != nil && how.Own {
+	if valid && f.Folds != nil && drawing.Own {
 		if f.Folds.IgnoresCopies && p.Sums != nil {
 			p.imageSums = ImageSums(p.Pool, p.Sums)
 		}
@@ -109,7 +108,7 @@ func load(f *splitfile.File, set *dataset.Set, out string, r *recipe.Recipe) (*P
 	if !valid {
 		return nil, fmt.Errorf("split.json in %s is damaged; delete it, and the split is drawn again", out)
 	}
-	return p.complete(f, groups, roles, how)
+	return p.complete(f, groups, roles, drawing)
 }
 
 // loadImages copies the content hashes of a stored split into the plan, and returns the stored groups and roles. These are nil if the file
@@ -134,7 +133,7 @@ func (p *Plan) loadImages(f *splitfile.File) (groups []int32, roles []Role, vali
 	switch {
 	case slices.Max(sums) == 0:
 	case f.ByIndex:
-		p.read = sums
+		p.readHashes = sums
 	default:
 		p.Sums = sums
 	}
@@ -153,7 +152,7 @@ func (p *Plan) loadFolds(f *splitfile.File, groups []int32) bool {
 	fold := func(s splitfile.Fold) Fold {
 		return Fold{
 			Train: list(s.Train), Queries: list(s.Queries), Gallery: list(s.Gallery), Known: s.Known, Copied: s.Copied,
-			given: s.Given, limited: s.Limited, wholeGallery: s.WholeGallery,
+			isGiven: s.Given, limited: s.Limited, wholeGallery: s.WholeGallery,
 		}
 	}
 	s := f.Folds
@@ -202,24 +201,25 @@ func (p *Plan) isConsistent() bool {
 
 // complete makes the folds for a stored split that lacks this run's folds, or whose roles were edited. Stored images keep their groups. If
 // the file is the run's own, they also keep their roles. The result is then stored in turn.
-func (p *Plan) complete(f *splitfile.File, groups []int32, roles []Role, how earlier.Drawing) (*Plan, error) {
+func (p *Plan) complete(f *splitfile.File, groups []int32, roles []Role, drawing earlier.Drawing) (*Plan, error) {
 	p.Featured, p.fitted = nil, nil
 	p.groupByIndex()
 	// A file that lists its images has their groups. Otherwise the groups are those of the index, or there are none if the earlier
-	// release that began the run did not group images (how.Ungrouped).
+	// release that began the run did not group images (drawing.Ungrouped).
 	switch {
 	case groups != nil:
 		p.Grouped, p.Ungrouped = f.Grouped, f.Ungrouped
-	case how.Ungrouped:
+	case drawing.Ungrouped:
 		groups, p.Grouped, p.Ungrouped = unionfind.New(len(p.Groups)), nil, nil
 	default:
 		groups = p.Groups
 	}
 	// The other rules of that release stay too: its number of validation folds, and with Evenly, validation on whole classes whatever
 	// their groups.
-	p.Settled = p.Settled || how.Ungrouped && p.recipe.Searches()
-	p.parts, p.indexGroups = how.ValidationFolds, p.indexGroups && !how.Evenly
-	if !how.Own {
+	p.Settled = p.Settled || drawing.Ungrouped && p.recipe.Searches()
+	p.parts = drawing.ValidationFolds
+	p.indexGroups = p.indexGroups && !drawing.Evenly
+	if !drawing.Own {
 		roles = nil
 	}
 	p, err := p.WithRoles(groups, roles)
@@ -233,11 +233,12 @@ func (p *Plan) complete(f *splitfile.File, groups []int32, roles []Role, how ear
 	if slices.Contains(roles, Validates) && !slices.Equal(roles, p.Roles()) && len(p.Validation) > 0 {
 		p.validateOn(roles)
 	}
-	if roles != nil && len(having(roles, Tests, p.Test.Train)) > 0 || !p.isConsistent() {
+	trainsOnStoredTest := roles != nil && len(having(roles, Tests, p.Test.Train)) > 0
+	if trainsOnStoredTest || !p.isConsistent() {
 		return nil, fmt.Errorf("the stored split does not fit the splits of %s; %s", p.set.Root, RestoreOrRestart)
 	}
-	// how.Refits says that the release followed every drawn test split with a refit, whatever data.refit said.
-	if how.Refits && !p.Given && !HasStage(RefitStage, p.recipe, p) {
+	// drawing.Refits says that the release followed every drawn test split with a refit, whatever data.refit said.
+	if drawing.Refits && !p.Given && !HasStage(RefitStage, p.recipe, p) {
 		p.stages, p.storedRefit = append(Stages(p.recipe, p), RefitStage), p.recipe.Data.Refit
 	}
 	return p, nil

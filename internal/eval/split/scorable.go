@@ -18,34 +18,34 @@ func (p *Plan) checkTest() error {
 	return p.scorable(p.Test, "test split of "+p.set.Root, nil)
 }
 
-// checkOthers refuses the splits of a new run that give no score, and unlike checkTest takes their groups into account. Such a validation
+// checkScorableWithGroups refuses the splits of a new run that give no score, and unlike checkTest takes their groups into account. Such a validation
 // split would select the first checkpoint.
-func (p *Plan) checkOthers() error {
+func (p *Plan) checkScorableWithGroups() error {
 	// A fold gives no score if every model scores the same on it (see Flaw). In a given test split, only the groups that the dataset
 	// declares hide images from each other. In validation, all groups do.
 	if err := p.checkDrawn(); err != nil || !p.Given {
 		return err
 	}
-	declared := func(a, b int) bool {
+	shareDeclaredGroup := func(a, b int) bool {
 		return p.Pool.Images[a].Group > 0 && p.Pool.Images[a].Group == p.Pool.Images[b].Group
 	}
-	if err := p.scorable(p.Test, "test split of "+p.set.Root, declared); err != nil && !p.Unscored() && !Halves(p.recipe) {
+	if err := p.scorable(p.Test, "test split of "+p.set.Root, shareDeclaredGroup); err != nil && !p.Unscored() && !Halves(p.recipe) {
 		return err
 	}
 	if p.OwnValidation {
-		related := func(a, b int) bool { return p.Groups[a] == p.Groups[b] }
-		if err := p.scorable(p.Validation[0], "validation split of "+p.set.Root, related); err != nil {
+		shareGroup := func(a, b int) bool { return p.Groups[a] == p.Groups[b] }
+		if err := p.scorable(p.Validation[0], "validation split of "+p.set.Root, shareGroup); err != nil {
 			return err
 		}
 	}
-	own := map[string]Fold{} // Each dataset of a combined pack has a score of its own.
+	foldOfDataset := map[string]Fold{} // Each dataset of a combined pack has a score of its own.
 	for _, i := range p.Test.Queries {
 		name := p.Pool.Dataset(i)
-		own[name] = Fold{Queries: append(own[name].Queries, i), Gallery: p.Test.Gallery}
+		foldOfDataset[name] = Fold{Queries: append(foldOfDataset[name].Queries, i), Gallery: p.Test.Gallery}
 	}
-	delete(own, "")
-	for _, name := range slices.Sorted(maps.Keys(own)) {
-		if err := p.scorable(own[name], "test split of "+name+" in "+p.set.Root, declared); err != nil {
+	delete(foldOfDataset, "")
+	for _, name := range slices.Sorted(maps.Keys(foldOfDataset)) {
+		if err := p.scorable(foldOfDataset[name], "test split of "+name+" in "+p.set.Root, shareDeclaredGroup); err != nil {
 			return err
 		}
 	}
@@ -75,7 +75,8 @@ func (p *Plan) checkDrawn() error {
 // Split groups them.
 func (p *Plan) scorable(f Fold, name string, related func(a, b int) bool) error {
 	hides := func(q, g int) bool {
-		return related != nil && related(q, g) || p.imageSums != nil && p.imageSums[q] != 0 && p.imageSums[q] == p.imageSums[g]
+		areIdentical := p.imageSums != nil && p.imageSums[q] != 0 && p.imageSums[q] == p.imageSums[g]
+		return areIdentical || related != nil && related(q, g)
 	}
 	flaw, _ := Flaw(p.Pool.Images, f, name, hides)
 	if flaw == "" {
@@ -103,7 +104,7 @@ func Flaw(images []dataset.Image, f Fold, name string, related func(q, g int) bo
 		return "the " + name + " has a single class to search in", "give its images their true labels, of two classes or more"
 	}
 	// One query with a match is enough. Until then, the flags collect what has hidden the images of the queries' classes.
-	var inGallery, ofCamera, ofGroup bool
+	var inGallery, hiddenByCamera, hiddenByGroup bool
 	for _, q := range f.Queries {
 		query := images[q]
 		for _, g := range ofClass[query.Class] {
@@ -111,9 +112,9 @@ func Flaw(images []dataset.Image, f Fold, name string, related func(q, g int) bo
 			switch {
 			case g == q || images[g] == query:
 			case query.Camera > 0 && images[g].Camera == query.Camera:
-				ofCamera = true
+				hiddenByCamera = true
 			case related(q, g):
-				ofGroup = true
+				hiddenByGroup = true
 			default:
 				return "", ""
 			}
@@ -123,11 +124,11 @@ func Flaw(images []dataset.Image, f Fold, name string, related func(q, g int) bo
 	switch {
 	case !inGallery:
 		return none + ", as queries and gallery share no label", "give a class the same label in both"
-	case ofCamera && ofGroup:
+	case hiddenByCamera && hiddenByGroup:
 		return none + " from another camera and another group", "add such images"
-	case ofCamera:
+	case hiddenByCamera:
 		return none + " from another camera", "add such images, or remove the cameras"
-	case ofGroup:
+	case hiddenByGroup:
 		return none + " that is of another group, and no copy", "add such images"
 	}
 	return none, "label at least two images of each class"

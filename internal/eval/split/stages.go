@@ -22,17 +22,23 @@ const (
 
 // Stages returns what a recipe does with a dataset that is divided by a plan.
 func Stages(r *recipe.Recipe, plan *Plan) []Stage {
-	if plan.stages != nil && r.Data.Refit == plan.storedRefit { // A stored split has its stages. The run without mixup that a run is compared with shares the split, but has no refit.
+	// A stored split has its stages. The run without mixup that a run is compared with shares the split, but has another data.refit.
+	if plan.stages != nil && r.Data.Refit == plan.storedRefit {
 		return slices.Clone(plan.stages)
 	}
-	stages, refits := []Stage{BaselineStage, TrainingStage, TestStage}, r.Data.Refit != "no" && (!plan.Given || plan.Inherited)
+	var stages []Stage
+	var refits bool
 	switch {
 	case plan.Unscored():
 		return []Stage{SearchStage}
 	case r.Searches():
-		stages[1], refits = SearchStage, !plan.Given && (r.Data.Refit != "no" || r.Data.Protocol == recipe.ProtocolAll)
-	case r.DeliversLast(): // nothing is held out
-		return stages[:2]
+		stages = []Stage{BaselineStage, SearchStage, TestStage}
+		refits = !plan.Given && (r.Data.Refit != "no" || r.Data.Protocol == recipe.ProtocolAll)
+	case r.DeliversLast(): // Nothing is held out.
+		return []Stage{BaselineStage, TrainingStage}
+	default:
+		stages = []Stage{BaselineStage, TrainingStage, TestStage}
+		refits = r.Data.Refit != "no" && (!plan.Given || plan.Inherited)
 	}
 	if refits && !plan.skipsRefit(r) {
 		stages = append(stages, RefitStage)

@@ -97,15 +97,15 @@ func hasGroups(s *dataset.Split) bool {
 func (f Fold) stored() splitfile.Fold {
 	return splitfile.Fold{
 		Train: splitfile.PlacesOf(f.Train), Queries: splitfile.PlacesOf(f.Queries), Gallery: splitfile.PlacesOf(f.Gallery),
-		Known: f.Known, Copied: f.Copied, Given: f.given, Limited: f.limited, WholeGallery: f.wholeGallery,
+		Known: f.Known, Copied: f.Copied, Given: f.isGiven, Limited: f.limited, WholeGallery: f.wholeGallery,
 	}
 }
 
 // KnownSums returns the content hashes of the pool's files as the run has last read them, with 0 for an unknown one. It is nil if none
 // are known.
 func (p *Plan) KnownSums() []uint64 {
-	if p.read != nil {
-		return p.read
+	if p.readHashes != nil {
+		return p.readHashes
 	}
 	return p.Sums
 }
@@ -117,18 +117,18 @@ func (p *Plan) NoteSums(divided *dataset.Set, sums []uint64) {
 	if len(sums) != len(divided.Train.Images)+len(divided.Test.Images) { // the worker was stopped before it had read them
 		return
 	}
-	read := make([]uint64, len(p.Pool.Images))
-	copy(read, p.KnownSums())
+	hashes := make([]uint64, len(p.Pool.Images))
+	copy(hashes, p.KnownSums())
 	for _, part := range []*dataset.Split{divided.Train, divided.Test} {
 		for i, sum := range sums[:len(part.Images)] {
 			if sum != 0 && part.Images[i].Class >= 0 { // unlabelled images are not in the pool
-				read[divided.Place(part, i)] = sum
+				hashes[divided.Place(part, i)] = sum
 			}
 		}
 		sums = sums[len(part.Images):]
 	}
-	if !slices.Equal(read, p.KnownSums()) {
-		p.read = read
+	if !slices.Equal(hashes, p.KnownSums()) {
+		p.readHashes = hashes
 		p.Stored = false
 	}
 }
