@@ -5,28 +5,29 @@ package thumbnail
 // uneven lighting that both images share. A blank image has no contrast, and matches no other image. bench/duplicates measures
 // what these limits find.
 const (
-	mostBrighter = 8  // The mean brightnesses of the images may differ by this many grey levels.
-	percent      = 15 // The RMS difference of their brightnesses, less those means, stays below this percentage of the contrast.
-	colourLeeway = 3  // The RMS difference of their chromas may be this many levels, or the same percentage of the chroma's contrast.
+	maxBrightnessGap = 8  // The mean brightnesses of the images may differ by this many grey levels.
+	contrastPercent  = 15 // The RMS difference of their brightnesses, less those means, stays below this percentage of the contrast.
+	colourLeeway     = 3  // The RMS difference of their chromas may be this many levels, or the same percentage of the chroma's contrast.
 )
 
-// measured is a thumbnail with what each comparison needs of it.
-type measured struct {
+// profile is a thumbnail with the statistics that each comparison needs.
+type profile struct {
 	*Thumbnail
 	mean int64 // mean is the mean brightness above the least brightness, in 1/level of a grey level.
 	// patternLimit and colourLimit bound the sums of squared differences of brightness and of chroma.
 	patternLimit, colourLimit int64
 }
 
-func measure(t *Thumbnail) measured {
-	m := measured{Thumbnail: t}
+func profileOf(t *Thumbnail) profile {
+	m := profile{Thumbnail: t}
 	for _, value := range t.luma() {
 		m.mean += int64(value)
 	}
-	m.mean = (m.mean*t.step() + cells/2) / cells
-	m.patternLimit = t.step() * t.step() * squaredContrast(t.luma()[:], side) * percent * percent / (100 * 100)
+	m.mean = (m.mean*t.step() + cells/2) / cells // Adding half the divisor rounds to the nearest.
+	// The limits are sums of squares, so the step and the percentage are squared too.
+	m.patternLimit = t.step() * t.step() * squaredContrast(t.luma()[:], side) * contrastPercent * contrastPercent / (100 * 100)
 	colour := squaredContrast(t.chroma()[:colourCells], side/2) + squaredContrast(t.chroma()[colourCells:], side/2)
-	m.colourLimit = max(2*colourCells*colourLeeway*colourLeeway, colour*percent*percent/(100*100))
+	m.colourLimit = max(2*colourCells*colourLeeway*colourLeeway, colour*contrastPercent*contrastPercent/(100*100))
 	return m
 }
 
@@ -43,27 +44,29 @@ func squaredContrast(plane []uint8, n int) (sum int64) {
 }
 
 // pattern returns the brightness of a cell less the mean.
-func (m *measured) pattern(cell int) int64 { return int64(m.luma()[cell])*m.step() - m.mean }
+func (m *profile) pattern(cell int) int64 { return int64(m.luma()[cell])*m.step() - m.mean }
 
 // alike reports whether two images are near-duplicates.
-func alike(a, b *measured) bool {
-	brighter := a.least() + a.mean - b.least() - b.mean
-	if max(brighter, -brighter) > mostBrighter*level {
+func alike(a, b *profile) bool {
+	brightnessGap := a.minBrightness() + a.mean - b.minBrightness() - b.mean
+	if max(brightnessGap, -brightnessGap) > maxBrightnessGap*level {
 		return false
 	}
-	left := min(a.patternLimit, b.patternLimit)
-	for k := 0; k < cells && left > 0; k++ {
-		cell := k * 103 % cells // This order soon reaches all parts of the image, so most comparisons end early.
+	// Each cell spends its squared difference from a budget. The images differ once that is used up.
+	budget := min(a.patternLimit, b.patternLimit)
+	for k := 0; k < cells && budget > 0; k++ {
+		const stride = 103 // An odd stride visits every cell, and soon reaches all parts of the image, so most comparisons end early.
+		cell := k * stride % cells
 		d := a.pattern(cell) - b.pattern(cell)
-		left -= d * d
+		budget -= d * d
 	}
-	if left <= 0 {
+	if budget <= 0 {
 		return false
 	}
-	left = min(a.colourLimit, b.colourLimit)
+	budget = min(a.colourLimit, b.colourLimit)
 	for cell, value := range a.chroma() {
 		d := int64(value) - int64(b.chroma()[cell])
-		left -= d * d
+		budget -= d * d
 	}
-	return left >= 0
+	return budget >= 0
 }

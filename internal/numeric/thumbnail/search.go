@@ -27,9 +27,9 @@ const (
 // Join returns pairs of indices into all that connect the near-duplicates. Each pair has the first image of a group, and another
 // image of that group.
 func Join(ctx context.Context, all []Thumbnail) (pairs [][2]int, err error) {
-	images := make([]measured, len(all))
+	images := make([]profile, len(all))
 	for i := range all {
-		images[i] = measure(&all[i])
+		images[i] = profileOf(&all[i])
 	}
 	forest, size := make([]tree, trees), leafSize
 	// A small set gets one tree with a single leaf, which compares all pairs.
@@ -40,8 +40,8 @@ func Join(ctx context.Context, all []Thumbnail) (pairs [][2]int, err error) {
 	err = parallel.Each(ctx, runtime.GOMAXPROCS(0), len(forest), func(k int) error {
 		forest[k] = tree{images: images, groups: unionfind.New(len(all)), draw: random.Of(0, random.ProjectionTree, uint64(k)), leafSize: size}
 		members := make([]member, len(all))
-		for place, image := range forest[k].draw.Perm(len(all)) {
-			members[place].image = image
+		for position, image := range forest[k].draw.Perm(len(all)) {
+			members[position].image = image
 		}
 		forest[k].search(ctx, members, levels)
 		return ctx.Err()
@@ -66,17 +66,17 @@ func Join(ctx context.Context, all []Thumbnail) (pairs [][2]int, err error) {
 
 // tree is one random projection tree. groups collects the near-duplicates that it has found.
 type tree struct {
-	images   []measured
+	images   []profile
 	groups   unionfind.Sets
 	draw     *random.Rand
 	leafSize int
 }
 
-// member is an image of a node. place is its projection on the node's line. Images with the same projection are ordered at random.
+// member is an image of a node, with its projection on the node's line. Images with the same projection are ordered at random.
 type member struct {
-	image     int
-	place     int64
-	tieBreaks uint64
+	image      int
+	projection int64
+	tieBreaker uint64
 }
 
 // search joins the near-duplicates that the leaves below a node have. The node may have levelsLeft levels of cuts.
@@ -91,11 +91,11 @@ func (t *tree) search(ctx context.Context, members []member, levelsLeft int) {
 	half := len(members) / 2
 	l := lineThrough(&t.images[members[t.draw.IntN(half)].image], &t.images[members[half+t.draw.IntN(half)].image])
 	for k := range members {
-		members[k].place = l.project(&t.images[members[k].image])
-		members[k].tieBreaks = t.draw.Uint64()
+		members[k].projection = l.project(&t.images[members[k].image])
+		members[k].tieBreaker = t.draw.Uint64()
 	}
 	slices.SortFunc(members, func(a, b member) int {
-		return cmp.Or(cmp.Compare(a.place, b.place), cmp.Compare(a.tieBreaks, b.tieBreaks), a.image-b.image)
+		return cmp.Or(cmp.Compare(a.projection, b.projection), cmp.Compare(a.tieBreaker, b.tieBreaker), a.image-b.image)
 	})
 	n := len(members)
 	parts := fanOut(n, levelsLeft)
@@ -129,8 +129,7 @@ type line struct {
 }
 
 // lineThrough returns the direction from b to a. The pattern of an image is the brightness of its cells less their mean.
-// A measured is a thumbnail with statistics such as that mean.
-func lineThrough(a, b *measured) (l line) {
+func lineThrough(a, b *profile) (l line) {
 	for cell := range l.pattern {
 		l.pattern[cell] = a.pattern(cell) - b.pattern(cell)
 		l.sum += l.pattern[cell]
@@ -142,7 +141,7 @@ func lineThrough(a, b *measured) (l line) {
 }
 
 // project returns the dot product of the line with the pattern and the chroma of m, both in 1/level of a grey level.
-func (l *line) project(m *measured) int64 {
+func (l *line) project(m *profile) int64 {
 	var luma, chroma int64
 	for cell, value := range m.luma() {
 		luma += l.pattern[cell] * int64(value)

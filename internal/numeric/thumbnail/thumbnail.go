@@ -33,7 +33,7 @@ const (
 type Thumbnail [2 + cells + 2*colourCells]uint8
 
 func (t *Thumbnail) step() int64                     { return int64(t[0]) }
-func (t *Thumbnail) least() int64                    { return int64(t[1]) * level }
+func (t *Thumbnail) minBrightness() int64            { return int64(t[1]) * level }
 func (t *Thumbnail) luma() *[cells]uint8             { return (*[cells]uint8)(t[2:]) }
 func (t *Thumbnail) chroma() *[2 * colourCells]uint8 { return (*[2 * colourCells]uint8)(t[2+cells:]) }
 
@@ -52,9 +52,9 @@ func Of(img *image.RGBA, scale int, region image.Rectangle) (t Thumbnail) {
 	}
 	// Store the least brightness, and the smallest step with which the range above it fits into a byte.
 	t[1] = uint8(slices.Min(luma[:]) / level)
-	t[0] = uint8(max(1, (slices.Max(luma[:])-t.least()+254)/255))
+	t[0] = uint8(max(1, (slices.Max(luma[:])-t.minBrightness()+254)/255))
 	for cell, value := range luma {
-		t.luma()[cell] = uint8((value - t.least() + t.step()/2) / t.step())
+		t.luma()[cell] = uint8((value - t.minBrightness() + t.step()/2) / t.step())
 	}
 	// A sum of chroma covers 4 cells, has weights times 256, and is in 1/level of a grey level. 128 is the chroma of grey.
 	const unit = 4 * 256 * level

@@ -111,7 +111,7 @@ func TestTheForestFindsWhatAllPairsWould(t *testing.T) {
 	require.NoError(t, err)
 	var want [][2]int
 	for k := range pairs {
-		if alike(new(measure(&all[2*k])), new(measure(&all[2*k+1]))) {
+		if alike(new(profileOf(&all[2*k])), new(profileOf(&all[2*k+1]))) {
 			want = append(want, [2]int{2 * k, 2*k + 1})
 		}
 	}
