@@ -35,9 +35,9 @@ func (c *Config) basisOfRun(own api.Basis, err error) *api.Basis {
 		return nil
 	}
 	// A refusal names the part of the basis that differs, and Want is the run's value for it.
-	isRuns := func(description string) bool { return shorten(description) == refusal.Want }
+	matchesRun := func(description string) bool { return shorten(description) == refusal.Want }
 	switch {
-	case refusal.Part == "engine" && slices.ContainsFunc(engine.Descriptions(c.Engine), isRuns):
+	case refusal.Part == "engine" && slices.ContainsFunc(engine.Descriptions(c.Engine), matchesRun):
 		own.Engine = refusal.Want
 	// A run whose recipe has the rules of an earlier release may have recorded that release's build.
 	case refusal.Part == "build" && earlier.AdmitsThisBuild(c.Recipe):

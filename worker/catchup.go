@@ -64,30 +64,30 @@ func (s *state) loadAfter(ctx context.Context, step run.Step) error {
 	return s.load(d.fetched.Folder, d.fetched.Address)
 }
 
-// catchUp has rank 0 load a checkpoint that is ahead of all ranks, and the others if rank 0 cannot. all has each rank's greeting: its
+// catchUp has rank 0 load a checkpoint that is ahead of all ranks, and the others if rank 0 cannot. greetings has each rank's greeting: its
 // step, which is noStep for an empty state, and a checksum of its state. catchUp returns the new greetings.
-func (t *trainer) catchUp(ctx context.Context, g *generation, all []greeting) ([]greeting, error) {
-	// A rank knows of a checkpoint from the plan (committed), or because one of its writes found a later one in the folder (takeAhead).
-	known, err := g.allGatherUint64(ctx, "newest checkpoint", uint64(max(g.committed, t.out.takeAhead())))
+func (t *trainer) catchUp(ctx context.Context, g *generation, greetings []greeting) ([]greeting, error) {
+	// A rank knows of a checkpoint from the plan, or because one of its writes found a later one in the folder.
+	checkpointSteps, err := g.allGatherUint64(ctx, "newest checkpoint", uint64(max(g.committedStep, t.out.takeLaterStep())))
 	if err != nil {
 		return nil, err
 	}
-	newest := run.Step(slices.Max(known))
-	if newest > t.newest { // a download from before that checkpoint is outdated
+	newest := run.Step(slices.Max(checkpointSteps))
+	if newest > t.newestCheckpointStep { // a download from before that checkpoint is outdated
 		t.dropDownload()
 	}
-	t.newest = newest
-	var failure error
+	t.newestCheckpointStep = newest
+	var loadErr error
 	// Rank 0 tries to load in the first round, and the other ranks in the second, if no rank has reached the checkpoint by then.
-	for _, loads := range []bool{g.Rank == 0, g.Rank != 0} {
-		reached := all[mostAdvanced(all)].Step
-		if reached >= newest {
+	for _, isThisRanksTurn := range []bool{g.Rank == 0, g.Rank != 0} {
+		reachedStep := greetings[mostAdvanced(greetings)].Step
+		if reachedStep >= newest {
 			break
 		}
-		if loads {
-			failure = t.loadPatiently(ctx, reached)
+		if isThisRanksTurn {
+			loadErr = t.loadPatiently(ctx, reachedStep)
 		}
-		all, err = t.introduce(ctx, g, "meeting after a checkpoint")
+		greetings, err = t.exchangeGreetings(ctx, g, "meeting after a checkpoint")
 		if err != nil {
 			return nil, err
 		}
@@ -96,22 +96,22 @@ func (t *trainer) catchUp(ctx context.Context, g *generation, all []greeting) ([
 		return nil, err
 	}
 	t.dropDownload()
-	reached := all[mostAdvanced(all)].Step
-	if errors.Is(failure, checkpoint.ErrNone) {
-		failure = nil
+	reachedStep := greetings[mostAdvanced(greetings)].Step
+	if errors.Is(loadErr, checkpoint.ErrNone) {
+		loadErr = nil
 	}
 	// A failure to load ends this worker if no rank has a trained state, or if the checkpoint is of another recipe.
-	if failure != nil && reached <= 0 || errors.Is(failure, ErrOtherRecipe) {
-		return nil, failure
+	if loadErr != nil && reachedStep <= 0 || errors.Is(loadErr, ErrOtherRecipe) {
+		return nil, loadErr
 	}
 	// No rank has a state, yet this one has not failed. It waits for the generation without the ranks that have.
-	if reached == noStep {
+	if reachedStep == noStep {
 		return nil, g.ring.Barrier(ctx, 0, "workers that cannot load leave") // the workers that failed to load never enter this barrier
 	}
-	if failure != nil {
-		t.log.Warn("the checkpoints cannot be read; continuing from the state in memory", "step", reached, "error", failure)
+	if loadErr != nil {
+		t.log.Warn("the checkpoints cannot be read; continuing from the state in memory", "step", reachedStep, "error", loadErr)
 	}
-	return all, nil
+	return greetings, nil
 }
 
 const (
@@ -121,19 +121,19 @@ const (
 
 // loadPatiently loads a checkpoint after the step that the workers have reached. If they have not trained yet, it retries while the
 // store is unreachable.
-func (t *trainer) loadPatiently(ctx context.Context, reached run.Step) (err error) {
+func (t *trainer) loadPatiently(ctx context.Context, reachedStep run.Step) (err error) {
 	defer t.progress.busyFor(longestLoad, t.cfg.patience.every())()
-	for end := time.Now().Add(t.cfg.patience.hangs); ; {
-		if reached == noStep {
+	for deadline := time.Now().Add(t.cfg.patience.hangs); ; {
+		if reachedStep == noStep {
 			err = t.restore(ctx)
 		} else {
-			err = t.loadAfter(ctx, reached)
+			err = t.loadAfter(ctx, reachedStep)
 		}
 		if err == nil {
 			// The writes that were due belong to the state that has just been replaced.
 			t.out.box.Drop(outbox.Scores | outbox.Checkpoint)
 		}
-		if reached > 0 || !errors.Is(err, bucket.ErrAway) || time.Now().After(end) {
+		if reachedStep > 0 || !errors.Is(err, bucket.ErrAway) || time.Now().After(deadline) {
 			return err
 		}
 		t.log.Warn("no worker has the state of the run, and its checkpoint cannot be read; trying again", "error", err)
@@ -143,16 +143,18 @@ func (t *trainer) loadPatiently(ctx context.Context, reached run.Step) (err erro
 	}
 }
 
-// busyFor signals progress to the watchdog at the interval every, until end is called or limit has passed.
-func (p *progress) busyFor(limit, every time.Duration) (end func()) {
+// busyFor signals progress to the watchdog at every interval, until end is called or limit has passed.
+func (p *progress) busyFor(limit, interval time.Duration) (end func()) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	var counting sync.WaitGroup
 	counting.Go(func() {
-		for ticks := time.Tick(every); ctx.Err() == nil; p.done.Add(1) {
+		ticks := time.Tick(interval)
+		for ctx.Err() == nil {
 			select {
 			case <-ctx.Done():
 			case <-ticks:
 			}
+			p.done.Add(1)
 		}
 	})
 	return func() {

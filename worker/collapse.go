@@ -18,22 +18,22 @@ const (
 
 // collapse watches for a model that maps all images to one point. It only reports, so it is not part of the run's state.
 type collapse struct {
-	widest  float64 // the largest spread that this process has seen
-	narrow  int     // steps in a row with a collapsed spread
-	warning string  // message for the user; empty unless the embeddings have collapsed
+	widestSpread   float64 // the largest spread that this process has seen
+	collapsedSteps int     // steps in a row with a collapsed spread
+	warning        string  // message for the user; empty unless the embeddings have collapsed
 }
 
 // observe takes the spread of a step, and reports whether the embeddings are collapsed. settled says that the warm-up and settlingSteps
 // are over. Once a collapse has been reported, it lasts until the spread exceeds recoveredSpread.
 func (c *collapse) observe(spread float64, settled bool) bool {
-	c.widest = max(c.widest, spread)
+	c.widestSpread = max(c.widestSpread, spread)
 	switch {
-	case spread < collapsedSpread && (settled || spread < c.widest/collapseFactor):
-		c.narrow++
-	case spread > recoveredSpread || c.narrow < collapseSteps:
-		c.narrow = 0
+	case spread < collapsedSpread && (settled || spread < c.widestSpread/collapseFactor):
+		c.collapsedSteps++
+	case spread > recoveredSpread || c.collapsedSteps < collapseSteps:
+		c.collapsedSteps = 0
 	}
-	return c.narrow >= collapseSteps
+	return c.collapsedSteps >= collapseSteps
 }
 
 // watchCollapse logs when the embeddings collapse and when they recover.

@@ -19,8 +19,8 @@ const compareEvery = 500
 const mostFaults = 3
 
 var (
-	errDiffer = errors.New("the weights of the workers differed")
-	errOdd    = errors.New("its weights were not those of the other workers; its memory, processor or GPU may be faulty")
+	errStatesDiffer = errors.New("the weights of the workers differed")
+	errOutvoted     = errors.New("its weights were not those of the other workers; its memory, processor or GPU may be faulty")
 )
 
 // comparisonDue reports whether the timetable has the workers compare their states.
@@ -30,50 +30,54 @@ func (t *trainer) comparisonDue() bool {
 
 // compare compares the states of all workers.
 func (t *trainer) compare(ctx context.Context, g *generation) error {
-	all, err := t.introduce(ctx, g, "comparison of the states")
+	all, err := t.exchangeGreetings(ctx, g, "comparison of the states")
 	if err != nil {
 		return err
 	}
 	err = t.checkAlike(ctx, all, g, int(g.Rank))
-	g.compared = t.step
-	if errors.Is(err, errOdd) {
+	g.comparedStep = t.step
+	if errors.Is(err, errOutvoted) {
 		t.report()
 	}
 	return err
 }
 
-// checkAlike compares the states of the ranks that have done as many steps as the rank as. If they differ, it discards this state, so
+// checkAlike compares the states of the ranks that have done as many steps as referenceRank. If they differ, it discards this state, so
 // that the next generation loads the last checkpoint, and returns the error that ends this generation.
-func (s *state) checkAlike(ctx context.Context, greetings []greeting, g *generation, as int) error {
-	// alike counts the ranks by their checksum. total is the number of ranks at that step, and largest is the size of the largest group.
-	step, total, largest := greetings[as].Step, 0, 0
-	alike := map[stateChecksum]int{}
+func (s *state) checkAlike(ctx context.Context, greetings []greeting, g *generation, referenceRank int) error {
+	step := greetings[referenceRank].Step
+	ranksWithChecksum := map[stateChecksum]int{}
+	ranksAtStep, largestGroup := 0, 0
 	for _, other := range greetings {
 		if other.Step == step {
-			alike[other.stateChecksum]++
-			total, largest = total+1, max(largest, alike[other.stateChecksum])
+			ranksAtStep++
+			ranksWithChecksum[other.stateChecksum]++
+			largestGroup = max(largestGroup, ranksWithChecksum[other.stateChecksum])
 		}
 	}
-	if len(alike) == 1 {
+	if len(ranksWithChecksum) == 1 {
 		return nil
 	}
-	s.log.Error("the weights of the workers differ; they repeat the steps since the last checkpoint", "step", step, "workers", total, "alike", largest)
-	mine := alike[greetings[g.Rank].stateChecksum]
+	s.log.Error("the weights of the workers differ; they repeat the steps since the last checkpoint", "step", step, "workers", ranksAtStep, "alike", largestGroup)
+	ownGroup := ranksWithChecksum[greetings[g.Rank].stateChecksum] // 0 if this rank's state is of another step
 	s.forget()
 	// All ranks must know of the difference before the first one leaves the ring, or a rank could continue from the wrong state. An
 	// error from the barrier means that other ranks know, and have left.
 	_ = g.ring.Barrier(ctx, 0, "return to the last checkpoint")
-	// This worker is not to blame if it belongs to a strict majority, or if its state is of another step (mine is 0).
-	if mine == 0 || mine == largest && 2*largest > total {
-		return errDiffer
+
+	hasMajority := 2*largestGroup > ranksAtStep
+	isBlameless := ownGroup == 0 || hasMajority && ownGroup == largestGroup
+	if isBlameless {
+		return errStatesDiffer
 	}
-	if s.faults++; s.faults == mostFaults {
+	s.faults++
+	if s.faults == mostFaults {
 		return fmt.Errorf("the weights of this worker differed %d times from those of others: test the memory, the processor and the GPU of this machine", s.faults)
 	}
-	// If a majority agrees, this worker is the faulty one. Without a majority nobody is named, but each worker has counted a fault.
-	if 2*largest > total {
-		s.doubt = errOdd.Error()
-		return errOdd
+	// Without a majority nobody is named, but each worker has counted a fault.
+	if !hasMajority {
+		return errStatesDiffer
 	}
-	return errDiffer
+	s.faultSuspicion = errOutvoted.Error()
+	return errOutvoted
 }

@@ -59,8 +59,8 @@ func (s *state) addEvaluatedQueries(q *scoring.Queries, e *scoring.Evaluation, b
 	return nil
 }
 
-// look scores the test images with all workers. Rank 0, which writes the result, also derives the other findings from their embeddings.
-func (t *trainer) look(ctx context.Context, g *generation, f *evaluate.Findings, test method.Embedded) error {
+// examineTest scores the test images with all workers. Rank 0, which writes the result, also derives the other findings from their embeddings.
+func (t *trainer) examineTest(ctx context.Context, g *generation, f *evaluate.Findings, test method.Embedded) error {
 	queries, gallery := evaluate.Queries(test.Split, test.Rows)
 	results, err := t.training.Score(ctx, t.group(g), queries, gallery, test.Split.HasCameras())
 	if err != nil {
@@ -92,32 +92,32 @@ func (t *trainer) look(ctx context.Context, g *generation, f *evaluate.Findings,
 // every query; the results of queries outside the sample are not valid. known is the number of leading queries of trained classes.
 func (t *trainer) scoreSplit(ctx context.Context, g *generation, split *dataset.Split, rows retrieval.Rows, known int) (*scoring.Evaluation, []retrieval.Result, error) {
 	queries, gallery := evaluate.Queries(split, rows)
-	r, all := t.cfg.Recipe, queries.Len()
-	var sampled *scoring.Evaluation
-	if n := r.Eval.SampledQueries(all); n < all {
-		chosen := evaluate.SampleQueries(r.Seed, all, n)
+	r, queryCount := t.cfg.Recipe, queries.Len()
+	var sampleScores *scoring.Evaluation
+	if n := r.Eval.SampledQueries(queryCount); n < queryCount {
+		chosen := evaluate.SampleQueries(r.Seed, queryCount, n)
 		sample := queries.Select(chosen)
-		some, err := t.training.Score(ctx, t.group(g), sample, gallery, split.HasCameras())
+		sampleResults, err := t.training.Score(ctx, t.group(g), sample, gallery, split.HasCameras())
 		if err != nil {
 			return nil, nil, err
 		}
 		// chosen is in ascending order, so the queries of known classes still come first.
 		knownChosen, _ := slices.BinarySearch(chosen, int32(known))
-		sampled = scoring.NewEvaluation(t.step, some, sample, knownChosen, r.Eval.Recall)
-		sampled.Metrics.SampledFrom = all
-		sampled.Images = t.training.Evaluated
-		if !t.endsWith(sampled) {
-			results := make([]retrieval.Result, all)
+		sampleScores = scoring.NewEvaluation(t.step, sampleResults, sample, knownChosen, r.Eval.Recall)
+		sampleScores.Metrics.SampledFrom = queryCount
+		sampleScores.Images = t.training.Evaluated
+		if !t.endsWith(sampleScores) {
+			results := make([]retrieval.Result, queryCount)
 			for i, query := range chosen {
-				results[query] = some[i]
+				results[query] = sampleResults[i]
 			}
-			return sampled, results, nil
+			return sampleScores, results, nil
 		}
 	}
 	results, err := t.training.Score(ctx, t.group(g), queries, gallery, split.HasCameras())
 	e := scoring.NewEvaluation(t.step, results, queries, known, r.Eval.Recall)
 	e.Datasets = scoring.ByDataset(results, queries, split.Dataset, r.Eval.Recall)
-	e.Sample = sampled
+	e.Sample = sampleScores
 	return e, results, err
 }
 

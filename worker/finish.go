@@ -46,13 +46,13 @@ func (t *trainer) finish(ctx context.Context, g *generation) error {
 	}
 	// What remains is rank 0's alone: the last update of the dashboard, removing the features that were saved for a resume, and
 	// sending the queued notes before the coordinator is told that the run is over.
-	t.recallCourse()
+	t.loadEarlierHistory()
 	t.shown.publish()
 	t.training.DeleteSavedFeatures(ctx)
 	t.out.notes.settle(lastNotes)
-	patient, cancel := context.WithTimeout(ctx, t.cfg.patience.word)
+	replyCtx, cancel := context.WithTimeout(ctx, t.cfg.patience.finishReply)
 	defer cancel()
-	err := t.cfg.Coordinator.Finish(patient, t.cfg.Run, t.step)
+	err := t.cfg.Coordinator.Finish(replyCtx, t.cfg.Run, t.step)
 	var refusal *api.Error
 	switch {
 	// No coordinator has answered in time. That is only a warning, whereas a refusal or the end of ctx is an error.
@@ -73,7 +73,7 @@ func (t *trainer) test(ctx context.Context, g *generation) error {
 	t.enter(phase.Test)
 	ctx = phase.With(ctx, t.showPhases())
 	f, err := t.method.Test(ctx, t.group(g), t.best, func(f *evaluate.Findings, test method.Embedded) error {
-		return t.look(ctx, g, f, test)
+		return t.examineTest(ctx, g, f, test)
 	})
 	if err != nil {
 		return fmt.Errorf("test: %w", err)
@@ -89,15 +89,15 @@ func (t *trainer) test(ctx context.Context, g *generation) error {
 // awaitResult waits for the plan that ends the run, or, without coordinators, for the result in the output folder.
 func (t *trainer) awaitResult(ctx context.Context, g *generation) error {
 	waiting, stop := context.WithCancel(ctx)
-	var looking sync.WaitGroup
-	looking.Go(func() {
-		looks := time.NewTicker(t.cfg.patience.result)
-		defer looks.Stop()
+	var polling sync.WaitGroup
+	polling.Go(func() {
+		ticker := time.NewTicker(t.cfg.patience.result)
+		defer ticker.Stop()
 		for {
 			select {
 			case <-waiting.Done():
 				return
-			case <-looks.C:
+			case <-ticker.C:
 				if t.resultIsWritten() {
 					stop()
 				}
@@ -108,7 +108,7 @@ func (t *trainer) awaitResult(ctx context.Context, g *generation) error {
 	err := g.ring.Barrier(waiting, t.step, "the end of the run")
 	found := waiting.Err() != nil && ctx.Err() == nil
 	stop()
-	looking.Wait()
+	polling.Wait()
 	if found {
 		t.finished = true
 		return nil

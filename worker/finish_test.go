@@ -37,7 +37,7 @@ func TestTheEndWithoutCoordinators(t *testing.T) {
 	var all []<-chan outcome
 	for _, name := range []string{"w0", "w1"} {
 		cfg := c.config("run", name, r, out)
-		cfg.patience = patience{word: time.Millisecond, result: time.Millisecond}
+		cfg.patience = patience{finishReply: time.Millisecond, result: time.Millisecond}
 		if name == "w0" {
 			cfg.OnStep = at(15, c.loseLeader)
 		}

@@ -39,9 +39,9 @@ func (t *trainer) handIn(ctx context.Context) error {
 	reserving, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	// Reserve elects one of the workers that were stopped together. Rank 0 writes even if it is not the one.
-	first, release := t.cfg.folder.Reserve(reserving, int64(t.step))
+	isElected, release := t.cfg.folder.Reserve(reserving, int64(t.step))
 	defer release()
-	if !first && t.standing != writer {
+	if !isElected && t.standing != writer {
 		return nil
 	}
 	o.box.Add(outbox.Scores | outbox.Checkpoint)
@@ -56,40 +56,43 @@ func (t *trainer) handIn(ctx context.Context) error {
 // flush delivers until everything is stored. Time spent writing or uploading does not count against the deadline. A write that
 // fails after the deadline is not retried.
 func (o *output) flush(ctx context.Context, deadline time.Time) error {
-	for idle := time.Until(deadline); idle > 0; {
+	const asIfCompared = true // A worker that leaves cannot compare its state with others.
+	for idleLeft := time.Until(deadline); idleLeft > 0; {
 		// It is done once only the step log is unstored, or if the folder has a later checkpoint than this state.
-		if err := o.deliver(true); err != nil || o.isBehind() || !o.box.Unstored().Urgent() {
+		if err := o.deliver(asIfCompared); err != nil || o.isBehind() || !o.box.Unstored().Urgent() {
 			return err
 		}
 		if o.fault != "" && o.flight == nil && time.Now().After(deadline) {
 			break
 		}
-		idle -= o.awaitBriefly(ctx)
+		idleLeft -= o.awaitBriefly(ctx)
 	}
 	return errors.New(cmp.Or(o.fault, "the output folder does not answer"))
 }
 
 // awaitBriefly waits for the batch in flight, and returns the time in which that has made no progress.
 func (o *output) awaitBriefly(ctx context.Context) (idle time.Duration) {
-	const look = 100 * time.Millisecond
+	const wait = 100 * time.Millisecond
 	o.awaitStaged()
-	o.rest(ctx, look)
+	o.rest(ctx, wait)
 	if o.state.cfg.folder.Transferring() {
 		return 0
 	}
-	return look
+	return wait
 }
 
-// land waits for the batch in flight while that progresses, and returns its error.
-func (o *output) land() error {
+// awaitFlight waits for the batch in flight while that progresses, and returns its error.
+func (o *output) awaitFlight() error {
 	f := o.flight
 	if f == nil {
 		return nil
 	}
-	for idle := handInTime; !isClosed(f.done); idle -= o.awaitBriefly(context.Background()) {
-		if idle <= 0 {
+	idleLeft := handInTime
+	for !isClosed(f.done) {
+		if idleLeft <= 0 {
 			return errors.New("the output folder does not answer")
 		}
+		idleLeft -= o.awaitBriefly(context.Background())
 	}
 	return f.err
 }
@@ -100,11 +103,11 @@ func (o *output) completeLog() error {
 		return nil
 	}
 	o.wholeLog = true
-	// land waits for the batch in flight. One more batch then merges the segments of the step log.
-	if err := errors.Join(o.append(), o.land()); err != nil {
+	// After the batch in flight, one more batch merges the segments of the step log.
+	if err := errors.Join(o.append(), o.awaitFlight()); err != nil {
 		return err
 	}
-	return errors.Join(o.launch(outbox.Log), o.land())
+	return errors.Join(o.launch(outbox.Log), o.awaitFlight())
 }
 
 // lastPatience bounds how long a worker that has left waits to learn whether others are alive: longer than a lease.
@@ -113,9 +116,9 @@ const lastPatience = 3 * time.Second
 // statusPause is the time between two requests for the status, for each worker of the run. The status lists them all, and all may ask.
 const statusPause = 4 * time.Millisecond
 
-// last reports, after this worker has left, that no member with its state has sent a heartbeat since: all are stopped or dead.
-func (m *member) last(ctx context.Context) bool {
-	left := time.Now()
+// isLastWorker reports, after this worker has left, that no member with its state has sent a heartbeat since: all are stopped or dead.
+func (m *member) isLastWorker(ctx context.Context) bool {
+	leftAt := time.Now()
 	pause := min(time.Duration(m.trainer.world)*statusPause, lastPatience/2)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastPatience)
 	defer cancel()
@@ -123,7 +126,7 @@ func (m *member) last(ctx context.Context) bool {
 		if clock.Sleep(ctx, pause) != nil {
 			return true
 		}
-		since := time.Since(left).Seconds()
+		secondsGone := time.Since(leftAt).Seconds()
 		s, err := m.cfg.Coordinator.Status(ctx)
 		i := slices.IndexFunc(s.Runs, func(r api.RunStatus) bool { return r.Run == m.cfg.Run })
 		if err != nil || i < 0 {
@@ -132,7 +135,7 @@ func (m *member) last(ctx context.Context) bool {
 		r := s.Runs[i]
 		// A member continues the run if it has sent a heartbeat since this worker left, and is at most one step behind it.
 		continues := func(other api.MemberStatus) bool {
-			return other.Silence < since && other.Progress.Step >= m.trainer.step-1
+			return other.Silence < secondsGone && other.Progress.Step >= m.trainer.step-1
 		}
 		if r.Phase.Over() || slices.ContainsFunc(r.Members, continues) {
 			return false

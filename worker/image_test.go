@@ -49,7 +49,7 @@ func TestABrokenImageEndsTheRun(t *testing.T) {
 					var all []<-chan outcome
 					for i := range workers {
 						cfg := c.config("run", fmt.Sprintf("w%d", i), r, out)
-						cfg.Data, cfg.patience = set, patience{alone: time.Millisecond}
+						cfg.Data, cfg.patience = set, patience{otherReader: time.Millisecond}
 						all = append(all, start(context.Background(), cfg))
 					}
 					for _, done := range all {

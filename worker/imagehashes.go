@@ -94,7 +94,7 @@ func (s *state) checkImages(ctx context.Context) error {
 		return nil
 	}
 	// If hashing has not begun and the files are the very same, the stored hashes save reading every file again.
-	if im.reading == nil && stored.identity != 0 && stored.identity == im.Identity() {
+	if im.hashPass == nil && stored.identity != 0 && stored.identity == im.Identity() {
 		im.Adopt(stored.hashes.unpack())
 	}
 	own, err := im.hashes(ctx)

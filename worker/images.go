@@ -20,25 +20,25 @@ import (
 // imageFiles is what a worker knows of the image files of its dataset, above all their content hashes.
 type imageFiles struct {
 	*dataset.Files
-	ctx     context.Context // ends with the worker, and when it is asked to stop
-	cancel  context.CancelFunc
-	reading *reading
-	read    atomic.Int64 // files hashed so far; counts as progress
-	working sync.WaitGroup
-	show    func(phase.Status) // shows the progress of hashing while a caller waits for it
+	ctx         context.Context // ends with the worker, and when it is asked to stop
+	cancel      context.CancelFunc
+	hashPass    *hashPass    // hashPass is nil until a pass has begun.
+	hashedCount atomic.Int64 // files hashed so far; counts as progress
+	working     sync.WaitGroup
+	show        func(phase.Status) // shows the progress of hashing while a caller waits for it
 
-	tried  bool          // Hashing has begun before, so a later pass covers few files, or concerns this worker alone.
-	shared *sharedHashes // shared is nil unless this worker has tried to share the hashing with others.
+	hasHashedBefore bool          // Hashing has begun before, so a later pass covers few files, or concerns this worker alone.
+	shared          *sharedHashes // shared is nil unless this worker has tried to share the hashing with others.
 
 	stored checkpointImages // stored comes from the checkpoint that was loaded, until checkImages has accepted it.
 }
 
-// reading is one pass that hashes the images.
-type reading struct {
-	from   int64 // value of imageFiles.read when the pass began
-	done   chan struct{}
-	hashes imageHashes
-	err    error
+// hashPass is one pass that hashes the images.
+type hashPass struct {
+	countAtStart int64 // value of imageFiles.hashedCount when the pass began
+	done         chan struct{}
+	hashes       imageHashes
+	err          error
 }
 
 // openImages sets c.images, and replaces c.Data by a set that delivers its images as the recipe says and tracks their files.
@@ -62,12 +62,12 @@ func (im *imageFiles) close() {
 }
 
 // begin starts to hash all images in the background, unless a pass has already been started.
-func (im *imageFiles) begin() *reading { return im.beginAfter(func() {}) }
+func (im *imageFiles) begin() *hashPass { return im.beginAfter(func() {}) }
 
 // beginShared is begin for a run with the given number of workers, which may let one of them hash for all. A head search has its
 // hashes already.
 func (im *imageFiles) beginShared(c *Config, workers int) {
-	if im.tried || workers < 2 || im.Len() < leastShared || c.Plan != nil && c.Plan.Hashes != nil {
+	if im.hasHashedBefore || workers < 2 || im.Len() < leastShared || c.Plan != nil && c.Plan.Hashes != nil {
 		im.begin()
 		return
 	}
@@ -75,20 +75,20 @@ func (im *imageFiles) beginShared(c *Config, workers int) {
 }
 
 // beginAfter is like begin, but the background goroutine calls first before it hashes the images that still lack a hash.
-func (im *imageFiles) beginAfter(first func()) *reading {
-	im.tried = true
-	if im.reading == nil {
-		r := &reading{from: im.read.Load(), done: make(chan struct{})}
-		im.reading = r
+func (im *imageFiles) beginAfter(first func()) *hashPass {
+	im.hasHashedBefore = true
+	if im.hashPass == nil {
+		r := &hashPass{countAtStart: im.hashedCount.Load(), done: make(chan struct{})}
+		im.hashPass = r
 		im.working.Go(func() {
 			defer close(r.done)
 			first()
-			sums, err := im.Sums(im.ctx, func() { im.read.Add(1) })
+			sums, err := im.Sums(im.ctx, func() { im.hashedCount.Add(1) })
 			r.hashes = packHashes(sums)
 			r.err = err
 		})
 	}
-	return im.reading
+	return im.hashPass
 }
 
 // hashes waits until all images are hashed, and returns their hashes.
@@ -105,13 +105,13 @@ func (im *imageFiles) hashes(ctx context.Context) (imageHashes, error) {
 	return r.hashes, nil
 }
 
-// look makes the next pass hash again the files that could not be read, or all files if keep is false. No image may be in use.
-func (im *imageFiles) look(ctx context.Context, keep bool) error {
-	if im.reading != nil {
-		<-im.reading.done
+// rehash makes the next pass hash again the files that could not be read, or all files unless keepsHashes is set. No image may be in use.
+func (im *imageFiles) rehash(ctx context.Context, keepsHashes bool) error {
+	if im.hashPass != nil {
+		<-im.hashPass.done
 	}
-	im.reading = nil
-	if keep {
+	im.hashPass = nil
+	if keepsHashes {
 		return nil
 	}
 	return im.Refresh(ctx)

@@ -147,14 +147,14 @@ func TestAMissingImageIsNoOtherPicture(t *testing.T) {
 	require.NoError(t, err)
 
 	require.NoError(t, os.Rename(file, file+".away"))
-	require.NoError(t, im.look(t.Context(), false))
+	require.NoError(t, im.rehash(t.Context(), false))
 	im.stored = checkpointImages{hashes: begun, step: 1}
 	require.ErrorIs(t, s.checkImages(t.Context()), fs.ErrNotExist)
 
 	im.stored.hashes, err = im.hashes(t.Context())
 	require.NoError(t, err)
 	require.NoError(t, os.Rename(file+".away", file))
-	require.NoError(t, im.look(t.Context(), false))
+	require.NoError(t, im.rehash(t.Context(), false))
 	require.NoError(t, s.checkImages(t.Context()))
 }
 
@@ -218,9 +218,9 @@ func TestOverwrittenImages(t *testing.T) {
 		var workers []<-chan outcome
 		for _, name := range []string{"w0", "w1"} {
 			cfg := c.config("run", name, r, out)
-			cfg.Data, cfg.patience = set, patience{alone: time.Millisecond}
+			cfg.Data, cfg.patience = set, patience{otherReader: time.Millisecond}
 			if restored {
-				cfg.patience.alone = time.Hour
+				cfg.patience.otherReader = time.Hour
 			}
 			if name == "w0" {
 				cfg.OnStep = at(2, func() { exchange(t, a, b) })

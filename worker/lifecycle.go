@@ -36,15 +36,15 @@ func (t *trainer) evaluation(ctx context.Context, g *generation) error {
 	recall := e.RecallAt1()
 	t.instruments.recall.Record(ctx, recall)
 	t.log.Info("evaluated", "step", t.step, "Recall@1", round3(recall), "MAP@R", round3(e.Metrics.MAPAtR), "queries", e.Metrics.Queries, "standard error", round3(e.Metrics.StandardError()), "seconds", e.Seconds)
-	best := t.best.Offer(t.cfg.Recipe, e)
+	isBest := t.best.Offer(t.cfg.Recipe, e)
 	rec := t.record(g, nil, e)
-	if err := errors.Join(t.addLine(rec), t.addEvaluatedQueries(queries, e, best)); err != nil {
+	if err := errors.Join(t.addLine(rec), t.addEvaluatedQueries(queries, e, isBest)); err != nil {
 		return err
 	}
 	t.show(g, rec, sample)
 	t.evaluated = true
 	// A run that delivers its last model keeps no copy of the earlier ones (defersBest).
-	if best && !t.defersBest() {
+	if isBest && !t.defersBest() {
 		if err := t.holdBest(e); err != nil {
 			return err
 		}
@@ -95,8 +95,8 @@ func (t *trainer) afterStep(ctx context.Context, g *generation, out step.Outcome
 	t.instruments.Images.Add(ctx, int64(g.rows()))
 	t.instruments.loss.Record(ctx, t.lastLoss.Total)
 	t.report()
-	if now := time.Now(); now.Sub(t.announced) >= logEvery {
-		t.announced = now
+	if now := time.Now(); now.Sub(t.lastLogTime) >= logEvery {
+		t.lastLogTime = now
 		t.log.Info("training", "step", t.step, "of", t.times.total, "loss", t.lastLoss.Total, "images/s", round3(t.rate.perSecond()))
 	}
 	if t.cfg.OnStep != nil {
@@ -113,17 +113,28 @@ func (t *trainer) afterStep(ctx context.Context, g *generation, out step.Outcome
 	if asked || t.times.saves(t.step) {
 		t.out.box.Add(outbox.Checkpoint)
 	}
-	if err := t.watchNetwork(ctx, g); err != nil || !t.comparisonDue() {
+	if err := t.watchNetwork(ctx, g); err != nil {
 		return err
+	}
+	if !t.comparisonDue() {
+		return nil
 	}
 	return t.compare(ctx, g)
 }
 
 // faultChanged reports that the output folder has become unwritable, or writable again.
 func (t *trainer) faultChanged() {
-	// The gauge is 1 while there is a fault, and otherwise 0.
-	t.instruments.fault.Record(context.Background(), int64(min(len(t.out.fault), 1)))
+	t.recordOutputFault(context.Background())
 	t.report()
+}
+
+// recordOutputFault sets the gauge that is 1 while the output folder cannot be written, and otherwise 0.
+func (t *trainer) recordOutputFault(ctx context.Context) {
+	var value int64
+	if t.out.fault != "" {
+		value = 1
+	}
+	t.instruments.fault.Record(ctx, value)
 }
 
 // report updates the progress that this worker's heartbeats carry to the coordinator.
@@ -132,7 +143,7 @@ func (t *trainer) report() { t.tell("") }
 // tell is like report, and adds a description of long work other than steps. The description lasts until the next report.
 func (t *trainer) tell(doing string) {
 	t.onProgress(api.Progress{
-		Step: t.step, Loss: api.Real(t.lastLoss.Total), ImagesPerSecond: t.rate.perSecond(), Phases: t.phases.ofGeneration(), Late: t.late, Fault: cmp.Or(t.out.fault, t.doubt),
+		Step: t.step, Loss: api.Real(t.lastLoss.Total), ImagesPerSecond: t.rate.perSecond(), Phases: t.phases.ofGeneration(), Late: t.lateShare, Fault: cmp.Or(t.out.fault, t.faultSuspicion),
 		Doing: doing, Warning: cmp.Or(t.collapse.warning, t.slowNetwork.warning, t.hostLoss),
 		Stage: t.activity.describe(t.step, t.times.total, t.times.refits), Unwritable: t.out.fault != "",
 	})
@@ -160,14 +171,14 @@ func (t *trainer) record(g *generation, out *step.Outcome, e *scoring.Evaluation
 			rec.MixPairs = t.cfg.Recipe.Mix.Config().At(out.Mix.Level).Pairs
 		}
 	}
-	sent := g.ring.Stats()
-	// late is the share of this generation's time in which this rank has waited for the previous one in the ring.
+	stats := g.ring.Stats()
+	// lateShare is the share of this generation's time in which this rank has waited for the previous one in the ring.
 	if g.World > 1 {
-		before := (int(g.Rank) + g.World - 1) % g.World
-		t.late = sent.Late[before].Seconds() / time.Since(g.began).Seconds()
+		previousRank := (int(g.Rank) + g.World - 1) % g.World
+		t.lateShare = stats.Late[previousRank].Seconds() / time.Since(g.began).Seconds()
 	}
-	rec.SentBytes, rec.SentFrames = sent.BytesSent-g.sent.BytesSent, sent.FramesSent-g.sent.FramesSent
-	g.sent = sent
+	rec.SentBytes, rec.SentFrames = stats.BytesSent-g.sent.BytesSent, stats.FramesSent-g.sent.FramesSent
+	g.sent = stats
 	t.instruments.RingBytes.Add(context.Background(), rec.SentBytes)
 	return rec
 }
@@ -231,52 +242,4 @@ func (t *trainer) storedBest() *scoring.Evaluation {
 		return nil
 	}
 	return e
-}
-
-// rate measures images per second over the last steps.
-type rate struct {
-	times  []time.Time
-	images []int
-}
-
-// rateWindow is the number of steps a rate looks back.
-const rateWindow = 20
-
-func (r *rate) add(at time.Time, images int) {
-	r.times, r.images = append(r.times, at), append(r.images, images)
-	if n := len(r.times); n > rateWindow {
-		r.times, r.images = r.times[n-rateWindow:], r.images[n-rateWindow:]
-	}
-}
-
-// skip excludes the time since the last step from the rate, such as the time of an evaluation.
-func (r *rate) skip(now time.Time) {
-	if len(r.times) == 0 {
-		return
-	}
-	pause := now.Sub(r.times[len(r.times)-1])
-	for i := range r.times {
-		r.times[i] = r.times[i].Add(pause)
-	}
-}
-
-// fasterThan reports whether a full window of steps took less than the given time per step on average.
-func (r *rate) fasterThan(step time.Duration) bool {
-	n := len(r.times)
-	return n == rateWindow && r.times[n-1].Sub(r.times[0]) < time.Duration(n-1)*step
-}
-
-func (r *rate) perSecond() float64 {
-	n := len(r.times)
-	if n < 2 {
-		return 0
-	}
-	images := 0
-	for _, k := range r.images[1:] {
-		images += k
-	}
-	if d := r.times[n-1].Sub(r.times[0]).Seconds(); d > 0 {
-		return float64(images) / d
-	}
-	return 0
 }

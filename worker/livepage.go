@@ -19,11 +19,11 @@ import (
 
 // shown is what users see of a run while it goes on: the dashboard that coordinators serve, and TensorBoard.
 type shown struct {
-	cfg       *Config
-	total     run.Step    // steps of the whole run
-	course    history.Run // the run's history; kept on every rank, since any may become rank 0
-	whole     bool        // course includes the history from before this process
-	published time.Time
+	cfg               *Config
+	total             run.Step    // steps of the whole run
+	history           history.Run // the run's history; kept on every rank, since any may become rank 0
+	hasEarlierHistory bool        // history includes the steps from before this process
+	published         time.Time
 
 	best          *scoring.Selection // points to state.best
 	selectsOnTest bool
@@ -42,22 +42,22 @@ func newShown(t *trainer) shown {
 // publishEvery is the least time between two updates of the run's history that rank 0 publishes.
 const publishEvery = time.Second
 
-// recallCourse adds the history from before this process became rank 0, as soon as the stored step log has been read.
-func (t *trainer) recallCourse() {
-	if _, known := t.cfg.folder.StoredLog(); t.shown.whole || !known {
+// loadEarlierHistory adds the history from before this process became rank 0, as soon as the stored step log has been read.
+func (t *trainer) loadEarlierHistory() {
+	if _, known := t.cfg.folder.StoredLog(); t.shown.hasEarlierHistory || !known {
 		return
 	}
-	t.shown.whole = true
-	t.shown.course = t.wholeLog().History()
+	t.shown.hasEarlierHistory = true
+	t.shown.history = t.wholeLog().History()
 }
 
 // show adds a record to the dashboard and to TensorBoard.
 func (t *trainer) show(g *generation, rec scoring.StepRecord, sample *history.Neighbours) {
-	rundir.AddTo(&t.shown.course, &rec)
+	rundir.AddTo(&t.shown.history, &rec)
 	if g.Rank != 0 {
 		return
 	}
-	t.recallCourse()
+	t.loadEarlierHistory()
 	t.out.addEvents(events(&rec, sample))
 	if sample != nil {
 		if f, err := rundir.NeighboursFile(sample); err == nil { // a run can do without the file
@@ -75,7 +75,7 @@ func (t *trainer) show(g *generation, rec scoring.StepRecord, sample *history.Ne
 
 // publish sends the run's history to the dashboard.
 func (s *shown) publish() {
-	c := &s.course
+	c := &s.history
 	c.Run, c.Folder, c.Total = string(s.cfg.Run), s.cfg.folder.Address(s.cfg.Out), int64(s.total)
 	// Kept is the model that the run has selected so far, if any.
 	c.Kept = nil

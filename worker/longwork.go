@@ -50,10 +50,10 @@ func (t *trainer) beginPhaseOf(stage, what string, total int) (add func(n int)) 
 }
 
 // await waits until all images are hashed, and shows how far that is.
-func (im *imageFiles) await(ctx context.Context, r *reading) error {
-	shown := im.read.Load() // the estimate of the time left uses only the speed from now on
-	hashed := phase.Begin(phase.With(ctx, im.show), "images hashed", im.Len()-int(shown-r.from))
-	defer hashed(im.Len())
+func (im *imageFiles) await(ctx context.Context, r *hashPass) error {
+	shownCount := im.hashedCount.Load() // the estimate of the time left uses only the speed from now on
+	addProgress := phase.Begin(phase.With(ctx, im.show), "images hashed", im.Len()-int(shownCount-r.countAtStart))
+	defer addProgress(im.Len())
 	for tick := time.Tick(time.Second); ; {
 		select {
 		case <-r.done:
@@ -61,9 +61,9 @@ func (im *imageFiles) await(ctx context.Context, r *reading) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-tick:
-			read := im.read.Load()
-			hashed(int(read - shown))
-			shown = read
+			count := im.hashedCount.Load()
+			addProgress(int(count - shownCount))
+			shownCount = count
 		}
 	}
 }

@@ -18,11 +18,11 @@ func TestWaitingForHashesShowsTheTimeLeft(t *testing.T) {
 	require.NoError(t, err)
 	synctest.Test(t, func(t *testing.T) {
 		var shown []phase.Status
-		im, r := &imageFiles{Files: files, show: func(s phase.Status) { shown = append(shown, s) }}, &reading{done: make(chan struct{})}
-		im.read.Store(int64(files.Len() - 20)) // while the run trained
+		im, r := &imageFiles{Files: files, show: func(s phase.Status) { shown = append(shown, s) }}, &hashPass{done: make(chan struct{})}
+		im.hashedCount.Store(int64(files.Len() - 20)) // while the run trained
 		go func() {
 			time.Sleep(time.Second / 2)
-			im.read.Add(5)
+			im.hashedCount.Add(5)
 			time.Sleep(time.Second)
 			close(r.done)
 		}()
@@ -54,9 +54,9 @@ func TestALongPhaseIsShownAndCountsForTheWatchdog(t *testing.T) {
 func TestACheckpointThatHangsIsNoProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		viewer := new(countedWriting)
-		f := &flight{saves: true, size: 4, staged: make(chan struct{})}
-		f.moved.Store(new(time.Now()))
-		f.written.Store(1)
+		f := &flight{hasCheckpoint: true, sizeMiB: 4, staged: make(chan struct{})}
+		f.lastWriteTime.Store(new(time.Now()))
+		f.writtenMiB.Store(1)
 		o := &output{state: &state{cfg: &Config{patience: patience{}.orDefault()}}, viewer: viewer, flight: f}
 		o.awaitStaged()
 		before := viewer.added

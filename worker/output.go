@@ -14,17 +14,17 @@ import (
 )
 
 // output carries out the writes that its outbox makes due. All are made in the background, so no step waits for one, except in
-// makeRoom and launchCheckpoint. A full disk, or one that is gone, does not end a run either: rank 0 reports it and tries again.
+// clearWayForCheckpoint and launchCheckpoint. A full disk, or one that is gone, does not end a run either: rank 0 reports it and tries again.
 type output struct {
 	state  *state
 	box    outbox.Box
 	notes  *notes
 	viewer outputViewer
 
-	flight *flight   // nil unless a batch is being written, or its outcome has not been taken
-	copied []float32 // buffer for the copy of a checkpoint that is being written; reused
-	fault  string    // why the folder cannot be written; empty if it can
-	ahead  run.Step  // step of a stored checkpoint that is later than the state; 0 if none was seen
+	flight     *flight   // nil unless a batch is being written, or its outcome has not been taken
+	copyBuffer []float32 // buffer for the copy of a checkpoint that is being written; reused
+	fault      string    // why the folder cannot be written; empty if it can
+	laterStep  run.Step  // step of a stored checkpoint that is later than the state; 0 if none was seen
 
 	events   []byte // TensorBoard events that the folder has not taken yet
 	wholeLog bool   // the run stops or fails, so the segments in which the step log was stored must be merged into it
@@ -50,14 +50,14 @@ func (o *output) addEvents(events []byte) {
 func (o *output) deliver(compared bool) error {
 	o.owesLog = true
 	if compared && o.box.Due().Has(outbox.Checkpoint) {
-		o.makeRoom()
+		o.clearWayForCheckpoint()
 	}
 	// After a failure, the outbox pauses before the next attempt.
 	if err := o.collect(); err != nil || o.box.Pauses(time.Now()) {
 		return err
 	}
 	if o.flight.hangs(o.state.cfg.patience.hangs) {
-		o.alarm(errors.New("the disk does not answer"), o.box.Faulted(time.Now()))
+		o.reportFault(errors.New("the disk does not answer"), o.box.Faulted(time.Now()))
 		return nil
 	}
 	// Appends to the step log have failed. A batch is made due at once, to find out why.
@@ -74,18 +74,18 @@ func (o *output) deliver(compared bool) error {
 	return o.launch(writes)
 }
 
-// makeRoom lets a due checkpoint begin now, because a folder on a disk gets every checkpoint that the recipe asks for. The checkpoint
+// clearWayForCheckpoint lets a due checkpoint begin now, because a folder on a disk gets every checkpoint that the recipe asks for. The checkpoint
 // queues behind other writes, and waits only for the previous checkpoint, whose buffer it needs. An object store gets the checkpoint
 // of a later step instead, so that training outlasts an outage.
-func (o *output) makeRoom() {
+func (o *output) clearWayForCheckpoint() {
 	s, f := o.state, o.flight
 	switch {
 	// Nothing is in flight, or the output is an object store.
 	case f == nil || isClosed(f.done) || s.cfg.Kept != nil:
 	// A checkpoint is in flight, and the due one follows an evaluation or is asked for by the recipe, so training waits for the disk.
-	case f.saves && (s.evaluated || s.times.saves(s.step)):
+	case f.hasCheckpoint && (s.evaluated || s.times.saves(s.step)):
 		o.awaitStaged()
-	case !f.saves && !o.box.Failing():
+	case !f.hasCheckpoint && !o.box.Failing():
 		// The writes in flight become due again, and go into a new batch together with the checkpoint.
 		o.box.Reopen()
 	}
@@ -121,7 +121,7 @@ func (o *output) collect() error {
 		o.box.Failed(time.Now())
 		return f.err
 	case f.err != nil:
-		o.alarm(f.err, o.box.Failed(time.Now()))
+		o.reportFault(f.err, o.box.Failed(time.Now()))
 		return nil
 	// The folder has a later checkpoint, so the rest of the batch was skipped. It is due again after a pause.
 	case f.receipt.Ahead > 0:
@@ -129,7 +129,7 @@ func (o *output) collect() error {
 	default:
 		o.box.Stored()
 	}
-	o.ahead = run.Step(f.receipt.Ahead)
+	o.laterStep = run.Step(f.receipt.Ahead)
 	if o.fault != "" && !o.box.Failing() {
 		o.state.log.Info("the output folder can be written again, and everything kept in memory has been written", "folder", o.address(), "step", o.state.step)
 		o.setFault("")
@@ -146,12 +146,12 @@ func (o *output) follow(unstored outbox.Writes) {
 }
 
 // isBehind reports whether the output folder has a checkpoint of a later step.
-func (o *output) isBehind() bool { return o.ahead > o.state.step }
+func (o *output) isBehind() bool { return o.laterStep > o.state.step }
 
-// takeAhead returns the step of a later checkpoint that was seen, or 0, and forgets it.
-func (o *output) takeAhead() run.Step {
-	step := o.ahead
-	o.ahead = 0
+// takeLaterStep returns the step of a later checkpoint that was seen, or 0, and forgets it.
+func (o *output) takeLaterStep() run.Step {
+	step := o.laterStep
+	o.laterStep = 0
 	return step
 }
 
@@ -182,8 +182,8 @@ func (o *output) close() {
 
 func (o *output) address() string { return o.state.cfg.folder.Address(o.state.cfg.Out) }
 
-// alarm tells everybody who may look that the output folder cannot be written, and why.
-func (o *output) alarm(err error, pause time.Duration) {
+// reportFault tells everybody who may look that the output folder cannot be written, and why.
+func (o *output) reportFault(err error, pause time.Duration) {
 	o.state.log.Error("the output folder cannot be written: free space there or mount it again; training continues, and the output is kept in memory until then",
 		"folder", o.address(), "step", o.state.step, "next try in", pause, "error", err)
 	o.setFault(fmt.Sprintf("the output folder %s cannot be written: %v", o.address(), err))

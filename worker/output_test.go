@@ -131,7 +131,7 @@ func TestAFullDiskWithoutACoordinator(t *testing.T) {
 	var workers []<-chan outcome
 	for _, name := range []string{"w0", "w1"} {
 		cfg := c.config("run", name, r, out)
-		cfg.patience = patience{writes: time.Nanosecond, word: time.Millisecond, result: time.Millisecond}
+		cfg.patience = patience{writes: time.Nanosecond, finishReply: time.Millisecond, result: time.Millisecond}
 		cfg.OnStep = func(s run.Step, _ scoring.Loss) {
 			switch {
 			case name == "w0" && s == 3:

@@ -24,7 +24,7 @@ func TestProductsAreHandedOver(t *testing.T) {
 		holder.step++
 		require.NoError(t, holder.addLine(scoring.StepRecord{Step: holder.step, Loss: &scoring.Loss{}}))
 	}
-	holder.logged = 900
+	holder.loggedStep = 900
 	newcomer := newTestTrainer(t, t.TempDir())
 	meetAll(t, holder, newcomer)
 	require.True(t, newcomer.lines.Has(2, true))
@@ -40,7 +40,7 @@ func TestALongRunKeepsItsUnstoredLines(t *testing.T) {
 		require.NoError(t, s.addLine(scoring.StepRecord{Step: s.step}))
 	}
 	require.True(t, s.lines.Has(trimEvery, false))
-	s.logged = s.step
+	s.loggedStep = s.step
 	require.NoError(t, s.addLine(scoring.StepRecord{Step: s.step}))
 	require.Len(t, s.lines, keptSteps/trimEvery+1)
 }

@@ -44,15 +44,15 @@ func (im *imageFiles) share(c *Config) {
 	once := parts.Once{
 		Folder: folder, Mark: s.mark(), Owner: c.Name, Beat: 2 * time.Second,
 		Done:  func(ctx context.Context) bool { return s.adopt(ctx, im.Files) },
-		State: func() string { return fmt.Sprint(im.read.Load()) },
+		State: func() string { return fmt.Sprint(im.hashedCount.Load()) },
 		Seen: func(state string) {
-			read, _ := strconv.ParseInt(state, 10, 64) // The count is only displayed.
-			im.read.Store(max(read, im.read.Load()+1)) // Count as progress: this worker does not hang, and takes over if the hashing worker does.
+			read, _ := strconv.ParseInt(state, 10, 64)               // The count is only displayed.
+			im.hashedCount.Store(max(read, im.hashedCount.Load()+1)) // Count as progress: this worker does not hang, and takes over if the hashing worker does.
 		},
 	}
 	err = once.Do(im.ctx, func() error {
-		im.read.Store(0)
-		sums, err := im.Sums(im.ctx, func() { im.read.Add(1) })
+		im.hashedCount.Store(0)
+		sums, err := im.Sums(im.ctx, func() { im.hashedCount.Add(1) })
 		if err != nil {
 			return err
 		}

@@ -47,24 +47,25 @@ type traffic struct {
 	steps  int
 	recent []stepTraffic
 
-	all, waited time.Duration // total time and total waiting up to the last step
-	ring        allreduce.Stats
-	sums        gpulink.Tally
-	clock       idletime.Clock // reading after the last step, if the next step is timed
+	totalTime, waited time.Duration // total time and total waiting up to the last step
+	ring              allreduce.Stats
+	sums              gpulink.Tally
+	clock             idletime.Clock // reading after the last step, if the next step is timed
 }
 
 // observe takes the totals after a step, and reports whether a comparison is due.
 func (t *traffic) observe(p *phases, ring allreduce.Stats) (due bool) {
 	// The phases of communication also contain computation, so the waiting is limited to the time in which the ring was busy.
-	all, waited := p.sum(), p.total["gather"]+p.total["scatter"]+p.total["reduce"]
+	totalTime, waited := p.sum(), p.total["gather"]+p.total["scatter"]+p.total["reduce"]
 	busy := ring.Busy - t.ring.Busy
-	t.recent = append(t.recent[max(0, len(t.recent)+1-timedSteps):], stepTraffic{
-		seconds: float32((all - t.all).Seconds()),
+	dropped := max(0, len(t.recent)+1-timedSteps) // The oldest step makes room for this one.
+	t.recent = append(t.recent[dropped:], stepTraffic{
+		seconds: float32((totalTime - t.totalTime).Seconds()),
 		waited:  float32(min(busy, waited-t.waited).Seconds()),
 		busy:    float32(busy.Seconds()),
 		bytes:   float32(ring.BytesSent - t.ring.BytesSent),
 	})
-	t.all, t.waited, t.ring = all, waited, ring
+	t.totalTime, t.waited, t.ring = totalTime, waited, ring
 	t.steps++
 	return t.steps%comparisonEvery == firstComparison
 }
@@ -180,18 +181,18 @@ func ncclRemedy(noGPUDirect bool) string {
 
 // gatherTraffic returns the recent steps of all ranks.
 func gatherTraffic(ctx context.Context, g *generation, step run.Step) ([][]stepTraffic, error) {
-	const each = timedSteps * trafficFloats
-	all := make([]float32, g.World*each)
+	const floatsPerRank = timedSteps * trafficFloats
+	all := make([]float32, g.World*floatsPerRank)
 	for i, s := range g.traffic.recent {
-		copy(all[int(g.Rank)*each+i*trafficFloats:], []float32{s.seconds, s.waited, s.busy, s.bytes})
+		copy(all[int(g.Rank)*floatsPerRank+i*trafficFloats:], []float32{s.seconds, s.waited, s.busy, s.bytes})
 	}
-	if err := g.ring.AllGather(ctx, step, "step times", all, slices.Repeat([]int{each}, g.World)); err != nil {
+	if err := g.ring.AllGather(ctx, step, "step times", all, slices.Repeat([]int{floatsPerRank}, g.World)); err != nil {
 		return nil, err
 	}
 	var steps []stepTraffic
 	for s := range slices.Chunk(all, trafficFloats) {
-		// The flag nccl is not sent, because it is the same on all ranks.
-		steps = append(steps, stepTraffic{s[0], s[1], s[2], s[3], g.traffic.recent[len(steps)%timedSteps].nccl})
+		usedNCCL := g.traffic.recent[len(steps)%timedSteps].nccl // The flag is not sent, because it is the same on all ranks.
+		steps = append(steps, stepTraffic{seconds: s[0], waited: s[1], busy: s[2], bytes: s[3], nccl: usedNCCL})
 	}
 	return slices.Collect(slices.Chunk(steps, timedSteps)), nil
 }

@@ -54,23 +54,25 @@ func (s *state) defersBest() bool {
 // holdBest keeps a copy of the current network as the best model. All ranks hold it until it is written, so that whichever worker is
 // rank 0 by then has it.
 func (s *state) holdBest(e *scoring.Evaluation) error {
-	now, err := s.steps.State()
+	views, err := s.steps.State()
 	if err != nil {
 		return err
 	}
-	if len(now.ProxyState) > 0 { // sampled proxies are too many to copy, and only a checkpoint needs them
-		now.Proxies = nil
+	if len(views.ProxyState) > 0 { // sampled proxies are too many to copy, and only a checkpoint needs them
+		views.Proxies = nil
 	}
 	m, err := s.manifest(e)
 	// A stand-in is a model that the method has set aside, to be saved for step 0 in place of the current state.
-	n := s.standIn
-	if n != nil && s.step == 0 {
+	best := s.standIn
+	if best != nil && s.step == 0 {
 		// The stand-in keeps its own record of the classes that it was trained on.
-		trained.ClassesOf(n.manifest).Write(&m, nil)
+		trained.ClassesOf(best.manifest).Write(&m, nil)
 	} else {
-		n = &snapshot{tensors: cloned(append(s.modelTensors(now), s.method.Heads(s.step)...))}
+		best = &snapshot{tensors: cloned(append(s.modelTensors(views), s.method.Heads(s.step)...))}
 	}
-	n.manifest, s.bestNetwork, s.standIn = m, n, nil
+	best.manifest = m
+	s.bestNetwork = best
+	s.standIn = nil
 	return err
 }
 
@@ -93,17 +95,17 @@ func (s *state) noteHashes() {
 }
 
 // checkpointOf returns views of the whole state.
-func (s *state) checkpointOf(now step.State) (*rundir.Contents, error) {
+func (s *state) checkpointOf(views step.State) (*rundir.Contents, error) {
 	var e *scoring.Evaluation
 	// If this step has been evaluated, its evaluation is the last line of the step log.
-	if s.lines.Has(s.step, true) {
+	if s.lines.Has(s.step, evaluationLine) {
 		e = s.lines[len(s.lines)-1:].Records()[0].Evaluation
 	}
 	m, err := s.manifest(e)
 	if err != nil {
 		return nil, err
 	}
-	files := map[string][]checkpoint.Tensor{rundir.ModelFile: append(s.modelTensors(now), s.method.Heads(s.step)...), optimizerFile: s.optimizerTensors(now)}
+	files := map[string][]checkpoint.Tensor{rundir.ModelFile: append(s.modelTensors(views), s.method.Heads(s.step)...), optimizerFile: s.optimizerTensors(views)}
 	s.cfg.images.saveHashes(&m, files)
 	s.recordAt(m.Step).Write(&m, files)
 	return &rundir.Contents{Manifest: m, Files: files}, nil
@@ -119,14 +121,14 @@ func valuesOf(c *rundir.Contents) (n int) {
 	return n
 }
 
-// copyTo replaces the views of the state by copies in room, which has enough values.
-func copyTo(c *rundir.Contents, room []float32, threads int) {
+// copyTo replaces the views of the state by copies in buffer, which has enough values.
+func copyTo(c *rundir.Contents, buffer []float32, threads int) {
 	const piece = 1 << 20
 	var from, to [][]float32
 	for _, tensors := range c.Files {
 		for i, t := range tensors {
 			n := len(t.Data)
-			tensors[i].Data, room = room[:n], room[n:]
+			tensors[i].Data, buffer = buffer[:n], buffer[n:]
 			from = slices.AppendSeq(from, slices.Chunk(t.Data, piece))
 			to = slices.AppendSeq(to, slices.Chunk(tensors[i].Data, piece))
 		}

@@ -39,17 +39,17 @@ func (a *activity) describe(step, total run.Step, refit refitLength) api.Stage {
 	if a.stage == phase.Training && s.Finished() {
 		s = phase.Status{What: phase.Steps, Done: int(step), Total: int(total), Estimate: a.timeFor(step, total-step)}
 	}
-	ahead := total - step
+	stepsLeft := total - step
 	if refit != nil {
-		ahead += run.Step(refit(int64(total)))
+		stepsLeft += run.Step(refit(int64(total)))
 	}
-	whole := a.timeFor(step, ahead)
-	if whole > 0 {
-		whole = max(whole, s.Left())
+	runTimeLeft := a.timeFor(step, stepsLeft)
+	if runTimeLeft > 0 {
+		runTimeLeft = max(runTimeLeft, s.Left())
 	}
 	return api.Stage{
 		Name: cmp.Or(s.Stage, a.stage, phase.ReadingData), Unit: s.What, Done: s.Done, Total: s.Total, SecondsLeft: s.Left().Seconds(), Shared: s.Shared,
-		RunSecondsLeft: whole.Seconds(),
+		RunSecondsLeft: runTimeLeft.Seconds(),
 	}
 }
 

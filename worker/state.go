@@ -45,12 +45,12 @@ type state struct {
 
 	standIn        *snapshot // saved as the best model of step 0, in place of the current state; nil for most runs
 	faults         int       // how often this state differed from other workers' and may have been the wrong one
-	doubt          string    // message that says why this worker may be faulty
+	faultSuspicion string    // message that says why this worker may be faulty
 	lastCheckpoint string    // address of the checkpoint that this process has last read or written
 
-	download    *download // nil unless a download is running or has not been used yet
-	downloading *sync.WaitGroup
-	newest      run.Step // step of the newest checkpoint that the workers knew when they last met
+	download             *download // nil unless a download is running or has not been used yet
+	downloading          *sync.WaitGroup
+	newestCheckpointStep run.Step // step of the newest checkpoint that the workers knew when they last met
 }
 
 // initialize sets the state of a run that has not begun. It counts as empty until its weights are loaded.
@@ -80,10 +80,10 @@ func (s *state) reached() rundir.Progress {
 func (s *state) parameterHash() string {
 	sum := sha256.New()
 	err := s.steps.Averaged(s.step, func() error {
-		now, err := s.steps.State()
+		views, err := s.steps.State()
 		if err == nil {
-			sum.Write(dtype.Bytes(s.training.Whole(now).Params))
-			sum.Write(dtype.Bytes(now.Proxies))
+			sum.Write(dtype.Bytes(s.training.Whole(views).Params))
+			sum.Write(dtype.Bytes(views.Proxies))
 		}
 		return err
 	})

@@ -165,7 +165,7 @@ func TestCatchUpTakesALaterCheckpoint(t *testing.T) {
 	stateOf(t, others).Params[0] = 7
 	store(t, others, 7)
 	g := meeting(t, allreduce.Memory(1)[0], 0, 1)
-	g.committed = 7
+	g.committedStep = 7
 	require.NoError(t, waited.meet(t.Context(), g))
 	require.EqualValues(t, 7, waited.step)
 	require.Equal(t, stateOf(t, others).Params, stateOf(t, waited).Params)

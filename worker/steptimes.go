@@ -44,8 +44,8 @@ func (p *phases) export(name string, d time.Duration) {
 	p.hist.Record(context.Background(), d.Seconds(), metric.WithAttributes(attribute.String("phase", name)))
 }
 
-// book adds time between two steps to a phase.
-func (p *phases) book(name string, d time.Duration) {
+// addBetweenSteps adds time between two steps to a phase.
+func (p *phases) addBetweenSteps(name string, d time.Duration) {
 	p.started = p.started.Add(d)
 	p.total[name] += d
 	p.export(name, d)

@@ -44,7 +44,7 @@ func TestExportedPhasesHaveAllTimeButThatOfEvaluations(t *testing.T) {
 		got := exported{seconds: map[string]float64{}}
 		tr := &trainer{
 			state: state{cfg: &Config{}}, figures: figures{phases: newPhases(got)},
-			inTraining: &generation{Place: &step.Place{}}, onProgress: func(api.Progress) {},
+			trainingGeneration: &generation{Place: &step.Place{}}, onProgress: func(api.Progress) {},
 		}
 		var err error
 		tr.instruments, err = newInstruments()
@@ -62,7 +62,7 @@ func TestExportedPhasesHaveAllTimeButThatOfEvaluations(t *testing.T) {
 		}
 		train()
 		time.Sleep(7 * time.Second) // a checkpoint, and then a vote
-		tr.phases.book("gather", 3*time.Second)
+		tr.phases.addBetweenSteps("gather", 3*time.Second)
 		train()
 		tr.enter(phase.Evaluation)
 		time.Sleep(time.Hour)

@@ -22,7 +22,7 @@ func TestUnreachableImagesAreAwaited(t *testing.T) {
 	for _, name := range []string{"w0", "w1"} {
 		cfg := c.config("run", name, r, out)
 		cfg.Data = set
-		cfg.patience = patience{alone: time.Millisecond}
+		cfg.patience = patience{otherReader: time.Millisecond}
 		cfg.ImageTimeout = 500 * time.Millisecond
 		if name == "w0" {
 			cfg.OnStep = at(2, func() { assert.NoError(t, os.Rename(set.Root, set.Root+".away")) })

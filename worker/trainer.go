@@ -22,12 +22,12 @@ type trainer struct {
 	shown   shown  // the dashboard and TensorBoard
 	figures        // this worker's own timings and counts
 
-	sampler    *sampler.Sampler
-	inTraining *generation // the latest generation that has reached its training steps
-	schedule   optim.Schedule
-	findings   *evaluate.Findings // findings of the test stage, once it is done
-	scored     *analysis.Scored   // the embeddings and results that rank 0 keeps for the report's error analysis; may be nil
-	finished   bool
+	sampler            *sampler.Sampler
+	trainingGeneration *generation // the latest generation that has reached its training steps
+	schedule           optim.Schedule
+	findings           *evaluate.Findings // findings of the test stage, once it is done
+	scored             *analysis.Scored   // the embeddings and results that rank 0 keeps for the report's error analysis; may be nil
+	finished           bool
 	// this worker's role in the last generation that began
 	standing standing
 	// finds out whether this worker could write the output folder in place of rank 0
@@ -92,11 +92,11 @@ type figures struct {
 	trainTime time.Duration
 	// seconds that the ring has waited for each rank
 	waits       map[string]float64
-	late        float64 // fraction of the generation's time spent waiting for the previous rank
+	lateShare   float64 // fraction of the generation's time spent waiting for the previous rank
 	generations int
 	world       int
 	rate        rate
-	announced   time.Time // when a step was last logged
+	lastLogTime time.Time // when a step was last logged
 	slowNetwork networkWatch
 	hostLoss    string // the warning of watchLossPlace, or empty
 }

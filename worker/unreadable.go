@@ -76,15 +76,16 @@ func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error)
 		m.absences = 0
 	}
 	pause := min(firstAbsence<<min(m.absences, 10), lastAbsence)
-	m.absences, m.absentAt = m.absences+1, m.trainer.step
+	m.absences++
+	m.absentAt = m.trainer.step
 	m.log.Error("this worker cannot read its images; it leaves the run to the others, and joins again when it can", "host", m.cfg.Host, "next try in", pause, "error", cause)
 	// The cause is truncated, so that the event's code fits in api.MaxReason.
 	reason := fmt.Sprintf("it cannot read its images on host %s: %.400v", m.cfg.Host, cause)
 	m.stepAside(ctx, event.Event{Code: event.NoImages, Text: reason}.Tagged())
-	looks := time.NewTicker(pause)
-	defer looks.Stop()
-	var nobody <-chan time.Time // fires when the run has had no members for too long
-	// The worker follows the plans, and checks its images at every tick. If the run has no members left, it also starts the timer nobody,
+	retries := time.NewTicker(pause)
+	defer retries.Stop()
+	var giveUp <-chan time.Time // fires when the run has had no members for too long
+	// The worker follows the plans, and checks its images at every tick. If the run has no members left, it also starts the timer giveUp,
 	// after which the run fails unless the images are back.
 	for {
 		select {
@@ -95,14 +96,14 @@ func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error)
 			case plan.Phase.Over():
 				return m.ended(plan)
 			case len(plan.Members) > 0:
-				nobody = nil
+				giveUp = nil
 				m.leaveOutput(plan)
-			case nobody == nil && event.NoImages.In(plan.Reason): // the last member left for the same reason
-				nobody = time.After(m.strand(ctx, cause))
+			case giveUp == nil && event.NoImages.In(plan.Reason): // the last member left for the same reason
+				giveUp = time.After(m.strand(ctx, cause))
 			}
 			continue
-		case <-looks.C:
-		case <-nobody:
+		case <-retries.C:
+		case <-giveUp:
 			if err := m.overdue(cause); err != nil {
 				return true, errors.Join(err, m.cfg.Coordinator.Fail(ctx, m.cfg.Run, err.Error()))
 			}
@@ -112,8 +113,8 @@ func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error)
 		}
 		if m.readableAgain(cause) {
 			m.log.Info("the images can be read again; joining the run")
-			// look has the unreadable files hashed again. A worker that has not trained yet hashes all files again.
-			return false, m.cfg.images.look(ctx, m.hasTrained())
+			// The unreadable files are hashed again. A worker that has not trained yet hashes all files again.
+			return false, m.cfg.images.rehash(ctx, m.hasTrained())
 		}
 	}
 }

@@ -21,14 +21,14 @@ import (
 
 // patience has a worker's timeouts.
 type patience struct {
-	hangs  time.Duration // time without own progress, after which the worker leaves the run until it continues
-	stuck  time.Duration // further wait for a call that ignores its context; then Run returns, so that the process can be replaced
-	lost   time.Duration // time in which all ranks wait for each other; then frames were lost, and the ranks meet again
-	writes time.Duration // time in which rank 0 cannot write the output folder; then a worker that can write replaces it
-	alone  time.Duration // wait for a worker that can read the images that this one cannot; then the run fails
-	word   time.Duration // wait for a coordinator's answer, once the result is written
-	sums   time.Duration // wait for an NCCL all-reduce that has all its inputs; zero leaves it to package fabric
-	result time.Duration // interval between checks for the written result, while no coordinator announces it
+	hangs       time.Duration // time without own progress, after which the worker leaves the run until it continues
+	stuck       time.Duration // further wait for a call that ignores its context; then Run returns, so that the process can be replaced
+	lost        time.Duration // time in which all ranks wait for each other; then frames were lost, and the ranks meet again
+	writes      time.Duration // time in which rank 0 cannot write the output folder; then a worker that can write replaces it
+	otherReader time.Duration // wait for a worker that can read the images that this one cannot; then the run fails
+	finishReply time.Duration // wait for a coordinator's answer, once the result is written
+	sums        time.Duration // wait for an NCCL all-reduce that has all its inputs; zero leaves it to package fabric
+	result      time.Duration // interval between checks for the written result, while no coordinator announces it
 }
 
 // orDefault returns p with defaults in place of zero values.
@@ -36,7 +36,7 @@ func (p patience) orDefault() patience {
 	return patience{
 		hangs: cmp.Or(p.hangs, 5*time.Minute), stuck: cmp.Or(p.stuck, 5*time.Minute),
 		lost: cmp.Or(p.lost, 1500*time.Millisecond), writes: cmp.Or(p.writes, 5*time.Second),
-		alone: cmp.Or(p.alone, 3*time.Second), word: cmp.Or(p.word, 30*time.Second), result: cmp.Or(p.result, 5*time.Second),
+		otherReader: cmp.Or(p.otherReader, 3*time.Second), finishReply: cmp.Or(p.finishReply, 30*time.Second), result: cmp.Or(p.result, 5*time.Second),
 		sums: p.sums,
 	}
 }
@@ -50,96 +50,88 @@ var (
 	errLost  = errors.New("all workers wait for each other: frames were lost")
 )
 
-// counted is a context that counts the calls of Err, which the watchdog takes as progress.
-type counted struct {
+// progressContext is a context that counts the calls of Err, which the watchdog takes as progress.
+type progressContext struct {
 	context.Context
-	asked *atomic.Int64
+	calls *atomic.Int64
 }
 
-func (c counted) Err() error {
-	c.asked.Add(1)
+func (c progressContext) Err() error {
+	c.calls.Add(1)
 	return c.Context.Err()
 }
 
 // progress has the counters that the watchdog reads while the trainer works.
 type progress struct {
-	done   atomic.Int64
-	ring   atomic.Pointer[allreduce.Ring] // ring of the latest generation
-	fabric atomic.Pointer[fabric.Ring]    // fabric of the latest generation that had one
-	hung   int                            // how often the worker has left because it hung
+	done      atomic.Int64
+	ring      atomic.Pointer[allreduce.Ring] // ring of the latest generation
+	fabric    atomic.Pointer[fabric.Ring]    // fabric of the latest generation that had one
+	hangCount int                            // how often the worker has left because it hung
 }
 
 // watch is the watchdog's state during one generation of a member.
 type watch struct {
 	progress *progress
 	images   *imageFiles
-	// seen is the count of all progress at the last check.
-	seen     int64
-	since    time.Time // when seen last changed
-	own      int64     // the part of seen that does not come from frames
-	ownSince time.Time // when own last changed, or this worker last waited for an all-reduce
-	left     bool      // this worker has left the run because it hangs
-	leftAt   time.Time
+	// allCount is the count of all progress at the last check.
+	allCount     int64
+	allChangedAt time.Time // when allCount last changed
+	ownCount     int64     // the part of allCount that does not come from frames
+	ownChangedAt time.Time // when ownCount last changed, or this worker last waited for an all-reduce
+	left         bool      // this worker has left the run because it hangs
+	leftAt       time.Time
 }
 
-// look returns for how long there was no progress, and whether this worker waits for others.
-func (w *watch) look(now time.Time) (silence time.Duration, waits bool) {
-	seen := w.work()
+// measure returns for how long there was no progress, and whether this worker waits for others.
+func (w *watch) measure(now time.Time) (silence time.Duration, waits bool) {
+	count := w.work()
 	if ring := w.progress.ring.Load(); ring != nil {
-		seen += ring.Stats().FramesReceived
+		count += ring.Stats().FramesReceived
 		waits = ring.Busy()
 	}
-	if w.since.IsZero() || seen != w.seen {
-		w.seen, w.since = seen, now
+	if w.allChangedAt.IsZero() || count != w.allCount {
+		w.allCount, w.allChangedAt = count, now
 	}
-	return now.Sub(w.since), waits
+	return now.Sub(w.allChangedAt), waits
 }
 
 // work counts all progress but frames.
-func (w *watch) work() int64 { return w.progress.done.Load() + w.images.read.Load() }
+func (w *watch) work() int64 { return w.progress.done.Load() + w.images.hashedCount.Load() }
 
-// discountQuestions corrects the results of look while the workers poll each other about NCCL all-reduces. The frames of those polls
+// discountNCCLPolls corrects the results of measure while the workers poll each other about NCCL all-reduces. The frames of those polls
 // are no progress.
-func (w *watch) discountQuestions(now time.Time, silence time.Duration, waits bool) (time.Duration, bool) {
-	var watched, waitsForSum bool
+func (w *watch) discountNCCLPolls(now time.Time, silence time.Duration, waits bool) (time.Duration, bool) {
+	var isPolling, waitsForSum bool
 	if f := w.progress.fabric.Load(); f != nil {
-		watched, waitsForSum = f.Watched()
+		isPolling, waitsForSum = f.Watched()
 	}
-	own := w.work()
-	if w.ownSince.IsZero() || own != w.own || !watched || waitsForSum {
-		w.own, w.ownSince = own, now
+	count := w.work()
+	if w.ownChangedAt.IsZero() || count != w.ownCount || !isPolling || waitsForSum {
+		w.ownCount, w.ownChangedAt = count, now
 	}
-	if !watched {
+	if !isPolling {
 		return silence, waits
 	}
-	return now.Sub(w.ownSince), waitsForSum
+	return now.Sub(w.ownChangedAt), waitsForSum
 }
 
-// lookAfter is one check of the watchdog. It ends a generation in which frames were lost, or in which this worker hangs; in that case
+// checkProgress is one check of the watchdog. It ends a generation in which frames were lost, or in which this worker hangs; in that case
 // the worker also leaves the run. stuck says that the generation has still not ended after patience.stuck.
-func (m *member) lookAfter(ctx context.Context, w *watch, now time.Time, plan api.Plan, rank run.Rank, end context.CancelCauseFunc) (stuck bool) {
-	silence, waits := w.look(now)
-	// The heartbeats tell the coordinator for how long this worker has waited, and for whom, if a rank has sent nothing yet.
-	m.mu.Lock()
-	m.progress.Waiting, m.progress.Awaits = 0, ""
-	if waits {
-		m.progress.Waiting = silence.Seconds()
-		if from, nothing := w.progress.ring.Load().Awaits(); nothing && int(from) < plan.World() {
-			m.progress.Awaits = plan.Members[from].Worker
-		}
-	}
-	m.mu.Unlock()
+func (m *member) checkProgress(ctx context.Context, w *watch, now time.Time, plan api.Plan, rank run.Rank, end context.CancelCauseFunc) (stuck bool) {
+	silence, waits := w.measure(now)
+	m.reportWaiting(w, plan, silence, waits)
 	// unanswered is the time for which this worker has waited without any frame. Unlike silence below, it counts the polls about NCCL.
 	unanswered := silence
 	if !waits {
 		unanswered = 0
 	}
-	silence, waits = w.discountQuestions(now, silence, waits)
+	silence, waits = w.discountNCCLPolls(now, silence, waits)
 	limit := m.cfg.patience
 	// The limit grows with generations that broke without a step, since a link may be so slow that a frame takes longer.
-	limit.lost <<= min(m.fruitless, 3)
+	const mostLostDoublings, mostHangDoublings = 3, 10
+	limit.lost <<= min(m.failedGenerations, mostLostDoublings)
 	if plan.World() == 1 { // no other worker can take over the step, so a very long step must succeed in the end
-		limit.hangs <<= min(w.progress.hung, 10)
+		limit.hangs <<= min(w.progress.hangCount, mostHangDoublings)
 	}
 	switch {
 	// The worker has left already, and only waits for the generation to end.
@@ -150,7 +142,7 @@ func (m *member) lookAfter(ctx context.Context, w *watch, now time.Time, plan ap
 	// It neither makes progress nor waits for others, so it hangs itself.
 	case !waits && silence >= limit.hangs:
 		w.left, w.leftAt = true, now
-		w.progress.hung++
+		w.progress.hangCount++
 		m.log.Error("this worker makes no progress: its GPU, a disk or a network share may hang; it leaves the run and joins again when it continues", "for", silence)
 		m.stepAside(ctx, fmt.Sprintf("it made no progress for %v; its GPU or a disk may hang", limit.hangs))
 		end(errHangs)
@@ -159,6 +151,20 @@ func (m *member) lookAfter(ctx context.Context, w *watch, now time.Time, plan ap
 		end(errLost)
 	}
 	return w.left && !waits && min(silence, now.Sub(w.leftAt)) >= limit.stuck
+}
+
+// reportWaiting has the heartbeats tell the coordinator for how long this worker has waited, and for whom, if a rank has sent nothing yet.
+func (m *member) reportWaiting(w *watch, plan api.Plan, silence time.Duration, waits bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.progress.Waiting, m.progress.Awaits = 0, ""
+	if !waits {
+		return
+	}
+	m.progress.Waiting = silence.Seconds()
+	if rank, sentNothing := w.progress.ring.Load().Awaits(); sentNothing && int(rank) < plan.World() {
+		m.progress.Awaits = plan.Members[rank].Worker
+	}
 }
 
 // allWait reports whether every rank of a plan has been waiting for others for too long.

@@ -71,7 +71,7 @@ func TestAWorkerThatStaysStuckGivesUp(t *testing.T) {
 	w, now := watch{progress: &progress{}, images: m.cfg.images}, time.Now()
 	alone := api.Plan{Members: []api.Member{{Worker: "w0"}}} // whose patience doubles for the next generation only
 	for minutes := range 11 {
-		stuck := m.lookAfter(t.Context(), &w, now.Add(time.Duration(minutes)*time.Minute), alone, 0, func(error) {})
+		stuck := m.checkProgress(t.Context(), &w, now.Add(time.Duration(minutes)*time.Minute), alone, 0, func(error) {})
 		require.Equal(t, []bool{minutes >= 5, minutes >= 10}, []bool{w.left, stuck}, minutes)
 	}
 }

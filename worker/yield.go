@@ -12,22 +12,22 @@ import (
 
 // findWriter has the other ranks probe the output folder while rank 0 seeks a writer. All ranks below the first rank that can write
 // then leave, and join again behind it. Training continues until the coordinator answers, whose log may be on the same full disk.
-func (t *trainer) findWriter(current context.Context, g *generation, votes []vote) {
-	sought := votes[0].says(seeksWriter)
+func (t *trainer) findWriter(generationCtx context.Context, g *generation, votes []vote) {
+	isSeeking := votes[0].says(seeksWriter)
 	if g.Rank != 0 {
-		t.probe.keepUp(sought, t.cfg.patience.writes, t.cfg.folder.Probe)
+		t.probe.keepUp(isSeeking, t.cfg.patience.writes, t.cfg.folder.Probe)
 		return
 	}
-	heir := firstToSay(votes, canWrite)
-	if !sought || heir < 0 || !t.out.box.Offer(time.Now()) {
+	successor := firstToSay(votes, canWrite)
+	if !isSeeking || successor < 0 || !t.out.box.Offer(time.Now()) {
 		return
 	}
 	reason := t.out.fault + "; another worker takes over"
 	t.out.notes.add("request for another rank 0", func(ctx context.Context) error {
-		if current.Err() != nil {
+		if generationCtx.Err() != nil {
 			return nil
 		}
-		for _, worker := range slices.Backward(g.workers[:heir]) {
+		for _, worker := range slices.Backward(g.workers[:successor]) {
 			if err := t.cfg.Coordinator.Leave(ctx, t.cfg.Run, worker, reason); err != nil {
 				return err
 			}
