@@ -36,14 +36,10 @@ type Machine struct {
 // Advice returns warnings about how the job fits the machine: what keeps its GPUs waiting or, on a machine without GPUs,
 // that the job exceeds the memory.
 func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
-	// here is the number of workers on this machine.
-	r, here := j.Recipe, cmp.Or(j.Planned.Workers, j.Recipe.Workers)
+	r := j.Recipe
 	gpus, _ := j.Target(r)
-	// A resumed run whose checkpoint is of an earlier version of the xla engine gets a warning, since it now rounds differently.
-	if compiled := gpus || engine.Has(r.Engine.Name, engine.Compiles); compiled && j.Resume {
-		if _, m, _, err := rundir.Checkpoint(rundir.Checkpoints(j.Out)); err == nil && m.Step > 0 && devices.IsEarlierXLA(m.Extra[checkpoint.Engine]) {
-			all = []string{checkpoint.OtherEngine}
-		}
+	if (gpus || engine.Has(r.Engine.Name, engine.Compiles)) && j.resumesEarlierXLA() {
+		all = []string{checkpoint.OtherEngine}
 	}
 	host := j.Host(on)
 	all = append(all, j.Needs.OutOfMemory(host.Workers, host.Bytes)...)
@@ -66,24 +62,40 @@ func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	if !gpus {
 		return all
 	}
-	each, visible := on.Devices.GPUs(), devices.Visible()
+	return append(all, j.adviceOnWaitingGPUs(ctx, on)...)
+}
+
+// resumesEarlierXLA reports whether the job resumes from a checkpoint of an earlier version of the xla engine, which rounded differently.
+func (j *Job) resumesEarlierXLA() bool {
+	if !j.Resume {
+		return false
+	}
+	_, m, _, err := rundir.Checkpoint(rundir.Checkpoints(j.Out))
+	return err == nil && m.Step > 0 && devices.IsEarlierXLA(m.Extra[checkpoint.Engine])
+}
+
+// adviceOnWaitingGPUs warns of this machine's GPUs that get no work, and of a data loader that is too slow for the others.
+func (j *Job) adviceOnWaitingGPUs(ctx context.Context, on Machine) (all []string) {
+	r := j.Recipe
+	localWorkers := cmp.Or(j.Planned.Workers, r.Workers)
+	perWorker, visible := on.Devices.GPUs(), devices.Visible()
+	fedGPUs := visible // the GPUs that this machine's data loader must feed
 	if !on.Tasks {
-		all = append(all, j.adviceOnGPUs(func(workers int) int { return cmp.Or(j.Planned.Tasks*j.Planned.Workers, workers) * each })...)
+		fedGPUs = localWorkers * perWorker
+		all = j.adviceOnGPUs(func(workers int) int { return cmp.Or(j.Planned.Tasks*j.Planned.Workers, workers) * perWorker })
+		// The workers may ask for fewer GPUs than are visible. That is no fault if other tasks own the rest, or with cached features.
+		workers := max(localWorkers, j.Workers)
+		if askedGPUs := workers * perWorker; askedGPUs < visible && !on.Shared && !r.KeepsFeatures() {
+			all = append(all, j.unaskedGPUs(workers, askedGPUs, visible))
+		}
 	}
-	// busy becomes the number of this machine's GPUs that the data loader must feed. A GPU needs at least one shard of the batch.
-	busy := here * each
-	if on.Tasks {
-		busy = visible
-		// The workers have asked for fewer GPUs than are visible. That is no fault if other tasks own the rest, or with cached features.
-	} else if asked := max(here, j.Workers) * each; asked < visible && !on.Shared && !r.KeepsFeatures() {
-		all = append(all, j.unaskedGPUs(max(here, j.Workers), asked, visible))
-	}
-	busy = min(busy, cmp.Or(visible, busy), r.Batch.Shards)
+	// A GPU needs at least one shard of the batch.
+	fedGPUs = min(fedGPUs, cmp.Or(visible, fedGPUs), r.Batch.Shards)
 	cores := cmp.Or(on.Cores, runtime.GOMAXPROCS(0))
 	if j.Purpose == DryRun && visible == 0 { // the plan is for another machine
 		cores = dryrun.UnknownCores
 	}
-	return append(all, dryrun.LoaderAdvice(cores, j.TimedLoading(ctx).Demand(r, here, busy))...)
+	return append(all, dryrun.LoaderAdvice(cores, j.TimedLoading(ctx).Demand(r, localWorkers, fedGPUs))...)
 }
 
 // AdviceForTasks returns the rest of Advice for a job of several tasks, once their total number of GPUs is known.

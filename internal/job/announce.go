@@ -20,23 +20,26 @@ import (
 // announce checks the initial model, and says what the job will do. A dry run has that information in Needs instead. A supervised
 // worker says nothing, since the process that leads its run does. metrix job and a standalone worker tell only notes and warnings.
 func (p *preparation) announce(ctx context.Context) error {
-	// The cases are a supervised worker, the dry runs of train and of metrix job, and then metrix job or a standalone worker.
-	// Only the process that leads a real run gets past them.
 	switch {
+	// A supervised worker.
 	case p.Purpose == Work && !p.Standalone:
 		return nil
+	// A dry run of train or sweep.
 	case p.Purpose == DryRun:
 		p.tryToBegin()
 		p.planWarnings(ctx)
 		return nil
+	// A dry run of metrix job.
 	case p.Previews && p.Needs != nil:
 		p.planWarnings(ctx)
 		return nil
+	// metrix job, or a standalone worker.
 	case p.Purpose != Train:
 		p.tellOfData()
 		p.tellWarnings(ctx)
 		return nil
 	}
+	// This process leads a real run.
 	r, plan := p.Recipe, p.Split
 	p.sendDetails("data", plan.Contents(p.Images))
 	if r.Data.Protocol != recipe.ProtocolAll {
@@ -79,18 +82,18 @@ func (p *preparation) sayStart() error {
 	}
 	// start may be an earlier state of the initial model, such as the one before its refit, which has not seen the held-out images.
 	start, _ := split.Start(r, p.Split, p.Images.HeldOut)
-	begun, err := tryPretrained(r, start)
+	loaded, err := tryPretrained(r, start)
 	if errors.Is(err, hub.ErrAway) { // a Kubernetes Job may retry
 		return err
 	}
 	if err != nil {
 		return usererror.Mark(err)
 	}
-	kept := ""
-	if begun.Proxies(r, split.Trained(p.Images, p.Split, r), p.Needs.Proxies) != nil {
-		kept = "; the proxies are kept"
+	proxiesClause := ""
+	if loaded.Proxies(r, split.Trained(p.Images, p.Split, r), p.Needs.Proxies) != nil {
+		proxiesClause = "; the proxies are kept"
 	}
-	p.Events.Detailf("Starting from %s: %s%s", start.Pretrained, begun.Report, kept)
+	p.Events.Detailf("Starting from %s: %s%s", start.Pretrained, loaded.Report, proxiesClause)
 	return nil
 }
 
@@ -101,8 +104,8 @@ func (p *preparation) useISA(context.Context) error {
 		return nil
 	}
 	level := p.Recipe.Engine.ISA
-	if begun, _ := rundir.Begun(p.Out); begun != nil && level == "auto" { // chooseOutput has refused a damaged recipe.
-		level = begun.Engine.ISA
+	if storedRecipe, _ := rundir.Begun(p.Out); storedRecipe != nil && level == "auto" { // chooseOutput has refused a damaged recipe.
+		level = storedRecipe.Engine.ISA
 	}
 	return devices.UseISAInProgram(p.Recipe, level)
 }

@@ -34,8 +34,10 @@ func (j *Job) duration(ctx context.Context, on Machine, findPace func(*dryrun.Sp
 	if gpus, _ := j.Target(r); gpus {
 		return j.Estimate(j.layout(on.Devices.GPUs()), j.TimedLoading(ctx)).Duration()
 	}
-	// A CPU is timed only with the images, and for a run that could start here, has one task and a CPU engine, and fits the memory.
-	if j.Images == nil || j.Fault != nil || j.Planned.Tasks > 1 || engine.Has(r.Engine.Name, engine.GPU) || j.Needs.OutOfMemory(1, machineBytes()) != nil {
+	// This machine's CPU is timed only for a run that could train on it alone.
+	couldStart := j.Images != nil && j.Fault == nil
+	isOnThisCPU := j.Planned.Tasks <= 1 && !engine.Has(r.Engine.Name, engine.GPU)
+	if !couldStart || !isOnThisCPU || j.Needs.OutOfMemory(1, machineBytes()) != nil {
 		return nil
 	}
 	network, err := r.NewNetwork()
@@ -102,7 +104,7 @@ func (j *Job) measureEngine(speed *dryrun.Speed, network *model.Network) (err er
 	speed.Pace, err = probe.Measure()
 	if err == nil {
 		// FineTuning reuses this time.
-		j.embedded = speed.Embedded
+		j.embedSeconds = speed.Embedded
 	}
 	return errors.Join(err, devices.Close(probe.Engine))
 }
@@ -117,7 +119,7 @@ func (j *Job) FineTuning(ctx context.Context, out string) *dryrun.Duration {
 	defer next.Close(ctx) //nolint:errcheck // a dry run has written nothing
 	return next.duration(ctx, Machine{}, func(speed *dryrun.Speed, _ *model.Network) error {
 		err := j.measureEmbedding(speed)
-		speed.Pace = pace.Pace{Embedded: j.embedded, Trained: trainedPerEmbedded * j.embedded}
+		speed.Pace = pace.Pace{Embedded: j.embedSeconds, Trained: trainedPerEmbedded * j.embedSeconds}
 		return err
 	})
 }
@@ -127,7 +129,7 @@ const trainedPerEmbedded = 3.1
 
 // measureEmbedding times the backbone's forward pass, unless Duration has done so.
 func (j *Job) measureEmbedding(speed *dryrun.Speed) error {
-	if j.embedded > 0 {
+	if j.embedSeconds > 0 {
 		return nil
 	}
 	network, err := j.Recipe.NewNetwork()

@@ -37,8 +37,8 @@ func (j *Job) estimatesLikely() bool {
 // likelyPlan plans Likely for the workers of a layout. It is nil if the batch that GPUs would get does not fit the data.
 func (j *Job) likelyPlan(at dryrun.Layout) *dryrun.Alternative {
 	// WithoutImages has made the plans in advance, while the job still had its images.
-	if j.measured != nil {
-		return j.measured.likely[at.Nodes*at.Workers]
+	if j.imageSummary != nil {
+		return j.imageSummary.likely[at.Nodes*at.Workers]
 	}
 	a, err := j.alternative(j.Likely, at)
 	if err != nil {
@@ -98,8 +98,8 @@ func (j *Job) layout(gpus int) dryrun.Layout {
 
 // untimedLoading describes the job's images, with the decoder that the run will take. It reads none of them.
 func (j *Job) untimedLoading() dryrun.Loading {
-	if j.measured != nil {
-		return j.measured.untimed
+	if j.imageSummary != nil {
+		return j.imageSummary.untimed
 	}
 	var data dryrun.Data
 	if j.Needs != nil {
@@ -119,8 +119,8 @@ func (j *Job) Loading() dryrun.Loading {
 
 // TimedLoading is Loading with the loading time of some images on this machine. It measures once, so that all messages agree.
 func (j *Job) TimedLoading(ctx context.Context) dryrun.Loading {
-	if j.loaded != nil {
-		return *j.loaded
+	if j.timedLoading != nil {
+		return *j.timedLoading
 	}
 	l := j.Loading()
 	if j.Images != nil && !j.Recipe.KeepsFeatures() {
@@ -129,7 +129,7 @@ func (j *Job) TimedLoading(ctx context.Context) dryrun.Loading {
 			l.Image = cost
 		}
 	}
-	j.loaded = &l
+	j.timedLoading = &l
 	return l
 }
 

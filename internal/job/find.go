@@ -20,7 +20,8 @@ import (
 // findImages returns the location of a recipe's dataset: path if it is given, or else data.path. Without either, it returns a folder
 // in the user's cache, and generates the synthetic images there if they are missing.
 func findImages(ctx context.Context, path string, r *recipe.Recipe, events event.Sink) (string, error) {
-	switch path = cmp.Or(path, r.Data.Path); {
+	path = cmp.Or(path, r.Data.Path)
+	switch {
 	case path != "":
 		return vfs.Abs(path), nil
 	case r.Data.Synth.Classes == 0:

@@ -72,28 +72,28 @@ func (j *Job) smallestCard() gpumemory.Card {
 	return slices.Concat(cards, gpumemory.CommonCards())[0]
 }
 
-// toFit checks that the remedy for idle GPUs fits in GPU memory; each is the number of GPUs per worker. If the remedy's shards are
-// too large, caveat is a clause to append to the remedy. all has every override of the remedy, and is nil if nothing fits.
-func (j *Job) toFit(fit recipe.GPUFit, each int) (caveat string, all []string) {
+// toFit checks that the remedy for idle GPUs fits in GPU memory; perWorker is the number of GPUs of a worker. If the remedy's shards are
+// too large, caveat is a clause to append to the remedy. overrides has every override of the remedy, and is nil if nothing fits.
+func (j *Job) toFit(fit recipe.GPUFit, perWorker int) (caveat string, overrides []string) {
 	if fit.Set == nil || j.Needs == nil {
 		return "", nil
 	}
 	card := j.smallestCard()
-	sized, err := j.resolveWith(fit.Set...)
-	if err != nil || j.Needs.WouldFit(sized, each, card) {
+	remedied, err := j.resolveWith(fit.Set...)
+	if err != nil || j.Needs.WouldFit(remedied, perWorker, card) {
 		return "", fit.Set
 	}
-	rows := (sized.Batch.Classes*sized.Batch.Images + sized.Semi.Unlabelled) / sized.Batch.Shards
+	rows := (remedied.Batch.Classes*remedied.Batch.Images + remedied.Semi.Unlabelled) / remedied.Batch.Shards
 	// The shards are too large for the card. Smaller ones are tried, from half their size down to the images of one class.
-	for micro := rows / 2; micro >= sized.Batch.Images; micro-- {
+	for micro := rows / 2; micro >= remedied.Batch.Images; micro-- {
 		if rows%micro != 0 {
 			continue
 		}
 		set := fmt.Sprint("batch.micro=", micro)
-		all = append(slices.Clone(fit.Set), set)
-		r, err := j.resolveWith(all...)
-		if err == nil && r.Batch.Shards%fit.GPUs == 0 && j.Needs.WouldFit(r, each, card) {
-			return fmt.Sprintf("; on %s, that also needs --set %s", card.Name, set), all
+		overrides = append(slices.Clone(fit.Set), set)
+		r, err := j.resolveWith(overrides...)
+		if err == nil && r.Batch.Shards%fit.GPUs == 0 && j.Needs.WouldFit(r, perWorker, card) {
+			return fmt.Sprintf("; on %s, that also needs --set %s", card.Name, set), overrides
 		}
 	}
 	return "; that does not fit " + card.Name, nil
@@ -112,8 +112,8 @@ func (j *Job) fit(count func(workers int) int) recipe.GPUFit {
 }
 
 // unaskedGPUs returns advice on this machine's idle GPUs, when the workers have asked for fewer GPUs than are visible.
-func (j *Job) unaskedGPUs(workers, asked, visible int) string {
-	text := fmt.Sprintf("%d of the %d GPUs of this machine are idle; ", visible-asked, visible)
+func (j *Job) unaskedGPUs(workers, askedGPUs, visible int) string {
+	text := fmt.Sprintf("%d of the %d GPUs of this machine are idle; ", visible-askedGPUs, visible)
 	fit := j.fit(func(int) int { return visible })
 	// The dataset is too small to be worth all GPUs, and Remedy says so.
 	if fit.TooSmall {
@@ -126,7 +126,7 @@ func (j *Job) unaskedGPUs(workers, asked, visible int) string {
 	switch {
 	case workers > 1: // each worker would take all GPUs
 	// The present shards suffice for all GPUs and give each less to do, so the recipe need not change.
-	case shards >= visible && shardsOfAGPU(visible) < shardsOfAGPU(asked):
+	case shards >= visible && shardsOfAGPU(visible) < shardsOfAGPU(askedGPUs):
 		j.planRemedy(allDevices, nil)
 	case set != nil:
 		j.planRemedy(allDevices, set)

@@ -40,18 +40,34 @@ func IsImages(path string) bool {
 		return !strings.HasSuffix(path, ".yaml")
 	}
 	info, err := os.Stat(path)
+	if err != nil {
+		return false
+	}
 	extension := strings.ToLower(filepath.Ext(path))
-	if err != nil || !info.Mode().IsRegular() || extension == ".yaml" || extension == ".yml" { // a pipe can be read only once
-		return err == nil && info.IsDir()
+	// A pipe can be read only once, so it is taken for a recipe without a look at it.
+	if !info.Mode().IsRegular() || extension == ".yaml" || extension == ".yml" {
+		return info.IsDir()
 	}
-	head := make([]byte, 512)
-	if f, err := os.Open(path); err == nil {
-		n, _ := f.Read(head)
-		head, _ = head[:n], f.Close()
+	if slices.Contains([]string{".csv", ".tsv", ".jsonl", ".ndjson", ".parquet"}, extension) {
+		return true
 	}
-	// A file counts as data if it has the extension of a table, is not plain text, or begins like a table or a JSON list of records.
-	return slices.Contains([]string{".csv", ".tsv", ".jsonl", ".ndjson", ".parquet"}, extension) || !strings.HasPrefix(http.DetectContentType(head), "text/plain") ||
-		disk.CheckPlain(path) != nil || dataset.LooksLikeTable(path) || bytes.HasPrefix(bytes.TrimSpace(head), []byte("[")) // a list of records
+	// Any other file counts as data if it is not plain text, or begins like a table or a JSON list of records.
+	head := readHead(path)
+	isText := strings.HasPrefix(http.DetectContentType(head), "text/plain") && disk.CheckPlain(path) == nil
+	return !isText || dataset.LooksLikeTable(path) || bytes.HasPrefix(bytes.TrimSpace(head), []byte("["))
+}
+
+// readHead returns the first bytes of a file. They are all zero, and so no text, if the file cannot be opened.
+func readHead(path string) []byte {
+	const sniffedBytes = 512 // as many as http.DetectContentType looks at
+	head := make([]byte, sniffedBytes)
+	f, err := os.Open(path)
+	if err != nil {
+		return head
+	}
+	defer f.Close()
+	n, _ := f.Read(head) // Whoever reads the file reports the error.
+	return head[:n]
 }
 
 // takeImages handles a File that names images. It makes them the dataset, names the run after them, and sets File to a built-in recipe.
@@ -77,20 +93,26 @@ func (p *preparation) takeImages(ctx context.Context) error {
 	case builtIn:
 		p.send(event.About("data", ""), fmt.Sprintf("Training on the images in %s. %s is the recipe of that name.", path, file))
 	}
-	p.Data, p.File, p.Set = path, allLayers, append([]string{"name=" + strconv.Quote(RunName(path))}, p.Set...)
+	p.Data = path
+	p.Set = append([]string{"name=" + strconv.Quote(RunName(path))}, p.Set...)
+	p.File = allLayers
 	p.namedByImages = true
 	if p.From != "" {
 		return nil
 	}
 	p.File = onFeatures
-	// The rest only checks the images early. It is skipped for a run that may be resumed, which keeps its own reading and split, and
-	// for a cluster, whose images may be out of reach.
+	return p.checkImagesEarly(ctx, path)
+}
+
+// checkImagesEarly refuses images that cannot be trained on, before a model is fetched. It skips a run that may be resumed, which keeps
+// its own reading and split, and a cluster, whose images may be out of reach.
+func (p *preparation) checkImagesEarly(ctx context.Context, path string) error {
 	mayResume := p.Resume || p.Repeated && p.Out == ""
 	if mayResume || p.Begun != nil || p.Purpose == Submit {
 		return nil
 	}
 	ofImages := recipe.Facts{Images: p.facts(ctx).Images}
-	if r, _, _, err := recipe.Resolve(p.File, p.settings(), ofImages); err == nil { // useless images are refused before a model is fetched
+	if r, _, _, err := recipe.Resolve(p.File, p.settings(), ofImages); err == nil {
 		if _, _, err := p.Datasets.Open(ctx, split.Source{Data: path, Estimated: true}, r); err != nil && ctx.Err() == nil {
 			return withoutTraining(p.Datasets.WithListings(ctx), err, path)
 		}

@@ -63,11 +63,11 @@ func (p *preparation) selectedByTest(ctx context.Context, initial *trained.Netwo
 // mayStartFromOwnModel reports whether the initial model can be a run or an export. No model is downloaded to find that out.
 func (p *preparation) mayStartFromOwnModel() bool {
 	name := p.Recipe.Model.Pretrained
-	// initial describes the model if the resolver has looked at it. It has no Recipe if others have published that model.
-	if p.initial != nil && p.initial.Recipe == nil {
+	// initialFacts describes the model if the resolver has looked at it. It has no Recipe if others have published that model.
+	if p.initialFacts != nil && p.initialFacts.Recipe == nil {
 		return false
 	}
-	return name != "" && (p.initial != nil || !onHub(name))
+	return name != "" && (p.initialFacts != nil || !onHub(name))
 }
 
 // seenByParent warns if the parent run, from whose model this run starts, was trained on this run's validation or test data.
@@ -116,14 +116,14 @@ func trainedClasses(r *recipe.Recipe, m checkpoint.Manifest, record *split.Recor
 		// The first queries are of training classes by design, so only the others count.
 		queries = queries[plan.Test.Known:]
 	}
-	classes, tested := trained.ClassesOf(m), plan.Pool.Select(queries).Classes
-	both := classes.Among(tested)
+	classes, testClasses := trained.ClassesOf(m), plan.Pool.Select(queries).Classes
+	sharedClasses := classes.Among(testClasses)
 	// The classes have the same names, but the model has seen none of the queries' files.
-	if len(both) > 0 && record != nil && plan.Sums != nil && record.Seen.Among(split.SeenIn(plan.Sums, queries)) == 0 {
-		return split.SameNames(len(both), len(tested), both[0])
+	if len(sharedClasses) > 0 && record != nil && plan.Sums != nil && record.Seen.Among(split.SeenIn(plan.Sums, queries)) == 0 {
+		return split.SameNames(len(sharedClasses), len(testClasses), sharedClasses[0])
 	}
-	if len(both) > 0 {
-		return fmt.Sprintf("the model in %s was trained on %d of the %d classes that are tested, such as %q, so the scores can be too high", r.Model.Pretrained, len(both), len(tested), both[0])
+	if len(sharedClasses) > 0 {
+		return fmt.Sprintf("the model in %s was trained on %d of the %d classes that are tested, such as %q, so the scores can be too high", r.Model.Pretrained, len(sharedClasses), len(testClasses), sharedClasses[0])
 	}
 	// A checkpoint that does not list its classes has only a digest of them, which shows whether they are this run's training classes.
 	if classes == nil && m.Extra[checkpoint.TrainedOn] != plan.Pool.Select(plan.Test.Train).ClassDigest() {

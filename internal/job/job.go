@@ -56,9 +56,9 @@ type Job struct {
 	fitGPUs     func(count func(workers int) int) (recipe.GPUFit, error) // recipe.FitGPUs; nil if the request had a Recipe
 	resolveWith func(set ...string) (*recipe.Recipe, error)              // resolves the recipe with further overrides; nil like fitGPUs
 
-	measured *measured       // nil unless WithoutImages has made the job
-	loaded   *dryrun.Loading // nil until TimedLoading has measured it
-	embedded float64         // seconds in which this machine's CPU embeds an image; 0 until measureEngine has run
+	imageSummary *imageSummary   // nil unless WithoutImages has made the job
+	timedLoading *dryrun.Loading // nil until TimedLoading has measured it
+	embedSeconds float64         // seconds in which this machine's CPU embeds an image; 0 until measureEngine has run
 }
 
 // Prepare resolves the recipe, opens the dataset and decides the split. It writes nothing to the output folder.
@@ -109,15 +109,19 @@ func Execute(ctx context.Context, j *Job, train Trainer) ([]Run, error) {
 	// wasCalibrated says that metrix eval --calibrate has stored a threshold in the resumed run's model. Training may replace that model.
 	wasCalibrated := j.noteCalibration(ctx)
 	for i := range runs {
-		if runs[i].Result, err = j.run(ctx, runs[i], train); err != nil || runs[i].Result == nil {
+		runs[i].Result, err = j.run(ctx, runs[i], train)
+		if err != nil || runs[i].Result == nil {
 			return runs, err
 		}
 	}
 	own := &runs[len(runs)-1]
 	// If the test images have refuted the threshold of validation, the best checkpoint still has it, and deliverEval must correct that.
 	refuted := own.Result.Tested != nil && own.Result.Tested.Refuted != nil
-	if err := j.refit(ctx, own, train); err != nil || !j.Resume && !refuted {
+	if err := j.refit(ctx, own, train); err != nil {
 		return runs, err
+	}
+	if !j.Resume && !refuted { // The model of a new run already has the recipe's eval keys.
+		return runs, nil
 	}
 	return runs, j.deliverEval(ctx, *own, wasCalibrated)
 }
@@ -146,25 +150,27 @@ func (j *Job) run(ctx context.Context, r Run, train Trainer) (*scoring.Result, e
 
 // refit trains the refit of a run, if it has one, and completes the run's result.
 func (j *Job) refit(ctx context.Context, own *Run, train Trainer) error {
-	stored, err := rundir.FindRecipe(ctx, rundir.Refit(j.Stored.Address(own.Out)))
+	storedRecipe, err := rundir.FindRecipe(ctx, rundir.Refit(j.Stored.Address(own.Out)))
 	if err != nil {
 		return err
 	}
-	next, err := own.refit(j.Split, stored)
+	due, err := own.refit(j.Split, storedRecipe)
 	if err != nil {
 		return err
 	}
-	if err := j.discardOtherRefit(ctx, next); err != nil {
+	if err := j.discardOtherRefit(ctx, due); err != nil {
 		return err
+	}
+	// If no refit is due, the result is still completed if it waits for a refit, or names one that has just been discarded.
+	if due == nil && own.Result.Pending == "" && own.Result.Refit == nil {
+		return nil
 	}
 	var refit *scoring.Result
-	if next != nil {
-		if refit, err = j.run(ctx, *next, train); err != nil || refit == nil {
+	if due != nil {
+		refit, err = j.run(ctx, *due, train)
+		if err != nil || refit == nil {
 			return err
 		}
-		// No refit is due. The result is still completed if it waits for a refit, or names one that has just been discarded.
-	} else if own.Result.Pending == "" && own.Result.Refit == nil {
-		return nil
 	}
 	if own.Result, err = rundir.Complete(ctx, j.Stored.Address(own.Out), refit); err != nil {
 		return err
@@ -172,18 +178,24 @@ func (j *Job) refit(ctx context.Context, own *Run, train Trainer) error {
 	return j.Stored.Pull(ctx)
 }
 
-// discardOtherRefit deletes a stale refit, which belongs to the shorter run from before a resume. next is the refit that is now due,
-// or nil. Standalone workers leave no recipe in the refit's folder, only a result.
-func (j *Job) discardOtherRefit(ctx context.Context, next *Run) error {
+// discardOtherRefit deletes a stale refit, which belongs to the shorter run from before a resume. due is the refit that is now due,
+// or nil.
+func (j *Job) discardOtherRefit(ctx context.Context, due *Run) error {
 	out := rundir.Refit(j.Out)
-	old, _ := rundir.Begun(out)
-	ended, _ := rundir.FetchResult(ctx, out)
-	// The folder is kept if a refit is due, and the folder is empty or holds that refit. That is judged by the stored recipe, or without
-	// one by the run ID in the result.
-	if next != nil && (old == nil || len(next.Recipe.Changes(old)) == 0) && (old != nil || ended == nil || ended.Run == next.ID) {
+	if due != nil && !holdsOtherRun(ctx, out, due) {
 		return nil
 	}
 	return errors.Join(rundir.Discard(ctx, out), rundir.Discard(ctx, j.Stored.Address(out)))
+}
+
+// holdsOtherRun reports whether the folder out has another run than r. Standalone workers leave no recipe in a refit's folder, so
+// without one the run ID in the result decides.
+func holdsOtherRun(ctx context.Context, out string, r *Run) bool {
+	if storedRecipe, _ := rundir.Begun(out); storedRecipe != nil {
+		return len(r.Recipe.Changes(storedRecipe)) > 0
+	}
+	result, _ := rundir.FetchResult(ctx, out)
+	return result != nil && result.Run != r.ID
 }
 
 // HasBegun reports whether the workers of the run in out have met and created its step log. Until then, its split may be drawn again.

@@ -4,8 +4,8 @@ import (
 	"github.com/metrixml/metrix/internal/job/dryrun"
 )
 
-// measured keeps what a job's estimates need from its images, so that WithoutImages can drop them.
-type measured struct {
+// imageSummary keeps what a job's estimates need from its images, so that WithoutImages can drop them.
+type imageSummary struct {
 	untimed dryrun.Loading
 	likely  map[int]*dryrun.Alternative // plans of Likely, by the number of workers; nil if the batch does not fit the data
 }
@@ -16,11 +16,11 @@ func (j *Job) WithoutImages() *Job {
 	if j.Images == nil {
 		return j
 	}
-	kept := &measured{untimed: j.untimedLoading(), likely: map[int]*dryrun.Alternative{}}
+	kept := &imageSummary{untimed: j.untimedLoading(), likely: map[int]*dryrun.Alternative{}}
 	for _, workers := range []int{1, j.Recipe.Workers} {
 		if _, known := kept.likely[workers]; !known && j.estimatesLikely() {
 			kept.likely[workers] = j.likelyPlan(dryrun.Layout{Nodes: 1, Workers: workers})
 		}
 	}
-	return &Job{Request: j.Request, Needs: j.Needs, Fault: j.Fault, loaded: j.loaded, measured: kept}
+	return &Job{Request: j.Request, Needs: j.Needs, Fault: j.Fault, timedLoading: j.timedLoading, imageSummary: kept}
 }

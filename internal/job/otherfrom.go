@@ -42,16 +42,16 @@ func (p *preparation) checkFrom(ctx context.Context) error {
 	if difference == "" || err != nil {
 		return err
 	}
-	own := p.Begun.Model.Pretrained
-	// The names differ. inPlace says that the job names the location from which the run took its model. A run that began from random
-	// weights is always refused.
-	// A known restart goes on, unless it names another location with a provably different model. A pod, which may be a restart, goes
-	// on if it names the same location and the run is unfinished.
-	switch inPlace := own != "" && namesPlaceOf(name, own); {
-	case own == "":
-	case p.Start == Restart && (inPlace || !p.initialModel(ctx).isProvablyNot(name)):
+	storedName := p.Begun.Model.Pretrained
+	namesSamePlace := storedName != "" && namesPlaceOf(name, storedName)
+	switch {
+	// A run that began from random weights is always refused.
+	case storedName == "":
+	// A known restart goes on, unless it names another location with a provably different model.
+	case p.Start == Restart && (namesSamePlace || !p.initialModel(ctx).isProvablyNot(name)):
 		return ctx.Err()
-	case p.Start == FirstOrRestart && inPlace && !rundir.Finished(p.Out): // A refusal costs a finished run nothing.
+	// A pod may be a restart, so it goes on if it names the same location. A refusal costs a finished run nothing.
+	case p.Start == FirstOrRestart && namesSamePlace && !rundir.Finished(p.Out):
 		return nil
 	}
 	setting := "--from"
@@ -102,12 +102,12 @@ func (q Request) keepsModel(ctx context.Context, name string, stored *recipe.Rec
 	p := newPreparation(q)
 	p.Begun = stored
 	p.Out = out
-	own := stored.Model.Pretrained
-	if q.Purpose == Submit && !onHub(own) {
+	storedName := stored.Model.Pretrained
+	if q.Purpose == Submit && !onHub(storedName) {
 		// Pods can use only the stored path. Without the run's record of its parent, a retrained parent would pass for the old one.
 		reaching, cancel := context.WithTimeout(ctx, recordTimeout)
 		defer cancel()
-		if own == "" || !namesPlaceOf(name, own) || p.storedInventory(reaching).Parent() == nil {
+		if storedName == "" || !namesPlaceOf(name, storedName) || p.storedInventory(reaching).Parent() == nil {
 			return false
 		}
 	}
@@ -124,10 +124,10 @@ func (p *preparation) initialModel(ctx context.Context) *initialModel {
 
 // differenceOfModel says why a name does not stand for the initial model of the run that has begun. It is empty if it does.
 func (p *preparation) differenceOfModel(ctx context.Context, name string) (string, error) {
-	own := p.Begun.Model.Pretrained
+	storedName := p.Begun.Model.Pretrained
 	model := p.initialModel(ctx)
 	// A model on the Hub is the same if the name has the same repository, and no tag or branch of another commit.
-	if name == "" || onHub(own) && namesPlaceOf(name, own) && !model.isOtherRevision(name) {
+	if name == "" || onHub(storedName) && namesPlaceOf(name, storedName) && !model.isOtherRevision(name) {
 		return "", nil
 	}
 	_, err := model.describe(name)
@@ -137,8 +137,8 @@ func (p *preparation) differenceOfModel(ctx context.Context, name string) (strin
 	}
 	// describe has found another model. It still counts as the same if the original is unchanged, and the named one is merely another
 	// form of it, such as its export. A model that cannot be reached counts as deleted.
-	original, _ := model.open(own)
-	if original != nil && !onHub(name) && model.hasWeights(original) && model.haveOneNetwork(own, name) {
+	original, _ := model.open(storedName)
+	if original != nil && !onHub(name) && model.hasWeights(original) && model.haveOneNetwork(storedName, name) {
 		return "", nil
 	}
 	return other.text, nil
@@ -167,7 +167,7 @@ func namesPlaceOf(name, full string) bool {
 // isProvablyNot reports whether the named model is certainly neither the run's initial model nor a later state of it.
 // It returns false if the model cannot be read.
 func (m *initialModel) isProvablyNot(name string) bool {
-	own := m.begun.Model.Pretrained
+	storedName := m.begun.Model.Pretrained
 	// Model.Parent is the hash of the initial weights; without it, nothing can be proved. findMoved succeeds if name is the initial
 	// model, or a later state of it, in a new location.
 	if m.begun.Model.Parent == "" || m.findMoved(name) == nil {
@@ -183,11 +183,11 @@ func (m *initialModel) isProvablyNot(name string) bool {
 	}
 	// original is the initial model if it is still in its place with its weights, and otherwise nil. One that cannot be reached counts
 	// as deleted.
-	original, _ := m.open(own)
-	if original != nil && !onHub(own) && !m.hasWeights(original) {
+	original, _ := m.open(storedName)
+	if original != nil && !onHub(storedName) && !m.hasWeights(original) {
 		original = nil
 	}
-	if original != nil && m.haveOneNetwork(own, name) {
+	if original != nil && m.haveOneNetwork(storedName, name) {
 		return false
 	}
 	if found.Checkpoint {
@@ -214,7 +214,7 @@ func (m *initialModel) haveOneNetwork(a, b string) bool {
 // isOtherRun reports whether found, a checkpoint with other weights, provably does not belong to the run's parent. original is the
 // run's initial model, or nil if that no longer exists.
 func (m *initialModel) isOtherRun(name string, found, original *recipe.ModelFacts) bool {
-	own := m.begun.Model.Pretrained
+	storedName := m.begun.Model.Pretrained
 	// parent identifies the parent run. If this run has not recorded it, it is taken from the original. An original that is no checkpoint
 	// belongs to no run, so the named checkpoint cannot be a later state of it.
 	parent := m.parent
@@ -222,20 +222,20 @@ func (m *initialModel) isOtherRun(name string, found, original *recipe.ModelFact
 		if !original.Checkpoint {
 			return true
 		}
-		then, _ := trained.FindParent(own)
-		parent = identityOf(m.ctx, then)
+		originalRun, _ := trained.FindParent(storedName)
+		parent = identityOf(m.ctx, originalRun)
 	}
-	now, _ := trained.FindParent(name)
-	if parent != nil && now != nil {
-		same, err := parent.MayBecome(m.ctx, now.Address(), now.Manifest)
+	namedRun, _ := trained.FindParent(name)
+	if parent != nil && namedRun != nil {
+		same, err := parent.MayBecome(m.ctx, namedRun.Address(), namedRun.Manifest)
 		return !same && err == nil
 	}
 	// Without a record of the parent, only the step can tell. Other weights at the same or an earlier step, in the same part of a run's
 	// folder, cannot be a later state of the initial model.
-	nowStep, isStep := checkpoint.StepOf(path.Base(found.Name))
-	thenStep, _ := checkpoint.StepOf(path.Base(own))
+	namedStep, isStep := checkpoint.StepOf(path.Base(found.Name))
+	storedStep, _ := checkpoint.StepOf(path.Base(storedName))
 	folderOf := func(name string) string {
 		return path.Dir(strings.TrimPrefix(vfs.Abs(name), rundir.RunOf(name)))
 	}
-	return isStep && nowStep <= thenStep && folderOf(found.Name) == folderOf(own)
+	return isStep && namedStep <= storedStep && folderOf(found.Name) == folderOf(storedName)
 }

@@ -21,29 +21,29 @@ func (j *Job) IsFinished() bool {
 	if j.Earlier.Result == nil || !j.Earlier.Result.Ended() {
 		return false
 	}
-	begun, _ := rundir.Begun(j.Out)
-	return begun != nil && len(j.Recipe.Changes(begun)) == 0
+	storedRecipe, _ := rundir.Begun(j.Out)
+	return storedRecipe != nil && len(j.Recipe.Changes(storedRecipe)) == 0
 }
 
 // OnlyAmends reports whether all that the job can do is give its finished run a threshold or a prediction rule. Then no worker has to
 // start; workers would repeat the test, and with it a head search. It is also true if repeating the test would change the stored scores.
 func (j *Job) OnlyAmends(ctx context.Context) bool {
 	result := j.Earlier.Result
-	begun, _ := rundir.Begun(j.Out)
-	if !j.IsFinished() || result.Best == nil || begun == nil {
+	storedRecipe, _ := rundir.Begun(j.Out)
+	if !j.IsFinished() || result.Best == nil || storedRecipe == nil {
 		return false
 	}
-	now, before := j.Recipe.Eval, begun.Eval
+	now, before := j.Recipe.Eval, storedRecipe.Eval
 	// amends says that either recipe states a threshold, or that the prediction rule is not the one that the run has had and calibrated.
 	amends := now.Threshold != 0 || before.Threshold != 0 || now.Prediction != before.Prediction || now.Prediction != ruleOf(result)
 	// Without an amendment, the workers start if they can repeat the test with the same scores, which a run of an earlier release may
 	// prevent. They always start if data.refit has changed.
-	if !amends && earlier.CanRepeatTest(begun) || j.Recipe.Data.Refit != begun.Data.Refit {
+	if !amends && earlier.CanRepeatTest(storedRecipe) || j.Recipe.Data.Refit != storedRecipe.Data.Refit {
 		return false
 	}
 	out := j.Stored.Address(j.Out)
-	_, damaged := trained.Open(ctx, out, nil) // workers may restore a damaged model
-	return damaged == nil && rundir.CheckDelivery(ctx, out, result) == nil
+	_, modelErr := trained.Open(ctx, out, nil) // workers may restore a damaged model
+	return modelErr == nil && rundir.CheckDelivery(ctx, out, result) == nil
 }
 
 // ruleOf is the prediction rule (eval.prediction) for which a run has calibrated its threshold. The rule says how a search turns an
@@ -67,36 +67,36 @@ func (q Request) deliver(ctx context.Context, out string, result *scoring.Result
 		q.Events.Noticef("eval.geometry has no effect, since the run had no evaluation left; `metrix eval --geometry` measures a finished model.")
 	}
 	const failed = "the run is finished, but the keys of eval cannot be stored in its model: %w"
-	n, err := trained.Open(ctx, out, nil)
+	model, err := trained.Open(ctx, out, nil)
 	if err != nil {
 		return nil, fmt.Errorf(failed, err)
 	}
-	before := n.Recipe.Eval.Prediction
-	rule = cmp.Or(rule, before)
-	asked := recipe.Eval{Recall: n.Recipe.Eval.Recall} // a worker that has only joined has no Recipe
+	oldRule := model.Recipe.Eval.Prediction
+	rule = cmp.Or(rule, oldRule)
+	wanted := recipe.Eval{Recall: model.Recipe.Eval.Recall} // a worker that has only joined has no Recipe
 	if q.Recipe != nil {
-		asked = q.Recipe.Eval
+		wanted = q.Recipe.Eval
 	}
 	// A stated threshold comes first. The run's own threshold holds only for the rule for which it was calibrated.
 	var threshold *float64
-	if stated := asked.Threshold; stated != 0 {
+	if stated := wanted.Threshold; stated != 0 {
 		threshold = &stated
 	} else if rule == ruleOf(result) {
 		threshold = scoring.CalibratedThreshold(result)
 	}
 	// Follow stores the three values in the checkpoint. A threshold of metrix eval --calibrate stays, unless the run's rule or threshold
 	// has changed since.
-	if err := n.Follow(ctx, rule, threshold, asked.Recall); err != nil {
+	if err := model.Follow(ctx, rule, threshold, wanted.Recall); err != nil {
 		return nil, fmt.Errorf(failed, err)
 	}
 	note := event.Event{Topic: "threshold", Prefix: "Note: "}
-	if rule != before {
-		q.send(note, fmt.Sprintf("the model now predicts classes by the rule %s, instead of %s, and %s", rule, before, describeThreshold(n)))
+	if rule != oldRule {
+		q.send(note, fmt.Sprintf("the model now predicts classes by the rule %s, instead of %s, and %s", rule, oldRule, describeThreshold(model)))
 	}
-	if isCalibrated(n.ThresholdSource()) {
-		q.send(note, fmt.Sprintf("search and serve use %.4f, which metrix eval --calibrate has stored, instead of the run's own threshold", *n.Threshold()))
+	if isCalibrated(model.ThresholdSource()) {
+		q.send(note, fmt.Sprintf("search and serve use %.4f, which metrix eval --calibrate has stored, instead of the run's own threshold", *model.Threshold()))
 	}
-	return n, nil
+	return model, nil
 }
 
 func isCalibrated(s *scoring.ThresholdSource) bool {

@@ -30,17 +30,17 @@ func (p *preparation) checkOwnRun(ctx context.Context) error {
 func (p *preparation) findOwnRun(ctx context.Context) error {
 	name := p.layers().Name
 	var passedOver []string
-	own := ""
+	ownFolder := ""
 	// The user's default folders of this name (runs/NAME, runs/NAME-2 and so on) are tried from the last to the first.
 	for _, out := range slices.Backward(rundir.Own(name)) {
-		begun, _ := rundir.FindRecipe(ctx, out) // only a bucket gives an error
+		storedRecipe, _ := rundir.FindRecipe(ctx, out) // only a bucket gives an error
 		difference := "it has no recipe that this release can read"
-		if begun != nil && begun.Name != name && begun.Name == filepath.Base(out) { // a run called photos-2 is not the second one called photos
+		if storedRecipe != nil && storedRecipe.Name != name && storedRecipe.Name == filepath.Base(out) { // a run called photos-2 is not the second one called photos
 			continue
 		}
-		if begun != nil {
+		if storedRecipe != nil {
 			var err error
-			difference, err = p.differenceFrom(ctx, out, begun)
+			difference, err = p.differenceFrom(ctx, out, storedRecipe)
 			if err != nil {
 				return err
 			}
@@ -49,14 +49,14 @@ func (p *preparation) findOwnRun(ctx context.Context) error {
 			passedOver = append(passedOver, fmt.Sprintf("%s (%s)", usertext.Line(out), difference))
 			continue
 		}
-		if p.layers().wire == begun.Train.Wire {
-			own = out
+		if p.layers().wire == storedRecipe.Train.Wire {
+			ownFolder = out
 			break
 		}
-		own = cmp.Or(own, out)
+		ownFolder = cmp.Or(ownFolder, out)
 	}
-	if own != "" {
-		p.Out = own
+	if ownFolder != "" {
+		p.Out = ownFolder
 		p.Resume = true
 		return nil
 	}

@@ -18,13 +18,13 @@ func (p *preparation) keepValidation(context.Context) error {
 	if p.Purpose == Work || p.Begun == nil || plan == nil || !plan.HasBegun() || !plan.ValidatesOnlyIfAsked() {
 		return nil
 	}
-	switch asks, asked := r.AsksForValidation(), p.Begun.AsksForValidation(); {
-	case asks && !asked:
+	switch asksNow, askedAtStart := r.AsksForValidation(), p.Begun.AsksForValidation(); {
+	case asksNow && !askedAtStart:
 		r.Train.Patience = 0
 		warning := event.Warn("")
 		warning.Remedy = "For early stopping, start a new run."
 		p.send(warning, "train.patience stays 0, since the run began without validation images")
-	case asked && !asks:
+	case askedAtStart && !asksNow:
 		r.Train.Patience = endlessPatience
 		p.send(event.Note(""), fmt.Sprintf("train.patience is %d instead of 0, so the run keeps its validation images and does not stop early.", endlessPatience))
 	}

@@ -31,9 +31,9 @@ type initialModel struct {
 	begun  *recipe.Recipe
 	parent *split.Parent // nil if the run has not recorded one
 
-	found   *recipe.ModelFacts // nil until describe has recognised the model
-	exact   bool               // found has the weights from which the run began
-	missing bool               // the model's files are gone, so found is built from the run's recipe
+	found             *recipe.ModelFacts // nil until describe has recognised the model
+	hasInitialWeights bool               // found has the weights from which the run began
+	missing           bool               // the model's files are gone, so found is built from the run's recipe
 }
 
 // otherModel is the error of a command that names another initial model than the run's.
@@ -44,15 +44,15 @@ func (e otherModel) Error() string { return e.text }
 // describe returns the facts of the named model if that counts as the run's initial model, and otherwise an otherModel error. The
 // recipe resolver calls it as recipe.Facts.Model.
 func (m *initialModel) describe(name string) (_ *recipe.ModelFacts, err error) {
-	own := m.begun.Model.Pretrained
+	storedName := m.begun.Model.Pretrained
 	switch {
 	case m.found != nil:
-	case own == "":
+	case storedName == "":
 		err = otherModel{fmt.Sprintf("it began from random weights, not from %s", usertext.Line(name))}
 	// The command names another part of a run than the command that began this run did, so only the same weights will do.
 	case m.parent != nil && m.parent.Named != "" && m.parent.Named != namedPart(name):
 		err = m.findExact(name)
-	case namesModel(name, own):
+	case namesModel(name, storedName):
 		err = m.findInPlace(name)
 	default:
 		err = m.findMoved(name)
@@ -75,51 +75,51 @@ func (m *initialModel) describeAsTrainedFromScratch(name string) (*recipe.ModelF
 
 // findInPlace looks for the initial model when name refers to the location that the run has stored.
 func (m *initialModel) findInPlace(name string) error {
-	own := m.begun.Model.Pretrained
-	replaced := otherModel{fmt.Sprintf("it began from other weights than %s has now", usertext.Line(name))}
-	recognised, err := m.recognisesParent(name, replaced)
+	storedName := m.begun.Model.Pretrained
+	errReplaced := otherModel{fmt.Sprintf("it began from other weights than %s has now", usertext.Line(name))}
+	isParent, err := m.recognisesParent(name, errReplaced)
 	if err != nil {
 		return err
 	}
-	original, err := m.open(own)
+	original, err := m.open(storedName)
 	switch {
 	case err != nil:
 		return err
 	// The stored full name still has the initial weights, as a commit on the Hub always does.
-	case original != nil && (onHub(own) || m.hasWeights(original)):
-		return m.accept(original, true)
-	case original != nil && !recognised && (!original.Checkpoint || rundir.RunOf(own) != ""): // such a name has no later steps
-		return replaced
+	case original != nil && (onHub(storedName) || m.hasWeights(original)):
+		return m.accept(original, initialWeights)
+	case original != nil && !isParent && (!original.Checkpoint || rundir.RunOf(storedName) != ""): // such a name has no later steps
+		return errReplaced
 	}
 	// The initial weights are gone, so the model that name stands for now decides. If there is none, it counts as deleted. Otherwise it
 	// is taken for a later state of the initial model, unless it is an earlier step of a run that is not the recorded parent.
-	now, err := m.open(name)
+	current, err := m.open(name)
 	switch {
 	case err != nil:
 		return err
-	case now == nil:
+	case current == nil:
 		m.missing = true
-		return m.accept(&recipe.ModelFacts{Name: own, Recipe: m.begun, Checkpoint: true}, false)
-	case !recognised && isEarlierStep(now.Name, own):
-		return replaced
+		return m.accept(&recipe.ModelFacts{Name: storedName, Recipe: m.begun, Checkpoint: true}, otherWeights)
+	case !isParent && isEarlierStep(current.Name, storedName):
+		return errReplaced
 	}
-	return m.accept(now, false)
+	return m.accept(current, otherWeights)
 }
 
-// recognisesParent reports whether the named run is the recorded parent. If it is another run, the error is replaced.
+// recognisesParent reports whether the named run is the recorded parent. If it is another run, the error is errOtherRun.
 // The result is false and nil if no parent is recorded, or if name is not a run.
-func (m *initialModel) recognisesParent(name string, replaced error) (bool, error) {
+func (m *initialModel) recognisesParent(name string, errOtherRun error) (bool, error) {
 	if m.parent == nil {
 		return false, nil
 	}
-	now, err := trained.FindParent(name)
-	if now == nil {
+	namedRun, err := trained.FindParent(name)
+	if namedRun == nil {
 		return false, err
 	}
 	// MayBecome reports whether resuming the recorded parent can have led to the named run's checkpoint.
-	same, err := m.parent.MayBecome(m.ctx, now.Address(), now.Manifest)
+	same, err := m.parent.MayBecome(m.ctx, namedRun.Address(), namedRun.Manifest)
 	if same && err == nil {
-		same, err = m.mayHaveItsRefit(name, now)
+		same, err = m.mayHaveItsRefit(name, namedRun)
 	}
 	if same || err != nil {
 		return same, err
@@ -128,7 +128,7 @@ func (m *initialModel) recognisesParent(name string, replaced error) (bool, erro
 	if err != nil || model != nil && m.hasWeights(model) { // a refit may be all that is left of its run
 		return false, err
 	}
-	return false, replaced
+	return false, errOtherRun
 }
 
 // mayHaveItsRefit reports whether the named run may be the parent from whose refit this run began. tested is the named run's model
@@ -185,7 +185,7 @@ func (m *initialModel) findExact(name string) error {
 			return err
 		}
 		if found != nil && m.hasWeights(found) {
-			return m.accept(found, true)
+			return m.accept(found, initialWeights)
 		}
 	}
 	return otherModel{fmt.Sprintf("it began from %s, not from %s", usertext.Line(m.begun.Model.Pretrained), usertext.Line(name))}
@@ -194,47 +194,47 @@ func (m *initialModel) findExact(name string) error {
 // findMoved looks for the run's initial model in another location. The parent may have trained further there, but only if it has left
 // its first location: otherwise it is a copy, and the user has two models.
 func (m *initialModel) findMoved(name string) error {
-	own := m.begun.Model.Pretrained
-	// other is nil if name has the initial weights. Otherwise it is usually the otherModel error, which is returned unless one of the
+	storedName := m.begun.Model.Pretrained
+	// exactErr is nil if name has the initial weights. Otherwise it is usually the otherModel error, which is returned unless one of the
 	// checks below recognises the parent.
-	other := m.findExact(name)
+	exactErr := m.findExact(name)
 	// rest is the path from the named folder to where the initial model would be, if the parent had been moved there.
-	rest, mayHaveHeldIt := strings.CutPrefix(rundir.PartOf(own), rundir.PartOf(name))
-	if !errors.As(other, new(otherModel)) || !mayHaveHeldIt || rest == "" || onHub(name) {
-		return other
+	rest, mayHaveHeldIt := strings.CutPrefix(rundir.PartOf(storedName), rundir.PartOf(name))
+	if !errors.As(exactErr, new(otherModel)) || !mayHaveHeldIt || rest == "" || onHub(name) {
+		return exactErr
 	}
 	stays, err := m.staysInPlace()
 	if stays || err != nil {
-		return cmp.Or(err, other)
+		return cmp.Or(err, exactErr)
 	}
 	// The moved parent may still have the very checkpoint. If not, it must have the parent's recipe, and be a later state of the parent.
 	err = m.findExact(strings.TrimSuffix(name, "/") + rest)
 	if !errors.As(err, new(otherModel)) {
 		return err
 	}
-	tested, err := trained.FindParent(name)
-	if tested == nil || m.parent == nil || !m.parent.MayHaveRecipe(tested.Manifest.Recipe) { // A child of the parent may have kept the parent's weights.
-		return cmp.Or(err, other)
+	namedRun, err := trained.FindParent(name)
+	if namedRun == nil || m.parent == nil || !m.parent.MayHaveRecipe(namedRun.Manifest.Recipe) { // A child of the parent may have kept the parent's weights.
+		return cmp.Or(err, exactErr)
 	}
-	recognised, err := m.recognisesParent(name, other)
-	if !recognised {
-		return cmp.Or(err, other)
+	isParent, err := m.recognisesParent(name, exactErr)
+	if !isParent {
+		return cmp.Or(err, exactErr)
 	}
-	now, err := m.open(name)
-	if now == nil {
-		return cmp.Or(err, other)
+	current, err := m.open(name)
+	if current == nil {
+		return cmp.Or(err, exactErr)
 	}
-	return m.accept(now, false)
+	return m.accept(current, otherWeights)
 }
 
 // staysInPlace reports whether the initial model, or a later state of the parent, is still where the run found it.
 func (m *initialModel) staysInPlace() (bool, error) {
-	own := m.begun.Model.Pretrained
-	original, err := m.open(own)
+	storedName := m.begun.Model.Pretrained
+	original, err := m.open(storedName)
 	if err != nil || original != nil && m.hasWeights(original) {
 		return true, err
 	}
-	return m.recognisesParent(rundir.RunOf(own), nil)
+	return m.recognisesParent(rundir.RunOf(storedName), nil)
 }
 
 // open describes a model, or returns nil if it cannot be read. Only a bucket that fails is an error, since it may have the model.
@@ -262,11 +262,17 @@ func (m *initialModel) hasWeights(model *recipe.ModelFacts) bool {
 	return err == nil && hash == m.begun.Model.Parent
 }
 
+// These are the values of accept's argument hasInitialWeights.
+const (
+	initialWeights = true
+	otherWeights   = false // The model has trained further, or has been deleted.
+)
+
 // accept records model as the run's initial model, and gives it the hash that the run has stored.
-func (m *initialModel) accept(model *recipe.ModelFacts, exact bool) error {
+func (m *initialModel) accept(model *recipe.ModelFacts, hasInitialWeights bool) error {
 	m.found = new(*model)
 	m.found.Hash = func() (string, error) { return m.begun.Model.Parent, nil }
-	m.exact = exact
+	m.hasInitialWeights = hasInitialWeights
 	return nil
 }
 

@@ -31,41 +31,41 @@ func ResolveStored(ctx context.Context, q Request, defaults []string, stored *re
 	}
 	// The command is resolved up to twice: as a new run (fresh), and with the stored values in place of the defaults (kept). Only the
 	// events of the version that is returned are sent.
-	held, releaseFresh := q.holdingEvents()
-	held.OnlyChecks = true // Near-duplicates seldom change a recipe, so the first attempt does not look for them.
-	fresh, failed := resolveOwn(ctx, held, defaults)
-	if stored.GroupsNearDuplicates() && (failed != nil || !fresh.isThatOf(stored)) {
-		held, releaseFresh = q.holdingEvents()
-		fresh, failed = resolveOwn(ctx, held, defaults)
+	quiet, releaseFresh := q.holdingEvents()
+	quiet.OnlyChecks = true // Near-duplicates seldom change a recipe, so the first attempt does not look for them.
+	fresh, freshErr := resolveOwn(ctx, quiet, defaults)
+	if stored.GroupsNearDuplicates() && (freshErr != nil || !fresh.isThatOf(stored)) {
+		quiet, releaseFresh = q.holdingEvents()
+		fresh, freshErr = resolveOwn(ctx, quiet, defaults)
 	}
 	fresh.OnlyChecks = q.OnlyChecks
 	fresh.Events = q.Events
-	name := q.namedModel(ctx) // A resume would ignore the named model.
+	modelName := q.namedModel(ctx) // A resume would ignore the named model.
 	// The fresh recipe is used if it is the stored one anyway. It is also used if the command names another initial model than the
 	// run's, so that the check of the output folder refuses the command.
-	namesOtherModel := name != "" && (failed != nil || !fresh.mayBeginLike(stored)) && !q.keepsModel(ctx, name, stored, out)
-	if namesOtherModel || failed == nil && fresh.isThatOf(stored) {
+	namesOtherModel := modelName != "" && (freshErr != nil || !fresh.mayBeginLike(stored)) && !q.keepsModel(ctx, modelName, stored, out)
+	if namesOtherModel || freshErr == nil && fresh.isThatOf(stored) {
 		releaseFresh()
-		return fresh, failed
+		return fresh, freshErr
 	}
-	held, releaseKept := q.holdingEvents()
-	held.Begun = new(*stored)
-	held.Begun.Engine.ISA = "auto" // Each run fixes its own instruction set, and records its engine.
-	held.Begun.Engine.Used = ""
-	if failed == nil && stored.Model.Parent != "" && stored.Model.Parent == fresh.Recipe.Model.Parent { // The stored path may be a pod's.
-		held.Begun.Model.Pretrained = fresh.Recipe.Model.Pretrained
+	quiet, releaseKept := q.holdingEvents()
+	quiet.Begun = new(*stored)
+	quiet.Begun.Engine.ISA = "auto" // Each run fixes its own instruction set, and records its engine.
+	quiet.Begun.Engine.Used = ""
+	if freshErr == nil && stored.Model.Parent != "" && stored.Model.Parent == fresh.Recipe.Model.Parent { // The stored path may be a pod's.
+		quiet.Begun.Model.Pretrained = fresh.Recipe.Model.Pretrained
 	}
-	kept, err := resolveOwn(ctx, held, nil)
+	kept, err := resolveOwn(ctx, quiet, nil)
 	if err != nil { // The command describes another run, which the check of the output folder refuses.
 		releaseFresh()
-		return fresh, cmp.Or(failed, ctx.Err())
+		return fresh, cmp.Or(freshErr, ctx.Err())
 	}
 	releaseKept()
 	kept.Events = q.Events
-	if failed == nil {
+	if freshErr == nil {
 		kept.Kept = DifferingKeys(kept.Recipe, fresh.Recipe)
 	}
-	kept.Differs = failed != nil || len(kept.Kept) > 0
+	kept.Differs = freshErr != nil || len(kept.Kept) > 0
 	return kept, nil
 }
 
@@ -108,22 +108,22 @@ func (r Resolved) mayBeginLike(stored *recipe.Recipe) bool {
 
 // isThatOf reports whether r, resolved as a new run, has the stored recipe. Keys that a Kubernetes Job leaves to its pods do not count.
 func (r Resolved) isThatOf(stored *recipe.Recipe) bool {
-	was := *stored
+	adapted := *stored
 	if gpus, _ := r.Target(r.Recipe); gpus && r.Purpose == Submit {
-		was.Engine.Name = r.Recipe.Engine.Name
-		was.Engine.Precision = r.Recipe.Engine.Precision
+		adapted.Engine.Name = r.Recipe.Engine.Name
+		adapted.Engine.Precision = r.Recipe.Engine.Precision
 	}
 	if r.LeavesCPUPrecision() {
-		was.Engine.Precision = r.Recipe.Engine.Precision
+		adapted.Engine.Precision = r.Recipe.Engine.Precision
 	}
 	if r.LeavesDecoder {
-		was.Data.Decoder = r.Recipe.Data.Decoder
+		adapted.Data.Decoder = r.Recipe.Data.Decoder
 	}
-	if len(DifferingKeys(r.Recipe, &was)) > 0 {
+	if len(DifferingKeys(r.Recipe, &adapted)) > 0 {
 		return false
 	}
-	was.Model.Pretrained = r.Recipe.Model.Pretrained
-	return was.Hash() == r.Recipe.Hash()
+	adapted.Model.Pretrained = r.Recipe.Model.Pretrained
+	return adapted.Hash() == r.Recipe.Hash()
 }
 
 // DifferingKeys returns the keys by which two recipes give other models or scores.

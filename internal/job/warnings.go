@@ -79,17 +79,18 @@ func (p *preparation) highBackboneRate() []string {
 	ownWeights := func(*recipe.Recipe, func(string) bool) (recipe.Completion, error) {
 		return recipe.Completion{WeightScale: func(recipe.Model) float64 { return trained.WeightScale(r.Model) }}, nil
 	}
-	usual, err := recipe.ParseWith(ownWeights, "defaults", []byte("model: {pretrained: any}"), r.Settings("model.arch", "data.size"))
+	defaults, err := recipe.ParseWith(ownWeights, "defaults", []byte("model: {pretrained: any}"), r.Settings("model.arch", "data.size"))
 	if err != nil {
 		return nil
 	}
-	rate, want := o.LR*o.BackboneLRScale, usual.Optimizer.LR*usual.Optimizer.BackboneLRScale
+	rate, defaultRate := o.LR*o.BackboneLRScale, defaults.Optimizer.LR*defaults.Optimizer.BackboneLRScale
 	// There is no warning either if the parent run has trained the backbone from random weights.
-	if parent, _ := p.parentRun(r); rate < 9.99*want || parent != nil && parent.Recipe.Model.Pretrained == "" {
+	const tenTimes = 9.99 // allows for rounding
+	if parent, _ := p.parentRun(r); rate < tenTimes*defaultRate || parent != nil && parent.Recipe.Model.Pretrained == "" {
 		return nil
 	}
 	return []string{fmt.Sprintf("the learning rate of the pretrained backbone is %.3g, %.0f times the default, which can destroy its features; "+
-		"--set optimizer.trunk_lr_scale=%.3g gives it the default of %.3g", rate, rate/want, want/o.LR, want)}
+		"--set optimizer.trunk_lr_scale=%.3g gives it the default of %.3g", rate, rate/defaultRate, defaultRate/o.LR, defaultRate)}
 }
 
 // trainsBackbone reports whether any weight matrix of the backbone is trained, not counting LoRA adapters.
@@ -115,7 +116,7 @@ func repeatedImages(images int, train *dataset.Split) string {
 
 // differencesFromInitial says in what the run differs from the model that it starts from.
 func (p *preparation) differencesFromInitial() (notes []string) {
-	r, m := p.Recipe, p.initial
+	r, m := p.Recipe, p.initialFacts
 	if m == nil {
 		return nil
 	}

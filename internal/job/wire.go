@@ -29,15 +29,15 @@ func trainsOn(out string, train recipe.Train, plan *dryrun.Plan) bool {
 // differenceOfWire names the difference if the command would only get the result of a finished run with another train.wire.
 // Otherwise it returns "".
 func (p *preparation) differenceOfWire(ctx context.Context) string {
-	asked, used := p.layers().wire, p.Begun.Train.Wire
-	if asked == used || !rundir.Finished(p.Out) {
+	askedWire, usedWire := p.layers().wire, p.Begun.Train.Wire
+	if askedWire == usedWire || !rundir.Finished(p.Out) {
 		return ""
 	}
 	resumed := *p
 	if resumed.planResume(ctx) != nil || trainsOn(p.Out, resumed.Recipe.Train, resumed.Needs) { // the resume reports the error
 		return ""
 	}
-	return fmt.Sprintf("train.wire is %s instead of %s", asked, used)
+	return fmt.Sprintf("train.wire is %s instead of %s", askedWire, usedWire)
 }
 
 // planResume sets Recipe and Needs as the resume of Begun would.
