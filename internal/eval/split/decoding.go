@@ -37,7 +37,7 @@ func (p *Plan) CheckDecoding(ctx context.Context, limit int) error {
 
 // CheckDecodingOfTest is CheckDecoding for a run that is told the near-duplicates of its draw. Its test may still have to decode images.
 func (p *Plan) CheckDecodingOfTest(ctx context.Context, limit int) error {
-	if p.begun || limit == 0 || !p.ChecksNearTraining() {
+	if p.hasBegun || limit == 0 || !p.ChecksNearTraining() {
 		return nil
 	}
 	return p.checkWorkload(ctx, workloadOf(classesOutsideGallery(p.Pool, p.Test)), limit)
