@@ -15,7 +15,13 @@ import (
 )
 
 // Exported returns the model for other programs: with LoRA merged into the weights, and with the metadata needed to use it.
+// An export does not depend on the machine that writes it, so a network that lacks libjpeg-turbo here gets that decoder back.
 func (n *Network) Exported() (m weights.Model, err error) {
+	if n.lacksTurbo {
+		n.Recipe.Data.Decoder = dataset.DecoderTurbo
+		n.Manifest.Recipe = string(n.Recipe.Canonical())
+		n.Manifest.RecipeHash = n.Recipe.Hash()
+	}
 	r := *n.Recipe
 	network, err := r.NewNetwork()
 	if err != nil {

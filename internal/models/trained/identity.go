@@ -19,7 +19,11 @@ import (
 // and one of the preprocessing. An export claims the first hash of the model that it was exported from. Encoder checks that
 // claim, so call Identity after Encoder.
 func (n *Network) Identity() (network, preprocessing string) {
-	preprocessing = pixelsHash(&n.Recipe.Data, n.anyDecoder)
+	data := n.Recipe.Data
+	if n.hashesTurbo {
+		data.Decoder = dataset.DecoderTurbo
+	}
+	preprocessing = pixelsHash(&data, n.anyDecoder)
 	if n.origin != nil {
 		return n.origin.Network, preprocessing
 	}
@@ -52,12 +56,22 @@ func (n *Network) PrepareAs(network, preprocessing string) {
 	for _, candidate := range n.otherPreprocessings() {
 		for _, anyDecoder := range []bool{true, false} {
 			if pixelsHash(&candidate, anyDecoder) == preprocessing {
-				n.Recipe.Data = candidate
-				n.anyDecoder = anyDecoder
+				n.adopt(candidate, anyDecoder)
 				return
 			}
 		}
 	}
+}
+
+// adopt takes over the preprocessing of an index. A published model needs no library for that: if libjpeg-turbo is missing, it keeps
+// Go's decoder, whose pixels differ only slightly.
+func (n *Network) adopt(d recipe.Data, anyDecoder bool) {
+	n.hashesTurbo = n.lacksTurbo && d.Decoder == dataset.DecoderTurbo
+	if n.hashesTurbo {
+		d.Decoder = dataset.DecoderGo
+	}
+	n.Recipe.Data = d
+	n.anyDecoder = anyDecoder
 }
 
 // otherPreprocessings returns the preprocessings with which this model, its run or an export of it may have made an index.
@@ -78,6 +92,13 @@ func (n *Network) otherPreprocessings() []recipe.Data {
 	if n.chosenFit == "" {
 		for _, d := range []recipe.Data{n.Recipe.Data, asPillow, asTrained} {
 			candidates = append(candidates, n.withFit(d, dataset.FitCrop), n.withFit(d, dataset.FitSqueeze))
+		}
+	}
+	// An export takes Go's decoder on a machine without libjpeg-turbo, so the index may name the other decoder.
+	for _, d := range slices.Clone(candidates) {
+		for _, decoder := range []string{dataset.DecoderGo, dataset.DecoderTurbo} {
+			d.Decoder = decoder
+			candidates = append(candidates, d)
 		}
 	}
 	return candidates

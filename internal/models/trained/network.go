@@ -42,6 +42,8 @@ type Network struct {
 	export         *recipe.Recipe      // recipe of the run that was exported, or nil
 	origin         *pretrained.Origin  // the model that an export was made from; nil if unknown
 	anyDecoder     bool                // the model's indexes do not depend on the JPEG decoder, see pixelsHash
+	lacksTurbo     bool                // Go's JPEG decoder stands in for libjpeg-turbo, which this machine lacks
+	hashesTurbo    bool                // the model lacksTurbo, but has adopted an index that names that decoder
 	chosenFit      string              // see SetFit
 	defaultFraming framing             // the model's default framing; zero until another fit is tried
 
@@ -81,8 +83,10 @@ func (n *Network) describe(ctx context.Context, progress hub.Progress) (err erro
 	switch decoder := &n.Recipe.Data.Decoder; {
 	case !files.HasRunPixels():
 		*decoder = bestDecoder()
+		n.lacksTurbo = *decoder != dataset.DecoderTurbo
 	case *decoder == dataset.DecoderTurbo && !dataset.HasTurbo():
 		*decoder = dataset.DecoderGo
+		n.lacksTurbo = true
 		if progress != nil {
 			progress.Note(files.Name + ": its run decodes JPEG files with libjpeg-turbo, which is not installed here, so their embeddings differ slightly from the run's.")
 		}
