@@ -164,6 +164,6 @@ func (all *AllRows) addArchive(root, file string) {
 		err = all.addImages(root, name)
 	}
 	if err != nil {
-		all.Notes.Add("%s is not hasPath: %v", filepath.FromSlash(name), err)
+		all.Notes.Add("%s is not listed: %v", filepath.FromSlash(name), err)
 	}
 }

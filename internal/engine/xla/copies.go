@@ -19,7 +19,7 @@ const mostCopies = 8
 // mostUses is how many layers of a stage may each have their own copy of one program. A program with more uses is program.shared.
 const mostUses = 2
 
-// sumsForShard returns the copy of a program for a device's shard i. Each shard has mostUses copies, one for each layer that uses the program.
+// forShard returns the copy of a program for a device's shard i. Each shard has mostUses copies, one for each layer that uses the program.
 func (p program) forShard(i int) program {
 	if !p.shared {
 		p.copy += mostUses * min(i, mostCopies-1)

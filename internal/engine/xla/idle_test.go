@@ -36,7 +36,7 @@ type idle struct {
 	waits               []int  // for each wait for a download, the number of executions before it
 
 	limit    int                  // bytes of each device
-	running  map[*idleProgram]int // first runs and collectives that noClass has waited for
+	running  map[*idleProgram]int // first runs and collectives that nobody has waited for
 	seen     map[launch]bool
 	overlaps int // how often a first run and a collective have overlapped
 

@@ -84,7 +84,7 @@ func (g *gradients) checkEarlier() error {
 
 // endStep ends the present step, even if it was given up. Its pending range checks join those of earlier steps.
 func (g *gradients) endStep() {
-	_ = g.resultDownloads.await() // noClass will read the loss and the statistics
+	_ = g.resultDownloads.await() // nobody will read the loss and the statistics
 	g.freeCopied()
 	g.countedPasses, g.checksLater = 0, false
 	g.earlierChecks = append(g.earlierChecks, g.stepChecks...)

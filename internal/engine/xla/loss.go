@@ -137,7 +137,7 @@ func (t terms) sumPerAnchor(x tensor) tensor { return t.sum(t.convert("f64", x),
 // similarityMap writes a function of similarities, with the backward pass.
 type similarityMap func(t terms) (tensor, backwardFunc)
 
-// identityMap is the adjust that leaves the similarities unchanged.
+// identityMap is the similarityMap that leaves the similarities unchanged.
 func identityMap(t terms) (tensor, backwardFunc) { return t.s, func(d tensor) tensor { return d } }
 
 // softmaxOfPositives is SUM_p y_p log(1 + SUM_n (1 - y_n) e^{(s_n - withMargin(s_p))/temperature}). It is the loss of NT-Xent, CosFace

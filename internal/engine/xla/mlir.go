@@ -77,7 +77,7 @@ type program struct {
 	shared bool
 	// stableAddresses says that the program's buffers usually keep their addresses (copies.go), so that even small CUDA graphs save time.
 	stableAddresses bool
-	copy            int // index of the loaded copy of the program; see sumsForShard
+	copy            int // index of the loaded copy of the program; see forShard
 }
 
 // program finishes the function as a program that returns results.

@@ -245,7 +245,7 @@ func (c *client) execute(p program, device handle, arguments ...[]handle) ([][]h
 
 // launchCollective is launch on all devices, unless one of them has failed.
 func (c *client) launchCollective(loaded handle, n int, arguments [][]handle) ([][]handle, error) {
-	// On GPUs a failure shows only in the results, so watch tracks the arguments and the results for Failure (failure.go).
+	// On GPUs a failure shows only in the results, so watchBuffers tracks the arguments and the results for Failure (failure.go).
 	if err := c.watchBuffers(arguments...); err != nil {
 		return nil, err
 	}

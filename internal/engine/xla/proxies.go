@@ -49,7 +49,7 @@ func (g *gradients) mergeSums(dst, x *exactSum) error {
 	return nil
 }
 
-// mergeProgram returns the program of merge.
+// mergeProgram returns the program of mergeSums.
 func mergeProgram(share, rest int) program {
 	b := &builder{function: &function{}}
 	earlier := b.input("i64", share)

@@ -10,7 +10,7 @@ import (
 type rowSums struct {
 	what           string    // names the sum when the workers exchange it
 	onDevice       []handle  // by device; nil if the sums pass through the host
-	onHost         []int64   // the sums on the host, if deviceGradientsEnd is nil
+	onHost         []int64   // the sums on the host, if onDevice is nil
 	downloadingSum *exactSum // tracks the downloads to onHost, if they are still running
 }
 

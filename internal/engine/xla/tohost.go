@@ -186,7 +186,7 @@ type deviceEvent struct {
 	event handle
 }
 
-// pendingEvents are events that noClass has waited for yet.
+// pendingEvents are events that nobody has waited for yet.
 type pendingEvents []deviceEvent
 
 // await waits for all events, and empties the list. It returns the first error.

@@ -108,7 +108,7 @@ type update struct {
 	*invocation
 	*replica
 	firstGroup int          // index of the first group that is updated
-	moves      []optim.Move // the updates of the groups from first on
+	moves      []optim.Move // the updates of the groups from firstGroup on
 	clip       float32      // factor of the gradients, if they are clipped by norm
 	group      tensor       // the index of each weight's group
 
