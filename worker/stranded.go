@@ -15,9 +15,9 @@ import (
 
 // stranding is a period in which no worker of the run can read the images. Workers that come back without taking a step do not end it.
 type stranding struct {
-	allChangedAt time.Time
-	step         run.Step
-	saved        bool
+	since time.Time
+	step  run.Step
+	saved bool
 }
 
 // strand saves a checkpoint when the last worker has left for want of images, and returns how much longer the run waits for them.
@@ -25,8 +25,8 @@ func (m *member) strand(ctx context.Context, cause error) time.Duration {
 	t := m.trainer
 	reached := m.stepOfRun(ctx)
 	// A new period begins if the run has made steps since the last one. Each period saves at most one checkpoint.
-	if m.stranded.allChangedAt.IsZero() || m.stranded.step != reached {
-		m.stranded = stranding{allChangedAt: time.Now(), step: reached}
+	if m.stranded.since.IsZero() || m.stranded.step != reached {
+		m.stranded = stranding{since: time.Now(), step: reached}
 	}
 	if t.standing != outsider && t.step > 0 && !m.stranded.saved {
 		err := t.handIn(ctx)
@@ -39,7 +39,7 @@ func (m *member) strand(ctx context.Context, cause error) time.Duration {
 	if !m.cfg.images.mayComeBack(cause) {
 		return m.cfg.patience.otherReader
 	}
-	return max(m.cfg.patience.otherReader, m.cfg.ImageTimeout-time.Since(m.stranded.allChangedAt))
+	return max(m.cfg.patience.otherReader, m.cfg.ImageTimeout-time.Since(m.stranded.since))
 }
 
 // stepOfRun is how far the run has come, also without this worker.
@@ -58,7 +58,7 @@ func (m *member) stepOfRun(ctx context.Context) run.Step {
 // overdue returns the error of a stranding that has lasted for Config.ImageTimeout, or nil.
 func (m *member) overdue(cause error) error {
 	limit := m.cfg.ImageTimeout
-	if limit == 0 || m.stranded.allChangedAt.IsZero() || time.Since(m.stranded.allChangedAt) < limit {
+	if limit == 0 || m.stranded.since.IsZero() || time.Since(m.stranded.since) < limit {
 		return nil
 	}
 	return fmt.Errorf("%w; the images are still unreachable after %v (--timeout); resume the run when they are back", m.cfg.nameImageFirst(cause), limit)
