@@ -204,14 +204,18 @@ class Model:
         *,
         threshold: float | None = None,
         calibrate: bool = False,
+        split: str | None = None,
     ) -> dict[str, Any]:
         """Searches a labelled folder, table or DataFrame in an index, and returns the object of `metrix eval --json`.
 
         `accuracy` has the `count` of right classes `of` the queries. `errors` has the rates at the threshold, if there
         is one. calibrate calibrates the threshold on these queries, and stores it in the run's checkpoint. It
         raises MetrixError if that would accept most impostors. With a threshold, calibrate stores that one.
+
+        Images that the model was fitted on are no queries, and MetrixError is raised if no others are left. split is
+        the command's --split: "all" scores those images too.
         """
-        options = flags(index=index, threshold=threshold, calibrate=calibrate)
+        options = flags(index=index, threshold=threshold, calibrate=calibrate, split=split)
         with self._lock:
             if calibrate and not self._weights.is_original():
                 raise MetrixError(

@@ -116,6 +116,16 @@ def test_a_calibrated_threshold_reaches_searches_and_copies(run):
             model.evaluate("photos", index, calibrate=True)
 
 
+def test_images_that_the_model_was_fitted_on_are_scored_only_on_request(run):
+    for label in range(3):
+        shutil.copytree(f"photos/café {label}", f"fitted/café {label}")
+    with metrixml.load(run.path) as model:
+        index = model.index("photos", "all.npy")
+        with pytest.raises(metrixml.MetrixError, match="fitted on every query"):
+            model.evaluate("fitted", index)
+        assert model.evaluate("fitted", index, split="all")["accuracy"]["of"] == 12
+
+
 def test_a_model_in_a_bucket_has_its_stored_threshold(run, command, tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     shutil.copytree(run.path, "bucket/run")
