@@ -86,6 +86,39 @@ func TestIdenticalFilesCountInNoScore(t *testing.T) {
 	require.Contains(t, answers[indexReport](t, "eval", "head", "photos", "--index=all.npy").Note, want)
 }
 
+func TestARunScoresNoQueryThatItsInitialModelWasFittedOn(t *testing.T) {
+	w := newWorkspace(t)
+	inFolder(t)
+	tiled(t, "earlier/c%02d/%d.png", 8, 12, 0, 2)
+	tiled(t, "earlier/c%02d/%d.png", 20, 28, 0, 2)
+	searchedHead(t, "earlier", "parent")
+	tiled(t, "photos/train/c%02d/%d.png", 30, 46, 0, 4)
+	tiled(t, "photos/test/c%02d/%d.png", 8, 12, 0, 2)
+	require.Contains(t, refusal(t, "train", "photos", "--from=parent", "--out=none"), "the initial model was fitted on every query of the test split")
+
+	tiled(t, "photos/test/c%02d/%d.png", 8, 12, 2, 5)
+	const want = "fitted on 8 of the 20 test queries, and these are not scored"
+	require.Contains(t, says(t, "train", "features", "--data=photos", "--from=parent", "--workers=1", "--set=model.search=whitening", "--out=head"), want)
+	says(t, "train", w.recipe, "--data=earlier", "--protocol=all", "--set=train.steps=1", "--workers=1", "--out=small")
+	child := []string{"train", w.recipe, "--data=photos", "--from=small", "--protocol=auto", "--set=train.steps=1", "--workers=2"}
+	require.Contains(t, says(t, append(child, "--out=plain")...), want)
+	tiled(t, "photos/val/c%02d/%d.png", 20, 24, 0, 3)
+	require.Contains(t, says(t, append(child, "--out=validated")...), "fitted on 8 of the 12 validation queries")
+	validated, err := rundir.ReadResult("validated")
+	require.NoError(t, err)
+	require.Equal(t, 4, validated.Best.Metrics.Queries)
+	for _, run := range []string{"head", "plain", "validated"} {
+		result, err := rundir.ReadResult(run)
+		require.NoError(t, err)
+		require.Equal(t, 12, result.Test.Queries, run)
+		says(t, "embed", run, "photos", "--out="+run+".npy")
+		require.Equal(t, 12, answers[embeddingsReport](t, "eval", "--embeddings="+run+".npy").Metrics.Queries, run)
+		e := answers[evalReport](t, "eval", run, "photos", "--engine=gorgonia")
+		require.Equal(t, 12, e.Metrics.Queries, run)
+		require.InDelta(t, result.Test.MAPAtR, e.Metrics.MAPAtR, 1e-6, run)
+	}
+}
+
 func TestNearCopiesOfTrainingImagesAreCountedBesideAGallery(t *testing.T) {
 	w := newWorkspace(t)
 	inFolder(t)

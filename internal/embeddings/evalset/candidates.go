@@ -18,10 +18,7 @@ type candidates struct {
 }
 
 // unseenQueries are the candidates that are scored.
-type unseenQueries struct {
-	split.Fold
-	fitted int // fitted counts the queries that are left out because the model was fitted on them.
-}
+type unseenQueries struct{ split.Fold }
 
 // unseen leaves out the candidates that the model has seen. A published benchmark has a few copies of training images among its
 // queries, so it keeps all queries unless the model was fitted on more than half of them.
@@ -32,8 +29,7 @@ func (c candidates) unseen(e split.Exposure) unseenQueries {
 	if c.published && 2*e.Fitted.Among(pick(c.sums, c.Queries)) <= len(c.Queries) {
 		return unseenQueries{Fold: c.Fold}
 	}
-	fold, fitted := e.Unseen(c.Fold, c.sums, c.imageSums)
-	return unseenQueries{fold, fitted}
+	return unseenQueries{e.Unseen(c.Fold, c.sums, c.imageSums)}
 }
 
 // check fails if no query is left. name is what the error calls the candidates.
@@ -41,7 +37,7 @@ func (u unseenQueries) check(name string) error {
 	switch {
 	case len(u.Queries) > 0:
 		return nil
-	case u.fitted == 0:
+	case u.Fitted == 0:
 		return nothingToScore(split.Flaw(nil, u.Fold, name, nil))
 	}
 	return nothingToScore("the model was fitted on every query of the "+name, "give new images, or score these anyway with --split all")
@@ -49,10 +45,10 @@ func (u unseenQueries) check(name string) error {
 
 // String counts the candidates that are left out, in a line for each reason.
 func (u unseenQueries) String() string {
-	text := sentence(evaluate.Unscored(u.Copied, len(u.Queries)+u.fitted))
-	if u.fitted > 0 {
+	text := sentence(evaluate.Unscored(u.Copied, len(u.Queries)+u.Fitted))
+	if u.Fitted > 0 {
 		text += fmt.Sprintf("\nThe model was fitted on %d of the %d queries, and these are not scored; --split all scores all images.",
-			u.fitted, len(u.Queries)+u.Copied+u.fitted)
+			u.Fitted, len(u.Queries)+u.Copied+u.Fitted)
 	}
 	return strings.TrimSpace(text)
 }

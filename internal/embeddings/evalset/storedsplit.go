@@ -142,7 +142,7 @@ func (n *Notes) arrange(ctx context.Context, s storedSearch) (queries, gallery r
 	}
 	kept := candidates{Fold: split.Fold{Queries: q.at}, sums: q.sums, imageSums: q.sums, published: published}.unseen(exposure)
 	if err := kept.check(s.name); err != nil {
-		if kept.fitted > 0 {
+		if kept.Fitted > 0 {
 			err = fmt.Errorf("%w; `metrix eval --checkpoint RUN --data DATA` scores the images that a run has held out", err)
 		}
 		return queries, gallery, err
@@ -153,7 +153,7 @@ func (n *Notes) arrange(ctx context.Context, s storedSearch) (queries, gallery r
 		test.Identical = split.Identical(test.Images, sums)
 	}
 	n.remark(kept.String())
-	if kept.fitted == 0 { // Otherwise the model's record has recognised its images, and none of them is left.
+	if kept.Fitted == 0 { // Otherwise the model's record has recognised its images, and none of them is left.
 		n.remark(warnOfSeenRows(&q.table, pick(q.tableRows, q.at)))
 	}
 	n.remark(sentence(evaluate.CopiesIn(test, sums)))

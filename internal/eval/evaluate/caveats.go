@@ -59,7 +59,23 @@ func (f *Findings) leaks(plan *split.Plan, t *scoring.Tested) (all []caveat) {
 			remedy: "For scores that hold on new recordings, name " + how,
 		})
 	}
+	all = append(all, caveats("seen_queries", "Add images that it has not seen.", seenQueries(plan))...)
 	return append(all, caveats("seen_before", "Score other images with `metrix eval RUN IMAGES`.", split.Leaks(f.Before, plan))...)
+}
+
+// seenQueries returns clauses that count the queries which are not scored because the initial model was fitted on them.
+func seenQueries(plan *split.Plan) (clauses []string) {
+	count := func(f split.Fold, name string) {
+		if f.Fitted > 0 {
+			clauses = append(clauses, fmt.Sprintf("the initial model was fitted on %d of the %d %s queries, and these are not scored",
+				f.Fitted, len(f.Queries)+f.Copied+f.Fitted, name))
+		}
+	}
+	count(plan.Test, "test")
+	for _, f := range plan.Validation {
+		count(f, "validation")
+	}
+	return clauses
 }
 
 // fewUnits is the number of held-out classes or groups below which their spread, and so the standard error, is poorly known.

@@ -124,7 +124,7 @@ func (f *Findings) copiesInTest(plan *split.Plan) []caveat {
 	}
 	remedy := "Remove the copies, which `metrix data verify` lists."
 	all := []caveat{
-		{code: "copies", clause: Unscored(plan.Test.Copied, len(plan.Test.Queries)), remedy: remedy},
+		{code: "copies", clause: Unscored(plan.Test.Copied, len(plan.Test.Queries)+plan.Test.Fitted), remedy: remedy},
 		{code: "copies", clause: CopiesIn(test, split.ImageSums(test, sums)), remedy: remedy},
 	}
 	// A drawn split hides related images from each other. In a given split, a query may find them: the near-duplicates from Look, and

@@ -2,6 +2,7 @@ package evaluate
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
@@ -26,7 +27,7 @@ func (s Searches) recalibrate(t *scoring.Tested) {
 	}
 	t.Refuted = old
 	threshold, enough := s.Threshold()
-	t.Threshold = s.Effect(threshold)
+	t.Threshold = s.crossValidated(threshold)
 	// Without real impostors, known queries that were searched for without their class stand in for them. s is a copy, so the
 	// caller's searches stay as they are.
 	s.UseStandIns()
@@ -35,10 +36,42 @@ func (s Searches) recalibrate(t *scoring.Tested) {
 		t.NoThreshold = "the test images give no useful one, and that of validation " + fault
 		return
 	}
+	clause := "the threshold was calibrated on the test images, since that of validation " + fault
+	if t.Threshold.Rejected.Of > 0 {
+		clause += "; the new one's rates are cross-validated"
+	}
 	warn(t, caveat{
 		code:   scoring.CalibratedOnTest,
-		clause: "the threshold was calibrated on the test images, since that of validation " + fault,
+		clause: clause,
 		detail: "; check it on new images with: metrix eval RUN QUERIES --index INDEX",
 		remedy: "Check it on new images: `metrix eval RUN QUERIES --index INDEX`",
 	})
+}
+
+// calibrationFolds is the number of folds into which crossValidated divides the classes.
+const calibrationFolds = 10
+
+// crossValidated estimates the effect of a threshold that was calibrated on these very searches. Each search is judged by a threshold
+// that was calibrated without its class. The effect has no rates if the correct searches are too few for that.
+func (s Searches) crossValidated(threshold float64) *scoring.Effect {
+	foldOf := func(k search) int { return int(k.Class) % calibrationFolds }
+	var thresholds [calibrationFolds]float64
+	for fold := range thresholds {
+		others := Searches{known: slices.DeleteFunc(slices.Clone(s.known), func(k search) bool { return foldOf(k) == fold })}
+		var enough bool
+		if thresholds[fold], enough = others.Threshold(); !enough {
+			return &scoring.Effect{Threshold: threshold}
+		}
+	}
+	// Each similarity becomes its margin over the threshold of its fold, so that 0 is the threshold of all.
+	margins := func(searches []search) []search {
+		searches = slices.Clone(searches)
+		for i, k := range searches {
+			searches[i].similarity -= float32(thresholds[foldOf(k)])
+		}
+		return searches
+	}
+	e := (&Searches{known: margins(s.known), impostors: margins(s.impostors)}).Effect(0)
+	e.Threshold = threshold
+	return e
 }

@@ -16,6 +16,7 @@ type Fold struct {
 	Train, Queries, Gallery []int
 	Known                   int // number of queries, at the start, whose classes Train has
 	Copied                  int // number of a given split's queries that are not in Queries, since they have an identical training file
+	Fitted                  int // number of its other queries that are not in Queries, since the model was fitted on them
 
 	isGiven      bool // the set has this split, so only the groups that it declares change the scores
 	limited      bool // eval.held_out has lowered the number of queries

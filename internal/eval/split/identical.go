@@ -57,9 +57,9 @@ type Exposure struct {
 	Images Seen // Images has the ImageSums of that split.
 }
 
-// Unseen returns the fold without two kinds of queries. It counts in Copied those with an identical training image, and in fitted the
+// Unseen returns the fold without two kinds of queries. It counts in Copied those with an identical training image, and in Fitted the
 // others that the model was fitted on. The fold's images are indices in sums and in imageSums.
-func (e Exposure) Unseen(f Fold, sums, imageSums []uint64) (_ Fold, fitted int) {
+func (e Exposure) Unseen(f Fold, sums, imageSums []uint64) Fold {
 	queries, known := f.Queries, f.Known
 	f.Queries, f.Known = nil, 0
 	for k, q := range queries {
@@ -67,7 +67,7 @@ func (e Exposure) Unseen(f Fold, sums, imageSums []uint64) (_ Fold, fitted int) 
 		case e.Images.Among(imageSums[q:q+1]) > 0:
 			f.Copied++
 		case e.Fitted.Among(sums[q:q+1]) > e.Files.Among(sums[q:q+1]): // The dataset's own split may divide the boxes of a file.
-			fitted++
+			f.Fitted++
 		default:
 			f.Queries = append(f.Queries, q)
 			if k < known {
@@ -75,7 +75,7 @@ func (e Exposure) Unseen(f Fold, sums, imageSums []uint64) (_ Fold, fitted int) 
 			}
 		}
 	}
-	return f, fitted
+	return f
 }
 
 // copiesMatter reports whether identical files would change the scores of a new run with the plan.
@@ -101,8 +101,7 @@ func (p *Plan) withoutCopiedQueries(f Fold) Fold {
 	if p.imageSums == nil {
 		return f
 	}
-	f, _ = Exposure{Images: SeenIn(p.imageSums, f.Train)}.Unseen(f, p.Sums, p.imageSums)
-	return f
+	return Exposure{Images: SeenIn(p.imageSums, f.Train)}.Unseen(f, p.Sums, p.imageSums)
 }
 
 // hasCopies reports whether identical files make the plan's test differ from the set's own test split.

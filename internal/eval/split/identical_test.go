@@ -69,3 +69,32 @@ func TestMovedHalvesAreKeptByAResume(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, changes.None(), changes)
 }
+
+func TestSeenQueriesStayOutAndChangeNoTrainingImage(t *testing.T) {
+	dir, out, r := t.TempDir(), t.TempDir(), asking(recipe.ProtocolAuto, 1)
+	r.Data.Validation = 0.25
+	photos(t, filepath.Join(dir, "train"), 8, "a", "b", "c", "d", "e", "f", "g", "h")
+	photos(t, filepath.Join(dir, "test"), 10, "a", "b")
+	photos(t, filepath.Join(dir, "test"), 3, "x", "y")
+	_, alone := open(t, Source{Data: dir}, r)
+	require.Equal(t, recipe.ProtocolBoth, alone.Protocol)
+	record := func() (*Record, error) {
+		return NewRecord(r, nil, nil, pick(alone.Sums, alone.Test.Queries[alone.Test.Known:])), nil
+	}
+	_, plan := open(t, Source{Data: dir, Parent: record, Initial: record}, r)
+	require.NoError(t, Store(out, plan))
+	_, resumed := open(t, Source{Data: dir, Stored: out}, r)
+	redrawn, err := resumed.WithRoles(resumed.Groups, nil)
+	require.NoError(t, err)
+	for _, p := range []*Plan{plan, resumed, redrawn} {
+		require.Equal(t, alone.Test.Queries[:alone.Test.Known], p.Test.Queries)
+		require.Equal(t, 6, p.Test.Fitted)
+		require.Equal(t, recipe.ProtocolKnown, p.Protocol)
+		require.Equal(t, alone.Test.Gallery, p.Test.Gallery)
+		require.Equal(t, alone.Validation[0].Train, p.Validation[0].Train)
+	}
+
+	require.NoError(t, Store(out, alone))
+	_, begun := open(t, Source{Data: dir, Stored: out, Parent: record, Initial: record}, r)
+	require.Equal(t, alone.Test.Queries, begun.Test.Queries)
+}

@@ -2,7 +2,8 @@ package split
 
 import "fmt"
 
-// Leaks returns warnings if the initial model of a run has seen the run's validation or test images.
+// Leaks returns warnings if the initial model of a run has seen the run's validation or test images. That is left to drawn
+// splits and published benchmarks, since a user's own split scores no such query.
 func Leaks(seen Seen, plan *Plan) (all []string) {
 	if plan.Folded && len(plan.Validation) > 0 {
 		queries := plan.Validation[0].Queries
@@ -24,9 +25,9 @@ func pick(sums []uint64, images []int) (picked []uint64) {
 	return picked
 }
 
-// SameNames returns the warning for scored classes that are named like a model's training classes, although the model has seen none
-// of their images. Unrelated datasets often number their classes alike.
+// SameNames returns the warning for scored classes that are named like a model's training classes, although no query is identical
+// to a file that the model was fitted on. Unrelated datasets often number their classes alike.
 func SameNames(both, classes int, example string) string {
-	return fmt.Sprintf("%d of the %d classes, such as %q, are named like training classes of the model, which has seen none of these queries; "+
-		"if they are the same classes, unseen classes will score lower", both, classes, example)
+	return fmt.Sprintf("%d of the %d classes, such as %q, are named like training classes of the model; no query is identical to a training file, "+
+		"but resized or re-saved copies are not recognised; if they are the same classes, unseen classes will score lower", both, classes, example)
 }

@@ -20,8 +20,10 @@ type Source struct {
 	Data   string                  // folder, table or pack
 	Stored string                  // output folder whose stored split holds, if it has one; empty for a new run
 	Parent func() (*Record, error) // returns the record of the run from which this one starts, if it has one; may be nil
-	Note   func(text string)       // receives notes for the user; may be nil
-	IsNew  func() bool             // reports whether the run of Stored has no checkpoint yet; may be nil
+	// Initial returns the record of that run's model as it is named, which may be its refit. It may be nil.
+	Initial func() (*Record, error)
+	Note    func(text string) // receives notes for the user; may be nil
+	IsNew   func() bool       // reports whether the run of Stored has no checkpoint yet; may be nil
 
 	Estimated bool // Estimated says that no run gets the split, so no image is decoded for it.
 	// ForTraining says that only the training images must be exact. As with Estimated, no file is read if nothing is drawn.
@@ -184,10 +186,14 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 	}
 
 	// A run with one of these protocols inherits no split.
+	inherited := parent
 	if r.Data.Protocol == recipe.ProtocolAll || r.Data.Protocol == recipe.ProtocolTrain || Halves(r) {
-		parent = nil
+		inherited = nil
 	}
-	return o.keepTogether(ctx, plan, parent, from)
+	if plan, err = o.keepTogether(ctx, plan, inherited, from); err != nil {
+		return nil, err
+	}
+	return plan.withoutSeenQueries(from, parent)
 }
 
 // drawFromIndex opens the dataset of a new run, and returns the plan that follows from its index, without regard to the files' contents.

@@ -66,6 +66,7 @@ type Plan struct {
 	reading     splitfile.Reading
 	readHashes  []uint64          // content hashes that a worker has read; see NoteSums
 	imageSums   []uint64          // ImageSums of the pool; nil unless identical files are left out of the scores of its given splits
+	seenQueries []int             // queries of the given splits that the initial model was fitted on, in ascending order
 	answers     answers           // near-duplicates that thumbnails have shown for this draw
 	copyMark    uint64            // copyMark of the files from which the plan was drawn
 	fitted      []int             // images among Featured on which the head is fitted; see Fitted
@@ -140,11 +141,10 @@ func (p *Plan) draw() error {
 			return fmt.Errorf("data.validation is %g, but %s has a split for validation: set data.validation to 0", share, p.set.Root)
 		}
 		p.Validation = []Fold{p.withoutCopiedQueries(p.fold(without(p.Test.Train, ownValidation), ownValidation))}
-		return nil
-	}
-	if !p.Bare {
+	} else if !p.Bare {
 		p.crossValidate()
 	}
+	p.leaveOutSeenQueries()
 	return nil
 }
 

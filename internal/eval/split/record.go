@@ -71,6 +71,11 @@ func classTag(plan *Plan, i int) uint64 {
 // NewRecord returns the record of a model that had seen the files in before when its run began, and has fitted more in the run.
 // plan may be nil.
 func NewRecord(r *recipe.Recipe, plan *Plan, before Seen, fitted []uint64) *Record {
+	// The run may have started from an earlier state of the model that has seen the unscored queries. They count as seen all the same,
+	// so that metrix eval scores the run's queries.
+	if plan != nil {
+		before = before.With(pick(plan.Sums, plan.seenQueries))
+	}
 	c := &Record{Seen: before.With(fitted), Before: before, Heads: r.Searches() && len(fitted) > 0, Protocol: r.Data.Protocol, Validation: r.Data.Validation}
 	if plan != nil && plan.Folded && plan.Sums != nil {
 		for i, role := range plan.Roles() {

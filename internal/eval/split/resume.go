@@ -151,7 +151,7 @@ func (p *Plan) loadFolds(f *splitfile.File, groups []int32) bool {
 	}
 	fold := func(s splitfile.Fold) Fold {
 		return Fold{
-			Train: list(s.Train), Queries: list(s.Queries), Gallery: list(s.Gallery), Known: s.Known, Copied: s.Copied,
+			Train: list(s.Train), Queries: list(s.Queries), Gallery: list(s.Gallery), Known: s.Known, Copied: s.Copied, Fitted: s.Fitted,
 			isGiven: s.Given, limited: s.Limited, wholeGallery: s.WholeGallery,
 		}
 	}
@@ -168,6 +168,7 @@ func (p *Plan) loadFolds(f *splitfile.File, groups []int32) bool {
 	p.Protocol, p.Given, p.OwnValidation, p.Folded, p.Bare = s.Protocol, s.Given, s.OwnValidation, s.Folded, s.Bare
 	p.division, p.stages, p.storedRefit = s.Division, s.Stages, s.Refit
 	p.Test, p.Final, p.Featured, p.fitted = fold(s.Test), list(s.Final), list(s.Featured), list(s.Fitted)
+	p.seenQueries = list(s.SeenQueries)
 	for _, stored := range s.Validation {
 		p.Validation = append(p.Validation, fold(stored))
 	}
@@ -229,6 +230,7 @@ func (p *Plan) complete(f *splitfile.File, groups []int32, roles []Role, drawing
 	if err != nil {
 		return nil, err
 	}
+	p.leaveOutSeenQueries()
 	// The drawn folds need not hold out the stored validation images, so a single fold with exactly these replaces them.
 	if slices.Contains(roles, Validates) && !slices.Equal(roles, p.Roles()) && len(p.Validation) > 0 {
 		p.validateOn(roles)

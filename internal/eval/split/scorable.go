@@ -32,7 +32,7 @@ func (p *Plan) checkScorableWithGroups() error {
 	if err := p.scorable(p.Test, "test split of "+p.set.Root, shareDeclaredGroup); err != nil && !p.Unscored() && !Halves(p.recipe) {
 		return err
 	}
-	if p.OwnValidation {
+	if p.validatesOnOwn() {
 		shareGroup := func(a, b int) bool { return p.Groups[a] == p.Groups[b] }
 		if err := p.scorable(p.Validation[0], "validation split of "+p.set.Root, shareGroup); err != nil {
 			return err
@@ -83,7 +83,10 @@ func (p *Plan) scorable(f Fold, name string, related func(a, b int) bool) error 
 		return nil
 	}
 	remedy := "label it, or remove it so that images are held out"
-	if len(f.Queries) == 0 {
+	switch {
+	case f.Fitted > 0:
+		remedy = "add images to it that the initial model has not seen, or start from another model"
+	case len(f.Queries) == 0:
 		remedy = "remove it so that images are held out"
 	}
 	return fmt.Errorf("%s, so it gives no score; %s", flaw, strings.Join(append([]string{remedy}, p.set.Notes()...), "; "))
@@ -93,6 +96,9 @@ func (p *Plan) scorable(f Fold, name string, related func(a, b int) bool) error 
 // indices refer to images. name is what the texts call the fold. related says which images of a class do not find each other,
 // apart from images of one camera.
 func Flaw(images []dataset.Image, f Fold, name string, related func(q, g int) bool) (flaw, remedy string) {
+	if len(f.Queries) == 0 && f.Fitted > 0 {
+		return "the initial model was fitted on every query of the " + name, "score other images"
+	}
 	if len(f.Queries) == 0 && f.Copied > 0 {
 		return "every query of the " + name + " has an identical training file", "score other images"
 	}

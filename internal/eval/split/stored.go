@@ -76,7 +76,7 @@ func (p *Plan) folds() *splitfile.Folds {
 		Protocol: p.Protocol, Given: p.Given, OwnValidation: p.OwnValidation, Folded: p.Folded, Bare: p.Bare, Division: p.division,
 		IgnoresGroups: !hasGroups(p.Pool) && (hasGroups(p.set.Train) || hasGroups(p.set.Test)),
 		IgnoresCopies: p.imageSums != nil, GroupsBesideCameras: p.groupsBesideCameras,
-		Stages: Stages(p.recipe, p), Refit: p.recipe.Data.Refit,
+		Stages: Stages(p.recipe, p), Refit: p.recipe.Data.Refit, SeenQueries: splitfile.PlacesOf(p.seenQueries),
 		Test: p.Test.stored(), Final: splitfile.PlacesOf(p.Final), Featured: splitfile.PlacesOf(p.Featured), Fitted: splitfile.PlacesOf(p.fitted),
 	}
 	for _, f := range p.Validation {
@@ -97,7 +97,7 @@ func hasGroups(s *dataset.Split) bool {
 func (f Fold) stored() splitfile.Fold {
 	return splitfile.Fold{
 		Train: splitfile.PlacesOf(f.Train), Queries: splitfile.PlacesOf(f.Queries), Gallery: splitfile.PlacesOf(f.Gallery),
-		Known: f.Known, Copied: f.Copied, Given: f.isGiven, Limited: f.limited, WholeGallery: f.wholeGallery,
+		Known: f.Known, Copied: f.Copied, Fitted: f.Fitted, Given: f.isGiven, Limited: f.limited, WholeGallery: f.wholeGallery,
 	}
 }
 

@@ -40,13 +40,17 @@ func FindParent(name string) (*Network, error) {
 	if name == "" {
 		return nil, nil
 	}
-	tested := rundir.BeforeRefit(name)
-	parent, err := findRun(tested)
+	return FindInitial(rundir.BeforeRefit(name))
+}
+
+// FindInitial is like FindParent, but returns the model as it is named, which may be that of a refit.
+func FindInitial(name string) (*Network, error) {
+	parent, err := findRun(name)
 	if err == nil {
 		err = parent.readManifest()
 	}
 	if err == nil {
-		parent.address, err = rundir.CheckpointAddress(context.Background(), tested, parent.Path)
+		parent.address, err = rundir.CheckpointAddress(context.Background(), name, parent.Path)
 	}
 	if errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) {
 		return nil, err

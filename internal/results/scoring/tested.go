@@ -32,7 +32,7 @@ type Tested struct {
 	Grouped     []string `json:"grouped,omitempty"` // the related images that the split kept together
 	Warnings    []string `json:"warnings,omitempty"`
 	// Refuted is set if the threshold of validation failed on the test images, so that Threshold was calibrated on those, or dropped.
-	// It has the effect of validation's threshold on the test images.
+	// It has the effect of validation's threshold on the test images. The rates of Threshold are then cross-validated.
 	Refuted *Effect `json:"refuted_threshold,omitempty"`
 	// Advice has the Warnings with their codes and remedies. Earlier releases stored none.
 	Advice []Warning `json:"advice,omitempty"`

@@ -29,6 +29,8 @@ type Folds struct {
 	Validation []Fold `json:"validation,omitempty"`
 	// OpenSet has folds with both known and new classes, on which the threshold for "unknown" is calibrated.
 	OpenSet []Fold `json:"open_set,omitempty"`
+	// SeenQueries has the queries of the given splits that the initial model was fitted on, and that no fold scores.
+	SeenQueries Places `json:"seen_queries,omitempty"`
 	// Final has the images on which the delivered model is trained.
 	Final Places `json:"final"`
 	// Featured has the images whose features a head search computes, and is empty for all. Fitted has those among them on which
@@ -45,7 +47,9 @@ type Fold struct {
 	// Known is the number of queries, at the start, whose classes Train has.
 	Known int `json:"known,omitempty"`
 	// Copied is the number of a given split's queries that are left out, since they have an identical training file.
-	Copied int  `json:"copied,omitempty"`
+	Copied int `json:"copied,omitempty"`
+	// Fitted is the number of its other queries that are left out, since the initial model was fitted on them.
+	Fitted int  `json:"fitted,omitempty"`
 	Given  bool `json:"given,omitempty"`
 	// Limited says that eval.held_out has lowered the number of queries.
 	Limited bool `json:"limited,omitempty"`
