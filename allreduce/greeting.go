@@ -19,14 +19,15 @@ const (
 )
 
 // greet authenticates a new connection: both ends prove that they know the token and that they hear each other. The end that
-// dials speaks first. greet returns conn, encrypted if there are certificates, unless both ends have set
-// Plaintext. After an error it closes conn.
+// dials speaks first. greet returns the connection to use: with certificates (Links.TLS) an encrypted one, unless both ends have set
+// Links.Plaintext. After an error it closes conn.
+//
 // The token is the random secret that the two ranks have already shared through their other transport (see directTransport).
 func (l *Links) greet(ctx context.Context, conn net.Conn, token token, dials bool) (net.Conn, error) {
 	ctx, cancel := l.withConnectTimeout(ctx) // a silent client must not block the port
 	defer cancel()
 	raw := conn
-	stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
+	cancelClose := context.AfterFunc(ctx, func() { _ = raw.Close() })
 	if tcp, ok := raw.(*net.TCPConn); ok {
 		_ = tcp.SetKeepAliveConfig(keepAlive) // without keep-alives, the workers only notice a lost machine later
 	}
@@ -34,14 +35,16 @@ func (l *Links) greet(ctx context.Context, conn net.Conn, token token, dials boo
 		conn = encrypt(raw, l.TLS, dials)
 	}
 	g := greeter{token: token, speaksFirst: dials, plaintext: l.TLS != nil && l.Plaintext}
+	// The dialer calls, the listener answers, and the dialer confirms. These words enter the proofs, so they are part of the protocol.
 	err := g.converse(conn, "calls", "answers", "has heard the answer")
 	if err == nil && g.plaintext {
-		// TLS reads ahead. So the end that dials, which has spoken last, must not write unencrypted bytes before the other end has left TLS.
+		// Both ends now leave TLS. TLS reads ahead, and would swallow unencrypted bytes that follow the dialer's last greeting.
+		// So the listener speaks first on the raw connection, which tells the dialer that it no longer reads through TLS.
 		conn = raw
 		g.speaksFirst = !dials
 		err = g.converse(conn, "has left TLS")
 	}
-	if !stop() {
+	if closed := !cancelClose(); closed { // the context has ended during the greetings
 		err = errors.Join(context.Cause(ctx), err)
 	}
 	if err != nil {
@@ -65,7 +68,8 @@ func (g *greeter) converse(conn net.Conn, turns ...string) error {
 	for turn, words := range turns {
 		proof := g.token.proof(words)
 		greeting := make([]byte, greetingBytes)
-		if (turn%2 == 0) == g.speaksFirst {
+		isFirstSpeakersTurn := turn%2 == 0
+		if isFirstSpeakersTurn == g.speaksFirst { // this end speaks, and the other one listens
 			copy(greeting, proof)
 			if g.plaintext {
 				greeting[len(proof)] = 1

@@ -7,6 +7,9 @@ import (
 	"unsafe"
 )
 
+// This file describes convolutions to cuDNN, chooses their algorithms and runs them. The type dnn is the loaded library, and dnn.f
+// has the addresses of its functions. A convolution has three directions: forward, backwardData and backwardWeights.
+
 // Values of cuDNN's enumerations.
 const (
 	nhwc             = 1
@@ -16,7 +19,7 @@ const (
 	defaultMath      = 0 // for single precision: TF32 if the GPU has it
 	tensorMath       = 1
 	convertingMath   = 2 // tensor cores, to whose types the factors may be rounded
-	fmaMath          = 3
+	fmaMath          = 3 // no tensor cores
 	deterministic    = 1
 )
 
@@ -29,14 +32,15 @@ type algorithmPerf struct {
 	_                 [4]int32
 }
 
-// convPlan holds cuDNN's descriptors of a convolution, and the algorithm of each direction once it is chosen.
+// convPlan holds cuDNN's descriptors of a convolution, and the algorithm of each direction once it is chosen. The arrays are
+// indexed by direction.
 type convPlan struct {
 	shape     convShape
-	x, w, y   uintptr
+	x, w, y   uintptr    // descriptors of the layer's input, weights and output; the gradient of each has the same descriptor
 	conv      [3]uintptr // a descriptor for each direction, since each has its own math type
 	chosen    [3]bool
 	algorithm [3]int32
-	workspace [3]int64
+	workspace [3]int64 // bytes of scratch memory that the algorithm needs
 }
 
 // maxPlans bounds the number of cached plans, whose descriptors take a few hundred bytes each.
@@ -47,8 +51,8 @@ func (n *dnn) plan(c *convCall) (*convPlan, error) {
 	p := n.plans[c.shape]
 	if p == nil {
 		if len(n.plans) >= maxPlans {
-			for _, p := range n.plans {
-				p.free(n)
+			for _, cached := range n.plans {
+				cached.free(n)
 			}
 			clear(n.plans)
 		}
@@ -69,7 +73,7 @@ func (n *dnn) plan(c *convCall) (*convPlan, error) {
 
 // describe creates the descriptors of the plan.
 func (p *convPlan) describe(n *dnn) error {
-	s := &p.shape
+	s := &p.shape // n images of c channels and h x w pixels become k channels of oh x ow pixels
 	kind := uintptr(typeFloat)
 	if s.bf16 {
 		kind = typeBFloat16
@@ -127,6 +131,7 @@ func (p *convPlan) operands(direction int) [3]uintptr {
 	return [3]uintptr{p.x, p.w, p.y}
 }
 
+// directions has the name of each direction, for messages.
 var directions = [...]string{"forward", "data", "weights"}
 
 // largestWorkspace is the most bytes of workspace that an algorithm may need, unless no algorithm needs so little.
@@ -144,6 +149,7 @@ func (p *convPlan) choose(n *dnn, direction int) error {
 	if err := n.check(status, "asking for algorithms"); err != nil {
 		return err
 	}
+	// In true single precision, neither bfloat16 nor TF32 rounds the factors.
 	trueF32 := !p.shape.bf16 && n.math == fmaMath
 	best := firstUsable(found[:count], trueF32)
 	if best == nil {
@@ -166,18 +172,22 @@ func (p *convPlan) choose(n *dnn, direction int) error {
 
 // firstUsable returns the first deterministic algorithm whose workspace is not too large, or else the first deterministic one, or nil.
 // With trueF32, factors must not be rounded, which excludes tensor cores.
-func firstUsable(algorithms []algorithmPerf, trueF32 bool) (best *algorithmPerf) {
+func firstUsable(algorithms []algorithmPerf, trueF32 bool) *algorithmPerf {
+	var firstTooLarge *algorithmPerf
 	for i := range algorithms {
 		a := &algorithms[i]
 		usesTensorCores := a.math == tensorMath || a.math == convertingMath
 		if a.status != 0 || a.determinism != deterministic || trueF32 && usesTensorCores {
 			continue
 		}
-		if best == nil || best.memory > largestWorkspace && a.memory <= largestWorkspace {
-			best = a
+		if a.memory <= largestWorkspace {
+			return a
+		}
+		if firstTooLarge == nil {
+			firstTooLarge = a
 		}
 	}
-	return best
+	return firstTooLarge
 }
 
 // run calls cuDNN. x, w, y and workspace are addresses on the GPU. The output is overwritten, not added to.
@@ -190,7 +200,7 @@ func (p *convPlan) run(n *dnn, c *convCall, x, w, y, workspace uintptr) error {
 	case backwardWeights:
 		a, b, out = x, y, w
 	}
-	// cuDNN computes out = one x result + zero x out, and takes both factors by address.
+	// cuDNN computes out = one * result + zero * out, and takes both factors by address.
 	one, zero := uintptr(unsafe.Pointer(&n.oneAndZero[0])), uintptr(unsafe.Pointer(&n.oneAndZero[1]))
 	status := call(n.f.run[c.direction], n.handle, one, descriptors[0], a, descriptors[1], b, p.conv[c.direction],
 		uintptr(p.algorithm[c.direction]), workspace, uintptr(p.workspace[c.direction]), zero, descriptors[2], out)

@@ -8,7 +8,8 @@ import (
 )
 
 // A fused step that mixes no images or feature maps runs the same programs as a step that is not fused, and so computes the same bits.
-// The embeddings and their gradients pass from one program to the next on the devices.
+// The embeddings and their gradients pass from one program to the next on the devices. The type fusion (fusion.go) is such a
+// step of one worker. The worker has Count shards, and its shard i is shard First+i of the batch.
 
 // FusesLoss implements mixpool.Device. It reports whether the loss has a program, and the comparison fits the device.
 func (a accelerator) FusesLoss(c engine.Comparison) bool {
@@ -33,7 +34,8 @@ func (a accelerator) fuseLoss(s mixpool.Step) (dMaps []engine.DeviceRows, finish
 	if err != nil {
 		return nil, nil, err
 	}
-	// The gradients with respect to the embeddings are summed over all devices and workers.
+	// The gradients with respect to the embeddings are summed over all devices and workers. s.Rows receives the sums if
+	// they pass through the host.
 	dEmbeddings, err := f.startTotal("embedding gradients", embeddingsSum, s.Rows)
 	if err == nil {
 		err = f.endTotals(dEmbeddings)
@@ -76,6 +78,7 @@ func (f *fusion) backwardTapes(heads []*tape, dEmbeddings *rowSums) ([]engine.De
 		if err != nil {
 			return nil, err
 		}
+		// The pass reads the embeddings' gradient from DeviceOut, and stores the feature maps' gradient in DeviceMaps.
 		opt := engine.Backward{Stages: engine.HeadOnly, Whole: true, DeviceOut: &rows{on: c.client, values: dShard[0]}, DeviceMaps: &dMaps[i]}
 		_, err = c.Backward(heads[i], nil, opt)
 		return dShard, err
@@ -83,16 +86,16 @@ func (f *fusion) backwardTapes(heads []*tape, dEmbeddings *rowSums) ([]engine.De
 	return dMaps, err
 }
 
-// compareEmbeddings gathers the embeddings of the worker's shards, and starts their loss. The values are valid only once the downloads
-// in lateDownloads.resultDownloads have ended.
+// compareEmbeddings gathers the embeddings of the worker's shards, and starts their loss. It returns the loss of each shard, which is
+// still being downloaded: only fusion.finish may read the values.
 func (f *fusion) compareEmbeddings(shards []handle) (values []shardValue, err error) {
 	embeddings, err := f.gatherEmbeddings(shards)
 	if err != nil {
 		return nil, err
 	}
 	// A loss that is a mean over its non-zero terms must count them first. countFurther does the same for the further losses of a sum.
-	if f.comparisons[0].needsCounts {
-		if err := f.comparisons[0].countNonZeroTerms(f.comparisons); err != nil {
+	if first := f.comparisons[0]; first.needsCounts {
+		if err := first.countNonZeroTerms(f.comparisons); err != nil {
 			return nil, err
 		}
 	}
@@ -121,7 +124,10 @@ func (f *fusion) gradientOfShard(c *comparison, i int, sums *rowSums) ([]handle,
 		shardSums := v.argument("i64", size, f.uploadShardSums(v, sums, i, c))
 		return v.start(c.programFor(programKey{name: "floats of a shard", sizes: [4]int{size}}, func() program { return v.program(v.fromUnits(shardSums)) }))
 	}
-	all, first := v.argument("i64", len(f.Rows), sums.onDevice[i%len(sums.onDevice)]), v.scalarArgument((f.First+i)*size)
+	// Otherwise the program cuts the shard's part out of the sums of the whole batch, which are as long as f.Rows.
+	device := i % len(sums.onDevice) // shards go to the devices round-robin
+	all := v.argument("i64", len(f.Rows), sums.onDevice[device])
+	first := v.scalarArgument((f.First + i) * size)
 	return v.start(c.programFor(programKey{name: "gradient of a shard", sizes: [4]int{len(f.Rows), size}}, func() program {
 		return v.program(v.fromUnits(v.dynamicSlice(all, v.reshape(first), size)))
 	}))

@@ -29,7 +29,7 @@ import (
 // Ranker ranks the evaluations of a run, one at a time.
 type Ranker struct {
 	Devices []gpurank.Device // Without devices, the host ranks all queries.
-	Wanted  gpurank.Place
+	Wanted  gpurank.Place    // Wanted is where the user wants the ranking; the zero value means wherever it is fastest.
 	Threads int
 	Log     *slog.Logger
 
@@ -47,13 +47,15 @@ func DevicesOf(r engine.Replica) (devices []gpurank.Device) {
 	return devices
 }
 
-// Evaluate is like retrieval.Evaluate for the queries [lo, hi), and reports its progress as a phase. full is Options.MAP.
-func (r *Ranker) Evaluate(ctx context.Context, queries, gallery retrieval.Rows, lo, hi int, full bool) ([]retrieval.Result, error) {
-	begin := func() retrieval.Options {
-		return retrieval.Options{Threads: r.Threads, MAP: full, Progress: progress.BeginShare(ctx, "queries ranked", hi-lo)}
+// Evaluate is like retrieval.Evaluate for the queries [lo, hi), and reports its progress as a phase. With withMAP, it also
+// measures the average precision over the whole ranking.
+func (r *Ranker) Evaluate(ctx context.Context, queries, gallery retrieval.Rows, lo, hi int, withMAP bool) ([]retrieval.Result, error) {
+	// beginPhase starts the count of ranked queries at 0, which is needed again if the host takes over from the devices.
+	beginPhase := func() retrieval.Options {
+		return retrieval.Options{Threads: r.Threads, MAP: withMAP, Progress: progress.BeginShare(ctx, "queries ranked", hi-lo)}
 	}
 	if s := r.searchFor(queries, gallery, lo, hi); s != nil {
-		s.opt = begin()
+		s.opt = beginPhase()
 		results, err := s.run(ctx, r.Devices)
 		switch {
 		case err == nil:
@@ -61,14 +63,14 @@ func (r *Ranker) Evaluate(ctx context.Context, queries, gallery retrieval.Rows, 
 			return results, nil
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
-		case errors.Is(err, gpurank.ErrNoRoom), errors.Is(err, errCrowded):
+		case errors.Is(err, gpurank.ErrNoRoom), errors.Is(err, errCrowded): // These are no faults, so the next evaluation tries again.
 			r.logOnHost(err.Error())
 		default:
 			r.failed = true
 			r.Log.Warn("the host ranks all queries of this and later evaluations, which is slower and gives the right scores, since "+err.Error(), event.GPUProblem.Attr(""))
 		}
 	}
-	return retrieval.Evaluate(ctx, queries, gallery, lo, hi, begin())
+	return retrieval.Evaluate(ctx, queries, gallery, lo, hi, beginPhase())
 }
 
 // searchFor returns the search for the devices, or nil if the host must rank. That includes all input that retrieval.Evaluate refuses.
@@ -103,9 +105,9 @@ func isComplete(r retrieval.Rows) bool {
 func (r *Ranker) logOnHost(why string) { r.logIfNew("the host ranks, since " + why) }
 
 // logIfNew logs where queries are ranked, unless the message repeats the last one.
-func (r *Ranker) logIfNew(place string) {
-	if place != r.lastLogged {
-		r.Log.Info(place)
+func (r *Ranker) logIfNew(message string) {
+	if message != r.lastLogged {
+		r.Log.Info(message)
 	}
-	r.lastLogged = place
+	r.lastLogged = message
 }

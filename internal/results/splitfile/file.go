@@ -22,12 +22,17 @@ import (
 )
 
 // File is the content of split.json. A file of an earlier release lacks Reading and Folds, and package earlier completes it.
+// A small file looks like this, with the digest and the settings shortened, and the folds left out:
+//
+//	{"format":1,"digest":"3f9a","drawn_by":"seed=1","first_half":1,"reading":{"layout":"folders","halved":true},"images":[
+//	{"path":"cat/1.jpg","label":"cat","split":"train","group":0,"sum":81723},
+//	{"path":"dog/1.jpg","label":"dog","split":"test","group":1,"sum":40961}]}
 type File struct {
-	Format      int    `json:"format"`
+	Format      int    `json:"format"`                // Format is rundir.SplitFormat at the time of writing.
 	Digest      string `json:"digest"`                // Digest identifies the dataset's index.
 	Annotations string `json:"annotations,omitempty"` // Annotations identifies the dataset's groups and its validation split.
-	// DrawnBy has the recipe's settings from which the folds follow. A run with other settings, such as the refit, takes only the
-	// images and groups.
+	// DrawnBy has the recipe's settings from which the folds follow, as key=value, separated by spaces. A run with other settings,
+	// such as the refit, takes only the images and groups.
 	DrawnBy   string   `json:"drawn_by"`
 	FirstHalf int      `json:"first_half"` // FirstHalf counts the images of dataset.Set.Train, which come first in Images.
 	Reading   *Reading `json:"reading,omitempty"`
@@ -41,7 +46,8 @@ type File struct {
 	// ByIndex says that the split was decided without reading the files. The images' content hashes were added during the run, if
 	// at all.
 	ByIndex bool `json:"by_index,omitempty"`
-	// Copy is equal on two machines only if they share the files that were split.
+	// Copy identifies the copy of the dataset that was split: two machines compute the same number only if they share its files.
+	// It is 0 if that cannot be told, or if the dataset has splits.
 	Copy   uint64  `json:"copy,omitempty"`
 	Parent *Parent `json:"parent,omitempty"`
 	// Hashes has the hashes of the files, which spares the workers a pass over them.
@@ -58,7 +64,7 @@ type Reading struct {
 	Layout string `json:"layout"`
 	Table  string `json:"table,omitempty"`  // Table is the path of the chosen table, relative to the dataset's folder.
 	Halved bool   `json:"halved,omitempty"` // Halved says that the dataset has no splits.
-	// Earlier says that an earlier release has begun the run, and has read the dataset in a way that only package earlier finds.
+	// Earlier says that an earlier release has begun the run. Only package earlier can read the dataset as that release did.
 	Earlier bool `json:"earlier,omitempty"`
 }
 
@@ -109,7 +115,7 @@ type Image struct {
 	// Sum is the content hash of the image's file; 0 if it is unknown.
 	Sum uint64 `json:"sum,omitempty"`
 
-	// These fields are copied from dataset.Image.
+	// These fields are copied from dataset.Image. DeclaredGroup is the group that the dataset states, and Super the super class.
 	DeclaredGroup int `json:"declared_group,omitempty"`
 	Camera        int `json:"camera,omitempty"`
 	Super         int `json:"super,omitempty"`

@@ -8,11 +8,14 @@ import (
 	"github.com/metrixml/metrix/internal/train/rowstore"
 )
 
+// The methods of mixing in this file move rows between workers: the partners of mixes, and the gradients with respect to mixed
+// feature maps. A mixing has the mixes of one step, and its place says that this worker owns the rows [lo, hi) of the batch.
+
 // exchange describes an all-to-all exchange of rows between the ranks. A row's id is its index in the batch, or that of its mix.
 type exchange struct {
-	what string
-	wire allreduce.Wire
-	ids  [][][]int32 // ids[from][to] lists the rows that go from one rank to another; all ranks know it
+	what string         // names the collective
+	wire allreduce.Wire // the number format in which rows travel
+	ids  [][][]int32    // ids[from][to] lists the rows that go from one rank to another; all ranks know it
 
 	from    reader // reads own rows, by their id minus firstID
 	firstID int
@@ -28,14 +31,16 @@ func (m *mixing) exchange(ctx context.Context, ex exchange) error {
 	if place.World == 1 {
 		return nil
 	}
-	own, width, longest := int(place.Rank), ex.to.Width(), 0
+	own, width := int(place.Rank), ex.to.Width()
+	longest := 0
 	for _, lists := range ex.ids {
 		for _, list := range lists {
 			longest = max(longest, len(list))
 		}
 	}
 	// In a round, each pair of ranks exchanges at most quota rows. The longest list decides the number of rounds, alike on all ranks.
-	quota := max(1, m.place.shardRows*m.k/(place.World-1))
+	mixesOfShard, otherRanks := place.shardRows*m.k, place.World-1
+	quota := max(1, mixesOfShard/otherRanks)
 	for lo := 0; lo < longest; lo += quota {
 		send, recv := make([][]float32, place.World), make([][]float32, place.World)
 		for rank := range place.World {
@@ -72,10 +77,10 @@ func window(list []int32, lo, n int) []int32 {
 func (m *mixing) gradientExchange() exchange {
 	place := m.place
 	ids := place.pairwise(func(from, to int) (out []int32) {
-		lo, hi := place.span(from)
-		first, end := place.span(to)
-		for v := lo * m.k; v < hi*m.k; v++ {
-			if row := int(m.second[v]); row >= first && row < end {
+		fromLo, fromHi := place.span(from)
+		toLo, toHi := place.span(to)
+		for v := fromLo * m.k; v < fromHi*m.k; v++ {
+			if row := int(m.second[v]); row >= toLo && row < toHi {
 				out = append(out, int32(v))
 			}
 		}
@@ -84,9 +89,11 @@ func (m *mixing) gradientExchange() exchange {
 	for rank := range place.World {
 		m.returned = append(m.returned, ids[rank][place.Rank]...)
 	}
+	// One store is both source and target: the incoming gradients follow those of the own mixes.
+	firstOwnMix, ownMixes := place.lo*m.k, (place.hi-place.lo)*m.k
 	return exchange{
-		what: "feature gradients", wire: m.cfg.Mix.Wire, ids: ids, from: m.stores.mixGrads.Get, firstID: place.lo * m.k,
-		to: &m.stores.mixGrads, offset: (place.hi - place.lo) * m.k,
+		what: "feature gradients", wire: m.cfg.Mix.Wire, ids: ids, from: m.stores.mixGrads.Get, firstID: firstOwnMix,
+		to: &m.stores.mixGrads, offset: ownMixes,
 	}
 }
 

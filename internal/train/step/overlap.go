@@ -14,6 +14,9 @@ import (
 // overlap sums gradients over all workers while the backward pass of this worker's last shard
 // still goes on. They become complete from the last layer to the first, and so do the buckets (buckets.go).
 // All workers therefore run the same collectives in the same order, whenever each gets to its last shard.
+//
+// The step calls startOverlap, then announce from the backward pass, and then finish. Meanwhile, a goroutine runs sum. The embedded
+// reduction has the replica, the ring and the layout of the gradients. A range or a bucket is a part of engine.Blocks.Sums.
 type overlap struct {
 	*reduction
 	ready    chan engine.Part // ranges whose gradients the last shard has completed
@@ -25,8 +28,8 @@ type overlap struct {
 	summed       []chan struct{} // for each bucket, closed when it has the sums of all workers
 
 	cancel   context.CancelCauseFunc
-	computed chan struct{} // closed when all that is left is communication
-	done     chan struct{} // closed when sum has returned err
+	computed chan struct{} // closed when sum needs nothing more from the backward pass, so only communication is left
+	done     chan struct{} // closed when sum has returned, and err has its result
 	err      error
 }
 
@@ -86,9 +89,9 @@ func (o *overlap) doHostWork(w hostWork) error {
 	return o.deliver(w.computed)
 }
 
-// deliver gives the replica the sums of the backbone as they arrive, except for the last bucket, which the update takes. It calls computed
-// when the backward pass is over.
-func (o *overlap) deliver(computed func()) error {
+// deliver gives the replica the sums of the backbone as they arrive, except for the last bucket, which the update takes. It may call
+// reportBackwardOver several times, once the backward pass is over.
+func (o *overlap) deliver(reportBackwardOver func()) error {
 	receiver, ok := o.replica.(multidevice.Receiver)
 	if !ok || !o.sumsAllEarly() {
 		return nil
@@ -96,12 +99,12 @@ func (o *overlap) deliver(computed func()) error {
 	for i, part := range o.buckets[:len(o.buckets)-1] {
 		// If the backward pass ends before this bucket is summed, the rest of the wait is communication, so the pass is reported as over.
 		if !closedBy(o.summed[i], o.computed) {
-			computed()
+			reportBackwardOver()
 		}
 		if !closedBy(o.summed[i], o.done) { // sum has failed, or the ring reports no buckets
 			return nil
 		}
-		if part.Lo >= o.blocks.Backbone.Hi {
+		if part.Lo >= o.blocks.Backbone.Hi { // the head, the proxies or the figures
 			continue
 		}
 		if err := receiver.Deliver(part.Lo); err != nil {
@@ -127,15 +130,15 @@ func closedBy(c, end <-chan struct{}) bool {
 
 // sum sums every bucket over the workers as soon as it is complete.
 func (o *overlap) sum(ctx context.Context) error {
-	computed := sync.OnceFunc(func() { close(o.computed) })
-	defer computed()
+	closeComputed := sync.OnceFunc(func() { close(o.computed) })
+	defer closeComputed()
 	// There are three ways: over the fabric, in a pipeline if ring and replica allow it, or one bucket after the other.
 	if o.fabric != nil {
 		return o.sumOverFabric()
 	}
 	ring, pipelines := o.place.Ring.(bucketReducer)
 	if pipelines && o.place.World > 1 && len(o.buckets) > 0 && engine.ReplicaHas(o.replica, engine.NestsReduce) {
-		return o.sumInPipeline(ctx, ring, computed)
+		return o.sumInPipeline(ctx, ring, closeComputed)
 	}
 	for i, part := range o.buckets {
 		if err := o.await(ctx, i); err != nil {
@@ -149,18 +152,20 @@ func (o *overlap) sum(ctx context.Context) error {
 	return nil
 }
 
-// sumInPipeline gives each bucket to the ring without waiting for the earlier ones. Summands are only valid during their Reduce, so
-// these calls are nested, and all return when the ring is done.
-func (o *overlap) sumInPipeline(ctx context.Context, ring bucketReducer, computed func()) error {
+// sumInPipeline gives each bucket to the ring without waiting for the earlier ones. It calls closeComputed when the ring has all.
+//
+// The replica's Reduce lends a bucket's summands only until its callback returns, but the ring reads them later. So the callback for
+// bucket i calls enqueue for bucket i+1, and the innermost call waits for the ring. Only then do all callbacks return.
+func (o *overlap) sumInPipeline(ctx context.Context, ring bucketReducer, closeComputed func()) error {
 	queue, result := make(chan allreduce.Bucket, len(o.buckets)), make(chan error, 1)
 	go func() { result <- ring.AllReduceBuckets(ctx, o.at, gradientsPhase, queue) }()
-	wait := sync.OnceValue(func() error { return <-result })
+	waitForRing := sync.OnceValue(func() error { return <-result })
 	var enqueue func(i int) error
 	enqueue = func(i int) error {
 		if i == len(o.buckets) {
 			close(queue)
-			computed()
-			return wait()
+			closeComputed()
+			return waitForRing()
 		}
 		part := o.buckets[i]
 		err := o.await(ctx, i)
@@ -175,7 +180,7 @@ func (o *overlap) sumInPipeline(ctx context.Context, ring bucketReducer, compute
 		}
 		if err != nil {
 			o.cancel(err)
-			_ = wait() // the ring's error is a consequence of err
+			_ = waitForRing() // the ring's error is a consequence of err
 		}
 		return err
 	}
@@ -192,6 +197,7 @@ func (o *overlap) await(ctx context.Context, i int) error {
 			return context.Cause(ctx)
 		}
 	}
+	// missing counts only the backbone. A bucket of the head or the proxies is complete with the first announcement.
 	for !o.headDone || o.missing[i] > 0 {
 		p, open := <-o.ready
 		if !open {
