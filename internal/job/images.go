@@ -44,9 +44,12 @@ func IsImages(path string) bool {
 		return false
 	}
 	extension := strings.ToLower(filepath.Ext(path))
+	if info.IsDir() {
+		return true
+	}
 	// A pipe can be read only once, so it is taken for a recipe without a look at it.
 	if !info.Mode().IsRegular() || extension == ".yaml" || extension == ".yml" {
-		return info.IsDir()
+		return false
 	}
 	if slices.Contains([]string{".csv", ".tsv", ".jsonl", ".ndjson", ".parquet"}, extension) {
 		return true
@@ -70,34 +73,44 @@ func readHead(path string) []byte {
 	return head[:n]
 }
 
-// takeImages handles a File that names images. It makes them the dataset, names the run after them, and sets File to a built-in recipe.
+// takeImages handles a request whose File, the command's argument, names images. It makes them the dataset, names the run after them, and
+// sets File to a built-in recipe. A File that names a recipe is left as it is.
 func (p *preparation) takeImages(ctx context.Context) error {
 	path := p.File
 	file, _, builtIn := recipes.Find(path)
-	isImages := IsImages(path) || p.isUnread(path)
-	// An existing file or folder takes precedence over a built-in recipe of the same name. Any path that names no images is left as
-	// the recipe, unless it does not exist and has no extension: the user may then have mistyped a folder.
-	switch _, err := os.Stat(path); {
-	case err != nil && builtIn && (!strings.Contains(path, "/") || strings.HasSuffix(path, ".yaml")): // the name could also be meant as a folder or a file
+	isImages := IsImages(path) || p.isUnread(path) // A dry run of metrix job may name images that only its pods can read.
+	_, statErr := os.Stat(path)
+	// An existing file or folder takes precedence over a built-in recipe of the same name. Without one, the user is told that the
+	// built-in recipe is used, if the name could also have meant a folder or a file.
+	couldBeLocal := !strings.Contains(path, "/") || strings.HasSuffix(path, ".yaml")
+	if statErr != nil && builtIn && couldBeLocal {
 		p.Events.Detailf("Using the built-in recipe %s.", file)
 		return nil
-	case errors.Is(err, fs.ErrNotExist) && p.Data == "" && !builtIn && filepath.Ext(path) == "" && !isImages:
-		return fmt.Errorf("there is no folder of images, recipe file or built-in recipe %s%s; 'metrix help recipe' explains recipes", path, recipe.Suggestion(path, namesBeside(path)))
-	case !isImages:
+	}
+	if !isImages {
+		// The path is left as the recipe, unless it looks like a mistyped folder of images.
+		namesNothing := errors.Is(statErr, fs.ErrNotExist) && !builtIn
+		if namesNothing && p.Data == "" && filepath.Ext(path) == "" {
+			return fmt.Errorf("there is no folder of images, recipe file or built-in recipe %s%s; 'metrix help recipe' explains recipes",
+				path, recipe.Suggestion(path, namesBeside(path)))
+		}
 		return nil
-	case p.Data != "":
+	}
+	if p.Data != "" {
 		return fmt.Errorf("%s is not a recipe, and --data names other images: leave out one of them", path)
-	case rundir.Holds(path):
+	}
+	if rundir.Holds(path) {
 		return fmt.Errorf("%s is the folder of a run; repeat its command with --resume to continue it, or begin another with `metrix train IMAGES --from %s`",
 			path, usertext.Quote(path))
-	case builtIn:
+	}
+	if builtIn {
 		p.send(event.About("data", ""), fmt.Sprintf("Training on the images in %s. %s is the recipe of that name.", path, file))
 	}
 	p.Data = path
-	p.Set = append([]string{"name=" + strconv.Quote(RunName(path))}, p.Set...)
-	p.File = allLayers
+	p.Set = append([]string{"name=" + strconv.Quote(RunName(path))}, p.Set...) // The user's overrides follow, and so prevail.
 	p.namedByImages = true
 	if p.From != "" {
+		p.File = allLayers
 		return nil
 	}
 	p.File = onFeatures
@@ -107,15 +120,19 @@ func (p *preparation) takeImages(ctx context.Context) error {
 // checkImagesEarly refuses images that cannot be trained on, before a model is fetched. It skips a run that may be resumed, which keeps
 // its own reading and split, and a cluster, whose images may be out of reach.
 func (p *preparation) checkImagesEarly(ctx context.Context, path string) error {
-	mayResume := p.Resume || p.Repeated && p.Out == ""
+	mayResume := p.Resume || p.Repeated && p.Out == "" // A command that is Repeated resumes without --resume.
 	if mayResume || p.Begun != nil || p.Purpose == Submit {
 		return nil
 	}
+	// The recipe is resolved with the facts about the images alone, since those about the model would fetch it.
 	ofImages := recipe.Facts{Images: p.facts(ctx).Images}
-	if r, _, _, err := recipe.Resolve(p.File, p.settings(), ofImages); err == nil {
-		if _, _, err := p.Datasets.Open(ctx, split.Source{Data: path, Estimated: true}, r); err != nil && ctx.Err() == nil {
-			return withoutTraining(p.Datasets.WithListings(ctx), err, path)
-		}
+	r, _, _, err := recipe.Resolve(p.File, p.settings(), ofImages)
+	if err != nil {
+		return ctx.Err() // A fault of the recipe is reported when it is resolved with all facts.
+	}
+	_, _, err = p.Datasets.Open(ctx, split.Source{Data: path, Estimated: true}, r)
+	if err != nil && ctx.Err() == nil {
+		return withoutTraining(p.Datasets.WithListings(ctx), err, path)
 	}
 	return ctx.Err()
 }
@@ -138,10 +155,13 @@ func withoutTraining(ctx context.Context, err error, path string) error {
 	if bucket.Is(path) { // A remote dataset's shards would be downloaded only for this hint.
 		return err
 	}
-	if some, failed := (dataset.Reading{}).OpenImagesContext(ctx, path); failed == nil {
-		err = errors.Join(fmt.Errorf("%w. To search in them, no training is needed: metrix embed %s %s --out %s.npy", err, ExampleNetwork, usertext.Quote(path), RunName(path)), some.Close())
+	images, openErr := dataset.Reading{}.OpenImagesContext(ctx, path)
+	if openErr != nil { // The images cannot be embedded either.
+		return err
 	}
-	return err
+	withHint := fmt.Errorf("%w. To search in them, no training is needed: metrix embed %s %s --out %s.npy",
+		err, ExampleNetwork, usertext.Quote(path), RunName(path))
+	return errors.Join(withHint, images.Close())
 }
 
 var notInNames = regexp.MustCompile(`[^A-Za-z0-9_-]+`)

@@ -11,7 +11,8 @@ import (
 )
 
 // When the paths give the classes, a table or label files beside them can still add to them. Such a listing gives boxes, says which
-// images are related (groups and cameras), and marks images for testing.
+// images are related (groups and cameras), and marks images for testing. In this file, s is the survey with the classes of the
+// paths, and listed is the survey of the listing.
 
 // rowsByPath has the rows of a listing for each file. A file has several if it has several boxes.
 type rowsByPath map[string][]*rows.Row
@@ -35,11 +36,11 @@ func (s *Survey) applyListing(r Reader, listed *Survey, name string) {
 		file := path.Join(folder, it.Path)
 		byPath[file] = append(byPath[file], &listed.items[i])
 	}
-	// Any run may train on images that the listing marks for testing, or only a run that draws its test split. The first error of
-	// each kind is kept.
+	// A run must not train on images that the listing marks for testing. testRowsErr says that it could, and testRowsIfDrawErr that it
+	// could if the dataset has no test split of its own. The first error of each kind is kept.
 	s.testRowsErr = cmp.Or(s.testRowsErr, s.trainsOnTestRows(listed, byPath, name), listed.testRowsErr)
 	s.testRowsIfDrawErr = cmp.Or(s.testRowsIfDrawErr, listed.testRowsIfDrawErr)
-	if !s.tookAnnotations {
+	if !s.tookAnnotations { // Only the first listing that adds annotations counts.
 		s.takeAnnotations(listed, byPath, name)
 	}
 }
@@ -50,11 +51,11 @@ func (s *Survey) applyTableBesidePattern(r Reader, root string) {
 	s.checkUnreadable(r, err)
 	s.applyListing(r, listed, table)
 	if s.tookAnnotations {
-		s.mention(table)
+		s.mention(table) // The table is in use, so no note says that it was passed over.
 	}
 }
 
-// annotations says what a listing adds to some paths.
+// annotations says which kinds of information a listing adds to the rows of the paths.
 type annotations struct{ groups, cameras, boxes bool }
 
 func (a annotations) String() string {
@@ -71,33 +72,36 @@ func (a annotations) String() string {
 	return strings.Join(names, " and ")
 }
 
-// lackedAnnotations returns what the listed rows add, and counts the labelled images that are not listed. Groups and cameras that came
+// addedAnnotations returns what the listed rows add, and counts the labelled images that are not listed. Groups and cameras that came
 // from the file names are not replaced.
-func (s *Survey) lackedAnnotations(byPath rowsByPath) (adds annotations, unlisted int) {
+func (s *Survey) addedAnnotations(byPath rowsByPath) (adds annotations, unlisted int) {
 	cameras := map[int]bool{}
+	listsGroups := false
 	for _, it := range s.items {
 		for _, row := range byPath[it.Path] {
 			cameras[row.Camera] = true
-			adds.groups = adds.groups || row.Group > 0
+			listsGroups = listsGroups || hasGroup(*row)
 			adds.boxes = adds.boxes || hasBox(*row)
 		}
 		if byPath[it.Path] == nil && it.Class.Name != "" {
 			unlisted++
 		}
 	}
-	delete(cameras, 0)
+	delete(cameras, 0) // 0 stands for no camera.
 	// A single camera tells nothing, so at least two are needed.
-	adds.cameras = len(cameras) > 1 && !slices.ContainsFunc(s.items, func(it rows.Row) bool { return it.Camera > 0 })
-	adds.groups = adds.groups && !slices.ContainsFunc(s.items, func(it rows.Row) bool { return it.Group > 0 })
+	adds.cameras = len(cameras) > 1 && !slices.ContainsFunc(s.items, hasCamera)
+	adds.groups = listsGroups && !slices.ContainsFunc(s.items, hasGroup)
 	return adds, unlisted
 }
 
-func hasBox(it rows.Row) bool { return !it.Box.Empty() }
+func hasBox(it rows.Row) bool    { return !it.Box.Empty() }
+func hasCamera(it rows.Row) bool { return it.Camera > 0 }
+func hasGroup(it rows.Row) bool  { return it.Group > 0 }
 
 // takeAnnotations copies the groups, cameras and boxes of the listed rows to the rows of s. A box gets its listed label if the paths
-// have such a class.
+// have such a class. A file with several listed rows gets a row for each, and an unlisted file keeps its row.
 func (s *Survey) takeAnnotations(listed *Survey, byPath rowsByPath, name string) {
-	adds, unlisted := s.lackedAnnotations(byPath)
+	adds, unlisted := s.addedAnnotations(byPath)
 	if adds == (annotations{}) {
 		return
 	}
@@ -141,8 +145,13 @@ func (s *Survey) takeAnnotations(listed *Survey, byPath rowsByPath, name string)
 	s.Notes.Add("%s missing in %s; add them, or they %s", phrase.Count(unlisted, "labelled image is", "labelled images are"), name, effect)
 }
 
-// addsBoxes reports whether a table adds boxes to byPaths, which has no splits, and lists all its images and at least as many classes.
+// addsBoxes reports whether a table has boxes, and loses nothing that the paths say. listed is the survey of the table, and byPaths that
+// of the same folder with the classes of its paths.
 func (r Reader) addsBoxes(listed, byPaths *Survey) bool {
-	return !r.Verbatim && slices.ContainsFunc(listed.items, hasBox) && byPaths.assignment().Halved &&
-		listed.countClasses() >= byPaths.countClasses() && len(listed.lacking(byPaths)) == 0
+	if r.Verbatim || !slices.ContainsFunc(listed.items, hasBox) {
+		return false
+	}
+	return byPaths.assignment().Halved && // The paths give no test split.
+		listed.countClasses() >= byPaths.countClasses() &&
+		len(listed.lacking(byPaths)) == 0 // The table lists every image that the paths label.
 }

@@ -19,7 +19,9 @@ import (
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
-// RecordsFile and ColumnsFile are streams of package record. Both go through the rows of Train, Test and Rest in turn.
+// RecordsFile and ColumnsFile are streams of package record. Both go through the rows of a dataset.Set's splits in
+// turn: Train, Test, and Rest, which has the images without a label or a split. A row's cells are its values in the other columns of
+// its table, and a header is the list of those columns' names. An image that a table lists several times has several lines of cells.
 //
 //	RecordsFile  for each split: classes, images, validation classes, queries, images without a part, unlabelled images for training
 //	             for each image: path, class, super class, camera, group, episode, box, in Rest its part, and where it is stored
@@ -38,10 +40,16 @@ func ImageOf(it rows.Row, class int) Image {
 	return Image{Path: it.Path, Class: class, Super: it.Super, Camera: it.Camera, Group: it.Group, Episode: it.Episode, Box: it.Box}
 }
 
-// Annotated reports whether an image has more than a path and classes.
+// Annotated reports whether an image has a camera, an episode or a box.
 func (im Image) Annotated() bool { return im.Camera > 0 || im.Episode > 0 || !im.Box.Empty() }
 
-// DigestOf computes dataset.Set.Digest. pool is the digest of the set from whose pool the splits were drawn, or "".
+// DigestOf computes dataset.Set.Digest. If the splits were drawn from the pooled images of another set, pool is that set's digest,
+// and otherwise it is "". After a line with pool, if there is one, the hashed text has lines like these for each split:
+//
+//	2 1 0               the numbers of rows, classes and queries
+//	0 shoes/a.jpg       the class and the path of an image
+//	0 shoes/b.jpg
+//	3 0 (5,5)-(60,40)   the camera, the episode and the box of the image before, if it is Annotated
 func DigestOf(pool string, splits ...SplitRows) string {
 	sum := sha256.New()
 	h := bufio.NewWriter(sum)
@@ -54,8 +62,11 @@ func DigestOf(pool string, splits ...SplitRows) string {
 			if pool != "" { // The paths of a pool have other prefixes in a pack than in files.
 				im.Path = path.Base(im.Path)
 			}
-			line := append(strconv.AppendInt(h.AvailableBuffer(), int64(im.Class), 10), ' ')
-			_, _ = h.Write(append(append(line, im.Path...), '\n'))
+			line := strconv.AppendInt(h.AvailableBuffer(), int64(im.Class), 10)
+			line = append(line, ' ')
+			line = append(line, im.Path...)
+			line = append(line, '\n')
+			_, _ = h.Write(line)
 			if im.Annotated() {
 				fmt.Fprintln(h, im.Camera, im.Episode, im.Box)
 			}
@@ -87,8 +98,12 @@ type SplitRows struct {
 	Classes iter.Seq[string]
 	Rows    iter.Seq[Row]
 
-	ClassCount, RowCount                     int
-	Validation, Queries, Partless, Trainable int // These counts are as in dataset.Split.
+	ClassCount, RowCount int
+
+	Validation int // number of validation classes, which are the last classes
+	Queries    int // number of queries, which are the first rows
+	Partless   int // number of rows without a part in a table whose other rows have one; they are the last rows
+	Trainable  int // in Rest, the number of unlabelled rows that a run may train on; they are the first rows
 }
 
 // EncodeRecords writes RecordsFile.
@@ -116,10 +131,12 @@ func encodeImage(w *record.Writer, im Image) {
 	w.Int(im.Class, im.Super, im.Camera, im.Group, im.Episode, im.Box.Min.X, im.Box.Min.Y, im.Box.Max.X, im.Box.Max.Y)
 }
 
+// DecodeImage reads what encodeImage has written.
 func DecodeImage(r *record.Reader) Image {
 	return Image{Path: r.Text(), Class: r.Int(), Super: r.Int(), Camera: r.Int(), Group: r.Int(), Episode: r.Int(), Box: DecodeBox(r)}
 }
 
+// DecodeBox reads a box as encodeImage writes it.
 func DecodeBox(r *record.Reader) image.Rectangle {
 	return image.Rectangle{Min: image.Pt(r.Int(), r.Int()), Max: image.Pt(r.Int(), r.Int())}
 }
@@ -131,9 +148,16 @@ func (s Stored) encode(w *record.Writer) {
 	w.Fixed(s.SHA256[:])
 }
 
+// DecodeStored reads what Stored.encode has written.
 func DecodeStored(r *record.Reader) Stored {
 	const maxSide = 1 << 24
-	s := Stored{Offset: r.Int64(), Width: int32(r.UpTo(maxSide)), Height: int32(r.UpTo(maxSide)), Length: int32(r.UpTo(archive.MaxBytes)), CRC: uint32(r.Int64())}
+	s := Stored{
+		Offset: r.Int64(),
+		Width:  int32(r.UpTo(maxSide)),
+		Height: int32(r.UpTo(maxSide)),
+		Length: int32(r.UpTo(archive.MaxBytes)),
+		CRC:    uint32(r.Int64()),
+	}
 	r.Fixed(s.SHA256[:])
 	return s
 }
@@ -147,8 +171,9 @@ func EncodeColumns(out io.Writer, rows iter.Seq[Row]) error {
 
 // writeCells writes the line and the cells of each row, in the format of ColumnsFile.
 func writeCells(w *record.Writer, all iter.Seq[Row]) {
+	numbering := rows.Numbering{} // numbers the distinct headers from 1
+	// Neighbouring rows mostly share a header, so the latest header and its number are kept.
 	var header []string
-	headers := rows.Numbering{}
 	number := 0
 	for row := range all {
 		w.Int(row.Line)
@@ -157,13 +182,13 @@ func writeCells(w *record.Writer, all iter.Seq[Row]) {
 			w.Int(0)
 			continue
 		}
-		earlierHeaders := len(headers)
+		earlierHeaders := len(numbering)
 		if !slices.Equal(header, cells.names) {
 			header = cells.names
-			number = headers.Of(fmt.Sprintf("%q", header))
+			number = numbering.Of(fmt.Sprintf("%q", header))
 		}
 		w.Int(number)
-		if number > earlierHeaders {
+		if number > earlierHeaders { // The header occurs for the first time.
 			w.Texts(header)
 		}
 		w.Encoded(cells.text)
@@ -187,10 +212,10 @@ func DecodeCells(r *record.Reader, names []string) *rows.Cells {
 	return &rows.Cells{Names: names, Values: lines[0], More: lines[1:]}
 }
 
-// EncodedCells are the other cells of a row as a stream has them, so that a merge only copies them. names is nil if there are none.
+// EncodedCells are the cells of a row as a stream has them, so that a merge only copies them.
 type EncodedCells struct {
-	names []string
-	text  []byte
+	names []string // the header; nil if the row has no cells
+	text  []byte   // the number of lines, and then the values of each line
 }
 
 // EncodeCells encodes cells, which may be nil.

@@ -39,29 +39,34 @@ type Pooling struct {
 // average pooling, max pooling or the class token, and its input is not pooled already. It also returns nil if the rest of the head
 // is more than a projection; see projects.
 func Of(n *model.Network) *Pooling {
-	p, head := &Pooling{in: n.Features, linear: model.PoolTokens{Mean: true}, slots: 1}, n.Head
-	if len(head) == 0 {
+	if len(n.Head) == 0 {
 		return nil
 	}
-	switch l := head[0].(type) {
+	p := &Pooling{in: n.Features, linear: model.PoolTokens{Mean: true}, slots: 1}
+	afterPooling := n.Head[1:]
+	switch l := n.Head[0].(type) {
 	case *model.AvgMaxPool:
-		p.slots, head = 1+p.positions(), head[1:]
+		p.slots = 1 + p.positions()
 	case *model.GlobalMaxPool:
 		p.linear = model.PoolTokens{}
-		p.slots, head = 1+p.positions(), head[1:]
+		p.slots = 1 + p.positions()
 	case *model.PoolTokens:
-		p.linear, head = *l, head[1:]
+		p.linear = *l
 	default:
 		if p.positions() > 1 {
 			return nil
 		}
+		// The features are pooled already, and the mean of their one position leaves them as they are.
+		afterPooling = n.Head
 	}
-	if !projects(head) {
+	if !projects(afterPooling) {
 		return nil
 	}
+	pooled := p.linear.Output(p.in)
 	rest := *n
-	rest.Backbone, rest.Head, rest.Features = nil, head, p.linear.Output(p.in)
-	rest.Input, p.Rest = rest.Features, &rest
+	rest.Backbone, rest.Head = nil, afterPooling
+	rest.Input, rest.Features = pooled, pooled
+	p.Rest = &rest
 	return p
 }
 
@@ -94,7 +99,8 @@ func (p *Pooling) Channels() int { return p.Rest.Features.C }
 func (p *Pooling) Width() int { return p.blocks() * p.slots * lanes }
 
 // source returns the index of a pooled channel's slot 0 in a packed feature map, and the range [lo, hi) of the feature map
-// that the slot averages.
+// that the slot averages. A feature map is channels x positions. In a transformer, the positions are the tokens: the class token is
+// the first, and the mean leaves out the linear.Skip tokens before the patches.
 func (p *Pooling) source(channel int) (at, lo, hi int) {
 	block, lane := channel/lanes, channel%lanes
 	at = block*p.slots*lanes + lane

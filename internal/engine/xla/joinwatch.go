@@ -12,6 +12,9 @@ import (
 	"github.com/metrixml/metrix/internal/message/progress"
 )
 
+// A worker with several GPUs checks that they can sum and copy among themselves. On a faulty machine the check can hang, so this
+// file limits each of its waits.
+
 // checkPhase is what the check of a worker's devices waits for.
 type checkPhase string
 
@@ -46,27 +49,35 @@ func (c *client) SetPatience(timeout time.Duration, stop <-chan struct{}) {
 // limit is how long a wait may last, or 0 for no limit. NCCL's start and the compilation can be slow on a healthy machine, so they get
 // the worker's timeout, and the compilation at least leastCompilation. Sums and copies are quick unless they hang, so they never get
 // more than gpulink.HangLimit, even without a timeout.
-func (p patience) limit(a checkPhase) time.Duration {
-	switch {
-	case a == startOfNCCL, a == compilation && p.timeout == 0:
+func (p patience) limit(phase checkPhase) time.Duration {
+	switch phase {
+	case startOfNCCL:
 		return p.timeout
-	case a == compilation:
+	case compilation:
+		if p.timeout == 0 {
+			return 0
+		}
 		return max(p.timeout, leastCompilation)
-	case p.timeout == 0:
-		return gpulink.HangLimit
+	default:
+		if p.timeout == 0 {
+			return gpulink.HangLimit
+		}
+		return min(p.timeout, gpulink.HangLimit)
 	}
-	return min(p.timeout, gpulink.HangLimit)
 }
 
-// watch calls check, which announces each of its waits. If a wait lasts too long, watch abandons check, since nothing interrupts the plugin.
+// watch calls check, which begins in the phase compilation and calls enter before each further wait. If a wait lasts too long, watch
+// returns an error and leaves check running, since nothing interrupts the plugin.
 // watch counts ticks, so that time pauses while the process is suspended. It logs progress, which keeps a supervisor from giving up first.
 func (p patience) watch(check func(enter func(checkPhase)) error) error {
-	entered, ended, abandoned := make(chan checkPhase), make(chan error, 1), make(chan struct{})
+	entered := make(chan checkPhase)
+	ended := make(chan error, 1)
+	abandoned := make(chan struct{}) // keeps enter from blocking after watch has returned
 	defer close(abandoned)
 	go func() {
-		ended <- check(func(a checkPhase) {
+		ended <- check(func(next checkPhase) {
 			select {
-			case entered <- a:
+			case entered <- next:
 			case <-abandoned:
 			}
 		})
@@ -75,7 +86,7 @@ func (p patience) watch(check func(enter func(checkPhase)) error) error {
 	defer tick.Stop()
 	report := progress.Log(slog.Default())
 	phase := compilation
-	var waited, elapsed time.Duration
+	var waited, elapsed time.Duration // the times since the phase began, and since the check began
 	for {
 		select {
 		case err := <-ended:
@@ -113,12 +124,12 @@ type hang struct{ error }
 func (h hang) Unwrap() []error { return []error{h.error, multidevice.ErrHung} }
 
 // overdue is the error of a wait that has reached its limit.
-func overdue(a checkPhase, limit time.Duration) error {
-	if a == firstSum || a == peerCopies {
-		return hang{event.SumHung.Mark(fmt.Errorf("%s has hung for %v. %s", a, limit, peerAdvice()))}
+func overdue(phase checkPhase, limit time.Duration) error {
+	if phase == firstSum || phase == peerCopies {
+		return hang{event.SumHung.Mark(fmt.Errorf("%s has hung for %v. %s", phase, limit, peerAdvice()))}
 	}
 	const advice = "raise --timeout, or set NCCL_DEBUG=INFO to see in the worker's log where NCCL's start waits"
-	return hang{event.TimedOut.Mark(fmt.Errorf("%s has not ended within %v (--timeout); %s", a, limit, advice))}
+	return hang{event.TimedOut.Mark(fmt.Errorf("%s has not ended within %v (--timeout); %s", phase, limit, advice))}
 }
 
 // peerAdvice names the usual cause of wrong or hanging transfers between GPUs, and the remedies that are left.

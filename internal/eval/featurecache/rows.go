@@ -20,8 +20,9 @@ import (
 // Rows caches features image by image, so that all commands share them. A file begins with an entry for each of its images: the key,
 // and the checksum of the key and the row. The rows follow. Several goroutines and processes may use one folder.
 type Rows struct {
-	folder, dir string
-	width       int
+	folder string // the folder of all caches, which is trimmed as a whole
+	dir    string // the subfolder with this cache's files
+	width  int    // number of float32 values in a row
 	// wider is the cache of the same backbone with model.inner_blocks, which appends the means of some inner blocks to the pooled
 	// features. Its rows begin with this cache's rows, so it can answer for this one. It may be nil.
 	wider *Rows
@@ -31,6 +32,7 @@ type Rows struct {
 	writtenBytes int64               // bytes that Save has written
 }
 
+// key identifies an image; see keyOf.
 type key [16]byte
 
 // rowLocation says where a cached row is, and which checksum it must have.
@@ -41,14 +43,14 @@ type rowLocation struct {
 }
 
 const (
-	entryBytes = len(key{}) + 4
-	mostRows   = 1 << 16 // most rows that are read from one file
+	entryBytes = len(key{}) + 4 // a key and a checksum
+	mostRows   = 1 << 16        // most rows that are read from one file
 	// revision is raised whenever decoding, preprocessing or an engine changes the bits of features. No row shows whether it is affected.
 	revision = "rows 2"
 )
 
-// CanJoin reports whether a pretrained model without a run computes features on an engine that are bit-identical to cached ones. On
-// other engines, such a model uses faster kernels than a run that caches features.
+// CanJoin reports whether a pretrained model that is used without a run may share the cache of runs on an engine. It may if the engine
+// computes the same bits for both. On other engines, such a model uses faster kernels than a run that caches features.
 func CanJoin(e engine.Engine) bool {
 	kernels, ok := e.(engine.KernelReporter)
 	return ok && kernels.HasOneSetOfKernels()
@@ -63,7 +65,7 @@ func JoinRows(folder string, r *recipe.Recipe, b *engine.Blocks, e engine.Engine
 	// The cache is looked up as a head search would open it: with cached features ("keep" is their stored name), and with a head.
 	searchRecipe := *r
 	searchRecipe.Model.Features = "keep"
-	searchRecipe.Model.Head = "residual" // It also fits the features with inner blocks.
+	searchRecipe.Model.Head = "residual" // This head is also valid for the features with inner blocks.
 	n, err := searchRecipe.NewNetwork()
 	if err != nil {
 		return nil
@@ -90,15 +92,18 @@ func OpenRows(folder string, r *recipe.Recipe, n *model.Network, b *engine.Block
 		return nil
 	}
 	weightsHash := sha256.New()
+	weightsHash.Write(dtype.Bytes(b.Backbone.Of(b.Weights)))
+	weightsHash.Write(dtype.Bytes(b.Buffers))
+	// open returns the cache of features of a shape, for the weights that have been hashed by the time of the call.
 	open := func(features model.Shape) *Rows {
 		m := r.Model
 		subfolder := hashedName(revision, weightsHash.Sum(nil), m.Arch, m.Pool, fmt.Sprint(m.Registers, features), Preprocessing(r.Data.Transform()), e.Description())
 		return &Rows{folder: folder, dir: filepath.Join(folder, subfolder), width: features.Size()}
 	}
-	weightsHash.Write(dtype.Bytes(b.Backbone.Of(b.Weights)))
-	weightsHash.Write(dtype.Bytes(b.Buffers))
 	rows := open(n.Features)
-	if r.Model.InnerBlocks == "yes" || engine.Has(e.Name(), engine.Compiles) { // A compiler may fuse the layers of another network otherwise.
+	// With inner blocks, no cache is wider. An engine that compiles cannot use a wider one: it may fuse the layers of that network
+	// differently, which changes the bits.
+	if r.Model.InnerBlocks == "yes" || engine.Has(e.Name(), engine.Compiles) {
 		return rows
 	}
 	// The wider cache is named by the weights that its network would have. Those are this network's weights, followed in a transformer
@@ -109,8 +114,10 @@ func OpenRows(folder string, r *recipe.Recipe, n *model.Network, b *engine.Block
 	if err != nil {
 		return rows
 	}
+	// A head search copies each inner norm from the final norm, whose bias is the parameter after its weight.
+	innerNorms := (len(widerNetwork.Params) - len(n.Params)) / 2
 	finalNorm := slices.IndexFunc(n.Params, func(p model.Param) bool { return p.Name == "norm.weight" })
-	for range (len(widerNetwork.Params) - len(n.Params)) / 2 { // a transformer's inner norms, which a head search copies from the final one
+	for range innerNorms {
 		weightsHash.Write(dtype.Bytes(n.Params[finalNorm].Slice(b.Weights)))
 		weightsHash.Write(dtype.Bytes(n.Params[finalNorm+1].Slice(b.Weights)))
 	}
@@ -118,6 +125,7 @@ func OpenRows(folder string, r *recipe.Recipe, n *model.Network, b *engine.Block
 	return rows
 }
 
+// keyOf returns the first bytes of a hash of the image's dataset.Split.Sum.
 func keyOf(image string) key {
 	sum := sha256.Sum256([]byte(image))
 	return key(sum[:])
@@ -137,6 +145,7 @@ func (c *Rows) Load(row []float32, image string) bool {
 	return found
 }
 
+// load is Load without the wider cache.
 func (c *Rows) load(row []float32, image string) bool {
 	k := keyOf(image)
 	c.mu.Lock()
@@ -158,14 +167,15 @@ func (c *Rows) load(row []float32, image string) bool {
 }
 
 // scan reads the entries of all files, once. If an image has two entries, the newer file's counts, since the older may be damaged.
+// The caller holds mu.
 func (c *Rows) scan() {
 	if c.index != nil {
 		return
 	}
 	c.index = map[key]rowLocation{}
-	entries, _ := os.ReadDir(c.dir) // A folder that cannot be read has no entries.
+	listing, _ := os.ReadDir(c.dir) // A folder that cannot be read has no entries.
 	var paths []string
-	for _, e := range entries {
+	for _, e := range listing {
 		paths = append(paths, filepath.Join(c.dir, e.Name()))
 	}
 	for _, file := range byLastUse(paths) {

@@ -20,14 +20,15 @@ type widths map[*report.Row]int
 
 func (w widths) of(row *report.Row) int { return max(1, w[row]) }
 
-// length is a measure: the estimated seconds of a run on its slots.
+// length returns the estimated seconds of one run of a row on its slots.
 func (w widths) length(row *report.Row) float64 { return row.LengthOn(w.of(row)) }
 
 // leastGain is the share of a sweep's time that wider runs must save. A smaller gain is within the error of the estimate.
 const leastGain = 0.05
 
 // widen returns the widths with which the runs end soonest on slots of one GPU each; models has the slots' GPU models. It repeatedly gives
-// the longest run one more useful GPU, and keeps the best of these timetables. Nothing is timed, so a dry run and its sweep agree.
+// the longest run its nextWidth, and keeps the widths whose simulated schedule ends first. It returns nil, which gives every run one slot,
+// if no widths save leastGain. It uses only estimates and no measured time, so a dry run and its sweep agree.
 func (o Grid) widen(runs []pending, models []string) widths {
 	if len(models) < 2 || !o.mayWiden(runs) {
 		return nil
@@ -36,11 +37,11 @@ func (o Grid) widen(runs []pending, models []string) widths {
 	for _, model := range models {
 		slotsOfModel[model]++
 	}
-	mostWidth := slices.Max(slices.Collect(maps.Values(slotsOfModel)))
+	mostWidth := slices.Max(slices.Collect(maps.Values(slotsOfModel))) // The GPUs of one run are of one model.
 	trial := widths{}
 	var best widths
 	toBeat := (1 - leastGain) * simulateSchedule(runs, models, trial, trial.length).end()
-	// No timetable ends before its work, spread evenly over all slots. The widths only grow, and with them the work, so the search can
+	// No schedule ends before its work, spread evenly over all slots. The widths only grow, and with them the work, so the search can
 	// stop once that bound reaches toBeat.
 	for trial.work(runs)/float64(len(models)) < toBeat {
 		longest := slices.MaxFunc(runs, func(a, b pending) int { return cmp.Compare(trial.length(a.row), trial.length(b.row)) }).row
@@ -57,8 +58,8 @@ func (o Grid) widen(runs []pending, models []string) widths {
 	return best
 }
 
-// mayWiden reports whether the sweep may choose the runs' GPUs, and knows the runs' times. That is not so with several tasks: they divide
-// the runs as they go, so no task knows its runs in advance.
+// mayWiden reports whether the sweep may choose the runs' GPUs, and knows the runs' times. That is not so if a launcher such as
+// srun has started several tasks: they divide the runs as they go, so no task knows its runs in advance.
 func (o Grid) mayWiden(runs []pending) bool {
 	userChoosesGPUs := o.Workers != 0 || os.Getenv("METRIX_DEVICES") != "" || os.Getenv("METRIX_DEVICE") != ""
 	cannotWiden := func(r pending) bool {
@@ -73,6 +74,7 @@ func nextWidth(row *report.Row, width, most int) int {
 	if row.Chosen["workers"] != "" {
 		return 0
 	}
+	// LengthOn is 0 for a number of GPUs that the run cannot use.
 	for next := width + 1; next <= most && row.LengthOn(next) > 0; next++ {
 		if row.LengthOn(next) < (1-leastGain)*row.LengthOn(width) {
 			return next
