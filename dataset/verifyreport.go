@@ -18,13 +18,13 @@ func (r *Report) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s (%s layout, %s)\n", r.Name, r.Layout, r.Root)
 	// Both splits are shown together if no image has a label, or if they are merely halves of the classes (see noSplits).
-	all := r.Train.plus(r.Test)
+	bothSplits := r.Train.plus(r.Test)
 	if r.unlabelled {
-		all.Single = nil
-		all.describeRest(&b)
+		bothSplits.Single = nil // Images without labels have no classes, so none has a single image.
+		bothSplits.describeRest(&b)
 		b.WriteString(r.findings())
 	} else if r.halved {
-		all.describe(&b, noSplits)
+		bothSplits.describe(&b, noSplits)
 		r.Rest.describeRest(&b)
 		b.WriteString(r.findings())
 	} else {
@@ -33,16 +33,21 @@ func (r *Report) String() string {
 		r.Rest.describeRest(&b)
 		describeWhole(&b, r.findings())
 	}
-	if r.Published != "" && len(r.Differences) == 0 {
+	if r.Published != "" && len(r.Differences) == 0 { // Published names the benchmark that the counts were compared with.
 		fmt.Fprintf(&b, "the counts are those of %s\n", r.Published)
 	}
+	return b.String() + r.verdict(bothSplits.plus(r.Rest))
+}
+
+// verdict returns the last line of the text, which says whether the dataset can be used, or else what to mend. all covers the images
+// of both splits and those of neither.
+func (r *Report) verdict(all SplitReport) string {
 	if r.OK && r.unlabelled {
-		return b.String() + "the images can be embedded\n"
+		return "the images can be embedded\n"
 	}
 	if r.OK {
-		return b.String() + "the dataset can be used\n"
+		return "the dataset can be used\n"
 	}
-	all = all.plus(r.Rest)
 	var remedies []string
 	if n := len(all.Missing); n > 0 {
 		remedies = append(remedies, "restore or leave out "+phrase.Count(n, "missing file", "missing files"))
@@ -53,14 +58,14 @@ func (r *Report) String() string {
 	if r.Leaks() {
 		remedies = append(remedies, "move the images of each class to one split")
 	}
-	return b.String() + "the dataset cannot be used as it is: " + strings.Join(remedies, "; ") + "\n"
+	return "the dataset cannot be used as it is: " + strings.Join(remedies, "; ") + "\n"
 }
 
 // findings formats the findings that concern no single split.
 func (r *Report) findings() string {
 	var b strings.Builder
 	list(&b, r.Unread, layouts.UnreadImage, layouts.UnreadImages)
-	if r.Leaks() {
+	if r.Leaks() { // The set is a benchmark, whose test classes must be unseen.
 		list(&b, r.ClassesInBoth, "class in both splits; a test class must not be trained on", "classes in both splits; a test class must not be trained on")
 	} else {
 		list(&b, r.ClassesInBoth, "class in both splits, which is tested as a known class", "classes in both splits, which are tested as known classes")
@@ -73,7 +78,7 @@ func (r *Report) findings() string {
 	return b.String()
 }
 
-// hasNoLabels reports whether the only class of both splits is that of images without a label.
+// hasNoLabels reports whether all class names of both splits are empty, which is the name of the class of images without a label.
 func hasNoLabels(train, test []string) bool {
 	return !slices.ContainsFunc(slices.Concat(train, test), func(name string) bool { return name != "" })
 }
@@ -88,8 +93,14 @@ func describeWhole(b *strings.Builder, findings string) {
 	}
 }
 
+// plus returns the report of two splits taken together.
 func (s *SplitReport) plus(t SplitReport) SplitReport {
-	return SplitReport{s.Contents.plus(t.Contents), slices.Concat(s.Single, t.Single), slices.Concat(s.Missing, t.Missing), slices.Concat(s.Unreadable, t.Unreadable)}
+	return SplitReport{
+		Contents:   s.Contents.plus(t.Contents),
+		Single:     slices.Concat(s.Single, t.Single),
+		Missing:    slices.Concat(s.Missing, t.Missing),
+		Unreadable: slices.Concat(s.Unreadable, t.Unreadable),
+	}
 }
 
 func (s *SplitReport) describe(b *strings.Builder, name string) {
@@ -102,6 +113,7 @@ func (s *SplitReport) describe(b *strings.Builder, name string) {
 // restName is what a report calls the images of Set.Rest.
 const restName = "those without a label or a split"
 
+// describeRest describes images without a label or a split, if there are any. It names no classes.
 func (s *SplitReport) describeRest(b *strings.Builder) {
 	if s.Images > 0 {
 		fmt.Fprintf(b, "without a label or a split: %s, %s\n", phrase.Count(s.Images, "image", "images"), usertext.Bytes(s.Bytes))
@@ -135,8 +147,8 @@ func (r *Report) describeDuplicates(b *strings.Builder) {
 	list(b, lines, "group"+ending, "groups"+ending)
 }
 
-// nameCopies names a few of some files with equal content, among them one of each split. A set without given splits shows
-// only the paths.
+// nameCopies names a few of some files with equal content, among them one of each split, as in "train a/1.jpg = test b/7.jpg".
+// A set without given splits shows only the paths.
 func (r *Report) nameCopies(files []FileRef) string {
 	const few = 5
 	var names []string

@@ -14,23 +14,25 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// leadership is one term in which this task leads. The task's loop calls the methods that accept a nil receiver; the other methods
-// belong to the goroutine of Task.Lead.
+// leadership is one term in which this task leads. During the term, Task.Lead runs on a goroutine of its own.
+//
+// That goroutine calls tasks, assign, complete and dismiss, which implement the interface job for a Cluster with several tasks. The
+// task's loop calls working, outcome, interrupt and abort, which accept a nil receiver, for a task that does not lead.
 type leadership struct {
 	task    *Task
 	term    int
 	cluster *Cluster
-	stop    chan struct{}
-	cancel  context.CancelFunc
-	done    chan error // nil unless Lead runs
-	undo    *rundir.Undo
+	stop    chan struct{}      // closed to ask Lead to stop
+	cancel  context.CancelFunc // ends the context of Lead
+	done    chan error         // nil unless Lead runs
+	undo    *rundir.Undo       // restores the output folder after a refused resume
 
-	record       rendezvous.Leader
-	recipe       []byte          // the job's recipe in canonical form
-	arrived      map[string]bool // names of the tasks that have arrived, including lost ones
-	assembled    bool            // the wait for the tasks to arrive is over
-	inheritedRun run.ID          // the run for which this task had workers when its term began
-	claims       *claim.Observer
+	record       rendezvous.Leader // what the leader publishes to the other tasks
+	recipe       []byte            // the job's recipe in canonical form
+	arrived      map[string]bool   // names of the tasks that have arrived, including lost ones
+	assembled    bool              // the wait for the tasks to arrive is over
+	inheritedRun run.ID            // the run for which this task had workers when its term began
+	claims       *claim.Observer   // reads the claims of all tasks
 
 	onCPU    bool             // the job's recipe takes no GPUs
 	division map[string][]int // GPUs of each task that had arrived; see gpushare.Divide
@@ -47,13 +49,14 @@ func (l *leadership) outcome() <-chan error {
 	return l.done
 }
 
-// interrupt asks Lead to stop, and abort ends it at once.
+// interrupt asks Lead to stop.
 func (l *leadership) interrupt() {
 	if l != nil {
 		close(l.stop)
 	}
 }
 
+// abort ends Lead at once.
 func (l *leadership) abort() {
 	if l != nil && l.cancel != nil {
 		l.cancel()
@@ -62,28 +65,31 @@ func (l *leadership) abort() {
 
 // Inherits reports whether workers of a run have outlived an earlier leader, and so need no checkpoint.
 func (c *Cluster) Inherits(id run.ID) bool {
-	l, several := c.job.(*leadership)
-	return several && l.inheritedRun == id
+	l, elected := c.job.(*leadership) // A run on one machine has no election, and so no earlier leader.
+	return elected && l.inheritedRun == id
 }
 
-// tasks returns the claims of this job's tasks, with the workers that they have or will start for the run t. t may be nil.
-func (l *leadership) tasks(ctx context.Context, t *Run) (tasks []claim.Holder) {
+// tasks returns the claims of this job's tasks, with the workers that they have or will start for the run r. r may be nil.
+func (l *leadership) tasks(ctx context.Context, r *Run) (tasks []claim.Holder) {
 	all, _ := l.claims.All(ctx) // after an error, the next poll reads the claims again
-	for _, s := range all {
+	for _, seen := range all {
+		if seen.Owner != l.task.Job.ID {
+			continue
+		}
 		// A claim counts if it is certainly alive. Once the tasks have assembled, it also counts unless it is probably dead (Outdated).
 		// Other claims may be left by an earlier job with the same id.
-		if s.Owner == l.task.Job.ID && (s.Alive || l.assembled && !s.Outdated()) {
-			// The copy of the claim is changed to what the task will do at its assignment: take its part of the GPUs, or none, or give each a worker.
-			if takes, divided := l.division[s.Name]; divided {
-				gpushare.Settle(&s.Holder, takes)
+		if seen.Alive || (l.assembled && !seen.Outdated()) {
+			// The copy of the claim is changed to what the task will do at its assignment.
+			if gpus, divided := l.division[seen.Name]; divided { // The task takes its part of the GPUs.
+				gpushare.Settle(&seen.Holder, gpus)
 			}
-			if l.onCPU {
-				s.Cards = nil
+			if l.onCPU { // The task takes no GPU.
+				seen.Cards = nil
 			}
-			if t != nil && t.SplitsGPUs {
-				splitGPUs(&s.Holder)
+			if r != nil && r.SplitsGPUs { // The task starts one worker for each GPU.
+				splitGPUs(&seen.Holder)
 			}
-			tasks = append(tasks, s.Holder)
+			tasks = append(tasks, seen.Holder)
 		}
 	}
 	return tasks
@@ -91,40 +97,46 @@ func (l *leadership) tasks(ctx context.Context, t *Run) (tasks []claim.Holder) {
 
 // hosts lists the hosts of tasks for a message.
 func hosts(tasks []claim.Holder) string {
+	const maxNamed = 8
 	var names []string
-	for _, s := range tasks {
-		names = append(names, s.Host)
+	for _, task := range tasks {
+		names = append(names, task.Host)
 	}
 	slices.Sort(names)
-	if names = slices.Compact(names); len(names) > 8 {
-		names = append(names[:8], "others")
+	names = slices.Compact(names)
+	if len(names) > maxNamed {
+		names = append(names[:maxNamed], "others")
 	}
 	return strings.Join(names, ", ")
 }
 
-// assign publishes the run as the assignment of all tasks. It returns no channel, since the workers belong to the tasks.
-func (l *leadership) assign(ctx context.Context, t *Run, _ Screen) (<-chan struct{}, error) {
-	out, err := filepath.Rel(l.task.Out, t.Out)
+// assign publishes the run as the assignment of all tasks. The channel that would tell of the workers' end is nil, since the workers
+// belong to the tasks.
+func (l *leadership) assign(ctx context.Context, r *Run, _ Screen) (<-chan struct{}, error) {
+	out, err := filepath.Rel(l.task.Out, r.Out)
 	if err != nil {
 		return nil, err
 	}
-	l.record.Training, l.record.Assignment = true, &rendezvous.Assignment{Run: t.ID, Out: out, Recipe: string(l.recipe), WorkerPerGPU: t.SplitsGPUs}
-	l.record.Assignment.GPUs = l.division
+	l.record.Training = true
+	l.record.Assignment = &rendezvous.Assignment{
+		Run: r.ID, Out: out, Recipe: string(l.recipe), WorkerPerGPU: r.SplitsGPUs, GPUs: l.division,
+	}
 	defer l.cluster.announce()
 	return nil, persist(ctx, func() error { return l.task.folder.Publish(l.term, l.record) })
 }
 
-// complete looks for the result, which another node may have written just now.
-func (*leadership) complete(t *Run) bool {
-	return rundir.Finished(t.Out)
+// complete reports whether the run's folder has the result, which another node may have written just now.
+func (*leadership) complete(r *Run) bool {
+	return rundir.Finished(r.Out)
 }
 
-// dismiss leaves the workers to their tasks, which stop them at the next assignment or at the outcome.
+// dismiss stops no worker, and only returns why. The tasks stop their workers at the next assignment, or when the job ends.
 func (*leadership) dismiss(_ context.Context, _ *Run, why error, _ Screen) error { return why }
 
 // writeRetryTime is how long persist retries a write that other tasks wait for, while the output folder is full or unavailable.
 const writeRetryTime = 30 * time.Second
 
+// persist calls write until it succeeds, ctx ends or writeRetryTime has passed, and returns its last error.
 func persist(ctx context.Context, write func() error) error {
 	for began := time.Now(); ; time.Sleep(pollInterval) {
 		if err := write(); err == nil || ctx.Err() != nil || time.Since(began) >= writeRetryTime {
@@ -134,7 +146,7 @@ func persist(ctx context.Context, write func() error) error {
 }
 
 // linger keeps the servers running until the other tasks have ended too. It waits only a moment if this task alone may have been
-// stopped. If the job has ended, it waits long enough for the claim of a lost task to expire.
+// stopped. If the job has ended, it waits long enough for the claim of a lost task to expire. It does nothing while Lead still runs.
 func (l *leadership) linger(ctx context.Context, jobEnded bool) {
 	patience := 2 * time.Second
 	if jobEnded {
@@ -146,7 +158,7 @@ func (l *leadership) linger(ctx context.Context, jobEnded bool) {
 	// With assembled set, tasks also counts the claims that are not certainly alive, so the wait covers them.
 	l.assembled = true
 	for startTime := time.Now(); time.Since(startTime) < patience && ctx.Err() == nil; time.Sleep(pollInterval / 4) {
-		if len(l.tasks(ctx, nil)) <= 1 {
+		if len(l.tasks(ctx, nil)) <= 1 { // Only this task is left.
 			return
 		}
 	}

@@ -22,9 +22,9 @@ const (
 	smallIndex = 16 << 20
 
 	pollInterval       = time.Second
-	bucketPollInterval = 5 * time.Second // each request to a store has a price
-	versionTimeout     = time.Minute     // timeout for reading the versions from a store
-	retryInterval      = 30 * time.Second
+	bucketPollInterval = 5 * time.Second  // each request to a store has a price
+	versionTimeout     = time.Minute      // timeout for reading the versions from a store
+	retryInterval      = 30 * time.Second // time until the same files are read again after a failure
 )
 
 // mismatch says that a model and an index do not belong together, which reading them again cannot change.
@@ -32,7 +32,7 @@ type mismatch struct{ error }
 
 // pollInterval returns the time between two checks of the origin's versions.
 func (o Origin) pollInterval() time.Duration {
-	if bucket.Is(o.Index) || bucket.Is(o.Model) && !o.Pinned {
+	if bucket.Is(o.Index) || (bucket.Is(o.Model) && !o.Pinned) {
 		return bucketPollInterval
 	}
 	return pollInterval
@@ -52,7 +52,8 @@ func (s *Shelf) Watch(ctx context.Context) {
 	}
 }
 
-// currentVersions returns the current versions of the origin's model and index.
+// currentVersions returns the current versions of the origin's model and index. A version is a string that changes when the file is
+// replaced. It is empty for a missing file, and for a pinned model, which the server keeps for good.
 func (o Origin) currentVersions(ctx context.Context) (latest versions, err error) {
 	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
 	defer cancel()
@@ -67,6 +68,9 @@ func (o Origin) currentVersions(ctx context.Context) (latest versions, err error
 
 // refresh loads what has changed at the origin, and reports whether it has read anything. A new index goes live with the model that
 // made it, whether that is the live model or the origin's new one. Until they match, the old pair answers and is stale.
+//
+// s.now is the live pair, and its field from has the versions that it was read from. s.lastAttempt has the versions that refresh has
+// last tried to load, and s.retry says when to try them again; the zero time means never.
 func (s *Shelf) refresh(ctx context.Context) bool {
 	before := s.now.Load()
 	latest, err := s.origin.currentVersions(ctx)
@@ -100,9 +104,11 @@ func (s *Shelf) load(ctx context.Context, latest versions) (err error) {
 	if latest == old.from {
 		return nil
 	}
-	var set *vectors.Set
+	indexChanged := latest.index != old.from.index
+	modelChanged := latest.model != old.from.model
+	var set *vectors.Set // the latest index; nil for a server without one
 	switch {
-	case latest.index != old.from.index:
+	case indexChanged:
 		set, err = vectors.Fetch(ctx, s.origin.Index)
 	case old.index != nil:
 		set = old.index.Set
@@ -110,11 +116,11 @@ func (s *Shelf) load(ctx context.Context, latest versions) (err error) {
 	if err != nil {
 		return err
 	}
-	// oldMismatch is nil if the live model has made the index.
 	oldMismatch := s.match(old.model.Encoder, set)
+	oldModelMatches := oldMismatch == nil
 	// The live model is kept if it has made the index, is unchanged at the origin, and was opened for the index's precision.
 	// A pinned model is never opened again, so it is kept whatever the precision, and a mismatch with it is final.
-	if oldMismatch == nil && latest.model == old.from.model && (s.origin.Pinned || old.hasPrecisionOf(set)) {
+	if oldModelMatches && !modelChanged && (s.origin.Pinned || old.hasPrecisionOf(set)) {
 		return s.put(old.model, set, latest)
 	}
 	if s.origin.Pinned {
@@ -123,7 +129,7 @@ func (s *Shelf) load(ctx context.Context, latest versions) (err error) {
 	err = s.loadModel(ctx, set, latest)
 	// The origin's model cannot go live, but the live model has made the new index. That index goes live, and the error still
 	// marks the pair as stale.
-	if err != nil && oldMismatch == nil && latest.index != old.from.index {
+	if err != nil && oldModelMatches && indexChanged {
 		return cmp.Or(s.put(old.model, set, versions{old.from.model, latest.index}), err)
 	}
 	return err
@@ -136,7 +142,7 @@ func (p *pair) hasPrecisionOf(set *vectors.Set) bool {
 
 // loadModel makes the origin's model live, if it has made the index.
 func (s *Shelf) loadModel(ctx context.Context, set *vectors.Set, latest versions) error {
-	// The path of a missing model must not be taken for the name of a pretrained one.
+	// A model that had a version and now has none has lost its files. Its path must not be taken for the name of a pretrained model.
 	if latest.model == "" && s.now.Load().from.model != "" {
 		return mismatch{fmt.Errorf("the model %s is gone", s.origin.Model)}
 	}

@@ -33,16 +33,18 @@ const Most = 8 << 30
 // Folder returns the folder of this machine in which runs cache features.
 func Folder() string { return filepath.Join(scratch.Cache(), scratch.Features) }
 
-// Store caches the features of one network, in a file for each block of images. A nil Store keeps nothing.
+// Store caches the features of one network, in a file for each block, which is one batch of images. A nil Store keeps nothing.
 type Store struct{ dir string }
 
-// magic begins every file, after which come the checksum of the rows and the rows.
-const magic = "metrix features 1\n"
+// The file of a block has the magic, two zero bytes, the little-endian checksum of the rows, and the rows as float32.
+const (
+	magic          = "metrix features 1\n"
+	checksumOffset = len(magic) + 2              // The zero bytes make the rows begin at a multiple of 4.
+	header         = checksumOffset + crc32.Size // the number of bytes before the rows
+)
 
-// header is the number of bytes before the rows, padded so that the rows begin at a multiple of 4.
-const header = len(magic) + 2 + 4
-
-// Open returns the store of the network that maker identifies, in a folder that may not exist yet.
+// Open returns the store of one network, in a folder that may not exist yet. maker has everything but the images that decides the
+// bits of the features. Its hash, together with the cache's revision, names the store's subfolder.
 func Open(folder string, maker ...any) *Store {
 	return &Store{filepath.Join(folder, hashedName(revision, maker))}
 }
@@ -62,7 +64,7 @@ func (s *Store) Load(rows []float32, images []string) bool {
 	path := s.file(images)
 	data, err := os.ReadFile(path)
 	if err != nil || len(data) != header+4*len(rows) || string(data[:len(magic)]) != magic ||
-		binary.LittleEndian.Uint32(data[header-4:]) != checksum(data[header:]) {
+		binary.LittleEndian.Uint32(data[checksumOffset:]) != checksum(data[header:]) {
 		return false
 	}
 	copy(dtype.Bytes(rows), data[header:])
@@ -79,7 +81,7 @@ func (s *Store) Save(rows []float32, images []string) error {
 	data := make([]byte, header, header+4*len(rows))
 	copy(data, magic)
 	data = append(data, dtype.Bytes(rows)...)
-	binary.LittleEndian.PutUint32(data[header-4:], checksum(data[header:]))
+	binary.LittleEndian.PutUint32(data[checksumOffset:], checksum(data[header:]))
 	return disk.WriteCached(s.file(images), data)
 }
 
@@ -87,10 +89,11 @@ func (s *Store) Save(rows []float32, images []string) error {
 // Other files in the folder neither count nor are deleted.
 func Trim(folder string, most int64) (err error) {
 	blocks := byLastUse(scratch.FeatureFiles(folder))
-	excess := -most
+	var total int64
 	for _, b := range blocks {
-		excess += b.info.Size()
+		total += b.info.Size()
 	}
+	excess := total - most
 	var freed int64
 	for _, b := range blocks {
 		if freed >= excess || err != nil {

@@ -62,11 +62,11 @@ func provenanceOf(e *pretrained.Export) map[string]string {
 	return map[string]string{classesKey: *e.Classes}
 }
 
-// Description returns the description of the network that an export carries. m is what Exported has returned.
+// Description returns the description of the network that an export carries. m is the result of n.Exported.
 func (n *Network) Description(m weights.Model) pretrained.Export {
 	e := pretrained.Export{Format: pretrained.ExportFormat, Recipe: string(n.Recipe.Canonical()), Origin: n.originOf(m)}
-	e.Exact = true
-	e.Unmerged = len(m.Extra) > 0
+	e.Exact = true                // The export is computed as its recipe says, and so gives the bits of its run.
+	e.Unmerged = len(m.Extra) > 0 // The extra tensors are those from before LoRA was merged into the weights.
 	if threshold := n.Threshold(); threshold != nil {
 		e.Threshold = *threshold
 	}
@@ -108,7 +108,8 @@ func (c Classes) has(name string) bool {
 	return c[classHash(normal)] || c[classHash(name)] || c[classHash(norm.NFD.String(normal))]
 }
 
-// HeldOut reports whether a checkpoint from before split.Record has a head that was fitted without this test split.
+// HeldOut reports whether a checkpoint has a head that was fitted without this test split. It serves the checkpoints of earlier
+// releases, which stored only the digest of their test images, and no record of the whole split (split.Record).
 func HeldOut(m checkpoint.Manifest, test *dataset.Split) bool {
 	return m.Extra[heldOutKey] == digest(test)
 }
@@ -154,12 +155,12 @@ func calibratedThreshold(m checkpoint.Manifest) *retrieval.OperatingPoint {
 	return point
 }
 
-// OwnData reports whether the images at a path should be read and split with the settings of the model's run. It reads them with
-// those settings, and looks for classes that the model was trained on. If the model's classes are unknown, it suffices that the
-// images can be read, and that no class is in both splits.
+// OwnData reports whether the images at a path should be read and split with the settings of the model's run, whose recipe is r. It
+// reads them with those settings, and looks for classes that the model was trained on. If the model's classes are unknown, it suffices
+// that the images can be read, and that no class is in both splits.
 func OwnData(ctx context.Context, m checkpoint.Manifest, r *recipe.Recipe, path string, datasets *split.Opener) bool {
-	if r.Data.Reading() == (dataset.Reading{Layout: dataset.LayoutAuto}) && r.Data.Protocol == recipe.ProtocolAuto {
-		return false // the run has only default settings
+	if isDefaultReading(r.Data.Reading()) && r.Data.Protocol == recipe.ProtocolAuto {
+		return false // The run has only default settings, so there are none to take over.
 	}
 	set, err := datasets.Whole(ctx, path, r)
 	if err != nil {
@@ -171,6 +172,11 @@ func OwnData(ctx context.Context, m checkpoint.Manifest, r *recipe.Recipe, path 
 	return len(set.ClassesInBoth()) == 0
 }
 
+// isDefaultReading reports whether a reading leaves it to the dataset's files how their labels are found.
+func isDefaultReading(r dataset.Reading) bool {
+	return r == dataset.Reading{Layout: dataset.LayoutAuto}
+}
+
 // Reading returns how to read the images at a path for this model. A reading that the user has asked for takes precedence. halves
 // says that the model's run has trained on the first half of these images' classes, and tested on the second.
 func (n *Network) Reading(ctx context.Context, path string, asked dataset.Reading) (_ dataset.Reading, halves bool) {
@@ -179,7 +185,7 @@ func (n *Network) Reading(ctx context.Context, path string, asked dataset.Readin
 	if n.Published || !OwnData(ctx, n.Manifest, n.Recipe, path, &datasets) {
 		return asked, false
 	}
-	if asked == (dataset.Reading{Layout: dataset.LayoutAuto}) {
+	if isDefaultReading(asked) {
 		asked = n.Recipe.Data.Reading()
 	}
 	return asked, split.Halves(n.Recipe)

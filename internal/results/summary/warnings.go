@@ -9,24 +9,27 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
+// warnings returns the warnings that follow from a run's recipe and result, which the Source holds.
 func (s Source) warnings() []Warning {
 	return slices.Concat(s.trainingWarnings(), s.testWarnings())
 }
 
-// addNotes adds the warnings and remarks that the command has printed before and during the run.
+// addNotes adds the warnings and remarks that the command has printed before and during the run. These warnings come before
+// those that the summary has already.
 func (r *Run) addNotes(notes []event.Event) {
 	var warnings []Warning
 	calibrated := r.ThresholdSource != nil && r.ThresholdSource.From == scoring.FromCalibration
 	for _, e := range notes {
 		text := usertext.Sentence(e.Text)
-		switch {
 		// These notes of a resumed run are about an earlier threshold. The loss of a calibration is moot once there is a new one.
-		case e.Code == event.Calibrated, e.Code == event.CalibrationLost && calibrated:
-		// The summary has this warning already.
-		case slices.ContainsFunc(r.Warnings, func(w Warning) bool { return w.Text == text }):
-		case e.Kind == event.Warning:
+		outdated := e.Code == event.Calibrated || (e.Code == event.CalibrationLost && calibrated)
+		duplicate := slices.ContainsFunc(r.Warnings, func(w Warning) bool { return w.Text == text })
+		if outdated || duplicate {
+			continue
+		}
+		if e.Kind == event.Warning {
 			warnings = append(warnings, warn(string(e.Code), text, e.Remedy))
-		default:
+		} else {
 			r.Remarks = append(r.Remarks, usertext.Sentence(e.Sentence()))
 		}
 	}
@@ -38,10 +41,10 @@ func warn(code, text, remedy string) Warning { return Warning{Code: code, Text: 
 // trainingWarnings are the warnings about the course of training. A failed run gets none on its scores, since its error says more.
 func (s Source) trainingWarnings() (all []Warning) {
 	switch {
-	case s.state() == Failed:
+	case s.state() == Failed: // None of the following warnings applies.
 	case s.state() == Unfinished:
 		all = append(all, warn("unfinished", "The run is not finished.", "Repeat its command with --resume."))
-	case s.Shortfall() != NoShortfall:
+	case s.Shortfall() != NoShortfall: // Training has not helped, and the shortfall says why.
 		all = append(all, s.Shortfall().warning())
 	case s.MixupMayHelp():
 		all = append(all, warn("overfitting", fmt.Sprintf("Recall@1 fell after step %d (overfitting).", s.Result.Best.Step),
@@ -58,7 +61,12 @@ func (s Source) trainingWarnings() (all []Warning) {
 // the recall of a head falls, and costs points where it rises.
 func (s Source) MixupMayHelp() bool {
 	best, final := s.Result.Best, s.Result.Final
-	if best == nil || final == nil || s.Recipe.Searches() || !s.Recipe.KeepsFeatures() || s.Recipe.Mix.Level != "none" {
+	if best == nil || final == nil {
+		return false
+	}
+	trainsOneHead := s.Recipe.KeepsFeatures() && !s.Recipe.Searches() // The run trains on cached features, and is no head search.
+	hasMixup := s.Recipe.Mix.Level != "none"
+	if !trainsOneHead || hasMixup {
 		return false
 	}
 	if _, whitensLast := s.Recipe.Whitening(); whitensLast && best.Step >= final.Step-1 { // the last step is the whitening, not training
@@ -83,17 +91,17 @@ func (s Source) testWarnings() []Warning {
 // scoreWarnings has at most one warning, which says why the scores are missing or optimistic.
 func (s Source) scoreWarnings() (all []Warning) {
 	const scoreOthers = "Score other images with `metrix eval RUN IMAGES`."
-	// after is the delivered model's evaluation. The last case is left out if the test has stored the same warning.
-	switch images, _, after := s.evaluations(); {
-	case s.Unscored():
+	images, _, delivered := s.evaluations() // which images were scored, and the delivered model's scores on them
+	switch {
+	case s.Unscored(): // The run has adapted to a catalogue without test images.
 		all = append(all, warn("unscored", "Nothing has validated the guessed labels.",
 			"Label some photographs, and score them with `metrix eval RUN PHOTOS --index INDEX`; --calibrate then stores a threshold."))
-	case after == nil:
+	case delivered == nil: // There are no scores to warn of.
 	case images == scoring.OnTraining:
 		all = append(all, warn("training_scores", "These are scores of images that were trained on.", scoreOthers))
-	case s.Result.Tested == nil && images == scoring.OnValidation && after.Step > 0:
+	case s.Result.Tested == nil && images == scoring.OnValidation && delivered.Step > 0:
 		all = append(all, warn(scoring.SelectedOnScored, "These images also selected the best checkpoint, so the scores are optimistic.", scoreOthers))
-	case s.Result.SelectedOnTest(s.Recipe) && !s.Result.WarnsOfSelection():
+	case s.Result.SelectedOnTest(s.Recipe) && !s.Result.WarnsOfSelection(): // The test may have stored this warning itself.
 		all = append(all, warn(scoring.SelectedOnScored, usertext.Sentence(scoring.SelectedOnTestClause), scoring.SelectedOnTestRemedy))
 	}
 	return all
@@ -108,9 +116,11 @@ func testStageWarnings(t *scoring.Tested) (all []Warning) {
 			all = append(all, Warning{Text: usertext.Sentence(clause)})
 		}
 	}
-	// Rule is set if the model's prediction rule has changed since the test. TradeOff is the report's table of other thresholds.
+	// NoThreshold is the reason why no threshold is stored, or empty. Rule is set if the model's prediction rule has changed since the
+	// test. TradeOff is the report's table of other thresholds.
 	if t.NoThreshold != "" && t.Rule != "" {
-		all = append(all, warn("no_threshold", `No threshold is stored for the rule `+t.Rule+`, so search never answers "unknown".`, "Calibrate one: `"+scoring.CalibrateCommand+"`"))
+		all = append(all, warn("no_threshold", `No threshold is stored for the rule `+t.Rule+`, so search never answers "unknown".`,
+			"Calibrate one: `"+scoring.CalibrateCommand+"`"))
 	} else if t.NoThreshold != "" && len(t.TradeOff) > 0 {
 		all = append(all, warn("no_threshold", `No threshold is stored, so search never answers "unknown".`,
 			"Pick one from the report's table, and pass it as --threshold."))
@@ -141,7 +151,7 @@ func (s Source) remarks() (all []string) {
 	if t.Threshold == nil && t.NoThreshold != "" {
 		all = append(all, `No threshold for "unknown" is stored: `+t.NoThreshold+".")
 	}
-	if s.Result.Refit != nil || t.Refitted && !s.KeepsInitial() {
+	if s.Result.Refit != nil || (t.Refitted && !s.KeepsInitial()) {
 		all = append(all, "The delivered model was then refitted, with the held-out images. The scores are those before the refit.")
 	}
 	return all

@@ -17,13 +17,15 @@ type pending struct {
 // measure returns a quantity, such as the duration, for one run of a row.
 type measure func(*report.Row) float64
 
+// lengthOf is the estimated length of a row's runs, which only serves to compare rows.
 func lengthOf(row *report.Row) float64 { return row.Length }
 
-// left lists the unfinished runs in the order in which they start.
+// left lists the unfinished runs of the sweep in the order in which they start.
 func (o Grid) left(rows []*report.Row) []pending { return o.leftBy(rows, lengthOf) }
 
-// leftBy lists the first seed of all rows, then the second, so that the table compares all rows early. If runs train in parallel,
-// each seed begins with its longest runs, so that no long run trains alone at the end.
+// leftBy is left with another measure of length. It lists the first seed of all rows, then the second, so that the table compares all
+// rows early. If runs train in parallel, on this machine or in several tasks, each seed begins with its longest runs, so that no long
+// run trains alone at the end.
 func (o Grid) leftBy(rows []*report.Row, length measure) (runs []pending) {
 	for seed := range o.Seeds {
 		first := len(runs)
@@ -48,15 +50,16 @@ type span struct {
 // timetable has the runs of a sweep in the order of their start times.
 type timetable []span
 
-// simulateSchedule starts each run as soon as it has its slots, as a schedule does. models has the GPU model of each slot, and w the
-// number of slots that each row's runs take.
+// simulateSchedule predicts when the runs train. Like the sweep itself, it starts them in their order, each as soon as it has its slots.
+// models has the GPU model of each slot, and w the number of slots that each row's runs take.
 func simulateSchedule(runs []pending, models []string, w widths, length measure) (t timetable) {
 	busyUntil := make([]float64, len(models))
 	now := 0.0
 	for _, r := range runs {
 		var taken []int
-		for _, time := range slices.Sorted(slices.Values(busyUntil)) {
-			now = max(now, time)
+		// Time advances from one slot's release to the next, until pick finds enough free slots of one GPU model.
+		for _, release := range slices.Sorted(slices.Values(busyUntil)) {
+			now = max(now, release)
 			taken = pick(freeAt(busyUntil, now), models, w.of(r.row))
 			if taken != nil {
 				break
@@ -80,9 +83,10 @@ func freeAt(busyUntil []float64, now float64) (slots []int) {
 	return slots
 }
 
-// equalSlots returns the GPU models of the given number of identical slots.
+// equalSlots returns the GPU models of the given number of identical slots. All have the same model, whose name is empty.
 func equalSlots(slots int) []string { return make([]string, slots) }
 
+// end returns the time at which the last run ends.
 func (t timetable) end() (end float64) {
 	for _, s := range t {
 		end = max(end, s.end)
