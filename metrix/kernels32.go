@@ -5,10 +5,14 @@ import (
 	"runtime"
 )
 
-// The portable inner loops of softmax32. Their SIMD versions give the same bits. A product is converted before it is added,
-// so that the compiler does not fuse the two operations.
+// This file has the portable inner loops of softmax32, the softmax over many classes in float32. A function whose name ends in Plain
+// has a SIMD version, which gives the same bits. A product is converted before it is added, so that the compiler does not fuse the two
+// operations.
 
-// fusedTilePlain is tilePlain with one rounding for each multiply-add.
+// fusedTilePlain adds a tile of a matrix product to dst, as tilePlain does, but with one rounding for each multiply-add. The right
+// operand is cut into panels of inner rows and lanes columns. For each row i of a, panel p and column l:
+//
+//	dst[i*stride + p*lanes + l] += SUM_k a[i][k*step] panels[(p*inner+k)*lanes + l]
 func fusedTilePlain(dst []float32, stride int, a *[tileRows][]float32, step int, panels []float32, inner int) {
 	if runtime.GOARCH != "amd64" { // the workers of a run share an architecture, so other architectures may round as their compiler does
 		tilePlain(dst, stride, a, step, panels, inner)
@@ -32,12 +36,14 @@ func fusedTilePlain(dst []float32, stride int, a *[tileRows][]float32, step int,
 func fma32(x, y, z float32) float32 {
 	product, addend := float64(x)*float64(y), float64(z)
 	sum := product + addend
-	// A sum halfway between two float32 has zeros in its lowest 28 bits. Any other sum is safe to round again.
+	// A float64 has 29 more bits than a float32. A sum halfway between two float32 has a one in the first of them, and zeros in the
+	// lowest 28. Any other sum is safe to round again.
 	if math.Float64bits(sum)&(1<<28-1) != 0 {
 		return float32(sum)
 	}
 	added := sum - product
 	lost := (product - (sum - added)) + (addend - added) // Knuth's two-sum
+	// The sum moves one float64 towards the exact sum, which breaks the tie. Unlike !=, this test is false for NaN.
 	if lost > 0 || lost < 0 {
 		sum = math.Nextafter(sum, math.Copysign(math.Inf(1), lost))
 	}
@@ -50,10 +56,11 @@ const dotLanes = 32
 // dot32Plain returns the inner product of x with the front of y.
 func dot32Plain(x, y []float32) float32 {
 	var sums [dotLanes]float32
-	n := len(x) &^ (dotLanes - 1)
+	n := len(x) &^ (dotLanes - 1) // the length, rounded down to a multiple of dotLanes
 	for j, v := range x[:n] {
 		sums[j%dotLanes] += float32(v * y[j])
 	}
+	// The partial sums are folded in halves, until sums[0] has them all.
 	for half := dotLanes / 2; half > 0; half /= 2 {
 		addToPlain(sums[:], sums[half:2*half])
 	}
@@ -101,6 +108,7 @@ func exp32(x float32) float32 {
 	for _, coefficient := range [...]float32{1.0 / 120, 1.0 / 24, 1.0 / 6, 0.5, 1, 1} {
 		y = float32(y*r) + coefficient
 	}
+	// The exponent of a float32 begins at bit 23, so this multiplies y by 2^n.
 	return math.Float32frombits(math.Float32bits(y) + uint32(int32(n))<<23)
 }
 
@@ -111,7 +119,8 @@ func scaleLanesPlain(dst, by []float32, scale float32) {
 	}
 }
 
-// addRejectionPlain adds the vector d - along*x to the front of dst.
+// addRejectionPlain adds the vector d - along*x to the front of dst. With along = d.x / |x|^2, that is the part of d
+// perpendicular to x, which is called its rejection.
 func addRejectionPlain(dst, d, x []float32, along float32) {
 	for j, v := range x {
 		dst[j] += d[j] - float32(along*v)

@@ -5,9 +5,13 @@ import (
 	"fmt"
 )
 
+// The functions of this file validate the arguments of the exported functions. A Rows is a set of embeddings of Dim floats each, which
+// lie one after the other in X. A parameter name is what an error calls the set or the column, such as "query".
+
 // checkShape refuses floats that are not whole rows. A set without floats needs no Dim.
 func (r Rows) checkShape(name string) error {
-	if r.Dim < 0 || len(r.X) > 0 && (r.Dim == 0 || len(r.X)%r.Dim != 0) {
+	hasWholeRows := len(r.X) == 0 || r.Dim > 0 && len(r.X)%r.Dim == 0
+	if r.Dim < 0 || !hasWholeRows {
 		return fmt.Errorf("retrieval: the %s rows have %d floats, and Dim is %d; set it to the length of an embedding", name, len(r.X), r.Dim)
 	}
 	return nil
@@ -43,9 +47,11 @@ func checkSearch(queries, gallery Rows, lo, hi int) error {
 }
 
 // checkColumn refuses a column of per-row values, such as IDs, that is too short. A column is read only if both sets have it.
-func checkColumn[T any](name string, ofQueries, ofGallery []T, queries, gallery int) error {
-	if ofQueries != nil && ofGallery != nil && (len(ofQueries) < queries || len(ofGallery) < gallery) {
-		return fmt.Errorf("retrieval: %d queries have %d %s, and %d gallery rows have %d; give one for each row, or nil", queries, len(ofQueries), name, gallery, len(ofGallery))
+// queryRows and galleryRows are the numbers of values that are needed.
+func checkColumn[T any](name string, ofQueries, ofGallery []T, queryRows, galleryRows int) error {
+	if ofQueries != nil && ofGallery != nil && (len(ofQueries) < queryRows || len(ofGallery) < galleryRows) {
+		return fmt.Errorf("retrieval: %d queries have %d %s, and %d gallery rows have %d; give one for each row, or nil",
+			queryRows, len(ofQueries), name, galleryRows, len(ofGallery))
 	}
 	return nil
 }
@@ -55,7 +61,7 @@ func checkLabelled(queries, gallery Rows, lo, hi int) error {
 	if err := checkSearch(queries, gallery, lo, hi); err != nil {
 		return err
 	}
-	// There are fewer labels than queries here, so checkLabels always returns an error.
+	// Only the queries below hi need labels. If some of those lack one, checkLabels words the error.
 	if len(queries.Labels) < hi {
 		return queries.checkLabels("query")
 	}
@@ -74,6 +80,7 @@ func (r Rows) checkRows(rows []int32) error {
 }
 
 // checkGeometry refuses invalid arguments of MeasureGeometry. Of the mixes of the training set, only the rows are read.
+// Mix v of the test set has the share Lambda[v] of the test row First[v].
 func checkGeometry(test, train Rows, mixedTest, mixedTrain Mixed) error {
 	if err := cmp.Or(checkDims(test, train), test.checkLabels("test"), checkDims(test, mixedTest.Rows), checkDims(test, mixedTrain.Rows)); err != nil {
 		return err

@@ -14,7 +14,10 @@ import (
 	"github.com/metrixml/metrix/internal/train/step"
 )
 
-// snapshot is a network to be saved.
+// This file turns a worker's state into what is saved: the best model and the checkpoint. Both are a rundir.Contents, which is a manifest
+// and files of tensors. A view is a slice that shares its memory with the state, so the next step changes it.
+
+// snapshot is a network to be saved as the best model.
 type snapshot struct {
 	manifest checkpoint.Manifest
 	tensors  []checkpoint.Tensor
@@ -30,10 +33,10 @@ func snapshotOf(c rundir.Contents) *snapshot {
 }
 
 // contents returns the snapshot as it is saved.
-func (n *snapshot) contents() rundir.Contents {
-	c := rundir.Contents{Manifest: n.manifest, Files: map[string][]checkpoint.Tensor{rundir.ModelFile: n.tensors}}
-	c.Manifest.Extra = maps.Clone(n.manifest.Extra) // a batch in flight may read the original
-	n.record.Write(&c.Manifest, c.Files)
+func (s *snapshot) contents() rundir.Contents {
+	c := rundir.Contents{Manifest: s.manifest, Files: map[string][]checkpoint.Tensor{rundir.ModelFile: s.tensors}}
+	c.Manifest.Extra = maps.Clone(s.manifest.Extra) // a write in the background may be reading the original
+	s.record.Write(&c.Manifest, c.Files)
 	return c
 }
 
@@ -45,26 +48,28 @@ func cloned(tensors []checkpoint.Tensor) []checkpoint.Tensor {
 	return tensors
 }
 
-// defersBest reports whether the run delivers its last model, and has yet to evaluate it. Until then, the newest checkpoint stands in
-// for the best model.
+// defersBest reports whether the run delivers its last model, and has yet to evaluate it. Until then, the newest checkpoint serves
+// as the best model.
 func (s *state) defersBest() bool {
 	return s.best.IsInterim(s.cfg.Recipe, s.training.Evaluated, s.training.Total)
 }
 
 // holdBest keeps a copy of the current network as the best model. All ranks hold it until it is written, so that whichever worker is
-// rank 0 by then has it.
+// rank 0 by then has it. e is the evaluation whose scores the manifest gets.
 func (s *state) holdBest(e *scoring.Evaluation) error {
 	views, err := s.steps.State()
 	if err != nil {
 		return err
 	}
-	if len(views.ProxyState) > 0 { // sampled proxies are too many to copy, and only a checkpoint needs them
+	samplesProxies := len(views.ProxyState) > 0
+	if samplesProxies { // sampled proxies are too many to copy, and only a checkpoint needs them
 		views.Proxies = nil
 	}
 	m, err := s.manifest(e)
 	// A stand-in is a model that the method has set aside, to be saved for step 0 in place of the current state.
-	best := s.standIn
-	if best != nil && s.step == 0 {
+	var best *snapshot
+	if s.standIn != nil && s.step == 0 {
+		best = s.standIn
 		// The stand-in keeps its own record of the classes that it was trained on.
 		trained.ClassesOf(best.manifest).Write(&m, nil)
 	} else {
@@ -78,34 +83,39 @@ func (s *state) holdBest(e *scoring.Evaluation) error {
 
 // recordAt returns the record of the images that the model of a step has seen; nil if this worker has to stop before they are hashed.
 func (s *state) recordAt(step int64) *split.Record {
+	// seenBefore has the images that the initial model had seen. From its first step on, the run adds those that the method fits.
 	if step == 0 {
 		return split.NewRecord(s.cfg.Recipe, s.training.Plan, s.seenBefore, nil)
 	}
-	if sums := s.cfg.images.unpackedHashes(); sums != nil {
-		return split.NewRecord(s.cfg.Recipe, s.training.Plan, s.seenBefore, s.method.Fitted(sums))
+	if hashes := s.cfg.images.unpackedHashes(); hashes != nil {
+		return split.NewRecord(s.cfg.Recipe, s.training.Plan, s.seenBefore, s.method.Fitted(hashes))
 	}
 	return nil
 }
 
 // noteHashes gives the split the content hashes of the images, so that the stored split identifies the data. It waits for the hashes.
 func (s *state) noteHashes() {
-	if s.training.Plan != nil {
+	if s.training.Plan != nil { // This Plan is the split of the images, and nil if the run has no test stage.
 		s.training.Plan.NoteSums(s.cfg.Data, s.cfg.images.unpackedHashes())
 	}
 }
 
-// checkpointOf returns views of the whole state.
+// checkpointOf returns a checkpoint of the whole state, whose tensors are views. It waits until the images are hashed.
 func (s *state) checkpointOf(views step.State) (*rundir.Contents, error) {
 	var e *scoring.Evaluation
 	// If this step has been evaluated, its evaluation is the last line of the step log.
 	if s.lines.Has(s.step, evaluationLine) {
-		e = s.lines[len(s.lines)-1:].Records()[0].Evaluation
+		lastLine := s.lines[len(s.lines)-1:]
+		e = lastLine.Records()[0].Evaluation
 	}
 	m, err := s.manifest(e)
 	if err != nil {
 		return nil, err
 	}
-	files := map[string][]checkpoint.Tensor{rundir.ModelFile: append(s.modelTensors(views), s.method.Heads(s.step)...), optimizerFile: s.optimizerTensors(views)}
+	files := map[string][]checkpoint.Tensor{
+		rundir.ModelFile: append(s.modelTensors(views), s.method.Heads(s.step)...),
+		optimizerFile:    s.optimizerTensors(views),
+	}
 	s.cfg.images.saveHashes(&m, files)
 	s.recordAt(m.Step).Write(&m, files)
 	return &rundir.Contents{Manifest: m, Files: files}, nil
@@ -121,9 +131,9 @@ func valuesOf(c *rundir.Contents) (n int) {
 	return n
 }
 
-// copyTo replaces the views of the state by copies in buffer, which has enough values.
+// copyTo replaces the views of the state by copies in buffer, which has at least valuesOf(c) floats.
 func copyTo(c *rundir.Contents, buffer []float32, threads int) {
-	const piece = 1 << 20
+	const piece = 1 << 20 // floats that a thread copies at a time
 	var from, to [][]float32
 	for _, tensors := range c.Files {
 		for i, t := range tensors {

@@ -22,7 +22,11 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// launched trains alone, or as one task of the job that the environment or --tasks describes.
+// This file adapts metrix train to a launcher. trainOptions has the command's flags. It embeds the job.Request, which says what is
+// trained, and the local.Runner, which starts the workers; the methods here complete both. A rendezvous.Job is what the launcher tells
+// a task. Its Size is the number of tasks, and its Rank numbers the tasks, not the workers.
+
+// launched trains alone, or as one task of the job that the environment or --tasks describes. arg is the recipe or the images.
 func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 	tasks, err := o.detect(cmd)
 	if err != nil {
@@ -42,17 +46,19 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 		o.NCCLInterface = rendezvous.Interface(cmd.Context(), o.address)
 	}
 	// An elastic job has no fixed number of tasks: its first pod begins the run, and others come and go.
-	if tasks.Elastic && !o.inPod && (o.Out == "" || bucket.Is(o.Out) || o.NATS != "") {
+	canMeet := o.Out != "" && !bucket.Is(o.Out) && o.NATS == ""
+	if tasks.Elastic && !o.inPod && !canMeet {
 		aside.Send(event.Advice("this pod trains alone; the pods of a job meet only in a folder --out that they share, and without --nats."))
 		tasks.Elastic = false
 	}
+	// joinGPUs may give all of the task's GPUs to one worker. It sets o.devices, which takeShare reads.
 	o.joinGPUs(cmd.Context(), tasks)
 	o.takeShare(tasks, aside)
 	mustBeNew, err := o.decideResume(cmd, tasks)
 	if err != nil {
 		return err
 	}
-	if o.devices != 0 {
+	if o.devices != 0 { // --devices or joinGPUs has chosen the GPUs of a worker.
 		o.Devices = o.devices.String()
 	}
 	switch {
@@ -80,9 +86,12 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 // decideResume decides whether the command continues a run that it finds in its folder. It does so if it may be started again: with
 // --resume=auto, or if its launcher requeues it. mustBeNew says that an explicit --resume=false forbids that.
 func (o *trainOptions) decideResume(cmd *cobra.Command, tasks rendezvous.Job) (mustBeNew bool, err error) {
-	isAuto := o.Repeated // So far, only --resume=auto has set it.
+	// The flag --resume has set o.Resume for true, and o.Repeated for auto. Repeated makes the job resume if its folder holds a run.
+	isAuto := o.Repeated
 	mustBeNew = cmd.Flags().Changed("resume") && !o.Resume && !isAuto && !o.inPod
-	if o.Out == "" && tasks.Size == 1 && !o.dryRun && !o.Resume && !mustBeNew {
+	choosesFolder := o.Out == "" && tasks.Size == 1 && !o.dryRun
+	leavesResumeOpen := !o.Resume && !mustBeNew
+	if choosesFolder && leavesResumeOpen { // continueRequeued may set o.Out.
 		if err := o.continueRequeued(); err != nil {
 			return false, err
 		}
@@ -107,7 +116,7 @@ func (o *trainOptions) worksAsTask(tasks rendezvous.Job) bool {
 	case tasks.Elastic:
 		return true
 	}
-	// A launcher's only task does so too if it has more GPUs than the workers that are asked for.
+	// A launcher's only task works as a task if it gets a worker for each of several GPUs, because no flag says otherwise.
 	return tasks.Launcher != "" && o.Out != "" && o.NATS == "" && o.workersOf(tasks) > max(1, o.Workers)
 }
 
@@ -124,6 +133,7 @@ func startOfJob() job.Start {
 
 // takeShare limits the workers to this task's part of its node.
 func (o *trainOptions) takeShare(tasks rendezvous.Job, aside *printer) {
+	// The runner (InJob) and the request (InCluster) both need to know whether a launcher or scheduler has started this process.
 	o.InJob = tasks.InCluster()
 	o.InCluster = o.InJob
 	o.share = tasks
@@ -147,22 +157,20 @@ func (o *trainOptions) takeGPUs(workers int) {
 	}
 	visible := devices.Visible()
 	o.GPUsPerWorker = o.devices.GPUs()
-	// Keeping widens the share of a task that trains a run of its own, if the visible GPUs may all be its own. Found is the number of GPUs
-	// that this task adds to the job's count, and FirstGPUs has the first GPU of each of its workers.
+	// Keeping widens the share of a task that trains a run of its own, if the visible GPUs may all be its own.
 	share := o.share.Keeping(os.Getenv, visible, workers*o.GPUsPerWorker)
-	o.GPUs = share.Found(visible)
-	o.FirstGPUs = share.FirstGPUs(visible, max(1, o.Workers), o.GPUsPerWorker)
+	o.GPUs = share.Found(visible)                                              // the GPUs that this task adds to the job's count
+	o.FirstGPUs = share.FirstGPUs(visible, max(1, o.Workers), o.GPUsPerWorker) // the first GPU of each worker
 }
 
 // continueRequeued gives a Slurm job without --out the folder that it had before it was requeued.
 func (o *trainOptions) continueRequeued() error {
 	// The note is a file below runs/ in which the Slurm job records its output folder, by Keep. It is nil outside Slurm.
-	// Named is called when the run has taken a new folder.
 	note := rendezvous.NoteOf(os.Getenv, "runs", os.Args[1:])
 	if note == nil {
 		return nil
 	}
-	o.Named = note.Keep
+	o.Named = note.Keep // Named is called when the run has taken a new folder.
 	folder := note.Folder()
 	if folder == "" || !rundir.Holds(folder) {
 		return nil
@@ -171,8 +179,8 @@ func (o *trainOptions) continueRequeued() error {
 	return note.Keep(folder)
 }
 
-// printers returns the printer of the run, and one for what this task says beside it. That goes to standard error, unless there is a
-// live line to keep intact.
+// printers returns the printer of the run (view), and one for this task's own advice (aside). The advice goes to standard error. But if
+// view redraws a line of progress on a terminal (its console), the advice goes through view, so that the line stays intact.
 func (o *trainOptions) printers(cmd *cobra.Command) (view, aside *printer) {
 	view = newPrinter(cmd, o.json)
 	view.tagged = o.inPod
@@ -214,8 +222,8 @@ func (o *trainOptions) asTask(cmd *cobra.Command, tasks rendezvous.Job, mustBeNe
 	// With --resume=false, a pod that comes late would refuse the run that has begun. So the job waits for pending pods until --timeout.
 	task.AwaitsPods = mustBeNew && cmd.Flags().Changed("timeout")
 	o.Workers = 0 // --workers counts a task's workers, so it must not override the recipe's.
-	// isJobsRun says that the run in the output folder belongs to this job. A new leader continues such a run even with --resume=false.
-	// The job's run begins only after all tasks have arrived.
+	// isJobsRun says that a run in the output folder, if there is one, belongs to this job. A new leader continues such a run even with
+	// --resume=false. The job's run begins only after all tasks have arrived, so a run that is there already is taken for an earlier job's.
 	var isJobsRun atomic.Bool
 	isJobsRun.Store(!rundir.Holds(o.Out))
 	// Lead runs in the task that is the leader at the time. Another task takes over if that one is lost.

@@ -26,13 +26,13 @@ const orderColumn = "_row"
 // partBytes is the size up to which a part in a bucket is fetched with one request.
 const partBytes = 2 << 30
 
-// WritePart writes the given rows of a table as a part, except for the rows without a vector. All parts of a table have the same
-// columns. indexPositions has the position of each of these rows in the whole index.
+// WritePart writes the given rows of the table all to f as a part, with the vectors that p has collected. Rows without a vector are left
+// out. All parts of a table have the same columns. indexPositions[k] is the position of rows[k] in the whole index.
 func (p *Partial) WritePart(f *os.File, all *Table, rows, indexPositions []int) error {
 	t := all.withoutRows()
 	t.Format = Format
 	t.Order = orderColumn
-	for all.Columns[t.Order] != nil {
+	for all.Columns[t.Order] != nil { // The table may have a column of that name already.
 		t.Order += "_1"
 	}
 	// The columns and boxes are created in advance, so that a part has them even if none of its rows does.
@@ -45,7 +45,7 @@ func (p *Partial) WritePart(f *os.File, all *Table, rows, indexPositions []int) 
 	}
 	var positions []string
 	for k, i := range rows {
-		if p.Has(all.Contents[i]) {
+		if p.Has(all.Contents[i]) { // Contents has the Key of each row's image.
 			t.Append(all.Row(i))
 			positions = append(positions, strconv.Itoa(indexPositions[k]))
 		}
@@ -56,7 +56,8 @@ func (p *Partial) WritePart(f *os.File, all *Table, rows, indexPositions []int) 
 
 // AddParts adds the rows of all parts to p, and returns their table.
 func (p *Partial) AddParts(ctx context.Context, folder *parts.Folder, m *parts.Manifest) (*Table, error) {
-	return p.addAll(func(int) {}, func(visit visitor) (*Set, error) { return readParts(ctx, folder, m, visit) })
+	ignoreProgress := func(int) {}
+	return p.addAll(ignoreProgress, func(visit visitor) (*Set, error) { return readParts(ctx, folder, m, visit) })
 }
 
 // TableOfParts reads the table of all parts.
@@ -101,7 +102,7 @@ func rowsOfPart(f io.ReaderAt, size int64, name string) (rows int, err error) {
 	return int(file.NumRows()), nil
 }
 
-// manifestAt is parts.Folder.Manifest for the folder at an address.
+// manifestAt returns the manifest of the folder at an address, which lists its parts. It is an error if it or a part is missing.
 func manifestAt(ctx context.Context, address string) (*parts.Manifest, error) {
 	folder, err := parts.Open(ctx, address)
 	if err != nil {
@@ -111,7 +112,7 @@ func manifestAt(ctx context.Context, address string) (*parts.Manifest, error) {
 	return folder.Manifest(ctx)
 }
 
-// currentAt is parts.Folder.Current for the folder at an address.
+// currentAt is manifestAt without a look at the parts. It returns nil if the folder has no manifest.
 func currentAt(ctx context.Context, address string) (*parts.Manifest, error) {
 	folder, err := parts.Open(ctx, address)
 	if err != nil {
@@ -155,7 +156,8 @@ type partRow struct {
 	row       int // index in table
 }
 
-// readParts reads all parts, and puts their rows in the index's order. A visitor gets the vectors part by part instead.
+// readParts reads all parts, and puts their rows in the index's order. If visit is nil, the Set has the vectors in that order, too.
+// Otherwise it has none, and visit gets them in the order in which they are read.
 func readParts(ctx context.Context, folder *parts.Folder, m *parts.Manifest, visit visitor) (*Set, error) {
 	var all *Set
 	var rows []partRow
@@ -172,15 +174,17 @@ func readParts(ctx context.Context, folder *parts.Folder, m *parts.Manifest, vis
 			all = &Set{Table: part.withoutRows(), Dim: part.Dim}
 			all.X = slices.Grow(all.X, len(part.X)*(len(m.Parts)-k)) // Parts have about the same size.
 		}
+		// Plan is a hash of the model and the images, which is the same in all parts of an index.
 		if part.Maker != all.Maker || part.Plan != all.Plan || part.Dim != all.Dim || len(positions) != part.Len() {
 			return nil, fmt.Errorf("%s does not belong to the other parts; remove it and repeat `metrix embed`", folder.Address(name))
 		}
-		all.BlackGrounds = all.BlackGrounds && part.BlackGrounds // An earlier release may have written some parts.
+		// BlackGrounds says how transparent images were prepared. It is false in parts that an earlier release has written.
+		all.BlackGrounds = all.BlackGrounds && part.BlackGrounds
 		all.X = append(all.X, part.X...)
 		part.X = nil
 		for row, text := range positions {
 			position, _ := strconv.Atoi(text) // A row without a position comes first.
-			rows = append(rows, partRow{position, len(rows), &part.Table, row})
+			rows = append(rows, partRow{position: position, readOrder: len(rows), table: &part.Table, row: row})
 		}
 	}
 	if all == nil {
@@ -214,7 +218,7 @@ func readPart(ctx context.Context, folder *parts.Folder, name string, visit visi
 	}
 	address := folder.Address(name)
 	rows, err := rowsOfPart(content, file.Size(), address)
-	if rows == 0 {
+	if rows == 0 { // The part is empty, or err says why its footer cannot be read.
 		return nil, err
 	}
 	return formats[PartExtension].readChecked(content, file.Size(), address, visit)

@@ -13,7 +13,10 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Begin implements engine.Replica.
+// This file has the methods of replica that sum the gradients of a step and update the weights. r.fixed has the GPU's memory for each
+// space. The space ofGrads has a float32 gradient for each weight. The space ofSums has their exact sums, as int64, and an overflow flag.
+
+// Begin implements engine.Replica. It clears the gradients and the sums for a new step.
 func (r *replica) Begin(int) error {
 	if r.closed {
 		return errClosed
@@ -38,6 +41,7 @@ func (r *replica) addToExactSums(s model.Stage) error {
 	// limit is the largest magnitude that a summand may have, so that the sum over all shards cannot overflow.
 	limit := float32(exact.Max(r.training.Shards))
 	b := &builder{}
+	// Short rounds the gradients to about 15 bits, in blocks of exact.Block, so that their sums take fewer bytes between workers.
 	if r.training.Short {
 		b.launch("exact_round", kernels.Blocks((hi-lo+exact.Block-1)/exact.Block), gradients, n)
 	}
@@ -84,16 +88,16 @@ func (r *replica) downloadSums(s model.Stage, dst []int64) error {
 // the gradients that the host has reduced are uploaded. If the network's sums have never left the GPU (host.DeviceSums.Alone), only
 // the proxies' gradients are uploaded, and the GPU converts its own sums.
 func (r *replica) Update(lr float64, headOnly bool) error {
-	b, t := r.blocks, r.training
+	blocks, training := r.blocks, r.training
 	if r.closed {
 		return errClosed
 	}
 	if !r.updatesOnGPU {
-		return host.Update(b, t, lr, headOnly)
+		return host.Update(blocks, training, lr, headOnly)
 	}
 	// active is the range of the weights that this update changes.
-	active := host.Active(b, headOnly)
-	if err := host.ClipNorm(b, t, active); err != nil {
+	active := host.Active(blocks, headOnly)
+	if err := host.ClipNorm(blocks, training, active); err != nil {
 		return err
 	}
 	if err := r.device.enter(); err != nil {
@@ -103,11 +107,12 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 	if err := r.uploadWeights(); err != nil {
 		return err
 	}
-	reduced := active // gradients that the host has
+	// The weights lie in the order backbone, head, proxies. onHost is the range of the active ones whose gradients the host has.
+	onHost := active
 	if r.deviceSums.Alone {
-		reduced.Lo = b.Proxies.Lo
+		onHost.Lo = blocks.Proxies.Lo
 	}
-	if err := r.device.upload(r.fixed[ofGrads].Address+floatBytes*uintptr(reduced.Lo), bytesOf(reduced.Of(b.Sums))); err != nil {
+	if err := r.device.upload(r.fixed[ofGrads].Address+floatBytes*uintptr(onHost.Lo), bytesOf(onHost.Of(blocks.Sums))); err != nil {
 		return err
 	}
 	commands := &builder{}
@@ -115,17 +120,18 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 		if err := r.checkRange(); err != nil {
 			return err
 		}
-		commands.sumsToGradients(engine.Part{Lo: active.Lo, Hi: b.Head.Hi}, float32(t.ClipValue))
+		commands.sumsToGradients(engine.Part{Lo: active.Lo, Hi: blocks.Head.Hi}, float32(training.ClipValue))
 	}
-	if err := commands.optimizerStep(t, b, lr, active); err != nil {
+	if err := commands.optimizerStep(training, blocks, lr, active); err != nil {
 		return err
 	}
 	if err := r.runNow(commands); err != nil {
 		return fmt.Errorf("cuda: updating: %w", err)
 	}
 	// The GPU now has newer weights than Blocks, and the copies that convolutions read are out of date.
-	r.gpuIsNewer, r.convWeightsCurrent = true, false
+	r.gpuIsNewer = true
+	r.convWeightsCurrent = false
 	// The host updates the running statistics, and the GPU gets a copy.
-	host.TakeTrained(b, headOnly)
-	return r.device.upload(r.fixed[ofBuffers].Address, bytesOf(b.Buffers))
+	host.TakeTrained(blocks, headOnly)
+	return r.device.upload(r.fixed[ofBuffers].Address, bytesOf(blocks.Buffers))
 }

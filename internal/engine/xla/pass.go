@@ -12,7 +12,8 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// tape is the record of a forward pass, whose intermediate values are on the device. It implements engine.Tape.
+// tape is the record of a forward pass, whose intermediate values are on the device. It implements engine.Tape. A pass goes through
+// one or both stages of the network, which are the backbone and the head.
 type tape struct {
 	*replica
 	network  *model.Network // the replica's network, or only its head after the pooling
@@ -20,7 +21,7 @@ type tape struct {
 	rows     int
 	hostMaps bool         // the pass took feature maps from the host, or returned them to it
 	stages   [2]stageTape // by model.Stage
-	outputs  [2][]float32
+	outputs  [2][]float32 // by model.Stage: the feature maps and the embeddings, if they were downloaded
 
 	staysFused bool   // the embeddings stay on the device
 	embeddings handle // set if staysFused is; the caller frees them
@@ -51,8 +52,8 @@ func (t *tape) Release() {
 func (t *tape) release(s model.Stage) {
 	t.free(t.stages[s].batchStatistics)
 	t.free(slices.Collect(maps.Values(t.stages[s].savedValues))...)
-	if p := t.stages[s]; p.stage != nil {
-		p.slots[p.slot] = false
+	if record := t.stages[s]; record.stage != nil {
+		record.slots[record.slot] = false // the copy is no longer in use
 	}
 	t.stages[s] = stageTape{}
 }
@@ -90,21 +91,22 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 	}
 	// The rows that were added as padding are cut off.
 	for i, out := range t.outputs {
-		t.outputs[i] = out[:len(out)/t.rows*n]
+		floatsPerRow := len(out) / t.rows
+		t.outputs[i] = out[:floatsPerRow*n]
 	}
 	return t, nil
 }
 
 // forwardFromHost uploads the rows, and calls forward. It pads t.rows if no backward pass can follow.
 func (t *tape) forwardFromHost(x engine.Input, opt engine.Forward) error {
-	row := t.network.StageInput(opt.Stages.List()[0])
-	if err := x.Check(t.rows, row); err != nil {
+	rowShape := t.network.StageInput(opt.Stages.List()[0])
+	if err := x.Check(t.rows, rowShape); err != nil {
 		return err
 	}
 	if !t.trains(opt) {
 		t.rows = (t.rows + evalRowMultiple - 1) / evalRowMultiple * evalRowMultiple
 	}
-	uploaded, err := accelerator{t.replica}.Upload(x, t.rows, row)
+	uploaded, err := accelerator{t.replica}.Upload(x, t.rows, rowShape)
 	if err != nil {
 		return err
 	}
@@ -112,12 +114,14 @@ func (t *tape) forwardFromHost(x engine.Input, opt engine.Forward) error {
 	return t.forward(uploaded.(*rows), opt)
 }
 
-// forward starts the stages one after the other, each on the output of the stage before.
+// forward starts the stages one after the other, each on the output of the stage before. opt.Still says that the backbone
+// is frozen in this step.
 func (t *tape) forward(x *rows, opt engine.Forward) error {
 	if err := t.uploadWeights(); err != nil {
 		return err
 	}
-	// temporary is the buffer that this function must free. It is set to nil below whenever a buffer passes to another owner.
+	// values is the input of the next stage. temporary is the buffer that this function must free: values, or nil if values has
+	// another owner.
 	values, temporary, err := x.floats()
 	if err != nil {
 		return err
@@ -136,10 +140,12 @@ func (t *tape) forward(x *rows, opt engine.Forward) error {
 		t.free(temporary)
 		temporary = values
 		if s == model.Backbone && opt.DeviceMaps != nil {
-			*opt.DeviceMaps, temporary = t.asRows(values), nil
+			*opt.DeviceMaps = t.asRows(values)
+			temporary = nil
 		}
 		if t.staysFused {
-			t.embeddings, temporary = values, nil
+			t.embeddings = values
+			temporary = nil
 		} else if s == model.Head || opt.Maps {
 			t.outputs[s] = make([]float32, t.rows*t.network.StageOutput(s).Size())
 			if err := download(t.client, t.outputs[s], values); err != nil {
@@ -166,24 +172,24 @@ func (t *tape) forward(x *rows, opt engine.Forward) error {
 // forwardStage launches the forward program of a stage, and returns its output. The tape keeps the other results: the batch statistics
 // if there are any, and the values that are saved for the backward pass.
 func (t *tape) forwardStage(s model.Stage, input handle, dropFactors []handle, opt engine.Forward) (output handle, err error) {
-	p, err := t.stage(stageKey{stage: s, mode: opt.In(s), rows: t.rows, fusedAttention: t.fusesAttention(), pooled: opt.Pooled})
+	programs, err := t.stage(stageKey{stage: s, mode: opt.In(s), rows: t.rows, fusedAttention: t.fusesAttention(), pooled: opt.Pooled})
 	if err == nil && t.trains(opt) && !opt.Still {
-		err = t.compileBothPasses(p)
+		err = t.compileBothPasses(programs)
 	}
 	if err != nil {
 		return nil, err
 	}
 	record := &t.stages[s]
-	*record = stageTape{stage: p, slot: p.slots.acquire(), savedValues: make(map[string]handle, len(p.savedNames))}
-	results, err := t.run(p.forward.forShard(record.slot), append([]handle{t.weights, t.buffers, input}, dropFactors...)...)
+	*record = stageTape{stage: programs, slot: programs.slots.acquire(), savedValues: make(map[string]handle, len(programs.savedNames))}
+	results, err := t.run(programs.forward.forShard(record.slot), append([]handle{t.weights, t.buffers, input}, dropFactors...)...)
 	if err != nil {
 		return nil, err
 	}
 	output, saved := results[0], results[1:]
-	if p.statistics.Len() > 0 {
+	if programs.statistics.Len() > 0 {
 		record.batchStatistics, saved = saved[0], saved[1:]
 	}
-	storeByName(record.savedValues, p.savedNames, saved)
+	storeByName(record.savedValues, programs.savedNames, saved)
 	return output, nil
 }
 
@@ -212,14 +218,15 @@ func (t *tape) uploadDropFactors(opt engine.Forward) ([]handle, error) {
 	return []handle{sent}, err
 }
 
-// addStatistics adds the statistics of live batch norms to the sums of the step.
+// addStatistics adds the statistics of live batch norms, which are those that are trained, to the sums of the step. It downloads
+// them to their place in Blocks.Sums, from where host.CountForward takes them.
 func (t *tape) addStatistics() error {
 	sums := t.blocks.Statistics.Of(t.blocks.Sums)
 	clear(sums)
 	t.statisticsOnHost = true
-	for _, p := range t.stages {
-		if p.batchStatistics != nil {
-			if err := download(t.client, p.statistics.Of(sums), p.batchStatistics); err != nil {
+	for _, record := range t.stages {
+		if record.batchStatistics != nil {
+			if err := download(t.client, record.statistics.Of(sums), record.batchStatistics); err != nil {
 				return err
 			}
 		}
@@ -252,6 +259,7 @@ func (r *replica) Backward(x engine.Tape, dOut []float32, opt engine.Backward) (
 
 // backward goes through stages, the last one first, and releases them. It starts programs, but does not wait for them.
 func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backward) (dMaps []float32, err error) {
+	// d is the gradient with respect to the output of the stage that comes next. temporary is the buffer to free, as in forward.
 	var d, temporary handle
 	if opt.DeviceOut != nil {
 		d, temporary, err = opt.DeviceOut.(*rows).floats()
@@ -274,10 +282,13 @@ func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backwar
 	}
 	// Only a pass through the head alone gives the gradient with respect to the feature maps: on the device if the caller asks for that,
 	// or on the host if the forward pass had its feature maps there.
+	if opt.Stages != engine.HeadOnly {
+		return nil, nil
+	}
 	switch {
-	case opt.Stages != engine.HeadOnly:
 	case opt.DeviceMaps != nil:
-		*opt.DeviceMaps, temporary = t.asRows(d), nil
+		*opt.DeviceMaps = t.asRows(d)
+		temporary = nil
 	case t.hostMaps:
 		dMaps = make([]float32, t.rows*t.network.Features.Size())
 		err = download(t.client, dMaps, d)
@@ -287,14 +298,18 @@ func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backwar
 
 // backwardStage starts the legs of a stage. dOut is the gradient with respect to the stage's output. For the head, the result is the
 // gradient with respect to its input.
+//
+// opt.Whole says that this pass completes a shard, whose gradients then go into the exact sums. opt.Ready is set for the worker's last
+// shard, and is told each range of the backbone's gradients as soon as its sums are complete.
 func (t *tape) backwardStage(s model.Stage, dOut handle, opt engine.Backward) (d handle, err error) {
-	p := t.stages[s]
-	atOnce := t.sumsAtOnce(p.stage, opt)
-	for i, leg := range p.legs {
-		results, err := t.launchLeg(p, i, dOut)
+	record := t.stages[s]
+	atOnce := t.sumsAtOnce(record.stage, opt)
+	for i, leg := range record.legs {
+		results, err := t.launchLeg(record, i, dOut)
 		if err != nil {
 			return d, err
 		}
+		// A leg's first result has the gradients of the parameters leg.part, if there are any. A head's last result is d.
 		if s == model.Head {
 			d = results[len(results)-1]
 		}
@@ -312,8 +327,8 @@ func (t *tape) backwardStage(s model.Stage, dOut handle, opt engine.Backward) (d
 	if !atOnce {
 		return d, nil
 	}
-	err = t.endLegs(p.legs)
-	for _, leg := range p.legs {
+	err = t.endLegs(record.legs)
+	for _, leg := range record.legs {
 		if err == nil && opt.Ready != nil && leg.part.Len() > 0 {
 			opt.Ready(leg.part.Lo, leg.part.Hi)
 		}
@@ -323,8 +338,8 @@ func (t *tape) backwardStage(s model.Stage, dOut handle, opt engine.Backward) (d
 
 // launchLeg launches leg i of a stage, and returns its results. Only the first leg takes dOut. The saved values that no later leg reads are
 // freed, and those that the leg exports are stored.
-func (t *tape) launchLeg(p stageTape, i int, dOut handle) ([]handle, error) {
-	leg := &p.legs[i]
+func (t *tape) launchLeg(record stageTape, i int, dOut handle) ([]handle, error) {
+	leg := &record.legs[i]
 	// A leg takes the offset of its parameters as an argument, so that equal blocks can share one program.
 	offset, err := t.residentInt(leg.part.Lo)
 	if err != nil {
@@ -335,19 +350,19 @@ func (t *tape) launchLeg(p stageTape, i int, dOut handle) ([]handle, error) {
 		arguments = append(arguments, dOut)
 	}
 	for _, name := range leg.imports {
-		arguments = append(arguments, p.savedValues[name])
+		arguments = append(arguments, record.savedValues[name])
 	}
-	results, err := t.run(leg.forShard(p.slot), arguments...)
+	results, err := t.run(leg.forShard(record.slot), arguments...)
 	unneeded := make([]handle, len(leg.lastUses))
 	for k, name := range leg.lastUses {
-		unneeded[k] = p.savedValues[name]
-		delete(p.savedValues, name)
+		unneeded[k] = record.savedValues[name]
+		delete(record.savedValues, name)
 	}
 	t.free(unneeded...)
 	if err != nil {
 		return nil, err
 	}
-	storeByName(p.savedValues, leg.exports, results[len(results)-len(leg.exports):])
+	storeByName(record.savedValues, leg.exports, results[len(results)-len(leg.exports):])
 	return results, nil
 }
 
@@ -359,5 +374,6 @@ const savedPerGradient = 16
 func (t *tape) sumsAtOnce(s *stage, opt engine.Backward) bool {
 	// A host that asked for the gradients in the step before will probably ask again.
 	awaited := opt.Ready != nil && (t.hasSeveralDevices() || t.hostAskedBefore || t.link != nil)
-	return opt.Whole && t.ownShards > 1 && len(s.legs) > 1 && !awaited && s.savedElements >= savedPerGradient*t.blocks.Backbone.Len()
+	gradientsAreSmall := s.savedElements >= savedPerGradient*t.blocks.Backbone.Len()
+	return opt.Whole && t.ownShards > 1 && len(s.legs) > 1 && !awaited && gradientsAreSmall
 }

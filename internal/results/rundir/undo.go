@@ -20,16 +20,17 @@ import (
 // claim throughout.
 type Undo struct {
 	out      string
-	stored   *Mirror             // nil unless the output folder is in an object store
+	stored   *Mirror             // nil unless the output folder is in an object store; Pull and remove accept a nil Mirror
 	files    map[string]keptFile // the earlier contents, by path
 	logSizes map[string]int64    // the sizes of the workers' logs
-	// progress is progressNow from before the command.
+	// progress is the fingerprint of the step log and the checkpoints (progressNow) from before the command.
 	progress string
 }
 
 // workerLogs matches the logs of OpenLog, and none that a user keeps beside them.
 const workerLogs = logsName + "/*worker-[0-9]*.log"
 
+// keptFile is a file as it was before the command.
 type keptFile struct {
 	content []byte
 	mode    fs.FileMode
@@ -78,8 +79,8 @@ func (u *Undo) find(patterns ...string) map[string]int64 {
 	return sizes
 }
 
-// replaceable returns the files that a command writes itself, with their sizes. They include the coordinator's log, and its
-// folder for each snapshot.
+// replaceable returns the files that a command writes itself, with their sizes. They include the coordinator's Raft log, and the
+// files of its snapshots, which lie in coordinator/snapshots/ID/.
 func (u *Undo) replaceable() map[string]int64 {
 	patterns := []string{recipeName, splitName, resultName, NotesName}
 	if u.stored == nil { // a mirror does not fetch these files
@@ -93,10 +94,11 @@ func (u *Undo) progressNow() string {
 	return fmt.Sprint(u.find(logName, segmentsName+"/*", checkpointsName+"/*/"+manifestName))
 }
 
-// After takes the changes back if the error cause has ended the command before any training, and returns the error. It does so
-// after a refusal (see usererror), and after the failure of a run that had already finished. In the second case the new worker
-// logs stay. The workers and the coordinator must have stopped.
+// After takes the changes back if the error cause has ended the command before any training. It does so after a refusal, which is
+// an error that the user must fix, and after the failure of a run that had already finished. In the second case the new worker
+// logs stay. It returns cause, as an Undone if the changes were taken back. The workers and the coordinator must have stopped.
 func (u *Undo) After(ctx context.Context, cause error) error {
+	// After a claim.Taken, the folder belongs to another run, and must not be touched.
 	if u == nil || cause == nil || errors.As(cause, new(*claim.Taken)) {
 		return cause
 	}
