@@ -10,22 +10,27 @@ import "fmt"
 //	                   x + ls2(mlp.fc2(GELU(mlp.fc1(norm2(x)))))      fc1 makes 4 Width channels
 //	norm
 type vit struct {
-	patch, blocks int
+	patch, blocks int  // the side of a patch in pixels, and the number of blocks
 	layerScale    bool // layer scale, as in DINOv2
 
 	// The variations of other model families, see clip.go, siglip.go and dinov3.go.
 	eps       float64 // epsilon of the layer norms
-	gelu      GELU
-	preNorm   bool // a norm before the blocks, and no bias in the patch embedding
-	classless bool // no class token
-	rotary    bool // rotary positions, and no biases for queries, keys and values
-	pool      func(s Spec, channels int) []Layer
+	gelu      GELU    // the activation of the MLPs
+	preNorm   bool    // a norm before the blocks, and no bias in the patch embedding
+	classless bool    // no class token
+	rotary    bool    // rotary positions, and no biases for queries, keys and values
+
+	pool func(s Spec, channels int) []Layer // the family's own pooling; nil takes the class token
 }
 
 // headChannels is the number of channels of an attention head: the usual 64, or the largest power of two that divides a width
 // that is not a multiple of 64.
-func headChannels(width int) int { return min(64, width&-width) }
+func headChannels(width int) int {
+	largestPowerOfTwo := width & -width // the lowest bit that is set
+	return min(64, largestPowerOfTwo)
+}
 
+// architecture returns the transformer as recipes name it, with a default width. The side of an image must be at least two patches.
 func (v vit) architecture(name string, width int) Architecture {
 	return Architecture{Name: name, Least: 2 * v.patch, Patch: v.patch, Norm: "layer", Width: width, Layers: v.layers, Pool: v.pool}
 }
@@ -40,6 +45,7 @@ func (v vit) layers(s Spec) (backbone []Layer, channels int) {
 	}
 	for i := range v.blocks {
 		name := fmt.Sprintf("blocks.%d", i)
+		// The probability of stochastic depth grows from 0 in the first block to s.DropPath in the last.
 		drop := s.DropPath * float64(i) / float64(v.blocks-1)
 		attention := v.branch(name, 1, w, v.attention(s, name+".attn", tokens.Before()))
 		mlp := v.branch(name, 2, w, v.mlp(name+".mlp", w))
@@ -62,7 +68,8 @@ func (v vit) branch(block string, n, width int, layers []Layer) []Layer {
 	return branch
 }
 
-// attention returns the layers of a block's self-attention. prefixTokens is the number of tokens before the patches.
+// attention returns the layers of a block's self-attention. prefixTokens is the number of tokens before the patches. Here and
+// below, Each makes a linear layer work on each token separately.
 func (v vit) attention(s Spec, name string, prefixTokens int) []Layer {
 	w := s.Width
 	heads := w / headChannels(w)

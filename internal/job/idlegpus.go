@@ -11,22 +11,27 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// This file advises on a Job whose GPUs would be idle. j.Needs is the plan that a dry run prints, and may be nil. It estimates the
+// memory of a GPU, and ends in a verdict, which may recommend flags. j.Planned.GPUs is the number of GPUs of one worker.
+
 // GPUAdvice returns r.GPUAdvice, with a remedy for idle GPUs that has been checked against the dataset. count maps the number of
 // workers that the recipe asks for to the number of GPUs.
 //
 // A batch is divided into batch.shards shards, each of which one GPU computes. So GPUs are idle if the shards are too few, or do not
 // divide evenly among them. batch.micro is the number of images in a shard.
 func (j *Job) GPUAdvice(r *recipe.Recipe, count func(workers int) int) []string {
-	// fit says whether GPUs are idle (Idle), and how to use them (Remedy, with its overrides in Set). shards describes the same problem,
-	// or else says that the shards have too few images (TooSmall).
+	// fit.Idle says why GPUs are idle, and is "" if none is. fit.Remedy says how to use them, and fit.Set has its overrides.
 	fit := j.fit(count)
 	all := r.AdviceOnGPUSpeed()
-	shards := r.ShardAdvice(fit.GPUs)
-	if shards.TooSmall && j.Needs != nil {
-		shards.Remedy = j.largerShards(fit.GPUs)
+
+	// The advice on shards is about idle GPUs too, or else about shards with too few images (TooSmall). If it repeats fit.Idle, it is
+	// left out in favour of fit's checked remedy below.
+	onShards := r.ShardAdvice(fit.GPUs)
+	if onShards.TooSmall && j.Needs != nil {
+		onShards.Remedy = j.largerShards(fit.GPUs)
 	}
-	if shards.Remedy != "" && shards.Problem != fit.Idle { // Idle GPUs get their remedy below.
-		all = append(all, shards.String())
+	if onShards.Remedy != "" && onShards.Problem != fit.Idle {
+		all = append(all, onShards.String())
 	}
 	if fit.Idle == "" {
 		return all
@@ -75,7 +80,7 @@ func (j *Job) smallestCard() gpumemory.Card {
 // toFit checks that the remedy for idle GPUs fits in GPU memory; perWorker is the number of GPUs of a worker. If the remedy's shards are
 // too large, caveat is a clause to append to the remedy. overrides has every override of the remedy, and is nil if nothing fits.
 func (j *Job) toFit(fit recipe.GPUFit, perWorker int) (caveat string, overrides []string) {
-	if fit.Set == nil || j.Needs == nil {
+	if fit.Set == nil || j.Needs == nil { // There is no override to check, or no estimate of the memory.
 		return "", nil
 	}
 	card := j.smallestCard()
@@ -83,10 +88,11 @@ func (j *Job) toFit(fit recipe.GPUFit, perWorker int) (caveat string, overrides 
 	if err != nil || j.Needs.WouldFit(remedied, perWorker, card) {
 		return "", fit.Set
 	}
-	rows := (remedied.Batch.Classes*remedied.Batch.Images + remedied.Semi.Unlabelled) / remedied.Batch.Shards
+	batchRows := remedied.Batch.Classes*remedied.Batch.Images + remedied.Semi.Unlabelled
+	shardRows := batchRows / remedied.Batch.Shards
 	// The shards are too large for the card. Smaller ones are tried, from half their size down to the images of one class.
-	for micro := rows / 2; micro >= remedied.Batch.Images; micro-- {
-		if rows%micro != 0 {
+	for micro := shardRows / 2; micro >= remedied.Batch.Images; micro-- {
+		if shardRows%micro != 0 {
 			continue
 		}
 		set := fmt.Sprint("batch.micro=", micro)
@@ -99,8 +105,8 @@ func (j *Job) toFit(fit recipe.GPUFit, perWorker int) (caveat string, overrides 
 	return "; that does not fit " + card.Name, nil
 }
 
-// fit finds out how the recipe fits the GPUs. The result has only the number of GPUs if the recipe was resolved elsewhere, or cannot
-// be resolved again.
+// fit finds out whether the recipe's shards keep the GPUs busy; toFit deals with their memory. The result has only the number of
+// GPUs if the recipe was resolved elsewhere, or cannot be resolved again.
 func (j *Job) fit(count func(workers int) int) recipe.GPUFit {
 	if j.fitGPUs != nil {
 		fit, err := j.fitGPUs(count)
@@ -111,7 +117,8 @@ func (j *Job) fit(count func(workers int) int) recipe.GPUFit {
 	return recipe.GPUFit{GPUs: count(j.Recipe.Workers)}
 }
 
-// unaskedGPUs returns advice on this machine's idle GPUs, when the workers have asked for fewer GPUs than are visible.
+// unaskedGPUs returns advice on this machine's idle GPUs, when the workers have asked for fewer GPUs than are visible. It also
+// gives the plan's verdict a remedy, if there is one that helps.
 func (j *Job) unaskedGPUs(workers, askedGPUs, visible int) string {
 	text := fmt.Sprintf("%d of the %d GPUs of this machine are idle; ", visible-askedGPUs, visible)
 	fit := j.fit(func(int) int { return visible })
@@ -120,16 +127,16 @@ func (j *Job) unaskedGPUs(workers, askedGPUs, visible int) string {
 		return text + fit.Remedy
 	}
 	caveat, set := j.toFit(fit, visible)
-	allDevices := []string{"--devices all"}
-	shards := j.Recipe.Batch.Shards
-	shardsOfAGPU := func(gpus int) int { return (shards + gpus - 1) / gpus }
-	switch {
-	case workers > 1: // each worker would take all GPUs
-	// The present shards suffice for all GPUs and give each less to do, so the recipe need not change.
-	case shards >= visible && shardsOfAGPU(visible) < shardsOfAGPU(askedGPUs):
-		j.planRemedy(allDevices, nil)
-	case set != nil:
-		j.planRemedy(allDevices, set)
+	if workers <= 1 { // Of several workers, each would take all GPUs.
+		allDevices := []string{"--devices all"}
+		shards := j.Recipe.Batch.Shards
+		shardsOfAGPU := func(gpus int) int { return (shards + gpus - 1) / gpus }
+		// If the present shards suffice for all GPUs and give each less to do, the recipe need not change.
+		if shards >= visible && shardsOfAGPU(visible) < shardsOfAGPU(askedGPUs) {
+			j.planRemedy(allDevices, nil)
+		} else if set != nil {
+			j.planRemedy(allDevices, set)
+		}
 	}
 	if fit.Idle == "" {
 		return text + "--devices all uses them"

@@ -13,6 +13,7 @@ import (
 
 // Update implements engine.Replica. The host updates the weights if there is no program for that (host.Moves). Otherwise the gradients
 // come from the device's own sums, or from reducedGradients, the packed floats that the host has reduced and sent (delivery.go).
+// A replica is the network on one device; r.blocks has the host's copy of its weights and statistics.
 func (r *replica) Update(lr float64, headOnly bool) (err error) {
 	b, t := r.blocks, r.training
 	if !host.Moves(t) {
@@ -52,7 +53,7 @@ func (r *replica) Update(lr float64, headOnly bool) (err error) {
 
 // completeGradients uploads the reduced gradients that the device still lacks, and undoes the scaling of train.wire byte.
 func (r *replica) completeGradients(active engine.Part) error {
-	// Joined devices have got their gradients from Spread.
+	// The host has nothing to deliver if the sums have never left the device. Joined devices have got theirs from Spread.
 	if !r.staysOnDevice && !r.joined {
 		if err := r.deliverRest(active); err != nil {
 			return err
@@ -77,7 +78,7 @@ func (u *update) launchUpdate(active engine.Part) ([]handle, error) {
 }
 
 // replaceState makes the results of an update the weights, the moments and the EMA. It also frees the running statistics, which
-// updateStatistics uploads again.
+// updateStatistics uploads again. The results are in the order of writeProgram.
 func (r *replica) replaceState(results []handle) {
 	r.free(append(r.moments, r.weights, r.buffers, r.averages)...)
 	r.forgetDelivery()
@@ -102,8 +103,11 @@ func (r *replica) markLost(cause error) error {
 	return cause
 }
 
-// update is one step of the optimizer. It updates the weights as package optim does, to the last bit. Its program is written once, so
-// each argument is declared through recordArgument, whose function later steps call again (updatescript.go).
+// update is one step of the optimizer. It updates the weights as package optim does, to the last bit.
+//
+// The program is written only once, so each argument is declared by a request, a function given to recordArgument (updatescript.go).
+// Later steps skip writeProgram and only repeat the requests, each with its own update. The parameter u of a request therefore hides
+// the receiver on purpose: whatever changes between steps must be read from that parameter.
 type update struct {
 	*invocation
 	*replica
@@ -113,7 +117,7 @@ type update struct {
 	group      tensor       // the index of each weight's group
 
 	// table has the hyperparameters of the groups, such as their learning rates, one kind after the other. It is the program's first
-	// argument, and is uploaded once the program is written.
+	// argument, and is uploaded once the program is written. For SGD with two groups it is rate 0, rate 1, decay 0, decay 1, and zeros.
 	table         []float32
 	tableArgument tensor // the table as that argument
 	kindCount     int    // number of kinds that the program has read so far
@@ -135,21 +139,26 @@ func (u *update) writeProgram(active engine.Part) []tensor {
 		u.sendZero()
 		return u.zero
 	})
-	trained := u.trainedParts.size()
-	activePacked := engine.Part{Lo: trained - trainedIn(u.training, active).size(), Hi: trained} // the active part of the packed vectors
+	// The active weights are all weights, or the head and the proxies. So they always lie at the end of the packed vectors.
+	trainedCount := u.trainedParts.size()
+	activePacked := engine.Part{Lo: trainedCount - trainedIn(u.training, active).size(), Hi: trainedCount}
 	index := u.recordArgument(func(u *update) tensor { return u.groups.argument(u.invocation) })
 	u.group = u.groups.groupOfEachWeight(u.builder, index, activePacked)
 	weights := u.recordArgument(func(u *update) tensor { return u.argument("f32", weightCount, u.weights) })
-	// state has the packed weights, and then the moments. Each is donated to the result with its index.
+
+	// state has the packed weights, and then the moments; it becomes the program's results. To donate an argument to the result with a
+	// given index lets that result overwrite the argument's memory.
 	state := []tensor{u.pack(u.trainedParts, weights)}
-	if trained < weightCount { // XLA would copy all weights if it still read some after it has overwritten others
+	if trainedCount < weightCount { // XLA would copy all weights if it still read some after it has overwritten others
 		state[0] = u.do("optimization_barrier", state[0])
 	}
 	u.donate(weights, 0)
 	for i := range u.moments {
-		state = append(state, u.recordArgument(func(u *update) tensor { return u.argument("f32", trained, u.moments[i]) }))
+		state = append(state, u.recordArgument(func(u *update) tensor { return u.argument("f32", trainedCount, u.moments[i]) }))
 		u.donate(state[i+1], i+1)
 	}
+
+	// The optimizer's rule sees only the active part of the state, and its results are written back into that part.
 	activeState := make([]tensor, len(state))
 	for i, block := range state {
 		activeState[i] = u.part(block, activePacked)
@@ -184,7 +193,8 @@ func (u *update) movingAverage(weights tensor, result int) tensor {
 	return u.do("add", average, u.roundedProduct(rate, u.do("subtract", weights, average)))
 }
 
-// gradients returns the packed gradients of a part of the weights, summed over all workers.
+// gradients returns the packed gradients of the active weights, summed over all workers. Unless the host has sent them, they are put
+// together from the device's exact sums.
 func (u *update) gradients(active engine.Part) tensor {
 	b := u.blocks
 	if u.reducedGradients != nil {
@@ -192,21 +202,23 @@ func (u *update) gradients(active engine.Part) tensor {
 		return u.recordArgument(func(u *update) tensor { return u.argument("f32", n, u.reducedGradients) })
 	}
 	var parts []tensor
-	at := active.Lo
-	zeros := func(until int) { // zeros for the layers that no backward pass has reached
-		if n := trainedIn(u.training, engine.Part{Lo: at, Hi: until}).size(); n > 0 {
+	coveredEnd := active.Lo // parts has the gradients of the active weights before this offset
+	// The layers that no backward pass has reached get zeros.
+	appendZeros := func(until int) {
+		if n := trainedIn(u.training, engine.Part{Lo: coveredEnd, Hi: until}).size(); n > 0 {
 			parts = append(parts, u.constant(tensor{dtype: "f32", dims: []int{n}}, 0))
 		}
 	}
 	for i, x := range slices.Backward(u.sums) { // in the order of the weights
-		if x.part.Lo < at || x.integers == nil && x.shardFloats == nil {
+		isEmpty := x.integers == nil && x.shardFloats == nil
+		if x.part.Lo < coveredEnd || isEmpty {
 			continue
 		}
-		zeros(x.part.Lo)
-		at = x.part.Hi
+		appendZeros(x.part.Lo)
+		coveredEnd = x.part.Hi
 		parts = append(parts, u.clipValue(u.fromUnits(u.integerSum(i)), u.training.ClipValue))
 	}
-	zeros(b.Head.Hi)
+	appendZeros(b.Head.Hi)
 	// If the host has computed the loss, the proxies' gradients come from there.
 	if u.deviceGradientsEnd() < b.Proxies.Hi && len(trainedIn(u.training, b.Proxies)) > 0 {
 		parts = append(parts, u.recordArgument(func(u *update) tensor { return uploadArgument(u.invocation, b.Proxies.Of(u.blocks.Sums)) }))
@@ -224,15 +236,18 @@ func (u *update) integerSum(i int) tensor {
 	return u.toUnits(u.roundAndPack(x.floatSummand(u.rounds(x.part)), floats))
 }
 
-// sgd and adam are the rules of package optim, whose order of operations they keep.
-func (u *update) sgd(grads, p tensor, state []tensor) []tensor {
+// sgd is the rule of package optim, whose order of operations it keeps. Given the weights p and the momentum buffer in moments, it
+// returns the new values of both.
+func (u *update) sgd(grads, p tensor, moments []tensor) []tensor {
 	rate := u.perWeight(func(m optim.Move) float32 { return float32(m.Rate) })
 	decay := u.perWeight(func(m optim.Move) float32 { return float32(m.Decay) })
-	b := u.do("add", u.roundedProduct(u.float32Constant(p, u.training.Optimizer.Momentum), state[0]), u.do("add", grads, u.roundedProduct(decay, p)))
-	return []tensor{u.do("subtract", p, u.roundedProduct(rate, b)), b}
+	kept := u.roundedProduct(u.float32Constant(p, u.training.Optimizer.Momentum), moments[0])
+	buffer := u.do("add", kept, u.do("add", grads, u.roundedProduct(decay, p)))
+	return []tensor{u.do("subtract", p, u.roundedProduct(rate, buffer)), buffer}
 }
 
-func (u *update) adam(grads, p tensor, state []tensor) []tensor {
+// adam is like sgd, for Adam and AdamW. It returns the new weights, first moments and second moments.
+func (u *update) adam(grads, p tensor, moments []tensor) []tensor {
 	config := u.training.Optimizer
 	constants := func(m optim.Move) optim.AdamConstants {
 		return optim.AdamConstantsOf(config, m, config.Name == "adamw")
@@ -241,13 +256,14 @@ func (u *update) adam(grads, p tensor, state []tensor) []tensor {
 	decay := u.perWeight(func(m optim.Move) float32 { return constants(m).Decay })
 	rate := u.perWeight(func(m optim.Move) float32 { return constants(m).Rate })
 	correction := u.perWeight(func(m optim.Move) float32 { return constants(m).Correction })
+	// Keep1 and Keep2 are the betas, and New1 and New2 are 1 minus the betas. Like Eps, they are the same for all groups and steps.
 	k := constants(optim.Move{})
 	constant := func(v float32) tensor { return u.float32Constant(p, float64(v)) }
 
 	g := u.do("add", grads, u.roundedProduct(decay, p))
 	p = u.roundedProduct(p, shrink)
-	m := u.do("add", u.roundedProduct(constant(k.Keep1), state[0]), u.roundedProduct(constant(k.New1), g))
-	v := u.do("add", u.roundedProduct(constant(k.Keep2), state[1]), u.roundedProduct(u.roundedProduct(constant(k.New2), g), g))
+	m := u.do("add", u.roundedProduct(constant(k.Keep1), moments[0]), u.roundedProduct(constant(k.New1), g))
+	v := u.do("add", u.roundedProduct(constant(k.Keep2), moments[1]), u.roundedProduct(u.roundedProduct(constant(k.New2), g), g))
 	denominator := u.do("add", u.inFloat64("divide", u.inFloat64("sqrt", v), correction), constant(k.Eps))
 	return []tensor{u.do("subtract", p, u.inFloat64("divide", u.roundedProduct(rate, m), denominator)), m, v}
 }
@@ -261,6 +277,7 @@ func (u *update) float32Constant(like tensor, v float64) tensor {
 func (u *update) perWeight(number func(optim.Move) float32) tensor {
 	section := engine.Part{Lo: u.kindCount * len(u.training.Groups), Hi: (u.kindCount + 1) * len(u.training.Groups)}
 	u.kindCount++
+	// This request adds no argument. It is recorded so that every step fills the section with its own values.
 	u.recordArgument(func(u *update) tensor {
 		u.fillTable(section.Lo, number)
 		return tensor{}
@@ -268,10 +285,11 @@ func (u *update) perWeight(number func(optim.Move) float32) tensor {
 	return u.indexSelect(u.part(u.tableArgument, section), u.group)
 }
 
-// fillTable writes a hyperparameter of each updated group to the table, in the section that begins at the index at.
+// fillTable writes a hyperparameter of each updated group to the table, in the section that begins at the index at. A section
+// has an entry for each group that is not frozen. The entries of the groups before firstGroup stay 0.
 func (u *update) fillTable(at int, number func(optim.Move) float32) {
 	for i, g := range u.training.Groups[:u.firstGroup+len(u.moves)] {
-		if g.LRScale == 0 { // groupIndex does not count it
+		if g.LRScale == 0 { // the group is frozen
 			continue
 		}
 		if i >= u.firstGroup {

@@ -15,7 +15,9 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// ask returns the runs that the coordinators know. Kubernetes chooses a coordinator that is ready.
+// A Follower polls the state of Jobs (follow.go). For Jobs on the control plane, it learns how their runs go from the coordinators.
+
+// ask returns the runs that the coordinators know. Kubernetes chooses a coordinator that is ready. f.runs calls ask once for each poll.
 func (f *Follower) ask(ctx context.Context) ([]api.RunStatus, error) {
 	text, err := query(ctx, f.Namespace, "exec", "statefulset/coordinator", "--pod-running-timeout=5s", "--", "metrix", "status", "--json")
 	var s api.Status
@@ -25,7 +27,8 @@ func (f *Follower) ask(ctx context.Context) ([]api.RunStatus, error) {
 	return s.Runs, err
 }
 
-// unready names a pod of the control plane that is not ready. Coordinators wait for NATS, so its servers come first.
+// unready returns a clause that names a pod of the control plane that is not ready, or "" if it finds none. Coordinators wait for NATS,
+// so its servers come first.
 func (f *Follower) unready(ctx context.Context) string {
 	for _, component := range []string{"nats", "coordinator"} {
 		pods, _ := f.list(ctx, "pods", component) // on an error, no pod is named
@@ -55,7 +58,8 @@ func (f *Follower) progress(ctx context.Context, job *Job, started time.Time) jo
 	return s
 }
 
-// refitPrefixLength is how many characters of a run's name begin the name of its refit.
+// refitPrefixLength is how many characters of a run's name begin the name of its refit, which package job makes as
+// NAME-refit-HASH.
 const refitPrefixLength = 48
 
 // findRefit returns the name of a finished run's refit, or "". The refit trains the model again, with the held-out images.
@@ -64,13 +68,15 @@ func findRefit(runs []api.RunStatus, jobName, run string) (refit string) {
 		return ""
 	}
 	prefix := fmt.Sprintf("%.*s-refit-", refitPrefixLength, run)
+	nameIsWhole := len(run) < refitPrefixLength // otherwise another run's refit may have the same prefix
 	ofThisJob := func(m api.MemberStatus) bool { return strings.HasPrefix(m.Worker, jobName+"-") }
 	for _, r := range runs {
 		if !strings.HasPrefix(string(r.Run), prefix) {
 			continue
 		}
-		// A refit with this Job's workers is the run's. Failing that, the first one is, unless the prefix lacks a part of the run's name.
-		if slices.ContainsFunc(r.Members, ofThisJob) || refit == "" && len(run) < refitPrefixLength {
+		// A refit with this Job's workers is the run's. Failing that, the first one is, if the prefix has the run's whole name.
+		isFallback := refit == "" && nameIsWhole
+		if slices.ContainsFunc(r.Members, ofThisJob) || isFallback {
 			refit = string(r.Run)
 		}
 	}
@@ -99,8 +105,10 @@ func stateOfRun(runs []api.RunStatus, jobName, run string, started time.Time) jo
 	}
 	text := fmt.Sprintf("%s on %d worker(s)", stage, len(r.Members))
 	// The run does counted work other than training steps, such as an evaluation.
-	if now := runstage.Of(r); now.Stage != progress.Starting && now.Total > 0 && now.What != progress.Steps {
-		return jobState{text: text, figures: fmt.Sprintf(", %s: %v", now.Stage, now)}
+	work := runstage.Of(r)
+	isCounted := work.Stage != progress.Starting && work.Total > 0
+	if isCounted && work.What != progress.Steps {
+		return jobState{text: text, figures: fmt.Sprintf(", %s: %v", work.Stage, work)}
 	}
 	if r.Phase != api.Running || r.Step == 0 { // there are no figures yet
 		return gettingReady

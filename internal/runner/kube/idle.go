@@ -11,8 +11,13 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// idlePatch turns a worker's pod into one that sleeps. It ends by itself if the command that waits for it is killed and never repeated.
-// Until then it must not keep its node: an autoscaler spares a pod without a controller, unless that is safe to evict.
+// This file makes the manifest of a Temporary pod, which sleeps while the command works on the cluster's volumes through it. A Visit says
+// what the command needs of that pod. Both types are in temporary.go.
+
+// idlePatch turns a Job's pod template into a pod of its own, whose name replaces %s. A null deletes a field, so the pod leaves the
+// workers' queue and loses their command. Temporary.idle then gives it a sleep of 6 hours, so that the pod ends by itself if the command
+// that uses it is killed and never repeated. Until then the pod must not keep its node from being removed: an autoscaler spares a pod
+// without a controller, unless it is marked as safe to evict.
 const idlePatch = `{apiVersion: v1, kind: Pod, metadata: {name: %s, labels: {kueue.x-k8s.io/queue-name: null},
   annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict: "true"}}, spec: {terminationGracePeriodSeconds: 1,
   containers: [{name: worker, command: null, args: null, resources: {requests: {ephemeral-storage: null}}}]}}`
@@ -20,7 +25,7 @@ const idlePatch = `{apiVersion: v1, kind: Pod, metadata: {name: %s, labels: {kue
 // resources returns the temporary pod's cores and memory, given the workers' values from the flags. They never exceed a worker's, so a
 // LimitRange that admits workers admits this pod too.
 func (v Visit) resources(cpu, memory string) (string, string) {
-	if v.Computes {
+	if v.Computes { // A pod that plans or summarises runs takes a worker's memory, and at most two cores.
 		return smallestQuantity(cmp.Or(cpu, "1"), "2"), cmp.Or(memory, fmt.Sprint(leastMemoryGiB, "Gi"))
 	}
 	return smallestQuantity("500m", cpu), smallestQuantity("1Gi", memory)
@@ -36,7 +41,8 @@ func smallestQuantity(first string, others ...string) string {
 	return first
 }
 
-// manifest returns the temporary pod as JSON. It is derived from the pod template of a worker, so it has the same volumes and patch.
+// manifest returns the temporary pod as JSON. It is derived from the pod template of a worker, so it has the same volumes, and
+// the user's patch applies to it too.
 func (t *Temporary) manifest() (string, error) {
 	text, err := t.job.manifest()
 	var job struct{ Spec struct{ Template fields } }
@@ -59,7 +65,8 @@ func (t *Temporary) manifest() (string, error) {
 	return string(text), nil
 }
 
-// idle makes the container sleep, and sets its requests equal to its limits. A patch of the workers' resources can only lower them.
+// idle makes the container sleep, and sets its requests equal to its limits. It gets the cores and memory of t.job, or less
+// if the user's patch has given the workers less.
 func (t *Temporary) idle(container fields) {
 	container["command"] = []string{"sleep", "6h"}
 	// A pod that only makes its claim get a volume has nothing to wait for.
@@ -73,7 +80,7 @@ func (t *Temporary) idle(container fields) {
 	for name, text := range map[string]string{"cpu": t.job.CPU, "memory": t.job.Memory} {
 		ownResources[name] = smallestQuantity(text, fmt.Sprint(requests[name]), fmt.Sprint(limits[name]))
 	}
-	// The pod takes no GPU. The names of GPUs and other extended resources have a slash, as in nvidia.com/gpu.
+	// With t.job.Idle, the pod takes no GPU. The names of GPUs and other extended resources have a slash, as in nvidia.com/gpu.
 	if t.job.Idle {
 		isDevice := func(name string, _ any) bool { return strings.Contains(name, "/") }
 		maps.DeleteFunc(requests, isDevice)

@@ -1,4 +1,7 @@
 // Package local executes a job that this process leads. It starts the job's own coordinator, and supervises the workers of each run.
+//
+// A job has up to three runs: the main run, its twin without mixup, and its refit, which trains again with the held-out images. A task is
+// a process that a launcher such as srun has started, and one task leads the others. An unnamed run was given no output folder.
 package local
 
 import (
@@ -24,11 +27,11 @@ import (
 // Runner says how the workers of a job are run.
 type Runner struct {
 	launch.Settings
-	NATS      string          // URL of a NATS server; empty for an embedded one
-	Cluster   *launch.Cluster // the cluster of the tasks that this process leads; nil to start one
-	Volatile  bool            // keeps the coordinator's state in memory, and not in the output folder
-	InProcess bool            // one worker trains in this process, which is not the metrix command
-	Board     *watch.Board
+	NATS      string                 // URL of a NATS server; empty for an embedded one
+	Cluster   *launch.Cluster        // the cluster of the tasks that this process leads; nil to start one
+	Volatile  bool                   // keeps the coordinator's state in memory, and not in the output folder
+	InProcess bool                   // one worker trains in this process, which is not the metrix command
+	Board     *watch.Board           // follows the runs of the cluster, for those who watch them
 	Notes     *rundir.Notes          // are kept in the output folder; may be nil
 	Named     func(out string) error // called with the output folder that an unnamed run has taken; may be nil
 	Recorded  func(address string)   // called with the output folder once it holds the run; may be nil
@@ -45,10 +48,11 @@ type Screen interface {
 // Execute is job.Execute with workers that this process supervises. Once stop is closed, they write a checkpoint, and the error is
 // cli.ErrInterrupted.
 func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job.Job, show Screen) (_ []job.Run, err error) {
-	j := *prepared
+	j := *prepared // The copy shares the recipe, but has its own Out.
 	// A finished run needs no engine, so a machine without the run's engine can still show its result.
 	noEngine := devices.Check(j.Recipe)
-	if noEngine != nil && j.Earlier.Result == nil {
+	hadFinished := j.Earlier.Result != nil
+	if noEngine != nil && !hadFinished {
 		return nil, noEngine
 	}
 	if !j.Resume {
@@ -147,7 +151,9 @@ func (e *execution) inCluster(ctx context.Context) (_ []job.Run, err error) {
 // recordJob makes the output folder hold the run. The recipe is stored now, since the twin without mixup may train first.
 func (e *execution) recordJob() error {
 	j := e.job
-	if stored, err := rundir.Begun(j.Out); stored == nil && err == nil {
+	// A recipe that is already there stays, even if this release cannot read it.
+	stored, err := rundir.Begun(j.Out)
+	if stored == nil && err == nil {
 		if err := rundir.WriteRecipe(j.Out, j.Recipe); err != nil {
 			return err
 		}
@@ -159,12 +165,15 @@ func (e *execution) recordJob() error {
 	return nil
 }
 
-// train trains one run of the job: the main run, its twin or its refit.
+// train trains one run of the job: the main run, its twin or its refit. r is the run as the job plans it, and launched adds what
+// its workers need. If the output folder is in a bucket, Out is a local copy, which Stored pushes and pulls.
 func (e *execution) train(ctx context.Context, r job.Run) (result *scoring.Result, err error) {
 	j := e.job
-	t := &launch.Run{Settings: e.Settings, ID: r.ID, Recipe: r.Recipe, Data: j.Data, Out: r.Out, Stored: j.Stored, Steps: r.Steps, Resume: j.Resume}
+	launched := &launch.Run{
+		Settings: e.Settings, ID: r.ID, Recipe: r.Recipe, Data: j.Data, Out: r.Out, Stored: j.Stored, Steps: r.Steps, Resume: j.Resume,
+	}
 	if e.noEngine != nil || e.onlyAmends {
-		result, err = withoutWorkers(ctx, t)
+		result, err = withoutWorkers(ctx, launched)
 		if result != nil || err != nil {
 			return result, err
 		}
@@ -172,40 +181,41 @@ func (e *execution) train(ctx context.Context, r job.Run) (result *scoring.Resul
 	if e.noEngine != nil {
 		return nil, e.noEngine
 	}
-	if err := e.announceRun(ctx, r, t); err != nil {
+	if err := e.announceRun(ctx, r, launched); err != nil {
 		return nil, err
 	}
 	if e.InProcess {
-		result, err = trainHere(ctx, e.stop, t, j.Out)
+		result, err = trainHere(ctx, e.stop, launched, j.Out)
 	} else {
 		bar, end := e.show.Progress()
 		defer end()
-		result, err = t.Train(ctx, e.stop, e.Cluster, bar)
+		result, err = launched.Train(ctx, e.stop, e.Cluster, bar)
 	}
 	// The job has more to write after its twin or its refit, and after a run whose refit is pending.
-	if err == nil && (r.Out != j.Out || result.Pending != "") {
+	isTwinOrRefit := r.Out != j.Out
+	if err == nil && (isTwinOrRefit || result.Pending != "") {
 		err = e.awaitFolder(ctx, e.stop, j.Out, e.show)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return result, recordEngine(ctx, t, result)
+	return result, recordEngine(ctx, launched, result)
 }
 
 // announceRun says which run begins, and from where.
-func (e *execution) announceRun(ctx context.Context, r job.Run, t *launch.Run) error {
+func (e *execution) announceRun(ctx context.Context, r job.Run, launched *launch.Run) error {
 	begins := event.Event{Code: r.Begins, Prefix: "\n", Text: fmt.Sprintf("%s: %s", r.ID, r.Title)}
 	if r.Begins == event.TwinBegins { // or the live line would seem to start over
 		begins.Topic = "first run"
 	}
 	e.show.Send(begins)
-	heading(t, e.job.ImageSize(), e.workers, e.show)
+	heading(launched, e.job.ImageSize(), e.workers, e.show)
 	// This process has taken over from a lost leader, whose workers still train the run.
 	if e.Cluster.Inherits(r.ID) {
 		e.show.Send(resumeEvent("the remaining workers go on from the step that they have reached"))
 		return nil
 	}
-	return sayStart(ctx, t, e.show)
+	return sayStart(ctx, launched, e.show)
 }
 
 func (e *execution) trimFeatureCache() {
@@ -231,6 +241,7 @@ func (e *execution) sayHowToContinue(err error) error {
 	return err
 }
 
+// stageOf says how far the job had come before this command.
 func stageOf(j *job.Job) launch.Stage {
 	switch {
 	case j.IsFinished():
@@ -242,34 +253,34 @@ func stageOf(j *job.Job) launch.Stage {
 }
 
 // withoutWorkers returns the result of a run that has nothing left to train, and stores its recipe. It is nil for any other run.
-func withoutWorkers(ctx context.Context, t *launch.Run) (*scoring.Result, error) {
-	begun, _ := rundir.Begun(t.Out)
-	if begun == nil || len(t.Recipe.Changes(begun)) > 0 || !rundir.Finished(t.Out) {
+func withoutWorkers(ctx context.Context, launched *launch.Run) (*scoring.Result, error) {
+	begun, _ := rundir.Begun(launched.Out)
+	if begun == nil || len(launched.Recipe.Changes(begun)) > 0 || !rundir.Finished(launched.Out) {
 		return nil, nil
 	}
-	if t.Recipe.Engine.ISA == "auto" {
-		t.Recipe.Engine.ISA = begun.Engine.ISA
+	if launched.Recipe.Engine.ISA == "auto" { // The stored recipe keeps the instruction set with which the run was trained.
+		launched.Recipe.Engine.ISA = begun.Engine.ISA
 	}
-	if err := errors.Join(rundir.WriteRecipe(t.Out, t.Recipe), t.Stored.Push(ctx)); err != nil {
+	if err := errors.Join(rundir.WriteRecipe(launched.Out, launched.Recipe), launched.Stored.Push(ctx)); err != nil {
 		return nil, err
 	}
-	return rundir.ReadResult(t.Out)
+	return rundir.ReadResult(launched.Out)
 }
 
 // recordEngine corrects engine.used in the recipe of a run whose workers have not taken the expected engine.
-func recordEngine(ctx context.Context, t *launch.Run, result *scoring.Result) error {
-	if result.Engine == t.Recipe.Engine.Used {
+func recordEngine(ctx context.Context, launched *launch.Run, result *scoring.Result) error {
+	if result.Engine == launched.Recipe.Engine.Used {
 		return nil
 	}
-	t.Recipe.Engine.Used = result.Engine
-	return errors.Join(rundir.WriteRecipe(t.Out, t.Recipe), t.Stored.Push(ctx))
+	launched.Recipe.Engine.Used = result.Engine
+	return errors.Join(rundir.WriteRecipe(launched.Out, launched.Recipe), launched.Stored.Push(ctx))
 }
 
 // heading prints the model, the batch and the workers of a run that begins.
-func heading(t *launch.Run, size string, workers int, show Screen) {
-	r := t.Recipe
+func heading(launched *launch.Run, size string, workers int, show Screen) {
+	r := launched.Recipe
 	event.Sink(show.Send).Detailf("  %s, %s px, %d-d; batch %d classes x %d images in %d shards; %d worker processes; images from %s",
-		r.Model.Arch, size, r.Model.Dim, r.Batch.Classes, r.Batch.Images, r.Batch.Shards, workers, t.Data)
+		r.Model.Arch, size, r.Model.Dim, r.Batch.Classes, r.Batch.Images, r.Batch.Shards, workers, launched.Data)
 	if r.KeepsFeatures() {
 		event.Sink(show.Send).Detailf("  extracting features, which are cached for later runs")
 	}
@@ -280,11 +291,11 @@ func resumeEvent(text string) event.Event {
 }
 
 // sayStart says from which checkpoint a resumed run goes on.
-func sayStart(ctx context.Context, t *launch.Run, show Screen) error {
-	if !t.Resume {
+func sayStart(ctx context.Context, launched *launch.Run, show Screen) error {
+	if !launched.Resume {
 		return nil
 	}
-	path, skipped, err := t.Stored.ResumeFrom(ctx, t.Out)
+	path, skipped, err := launched.Stored.ResumeFrom(ctx, launched.Out)
 	if path != "" {
 		for _, s := range skipped {
 			show.Send(resumeEvent(fmt.Sprint(s.Reason)))
@@ -297,28 +308,29 @@ func sayStart(ctx context.Context, t *launch.Run, show Screen) error {
 }
 
 // trainHere is launch.Run.Train with one worker in this process, for the cluster of the folder out.
-func trainHere(ctx context.Context, stop <-chan struct{}, t *launch.Run, out string) (*scoring.Result, error) {
+func trainHere(ctx context.Context, stop <-chan struct{}, launched *launch.Run, out string) (*scoring.Result, error) {
 	cluster, err := rundir.ReadCluster(out)
 	if err != nil {
 		return nil, err
 	}
-	log, err := rundir.OpenLog(t.Out, "worker-0")
+	log, err := rundir.OpenLog(launched.Out, "worker-0")
 	if err != nil {
 		return nil, err
 	}
 	defer log.Close()
-	devices.FixISA(&t.Recipe.Engine) // A resume on another processor needs the instruction set in the stored recipe.
-	if err := errors.Join(rundir.WriteRecipe(t.Out, t.Recipe), t.Stored.Push(ctx)); err != nil {
+	devices.FixISA(&launched.Recipe.Engine) // A resume on another processor needs the instruction set in the stored recipe.
+	if err := errors.Join(rundir.WriteRecipe(launched.Out, launched.Recipe), launched.Stored.Push(ctx)); err != nil {
 		return nil, err
 	}
 	const gibibyte = 1 << 30
 	p := workerprocess.Process{
-		NATS: cluster.NATS, Group: cluster.Group, WaitForGroup: time.Minute, Timeout: t.Timeout, CheckpointEvery: t.CheckpointEvery,
-		Run: string(t.ID), Recipe: t.Recipe, MinWorkers: 1, Data: t.Data, Out: t.Stored.Address(t.Out),
+		NATS: cluster.NATS, Group: cluster.Group, WaitForGroup: time.Minute,
+		Timeout: launched.Timeout, CheckpointEvery: launched.CheckpointEvery,
+		Run: string(launched.ID), Recipe: launched.Recipe, MinWorkers: 1, Data: launched.Data, Out: launched.Stored.Address(launched.Out),
 		Cache: bucket.CacheBytes / gibibyte, Device: devices.RankDevice, Weight: 1,
 	}
-	if err := errors.Join(p.WorkInside(ctx, stop, cli.NewLogger(log)), t.Stored.Pull(ctx)); err != nil {
+	if err := errors.Join(p.WorkInside(ctx, stop, cli.NewLogger(log)), launched.Stored.Pull(ctx)); err != nil {
 		return nil, err
 	}
-	return rundir.ReadResult(t.Out)
+	return rundir.ReadResult(launched.Out)
 }

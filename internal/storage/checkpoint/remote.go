@@ -32,24 +32,27 @@ func Publish(ctx context.Context, to *bucket.Folder, dir, folder string, keep in
 			return err
 		}
 	}
-	steps, files, err := listPublished(ctx, to, dir)
+	steps, objects, err := listPublished(ctx, to, dir)
 	if err != nil {
 		return err
 	}
-	// Later steps neither count nor are deleted. Of the others, steps[keep-1] is the oldest that stays. files lists the
-	// manifests first, so an interrupted deletion leaves no manifest without its files.
+	// Later steps neither count nor are deleted.
 	steps = slices.DeleteFunc(steps, func(step int64) bool { return step > m.Step })
 	if len(steps) <= keep {
 		return nil
 	}
-	old := slices.DeleteFunc(files, func(file string) bool { return stepOf(file) >= steps[keep-1] })
+	// objects lists the manifests first, so an interrupted deletion leaves no manifest without its files.
+	old := slices.DeleteFunc(objects, func(object string) bool {
+		oldestKept := steps[keep-1]
+		return stepOf(object) >= oldestKept
+	})
 	if err := to.Delete(ctx, old...); err != nil {
 		return fmt.Errorf("saved, but an old checkpoint could not be deleted: %w", err)
 	}
 	return nil
 }
 
-// stepOf returns the step of the checkpoint to which an object belongs, or -1.
+// stepOf returns the step of the checkpoint to which an object belongs, or -1. For dir/step-00000100/manifest.json it is 100.
 func stepOf(object string) int64 {
 	if step, ok := StepOf(path.Base(path.Dir(object))); ok {
 		return step
@@ -59,21 +62,23 @@ func stepOf(object string) int64 {
 
 // listPublished lists the steps of the checkpoints in the folder dir of a store, newest first. It also lists their objects, manifests
 // first, including the objects of incomplete checkpoints.
-func listPublished(ctx context.Context, in *bucket.Folder, dir string) (steps []int64, files []string, err error) {
-	objects, err := in.List(ctx, path.Join(dir, "step-"))
-	for _, o := range objects {
-		switch step := stepOf(o); {
-		case step < 0:
-		case path.Base(o) == manifestName:
+func listPublished(ctx context.Context, in *bucket.Folder, dir string) (steps []int64, objects []string, err error) {
+	listed, err := in.List(ctx, path.Join(dir, "step-"))
+	for _, o := range listed {
+		step := stepOf(o)
+		if step < 0 {
+			continue
+		}
+		if path.Base(o) == manifestName {
 			steps = append(steps, step)
-			files = slices.Insert(files, 0, o)
-		default:
-			files = append(files, o)
+			objects = slices.Insert(objects, 0, o)
+		} else {
+			objects = append(objects, o)
 		}
 	}
 	slices.Sort(steps)
 	slices.Reverse(steps)
-	return steps, files, err
+	return steps, objects, err
 }
 
 // Newest returns the address of the newest checkpoint in the folder dir of a store, if that checkpoint is later than step.
@@ -90,16 +95,17 @@ func Newest(ctx context.Context, in *bucket.Folder, dir string, step int64) (add
 // there. It takes the newest checkpoint of the steps first to last whose files have the right hashes; the path is "" if there is
 // none. It also returns the newer checkpoints that it skipped.
 func Fetch(ctx context.Context, from *bucket.Folder, dir, to string, first, last int64) (folder string, skipped []Skipped, err error) {
-	steps, files, err := listPublished(ctx, from, dir)
+	// An error of the listing stays in err. It is treated with those of the first download, or returned at the end if there is none.
+	steps, objects, err := listPublished(ctx, from, dir)
 	for _, step := range steps {
 		if step < first || step > last {
 			continue
 		}
 		name := path.Join(dir, folderName(step))
 		folder := filepath.Join(to, filepath.FromSlash(name))
-		for _, file := range slices.Backward(files) { // The manifest is downloaded last.
-			if stepOf(file) == step {
-				err = errors.Join(err, from.Get(ctx, file, filepath.Join(folder, path.Base(file))))
+		for _, object := range slices.Backward(objects) { // The manifest is downloaded last.
+			if stepOf(object) == step {
+				err = errors.Join(err, from.Get(ctx, object, filepath.Join(folder, path.Base(object))))
 			}
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // A missing file is left to Verify.
@@ -110,7 +116,7 @@ func Fetch(ctx context.Context, from *bucket.Folder, dir, to string, first, last
 		if reason == nil {
 			return folder, skipped, nil
 		}
-		if errors.Is(reason, ErrNewer) {
+		if errors.Is(reason, ErrNewer) { // A newer release has written the checkpoint, so it is not damaged and must not be skipped.
 			return "", nil, errors.Join(fmt.Errorf("%s: %w", from.Address(name), reason), os.RemoveAll(folder))
 		}
 		skipped = append(skipped, Skipped{from.Address(name), reason})

@@ -2,6 +2,10 @@
 //
 // A row is one image of the global batch. The batch is cut into shards of equal size, and a worker loads the rows of its own shards.
 // A generation is a period with a fixed set of workers. A pack is a dataset that metrix data pack has converted for fast reading.
+//
+// A Source turns items into pixels. A Loader is a goroutine that uses it in one of two ways. Usually it loads whole batches ahead, into
+// prefetch+1 buffers. By shard, it has one buffer of a shard's size and queues batches without images, which the step then loads.
+// In both ways the step returns a batch's buffer when it is done. To announce images is to tell the dataset that they will be read soon.
 package loader
 
 import (
@@ -77,11 +81,13 @@ func (s *Source) takesBytes() bool { return s.Features == nil && s.Transform.Tak
 
 // byShard reports whether a worker with the given number of rows loads one shard at a time.
 func (s *Source) byShard(rows int) bool {
-	bytes := int64(prefetch+1) * int64(rows) * int64(s.rowSize())
+	const floatBytes = 4
+	bufferBytes := int64(prefetch+1) * int64(rows) * int64(s.rowSize())
 	if !s.takesBytes() {
-		bytes *= 4
+		bufferBytes *= floatBytes
 	}
-	return s.ByShard && (!s.Accelerated || bytes > PrefetchBytes)
+	prefetchesAnyway := s.Accelerated && bufferBytes <= PrefetchBytes
+	return s.ByShard && !prefetchesAnyway
 }
 
 // rowSize is the number of values of an image.
@@ -162,15 +168,19 @@ type batch struct {
 	ctx    context.Context
 	own    []sampler.Item // the items of the worker's rows
 	buffer engine.Input
-	first  int // the worker's row with which buffer begins; -1 if buffer is empty
+	first  int // the worker's row with which buffer begins, or noRow
 
 	loadedEnd int // the worker's rows before this one have been loaded at least once
 }
 
-// fill loads own rows [lo, hi).
+// noRow is batch.first while the buffer holds no images of the batch.
+const noRow = -1
+
+// fill loads the worker's rows [lo, hi) into the buffer. Rows count from the worker's first row.
 func (b *batch) fill(lo, hi int) error {
-	b.first = -1
-	if lo < b.loadedEnd { // The gradient cache loads a shard again for its backward pass.
+	b.first = noRow
+	// The gradient cache loads a shard again for its backward pass. That second reading gets its own announcement.
+	if lo < b.loadedEnd {
 		defer b.src.announce(b.own[lo:hi])()
 	}
 	b.loadedEnd = max(b.loadedEnd, hi)
@@ -213,15 +223,15 @@ func (b *batch) replaced() (n int) {
 // Loader prepares the batches of one generation ahead of the step, in order.
 type Loader struct {
 	src       *Source
-	lo, hi    int // the worker's rows of the global batch
-	byShard   bool
-	pace      pace
-	lastTaken time.Time // when the step took the last batch
-	next      *batch    // a batch that peek has already received from batches
-	batches   chan *batch
-	free      chan engine.Input
-	done      chan struct{}
-	err       error
+	lo, hi    int               // the worker's rows of the global batch
+	byShard   bool              // the step loads the images, one shard at a time
+	pace      pace              // measures whether accelerators wait for images
+	lastTaken time.Time         // when the step took the last batch
+	next      *batch            // a batch that peek has already received from batches
+	batches   chan *batch       // the queue from work to the step
+	free      chan engine.Input // the buffers that no batch uses
+	done      chan struct{}     // closed when work has ended
+	err       error             // why loading has failed; to be read once batches is closed
 	cancel    context.CancelFunc
 
 	// releases has the functions that end the announcements of batches, the oldest first. Only work uses it, until done is closed.
@@ -255,12 +265,12 @@ func Start(ctx context.Context, src *Source, lo, hi, shardRows int, first, end r
 func (l *Loader) work(ctx context.Context, first, end run.Step) {
 	defer close(l.done)
 	defer close(l.batches)
-	next := first // the next batch to announce
+	unannounced := first // the first batch that has not been announced
 	// announcedItems has the items of the batches that have been announced and not yet queued.
 	var announcedItems [][]sampler.Item
 	for at := first; at < end; at++ {
-		for ; next < min(at+announceAhead, end); next++ {
-			items := l.src.Sampler.Batch(next)
+		for ; unannounced < min(at+announceAhead, end); unannounced++ {
+			items := l.src.Sampler.Batch(unannounced)
 			announcedItems = append(announcedItems, items)
 			l.releases = append(l.releases, l.src.announce(items[l.lo:l.hi]))
 		}
@@ -270,7 +280,9 @@ func (l *Loader) work(ctx context.Context, first, end run.Step) {
 		case <-ctx.Done():
 			return
 		}
-		if at > first { // The batch before is loaded: by this loop, or by the step that has returned the only buffer.
+		// The announcement of the previous batch ends here, since its images have been read. This loop has loaded them or, by shard, the
+		// step has done so before it returned the only buffer.
+		if at > first {
 			l.releases[0]()
 			l.releases = l.releases[1:]
 		}
@@ -292,7 +304,7 @@ func (l *Loader) work(ctx context.Context, first, end run.Step) {
 
 // newBatch makes a batch whose images are still to be loaded.
 func (l *Loader) newBatch(ctx context.Context, at run.Step, items []sampler.Item, buffer engine.Input) *batch {
-	b := &batch{src: l.src, ctx: ctx, own: items[l.lo:l.hi], buffer: buffer, first: -1}
+	b := &batch{src: l.src, ctx: ctx, own: items[l.lo:l.hi], buffer: buffer, first: noRow}
 	b.Batch = step.Batch{
 		Step: at, Items: items, Labels: labelsOf(items), Loaded: !l.byShard,
 		Images: b.images, Load: l.src.load, LoadInput: l.src.loadInput, Replaced: b.replaced, Next: l.peek,

@@ -28,24 +28,31 @@ func AfterEachWrite(t testing.TB, cmd *exec.Cmd, look func()) {
 	require.NoError(t, err)
 	defer cmd.Process.Kill() //nolint:errcheck // it has ended, unless the test has failed
 	pid := cmd.Process.Pid
-	_, err = unix.Wait4(pid, nil, 0, nil)
+	_, err = unix.Wait4(pid, nil, 0, nil) // A traced program stops before its first instruction.
 	require.NoError(t, err)
+	// The options mark stops at system calls (atSystemCall), trace new threads too, and kill the program if the test dies.
 	require.NoError(t, unix.PtraceSetOptions(pid, unix.PTRACE_O_TRACESYSGOOD|unix.PTRACE_O_TRACECLONE|unix.PTRACE_O_EXITKILL))
 	proceed(pid, 0)
 
-	var writers []int // The first thread is inside its system call, and the others wait before theirs.
+	// Each thread stops at the beginning and at the end of every system call, and stays stopped until proceed is called. writers is the
+	// queue of the threads that have begun a write: the first is inside its system call, and the others wait before theirs.
+	var writers []int
 	for {
 		var status unix.WaitStatus
-		thread, err := unix.Wait4(-pid, &status, unix.WALL, nil)
+		thread, err := unix.Wait4(-pid, &status, unix.WALL, nil) // any thread of the program's process group
 		if errors.Is(err, unix.EINTR) {
 			continue
 		}
 		require.NoError(t, err)
-		switch signal := status.StopSignal(); {
-		case !status.Stopped() && thread == pid: // The program has ended.
-			require.Zero(t, status.ExitStatus(), "exit code")
+		if hasEnded := !status.Stopped(); hasEnded {
+			if thread != pid {
+				continue
+			}
+			require.Zero(t, status.ExitStatus(), "exit code") // The program ends with its main thread.
 			return
-		case !status.Stopped(): // Another thread has ended.
+		}
+		// The first two cases take the stops that are not at a system call.
+		switch signal := status.StopSignal(); {
 		case signal == unix.SIGTRAP, signal == unix.SIGSTOP: // a new thread
 			proceed(thread, 0)
 		case signal != atSystemCall: // The thread has got a signal, which is passed on.
@@ -91,7 +98,7 @@ func beginsWrite(thread int) bool {
 	switch info.number {
 	case unix.SYS_OPENAT:
 		return info.arguments[2]&(unix.O_CREAT|unix.O_TRUNC) != 0
-	case unix.SYS_WRITE: // Most writes go to sockets.
+	case unix.SYS_WRITE: // Most writes go to sockets, whose links read like "socket:[123]". A file's link is an absolute path.
 		target, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%d", thread, info.arguments[0]))
 		return err != nil || filepath.IsAbs(target)
 	case unix.SYS_PWRITE64, unix.SYS_COPY_FILE_RANGE, unix.SYS_FTRUNCATE, unix.SYS_MKDIRAT, unix.SYS_RENAMEAT, unix.SYS_RENAMEAT2, unix.SYS_UNLINKAT:
