@@ -60,13 +60,16 @@ func (f *Form) SetPairLoss(l PairLoss) {
 	f.pairs = &l
 	f.Positive, f.Negative = l.Positive.part(), l.Negative.part()
 	f.Miner = nil
+	// OuterIdentity is not in the map, because a nil Tau is the identity.
 	f.Tau = map[Outer]Scalar{OuterHinge: Hinge(1, 0), OuterSoftplus: softplus}[l.Outer]
 	if l.Mine {
 		f.Miner = MultiSimilarityMiner(l.Epsilon)
 	}
 }
 
+// part returns the functions that the data describes, each with its derivative.
 func (s PairSum) part() Part {
+	// The line serves both TermLinear and TermExp, because the Rho of an Exponential part is the exponent.
 	p := Part{Rho: Line(s.Slope, s.Shift), Exponential: s.Term == TermExp, Sigma: Identity}
 	scale := cmp.Or(s.Scale, 1)
 	hinge := Hinge(s.Slope, s.Shift)
@@ -75,9 +78,9 @@ func (s PairSum) part() Part {
 		p.Rho = hinge
 	case TermDistanceHinge:
 		p.Rho = func(similarity float64) (float64, float64) {
-			d, slope := euclidean(similarity)
-			y, dy := hinge(d)
-			return y, dy * slope
+			distance, dDistance := euclidean(similarity)
+			y, dy := hinge(distance)
+			return y, dy * dDistance
 		}
 	}
 	switch {
@@ -85,7 +88,7 @@ func (s PairSum) part() Part {
 		p.Sigma = LogOnePlus(scale)
 	case s.Aggregate == AggregateLog:
 		p.Sigma = Log(scale)
-	case scale != 1:
+	case scale != 1: // AggregateSum, which keeps Identity if there is nothing to scale
 		p.Sigma = func(x Sum) (float64, float64) {
 			y, dy := Identity(x)
 			return scale * y, scale * dy
@@ -110,19 +113,27 @@ func (f Form) PairLoss() (PairLoss, bool) {
 	return *f.pairs, true
 }
 
-// valuesAt evaluates all functions of a form near a similarity.
-// The points are arbitrary. They only have to tell different functions apart.
-func (f Form) valuesAt(s float64) (v [9]float64) {
-	for i, p := range []Part{f.Positive, f.Negative} {
-		v[3*i], _ = p.Rho(s)
-		v[3*i+1], _ = p.Sigma(Sum{Value: math.Exp(8 * s)})
-		if p.Exponential {
-			v[3*i+2] = 1
-		}
+// formValues has a value of each function of a form, so that two forms can be compared with ==.
+type formValues struct {
+	parts [2]struct { // the positive and the negative part
+		rho, sigma  float64
+		exponential bool
 	}
-	v[6], _ = f.tau(32 * s)
+	tau                            float64
+	positivesBelow, negativesAbove float64 // the miner's thresholds, or 0 without a miner
+}
+
+// valuesAt evaluates all functions of a form at points that follow from a similarity.
+// The points are arbitrary. They only have to tell different functions apart.
+func (f Form) valuesAt(s float64) (v formValues) {
+	for i, p := range []Part{f.Positive, f.Negative} {
+		v.parts[i].rho, _ = p.Rho(s)
+		v.parts[i].sigma, _ = p.Sigma(Sum{Value: math.Exp(8 * s)})
+		v.parts[i].exponential = p.Exponential
+	}
+	v.tau, _ = f.tau(32 * s)
 	if f.Miner != nil {
-		v[7], v[8] = f.Miner(s, s+0.5, s-0.25, s+0.125)
+		v.positivesBelow, v.negativesAbove = f.Miner(s, s+0.5, s-0.25, s+0.125)
 	}
 	return v
 }

@@ -36,15 +36,15 @@ type rank struct {
 	gradients *gradients
 }
 
-// takePart connects to the other ranks and measures.
+// takePart connects to the other ranks and measures. Without -nats, rank 0 also runs the NATS server, until all ranks have left.
 func takePart(cfg allreduce.Config, o options) (_ result, err error) {
 	creds, err := o.load(credentials.Worker)
 	if err != nil {
 		return result{}, err
 	}
-	var s *server
+	var ownServer *server
 	if cfg.Rank == 0 && !o.nats {
-		if s, err = startServer(o, cfg.World); err != nil {
+		if ownServer, err = startServer(o, cfg.World); err != nil {
 			return result{}, err
 		}
 	}
@@ -57,12 +57,13 @@ func takePart(cfg allreduce.Config, o options) (_ result, err error) {
 	}
 	measured, err := r.measure(context.Background())
 	err = errors.Join(err, leave(r.nc))
-	if err == nil && s != nil {
-		err = s.wait()
+	if err == nil && ownServer != nil {
+		err = ownServer.wait()
 	}
 	return measured, err
 }
 
+// join connects to NATS and forms the ring. Without -nats, the gradients go over direct connections.
 func (r *rank) join(creds *credentials.Credentials) (err error) {
 	if r.nc, err = connect(r.options, creds); err != nil {
 		return err
@@ -78,6 +79,7 @@ func (r *rank) join(creds *credentials.Credentials) (err error) {
 	return err
 }
 
+// measure runs all rounds, and summarises those after the warm-up.
 func (r *rank) measure(ctx context.Context) (all result, err error) {
 	var times []float64
 	for i := range warmUp + r.rounds {
@@ -100,24 +102,24 @@ func (r *rank) measure(ctx context.Context) (all result, err error) {
 // round measures one all-reduce. Its CPU time includes what this rank still does for slower ranks.
 func (r *rank) round(ctx context.Context, step run.Step) (one result, err error) {
 	r.gradients.refill()
-	used, err := r.cpuSeconds()
+	cpuBefore, err := r.cpuSeconds()
 	if err != nil {
 		return one, err
 	}
 	if err := r.ring.Barrier(ctx, step, "start"); err != nil {
 		return one, err
 	}
-	start, sent := time.Now(), r.ring.Stats().BytesSent
+	start, sentBefore := time.Now(), r.ring.Stats().BytesSent
 	if err := r.gradients.sum(ctx, r.ring, step); err != nil {
 		return one, err
 	}
 	one.seconds = time.Since(start).Seconds()
-	one.sent = r.ring.Stats().BytesSent - sent
+	one.sent = r.ring.Stats().BytesSent - sentBefore
 	if err := r.ring.Barrier(ctx, step, "end"); err != nil {
 		return one, err
 	}
-	one.cpu, err = r.cpuSeconds()
-	one.cpu -= used
+	cpuAfter, err := r.cpuSeconds()
+	one.cpu = cpuAfter - cpuBefore
 	return one, err
 }
 

@@ -15,7 +15,8 @@ import (
 
 const turboMissing = "not found; new runs decode JPEG files several times slower, and models with data.decoder: turbo need it (Debian: apt-get install libturbojpeg0; Ubuntu: libturbojpeg; without root: make install, or the wheel)"
 
-// diagnosis has the hardware, the libraries and the engines, and last the verdict. A terminal shows those that matter here.
+// diagnosis is the output of metrix doctor: the hardware, the libraries and the engines, and last the verdict. A terminal leaves out
+// the lines for output.Detail, and shows the Abridged text of a line that has one.
 func diagnosis(r *devices.Report) (lines output.Report) {
 	build := "without the CUDA engine"
 	if r.Program.GPU {
@@ -61,11 +62,12 @@ func gpuLines(m *probe.Machine) (lines output.Report) {
 	for i, d := range m.Devices {
 		lines.Add(output.Aligned(fmt.Sprint("GPU ", i), "%s, %s, compute capability %s", d.Name, usertext.Bytes(int64(d.MemoryBytes)), d.Capability))
 	}
-	if m.Driver.Problem == "" {
+	switch {
+	case m.Driver.Problem == "":
 		lines.Add(output.Aligned("NVIDIA driver", "serves CUDA %s", m.CUDA).For(output.Detail))
-	} else if m.Driver.Path == "" {
+	case m.Driver.Path == "": // No driver was found.
 		lines.Add(output.Aligned("GPU", "%s", m.Driver.Problem).Abridged("none; there is no NVIDIA driver"))
-	} else {
+	default: // The driver was found, but does not work.
 		lines.Add(output.Aligned("GPU", "%s", m.Driver.Problem))
 	}
 	if len(m.Devices) == 0 {
@@ -86,8 +88,7 @@ func libraryLine(name string, l probe.Library) output.Line {
 // engineLines describe the engines, the fastest first. A terminal shows only the engine in use, and each faster engine that suits
 // this hardware but cannot be used.
 func engineLines(r *devices.Report) (lines output.Report) {
-	// slower is set after the engine in use, since all further engines are slower than it.
-	slower := false
+	faster := true // The engines before the one in use are faster than it.
 	for _, e := range r.Engines {
 		line := output.Aligned("engine "+e.Name, "%s", e.Description).Labelled("engine")
 		if !e.Usable {
@@ -95,10 +96,14 @@ func engineLines(r *devices.Report) (lines output.Report) {
 			line.Text = "no: " + e.Reason
 			line.Short = "cannot be used: " + e.Reason
 		}
-		// missed says that this faster engine cannot be used, although it suits the hardware or was asked for.
-		missed := !slower && !e.Usable && (!r.Irrelevant(e.Name) || e.Name == r.Asked)
-		lines.Add(line.DetailIf(e.Name != r.Used && !missed))
-		slower = slower || e.Name == r.Used
+		inUse := e.Name == r.Used
+		expected := !r.Irrelevant(e.Name) || e.Name == r.Asked // It suits the hardware and the build, or --engine names it.
+		missed := faster && expected && !e.Usable
+		onTerminal := inUse || missed
+		lines.Add(line.DetailIf(!onTerminal))
+		if inUse {
+			faster = false
+		}
 	}
 	return lines
 }

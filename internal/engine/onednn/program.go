@@ -11,12 +11,12 @@ import (
 type key struct {
 	stage          model.Stage
 	mode           engine.Mode
-	n              int
+	n              int  // number of rows
 	classTokenOnly bool // only the class token is computed after the last attention, see classTokenLayers
 }
 
 // program is one stage over n rows, forward and backward. It serves any number of tapes, one call at
-// a time.
+// a time. A tape is the memory of one forward pass, which its backward pass reads.
 type program struct {
 	key
 	net       *network
@@ -29,6 +29,7 @@ type program struct {
 	sums      []sums // workspace of each norm
 }
 
+// newProgram builds the graph of a stage and its forward pass.
 func (net *network) newProgram(k key) (*program, error) {
 	g, err := net.newGraph(k.stage, k.mode, k.classTokenOnly)
 	if err != nil {
@@ -52,8 +53,8 @@ func (net *network) newProgram(k key) (*program, error) {
 		return nil, err
 	}
 	p.tapeBytes = b.tape
-	for _, n := range g.norms {
-		size := k.n * n.channels
+	for _, norm := range g.norms {
+		size := k.n * norm.channels
 		p.sums = append(p.sums, sums{make([]float32, size), make([]float32, size), make([]float32, size), make([]float32, size)})
 	}
 	return p, nil
@@ -61,6 +62,7 @@ func (net *network) newProgram(k key) (*program, error) {
 
 // freeWorkers returns the workers that the program can use now. Spare workers are left out while another replica computes.
 func (p *program) freeWorkers() []*worker {
+	// busy counts the forward passes in progress in all replicas that share their threads, this one included.
 	if p.net.busy != nil && p.net.busy.Load() > 1 {
 		return p.net.workers
 	}
@@ -75,35 +77,37 @@ func (p *program) backwardPass() (*pass, error) {
 	b := p.graph.builder(p.n)
 	for _, v := range p.graph.values {
 		v.gradient = nil
-		// no section pins the buffer yet, so gradients may overwrite it
+		// pinned is the last section in which no gradient may overwrite the buffer. So far there is none.
 		v.buf.pinned = -1
 	}
 	for _, o := range slices.Backward(p.graph.ops) {
-		if o.y == nil || !o.y.frozen {
+		frozenOutput := o.y != nil && o.y.frozen
+		if !frozenOutput {
 			o.backward(b)
 		}
 	}
-	h, err := b.finish()
+	backward, err := b.finish()
 	if err == nil {
-		p.backward = h
+		p.backward = backward
 	}
-	return h, err
+	return backward, err
 }
 
 // execution is one run of one pass of a program.
 type execution struct {
 	net  *network
 	p    *program
-	n    int
+	n    int // number of rows
 	tape *tape
-	slab uintptr
+	slab uintptr // address of the slab, which run holds while the pass lasts
 
 	// x and out are the stage's input and output, as the caller's plain floats. dOut is the gradient of out, and dMaps that of a head's x.
 	x, out, dOut, dMaps []float32
-	ready               func(lo, hi int)
+	// ready, if not nil, gets each range of the parameter vector whose gradients are complete.
+	ready func(lo, hi int)
 }
 
-// at is the address of a buffer for a span's rows.
+// at is the address of a buffer for a span's rows, or 0 for no buffer. b.At is the buffer's offset, and b.row the bytes of a row.
 func (r *execution) at(w *worker, b *buffer, s span) uintptr {
 	switch {
 	case b == nil:
@@ -117,24 +121,24 @@ func (r *execution) at(w *worker, b *buffer, s span) uintptr {
 	return r.slab + uintptr(b.At+int64(s.lo)*b.row)
 }
 
-// run goes through the sections.
-func (r *execution) run(h *pass) error {
+// run provides the memory that a pass needs, and computes its sections in order.
+func (r *execution) run(todo *pass) error {
 	net := r.net
 	for _, w := range r.p.workers {
-		if err := w.equip(net.lib, h.scratch, h.local); err != nil {
+		if err := w.equip(net.lib, todo.scratch, todo.local); err != nil {
 			return err
 		}
 	}
-	slab, err := net.memory.Get(inPages(h.slab))
+	slab, err := net.memory.Get(inPages(todo.slab))
 	if err != nil {
 		return err
 	}
 	defer net.memory.Put(slab)
 	r.slab = slab.Address
 	if r.p.divided {
-		return r.runAsTeam(h.sections)
+		return r.runAsTeam(todo.sections)
 	}
-	for _, s := range h.sections {
+	for _, s := range todo.sections {
 		if err := r.section(s); err != nil {
 			return err
 		}
@@ -142,6 +146,7 @@ func (r *execution) run(h *pass) error {
 	return nil
 }
 
+// section computes the tasks of a section in parallel, and then concludes it.
 func (r *execution) section(s *section) error {
 	err := parallel(r.p.freeWorkers(), s.tasks(), func(w *worker, i int) { r.task(s, w, i) })
 	if err == nil {
@@ -153,16 +158,16 @@ func (r *execution) section(s *section) error {
 // tasks counts the extra work of a section and the parts of its spans.
 func (s *section) tasks() int { return len(s.extra) + len(s.spans)*s.parts }
 
-// task computes one of the tasks of a section.
+// task computes task i of a section. The extra tasks come first. Each further task takes one part of one span through all steps.
 func (r *execution) task(s *section, w *worker, i int) {
 	if i < len(s.extra) {
 		s.extra[i](r, w)
 		return
 	}
-	i -= len(s.extra)
-	w.part = i % s.parts
+	spanTask := i - len(s.extra)
+	w.part = spanTask % s.parts
 	for _, do := range s.steps {
-		do(r, w, s.spans[i/s.parts])
+		do(r, w, s.spans[spanTask/s.parts])
 		if w.err != nil {
 			return
 		}

@@ -21,7 +21,7 @@ import (
 // the libraries that it needs.
 
 // nvidiaLibrary matches the files of the libraries that the plugin loads, directly or indirectly. Its first group is the name by which
-// a library is loaded.
+// a library is loaded, such as libcublas.so.12 for the file libcublas.so.12.9.1.4.
 var nvidiaLibrary = regexp.MustCompile(`^(lib(?:cudart|nvrtc|nvrtc-builtins|nvJitLink|cublas|cublasLt|cusparse|cusolver|cufft|cupti|nccl|cudnn\w*)\.so\.\d+)[.\d]*$`)
 
 // bundledLibraries returns the paths of NVIDIA's libraries in the Python packages beside the plugin, by their names.
@@ -79,19 +79,31 @@ func neededBy(path string) []string {
 // checkUnmixed returns an error if, despite Preload, another library takes the place of one of the libraries beside the plugin.
 func (p *Plugin) checkUnmixed() error {
 	bundled := p.bundledLibraries()
-	// A library beside the plugin that cannot be loaded is an error if the loader finds another of its name.
+	if err := checkLoadable(bundled); err != nil {
+		return err
+	}
+	return checkMapped(bundled)
+}
+
+// checkLoadable returns an error if a bundled library cannot be loaded, and the loader finds another of its name.
+func checkLoadable(bundled map[string]string) error {
 	for name, path := range bundled {
 		_, err := purego.Dlopen(path, purego.RTLD_NOW|purego.RTLD_GLOBAL)
 		if err == nil {
 			continue
 		}
-		if _, absent := purego.Dlopen(name, purego.RTLD_NOW|purego.RTLD_LOCAL); absent == nil {
+		if _, byNameErr := purego.Dlopen(name, purego.RTLD_NOW|purego.RTLD_LOCAL); byNameErr == nil {
 			return usererror.Mark(errprefix.XLA.Errorf("the system's %s would take the place of the one beside the plugin, which cannot be loaded; install the GPU packages again: %w", name, err))
 		}
 	}
-	// No other file of such a name may be mapped into the process.
+	return nil
+}
+
+// checkMapped returns an error if the process has loaded another file with the name of a bundled library.
+func checkMapped(bundled map[string]string) error {
 	mappings, _ := os.ReadFile("/proc/self/maps") // systems without this file have no such libraries
 	for line := range strings.Lines(string(mappings)) {
+		// A line ends with the path of the mapped file, if there is one. loaded is that path without its first slash.
 		_, loaded, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " /")
 		match := nvidiaLibrary.FindStringSubmatch(filepath.Base(loaded))
 		if match != nil && bundled[match[1]] != "" && !sameFile("/"+loaded, bundled[match[1]]) {
@@ -102,7 +114,7 @@ func (p *Plugin) checkUnmixed() error {
 }
 
 // checkCuBLAS refuses GPUs whose results the plugin's cuBLAS can corrupt. It must be called after Preload. A system may have the cuBLAS
-// of both CUDA 12 and 13, so the one for the plugin's version is tried first.
+// of both CUDA 12 and 13, so the one for the plugin's version is tried first. ordinals are the GPUs, as CUDA numbers them.
 func (p *Plugin) checkCuBLAS(ordinals []int) error {
 	if !p.isGPU() {
 		return nil
@@ -114,7 +126,7 @@ func (p *Plugin) checkCuBLAS(ordinals []int) error {
 	return usererror.Mark(gpudriver.CheckCuBLAS(ordinals, func() string { return gpudriver.CuBLASVersion(names...) }))
 }
 
-// sameFile reports whether two paths lead to one file, or may do so.
+// sameFile reports whether two paths lead to one file. It also reports true if either cannot be examined.
 func sameFile(a, b string) bool {
 	first, errA := os.Stat(a)
 	second, errB := os.Stat(b)

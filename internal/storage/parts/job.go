@@ -23,7 +23,7 @@ type Job struct {
 	// Finish, if not nil, is called when all parts are there, before the manifest is written. It may set Manifest.About, and write the
 	// files that Beside names. One task calls it, and another only if that one seems dead. The tasks that wait get its error as text.
 	Finish func(ctx context.Context, f *Folder, m *Manifest) error
-	Beside []string
+	Beside []string // Beside names the files that Finish writes into the folder, beside the parts.
 
 	// Published, if not nil, makes the parts temporary. Finish then publishes the result elsewhere, and the folder gets no manifest.
 	// Published reports whether a task has published the result. Its error is an ErrOvertaken if another result has appeared there.
@@ -53,9 +53,8 @@ type Outcome struct {
 // work is the state of one task while it runs a job.
 type work struct {
 	Job
-	// turn chooses which step this task does next. plan has the hash and the number of parts, which are in the names of the files.
-	turn    *turn
-	plan    plan
+	turn    *turn // turn chooses which step this task does next.
+	plan    plan  // plan has the hash and the number of parts, which are in the names of the files.
 	folder  *Folder
 	base    *Manifest // base is the manifest that must still be current when the job is published, or nil for none.
 	initial *state    // initial is the state of the folder when the task began.
@@ -65,6 +64,7 @@ type work struct {
 	warned      bool     // warned says that the user was warned of a running job with another ID.
 }
 
+// hash identifies the job, whatever result it replaces.
 func (j Job) hash() string { return hashOf(j.Ext + " " + j.ID) }
 
 func (j Job) note(format string, args ...any) {
@@ -80,7 +80,7 @@ func (j Job) Do(ctx context.Context, t Task) (Outcome, error) {
 	if _, ok := parseEntry(w.plan.part(0, j.Ext)); !ok {
 		return Outcome{}, fmt.Errorf("%s cannot have %d parts of the kind %q; the limit is %d", j.Address, j.Parts, j.Ext, MaxParts)
 	}
-	if t.Rank < 0 || t.Count < Unknown {
+	if t.Rank < 0 || t.Count < 0 && t.Count != Unknown {
 		return Outcome{}, fmt.Errorf("there is no task %d of %d", t.Rank, t.Count)
 	}
 	folder, err := Open(ctx, j.Address)
@@ -93,14 +93,13 @@ func (j Job) Do(ctx context.Context, t Task) (Outcome, error) {
 		return Outcome{}, err
 	}
 	w.initial, err = w.look(ctx)
-	switch {
-	case err != nil:
-	// The job is not yet published, or parts of it were removed.
-	case !w.onlyRepairs() || w.initial.missing > 0:
-		err = w.complete(ctx)
-	// Only the cleanup may be left, which task 0 repeats.
-	case t.Rank == 0:
-		j.Tidy(ctx)
+	if err == nil {
+		wasComplete := w.onlyRepairs() && w.initial.missing == 0
+		if !wasComplete {
+			err = w.complete(ctx)
+		} else if t.Rank == 0 {
+			j.Tidy(ctx) // Only the cleanup may be left, which task 0 repeats.
+		}
 	}
 	if err != nil {
 		err = w.leave(ctx, err)
@@ -108,8 +107,8 @@ func (j Job) Do(ctx context.Context, t Task) (Outcome, error) {
 	return w.outcome, err
 }
 
-// choosePlan decides the base, and with it the names of the parts. If the folder already has this job's result, the task keeps that
-// plan, unless it must write anew. A result of another job must be the one in Replaces; the plan's hash then covers that base.
+// choosePlan decides the base, and with it the names of the parts, which it lists in the outcome's manifest. Without a base, the plan
+// keeps the job's hash.
 func (w *work) choosePlan(ctx context.Context) (err error) {
 	if w.Published == nil {
 		w.base, err = w.folder.Current(ctx)
@@ -117,23 +116,37 @@ func (w *work) choosePlan(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	mayReplaceBase := w.base.Same(w.Replaces)
-	switch {
-	case w.base == nil: // The plan keeps the job's hash.
-	case w.base.isOf(w.Job) && !(mayReplaceBase && w.Anew):
-		w.plan = w.base.plan()
-	case !mayReplaceBase:
-		return fmt.Errorf("%s %w", w.Address, ErrOvertaken)
-	// An earlier release's manifest has no Job, and that release named the parts of an update by the job's hash alone. If such a
-	// base is of another job, the hash stays as it is, so that this job continues an update that the release has begun.
-	case w.base.Job != "" || w.base.ID == w.plan.hash:
-		w.plan.hash = hashOf(w.plan.hash + w.base.ID + w.base.Commit)
+	if w.base != nil {
+		if err := w.adaptPlanToBase(); err != nil {
+			return err
+		}
 	}
 	m := &Manifest{Format: manifestFormat, ID: w.plan.hash, Job: w.hash()}
 	for i := range w.Parts {
 		m.Parts = append(m.Parts, w.plan.part(i, w.Ext))
 	}
 	w.outcome.Manifest = m
+	return nil
+}
+
+// adaptPlanToBase changes the plan for a folder that already has a result. If that is this job's result, the task takes its plan,
+// unless it must write anew. Any other result must be the one in Replaces; the plan's hash then covers that base.
+func (w *work) adaptPlanToBase() error {
+	mayReplaceBase := w.base.Same(w.Replaces)
+	writesAnew := mayReplaceBase && w.Anew
+	if w.base.isOf(w.Job) && !writesAnew {
+		w.plan = w.base.plan()
+		return nil
+	}
+	if !mayReplaceBase {
+		return fmt.Errorf("%s %w", w.Address, ErrOvertaken)
+	}
+	// An earlier release's manifest has no Job, and that release named the parts of an update by the job's hash alone. If such a
+	// base is of another job, the hash stays as it is, so that this job continues an update that the release has begun.
+	keepsJobHash := w.base.Job == "" && w.base.ID != w.plan.hash
+	if !keepsJobHash {
+		w.plan.hash = hashOf(w.plan.hash + w.base.ID + w.base.Commit)
+	}
 	return nil
 }
 
@@ -154,8 +167,10 @@ func (w *work) checkOpen(ctx context.Context) error {
 	}
 	m, err := w.folder.reread(ctx, w.base)
 	switch {
-	case err != nil, m.Same(w.base):
+	case err != nil:
 		return err
+	case m.Same(w.base):
+		return nil
 	case m != nil && m.isOf(w.Job):
 		return errPublished
 	}
@@ -208,7 +223,8 @@ func (w *work) checkFiles(s *state) error {
 	jobHasBegun := w.base != nil || s.missing < w.Parts || len(s.otherPlans) > 0
 	for _, name := range s.unrelated {
 		hidden := strings.HasPrefix(name, ".") || strings.HasPrefix(name, "_")
-		if !hidden && !(jobHasBegun && slices.Contains(w.Beside, name)) {
+		fromFinish := jobHasBegun && slices.Contains(w.Beside, name)
+		if !hidden && !fromFinish {
 			return fmt.Errorf("%s already exists and holds other files, such as %s; remove it or give another folder", w.Address, name)
 		}
 	}
@@ -218,9 +234,10 @@ func (w *work) checkFiles(s *state) error {
 // checkOthers refuses a folder with the parts of other jobs, or warns if their number grows. It refuses only if the folder has no
 // result yet, this job still lacks parts, and Supersede is not set.
 func (w *work) checkOthers(s *state) error {
+	refusesOthers := !w.Supersede && w.base == nil && s.missing > 0
 	for hash, parts := range s.otherPlans {
 		switch {
-		case parts > 0 && !w.Supersede && w.base == nil && s.missing > 0:
+		case parts > 0 && refusesOthers:
 			return fmt.Errorf("%s %w", w.Address, ErrOther)
 		case parts > w.initial.otherPlans[hash] && !w.warned:
 			w.warned = true
