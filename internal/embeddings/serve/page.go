@@ -17,6 +17,8 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 )
 
+// This file has the web page on which visitors search, and the requests with which that page keeps itself up to date.
+
 //go:embed serve.tmpl.html
 var serveTemplate string
 
@@ -42,7 +44,7 @@ type field struct {
 // pageFields lists the columns that the page offers: the labels, if there are several classes, and the table's other columns.
 func (x *Index) pageFields() []field {
 	fields := []field{}
-	if len(x.names) > 1 {
+	if len(x.names) > 1 { // names has the sorted names of the classes
 		name := "class"
 		if slices.Contains(x.ColumnNames(), name) { // A column of the table has taken that name.
 			name = "label"
@@ -53,6 +55,7 @@ func (x *Index) pageFields() []field {
 		values := x.Columns[name]
 		distinct := map[string]bool{}
 		for row := 0; row < len(values) && len(distinct) < valuesShown; row++ {
+			// A cell is plain text, or a JSON array whose elements are each offered.
 			elements := vectors.ValuesOf(values[row])
 			if elements == nil {
 				distinct[values[row]] = true
@@ -76,10 +79,12 @@ type overview struct {
 	Stale    string  `json:"stale"` // why the pair is stale; empty if it is not
 }
 
+// overview describes the pair that a request uses.
 func (s *Server) overview(r *http.Request) overview {
-	p := s.shelf.current(r.Context())
-	index := p.index
-	o := overview{Size: fmt.Sprint(index.Len(), " images"), Fields: index.fields(), Examples: index.examples(new(plan))}
+	live := s.shelf.current(r.Context())
+	index := live.index
+	noFilters := new(plan)
+	o := overview{Size: fmt.Sprint(index.Len(), " images"), Fields: index.fields(), Examples: index.examples(noFilters)}
 	if index.Len() == 1 {
 		o.Size = "1 image"
 	}
@@ -89,8 +94,9 @@ func (s *Server) overview(r *http.Request) overview {
 	if reason := s.shelf.stale.Load(); reason != nil {
 		o.Stale = *reason
 	}
-	threshold := cmp.Or(p.model.Threshold, new(float64))
-	o.Version = fmt.Sprintf("%x", vectors.KeyOf(fmt.Appendln(nil, index.digest(), p.model.Name, *threshold, o.Stale)))
+	threshold := cmp.Or(live.model.Threshold, new(float64)) // 0 if the model has none
+	// digest is the cached result of rowsDigest, and KeyOf hashes the text.
+	o.Version = fmt.Sprintf("%x", vectors.KeyOf(fmt.Appendln(nil, index.digest(), live.model.Name, *threshold, o.Stale)))
 	return o
 }
 
@@ -108,7 +114,7 @@ func (x *Index) rowsDigest() []byte {
 			hash.Write(line)
 		}
 	}
-	for i := range x.Contents { // A key covers the box, too.
+	for i := range x.Contents { // These are the keys of the images' contents, which cover their boxes, too.
 		hash.Write(x.Contents[i][:])
 	}
 	return hash.Sum(nil)

@@ -13,7 +13,7 @@ import (
 type search struct {
 	index  *Index
 	vector []float32
-	plan   *plan
+	plan   *plan // the compiled query: its filters, the number of hits, and whether a class is predicted
 }
 
 const (
@@ -43,7 +43,7 @@ func (x *Index) answer(ctx context.Context, all []search, threads int) ([]Found,
 	}
 	var found []Found
 	for _, group := range groups {
-		var among []int32
+		var among []int32 // nil stands for all rows
 		if gathers {
 			among = group[0].plan.matchingRows()
 		}
@@ -60,7 +60,7 @@ func (x *Index) answer(ctx context.Context, all []search, threads int) ([]Found,
 
 // rankings are what a scan keeps for one search.
 type rankings struct {
-	hits       ranking
+	hits       ranking // the nearest rows, which the search returns
 	candidates ranking // the labelled rows from which the class is predicted
 }
 
@@ -101,12 +101,13 @@ func (x *Index) scan(ctx context.Context, all []search, among []int32, threads i
 }
 
 // rank ranks the rows [from, to) for each search. If listed is not nil, it ranks only the listed rows, which count from row from.
+// queries has the vectors of all, in the same order.
 func (x *Index) rank(ctx context.Context, all []search, queries retrieval.Rows, from, to int, listed []int32) ([]rankings, error) {
 	ranked := make([]rankings, len(all))
 	// floors[q] is the score that a row must beat to enter either ranking of search q.
 	floors := make([]float32, len(all))
 	for q, s := range all {
-		candidates := 0
+		candidates := 0 // a ranking of no rows has an infinite floor, so nothing enters it
 		if s.plan.predicts {
 			candidates = x.classifier.Candidates()
 		}
@@ -116,6 +117,7 @@ func (x *Index) rank(ctx context.Context, all []search, queries retrieval.Rows, 
 	gallery := retrieval.Rows{X: x.X[from*x.Dim : to*x.Dim], Dim: x.Dim}
 	return ranked, retrieval.Scan(ctx, queries, gallery, listed, func(row int, scores []float32) {
 		for q, floor := range floors {
+			// The negation also skips a score that is NaN.
 			if !(scores[q] > floor) || !all[q].plan.matches(int32(from+row)) {
 				continue
 			}
@@ -132,6 +134,7 @@ func (x *Index) rank(ctx context.Context, all []search, queries retrieval.Rows, 
 }
 
 // predict chooses a class from the nearest labelled rows, as if the index had only the rows that the search's filters leave.
+// It returns nil if there are no such rows.
 func (x *Index) predict(s search, near []retrieval.Neighbor) *Prediction {
 	if len(near) == 0 {
 		return nil

@@ -14,8 +14,8 @@ func (g *graph) fuse() {
 		if !ok || conv.c.base.channelsLast == 0 || conv.y.readers != 1 {
 			continue
 		}
-		at := slices.IndexFunc(g.ops, func(o node) bool { return slices.Contains(o.from, conv.y) })
-		fused := g.absorb(conv, g.ops[at])
+		readerAt := slices.IndexFunc(g.ops, func(o node) bool { return slices.Contains(o.from, conv.y) })
+		fused := g.absorb(conv, g.ops[readerAt])
 		if fused == nil {
 			continue
 		}
@@ -23,7 +23,7 @@ func (g *graph) fuse() {
 		if fused.other != nil {
 			from = append(from, fused.other)
 		}
-		g.ops[at] = node{fused, fused.y, from, g.ops[i].learned} // at the later op's position, where all inputs have been computed
+		g.ops[readerAt] = node{fused, fused.y, from, g.ops[i].learned} // at the later op's position, where all inputs have been computed
 		g.convs[slices.Index(g.convs, conv.c)] = fused.c
 		// The loop goes on at the same index. It reaches the fused op again, which may then absorb its own reader.
 		g.ops = slices.Delete(g.ops, i, i+1)
@@ -36,6 +36,7 @@ func (g *graph) fuse() {
 // each of these once, and only in that order.
 func (g *graph) absorb(conv *convOp, next node) *convOp {
 	c, fused := conv.c, &convOp{x: conv.x, y: next.y, other: conv.other}
+	// base is a copy of the convolution's geometry, whose flags are 0 or 1. fold is the layer that is folded into its weights, or nil.
 	base, fold := c.base, c.fold
 	if base.relu != 0 || base.gelu != 0 {
 		return nil
@@ -44,18 +45,20 @@ func (g *graph) absorb(conv *convOp, next node) *convOp {
 	case *reluOp:
 		base.relu = 1
 	case *geluOp:
-		if !o.exact {
+		if !o.exact { // the fused GELU is the exact one
 			return nil
 		}
 		base.gelu = 1
-	case *joinOp:
+	case *joinOp: // the sum a + b of a residual block
 		if conv.other != nil || o.a != conv.y {
 			return nil
 		}
 		fused.other = o.b
 	case *norm:
 		// Of the norms, only a layer scale is absorbed. It brings along the sum and the ReLU that were fused into it.
-		if o.scale == nil || o.x != conv.y || fold != nil || conv.other != nil {
+		scalesOutput := o.scale != nil && o.x == conv.y
+		hasScaleOrSum := fold != nil || conv.other != nil
+		if !scalesOutput || hasScaleOrSum {
 			return nil
 		}
 		fold = o.scale
@@ -67,7 +70,7 @@ func (g *graph) absorb(conv *convOp, next node) *convOp {
 	}
 	base.sum = int64(asInt(fused.other != nil))
 	fused.c = g.net.layer(c.name, c.w, c.b, fold, base)
-	// The fusion is given up if oneDNN would compute it with another kernel.
+	// The fusion is given up if oneDNN would compute it with another kernel. That is tested with the primitive for one row.
 	if fused.c.prepare(forward, 1) != nil || !c.lib.sameKernel(fused.c.firstPrimitive[forward], c.firstPrimitive[forward]) {
 		return nil
 	}
@@ -85,13 +88,14 @@ func (o *convOp) output(b *builder) *buffer {
 		o.y.buf = other
 		return other
 	}
-	y, join := b.write(o.y), b.kernel("join")
+	y, join := b.write(o.y), b.kernel("join") // without a second summand, this kernel copies
 	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
 		w.run(join, [10]uintptr{r.in(w, y, s, p), r.in(w, other, s, p)}, [8]int64{p.values * s.rows()})
 	})
 	return y
 }
 
+// lastReader returns the last op that has v among its inputs, or nil.
 func (g *graph) lastReader(v *value) op {
 	for _, o := range slices.Backward(g.ops) {
 		if slices.Contains(o.from, v) {

@@ -7,6 +7,10 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
+// A norm becomes two ops. A measureOp collects the statistics of each plane, from which the coefficients a and b are computed. The norm
+// itself then applies them. In the backward pass, the kernel reduce sums the gradient over each plane, differentiate or
+// differentiateGroups makes coefficients of these sums, and the kernel slope computes the gradient with respect to x.
+
 // The kinds of norm, by the source of their statistics.
 const (
 	ofRunning = iota // running statistics
@@ -29,16 +33,16 @@ type norm struct {
 	bn           *model.BatchNorm
 	scale        *model.Scale
 	groups       int
-	kind         int
-	w, b         model.Ref
-	x, y         *value
-	other        *value // the value that is added to the output, or nil
+	kind         int       // ofRunning, ofBatch or ofGroups; a layer scale counts as ofRunning
+	w, b         model.Ref // the layer's weight and bias; this b is not the coefficient in the formula
+	x, y         *value    // input and output
+	other        *value    // the value that is added to the output, or nil
 	relu         bool
 	index        int
 	statsSection int // section that collects the statistics
 	channels     int // padded to whole blocks
 	area         int64
-	blocks       int64
+	blocks       int64 // blocks of channels in a row
 }
 
 // affine is what a norm's forward pass saves for the backward pass: floats for each channel, or for each row and channel.
@@ -52,6 +56,7 @@ type affine struct {
 // g (x - mean). b and c are the coefficients of the input gradient, dx = a g + b (x - mean) + c, see slope in typed.h.
 type sums struct{ s1, s2, b, c []float32 }
 
+// newNorm returns the norm of a layer with the input x. The caller appends it to g.norms.
 func (g *graph) newNorm(l model.Layer, x *value) *norm {
 	n := &norm{x: x, index: len(g.norms)}
 	switch l := l.(type) {
@@ -92,7 +97,7 @@ func (g *graph) normalise(n *norm, other *value, relu bool) *value {
 	return g.add(n, n.y, []model.Ref{n.w, n.b}, from...)
 }
 
-// stride is the number of coefficients from row to row.
+// stride is the number of coefficients from row to row. It is 0 if all rows share theirs.
 func (n *norm) stride() int64 {
 	if n.kind == ofGroups {
 		return int64(n.channels)
@@ -125,18 +130,18 @@ func (n *norm) begin(r *execution) {
 	if n.kind != ofRunning {
 		return
 	}
-	s := &r.tape.norms[n.index]
-	if n.bn == nil {
+	saved := &r.tape.norms[n.index]
+	if n.bn == nil { // a layer scale
 		for c, w := range r.net.param(n.w) {
-			s.a[c], s.inverse[c] = w, 1
+			saved.a[c], saved.inverse[c] = w, 1
 		}
 		return
 	}
 	a, b := r.net.running(n.bn)
 	for c := range a {
-		s.a[c], s.b[c] = float32(a[c]), float32(b[c])
-		s.mean[c] = r.net.buffer(n.bn.Mean)[c]
-		s.inverse[c] = 1 / math.Sqrt(float64(r.net.buffer(n.bn.Var)[c])+model.NormEps)
+		saved.a[c], saved.b[c] = float32(a[c]), float32(b[c])
+		saved.mean[c] = r.net.buffer(n.bn.Mean)[c]
+		saved.inverse[c] = 1 / math.Sqrt(float64(r.net.buffer(n.bn.Var)[c])+model.NormEps)
 	}
 }
 
@@ -153,9 +158,9 @@ func (o measureOp) forward(b *builder) {
 	x, stats := b.read(n.x), b.kernelFor("stats", n.x)
 	n.statsSection = b.now()
 	b.step(func(r *execution, w *worker, s span) {
-		t := &r.p.sums[n.index]
+		work := &r.p.sums[n.index]
 		from := s.lo * n.channels
-		w.run(stats, [10]uintptr{r.at(w, x, s), floats(t.s1[from:]), floats(t.s2[from:])}, [8]int64{s.rows() * n.blocks, n.area, n.blocks})
+		w.run(stats, [10]uintptr{r.at(w, x, s), floats(work.s1[from:]), floats(work.s2[from:])}, [8]int64{s.rows() * n.blocks, n.area, n.blocks})
 		if n.kind == ofGroups {
 			n.combineGroups(r, s)
 		}
@@ -172,32 +177,34 @@ func (o measureOp) backward(*builder) {}
 
 // combine merges the statistics of the planes that are normalised together: count planes, at the indices first, first+step and so on.
 // It returns their mean, and the sum of squared distances from it: a variance is the mean of the variances plus the variance of the means.
-func (n *norm) combine(t *sums, first, step, count int) (mean, m2 float64) {
+func (n *norm) combine(work *sums, first, step, count int) (mean, m2 float64) {
 	for k := range count {
-		mean += float64(t.s1[first+k*step])
+		mean += float64(work.s1[first+k*step])
 	}
 	mean /= float64(count)
 	for k := range count {
-		d := float64(t.s1[first+k*step]) - mean
-		m2 += float64(t.s2[first+k*step]) + d*d*float64(n.area)
+		d := float64(work.s1[first+k*step]) - mean
+		m2 += float64(work.s2[first+k*step]) + d*d*float64(n.area)
 	}
 	return mean, m2
 }
 
 // combineBatch computes the statistics and the coefficients of each channel over all rows.
 func (n *norm) combineBatch(r *execution) {
-	t, s := &r.p.sums[n.index], &r.tape.norms[n.index]
+	work, saved := &r.p.sums[n.index], &r.tape.norms[n.index]
 	w, shift := r.net.param(n.w), r.net.param(n.b)
 	meanSum, varSum := r.net.bufferSum(n.bn.Mean), r.net.bufferSum(n.bn.Var)
-	m := float64(r.n) * float64(n.area)
+	m := float64(r.n) * float64(n.area) // values of a channel in all r.n rows
 	for c := range n.bn.Channels {
-		mean, m2 := n.combine(t, c, n.channels, r.n)
-		s.set(c, mean, m2/m, w[c], shift[c])
+		mean, m2 := n.combine(work, c, n.channels, r.n)
+		saved.set(c, mean, m2/m, w[c], shift[c])
+		// These sums later update the running statistics, which take the unbiased variance.
 		meanSum[c] += float32(mean)
 		varSum[c] += float32(m2 / (m - 1))
 	}
 }
 
+// set computes the coefficients at index i, from the statistics and the layer's weight and bias.
 func (s *affine) set(i int, mean, variance float64, w, shift float32) {
 	s.inverse[i] = 1 / math.Sqrt(variance+model.NormEps)
 	a := float64(w) * s.inverse[i]
@@ -206,13 +213,13 @@ func (s *affine) set(i int, mean, variance float64, w, shift float32) {
 
 // combineGroups computes the statistics and the coefficients of each group of each row.
 func (n *norm) combineGroups(r *execution, rows span) {
-	t, s := &r.p.sums[n.index], &r.tape.norms[n.index]
+	work, s := &r.p.sums[n.index], &r.tape.norms[n.index]
 	w, shift := r.net.param(n.w), r.net.param(n.b)
 	groupChannels := len(w) / n.groups
 	for i := rows.lo; i < rows.hi; i++ {
 		for g := range n.groups {
 			lo := i*n.channels + g*groupChannels
-			mean, m2 := n.combine(t, lo, 1, groupChannels)
+			mean, m2 := n.combine(work, lo, 1, groupChannels)
 			for c := range groupChannels {
 				s.set(lo+c, mean, m2/(float64(groupChannels)*float64(n.area)), w[g*groupChannels+c], shift[g*groupChannels+c])
 			}
@@ -240,7 +247,7 @@ func (n *norm) apply(b *builder, y, x, other *buffer) {
 	affine, relu := b.kernelFor("affine", n.x), int64(asInt(n.relu))
 	b.stepOver(n.y, func(r *execution, w *worker, s span, p portion) {
 		a, shift := n.coefficients(r, s)
-		skip := uintptr(4 * p.channel)
+		skip := uintptr(4 * p.channel) // bytes of the coefficients before the portion's first channel
 		w.run(affine, [10]uintptr{r.in(w, y, s, p), r.in(w, x, s, p), r.in(w, other, s, p), a + skip, shift + skip},
 			[8]int64{s.rows(), p.blocks, p.area, n.stride(), relu})
 	})
@@ -262,8 +269,8 @@ func (n *norm) recomputeInto(b *builder, y *buffer) { n.apply(b, y, n.x.buf, nil
 
 // coefficients are the addresses of scale and shift for a span.
 func (n *norm) coefficients(r *execution, s span) (a, b uintptr) {
-	t, i := &r.tape.norms[n.index], s.lo*int(n.stride())
-	return floats(t.a[i:]), floats(t.b[i:])
+	saved, i := &r.tape.norms[n.index], s.lo*int(n.stride())
+	return floats(saved.a[i:]), floats(saved.b[i:])
 }
 
 func (n *norm) backward(b *builder) {
@@ -292,11 +299,13 @@ func (n *norm) backward(b *builder) {
 	x, slope := n.x.buf, b.kernelFor("slope", n.x)
 	b.step(func(r *execution, w *worker, s span) {
 		a, _ := n.coefficients(r, s)
-		p := [10]uintptr{r.at(w, dx, s), r.at(w, g, s), 0, a}
+		// These are the places of the kernel's addresses after dx and g. Without x, it computes dx = a g.
+		const atX, atA, atB, atMean, atC = 2, 3, 4, 5, 6
+		p := [10]uintptr{r.at(w, dx, s), r.at(w, g, s), atA: a}
 		if n.kind != ofRunning {
-			t, i := &r.p.sums[n.index], s.lo*int(n.stride())
-			p[2], p[4], p[6] = r.at(w, x, s), floats(t.b[i:]), floats(t.c[i:])
-			p[5] = floats(r.tape.norms[n.index].mean[i:])
+			work, i := &r.p.sums[n.index], s.lo*int(n.stride())
+			p[atX], p[atB], p[atC] = r.at(w, x, s), floats(work.b[i:]), floats(work.c[i:])
+			p[atMean] = floats(r.tape.norms[n.index].mean[i:])
 		}
 		w.run(slope, p, [8]int64{s.rows(), n.blocks, n.area, n.stride()})
 	})
@@ -306,7 +315,7 @@ func (n *norm) backward(b *builder) {
 // reduce emits the gradient with respect to y, masked by the ReLU, and its sums over pixels. It returns the masked
 // gradient.
 func (n *norm) reduce(b *builder) *buffer {
-	g0, g1 := b.takeGradients(n.y)
+	g0, g1 := b.takeGradients(n.y) // the gradient is g0 + g1, and g1 may be nil
 	g, maskKind := g0, int64(noMask)
 	// dst receives the sum of both gradients, masked by the ReLU. It is nil if g0 is that already.
 	var dst, y *buffer
@@ -322,11 +331,11 @@ func (n *norm) reduce(b *builder) *buffer {
 	}
 	x, reduce := n.x.buf, b.kernelFor("reduce", n.x)
 	b.step(func(r *execution, w *worker, s span) {
-		t, from := &r.p.sums[n.index], s.lo*n.channels
+		work, from := &r.p.sums[n.index], s.lo*n.channels
 		a, shift := n.coefficients(r, s)
 		w.run(reduce, [10]uintptr{
 			r.at(w, dst, s), r.at(w, g0, s), r.at(w, g1, s), r.at(w, x, s), r.at(w, y, s), a, shift,
-			floats(r.tape.norms[n.index].mean[s.lo*int(n.stride()):]), floats(t.s1[from:]), floats(t.s2[from:]),
+			floats(r.tape.norms[n.index].mean[s.lo*int(n.stride()):]), floats(work.s1[from:]), floats(work.s2[from:]),
 		}, [8]int64{s.rows(), n.blocks, n.area, n.stride(), maskKind})
 	})
 	return g
@@ -346,10 +355,10 @@ func (n *norm) inputGradBuffer(b *builder, g *buffer) *buffer {
 }
 
 // total returns the sums of channel c over all rows.
-func (n *norm) total(t *sums, rows, c int) (s1, s2 float64) {
+func (n *norm) total(work *sums, rows, c int) (s1, s2 float64) {
 	for i := c; i < rows*n.channels; i += n.channels {
-		s1 += float64(t.s1[i])
-		s2 += float64(t.s2[i])
+		s1 += float64(work.s1[i])
+		s2 += float64(work.s2[i])
 	}
 	return s1, s2
 }
@@ -357,20 +366,21 @@ func (n *norm) total(t *sums, rows, c int) (s1, s2 float64) {
 // differentiate adds the gradients with respect to weight and bias. If the statistics are those of the batch, it also
 // computes the coefficients of the gradient that goes through them.
 func (n *norm) differentiate(r *execution) {
-	t, s := &r.p.sums[n.index], &r.tape.norms[n.index]
+	work, saved := &r.p.sums[n.index], &r.tape.norms[n.index]
 	m := float64(r.n) * float64(n.area)
 	for c := range r.net.param(n.w) {
-		s1, s2 := n.total(t, r.n, c)
+		s1, s2 := n.total(work, r.n, c)
 		if n.kind == ofBatch {
-			a := float64(s.a[c])
-			t.b[c] = float32(-a * s.inverse[c] * s.inverse[c] * s2 / m)
-			t.c[c] = float32(-a * s1 / m)
+			a := float64(saved.a[c])
+			work.b[c] = float32(-a * saved.inverse[c] * saved.inverse[c] * s2 / m)
+			work.c[c] = float32(-a * s1 / m)
 		}
-		r.addNormGradient(n, c, s1, s2*s.inverse[c])
+		r.addNormGradient(n, c, s1, s2*saved.inverse[c])
 	}
 	r.report(n.w, n.b)
 }
 
+// addNormGradient adds shift to the gradient of channel c's bias, and scale to that of its weight.
 func (r *execution) addNormGradient(n *norm, c int, shift, scale float64) {
 	r.net.grad(n.w)[c] += float32(scale)
 	if n.b != model.None {
@@ -378,24 +388,24 @@ func (r *execution) addNormGradient(n *norm, c int, shift, scale float64) {
 	}
 }
 
-// differentiateGroups computes the coefficients of each row of a span.
+// differentiateGroups computes the coefficients sums.b and sums.c of the input gradient, for each row of a span.
 func (n *norm) differentiateGroups(r *execution, _ *worker, rows span) {
-	t, s := &r.p.sums[n.index], &r.tape.norms[n.index]
+	work, s := &r.p.sums[n.index], &r.tape.norms[n.index]
 	w := r.net.param(n.w)
 	groupChannels := len(w) / n.groups
 	m := float64(groupChannels) * float64(n.area)
 	for i := rows.lo; i < rows.hi; i++ {
 		for g := range n.groups {
 			lo := i*n.channels + g*groupChannels
-			var g1, g2 float64
+			var g1, g2 float64 // s1 and s2, times each channel's weight, summed over the group
 			for c := range groupChannels {
-				g1 += float64(w[g*groupChannels+c]) * float64(t.s1[lo+c])
-				g2 += float64(w[g*groupChannels+c]) * float64(t.s2[lo+c])
+				g1 += float64(w[g*groupChannels+c]) * float64(work.s1[lo+c])
+				g2 += float64(w[g*groupChannels+c]) * float64(work.s2[lo+c])
 			}
 			inverse := s.inverse[lo]
 			for c := lo; c < lo+groupChannels; c++ {
-				t.b[c] = float32(-inverse * inverse * inverse * g2 / m)
-				t.c[c] = float32(-inverse * g1 / m)
+				work.b[c] = float32(-inverse * inverse * inverse * g2 / m)
+				work.c[c] = float32(-inverse * g1 / m)
 			}
 		}
 	}
@@ -403,12 +413,12 @@ func (n *norm) differentiateGroups(r *execution, _ *worker, rows span) {
 
 // addGroupGradients adds the gradients of a group norm's weight and bias, summed over all rows.
 func (n *norm) addGroupGradients(r *execution) {
-	t, s := &r.p.sums[n.index], &r.tape.norms[n.index]
+	work, saved := &r.p.sums[n.index], &r.tape.norms[n.index]
 	for c := range r.net.param(n.w) {
 		var shift, scale float64
 		for i := c; i < r.n*n.channels; i += n.channels {
-			shift += float64(t.s1[i])
-			scale += float64(t.s2[i]) * s.inverse[i]
+			shift += float64(work.s1[i])
+			scale += float64(work.s2[i]) * saved.inverse[i]
 		}
 		r.addNormGradient(n, c, shift, scale)
 	}

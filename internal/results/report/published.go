@@ -10,6 +10,10 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
+// This file sets a table's scores beside those of the paper. A Row has the runs of one recipe, and its tableRow is what the Table shows
+// of them: Table.Rows[i] is made from Table.sources[i]. A figure summarises a score over the seeds. Scores are stored as fractions,
+// and shown in percent.
+
 // publishedRecall is a published Recall@K. Test is the measured Recall@K of a row's best models, absent until a run has finished.
 type publishedRecall struct {
 	retrieval.RecallAt
@@ -30,7 +34,8 @@ func (p *publishedRecall) cell() cell {
 	if p == nil {
 		return cell{}
 	}
-	return cell{value: strings.TrimSuffix(fmt.Sprintf("%.2f", math.Round(1e4*p.Value)/100), "0")}
+	percent := math.Round(1e4*p.Value) / 100
+	return cell{value: strings.TrimSuffix(fmt.Sprintf("%.2f", percent), "0")} // 68.25, or 68.2 for 68.20
 }
 
 // testScores returns the test scores of the best models of a row's finished runs.
@@ -67,21 +72,22 @@ func (m *Memo) gainOf(row *Row) *gain {
 	if row.Baseline == nil {
 		return nil
 	}
-	published := func(row *Row) float64 {
+	publishedAt1 := func(row *Row) float64 {
 		value, _ := retrieval.Metrics{Recall: row.Published}.RecallAt(1)
 		return value
 	}
 	var gains []float64
-	onTestImages := true
+	onTestImages := true // all evaluations during training were on the test images
 	// pairs matches the finished runs of the baseline and of the row by seed.
 	for _, pair := range pairs(row.Baseline, row) {
-		without, with := pair[0].Result.TestScores(), pair[1].Result.TestScores()
+		baselineRun, mixupRun := pair[0], pair[1]
+		without, with := baselineRun.Result.TestScores(), mixupRun.Result.TestScores()
 		if without != nil && with != nil {
 			gains = append(gains, with.RecallAt1()-without.RecallAt1())
 		}
-		onTestImages = onTestImages && pair[0].kind() == onTest && pair[1].kind() == onTest
+		onTestImages = onTestImages && baselineRun.kind() == onTest && mixupRun.kind() == onTest
 	}
-	g := &gain{Baseline: row.Baseline.Name, Published: published(row) - published(row.Baseline), Test: figureOf(gains)}
+	g := &gain{Baseline: row.Baseline.Name, Published: publishedAt1(row) - publishedAt1(row.Baseline), Test: figureOf(gains)}
 	if onTestImages {
 		g.Last = m.difference(row.Baseline, row, ownEvaluations)
 	}
@@ -127,15 +133,17 @@ func gainColumns() []column {
 // claim says how the paper's rows with mixup compare with their baselines. It is empty if no row can be compared yet.
 func (t *Table) claim() string {
 	verdicts := map[scoring.Verdict]int{}
-	var gains, published []float64
+	var gains []float64     // in points
+	var published []float64 // as fractions
 	var compared []*Row
 	for i, r := range t.Rows {
-		if r.Gain != nil && r.Comparison != nil {
-			compared = append(compared, t.sources[i])
-			verdicts[r.Comparison.Verdict]++
-			gains = append(gains, r.Comparison.Points())
+		if r.Gain == nil || r.Comparison == nil { // The row has no baseline, or cannot be compared with it yet.
+			continue
 		}
-		if r.Gain != nil && r.Comparison != nil && r.Published != nil {
+		compared = append(compared, t.sources[i])
+		verdicts[r.Comparison.Verdict]++
+		gains = append(gains, r.Comparison.Points())
+		if r.Published != nil {
 			published = append(published, r.Gain.Published)
 		}
 	}

@@ -24,7 +24,7 @@ import (
 // File is the content of split.json. A file of an earlier release lacks Reading and Folds, and package earlier completes it.
 // A small file looks like this, with the digest and the settings shortened, and the folds left out:
 //
-//	{"format":1,"digest":"3f9a","drawn_by":"seed=1","first_half":1,"reading":{"layout":"folders","halved":true},"images":[
+//	{"format":1,"digest":"3f9a","drawn_by":"seed=1","first_half":1,"reading":{"layout":"folder","halved":true},"images":[
 //	{"path":"cat/1.jpg","label":"cat","split":"train","group":0,"sum":81723},
 //	{"path":"dog/1.jpg","label":"dog","split":"test","group":1,"sum":40961}]}
 type File struct {

@@ -24,25 +24,27 @@ type move struct {
 
 // apply rewrites the runs in a folder as if this machine had trained them. The weights stay as they are.
 func (m move) apply(folder string) error {
-	return filepath.WalkDir(folder, func(out string, d fs.DirEntry, err error) error {
+	return filepath.WalkDir(folder, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.IsDir() {
 			return err
 		}
-		if rundir.Holds(out) {
-			err = m.applyToRun(out)
+		if rundir.Holds(path) { // the folder has a run
+			err = m.applyToRun(path)
 		}
 		if _, isCheckpoint := checkpoint.StepOf(d.Name()); isCheckpoint && m.model != m.localModel {
-			err = errors.Join(err, m.applyToCheckpoint(out))
+			err = errors.Join(err, m.applyToCheckpoint(path))
 		}
 		return err
 	})
 }
 
+// applyToRun rewrites the output folder of one run: the initial model in its stored recipe, and the paths in its result.
 func (m move) applyToRun(out string) error {
-	if err := os.RemoveAll(rundir.Coordinator(out)); err != nil { // the coordinator's log has the pods' recipe and paths, and a resumed run does not need it
+	// The coordinator's log has the pods' recipe and paths, and a resumed run does not need it.
+	if err := os.RemoveAll(rundir.Coordinator(out)); err != nil {
 		return err
 	}
-	r, err := rundir.Begun(out)
+	r, err := rundir.Begun(out) // the stored recipe, or nil if there is none
 	if r != nil && m.model != m.localModel {
 		r, err = m.recipe(r.Canonical())
 		if err == nil {
@@ -57,7 +59,7 @@ func (m move) applyToRun(out string) error {
 	})
 }
 
-// jsonPrefix is how the paths below a folder begin in JSON.
+// jsonPrefix is how the paths below a folder begin in JSON, such as "/runs/a/ with only the opening quote.
 func jsonPrefix(folder string) []byte {
 	text, _ := json.Marshal(folder + "/") // a string always marshals
 	return text[:len(text)-1]
