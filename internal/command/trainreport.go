@@ -71,7 +71,7 @@ func (o *runOutcome) digest() (lines output.Report) {
 	if text := o.selection(); text != "" {
 		lines.Add(scoreLine("selected", "%s", text))
 	}
-	label := "scores"
+	label := "scores" // Only the table's first line has a label.
 	for _, row := range scoreTable(o.Run) {
 		lines.Add(output.Line{Label: label, Text: row, Section: output.Scores, Verbatim: true})
 		label = ""
@@ -98,7 +98,8 @@ func lacksGain(q summary.QueryScores) bool {
 	return q.TrainingGain == nil || q.TrainingGain.Verdict != scoring.Better
 }
 
-// nextSteps names the report page, unless that is empty, and what one would do with the model now.
+// nextSteps names the report page, unless that is empty, and what one would do with the model now. own is the run of the job's recipe,
+// as opposed to its twin.
 func (p *printer) nextSteps(ctx context.Context, j *job.Job, own job.Run, page string) (lines output.Report) {
 	lines.Add(output.Gap(output.Files))
 	if page != "" {
@@ -140,14 +141,16 @@ func (p *printer) timeFineTuning(ctx context.Context, j *job.Job, own job.Run) *
 	return j.FineTuning(ctx, own.Out)
 }
 
-// selection describes the model that the scores belong to, and how it was selected.
+// selection describes the model that the scores belong to, and how it was selected. o.Model names that model: by its head after a head
+// search, and otherwise by its step, as in "step 300". The result is empty if there is nothing to say.
 func (o *runOutcome) selection() string {
 	switch {
 	case o.choice == headValidated:
 		return "Validation, which selects the head, chose: " + o.Model
+	// The head was fitted with the guessed labels of unlabelled images.
 	case o.choice == guessesValidated, o.choice == guessesUnvalidated:
 		return o.Model
-	// A warning says that no head was validated.
+	// A warning already says that no head was validated, or there is no model yet.
 	case o.choice == headUnvalidated, o.Model == "":
 		return ""
 	}
@@ -175,7 +178,7 @@ func scoreTable(s *summary.Run) []string {
 	rows := [][]string{{s.ScoresOf + " images, in %", s.Baseline, "without mixup", "trained", "standard error"}}
 	for _, q := range s.Scores {
 		rows = append(rows, metricRow("Recall@1", q, func(s *summary.Score) float64 { return s.RecallAt1 }, q.After.RecallError))
-		if q.After.MAP > 0 {
+		if q.After.MAP > 0 { // Only re-identification has mAP, which takes the place of MAP@R and has no standard error.
 			rows = append(rows, metricRow("mAP", q, func(s *summary.Score) float64 { return s.MAP }, 0))
 		} else {
 			rows = append(rows, metricRow("MAP@R", q, func(s *summary.Score) float64 { return s.MAPAtR }, q.After.MAPAtRError))
@@ -203,14 +206,15 @@ func metricRow(name string, q summary.QueryScores, metric func(*summary.Score) f
 	return append(row, "")
 }
 
-// align formats rows as lines, with numbers right-aligned under their headings. It leaves out empty columns.
+// align formats rows as lines, with numbers right-aligned under their headings. The first row has the headings. It leaves out empty columns.
 func align(rows [][]string) []string {
 	var text bytes.Buffer
 	w := tabwriter.NewWriter(&text, 0, 0, 0, ' ', 0)
 	for _, row := range rows {
 		fmt.Fprint(w, row[0], "\t")
 		for i := 1; i < len(row); i++ {
-			if slices.ContainsFunc(rows[1:], func(other []string) bool { return other[i] != "" }) {
+			columnHasValues := slices.ContainsFunc(rows[1:], func(other []string) bool { return other[i] != "" })
+			if columnHasValues {
 				fmt.Fprintf(w, "   %*s", len(rows[0][i]), row[i])
 			}
 		}

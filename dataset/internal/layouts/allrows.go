@@ -14,7 +14,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/archive"
 )
 
-// AllRows has every image of a dataset, whether or not its layout is understood.
+// AllRows has every image of a dataset, whether or not its layout is understood. The dataset's own rows are those that its
+// layout lists; the other images are found by searching its folder and archives.
 type AllRows struct {
 	Rows    []rows.Row // Rows have absolute paths. Their Part is the name of their split, or "".
 	LeftOut []bool     // LeftOut says for each row that a run on the dataset does not use it.
@@ -22,14 +23,14 @@ type AllRows struct {
 
 	reader       Reader
 	hasPath      map[string]bool     // paths of Rows
-	folderLabels map[string][]string // up to two labels of the dataset's own rows in each folder
+	folderLabels map[string][]string // up to two labels of the dataset's own rows in each folder; two show that the rows disagree
 	classes      map[string]bool     // labels of the dataset's own rows
 	// nested says that the labels are paths of folders, as in the layout Nested.
 	nested bool
 }
 
 // ListAll returns the rows of the dataset at a path, and then its other images with the names of their folders as labels. It skips only
-// copies of shards.
+// archives that repeat the dataset's shards.
 func (r Reader) ListAll(name string) (*AllRows, error) {
 	r.KeepsCells = true
 	r.keepsSplitNames = true
@@ -37,8 +38,8 @@ func (r Reader) ListAll(name string) (*AllRows, error) {
 	root := listing.Absolute(name)
 	d, err := r.Read(root)
 	isTable := r.IsTable(root) // A Parquet file counts as a table too.
-	// The dataset's own rows come first, if it can be read. A table that cannot be read, or text in a wrong encoding, is an error.
-	// Any other folder is still listed, by its files alone.
+	// The dataset's own rows come first, if it can be read. A table that cannot be read is an error, and so is text with a wrong
+	// encoding or rounded labels (isMiswritten). Any other folder is still listed, by its files alone.
 	switch {
 	case err == nil:
 		all.nested = d.Layout == Nested
@@ -75,6 +76,10 @@ func (all *AllRows) add(it rows.Row, leftOut bool) {
 	all.hasPath[it.Path] = true
 }
 
+// hasOwnRows reports whether the dataset's layout has listed any rows. A run then uses only those, so all other images are marked as
+// left out. Otherwise none is marked.
+func (all *AllRows) hasOwnRows() bool { return len(all.folderLabels) > 0 }
+
 // addSurvey adds the rows of the dataset. refused says that a run would refuse the whole dataset.
 func (all *AllRows) addSurvey(d *Survey, refused bool) {
 	a := d.assignment()
@@ -87,7 +92,8 @@ func (all *AllRows) addSurvey(d *Survey, refused bool) {
 			it.Part = d.splitNames[it.Line]
 		}
 		// Aside is the role of the rows that a run does not use. If the whole dataset is refused, that role marks no row.
-		all.add(it, it.LeftOut || role == roles.Aside && !refused)
+		setAside := role == roles.Aside && !refused
+		all.add(it, it.LeftOut || setAside)
 		all.classes[it.Class.Name] = true
 		folder := path.Dir(it.Path)
 		if labels := all.folderLabels[folder]; len(labels) < 2 && !slices.Contains(labels, it.Class.Name) {
@@ -100,8 +106,7 @@ func (all *AllRows) addSurvey(d *Survey, refused bool) {
 func (all *AllRows) addImages(root, folder string) error {
 	files := listing.Lister{Tree: all.reader.FS, Root: root}
 	images, err := files.ListImages(root, folder)
-	// If the dataset has rows, a run uses only those, so the other images are marked as left out. Otherwise none is marked.
-	leftOut := len(all.folderLabels) > 0
+	leftOut := all.hasOwnRows()
 	for _, image := range images {
 		file := path.Join(root, image)
 		if !all.hasPath[file] {
@@ -141,15 +146,19 @@ func (all *AllRows) nestedLabel(folder string) string {
 }
 
 // addArchive adds the unlisted images of an archive below root, with the labels that the archive gives them when it is read alone.
+// file may be any file; one that is not an archive adds no image.
 func (all *AllRows) addArchive(root, file string) {
 	r, name := all.reader, relative(root, file)
 	if listing.IsForeignArchive(file) {
 		all.Notes.Add("%s is not opened; unpack it first", name)
 	}
-	if stores, _ := formats.StoresImages(r.FS, file); !archive.Is(file) || archive.IsParquet(file) && !stores {
+	// A Parquet file counts as an archive, but it may be a table that has only the paths of images.
+	storesImages, _ := formats.StoresImages(r.FS, file)
+	isOnlyTable := archive.IsParquet(file) && !storesImages
+	if !archive.Is(file) || isOnlyTable {
 		return
 	}
-	leftOut := len(all.folderLabels) > 0
+	leftOut := all.hasOwnRows()
 	d, err := r.Read(file)
 	// A table or label files may have given labels. Other images of the archive get theirs from their folders below.
 	if err == nil && d.hasListing {
@@ -160,6 +169,7 @@ func (all *AllRows) addArchive(root, file string) {
 			}
 		}
 	}
+	// Other archives than Parquet files can be listed by their folders, so it does not matter if Read has failed on them.
 	if !archive.IsParquet(file) {
 		err = all.addImages(root, name)
 	}

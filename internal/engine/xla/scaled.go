@@ -11,21 +11,26 @@ import (
 // With train.wire byte, each gradient becomes a whole number of quantisation steps, whose size follows from Adam's second moment. The
 // device scales the gradients, because it has the second moments. It computes the same bits as package gradscale. The host only sums
 // the scaled gradients.
+//
+// A quantisation step is a power of two, which differs from weight to weight. A scaled gradient is its number of steps times
+// 2^gradscale.UnitExponent, whatever the size of its step.
 
-// rounds reports whether the gradients of a part are rounded in blocks when they become integers. Scaled gradients are already rounded.
+// rounds reports whether the gradients of a part are rounded in blocks when they become the integers of an exact sum. Training.Short
+// asks for that, so that workers exchange fewer bytes. Scaled gradients are already rounded.
 func (g *gradients) rounds(part engine.Part) bool {
 	return g.training.Short && !gradscale.Of(g.blocks, g.training, part).On()
 }
 
 // scaleShard rounds the gradients of a whole shard to quantisation steps, as gradscale.Scale.Apply does. Gradients that are out of range
-// stay as they are, so that the range check finds them.
+// stay as they are, so that the range check finds them. It replaces x.shardFloats, the gradients of the shard in progress.
 func (r *replica) scaleShard(x *exactSum) error {
 	s := gradscale.Of(r.blocks, r.training, x.part)
 	if !s.On() {
 		return nil
 	}
 	v := newInvocation(r.client)
-	all, trained := v.argument("f32", x.part.Len(), x.shardFloats), trainedIn(r.training, x.part)
+	all := v.argument("f32", x.part.Len(), x.shardFloats) // includes the frozen weights, whose values stay as they are
+	trained := trainedIn(r.training, x.part)
 	gradients := v.pack(trained, all)
 	exponents := r.stepExponents(v, s, x.part)
 	steps := v.do("round_nearest_even", v.do("multiply", gradients, v.powerOfTwo(v.do("negate", exponents))))
@@ -42,7 +47,7 @@ func (r *replica) scaleShard(x *exactSum) error {
 }
 
 // unscaleReduced multiplies reducedGradients, the packed sums of an update, by their quantisation steps and clips them by value, as
-// gradscale.Scale.Undo does.
+// gradscale.Scale.Undo does. active is the range of the weights that the update changes.
 func (r *replica) unscaleReduced(active engine.Part) error {
 	b, t := r.blocks, r.training
 	if !t.Scaled {
@@ -51,7 +56,7 @@ func (r *replica) unscaleReduced(active engine.Part) error {
 	v := newInvocation(r.client)
 	reduced := v.argument("f32", trainedIn(t, active).size(), r.reducedGradients)
 	var stages []tensor
-	at := 0
+	at := 0 // where the next stage begins in reduced, which has only the trained weights of the active stages
 	for _, stage := range []engine.Part{b.Backbone, b.Head, b.Proxies} {
 		n := trainedIn(t, stage).size()
 		if stage.Lo < active.Lo || n == 0 {
@@ -75,33 +80,43 @@ func (r *replica) unscaleReduced(active engine.Part) error {
 	return nil
 }
 
-// floatBias is the exponent bias of a float32.
-const floatBias = 127
+// A float32 stores its exponent plus floatBias, above the bits of its mantissa.
+const (
+	floatBias         = 127
+	floatMantissaBits = 23
+)
 
-// stepExponents returns the unbiased exponent of the quantisation step for each trained weight of a part.
+// stepExponents returns the unbiased exponent of the quantisation step for each trained weight of a part. The biased exponent is
+// max((e + s.Shift) >> 1, s.Least), where e is the biased exponent of the weight's second moment. Halving it takes the square root.
 func (r *replica) stepExponents(v *invocation, s gradscale.Scale, part engine.Part) tensor {
 	squares := r.secondMoments(v, part)
 	bits := v.op("bitcast_convert", "", "i32", squares.dims, squares)
-	e := v.do("shift_right_logical", bits, v.intConstant(bits, 23))
-	e = v.do("add", e, v.broadcast(v.reshape(v.scalarArgument(int(s.Shift))), e)) // the shift changes with Adam's bias correction
-	e = v.do("maximum", v.do("shift_right_arithmetic", e, v.intConstant(e, 1)), v.intConstant(e, int(s.Least)))
-	return v.do("subtract", e, v.intConstant(e, floatBias))
+	e := v.do("shift_right_logical", bits, v.intConstant(bits, floatMantissaBits)) // The sign bit of a second moment is 0.
+	// The shift changes with Adam's bias correction, so it is an argument of the program and not a constant.
+	shifted := v.do("add", e, v.broadcast(v.reshape(v.scalarArgument(int(s.Shift))), e))
+	halved := v.do("shift_right_arithmetic", shifted, v.intConstant(shifted, 1))
+	biased := v.do("maximum", halved, v.intConstant(shifted, int(s.Least)))
+	return v.do("subtract", biased, v.intConstant(biased, floatBias))
 }
 
-// secondMoments are the second moments of the trained weights of a part.
+// secondMoments returns Adam's second moments of the trained weights of a part.
 func (r *replica) secondMoments(v *invocation, part engine.Part) tensor {
 	trained := trainedIn(r.training, part)
-	if len(r.moments) == 0 { // the host updates the weights
+	if len(r.moments) == 0 { // The host updates the weights, so only the host has the moments.
 		return uploadArgument(v, packed(trained, gradscale.Squares(r.blocks, part)))
 	}
+	// r.moments[1] is a packed vector of all second moments, in which the part follows the trained weights before it.
 	first := trainedIn(r.training, engine.Part{Hi: part.Lo}).size()
-	return v.dynamicSlice(v.argument("f32", r.trainedParts.size(), r.moments[1]), v.reshape(v.scalarArgument(first)), trained.size()) // a dynamic offset lets equal blocks share one program
+	all := v.argument("f32", r.trainedParts.size(), r.moments[1])
+	// The offset is an argument, so that equal blocks of the network share one program.
+	return v.dynamicSlice(all, v.reshape(v.scalarArgument(first)), trained.size())
 }
 
+// intConstant returns n in the shape and the type of another tensor.
 func (b *builder) intConstant(like tensor, n int) tensor { return b.literal(like, fmt.Sprint(n)) }
 
 // powerOfTwo is 2 to the power of integers, exactly.
 func (b *builder) powerOfTwo(exponents tensor) tensor {
-	bits := b.do("shift_left", b.do("add", exponents, b.intConstant(exponents, floatBias)), b.intConstant(exponents, 23))
+	bits := b.do("shift_left", b.do("add", exponents, b.intConstant(exponents, floatBias)), b.intConstant(exponents, floatMantissaBits))
 	return b.op("bitcast_convert", "", "f32", bits.dims, bits)
 }

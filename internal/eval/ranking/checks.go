@@ -13,21 +13,25 @@ import (
 
 // marginOf bounds the difference between two float32 computations of the inner product of the same rows. In any order, and with or
 // without fused multiply-adds, each errs by at most Dim roundings of 2^-24 times the product of the lengths (Higham 2002, section 3.1).
-// The slack covers the terms of higher order, and the rounding of the lengths and of a window's ends. There is no bound for rows
-// that are not finite.
+// The slack covers the terms of higher order, and the rounding of the lengths and of a window's ends. bounded is false if a row is not
+// finite, or so long that a product could overflow.
 func marginOf(queries, gallery retrieval.Rows, threads int) (margin float32, bounded bool) {
 	const (
-		slack      = 1.05
-		leastTerms = 32
-		mostSquare = 1 << 20 // far from an overflow
+		slack          = 1.05
+		extraRoundings = 2 // counted beyond the Dim roundings of the sum
+		leastRoundings = 32
+		mostSquare     = 1 << 20 // far from an overflow
 	)
-	square := largestSquare(gallery, threads)
+	// largest is the largest squared length of any row, and so bounds the product of two lengths.
+	largest := largestSquare(gallery, threads)
 	// The queries need no pass of their own if they are the first rows of the gallery.
-	if len(queries.X) > len(gallery.X) || &queries.X[0] != &gallery.X[0] {
-		square = max(square, largestSquare(queries, threads))
+	queriesBeginGallery := len(queries.X) <= len(gallery.X) && &queries.X[0] == &gallery.X[0]
+	if !queriesBeginGallery {
+		largest = max(largest, largestSquare(queries, threads))
 	}
+	roundings := max(gallery.Dim+extraRoundings, leastRoundings)
 	// Two computations may err in opposite directions, hence 2^-23.
-	return slack * max(1, square) * float32(max(gallery.Dim+2, leastTerms)) / (1 << 23), square <= mostSquare
+	return slack * max(1, largest) * float32(roundings) / (1 << 23), largest <= mostSquare
 }
 
 // largestSquare returns the largest squared length of a row, or NaN if a row has a NaN.
@@ -43,6 +47,7 @@ func largestSquare(r retrieval.Rows, threads int) float32 {
 	return slices.Max(largest)
 }
 
+// square returns the squared length of a row.
 func square(row []float32) float32 {
 	var a, b, c, d float32 // independent sums, which a core adds at the same time
 	for ; len(row) >= 4; row = row[4:] {
@@ -57,7 +62,9 @@ func square(row []float32) float32 {
 	return a + b + c + d
 }
 
-// sample returns evenly spaced queries of the share, on which the devices are checked.
+// The checks of the devices follow. A search ranks one worker's share of the queries: from query s.lo on, one for each of s.results.
+
+// sample returns evenly spaced queries of the share, on which the devices are checked: the middle ones of equal stretches.
 func (s *search) sample() []int32 {
 	rows := make([]int32, min(gpurank.Shown, len(s.results)))
 	for i := range rows {
@@ -66,14 +73,14 @@ func (s *search) sample() []int32 {
 	return rows
 }
 
-// sampledShare is the share of the margin by which the sample's similarities may differ. Sums in float32 stay far below it. With
+// sampledShare is the fraction of the margin by which the sample's similarities may differ. Sums in float32 stay far below it. With
 // TF32, a sample could stay within the whole margin while other pairs do not.
 const sampledShare = 0.25
 
 // checkSimilarities compares each device's similarities of the sample with the host's.
 func (s *search) checkSimilarities(ctx context.Context, deviceGalleries []gpurank.Gallery, sample []int32) error {
 	n, queries := s.shape.Gallery, s.queries.Select(sample)
-	want := make([]float32, len(sample)*n)
+	want := make([]float32, len(sample)*n) // sample x gallery
 	err := retrieval.Scan(ctx, queries, s.gallery, nil, func(row int, scores []float32) {
 		for i, score := range scores {
 			// A device gives -Inf to the rows of the query's class and to the rows that it must not find.
@@ -100,9 +107,12 @@ func (s *search) checkSimilarities(ctx context.Context, deviceGalleries []gpuran
 		}
 		tolerance := sampledShare * s.margin
 		for i, v := range want {
-			// The first test lets two -Inf pass, and the second is written so that NaN fails.
-			if d := got[i] - v; got[i] != v && !(d <= tolerance && d >= -tolerance) {
-				return fmt.Errorf("the GPU's similarity of query %d and gallery row %d is %v, more than %.2g from the host's %v", sample[i/n], i%n, got[i], tolerance, v)
+			// Two -Inf agree by the first test, although their difference is NaN. A NaN similarity fails both tests.
+			d := got[i] - v
+			agrees := got[i] == v || d <= tolerance && d >= -tolerance
+			if !agrees {
+				return fmt.Errorf("the GPU's similarity of query %d and gallery row %d is %v, more than %.2g from the host's %v",
+					sample[i/n], i%n, got[i], tolerance, v)
 			}
 		}
 		return nil

@@ -66,7 +66,9 @@ func mixedBytes(r *recipe.Recipe, n *model.Network) int64 {
 
 // mixedInMemory is mixedBytes, or 0 if the gradient cache keeps that data in files.
 func mixedInMemory(r *recipe.Recipe, n *model.Network) int64 {
-	if _, maps := mixes(r); r.Batch.GradientCache == "on" && (maps > 0 || r.Mix.Images == "fetch") {
+	_, maps := mixes(r)
+	exchangesPartners := maps > 0 || r.Mix.Images == "fetch"
+	if r.Batch.GradientCache == "on" && exchangesPartners {
 		return 0
 	}
 	return mixedBytes(r, n)
@@ -75,23 +77,35 @@ func mixedInMemory(r *recipe.Recipe, n *model.Network) int64 {
 // mixes returns the numbers of mixed images and of mixed feature maps for each row of the batch. Hardest is the number of the
 // hardest negatives that a row is mixed with. For 0, which means all negatives, see allNegatives.
 func mixes(r *recipe.Recipe) (images, maps int64) {
-	if level := r.Mix.Level; level == metrix.LevelInput || level == metrix.LevelRandom {
+	if mixesImages(r) {
 		images = int64(r.Mix.Input.Hardest)
 	}
-	if level := r.Mix.Level; level == metrix.LevelFeature || level == metrix.LevelRandom {
+	if mixesMaps(r) {
 		maps = int64(r.Mix.Feature.Hardest)
 	}
 	return images, maps
 }
 
-// allNegatives describes mixup of feature maps with all negatives, and returns zeros for any other recipe. mixes is the number of mixes
-// for each row of the batch. packed is the number of values in a packed feature map: the form in which package mixpool keeps a map
+// mixesImages reports whether any step mixes images. With the level random, each step draws one of the levels.
+func mixesImages(r *recipe.Recipe) bool {
+	return r.Mix.Level == metrix.LevelInput || r.Mix.Level == metrix.LevelRandom
+}
+
+// mixesMaps reports whether any step mixes feature maps.
+func mixesMaps(r *recipe.Recipe) bool {
+	return r.Mix.Level == metrix.LevelFeature || r.Mix.Level == metrix.LevelRandom
+}
+
+// allNegatives describes mixup of feature maps with all negatives, and returns zeros for any other recipe. mixesPerRow is the number of
+// mixes for each row of the batch. packed is the number of values in a packed feature map: the form in which package mixpool keeps a map
 // for pooling its mixes, and which workers gather instead of the whole map.
-func allNegatives(r *recipe.Recipe, n *model.Network) (mixes, packed int64) {
-	pooling, classes := mixpool.Of(n), r.Batch.Classes
-	if level := r.Mix.Level; level != metrix.LevelFeature && level != metrix.LevelRandom || r.Mix.Feature.Hardest > 0 || pooling == nil {
+func allNegatives(r *recipe.Recipe, n *model.Network) (mixesPerRow, packed int64) {
+	pooling := mixpool.Of(n)
+	if !mixesMaps(r) || r.Mix.Feature.Hardest > 0 || pooling == nil {
 		return 0, 0
 	}
+	// A row's negatives are the images of the other classes in the batch, or in its shard.
+	classes := r.Batch.Classes
 	if r.Mix.Partners == "shard" {
 		classes /= r.Batch.Shards
 	}
@@ -127,13 +141,15 @@ const partnersSent = "images and feature maps"
 // notFused is the argument for a step that leaves its mixup to the host.
 const notFused = false
 
-// traffic returns the bytes that a worker sends in a step. ncclRanks is the number of GPUs of all workers with NCCL, and otherwise 0.
+// traffic returns the bytes that a worker sends in a step. fused says that the step is fused with its mixup.
+// ncclRanks is the number of GPUs of all workers with NCCL, and otherwise 0.
 func (d *Plan) traffic(r *recipe.Recipe, n *model.Network, fused bool, ncclRanks int64) []Bytes {
 	workers, rows := int64(r.Workers), int64(d.Batch.Rows)
 	if workers == 1 {
 		return nil
 	}
-	// sent gives the bytes that a worker sends to exchange some data. Through the hosts, that is all but its own part.
+	// sent gives the bytes that a worker sends to exchange some data. Through the hosts, that is all but its own part. With NCCL, sent
+	// and gradients are replaced below.
 	throughHosts := func(bytes int64) int64 { return bytes * (workers - 1) / workers }
 	sent := throughHosts
 	gradients := throughHosts(d.gradientBytes(r, n))
@@ -143,6 +159,7 @@ func (d *Plan) traffic(r *recipe.Recipe, n *model.Network, fused bool, ncclRanks
 		statistics := throughHosts(exactWireBytes * int64(n.NumBuffers()))
 		gradients = sent(sumBytes*(int64(d.trainableParams)+d.sampledProxyParams)) + statistics
 	}
+	// Each row has its own embedding and those of its mixes.
 	embeddings := rows * (1 + gatheredMixes(r, n, fused))
 	return []Bytes{
 		{"gradients", gradients},
@@ -184,6 +201,7 @@ func partnerBytes(r *recipe.Recipe, n *model.Network, fused bool) int64 {
 		fetchedImages = floatBytes * images * int64(n.Input.Size())
 	}
 	hardestMaps := 2 * valueBytes * maps * int64(n.Features.Size()) // Each map's gradient comes back in the same format.
+	// A gathered map goes to every worker, and its gradient comes back as an exact sum.
 	gatheredMaps := (valueBytes + sumBytes) * gatheredSize * int64(r.Workers)
 	// A step mixes at one level, so the largest of the three counts.
 	return max(fetchedImages, hardestMaps, gatheredMaps)
@@ -199,14 +217,15 @@ const (
 // gradientBytes is the size of the gradients' all-reduce. It omits frozen weights. The proxies' gradients are never scaled to a byte,
 // and batch norm statistics always use the exact format.
 func (d *Plan) gradientBytes(r *recipe.Recipe, n *model.Network) int64 {
-	weight := int64(exactWireBytes)
+	perWeight := int64(exactWireBytes)
 	switch r.Train.Wire {
 	case "short":
-		weight = shortWireBytes
+		perWeight = shortWireBytes
 	case "byte":
-		weight = byteWireBytes
+		perWeight = byteWireBytes
 	}
-	return weight*int64(d.trainableParams) + max(weight, shortWireBytes)*d.sampledProxyParams + exactWireBytes*int64(n.NumBuffers())
+	perProxyParam := max(perWeight, shortWireBytes)
+	return perWeight*int64(d.trainableParams) + perProxyParam*d.sampledProxyParams + exactWireBytes*int64(n.NumBuffers())
 }
 
 // Total returns the sum of the parts' bytes.

@@ -7,7 +7,12 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Tokens flow as N x tokens x channels, as everywhere in ONNX: layer norms and products are over the last axis.
+// This file adds the layers of transformers to a graph, which is an ONNX graph under construction. Each method appends nodes, and
+// returns the name of its output. An argument called name names the new nodes, and "" gives a node a numbered name. from is the name
+// of an input, and a value is such a name with the shape of one row.
+//
+// Tokens flow as N x tokens x channels, as everywhere in ONNX: layer norms and products are over the last axis. In a value's shape,
+// H is the number of tokens, and C that of the channels.
 
 // slice takes [lo, hi) of an axis.
 func (g *graph) slice(name, from string, axis, lo, hi int) string {
@@ -30,11 +35,13 @@ func (g *graph) tokens(l *model.Tokens, v value) string {
 	prefixTokens, patches := l.Before(), v.shape.H*v.shape.W
 	classTokens := prefixTokens - l.Registers
 	var parts []string // the parts of the table, each 1 x tokens x channels
+	// The position embeddings are for the class token, which takes the first, and for the patches. Registers have none.
 	if classTokens > 0 {
-		parts = append(parts, g.param(l.Class))
-	}
-	if classTokens > 0 && l.Position != model.None {
-		parts[0] = g.node("Add", "tokens.class", []string{parts[0], g.slice("tokens.first", g.param(l.Position), 1, 0, 1)})
+		class := g.param(l.Class)
+		if l.Position != model.None {
+			class = g.node("Add", "tokens.class", []string{class, g.slice("tokens.first", g.param(l.Position), 1, 0, 1)})
+		}
+		parts = append(parts, class)
 	}
 	if l.Registers > 0 {
 		parts = append(parts, g.param(l.Register))
@@ -46,6 +53,7 @@ func (g *graph) tokens(l *model.Tokens, v value) string {
 	}
 	table := g.node("Concat", "tokens.table", parts, intOf("axis", 1))
 	x := g.transpose("tokens.turn", g.reshape("tokens.row", v.name, 0, l.Channels, patches), 0, 2, 1)
+	// Pad takes the padding before each of the three axes, and then that after each.
 	x = g.node("Pad", "tokens.room", []string{x, g.ints("tokens.pads", 0, prefixTokens, 0, 0, 0, 0)})
 	return g.node("Add", "tokens", []string{x, table})
 }
@@ -80,7 +88,7 @@ func (g *graph) rotary(l *model.Rotary, v value) string {
 	tokens, rotatedHeads := v.shape.H, 2*l.Heads
 	points := v.shape.C / 3 / l.Heads / 2 // A head's channels are the two coordinates of this many points.
 	angles := l.Angles(tokens, 2*points)
-	// table returns f of the angle for each token and point. The tokens in front of the patches are not rotated, and get ofZero.
+	// table returns f of the angle for each token and point. The tokens in front of the patches are not rotated, and get ofZero, or f(0).
 	table := func(name string, f func(float64) float64, ofZero float32) string {
 		values := make([]float32, tokens*points)
 		for i := range values {
@@ -116,7 +124,7 @@ var (
 	channelsByTokens = []int{0, 2, 3, 1} // N x heads x channels x tokens, for keys, which the product needs transposed
 )
 
-// heads splits the channels of tokens into equal parts, such as queries, keys and values. It returns the part with the given index
+// heads splits the channels of v into equal parts, such as queries, keys and values. It returns the part with the given index
 // as N x tokens x heads x channels, with its axes permuted by order.
 func (g *graph) heads(name string, v value, index, parts, heads int, order []int) string {
 	tokens, headChannels := v.shape.H, v.shape.C/parts/heads

@@ -10,7 +10,8 @@ import (
 )
 
 // This file defines the columns of a table, and formats each number once. The terminal, the page and the files only choose
-// among the columns.
+// among the columns. A tableRow's Delivered has the scores of its runs' delivered models on the images of the table, and is nil if
+// it has none. A figure is a mean over seeds, with its deviation.
 
 // form is a set of outputs.
 type form int
@@ -52,7 +53,9 @@ type column struct {
 func (t *Table) columns(in form) []column {
 	all := slices.Concat(t.nameColumns(), t.methodColumns(), t.scoreColumns(), t.differenceColumns(), t.selectionColumns())
 	return slices.DeleteFunc(all, func(c column) bool {
-		return c.in&in == 0 || !c.always && !t.anyRow(func(r *tableRow) bool { return c.of(r).value != "" })
+		hasValue := func(r *tableRow) bool { return c.of(r).value != "" }
+		shown := c.in&in != 0 && (c.always || t.anyRow(hasValue))
+		return !shown
 	})
 }
 
@@ -155,7 +158,8 @@ func (t *Table) recallAt1Columns(errorForms form) []column {
 		}
 		return cell{value: Percent(r.Delivered.RecallError)}
 	}}
-	if t.hasSingleRuns() { // Other rows show their deviation.
+	// A row with several runs shows its deviation instead, so without single runs only table.csv has the standard error.
+	if t.hasSingleRuns() {
 		standardError.in = errorForms &^ inLaTeX
 	}
 	gap := column{title: "R@1 − published", csv: "R@1 minus published", in: inText | inCSV, of: func(r *tableRow) cell {
@@ -209,7 +213,8 @@ func (t *Table) saturated(k int) bool {
 // shownComparison returns the row's Comparison if the table shows it. A row of the paper without a gain is a baseline, and is
 // compared with nothing.
 func (r *tableRow) shownComparison() *scoring.Comparison {
-	if r.Delivered == nil || r.Gain == nil && r.ofPaper {
+	isBaseline := r.ofPaper && r.Gain == nil
+	if r.Delivered == nil || isBaseline {
 		return nil
 	}
 	return r.Comparison
@@ -228,6 +233,7 @@ func (t *Table) differenceColumns() []column {
 		return differencePair("Δ"+metric, "delta "+metric, in, cells)
 	}
 	recall := pair("R@1", everywhere, func(r *tableRow) *scoring.Comparison { return r.Comparison })
+	// A terminal has shorter titles for these two columns.
 	difference, standardError := &recall[0], &recall[1]
 	standardError.terminal = "SE(Δ)"
 	if t.hasGains() {
@@ -255,7 +261,8 @@ func differencePair(title, csv string, in form, cells func(*tableRow) (differenc
 	}
 }
 
-// selectionColumns tell a reader of table.csv what the other outputs say in their verdict.
+// selectionColumns returns the columns of table.csv that say how a row's checkpoint was selected, and which row is the best. The other
+// outputs say that in their verdict.
 func (t *Table) selectionColumns() []column {
 	model := func(r *tableRow) cell {
 		switch {

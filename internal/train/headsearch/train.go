@@ -30,7 +30,7 @@ func (t *Trainer) Attach() {
 	s.Train = t.train
 	recipeMixes := t.Recipe.Mix.Level != "none"
 	s.Mixing = []bool{recipeMixes}
-	_, err := t.recipe(true, nil)
+	_, err := t.recipe(true, nil) // The recipe with mixup is refused if its loss cannot mix.
 	canMix := err == nil
 	if canMix && !recipeMixes {
 		s.Mixing = append(s.Mixing, true)
@@ -41,12 +41,19 @@ func (t *Trainer) Attach() {
 // train is nil in a call that only asks whether the recipe is valid.
 func (t *Trainer) recipe(mixed bool, train *dataset.Split) (*recipe.Recipe, error) {
 	r := t.Recipe
-	set := []string{"model.search=none", "model.inner_blocks=no", "workers=1", "batch.shards=1", "batch.micro=0", "batch.gradient_cache=off", fmt.Sprint("model.dim=", t.Search.Dim)}
+	set := []string{
+		"model.search=none", "model.inner_blocks=no",
+		"workers=1", "batch.shards=1", "batch.micro=0", "batch.gradient_cache=off",
+		fmt.Sprint("model.dim=", t.Search.Dim),
+	}
 	if mixed && r.Mix.Level == "none" {
 		set = append(set, "mix.level=embed")
 	}
 	if train != nil {
-		set = append(set, fmt.Sprint("train.steps=", t.Search.Stops[len(t.Search.Stops)-1]), fmt.Sprint("batch.classes=", min(r.Batch.Classes, len(train.Classes))))
+		// The recipe's length is the last stop, even for a head that is trained for fewer steps.
+		lastStop := t.Search.Stops[len(t.Search.Stops)-1]
+		classes := min(r.Batch.Classes, len(train.Classes))
+		set = append(set, fmt.Sprint("train.steps=", lastStop), fmt.Sprint("batch.classes=", classes))
 		if len(train.Classes) < r.Batch.Classes {
 			set = append(set, "batch.super_classes=0")
 		}
@@ -54,8 +61,9 @@ func (t *Trainer) recipe(mixed bool, train *dataset.Split) (*recipe.Recipe, erro
 	return recipe.Parse(r.Name, r.Canonical(), set)
 }
 
-// train implements Search.Train with the ordinary steps of package step, on a ring of one worker.
-func (t *Trainer) train(ctx context.Context, x []float32, images []int, mixed bool, steps int64, stop func([]float32) error) (err error) {
+// train implements Search.Train with the ordinary steps of package step, on a ring of one worker. It trains a head on x, the
+// features of the given images of the pool. After each step that Search.Stops lists, it passes the head's parameters to atStop, and goes on.
+func (t *Trainer) train(ctx context.Context, x []float32, images []int, mixed bool, steps int64, atStop func([]float32) error) (err error) {
 	split := t.Search.Plan.Pool.Select(images)
 	r, err := t.recipe(mixed, split)
 	if err != nil {
@@ -81,9 +89,12 @@ func (t *Trainer) train(ctx context.Context, x []float32, images []int, mixed bo
 	}
 	defer func() { err = errors.Join(err, trainer.Close()) }()
 	// The only worker has the only shard, so it loads all rows [0, c.Rows) of every batch from step 0 on.
-	l := loader.Start(ctx, &loader.Source{Sampler: batches, Features: x, Width: t.Search.Dim}, 0, c.Rows, c.Rows, 0, run.Step(steps))
+	const firstRow, firstStep, rank = 0, 0, 0
+	shardRows := c.Rows
+	source := &loader.Source{Sampler: batches, Features: x, Width: t.Search.Dim}
+	l := loader.Start(ctx, source, firstRow, c.Rows, shardRows, firstStep, run.Step(steps))
 	defer l.Close()
-	place := step.NewPlace(ring, 0, []run.Shards{{Count: 1}}, c.Rows)
+	place := step.NewPlace(ring, rank, []run.Shards{{Count: 1}}, shardRows)
 	if err := trainer.Initialize(); err != nil {
 		return err
 	}
@@ -96,7 +107,7 @@ func (t *Trainer) train(ctx context.Context, x []float32, images []int, mixed bo
 			return err
 		}
 		if slices.Contains(t.Search.Stops, done) {
-			if err := withCandidate(trainer, run.Step(done), stop); err != nil {
+			if err := withCandidate(trainer, run.Step(done), atStop); err != nil {
 				return err
 			}
 		}
