@@ -124,8 +124,9 @@ type Set struct {
 	// unlabelled counts the rows without a label.
 	unlabelled unlabelledRows
 	// refusal is the error with which Open refuses the set. It is nil if the set can be trained on.
-	refusal     error
-	drawRefusal error // drawRefusal is what CheckDraw returns.
+	refusal error
+	// drawRefusal says why no test split should be drawn from the set, or is nil; see CheckDraw.
+	drawRefusal error
 	// census counts the images that were found when the set was opened, for the note on those left out.
 	census       census
 	forEmbedding bool // whether OpenImages has returned the set
@@ -135,8 +136,9 @@ type Set struct {
 
 	datasets []string // names of the datasets that the set combines; nil for a single dataset
 
-	packedFolders  [3]string // for a pack, the result of Set.folders for its original files
-	packedPrefixes [3]string // for a pack, the result of packfile.Header.Prefixes
+	// For a pack, the next two fields have one folder each for Train, Test and Rest.
+	packedFolders  [3]string // root folders of the original files; see Set.folders
+	packedPrefixes [3]string // folders that precede the images' paths in an index of embeddings; see packfile.Header.Prefixes
 
 	parent       *Set // set that this one was derived from and shares its files with; see HoldOut and Divide
 	hasPoolPaths bool // whether the image paths are those of parent.Pool()
@@ -211,7 +213,7 @@ func (s *Split) ClassDigest() string {
 }
 
 // Part names the part of the set to which image i of one of its splits belongs: train, val, test, query or gallery, or ""
-// if the set has no parts.
+// if the image has no part. The first case that applies decides.
 func (s *Set) Part(split *Split, i int) string {
 	switch {
 	// A split of rows that were set aside records the part of each. For other splits, the part follows from the image's position.
@@ -241,4 +243,5 @@ func (s *Split) validates(class int) bool { return class >= len(s.Classes)-s.val
 // Validates reports whether a set has classes for validation.
 func (s *Set) Validates() bool { return s.Train.validationClasses > 0 }
 
+// annotated reports whether an image has a camera, an episode or a box.
 func (im Image) annotated() bool { return packfile.Image(im).Annotated() }

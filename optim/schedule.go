@@ -7,6 +7,8 @@ import (
 
 // Schedule is the learning rate as a function of the step. Epochs count from the start of the run,
 // warm-up included, so that "every 10 epochs" means the 10th, 20th, ... of the run.
+//
+// Each step makes one update, so step n follows n updates. A drop, or decay, multiplies the rate by Factor.
 type Schedule struct {
 	Name           string  // "constant", "step", "multistep" or "cosine"
 	Base           float64 // peak learning rate, > 0
@@ -50,7 +52,8 @@ func (s Schedule) Decays(stepsPerEpoch int) (steps []int64) {
 	return steps
 }
 
-// Warmup is the number of steps of the warm-up: WarmupEpochs, but at least WarmupSteps. The two limits lower only that floor.
+// Warmup is the number of steps of the warm-up: WarmupEpochs, but at least WarmupSteps. WarmupLimitEpochs and WarmupLimitShare
+// lower only that floor, and never shorten WarmupEpochs.
 func (s Schedule) Warmup(stepsPerEpoch int) int64 {
 	floor := s.WarmupSteps
 	if s.WarmupLimitEpochs > 0 {
@@ -94,12 +97,12 @@ func (s Schedule) nextDrop(step int64, stepsPerEpoch int) (drop int64, drops boo
 // DropInWarmup reports whether the learning rate drops before a warm-up of the run has ended. That warm-up begins after start updates,
 // and the rate drops after drop updates.
 func (s Schedule) DropInWarmup(stepsPerEpoch int) (start, drop int64, found bool) {
-	warmup, last := s.Warmup(stepsPerEpoch), s.lastWarmupStart(stepsPerEpoch)
+	warmup, lastStart := s.Warmup(stepsPerEpoch), s.lastWarmupStart(stepsPerEpoch)
 	// There may be two warm-ups: the one after the head-only epochs, and the one at the start, which ends where the other begins.
-	for _, start := range []int64{last, 0} {
+	for _, start := range []int64{lastStart, 0} {
 		end := min(start+warmup, s.Total(stepsPerEpoch))
-		if start < last {
-			end = min(end, last)
+		if start < lastStart {
+			end = min(end, lastStart)
 		}
 		if drop, drops := s.nextDrop(start, stepsPerEpoch); drops && drop < end {
 			return start, drop, true

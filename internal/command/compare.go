@@ -56,7 +56,8 @@ that is clustered by class.`,
 					return cli.Usage(fmt.Errorf("%w; choose another folder with --out", err))
 				}
 			}
-			// The Python package gets the table instead of any output. If the table cannot be encoded, printJSON reports the error.
+			// The Python package gets the table instead of any output; Announce reports whether it has sent it there.
+			// If the table cannot be encoded, printJSON reports the error.
 			if text, err := json.Marshal(t); err == nil && cli.Announce("table", string(text)) {
 				return nil
 			}
@@ -88,7 +89,9 @@ func showComparison(view output.Renderer, runs []report.Ran, t *report.Table, pa
 	return view.Show(lines...)
 }
 
-// identifyData numbers the datasets of runs, and notes how each differs from the first.
+// identifyData sets three fields of each run. Data numbers its dataset, such as "#2", so that runs on the same data have the same
+// number. Validates says whether it has validation images. Warnings says what limits the comparison, such as a dataset that differs
+// from the first one.
 func identifyData(ctx context.Context, runs []report.Ran) (err error) {
 	// A run's inventory is the record of its dataset that it has stored. It is nil if the run has none.
 	inventories := make([]*split.Inventory, len(runs))
@@ -98,6 +101,7 @@ func identifyData(ctx context.Context, runs []report.Ran) (err error) {
 		}
 	}
 	numbers := map[int]int{} // number of each dataset, by the index of the first run that has it
+	// The datasets are compared with that of the first run that has an inventory.
 	reference := slices.IndexFunc(inventories, func(v *split.Inventory) bool { return v != nil })
 	for i, firstWithSameData := range split.Distinguish(inventories) {
 		r, inventory := &runs[i], inventories[i]
@@ -105,8 +109,9 @@ func identifyData(ctx context.Context, runs []report.Ran) (err error) {
 		r.Validates = inventory.Validates() || asksForValidation
 		// Of the warnings about the run's test, only those are shown that say its scores cannot be compared with others.
 		r.Warnings = storedtext.With(event.NotComparable, r.TestWarnings())
-		if gap := inventory.Unchecked(); gap != "" && len(runs) > 1 {
-			r.Warnings = append(r.Warnings, "a run "+gap)
+		// Unchecked is a clause that says what the run has not recorded, and what therefore cannot be compared. It accepts nil.
+		if clause := inventory.Unchecked(); clause != "" && len(runs) > 1 {
+			r.Warnings = append(r.Warnings, "a run "+clause)
 		}
 		if inventory == nil {
 			r.Data = "unknown"

@@ -23,7 +23,7 @@ func DecodeWebP(r io.Reader) (image.Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	if frame := webpChunk(data, "ANMF"); frame != nil {
+	if frame := webpChunk(data, "ANMF"); frame != nil { // An animation has an ANMF chunk for each frame.
 		return decodeFrame(data, frame)
 	}
 	return decodeStill(data)
@@ -32,6 +32,7 @@ func DecodeWebP(r io.Reader) (image.Image, error) {
 // IsWebP reports whether a file has the extension .webp.
 func IsWebP(name string) bool { return strings.EqualFold(path.Ext(name), ".webp") }
 
+// decodeStill decodes a file without animation. It converts a lossy image to RGB, and keeps its alpha if it has one.
 func decodeStill(data []byte) (image.Image, error) {
 	img, err := webp.Decode(bytes.NewReader(data))
 	switch img := img.(type) {
@@ -52,7 +53,13 @@ func decodeStill(data []byte) (image.Image, error) {
 
 // decodeFrame decodes a frame of an animation, and draws it at its position on the canvas, whose size is in the file's header.
 func decodeFrame(data, frame []byte) (image.Image, error) {
-	const head = 16 // x and y in steps of 2 pixels, width and height less 1, each of 3 bytes; duration and flags
+	// The head of a frame has five numbers of 3 bytes, and one byte of flags. The chunks of the frame's image follow it.
+	const (
+		xOffset, yOffset = 0, 3 // the position, in steps of 2 pixels
+		sizeOffset       = 6    // the width and the height, each less 1
+		durationOffset   = 12
+		head             = 16
+	)
 	canvas, err := webp.DecodeConfig(bytes.NewReader(data))
 	if err != nil {
 		return nil, err
@@ -63,10 +70,9 @@ func decodeFrame(data, frame []byte) (image.Image, error) {
 	still := WebPChunks(frame[head:])
 	if alpha := webpChunk(still, "ALPH"); alpha != nil { // A frame with alpha needs a VP8X header of its own.
 		// The chunk has its name, its length of 10, the flag for alpha, three reserved bytes, and then the frame's width and height.
-		x := make([]byte, 18)
-		copy(x, "VP8X\x0a\x00\x00\x00\x10")
-		copy(x[12:], frame[6:12])
-		still = WebPChunks(append(x, frame[head:]...))
+		vp8x := []byte("VP8X" + "\x0a\x00\x00\x00" + "\x10" + "\x00\x00\x00")
+		vp8x = append(vp8x, frame[sizeOffset:durationOffset]...)
+		still = WebPChunks(append(vp8x, frame[head:]...))
 	}
 	size, err := webp.DecodeConfig(bytes.NewReader(still))
 	if err != nil {
@@ -79,7 +85,7 @@ func decodeFrame(data, frame []byte) (image.Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	at := image.Pt(2*int24(frame), 2*int24(frame[3:]))
+	at := image.Pt(2*int24(frame[xOffset:]), 2*int24(frame[yOffset:]))
 	out := image.NewNRGBA(image.Rect(0, 0, canvas.Width, canvas.Height))
 	draw.Draw(out, img.Bounds().Add(at), img, image.Point{}, draw.Src)
 	return out, nil
@@ -115,9 +121,10 @@ func webpChunk(data []byte, kind string) []byte {
 func videoRGB(img *image.YCbCr) *image.NRGBA {
 	w, h := img.Rect.Dx(), img.Rect.Dy()
 	out := image.NewNRGBA(image.Rect(0, 0, w, h))
-	lastX, lastY := (w-1)/2, (h-1)/2
+	lastX, lastY := (w-1)/2, (h-1)/2 // the last column and row of chroma
 	for y := range h {
 		// near and far are the offsets of the nearest and the second nearest row of chroma. i and j below are the same for columns.
+		// Row y/2 is the nearest. y%2*2-1 is -1 for an even y and +1 for an odd one, which leads to the second nearest.
 		near, far := y/2*img.CStride, min(max(y/2+y%2*2-1, 0), lastY)*img.CStride
 		luma, dst := img.Y[y*img.YStride:][:w], out.Pix[y*out.Stride:][:4*w]
 		for x := range w {

@@ -32,7 +32,8 @@ type Job struct {
 	NodeGPUs             int  // GPUs of all tasks of this node; 0 if the launcher does not say
 	Terminal             bool // this is task 0 of srun --pty; see InShell
 
-	// Beside is the launcher whose job this task has left with --tasks. It still shares the node with that job's tasks.
+	// Beside names a launcher that has started this task, if --tasks has put the task into another job than the launcher's. The task
+	// still shares its node with the launcher's other tasks.
 	Beside string
 
 	Queued   bool // the tasks are pods, of which some may stay pending for long
@@ -53,15 +54,19 @@ func InPod() Job {
 // nor the launcher's number of tasks, the job consists of that many commands that are started by other means.
 func Detect(getenv func(string) string, tasks int) (Job, error) {
 	e := &environment{getenv: getenv}
-	j := Job{Size: 1, Rank: -1, LocalSize: 1, Requeues: getenv("SLURM_JOB_ID") != ""}
+	inSlurmJob := getenv("SLURM_JOB_ID") != ""
+	j := Job{Size: 1, Rank: -1, LocalSize: 1, Requeues: inSlurmJob}
 	srunTasks := getenv("SLURM_STEP_NUM_TASKS")
 	worldSize := getenv("WORLD_SIZE")
-	// srun may have started torchrun or mpirun, so they are tested before it. Hooks of containers only copy srun's variables to RANK and
-	// WORLD_SIZE, so these mean torchrun only if the size differs from the step's, or torchrun's own run id is set.
+	// Hooks of containers only copy srun's variables to RANK and WORLD_SIZE, so these mean torchrun only if the size differs from the
+	// step's, or torchrun's own run id is set.
+	underTorchrun := getenv("RANK") != "" && worldSize != "" && (worldSize != srunTasks || getenv("TORCHELASTIC_RUN_ID") != "")
+	// srun may have started torchrun or mpirun, so they are tested before it.
 	switch {
+	// A pod of Kubeflow with a node rank may have RANK and WORLD_SIZE without torchrun, so it is tested first. One without comes last.
 	case srunTasks == "" && e.isKubeflowPod() && getenv("PET_NODE_RANK") != "":
 		e.kubeflow(&j)
-	case getenv("RANK") != "" && worldSize != "" && (worldSize != srunTasks || getenv("TORCHELASTIC_RUN_ID") != ""):
+	case underTorchrun:
 		e.torchrun(&j)
 	case e.number("OMPI_COMM_WORLD_SIZE", 1) > 1:
 		e.mpirun(&j, "OMPI_COMM_WORLD_SIZE", "OMPI_COMM_WORLD_RANK", "OMPI_COMM_WORLD_LOCAL_SIZE", "OMPI_COMM_WORLD_LOCAL_RANK")
@@ -69,8 +74,7 @@ func Detect(getenv func(string) string, tasks int) (Job, error) {
 		e.mpirun(&j, "PMI_SIZE", "PMI_RANK", "MPI_LOCALNRANKS", "MPI_LOCALRANKID")
 	case srunTasks != "":
 		e.srun(&j)
-	// Here Requeues means that this is a batch script of Slurm, which has started the command without srun.
-	case j.Requeues:
+	case inSlurmJob: // A batch script has started the command without srun, on one of the allocation's nodes.
 		j.Idle = max(0, e.number("SLURM_JOB_NUM_NODES", 1)-1)
 	case e.isKubeflowPod():
 		e.kubeflow(&j)
@@ -78,6 +82,7 @@ func Detect(getenv func(string) string, tasks int) (Job, error) {
 	if e.err == nil && (j.Rank >= j.Size || j.LocalRank >= j.LocalSize) {
 		e.err = fmt.Errorf("the variables of %s give this task the rank %d of %d, and on its node %d of %d", j.Launcher, j.Rank, j.Size, j.LocalRank, j.LocalSize)
 	}
+	// --tasks replaces the launcher's job, unless that is valid and has just this fixed number of tasks.
 	if tasks != 0 && (tasks != j.Size || j.Elastic || e.err != nil) {
 		return e.byHand(j, tasks), nil
 	}
@@ -103,9 +108,11 @@ func (e *environment) byHand(launched Job, tasks int) Job {
 	j.Requeues = j.Requeues || tasks > 1
 	j.Queued = tasks > 1 && InKubernetes(e.getenv)
 	j.Follows = j.Queued && e.podNumber(launched) > 0
-	// shares says that the launcher has given this task only a part of its node. A command typed into the shell of srun --pty has all of it.
-	shares := launched.LocalSize > 1 || launched.GPUs > 0
-	if e.err != nil || !shares || launched.Terminal && InShell() {
+	sharesNode := launched.LocalSize > 1 || launched.GPUs > 0 // The launcher has given this task only a part of its node.
+	if e.err != nil || !sharesNode {
+		return j
+	}
+	if launched.Terminal && InShell() { // A command typed into the shell of srun --pty has the whole node.
 		return j
 	}
 	j.Beside = launched.Launcher
@@ -148,21 +155,25 @@ func (e *environment) id(launcher string, names ...string) string {
 }
 
 // ranks reads a task's ranks and the job's sizes from the named variables. If the number of tasks on the node is missing, each task
-// has one GPU, as is the custom.
+// has one GPU, as is the custom, and the node is taken to have just enough tasks for this task's local rank.
 func (e *environment) ranks(j *Job, size, rank, localSize, localRank string) {
-	j.Size, j.Rank, j.LocalSize, j.LocalRank = e.number(size, 1), e.number(rank, 0), e.number(localSize, 1), e.number(localRank, 0)
+	j.Size, j.Rank = e.number(size, 1), e.number(rank, 0)
+	j.LocalSize, j.LocalRank = e.number(localSize, 1), e.number(localRank, 0)
 	if j.LocalSize == 0 && j.Size > 1 && e.getenv(localRank) != "" {
 		j.GPUs = 1
 	}
 	j.LocalSize = cmp.Or(j.LocalSize, j.LocalRank+1)
-	j.OneNode, j.Requeues = j.LocalSize == j.Size, true
+	j.OneNode = j.LocalSize == j.Size
+	j.Requeues = true
 }
 
+// mpirun fills j from the variables of mpirun, whose names depend on the implementation of MPI.
 func (e *environment) mpirun(j *Job, size, rank, localSize, localRank string) {
 	j.Launcher, j.ID = MPI, e.id(MPI, "SLURM_JOB_ID", "PMIX_NAMESPACE")
 	e.ranks(j, size, rank, localSize, localRank)
 }
 
+// torchrun fills j from the variables of torchrun.
 func (e *environment) torchrun(j *Job) {
 	j.Launcher, j.ID = Torchrun, e.id(Torchrun, "TORCHELASTIC_RUN_ID", "MASTER_PORT") // nodes may spell MASTER_ADDR differently
 	e.ranks(j, "WORLD_SIZE", "RANK", "LOCAL_WORLD_SIZE", "LOCAL_RANK")
@@ -171,6 +182,7 @@ func (e *environment) torchrun(j *Job) {
 	}
 }
 
+// srun fills j from the variables of a step, which is Slurm's word for the tasks of one call of srun.
 func (e *environment) srun(j *Job) {
 	j.Launcher, j.Unique = Slurm, true
 	// These variables are equal in all components of a heterogeneous step.
@@ -188,7 +200,8 @@ func (e *environment) srun(j *Job) {
 	if !gpusPerTask.MatchString(list) {
 		list = "gpu:" + e.getenv("SLURM_GPUS_PER_TASK")
 	}
-	for _, m := range gpusPerTask.FindAllStringSubmatch(list, 8) {
+	const mostTypes = 8 // The list has an entry for each type of GPU.
+	for _, m := range gpusPerTask.FindAllStringSubmatch(list, mostTypes) {
 		n, _ := strconv.Atoi(m[1])
 		j.GPUs += n
 	}
@@ -212,9 +225,9 @@ func tasksOnNode(list string, node int) int {
 		if !repeated {
 			repeat = "1"
 		}
-		tasks, err := strconv.Atoi(count)
-		nodes, invalid := strconv.Atoi(repeat)
-		if err != nil || invalid != nil || tasks < 1 || tasks > mostTasks || nodes < 1 {
+		tasks, tasksErr := strconv.Atoi(count)
+		nodes, nodesErr := strconv.Atoi(repeat)
+		if tasksErr != nil || nodesErr != nil || tasks < 1 || tasks > mostTasks || nodes < 1 {
 			return 0
 		}
 		if node < nodes {

@@ -18,15 +18,17 @@ import (
 )
 
 // Saved keeps the features of an unfinished run in its output folder, which outlasts the cache of a preempted machine. Each worker writes
-// files of its own, and reads the files of all workers. A file has the index and the rows of each of its blocks, and then a checksum.
-// Saved is safe for concurrent use, and a nil Saved keeps nothing.
+// files of its own, and reads the files of all workers. Saved is safe for concurrent use, and a nil Saved keeps nothing.
+//
+// A block is the features of one batch of images. A file has the index and the rows of each of its blocks, and then a checksum. Its
+// name is the prefix, the index of its first block and the checksum, as in 0123456789abcdef0123456789abcdef-000012-89abcdef.features.
 type Saved struct {
 	folder *parts.Folder
 	prefix string // prefix of the names of the files for this network and these images
 	sizes  []int  // number of values of each block
 
 	mu         sync.Mutex
-	pending    []byte
+	pending    []byte    // blocks that are not written yet, in the format of a file
 	flushBytes int       // size in bytes at which pending is written
 	lastWrite  time.Time // time of the last write
 }
@@ -34,6 +36,7 @@ type Saved struct {
 const (
 	savedSuffix   = ".features"
 	indexBytes    = 4
+	valueBytes    = 4 // A value of a row is a float32.
 	checksumBytes = 4
 	// A worker writes a file after savedEvery, after savedBytes, or after 1/savedParts of its share, whichever comes first. A killed
 	// worker loses no more than that.
@@ -51,9 +54,13 @@ func OpenSaved(ctx context.Context, address string, sizes []int, workers int, ma
 	}
 	bytes := 0
 	for _, size := range sizes {
-		bytes += 4 * size
+		bytes += valueBytes * size
 	}
-	return &Saved{folder: folder, prefix: hashedName(revision, maker), sizes: sizes, flushBytes: min(savedBytes, bytes/workers/savedParts), lastWrite: time.Now()}, nil
+	share := bytes / workers
+	return &Saved{
+		folder: folder, prefix: hashedName(revision, maker), sizes: sizes,
+		flushBytes: min(savedBytes, share/savedParts), lastWrite: time.Now(),
+	}, nil
 }
 
 // Load calls put with each block that any worker has saved. It skips damaged files, whose blocks are then computed again.
@@ -64,7 +71,7 @@ func (s *Saved) Load(ctx context.Context, put func(block int, rows []float32)) e
 			continue
 		}
 		// A file is written once it reaches savedBytes, so it has at most one more block, its index and the checksum.
-		data, err := s.folder.ReadAll(ctx, file, int64(savedBytes+4*slices.Max(s.sizes)+indexBytes+checksumBytes))
+		data, err := s.folder.ReadAll(ctx, file, int64(savedBytes+valueBytes*slices.Max(s.sizes)+indexBytes+checksumBytes))
 		failed = errors.Join(failed, err)
 		if end := len(data) - checksumBytes; end > 0 && binary.LittleEndian.Uint32(data[end:]) == checksum(data[:end]) {
 			readBlocks(data[:end], s.sizes, put)
@@ -78,11 +85,12 @@ func readBlocks(data []byte, sizes []int, put func(block int, rows []float32)) {
 	for len(data) >= indexBytes {
 		block := int(binary.LittleEndian.Uint32(data))
 		data = data[indexBytes:]
-		if block >= len(sizes) || len(data) < 4*sizes[block] {
+		if block >= len(sizes) || len(data) < valueBytes*sizes[block] {
 			return
 		}
 		rows := make([]float32, sizes[block])
-		data = data[copy(dtype.Bytes(rows), data):]
+		copied := copy(dtype.Bytes(rows), data)
+		data = data[copied:]
 		put(block, rows)
 	}
 }
@@ -141,6 +149,7 @@ func DeleteSaved(ctx context.Context, address string) error {
 		return err
 	}
 	names, err := folder.Names(ctx)
-	names = slices.DeleteFunc(names, func(file string) bool { return !savedName.MatchString(file) && !disk.Unfinished(file) })
-	return errors.Join(err, folder.Discard(ctx, names), folder.Close())
+	isOtherFile := func(file string) bool { return !savedName.MatchString(file) && !disk.Unfinished(file) }
+	saved := slices.DeleteFunc(names, isOtherFile)
+	return errors.Join(err, folder.Discard(ctx, saved), folder.Close())
 }

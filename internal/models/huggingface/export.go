@@ -37,9 +37,10 @@ const (
 
 // Export writes the model to a folder that is missing or empty. With overwrite it replaces the files of an earlier export,
 // and leaves other files alone. It returns notes on loading the model in Python. On an error nothing has changed.
+// n describes the model, and m, the result of n.Exported, has its weights.
 func Export(ctx context.Context, folder string, n *trained.Network, m weights.Model, overwrite bool) (notes []string, err error) {
-	t, err := convert(m, n.Recipe.Model)
-	var cfg map[string]any
+	t, err := convert(m, n.Recipe.Model) // the model in timm's form
+	var cfg map[string]any               // timm's pretrained_cfg
 	if err == nil {
 		cfg, err = pretrainedConfig(&n.Recipe.Data, t, m.Network.Dim)
 	}
@@ -74,7 +75,8 @@ func Export(ctx context.Context, folder string, n *trained.Network, m weights.Mo
 	if t.innerFeatures > 0 {
 		notes = append(notes, notesOnCode(folder)...)
 	}
-	return append(notes, differences(n.Recipe)...), publish(temp, folder)
+	notes = append(notes, differences(n.Recipe)...) // what it takes for Python to compute the same embeddings as metrix
+	return notes, publish(temp, folder)
 }
 
 // makeTempFolder checks that folder may take an export, and creates the folder in which the files are written first. That is inside
@@ -127,6 +129,7 @@ func write(ctx context.Context, folder string, n *trained.Network, description p
 		"architecture": t.architecture, "num_classes": cfg["num_classes"], "num_features": t.features, "global_pool": t.pool,
 		"model_args": t.args, "pretrained_cfg": cfg, pretrained.ExportKey: description,
 	}
+	// A head on inner blocks needs model code. writeCode names that code in config, so config is written after it.
 	if t.innerFeatures > 0 {
 		err = writeCode(folder, t, config)
 	}
@@ -140,7 +143,7 @@ func writeTensors(path string, tensors []checkpoint.Tensor) (hash string, err er
 	}
 	sum := sha256.New()
 	err = disk.Rewrite(path, func(f *os.File) error {
-		sum.Reset()
+		sum.Reset() // Rewrite calls this function again if the disk was full.
 		return errors.Join(checkpoint.WriteTensors(io.MultiWriter(f, sum), tensors), f.Sync())
 	})
 	return hex.EncodeToString(sum.Sum(nil)), err

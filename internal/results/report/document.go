@@ -33,11 +33,11 @@ type document struct {
 	Remarks      []string          // Run.Remarks, reworded for the page
 	Analysis     *history.Analysis // nil for unfinished runs and those of earlier releases
 	AnalysesLast bool              // Analysis is of a later step than the scores
-	Sample       *watch.Sample     // stands in for Analysis; nil before the first evaluation
+	Sample       *watch.Sample     // sample neighbours, shown if there is no Analysis; nil before the first evaluation
 	Page         *watch.Page       // has the curves and the details
 }
 
-// writeReport writes the report of the last of runs to path.
+// writeReport writes the report of the last of runs to path. s is the summary of that run, and any other of runs is its twin.
 func writeReport(path string, s *summary.Run, runs []Ran) error {
 	page, err := render(s, runs)
 	if err != nil {
@@ -51,17 +51,19 @@ func render(s *summary.Run, runs []Ran) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	last := len(runs) - 1 // the run that the report is about
 	scores, _ := AllScores(runs, output.GlossaryTerms)
+	// Telling leaves out the recalls that are 100% in every row.
 	d := &document{Run: s, AllScores: scores.Telling(), Page: page}
 	for _, remark := range s.Remarks {
 		d.Remarks = append(d.Remarks, storedtext.InGlossaryTerms(remark, s.Data.Description))
 	}
-	if samples := page.Runs[len(runs)-1].Neighbours; len(samples) > 0 {
+	if samples := page.Runs[last].Neighbours; len(samples) > 0 {
 		d.Sample = &samples[0]
 	}
-	d.readAnalysis(runs[len(runs)-1])
-	// A run on a catalogue without test images has no queries, and so no table of scores.
-	if (summary.Source{Result: runs[len(runs)-1].result}).Unscored() {
+	d.readAnalysis(runs[last])
+	// A run on a catalogue (see package summary) without test images has no queries, and so no table of scores.
+	if (summary.Source{Result: runs[last].result}).Unscored() {
 		d.AllScores = nil
 	}
 	t, err := watch.Templates()
@@ -114,10 +116,11 @@ func (d *document) Subtitle() string {
 // Heads is the table of the candidates of a head search; nil if none was validated.
 func (d *document) Heads() *watch.Table {
 	t := watch.NewTable(CandidateTable(d.Candidates, output.GlossaryTerms))
-	if len(t.Header) == 1 {
+	if len(t.Header) == 1 { // The table has only the column of names, and no scores.
 		return nil
 	}
 	t.Marked = slices.IndexFunc(d.Candidates, func(c scoring.Candidate) bool { return c.Chosen })
+	// CandidateTable marks the chosen head for a terminal, so the names are written again for the page.
 	for i, c := range d.Candidates {
 		t.Rows[i][0] = c.String()
 		if c.Chosen {

@@ -14,12 +14,13 @@ import (
 type Stage struct {
 	Label       string // names the run if there are several
 	Title       string
-	Active      bool
-	Done, Total int // 0 if the work is not counted
-	Count, Left string
+	Active      bool   // work is under way, or is about to go on
+	Done, Total int    // 0 if the work is not counted
+	Count       string // the work in words, such as "3 of 40 steps"
+	Left        string // the estimated time until the work is done; empty if it is unknown
 	Figures     []Figure
-	Faults      []string
-	Advice      string
+	Faults      []string // why the run has failed, and the faults that its workers report
+	Advice      string   // what the user should do; empty if nothing
 }
 
 // Figure is a named value.
@@ -38,12 +39,13 @@ func (p *Page) Current() (all []Stage) {
 	return all
 }
 
+// stageOf returns the card of a run. Without a status from the coordinators, the card only says why there is none, and has the figures.
 func (p *Page) stageOf(r *Run) Stage {
 	s := Stage{Title: "No coordinator answers", Figures: r.figures()}
 	if len(p.Runs) > 1 {
 		s.Label = r.Name
 	}
-	if r.Ended {
+	if r.Ended { // The dashboard no longer follows the run's coordinators.
 		s.Title = "Ended"
 	}
 	if r.Status == nil {
@@ -53,7 +55,7 @@ func (p *Page) stageOf(r *Run) Stage {
 	if r.isDeserted() {
 		return p.deserted(s)
 	}
-	// now is the progress of the work that rank 0 reports in its beats. Its Stage is empty once the run is over.
+	// now is the progress of the work that rank 0 reports in its heartbeats. Its Stage is empty once the run is over.
 	now := stage.Of(r.Status)
 	s.Title = usertext.Capital(cmp.Or(now.Stage, string(r.Status.Phase)))
 	s.Active = now.Stage != ""

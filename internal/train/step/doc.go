@@ -9,10 +9,11 @@
 //
 // The global batch of a step is divided into shards. A Place says which of them this worker owns, and has the
 // ring that connects it with the other workers. A Trainer has what remains from one step to the next: the
-// replica of the network, the cross-batch memory and the schedule.
+// replica of the network, the cross-batch memory and the schedule of the learning rate.
 //
 // A row is one image of the batch, or its feature map or embedding. Own shards, rows and images are this worker's. Clean rows are
 // unmixed, and a mix is a row that mixup makes of two partners. The figures of a step are what it sums beside gradients, such as the loss.
+//
 // Each row of the batch has k mixes (mixing.k). Mix v is lambda[v] times row first[v] plus 1 - lambda[v] times row second[v], and
 // first[v] is v / k. So the mixes of rows [lo, hi) are [lo k, hi k). A shard's index i counts own shards only, from 0.
 //
@@ -35,13 +36,18 @@
 //	update      change the weights
 //
 // If images are compared only with proxies, shards can be finished within embed (earlyshards.go).
+//
 // The rows of a class may lie in several shards (sampler.Config.Spread). The loss then divides its anchors in the order of the classes, so a
 // shard's anchors need not be its own rows (metrix.Batch.ByClass).
-// How mixup runs is decided once for each step, by choosePath (mixing.go).
+//
+// How mixup runs is decided once for each step, by choosePath (mixing.go). An anchor's mixes are made either with all its negatives or
+// only with the hardest ones.
+//
 // On accelerators, own images and feature maps stay in device memory from the upload to the backward pass (residence.go), and only
 // the partners of mixes that are on another device or worker are sent (devicemixing.go). With all negatives, the accelerators fuse
-// the stages from gather to scatter with the head, and never wait for the host (fusedhead.go). Gradients out of range then fail the
-// next step, State or Averaged. With a fabric, the accelerators of all workers sum such a step among themselves (fabric.go).
+// the stages from gather to scatter with the head, and never wait for the host (fusedhead.go). Gradients out of range are then
+// noticed late: the next call of [Trainer.Step], [Trainer.State] or [Trainer.Averaged] fails. With a fabric, the accelerators of all
+// workers sum such a step among themselves (fabric.go).
 //
 // # The paths through the loss
 //
@@ -68,17 +74,19 @@
 // # The schedules of the all-reduce
 //
 // A worker's gradients become complete in the backward pass of its last shard, from the last layer to the first. A schedule says when they
-// are summed over the workers. The sums are exact, so the schedule changes no result. The first row that applies is taken:
+// are summed over the workers. The sums are exact, so the schedule changes no result. A bucket is a range of gradients that one collective
+// sums. The first row that applies is taken:
 //
 //	if                                       the gradients are summed                         by
 //	the workers have agreed on NCCL          from GPU to GPU, during the backward pass        gradientOverFabric
 //	only the head trains                     after the backward pass                          reduceRest
 //	the model is small and uncompressed      after the backward pass, in one all-reduce       reduceAll
-//	several workers, an engine that can      in buckets that need not wait for each other     sumInPipeline
+//	several workers, and engine.NestsReduce  in buckets that need not wait for each other     sumInPipeline
 //	otherwise                                in buckets, one after the other                  overlap.sum
 //
-// The engine announces each finished range of gradients to the goroutine of an overlap. buckets.go fixes the buckets and their order, so all
-// ranks run the same collectives. Afterwards, reduceRest sums whatever the buckets have left out.
+// An overlap (overlap.go) sums the buckets on a goroutine of its own while the backward pass goes on, and the engine announces each finished
+// range of gradients to it. buckets.go fixes the buckets and their order, so all ranks run the same collectives. Afterwards, reduceRest sums
+// whatever the buckets have left out.
 //
 // While GPUs run the backward pass, the host reads the loss and uploads the next batch. gradient passes that work to backward as a hostWork.
 // With NCCL, gradientOverFabric does that work itself. The loss and the batch statistics are still summed through the hosts.

@@ -56,27 +56,29 @@ func (s store) Look(ctx context.Context, name string) (bucket.Object, error) {
 // Read checks the version with a second request, since gocloud.dev has no conditional reads. The check follows the opening of the
 // reader, which keeps the content that it has opened. An object that had the version before and after that also had it in between.
 func (s store) Read(ctx context.Context, name, version string, offset, length int64) (io.ReadCloser, error) {
-	r, err := s.NewRangeReader(ctx, name, offset, length, nil)
-	err = absence(err)
+	r, readErr := s.NewRangeReader(ctx, name, offset, length, nil)
+	readErr = absence(readErr)
 	if version == bucket.AnyVersion {
-		return r, err
+		return r, readErr
 	}
 	// A change is also the better explanation of a failed read: the range may lie beyond the end of the new object.
-	now, lookErr := s.Look(ctx, name)
-	if lookErr == nil && now.Version != version {
-		lookErr = bucket.ErrChanged
+	current, versionErr := s.Look(ctx, name)
+	if versionErr == nil && current.Version != version {
+		versionErr = bucket.ErrChanged
 	}
-	if lookErr == nil {
-		return r, err
+	if versionErr == nil {
+		return r, readErr
 	}
-	if err == nil {
-		_ = r.Close() // Nothing was written.
+	if readErr == nil {
+		_ = r.Close() // Closing a reader cannot lose data.
 	}
-	return nil, lookErr
+	return nil, versionErr
 }
 
 func (s store) Write(ctx context.Context, name string, content io.ReaderAt, size int64) error {
-	options := &blob.WriterOptions{ContentType: "application/octet-stream", BufferSize: int(max(8<<20, size/9000))} // at most 10 000 parts
+	// An upload may have at most 10 000 parts, so a large object is cut into about 9000.
+	partSize := max(8<<20, size/9000)
+	options := &blob.WriterOptions{ContentType: "application/octet-stream", BufferSize: int(partSize)}
 	return s.Upload(ctx, name, io.NewSectionReader(content, 0, size), options)
 }
 
