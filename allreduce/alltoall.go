@@ -11,6 +11,9 @@ import (
 // needs, concurrently and in chunks. No transfer waits for a third rank, so the ranks cannot deadlock. This has three advantages
 // over the ring. A sum takes one hop. Partial sums, which may need more bytes than their summands, are never sent. The work for
 // each peer can run on its own core.
+//
+// In these functions, c is the collective as this rank sees it (call.go): it has either summands to add or values to copy. Chunk k of a
+// segment holds the elements x, a range of the whole vector. The pipelined all-reduce (pipeline.go) is made of the same functions.
 
 // useAllToAll reports whether collectives of more than one frame use these algorithms instead of the ring.
 func useAllToAll(cfg Config) bool { return cfg.Apart && cfg.World <= smallWorld }
@@ -29,7 +32,7 @@ func allToAllReduceScatter(ctx context.Context, l *peerLinks, c *call) error {
 }
 
 // sendSummands sends every other rank this rank's summands of that rank's segment. If sent is not nil, it has a channel for each
-// rank, which gets a value for each chunk that has been sent.
+// rank, which gets a value for each chunk that has been sent. The pipeline needs that, since the returning sums may overwrite the summands.
 func sendSummands(ctx context.Context, l *peerLinks, c *call, sent []chan struct{}) error {
 	return forEachPeer(ctx, l, func(ctx context.Context, to *peer) error {
 		return sendSegment(ctx, l, to, c, int(to.rank), func() {
@@ -47,14 +50,14 @@ func receiveSummands(ctx context.Context, l *peerLinks, c *call, tasks *tasks, s
 	cores := runtime.GOMAXPROCS(0) / chunks // cores for each chunk, since the chunks are summed concurrently
 	for k := range chunks {
 		x, _ := c.chunkAt(int(l.cfg.Rank), k)
-		messages := make([]message, l.cfg.World-1)
+		messages := make([]message, l.cfg.World-1) // messages[i] is from the peer i+1 ranks after this one
 		err := parallel(ctx, len(messages), func(ctx context.Context, i int) (err error) {
 			from := l.peerAt(i + 1)
 			messages[i], err = receiveChunkAt(ctx, l, from, c, x, k)
 			if err != nil {
 				return err
 			}
-			return l.grantCredit(ctx, from, c)
+			return l.grantCredit(ctx, from, c) // The peer may send on, although the frame is recycled only after the sum.
 		})
 		if err != nil {
 			return err
@@ -80,15 +83,17 @@ func receiveSummands(ctx context.Context, l *peerLinks, c *call, tasks *tasks, s
 func allToAllGather(ctx context.Context, l *peerLinks, c *call) error {
 	c.window = l.pairWindow
 	own := c.segments[l.cfg.Rank]
-	c.wire.round(c.values[own.lo:own.hi])
-	c.roundsOwn = false // The segment is rounded already. Rounding while sending would write to it while several goroutines read it.
+	c.wire.round(c.values[own.lo:own.hi]) // This rank must keep the same values as the others receive in the wire format.
+	c.roundsOwn = false                   // The segment is rounded already. Rounding while sending would write to it while several goroutines read it.
 	// Every peer gets the same chunks, so their checksums are cached.
 	c.checksums = new(sync.Map)
-	return both(ctx, func(ctx context.Context) error {
+	send := func(ctx context.Context) error {
 		return forEachPeer(ctx, l, func(ctx context.Context, to *peer) error {
 			return sendSegment(ctx, l, to, c, int(l.cfg.Rank), func() {})
 		})
-	}, func(ctx context.Context) error { return receiveSegments(ctx, l, c, nil) })
+	}
+	receive := func(ctx context.Context) error { return receiveSegments(ctx, l, c, nil) }
+	return both(ctx, send, receive)
 }
 
 // receiveSegments receives the floats of every other rank's segment. If sent is not nil, a chunk overwrites its elements only once
@@ -123,9 +128,10 @@ func sendSegment(ctx context.Context, l *peerLinks, to *peer, c *call, segment i
 	if err := l.handshake(ctx, to); err != nil {
 		return err
 	}
-	// floats is not nil if the elements can be sent as they are stored. Otherwise integers for a TCP link have to be packed.
+	// floats is not nil if the elements are stored as float32 and can be sent as such, which is also true of some summands.
 	floats, _ := c.inPlace(c.segments[segment])
-	if c.summands != nil && floats == nil && l.direct.linked(to.rank) {
+	sendsIntegers := c.summands != nil && floats == nil
+	if sendsIntegers && l.direct.linked(to.rank) {
 		return packAndSend(ctx, l, to, c, segment, sent)
 	}
 	for k := range c.chunks(segment) {
@@ -180,12 +186,15 @@ const minSummandsPerCore = 96 * scratchInts
 
 // finish sums the elements x over all messages and passes the sums to c.summands.Finish. It uses at most max(1, cores) goroutines.
 func (c *call) finish(x span, messages []message, cores int) error {
-	n := max(1, min(cores, x.len()*len(messages)/minSummandsPerCore))
+	parts := max(1, min(cores, x.len()*len(messages)/minSummandsPerCore))
 	// The parts begin at multiples of scratchInts, since packed integers can only be skipped in whole blocks.
-	partStart := func(i int) int { return x.lo + x.len()*i/n/scratchInts*scratchInts }
-	return parallel(context.Background(), n, func(_ context.Context, i int) error {
+	partStart := func(i int) int {
+		evenOffset := x.len() * i / parts
+		return x.lo + evenOffset/scratchInts*scratchInts
+	}
+	return parallel(context.Background(), parts, func(_ context.Context, i int) error {
 		part := span{partStart(i), partStart(i + 1)}
-		if i == n-1 {
+		if i == parts-1 {
 			part.hi = x.hi
 		}
 		return c.sumRange(part, x, c.summands.Finish, messages)

@@ -6,14 +6,15 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/random"
 )
 
+// A plan is here the labelled rows of all steps of one epoch, and has nothing to do with the coordinator's plans. An epoch has
+// Sampler.passes passes of Sampler.steps steps each. A step has P slots, each of which one class fills with K rows.
+
 // pick is a labelled row of a plan: the index-th image of a class. use counts the earlier uses of that image in the epoch.
 type pick struct{ class, index, use int32 }
 
-// newPlan returns the labelled rows of all steps of one epoch, step by step in the order of a batch. It deals
-// the classes and walks every shard through the passes of the epoch. A class belongs
-// to one shard for the whole epoch, so its visits come in the order of the steps although shards
-// are walked one after the other.
-// Independent batches, a registered rule, classes by size and super classes each replace that walk by their own.
+// newPlan returns the plan of an epoch, step by step in the order of a batch. To walk is to go through the steps, choose the class of
+// each slot, and fill its rows from that class's cursor. Independent batches, a registered rule, classes by size and super classes
+// each have their own way to fill the plan. Otherwise the classes are dealt to the shards, and each shard is walked by itself.
 func (s *Sampler) newPlan(epoch int) []pick {
 	plan := make([]pick, s.steps*s.passes*s.labelled())
 	if s.cfg.Independent {
@@ -38,7 +39,8 @@ func (s *Sampler) newPlan(epoch int) []pick {
 		s.walkSupers(plan, epoch, cursors)
 		return plan
 	}
-	// deal divides the classes among the shards, by their sizes. A hand is the classes of one shard.
+	// deal divides the classes among the shards, by their sizes. A hand is the classes of one shard. A class stays in its hand for
+	// the whole epoch, so its visits come in the order of the steps although the shards are walked one after the other.
 	hands := deal(s.cfg.Seed, epoch, sizes, s.cfg.Shards)
 	for pass := range s.passes {
 		for shard, hand := range hands {
@@ -90,18 +92,18 @@ func (c *cursor) visit(dst []pick) {
 	}
 }
 
-// shuffle begins a round. visit has the images that the current visit has taken so far. The images that it holds least often come
+// shuffle begins a round. That may happen within a visit, whose rows so far are taken. The images that occur least often in taken come
 // first in the new round. So no image is repeated before the visit holds all images of the class, and the postponed images are used
 // later in the same round.
-func (c *cursor) shuffle(visit []pick) {
+func (c *cursor) shuffle(taken []pick) {
 	c.order = random.Of(c.seed, random.ImageOrder, uint64(c.epoch), uint64(c.class), uint64(c.round)).Perm(c.size)
 	c.next = 0
 	c.round++
-	if len(visit)%c.size == 0 { // the visit holds all images equally often
+	if len(taken)%c.size == 0 { // the visit holds all images equally often
 		return
 	}
 	counts := make([]int, c.size)
-	for _, p := range visit {
+	for _, p := range taken {
 		counts[p.index]++
 	}
 	slices.SortStableFunc(c.order, func(a, b int) int { return counts[a] - counts[b] })

@@ -37,37 +37,39 @@ func (t *trainer) compare(ctx context.Context, g *generation) error {
 	err = t.checkAlike(ctx, all, g, int(g.Rank))
 	g.comparedStep = t.step
 	if errors.Is(err, errOutvoted) {
-		t.report()
+		t.report() // The heartbeats then tell the coordinator of faultSuspicion.
 	}
 	return err
 }
 
 // checkAlike compares the states of the ranks that have done as many steps as referenceRank. If they differ, it discards this state, so
-// that the next generation loads the last checkpoint, and returns the error that ends this generation.
+// that the next generation loads the last checkpoint, and returns the error that ends this generation. greetings has each
+// rank's step and checksum. A group is the ranks with the same checksum.
 func (s *state) checkAlike(ctx context.Context, greetings []greeting, g *generation, referenceRank int) error {
 	step := greetings[referenceRank].Step
 	ranksWithChecksum := map[stateChecksum]int{}
-	ranksAtStep, largestGroup := 0, 0
+	ranksAtStep, largestGroupSize := 0, 0
 	for _, other := range greetings {
 		if other.Step == step {
 			ranksAtStep++
 			ranksWithChecksum[other.stateChecksum]++
-			largestGroup = max(largestGroup, ranksWithChecksum[other.stateChecksum])
+			largestGroupSize = max(largestGroupSize, ranksWithChecksum[other.stateChecksum])
 		}
 	}
 	if len(ranksWithChecksum) == 1 {
 		return nil
 	}
-	s.log.Error("the weights of the workers differ; they repeat the steps since the last checkpoint", "step", step, "workers", ranksAtStep, "alike", largestGroup)
-	ownGroup := ranksWithChecksum[greetings[g.Rank].stateChecksum] // 0 if this rank's state is of another step
+	s.log.Error("the weights of the workers differ; they repeat the steps since the last checkpoint", "step", step, "workers", ranksAtStep, "alike", largestGroupSize)
+	ownGroupSize := ranksWithChecksum[greetings[g.Rank].stateChecksum] // A stateChecksum includes the step, so this is 0 at another step.
 	s.forget()
 	// All ranks must know of the difference before the first one leaves the ring, or a rank could continue from the wrong state. An
 	// error from the barrier means that other ranks know, and have left.
 	_ = g.ring.Barrier(ctx, 0, "return to the last checkpoint")
 
-	hasMajority := 2*largestGroup > ranksAtStep
-	isBlameless := ownGroup == 0 || hasMajority && ownGroup == largestGroup
-	if isBlameless {
+	hasMajority := 2*largestGroupSize > ranksAtStep
+	isAtOtherStep := ownGroupSize == 0
+	isInMajority := hasMajority && ownGroupSize == largestGroupSize
+	if isAtOtherStep || isInMajority {
 		return errStatesDiffer
 	}
 	s.faults++

@@ -14,11 +14,16 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// Advice is warnings about how a job fits its hardware. A task is one of the processes that a launcher such as srun starts.
+// Job.Planned is the hardware that the flags of a dry run describe, and its counts are 0 where they say nothing. So
+// cmp.Or(j.Planned.Workers, r.Workers) is the number of this task's workers. Job.Needs has the estimates that a dry run prints.
+
 // target is the default of Request.Target: it reports whether the recipe runs on GPUs here, and whether they support bf16.
 // Only the xla engine computes on several devices, so a plan for several devices with engine auto also counts as a plan for GPUs.
 func (p Planned) target(r *recipe.Recipe) (gpus, bf16 bool) {
 	e, err := devices.Of(r, "")
-	gpus = devices.OnGPU(r) || p.GPUs > 1 && err == nil && e.Name == engine.Auto
+	plansSeveralGPUs := p.GPUs > 1 && err == nil && e.Name == engine.Auto
+	gpus = devices.OnGPU(r) || plansSeveralGPUs
 	return gpus, gpus && devices.HasBF16()
 }
 
@@ -38,8 +43,9 @@ type Machine struct {
 func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
 	r := j.Recipe
 	gpus, _ := j.Target(r)
-	if (gpus || engine.Has(r.Engine.Name, engine.Compiles)) && j.resumesEarlierXLA() {
-		all = []string{checkpoint.OtherEngine}
+	mayUseXLA := gpus || engine.Has(r.Engine.Name, engine.Compiles)
+	if mayUseXLA && j.resumesEarlierXLA() {
+		all = []string{checkpoint.OtherEngine} // a warning that training rounds differently from here on
 	}
 	host := j.Host(on)
 	all = append(all, j.Needs.OutOfMemory(host.Workers, host.Bytes)...)
@@ -79,18 +85,24 @@ func (j *Job) adviceOnWaitingGPUs(ctx context.Context, on Machine) (all []string
 	r := j.Recipe
 	localWorkers := cmp.Or(j.Planned.Workers, r.Workers)
 	perWorker, visible := on.Devices.GPUs(), devices.Visible()
-	fedGPUs := visible // the GPUs that this machine's data loader must feed
+	localGPUs := visible // A task is assumed to use all GPUs that it sees. AdviceForTasks warns of the idle ones later.
 	if !on.Tasks {
-		fedGPUs = localWorkers * perWorker
+		localGPUs = localWorkers * perWorker
 		all = j.adviceOnGPUs(func(workers int) int { return cmp.Or(j.Planned.Tasks*j.Planned.Workers, workers) * perWorker })
-		// The workers may ask for fewer GPUs than are visible. That is no fault if other tasks own the rest, or with cached features.
-		workers := max(localWorkers, j.Workers)
-		if askedGPUs := workers * perWorker; askedGPUs < visible && !on.Shared && !r.KeepsFeatures() {
-			all = append(all, j.unaskedGPUs(workers, askedGPUs, visible))
+		// j.Workers is the number that the request asked for, which may exceed that of the resolved recipe.
+		askedWorkers := max(localWorkers, j.Workers)
+		askedGPUs := askedWorkers * perWorker
+		// To ask for fewer GPUs than are visible is no fault if other tasks own the rest, or with cached features.
+		mayLeaveIdle := on.Shared || r.KeepsFeatures()
+		if askedGPUs < visible && !mayLeaveIdle {
+			all = append(all, j.unaskedGPUs(askedWorkers, askedGPUs, visible))
 		}
 	}
-	// A GPU needs at least one shard of the batch.
-	fedGPUs = min(fedGPUs, cmp.Or(visible, fedGPUs), r.Batch.Shards)
+	// The data loader feeds only the GPUs that have a shard. They must also exist, unless the plan is for another machine.
+	fedGPUs := min(localGPUs, r.Batch.Shards)
+	if visible != 0 {
+		fedGPUs = min(fedGPUs, visible)
+	}
 	cores := cmp.Or(on.Cores, runtime.GOMAXPROCS(0))
 	if j.Purpose == DryRun && visible == 0 { // the plan is for another machine
 		cores = dryrun.UnknownCores
@@ -103,14 +115,16 @@ func (j *Job) AdviceForTasks(gpus int) []string {
 	return j.adviceOnGPUs(func(int) int { return gpus })
 }
 
-// adviceOnGPUs is GPUAdvice for the GPUs of the job's target.
+// adviceOnGPUs warns of idle GPUs and of settings that slow them down, if the job runs on GPUs (see GPUAdvice). count maps the number of
+// workers that the recipe asks for to the number of all GPUs.
 func (j *Job) adviceOnGPUs(count func(workers int) int) []string {
 	advised := *j.Recipe
 	gpus, bf16 := j.Target(j.Recipe)
 	if !gpus {
 		return nil
 	}
-	if !bf16 { // without bf16 support, there must be no advice to use it
+	// GPUAdvice recommends bf16 to a recipe with f32. For GPUs without bf16, the copy claims to use it already, which silences that advice.
+	if !bf16 {
 		advised.Engine.Precision = "bf16"
 	}
 	return j.GPUAdvice(&advised, count)

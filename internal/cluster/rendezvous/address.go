@@ -32,9 +32,7 @@ func (j Job) Address(ctx context.Context, name string) (netip.Addr, error) {
 	} else if name != "" {
 		candidates = resolve(ctx, name)
 	} else {
-		host, _ := os.Hostname()
-		// The order of preference is the host name's addresses, then the interfaces' addresses, and the loopback only as a last resort.
-		candidates = slices.Concat(slices.DeleteFunc(slices.Concat(resolve(ctx, host), nodeAddresses), netip.Addr.IsLoopback), nodeAddresses)
+		candidates = defaultCandidates(ctx, nodeAddresses)
 	}
 	for _, a := range candidates {
 		if slices.Contains(nodeAddresses, a) {
@@ -42,6 +40,14 @@ func (j Job) Address(ctx context.Context, name string) (netip.Addr, error) {
 		}
 	}
 	return netip.Addr{}, fmt.Errorf("--address %q is neither an interface nor an address of this node, which has %v", name, nodeAddresses)
+}
+
+// defaultCandidates returns the addresses to try without --address, in the order of preference: those of the host name, then those of
+// the interfaces, and the loopback only as a last resort.
+func defaultCandidates(ctx context.Context, nodeAddresses []netip.Addr) []netip.Addr {
+	host, _ := os.Hostname()
+	withoutLoopback := slices.DeleteFunc(slices.Concat(resolve(ctx, host), nodeAddresses), netip.Addr.IsLoopback)
+	return slices.Concat(withoutLoopback, nodeAddresses)
 }
 
 // Interface returns the network interface that a value of --address means, or "" if the value is empty or Job.Address rejects it.
@@ -59,6 +65,7 @@ func Interface(ctx context.Context, name string) string {
 	return netdevice.NameOf(address)
 }
 
+// resolve returns the addresses of a host name. An IP address resolves to itself.
 func resolve(ctx context.Context, host string) []netip.Addr {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -69,7 +76,8 @@ func resolve(ctx context.Context, host string) []netip.Addr {
 	return found
 }
 
-// addresses converts interface addresses to IP addresses, and leaves out link-local ones.
+// addresses converts interface addresses to IP addresses, and leaves out link-local ones. It passes err through, so that it can
+// take both results of the call that lists them.
 func addresses(all []net.Addr, err error) (usable []netip.Addr, _ error) {
 	for _, a := range all {
 		if p, invalid := netip.ParsePrefix(a.String()); invalid == nil && !p.Addr().IsLinkLocalUnicast() {

@@ -35,9 +35,10 @@ type Gallery interface {
 	Release()
 }
 
-// Rows are embeddings, each with a label, an ID and a group. A query is not compared with a row that has the same label, ID or group.
+// Rows are embeddings, each with a label, an ID and a group. A gallery row with the query's label, ID or group counts in no
+// Tally, since only the rows of other classes are counted.
 type Rows struct {
-	X      []float32
+	X      []float32 // Shape.Dim values for each row
 	Labels []int32
 	IDs    []int64
 	Groups []int64
@@ -58,14 +59,15 @@ const Shown = 32
 
 // Shape is all that the program of a search depends on.
 type Shape struct {
-	Gallery, Dim int
+	Gallery, Dim int // number of the gallery's rows, and of the values in each
 	Matches      int // number of rows in the gallery's largest class
 }
 
 // Queries returns the number of queries in a block. A block's similarities take 64 MiB, unless the gallery is small or very large.
 func (s Shape) Queries() int {
 	const similarities, most = 1 << 24, 256
-	return min(most, max(Shown, similarities/s.Gallery/Shown*Shown))
+	fitting := similarities / s.Gallery / Shown * Shown // rounded down to a multiple of Shown
+	return min(most, max(Shown, fitting))
 }
 
 // Bytes returns the device memory that a search needs: the rows with their labels and IDs, a block's similarities before and after
@@ -91,7 +93,7 @@ const (
 // Search describes an evaluation, over all workers.
 type Search struct {
 	Shape
-	Queries  int
+	Queries  int  // number of all queries; Shape.Queries is that of one block
 	Episodes bool // the evaluation has episodes of few-shot classification
 	OnGPU    bool // see Device.IsGPU
 }
@@ -122,18 +124,22 @@ func Wanted() (Place, error) {
 // WhyOnHost returns the reason for which a device does not get a search, or "" if it does.
 func (s Search) WhyOnHost(wanted Place) string {
 	forced := wanted == OnDevice
+	empty := s.Queries == 0 || s.Gallery == 0
+	small := int64(s.Queries)*int64(s.Gallery) < leastPairs
+	// The program has Dim values for each gallery row, and compares the row with each window of at least Shown queries.
+	exceedsInt32 := int64(s.Gallery)*int64(max(s.Dim, Shown*s.Matches)) > math.MaxInt32
 	switch {
 	case wanted == OnHost:
 		return EnvPlace + " says so"
 	case !s.OnGPU && !forced:
 		return "the device is no GPU"
-	case s.Queries == 0 || s.Gallery == 0 || int64(s.Queries)*int64(s.Gallery) < leastPairs && !forced:
+	case empty || (small && !forced):
 		return "the search is small"
 	case s.Episodes:
 		return "the search has episodes"
 	case s.Matches > mostMatches:
 		return fmt.Sprintf("a class has more than %d images", mostMatches)
-	case s.Dim > mostDim || int64(s.Gallery)*int64(max(s.Dim, Shown*s.Matches)) > math.MaxInt32:
+	case s.Dim > mostDim || exceedsInt32:
 		return "the gallery is too large for one program"
 	}
 	return ""

@@ -8,6 +8,8 @@ import (
 )
 
 // The host runs ahead of a link's sums, and may block anywhere in a step if a sum hangs. So a separate goroutine follows their events.
+// A sum is one all-reduce with NCCL. The tally counts it three times: as Queued by the host, as Offered once this worker's devices have
+// computed its summands, and as Ended. Package fabric compares these counts among the workers to find a hang.
 
 // mostFollowed is how many sums the host may be ahead before it waits.
 const mostFollowed = 1024
@@ -31,41 +33,42 @@ type tallyKeeper struct {
 	tally gpulink.Tally
 }
 
-// newTallyKeeper starts a goroutine, which ends some time after queue is closed.
+// newTallyKeeper starts a goroutine, which counts the sums in the order of queue. Once queue is closed and empty, it closes done.
 func newTallyKeeper() *tallyKeeper {
-	f := &tallyKeeper{queue: make(chan queuedSum, mostFollowed), done: make(chan struct{})}
+	k := &tallyKeeper{queue: make(chan queuedSum, mostFollowed), done: make(chan struct{})}
 	go func() {
-		defer close(f.done)
-		for x := range f.queue {
-			f.countSum(x)
-			f.uncounted.Done()
+		defer close(k.done)
+		for sum := range k.queue {
+			k.countSum(sum)
+			k.uncounted.Done()
 		}
 	}()
-	return f
+	return k
 }
 
 // countSum counts one sum. It ignores the errors of the events, which the step reports.
-func (f *tallyKeeper) countSum(x queuedSum) {
-	_ = x.summands.await()
-	f.update(func(t *gpulink.Tally) { t.Offered++ })
+func (k *tallyKeeper) countSum(sum queuedSum) {
+	_ = sum.summands.await()
+	k.update(func(t *gpulink.Tally) { t.Offered++ })
 	began := time.Now()
-	ends := <-x.ends
+	ends := <-sum.ends
 	_ = ends.await()
 	took := time.Since(began)
-	f.update(func(t *gpulink.Tally) {
+	k.update(func(t *gpulink.Tally) {
 		t.Ended++
-		t.Bytes += x.bytes
+		t.Bytes += sum.bytes
 		t.Busy += took
-		if x.mode == blocking {
+		if sum.mode == blocking {
 			t.Blocked += took
 		}
 	})
 }
 
-func (f *tallyKeeper) update(change func(*gpulink.Tally)) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	change(&f.tally)
+// update calls change with the tally locked.
+func (k *tallyKeeper) update(change func(*gpulink.Tally)) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	change(&k.tally)
 }
 
 // Tally implements gpulink.Link. It returns the counts so far, and does not wait.
@@ -80,20 +83,22 @@ func (l *link) Total() gpulink.Tally {
 	return l.Tally()
 }
 
-// addToTally adds a sum of the given size to the tally. The caller must call reportResults with the sum's results, or with nil after an error.
-func (l *link) addToTally(summands []handle, bytes int64, r sumMode) (reportResults func(results []handle) error, err error) {
+// addToTally adds a sum of the given size to the tally; summands has a buffer for each device. The caller then launches the sum, and must
+// call reportResults with its results, or with nil after an error. The keeper counts no later sum until then.
+func (l *link) addToTally(summands []handle, bytes int64, mode sumMode) (reportResults func(results []handle) error, err error) {
 	// In a ring all-reduce, each of n devices sends 2 (n-1)/n times the size of the vector.
-	x := queuedSum{ends: make(chan pendingEvents, 1), bytes: 2 * bytes * int64(l.ranks-1) / int64(l.ranks), mode: r}
-	x.summands, err = l.readyEvents(summands)
+	n := int64(l.ranks)
+	sum := queuedSum{ends: make(chan pendingEvents, 1), bytes: 2 * bytes * (n - 1) / n, mode: mode}
+	sum.summands, err = l.readyEvents(summands)
 	if err != nil {
 		return nil, err
 	}
 	l.tallyKeeper.update(func(t *gpulink.Tally) { t.Queued++ })
 	l.tallyKeeper.uncounted.Add(1)
-	l.tallyKeeper.queue <- x
+	l.tallyKeeper.queue <- sum
 	return func(results []handle) error {
 		ends, err := l.readyEvents(results)
-		x.ends <- ends
+		sum.ends <- ends
 		return err
 	}, nil
 }
@@ -102,14 +107,14 @@ func (l *link) addToTally(summands []handle, bytes int64, r sumMode) (reportResu
 func (l *link) readyEvents(buffers []handle) (all []deviceEvent, err error) {
 	for d, buffer := range buffers {
 		s := l.streams[d]
-		q, err := s.ask(bufferReady, buffer)
+		answer, err := s.ask(bufferReady, buffer) // answer.first is the event
 		if err != nil {
-			for _, a := range all {
-				a.destroy(eventDestroy, a.event)
+			for _, earlier := range all {
+				earlier.destroy(eventDestroy, earlier.event)
 			}
 			return nil, s.annotate(err)
 		}
-		all = append(all, deviceEvent{s.client, q.first})
+		all = append(all, deviceEvent{s.client, answer.first})
 	}
 	return all, nil
 }

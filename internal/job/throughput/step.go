@@ -22,7 +22,10 @@ const bytesPerGbit = 1e9 / 8
 var wireBytes = map[string]float64{"exact": 9, "short": 5, "byte": 2.1}
 
 // step is a training step on a cluster: all inputs of the model. Costs has the measured times of metrix's own code, Work describes
-// the batch and the network, and Cluster the hardware. world is the number of workers, and the wire is train.wire.
+// the batch and the model, and Cluster the hardware. Most methods return a time in seconds, and take sizes as numbers of values.
+//
+// The wire is train.wire, the format in which gradients travel between workers. Backward is the backward pass's share of a shard's time,
+// Bus the bytes per second between the host and a GPU, and scaling the time to launch a small program (throughput.go).
 type step struct {
 	Costs
 	Work
@@ -32,17 +35,18 @@ type step struct {
 // seconds is the time of the step.
 func (s step) seconds() float64 {
 	if s.world() == 1 && s.Wire == "exact" { // nothing passes through the host
-		return OneNode(s.GPUs, s.shardsPerGPU()*s.Compute, s.weights()+float64(s.Shards)*s.Embeddings, s.shardsPerGPU()*s.Launch)
+		summedValues := s.weights() + float64(s.Shards)*s.Embeddings
+		return OneNode(s.GPUs, s.shardsPerGPU()*s.Compute, summedValues, s.shardsPerGPU()*s.Launch)
 	}
 	if s.usesNCCL() {
 		return s.secondsWithNCCL()
 	}
-	// A shard takes as long as its computation or its launch, whichever is slower. host is the time in which the GPUs' queues are empty
-	// while the host works: in each GPU's thread, in the step's own goroutine, and there for the proxies.
-	pass := max(s.Compute, s.Launch)
-	host := s.Exposed + s.Serial + s.Proxies*s.SerialPerProxy
-	// All passes of the busiest GPU count in full, except the last backward pass, which update includes.
-	return (s.shardsPerGPU()-Backward)*pass + s.loss() + s.update(s.lastBackward()) + host
+	// A shard takes as long as its computation or its launch, whichever is slower.
+	perShard := max(s.Compute, s.Launch)
+	// The GPUs' queues are empty while the host works in each GPU's thread (Exposed) and in the step's own goroutine (Serial).
+	hostAlone := s.Exposed + s.Serial + s.Proxies*s.SerialPerProxy
+	// All shards of the busiest GPU count in full, less the backward pass of the last one, which untilUpdate includes.
+	return (s.shardsPerGPU()-Backward)*perShard + s.loss() + s.untilUpdate(s.lastBackward()) + hostAlone
 }
 
 // shardsPerGPU is the number of shards of the busiest GPU.
@@ -51,13 +55,17 @@ func (s step) shardsPerGPU() float64 { return float64((s.Shards + s.allGPUs() - 
 // loss is the time between the forward and the backward pass, in which the embeddings and their gradients cross the host and the network.
 func (s step) loss() float64 {
 	allValues, ownValues := float64(s.Shards)*s.Embeddings, s.shardsPerGPU()*s.Embeddings
+	// A GPU copies all embeddings as floats, and the gradients of its own ones as integers.
 	copies := (floatBytes*allValues + sumBytes*ownValues*s.UploadedGradients) / Bus
-	network := s.across(allValues, "exact") + 2*s.latency() + s.Exchanged*float64(s.Workers)/s.bandwidth()
+	mixup := s.Exchanged * float64(s.Workers) / s.bandwidth()
+	// The all-gather of the embeddings and the reduce-scatter of their gradients make one all-reduce, but each has its own latency.
+	network := s.across(allValues, "exact") + 2*s.latency() + mixup
 	// Among the GPUs of a worker, the embeddings and the proxies each cost half an all-reduce.
 	return copies + network + s.within(allValues)/2 + s.within(s.Proxies)/2
 }
 
-// ends has the times at which the parts of the last shard's backward pass end, counted from the start of that pass.
+// ends has the times at which the parts of a simulated backward pass end. Here they count from the start of the last shard's backward
+// pass on the GPUs; in nccl.go they count from the start of the step.
 type ends struct {
 	launched float64 // the host has launched all programs
 	computed float64 // the GPUs have computed the gradients
@@ -72,7 +80,9 @@ func (s step) lastBackward() (e ends) {
 	if s.EarlyProxies {
 		e.summed = proxies
 	}
-	e.launched = -(s.shardsPerGPU() - 1) * Backward * max(0, s.Compute-s.Launch) // the host has got ahead during the other shards
+	// If launching is faster than computing, the host has got ahead during the backward passes of the other shards, so its time is negative.
+	otherShards := s.shardsPerGPU() - 1
+	e.launched = -otherShards * Backward * max(0, s.Compute-s.Launch)
 	head := s.Head
 	for _, leg := range s.Legs {
 		e.launched += leg.Launch*Backward*s.Launch + s.collective()
@@ -91,11 +101,11 @@ func (s step) lastBackward() (e ends) {
 	return e
 }
 
-// update is the time at which the GPUs have all sums, from the beginning of the last backward pass.
+// untilUpdate is the time at which the GPUs have all sums, from the beginning of the last backward pass.
 //
 // The last LateSums gradients of the all-reduce are the late sums, which each GPU fetches by itself at the end. All others are early
 // sums, which return to the GPUs while the all-reduce goes on.
-func (s step) update(e ends) float64 {
+func (s step) untilUpdate(e ends) float64 {
 	lateSums := min(s.weights(), s.LateSums)
 	earlySums := s.weights() - lateSums
 	allSummed := e.summed + s.LateMessages*message
@@ -109,7 +119,10 @@ func (s step) update(e ends) float64 {
 // earlySumsArrive is the time at which the GPUs have the early sums. These return in pieces, each with a collective of its own,
 // which XLA queues behind the backward pass.
 func (s step) earlySumsArrive(e ends, sums float64) float64 {
-	const fullPieceValues, smallerPieces = 1 << 25, 2
+	const (
+		fullPieceValues = 1 << 25
+		smallerPieces   = 2 // pieces that are counted besides the full ones
+	)
 	fullPieces := math.Floor(sums / fullPieceValues)
 	begin := max(e.computed, e.launched+(smallerPieces+fullPieces)*s.collective())
 	// The upload of a piece overlaps with the collective of a full piece before it.
@@ -156,10 +169,10 @@ func (s step) collective() float64 {
 
 // across is the time of an all-reduce across workers: how long it occupies the link, the connections or the cores, whichever is slowest.
 func (s step) across(values float64, wire string) float64 {
-	const sentOfFour = 3. / 4 // the share of the values that each of the four measured ranks sends
+	const measuredShare = 3. / 4 // AllReduce was measured among four ranks, each of which sends this share of the values
 	sent := values * float64(s.world()-1) / float64(s.world())
 	// AllReduce is a node's measured CPU time for each value. It is scaled to the share of the values that a worker sends here.
-	cpu := sent / sentOfFour * s.AllReduce[wire]
+	cpu := sent / measuredShare * s.AllReduce[wire]
 	if s.Nodes > 1 && s.stripes() > 1 {
 		cpu *= striping
 	}

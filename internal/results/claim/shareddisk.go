@@ -20,7 +20,7 @@ import (
 type sharedDisk struct{ vfs.Folder }
 
 // ReadFile reads a claim. If another user has made the file unreadable, ReadFile makes up a granted claim of an unknown owner,
-// whose time of renewal is the file's modification time.
+// whose time of renewal is the file's modification time. The text of that claim also serves as its version.
 func (d sharedDisk) ReadFile(ctx context.Context, name string, limit int64) (text []byte, version string, err error) {
 	text, version, err = d.Folder.ReadFile(ctx, name, limit)
 	if !errors.Is(err, fs.ErrPermission) {
@@ -37,16 +37,10 @@ func (d sharedDisk) ReadFile(ctx context.Context, name string, limit int64) (tex
 
 // WriteFile writes a claim that other users can read. It does not sync the file, since no claim needs to outlast a power cut.
 func (d sharedDisk) WriteFile(_ context.Context, name string, text []byte) (err error) {
-	for range 3 { // The last holder may remove Dir just then.
-		// WithRoom frees the cache and tries again if the disk is full.
-		err = scratch.WithRoom(d.Address(Dir), d.makeDir)
-		if err == nil {
-			err = disk.Rewrite(d.Address(name), func(f *os.File) error {
-				_ = f.Chmod(0o644) // Whatever the umask is, the folder decides who reads the claim.
-				_, err := f.Write(text)
-				return err
-			})
-		}
+	// Another process that removes the last claim also removes Dir, perhaps after makeDir has found it. The write is then repeated.
+	const attempts = 3
+	for range attempts {
+		err = d.writeOnce(name, text)
 		if !errors.Is(err, fs.ErrNotExist) {
 			break
 		}
@@ -54,7 +48,20 @@ func (d sharedDisk) WriteFile(_ context.Context, name string, text []byte) (err 
 	return err
 }
 
-// makeDir makes Dir, unless it is there. Whoever may write the output may claim it.
+// writeOnce makes Dir, and writes a claim into it.
+func (d sharedDisk) writeOnce(name string, text []byte) error {
+	// WithRoom frees the cache and tries again if the disk is full.
+	if err := scratch.WithRoom(d.Address(Dir), d.makeDir); err != nil {
+		return err
+	}
+	return disk.Rewrite(d.Address(name), func(f *os.File) error {
+		_ = f.Chmod(0o644) // Whatever the umask is, the folder decides who reads the claim.
+		_, err := f.Write(text)
+		return err
+	})
+}
+
+// makeDir makes Dir, unless it is there. Dir inherits the output folder's permissions, so whoever may write the output may claim it.
 func (d sharedDisk) makeDir() error {
 	dir := d.Address(Dir)
 	if _, err := os.Stat(dir); err == nil {
@@ -75,7 +82,7 @@ func (d sharedDisk) makeDir() error {
 	return folder.Close()
 }
 
-// Remove deletes Dir with the last claim.
+// Remove deletes claims, and also Dir if that is then empty.
 func (d sharedDisk) Remove(ctx context.Context, names ...string) error {
 	defer os.Remove(d.Address(Dir)) //nolint:errcheck // Dir stays while it has other claims.
 	return d.Folder.Remove(ctx, names...)

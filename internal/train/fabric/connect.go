@@ -27,13 +27,13 @@ const (
 
 // report is the status that a worker sends to the others. Its texts are padded with zeros.
 type report struct {
-	ID        gpulink.ID
-	Bandwidth float64
-	Devices   int32
+	ID        gpulink.ID // the fabric's ID, which only rank 0 sets
+	Bandwidth float64    // from the worker's gpulink.Trial, as are Library, Network and NoGPUDirect
+	Devices   int32      // number of the worker's devices
 	// Measures asks for a measurement of the bandwidth. Pending says that the worker's link is still connecting.
 	Measures, Pending bool
 	Library, Network  [33]byte
-	Problem           [400]byte
+	Problem           [400]byte // why the worker cannot use the fabric; all zeros if it can
 	NoGPUDirect       bool
 	sumCounts
 }
@@ -41,8 +41,8 @@ type report struct {
 // handshake is the state of a worker while it connects.
 type handshake struct {
 	*Ring
-	at  run.Step
-	own report
+	at  run.Step // the step in which the workers connect
+	own report   // this worker's report, which the stages fill in
 	all []report // the reports of all ranks, as last exchanged
 }
 
@@ -56,7 +56,7 @@ func (d declinedError) Error() string { return d.reason }
 func (r *Ring) connect(ctx context.Context, at run.Step, devices []engine.Accelerator, obstacle string) error {
 	h := &handshake{Ring: r, at: at, own: report{Devices: int32(len(devices)), Measures: r.cfg.Measures}}
 	err := h.open(ctx, devices, cmp.Or(r.cfg.Obstacle, obstacle))
-	opened := err == nil
+	allOpened := err == nil
 	if err == nil {
 		err = h.shareID(ctx)
 	}
@@ -69,16 +69,16 @@ func (r *Ring) connect(ctx context.Context, at run.Step, devices []engine.Accele
 	}
 	// After a problem that a worker has reported, all agree to use the ring. That counts as a failure of the fabric only if all
 	// links had been opened. Any other error is the ring's.
-	var d declinedError
-	agreed := errors.As(err, &d)
-	if agreed && opened {
-		r.cfg.Failed(d.reason)
+	var problem declinedError
+	declined := errors.As(err, &problem)
+	if declined && allOpened {
+		r.cfg.Failed(problem.reason)
 	}
 	if releaseErr := r.Release(); releaseErr != nil {
 		return releaseErr
 	}
-	if agreed {
-		r.cfg.Declined(d.reason)
+	if declined {
+		r.cfg.Declined(problem.reason)
 		return nil
 	}
 	return err
@@ -103,6 +103,7 @@ func (h *handshake) shareID(ctx context.Context) (err error) {
 }
 
 // runTrial connects the devices. It compares their first sum with the ring's, and their long sums with the known results.
+// The link checks the long sums itself: Trial.Right counts the right elements of each.
 func (h *handshake) runTrial(ctx context.Context) error {
 	member := h.member()
 	trial, err := h.connectLink(ctx, member)
@@ -116,9 +117,10 @@ func (h *handshake) runTrial(ctx context.Context) error {
 	if slices.ContainsFunc(trial.Sums, func(got []int64) bool { return !slices.Equal(got, want) }) {
 		err = fmt.Errorf("a sum of %s differs from the default transport's", trial.Library)
 	}
-	for i, n := range member.LongSums {
-		if err == nil && trial.Right[i] != n {
-			err = fmt.Errorf("a sum of %s over %.3g MiB is wrong", trial.Library, float64(8*n)/(1<<20))
+	const elementBytes = 8
+	for i, length := range member.LongSums {
+		if err == nil && trial.Right[i] != length {
+			err = fmt.Errorf("a sum of %s over %.3g MiB is wrong", trial.Library, float64(elementBytes*length)/(1<<20))
 		}
 	}
 	h.own.Bandwidth = trial.Bandwidth
@@ -143,7 +145,8 @@ func (h *handshake) member() gpulink.Member {
 		x := make([]int64, checkedValues)
 		for i := range x {
 			// Multiples of gpulink.Odd have no pattern. The divisions keep the sum over all devices from overflowing.
-			x[i] = int64(uint64((member.First+d)*checkedValues+i+1)*gpulink.Odd) / 4 / int64(member.Devices)
+			serial := (member.First+d)*checkedValues + i + 1 // counts the elements of all devices from 1
+			x[i] = int64(uint64(serial)*gpulink.Odd) / 4 / int64(member.Devices)
 		}
 		member.Summands = append(member.Summands, x)
 	}
@@ -174,9 +177,10 @@ func (h *handshake) connectLink(ctx context.Context, member gpulink.Member) (gpu
 		case <-time.After(statusEvery):
 			h.own.Pending = true
 		}
-		// The series tells the worker's watchdog that the ring only carries status, and whether this worker has done its part (Watched).
-		// checkFirstSums detects a hang from the counts of all ranks.
+		// The worker's watchdog reads the series through Ring.Watched. It learns that the ring only carries status until ctx ends,
+		// and whether this worker has done its part.
 		h.series.Store(&roundSeries{ctx: ctx, link: link, done: !h.own.Pending})
+		// The report says how far the trial's sums are, so that checkFirstSums can detect a hang from the counts of all ranks.
 		h.own.sumCounts = countsOf(link.Tally())
 		err := h.exchange(ctx, problem)
 		if err == nil && !slices.ContainsFunc(h.all, func(s report) bool { return s.Pending }) {
@@ -246,6 +250,7 @@ func firstProblem(all []report) error {
 	return declinedError{reason}
 }
 
+// trials returns what each rank has reported of its trial, by rank.
 func (h *handshake) trials() (all []gpulink.Trial) {
 	for _, s := range h.all {
 		all = append(all, gpulink.Trial{Library: textOf(s.Library[:]), Network: textOf(s.Network[:]), Bandwidth: s.Bandwidth, NoGPUDirect: s.NoGPUDirect})
