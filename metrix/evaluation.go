@@ -53,7 +53,8 @@ type evaluation struct {
 // another mean, such as that over terms. A Listwise has one part, which takes the positive factor.
 type factors struct{ positive, negative float64 }
 
-// worker is the state of one goroutine, which evaluates one anchor after the other.
+// worker is the state of one goroutine, which evaluates one anchor after the other. It has nothing to do with the workers of a run.
+// Its methods call their receiver e, as those of the evaluation that it embeds do.
 type worker struct {
 	*evaluation
 	scratch
@@ -92,9 +93,10 @@ type view struct {
 	layoutClass          layoutClass
 }
 
-// viewOf returns the view of anchors[i], which belongs to g. The view uses scratch, and is valid until the next call.
-func (e *worker) viewOf(g layoutClass, i int) view {
-	v := view{self: e.anchors[i].self, class: e.classOf[e.anchors[i].index], layoutClass: g}
+// viewOf returns the view of anchors[i], which belongs to the class own. The view uses scratch, and is valid until the next call.
+// The candidates of that class are the columns [own.lo, own.hi), so the negatives lie on both sides of them.
+func (e *worker) viewOf(own layoutClass, i int) view {
+	v := view{self: e.anchors[i].self, class: e.classOf[e.anchors[i].index], layoutClass: own}
 	if e.sampled != nil {
 		v.class = e.sampled[v.class]
 	}
@@ -102,14 +104,17 @@ func (e *worker) viewOf(g layoutClass, i int) view {
 	positives, negatives := e.viewPositives[:0], e.viewNegatives[:0]
 	if e.anchorsAreCandidates {
 		row = v.self
-		positives = addSpan(addSpan(positives, g.lo, v.self), v.self+1, g.hi)
+		// The anchor is not its own positive.
+		positives = addSpan(positives, own.lo, v.self)
+		positives = addSpan(positives, v.self+1, own.hi)
 	} else {
-		positives = addSpan(positives, g.lo, g.hi)
+		positives = addSpan(positives, own.lo, own.hi)
 	}
-	negatives = addSpan(addSpan(negatives, 0, g.lo), g.hi, candidates)
+	negatives = addSpan(negatives, 0, own.lo)
+	negatives = addSpan(negatives, own.hi, candidates)
 	// The memory rows follow the candidates. Those of the anchor's class are positives, and the rest negatives.
-	at := candidates
-	for _, r := range e.runs[g.runLo:g.runHi] {
+	at := candidates                                // the first column that is in neither list yet
+	for _, r := range e.runs[own.runLo:own.runHi] { // the class's runs, counted from the first memory row
 		negatives = addSpan(negatives, at, candidates+r.lo)
 		positives = addSpan(positives, candidates+r.lo, candidates+r.hi)
 		at = candidates + r.hi
@@ -151,14 +156,14 @@ func total(s []span) (n int) {
 }
 
 // evaluateClass computes the loss terms and gradients of the anchors of one class. It writes rows of that class only.
-func (e *worker) evaluateClass(g layoutClass) {
-	for i := g.anchorLo; i < g.anchorHi; i++ {
+func (e *worker) evaluateClass(class layoutClass) {
+	for i := class.anchorLo; i < class.anchorHi; i++ {
 		e.cleanTerms[i], e.mixedTerms[i] = 0, 0
 		// Skip anchors that are in the layout only for the reduction. An anchor's rank is its number in the order that ranges divide.
 		if at := e.anchors[i].rank; at < e.lo || at >= e.hi {
 			continue
 		}
-		v := e.viewOf(g, i)
+		v := e.viewOf(class, i)
 		switch {
 		case e.form.Listwise != nil:
 			e.cleanTerms[i] = e.cleanList(v)
@@ -167,11 +172,13 @@ func (e *worker) evaluateClass(g layoutClass) {
 		default:
 			e.cleanTerms[i] = e.cleanTerm(v, 1)
 		}
+		if e.mix.Weight == 0 { // This step has no mixup.
+			continue
+		}
 		// The mixed term is computed from rows that went through the network if there are any, and otherwise from similarities alone.
 		switch {
-		case e.mix.Weight == 0:
 		case e.mix.Rows != nil:
-			e.mixedTerms[i] = e.networkTerm(g, i)
+			e.mixedTerms[i] = e.networkTerm(class, i)
 		case e.form.Listwise != nil:
 			e.mixedTerms[i] = e.mixedList(v)
 		default:
@@ -187,11 +194,13 @@ func (e *worker) evaluateClass(g layoutClass) {
 // times scale, and adds its gradient to the anchor's row. A positive has label 1, a negative 0.
 func (e *worker) cleanTerm(v view, scale float64) float64 {
 	f := e.form
+	// The similarities of the positives (p) and of the negatives (n) lie side by side in e.s. y and c have the same order.
 	p := pack(e.s, v.h, v.positives)
 	n := pack(e.s[len(p):], v.h, v.negatives)
 	y := e.labels(len(p), len(n))
 	// The miner drops a pair by changing its label in y to one without weight. It returns the extents of the similarities that it keeps.
 	keptPos, keptNeg := e.mine(p, n, y)
+	// others are the similarities that the negative part sums. They are the last ones of p and n together.
 	others, yOthers := n, y[len(p):]
 	// As in a softmax, the positives are then summed in the negative part too.
 	if f.AllInDenominator {
@@ -201,11 +210,12 @@ func (e *worker) cleanTerm(v view, scale float64) float64 {
 	// The argument after the labels says how a label weighs a term: byLabel weighs it by y.
 	pos := e.positive.clean(&f.Positive, p, y, byLabel, keptPos)
 	neg := e.negative.clean(&f.Negative, others, yOthers, f.negativeWeight(), keptNeg)
-	value, cPos, cNeg := e.combine(e.cleanFactors, pos, neg)
+	value, cPos, cNeg := e.combine(e.cleanFactors, pos, neg) // cPos and cNeg are the derivatives with respect to pos and neg.
 	value *= scale
 	if !e.differentiate {
 		return value
 	}
+	// c becomes the gradient with respect to the similarities. addSlope uses the terms that the calls of clean have left.
 	c := e.c[:len(p)+len(n)]
 	clear(c)
 	if !keptPos.empty() {
@@ -219,8 +229,8 @@ func (e *worker) cleanTerm(v view, scale float64) float64 {
 	return value
 }
 
-// clean returns the sum of the part p over the similarities s with the labels y. kept is the extent of the similarities
-// whose weight is not zero.
+// clean returns the sum of the part p over the similarities s with the labels y. kept is the extent, from the least to the greatest,
+// of the similarities whose weight is not zero. t keeps the single terms and their slopes.
 func (t *terms) clean(p *Part, s []float64, y []float32, w weight, kept extent) Sum {
 	if kept.empty() {
 		return Sum{}

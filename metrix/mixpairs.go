@@ -11,15 +11,17 @@ import (
 type PairChoice struct {
 	// Hardest is how many negatives each row is mixed with, its most similar ones; >= 1.
 	Hardest int
-	// Blocks, if above 1, divides the rows into that many equal parts, in order, and chooses the
-	// negatives of a row from its own part, so that partners need not travel between workers. It changes what is
-	// learnt: the hardest negatives of a part are not the hardest of the batch.
+	// Blocks, if above 1, divides the rows into that many equal blocks, in order, and chooses the
+	// negatives of a row from its own block, so that partners need not travel between workers. It changes what is
+	// learnt: the hardest negatives of a block are not the hardest of the batch.
 	Blocks int
 	// Threads is the number of goroutines; 0 means one. The chosen pairs do not depend on it.
 	Threads int
 }
 
-// ChoosePairs returns the pairs to mix. Every row of the batch, in order, is paired with
+// ChoosePairs returns the pairs to mix: pair k has the rows first[k] and second[k].
+//
+// Every row of the batch, in order, is paired with
 // each of its Hardest most similar negatives, hardest first, with ties to the lower index. This gives Hardest x B
 // pairs, or fewer if a row has fewer negatives. The same pairs serve both pair types, as an anchor uses the
 // pairs of its positives or its own (MixedRows). They also serve every form, since proxies take no part. The negatives
@@ -27,8 +29,8 @@ type PairChoice struct {
 // is what lets one mixed row serve all anchors of its class.
 //
 // The choice is a function of the rows' bits alone: similarities are ranked in float64, where
-// products of float32 are exact, so that ranks on different processors choose the same. It costs
-// B^2 Dim multiply-adds in float32 and memory for a block of 48 rows of similarities a thread.
+// products of float32 are exact, so that workers on different processors choose the same. It costs
+// B^2 Dim multiply-adds in float32 and memory for 48 rows of similarities a thread.
 func ChoosePairs(b Batch, c PairChoice) (first, second []int32, err error) {
 	chosen, err := ChooseNegatives(b, c, 0, b.Size())
 	if err != nil {
@@ -51,26 +53,29 @@ func ChooseNegatives(b Batch, c PairChoice, first, end int) ([]int32, error) {
 	size, blocks := b.Size(), max(c.Blocks, 1)
 	chosen := make([]int32, (end-first)*c.Hardest)
 	x := dense(b.Embeddings, size, b.Dim)
-	// A task takes up to taskRows rows of one of the Blocks, and compares them with all rows of that part, which begins at from.
+	// A task takes up to taskRows rows of one of the Blocks, and compares them with all rows of that block.
 	const taskRows = 48
-	part := size / blocks
-	tasksPerPart := (part + taskRows - 1) / taskRows
+	rowsPerBlock := size / blocks
+	tasksPerBlock := (rowsPerBlock + taskRows - 1) / taskRows
+	// Each thread has its own memory for similarities, its own scratch, and a team of one goroutine for the matrix products.
 	scores := make([][]float32, c.Threads)
-	heaps, teams := make([]scratch, c.Threads), make([]team, c.Threads)
+	scratches, teams := make([]scratch, c.Threads), make([]team, c.Threads)
 	for i := range teams {
 		teams[i] = newTeam(1)
 	}
-	parallel.For(c.Threads, blocks*tasksPerPart, func(thread, task int) {
-		from := task / tasksPerPart * part
-		start := from + task%tasksPerPart*taskRows
-		lo, hi := max(start, first), min(start+taskRows, from+part, end)
+	parallel.For(c.Threads, blocks*tasksPerBlock, func(thread, task int) {
+		blockLo := task / tasksPerBlock * rowsPerBlock
+		blockHi := blockLo + rowsPerBlock
+		taskLo := blockLo + task%tasksPerBlock*taskRows
+		// [lo, hi) are the task's rows that are asked for.
+		lo, hi := max(taskLo, first), min(taskLo+taskRows, blockHi, end)
 		if lo >= hi {
 			return
 		}
-		s := claim(&scores[thread], hi-lo, part)
-		teams[thread].similarities(s, x.rowRange(lo, hi).all(), x.rowRange(from, from+part).all())
+		s := claim(&scores[thread], hi-lo, rowsPerBlock) // a matrix in the thread's memory
+		teams[thread].similarities(s, x.rowRange(lo, hi).all(), x.rowRange(blockLo, blockHi).all())
 		for i := lo; i < hi; i++ {
-			chooseRow(chosen[(i-first)*c.Hardest:][:c.Hardest], &heaps[thread], b, i, from, s.row(i-lo))
+			chooseRow(chosen[(i-first)*c.Hardest:][:c.Hardest], &scratches[thread], b, i, blockLo, s.row(i-lo))
 		}
 	})
 	return chosen, nil
@@ -96,7 +101,7 @@ func chooseRow(dst []int32, sc *scratch, b Batch, i, from int, s []float32) {
 	for j, x := range s {
 		if b.Labels[from+j] != b.Labels[i] {
 			// keep maintains in sc.hardest the len(dst) most similar negatives so far, the least similar last.
-			sc.keep(hit{x, j, from + j}, len(dst))
+			sc.keep(hit{similarity: x, position: j, index: from + j}, len(dst))
 		}
 	}
 	for k := range dst {
@@ -117,7 +122,7 @@ func chooseRow(dst []int32, sc *scratch, b Batch, i, from int, s []float32) {
 			finalists = append(finalists, exact{dot64(row(i), row(from+j)), int32(from + j)})
 		}
 	}
-	slices.SortStableFunc(finalists, func(a, b exact) int { return cmp.Compare(b.similarity, a.similarity) })
+	slices.SortStableFunc(finalists, func(p, q exact) int { return cmp.Compare(q.similarity, p.similarity) })
 	for k := range min(len(dst), len(finalists)) {
 		dst[k] = finalists[k].index
 	}

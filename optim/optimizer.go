@@ -6,6 +6,8 @@ import (
 
 // Optimizer applies gradients to parameters by a rule. Its state is one value of each kind for every
 // parameter and one count of updates for every group, in one block. It is used from one goroutine at a time.
+//
+// With Adam's two kinds of state, the block is: n first moments, n second moments, and the counts of the groups.
 type Optimizer struct {
 	cfg    Config
 	rule   Rule
@@ -40,7 +42,7 @@ func (o *Optimizer) steps() []float32 { return o.block[len(o.rule.State)*o.n:] }
 // backbone's weights do not decay, and its bias correction starts when its training does. Params and grads have the length given to
 // New. A group that active cuts in two is an error, and then nothing has changed.
 func (o *Optimizer) Step(params, grads []float32, lr float64, active Range) error {
-	lo, hi, err := Active(o.groups, active)
+	lo, hi, err := Active(o.groups, active) // indices of groups, not of parameters
 	if err != nil {
 		return err
 	}
@@ -70,23 +72,24 @@ func (o *Optimizer) Step(params, grads []float32, lr float64, active Range) erro
 // grain is the smallest number of parameters that is worth a goroutine.
 const grain = 1 << 14
 
-// each calls update for every group of [lo, hi), in pieces that together cover it once, from up to
-// Config.Threads goroutines, and waits for all of them. Updates are elementwise, so where the pieces end
-// changes nothing.
+// each divides the parameters of the groups with the indices [lo, hi) into equal pieces, for up to Config.Threads goroutines, and waits
+// for all of them. It calls update with each range of parameters [from, to) that a piece and a group have in common. Updates are
+// elementwise, so where the pieces end changes nothing.
 func (o *Optimizer) each(lo, hi int, update func(group, from, to int)) {
 	if lo >= hi {
 		return
 	}
-	first, last := o.groups[lo].Lo, o.groups[hi-1].Hi
-	piece := func(from, to int) {
+	first := o.groups[lo].Lo
+	length := o.groups[hi-1].Hi - first
+	updatePiece := func(from, to int) {
 		for i := lo; i < hi; i++ {
 			if a, b := max(from, o.groups[i].Lo), min(to, o.groups[i].Hi); a < b {
 				update(i, a, b)
 			}
 		}
 	}
-	pieces := max(1, min(o.cfg.Threads, (last-first+grain-1)/grain))
+	pieces := max(1, min(o.cfg.Threads, (length+grain-1)/grain))
 	parallel.For(pieces, pieces, func(_, i int) {
-		piece(first+(last-first)*i/pieces, first+(last-first)*(i+1)/pieces)
+		updatePiece(first+length*i/pieces, first+length*(i+1)/pieces)
 	})
 }

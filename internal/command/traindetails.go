@@ -8,14 +8,19 @@ import (
 )
 
 // This file lays out the report of a run that has ended (runOutcome) for a pipe and for --verbose. Scripts read its words.
+//
+// newRunOutcome has made the decisions: o.choice says which model the run delivers, o.shortfall why training has not helped, and
+// o.finalFit on which images a head search has fitted its final model. o.allImages is a phrase such as "all 1200". The method Telling
+// of a table of scores returns its cells, without the recalls that are 100% in every row.
 
-// details have all scores and models of the run.
+// details returns the whole report, with all scores and models of the run.
 func (o *runOutcome) details() (lines output.Report) {
 	if o.choice.isOfHeadSearch() {
 		lines = o.searchDetails()
 	} else {
 		lines = o.trainingDetails()
 	}
+	// ScriptTerms words a table for scripts, and not for a terminal.
 	if caption, rows := report.SizeTable(o.result, output.ScriptTerms); rows != nil {
 		lines.Detailf("\n%s\n", caption)
 		lines.DetailTable(rows)
@@ -53,7 +58,7 @@ func testedLines(r *scoring.Result) (lines output.Report) {
 func (o *runOutcome) searchDetails() (lines output.Report) {
 	head := o.result.Final.Chosen()
 	switch o.choice {
-	case guessesUnvalidated:
+	case guessesUnvalidated: // The head is fitted with guessed labels, and there are no queries.
 		lines.Detailf("\nThe head is not validated: %v.", head)
 	case headUnvalidated:
 		lines.Detailf("\nThere are too few images to validate a head, so the pretrained model is kept.")
@@ -73,7 +78,7 @@ func (o *runOutcome) searchDetails() (lines output.Report) {
 	switch {
 	case o.shortfall != summary.NoShortfall:
 		lines.Detailf("\nTraining did not help: no head was better in validation than the pretrained model, which is kept.")
-	case o.finalFit == onGivenTrainingSplit:
+	case o.finalFit == onGivenTrainingSplit: // The dataset has a test split of its own.
 		lines.Detailf("\nThis is the final model, fitted on %s training images.", o.allImages)
 	case o.finalFit == withoutTestImages:
 		lines.Detailf("\nThis is the final model, fitted without the test images (data.refit).")

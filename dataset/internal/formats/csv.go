@@ -13,7 +13,8 @@ import (
 	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
-// readCSV reads a table whose header names its columns, or else a list.
+// readCSV reads a table whose header names its columns, or else a list. Up to maxPreamble lines, the preamble, may stand above the
+// header. It passes the header to r.Begin, and each record to r.Yield.
 func readCSV(r *Request, text io.Reader, name string) error {
 	buffered := bufio.NewReaderSize(text, readAhead)
 	head, err := firstLines(buffered)
@@ -21,7 +22,8 @@ func readCSV(r *Request, text io.Reader, name string) error {
 		return errprefix.Dataset.Errorf("read %s: %w", name, err)
 	}
 	headerAt := r.findHeader(head)
-	// No line names a column of paths, so the file may be a list without a header.
+	// headerAt.above counts the lines above the header. With the score 0, no line names a column of paths, so the file may be a list
+	// without a header. findList returns the number of lines above its first image, or -1 if it is no list.
 	if headerAt.score == 0 {
 		if above := r.findList(head, name); above >= 0 {
 			return readList(r, buffered, name, above)
@@ -30,34 +32,39 @@ func readCSV(r *Request, text io.Reader, name string) error {
 	preamble := strings.Join(head[:headerAt.above], "")
 	_, _ = buffered.Discard(len(preamble)) // These bytes are buffered.
 	lines := newTableLines(buffered, headerAt)
-	keys, err := lines.Read()
+	keys, headerErr := lines.Read()
+	// Another encoding may be why the header cannot be parsed. So checkText, which refuses bytes that are not text, comes before
+	// headerErr, and then gets the raw line.
 	header := strings.Join(keys, ",")
-	if err != nil && headerAt.above < len(head) { // Another encoding may be the cause.
+	if headerErr != nil && headerAt.above < len(head) {
 		header = head[headerAt.above]
 	}
 	if err := r.checkText(name, 1, preamble+header); err != nil {
 		return err
 	}
-	if err != nil {
-		return errprefix.Dataset.Errorf("%s has no first line that names its columns: %w", name, err)
+	if headerErr != nil {
+		return errprefix.Dataset.Errorf("%s has no first line that names its columns: %w", name, headerErr)
 	}
 	lines.ReuseRecord = true
 	if headerAt.rowLike > 0 {
 		r.Notes.Add("the header of %s is in line %d; line %d above it has as many cells, but is not read", filepath.Base(name), headerAt.above+1, headerAt.rowLike)
 	}
 	h := &Header{Keys: keys, HandWritten: true}
-	_, err = r.Begin(h)
-	for err == nil {
-		cells, readErr := lines.Read()
-		if errors.Is(readErr, io.EOF) {
-			break
-		}
-		if readErr != nil {
-			return errprefix.Dataset.Errorf("%s: %w", name, readErr)
-		}
-		err = r.Yield(Record{Header: h, Number: lines.line, Cells: cells})
+	if _, err := r.Begin(h); err != nil {
+		return err
 	}
-	return err
+	for {
+		cells, err := lines.Read()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return errprefix.Dataset.Errorf("%s: %w", name, err)
+		}
+		if err := r.Yield(Record{Header: h, Number: lines.line, Cells: cells}); err != nil {
+			return err
+		}
+	}
 }
 
 // tableLines reads the lines of a table, and stops reading at one that is too long.
@@ -92,7 +99,8 @@ func firstLines(text *bufio.Reader) ([]string, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
-	return strings.SplitAfterN(string(begin), "\n", maxPreamble+2), nil
+	const elements = maxPreamble + 2 // the longest preamble, the header, and the rest
+	return strings.SplitAfterN(string(begin), "\n", elements), nil
 }
 
 // newTableLines returns the lines of a text that begins with its header.
@@ -100,7 +108,7 @@ func newTableLines(text io.Reader, at headerLine) *tableLines {
 	limited := &io.LimitedReader{R: text}
 	blank := strings.NewReader(strings.Repeat("\n", at.above)) // Errors then have the line numbers of the file.
 	lines := &tableLines{Reader: csv.NewReader(io.MultiReader(blank, limited)), text: limited}
-	lines.FieldsPerRecord = -1
+	lines.FieldsPerRecord = -1 // Records may differ in their numbers of cells.
 	lines.Comma = at.separator
 	return lines
 }

@@ -49,7 +49,8 @@ func (e *excerpt) add(line string) {
 	}
 }
 
-// anonymise returns the excerpt's lines for the report, anonymised and cut to longestLine.
+// anonymise returns the excerpt's lines for the report, anonymised and cut to longestLine. names are the words that must not
+// appear in the report.
 func (e *excerpt) anonymise(names []string) (lines []string) {
 	all := slices.Clone(e.first)
 	if e.omitted > 0 {
@@ -80,9 +81,9 @@ type evidence struct {
 // processLog is a writer for the log of one process. XLA's lines go to the excerpt that all processes share.
 type processLog struct {
 	excerpt
-	of      *evidence
+	of      *evidence // the evidence that this log is a part of
 	name    string
-	partial []byte
+	partial []byte // the line that has not ended yet, cut to longestRawLine
 }
 
 // writer returns the writer for the log of a further process. Only one of the writers may be used at a time.
@@ -95,7 +96,8 @@ func (e *evidence) writer(name string) *processLog {
 // Write implements io.Writer.
 func (p *processLog) Write(b []byte) (int, error) {
 	for part := range bytes.Lines(b) {
-		p.partial = append(p.partial, part[:min(len(part), longestRawLine-len(p.partial))]...)
+		room := longestRawLine - len(p.partial)
+		p.partial = append(p.partial, part[:min(len(part), room)]...)
 		if part[len(part)-1] == '\n' {
 			p.flush()
 		}
@@ -103,7 +105,7 @@ func (p *processLog) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// flush adds the buffered line to its excerpt.
+// flush adds the buffered line to its excerpt, and notes the faults that it reports.
 func (p *processLog) flush() {
 	line := strings.TrimSpace(string(p.partial))
 	p.partial = p.partial[:0]
@@ -111,11 +113,9 @@ func (p *processLog) flush() {
 	if event.Parse(line).Code == event.SumHung {
 		p.of.peerFault = true
 	}
-	switch {
-	case line == "":
-	case xlaLogLine.MatchString(line):
+	if xlaLogLine.MatchString(line) {
 		p.of.xla.add(line)
-	default:
+	} else if line != "" {
 		p.add(line)
 	}
 }
@@ -158,7 +158,10 @@ func (e *evidence) logs(names []string) (logs []Log) {
 	return logs
 }
 
-// readLogs returns the concatenated logs of the named run's workers.
+// The functions below search the whole logs of a run, for the checks themselves. An event has a code, which a log has in one of two
+// forms: as a tag (event.Parse) in the lines that a supervisor keeps, or as the attribute event of a log record.
+
+// readLogs returns the concatenated logs of a run's workers. name is the run's folder, below that of the checker.
 func (c *checker) readLogs(name string) (logs []byte, err error) {
 	for _, path := range workerLogs(filepath.Join(c.dir, name)) {
 		log, err := os.ReadFile(path)
@@ -181,7 +184,10 @@ func findEvent(log []byte, code event.Code) (_ event.Event, found bool) {
 }
 
 // logged returns the message of the first event with the given code in a worker's log, or "". The worker's own logger quotes its
-// messages, and the default logger, which engines use, does not.
+// messages, and the default logger, which engines use, does not:
+//
+//	time=... level=WARN msg="MESSAGE" event=CODE
+//	2025/01/31 12:00:00 WARN MESSAGE event=CODE
 func logged(log []byte, code event.Code) string {
 	record := regexp.MustCompile(`(?m)(?: msg=(".*")|^\S+ \S+ WARN (.*)) event=` + string(code) + `$`).FindSubmatch(log)
 	if record == nil {

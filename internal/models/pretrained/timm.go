@@ -13,7 +13,13 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// describeTimm reads config.json of timm, also in its older form, in which the fields of pretrained_cfg are at the top.
+// A fields value reads one object of a configuration file. Its method expect refuses a field that is present with any but the given
+// values, and err returns the first refusal. A tag is the part of a model's name after the dot, which names its weights.
+
+// describeTimm reads config.json of timm, also in its older form, in which the fields of pretrained_cfg are at the top. An example:
+//
+//	{"architecture": "vit_base_patch16_224", "model_args": {"img_size": 224},
+//	 "pretrained_cfg": {"tag": "dino", "input_size": [3, 224, 224], "crop_pct": 0.9}}
 func describeTimm(f fields) (d description) {
 	cfg := f
 	if f.has("pretrained_cfg") {
@@ -24,11 +30,13 @@ func describeTimm(f fields) (d description) {
 	tag := cfg.text("tag", "")
 	quickGELU := strings.Contains(strings.ToLower(show(cfg.get("notes"))), "quickgelu") || tag == "openai" || strings.HasPrefix(tag, "metaclip_")
 	d.spec = timmModel(f, "architecture", args, quickGELU)
-	if isCLIP(d.spec.Arch) { // otherwise a classifier has replaced the projection
+	// In a CLIP, num_classes is the dimension of the projection, or 0. Any other value means that a classifier has replaced it.
+	if isCLIP(d.spec.Arch) {
 		f.expect("num_classes", projections[d.spec.Width], 0)
 	}
 	// At the top, global_pool only describes the model that was saved; timm does not build with it.
-	if publishedPool := timmPool(d.spec.Arch); !args.has("global_pool") && cmp.Or(f.text("global_pool", ""), publishedPool) != publishedPool {
+	publishedPool := timmPool(d.spec.Arch)
+	if !args.has("global_pool") && cmp.Or(f.text("global_pool", ""), publishedPool) != publishedPool {
 		d.notes = append(d.notes, fmt.Sprintf("config.json has global_pool: %.20s, but metrix pools as the authors of the architecture do (%s)",
 			show(f.get("global_pool")), publishedPool))
 	}
@@ -44,9 +52,11 @@ func describeTimm(f fields) (d description) {
 }
 
 var (
-	// timmTransformer matches timm's names of ViT and DeiT, which are the same architecture.
+	// timmTransformer matches timm's names of ViT and DeiT, which are the same architecture, such as vit_base_patch16_224 and
+	// vit_small_patch14_reg4_dinov2.
 	timmTransformer = regexp.MustCompile(`^(?:vit|deit)_(tiny|small|base|large)_patch(14|16)(?:_reg([0-9]+))?_([0-9]+|dinov2)$`)
-	// timmFamily is the form of the names that timm gives to vision transformers of other families.
+	// timmFamily is the form of the names that timm gives to vision transformers of other families, such as
+	// vit_base_patch32_clip_quickgelu_224.
 	timmFamily = regexp.MustCompile(`^vit_(small|base|large)_patch(14|16|32)_(clip|clip_quickgelu|siglip|dinov3)(?:_qkvb|_[0-9]+)?$`)
 	// widths maps the size in a model's name to the channels of a token.
 	widths = map[string]int{"tiny": 192, "small": 384, "base": 768, "large": 1024}
@@ -79,11 +89,11 @@ func parseTimmName(name string, args fields, quickGELU bool) timmArchitecture {
 		patch, _ := strconv.Atoi(groups[2])
 		family, nameHasQuickGELU := strings.CutSuffix(groups[3], "_quickgelu")
 		activation := "gelu"
-		// metrix's family clip has QuickGELU, and openclip has GELU. The argument act_layer overrides the name.
+		// timm's clip is metrix's family clip if it has QuickGELU, and openclip if it has GELU.
 		switch {
 		case family == "siglip":
 			activation = "gelu_tanh"
-		case family == "clip" && (args.get("act_layer") == "quick_gelu" || !args.has("act_layer") && (nameHasQuickGELU || quickGELU)):
+		case family == "clip" && clipHasQuickGELU(args, nameHasQuickGELU || quickGELU):
 			activation = "quick_gelu"
 		case family == "clip":
 			family = "openclip"
@@ -101,6 +111,11 @@ func parseTimmName(name string, args fields, quickGELU bool) timmArchitecture {
 		return timmArchitecture{spec: model.Spec{Arch: name, Width: 64}, activation: "relu"}
 	}
 	return timmArchitecture{activation: "gelu"}
+}
+
+// clipHasQuickGELU reports whether timm builds a CLIP with QuickGELU. The argument act_layer decides, and byDefault holds without it.
+func clipHasQuickGELU(args fields, byDefault bool) bool {
+	return args.get("act_layer") == "quick_gelu" || !args.has("act_layer") && byDefault
 }
 
 // timmModel returns the spec of what timm.create_model builds from the name in the field key and from args. quickGELU says that
@@ -122,22 +137,24 @@ func timmModel(f fields, key string, args fields, quickGELU bool) model.Spec {
 	args.expect("act_layer", arch.activation)
 	args.expect("in_chans", 3)
 	// timm's mean of the patches equals metrix's if it is taken after the final norm. In a ViT, timm moves that norm unless
-	// fc_norm is false.
+	// fc_norm is false. An fc_norm that is given must be false, as expected above. DINOv3 does not need the argument.
 	if args.get("global_pool") == "avg" && isTransformer && !isCLIP(s.Arch) && (args.has("fc_norm") || strings.HasPrefix(s.Arch, "dinov3")) {
 		s.Pool = "mean"
 	} else {
 		args.expect("global_pool", timmPool(s.Arch), "")
 	}
-	// These arguments matter only in training, or show in the shapes of the weights.
-	for _, key := range args.unread("num_classes", "img_size", "dynamic_img_size", "dynamic_img_pad", "strict_img_size", "weight_init", "fix_init",
+	// Every argument that has not been read is refused, except those listed here. They matter only in training, or show in the shapes
+	// of the weights.
+	for _, argument := range args.unread("num_classes", "img_size", "dynamic_img_size", "dynamic_img_pad", "strict_img_size", "weight_init", "fix_init",
 		"init_values", "ls_init_value", "head_init_scale", "zero_init_last", "drop_rate", "drop_path_rate", "drop_block_rate", "pos_drop_rate",
 		"patch_drop_rate", "proj_drop_rate", "attn_drop_rate") {
-		args.refuse(key, "metrix does not support this argument")
+		args.refuse(argument, "metrix does not support this argument")
 	}
 	return s
 }
 
-// timmPool returns timm's name for the pooling that an architecture has in metrix.
+// timmPool returns timm's name for the pooling that an architecture has in metrix: map is attention pooling, token
+// the class token of a transformer, and avg the mean over all positions.
 func timmPool(arch string) string {
 	if strings.HasPrefix(arch, "siglip") {
 		return "map"

@@ -27,8 +27,10 @@ func FindRecipe(ctx context.Context, address string) (*recipe.Recipe, error) {
 	return r, nil
 }
 
+// findRecipe is FindRecipe with all errors. It tries recipe.yaml, then the checkpoints and then the best models, the newest first.
 func findRecipe(ctx context.Context, address string) (*recipe.Recipe, error) {
 	text, err := textAt(ctx, address, recipeName)
+	// The search ends at the first recipe, and at the first file that exists but cannot be read.
 	if r := parseResolved(text); r != nil || err != nil {
 		return r, err
 	}
@@ -54,9 +56,10 @@ func findRecipe(ctx context.Context, address string) (*recipe.Recipe, error) {
 // user's own recipe.yaml.
 func parseResolved(text []byte) *recipe.Recipe {
 	isResolved := false
-	inspect := func(_ *recipe.Recipe, states func(string) bool) (recipe.Completion, error) {
+	// ParseWith calls inspect to complete the recipe. It adds nothing, and only asks which keys the text has.
+	inspect := func(_ *recipe.Recipe, hasKey func(string) bool) (recipe.Completion, error) {
 		// These three keys stand for all: a run always writes them, and a user's own recipe is unlikely to state every one.
-		isResolved = states("optimizer.eps") && states("data.synth.seed") && states("engine.threads")
+		isResolved = hasKey("optimizer.eps") && hasKey("data.synth.seed") && hasKey("engine.threads")
 		return recipe.Completion{}, nil
 	}
 	r, err := recipe.ParseWith(inspect, recipeName, text, nil)

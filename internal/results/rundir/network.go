@@ -35,7 +35,7 @@ func FindCheckpoint(folder string) (local string, err error) {
 // fetchCheckpoint is FindCheckpoint for an object store. An address that ends in the folder of a step restricts it to that step.
 func fetchCheckpoint(address string) (local string, err error) {
 	ctx, folder := context.Background(), address
-	first, last := int64(0), int64(math.MaxInt64)
+	first, last := int64(0), int64(math.MaxInt64) // the range of steps that may be fetched
 	parent, name := path.Split(address)
 	if step, ok := checkpoint.StepOf(name); ok {
 		folder, first, last = parent, step, step
@@ -45,12 +45,14 @@ func fetchCheckpoint(address string) (local string, err error) {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	return firstOf(address, []string{"", path.Join(refitName, bestName), bestName, checkpointsName}, func(dir string) (string, []checkpoint.Skipped, error) {
+	dirs := []string{"", path.Join(refitName, bestName), bestName, checkpointsName} // as in FindCheckpoint; "" is the folder itself
+	return firstOf(address, dirs, func(dir string) (string, []checkpoint.Skipped, error) {
 		return checkpoint.Fetch(ctx, store, dir, store.Copies(), first, last)
 	})
 }
 
 // firstOf returns the newest checkpoint in the first of dirs that has a checkpoint. asked is the folder's name in errors.
+// newest returns the newest intact checkpoint of one folder, and the damaged ones that it has skipped. Any of those is an error here.
 func firstOf(asked string, dirs []string, newest func(dir string) (string, []checkpoint.Skipped, error)) (string, error) {
 	for _, dir := range dirs {
 		path, skipped, err := newest(dir)
@@ -90,25 +92,38 @@ func StoredRecipe(out string) (r *recipe.Recipe, err error) {
 // BeforeRefit takes a name that stands for a refitted model, and returns the name of the model that was tested before the refit.
 // Any other name is returned unchanged.
 func BeforeRefit(name string) string {
-	// In an object store, the name is replaced if its run has both a refit and a best model.
 	if bucket.Is(name) {
-		run := inRefit.ReplaceAllString(name, "")
-		for _, part := range []string{refitName, bestName} {
-			if _, err := FindCheckpoint(vfs.Join(run, part)); err != nil {
-				return name
-			}
-		}
-		return vfs.Join(run, bestName)
+		return beforeRefitInStore(name)
 	}
-	// On a disk, the name counts if the checkpoint that it stands for lies in a refit. found is then like RUN/refit/best/STEP.
-	found, _ := FindCheckpoint(name)
-	real, err := filepath.EvalSymlinks(found)
-	tested := Best(filepath.Join(real, "..", "..", ".."))
-	if found == "" || err != nil || !inRefit.MatchString(vfs.Abs(real)) || Vacant(tested) {
+	return beforeRefitOnDisk(name)
+}
+
+// beforeRefitInStore is BeforeRefit for an object store. The name is replaced if its run has both a refit and a best model.
+func beforeRefitInStore(name string) string {
+	run := inRefit.ReplaceAllString(name, "")
+	for _, subfolder := range []string{refitName, bestName} {
+		if _, err := FindCheckpoint(vfs.Join(run, subfolder)); err != nil {
+			return name
+		}
+	}
+	return vfs.Join(run, bestName)
+}
+
+// beforeRefitOnDisk is BeforeRefit for a disk. The name is replaced if the checkpoint that it stands for lies in a refit.
+func beforeRefitOnDisk(name string) string {
+	found, _ := FindCheckpoint(name) // found is empty after an error
+	resolved, err := filepath.EvalSymlinks(found)
+	isRefitted := found != "" && err == nil && inRefit.MatchString(vfs.Abs(resolved))
+	if !isRefitted {
+		return name
+	}
+	// resolved is like RUN/refit/best/STEP, and the tested model is RUN/best.
+	tested := Best(filepath.Join(resolved, "..", "..", ".."))
+	if Vacant(tested) {
 		return name
 	}
 	return tested
 }
 
-// inRefit matches the end of an address from the refit's folder on.
+// inRefit matches the end of an address from the refit's folder on, such as /refit, /refit/best or /refit/checkpoints/STEP.
 var inRefit = regexp.MustCompile("/" + refitName + "(/(" + bestName + "|" + checkpointsName + ")(/[^/]+)?)?/?$")

@@ -16,7 +16,14 @@ import (
 )
 
 // A model from huggingface.co is copied to the cluster as a part of Hugging Face's cache, which the pods then read offline. That way it
-// keeps its name in the recipe, in the checkpoints and in the model card.
+// keeps its name in the recipe, in the checkpoints and in the model card. The cache has a folder for each model:
+//
+//	MODEL/snapshots/COMMIT/config.json     the files of a commit
+//	MODEL/refs/main                        the commit of a branch
+//	MODEL/.no_exist/COMMIT/FILE            an empty file, which says that the commit has no FILE
+//
+// A tree lists what is to be copied: the files or folders in names, relative to root, and the empty files in blank, which only the
+// copy has.
 
 // podHubCache is Hugging Face's cache in a pod, whose home is /tmp.
 const podHubCache = "/tmp/.cache/huggingface/hub"
@@ -37,6 +44,7 @@ func missingModel(errorLine string) (hub.Name, bool) {
 // hubName returns the name of a run's initial model, if that is one of huggingface.co.
 func hubName(r Planned) (hub.Name, bool) {
 	name, named := hub.Parse(r.Pretrained)
+	// Shared is false for a local file or folder whose path only looks like such a name.
 	return name, named && pretrained.Shared(r.Pretrained)
 }
 
@@ -51,7 +59,7 @@ func cachedModel(ctx context.Context, name hub.Name, hash string) (tree, error) 
 	if err != nil {
 		return tree{}, err
 	}
-	// Hugging Face's cache has a model's files in MODEL/snapshots/COMMIT. The tree's root is MODEL.
+	// config is MODEL/snapshots/COMMIT/config.json, and the tree's root is MODEL.
 	snapshot := filepath.Dir(config)
 	commit := filepath.Base(snapshot)
 	t := tree{root: filepath.Dir(filepath.Dir(snapshot))}
@@ -59,12 +67,13 @@ func cachedModel(ctx context.Context, name hub.Name, hash string) (tree, error) 
 	if err != nil {
 		return t, err
 	}
-	names := []string{pretrained.OriginalsFile} // This is the only file that is needed from a subfolder.
+	// OriginalsFile belongs to a model that metrix has exported. It is the only file that is needed from a subfolder.
+	candidates := []string{pretrained.OriginalsFile}
 	for _, e := range found {
-		names = append(names, e.Name())
+		candidates = append(candidates, e.Name())
 	}
-	for _, name := range names {
-		file := path.Join("snapshots", commit, name)
+	for _, candidate := range candidates {
+		file := path.Join("snapshots", commit, candidate)
 		if neededOfModel(t.root, file, hash) {
 			t.names = append(t.names, file)
 		}
@@ -100,7 +109,8 @@ func neededOfModel(root, file, hash string) bool {
 	return err != nil || sum == hash // copying reports the error
 }
 
-// findHubModel makes the input a cache with one model.
+// findHubModel completes an input, which is something of this machine that pods need a copy of. The copy becomes a Hugging Face cache
+// with only this model, so its root is the folder above MODEL.
 func (in *input) findHubModel(ctx context.Context, name hub.Name, hash string) error {
 	model, err := cachedModel(ctx, name, hash)
 	if err != nil {
@@ -112,7 +122,7 @@ func (in *input) findHubModel(ctx context.Context, name hub.Name, hash string) e
 		}
 		return all
 	}
-	in.files = tree{filepath.Dir(model.root), inCache(model.names), inCache(model.blank)}
+	in.files = tree{root: filepath.Dir(model.root), names: inCache(model.names), blank: inCache(model.blank)}
 	in.name = "hub-" + keyOf(name.String(), hash)
 	return nil
 }
@@ -120,7 +130,8 @@ func (in *input) findHubModel(ctx context.Context, name hub.Name, hash string) e
 // mostModels limits the number of initial models that one command lends to the pods.
 const mostModels = 32
 
-// askForPlan has a pod plan an order. It lends the pod each model of this machine that the pod cannot download.
+// askForPlan has a pod make the plan of the runs in an order. It lends the pod each model of this machine that the pod
+// cannot download, and asks again.
 func (s *Submission) askForPlan(ctx context.Context, pod *Temporary, order Order) (Answer, error) {
 	for {
 		a, err := pod.Ask(ctx, Question{Order: order})

@@ -13,6 +13,9 @@ import (
 // A worker cannot tell a sum that hangs from one whose summands another worker still computes, and its host may be blocked anywhere in
 // the step. So while a step lasts, a goroutine asks the other workers over the ring how far their sums are. Each of these status rounds
 // is an all-gather. The last round is the first in which no rank is pending, so all ranks make the same number of rounds.
+//
+// Ring.watch starts the rounds. The host then calls either Ring.join, when it has done its part, or Ring.abandon, when the step has
+// failed. Until then its rank is pending. The host uses the rounds through Ring.rounds, and other goroutines see only Ring.series.
 
 // Checks say how workers notice a fabric that only half works. All workers of a generation must use the same Checks.
 type Checks struct {
@@ -47,10 +50,11 @@ type stall struct {
 // observe records a round that followed a pause, and returns for how long the oldest open sum has had all its summands.
 func (s *stall) observe(all []sumCounts, pause time.Duration) time.Duration {
 	slowest := all[0]
-	for _, m := range all {
-		slowest = sumCounts{min(slowest.Offered, m.Offered), min(slowest.Ended, m.Ended)}
+	for _, rank := range all {
+		slowest = sumCounts{min(slowest.Offered, rank.Offered), min(slowest.Ended, rank.Ended)}
 	}
-	switch oldest := slowest.Ended + 1; {
+	oldest := slowest.Ended + 1 // the number of the oldest sum that is still open on some rank
+	switch {
 	// Some rank is still computing the summands of the oldest open sum, so that sum cannot be said to hang.
 	case slowest.Offered < oldest:
 		*s = stall{}
@@ -70,7 +74,7 @@ func (r *Ring) checkForHang(all []sumCounts, pause time.Duration) error {
 		return nil
 	}
 	r.hang = fmt.Errorf("a sum has not ended within %v, although all GPUs had computed their summands", limit)
-	r.cfg.Hangs(r.hang)
+	r.cfg.Hangs(r.hang) // the caller's hook for this failure
 	r.link.Abort(r.hang)
 	return r.hang
 }
@@ -85,13 +89,13 @@ type roundSeries struct {
 // Watched reports whether status rounds are going on. Traffic on the ring is then no sign of progress or of waiting. waits says
 // that this worker has done its part, and waits for others. Any goroutine may call Watched.
 func (r *Ring) Watched() (watched, waits bool) {
-	a := r.series.Load()
-	if a == nil || a.ctx.Err() != nil {
+	series := r.series.Load()
+	if series == nil || series.ctx.Err() != nil {
 		return false, false
 	}
-	t := a.link.Tally()
+	t := series.link.Tally()
 	// The worker waits if a sum with its summands is open, or if the host is done and all the sums that it has queued have ended.
-	return true, t.Offered > t.Ended || a.done && t.Ended == t.Queued
+	return true, t.Offered > t.Ended || series.done && t.Ended == t.Queued
 }
 
 // roundStatus is what a rank sends in a status round. A rank is Pending until it calls join. Diverged says that its loss or its
@@ -107,8 +111,8 @@ type statusRounds struct {
 	at     run.Step
 	ctx    context.Context
 	cancel context.CancelFunc
-	stop   chan struct{}
-	result chan error
+	stop   chan struct{} // closed to end askUntilStopped after its current round
+	result chan error    // receives the result of askUntilStopped
 }
 
 // watch starts the status rounds, which own the ring until join or abandon.
@@ -136,7 +140,7 @@ func (w *statusRounds) askUntilStopped() error {
 	}
 }
 
-// ask makes one round.
+// ask makes one round, and returns the status of all ranks. It fills in the counts of own. A sum that hangs is an error.
 func (w *statusRounds) ask(own roundStatus) ([]roundStatus, error) {
 	own.sumCounts = countsOf(w.link.Tally())
 	all, err := gather(w.ctx, w.peers, w.at, "sums", own)
@@ -151,7 +155,7 @@ func (w *statusRounds) ask(own roundStatus) ([]roundStatus, error) {
 }
 
 func anyPending(all []roundStatus) bool {
-	return slices.ContainsFunc(all, func(w roundStatus) bool { return w.Pending })
+	return slices.ContainsFunc(all, func(s roundStatus) bool { return s.Pending })
 }
 
 // join waits until all workers have called it, and reports whether any has diverged.
@@ -161,18 +165,24 @@ func (r *Ring) join(diverged bool) (bool, error) {
 	defer w.cancel()
 	r.series.Store(&roundSeries{ctx: w.ctx, link: r.link, done: true})
 	close(w.stop)
-	err := <-w.result
-	for err == nil { // a rank that stays pending for ever has a sum that hangs, or is ended by its watchdog
-		var all []roundStatus
-		all, err = w.ask(roundStatus{Diverged: diverged})
-		if err == nil && !anyPending(all) {
-			return slices.ContainsFunc(all, func(w roundStatus) bool { return w.Diverged }), nil
+	if err := <-w.result; err != nil {
+		return false, err
+	}
+	// The host makes the remaining rounds itself, at the pace of the ranks that are still pending. The loop ends, because a rank that
+	// stays pending for ever has a sum that hangs, or is ended by its watchdog.
+	for {
+		all, err := w.ask(roundStatus{Diverged: diverged})
+		if err != nil {
+			return false, err
 		}
-		if err == nil {
-			err = r.link.Err() // the other workers may know nothing of this error, while they wait for a sum
+		if !anyPending(all) {
+			return slices.ContainsFunc(all, func(s roundStatus) bool { return s.Diverged }), nil
+		}
+		// The other workers may know nothing of an error of this link, while they wait for a sum.
+		if err := r.link.Err(); err != nil {
+			return false, err
 		}
 	}
-	return false, err
 }
 
 // abandon ends the rounds of a step that has failed.
