@@ -21,7 +21,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// follower is the part of every task that runs workers for the leader, which may be the task itself.
+// follower is the part of every task that runs workers for the leader, which may be the task itself. Task embeds it, so the
+// methods of Task below use its fields. A "group" is the leader's group of coordinators, and a rendezvous.State is what the rendezvous
+// said when it was last read.
 type follower struct {
 	leader           rendezvous.Leader // the leader that was reached last
 	cluster          *Cluster          // has only the connection and the client; nil before connecting
@@ -51,7 +53,7 @@ func (t *Task) follow(ctx, waiting context.Context, s rendezvous.State) error {
 	// finds the new leader by itself.
 	if l := s.Leader; l != nil && (t.cluster == nil || l.Group != t.leader.Group) {
 		t.dismiss()
-		if t.supervising() { // they have the certificates of another cluster
+		if t.supervising() { // The old workers have the certificates of another cluster, and must end first.
 			return nil
 		}
 		t.connectErr = t.connect(*l)
@@ -63,7 +65,7 @@ func (t *Task) follow(ctx, waiting context.Context, s rendezvous.State) error {
 		return nil
 	}
 	a := *s.Leader.Assignment
-	if t.workers != nil && t.workers.run.ID == a.Run {
+	if t.workers != nil && t.workers.run.ID == a.Run { // The workers of this run have been started.
 		return nil
 	}
 	// The leader has assigned another run, whose workers start once those of the previous run have ended.
@@ -113,6 +115,7 @@ func (t *Task) connect(l rendezvous.Leader) error {
 	return nil
 }
 
+// certificates returns the folder in the rendezvous that has the certificates of a role in a leader's cluster.
 func (t *Task) certificates(l rendezvous.Leader, role credentials.Role) string {
 	return filepath.Join(t.folder.Path(l.Certificates), string(role))
 }
@@ -149,7 +152,7 @@ func (t *Task) start(ctx, waiting context.Context, a rendezvous.Assignment) erro
 	own := t.share()
 	own.id = t.claim.Name()
 	own.ports = t.ports()
-	own.quiet = t.leading == nil
+	own.quiet = t.leading == nil // Only the leader says what the workers compute with.
 	// Without a rank from the launcher, the host and the process id keep the names of the workers' logs apart.
 	if t.Job.Rank < 0 {
 		host, _ := os.Hostname()
@@ -181,9 +184,13 @@ func (f *follower) dismiss() {
 	}
 }
 
-// report tells the leader of progress, and of workers that were lost for good.
+// report tells the leader of progress, and of workers that were lost for good. It writes to the claim only if either has changed.
 func (t *Task) report() {
-	if w := t.workers; w != nil && (w.lost.Load() != t.reportedLoss || w.reports.Load() != t.reports) {
+	w := t.workers
+	if w == nil {
+		return
+	}
+	if w.lost.Load() != t.reportedLoss || w.reports.Load() != t.reports {
 		t.reports = w.reports.Load()
 		t.reportedLoss = w.lost.Load()
 		t.claim.Update(func(h *claim.Holder) {
@@ -204,6 +211,7 @@ func (t *Task) handleWorkersEnd(ctx context.Context) {
 			t.Note(event.About("stopped", "unless other tasks continue, "+text))
 		}
 	}
+	// Several of these causes may hold, and the first decides. If none does, the workers have ended without an error.
 	switch {
 	// The workers were asked to stop.
 	case w.isDismissed():

@@ -15,15 +15,20 @@ import (
 
 // Gradients are downloaded only if the host asks for them. Sums that are complete by then are downloaded at once, and the others as soon
 // as they are complete. The device copies them while it computes the next ones.
+//
+// The receiver g holds the gradients of a step on one device, and an exactSum those that become complete together (sums.go). A part is
+// a range of the host's vector Blocks.Sums, which begins with the gradients of the backbone, the head and the proxies, in this order.
+// The statistics and the caller's sums follow them. Training.Short rounds each shard's gradients to about 15 bits.
 
 // Reduce implements engine.Replica. A worker without peers (sum is nil) leaves its gradients on the device, if the device updates the
 // weights and the gradients are not scaled. Otherwise the part is downloaded, and package host reduces it.
 func (g *gradients) Reduce(part engine.Part, sum func(engine.Summands) error) error {
 	b, t := g.blocks, g.training
-	if part.Lo < b.Proxies.Hi {
-		g.staysOnDevice = sum == nil && host.Moves(t) && !t.Scaled
+	if hasGradients := part.Lo < b.Proxies.Hi; hasGradients {
+		deviceUpdates := host.Moves(t)
+		g.staysOnDevice = sum == nil && deviceUpdates && !t.Scaled
 	}
-	if g.staysOnDevice { // the gradients stay where they are
+	if g.staysOnDevice { // Only what follows the device's gradients is left to reduce.
 		part.Lo = max(part.Lo, g.deviceGradientsEnd())
 	}
 	if part.Lo >= part.Hi {
@@ -78,12 +83,13 @@ func (g *gradients) fetchSums(part engine.Part) (err error) {
 	for i := range g.sums {
 		x := &g.sums[i]
 		common := engine.Part{Lo: max(x.part.Lo, part.Lo), Hi: min(x.part.Hi, part.Hi)}
-		if len(trainedIn(g.training, common)) > 0 { // a leg that has only frozen weights in the part may not be complete yet
+		isNeeded := len(trainedIn(g.training, common)) > 0 // a leg that has only frozen weights in the part may not be complete yet
+		if isNeeded {
 			needed = append(needed, x)
-		} else if x.shardsLeft > 0 || g.joined && !x.isShare {
-			continue
 		}
-		err = errors.Join(err, g.downloadSum(x))
+		if isNeeded || g.hasAllSummands(x) {
+			err = errors.Join(err, g.downloadSum(x))
+		}
 	}
 	g.mu.Unlock()
 	for _, x := range needed {
@@ -94,6 +100,12 @@ func (g *gradients) fetchSums(part engine.Part) (err error) {
 		}
 	}
 	return err
+}
+
+// hasAllSummands reports whether a sum is complete: it has all shards of this device, and those of the others if devices are joined.
+func (g *gradients) hasAllSummands(x *exactSum) bool {
+	awaitsOtherDevices := g.joined && !x.isShare
+	return x.shardsLeft <= 0 && !awaitsOtherDevices
 }
 
 // downloadSum starts the download of a complete sum, once. Of a sum over all devices, each device copies its own share.
@@ -116,6 +128,7 @@ func (g *gradients) downloadSum(x *exactSum) (err error) {
 	if x.trainedParts == nil {
 		return g.downloadShares(dst, shares)
 	}
+	// Some weights of the part are frozen, so the device's vector is packed, and the host spreads it out when it has arrived.
 	values := make([]int64, x.size())
 	x.afterDownload = func() { unpack(x.trainedParts, dst, values) }
 	return g.downloadShares(values, shares)
@@ -127,7 +140,8 @@ func (g *gradients) downloadFloats(x *exactSum) error {
 	if x.shardFloats == nil {
 		return nil
 	}
-	if s := x.floatSummand(g.rounds(x.part)); s.short || s.trained != nil {
+	s := x.floatSummand(g.rounds(x.part))
+	if needsRounding, needsPacking := s.short, s.trained != nil; needsRounding || needsPacking {
 		floats, err := g.runSingle(g.programFor(programKey{name: "floats", more: fmt.Sprint(s)}, func() program { return roundAndPackProgram(s) }), x.shardFloats)
 		if err != nil {
 			return err
@@ -226,22 +240,24 @@ func (g *gradients) checkOnDevice() error {
 	var sizes []int
 	for i := range g.sums {
 		x := &g.sums[i]
-		switch {
-		case x.shardFloats == nil:
-		case x.integers == nil:
+		if x.shardFloats == nil {
+			continue
+		}
+		if x.integers == nil { // the floats of a single shard
 			floats = append(floats, x.shardFloats)
 			sizes = append(sizes, x.part.Len())
-		default:
-			if err := g.accumulate(x, g.rounds(x.part)); err != nil {
-				return err
-			}
+			continue
+		}
+		// The floats of the last of several shards are not yet in the integers.
+		if err := g.accumulate(x, g.rounds(x.part)); err != nil {
+			return err
 		}
 	}
 	return g.checkAllRanges(floats, sizes)
 }
 
-// checkAllRanges returns exact.ErrRange if the step's sums, or the given float vectors, have summands out of range. With checksLater, it only
-// starts the check.
+// checkAllRanges returns exact.ErrRange if the step's sums, or the given float vectors, have summands out of range. sizes are
+// the lengths of those vectors. With checksLater, it only starts the check (late.go).
 func (g *gradients) checkAllRanges(floats []handle, sizes []int) error {
 	all := slices.Clone(floats)
 	for _, x := range g.sums {
@@ -254,7 +270,8 @@ func (g *gradients) checkAllRanges(floats []handle, sizes []int) error {
 	}
 	largest := all[0]
 	// One program reduces several magnitudes to one, since each download would take as long as a launch.
-	if known := len(all) - len(floats); known > 1 || len(floats) > 0 {
+	known := len(all) - len(floats) // the number of sums, whose largest magnitudes the device has found already
+	if known > 1 || len(floats) > 0 {
 		var err error
 		g.free(g.latestLargest)
 		p := g.programFor(programKey{name: "largest", more: fmt.Sprint(sizes, known)}, func() program { return largestProgram(sizes, known) })
@@ -271,9 +288,11 @@ func (g *gradients) checkAllRanges(floats []handle, sizes []int) error {
 	return errors.Join(download(g.client, x.hostLargest, largest), g.checkRange(x))
 }
 
+// The rest of this file keeps host memory fit for copies that run in the background.
+
 // lockedVector is a page-locked vector of the host, which devices can copy without the host's help.
 type lockedVector struct {
-	at     any
+	at     any // pointer to the first element
 	unlock func()
 }
 

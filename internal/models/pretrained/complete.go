@@ -15,6 +15,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// A Network is a pretrained model, or an export of metrix. Its method loadConfig reads the configuration files into n.spec, the
+// architecture, and n.pixels, the preprocessing. fetch downloads the weights. This file turns both into the keys of a recipe.
+
 // Recipe returns a recipe for the pretrained model. Its pooled features are the embedding, unless it is an export with a head.
 func (n *Network) Recipe(ctx context.Context) (*recipe.Recipe, error) {
 	m, err := n.Describe(ctx)
@@ -63,9 +66,12 @@ func (n *Network) recipeOf(settings []string) (*recipe.Recipe, error) {
 	if n.export != nil {
 		rule = n.export.recipe.Eval.Prediction
 	}
-	return recipe.ParseWith(func(*recipe.Recipe, func(string) bool) (recipe.Completion, error) {
+	// The settings replace what the text says, and errors name the model as their source.
+	addSettings := func(*recipe.Recipe, func(string) bool) (recipe.Completion, error) {
 		return recipe.Completion{From: "the model in " + n.Name, Always: settings}, nil
-	}, n.Name, []byte("{name: "+strconv.Quote(n.short())+", model: {head: none}, eval: {prediction: "+rule+"}}"), nil)
+	}
+	text := "{name: " + strconv.Quote(n.short()) + ", model: {head: none}, eval: {prediction: " + rule + "}}"
+	return recipe.ParseWith(addSettings, n.Name, []byte(text), nil)
 }
 
 // Describe returns what the network's files say: its architecture, and the preprocessing that it was trained with. The
@@ -112,9 +118,13 @@ func (n *Network) Describe(ctx context.Context) (*recipe.ModelFacts, error) {
 	if arch, found := model.Find(n.spec.Arch); found && arch.Patch == 0 && arch.Pool == nil {
 		m.OwnPool = "mean"
 	}
-	if n.pixels != nil && n.pixelsRefusal == nil {
+	// A refused preprocessing is neither used nor guessed.
+	if n.pixelsRefusal != nil {
+		return m, nil
+	}
+	if n.pixels != nil {
 		maps.Copy(m.Settings, n.pixels.settings())
-	} else if n.pixelsRefusal == nil {
+	} else {
 		m.Guess = n.guessPixels
 	}
 	return m, nil
@@ -175,10 +185,10 @@ func (p *pixels) settings() map[string]string {
 	}
 }
 
-// list writes numbers as a list of YAML.
+// list writes numbers as a list of YAML, such as [0.485, 0.456, 0.406].
 func list(x []float64) string { return strings.ReplaceAll(fmt.Sprint(x), " ", ", ") }
 
-// recognise finds the architecture that the weights fit, for a model that has no configuration file.
+// recognise finds the architecture that the weights fit, for a model that has no configuration file. It also sets n.hasHead.
 func (n *Network) recognise(ctx context.Context) (model.Spec, error) {
 	tensors, err := n.Tensors(ctx, "")
 	if err != nil {

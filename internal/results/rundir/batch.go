@@ -10,7 +10,8 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// Any worker may store a batch at any time, also a former rank 0, and may be lost after any write. Three rules make that safe:
+// A batch is here a set of writes, not of images. Any worker may store one at any time, also a former rank 0, and may be lost after
+// any write. Three rules make that safe:
 //
 //   - Each write follows those that it relies on: the step log, the small files, the best model, the checkpoint, the result.
 //   - Nothing is replaced by something of an earlier step. A writer that is behind the newest checkpoint only adds missing log lines.
@@ -58,8 +59,9 @@ type Receipt struct {
 
 // Store writes a batch, and any additions that are not written yet. One goroutine at a time may call it.
 //
-// In this file, w.remote is the object store that has the output, and is nil if the output is on a disk. reachDisk does nothing,
-// except in simulations of disk faults.
+// In this file, w.remote is the object store that has the output, and is nil if the output is on a disk. Its methods noteIdle,
+// uploadLocalFiles and dropBest then do nothing. To save is to write to the local folder, and to store is to put into the output, which
+// on a disk is the same. reachDisk does nothing, except in simulations of disk faults.
 func (w *Writer) Store(b Batch) (r Receipt, err error) {
 	stages := []func(*Batch, *Receipt) error{w.stageModels, w.storeLog, w.lookAhead, w.writeFiles, w.storeModels, w.compactLog, w.deliver}
 	for _, stage := range stages {
@@ -120,6 +122,7 @@ func (w *Writer) lookAhead(b *Batch, r *Receipt) (err error) {
 	return w.repairLog(r.Ahead)
 }
 
+// writeFiles stores the small files of a batch.
 func (w *Writer) writeFiles(b *Batch, r *Receipt) error {
 	for _, f := range b.Files {
 		err := w.writeFile(f, b.Progress)
@@ -142,8 +145,11 @@ func (w *Writer) stageModels(b *Batch, _ *Receipt) error {
 	if b.Staged != nil {
 		defer b.Staged()
 	}
-	if err := w.saveBest(b.Best); err != nil || b.Checkpoint == nil {
+	if err := w.saveBest(b.Best); err != nil {
 		return err
+	}
+	if b.Checkpoint == nil {
+		return nil
 	}
 	// The staging folder keeps only one checkpoint. b.Keep applies to the store.
 	_, err := w.saveCheckpoint(b, 1)
@@ -184,6 +190,7 @@ func (w *Writer) storeModels(b *Batch, r *Receipt) (err error) {
 	return err
 }
 
+// storeBest puts the batch's best model, if it has one, into the output. For an object store, stageModels has saved it already.
 func (w *Writer) storeBest(b *Batch) error {
 	if w.remote == nil || b.Best == nil {
 		return w.saveBest(b.Best)
@@ -192,6 +199,7 @@ func (w *Writer) storeBest(b *Batch) error {
 	return w.remote.publish(bestName, b.BestAt, math.MaxInt)
 }
 
+// storeCheckpoint puts the batch's checkpoint into the output, and then deletes the best models that it supersedes.
 func (w *Writer) storeCheckpoint(b *Batch) (address string, err error) {
 	store := w.remote
 	if store == nil {
@@ -205,7 +213,8 @@ func (w *Writer) storeCheckpoint(b *Batch) (address string, err error) {
 
 // deliver makes sure that the best model is stored, and writes the result. It deletes all best models but the result's.
 func (w *Writer) deliver(b *Batch, _ *Receipt) error {
-	if b.BestAt >= 0 && (b.Delivers || b.Result != nil) {
+	hasBest := b.BestAt >= 0
+	if hasBest && (b.Delivers || b.Result != nil) {
 		if err := w.secureBest(b.BestAt); err != nil {
 			return err
 		}
@@ -213,7 +222,7 @@ func (w *Writer) deliver(b *Batch, _ *Receipt) error {
 	if b.Result == nil {
 		return nil
 	}
-	others := func(step int64) bool { return b.BestAt >= 0 && step != b.BestAt }
+	others := func(step int64) bool { return hasBest && step != b.BestAt }
 	if err := errors.Join(w.remote.dropBest(others), w.dropBest(others)); err != nil {
 		return err
 	}

@@ -15,6 +15,10 @@ import (
 // materialised: the host pools them (package mixpool), and the replica runs the rest of the head on a chunk of mixes at a time.
 // The backward pass recomputes each chunk. Workers gather packed feature maps and sum their gradients exactly, as they do
 // with embeddings. In a packed map the linear part of the pooling is already computed, and positions are kept only for max pooling.
+//
+// The receiver m has the mixes of one step, and m.all is its allNegatives. choosePath has the stages run in this order: pairAll,
+// gatherPacked and embedAll, and after the loss backwardHeadsOfAll and mapGradientOfAll. m.width() counts the floats of a feature map,
+// and all.Width() those of a packed one.
 
 // chunkMixes is the most mixes in a forward pass. It is part of the numerics: the head's gradient is rounded after each chunk.
 const chunkMixes = 1024
@@ -29,7 +33,7 @@ type allNegatives struct {
 }
 
 // pairAll lists the pairs of each row with all its negatives. A row with fewer than m.k negatives is padded with pairs of the row with
-// itself, which the loss ignores.
+// itself, which the loss ignores. m.k becomes the largest number of negatives that any row has.
 func (m *mixing) pairAll(context.Context) error {
 	// The partners of a row lie in its block, which is the batch or its shard.
 	labels, block := m.batch.Labels, len(m.batch.Labels)
@@ -65,25 +69,25 @@ func (m *mixing) gatherPacked(ctx context.Context) error {
 	if all.Pooling == nil {
 		return errors.New("feature mixup with all negatives needs a head that begins with average or max pooling, or with the class token; set mix.hardest to 1 or more")
 	}
-	rows, width := len(m.batch.Labels), all.Width()
+	rows, packedWidth := len(m.batch.Labels), all.Width()
 	if m.cfg.Mix.WithinShards {
 		all.lo, rows = place.lo, place.hi-place.lo
 	}
-	all.packed = resized(all.packed, rows*width)
+	all.packed = resized(all.packed, rows*packedWidth)
 	all.chunks = resized(all.chunks, engine.Devices(m.replica))
-	own := all.packed[(place.lo-all.lo)*width : (place.hi-all.lo)*width]
+	own := all.packed[(place.lo-all.lo)*packedWidth : (place.hi-all.lo)*packedWidth]
 	features := make([]float32, m.width()) // one feature map before it is packed
 	for i := range place.hi - place.lo {
 		if err := m.stores.own.Get(features, i); err != nil {
 			return err
 		}
-		all.Pack(own[i*width:][:width], features)
+		all.Pack(own[i*packedWidth:][:packedWidth], features)
 	}
-	m.round(own)
+	m.round(own) // to the precision in which other workers get them
 	if m.cfg.Mix.WithinShards {
 		return nil
 	}
-	return place.Ring.AllGatherAs(ctx, m.batch.Step, "feature maps", all.packed, place.batchParts(width), m.cfg.Mix.Wire)
+	return place.Ring.AllGatherAs(ctx, m.batch.Step, "feature maps", all.packed, place.batchParts(packedWidth), m.cfg.Mix.Wire)
 }
 
 // eachChunk runs the forward pass of the mixes of own shard i, and calls do for each chunk with the index of its first mix.
@@ -135,9 +139,12 @@ func (m *mixing) backwardHeadsOfAll(ctx context.Context) error {
 		inBlocks(m.cfg.Threads, all.sums, func(block []int64) { clear(block) })
 		m.stores.mapGrads.Reset(m.width(), place.hi-place.lo)
 	}
-	err := m.eachShard(ctx, func(i int) error { return m.backwardHeadOfAll(ctx, i) })
-	if err != nil || m.headOnly || m.cfg.Mix.WithinShards || place.World == 1 {
+	if err := m.eachShard(ctx, func(i int) error { return m.backwardHeadOfAll(ctx, i) }); err != nil {
 		return err
+	}
+	allPartnersAreOwn := m.cfg.Mix.WithinShards || place.World == 1
+	if m.headOnly || allPartnersAreOwn {
+		return nil
 	}
 	return place.Ring.ReduceScatterInt64(ctx, m.batch.Step, "feature gradients", all.sums, place.batchParts(all.Width()))
 }
@@ -146,7 +153,8 @@ func (m *mixing) backwardHeadsOfAll(ctx context.Context) error {
 // its clean rows, which complete the shard.
 func (m *mixing) backwardHeadOfAll(ctx context.Context, i int) error {
 	backwardChunk := func(v int, pooled *mixpool.Mixes, t engine.Tape) error {
-		dOut := m.grads[(v-m.place.lo*m.k)*m.dim:][:len(t.Embeddings())]
+		ownMix := v - m.place.lo*m.k // m.grads begins at this worker's first mix.
+		dOut := m.grads[ownMix*m.dim:][:len(t.Embeddings())]
 		d, err := m.replica.Backward(t, dOut, engine.Backward{Stages: engine.HeadOnly})
 		if err != nil || m.headOnly {
 			return err
@@ -163,7 +171,7 @@ func (m *mixing) backwardHeadOfAll(ctx context.Context, i int) error {
 	if err != nil {
 		return err
 	}
-	if m.recomputes(i) {
+	if m.recomputes(i) { // The tape was made anew for this backward pass.
 		defer head.Release()
 	}
 	d, err := m.replica.Backward(head, m.shardGrads(i), engine.Backward{Stages: engine.HeadOnly, Whole: true})
@@ -173,14 +181,16 @@ func (m *mixing) backwardHeadOfAll(ctx context.Context, i int) error {
 	return m.put(&m.stores.mapGrads, i*m.place.shardRows, d)
 }
 
-// mapGradientOfAll is the gradient with respect to the feature maps of own shard i.
+// mapGradientOfAll is the gradient with respect to the feature maps of own shard i: that of its clean rows, plus that of the
+// mixes, unpacked from all.sums.
 func (m *mixing) mapGradientOfAll(i int) (engine.Input, error) {
 	all, n, width := &m.all, m.place.shardRows, m.width()
 	out := make([]float32, n*width)
 	if err := m.stores.mapGrads.Get(out, i*n); err != nil {
 		return engine.Input{}, err
 	}
-	sums := all.sums[(m.place.lo+i*n-all.lo)*all.Width():]
+	firstRow := m.place.lo + i*n // of the shard, in the batch
+	sums := all.sums[(firstRow-all.lo)*all.Width():]
 	parallel.For(m.cfg.Threads, n, func(_, row int) { all.PackBackward(out[row*width:][:width], sums[row*all.Width():]) })
 	return engine.Input{Floats: out}, nil
 }
