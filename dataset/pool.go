@@ -8,6 +8,12 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/rows"
 )
 
+// A run divides a dataset anew in three steps: Pool joins the given splits, Select picks images from the pool, and Divide makes a set
+// of two selections. That set remembers the original one as its parent.
+//
+// A split whose images come from a pack has originIndices, their indices in the pack. A split has a standIn if it replaces broken images:
+// a training split by others of the same class, drawn from a seed, and a test split by blank ones, which are not scored.
+
 // Pool returns the images of both splits as one split, training images first. Classes with the same CanonicalLabel are merged.
 // Broken images are left out as in a test split. For a set from Divide or HoldOut, it returns the pool of the original set.
 func (s *Set) Pool() *Split {
@@ -72,6 +78,7 @@ func (s *Split) Select(images []int) *Split {
 	}
 	out.Images = slices.Grow(out.Images, len(images))
 	out.poolIndices = slices.Grow(out.poolIndices, len(images))
+	// The classes that occur among the images keep their order, and are numbered anew from 0.
 	isKept, newClass := make([]bool, len(s.Classes)), make([]int, len(s.Classes))
 	for _, i := range images {
 		if class := s.Images[i].Class; class != noClass {

@@ -30,15 +30,16 @@ func subCenterArcFace() Row {
 	}
 }
 
-// marginsOf returns the margin of each class.
+// marginsOf returns the margin of each class, given its number of images. If all classes are equally large, all get greatestMargin.
 func marginsOf(images []int, greatestMargin, spread float64) []float64 {
-	margins := make([]float64, len(images))
+	rarities := make([]float64, len(images)) // n^(-1/4) of each class
 	lo, hi := math.Inf(1), math.Inf(-1)
 	for i, n := range images {
-		margins[i] = math.Pow(float64(max(n, 1)), -0.25)
-		lo, hi = min(lo, margins[i]), max(hi, margins[i])
+		rarities[i] = math.Pow(float64(max(n, 1)), -0.25)
+		lo, hi = min(lo, rarities[i]), max(hi, rarities[i])
 	}
-	for i, f := range margins {
+	margins := make([]float64, len(images))
+	for i, f := range rarities {
 		margins[i] = greatestMargin
 		if hi > lo {
 			margins[i] = max(0, greatestMargin-spread*(hi-f)/(hi-lo))
@@ -49,7 +50,10 @@ func marginsOf(images []int, greatestMargin, spread float64) []float64 {
 
 // nearestCenters is the softmax over classes, where the logit of a class is scale times the similarity of its nearest proxy.
 // rho(class) applies the margin to the similarity of the anchor's class. The proxies of a class are adjacent.
+//
+// With the logit t of the anchor's class and the log-sum-exp L of all other logits, the cross-entropy is softplus(L - t).
 func nearestCenters(scale float64, centers int, rho func(class int32) Scalar) *Listwise {
+	// nearest returns the index of the largest similarity of the class whose proxies begin at from.
 	nearest := func(s []float64, from int) int {
 		best := from
 		for i := from + 1; i < from+centers; i++ {
@@ -65,8 +69,8 @@ func nearestCenters(scale float64, centers int, rho func(class int32) Scalar) *L
 			return 0, 0
 		}
 		target := nearest(n.S, 0)
-		s, slope := rho(n.Class)(n.S[target])
-		top := math.Inf(-1)
+		withMargin, marginSlope := rho(n.Class)(n.S[target])
+		top := math.Inf(-1) // the largest similarity of another class, which keeps the exponentials from overflowing
 		for _, x := range n.S[centers:] {
 			top = max(top, x)
 		}
@@ -74,13 +78,13 @@ func nearestCenters(scale float64, centers int, rho func(class int32) Scalar) *L
 		for i := centers; i < len(n.S); i += centers {
 			sum += math.Exp(scale * (n.S[nearest(n.S, i)] - top))
 		}
-		level := scale*top + math.Log(sum) // the log-sum-exp of the other classes' logits
-		value, d := softplus(level - scale*s)
-		if n.DS != nil {
-			n.DS[target] -= scale * d * slope
+		othersLogSum := scale*top + math.Log(sum) // the log-sum-exp of the other classes' logits
+		value, lossSlope := softplus(othersLogSum - scale*withMargin)
+		if n.DS != nil { // DS receives the gradient with respect to the similarities S.
+			n.DS[target] -= scale * lossSlope * marginSlope
 			for i := centers; i < len(n.S); i += centers {
 				j := nearest(n.S, i)
-				n.DS[j] += scale * d * math.Exp(scale*n.S[j]-level)
+				n.DS[j] += scale * lossSlope * math.Exp(scale*n.S[j]-othersLogSum)
 			}
 		}
 		return value, 1

@@ -5,7 +5,11 @@ import (
 	"fmt"
 )
 
-// The rules about the size of the batch and its shards.
+// This file has the conditions and actions of the rules about the size of the batch and its shards. They fit the batch to a dataset with
+// few classes, make stated shards divide a batch that has changed, and choose the default shards.
+//
+// In a resolution, s.Batch is the batch as the rules have left it so far. s.base is the recipe after the first file, and baseBatch is
+// its batch with the defaults filled in. Batch.Micro and Batch.Shards are 0 while they are not set.
 
 // rows is the number of rows of the global batch.
 func (r *Recipe) rows() int { return r.Batch.Classes*r.Batch.Images + r.Semi.Unlabelled }
@@ -14,8 +18,7 @@ func (r *Recipe) rows() int { return r.Batch.Classes*r.Batch.Images + r.Semi.Unl
 // overhead is larger than the work on its rows, so there are few. But each worker needs at least one shard.
 const cachedShards = 4
 
-// fittedBase is the batch of the first file, with no more classes than the data has. If the file states the number of shards
-// that the smaller batch has by default, those shards are taken to be meant for the smaller batch.
+// fittedBase is the batch of the first file, with no more classes than the data has.
 func (s *resolution) fittedBase() Batch { return s.fitToData(s.baseBatch()) }
 
 // fitToData returns b with at most as many classes as the data has. b stays as it is if the number of classes is unknown (0).
@@ -27,14 +30,14 @@ func (s *resolution) fitToData(b Batch) Batch {
 	if b.Shards == 0 {
 		return s.fitBatch(b, classes)
 	}
-	// If b states exactly the shards that the smaller batch would get by default, they are kept. Other stated shards are lowered
-	// with the classes.
-	usual := b
-	usual.Shards = 0
-	usual = s.fitBatch(usual, classes)
-	usual.Shards = s.defaultShardsOf(usual)
-	if usual.Shards == b.Shards {
-		return usual
+	// If b states exactly the shards that the smaller batch would get by default, they are taken to be meant for that batch, and are
+	// kept. Other stated shards are lowered with the classes.
+	withOpenShards := b
+	withOpenShards.Shards = 0
+	smaller := s.fitBatch(withOpenShards, classes)
+	smaller.Shards = s.defaultShardsOf(smaller)
+	if smaller.Shards == b.Shards {
+		return smaller
 	}
 	return s.fitBatch(b, classes)
 }
@@ -48,7 +51,7 @@ func (s *resolution) fitBatch(b Batch, classes int) Batch {
 }
 
 // smallerBatch returns b with at most available classes, in shards about as large as before. Micro and Shards stay 0 if they are
-// 0 in b.
+// 0 in b. If no number of classes suits the super classes and the shards, b is returned as it is.
 func smallerBatch(b Batch, available int) Batch {
 	mostPerShard := b.Classes // the most classes of a shard
 	switch {
@@ -62,7 +65,8 @@ func smallerBatch(b Batch, available int) Batch {
 			continue
 		}
 		// The classes of a shard must divide those of the batch, and stay above half of the most that a shard could have.
-		for perShard := min(mostPerShard, classes); 2*perShard > min(mostPerShard, classes); perShard-- {
+		most := min(mostPerShard, classes)
+		for perShard := most; 2*perShard > most; perShard-- {
 			if classes%perShard != 0 {
 				continue
 			}
@@ -119,6 +123,7 @@ func (s *resolution) takeAllClasses(string) {
 	s.Batch.Classes = classes
 }
 
+// whyFewerClasses says how many classes can be trained on. classSizes also has the classes that are dropped for their size.
 func (s *resolution) whyFewerClasses() string {
 	if s.trainingClasses() < len(s.classSizes()) {
 		return fmt.Sprintf("there are %d classes with at least %d images to train on", s.trainingClasses(), s.Batch.Images)
@@ -126,6 +131,7 @@ func (s *resolution) whyFewerClasses() string {
 	return fmt.Sprintf("there are %d classes to train on", s.trainingClasses())
 }
 
+// smallerThan is the remark for a batch that has fewer classes than the given, stated number.
 func (s *resolution) smallerThan(classes int) string {
 	return fmt.Sprintf("%s, so batches are smaller than those of the recipe (%d classes)", s.whyFewerClasses(), classes)
 }
@@ -146,10 +152,12 @@ func (r *Recipe) divides(shards int) bool {
 	return r.Batch.Classes%shards == 0 && r.Semi.Unlabelled%shards == 0
 }
 
+// microFits reports whether batch.micro is set, and cuts the batch into equal shards.
 func (r *Recipe) microFits() bool {
 	return r.Batch.Micro > 0 && r.rows()%r.Batch.Micro == 0 && r.divides(r.rows()/r.Batch.Micro)
 }
 
+// microDoesNotFit is the condition of fitMicro.
 func (s *resolution) microDoesNotFit(string) bool {
 	return s.Batch.Micro > 0 && !s.microFits() && s.otherBatch()
 }
@@ -171,6 +179,7 @@ func (s *resolution) hasOwnMicro(string) bool {
 	return s.microFits() && (s.Batch.Micro != s.base.Batch.Micro || s.otherBatch())
 }
 
+// shardsDoNotFit is the condition of fitShards.
 func (s *resolution) shardsDoNotFit(string) bool {
 	return s.Batch.Micro == 0 && !s.divides(s.Batch.Shards) && s.otherBatch()
 }
@@ -233,12 +242,13 @@ func (s *resolution) defaultShards() int {
 // defaultShardsOf is defaultShards for another batch.
 func (s *resolution) defaultShardsOf(b Batch) int {
 	other := *s
-	other.Recipe = new(*s.Recipe)
+	other.Recipe = new(*s.Recipe) // a copy, so that s keeps its batch
 	other.Batch = b
 	other.Batch.GradientCache = s.Batch.GradientCache
 	return other.defaultShards()
 }
 
+// shardsOrigin tells the user where the default of batch.shards comes from.
 func (s *resolution) shardsOrigin(string) string {
 	_, why := s.usualShards()
 	return "default: " + why
@@ -267,7 +277,7 @@ func (s *resolution) shardsForHardware() (shards int, why string) {
 	case b.Micro > 0 && s.rows()%b.Micro == 0:
 		return s.rows() / b.Micro, "the batch size divided by batch.micro"
 	case s.hasLiveBatchNorm():
-		// From one shard for each class, the number is lowered until each has usualShard.
+		// From one shard for each class, the number is lowered until each has the classes and images of usualShard.
 		trial := *s.Recipe
 		trial.Batch.Shards = b.Classes
 		for trial.normalisesLess(usualShard) {
@@ -306,6 +316,7 @@ func (r *Recipe) shardsOf(most, images int) int {
 	return shards
 }
 
+// gpus reports whether the run computes on GPUs, and whether these support bf16. Both are false if the facts do not say.
 func (s *resolution) gpus() (gpus, bf16 bool) {
 	if s.facts.GPU == nil {
 		return false, false

@@ -23,8 +23,9 @@ import (
 //
 //	the stored images, with nothing between them, and their thumbnails (thumbnails.go)
 //	a record stream: where each image lies, or why it is unusable; the listing of the shard, if it is one
-//	optionally the sorted rows of the shard and their description, in two light streams; where these begin; runMark
-//	the number of bytes of the images
+//	only with sorted rows: a light stream with the shard's sorted rows (rows), and one that describes them (about)
+//	only with sorted rows: three numbers, which are the offset of rows, the offset of about, and runMark
+//	a last number: the bytes of the images, which is also the offset of the record stream
 //
 // The numbers at the end have 8 bytes each. When all parts are there, one task writes the same index as for any pack. Its offsets treat
 // the images of all parts as one file, and its header has the bytes of each part. So a reader needs neither the streams nor the source.
@@ -35,10 +36,10 @@ const PartExt = ".pack"
 // PartIndex is the record stream of a part.
 type PartIndex struct {
 	Images  []Stored
-	Faults  map[int]string // Faults says why an image is unusable, if that is known.
-	Listing *archive.Listing
-	Bytes   int64      // Bytes is the total size of the part's images and their thumbnails.
-	run     *sortedRun // run is only written, and may be nil.
+	Faults  map[int]string   // Faults says why an image is unusable, if that is known.
+	Listing *archive.Listing // Listing is nil unless the part is made of a shard.
+	Bytes   int64            // Bytes is the total size of the part's images and their thumbnails.
+	run     *sortedRun       // run has the shard's sorted rows, or is nil. WritePart writes it, but decodePart does not read it.
 }
 
 // WritePart writes a part to f. fill writes the images, and returns their index.
@@ -48,7 +49,7 @@ func WritePart(f *os.File, fill func(out io.Writer) (*PartIndex, error)) error {
 	if err != nil {
 		return err
 	}
-	written := &CountingWriter{x.Bytes}
+	written := &CountingWriter{x.Bytes} // the offset in the file, up to the end of the rows
 	counted := io.MultiWriter(out, written)
 	w := record.NewWriter(counted)
 	w.Int(len(x.Images))
@@ -62,10 +63,11 @@ func WritePart(f *os.File, fill func(out io.Writer) (*PartIndex, error)) error {
 	}
 	err = w.Close()
 	if x.run != nil {
-		start := written.Bytes
+		rowsStart := written.Bytes
 		err = errors.Join(err, x.run.encodeRows(counted))
-		ends := []int64{start, written.Bytes, runMark}
-		err = errors.Join(err, x.run.encodeAbout(out), binary.Write(out, binary.LittleEndian, ends))
+		aboutStart := written.Bytes
+		tail := []int64{rowsStart, aboutStart, runMark}
+		err = errors.Join(err, x.run.encodeAbout(out), binary.Write(out, binary.LittleEndian, tail))
 	}
 	return errors.Join(err, binary.Write(out, binary.LittleEndian, x.Bytes), out.Flush())
 }
@@ -79,9 +81,11 @@ type sections struct {
 	index, rows, about *io.SectionReader
 }
 
+// sectionsOf finds the sections of a part from the numbers at its end.
 func sectionsOf(file io.ReaderAt, size int64) (sections, error) {
 	var tail struct{ Rows, About, Mark, Images int64 }
-	const tailBytes = 32
+	const numberBytes = 8
+	const tailBytes = 4 * numberBytes
 	data := make([]byte, tailBytes)
 	// A part that is shorter than the tail fills only the end of data.
 	if _, err := file.ReadAt(data[max(0, tailBytes-size):], max(0, size-tailBytes)); err != nil && err != io.EOF {
@@ -91,8 +95,8 @@ func sectionsOf(file io.ReaderAt, size int64) (sections, error) {
 	between := func(start, end int64) *io.SectionReader { return io.NewSectionReader(file, start, end-start) }
 	// Without runMark, only the last number belongs to the tail. IsSorted checks that the offsets lie in order within the file.
 	switch {
-	case tail.Mark != runMark && slices.IsSorted([]int64{0, tail.Images, size - 8}):
-		return sections{imageBytes: tail.Images, index: between(tail.Images, size-8)}, nil
+	case tail.Mark != runMark && slices.IsSorted([]int64{0, tail.Images, size - numberBytes}):
+		return sections{imageBytes: tail.Images, index: between(tail.Images, size-numberBytes)}, nil
 	case tail.Mark == runMark && slices.IsSorted([]int64{0, tail.Images, tail.Rows, tail.About, size - tailBytes}):
 		return sections{tail.Images, between(tail.Images, tail.Rows), between(tail.Rows, tail.About), between(tail.About, size-tailBytes)}, nil
 	}

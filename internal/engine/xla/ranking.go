@@ -2,7 +2,10 @@ package xla
 
 import "github.com/metrixml/metrix/internal/engine/gpurank"
 
-// gallery implements gpurank.Gallery.
+// This file is the device's part of an evaluation (package ranking). The host gives each query a window, a range of similarities, around
+// each of its matches. The device counts the gallery's rows of other classes above each window and within it.
+
+// gallery implements gpurank.Gallery. It holds the gallery's embeddings (values), labels, IDs and groups on a device.
 type gallery struct {
 	on                          *client
 	shape                       gpurank.Shape
@@ -45,7 +48,7 @@ func (g *gallery) Release() {
 // Count implements gpurank.Gallery.
 func (g *gallery) Count(dst []gpurank.Tally, b gpurank.Block) error {
 	n := len(b.Lower)
-	counts := make([]int32, 4*n)
+	counts := make([]int32, 4*n) // the four fields of a Tally, each for all n windows
 	if err := search(g, counts, talliesResult, b); err != nil {
 		return err
 	}
@@ -67,6 +70,7 @@ const talliesResult, similaritiesResult = 0, 1
 func search[E element](g *gallery, dst []E, result int, b gpurank.Block) (err error) {
 	defer nameStage(&err, "ranking")
 	v := newInvocation(g.on)
+	// The arguments are in the order of searchProgram's inputs.
 	v.arguments = []handle{g.values, g.labels, g.ids, g.groups}
 	uploadArgument(v, b.X)
 	uploadArgument(v, b.Labels)
@@ -88,17 +92,18 @@ func search[E element](g *gallery, dst []E, result int, b gpurank.Block) (err er
 func searchProgram(s gpurank.Shape) program {
 	b := &builder{function: &function{}, precision: highestPrecision} // not TF32, which the bound on the rounding does not cover
 	n := s.Queries()
+	// Each call of b.input declares the program's next argument, so the order of these calls matters.
 	rows := func(n int) (values, labels, ids, groups tensor) {
 		return b.reshape(b.input("f32", n*s.Dim), n, s.Dim), b.input("i32", n), b.input("i64", n), b.input("i64", n)
 	}
 	values, labels, ids, groups := rows(s.Gallery)
 	queries, ownLabels, ownIDs, ownGroups := rows(n)
-	cube := tensor{dims: []int{n, s.Matches, s.Gallery}}
+	cube := tensor{dims: []int{n, s.Matches, s.Gallery}} // only a shape: [query][window][gallery row]
 	ends := func() tensor { return b.broadcast(b.reshape(b.input("f32", n*s.Matches), n, s.Matches), cube, 0, 1) }
 	lower := ends()
 	upper := ends()
 
-	similarities := b.matmul(queries, values, 1, 1)
+	similarities := b.matmul(queries, values, 1, 1) // [query][gallery row]
 	same := func(own, others tensor) tensor {
 		return b.compare("EQ", b.broadcast(own, similarities, 0), b.broadcast(others, similarities, 1))
 	}
@@ -109,13 +114,18 @@ func searchProgram(s gpurank.Shape) program {
 	each := b.broadcast(similarities, cube, 0, 2)
 	above := b.compare("GT", each, upper)
 	near := b.do("and", b.compare("GE", each, lower), b.compare("LE", each, upper))
-	row := b.iota(cube, 2)
+	row := b.iota(cube, 2) // the index of the gallery row
 	one := b.intConstant(row, 1)
+	// fold reduces x over the gallery rows for which where holds, to one number for each window. Other rows count as neutral.
 	fold := func(operation string, where, x tensor, neutral int) tensor {
 		chosen := b.do("select", where, x, b.intConstant(x, neutral))
 		return b.reshape(b.reduce(operation, chosen, b.intConstant(tensor{dtype: "i32"}, neutral), 2), n*s.Matches)
 	}
-	tallies := b.concat(0, fold("add", above, one, 0), fold("add", near, one, 0), fold("minimum", near, row, s.Gallery), fold("maximum", near, row, 0))
+	countAbove := fold("add", above, one, 0)
+	countNear := fold("add", near, one, 0)
+	firstNear := fold("minimum", near, row, s.Gallery)
+	lastNear := fold("maximum", near, row, 0)
+	tallies := b.concat(0, countAbove, countNear, firstNear, lastNear)
 	p := b.program(tallies, b.reshape(b.leading(gpurank.Shown, similarities, 0), gpurank.Shown*s.Gallery))
 	// A shared program is compiled without CUDA graphs, which would need the same addresses at each launch.
 	p.shared = true

@@ -31,12 +31,15 @@ func (n *Network) loadConfig(ctx context.Context) error {
 	}
 	n.configLoaded = true
 	n.description, n.err = n.describe(ctx)
-	switch {
-	case n.err != nil:
-	case n.export != nil && n.export.inFile: // An exported file has all that is needed.
-	case n.export != nil: // An exported folder also has metrix's tensors from before their conversion for timm.
-		n.originals, n.err = n.findOriginals(ctx)
-	case n.pixels == nil && n.pixelsRefusal == nil: // The preprocessing may be in the file of an image processor.
+	if n.err != nil {
+		return n.err
+	}
+	if n.export != nil {
+		// An exported file has all that is needed. An exported folder also has metrix's tensors from before their conversion for timm.
+		if !n.export.inFile {
+			n.originals, n.err = n.findOriginals(ctx)
+		}
+	} else if n.pixels == nil && n.pixelsRefusal == nil { // The preprocessing may be in the file of an image processor.
 		n.err = n.readProcessor(ctx)
 	}
 	return n.err
@@ -45,7 +48,8 @@ func (n *Network) loadConfig(ctx context.Context) error {
 // describe reads config.json, or open_clip_config.json where that is more useful. For a model that metrix has exported, it sets
 // n.export instead, and the description is empty.
 func (n *Network) describe(ctx context.Context) (d description, err error) {
-	// If config.json cannot be fetched now, another file may do. So that error is returned only at the end.
+	// config is nil if the file does not exist. If it may exist but cannot be fetched now (unavailable), another file may do. So that
+	// error is returned only at the end.
 	config, configErr := n.read(ctx, n.file, "config.json")
 	if configErr != nil && !unavailable(configErr) {
 		return d, configErr
@@ -64,7 +68,9 @@ func (n *Network) describe(ctx context.Context) (d description, err error) {
 		if openCLIPConfig != nil {
 			return describeOpenCLIP(openCLIPConfig), nil
 		}
-		if err != nil && (config == nil || !unavailable(err)) {
+		// If OpenCLIP's file is merely unavailable, config.json will do, provided that there is one.
+		canDoWithout := config != nil && unavailable(err)
+		if err != nil && !canDoWithout {
 			return d, cmp.Or(configErr, err)
 		}
 	}
@@ -93,7 +99,8 @@ func (n *Network) findExport(ctx context.Context, config []byte) (*Export, error
 	}
 	// An exported file describes itself in its metadata. That counts if the user has named the file, or if a folder that is not on
 	// the Hub has no config.json.
-	if n.namedFile != "" || config == nil && n.client == nil {
+	isOnHub := n.client != nil
+	if n.namedFile != "" || config == nil && !isOnHub {
 		return n.fileExport(ctx)
 	}
 	return nil, nil
@@ -121,7 +128,7 @@ var sizeLetters = map[int]string{192: "s", 384: "s", 768: "b", 1024: "l"}
 // projections maps the channels of a token to the dimension of CLIP's embedding space.
 var projections = map[int]int{768: 512, 1024: 768}
 
-// depth is the number of blocks of a vision transformer.
+// depth is the number of blocks of a vision transformer whose tokens have width channels: 24 in a large one, and otherwise 12.
 func depth(width int) int {
 	if width == 1024 {
 		return 24
@@ -129,7 +136,8 @@ func depth(width int) int {
 	return 12
 }
 
-// ofFamily returns the spec of a family's vision transformer, whether metrix has that architecture or not.
+// ofFamily returns the spec of a family's vision transformer, whether metrix has that architecture or not. For the
+// family vit, patches of 16 pixels and a width of 768, the architecture is vit_b16.
 func ofFamily(name string, patch, width int) model.Spec {
 	return model.Spec{Arch: fmt.Sprintf("%s_%s%d", name, sizeLetters[width], patch), Width: width}
 }

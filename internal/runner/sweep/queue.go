@@ -22,20 +22,23 @@ import (
 // The tasks of a launcher each have a queue of all runs, and divide them by leases in the sweep's folder. A task trains a run only while it
 // has its lease. It stays until every run has ended, so it takes over the run of a task that was lost once that lease has expired. The
 // lease of a failed run is kept and says why, so that no other task repeats the failure.
+//
+// A lease is a claim of package claim, whose Holder.Worker is the name of the run's folder. A process that trains a run also has a
+// claim on that folder itself, which isActive looks for.
 type queue struct {
-	out    string
+	out    string // the sweep's folder
 	rows   []*report.Row
-	stored *rundir.Mirror
+	stored *rundir.Mirror // where the sweep's folder is stored, which may be a bucket
 
-	mu               sync.Mutex // guards the other fields, and the states of the runs
-	waiting          []pending
+	mu               sync.Mutex                 // guards the other fields, and the states of the runs
+	waiting          []pending                  // runs that this process has neither begun nor seen end; other tasks may be training them
 	trainedElsewhere map[string]*claim.Observer // observers of the run folders in which another process was found, by folder
 	// memo keeps what the table has computed for earlier versions of it.
 	memo  report.Memo
 	stale bool // the stored table lacks a run that has ended
 
-	leases       *claim.Folder // nil if this process trains alone
-	observer     *claim.Observer
+	leases       *claim.Folder           // nil if this process trains alone
+	observer     *claim.Observer         // lists the leases of all tasks
 	owner        string                  // identifies this task in its leases
 	firstIndex   int                     // the index in waiting at which this task begins, so that not all tasks ask for the same run
 	failedLeases []*claim.Claim          // leases of failed runs
@@ -65,9 +68,9 @@ func (o Grid) newQueue(rows []*report.Row, stored *rundir.Mirror) *queue {
 // next returns a run, or nil once none is left. It blocks while other tasks train the last ones.
 func (q *queue) next(ctx context.Context) (*assignedRun, error) {
 	for ctx.Err() == nil {
-		t, left, err := q.take(ctx)
-		if t != nil || left == 0 || err != nil {
-			return t, err
+		assigned, left, err := q.take(ctx)
+		if assigned != nil || left == 0 || err != nil {
+			return assigned, err
 		}
 		select {
 		case <-ctx.Done():
@@ -88,13 +91,13 @@ func (q *queue) take(ctx context.Context) (_ *assignedRun, left int, err error) 
 	defer q.mu.Unlock()
 	leased := q.observe(ctx)
 	first := min(q.firstIndex, len(q.waiting))
-	q.firstIndex = 0
+	q.firstIndex = 0 // only the first search begins elsewhere
 	for _, r := range slices.Concat(q.waiting[first:], q.waiting[:first]) {
 		if leased[filepath.Base(r.Out)] || q.isActive(ctx, r) {
 			continue
 		}
-		t := &assignedRun{pending: r}
-		t.lease, err = q.acquire(ctx, r)
+		assigned := &assignedRun{pending: r}
+		assigned.lease, err = q.acquire(ctx, r)
 		// Another task has got the lease first.
 		if errors.As(err, new(*claim.Taken)) {
 			continue
@@ -105,21 +108,23 @@ func (q *queue) take(ctx context.Context) (_ *assignedRun, left int, err error) 
 		q.drop(r)
 		// acquire may have found that another task has finished the run.
 		if r.State != report.Finished {
-			return t, len(q.waiting), nil
+			return assigned, len(q.waiting), nil
 		}
-		t.release()
+		assigned.release()
 	}
 	return nil, len(q.waiting), nil
 }
 
-// acquire takes the lease of a run, and then looks whether another task has finished it.
+// acquire takes the lease of a run, and then looks whether another task has finished it. The lease is nil if this
+// process trains alone.
 func (q *queue) acquire(ctx context.Context, r pending) (*claim.Claim, error) {
 	if q.leases == nil {
 		return nil, nil
 	}
 	// Holder.Worker names the run's folder. Leases of other runs do not conflict with this one.
 	me := claim.Holder{Owner: q.owner, Command: "metrix sweep", Worker: filepath.Base(r.Out)}
-	lease, err := claim.Acquire(ctx, q.leases, me, func(other claim.Holder) bool { return other.Worker != me.Worker })
+	isForOtherRun := func(other claim.Holder) bool { return other.Worker != me.Worker }
+	lease, err := claim.Acquire(ctx, q.leases, me, isForOtherRun)
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +136,8 @@ func (q *queue) acquire(ctx context.Context, r pending) (*claim.Claim, error) {
 	return lease, nil
 }
 
-// observe returns the folders of the runs that have a lease, and notes those that have failed in other tasks.
+// observe returns the folder names of the runs that have a lease. It also drops the runs that have failed in other tasks, and removes
+// lease files that this task has left behind.
 func (q *queue) observe(ctx context.Context) map[string]bool {
 	if q.leases == nil {
 		return nil
@@ -156,6 +162,7 @@ func (q *queue) observe(ctx context.Context) map[string]bool {
 	return leased
 }
 
+// drop removes a run from waiting.
 func (q *queue) drop(r pending) {
 	q.waiting = slices.DeleteFunc(q.waiting, func(other pending) bool { return other.Run == r.Run })
 }
@@ -173,28 +180,30 @@ func (q *queue) readResult(ctx context.Context, r *report.Run) error {
 }
 
 // result reads the result of a run that this process has trained.
-func (q *queue) result(ctx context.Context, t *assignedRun) (*scoring.Result, error) {
-	if err := q.stored.PullScores(ctx, t.Out); err != nil {
+func (q *queue) result(ctx context.Context, assigned *assignedRun) (*scoring.Result, error) {
+	if err := q.stored.PullScores(ctx, assigned.Out); err != nil {
 		return nil, err
 	}
-	return rundir.ReadResult(t.Out)
+	return rundir.ReadResult(assigned.Out)
 }
 
-// end records a run's result or failure, and stores the table. It returns the error of storing the table.
-func (q *queue) end(ctx context.Context, t *assignedRun, result *scoring.Result, failure string) error {
+// end records a run's result or failure, and stores the table. failure is empty if the run has finished. end returns the
+// error of storing the table.
+func (q *queue) end(ctx context.Context, assigned *assignedRun, result *scoring.Result, failure string) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	leased := q.observe(ctx) // other tasks may leave once this lease is gone
+	// The leases are read first: once this one is released, the other tasks may leave, and give up the leases that record their failures.
+	leased := q.observe(ctx)
 	if failure == "" {
-		t.State, t.Result = report.Finished, result
+		assigned.State, assigned.Result = report.Finished, result
 	} else {
-		t.State, t.Failure = report.Failed, failure
+		assigned.State, assigned.Failure = report.Failed, failure
 	}
-	if failure != "" && t.lease != nil {
-		t.lease.Update(func(h *claim.Holder) { h.Fault = failure })
-		q.failedLeases = append(q.failedLeases, t.lease)
+	if failure != "" && assigned.lease != nil {
+		assigned.lease.Update(func(h *claim.Holder) { h.Fault = failure })
+		q.failedLeases = append(q.failedLeases, assigned.lease)
 	} else {
-		t.release()
+		assigned.release()
 	}
 	q.readOthers(ctx, leased, q.tasks)
 	_, err := q.storeTable(ctx)
@@ -202,20 +211,20 @@ func (q *queue) end(ctx context.Context, t *assignedRun, result *scoring.Result,
 }
 
 // giveBack makes a run that has not ended the next one, for another slot or task.
-func (q *queue) giveBack(t *assignedRun) {
+func (q *queue) giveBack(assigned *assignedRun) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.waiting = slices.Insert(q.waiting, 0, t.pending)
-	t.release()
+	q.waiting = slices.Insert(q.waiting, 0, assigned.pending)
+	assigned.release()
 }
 
 // leaveToOther is giveBack for a run that another process trains, such as a task whose lease has expired during a stall. The run is
 // handed out again once its folder is free.
-func (q *queue) leaveToOther(t *assignedRun) {
+func (q *queue) leaveToOther(assigned *assignedRun) {
 	q.mu.Lock()
-	q.trainedElsewhere[t.Out] = claim.NewObserver(q.stored.Claims(t.Out))
+	q.trainedElsewhere[assigned.Out] = claim.NewObserver(q.stored.Claims(assigned.Out))
 	q.mu.Unlock()
-	q.giveBack(t)
+	q.giveBack(assigned)
 }
 
 // isActive reports whether a run that was left to another process still has a claim on its folder.
@@ -236,7 +245,8 @@ func (q *queue) awaitOthers(ctx context.Context) (left int) {
 		q.mu.Lock()
 		leased := q.observe(ctx)
 		q.readOthers(ctx, leased, q.tasks)
-		if slices.ContainsFunc(q.waiting, func(r pending) bool { return leased[filepath.Base(r.Out)] || q.isActive(ctx, r) }) {
+		isBeingTrained := func(r pending) bool { return leased[filepath.Base(r.Out)] || q.isActive(ctx, r) }
+		if slices.ContainsFunc(q.waiting, isBeingTrained) {
 			idle = 0
 		}
 		left = len(q.waiting)
@@ -271,9 +281,9 @@ func (q *queue) readOthers(ctx context.Context, leased map[string]bool, mostUnst
 	q.waiting = slices.DeleteFunc(q.waiting, func(r pending) bool { return r.State == report.Finished })
 }
 
-func (t *assignedRun) release() {
-	if t.lease != nil {
-		t.lease.Release()
+func (a *assignedRun) release() {
+	if a.lease != nil {
+		a.lease.Release()
 	}
 }
 
