@@ -8,16 +8,22 @@ import (
 	"github.com/metrixml/metrix/internal/engine/host"
 )
 
+// This file tells how much memory a device has and uses. An accelerator is the replica on one device, seen as an engine.Accelerator.
+// A limit is the number of bytes that the device's allocator may take. The worker's budget (gpumemory.Budget), if it has one, gives the
+// limit to plan with in its place.
+
 // Memory describes the training for an estimate of its memory, without the batch. It also returns the limit to plan with, which is
 // 0 if the device has none.
 func (a accelerator) Memory() (run gpumemory.Run, limit int64) {
 	b, t := a.blocks, a.training
+	// Short and Scaled are the formats in which gradients travel between workers; see engine.Training.
 	run = gpumemory.Run{
 		Network: a.network, BF16: a.precision == engine.BF16, FusedAttention: a.fusesAttention(), Proxies: b.Proxies.Len(),
 		EMA: len(b.Averages) > 0, ClipNorm: t.ClipNorm > 0, GPUs: a.deviceCount, ThroughHost: t.Short, ByteWire: t.Scaled, NCCL: a.budget.NCCL,
 	}
-	if len(a.trainedParts) > 0 {
+	if updatesOnDevice := len(a.trainedParts) > 0; updatesOnDevice {
 		// A device that follows another (multidevice.Follower) has no moments in its own blocks, so they are counted in the leader's.
+		// run.Moments is their number for each weight, such as 2 for Adam.
 		run.Moments = len(host.Moments(cmp.Or(a.leader, b))) / len(b.Weights)
 	}
 	return run, cmp.Or(a.budget.Limit, a.memoryFigure(limitBytes))
@@ -36,17 +42,18 @@ func (a accelerator) Reserve(passes, rows int, bytes int64) bool {
 	run, limit := a.Memory()
 	run.Rows, run.Shards = rows, passes
 	// BatchBytes, the part that depends on mixup and loss, is left out of the estimate.
-	bytes += run.Bytes() - run.BatchBytes()
-	if gpumemory.ForcesRecomputing() || float64(bytes) > (1-spareShare)*float64(run.Usable(limit)) {
+	needed := bytes + run.Bytes() - run.BatchBytes()
+	if gpumemory.ForcesRecomputing() || float64(needed) > (1-spareShare)*float64(run.Usable(limit)) {
 		return false
 	}
-	const piece = 1 << 28 // bytes
+	const pieceBytes = 256 << 20
+	const pieceFloats = pieceBytes / 4
 	var pieces []handle
 	defer func() { a.free(pieces...) }()
 	// Only what is not in use yet is allocated. Each piece is the result of a program that broadcasts one float.
-	for bytes -= a.memoryFigure(usedBytes); bytes >= piece; bytes -= piece {
+	for missing := needed - a.memoryFigure(usedBytes); missing >= pieceBytes; missing -= pieceBytes {
 		v := newInvocation(a.client)
-		results, err := v.run(v.broadcast(uploadArgument(v, []float32{0}), tensor{dims: []int{piece / 4, 1}}, 1))
+		results, err := v.run(v.broadcast(uploadArgument(v, []float32{0}), tensor{dims: []int{pieceFloats, 1}}, 1))
 		pieces = append(pieces, results...)
 		if err != nil || a.wait(results[0]) != nil {
 			return false
@@ -55,10 +62,12 @@ func (a accelerator) Reserve(passes, rows int, bytes int64) bool {
 	return true
 }
 
-// hasRoom reports whether the device can spare the given bytes beside the bytes in use.
+// hasRoom reports whether the device can spare the given bytes beside the bytes in use. A device without a limit always can.
 func (c *client) hasRoom(bytes int64) bool {
 	limit := c.memoryFigure(limitBytes)
-	limit = min(limit, cmp.Or(c.budget.Limit, limit))
+	if c.budget.Limit != 0 {
+		limit = min(limit, c.budget.Limit)
+	}
 	return limit == 0 || float64(c.memoryFigure(usedBytes)+bytes) <= (1-spareShare)*float64(limit)
 }
 
@@ -73,7 +82,7 @@ const (
 
 // memoryFigure returns the allocator's statistic with index i, or 0 if the device does not report it, as a CPU does not.
 func (c *client) memoryFigure(i int) int64 {
-	args := struct {
+	args := struct { // the layout of PJRT_Device_MemoryStats_Args
 		header
 		device  handle
 		inUse   int64
@@ -82,9 +91,10 @@ func (c *client) memoryFigure(i int) int64 {
 			known bool
 		}
 	}{device: c.device}
-	switch {
-	case call(c.plugin, deviceMemory, &args) != nil:
+	if err := call(c.plugin, deviceMemory, &args); err != nil { // The call fills in args.
 		return 0
+	}
+	switch {
 	case i == usedBytes:
 		return args.inUse
 	case !args.figures[i].known:

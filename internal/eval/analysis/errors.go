@@ -10,13 +10,17 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
+// An error, in this file, is a query whose nearest image is of another class. The analyser (analysis.go) has the embeddings and the result
+// of each query, and lists the queries and the errors of each class. Images are given by their indices in the split. Its album collects
+// the thumbnails of the report.
+
 const (
 	// To trace an error is to look up the query's nearest image. At most tracedErrors errors are traced.
 	tracedErrors   = 1000
 	tracedPerClass = 100 // limit for each class if there are more errors than tracedErrors
-	shownPairs     = 6
-	shownQueries   = 5
-	shownNearest   = 6
+	shownPairs     = 6   // pairs of confused classes in the report
+	shownQueries   = 5   // worst queries in the report
+	shownNearest   = 6   // nearest images of each of these queries
 )
 
 // search returns the k nearest images of the given queries, with their indices in the split.
@@ -36,29 +40,31 @@ func (a *analyser) search(ctx context.Context, queryIndices []int32, k int) ([][
 }
 
 // errorsToTrace returns the failed queries whose nearest images are looked up. If there are too many, it takes them from the
-// classes with the most errors, where the most frequent confusions are likely to be.
+// classes with the most errors, where the most frequent confusions are likely to be. total is the number of errors of all classes.
 func (a *analyser) errorsToTrace(total int) (traced []int32) {
 	perClass := total
 	if total > tracedErrors {
 		perClass = tracedPerClass
 	}
-	for _, c := range slices.SortedStableFunc(slices.Values(a.classes), func(x, y class) int { return len(y.errors) - len(x.errors) }) {
+	mostErrorsFirst := func(x, y class) int { return len(y.errors) - len(x.errors) }
+	for _, c := range slices.SortedStableFunc(slices.Values(a.classes), mostErrorsFirst) {
 		traced = append(traced, spread(c.errors, perClass)...)
 	}
 	return first(traced, tracedErrors)
 }
 
 // confusions returns the largest entries of the confusion matrix, each with its most confident error.
-// An error is a query whose nearest image is of another class. The more similar that image is, the more confident the error.
-func (a *analyser) confusions(errors []mistake) (largest []history.Confusion) {
+// A mistake is a traced error. The more similar its nearest image is, the more confident the error.
+func (a *analyser) confusions(mistakes []mistake) (largest []history.Confusion) {
+	// A pair is an entry of the matrix: the class of some queries, and the other class for which they were taken.
 	type pair struct {
 		count   int
-		query   int32
+		query   int32 // with nearest, the most confident error
 		nearest retrieval.Neighbor
 	}
 	var pairs []*pair
 	byClasses := map[[2]int]*pair{}
-	for _, m := range errors {
+	for _, m := range mistakes {
 		q, nearest := m.query, m.nearest
 		key := [2]int{a.classOf(q), a.classOf(nearest.Index)}
 		p := byClasses[key]
@@ -85,6 +91,7 @@ func (a *analyser) confusions(errors []mistake) (largest []history.Confusion) {
 
 // worstQueries returns the queries whose first match is ranked farthest down, at most one of each class.
 func (a *analyser) worstQueries(ctx context.Context) (misses []history.Miss, err error) {
+	// FirstHit is the rank of a query's nearest image of its own class. In this order the minimum is the worst query.
 	worseFirst := func(x, y int32) int { return cmp.Compare(a.Results[y].FirstHit, a.Results[x].FirstHit) }
 	var worst []int32
 	for _, c := range a.classes {

@@ -18,7 +18,8 @@ func Expected(r *recipe.Recipe) (Data, *dataset.Split, error) {
 			// synth.images is the size of the largest class, and the others are somewhat smaller.
 			return dataset.Count{Classes: classes, Images: classes * max(2, s.Images-1)}
 		}
-		data, train, err := assume("the images are not generated yet, so these are their expected numbers", expected(s.Classes), expected(cmp.Or(s.TestClasses, s.Classes)))
+		const why = "the images are not generated yet, so these are their expected numbers"
+		data, train, err := assume(why, expected(s.Classes), expected(cmp.Or(s.TestClasses, s.Classes)))
 		data.kind = galleryKind{largestClass: s.Images}
 		return data, train, err
 	}
@@ -36,6 +37,9 @@ func Expected(r *recipe.Recipe) (Data, *dataset.Split, error) {
 }
 
 // Describe counts the images of a dataset whose split has been decided. It also returns the training images.
+//
+// Here plan is the split, and not the dry run's Plan. Its Pool has all labelled images. Its Test and each of its Validation are folds: lists
+// of the pool's training, query and gallery images. For a head search (r.Searches), Data.Test counts only the queries.
 func Describe(path string, set *dataset.Set, plan *split.Plan, r *recipe.Recipe) (Data, *dataset.Split) {
 	count := func(s *dataset.Split) dataset.Count {
 		return dataset.Count{Images: len(s.Images), Classes: len(s.Classes)}
@@ -44,7 +48,10 @@ func Describe(path string, set *dataset.Set, plan *split.Plan, r *recipe.Recipe)
 	if r.Searches() {
 		test = plan.Pool.Select(plan.Test.Queries)
 	}
-	data := Data{Folder: path, Contents: plan.Contents(set), Protocol: plan.String(), Notes: plan.Notes(), Train: count(train), Test: count(test), queries: test.QueryImages}
+	data := Data{
+		Folder: path, Contents: plan.Contents(set), Protocol: plan.String(), Notes: plan.Notes(),
+		Train: count(train), Test: count(test), queries: test.QueryImages,
+	}
 	if plan.BeforeGrouping {
 		data.Protocol += "; the counts are before near-duplicates are grouped"
 	}
@@ -59,7 +66,10 @@ func Describe(path string, set *dataset.Set, plan *split.Plan, r *recipe.Recipe)
 		data.duplicateImages = len(test.Images) - len(evaluate.DistinctOf(test).Images)
 	}
 	data.Sampled = plan.Sampled()
-	if !plan.Given && plan.Featured == nil {
+	// A class can lose all its images but one to a test split that metrix has drawn. That cannot be told if a head search takes only a
+	// sample of the images (Featured).
+	testIsDrawn, isSample := !plan.Given, plan.Featured != nil
+	if testIsDrawn && !isSample {
 		data.singleBySplit = singleBySplit(plan.Pool, train)
 	}
 	data.heldOutTest = count(heldOut(plan, plan.Test))
@@ -78,7 +88,7 @@ func Describe(path string, set *dataset.Set, plan *split.Plan, r *recipe.Recipe)
 
 // imagesInIndex is the number of images in a worker's index, its list of the images' paths and classes.
 func (d Data) imagesInIndex() int {
-	if d.searchImages > 0 {
+	if d.searchImages > 0 { // A head search takes only a sample of the images, but lists them all.
 		return d.labelledImages
 	}
 	return d.Train.Images + d.Test.Images
@@ -86,7 +96,7 @@ func (d Data) imagesInIndex() int {
 
 // imagesWithFeatures is the number of images whose features are computed, if the run caches them.
 func (d Data) imagesWithFeatures() int {
-	if d.labelledImages == 0 {
+	if d.labelledImages == 0 { // The counts are assumed, and not read from a dataset.
 		return d.Train.Images + d.Test.Images
 	}
 	return cmp.Or(d.searchImages, d.labelledImages+d.unlabelledImages)

@@ -18,7 +18,7 @@ type Estimate struct {
 
 	OmitsNATS bool `json:"omits_nats,omitempty"` // the run has --transport nats, and the estimate is for direct connections
 
-	// Gbit and OneNode are 0 for a single node.
+	// Gbit is the bandwidth that is assumed between nodes, and OneNode the hours on the H100s of one of them. Both are 0 for a single node.
 	Gbit    int     `json:"gbit_per_second,omitempty"`
 	OneNode float64 `json:"h100_hours_on_one_node,omitempty"`
 }
@@ -27,14 +27,17 @@ type Estimate struct {
 // network of a common kind. It is nil for a recipe that trains on cached features.
 func (d *Plan) Estimate(r *recipe.Recipe, at Layout, loading Loading) *Estimate {
 	n, err := r.NewNetwork()
-	if err != nil || r.KeepsFeatures() { // Of has already built this network
+	if err != nil || r.KeepsFeatures() { // No error is expected, since the function Of has built this network for the plan.
 		return nil
 	}
-	p := d.place(r, n, at, loading)
-	_, gbit := p.links()
-	h100, busy := p.seconds(p.h100, gbit)
-	t4, _ := p.seconds(p.t4, gbit)
-	e := &Estimate{H100: h100 / secondsPerHour, T4: t4 / secondsPerHour, Busy: percent(busy / h100), GPUs: at.allGPUs(), AdvisedCores: p.advisedCores(), GivenCores: p.givenCores}
+	p := d.place(r, n, at, loading) // the run on the layout, with its speeds on an H100 and on a T4
+	_, gbit := p.links()            // the usual bandwidth
+	h100Seconds, busySeconds := p.seconds(p.h100, gbit)
+	t4Seconds, _ := p.seconds(p.t4, gbit)
+	e := &Estimate{
+		H100: h100Seconds / secondsPerHour, T4: t4Seconds / secondsPerHour, Busy: percent(busySeconds / h100Seconds),
+		GPUs: at.allGPUs(), AdvisedCores: p.advisedCores(), GivenCores: p.givenCores,
+	}
 	e.OmitsNATS = p.omitsNATS()
 	if at.Nodes > 1 {
 		alone := p.onOneNode()
@@ -68,7 +71,7 @@ func (e *Estimate) hours() string {
 	h100 := timeText(secondsPerHour * e.H100)
 	busy := fmt.Sprintf("busy for %d %% of the whole run", e.Busy)
 	switch {
-	case e.Gbit > 0:
+	case e.Gbit > 0: // several nodes
 		return fmt.Sprintf("by estimate, %s on %d H100s at %d Gbit/s, which are %s; on one node, %s", h100, e.GPUs, e.Gbit, busy, timeText(secondsPerHour*e.OneNode))
 	case e.GPUs > 1:
 		return fmt.Sprintf("by estimate, %s on %d H100s, which are %s, %s", h100, e.GPUs, busy, e.cores())

@@ -13,6 +13,10 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
+// This file is the receiving end of a copy of a folder that can be continued after a broken connection. The sender lists its files, each
+// a File with a size and a hash. lacking returns the ranges of bytes that are still missing, each a Piece, and receive writes them.
+// The two are repeated until nothing is lacking, so the last call of lacking verifies every file.
+
 // lacking returns the pieces that a folder needs in order to hold exactly the given files. It creates missing files, empties files with
 // wrong contents, and deletes all unlisted files. If nothing is lacking, the folder is synced.
 func lacking(folder string, files []File) (pieces []Piece, err error) {
@@ -34,7 +38,7 @@ func lacking(folder string, files []File) (pieces []Piece, err error) {
 			return nil, err
 		}
 		if kept < f.Bytes {
-			pieces = append(pieces, Piece{f.Name, kept, f.Bytes})
+			pieces = append(pieces, Piece{Name: f.Name, From: kept, To: f.Bytes})
 		}
 	}
 	if len(pieces) > 0 {
@@ -77,14 +81,15 @@ func bytesPresent(folder string, f File) (int64, error) {
 			return f.Bytes, err
 		}
 	}
+	// The file is missing, is too long, or has the wrong hash.
 	if err := os.MkdirAll(filepath.Dir(file), 0o777); err != nil {
 		return 0, err
 	}
 	return 0, os.WriteFile(file, nil, 0o666)
 }
 
-// receive writes pieces that lacking has returned. It writes at their offsets, so it does no harm if the process of a broken connection
-// still delivers the same bytes. The error is io.EOF if the stream ends early.
+// receive writes pieces that lacking has returned, whose bytes follow each other in the stream. It writes at their offsets, so it does no
+// harm if the process of a broken connection still delivers the same bytes. The error is io.EOF if the stream ends early.
 func receive(folder string, pieces []Piece, from io.Reader) error {
 	if slices.ContainsFunc(pieces, func(p Piece) bool { return !filepath.IsLocal(p.Name) || p.From < 0 }) {
 		return errors.New("a piece belongs to no file below the folder")

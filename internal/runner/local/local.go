@@ -31,7 +31,7 @@ type Runner struct {
 	Cluster   *launch.Cluster        // the cluster of the tasks that this process leads; nil to start one
 	Volatile  bool                   // keeps the coordinator's state in memory, and not in the output folder
 	InProcess bool                   // one worker trains in this process, which is not the metrix command
-	Board     *watch.Board           // follows the runs of the cluster, for those who watch them
+	Board     *watch.Board           // the dashboard, which follows the cluster's runs
 	Notes     *rundir.Notes          // are kept in the output folder; may be nil
 	Named     func(out string) error // called with the output folder that an unnamed run has taken; may be nil
 	Recorded  func(address string)   // called with the output folder once it holds the run; may be nil

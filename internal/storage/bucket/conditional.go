@@ -27,7 +27,7 @@ func (f *Folder) PutIf(ctx context.Context, name string, content io.ReaderAt, si
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if now.Version != version {
+	if now.Version != version { // Look gives a missing object the version Absent.
 		return f.explain("write", name, ErrChanged)
 	}
 	content = withProgress(ctx, content)
@@ -43,9 +43,11 @@ func (f *Folder) WriteIf(ctx context.Context, name string, content []byte, versi
 	return f.PutIf(ctx, name, bytes.NewReader(content), int64(len(content)), version)
 }
 
-// writeIf uploads an object if its current version is the given one. If the store refuses although the version matches, writeIf
-// finds out which dialect the store accepts. Each try is a whole upload, since Amazon never completes a multipart upload that
-// it has answered with 409. A dialect is the form of the condition: an ETag with quotes, one without, or no condition at all.
+// writeIf uploads an object if its current version, which in S3 is its ETag, is the given one.
+//
+// Stores differ in the dialect that they accept, which is the form of the condition: an ETag with quotes, one without, or no condition
+// at all (dialect.go). If the store refuses although the version matches, writeIf finds out its dialect and tries again. Each try is a
+// whole upload, since Amazon never completes a multipart upload that it has answered with 409.
 func (s *s3Store) writeIf(ctx context.Context, u *upload, version string) (err error) {
 	u.replaces = version
 	u.conditional = true
@@ -55,27 +57,30 @@ func (s *s3Store) writeIf(ctx context.Context, u *upload, version string) (err e
 	for try := range s.tries {
 		var unexplained bool
 		unexplained, err = s.tryCondition(ctx, u, d)
-		switch {
-		case err == nil:
+		if err == nil {
 			s.keepDialect(u.kind(), d, maybeTransient)
 			return nil
-		case !unexplained: // The error is not about the form of the condition.
-			return err
-		case rejectsConditions(err): // The store does not know the header.
-			d = noConditions
-		case statusOf(err) == http.StatusConflict && try == 0: // Another request has interfered, so the same dialect gets a second try.
-		default:
-			maybeTransient = transient(statusOf(err))
-			// findDialect tries the dialects on a probe, a tiny object in the same folder that no other process writes.
-			found, failure := s.findDialect(ctx, u)
-			switch {
-			case errors.Is(failure, ErrChanged), errors.Is(failure, fs.ErrNotExist): // A task that tidies the folder has deleted the probe.
-			case failure != nil:
-				return failure
-			default:
-				d = found
-			}
 		}
+		if !unexplained { // The error is not about the form of the condition.
+			return err
+		}
+		if rejectsConditions(err) { // The store does not know the header.
+			d = noConditions
+			continue
+		}
+		if statusOf(err) == http.StatusConflict && try == 0 { // Another request has interfered, so the same dialect gets a second try.
+			continue
+		}
+		maybeTransient = transient(statusOf(err))
+		// findDialect tries the dialects on a probe, a tiny object in the same folder that no other process writes.
+		found, probeErr := s.findDialect(ctx, u)
+		if errors.Is(probeErr, ErrChanged) || errors.Is(probeErr, fs.ErrNotExist) {
+			continue // A task that tidies the folder has deleted the probe, so nothing is learned and the dialect stays.
+		}
+		if probeErr != nil {
+			return probeErr
+		}
+		d = found
 	}
 	return err
 }
@@ -84,20 +89,21 @@ func (s *s3Store) writeIf(ctx context.Context, u *upload, version string) (err e
 func (s *s3Store) tryCondition(ctx context.Context, u *upload, d dialect) (unexplained bool, err error) {
 	err = s.write(ctx, u, d.condition(u.replaces))
 	status := statusOf(err)
-	// Without a response, from a busy store, or without a condition, the error says nothing about the dialect. Status 500 is not
+	// Without an error status, from a busy store, or without a condition, the outcome says nothing about the dialect. Status 500 is not
 	// taken to mean busy, so it is examined like a refusal.
+	noErrorStatus := status < http.StatusMultipleChoices // The status is 0 after a success, and if there was no response.
 	busy := transient(status) && status != http.StatusInternalServerError
-	if status < http.StatusMultipleChoices || busy || d == noConditions {
+	if noErrorStatus || busy || d == noConditions {
 		return false, err
 	}
 	// The store has refused the write. The object's present state tells whether this upload has arrived all the same, whether
 	// another writer has changed the object, or whether the condition holds and the refusal is unexplained.
-	o, failure := s.head(ctx, u.name)
+	o, headErr := s.head(ctx, u.name)
 	switch {
-	case refused(failure): // The error of the write says more, since its response has a body.
+	case refused(headErr): // The store refuses this request too. The error of the write says more, since its response has a body.
 		return false, err
-	case failure != nil:
-		return false, failure
+	case headErr != nil:
+		return false, headErr
 	case u.hasWritten(o): // The client has repeated a request whose answer was lost.
 		return false, nil
 	case aws.ToString(o.ETag) != u.replaces:
