@@ -47,8 +47,8 @@ func (p Placement) Device() string {
 	if len(p.GPUs) == 0 {
 		return "the CPU"
 	}
-	if all := probe.Devices(); uint(p.GPUs[0]) < uint(len(all)) {
-		return fmt.Sprintf("%s (%s)", GPUsText(p.GPUs), all[p.GPUs[0]].Name)
+	if all, first := probe.Devices(), p.GPUs[0]; 0 <= first && first < len(all) {
+		return fmt.Sprintf("%s (%s)", GPUsText(p.GPUs), all[first].Name)
 	}
 	return GPUsText(p.GPUs)
 }
@@ -100,36 +100,46 @@ func UnusedGPUs(r *recipe.Recipe) NonUse {
 	return whyUnused(r, r.Engine.Name, e.Name, nil)
 }
 
-// whyUnused explains why an engine computes on the CPU. asked is the requested engine, and chosen is what Of has made of it.
+// whyUnused explains why an engine computes on the CPU. asked is the requested engine, and chosen is what Of has made of it:
+// Of may replace auto by an engine that can compute the network.
 // skipped lists the engines that Find passed over, if it was called.
 func whyUnused(r *recipe.Recipe, asked, chosen string, skipped []Skipped) NonUse {
 	if list, set := os.LookupEnv(EnvVisible); set && (list == "" || list == "-1") {
 		return NonUse{} // the user has hidden them
 	}
-	m, hasDriver := probe.Driver()
+	m, seemsToHaveGPU := probe.Driver() // m.Devices are the GPUs that NVIDIA's driver lists.
 	plugin, pluginErr := xla.Look()
 	forNVIDIA := pluginErr == nil && isForNVIDIA(plugin)
 	idle := func(format string, args ...any) NonUse {
 		return NonUse{Reason: fmt.Sprintf(format, args...), GPUs: len(m.Devices)}
 	}
-	// The first case that applies is the explanation. If none gives one, the errors of the skipped GPU engines are searched below.
+	// The first case that applies is the explanation.
 	switch {
 	// The driver lists no GPU, although its state or an installed plugin for NVIDIA suggests that there is one.
-	case len(m.Devices) == 0 && asked == "auto" && (hasDriver || forNVIDIA):
+	case len(m.Devices) == 0 && asked == "auto" && (seemsToHaveGPU || forNVIDIA):
 		return NonUse{Reason: m.Driver.Problem}
-	// There is no GPU, so there is nothing to explain.
+	// The driver lists no GPU, so there is nothing to explain unless an engine for GPUs has failed.
 	case len(m.Devices) == 0:
+		return whySkipped(skipped)
 	case isGorgoniaGraph(r):
 		return idle("the architecture %s is a Gorgonia graph; build it from the layers of package model to use them", r.Model.Arch)
 	case asked != "auto":
 		return idle("the engine is set to %s; set it to auto to use them", asked)
 	// The engine cuda needs no plugin, so only skipped can say why it is not used.
 	case cuda.Built && chosen == "auto":
+		return whySkipped(skipped)
 	case pluginErr != nil:
 		return idle("%v", pluginErr)
 	case !plugin.Accelerates():
-		return idle("XLA's plugin %s is the one for the CPU; install that for GPUs (see 'metrix help docs/guides/gpu.md'), and unset %s", plugin.Path, xla.EnvPlugin)
+		return idle("XLA's plugin %s is the one for the CPU; install that for GPUs (see 'metrix help docs/guides/gpu.md'), and unset %s",
+			plugin.Path, xla.EnvPlugin)
 	}
+	return whySkipped(skipped)
+}
+
+// whySkipped returns the error of the first engine for GPUs that Find has passed over, unless that is only missing from this build.
+// It is zero if there is none.
+func whySkipped(skipped []Skipped) NonUse {
 	for _, s := range skipped {
 		if IsGPU(s.Name) && !errors.Is(s.Reason, cuda.ErrNotBuilt) {
 			return NonUse{Reason: usererror.Sentence(s.Reason) + "; run metrix doctor to test the driver and the libraries"}

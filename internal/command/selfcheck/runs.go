@@ -15,8 +15,11 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
+// A checker has what the checks share: a temporary folder, in which each run has a subfolder of its name, and the parameter hashes of
+// undisturbed runs, by their number of steps. A check, such as repeat, resume or devices, returns a sentence for the report, or an error.
+
 // runRecipe is the recipe from which all checks start. It is contrastive feature mixup with all negatives, whose whole step xla fuses.
-// The evaluation in the middle interrupts its steps. inputs adds the batch and the engine.
+// It evaluates in the middle of a run, so that steps also follow an evaluation. checker.inputs adds the batch and the engine.
 const runRecipe = `name: doctor
 data: {size: 32, resize: 32, augment: {color: 0}}
 model: {arch: conv4, width: 8, dim: 16, norm: batch}
@@ -52,13 +55,14 @@ func (c *checker) inputs(ctx context.Context) (recipeFile, images string, err er
 	if _, err := os.Stat(recipeFile); err == nil {
 		return recipeFile, images, nil
 	}
-	// Each GPU gets a shard of the batch, which has two classes.
+	// The batch has a shard for each GPU, and at least two. Each shard has two classes.
 	shards := max(2, devices.Visible())
 	batchClasses := 2 * shards
 	if _, err := c.metrix(ctx, nil, "data", "synth", images, "--classes", fmt.Sprint(max(32, batchClasses)), "--test-classes=4", "--side=32"); err != nil {
 		return "", "", err
 	}
-	text := fmt.Appendf([]byte(runRecipe), "batch: {classes: %d, images: 4, shards: %d}\nengine: {name: %s, precision: %s}\n", batchClasses, shards, c.Engine.Name, c.Engine.Precision)
+	text := fmt.Appendf([]byte(runRecipe), "batch: {classes: %d, images: 4, shards: %d}\nengine: {name: %s, precision: %s}\n",
+		batchClasses, shards, c.Engine.Name, c.Engine.Precision)
 	return recipeFile, images, os.WriteFile(recipeFile, text, 0o600)
 }
 
@@ -86,7 +90,7 @@ func (c *checker) train(ctx context.Context, name string, steps int64, kill func
 // reproduce trains a run, and compares its parameter hash with that of an undisturbed run of one worker on one device.
 // what describes the run in the result.
 func (c *checker) reproduce(ctx context.Context, name, what string, steps int64, flags ...string) (_ string, err error) {
-	if c.hashes[steps] == "" {
+	if c.hashes[steps] == "" { // No undisturbed run of this length has been trained yet.
 		if c.hashes[steps], err = c.train(ctx, "before-"+name, steps, nil); err != nil {
 			return "", err
 		}
@@ -125,8 +129,8 @@ func (c *checker) compileAfresh(name string) (done func()) {
 	return func() { c.cache = "" }
 }
 
-// resume kills the worker of a long run after its first checkpoint. It then resumes the run with fewer steps, and compares it with
-// an undisturbed run.
+// resume kills the worker of a long run after its first checkpoint. It then resumes the run, to end a few steps after that checkpoint or
+// at runSteps, and compares it with an undisturbed run.
 func (c *checker) resume(ctx context.Context) (string, error) {
 	checkpointStep := func() int64 {
 		_, m, _, _ := rundir.Checkpoint(rundir.Checkpoints(filepath.Join(c.dir, "resume"))) // m.Step is 0 while there is no checkpoint.
@@ -137,20 +141,23 @@ func (c *checker) resume(ctx context.Context) (string, error) {
 		killed = killed || checkpointStep() > 0
 		return killed
 	}
-	_, err := c.train(ctx, "resume", 100*runSteps, killAfterCheckpoint)
+	const longRun = 100 * runSteps // long enough to be killed before it ends
+	_, err := c.train(ctx, "resume", longRun, killAfterCheckpoint)
 	if err == nil {
 		return "", errors.New("the run ended before its worker could be killed")
 	}
-	if !killed {
+	if !killed { // The run has failed by itself.
 		return "", err
 	}
 	resumedAt := checkpointStep()
-	return c.reproduce(ctx, "resume", fmt.Sprintf("a run that was killed and resumed from step %d", resumedAt), max(runSteps, resumedAt+5), "--resume")
+	const leastFurtherSteps = 5
+	what := fmt.Sprintf("a run that was killed and resumed from step %d", resumedAt)
+	return c.reproduce(ctx, "resume", what, max(runSteps, resumedAt+leastFurtherSteps), "--resume")
 }
 
 // devices compares one GPU with all. Without GPUs, two workers or two virtual devices take their place.
 func (c *checker) devices(ctx context.Context) (string, error) {
-	n, kind := 2, "workers"
+	n, kind := 2, "workers" // kind is also the name of the flag that takes n.
 	if devices.IsGPU(c.Engine.Name) {
 		n = devices.Visible()
 	}

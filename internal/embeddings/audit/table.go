@@ -16,12 +16,20 @@ import (
 
 // Table is the audited dataset as a CSV table, including its unlabelled rows and its other columns. A label that is wrong beyond
 // doubt is removed, or replaced by the class that the image looks like. For every suspect, the column "was" has the old label.
+// In this example, the second image has lost its label:
+//
+//	path,label,split,was,looks_like,score
+//	/data/boots/1.jpg,boots,train,,,
+//	/data/boots/2.jpg,,train,boots,sandals,0.412
 type Table struct {
 	CSV []byte
 
-	images  []int          // image of each line after the header; -1 for a line that was not audited
+	images  []int          // image of each line after the header, or notAudited
 	changed map[int]string // new labels, by image
 }
+
+// notAudited stands for the image of a line that the audit has not seen.
+const notAudited = -1
 
 // The columns with which the table of a dataset begins.
 const (
@@ -52,11 +60,12 @@ func (r *Report) Table(index *vectors.Set, whole []byte, relabel bool, audited .
 	t := &Table{images: []int{}, changed: newLabels(suspects, relabel)}
 	columns := otherColumns(source, fixedColumns)
 	lines := [][]string{tableHeader(source[0], columns)}
-	boxColumn := slices.Index(source[0], vectors.BoxColumns()[0])
+	boxColumn := slices.Index(source[0], vectors.BoxColumns()[0]) // the first of the columns of a box
 	for _, line := range source[1:] {
-		image, label, split := -1, line[labelColumn], line[splitColumn]
+		image, label, split := notAudited, line[labelColumn], line[splitColumn]
 		// candidates are the rows of the index with this line's file and box. There are several if the dataset repeats the image.
-		if candidates, wasAudited := rows[placeOfLine(line, boxColumn)]; wasAudited && label != "" {
+		candidates, wasAudited := rows[placeOfLine(line, boxColumn)]
+		if wasAudited && label != "" {
 			if candidates == nil { // The image could not be read.
 				continue
 			}
@@ -68,8 +77,8 @@ func (r *Report) Table(index *vectors.Set, whole []byte, relabel bool, audited .
 		if s, found := suspects[image]; found {
 			verdict = []string{label, s.Like, strconv.FormatFloat(s.Score, 'f', 3, 64)}
 		}
-		if other, found := t.changed[image]; found {
-			label = other
+		if newLabel, found := t.changed[image]; found {
+			label = newLabel
 		}
 		out := append([]string{line[pathColumn], label, split}, verdict...)
 		for _, at := range columns {
@@ -124,7 +133,10 @@ func placeOf(file string, box vectors.Box) place {
 // placeOfLine returns the place of a table's line. boxColumn is negative if the table has no boxes.
 func placeOfLine(line []string, boxColumn int) place {
 	at := place{file: line[pathColumn]}
-	for k := 0; boxColumn >= 0 && k < len(at.box); k++ {
+	if boxColumn < 0 {
+		return at
+	}
+	for k := range len(at.box) {
 		at.box[k], _ = strconv.Atoi(line[boxColumn+k]) // The cells are empty for a whole file.
 	}
 	return at
@@ -170,11 +182,13 @@ func otherColumns(lines [][]string, first int) (columns []int) {
 	for at := first; at < len(lines[0]); at++ {
 		isBox := slices.Contains(vectors.BoxColumns(), lines[0][at])
 		filled := slices.ContainsFunc(lines[1:], func(line []string) bool { return line[at] != "" })
-		switch {
-		case !filled && (isBox || lines[0][at] == "camera"):
-		case isBox:
+		isOptional := isBox || lines[0][at] == "camera"
+		if isOptional && !filled {
+			continue
+		}
+		if isBox {
 			columns = append(columns, at)
-		default:
+		} else {
 			others = append(others, at)
 		}
 	}

@@ -141,7 +141,7 @@ const partnersSent = "images and feature maps"
 // notFused is the argument for a step that leaves its mixup to the host.
 const notFused = false
 
-// traffic returns the bytes that a worker sends in a step. fused says that the step is fused with its mixup.
+// traffic returns the bytes that a worker sends in a step. fused says that the GPUs mix feature maps with all negatives.
 // ncclRanks is the number of GPUs of all workers with NCCL, and otherwise 0.
 func (d *Plan) traffic(r *recipe.Recipe, n *model.Network, fused bool, ncclRanks int64) []Bytes {
 	workers, rows := int64(r.Workers), int64(d.Batch.Rows)

@@ -17,11 +17,14 @@ const readableWidth = 100
 
 // Page shows Markdown, wrapped to the terminal, in the pager that PAGER names or else in less. Without a pager, it writes the text.
 func (c *Console) Page(markdown string) error {
-	text := strings.Join(wrapMarkdown(markdown, max(leastText, min(readableWidth, c.width())-1)), "\n") + "\n"
-	if command := strings.Fields(cmp.Or(os.Getenv("PAGER"), "less")); len(command) > 0 && os.Getenv("TERM") != "dumb" {
+	width := max(leastText, min(readableWidth, c.width())-1) // The last column stays free.
+	text := strings.Join(wrapMarkdown(markdown, width), "\n") + "\n"
+	command := strings.Fields(cmp.Or(os.Getenv("PAGER"), "less")) // empty if PAGER has only spaces
+	if len(command) > 0 && os.Getenv("TERM") != "dumb" {
 		pager := exec.Command(command[0], command[1:]...)
 		pager.Stdin, pager.Stdout, pager.Stderr = strings.NewReader(text), c.out, os.Stderr
-		pager.Env = append([]string{"LESS=FX"}, os.Environ()...) // less exits at once if the text fits, unless the user has set LESS
+		// With FX, less exits at once if the text fits. The user's own LESS comes later in the list, and so prevails.
+		pager.Env = append([]string{"LESS=FX"}, os.Environ()...)
 		if pager.Start() == nil {
 			signal.Ignore(os.Interrupt) // the pager handles Ctrl-C
 			defer signal.Reset(os.Interrupt)
@@ -38,6 +41,7 @@ var blockStart = regexp.MustCompile(`^ *(- |\d+\. |\| |#+ |\|-)`)
 // wrapMarkdown fills the paragraphs of a page to a width. Further lines of a list item or a row are indented.
 func wrapMarkdown(markdown string, width int) (lines []string) {
 	var block string // the paragraph, item, row or heading that is being read, joined into one line
+	// flush wraps the block, if there is one. Its marker, such as "- ", begins the first line, and is replaced by spaces in the others.
 	flush := func() {
 		if block == "" {
 			return
@@ -50,7 +54,7 @@ func wrapMarkdown(markdown string, width int) (lines []string) {
 		}
 		block = ""
 	}
-	var fence string // the line that has opened a block of code
+	var fence string // the line that has opened a block of code; empty outside such a block
 	var code []string
 	for line := range strings.SplitSeq(strings.TrimSuffix(markdown, "\n"), "\n") {
 		isFence := strings.HasPrefix(strings.TrimSpace(line), "```")
@@ -76,6 +80,7 @@ func wrapMarkdown(markdown string, width int) (lines []string) {
 		case block == "" || blockStart.MatchString(line):
 			flush()
 			block = line
+		// It continues one of those.
 		default:
 			block += " " + strings.TrimSpace(line)
 		}

@@ -18,6 +18,8 @@ import (
 )
 
 // Question is a request to metrix job --in-pod, sent as one line of JSON. By default it asks for the plan of Order.
+// Setting a field changes what it asks for; Serve and Question.answer show which field prevails. A Piece is a range of a file's bytes.
+// For example, {"List": "/runs"} gets an Answer such as {"Protocol": 1, "Entries": {"shoes": {"Hash": ""}}}.
 type Question struct {
 	Order  Order
 	Ended  []Planned // asks for the summary of these runs
@@ -25,29 +27,29 @@ type Question struct {
 	Names  bool      // asks only for the folders of the order's runs
 	Begun  []string  // asks for the recipes of the runs in these folders below Order.Out
 
-	List     string // asks for the entries of this folder
-	Describe string // asks for the files below this folder
-	Get      string // asks for the bytes of Pieces of this folder, in place of an Answer
-	Put      string // is the folder for Files, of which the bytes of Pieces follow the question
-	Files    []File
-	Pieces   []Piece
+	List     string  // asks for the entries of this folder
+	Describe string  // asks for the files below this folder
+	Get      string  // asks for the bytes of Pieces of this folder, in place of an Answer
+	Put      string  // asks to store Files as this folder; the bytes of Pieces follow the question
+	Files    []File  // with Put, all files of the complete folder
+	Pieces   []Piece // with Get or Put, the pieces that are sent this time
 
-	Empty   bool // asks to delete the inputs and the runs Fetched on the claim at List.
-	Fetched []string
+	Empty   bool     // asks to delete the inputs and the runs Fetched from the PersistentVolumeClaim that is mounted at List
+	Fetched []string // with Empty, the runs that have been fetched
 }
 
 // Answer is the pod's reply to a Question.
 type Answer struct {
-	Protocol    int // the pod's copyProtocol
-	Runs        []Planned
-	Folders     []string
-	Begun       Recipes
-	Permissions Permissions
-	Entries     map[string]Entry
-	Files       []File
-	Lacking     []Piece // the pieces that the folder Put still lacks
-	Emptied     bool
-	Text, Error string
+	Protocol    int              // the pod's copyProtocol
+	Runs        []Planned        // the plan of Order
+	Folders     []string         // answers Names
+	Begun       Recipes          // answers Begun
+	Permissions Permissions      // answers Volume
+	Entries     map[string]Entry // answers List, by name
+	Files       []File           // answers Describe
+	Lacking     []Piece          // the pieces that the folder Put still lacks
+	Emptied     bool             // answers Empty
+	Text, Error string           // Error is empty unless the question has failed.
 }
 
 // copyProtocol is the version of the protocol for copying files. A container image with another version is refused.
@@ -76,11 +78,11 @@ func Serve(input io.Reader, out io.Writer, other func(Question) (Answer, error))
 		err = send(out, q.Get, q.Pieces)
 	} else {
 		stop := heartbeat(out)
-		a, refused := q.answer(in, other)
+		a, answerErr := q.answer(in, other)
 		stop()
 		a.Protocol = copyProtocol
-		if refused != nil {
-			a.Error = event.OfError(refused).Tagged()
+		if answerErr != nil {
+			a.Error = event.OfError(answerErr).Tagged()
 		}
 		err = json.NewEncoder(out).Encode(a)
 	}
@@ -114,6 +116,7 @@ func heartbeat(out io.Writer) (stop func()) {
 	}
 }
 
+// answer answers any question but Get. Empty is looked at before List, since it takes its folder from that field.
 func (q Question) answer(in io.Reader, other func(Question) (Answer, error)) (a Answer, err error) {
 	switch {
 	case q.Put != "":
@@ -168,7 +171,7 @@ func describe(folder string) (files []File, err error) {
 }
 
 // accept adds pieces to a hidden partial copy of the files, and returns the pieces that are still lacking. Once the copy is complete,
-// it is renamed to folder.
+// it is renamed to folder. The client repeats its question, with the lacking pieces, until there are none.
 func accept(folder string, files []File, pieces []Piece, from io.Reader) ([]Piece, error) {
 	if _, err := os.Stat(folder); err == nil { // the name is a hash of the contents, so the folder is the same
 		return nil, nil
@@ -177,12 +180,13 @@ func accept(folder string, files []File, pieces []Piece, from io.Reader) ([]Piec
 	prefix := "." + path.Base(folder) + "-"
 	partial := path.Join(parent, prefix+keyOf(files))
 	err := receive(partial, pieces, from)
-	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, fs.ErrNotExist) { // the next round repairs these errors
+	nextRoundRepairs := errors.Is(err, io.EOF) || errors.Is(err, fs.ErrNotExist)
+	if err != nil && !nextRoundRepairs {
 		return nil, err
 	}
-	pieces, err = lacking(partial, files)
-	if err != nil || len(pieces) > 0 {
-		return pieces, err
+	stillLacking, err := lacking(partial, files)
+	if err != nil || len(stillLacking) > 0 {
+		return stillLacking, err
 	}
 	if err := os.Rename(partial, folder); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, err

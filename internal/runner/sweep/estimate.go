@@ -15,7 +15,8 @@ import (
 	"github.com/metrixml/metrix/internal/results/report"
 )
 
-// Needs is an estimate for a run or a sweep. Hours are 0 for cached features.
+// Needs is an estimate for a run or a sweep. H100 and T4 are its hours on those two kinds of GPU, and are 0 for cached features.
+// (The field Needs of a job.Job is something else: the dryrun.Plan of its recipe.)
 type Needs struct {
 	Name   string  `json:"name,omitempty"`
 	Runs   int     `json:"runs"` // number of runs that are left
@@ -33,7 +34,7 @@ type Needs struct {
 	givenCores bool // as in Estimate
 }
 
-// planned returns what a run needs in its sweep.
+// planned returns what a run needs in its sweep: Widened if it is set, and otherwise n itself.
 func (n *Needs) planned() *Needs { return cmp.Or(n.Widened, n) }
 
 // Estimate is the object that sweep --dry-run --json prints.
@@ -59,7 +60,8 @@ func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job)
 	slots := max(1, min(o.Parallel*max(1, o.Tasks.Size), o.Left(rows)))
 	runsPerTask := max(1, min(o.Parallel, o.Left(rows)))
 	e := newEstimate(rows, jobs, slots)
-	forGPUs := e.GPUFit != nil
+	forGPUs := e.GPUFit != nil // Only a plan for GPUs says which of them it fits.
+	// A row's width is the number of slots, and so of GPUs for each worker, that one of its runs takes.
 	gpuModels, rowWidths := o.plannedWidths(rows, slots, forGPUs)
 	for i, j := range jobs {
 		needs := o.needsOfRun(ctx, rows[i].Name, j, 1, runsPerTask)
@@ -131,6 +133,7 @@ func (e *Estimate) addUpRuns(runs []pending, slots int, needsOf func(*report.Row
 		e.Total.Memory = max(e.Total.Memory, int64(slots)*needs.Memory)
 		e.Total.Disk += needs.Disk
 	}
+	// The runs of a widened row were counted in its Widened, so the count is copied to the row itself.
 	for i := range e.Rows {
 		e.Rows[i].Runs = e.Rows[i].planned().Runs
 	}
@@ -138,6 +141,7 @@ func (e *Estimate) addUpRuns(runs []pending, slots int, needsOf func(*report.Row
 
 // addUtilisation sets the cores that a timetable on H100s needs, and how busy and how idle its GPUs are.
 func (e *Estimate) addUtilisation(t timetable, needsOf func(*report.Row) *Needs) {
+	// The sweep needs the cores of the runs that train together at the moment of the greatest demand.
 	for _, row := range t.peak(func(row *report.Row) float64 { return float64(needsOf(row).Cores) }) {
 		e.Total.Cores += needsOf(row).Cores
 	}
@@ -153,7 +157,8 @@ func (e *Estimate) addUtilisation(t timetable, needsOf func(*report.Row) *Needs)
 	e.Idle = max(0, gpus*e.Total.H100-gpuHours)
 }
 
-// leftOnGPUs is left in the order that GPUs would have, even if the plan is for CPUs. On CPUs, other rows may be the longest.
+// leftOnGPUs lists the unfinished runs in the order in which they would start on GPUs, even if the plan is for CPUs. That order depends
+// on which rows are the longest, which may differ on CPUs.
 func (o Grid) leftOnGPUs(rows []*report.Row, forGPUs bool) []pending {
 	if forGPUs {
 		return o.left(rows)
@@ -166,14 +171,15 @@ func (o Grid) leftOnGPUs(rows []*report.Row, forGPUs bool) []pending {
 	})
 }
 
-// plannedWidths returns the GPU model of each slot, and the number of slots that each row takes. The GPU models are this machine's if
-// it has enough GPUs.
+// plannedWidths returns the GPU model of each slot, and the number of slots that each row takes. The slots count as equal, unless
+// this machine has GPUs of several models, and enough of them for all slots.
 func (o Grid) plannedWidths(rows []*report.Row, slots int, forGPUs bool) ([]string, widths) {
 	runs := o.leftOnGPUs(rows, forGPUs)
 	models := equalSlots(slots)
 	machine := gpusFor(runs)
-	if len(slices.Compact(slices.Clone(machine.kinds))) > 1 { // only with mixed GPU models does it matter which are free
-		o.Events = nil
+	hasSeveralModels := len(slices.Compact(slices.Clone(machine.kinds))) > 1
+	if hasSeveralModels { // Only then does it matter which GPUs are free.
+		o.Events = nil // An estimate must not send the notices of Grid.slots. o is a copy.
 		own := machine.modelsOf(o.slots(launch.Settings{}, runs, machine))
 		if len(own) == slots {
 			models = own
@@ -201,9 +207,10 @@ func gpuFit(rows []*report.Row, jobs []*job.Job) []string {
 	return forRows(rows, jobs, func(d *dryrun.Plan) []string { return d.GPUFit })
 }
 
-// forRows says once what holds for all rows. Other sentences name the first row for which they hold.
+// forRows returns the sentences of the rows' plans, sorted and each once. A sentence that does not hold for all rows names the first row
+// for which it does, as in "... (sop and 2 more)".
 func forRows(rows []*report.Row, jobs []*job.Job, sentences func(*dryrun.Plan) []string) []string {
-	names := map[string][]string{}
+	names := map[string][]string{} // the names of the rows, by sentence
 	for i, j := range jobs {
 		for _, text := range sentences(j.Needs) {
 			names[text] = append(names[text], rows[i].Name)
@@ -211,11 +218,13 @@ func forRows(rows []*report.Row, jobs []*job.Job, sentences func(*dryrun.Plan) [
 	}
 	texts := slices.Sorted(maps.Keys(names))
 	for i, text := range texts {
-		switch rowNames := names[text]; len(rowNames) {
-		case len(jobs): // The sentence holds for all rows.
-		case 1:
+		rowNames := names[text]
+		if len(rowNames) == len(jobs) {
+			continue
+		}
+		if len(rowNames) == 1 {
 			texts[i] += fmt.Sprintf(" (%s)", rowNames[0])
-		default:
+		} else {
 			texts[i] += fmt.Sprintf(" (%s and %d more)", rowNames[0], len(rowNames)-1)
 		}
 	}

@@ -86,9 +86,9 @@ func diverged(err error) error {
 // step is one step in progress. The package comment lists its stages.
 type step struct {
 	*Trainer
-	residence
-	path       path
-	reduction  reduction
+	residence                      // says whether the gradient cache is in effect (cache), and whether images stay on the accelerators (onDevice)
+	path       path                // the functions that lead from the forward pass to the backward pass
+	reduction  reduction           // sums the gradients over the workers
 	own        uploadedImages      // own images, if they are on accelerators
 	maps       []engine.DeviceRows // the feature maps of own shards, if they are kept on accelerators
 	dMaps      []engine.DeviceRows // gradients with respect to maps, as far as the heads give them
@@ -106,12 +106,15 @@ type step struct {
 
 // newStep begins the step of a batch. Its release must be called.
 func (t *Trainer) newStep(place *Place, b *Batch) *step {
-	s := &step{Trainer: t, place: place, batch: b, headOnly: len(t.trained) == 0 || t.cfg.Schedule.HeadOnly(int64(b.Step), t.cfg.PerEpoch)}
+	// The backbone is frozen if none of its weights is trained, or if the schedule freezes it in this step.
+	headOnly := len(t.trained) == 0 || t.cfg.Schedule.HeadOnly(int64(b.Step), t.cfg.PerEpoch)
+	s := &step{Trainer: t, place: place, batch: b, headOnly: headOnly}
 	s.mix = t.mixOf(b)
 	if t.cfg.Mix.WithinShards && s.mix.Level == metrix.LevelEmbed {
-		s.mix.Blocks = t.cfg.Shards
+		s.mix.Blocks = t.cfg.Shards // The loss mixes the embeddings itself, so it must know within which blocks of rows.
 	}
-	t.sum.BeforeMemory = !t.memory.isRead(b.Step)
+	t.sum.BeforeMemory = !t.memory.isRead(b.Step) // Some terms of the loss wait until the cross-batch memory is in use.
+	// The path depends on the mix and the residence, and the early shards depend on the path.
 	s.residence = t.residenceFor(place, b)
 	s.choosePath()
 	s.early = s.earlyShards()
@@ -166,7 +169,7 @@ func (s *step) gradient(ctx context.Context) (out Outcome, err error) {
 	return s.outcome()
 }
 
-// forwardAndLoss takes the step up to its backward pass. It returns the results of path.loss.
+// forwardAndLoss takes the step up to its backward pass. finish reads the loss, and must be called after that pass has been launched.
 func (s *step) forwardAndLoss(ctx context.Context) (finish func() error, err error) {
 	if err := s.embed(ctx); err != nil {
 		return nil, fmt.Errorf("forward: %w", err)
@@ -183,7 +186,8 @@ func inStage(stage string, err error) error {
 	return fmt.Errorf("%s: %w", stage, err)
 }
 
-// lossGradient is path.loss for a step that is not fused. It runs in stages, each of which ends on the host.
+// lossGradient is path.loss for a step that is not fused. It runs in stages, each of which ends on the host, so its finish
+// has nothing left to do.
 func (s *step) lossGradient(ctx context.Context) (finish func() error, err error) {
 	if err := s.place.Ring.AllGather(ctx, s.batch.Step, "embeddings", s.rows, s.place.batchParts(s.dim)); err != nil {
 		return nil, err
@@ -223,7 +227,8 @@ func (s *step) checkRows() error {
 // measureRows measures the similarity of the batch's embeddings.
 func (s *step) measureRows() { s.similarity = meanSimilarity(s.rows, s.batch.Labels, s.dim) }
 
-// outcome reads what the step has summed beside gradients.
+// outcome reads the figures of the step, summed over all workers. They lie in the part Blocks.Extra of the sums, at indices such as
+// extraClean.
 func (s *step) outcome() (Outcome, error) {
 	sums := s.blocks.Extra.Of(s.blocks.Sums)
 	v := engine.Value{Clean: float64(sums[extraClean]), Mixed: float64(sums[extraMixed]), Mined: float64(sums[extraMined])}
@@ -292,9 +297,10 @@ func (s *step) embed(ctx context.Context) error {
 	s.clean, s.maps = make([]engine.Tape, s.place.Own.Count), make([]engine.DeviceRows, s.place.Own.Count)
 	images := make([]engine.Input, s.place.Own.Count)
 	if s.early > 0 {
-		s.fillRows()
+		s.fillRows() // The early shards meet the loss before the other rows are embedded, so those need placeholders.
 	}
 	turns, devices := s.turns(), engine.Devices(s.replica)
+	// forward runs for the shards of a turn at the same time, one on each device. collect then runs for each of them in order.
 	forward := func(i int) (err error) {
 		if images[i], err = s.ownImages(i); err != nil {
 			return err
@@ -308,12 +314,13 @@ func (s *step) embed(ctx context.Context) error {
 	}
 	collect := func(i int) error {
 		copy(s.rows[(s.place.lo+i*n)*s.dim:], s.clean[i].Embeddings())
-		err := s.keepMixable(i, images[i], s.clean[i])
+		err := s.keepMixable(i, images[i], s.clean[i]) // stores the images or feature maps that are needed again
 		if s.recomputes(i) {
 			s.clean[i].Release()
 		}
 		// When the last shard of an early turn is embedded, the turn's loss and backward pass follow at once.
-		if err == nil && i < s.early && (i+1)%devices == 0 {
+		endsEarlyTurn := i < s.early && (i+1)%devices == 0
+		if err == nil && endsEarlyTurn {
 			return s.finishEarly(ctx, turns[i/devices])
 		}
 		return err
@@ -321,7 +328,7 @@ func (s *step) embed(ctx context.Context) error {
 	return s.eachShardThen(ctx, forward, collect)
 }
 
-// cleanForward describes the forward pass of own shard i.
+// cleanForward describes the forward pass of own shard i. Still freezes the backbone, and Keep has the factors of stochastic depth.
 func (s *step) cleanForward(i int) engine.Forward {
 	return engine.Forward{
 		Shard: i, Stages: s.path.stages, Mode: s.mode, Maps: s.keepsMaps() && !s.path.deviceMaps,
@@ -344,7 +351,8 @@ func (s *step) comparison(ctx context.Context) engine.Comparison {
 	}
 }
 
-// compare evaluates the loss of n own shards, from the first on, against the whole batch.
+// compare evaluates the loss of the own shards [first, first+n) against the whole batch. It leaves the gradient with respect to all rows
+// in s.exact, and that with respect to the mixed rows in s.mixed.exact.
 func (s *step) compare(ctx context.Context, first, n int) ([]engine.Value, error) {
 	if s.semi != nil {
 		if err := s.semi.begin(s.rows, s.batch.Labels, s.dim); err != nil {
@@ -362,7 +370,8 @@ func (s *step) compare(ctx context.Context, first, n int) ([]engine.Value, error
 	return s.replica.Compare(c)
 }
 
-// addLoss adds the loss of own shards to the step's own sums, unless there is an error.
+// addLoss adds the losses of own shards to this worker's figures. It takes both results of compare, and returns err joined with its
+// own errors.
 func (s *step) addLoss(values []engine.Value, err error) error {
 	for _, v := range values {
 		err = errors.Join(err, s.add(extraClean, v.Clean), s.add(extraMixed, v.Mixed), s.add(extraMined, v.Mined))
@@ -373,6 +382,7 @@ func (s *step) addLoss(values []engine.Value, err error) error {
 	return err
 }
 
+// addReplaced adds the number of images that have replaced broken ones to this worker's figures.
 func (s *step) addReplaced() error {
 	if s.batch.Replaced == nil {
 		return nil
@@ -380,7 +390,7 @@ func (s *step) addReplaced() error {
 	return s.add(extraReplaced, float64(s.batch.Replaced()))
 }
 
-// add adds a summand to the sum with the index i in Blocks.Extra.
+// add adds a summand to the figure with the index i in Blocks.Extra. It fails if the summand is out of the range of an exact sum.
 func (s *step) add(i int, v float64) error {
 	x, err := exact.Of(v, s.cfg.Shards)
 	s.blocks.ExactOf(s.blocks.Extra)[i] += x
