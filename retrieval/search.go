@@ -37,14 +37,16 @@ func SearchAmong(ctx context.Context, queries, gallery Rows, rows []int32, k int
 
 // subset is the rows of a gallery that are searched.
 type subset struct {
-	Rows
-	rows []int32 // nil for all
+	Rows         // the whole gallery
+	rows []int32 // ascending indices of the rows that are searched; nil for all
 }
 
 // sweep passes the scores of one part of the subset to visit. The subset is divided into parts ranges of about equal length. If
 // at least half of the rows belong to it, it is faster to score all rows in place, so visit may also get rows outside the subset.
+// visit gets a row's index in the whole gallery, and its score for each query of s.
 func (g subset) sweep(ctx context.Context, s *scorer, part, parts int, visit func(row int, scores []float32)) {
-	if g.rows != nil && 2*len(g.rows) < g.Len() {
+	// run.Part cuts a length into nearly equal ranges. Its argument is here the number of a part, and not a worker's rank.
+	if isSparse := g.rows != nil && 2*len(g.rows) < g.Len(); isSparse {
 		from, to := run.Part(len(g.rows), run.Rank(part), parts)
 		s.sweepRows(ctx, g.Rows, g.rows[from:to], visit)
 		return
@@ -53,6 +55,7 @@ func (g subset) sweep(ctx context.Context, s *scorer, part, parts int, visit fun
 	s.sweep(ctx, g.X[from*g.Dim:to*g.Dim], func(row int, scores []float32) { visit(from+row, scores) })
 }
 
+// has reports whether a row of the gallery belongs to the subset.
 func (g subset) has(row int32) bool {
 	_, found := slices.BinarySearch(g.rows, row)
 	return found || g.rows == nil
@@ -64,15 +67,16 @@ func search(ctx context.Context, queries Rows, gallery subset, lo, hi, k int, op
 	if err := checkSearch(queries, gallery.Rows, lo, hi); err != nil {
 		return nil, err
 	}
+	hasPairs := lo < hi && gallery.Len() > 0 // Without any, a negative k does no harm.
 	switch {
-	case k < 0 && lo < hi && gallery.Len() > 0:
+	case k < 0 && hasPairs:
 		return nil, fmt.Errorf("retrieval: %d neighbours are asked for; k must not be negative", k)
 	case k == 0:
 		return make([][]Neighbor, hi-lo), nil
 	}
 	opt = opt.fill(hi - lo)
 	blocks := (hi - lo + opt.queryBlock - 1) / opt.queryBlock
-	parts := 1
+	parts := 1 // The gallery is divided only if that occupies further threads, and each part has at least a block of rows.
 	if blocks > 0 {
 		parts = max(1, min(opt.Threads/blocks, gallery.Len()/opt.galleryBlock))
 	}
@@ -80,12 +84,13 @@ func search(ctx context.Context, queries Rows, gallery subset, lo, hi, k int, op
 	for p := range found {
 		found[p] = make([][]Neighbor, hi-lo)
 	}
-	err := opt.blocks(ctx, blocks*parts, 1, func(i, _ int) {
-		block, part := i/parts, i%parts
-		first, last := block*opt.queryBlock, min((block+1)*opt.queryBlock, hi-lo)
-		searchPart(ctx, found[part][first:last], queries, gallery, consecutive(lo+first, lo+last), part, parts, k, opt)
-		if part == 0 {
-			opt.Progress(last - first)
+	// With a size of 1, opt.blocks runs each task by itself, in parallel.
+	err := opt.blocks(ctx, blocks*parts, 1, func(task, _ int) {
+		block, part := task/parts, task%parts
+		begin, end := block*opt.queryBlock, min((block+1)*opt.queryBlock, hi-lo) // the block's queries, counted from lo
+		searchPart(ctx, found[part][begin:end], queries, gallery, consecutive(lo+begin, lo+end), part, parts, k, opt)
+		if part == 0 { // Each query counts once.
+			opt.Progress(end - begin)
 		}
 	})
 	if err != nil {
@@ -101,7 +106,8 @@ func search(ctx context.Context, queries Rows, gallery subset, lo, hi, k int, op
 	return found[0], nil
 }
 
-// searchPart finds the nearest rows of one part of the gallery for each query of a block.
+// searchPart finds the nearest rows of one part of the gallery for each query of a block. block has the indices of those queries, and
+// found gets a list for each.
 func searchPart(ctx context.Context, found [][]Neighbor, queries Rows, gallery subset, block []int32, part, parts, k int, opt Options) {
 	floors := make([]float32, len(block)) // for each query, the score that a row must beat
 	for q := range floors {

@@ -21,9 +21,9 @@ type runOutcome struct {
 	test        report.ScoreTable // the test scores; it has no rows unless the evaluations were for validation
 
 	choice    modelChoice
-	shortfall summary.Shortfall
-	finalFit  finalFit // applies only to a head search
-	allImages string   // the word "all", with the number of the final model's images if that is known
+	shortfall summary.Shortfall // how training has failed to improve on the initial model, if it has
+	finalFit  finalFit          // applies only to a head search
+	allImages string            // the word "all", with the number of the final model's images if that is known
 
 	isUnscored   bool // The run has no labelled test images.
 	scoresTrain  bool // The scored images were trained on.
@@ -37,8 +37,9 @@ type runOutcome struct {
 // modelChoice says how a run has arrived at the model that it delivers.
 type modelChoice int
 
-// The choices of a run that trains step by step.
+// The choices of a head search must stay last, since isOfHeadSearch relies on the order.
 const (
+	// These are the choices of a run that trains step by step.
 	noTrainedModel    modelChoice = iota // The run delivers its initial model, or has evaluated no other.
 	lastUnselected                       // The evaluations select nothing, so the last checkpoint is delivered.
 	lastSelected                         // The evaluations have selected the last checkpoint.
@@ -46,7 +47,8 @@ const (
 	whiteningHelped                      // They have selected the last step, which replaces the head by within-class whitening.
 	whiteningRejected                    // They have selected the step before that whitening.
 
-	// The choices of a head search follow.
+	// These are the choices of a head search. A catalogue is a dataset with about one labelled image of each class, and unlabelled
+	// images whose labels the search guesses.
 	headValidated      // Validation has chosen among all kinds of heads.
 	guessesValidated   // The run on a catalogue has validated only heads that are fitted with guessed labels.
 	guessesUnvalidated // The head is fitted with guessed labels, and there are no queries to validate it.
@@ -64,7 +66,8 @@ const (
 	onAllImages
 )
 
-// newRunOutcome builds the report of a run. runs has what was read of its twin, if any, and last of itself. s is their summary.
+// newRunOutcome builds the report of the run own. runs has the stored results for the tables: first the twin's, if there is a twin, and
+// then own's. s is their summary.
 func newRunOutcome(own job.Run, plan job.Outline, runs []report.Ran, s *summary.Run) (*runOutcome, error) {
 	source := summary.Source{Recipe: own.Recipe, Result: own.Result}
 	o := &runOutcome{
@@ -74,22 +77,23 @@ func newRunOutcome(own job.Run, plan job.Outline, runs []report.Ran, s *summary.
 		isUnscored: source.Unscored(), scoresTrain: own.Recipe.Data.Protocol == recipe.ProtocolAll, mixupMayHelp: source.MixupMayHelp(),
 		stoppedEarly: int64(own.Result.Steps) < own.Steps, plannedSteps: own.Steps, patience: own.Recipe.Train.Patience,
 	}
-	switch final := own.Result.Final; {
-	case !own.Recipe.Searches():
+	if isHeadSearch := own.Recipe.Searches(); !isHeadSearch {
 		o.choice = checkpointChoice(own.Recipe, own.Result, o.stoppedEarly)
-	case final == nil || final.Chosen() == nil:
-		return nil, fmt.Errorf("the step log in %s does not say which head was chosen", own.Out)
-	default:
-		o.choice = headChoice(final)
+		return o, nil
 	}
+	final := own.Result.Final
+	if final == nil || final.Chosen() == nil {
+		return nil, fmt.Errorf("the step log in %s does not say which head was chosen", own.Out)
+	}
+	o.choice = headChoice(final)
 	return o, nil
 }
 
-// checkpointChoice says how a run that trains step by step has chosen its checkpoint.
+// checkpointChoice says how a run that trains step by step has chosen its checkpoint. The first case that applies decides.
 func checkpointChoice(r *recipe.Recipe, result *scoring.Result, stoppedEarly bool) modelChoice {
 	// whitensLast says that the run's last planned step does not train, but tries within-class whitening in place of the trained head.
 	_, whitensLast := r.Whitening()
-	best, final := result.Best, result.Final
+	best, final := result.Best, result.Final // the selected evaluation and the last one
 	switch {
 	case best == nil || final == nil || best.Step == 0:
 		return noTrainedModel
@@ -107,7 +111,7 @@ func checkpointChoice(r *recipe.Recipe, result *scoring.Result, stoppedEarly boo
 
 // headChoice says how a head search has chosen its head. final is its last evaluation.
 func headChoice(final *scoring.Evaluation) modelChoice {
-	head := final.Chosen()
+	head := final.Chosen() // Its Queries counts the queries that have validated it, and Guessed the guessed labels.
 	switch {
 	case head.Queries() == 0 && head.Guessed > 0:
 		return guessesUnvalidated
@@ -120,9 +124,10 @@ func headChoice(final *scoring.Evaluation) modelChoice {
 	return headValidated
 }
 
+// finalFitOf says on which images a head search with this plan fits its delivered head.
 func finalFitOf(plan job.Outline) finalFit {
 	switch {
-	case plan.Given:
+	case plan.Given: // The dataset gives the test split.
 		return onGivenTrainingSplit
 	case !plan.Refits:
 		return withoutTestImages

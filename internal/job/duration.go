@@ -25,7 +25,7 @@ func (j *Job) Duration(ctx context.Context, on Machine) *dryrun.Duration {
 	return j.duration(ctx, on, j.measureEngine)
 }
 
-// duration implements Duration. findPace supplies the network's speed on a CPU.
+// duration implements Duration. On a CPU, findPace sets the Pace of the Speed that it gets: the network's times for an image and for a step.
 func (j *Job) duration(ctx context.Context, on Machine, findPace func(*dryrun.Speed, *model.Network) error) *dryrun.Duration {
 	r := j.Recipe
 	if j.Resume || on.Tasks {
@@ -37,7 +37,10 @@ func (j *Job) duration(ctx context.Context, on Machine, findPace func(*dryrun.Sp
 	// This machine's CPU is timed only for a run that could train on it alone.
 	couldStart := j.Images != nil && j.Fault == nil
 	isOnThisCPU := j.Planned.Tasks <= 1 && !engine.Has(r.Engine.Name, engine.GPU)
-	if !couldStart || !isOnThisCPU || j.Needs.OutOfMemory(1, machineBytes()) != nil {
+	if !couldStart || !isOnThisCPU {
+		return nil
+	}
+	if warnings := j.Needs.OutOfMemory(1, machineBytes()); warnings != nil { // Not even one worker fits into the memory.
 		return nil
 	}
 	network, err := r.NewNetwork()
@@ -48,13 +51,16 @@ func (j *Job) duration(ctx context.Context, on Machine, findPace func(*dryrun.Sp
 	if r.Engine.Threads > 0 {
 		speed.Cores = min(speed.Cores, r.Engine.Threads*j.workers())
 	}
-	if errors.Join(j.measureLoading(ctx, &speed, network), findPace(&speed, network)) != nil { // the run itself reports the error
+	loadingErr := j.measureLoading(ctx, &speed, network)
+	paceErr := findPace(&speed, network)
+	if loadingErr != nil || paceErr != nil { // the run itself reports the error
 		return nil
 	}
 	return j.Needs.OnCPU(r, network, speed)
 }
 
-// measureLoading times the loading of a few images, and sets speed.Decoded and speed.Loaded.
+// measureLoading times the loading of a few images, and sets speed.Decoded, the time for an evaluation's image, and speed.Loaded, that
+// for a training image. A run on cached features needs only the first.
 func (j *Job) measureLoading(ctx context.Context, speed *dryrun.Speed, network *model.Network) error {
 	train, transform := split.Trained(j.Images, j.Split, j.Recipe), j.Recipe.Data.Transform()
 	var err error
@@ -79,7 +85,8 @@ func decodingSeconds(s *dataset.Split, transform *dataset.Transform, size int) (
 	return time.Since(begin).Seconds() / float64(sample), nil
 }
 
-// measureEngine times the network on the recipe's engine, and sets speed.Pace.
+// measureEngine times the network on the recipe's engine, and sets speed.Pace. It also keeps the time to embed an image in
+// j.embedSeconds, for FineTuning.
 func (j *Job) measureEngine(speed *dryrun.Speed, network *model.Network) (err error) {
 	r := j.Recipe
 	probe := pace.Probe{Network: network, Threads: speed.Cores, Rows: j.Needs.ProbeRows(r, network), Shards: r.Batch.Shards}
@@ -103,7 +110,6 @@ func (j *Job) measureEngine(speed *dryrun.Speed, network *model.Network) (err er
 	defer debug.FreeOSMemory() // the workers need the probe's memory
 	speed.Pace, err = probe.Measure()
 	if err == nil {
-		// FineTuning reuses this time.
 		j.embedSeconds = speed.Embedded
 	}
 	return errors.Join(err, devices.Close(probe.Engine))
@@ -127,7 +133,7 @@ func (j *Job) FineTuning(ctx context.Context, out string) *dryrun.Duration {
 // trainedPerEmbedded is the ratio of an image's time in a training step to its time in an evaluation, as measured for DINOv2-S on oneDNN.
 const trainedPerEmbedded = 3.1
 
-// measureEmbedding times the backbone's forward pass, unless Duration has done so.
+// measureEmbedding sets j.embedSeconds by timing the backbone's forward pass, unless Duration has done so.
 func (j *Job) measureEmbedding(speed *dryrun.Speed) error {
 	if j.embedSeconds > 0 {
 		return nil

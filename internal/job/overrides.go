@@ -16,6 +16,13 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// Some keys of eval can be changed after training, since they need no new weights: eval.threshold, eval.prediction and eval.recall. To
+// amend a run is to change its threshold or its prediction rule, and to deliver the keys is to store them in the run's best model.
+//
+// The prediction rule says how a search turns an image's neighbours into a class, and the threshold is the similarity below which that
+// class is "unknown". A threshold has one of three sources: the recipe states it (eval.threshold, where 0 states none), the run has found
+// its own by validation, or the user has calibrated it afterwards with metrix eval --calibrate.
+
 // IsFinished reports whether the job's run had already ended, with the same recipe, before the job started.
 func (j *Job) IsFinished() bool {
 	if j.Earlier.Result == nil || !j.Earlier.Result.Ended() {
@@ -34,20 +41,24 @@ func (j *Job) OnlyAmends(ctx context.Context) bool {
 		return false
 	}
 	now, before := j.Recipe.Eval, storedRecipe.Eval
-	// amends says that either recipe states a threshold, or that the prediction rule is not the one that the run has had and calibrated.
-	amends := now.Threshold != 0 || before.Threshold != 0 || now.Prediction != before.Prediction || now.Prediction != ruleOf(result)
+	statesThreshold := now.Threshold != 0 || before.Threshold != 0
+	changesRule := now.Prediction != before.Prediction || now.Prediction != ruleOf(result)
+	amends := statesThreshold || changesRule
 	// Without an amendment, the workers start if they can repeat the test with the same scores, which a run of an earlier release may
-	// prevent. They always start if data.refit has changed.
-	if !amends && earlier.CanRepeatTest(storedRecipe) || j.Recipe.Data.Refit != storedRecipe.Data.Refit {
+	// prevent.
+	if !amends && earlier.CanRepeatTest(storedRecipe) {
 		return false
 	}
+	if j.Recipe.Data.Refit != storedRecipe.Data.Refit {
+		return false
+	}
+	// The workers also start if the best model is damaged or lost, since they may restore it.
 	out := j.Stored.Address(j.Out)
-	_, modelErr := trained.Open(ctx, out, nil) // workers may restore a damaged model
+	_, modelErr := trained.Open(ctx, out, nil)
 	return modelErr == nil && rundir.CheckDelivery(ctx, out, result) == nil
 }
 
-// ruleOf is the prediction rule (eval.prediction) for which a run has calibrated its threshold. The rule says how a search turns an
-// image's neighbours into a class, and the threshold is the similarity below which that class is "unknown".
+// ruleOf is the prediction rule (eval.prediction) for which a run has found its own threshold.
 func ruleOf(result *scoring.Result) string { return cmp.Or(result.Best.Prediction, evaluate.Nearest) }
 
 // DeliverOverrides stores the request's eval.threshold and eval.recall in the model of the finished run at the address out.
@@ -77,8 +88,8 @@ func (q Request) deliver(ctx context.Context, out string, result *scoring.Result
 	if q.Recipe != nil {
 		wanted = q.Recipe.Eval
 	}
-	// A stated threshold comes first. The run's own threshold holds only for the rule for which it was calibrated.
-	var threshold *float64
+	// A stated threshold comes first. The run's own threshold holds only for the rule for which it was found.
+	var threshold *float64 // nil for none
 	if stated := wanted.Threshold; stated != 0 {
 		threshold = &stated
 	} else if rule == ruleOf(result) {
@@ -99,10 +110,12 @@ func (q Request) deliver(ctx context.Context, out string, result *scoring.Result
 	return model, nil
 }
 
+// isCalibrated reports whether a threshold is from metrix eval --calibrate.
 func isCalibrated(s *scoring.ThresholdSource) bool {
 	return s != nil && s.From == scoring.FromCalibration
 }
 
+// describeThreshold completes a sentence that begins with "the model".
 func describeThreshold(n *trained.Network) string {
 	if n.Threshold() == nil {
 		return `has no threshold for "unknown"`
@@ -122,7 +135,7 @@ func (j *Job) noteCalibration(ctx context.Context) bool {
 	}
 	e := event.Note("")
 	e.Code = event.Calibrated
-	e.Lasting = true
+	e.Lasting = true // The note is stored in the output folder, where deliverEval finds it.
 	j.send(e, fmt.Sprintf("the threshold %.4f was %v", *a.Threshold, a.Source("")))
 	return true
 }
@@ -131,13 +144,14 @@ func (j *Job) noteCalibration(ctx context.Context) bool {
 // when the job started (wasCalibrated). It also warns of a loss in an earlier job, unless the recipe states a threshold instead.
 func (j *Job) deliverEval(ctx context.Context, own Run, wasCalibrated bool) error {
 	out := j.Stored.Address(own.Out)
-	n, err := j.deliver(ctx, out, own.Result, j.Recipe.Eval.Prediction)
-	if n == nil || isCalibrated(n.ThresholdSource()) {
+	model, err := j.deliver(ctx, out, own.Result, j.Recipe.Eval.Prediction)
+	if model == nil || isCalibrated(model.ThresholdSource()) { // model is also nil after an error
 		return err
 	}
 	// noteCalibration has left these notes in the output folder, in this job or in earlier ones.
 	notes := slices.DeleteFunc(rundir.ReadNotes(own.Out), func(e event.Event) bool { return e.Code != event.Calibrated })
-	if !wasCalibrated && (len(notes) == 0 || j.Recipe.Eval.Threshold != 0) {
+	lostEarlier := len(notes) > 0 && j.Recipe.Eval.Threshold == 0
+	if warns := wasCalibrated || lostEarlier; !warns {
 		return nil
 	}
 	lost := "a threshold was calibrated after training"
@@ -147,6 +161,6 @@ func (j *Job) deliverEval(ctx context.Context, own Run, wasCalibrated bool) erro
 	e := event.Warn("")
 	e.Code = event.CalibrationLost
 	j.send(e, fmt.Sprintf("%s, but no longer applies, since the model, eval.prediction or eval.threshold has changed. The model now %s. "+
-		"To calibrate it again, rebuild the index of a new model, and run `metrix eval %s QUERIES --index INDEX --calibrate`.", lost, describeThreshold(n), usertext.Quote(out)))
+		"To calibrate it again, rebuild the index of a new model, and run `metrix eval %s QUERIES --index INDEX --calibrate`.", lost, describeThreshold(model), usertext.Quote(out)))
 	return nil
 }

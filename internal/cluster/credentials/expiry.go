@@ -26,20 +26,22 @@ const (
 	warnEvery = 24 * time.Hour
 )
 
-// firstToExpire returns the certificate that expires first, among a chain and its authorities.
+// firstToExpire returns the certificate that expires first, among a chain and its authorities. The chain begins with the certificate of
+// a process, and lacks the root. Verifying it against the identity's authority serves only to find that root.
 func (id *identity) firstToExpire(chain []*x509.Certificate) *x509.Certificate {
-	first := chain[0]
+	leaf := chain[0]
 	o := x509.VerifyOptions{
 		Roots: id.authority, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
-		CurrentTime: first.NotBefore.Add(backdating), // so that an expired authority is found, too
+		CurrentTime: leaf.NotBefore.Add(backdating), // the time when the leaf was made, so that an expired authority is found, too
 	}
 	for _, c := range chain[1:] {
 		o.Intermediates.AddCert(c)
 	}
-	verified, _ := first.Verify(o) // a connection attempt reports any error
+	verified, _ := leaf.Verify(o) // a connection attempt reports any error
 	if len(verified) > 0 {
 		chain = verified[0]
 	}
+	first := leaf
 	for _, c := range chain {
 		if c.NotAfter.Before(first.NotAfter) {
 			first = c
@@ -48,7 +50,7 @@ func (id *identity) firstToExpire(chain []*x509.Certificate) *x509.Certificate {
 	return first
 }
 
-// nextToExpire returns the certificate of the folder that expires first.
+// nextToExpire returns the certificate that expires first, among this process's own and its authorities.
 func (c *Credentials) nextToExpire() *x509.Certificate {
 	id := c.currentIdentity()
 	chain := []*x509.Certificate{id.certificate.Leaf}
@@ -128,6 +130,7 @@ func (c *Credentials) Watch(warn func(text string, args ...any)) (stop func(), e
 	}, nil
 }
 
+// observe registers the two gauges of Watch: when the certificate expires, and whether that is near.
 func (c *Credentials) observe() (metric.Registration, error) {
 	m := otel.Meter("github.com/metrixml/metrix/internal/cluster/credentials")
 	end, errEnd := m.Int64ObservableGauge("metrix.certificate.expiry", metric.WithUnit("s"),

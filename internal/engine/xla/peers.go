@@ -9,10 +9,18 @@ import (
 )
 
 // On some machines, such as those with an IOMMU between their GPUs, a peer-to-peer copy reports success and delivers zeros or stale memory.
+// So such copies are used only after checkPeers has tried them. A client stands for one device, and all clients have one sharedState.
 
 // trialCopies returns the lengths, in floats, of the copies that are checked. Drivers take other paths for long copies than for short
 // ones. A long copy has 4 MiB, unless a device would then receive more than 32 MiB from all others.
-func trialCopies(devices int) []int { return []int{1 << 8, min(1<<20, 8<<20/(devices-1))} }
+func trialCopies(devices int) []int {
+	const (
+		short        = 1 << 8
+		long         = 1 << 20 // 4 MiB
+		mostReceived = 8 << 20 // 32 MiB
+	)
+	return []int{short, min(long, mostReceived/(devices-1))}
+}
 
 // receive starts to copy a buffer of floats from another device to this one. The copy goes through the host, unless checkPeers has passed.
 func (c *client) receive(from *client, buffer handle, floats int) (handle, error) {
@@ -26,11 +34,13 @@ func (c *client) receive(from *client, buffer handle, floats int) (handle, error
 	return upload(c, values)
 }
 
-// receiveFromPeer starts a peer-to-peer copy.
+// receiveFromPeer starts a peer-to-peer copy of another device's buffer, and returns the new buffer on this device.
 func (c *client) receiveFromPeer(buffer handle) (handle, error) {
+	// A failure of the other GPU may appear in its buffer, which is therefore watched (failure.go).
 	if err := c.watchBuffers([]handle{buffer}); err != nil {
 		return nil, err
 	}
+	// These are the arguments of the plugin's function, as it lays them out in C. The plugin sets copied.
 	args := struct {
 		header
 		buffer, device, copied handle
@@ -81,7 +91,8 @@ func (c *client) sendToAll(devices []*client, values []float32) (wrong *client, 
 	}
 	defer c.free(sent)
 	arrived := make([]float32, len(values))
-	defer lock(c, arrived)()
+	unlock := lock(c, arrived) // Page-locked memory needs no staging buffer.
+	defer unlock()
 	for _, to := range devices {
 		if to == c {
 			continue

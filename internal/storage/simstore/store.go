@@ -90,7 +90,7 @@ type Store struct {
 	written    map[string]time.Time // when each name was last written
 
 	second        int64 // the Unix second in which reads and writes were counted
-	reads, writes int
+	reads, writes int   // the requests in that second; Reads and Writes are their limits
 }
 
 // New returns an empty store. The seed decides latencies and the pauses before retries.
@@ -116,6 +116,7 @@ const (
 // faults has the time at which each kind of fault ends.
 type faults [faultKinds]time.Time
 
+// extend makes a fault last for at least d from now.
 func (f *faults) extend(kind Fault, d time.Duration) {
 	if d > time.Until(f[kind]) {
 		f[kind] = time.Now().Add(d)
@@ -154,14 +155,14 @@ func (s *Store) Export(dir string) error {
 	return nil
 }
 
-// upTo returns a random duration.
+// upTo returns a random duration from 0 to most.
 func (s *Store) upTo(most time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return time.Duration(s.random.Float64() * float64(most))
 }
 
-// admits counts a request, and reports whether it is within the rate limits.
+// admits counts a request, and reports whether it is within the rate limits. The caller holds s.mu.
 func (s *Store) admits(r Request) bool {
 	now := time.Now()
 	if now.Unix() != s.second {
@@ -177,5 +178,6 @@ func (s *Store) admits(r Request) bool {
 	if s.Writes > 0 && s.writes > s.Writes {
 		return false
 	}
+	// NameInterval limits only the requests that write or delete an object, and so not the parts of a multipart upload.
 	return !r.Changes() || now.Sub(s.written[r.Name]) >= s.NameInterval
 }
