@@ -2,6 +2,13 @@ package metrix
 
 import "math"
 
+// This file evaluates the mixed loss of embedding mixup without forming a mixed row. The similarity of an anchor a to the mix of the
+// rows p and n follows from G, the matrix of the similarities among the unmixed rows.
+//
+// e is the state of the evaluation. e.g is G, and e.dg its gradient; a view's h and dh are the anchor's own similarities and their
+// gradient. e.lambda, e.first and e.second have the weights of each mix, at row p and column n. Rows and columns are sorted by class,
+// and a run, or span, is a range of adjacent columns. The type worker is the state of one goroutine, not a worker of a run.
+
 // minSquaredLength is the squared length below which a mix of two unit rows has no direction: they are
 // opposite to within rounding. Its similarity is 0 with everything and it passes no gradient.
 const minSquaredLength = 1e-6
@@ -10,20 +17,20 @@ const minSquaredLength = 1e-6
 // similarity would lose most of its digits by cancellation, since that similarity is then near -1.
 const cancellationLimit = 1e-2
 
-// prepareMixes fills first, second and lambda for the rows [g.lo, g.hi):
+// prepareMixes fills first, second and lambda for the rows of one class:
 //
 //	s(a, mix(p,n)) = ( lam G[a,p] + (1-lam) G[a,n] ) / sqrt( lam^2 + (1-lam)^2 + 2 lam (1-lam) G[p,n] )
 //
 // The denominator does not depend on the anchor, so it is computed once per pair of the batch.
-// first is lam and second is 1-lam, each divided by it. g is one class, and its partners are the columns that it may be mixed with.
-func (l *Loss) prepareMixes(sc *scratch, g layoutClass) {
+// first is lam and second is 1-lam, each divided by it. The partners of the class are the columns that it may be mixed with.
+func (l *Loss) prepareMixes(sc *scratch, class layoutClass) {
 	e := &l.e
-	partners := e.partnersOf(sc, g)
-	for p := g.lo; p < g.hi; p++ {
+	partners := e.partnersOf(sc, class)
+	for p := class.lo; p < class.hi; p++ {
 		// With one lambda for the whole step, e.lambda has a single row, which is filled already.
 		lambda := e.lambda.row(min(p, e.lambda.rows-1))
 		switch {
-		case e.mix.PerPair != nil:
+		case e.mix.PerPair != nil: // Each pair has its own lambda.
 			drawn := sc.y[:len(lambda)]
 			// PerPair numbers the rows as the batch does, so its lambdas are permuted into the order of the columns (e.order). The
 			// memory rows follow in their own order.
@@ -32,10 +39,10 @@ func (l *Loss) prepareMixes(sc *scratch, g layoutClass) {
 				lambda[j] = drawn[i]
 			}
 			copy(lambda[len(e.order):], drawn[len(e.order):])
-		case e.mix.Draws != nil:
+		case e.mix.Draws != nil: // Each class has its own lambda.
 			for _, n := range partners {
 				for j := n.lo; j < n.hi; j++ {
-					lambda[j] = e.classMixes[g.number].Lambda
+					lambda[j] = e.classMixes[class.number].Lambda
 				}
 			}
 		}
@@ -79,7 +86,8 @@ func (r *rows) mixSquaredLength(i, j int, lam float64) (sum float64) {
 	return sum
 }
 
-// mixes is M(a): the first rows of its pairs, and the negatives each of them is mixed with.
+// mixes is M(a): the first rows of its pairs, and the negatives each of them is mixed with. Its fields first and second are these
+// columns, whereas the evaluation's matrices of the same names are their weights.
 type mixes struct {
 	view
 	first  []span
@@ -103,18 +111,19 @@ func (e *worker) pairsOf(v view) mixes {
 //	lm(a) = tau( sig+( SUM_{(v,y)} y rho+(s(a,v)) ) + sig-( SUM_{(v,y)} (1-y) rho-(s(a,v)) ) ),
 //
 // over the mixes (v, y) of M(a) with their label y = lambda, and adds w times its gradient. To store nothing per pair, it goes
-// over the pairs three times, one first row at a time: for the
-// greatest exponent, for the sums, and for the gradient.
+// over the pairs three times, one first row at a time: for the greatest exponent, for the sums, and for the gradient.
 func (e *worker) mixedTerm(v view) float64 {
 	f, m := e.form, e.pairsOf(v)
 	similarityRange := emptyExtent()
 	e.each(m, func(_ int, _ span, s []float64, _ []float32) { similarityRange.add(s) })
+	// The references are the greatest exponents of the two parts. They are subtracted from every exponent, to avoid overflow.
 	refPos, refNeg := f.Positive.reference(similarityRange), f.Negative.reference(similarityRange)
 	var pos, neg float64
 	e.each(m, func(_ int, _ span, s []float64, y []float32) {
 		pos += e.positive.of(&f.Positive, s, refPos).sum(y, byLabel)
 		neg += e.negative.of(&f.Negative, s, refNeg).sum(y, f.negativeWeight())
 	})
+	// combine applies sig+, sig- and tau. cPos and cNeg are the derivatives of the value with respect to the two sums.
 	value, cPos, cNeg := e.combine(e.mixedFactors, Sum{pos, refPos}, Sum{neg, refNeg})
 	if !e.differentiate {
 		return value
@@ -135,11 +144,11 @@ func (e *worker) mixedTerm(v view) float64 {
 func (e *worker) each(m mixes, visit func(p int, n span, s []float64, y []float32)) {
 	for _, firsts := range m.first {
 		for p := firsts.lo; p < firsts.hi; p++ {
-			similarity := 1.0
+			similarity := 1.0 // s(a, p)
 			if !m.anchor {
 				similarity = float64(m.h[p])
 			}
-			lambda := e.lambda.row(min(p, e.lambda.rows-1))
+			lambda := e.lambda.row(min(p, e.lambda.rows-1)) // e.lambda has a single row if the step has one lambda.
 			for _, n := range m.second {
 				s := e.s[:n.hi-n.lo]
 				similarities(s, similarity, m.h[n.lo:n.hi], e.first.row(p)[n.lo:n.hi], e.second.row(p)[n.lo:n.hi])
@@ -149,7 +158,7 @@ func (e *worker) each(m mixes, visit func(p int, n span, s []float64, y []float3
 	}
 }
 
-// similarities writes s(a, mix(p, n)) for one p and a run of n.
+// similarities writes s(a, mix(p, n)) for one p and a run of n. toFirst is s(a, p), and toSecond has each s(a, n).
 func similarities(dst []float64, toFirst float64, toSecond, first, second []float32) {
 	toSecond, first, second = toSecond[:len(dst)], first[:len(dst)], second[:len(dst)]
 	for j := range dst {
@@ -165,6 +174,7 @@ func similarities(dst []float64, toFirst float64, toSecond, first, second []floa
 func (e *evaluation) backward(m mixes, p int, n span, c, s []float64) {
 	first, second := e.first.row(p)[n.lo:n.hi], e.second.row(p)[n.lo:n.hi]
 	toSecond, between := m.dh[n.lo:n.hi], e.dg.row(p)[n.lo:n.hi]
+	// Slices of one length let the compiler drop the bounds checks in the loop.
 	first, second, toSecond, between, s = first[:len(c)], second[:len(c)], toSecond[:len(c)], between[:len(c)], s[:len(c)]
 	var toFirst float64
 	for j, x := range c {

@@ -14,14 +14,17 @@ import (
 
 // A worker that is asked to stop saves its state if it was rank 0, or if it is the last worker. That rule only saves work: the output
 // folder stays consistent if any number of workers save, however far behind they are.
+//
+// The type output makes the writes. Its box has those that are due, and its flight is the batch of writes that is under way, or nil.
+// Its fault says why the folder cannot be written, and is empty if it can.
 
 // standing is a worker's role in the last generation that began.
 type standing int
 
 const (
 	outsider standing = iota // the worker has not trained, or the run has gone on without it
-	follower
-	writer // rank 0
+	follower                 // any rank but 0
+	writer                   // rank 0
 )
 
 // handInTime is how long a worker that was asked to stop waits for an output folder that accepts no data.
@@ -48,21 +51,26 @@ func (t *trainer) handIn(ctx context.Context) error {
 	// Hurry ends any pause between retries.
 	o.box.Hurry()
 	err := o.flush(ctx, deadline)
-	o.owesLog = err == nil
-	o.notes.settle(lastNotes) // the worker that continues the run must learn of the checkpoint
+	o.owesLog = err == nil // The worker that has written last completes the step log later, in completeLog.
+	// Wait until the coordinator has been told of the checkpoint, since the worker that continues the run must learn of it.
+	o.notes.settle(lastNotes)
 	return err
 }
 
-// flush delivers until everything is stored. Time spent writing or uploading does not count against the deadline. A write that
-// fails after the deadline is not retried.
+// flush makes the writes that are due, and returns once all but the step log are stored. Time spent writing or uploading does not
+// count against the deadline. A write that fails after the deadline is not retried.
 func (o *output) flush(ctx context.Context, deadline time.Time) error {
 	const asIfCompared = true // A worker that leaves cannot compare its state with others.
 	for idleLeft := time.Until(deadline); idleLeft > 0; {
-		// It is done once only the step log is unstored, or if the folder has a later checkpoint than this state.
-		if err := o.deliver(asIfCompared); err != nil || o.isBehind() || !o.box.Unstored().Urgent() {
+		if err := o.deliver(asIfCompared); err != nil {
 			return err
 		}
-		if o.fault != "" && o.flight == nil && time.Now().After(deadline) {
+		// Nothing is left to do if the folder has a later checkpoint than this state, or if at most the step log is unstored.
+		if o.isBehind() || !o.box.Unstored().Urgent() {
+			return nil
+		}
+		awaitsRetry := o.fault != "" && o.flight == nil
+		if awaitsRetry && time.Now().After(deadline) {
 			break
 		}
 		idleLeft -= o.awaitBriefly(ctx)
@@ -73,7 +81,7 @@ func (o *output) flush(ctx context.Context, deadline time.Time) error {
 // awaitBriefly waits for the batch in flight, and returns the time in which that has made no progress.
 func (o *output) awaitBriefly(ctx context.Context) (idle time.Duration) {
 	const wait = 100 * time.Millisecond
-	o.awaitStaged()
+	o.awaitStaged() // The wait for this machine's disk counts as progress.
 	o.rest(ctx, wait)
 	if o.state.cfg.folder.Transferring() {
 		return 0
@@ -98,6 +106,7 @@ func (o *output) awaitFlight() error {
 }
 
 // completeLog stores the whole step log of a run that stops or fails. The worker has left by then, so nobody waits for it.
+// Only the worker that has written last does so, and only if the folder can be written.
 func (o *output) completeLog() error {
 	if !o.owesLog || o.fault != "" || o.state.empty {
 		return nil
@@ -110,19 +119,21 @@ func (o *output) completeLog() error {
 	return errors.Join(o.launch(outbox.Log), o.awaitFlight())
 }
 
-// lastPatience bounds how long a worker that has left waits to learn whether others are alive: longer than a lease.
+// lastPatience bounds how long a worker that has left waits to learn whether others are alive. It is longer than a member's lease.
 const lastPatience = 3 * time.Second
 
-// statusPause is the time between two requests for the status, for each worker of the run. The status lists them all, and all may ask.
+// statusPause, times the number of workers, is the pause before a request for the status. A larger run needs a longer pause, since the
+// status lists all workers, and all may ask for it.
 const statusPause = 4 * time.Millisecond
 
 // isLastWorker reports, after this worker has left, that no member with its state has sent a heartbeat since: all are stopped or dead.
+// In doubt it reports true, which costs at most a needless checkpoint. It reports false if the run is over.
 func (m *member) isLastWorker(ctx context.Context) bool {
 	leftAt := time.Now()
 	pause := min(time.Duration(m.trainer.world)*statusPause, lastPatience/2)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastPatience)
 	defer cancel()
-	for ; ; pause = max(pause, api.Interval/2) {
+	for {
 		if clock.Sleep(ctx, pause) != nil {
 			return true
 		}
@@ -143,5 +154,7 @@ func (m *member) isLastWorker(ctx context.Context) bool {
 		if len(r.Members) == 0 {
 			return true
 		}
+		// Members are left, but none is known to continue. They get time for another heartbeat.
+		pause = max(pause, api.Interval/2)
 	}
 }

@@ -40,20 +40,27 @@ func hierarchies(root fs.FS) []hierarchy {
 	all := []hierarchy{v2, v1}
 	text, _ := fs.ReadFile(root, "proc/self/mountinfo")
 	for line := range strings.Lines(string(text)) {
-		// Before the dash, fields 3 and 4 (from 0) are the mounted group and the mount point. After it, 0 is the type and 2 the options.
+		// This line mounts the group /docker/abc of version 1:
+		//
+		//	35 25 0:30 /docker/abc /sys/fs/cgroup/memory rw,nosuid - cgroup cgroup rw,memory
 		before, after, _ := strings.Cut(line, " - ")
 		place, system := strings.Fields(before), strings.Fields(after)
 		if len(place) < 5 || len(system) < 3 {
 			continue
 		}
-		h := v2
-		if system[0] == "cgroup" && slices.Contains(strings.Split(system[2], ","), v1.controller) {
+		mountedGroup, mountPoint := place[3], place[4]
+		fsType, options := system[0], system[2]
+		var h hierarchy
+		switch {
+		case fsType == "cgroup2":
+			h = v2
+		case fsType == "cgroup" && slices.Contains(strings.Split(options, ","), v1.controller):
 			h = v1
-		} else if system[0] != "cgroup2" {
+		default:
 			continue
 		}
-		h.top = place[3]
-		h.mount = strings.TrimPrefix(place[4], "/")
+		h.top = mountedGroup
+		h.mount = strings.TrimPrefix(mountPoint, "/")
 		// A hierarchy that is mounted at a known place replaces the entry for that place, whose top was only assumed.
 		at := slices.IndexFunc(all, func(other hierarchy) bool { return other.mount == h.mount && other.controller == h.controller })
 		if at < 0 {
@@ -74,6 +81,8 @@ func (h hierarchy) ownGroup(root fs.FS) string {
 		if len(fields) < 3 || !slices.Contains(strings.Split(fields[1], ","), h.controller) {
 			continue
 		}
+		// Both paths get a final slash, so that the top /a is a prefix of /a and /a/b, but not of /ab. A group outside the process's
+		// cgroup namespace begins with "..".
 		below, inside := strings.CutPrefix(fields[2]+"/", strings.TrimSuffix(h.top, "/")+"/")
 		if inside && !strings.HasPrefix(below, "../") {
 			return path.Clean("/" + below)

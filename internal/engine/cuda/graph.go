@@ -48,12 +48,12 @@ type graph struct {
 	// layout has the network, the precision, and the places of the copies of the weights that convolutions read.
 	layout *layout
 	mode   engine.Mode
-	bf16   bool
+	bf16   bool // the stage's input is converted to bfloat16
 	// pixels says how an input of bytes is normalised. It is zero if the input is floats.
 	pixels pixelNorm
 	ops    []op
 	values []*value
-	in     *value
+	in     *value // the stage's input
 }
 
 // newGraph builds the graph of a stage. A head without convolutions has little work, and so computes in single
@@ -99,6 +99,7 @@ func paddedChannels(c int, bf16 bool) int {
 	return c
 }
 
+// first returns the first layer, or nil if there is none.
 func first(layers []model.Layer) model.Layer {
 	if len(layers) == 0 {
 		return nil
@@ -112,25 +113,27 @@ func (g *graph) newValue(s model.Shape, bf16 bool) *value {
 	return v
 }
 
-// layers adds a list of layers. A ReLU that follows a norm or a residual block is fused with it.
+// layers adds a list of layers with the input x, and returns their output. A ReLU that follows a norm or a residual block is fused with it.
 func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 	for i := 0; i < len(layers); i++ {
-		_, relu := first(layers[i+1:]).(*model.ReLU)
+		_, reluFollows := first(layers[i+1:]).(*model.ReLU)
+		fusesReLU := false
 		var err error
 		switch l := layers[i].(type) {
 		case *model.BatchNorm, *model.GroupNorm:
-			x = g.norm(l, x, nil, relu)
+			fusesReLU = reluFollows
+			x = g.norm(l, x, nil, fusesReLU)
 		case *model.Residual:
-			x, err = g.residual(l, x, relu)
+			fusesReLU = reluFollows
+			x, err = g.residual(l, x, fusesReLU)
 		default:
 			x = g.layer(l, x)
-			relu = false
 		}
 		if err != nil {
 			return nil, err
 		}
-		if relu {
-			i++
+		if fusesReLU {
+			i++ // The ReLU has been added already.
 		}
 	}
 	return x, nil
@@ -195,11 +198,11 @@ func (g *graph) norm(l model.Layer, x, shortcut *value, relu bool) *value {
 // residual adds both branches of a block. If the main branch ends in a norm, the sum and the ReLU are fused with that norm.
 func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error) {
 	main := l.Main
-	var last model.Layer
+	var finalNorm model.Layer // nil unless the main branch ends in a norm
 	if n := len(main); n > 0 {
 		switch main[n-1].(type) {
 		case *model.BatchNorm, *model.GroupNorm:
-			main, last = main[:n-1], main[n-1]
+			main, finalNorm = main[:n-1], main[n-1]
 		}
 	}
 	y, err := g.layers(main, x)
@@ -213,8 +216,8 @@ func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error)
 	if y.bf16 != shortcut.bf16 || y.channels != shortcut.channels {
 		return nil, fmt.Errorf("layer %s adds branches of different types: this engine computes it in f32 only", l.Name)
 	}
-	if last != nil {
-		return g.norm(last, y, shortcut, relu), nil
+	if finalNorm != nil {
+		return g.norm(finalNorm, y, shortcut, relu), nil
 	}
 	sum := g.newValue(y.shape, y.bf16)
 	g.ops = append(g.ops, &addOp{a: y, b: shortcut, y: sum})

@@ -59,7 +59,8 @@ type Taken struct{ By Holder }
 
 func (t *Taken) Error() string { return "the output folder is claimed by " + t.By.String() }
 
-// Claim is this process's claim on an output folder. A goroutine renews it until it is released or lost.
+// Claim is this process's claim on an output folder. A goroutine renews it until it is released or lost. A rival is a claim
+// whose holder may not share the folder with this one.
 type Claim struct {
 	folder   *Folder
 	shares   func(Holder) bool // reports whether another holder may use the folder too
@@ -70,10 +71,10 @@ type Claim struct {
 	// expiredRivals has the names of the granted claims that expired while this claim waited. If their holders return, they must give way.
 	expiredRivals  sync.Map
 	mayHaveExpired atomic.Bool // others may have seen this claim expire, and rivals are not ruled out yet
-	granted        atomic.Bool
+	granted        atomic.Bool // Acquire has succeeded; unlike me.Granted, it is read without mu
 
 	mu        sync.Mutex
-	me        Holder
+	me        Holder    // the content of this claim's file
 	writtenAt time.Time // when the last successful write began
 }
 
@@ -170,9 +171,14 @@ func (c *Claim) renew() {
 			return
 		}
 		_ = c.write(c.lifetime)
-		// If the claim may have expired, rivals are looked for again once the claim is written, and then at every renewal until there is certainly none.
-		if c.mayHaveExpired.Swap(false) && !c.lookForRivals(observer) {
-			c.mayHaveExpired.Store(true)
+		// If the claim may have expired, rivals are looked for again once the claim is written, and then at every renewal until there
+		// is certainly none. The flag is cleared before the search, so that a late write during the search sets it again.
+		mustLook := c.mayHaveExpired.Swap(false)
+		if mustLook {
+			isAlone := c.lookForRivals(observer)
+			if !isAlone {
+				c.mayHaveExpired.Store(true)
+			}
 		}
 	}
 }
@@ -180,7 +186,7 @@ func (c *Claim) renew() {
 // lookForRivals ends the claim if another owner was granted the folder. It reports whether there is certainly no rival. A rival
 // that is not granted yet counts too, because it may have missed this claim.
 func (c *Claim) lookForRivals(observer *Observer) (isAlone bool) {
-	if !c.granted.Load() {
+	if !c.granted.Load() { // Until then, contend deals with rivals.
 		return false
 	}
 	others, err := observer.All(c.lifetime)
@@ -215,7 +221,8 @@ func (c *Claim) contend(ctx context.Context) error {
 			if other.Alive && (other.Granted || cmp.Less(other.Owner, c.me.Owner)) {
 				return &Taken{other.Holder}
 			}
-			// It is not known yet whether this rival is alive. The loop can only succeed once its claim is gone, so it is noted now.
+			// A granted rival comes here only if it is not known to be alive. The loop can succeed only after that claim is gone, so
+			// it is recorded as expired already now.
 			if other.Granted {
 				c.expiredRivals.Store(other.Name, true)
 			}

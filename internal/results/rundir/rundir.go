@@ -114,12 +114,14 @@ func FetchRecipe(ctx context.Context, address string) (r *recipe.Recipe, err err
 // checkpoints have the recipe as well. A complete recipe that this release cannot read is an error, so that nobody replaces it.
 func Begun(out string) (*recipe.Recipe, error) {
 	r, err := readTrainable(out)
-	if errors.As(err, new(*fs.PathError)) && !errors.Is(err, fs.ErrNotExist) {
+	unreadable := errors.As(err, new(*fs.PathError)) && !errors.Is(err, fs.ErrNotExist) // such as a file without permission
+	if unreadable {
 		return nil, fmt.Errorf("output folder: %w", err)
 	}
 	if err != nil && hasWholeRecipe(out) {
 		return nil, usererror.Mark(fmt.Errorf("%w; if a newer metrix has written this run, continue it with that one", err))
 	}
+	// Any other error means that the file is missing or cut off, and r is then nil.
 	return r, nil
 }
 
@@ -132,7 +134,8 @@ func hasWholeRecipe(out string) bool {
 // WriteRecipe writes the recipe of a run.
 func WriteRecipe(out string, r *recipe.Recipe) error {
 	path, text := filepath.Join(out, recipeName), r.Canonical()
-	if old, _ := os.ReadFile(disk.Fresh(path)); bytes.Equal(old, text) { // not rewritten, so that a new leader can take over while the disk is full
+	// An unchanged recipe is not rewritten, so that a job's new leader can take over while the disk is full.
+	if old, _ := os.ReadFile(disk.Fresh(path)); bytes.Equal(old, text) {
 		return nil
 	}
 	if err := disk.WriteDurably(path, text); err != nil {

@@ -6,7 +6,9 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
-// verdict states the result of a run in words. run must already have its State, ScoresOf and Scores.
+// verdict states the result of a run in words. run must already have its State, ScoresOf and Scores. An example is
+//
+//	Recall@1 changed by +0.4 points (SE 0.6), which may be chance, on the validation images.
 func (s Source) verdict(run *Run) string {
 	when := fmt.Sprint("after step ", s.Result.Steps)
 	switch {
@@ -63,11 +65,12 @@ func (q QueryScores) place(images string) string {
 // mixupGains returns a sentence, with a space before it, for each kind of queries that the run without mixup was scored on.
 func mixupGains(all []QueryScores) (text string) {
 	for _, q := range all {
-		switch {
-		case q.MixupGain == nil:
-		case len(all) > 1:
+		if q.MixupGain == nil {
+			continue
+		}
+		if len(all) > 1 {
 			text += " On " + q.Classes + " classes, " + q.MixupGain.Sentence()
-		default:
+		} else {
 			text += " " + q.MixupGain.Sentence()
 		}
 	}
@@ -77,7 +80,7 @@ func mixupGains(all []QueryScores) (text string) {
 // change says what training did to Recall@1, and whether that change may be chance.
 func (q QueryScores) change() (text string, mayBeChance bool) {
 	switch gain := q.TrainingGain; {
-	case gain == nil:
+	case gain == nil: // There is no score from before training to compare with.
 		return fmt.Sprintf("is %.1f %%", 100*q.After.RecallAt1), false
 	case gain.Verdict == scoring.Better:
 		return fmt.Sprintf("rose by %.1f points", gain.Points()), false

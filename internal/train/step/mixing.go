@@ -11,26 +11,30 @@ import (
 
 // path is how a step gets from the forward pass of its images to their backward pass.
 type path struct {
-	stages     engine.Stages // the stages of the images' forward pass
+	stages     engine.Stages // the parts of the network that the images' forward pass runs; zero for backbone and head
 	deviceMaps bool          // the forward pass leaves feature maps on the accelerators
 	// loss computes the gradient with which the backward pass begins. finish is called after that pass has been launched.
-	loss       func(context.Context) (finish func() error, err error)
-	mix, heads []stage // mix embeds the mixes; heads propagates gradients through the heads, before any backbone
+	loss func(context.Context) (finish func() error, err error)
+	// mix chooses the pairs and embeds their mixes. heads propagates the gradients through all passes of the head, before any
+	// backward pass of the backbone. Either may be empty.
+	mix, heads []stage
 	// input returns the mixed images or feature maps of own shard i, and mapGradient the gradient with respect to its feature maps.
 	// If mapGradient is nil, one backward pass goes through head and backbone.
 	input, mapGradient func(i int) (engine.Input, error)
 }
 
+// stage is one part of a step, such as the choice of pairs. The stages of a list run in their order.
 type stage func(context.Context) error
 
 // isFused reports whether the accelerators compute head and loss without the host. Only then does the forward pass stop after the backbone.
 func (p *path) isFused() bool { return p.stages == engine.BackboneOnly }
 
 // choosePath decides whether the step is fused, whether it mixes with all negatives or with the hardest ones, and whether it mixes on the
-// host or on the accelerators.
+// host or on the accelerators. The package comment has a table of the paths. s.onDevice says that own images and feature maps stay in
+// device memory; choosePath clears it for the one path that needs them on the host.
 func (s *step) choosePath() {
 	s.path = path{loss: s.lossGradient, deviceMaps: s.onDevice}
-	if !s.mixes(metrix.LevelInput) && !s.mixes(metrix.LevelFeature) {
+	if !s.mixes(metrix.LevelInput) && !s.mixes(metrix.LevelFeature) { // The step mixes nothing, or only embeddings.
 		if s.fusesLoss() {
 			s.path = path{stages: engine.BackboneOnly, deviceMaps: true, loss: s.fuseLoss, mapGradient: s.fusedMapGradient}
 		}
@@ -47,15 +51,21 @@ func (s *step) choosePath() {
 	case withAllNegatives:
 		s.onDevice, p.deviceMaps = false, false
 		p.mix = []stage{m.pairAll, m.gatherPacked, m.embedAll, m.gatherMixes}
-		p.heads, p.mapGradient = []stage{m.backwardHeadsOfAll}, m.mapGradientOfAll
-	case s.onDevice:
-		p.mix, p.input = []stage{m.pairHardest, m.shareRows, m.embedMixes, m.gatherMixes}, m.mixOnDevice
-		p.heads, p.mapGradient = []stage{m.backwardHeadsOnDevice}, m.mapGradientOnDevice
-	default:
-		p.mix, p.input = []stage{m.pairHardest, m.findPartners, m.embedMixes, m.gatherMixes}, m.mixOnHost
-		p.heads, p.mapGradient = []stage{m.backwardHeads}, m.mapGradient
+		p.heads = []stage{m.backwardHeadsOfAll}
+		p.mapGradient = m.mapGradientOfAll
+	case s.onDevice: // The hardest negatives are mixed on the accelerators.
+		p.mix = []stage{m.pairHardest, m.shareRows, m.embedMixes, m.gatherMixes}
+		p.input = m.mixOnDevice
+		p.heads = []stage{m.backwardHeadsOnDevice}
+		p.mapGradient = m.mapGradientOnDevice
+	default: // The hardest negatives are mixed on the host.
+		p.mix = []stage{m.pairHardest, m.findPartners, m.embedMixes, m.gatherMixes}
+		p.input = m.mixOnHost
+		p.heads = []stage{m.backwardHeads}
+		p.mapGradient = m.mapGradient
 	}
-	if !withAllNegatives && (s.headOnly || s.mixes(metrix.LevelInput)) { // no gradient goes from a mix to its partners
+	// No gradient goes from a mix to its partners if these are images, or the feature maps of a frozen backbone.
+	if !withAllNegatives && (s.headOnly || s.mixes(metrix.LevelInput)) {
 		p.heads, p.mapGradient = nil, nil
 	}
 }
@@ -65,10 +75,10 @@ func (s *step) choosePath() {
 // batch. So the first rows of a shard's mixes are in that shard, and only second may be in another shard or on another worker.
 type mixing struct {
 	*step
-	k             int
-	first, second []int32
-	lambda        []float32
-	partners      func(shard int) (partners, error)
+	k             int                               // number of mixes for each row of the batch
+	first, second []int32                           // the two rows of each mix, as indices in the global batch
+	lambda        []float32                         // the weight of each mix's first row
+	partners      func(shard int) (partners, error) // on the host: gives the rows that an own shard mixes; set by findPartners
 	*mixedRows
 	tapes    []engine.Tape // tapes of own mixed rows, by shard; already released with the gradient cache
 	returned []int32       // mixed rows of other workers with an own second row, ascending
@@ -77,7 +87,7 @@ type mixing struct {
 
 // mixedRows holds the embeddings of mixes, in buffers that each step reuses.
 type mixedRows struct {
-	rows  []float32 // V x d: all mixed embeddings
+	rows  []float32 // the embeddings of all workers' mixes, one after the other
 	exact []int64   // gradient with respect to rows, summed exactly
 	grads []float32 // gradient with respect to own mixed rows, as floats
 }
@@ -110,7 +120,7 @@ func (m *mixing) embedMixes(ctx context.Context) error {
 	collect := func(i int) error {
 		firstMix, _ := m.shardMixes(i)
 		copy(m.rows[firstMix*m.dim:], m.tapes[i].Embeddings())
-		if m.cache {
+		if m.cache { // The gradient cache repeats the forward pass instead of keeping its tape.
 			m.tapes[i].Release()
 		}
 		return nil
@@ -152,6 +162,7 @@ func (m *mixing) forward(i int, repeat bool) (engine.Tape, error) {
 	}
 	defer release([]engine.DeviceRows{x.Device})
 	firstMix, n := m.shardMixes(i)
+	// Still says that the backbone is frozen, and StillLive that its batch norms nevertheless stay in Mode.
 	opt := engine.Forward{Shard: i, Mode: m.mode, Repeat: repeat, Still: m.headOnly, StillLive: m.blocks.StillLive}
 	// For the factors of stochastic depth, the mixes are numbered after the rows of the batch.
 	opt.Keep = m.keepFactors(m.cfg.Rows+firstMix, n)
