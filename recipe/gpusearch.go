@@ -5,8 +5,11 @@ import (
 	"iter"
 )
 
-// sizeBatch knows only arithmetic. Its batch can still have a flaw, such as shards that are too small for batch norm. The search then
-// gives up, in this order, images of each class, a few classes, and GPUs. gpulaws_test.go has the laws that the result obeys.
+// This file chooses the batch for the number of GPUs in batch.gpus. The batch has four keys (batchKeys): classes, images, micro and
+// shards. A Micro of 0 means that batch.micro is not used, so that Shards alone divides the batch.
+//
+// sizeBatch (gpubatch.go) knows only arithmetic. Its batch can still have a flaw, such as shards that are too small for batch norm.
+// The search then gives up, in this order, images of each class, a few classes, and GPUs. gpulaws_test.go has the laws that the result obeys.
 //
 // A key of the batch is stated if the user has set it, and open if the search may choose it. One law is that stating a value which the
 // search has chosen changes nothing: a run's recipe.yaml states them all. But search alone takes another path for a stated key than for
@@ -17,7 +20,9 @@ import (
 //	search             tries the candidates for one set of open keys
 
 // batchSearch looks for the batch of batch.gpus. Its batchRequest has the batch so far, the keys that are open, and the base batch,
-// whose shard size each GPU is to get.
+// whose shard size each GPU is to get. For a stated key, the batch so far has the stated value.
+//
+// The methods have value receivers, so an assignment to z changes only the method's own copy, to try other values.
 type batchSearch struct {
 	batchRequest
 	data batchData
@@ -50,12 +55,15 @@ func (z batchSearch) find() sizing {
 	if !z.open.micro {
 		z.Micro = found.Micro
 	}
-	z.open.classes = z.open.classes && !z.classesWereLowered
+	if z.classesWereLowered { // They were open only in order to be rounded, and now count as stated.
+		z.open.classes = false
+	}
 	z.classesWereLowered = false
 	again := z.withFewestStated()
 	if again.Batch != found.Batch {
 		return again
 	}
+	// For the same batch, the first search has the limit that the user's own values cause.
 	return found
 }
 
@@ -63,10 +71,12 @@ func (z batchSearch) find() sizing {
 // result in which those opened keys have their stated values anyway.
 func (z batchSearch) withFewestStated() sizing {
 	for _, open := range keySets() {
-		if !open.covers(z.open) || open == z.open { // The set would close an open key, or opens no further one.
+		opensMore := open.covers(z.open) && open != z.open
+		if !opensMore {
 			continue
 		}
 		found := z.opening(open).search()
+		// Only a key that is still stated may have been replaced. The keys that were opened must have come out as they are stated.
 		stillStated := batchKeys{classes: !open.classes, images: !open.images, micro: !open.micro, shards: !open.shards}
 		if stillStated.covers(z.replaced(found.Batch)) {
 			return found
@@ -119,13 +129,16 @@ func (q batchRequest) agrees(b Batch) bool { return q.replaced(b) == batchKeys{}
 // of sizeBatch.
 func (z batchSearch) search() sizing {
 	arithmetic, usableGPUs := z.arithmeticBatch()
-	keepsStated := z.agrees(arithmetic)
+	// If even the arithmetic has to replace a stated value, the candidates may do so too.
+	mustKeepStated := z.agrees(arithmetic)
 	// The fallback is the first sound batch for all usable GPUs whose shards they cannot share equally. It is as fast as a batch for
-	// fallbackGPUs would be, so fewer GPUs are not tried.
+	// fallbackGPUs would be, so fewer GPUs are not tried. For example, 6 shards take two turns on 4 GPUs, as they do on 3.
+	// fallbackGPUs is 0 until there is such a batch.
 	fallback, fallbackGPUs := arithmetic, 0
 	for gpus := usableGPUs; gpus > fallbackGPUs; gpus-- {
 		for b := range z.candidates(gpus) {
-			if keepsStated && !z.agrees(b) || z.flaw(b, gpus) != "" {
+			breaksStated := mustKeepStated && !z.agrees(b)
+			if breaksStated || z.flaw(b, gpus) != "" {
 				continue
 			}
 			if b.Shards%gpus == 0 {
@@ -133,7 +146,8 @@ func (z batchSearch) search() sizing {
 			}
 			if gpus == usableGPUs && fallbackGPUs == 0 {
 				fallback = b
-				fallbackGPUs = b.Shards / ceilDiv(b.Shards, gpus)
+				turns := ceilDiv(b.Shards, gpus)
+				fallbackGPUs = b.Shards / turns
 			}
 		}
 	}
@@ -150,19 +164,22 @@ func (z batchSearch) arithmeticBatch() (b Batch, usableGPUs int) {
 func (z batchSearch) flaw(b Batch, gpus int) string {
 	// Shards within one class of the size of batch.micro cannot be larger, so they do not count as too small.
 	fillsMicro := b.Micro > 0 && b.Micro+z.base.Images > z.Micro
-	z.Batch = b
-	if limit := z.exceeded(b); limit != "" || fillsMicro || !z.recipe().hasTinyShards(gpus) {
+	if limit := z.exceeded(b); limit != "" {
 		return limit
 	}
-	return "smaller shards would not keep a GPU busy"
+	z.Batch = b // z.recipe then describes b.
+	if !fillsMicro && z.recipe().hasTinyShards(gpus) {
+		return "smaller shards would not keep a GPU busy"
+	}
+	return ""
 }
 
 // candidates yields batches for the given number of GPUs, beginning with the batch of sizeBatch.
 func (z batchSearch) candidates(gpus int) iter.Seq[Batch] {
 	return func(yield func(Batch) bool) {
 		q := z.batchRequest
+		q.open.classes = false // sizeBatch must keep the number of classes that the loop gives it.
 		// For each number of classes, the images of a class are lowered one by one, but not below those of the base batch.
-		q.open.classes = false
 		for _, classes := range z.classCounts(gpus) {
 			q.Classes = classes
 			for b := sizeBatch(q, z.data, gpus); ; b.Images-- {
@@ -171,7 +188,8 @@ func (z batchSearch) candidates(gpus int) iter.Seq[Batch] {
 					return
 				}
 				lacksClasses := b.Micro == 0 && b.Shards == b.Classes // Smaller shards would only hide the lack of classes.
-				if !q.open.images || b.Images <= q.base.Images || lacksClasses {
+				mayLowerImages := q.open.images && b.Images > q.base.Images
+				if !mayLowerImages || lacksClasses {
 					break
 				}
 			}
@@ -182,11 +200,15 @@ func (z batchSearch) candidates(gpus int) iter.Seq[Batch] {
 // classCounts returns the number of classes that sizeBatch chooses, and some lower numbers, down to half, that divide equally too.
 func (z batchSearch) classCounts(gpus int) []int {
 	counts := []int{sizeBatch(z.batchRequest, z.data, gpus).Classes}
+	if !z.open.classes {
+		return counts
+	}
 	// The next lower number is found by rounding as if the data had one class fewer than the last number.
-	for fewer := z.data; z.open.classes && len(counts) <= fewerClassesTries; {
+	fewer := z.data
+	for range fewerClassesTries {
 		fewer.classes = counts[len(counts)-1] - 1
 		next := z.roundClasses(fewer.classes, fewer, gpus)
-		if next > fewer.classes || 2*next < counts[0] {
+		if next > fewer.classes || 2*next < counts[0] { // No lower number divides equally, or it is below half.
 			break
 		}
 		counts = append(counts, next)
@@ -202,6 +224,7 @@ func (q batchRequest) cut(b Batch, gpus int) Batch {
 		q.Micro = q.microFor(1)
 		q.Micro = q.microFor(gpus)
 	}
+	// Stated shards are replaced if they do not divide the batch, unless batch.micro gives the shards' size.
 	if q.open.shards || q.Micro == 0 && !q.recipe().divides(q.Shards) {
 		q.Shards = q.shardsFor(gpus)
 	}
@@ -218,10 +241,11 @@ func (z batchSearch) explain(b Batch, gpus int) sizing {
 	found := sizing{Batch: b, gpus: gpus}
 	// If the arithmetic batch suits all usable GPUs, the limit is the data's classes, or the flaw for which it was given up.
 	// Otherwise the limit is the first value that those GPUs cannot share equally.
+	suitsUsable := arithmetic.Shards%usableGPUs == 0
 	switch {
-	case arithmetic.Shards%usableGPUs == 0 && b == arithmetic:
+	case suitsUsable && b == arithmetic: // The data limits the usable GPUs to one for each class.
 		found.limit = fmt.Sprintf("there are only %d classes to train on", usableGPUs)
-	case arithmetic.Shards%usableGPUs == 0:
+	case suitsUsable:
 		found.limit = z.flaw(arithmetic, usableGPUs)
 		found.flawed = true
 	case z.unlabelled%usableGPUs != 0:

@@ -13,9 +13,11 @@ import (
 // part in at least ceil(n/c) steps. There are at least as many steps as the largest super class needs, and the other super classes
 // fill them by turns. So a step never has a super class twice, and a pass shows every class.
 //
-// Super classes with fewer than c classes are merged.
+// P is Config.Classes, and G is Config.SuperClasses. For example, with G = 2 and c = 4, super classes of 12, 6 and 4 classes need 3, 2 and 1
+// steps, and a pass has 3 steps. Super classes with fewer than c classes are merged.
 
-// groupBySuperClass groups the classes by super class and counts the steps of a pass. numClasses is the number of classes that New was given.
+// groupBySuperClass sets s.supers, the classes of each super class, and s.steps, the steps of a pass. numClasses is the number of classes
+// that New was given, including the empty ones.
 func (s *Sampler) groupBySuperClass(numClasses int) error {
 	supers, _ := s.cfg.Supers.([]int)
 	if len(supers) < numClasses {
@@ -23,6 +25,7 @@ func (s *Sampler) groupBySuperClass(numClasses int) error {
 	}
 	classesPerSuper := s.cfg.Classes / s.cfg.SuperClasses
 	bySuper := map[int][]int{}
+	// The sampler has dropped the empty classes. Its class i was the class number in the argument of New, which indexes Config.Supers.
 	for i, number := range s.numbers {
 		super := supers[number]
 		bySuper[super] = append(bySuper[super], i)
@@ -46,14 +49,15 @@ func (s *Sampler) groupBySuperClass(numClasses int) error {
 	}
 	last := len(s.supers) - 1
 	s.supers[last] = append(s.supers[last], tooFew...)
-	visits := 0
+	// A step has G places for super classes. The pass must be long enough for the largest super class, and for the places of all.
+	places := 0
 	s.steps = 0
 	for _, classes := range s.supers {
 		n := ceilDiv(len(classes), classesPerSuper)
-		visits += n
+		places += n
 		s.steps = max(s.steps, n)
 	}
-	s.steps = max(s.steps, ceilDiv(visits, s.cfg.SuperClasses))
+	s.steps = max(s.steps, ceilDiv(places, s.cfg.SuperClasses))
 	return nil
 }
 
@@ -62,18 +66,19 @@ func (s *Sampler) groupBySuperClass(numClasses int) error {
 func (s *Sampler) walkSupers(plan []pick, epoch int, cursors []cursor) {
 	classesPerSuper := s.cfg.Classes / s.cfg.SuperClasses
 	for pass := range s.passes {
-		orders, next := make([][]int, len(s.supers)), make([]int, len(s.supers))
+		orders := make([][]int, len(s.supers))
+		next := make([]int, len(s.supers)) // how many classes each super class has given in this pass
 		for i, classes := range s.supers {
 			orders[i] = random.Of(s.cfg.Seed, random.SuperClass, uint64(epoch), uint64(pass), uint64(i)).Perm(len(classes))
 		}
-		for i, supers := range s.dealSupers(epoch, pass) {
+		for step, supers := range s.dealSupers(epoch, pass) {
 			for j, super := range supers {
 				for k := range classesPerSuper {
 					order := orders[super]
 					class := s.supers[super][order[next[super]%len(order)]]
 					next[super]++
 					slot := k*len(supers) + j // interleaved, so that each shard gets classes of several super classes
-					cursors[class].visit(s.slotRows(plan, pass*s.steps+i, slot))
+					cursors[class].visit(s.slotRows(plan, pass*s.steps+step, slot))
 				}
 			}
 		}
@@ -84,7 +89,7 @@ func (s *Sampler) walkSupers(plan []pick, epoch int, cursors []cursor) {
 // and deals that list to the steps round-robin. No super class takes part more often than there are steps, so no step gets one twice.
 func (s *Sampler) dealSupers(epoch, pass int) [][]int {
 	r := random.Of(s.cfg.Seed, random.SuperClass, uint64(epoch), uint64(pass))
-	order, steps := r.Perm(len(s.supers)), r.Perm(s.steps)
+	superOrder, stepOrder := r.Perm(len(s.supers)), r.Perm(s.steps)
 	// times is how often each super class takes part: first what it needs to show all its classes, then a share of the places left.
 	times := make([]int, len(s.supers))
 	left := s.steps * s.cfg.SuperClasses
@@ -93,7 +98,7 @@ func (s *Sampler) dealSupers(epoch, pass int) [][]int {
 		left -= times[i]
 	}
 	for left > 0 {
-		for _, i := range order {
+		for _, i := range superOrder {
 			if left > 0 && times[i] < s.steps {
 				times[i]++
 				left--
@@ -101,9 +106,9 @@ func (s *Sampler) dealSupers(epoch, pass int) [][]int {
 		}
 	}
 	dealt, at := make([][]int, s.steps), 0
-	for _, i := range order {
+	for _, i := range superOrder {
 		for range times[i] {
-			step := steps[at%s.steps]
+			step := stepOrder[at%s.steps]
 			dealt[step] = append(dealt[step], i)
 			at++
 		}

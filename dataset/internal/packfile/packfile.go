@@ -33,7 +33,8 @@ import (
 // for each image, in the order of the list, which is in AboutFile.
 //
 // A pack of RecordsVersion lists its images in RecordsFile, and can have rows of neither split. ColumnsFile is there if the rows have
-// other cells or an order. Only OpenImages reads it, so a pack of any version can have one.
+// other cells or an order. Only dataset.OpenImages reads it, so a pack of any version can have one. PiecesFile repeats the rows in the
+// order of their images, so that a task can read some without holding all.
 const (
 	ImagesFile  = "images.pack"
 	AboutFile   = "pack.json"
@@ -50,7 +51,10 @@ const (
 //	2    images have cameras, episodes or bounding boxes; a pack without these is of version 1
 //	3    encoded packs
 //	4    packs of both kinds that have further rows, such as those without a label, or that are in parts (parts.go)
-const Version, EncodedVersion, RecordsVersion = 4, 3, 4
+const Version = 4
+
+// EncodedVersion is the first version with encoded packs, and RecordsVersion the first with RecordsFile.
+const EncodedVersion, RecordsVersion = 3, 4
 
 // StoreVersion is raised whenever the resizing in dataset.fit would give other pixels.
 const StoreVersion = 1
@@ -61,28 +65,29 @@ const MaxImages = 100_000_000
 // Checksum returns the CRC-32C of some bytes, which processors compute in hardware.
 func Checksum(pix []byte) uint32 { return crc32.Checksum(pix, crc32.MakeTable(crc32.Castagnoli)) }
 
-// Header says what a pack holds and how it was made. Its comments refer to the types of package dataset.
+// Header says what a pack holds and how it was made. It is stored in AboutFile. Set and Delivery in its comments are types of package
+// dataset. An array of three has an entry for each of Set.Train, Set.Test and Set.Rest, which has the images of neither split.
 type Header struct {
 	Version        int // format version; see the constant Version
 	Name           string
-	Digest         string // see Set.Digest
+	Digest         string // hash of the images' order and classes; see Set.Digest
 	Layout         string // layout of the original files
-	Store          int    // Store, Decoder and ExifRotation are as in Delivery.
+	Store          int    // the shorter side to which images were resized, or 0; Store, Decoder and ExifRotation are as in Delivery
 	Decoder        string
 	ExifRotation   string
 	DecoderVersion string   // for information only
 	Resampling     int      // StoreVersion when the pack was made
 	Corrections    []string `json:",omitempty"` // see Set.Corrections
-	Halved         bool     `json:",omitempty"` // see Set.Halved; earlier releases did not record it
+	Halved         bool     `json:",omitempty"` // whether only the order of the classes gives the splits; earlier releases did not record it
 	BlackGrounds   bool     `json:",omitempty"` // in a raw pack, whether images that would be blank over white were laid over black
 
 	Columns     string    `json:",omitempty"` // the SHA-256 of ColumnsFile, if the pack has that file
-	Folders     [3]string `json:",omitzero"`  // see Set.folders
+	Folders     [3]string `json:",omitzero"`  // the root folders of the original files
 	Raw         bool      `json:",omitempty"` // whether a pack of RecordsVersion is raw; other versions imply the kind
-	Untrainable bool      `json:",omitempty"` // whether only OpenImages opens the pack
-	Undrawable  string    `json:",omitempty"` // see Set.CheckDraw
-	TestRows    bool      `json:",omitempty"` // see Set.MarksTestRows
-	Pattern     string    `json:",omitempty"` // see Set.Origin
+	Untrainable bool      `json:",omitempty"` // whether the images can only be embedded (dataset.OpenImages), and not trained on
+	Undrawable  string    `json:",omitempty"` // why no test split should be drawn from the pack, if there is a reason
+	TestRows    bool      `json:",omitempty"` // whether that reason is that some training rows are marked for testing
+	Pattern     string    `json:",omitempty"` // the pattern that has taken the classes from the file names
 	Parts       []int64   `json:",omitempty"` // the bytes of the images of each part; nil: ImagesFile has them
 	Datasets    []string  `json:",omitempty"` // names of the datasets that the pack combines
 	Source      string    `json:",omitempty"` // for a pack in parts, a hash of the data and the options
@@ -93,7 +98,7 @@ type Header struct {
 	Copies      string    `json:",omitempty"` // a note on identical images
 }
 
-// UndrawableText returns Header.Undrawable for an error that may be nil.
+// UndrawableText returns the text for Header.Undrawable of the error of Set.CheckDraw, which may be nil.
 func UndrawableText(why error) string {
 	if why == nil {
 		return ""
@@ -113,7 +118,7 @@ type Stored struct {
 	SHA256        [sha256.Size]byte // hash of the original file; zeros if the index has none
 }
 
-// Bytes returns the number of bytes that are stored for the image.
+// Bytes returns the number of bytes that are stored for the image: its file, or in a raw pack 3 for each pixel.
 func (s Stored) Bytes() int64 { return cmp.Or(int64(s.Length), 3*int64(s.Width)*int64(s.Height)) }
 
 // Matches reports whether data has the checksum of the image.
@@ -125,13 +130,16 @@ const Rules = 1
 // Prefixes returns the folders that precede the paths of Train, Test and Rest in an index of embeddings. The rows of a table get the
 // same paths as in an index of the table itself. Other paths are relative to the folder of their split, whatever else the pack holds.
 func (x *Header) Prefixes() [3]string {
-	if x.Rules == 0 || x.Layout == layouts.Table {
+	if x.Rules == 0 || x.Layout == layouts.Table { // Rules is 0 in the packs of earlier releases, which keep their paths.
 		return x.Folders
 	}
+	// Train and Test get no prefix.
 	return [3]string{restSplit: x.Folders[restSplit]}
 }
 
-// PutFile makes a file of a pack.
+// PutFile makes a file of a pack, whose contents write gives.
+//
+// The methods below fill in the header while they write, so they must be called in the order WriteColumns, WriteRecords, WriteAbout.
 type PutFile func(name string, write func(io.Writer) error) error
 
 // WriteColumns writes ColumnsFile, and records its SHA-256 in the header.
@@ -142,13 +150,13 @@ func (x *Header) WriteColumns(put PutFile, rows iter.Seq[Row]) error {
 	return err
 }
 
-// WriteRecords writes RecordsFile and PiecesFile.
+// WriteRecords writes RecordsFile from splits, and PiecesFile from byOffset, which yields the same rows in the order of their images.
 func (x *Header) WriteRecords(put PutFile, splits [3]SplitRows, summary Summary, byOffset iter.Seq[Row]) error {
 	err := put(RecordsFile, func(out io.Writer) error { return EncodeRecords(out, splits) })
 	if err != nil {
 		return err
 	}
-	summary.Ordered = x.Columns != ""
+	summary.Ordered = x.Columns != "" // ColumnsFile has the order of the table or of the shards.
 	return put(PiecesFile, func(out io.Writer) error { return x.encodePieces(out, summary, byOffset) })
 }
 

@@ -23,7 +23,7 @@ type replica struct {
 	memory       *lower.Pool         // pool of GPU memory
 	fixed        [spaces]lower.Piece // for each space, the memory that lasts as long as the replica, such as the parameters
 	programs     *lower.Cache[programKey, *program]
-	updatesOnGPU bool // the GPU, and not the host, updates the weights
+	updatesOnGPU bool // the GPU, and not the host, updates the weights; host.Moves says whether it can
 
 	uploadedVersion    uint64 // the Blocks.Version that the GPU has; valid if hasUploaded is set
 	hasUploaded        bool
@@ -63,10 +63,12 @@ func open(d *device, c engine.Config, precision engine.Precision) (_ *replica, e
 // allocateFixed allocates the memory that lasts as long as the replica.
 func (r *replica) allocateFixed() (err error) {
 	b := r.blocks
+	// ofParams has Blocks.Weights, and ofWeights only the copies that convolutions read. ofBuffers has the running statistics, and
+	// ofStatistics those of a batch.
 	sizes := map[space]int{ofParams: floatBytes * len(b.Weights), ofBuffers: floatBytes * len(b.Buffers), ofWeights: int(r.layout.bytes)}
 	if r.training != nil {
 		sizes[ofGrads] = sizes[ofParams]
-		sizes[ofSums] = int(r.overflowFlagOffset()) + alignment
+		sizes[ofSums] = int(r.overflowFlagOffset()) + alignment // the sums, and one aligned unit for the flag
 		sizes[ofStatistics] = sizes[ofBuffers]
 	}
 	if r.updatesOnGPU {
@@ -80,7 +82,8 @@ func (r *replica) allocateFixed() (err error) {
 	return nil
 }
 
-// overflowFlagOffset returns the offset in ofSums of the flag which says that a summand was out of range. The flag follows the sums.
+// overflowFlagOffset returns the offset in ofSums of the flag which says that a summand was out of range. The flag follows the sums,
+// of which there is one for each parameter up to the end of the head.
 func (r *replica) overflowFlagOffset() int64 { return aligned(exactBytes * int64(r.blocks.Head.Hi)) }
 
 // uploadWeights uploads what the caller has written to Blocks, unless the GPU has that version. The caller must have entered the device.
@@ -98,12 +101,14 @@ func (r *replica) uploadWeights() error {
 			return err
 		}
 	}
-	r.uploadedVersion, r.hasUploaded = b.Version, true
-	r.gpuIsNewer, r.convWeightsCurrent = false, false
+	r.uploadedVersion = b.Version
+	r.hasUploaded = true
+	r.gpuIsNewer = false
+	r.convWeightsCurrent = false
 	return nil
 }
 
-// Fetch implements engine.Replica.
+// Fetch implements engine.Replica. It downloads the weights and the optimizer's moments to Blocks.
 func (r *replica) Fetch() error {
 	b := r.blocks
 	// There is nothing to fetch if the GPU has made no update. If the caller has written to Blocks since the last upload, its values

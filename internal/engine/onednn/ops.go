@@ -5,11 +5,18 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
+// This file has the ops without parameters. In their closures, r.at is the address of a buffer for the rows of the span s, and floats
+// that of a slice. Kernels take their output first.
+//
+// An op with a method division can divide a row among threads (parts.go). It emits its forward pass with stepOver, whose closure
+// computes one portion p of the row, at the addresses that r.in gives. g.add(op, y, nil, x) adds an op that computes y from x and
+// learns nothing.
+
 // importOp brings the caller's rows into the stage's precision and layout.
 type importOp struct {
-	x     *value
-	from  model.Shape
-	patch int // side of the patches that become pixels of x; 0 if pixels stay what they are
+	x     *value      // the imported value
+	from  model.Shape // shape of the caller's rows
+	patch int         // side of the patches that become pixels of x; 0 if pixels stay what they are
 }
 
 // kernel returns the name of the kernel that writes the layout of x, and a function that gives its integer arguments.
@@ -18,11 +25,12 @@ func (o *importOp) kernel() (name string, numbers func(rows int64) [8]int64) {
 	switch {
 	case o.x.channelsLast:
 		return "patches_last", func(rows int64) [8]int64 { return [8]int64{rows, channels, height, width, int64(max(o.patch, 1))} }
-	case o.x.plain:
+	case o.x.plain: // x keeps the caller's layout, C x H x W.
 		return "plain", func(rows int64) [8]int64 { return [8]int64{rows * int64(o.from.Size())} }
 	case o.patch > 0:
 		return "patches", func(rows int64) [8]int64 { return [8]int64{rows, channels, height, width, int64(o.patch)} }
 	}
+	// The kernel pack writes the blocked layout, and unblock is its inverse.
 	return "pack", func(rows int64) [8]int64 { return [8]int64{rows, int64(o.x.shape.C), pixels(o.x)} }
 }
 
@@ -35,6 +43,7 @@ func (o *importOp) forward(b *builder) {
 	})
 }
 
+// backward hands the gradient with respect to the stage's input out as plain floats, in r.dMaps.
 func (o *importOp) backward(b *builder) {
 	if o.x.frozen {
 		return
@@ -69,6 +78,7 @@ func (o *exportOp) backward(b *builder) {
 // reluOp is a ReLU that could not be fused into the op before it.
 type reluOp struct{ x, y *value }
 
+// relu adds a ReLU. Its backward pass reads its own output, which is therefore kept.
 func (g *graph) relu(x *value) *value {
 	y := g.like(x)
 	y.keep, y.readByProducer = true, true
@@ -84,6 +94,7 @@ func (o *reluOp) forward(b *builder) {
 	})
 }
 
+// backward takes the gradient as one or two summands. One kernel adds them, and clears the sum wherever the output is not above 0.
 func (o *reluOp) backward(b *builder) {
 	g0, g1 := b.takeGradients(o.y)
 	d := b.gradientTarget(g0, g1)
@@ -114,21 +125,22 @@ func (o *joinOp) backward(b *builder) {
 	b.giveGradient(o.b, d)
 }
 
-// dropOp is stochastic depth: it multiplies the rows of a branch by the factors of engine.Forward.Keep, and adds another branch.
+// dropOp is stochastic depth: it multiplies the rows of a branch by the factors of engine.Forward.Keep, and adds another branch:
+// y = factor * x + other.
 type dropOp struct {
 	at          int // index of the branch in model.Network.Drops
 	x, other, y *value
 }
 
 // keep returns the factors of stochastic depth: for each branch and row, one channel block filled with the factor. A block of zeros
-// for each row follows.
+// for each row follows. The factors come from engine.Forward.Keep, and are 1 without it. They have nothing to do with kept values.
 func (net *network) keep(p *program) []float32 {
 	drops, block := len(net.model.Drops), net.lib.block
 	if drops == 0 || p.mode == engine.Eval {
 		return nil
 	}
 	all := make([]float32, (drops+1)*p.n*block)
-	for i := range drops * p.n * block {
+	for i := range drops * p.n * block { // p.n is the number of rows.
 		all[i] = 1
 		if net.mem.Keep != nil {
 			all[i] = net.mem.Keep[i/block]
@@ -159,6 +171,7 @@ func (o *dropOp) forward(b *builder) {
 
 func (o *dropOp) backward(b *builder) {
 	g, slope := b.takeGradient(o.y), b.kernel("slope")
+	// The kernel slope computes dx = factor * g. g itself passes to the other branch, and must not be overwritten.
 	g.shared = true
 	dx := b.temporary(g.row)
 	b.step(func(r *execution, w *worker, s span) {
@@ -177,7 +190,7 @@ type kernelOp struct {
 	scratch    int64 // bytes that a worker needs
 	// table has constants that both kernels read, such as the cosines and sines of a rotary embedding.
 	table                []float32
-	notes                *buffer
+	notes                *buffer                               // set by forward, for backward
 	recomputesInBackward bool                                  // the backward kernel can also recompute y, with the same bits
 	recomputed           *buffer                               // the buffer into which the backward kernel recomputes y
 	bytes                func(b *builder) int64                // size of a row's notes
@@ -227,13 +240,14 @@ func (o *maxPoolOp) forward(b *builder) {
 	inputs := b.portions(o.x, b.section().partition)
 	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
 		numbers := o.numbers(b, s.rows())
-		numbers[0] = s.rows() * p.blocks
+		numbers[0] = s.rows() * p.blocks // the channel blocks of this portion, in place of those of whole rows
 		// The notes have one byte for each value, so the portion's offset in bytes is divided by the size of a value.
 		notes := r.at(w, o.notes, s) + p.offset/uintptr(b.size)
 		w.run(kernel, [10]uintptr{r.in(w, y, s, p), r.in(w, x, s, inputs[w.part]), notes}, numbers)
 	})
 }
 
+// avgMax adds a global pooling that is the mean plus the maximum. Its notes are the position of each channel's maximum, in 4 bytes.
 func (g *graph) avgMax(x *value) *value {
 	return g.addKernelOp(&kernelOp{
 		x: x, y: g.value(model.Shape{C: x.shape.C, H: 1, W: 1}),
@@ -257,6 +271,8 @@ func (g *graph) l2(x *value) *value {
 
 func (g *graph) addKernelOp(o *kernelOp) *value { return g.add(o, o.y, nil, o.x) }
 
+// forward passes the same addresses to all kernels, each of which reads only those that it needs. The two zeros are the places in
+// which backward passes y and x.
 func (o *kernelOp) forward(b *builder) {
 	x, y := b.read(o.x), b.write(o.y)
 	o.notes = b.keepFor(o.y, o.bytes(b))
@@ -286,6 +302,7 @@ func (o *kernelOp) recomputeInto(b *builder, y *buffer) {
 	o.recompute(b, y)
 }
 
+// recompute runs the forward kernel again, into y. It writes no notes.
 func (o *kernelOp) recompute(b *builder, y *buffer) {
 	kernel := b.kernel(o.kernel)
 	b.step(func(r *execution, w *worker, s span) {
@@ -296,7 +313,7 @@ func (o *kernelOp) recompute(b *builder, y *buffer) {
 func (o *kernelOp) backward(b *builder) {
 	dy, dx := b.takeGradient(o.y), b.temporary(b.rowBytes(o.x))
 	kernel := b.kernelOf(o, "_back")
-	var y, x *buffer
+	var y, x *buffer // A buffer that the kernel does not read stays nil, and has the address 0.
 	if o.y.readByProducer {
 		y = o.y.buf
 	}

@@ -14,7 +14,8 @@ import (
 	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
-// client is a device that this process has opened. Several goroutines may use it.
+// client is a device that this process has opened. Several goroutines may use it. The plugin has a single client object for all
+// devices, which is the field client. *plugin is the loaded library, whose C interface is PJRT, and a Plugin describes its file.
 type client struct {
 	*plugin
 	*sharedState
@@ -78,7 +79,7 @@ func (c *sharedState) programFor(key programKey, write func() program) program {
 	return p.(program)
 }
 
-// option is a setting of a new client.
+// option is a setting of a new client. It mirrors a C struct: length is that of name, and count the number of values.
 type option struct {
 	header
 	name   *byte
@@ -96,6 +97,7 @@ const (
 	optionBool  = 4
 )
 
+// newOption returns an option with a single value.
 func newOption(name string, kind int32, value handle) option {
 	o := option{name: unsafe.StringData(name), length: uintptr(len(name)), kind: kind, value: value, count: 1}
 	o.setSize(unsafe.Sizeof(o))
@@ -137,20 +139,21 @@ func openClients(from *Plugin, ordinals []int) ([]*client, error) {
 		return nil, errprefix.XLA.Errorf("the plugin %s finds no device that it can use: %w", p.path, err)
 	}
 	restoreFlags() // XLA has read the flags, and the version must have the user's own
-	first := client{plugin: p, client: args.client, sharedState: &sharedState{programs: map[program]*executable{}, budget: from.budget}, deviceCount: len(ordinals)}
-	first.patience.timeout = usualTimeout
+	shared := &sharedState{programs: map[program]*executable{}, budget: from.budget}
+	template := client{plugin: p, client: args.client, sharedState: shared, deviceCount: len(ordinals)}
+	shared.patience.timeout = usualTimeout
 	clients, ids := make([]*client, len(ordinals)), make([]uint64, len(ordinals))
 	for i := range clients {
-		// Every client is a copy of first, so all share the plugin's client and the compiled state.
-		c := first
+		// Every client is a copy of template, so all share the plugin's client and the compiled state.
+		c := template
 		clients[i] = &c
 		ids[i], err = c.describe(i, ordinals[i], from)
 		if err != nil {
-			return nil, errors.Join(err, first.Close())
+			return nil, errors.Join(err, template.Close())
 		}
 	}
 	if from.isGPU() {
-		first.gpus = clients
+		shared.gpus = clients
 	}
 	clients[0].jointOptions = compileOptions(clients[0].platform, ids, from.toolkit())
 	return clients, nil
@@ -167,7 +170,8 @@ func (p *Plugin) clientOptions(ordinals []int) ([]option, error) {
 		*(*int64)(handle(&options[0].value)) = int64(len(ordinals))
 		return options, nil
 	}
-	share, err := gpumemory.Fraction()
+	// XLA may take the share of a GPU's memory that the worker has planned, or defaultShare if there is no plan.
+	defaultShare, err := gpumemory.Fraction()
 	if err != nil {
 		return nil, err
 	}
@@ -181,15 +185,16 @@ func (p *Plugin) clientOptions(ordinals []int) ([]option, error) {
 		newOption("visible_devices", optionInts, handle(&devices[0])),
 	}
 	memoryFraction, visibleDevices := &options[1], &options[2]
-	*(*float32)(handle(&memoryFraction.value)) = float32(cmp.Or(p.budget.Share, share))
+	*(*float32)(handle(&memoryFraction.value)) = float32(cmp.Or(p.budget.Share, defaultShare))
 	visibleDevices.count = uintptr(len(devices))
 	return options, nil
 }
 
 // describe fills in the client's device, names, versions and compile options. It returns the ID by which programs name the device.
-func (c *client) describe(number, ordinal int, from *Plugin) (deviceNumber uint64, err error) {
+// index is the device's position in the plugin's list, and ordinal the number of the GPU that is expected there.
+func (c *client) describe(index, ordinal int, from *Plugin) (_ uint64, err error) {
 	// ask calls a function of the plugin on one object. The answer is in the fields first and second, such as a list and its length.
-	// After an error, ask does nothing more.
+	// ask sets the result err, and does nothing more after an error.
 	ask := func(f entry, object handle) *question {
 		q := &question{object: object}
 		if err == nil {
@@ -198,15 +203,16 @@ func (c *client) describe(number, ordinal int, from *Plugin) (deviceNumber uint6
 		return q
 	}
 	devices := ask(clientDevices, c.client)
-	if err == nil && devices.second <= uintptr(number) {
+	if err == nil && devices.second <= uintptr(index) {
 		err = errprefix.XLA.Errorf("the plugin %s offers %d devices to this process, too few", c.path, devices.second)
 	}
 	if err != nil {
 		return 0, err
 	}
-	c.device = unsafe.Slice((*handle)(devices.first), devices.second)[number]
+	c.device = unsafe.Slice((*handle)(devices.first), devices.second)[index]
 	// XLA ignores the choice of GPUs of all but the first client of a process.
-	if got := int32(uintptr(ask(deviceOrdinal, c.device).first)); err == nil && from.isGPU() && int(got) != ordinal {
+	got := int32(uintptr(ask(deviceOrdinal, c.device).first)) // The plugin writes a number over the handle.
+	if err == nil && from.isGPU() && int(got) != ordinal {
 		return 0, errprefix.XLA.Errorf("GPU %d was asked for, but this process already uses GPU %d in its place; open all GPUs at once", ordinal, got)
 	}
 	description := ask(deviceDescription, c.device).first
@@ -228,12 +234,13 @@ func (c *client) describe(number, ordinal int, from *Plugin) (deviceNumber uint6
 	return uint64(id), err
 }
 
-// Close releases the device, with the programs and constants on it.
+// Close releases all devices that were opened together, with the programs and constants on them.
 func (c *client) Close() error {
 	// The check of the devices is still hanging in the plugin, and so would any of the calls below.
 	if c.abandoned.Load() {
 		return c.verdict.err
 	}
+	// All that lives in the plugin is destroyed before its client: the watched events, the leases to NCCL, and the rest below.
 	c.unwatch()
 	c.endLeases()
 	for _, end := range c.firstRuns.collectiveEnds {
@@ -308,7 +315,7 @@ func transfer[E element](c *client, x []E, semantics int32) (sent, done handle, 
 
 // download waits until a buffer has been computed, and copies it to dst. The buffer must be as long as dst.
 func download[E element](c *client, dst []E, buffer handle) error {
-	c = c.ownerOf(buffer)
+	c = c.ownerOf(buffer) // The buffer may lie on another GPU of this worker.
 	event, err := beginDownload(c, dst, buffer)
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 )
 
+// auxiliaryName matches one of these words, or its plural, between characters that are not letters, as in seg_mask or labels.
 var auxiliaryName = regexp.MustCompile(`(?i)(^|[^a-z])(mask|seg|segmentation|depth|normal|label|annotation|gt|thumb|thumbnail|audio)s?([^a-z]|$)`)
 
 // IsAuxiliary reports whether a column or a field of a sample is named like something that accompanies an image, such as a mask.
@@ -19,8 +20,8 @@ func IsAuxiliary(name string) bool { return auxiliaryName.MatchString(name) }
 // A column counts as declared if it is a struct with the field "bytes", or has one of the usual names of an image column.
 func (t *Table) chooseImages() error {
 	declared, binary, leaves := t.byteColumns()
-	// The candidates may become Table.Image. Binary columns are examined
-	// only if no declared column is a candidate; the choice is then a guess.
+	// imageColumns are all columns that hold images, and candidates those among them that do not seem auxiliary. Binary columns are
+	// examined only if no declared column is a candidate; the choice is then a guess.
 	candidates := slices.DeleteFunc(slices.Clone(declared), IsAuxiliary)
 	imageColumns := declared
 	if len(candidates) == 0 {
@@ -35,7 +36,7 @@ func (t *Table) chooseImages() error {
 		t.Image = "image"
 	case len(candidates) > 0:
 		t.Image = candidates[0]
-	default:
+	default: // All images seem auxiliary.
 		t.Image = imageColumns[0]
 	}
 	t.OtherImages = slices.DeleteFunc(imageColumns, func(name string) bool { return name == t.Image })
@@ -57,7 +58,8 @@ func (t *Table) byteColumns() (declared, binary []string, leaves map[string]*par
 			continue
 		}
 		leaves[c.Name()] = leaf
-		if leaf != c || slices.Contains([]string{"image", "img", "image_bytes", "bytes", "jpg", "png", "webp"}, c.Name()) {
+		isStruct := leaf != c
+		if isStruct || slices.Contains([]string{"image", "img", "image_bytes", "bytes", "jpg", "png", "webp"}, c.Name()) {
 			declared = append(declared, c.Name())
 		} else {
 			binary = append(binary, c.Name())
@@ -68,7 +70,12 @@ func (t *Table) byteColumns() (declared, binary []string, leaves map[string]*par
 
 // storesBytes reports whether a column has one binary value in each row, and not only nulls.
 func (t *Table) storesBytes(c *parquet.Column) bool {
-	if c == nil || !c.Leaf() || c.Type().Kind() != parquet.ByteArray || c.Type().LogicalType() != nil || c.MaxRepetitionLevel() > 0 {
+	if c == nil || !c.Leaf() {
+		return false
+	}
+	// A logical type marks bytes as text or the like, and a repetition level above 0 marks a list.
+	isBinary := c.Type().Kind() == parquet.ByteArray && c.Type().LogicalType() == nil
+	if !isBinary || c.MaxRepetitionLevel() > 0 {
 		return false
 	}
 	for _, group := range t.file.Metadata().RowGroups {
@@ -86,6 +93,7 @@ func (t *Table) indexColumn(leaf *parquet.Column) (chunks []*chunk, err error) {
 		if group.NumRows == 0 {
 			continue
 		}
+		// In Parquet, a value is present if it has the column's greatest definition level, and null otherwise.
 		c := &chunk{tree: t.tree, file: t.mount, firstRow: row, presentLevel: leaf.MaxDefinitionLevel()}
 		err := c.index(&group.Columns[leaf.Index()].MetaData, int(group.NumRows))
 		if err != nil {
@@ -121,7 +129,7 @@ func (t *Table) beginsWithImage(leaf *parquet.Column) bool {
 
 // NullImages returns the rows in which the image is null, in ascending order.
 func (t *Table) NullImages() ([]int, error) {
-	if t.listed != nil {
+	if t.listed != nil { // The table comes from a Listing, which has these rows, and not from the file.
 		return t.listed.nulls, nil
 	}
 	var all []int
