@@ -24,6 +24,7 @@ func (r Reading) Table(ctx context.Context, path string) (table []byte, notes []
 	if err != nil {
 		return nil, nil, err
 	}
+	// All rows form one nameless split, in their order, so images[k] is all.Rows[k].
 	split := newSplit("", all.Rows)
 	images := everyImage(split)
 	header := newTableHeader(images)
@@ -65,18 +66,17 @@ func (r Reading) listAll(ctx context.Context, path string) (all *layouts.AllRows
 	reader := r.diskReader(keepCells)
 	endScan := reader.BeginScan(ctx)
 	defer func() { err = errors.Join(err, endScan(), reader.Close()) }()
-	switch {
-	case bucket.Is(path):
+	if bucket.Is(path) {
 		return nil, errprefix.Dataset.Errorf("a table cannot name the images in %s; copy them to a disk first", path)
-	// A table file is listed as it is. Any other path must first pass the checks of a folder.
-	case reader.IsTable(path):
-	case isPack(reader.FS, path):
-		return nil, errPackHasNoFiles(path)
-	default:
-		err = r.check(path, reader)
 	}
-	if err != nil {
-		return nil, err
+	// A table file is listed as it is. Any other path must first pass the checks of a folder.
+	if !reader.IsTable(path) {
+		if isPack(reader.FS, path) {
+			return nil, errPackHasNoFiles(path)
+		}
+		if err := r.check(path, reader); err != nil {
+			return nil, err
+		}
 	}
 	all, err = reader.ListAll(path)
 	if err == nil && len(all.Rows) == 0 {

@@ -50,15 +50,17 @@ func Verify(ctx context.Context, queries, gallery Rows, opt Options) (*Verificat
 	var histogramLock sync.Mutex
 	err := opt.blocks(ctx, n, opt.queryBlock, func(lo, hi int) {
 		same, other := make([]int64, bins), make([]int64, bins)
+		// sweep calls the function for each gallery row, with its similarities to the queries [lo, hi).
 		newScorer(opt, queries, consecutive(lo, hi)).sweep(ctx, gallery.X, func(row int, scores []float32) {
 			for k, s := range scores {
 				q, bin := lo+k, binOf(s)
-				switch {
-				case Excluded(&queries, &gallery, int32(q), int32(row)):
-				case queries.Labels[q] == gallery.Labels[row]:
+				if Excluded(&queries, &gallery, int32(q), int32(row)) {
+					continue
+				}
+				if queries.Labels[q] == gallery.Labels[row] {
 					nearestMatch[q] = max(nearestMatch[q], s)
 					same[bin]++
-				default:
+				} else {
 					v.Impostor[q] = max(v.Impostor[q], s)
 					other[bin]++
 				}
@@ -75,6 +77,7 @@ func Verify(ctx context.Context, queries, gallery Rows, opt Options) (*Verificat
 	if err != nil {
 		return nil, fmt.Errorf("retrieval: verify %d queries: %w", n, err)
 	}
+	// A query whose match is not nearer than every impostor is wrong at any threshold. A query without a match is left out.
 	for q, s := range nearestMatch {
 		if s > v.Impostor[q] {
 			v.Genuine = append(v.Genuine, s)
@@ -119,7 +122,8 @@ func (v *Verification) Searches(threshold float64) OperatingPoint {
 
 // SearchesAt returns the lowest threshold at which the FAR of searches is at most far.
 func (v *Verification) SearchesAt(far float64) OperatingPoint {
-	sorted, allowed := descending(v.Impostor), int(far*float64(len(v.Impostor)))
+	sorted := descending(v.Impostor)
+	allowed := int(far * float64(len(v.Impostor))) // the number of impostors that may be accepted
 	if allowed >= len(sorted) {
 		return v.Searches(-1)
 	}

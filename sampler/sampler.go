@@ -72,7 +72,7 @@ type Sampler struct {
 	cut        int        // steps that are left out of the last pass
 	rule       *builtRule // nil for the built-in sampling
 
-	plans  recent[[]pick] // cached plans, by epoch
+	plans  recent[[]pick] // cached plans, by epoch; a plan has the labelled rows of all steps of its epoch
 	rounds recent[[]int]  // orders of the unlabelled images, by round
 }
 
@@ -113,7 +113,8 @@ func (s *Sampler) setEpochLength(images, numClasses int) error {
 	// visits counts the appearances of classes in a pass. A pass has the steps in which the shard with the most classes shows them all,
 	// and an epoch the passes that see about every image once.
 	visits := len(s.classes)
-	s.steps = ceilDiv(ceilDiv(len(s.classes), cfg.Shards), cfg.Classes/cfg.Shards)
+	mostClassesOfShard, shownPerStep := ceilDiv(len(s.classes), cfg.Shards), cfg.Classes/cfg.Shards
+	s.steps = ceilDiv(mostClassesOfShard, shownPerStep)
 	if cfg.SuperClasses > 0 {
 		// groupBySuperClass, and setEpochBySize below, replace s.steps by the length of a pass of their own kind.
 		if err := s.groupBySuperClass(numClasses); err != nil {
@@ -132,7 +133,8 @@ func (s *Sampler) setEpochLength(images, numClasses int) error {
 	}
 	// An epoch of BySize is one pass over the groups, and is lengthened only if EpochByImages has replaced that length.
 	lengthens := cfg.FullEpochs && (cfg.BySize == "" || cfg.EpochByImages)
-	if lengthens && 10*s.StepsPerEpoch()*s.labelled() < 9*images {
+	epochRows := s.StepsPerEpoch() * s.labelled()
+	if lengthens && 10*epochRows < 9*images { // fewer rows than nine tenths of the images
 		s.setEpoch(ceilDiv(images, s.labelled()))
 	}
 	return nil
@@ -215,9 +217,11 @@ func (e cacheEntry[T]) has(number int) bool { return e.value != nil && e.number 
 func (r *recent[T]) get(number int, newValue func(number int) T) T {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.latest.has(number) {
-		r.latest, r.older = r.older, r.latest
+	if r.latest.has(number) {
+		return *r.latest.value
 	}
+	// The older entry becomes the latest. It is overwritten unless it has the value.
+	r.latest, r.older = r.older, r.latest
 	if !r.latest.has(number) {
 		value := newValue(number)
 		r.latest = cacheEntry[T]{number, &value}

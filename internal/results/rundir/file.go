@@ -54,16 +54,21 @@ func (w *Writer) writeResult(r *scoring.Result) error {
 		return err
 	}
 	return w.replace(File{resultName, text}, func(stored []byte) bool {
+		storedMeanwhile := string(stored) != w.earlierResult
 		var other scoring.Result
-		return string(stored) != w.earlierResult && json.Unmarshal(stored, &other) == nil &&
-			other.Steps == r.Steps && other.ParameterHash == r.ParameterHash
+		return storedMeanwhile && json.Unmarshal(stored, &other) == nil && sameModel(&other, r)
 	})
+}
+
+// sameModel reports whether two results are of the same weights after the same number of steps.
+func sameModel(a, b *scoring.Result) bool {
+	return a.Steps == b.Steps && a.ParameterHash == b.ParameterHash
 }
 
 // keepTimings copies the training's timings from the earlier result, for a finished run that was only tested again.
 func (w *Writer) keepTimings(r *scoring.Result) {
 	var earlier scoring.Result
-	if json.Unmarshal([]byte(w.earlierResult), &earlier) != nil || earlier.Steps != r.Steps || earlier.ParameterHash != r.ParameterHash {
+	if json.Unmarshal([]byte(w.earlierResult), &earlier) != nil || !sameModel(&earlier, r) {
 		return
 	}
 	r.ImagesPerSecond, r.TrainSeconds = earlier.ImagesPerSecond, earlier.TrainSeconds
@@ -71,6 +76,7 @@ func (w *Writer) keepTimings(r *scoring.Result) {
 	r.World, r.Generations = earlier.World, earlier.Generations
 }
 
+// encodeResult returns the text of result.json. It first sets r.Finished and r.Format.
 func encodeResult(r *scoring.Result) ([]byte, error) {
 	r.Finished, r.Format = r.Pending == "", resultFormat
 	text, err := json.MarshalIndent(r, "", "  ")
@@ -81,9 +87,12 @@ func encodeResult(r *scoring.Result) ([]byte, error) {
 func (w *Writer) replace(f File, stays func(stored []byte) bool) (err error) {
 	// In an object store (w.remote), the write is conditional on the version that was read, and is repeated if another writer was faster.
 	for range writeTries {
-		stored, version, unread := w.read(f.Name)
-		if unread != nil || string(stored) == string(f.Text) || stays(stored) {
-			return unread
+		stored, version, readErr := w.read(f.Name)
+		if readErr != nil {
+			return readErr
+		}
+		if string(stored) == string(f.Text) || stays(stored) {
+			return nil
 		}
 		if w.remote == nil {
 			return writeObject(filepath.Join(w.out, f.Name), f.Name, f.Text)

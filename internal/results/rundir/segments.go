@@ -28,7 +28,8 @@ const segmentShare = 4
 // segmentRequests is how many segments are read or deleted at a time.
 const segmentRequests = 32
 
-// newSegment returns a unique name for a segment that begins with the line first.
+// newSegment returns a unique name for a segment that begins with the line first: its step, and random letters, as in
+// steps.pending/000000001200-K7QX2MNB4ZTA.jsonl.
 func newSegment(first line) string {
 	return fmt.Sprintf("%s/%012d-%s.jsonl", segmentsName, first.step(), rand.Text()[:12])
 }
@@ -61,11 +62,13 @@ func readSegments(ctx context.Context, names []string, read func(name string) ([
 }
 
 // pullSegments makes the local copies of segments match the segments among objects: it downloads missing ones and deletes the rest.
+// objects are the names in the object store, which may belong to several runs.
 func (m *Mirror) pullSegments(ctx context.Context, objects []string) error {
-	missing := map[string]bool{}
+	// toDownload begins as all segments of the store, and loses those that have a local copy.
+	toDownload := map[string]bool{}
 	for _, object := range objects {
 		if isSegment(object) {
-			missing[object] = true
+			toDownload[object] = true
 		}
 	}
 	// Each step log marks the folder of a run. A local segment there that the store no longer has is deleted, and any other need
@@ -76,13 +79,14 @@ func (m *Mirror) pullSegments(ctx context.Context, objects []string) error {
 		}
 		for _, copied := range segmentsIn(filepath.Join(m.local, path.Dir(object))) {
 			name := bucket.Name(copied, m.local)
-			if !missing[name] {
+			if inStore := toDownload[name]; !inStore {
 				_ = os.Remove(copied) // the log has its lines
 			}
-			delete(missing, name)
+			delete(toDownload, name)
 		}
 	}
-	_, err := readSegments(ctx, slices.Collect(maps.Keys(missing)), func(name string) ([]byte, error) {
+	// readSegments serves here only to download in parallel, and to skip the segments that are gone.
+	_, err := readSegments(ctx, slices.Collect(maps.Keys(toDownload)), func(name string) ([]byte, error) {
 		return nil, m.Get(ctx, name, filepath.Join(m.local, filepath.FromSlash(name)))
 	})
 	return err

@@ -13,6 +13,9 @@ import (
 
 // reduction is the all-reduce of a step: in buckets during the backward pass (overlap.go), at once for a small network
 // (smallnetwork.go), and afterwards whatever these leave.
+//
+// It sums the vector Blocks.Sums, which has the gradients of the backbone, the head and the proxies, and then the figures. With
+// training.Short, gradients are compressed and return as bfloat16. With training.Scaled too, those of the network take one byte each.
 type reduction struct {
 	replica  engine.Replica
 	blocks   *engine.Blocks
@@ -30,7 +33,8 @@ func (r *reduction) throughHosts() bool { return r.place.World > 1 && r.fabric =
 
 // reduceRest sums what backward has not summed yet: gradients, and figures that are never rounded.
 func (r *reduction) reduceRest(ctx context.Context) error {
-	rest := r.blocks.Rest()
+	rest := r.blocks.Rest() // all that follows the backbone
+	// sumsHeadEarly may hold together with either case before it, and so comes last.
 	switch {
 	// A small network has summed nothing yet.
 	case r.sumsAtOnce():
@@ -58,7 +62,7 @@ func (r *reduction) reduceRest(ctx context.Context) error {
 func (r *reduction) behindBackbone(lo int) []engine.Part {
 	b := r.blocks
 	parts := []engine.Part{{Lo: lo, Hi: b.Proxies.Hi}}
-	if r.training.Scaled {
+	if r.training.Scaled { // The gradients of the proxies are not scaled.
 		parts = []engine.Part{{Lo: lo, Hi: b.Head.Hi}, b.Proxies}
 	}
 	return slices.DeleteFunc(parts, func(p engine.Part) bool { return p.Len() == 0 })

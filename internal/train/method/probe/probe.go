@@ -29,12 +29,16 @@ import (
 )
 
 // linearProbe implements method.Method, and method.Stepper for its one step.
+//
+// Its Plan (split.Plan) is the split into training, validation and test images, which it identifies by their index in a pool. A fold
+// has training images, queries and a gallery. A catalogue is a dataset with few labelled images of each class, and Plan.Guessed
+// further images without a label. The result has the chosen head in three versions: Validated is fitted on the first validation
+// fold, Tested on the training images of the test fold, and Final is delivered. A nil head leaves the features as they are.
 type linearProbe struct {
 	*method.Training
-	search headsearch.Search
-	// the near-duplicates among the images
-	related evaluate.Related
-	result  *headsearch.Result
+	search  headsearch.Search
+	related evaluate.Related   // the near-duplicates among the images
+	result  *headsearch.Result // nil until Start has searched
 }
 
 // New returns the method and what it trains.
@@ -96,9 +100,12 @@ func (p *linearProbe) Start(ctx context.Context, g *method.Group) (method.Steppe
 	if err := p.GatherFeatures(ctx, g); err != nil {
 		return nil, err
 	}
-	has, err := g.WhoHas(ctx, p.result != nil)
-	if err != nil || !slices.Contains(has, false) {
+	hasResult, err := g.WhoHas(ctx, p.result != nil) // by rank
+	if err != nil {
 		return p, err
+	}
+	if allHaveIt := !slices.Contains(hasResult, false); allHaveIt {
+		return p, nil
 	}
 	progress.Enter(p.Monitor.WithProgress(ctx), progress.HeadSearch)
 	p.search.Features = p.PoolFeatures()
@@ -118,7 +125,8 @@ func (p *linearProbe) Start(ctx context.Context, g *method.Group) (method.Steppe
 	return p, nil
 }
 
-// share implements headsearch.Search.Share with the ranks of a group.
+// share implements headsearch.Search.Share with the ranks of a group. The function that it returns divides n fits among the ranks,
+// runs this rank's, and gathers the results of all, which are width values for each fit.
 func (p *linearProbe) share(g *method.Group) func(context.Context, string, int, int, func(context.Context, int, []float32) error) ([]float32, error) {
 	threads := p.Threads
 	if engine.Has(p.Engine.Name(), engine.GPU) { // one replica at a time has the device
@@ -163,6 +171,7 @@ func (p *linearProbe) embedTest(ctx context.Context, at run.Step) (method.Embedd
 	return method.Embedded{Split: p.Plan.Split(p.Plan.Test), Rows: rows, Known: p.Plan.Test.Known}, err
 }
 
+// Evaluate implements method.Method. It scores the test images, and from step 1 on adds what the search has found.
 func (p *linearProbe) Evaluate(ctx context.Context, g *method.Group, score func(method.Embedded) (*scoring.Evaluation, error)) (*scoring.Evaluation, error) {
 	test, err := p.embedTest(ctx, g.Step)
 	if err != nil {
@@ -172,7 +181,7 @@ func (p *linearProbe) Evaluate(ctx context.Context, g *method.Group, score func(
 	if err != nil {
 		return nil, err
 	}
-	if g.Step == 0 && headsearch.IsShort(p.Recipe) { // the projection is not fitted yet
+	if g.Step == 0 && headsearch.IsShort(p.Recipe) { // The head ends in a projection to fewer dimensions, which is not fitted yet.
 		return e, nil
 	}
 	if g.Step > 0 {
@@ -207,6 +216,7 @@ func (p *linearProbe) addGeometry(ctx context.Context, g *method.Group, e *scori
 	return p.AddGeometryWith(ctx, e, test, headsearch.Truncated(train, p.search.Size))
 }
 
+// Test implements method.Method. It needs no selection of a best model, since the search has chosen the head.
 func (p *linearProbe) Test(ctx context.Context, g *method.Group, _ scoring.Selection, score func(*evaluate.Findings, method.Embedded) error) (*evaluate.Findings, error) {
 	f := &evaluate.Findings{Searches: p.result.Strangers}
 	test, err := p.embedTest(ctx, g.Step)
@@ -220,11 +230,12 @@ func (p *linearProbe) Test(ctx context.Context, g *method.Group, _ scoring.Selec
 // Heads implements method.Method. It returns the versions of the chosen head that have not seen the test images, and not the validation
 // images either. A later run that continues this one begins with them.
 func (p *linearProbe) Heads(at run.Step) (all []checkpoint.Tensor) {
-	add := func(name string, h headsearch.Head) {
-		all = append(all, checkpoint.Tensor{Name: name, Shape: []int{h.Inputs(p.search.Dim) + 1, p.search.Size}, Data: h.Parameters(p.search.Size, p.search.Dim)})
-	}
 	if p.result == nil || at == 0 {
 		return nil
+	}
+	add := func(name string, h headsearch.Head) {
+		shape := []int{h.Inputs(p.search.Dim) + 1, p.search.Size} // The 1 counts the bias.
+		all = append(all, checkpoint.Tensor{Name: name, Shape: shape, Data: h.Parameters(p.search.Size, p.search.Dim)})
 	}
 	if p.search.Refits {
 		add(split.HeadBeforeRefit, p.result.Tested)
@@ -242,14 +253,17 @@ func (p *linearProbe) Fitted(hashes []uint64) (fitted []uint64) {
 	if p.search.Refits || p.Plan.Unscored() {
 		return hashes
 	}
-	end := len(p.Data.Train.Images) // the unlabelled images are the last of the training split
-	fitted = slices.Clone(hashes[end-p.Plan.Guessed : end])
+	// The unlabelled images, [first, end), are the last of the training split.
+	end := len(p.Data.Train.Images)
+	first := end - p.Plan.Guessed
+	fitted = slices.Clone(hashes[first:end])
 	// Without the unlabelled images, the hashes are in the order of the pool, which the fold's indices refer to.
-	hashes = slices.Concat(hashes[:end-p.Plan.Guessed], hashes[end:])
+	ofPool := slices.Concat(hashes[:first], hashes[end:])
 	for _, i := range p.Plan.Test.Train {
-		fitted = append(fitted, hashes[i])
+		fitted = append(fitted, ofPool[i])
 	}
 	return fitted
 }
 
+// Used implements method.Method. All images count as read, whatever the step.
 func (*linearProbe) Used(images []int, _ run.Step) []int { return images }
