@@ -12,6 +12,7 @@ import (
 
 // A leader asks once a second who is there. It learns what raft does not tell: which disks are faulty, whether the others, and so
 // perhaps the workers, are cut off from it by a broken route between NATS servers, and whether another group uses the same name.
+// Each coordinator answers with an api.Hello. The receiver m is the part of a node that manages the members of its group.
 
 // probe runs until the node ends. A leader that reaches only a minority through NATS transfers leadership, with exponential
 // backoff, because the others may be no better connected.
@@ -98,11 +99,14 @@ func (m *membership) checkNameConflict(answers []api.Hello) error {
 	for _, hello := range answers {
 		ofOtherGroup := hello.ID != m.cfg.ID && !slices.Contains(hello.Nodes, m.cfg.ID)
 		hasSameID := hello.ID == m.cfg.ID && hello.Instance != m.instance
-		if !hello.Leading || !ofOtherGroup && !hasSameID {
+		isRivalLeader := hello.Leading && (ofOtherGroup || hasSameID)
+		if !isRivalLeader {
 			continue
 		}
 		// The random instance id breaks a tie, so that exactly one of the two leaders stops.
-		if ownIndex := m.consensus.raft.AppliedIndex(); hello.Index > ownIndex || hello.Index == ownIndex && hello.Instance > m.instance {
+		ownIndex := m.consensus.raft.AppliedIndex()
+		rivalWins := hello.Index > ownIndex || hello.Index == ownIndex && hello.Instance > m.instance
+		if rivalWins {
 			return nameConflict(m.cfg, hello)
 		}
 		m.log.Warn("another coordinator leads a group of the same name on this NATS server, and workers may go to it: stop it, or give it another --group", "id", hello.ID, "group", m.cfg.Group)

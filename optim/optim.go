@@ -44,7 +44,7 @@ func DefaultConfig() Config {
 }
 
 // Active returns the indices [lo, hi) of the groups that lie in the range active. A range that cuts a
-// group in two is an error.
+// group in two is an error. If no group lies in the range, lo and hi are 0.
 func Active(groups []Group, active Range) (lo, hi int, err error) {
 	lo, hi = len(groups), 0
 	for i, g := range groups {
@@ -57,18 +57,19 @@ func Active(groups []Group, active Range) (lo, hi int, err error) {
 		}
 		lo, hi = min(lo, i), i+1
 	}
-	return min(lo, hi), hi, nil
+	return min(lo, hi), hi, nil // without an active group, lo is still len(groups)
 }
 
 // Trained returns the parts of the range active that belong to groups with a learning rate other than 0. Adjacent parts are merged.
 func Trained(groups []Group, active Range) (parts []Range) {
 	for _, g := range groups {
 		lo, hi := max(g.Lo, active.Lo), min(g.Hi, active.Hi)
-		switch n := len(parts); {
-		case g.LRScale == 0 || lo >= hi:
-		case n > 0 && parts[n-1].Hi == lo:
+		if g.LRScale == 0 || lo >= hi {
+			continue
+		}
+		if n := len(parts); n > 0 && parts[n-1].Hi == lo {
 			parts[n-1].Hi = hi
-		default:
+		} else {
 			parts = append(parts, Range{lo, hi})
 		}
 	}
@@ -82,7 +83,7 @@ func New(c Config, n int, groups []Group) (*Optimizer, error) {
 	if i < 0 {
 		return nil, fmt.Errorf("optim: the optimizer is %q; it must be one of %s", c.Name, strings.Join(Names(), ", "))
 	}
-	rule := rules()[i]
+	rule := rules()[i] // rules lists the registered optimizers in the order of Names
 	if rule.Update == nil {
 		return nil, fmt.Errorf("optim: the optimizer %s is registered without an Update function; give it one", c.Name)
 	}

@@ -15,33 +15,37 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// evaluate embeds the test split and scores it, each worker a contiguous part: no image is padded
+// The training method embeds the images of an evaluation, and this file scores them. The method calls those images its test split,
+// whether they are for validation, for testing or for training: t.training.Evaluated says which, and becomes Evaluation.Images.
+// "Queries" of package scoring are the stored scores of each query, and t.group(g) is the generation as the method sees it.
+
+// evaluate runs an evaluation during training. Each worker embeds and scores a contiguous part: no image is padded
 // or counted twice, and what is averaged at the end is the same list of per-query results on every
-// rank, whatever the number of workers. Rank 0 also returns the neighbours of sample queries.
-func (t *trainer) evaluate(ctx context.Context, g *generation) (e *scoring.Evaluation, queries *scoring.Queries, sample *history.Neighbours, err error) {
+// rank, whatever the number of workers. Rank 0 also returns the neighbours of a few queries, which people are shown.
+func (t *trainer) evaluate(ctx context.Context, g *generation) (e *scoring.Evaluation, queries *scoring.Queries, neighbours *history.Neighbours, err error) {
 	begin := time.Now()
 	ctx = phase.With(ctx, t.showPhases())
 	e, err = t.method.Evaluate(ctx, t.group(g), func(test method.Embedded) (*scoring.Evaluation, error) {
-		e, results, err := t.scoreSplit(ctx, g, test.Split, test.Rows, test.Known)
+		scores, results, err := t.scoreSplit(ctx, g, test.Split, test.Rows, test.Known)
 		if err != nil {
 			return nil, err
 		}
-		e.Images, e.Prediction = t.training.Evaluated, t.cfg.Recipe.Eval.Prediction
+		scores.Images, scores.Prediction = t.training.Evaluated, t.cfg.Recipe.Eval.Prediction
 		if g.Rank == 0 {
-			sample = t.sample(ctx, test.Split, test.Rows, results)
+			neighbours = t.sample(ctx, test.Split, test.Rows, results)
 		}
 		queries = rundir.NewQueries(t.step, test.Split, test.Rows, results)
 		// isAnalysed picks the evaluation whose embeddings rank 0 keeps for the report's error analysis.
-		if g.Rank == 0 && e.Images != scoring.OnTraining && t.isAnalysed(e) {
-			t.keepScored(t.step, e.Images, test, results)
+		if g.Rank == 0 && scores.Images != scoring.OnTraining && t.isAnalysed(scores) {
+			t.keepScored(t.step, scores.Images, test, results)
 		}
-		return e, nil
+		return scores, nil
 	})
 	if err != nil {
 		return nil, nil, nil, err
 	}
 	e.Seconds = time.Since(begin).Round(time.Millisecond).Seconds()
-	return e, queries, sample, nil
+	return e, queries, neighbours, nil
 }
 
 // addEvaluatedQueries adds the per-query scores of an evaluation. The next evaluation replaces them, unless they are the test scores
@@ -59,7 +63,8 @@ func (s *state) addEvaluatedQueries(q *scoring.Queries, e *scoring.Evaluation, b
 	return nil
 }
 
-// examineTest scores the test images with all workers. Rank 0, which writes the result, also derives the other findings from their embeddings.
+// examineTest is the test stage: it scores the best model's embeddings of the test images with all workers, and fills f. Rank 0, which
+// writes the result, also derives the other findings from the embeddings (Findings.Look).
 func (t *trainer) examineTest(ctx context.Context, g *generation, f *evaluate.Findings, test method.Embedded) error {
 	queries, gallery := evaluate.Queries(test.Split, test.Rows)
 	results, err := t.training.Score(ctx, t.group(g), queries, gallery, test.Split.HasCameras())
@@ -73,7 +78,8 @@ func (t *trainer) examineTest(ctx context.Context, g *generation, f *evaluate.Fi
 	}
 	tested := rundir.NewQueries(t.best.BestAt, test.Split, test.Rows, results)
 	if t.training.Evaluated == scoring.OnTest && !t.training.EvaluatesPlan {
-		// The run's evaluations were of the same images, whose paths may begin at another folder there. Alias is their digest in those.
+		// The run's evaluations were of these images too, but took them from Data.Test, whose paths may begin at another folder.
+		// Alias is the digest of the images with those paths, so that both sets of scores are recognised as of the same images.
 		tested.Alias = rundir.SearchDigest(t.cfg.Data.Test)
 	}
 	err = t.addQueries(rundir.TestedQueries, tested)
@@ -88,8 +94,9 @@ func (t *trainer) examineTest(ctx context.Context, g *generation, f *evaluate.Fi
 	return f.Look(ctx, t.training.Plan, test.Rows, t.cfg.Threads)
 }
 
-// scoreSplit scores the run's sample of the queries, and all queries if this is the run's last evaluation. There is a result for
-// every query; the results of queries outside the sample are not valid. known is the number of leading queries of trained classes.
+// scoreSplit scores the run's sample of the queries, and all queries if there is no sample or this is the run's last evaluation.
+// There is a result for every query; if only the sample was scored, the other results are not valid.
+// known is the number of leading queries of trained classes.
 func (t *trainer) scoreSplit(ctx context.Context, g *generation, split *dataset.Split, rows retrieval.Rows, known int) (*scoring.Evaluation, []retrieval.Result, error) {
 	queries, gallery := evaluate.Queries(split, rows)
 	r, queryCount := t.cfg.Recipe, queries.Len()

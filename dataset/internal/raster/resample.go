@@ -10,7 +10,7 @@ import (
 // Weights are fixed-point numbers with Pillow's precision, and can be negative. The weights of the default filter are rounded to
 // coarseBits, which moves a result by at most one 8-bit step from Pillow's.
 const (
-	weightBits = 32 - 8 - 2
+	weightBits = 32 - 8 - 2 // a sum has 32 bits: 8 for the pixel, and 2 for the sign and for weights that overshoot
 	coarseBits = 13
 	WeightOne  = 1 << weightBits
 )
@@ -46,14 +46,14 @@ func (r *Resampler) Release() {
 }
 
 // Start prepares to resize area of src to the size full, and to compute only window of the result. window should lie in
-// full; pixels outside repeat the border. f is one of Filters, or nil.
+// full; pixels outside repeat the border. f is one of Filters, or nil for the default filter, which is bilinear.
 func (r *Resampler) Start(f *filter, src Pixels, area image.Rectangle, full image.Point, window image.Rectangle) {
 	r.src = src
 	r.src.Pix = src.Pix[area.Min.Y*src.Stride+area.Min.X*src.Step:]
 	r.src.W, r.src.H = area.Dx(), area.Dy()
 	r.width, r.next = window.Dx(), 0
-	// The width is rounded up to a multiple of 8 pixels.
-	r.x.Set(f, r.src.W, full.X, window.Min.X, window.Min.X+(r.width+7)&^7)
+	paddedWidth := (r.width + 7) &^ 7 // the next multiple of 8 pixels
+	r.x.Set(f, r.src.W, full.X, window.Min.X, window.Min.X+paddedWidth)
 	r.y.Set(f, r.src.H, full.Y, window.Min.Y, window.Max.Y)
 	r.line = Grow(r.line, 4*len(r.x.First))
 	r.ring = Grow(r.ring, r.y.N*len(r.line))
@@ -65,7 +65,7 @@ func (r *Resampler) At(y int) []byte {
 	for k := range r.rows {
 		srcY := int(r.y.First[y]) + k
 		r.rows[k] = r.ring[srcY%r.y.N*len(r.line):][:len(r.line)]
-		if srcY < r.next {
+		if srcY < r.next { // an earlier call has put the row into the ring
 			continue
 		}
 		row := r.src.Pix[srcY*r.src.Stride:]
@@ -92,6 +92,7 @@ type Taps struct {
 	interleaved []int32
 }
 
+// of returns the N weights of result i.
 func (t *Taps) of(i int) []int32 { return t.W[i*t.N:][:t.N] }
 
 // allocate makes room for the results [lo, hi), given the source pixels of each.
@@ -115,12 +116,12 @@ func (t *Taps) Set(f *filter, size, full, lo, hi int) {
 		return
 	}
 	scale := float64(size) / float64(max(full, 1))
-	support := max(scale, 1)
+	support := max(scale, 1) // the half width of the bilinear filter, a tent, in source pixels
 	t.allocate(lo, hi, func(i int) (from, to int) { return reach(size, i, scale, support) })
 	for i := range t.First {
 		centre := float64((float64(lo+i) + 0.5) * scale)
 		from, to := reach(size, lo+i, scale, support)
-		from = min(from, size-t.N)
+		from = min(from, size-t.N) // all N taps must lie within the source
 		t.First[i] = int32(from)
 		t.weigh(t.of(i), from, to, centre, 1/support)
 	}

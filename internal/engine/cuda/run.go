@@ -19,20 +19,20 @@ type execution struct {
 	base [spaces]uintptr
 }
 
-// newExecution prepares an execution of h: every convolution gets its algorithm, and the workspace and the slab are made large enough.
-func (r *replica) newExecution(h *pass, tape lower.Piece) (*execution, error) {
-	if err := r.prepare(h); err != nil {
+// newExecution prepares an execution of p: every convolution gets its algorithm, and the workspace and the slab are made large enough.
+func (r *replica) newExecution(p *pass, tape lower.Piece) (*execution, error) {
+	if err := r.prepare(p); err != nil {
 		return nil, err
 	}
-	x := &execution{replica: r, pass: h}
-	if h.slabBytes > 0 {
+	x := &execution{replica: r, pass: p}
+	if p.slabBytes > 0 {
 		var err error
-		x.slab, err = r.memory.Get(h.slabBytes)
+		x.slab, err = r.memory.Get(p.slabBytes)
 		if err != nil {
 			return nil, err
 		}
 	}
-	for s, piece := range r.fixed {
+	for s, piece := range r.fixed { // the memory that the replica keeps between calls, by space
 		x.base[s] = piece.Address
 	}
 	x.base[onTape], x.base[onSlab] = tape.Address, x.slab.Address
@@ -40,37 +40,37 @@ func (r *replica) newExecution(h *pass, tape lower.Piece) (*execution, error) {
 }
 
 // prepare chooses algorithms and makes the workspace large enough.
-func (r *replica) prepare(h *pass) error {
-	if err := r.chooseAlgorithms(h); err != nil {
+func (r *replica) prepare(p *pass) error {
+	if err := r.chooseAlgorithms(p); err != nil {
 		return err
 	}
-	if h.workspaceBytes <= r.fixed[ofWork].Bytes {
+	if p.workspaceBytes <= r.fixed[ofWork].Bytes {
 		return nil
 	}
 	// If the allocation fails, there is no workspace, and the next call of any program allocates one again.
 	r.memory.Put(r.fixed[ofWork])
 	var err error
-	r.fixed[ofWork], err = r.memory.Get(h.workspaceBytes)
+	r.fixed[ofWork], err = r.memory.Get(p.workspaceBytes)
 	return err
 }
 
-// chooseAlgorithms gives each convolution of h its algorithm, and sets h.workspaceBytes.
-func (r *replica) chooseAlgorithms(h *pass) error {
-	if h.hasAlgorithms {
+// chooseAlgorithms gives each convolution of p its algorithm, and sets p.workspaceBytes.
+func (r *replica) chooseAlgorithms(p *pass) error {
+	if p.hasAlgorithms {
 		return nil
 	}
-	for i := range h.commands {
-		c := h.commands[i].conv
+	for i := range p.commands {
+		c := p.commands[i].conv
 		if c == nil {
 			continue
 		}
-		p, err := r.device.dnn.plan(c)
+		plan, err := r.device.dnn.plan(c)
 		if err != nil {
 			return err
 		}
-		h.workspaceBytes = max(h.workspaceBytes, p.workspace[c.direction])
+		p.workspaceBytes = max(p.workspaceBytes, plan.workspace[c.direction])
 	}
-	h.hasAlgorithms = true
+	p.hasAlgorithms = true
 	return nil
 }
 
@@ -86,7 +86,7 @@ func (r *replica) runNow(b *builder) error {
 	return x.runCommands()
 }
 
-// address resolves a place.
+// address returns the address of a place on the GPU, or 0 for an operand that is absent.
 func (r *execution) address(p place) uintptr {
 	switch {
 	case p.space == nowhere:
@@ -153,11 +153,13 @@ func (r *execution) launch(l *launch) error {
 	// The first 0 is the size of the dynamic shared memory, and the last is the unused parameter "extra".
 	result := call(d.launchKernel, f, uintptr(g[0]), uintptr(g[1]), uintptr(g[2]), uintptr(b[0]), uintptr(b[1]), uintptr(b[2]),
 		0, streamHandle(d.stream), uintptr(unsafe.Pointer(&s.pointer)), 0)
-	if r := int(int32(result)); r != 0 {
-		return translate(r, "starting "+l.kernel, d.name)
+	if status := int(int32(result)); status != 0 {
+		return translate(status, "starting "+l.kernel, d.name)
 	}
 	return nil
 }
+
+// The functions below copy between the host and the GPU, and clear its memory.
 
 // bytesOf returns the memory of a slice as bytes, without copying it.
 func bytesOf[T float32 | int64 | int32 | bool](x []T) []byte {

@@ -20,6 +20,9 @@ import (
 //
 // If a run has a single worker, its devices instead sum all gradients in one all-reduce after the backward pass. A device runs its
 // programs in order, so a collective overlaps with nothing, and each collective costs a launch.
+//
+// So there are two ways. If the host needs the gradients, Total reduce-scatters each sum and downloads the shares, and Spread delivers the
+// sums of all workers. Otherwise (staysOnDevice), Spread all-reduces the sums, and all-gathers those that were split into shares.
 
 // Join implements multidevice.Joint. It checks that the devices sum correctly (joincheck.go), and then marks them as joined.
 func (g *gradients) Join(all []engine.Replica) error {
@@ -73,7 +76,7 @@ func (g *gradients) Total() (err error) {
 		if !x.isShare && g.isComplete(i) {
 			err = errors.Join(err, g.reduceScatterSum(g.sumOnEachDevice(i), g.rounds(x.part)))
 		}
-		if x.isShare && g.hostAsked {
+		if x.isShare && g.hostAsked { // reduceScatterSum may just have set isShare
 			err = errors.Join(err, g.downloadSum(x))
 		}
 	}
@@ -114,13 +117,15 @@ func (g *gradients) reduceScatterSum(sums []*exactSum, short bool) error {
 	if err != nil {
 		return err
 	}
-	results, err := g.runCollective(g.programFor(programKey{"scatter", [4]int{len(sums)}, fmt.Sprint(s)}, func() program { return reduceScatterProgram(s, len(sums)) }), buffers)
+	key := programKey{"scatter", [4]int{len(sums)}, fmt.Sprint(s)}
+	results, err := g.runCollective(g.programFor(key, func() program { return reduceScatterProgram(s, len(sums)) }), buffers)
 	if err != nil {
 		return err
 	}
 	for d, x := range sums {
 		g.free(buffers[d]...)
-		x.shardFloats, x.integers, x.largestBits, x.isShare = nil, results[d][0], results[d][1], true
+		x.shardFloats, x.isShare = nil, true
+		x.integers, x.largestBits = results[d][0], results[d][1] // in the order of reduceScatterProgram's results
 		if len(results[d]) > 2 {
 			x.remainder = results[d][2]
 		}
@@ -131,7 +136,8 @@ func (g *gradients) reduceScatterSum(sums []*exactSum, short bool) error {
 // summandBuffers returns the buffers that each device adds to a sum, and their description. sums has each device's own sum. The summands stay
 // floats if every device has a single shard that has not been converted yet. Otherwise all become integers.
 func (g *gradients) summandBuffers(sums []*exactSum, short bool) (buffers [][]handle, _ summand, err error) {
-	if !slices.ContainsFunc(sums, func(x *exactSum) bool { return x.shardFloats == nil || x.integers != nil }) {
+	needsIntegers := func(x *exactSum) bool { return x.shardFloats == nil || x.integers != nil }
+	if allStayFloats := !slices.ContainsFunc(sums, needsIntegers); allStayFloats {
 		for _, x := range sums {
 			buffers = append(buffers, []handle{x.shardFloats})
 		}
@@ -181,15 +187,16 @@ func allReduceProgram(devices int, summands ...summand) program {
 	var results []tensor
 	var largest tensor
 	for i, s := range summands {
-		x, top := b.summandInput(s)
+		x, largestOfX := b.summandInput(s)
 		if !s.floats {
-			b.donate(x, i)
+			b.donate(x, i) // result i may overwrite the input, which has its type
 		}
-		if i > 0 {
-			top = b.do("maximum", largest, top)
+		if i == 0 {
+			largest = largestOfX
+		} else {
+			largest = b.do("maximum", largest, largestOfX)
 		}
 		results = append(results, b.allReduce("add", x, devices))
-		largest = top
 	}
 	return b.program(append(results, b.allReduce("maximum", largest, devices))...)
 }
@@ -261,7 +268,7 @@ func (g *gradients) Spread(headOnly bool) (err error) {
 	b, t := g.blocks, g.training
 	active := host.Active(b, headOnly)
 	// If the host updates the weights, each device's replica needs the gradients only in its blocks.
-	if !host.Moves(t) {
+	if hostUpdates := !host.Moves(t); hostUpdates {
 		for _, peer := range g.allDevices[1:] {
 			copy(active.Of(peer.blocks.Sums), active.Of(b.Sums))
 		}

@@ -6,6 +6,10 @@ package throughput
 //	NCCL             |rows|    sums of the legs ......|
 //
 // NCCL's kernels take some of the GPUs' multiprocessors and memory bandwidth, so the backward pass is slower while they run.
+//
+// All times are in seconds. In a step s, Compute is a GPU's time for a shard, and Launch the time in which the host launches its programs.
+// Backward is the backward pass's share of both, and a leg's Compute and Launch are its shares of that pass. The host's further work is
+// LinkedLoss between the passes, LinkedSum for each sum and GPU, and LinkedUpdate after the sums. The fabric is the GPUs' network.
 
 // NCCL over InfiniBand or RoCE, as assumed from published figures.
 const (
@@ -22,11 +26,12 @@ func (s step) usesNCCL() bool { return s.NCCL && s.world() > 1 && s.Wire == "exa
 func (s step) secondsWithNCCL() float64 {
 	t := ncclTimeline{ends: s.beforeLastBackward()}
 	for i, leg := range s.Legs {
-		t.launched += leg.Launch*Backward*s.Launch + scaling // a small program makes integers of the gradients
-		if i == 0 {
+		t.launched += leg.Launch*Backward*s.Launch + scaling // scaling launches a small program, which makes integers of the gradients
+		if i == 0 {                                          // The gradients of the proxies and of the head are complete before those of the first leg.
 			s.queueSum(&t, s.Proxies)
 			s.queueSum(&t, s.Head)
 		}
+		// The leg ends when its kernels have run beside the sums, but not before the host has launched it.
 		t.computed = max(besideSums(t.computed, leg.Compute*Backward*s.Compute, t.summingSince, t.summed), t.launched)
 		s.queueSum(&t, leg.Gradients)
 	}
@@ -37,7 +42,7 @@ func (s step) secondsWithNCCL() float64 {
 
 // ncclTimeline has the times that a simulated step has reached, counted from its start.
 type ncclTimeline struct {
-	ends
+	ends                 // when the host has launched, the GPUs have computed, and NCCL has summed all that was simulated so far
 	sumQueued    float64 // the host has queued the latest sum
 	summingSince float64 // NCCL has worked without a pause from this time to summed
 }
@@ -64,7 +69,7 @@ func (s step) queueSum(t *ncclTimeline, gradients float64) {
 		return
 	}
 	t.sumQueued = max(t.sumQueued, t.launched) + s.LinkedSum*float64(s.GPUs)
-	if ready := max(t.computed, t.sumQueued); ready > t.summed {
+	if ready := max(t.computed, t.sumQueued); ready > t.summed { // NCCL has had a pause
 		t.summingSince = ready
 		t.summed = ready
 	}
@@ -75,6 +80,7 @@ func (s step) queueSum(t *ncclTimeline, gradients float64) {
 func besideSums(begin, work, from, to float64) float64 {
 	from = max(from, begin)
 	left := max(0, begin+work-from) // the work that remains when the sums begin
+	// The kernels run beside the sums until these end, or until the remaining work is done at the lower speed.
 	overlap := min(max(0, to-from), left/(1-fabricSlowdown))
 	return begin + work + fabricSlowdown*overlap
 }
@@ -85,6 +91,7 @@ func (s step) overFabric(bytes float64) float64 {
 	if s.Nodes > 1 {
 		rate = min(nvlink, fabricEfficiency*s.Gbit*bytesPerGbit)
 	}
+	// In a ring, each GPU sends (gpus-1)/gpus of the bytes twice: in the reduce-scatter and in the all-gather.
 	return fabricLatency + 2*bytes*(gpus-1)/gpus/rate
 }
 
