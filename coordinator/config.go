@@ -78,7 +78,19 @@ func (c Config) Validate() error {
 		return fmt.Errorf("coordinator: %.80q cannot name a group: use 1 to 64 letters, digits, '-' or '_'", c.Group)
 	case c.Lease < 0 || c.Heartbeat < 0:
 		return fmt.Errorf("coordinator %s: its lease is %v and its heartbeat %v: neither can be negative, and 0 takes the default", c.ID, c.Lease, c.Heartbeat)
-	case len(c.Peers) == 0:
+	}
+	if err := c.validateMembership(); err != nil {
+		return err
+	}
+	return c.validateNetwork()
+}
+
+// validateMembership checks what a node needs only if it has Peers.
+func (c Config) validateMembership() error {
+	if len(c.Peers) == 0 {
+		return nil
+	}
+	switch {
 	case c.RaftAddr == "" && c.Listener == nil:
 		return fmt.Errorf("coordinator %s: with peers it needs a raft address, host:port", c.ID)
 	case c.Peers[c.ID] == "":
@@ -86,7 +98,7 @@ func (c Config) Validate() error {
 	case len(c.Peers) > 1 && c.DataDir == "":
 		return fmt.Errorf("coordinator %s: with peers it needs a data directory, where raft keeps its votes", c.ID)
 	}
-	return c.validateNetwork()
+	return nil
 }
 
 // exposed reports whether other machines can connect to this node's raft port without TLS, although Insecure is not set.
@@ -98,6 +110,7 @@ func (c Config) exposed() bool {
 	return host != "localhost" && !net.ParseIP(host).IsLoopback()
 }
 
+// validateNetwork checks the form of all addresses, and refuses a raft port that is exposed.
 func (c Config) validateNetwork() error {
 	if c.RaftAddr != "" {
 		if _, _, err := net.SplitHostPort(c.RaftAddr); err != nil {
@@ -116,6 +129,7 @@ func (c Config) validateNetwork() error {
 	return nil
 }
 
+// validatePeer checks one entry of Config.Peers.
 func validatePeer(id, address string) error {
 	if !api.ValidToken(id) {
 		return fmt.Errorf("peer %.80q: an id is 1 to 64 letters, digits, '-' or '_'", id)

@@ -36,13 +36,13 @@ func (e *FileError) Error() string {
 
 func (e *FileError) Unwrap() error { return e.Err }
 
-// Decode reads and decodes image i and delivers it as Set.With says. See codec.Decode for what it
-// returns; errors name the file.
+// Decode reads and decodes image i to opaque RGBA, and delivers it as the Delivery of Set.With says. Errors name the file.
 func (s *Split) Decode(i int) (*image.RGBA, error) { return s.decodeInto(i, nil) }
 
 // decodeInto is Decode that may reuse the buffers of scratch, which can be nil.
 func (s *Split) decodeInto(i int, scratch *codec.Scratch) (*image.RGBA, error) {
 	img, _, err := s.decodeFile(i, scratch)
+	// With Delivery.ReplaceBroken, the split has a standIn, and a substitute takes the place of a broken image.
 	if broken := brokenFile(err); broken != nil && s.standIn != nil {
 		return s.replace(i, broken)
 	}
@@ -51,6 +51,7 @@ func (s *Split) decodeInto(i int, scratch *codec.Scratch) (*image.RGBA, error) {
 
 // view calls use with image i as Decode returns it, which is valid until use returns.
 func (s *Split) view(i int, use func(raster.Pixels)) error {
+	// A pixelSource, such as a raw pack, has decoded pixels, which need no copy. Decode reports an index that is out of range.
 	if pixels, ok := s.origin.(pixelSource); ok && i >= 0 && i < len(s.Images) {
 		return pixels.view(s, i, use)
 	}
@@ -61,7 +62,7 @@ func (s *Split) view(i int, use func(raster.Pixels)) error {
 	return err
 }
 
-// Eval writes t.Eval of image i to dst.
+// Eval writes image i to dst as the network takes it in an evaluation, which is as t.Eval prepares it.
 func (s *Split) Eval(dst []float32, i int, t *Transform) error {
 	return s.view(i, func(p raster.Pixels) { t.eval(dst, p) })
 }
@@ -91,7 +92,7 @@ func (s *Split) decodeFile(i int, scratch *codec.Scratch) (img *image.RGBA, data
 
 // readUnchanged returns the bytes of the file of image i. During training, it fails if they are not those that the run began with.
 func (s *Split) readUnchanged(i int) ([]byte, error) {
-	data, metadata, err := s.readMarked(i)
+	data, metadata, err := s.readMarked(i) // metadata is what the file system has said of the file; it is zero for a pack.
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +123,8 @@ type decoder struct {
 // decode decodes a whole file, resizes it as Delivery.Store says, and rotates it by its EXIF orientation if that is on.
 func (d *decoder) decode(data []byte) (img *image.RGBA, err error) {
 	orientation := d.orientation(data)
-	if d.scratch != nil && (orientation != 1 || d.delivery.Store > 0) { // Rotating or resizing needs all rows of the file.
+	// Scratch.Rows lets the decoder stop after the rows of pixels that the caller needs. But rotating or resizing needs all of them.
+	if d.scratch != nil && (orientation != 1 || d.delivery.Store > 0) {
 		d.scratch.Rows = nil
 	}
 	if d.turbo != nil {

@@ -19,7 +19,7 @@ import (
 )
 
 // Workers on several machines compare their times of the last timedSteps steps: after the first steps of a generation, which
-// also compile and connect, and then at intervals.
+// also compile and connect, and then at intervals. That is after the steps 9, 209, 409 and so on.
 const (
 	timedSteps      = 5
 	firstComparison = 9
@@ -40,20 +40,23 @@ type stepTraffic struct {
 	nccl    bool    // NCCL did the step's all-reduces, so busy and bytes are NCCL's; the same on all ranks
 }
 
+// trafficFloats is the number of floats of a stepTraffic, as gatherTraffic sends it.
 const trafficFloats = 4
 
-// traffic measures the steps of a generation.
+// traffic measures the steps of a generation. After each step, observe appends the ring's figures to recent. addSums and then
+// discountWork correct that last entry.
 type traffic struct {
-	steps  int
-	recent []stepTraffic
+	steps  int           // steps that were observed in this generation
+	recent []stepTraffic // the last timedSteps steps, the oldest first
 
-	totalTime, waited time.Duration // total time and total waiting up to the last step
-	ring              allreduce.Stats
-	sums              gpulink.Tally
-	clock             idletime.Clock // reading after the last step, if the next step is timed
+	// The following are running totals as they were after the last step. A step's own figures are differences from them.
+	totalTime, waited time.Duration   // total time and total waiting up to the last step
+	ring              allreduce.Stats // the ring's statistics
+	sums              gpulink.Tally   // NCCL's count of its all-reduces
+	clock             idletime.Clock  // reading after the last step, if the next step is timed
 }
 
-// observe takes the totals after a step, and reports whether a comparison is due.
+// observe takes the totals after a step, and reports whether a comparison is due. p has the time that each phase of the steps has taken.
 func (t *traffic) observe(p *phases, ring allreduce.Stats) (due bool) {
 	// The phases of communication also contain computation, so the waiting is limited to the time in which the ring was busy.
 	totalTime, waited := p.sum(), p.total["gather"]+p.total["scatter"]+p.total["reduce"]
@@ -81,7 +84,9 @@ func (t *traffic) addSums(now gpulink.Tally, waited time.Duration) {
 	}
 	last := &t.recent[len(t.recent)-1]
 	busy := float32((now.Busy - before.Busy).Seconds())
-	last.waited = min(last.seconds, last.busy+busy, float32((waited + now.Blocked - before.Blocked).Seconds()))
+	blocked := now.Blocked - before.Blocked
+	// The waiting is at most the whole step, and at most the time in which the ring (last.busy) or NCCL was busy.
+	last.waited = min(last.seconds, last.busy+busy, float32((waited + blocked).Seconds()))
 	last.busy = busy
 	last.bytes = float32(now.Bytes - before.Bytes)
 	last.nccl = true
@@ -98,7 +103,9 @@ func (t *traffic) discountWork(now func() idletime.Clock) {
 	}
 	before := t.clock
 	t.clock = now()
-	if last := &t.recent[len(t.recent)-1]; toGo < timedSteps && !last.nccl {
+	last := &t.recent[len(t.recent)-1]
+	isTimed := toGo < timedSteps
+	if isTimed && !last.nccl {
 		last.waited = min(last.waited, float32(t.clock.Since(before).Seconds()))
 	}
 }
@@ -123,10 +130,10 @@ func (t *trainer) watchNetwork(ctx context.Context, g *generation) error {
 	if !g.networked {
 		return nil
 	}
-	waited := g.traffic.waited
+	waitedBefore := g.traffic.waited
 	due := g.traffic.observe(t.phases, g.ring.Stats())
-	if g.fabric != nil {
-		g.traffic.addSums(g.fabric.Total(), g.traffic.waited-waited)
+	if g.fabric != nil { // The fabric is NCCL's direct connection between the workers' GPUs.
+		g.traffic.addSums(g.fabric.Total(), g.traffic.waited-waitedBefore)
 	}
 	g.traffic.discountWork(idletime.Now)
 	if !due {
@@ -138,7 +145,8 @@ func (t *trainer) watchNetwork(ctx context.Context, g *generation) error {
 	}
 	if g.Rank == 0 {
 		s := typicalTraffic(byRank)
-		remedy := networkRemedy(t.cfg, len(t.cfg.Data.Train.Classes), engine.ReplicaHas(t.steps.Replica(), engine.ScalesGradients), s)
+		canScale := engine.ReplicaHas(t.steps.Replica(), engine.ScalesGradients)
+		remedy := networkRemedy(t.cfg, len(t.cfg.Data.Train.Classes), canScale, s)
 		if s.nccl {
 			remedy = ncclRemedy(t.fabric.noGPUDirect)
 		}
@@ -171,6 +179,7 @@ func (w *networkWatch) judge(log *slog.Logger, s stepTraffic, remedy string) {
 	log.Warn(w.warning)
 }
 
+// ncclRemedy is the advice for a network that is slow with NCCL.
 func ncclRemedy(noGPUDirect bool) string {
 	const remedy = "Try the default transport, without --transport nccl"
 	if noGPUDirect {
@@ -197,11 +206,11 @@ func gatherTraffic(ctx context.Context, g *generation, step run.Step) ([][]stepT
 	return slices.Collect(slices.Chunk(steps, timedSteps)), nil
 }
 
-// networkRemedy names the setting that helps most. classes is the number of training classes, and scales says whether the engine can
-// scale gradients.
-func networkRemedy(cfg *Config, classes int, scales bool, s stepTraffic) string {
+// networkRemedy names the setting that helps most. classes is the number of training classes, and canScale says whether the engine can
+// scale gradients by Adam's second moment, which train.wire=byte needs.
+func networkRemedy(cfg *Config, classes int, canScale bool, s stepTraffic) string {
 	r := cfg.Recipe
-	scales = scales && (r.Optimizer.Name == "adam" || r.Optimizer.Name == "adamw")
+	allowsByteWire := canScale && (r.Optimizer.Name == "adam" || r.Optimizer.Name == "adamw")
 	mixup := lighterMixup(r, classes, s)
 	switch {
 	// The first remedy that applies is taken. cfg.Ring is set with --transport nats.
@@ -209,7 +218,7 @@ func networkRemedy(cfg *Config, classes int, scales bool, s stepTraffic) string 
 		return "Without --transport nats, they connect to each other directly"
 	case mixup != "":
 		return "Most of that is for mixup. A new run with " + mixup + " sends less"
-	case s.bytes >= fewBytes && scales && r.Train.Wire != "byte":
+	case s.bytes >= fewBytes && allowsByteWire && r.Train.Wire != "byte":
 		return "A new run with --set train.wire=byte sends one byte per gradient"
 	case s.bytes >= fewBytes && r.Train.Wire == "exact":
 		return "A new run with --set train.wire=short sends two bytes per gradient"
@@ -218,8 +227,9 @@ func networkRemedy(cfg *Config, classes int, scales bool, s stepTraffic) string 
 }
 
 // lighterMixup returns the flags that lower the traffic of feature mixup, if gradients cannot be half of what a step sends.
+// Otherwise, and if no flag helps, it returns "".
 func lighterMixup(r *recipe.Recipe, classes int, s stepTraffic) string {
-	const mostGradientBytes = 8 + 4 // an exact sum, and the float that comes back
+	const mostGradientBytes = 8 + 4 // for each weight: an exact sum, and the float that comes back
 	setup := r.MixupSetup(classes)
 	level := setup.Mix.Level
 	if level != metrix.LevelFeature && level != metrix.LevelRandom {
@@ -229,14 +239,14 @@ func lighterMixup(r *recipe.Recipe, classes int, s stepTraffic) string {
 	if s.bytes < float32(max(fewBytes, 2*mostGradientBytes*weights)) {
 		return ""
 	}
-	within := *r
-	within.Mix.Partners = "shard"
+	withinShards := *r
+	withinShards.Mix.Partners = "shard"
 	// If only the size of the batch keeps mixup off the GPUs, the setting that removes that obstacle is named. Otherwise the partners
 	// can be taken from the same shard, if the recipe is valid that way.
 	switch p := mixpool.Place(setup); {
 	case p.TooLarge && p.Setting != "":
 		return setup.Flags(p.Setting)
-	case !setup.WithinShards && within.Validate() == nil:
+	case !setup.WithinShards && withinShards.Validate() == nil:
 		return setup.Flags(mixpool.WithinShards)
 	}
 	return ""

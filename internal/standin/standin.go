@@ -64,7 +64,7 @@ type Machine struct {
 	PipCuDNN string
 	// NCCL is the file of the stand-in for NCCL.
 	NCCL  string
-	trace string
+	trace string // the file to which the stand-ins append a line "EVENT PROCESS VALUE" for each event
 }
 
 // New builds the stand-ins with the C compiler. Their GPUs pass a worker's check of its sums and copies, as testdata/sums.c explains.
@@ -81,7 +81,7 @@ func newMachine(t testing.TB, driver string) *Machine {
 	m := &Machine{trace: filepath.Join(dir, "trace"), PipCuDNN: filepath.Join(packages, "nvidia/cudnn/lib/libcudnn.so.9")}
 	m.NCCL = filepath.Join(system, "libnccl.so.2")
 	m.Env = []string{"LD_LIBRARY_PATH=" + system, "METRIX_XLA_PLUGIN=" + packages, "STANDIN_TRACE=" + m.trace, "XDG_CACHE_HOME=" + dir, "METRIX_CUDA_LIBS="}
-	// The trial sums of a worker's check are the short sum and the long ones.
+	// A worker checks its GPUs with one short sum and the long ones. That many sums must come out right.
 	m.Env = append(m.Env, unoptimized, fmt.Sprint("STANDIN_RIGHT_SUMS=", 1+len(gpulink.LongSums())))
 	plugins, _ := filepath.Glob(filepath.Join(from, "jax_plugins/*/*plugin*.so"))
 	require.NotEmpty(t, plugins, "%s has no plugin", from)
@@ -99,9 +99,11 @@ func newMachine(t testing.TB, driver string) *Machine {
 	return m
 }
 
+// function matches the names of the functions of NVIDIA's libraries, such as cuInit or ncclAllReduce.
 var function = regexp.MustCompile(`^(cu|cuda|__cuda|cublas|cudnn|nccl|nvml)[A-Z]\w*$`)
 
-// functionsOf lists the functions of NVIDIA's libraries that a plugin looks up by name.
+// functionsOf lists the functions of NVIDIA's libraries that a plugin looks up by name. It finds them among the plugin's string
+// constants.
 func functionsOf(t testing.TB, plugin string) (names []string) {
 	file, err := elf.Open(plugin)
 	require.NoError(t, err)
@@ -122,20 +124,24 @@ func functionsOf(t testing.TB, plugin string) (names []string) {
 func build(t testing.TB, library, source string, names []string, flags ...string) {
 	text, err := sources.ReadFile("testdata/" + source)
 	require.NoError(t, err)
-	var rest strings.Builder
-	rest.WriteString("static int succeed(void) { return 0; }\n")
+	// Each name gets a weak definition, which one in the source overrides. The library of cuDNN has the names that begin with cudnn,
+	// and the driver all others.
+	isCuDNN := source == "cudnn.c"
+	var stubs strings.Builder
+	stubs.WriteString("static int succeed(void) { return 0; }\n")
 	for _, name := range names {
-		if strings.HasPrefix(name, "cudnn") == (source == "cudnn.c") {
-			fmt.Fprintf(&rest, "int %s(void) __attribute__((weak, alias(\"succeed\")));\n", name)
+		if strings.HasPrefix(name, "cudnn") == isCuDNN {
+			fmt.Fprintf(&stubs, "int %s(void) __attribute__((weak, alias(\"succeed\")));\n", name)
 		}
 	}
-	others := filepath.Join(t.TempDir(), "others.c")
-	require.NoError(t, os.WriteFile(others, []byte(rest.String()), 0o644))
-	included := t.TempDir()
+	stubsFile := filepath.Join(t.TempDir(), "others.c")
+	require.NoError(t, os.WriteFile(stubsFile, []byte(stubs.String()), 0o644))
+	included := t.TempDir() // The source may include the other embedded files.
 	require.NoError(t, os.CopyFS(included, sources))
 	flags = append(flags, "-I"+filepath.Join(included, "testdata"))
 	require.NoError(t, os.MkdirAll(filepath.Dir(library), 0o755))
-	cc := exec.Command("cc", append(flags, "-shared", "-fPIC", "-pthread", "-Wl,-Bsymbolic,-soname,"+filepath.Base(library), "-o", library, others, "-xc", "-", "-ldl")...)
+	flags = append(flags, "-shared", "-fPIC", "-pthread", "-Wl,-Bsymbolic,-soname,"+filepath.Base(library), "-o", library)
+	cc := exec.Command("cc", append(flags, stubsFile, "-xc", "-", "-ldl")...) // The source comes from standard input.
 	cc.Stdin = bytes.NewReader(text)
 	output, err := cc.CombinedOutput()
 	require.NoError(t, err, "%s", output)

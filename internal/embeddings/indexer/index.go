@@ -23,6 +23,10 @@ type Progress interface {
 }
 
 // indexing is one task's state while it builds an index. Row i of table describes images[i]; an update may append further rows.
+// The receiver of its methods is w, for the writer of the index.
+//
+// An Update describes the index that exists already, whose table is Update.Old. It either keeps that index's vectors, or it is a rebuild
+// (Update.Replaces), which embeds all images anew. This file calls the methods of update and scans even if they are nil.
 type indexing struct {
 	show    Progress
 	encoder *encoder.Encoder
@@ -30,8 +34,8 @@ type indexing struct {
 	target  *vectors.Target
 	update  *Update // may be nil
 	images  []setImage
-	table   vectors.Table // rows of the index; a key is zero if the image has not been read yet, or cannot be read
-	partial *vectors.Partial
+	table   vectors.Table    // rows of the index; a key is zero if the image has not been read yet, or cannot be read
+	partial *vectors.Partial // the vectors that are known so far, by key
 	threads int
 	remote  bool // the images are in a bucket
 	raw     bool // the images are in a raw pack, so reading a key reads the pixels
@@ -108,12 +112,14 @@ func (w *indexing) write(ctx context.Context, source Source) error {
 	if err != nil {
 		return err
 	}
+	// Unread has the files in unsupported formats. One that has a converted copy, such as a.jpg for a.heic, does not count.
 	w.unsupported = withoutConverted(source.Unread, w.table.Paths)
+	// No image has been read yet, so this refuses only a source with too many unsupported files.
 	if err := w.checkReadable(0, w.table.Len()); err != nil {
 		return err
 	}
-	w.update.keepPaths(&w.table)
-	// A network share that fails later must be told from files that were never there.
+	w.update.keepPaths(&w.table) // The paths become relative to the root of the old index.
+	// The files that exist now are noted, so that a network share which fails later can be told from files that were never there.
 	if err := w.noteExisting(ctx); err != nil {
 		return err
 	}
@@ -151,7 +157,7 @@ func (w *indexing) reportLeftOut() {
 
 // writeFile writes the index as one file on a disk. If the command is interrupted, the partial file stays beside it for a resume.
 func (w *indexing) writeFile(ctx context.Context) (err error) {
-	w.table.Plan = ""
+	w.table.Plan = "" // Only tasks that share an index need its plan.
 	w.partial, err = vectors.Begin(w.target.Address, w.encoder.Maker, w.encoder.Dim, w.encoder.Recipe.Engine.Precision)
 	if err != nil {
 		return usererror.Mark(err)
@@ -181,13 +187,15 @@ func (w *indexing) rate() float64 { return float64(w.embedded) / time.Since(w.st
 
 // embedAll fills the partial file and the keys of the table.
 func (w *indexing) embedAll(ctx context.Context) error {
-	todo := w.readingOrder()
+	todo := w.readingOrder() // the rows that are yet to be embedded
 	// Keys are needed first if vectors can be reused, which are found by key, or if a rebuild seems to remove too many images.
-	if w.reusesVectors() || w.partial.Len() > 0 || w.rebuildSeemsToRemoveMany() {
+	// Otherwise they are read together with the images.
+	resumes := w.partial.Len() > 0
+	if w.reusesVectors() || resumes || w.rebuildSeemsToRemoveMany() {
 		if err := w.readKeys(ctx, todo); err != nil {
 			return err
 		}
-		todo = slices.DeleteFunc(todo, w.lacksKey)
+		todo = slices.DeleteFunc(todo, w.lacksKey) // These images cannot be read.
 		if err := w.checkUpdate(); err != nil {
 			return err
 		}
@@ -207,7 +215,9 @@ func (w *indexing) embedAll(ctx context.Context) error {
 	if err := w.embedRows(ctx, todo, progress.Begin(ctx, "images embedded", len(todo))); err != nil {
 		return err
 	}
-	return w.guardKeys() // Only decoding shows that an image is broken.
+	// guardKeys refuses an index that looks like an accident, as when too many images cannot be read. It runs after the embedding too,
+	// because only decoding shows that an image is broken.
+	return w.guardKeys()
 }
 
 func (w *indexing) lacksKey(row int) bool  { return w.table.Contents[row] == vectors.Key{} }

@@ -15,7 +15,8 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 )
 
-// readParquet reads a Parquet index column by column, whatever types another program has given the columns.
+// readParquet reads a Parquet index column by column, whatever types another program has given the columns. rows is the number
+// of vectors that it has read. They go to visit if that is not nil, and otherwise into the Set.
 func readParquet(f io.ReaderAt, size int64, visit visitor) (s *Set, rows int, err error) {
 	defer func() { // The Parquet module panics on some damaged files.
 		if cause := recover(); cause != nil {
@@ -35,7 +36,7 @@ func readParquet(f io.ReaderAt, size int64, visit visitor) (s *Set, rows int, er
 	if err := json.Unmarshal([]byte(about), &s.Table); err != nil || s.Format > Format {
 		return s, 0, err
 	}
-	s.Table = s.withoutRows()
+	s.Table = s.withoutRows() // The rows come from the columns alone, whatever the metadata has.
 	if err := s.readColumns(file); err != nil {
 		return nil, 0, err
 	}
@@ -51,6 +52,7 @@ func eachValue(file *parquet.File, leaf *parquet.Column, use func([]parquet.Valu
 	values := make([]parquet.Value, 4096)
 	for _, group := range file.RowGroups() {
 		in := parquet.NewColumnChunkValueReader(group.ColumnChunks()[leaf.Index()])
+		// A read may return values together with an error, so they are used first. io.EOF ends a row group.
 		var err error
 		for err == nil {
 			var n int
@@ -68,7 +70,8 @@ func eachValue(file *parquet.File, leaf *parquet.Column, use func([]parquet.Valu
 	return nil
 }
 
-// readColumns reads all columns with one value in a row, as text.
+// readColumns reads all columns with one value in a row, as text. The fixed columns, such as the path and the label, go into their own
+// fields of the table, and all others into Table.Columns.
 func (t *Table) readColumns(file *parquet.File) error {
 	fixedColumns := map[string][]string{}
 	for _, column := range file.Root().Columns() {
@@ -100,7 +103,7 @@ func (t *Table) readColumns(file *parquet.File) error {
 	if t.Paths == nil {
 		return fmt.Errorf("it has no rows, or no column %q", columnPath)
 	}
-	t.fillIn()
+	t.fillIn() // Missing labels and splits become empty ones.
 	for _, cell := range fixedColumns[columnContent] {
 		var key Key
 		if err := key.UnmarshalText([]byte(cell)); err != nil {
@@ -206,7 +209,8 @@ func (r *embeddingReader) endRow() error {
 	}
 	r.rows++
 	r.rowLength = 0
-	if r.visit == nil || len(s.X) < visitFloats && r.rows < s.Len() {
+	isDue := len(s.X) >= visitFloats || r.rows >= s.Len()
+	if r.visit == nil || !isDue {
 		return nil
 	}
 	var keys []Key // A file without keys gives the visitor none.

@@ -9,14 +9,20 @@ import (
 	gg "gorgonia.org/gorgonia"
 )
 
-// head is one head of an attention: queries, keys and values of a row, each size x area.
+// head is one head of an attention: queries, keys and values of a row, each size x area, so that a token is a column.
+// With the scale s = 1 / sqrt(size):
+//
+//	forward   W = softmax(s Q^T K), row by row;  Y = V W^T
+//	backward  dV = dY W;  dW = dY^T V;  dS = s W (dW - rowsum(W dW)), elementwise;  dQ = K dS^T;  dK = Q dS
+//
+// product is BLAS's sgemm: c = alpha a b + beta c, where a is m x k and b is k x n, after the transpositions ta and tb.
 type head struct {
 	size, area int
 	q, k, v    []float32
 	product    func(ta, tb blas.Transpose, m, n, k int, alpha float32, a []float32, lda int, b []float32, ldb int, beta float32, c []float32, ldc int)
 }
 
-// weights computes the softmax over keys for every query, area x area.
+// weights computes the softmax over keys for every query. dst is W, with a row for each query.
 func (h head) weights(dst []float32) {
 	h.product(blas.Trans, blas.NoTrans, h.area, h.area, h.size, float32(1/math.Sqrt(float64(h.size))), h.q, h.area, h.k, h.area, 0, dst, h.area)
 	for i := range h.area {
@@ -48,35 +54,37 @@ func (p assembler) attention(l *model.Attention, x *gg.Node, in model.Shape) (*g
 		parallel.For(p.net.threads, p.n*l.Heads, func(worker, i int) {
 			row, index := i/l.Heads, i%l.Heads
 			q := row*in.Size() + index*size*area
-			do(worker, head{size, area, x[q:][:size*area], x[q+part:][:size*area], x[q+2*part:][:size*area], product}, i*size*area, q)
+			h := head{size: size, area: area, q: x[q:][:size*area], k: x[q+part:][:size*area], v: x[q+2*part:][:size*area], product: product}
+			do(worker, h, i*size*area, q)
 		})
 	}
 	forward := func(y, x []float32) {
 		heads(x, func(worker int, h head, at, _ int) {
 			weights := p.net.scratch(worker, area*area)
 			h.weights(weights)
-			product(blas.NoTrans, blas.Trans, size, area, area, 1, h.v, area, weights, area, 0, y[at:][:size*area], area)
+			product(blas.NoTrans, blas.Trans, size, area, area, 1, h.v, area, weights, area, 0, y[at:][:size*area], area) // Y = V W^T
 		})
 	}
-	return p.unary(l.Name, x, out, forward, func(dx, x, dy []float32) {
+	backward := func(dx, x, dy []float32) {
 		heads(x, func(worker int, h head, at, q int) {
 			scratch := p.net.scratch(worker, 2*area*area)
 			weights, ds := scratch[:area*area], scratch[area*area:]
 			dOut := dy[at:][:size*area]
 			dq, dk, dv := dx[q:][:size*area], dx[q+part:][:size*area], dx[q+2*part:][:size*area]
 			h.weights(weights)
-			product(blas.NoTrans, blas.NoTrans, size, area, area, 1, dOut, area, weights, area, 0, dv, area)
+			product(blas.NoTrans, blas.NoTrans, size, area, area, 1, dOut, area, weights, area, 0, dv, area) // dV = dY W
 			// ds is first the gradient with respect to the attention weights. The loop takes it back through the softmax and the scale.
 			product(blas.Trans, blas.NoTrans, area, area, size, 1, dOut, area, h.v, area, 0, ds, area)
 			for i := range area {
-				w, ds := weights[i*area:][:area], ds[i*area:][:area]
-				dot := dotSums(w, ds).dot
-				for j := range ds {
-					ds[j] = float32(float64(w[j]) * (float64(ds[j]) - dot) / math.Sqrt(float64(size)))
+				w, dRow := weights[i*area:][:area], ds[i*area:][:area]
+				dot := dotSums(w, dRow).dot
+				for j := range dRow {
+					dRow[j] = float32(float64(w[j]) * (float64(dRow[j]) - dot) / math.Sqrt(float64(size)))
 				}
 			}
-			product(blas.NoTrans, blas.Trans, size, area, area, 1, h.k, area, ds, area, 0, dq, area)
-			product(blas.NoTrans, blas.NoTrans, size, area, area, 1, h.q, area, ds, area, 0, dk, area)
+			product(blas.NoTrans, blas.Trans, size, area, area, 1, h.k, area, ds, area, 0, dq, area)   // dQ = K dS^T
+			product(blas.NoTrans, blas.NoTrans, size, area, area, 1, h.q, area, ds, area, 0, dk, area) // dK = Q dS
 		})
-	})
+	}
+	return p.unary(l.Name, x, out, forward, backward)
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// Queries are the scores of each query of an evaluation. Two runs are compared on them pairwise.
+// Queries are the scores of each query of an evaluation. Two runs are compared on them pairwise. Class, Group, Hit and AP have an
+// entry for each query. Hit is 1 if the nearest neighbour has the query's class, and otherwise 0. AP is the query's MAP@R.
 type Queries struct {
 	Format int       `json:"format"`
 	Step   run.Step  `json:"step"`
@@ -26,8 +27,10 @@ type Queries struct {
 
 // SameSearch reports whether two evaluations have the same queries and gallery.
 func (q *Queries) SameSearch(other *Queries) bool {
-	names := []string{q.Digest, cmp.Or(q.Alias, q.Digest)}
-	return (slices.Contains(names, other.Digest) || slices.Contains(names, cmp.Or(other.Alias, other.Digest))) && slices.Equal(q.Class, other.Class)
+	// Each side has one or two digests, and one in common is enough.
+	digests := []string{q.Digest, cmp.Or(q.Alias, q.Digest)}
+	sharesDigest := slices.Contains(digests, other.Digest) || slices.Contains(digests, cmp.Or(other.Alias, other.Digest))
+	return sharesDigest && slices.Equal(q.Class, other.Class)
 }
 
 // Slice returns the queries from lo up to hi, or nil if they are not there.
@@ -38,7 +41,7 @@ func (q *Queries) Slice(lo, hi int) *Queries {
 	return &Queries{q.Format, q.Step, q.Digest, q.Class[lo:hi], q.Group[lo:hi], q.Hit[lo:hi], q.AP[lo:hi], q.Alias}
 }
 
-// AreOf reports whether the per-query scores add up to the scores of an evaluation.
+// AreOf reports whether the per-query scores average to the scores of an evaluation.
 func (q *Queries) AreOf(e *Evaluation) bool {
 	const rounding = 1e-6
 	var recall, precision float64
@@ -68,8 +71,8 @@ func (d *Difference) Errors() (recallAt1, mapAtR *float64) {
 }
 
 // Paired subtracts, query by query, the first run of each pair from the second. It returns nil unless there are pairs, and the two runs of
-// each were scored on the same queries. The standard error is clustered like that of a score. With several pairs it is at least
-// the standard error of the mean over the pairs.
+// each were scored on the same queries. As for a score, the standard error allows for queries of one group or class not being
+// independent. With several pairs it is at least the standard error of the mean over the pairs.
 func Paired(pairs [][2]*Queries) *Difference {
 	if len(pairs) == 0 || slices.ContainsFunc(pairs, cannotBePaired) {
 		return nil
@@ -80,6 +83,7 @@ func Paired(pairs [][2]*Queries) *Difference {
 	return d
 }
 
+// cannotBePaired reports whether a run of a pair has no scores, or the two differ in their queries, gallery or groups.
 func cannotBePaired(pair [2]*Queries) bool {
 	base, other := pair[0], pair[1]
 	return base == nil || other == nil || !base.SameSearch(other) || !slices.Equal(base.Group, other.Group)

@@ -14,10 +14,14 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// A Grid describes a sweep, and embeds the job.Request of its runs. Its methods have value receivers, so what they set in o holds only
+// for their own calls of Prepare. A reading says how a dataset's images and labels are found in its files.
+
 // Check finds out which runs of a row are finished, and makes sure that its recipe and data go together. A folder with a run of another
 // recipe, or on other data, is an error. The job that it returns serves for estimates, and holds no images.
 func (o Grid) Check(ctx context.Context, row *report.Row) (*job.Job, error) {
 	for _, r := range row.Runs {
+		// The folder may be empty, or have a run whose recipe does not differ (Recipe.Changes) from this one.
 		if err := rundir.CheckRecipe(r.Out, r.Recipe, (*recipe.Recipe).Changes, ""); err != nil {
 			return nil, cli.Usage(err)
 		}
@@ -40,7 +44,8 @@ func (o Grid) Check(ctx context.Context, row *report.Row) (*job.Job, error) {
 		}
 	}
 	unfinished := slices.ContainsFunc(row.Runs, func(r *report.Run) bool { return r.State != report.Finished })
-	if o.Purpose == job.DryRun || unfinished && devices.OnGPU(j.Recipe) { // Estimate and Advice need the loading time, and the images are dropped below.
+	// Estimate and Advice need the time that loading an image takes. The job measures it now and keeps it, since its images are dropped below.
+	if o.Purpose == job.DryRun || unfinished && devices.OnGPU(j.Recipe) {
 		j.TimedLoading(ctx)
 	}
 	j = j.WithoutImages()
@@ -60,15 +65,19 @@ func (o Grid) prepareNew(ctx context.Context, row *report.Row) (*job.Job, error)
 // dataset on which new runs are refused; the new runs then fail one by one. Its stored split also saves the search for near-duplicates.
 func (o Grid) prepareRow(ctx context.Context, row *report.Row) (*job.Job, error) {
 	firstBegun := slices.IndexFunc(row.Runs, func(r *report.Run) bool { return job.HasBegun(r.Out) })
-	o.OnlyChecks = firstBegun >= 0
+	hasBegun := firstBegun >= 0
+	o.OnlyChecks = hasBegun // The split may then be estimated, without the search for near-duplicates. BeforeGrouping marks such a split.
 	j, refusal := o.prepareNew(ctx, row)
-	// The new job serves if no run has begun, or if its split is exact. BeforeGrouping marks one that was made without near-duplicates.
-	if firstBegun < 0 || refusal == nil && (j.Split == nil || !j.Split.BeforeGrouping) {
+	if !hasBegun {
 		return j, refusal
+	}
+	needsStoredSplit := refusal != nil || j.Split != nil && j.Split.BeforeGrouping
+	if !needsStoredSplit {
+		return j, nil
 	}
 	o.Resume = true
 	resumed, err := o.Prepare(ctx, row, row.Runs[firstBegun])
-	if err != nil {
+	if err != nil { // Only that run will fail with this error, so the outcome for a new run stands.
 		return j, refusal
 	}
 	return resumed, resumed.Close(ctx)
@@ -76,10 +85,13 @@ func (o Grid) prepareRow(ctx context.Context, row *report.Row) (*job.Job, error)
 
 // warnOfReading says if a run that has begun has other images or labels than a new run finds in the same files.
 func warnOfReading(ctx context.Context, j *job.Job, row *report.Row, r *report.Run) {
-	inventory, _ := split.ReadInventory(ctx, r.Out) // Recall has already read the inventory.
+	inventory, _ := split.ReadInventory(ctx, r.Out) // checkData has read this record of the run's images without an error.
 	ofRun, runErr := j.Datasets.AsRun(ctx, inventory, j.Data, j.Recipe)
 	ofNewRun, err := j.Datasets.Whole(ctx, j.Data, j.Recipe)
-	if runErr == nil && err == nil && ofRun != ofNewRun && ofRun.Digest() != ofNewRun.Digest() {
+	if runErr != nil || err != nil {
+		return
+	}
+	if ofRun != ofNewRun && ofRun.Digest() != ofNewRun.Digest() {
 		row.Warn(fmt.Sprintf("seed %d began with another reading of the dataset, so it has other images or labels than a new run", r.Seed))
 	}
 }
@@ -91,8 +103,9 @@ func checkData(ctx context.Context, j *job.Job, row *report.Row, r *report.Run) 
 	if !finished && !job.HasBegun(r.Out) {
 		return nil
 	}
-	earlier, err := j.Recall(ctx, r.Out)
-	if err != nil && !finished { // only this run fails with the error, and the others go on
+	earlier, err := j.Recall(ctx, r.Out) // Recall compares the job's data with that of the run in a folder.
+	// An unfinished run will meet this error again when it trains, and fail alone. So only an interruption ends the sweep here.
+	if err != nil && !finished {
 		return ctx.Err()
 	}
 	if err != nil {
