@@ -46,30 +46,25 @@ func (p *printer) conclude(ctx context.Context, j *job.Job, jobRuns []job.Run, t
 	}
 	p.live(progress.Status{Stage: progress.Writing, What: "the report"})
 	defer p.clear()
-	// folders ends with the first run that has no result, since the runs after it have not begun.
-	var folders []string
-	for _, t := range jobRuns {
-		folders = append(folders, t.Out)
-		if t.Result == nil {
-			break
-		}
-	}
+	folders := begunFolders(jobRuns)
 	own := jobRuns[len(jobRuns)-1]
-	if trainingErr != nil && !errors.Is(trainingErr, cli.ErrInterrupted) {
+	interrupted := errors.Is(trainingErr, cli.ErrInterrupted)
+	if trainingErr != nil && !interrupted {
 		p.reportFailure(ctx, j, own, folders, trainingErr)
 		return trainingErr
 	}
-	page, _, err := report.WriteOwn(ctx, j.Stored, own.Out, folders)
-	page = j.Stored.Address(page)
-	if trainingErr != nil {
-		if err == nil { // Otherwise the run has not done a step.
+	localPage, _, pageErr := report.WriteOwn(ctx, j.Stored, own.Out, folders)
+	page := j.Stored.Address(localPage) // the page's URL if the output is in an object store, and otherwise its path
+	if interrupted {
+		if pageErr == nil { // Otherwise the run has not done a step.
 			p.Send(event.Field("report", page))
 		}
 		return trainingErr
 	}
-	if err != nil {
-		page = ""
-		e := event.Advice(fmt.Sprint("the report could not be written: ", err))
+	// The run has finished.
+	if pageErr != nil {
+		page = "" // No page is named below.
+		e := event.Advice(fmt.Sprint("the report could not be written: ", pageErr))
 		e.Remedy = "Repeat the command with --resume to write it."
 		p.Send(e)
 	}
@@ -85,8 +80,11 @@ func (p *printer) conclude(ctx context.Context, j *job.Job, jobRuns []job.Run, t
 		cli.Announce("warning", text)
 	}
 	outcome := report.Summarize(runs)
-	if err := p.showResult(ctx, j, own, runs, outcome, page, style); err != nil || style.json == nil {
+	if err := p.showResult(ctx, j, own, runs, outcome, page, style); err != nil {
 		return err
+	}
+	if style.json == nil {
+		return nil
 	}
 	object := trainReport{Result: own.Result, Recipe: own.Recipe.Hash(), Report: page, Summary: outcome}
 	if hasTwin := len(jobRuns) > 1; hasTwin {
@@ -96,20 +94,33 @@ func (p *printer) conclude(ctx context.Context, j *job.Job, jobRuns []job.Run, t
 	return printJSON(style.json, object)
 }
 
-// showResult shows the report of a finished run, as far as the style leaves it to this printer.
+// begunFolders returns the output folders of the runs that have begun. They end with the first run that has no result.
+func begunFolders(jobRuns []job.Run) (folders []string) {
+	for _, r := range jobRuns {
+		folders = append(folders, r.Out)
+		if r.Result == nil {
+			break
+		}
+	}
+	return folders
+}
+
+// showResult shows the report of a finished run, or what the style puts in its place. runs has what was read from the folders of the twin,
+// if any, and of own. page is the address of the report page, or empty if there is none.
 func (p *printer) showResult(ctx context.Context, j *job.Job, own job.Run, runs []report.Ran, s *summary.Run, page string, style conclusionStyle) error {
 	// On a terminal, a run of a sweep gets one line. In a pipe, the JSON object replaces all details except the notes on the test.
+	showsDetails := p.Shows(output.Detail) // in a pipe, or with --verbose
 	switch {
-	case style.inSweep && !p.Shows(output.Detail):
+	case style.inSweep && !showsDetails:
 		return p.Show(output.Line{Label: "done", Text: j.Stored.Address(own.Out) + ": " + recallClause(s)})
-	case style.json != nil && p.Shows(output.Detail):
+	case style.json != nil && showsDetails:
 		return p.Show(append(testedLines(own.Result), verdictLine(s))...)
 	}
 	lines, err := runReport(own, j.Outline(), runs, s)
 	if err != nil {
 		return err
 	}
-	// The details need not wait for the estimate in nextSteps.
+	// The details are shown first, so that they need not wait for the estimate in nextSteps.
 	if err := p.Show(lines.Only(output.Detail)...); err != nil {
 		return err
 	}
@@ -126,7 +137,8 @@ func amended(result *scoring.Result, runs []report.Ran) *scoring.Result {
 	return &updated
 }
 
-// reportFailure writes the report of a failed run. It writes nothing if another run has taken the folder, or a resume was refused.
+// reportFailure writes the report of a failed run. It writes nothing if another run has taken the folder, or a resume was refused,
+// in which case the command's changes to the folder were taken back (rundir.Undone).
 func (p *printer) reportFailure(ctx context.Context, j *job.Job, own job.Run, folders []string, failure error) {
 	if errors.As(failure, new(*claim.Taken)) || errors.As(failure, new(rundir.Undone)) {
 		return

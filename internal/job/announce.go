@@ -17,9 +17,10 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// announce checks the initial model, and says what the job will do. A dry run has that information in Needs instead. A supervised
+// announce checks the initial model, and says what the job will do. A dry run prints its plan, Needs, instead. A supervised
 // worker says nothing, since the process that leads its run does. metrix job and a standalone worker tell only notes and warnings.
 func (p *preparation) announce(ctx context.Context) error {
+	// The first case that applies is taken.
 	switch {
 	// A supervised worker.
 	case p.Purpose == Work && !p.Standalone:
@@ -29,7 +30,7 @@ func (p *preparation) announce(ctx context.Context) error {
 		p.tryToBegin()
 		p.planWarnings(ctx)
 		return nil
-	// A dry run of metrix job.
+	// A dry run of metrix job that has a plan. It has none if the number of images is unknown.
 	case p.Previews && p.Needs != nil:
 		p.planWarnings(ctx)
 		return nil
@@ -89,6 +90,7 @@ func (p *preparation) sayStart() error {
 	if err != nil {
 		return usererror.Mark(err)
 	}
+	// Proxies is nil unless the run can take over the proxies of the initial model.
 	proxiesClause := ""
 	if loaded.Proxies(r, split.Trained(p.Images, p.Split, r), p.Needs.Proxies) != nil {
 		proxiesClause = "; the proxies are kept"
@@ -104,7 +106,9 @@ func (p *preparation) useISA(context.Context) error {
 		return nil
 	}
 	level := p.Recipe.Engine.ISA
-	if storedRecipe, _ := rundir.Begun(p.Out); storedRecipe != nil && level == "auto" { // chooseOutput has refused a damaged recipe.
+	storedRecipe, _ := rundir.Begun(p.Out) // chooseOutput has refused a damaged recipe.
+	// A resumed run keeps the instruction set with which it began.
+	if storedRecipe != nil && level == "auto" {
 		level = storedRecipe.Engine.ISA
 	}
 	return devices.UseISAInProgram(p.Recipe, level)
@@ -112,13 +116,14 @@ func (p *preparation) useISA(context.Context) error {
 
 // checkEngine refuses an engine that this machine lacks, unless the plan is for GPUs elsewhere.
 func (p *preparation) checkEngine() error {
-	if gpus, _ := p.Target(p.Recipe); gpus && !devices.Accelerated() {
+	workersHaveGPUs, _ := p.Target(p.Recipe)
+	if workersHaveGPUs && !devices.Accelerated() {
 		return nil
 	}
 	return devices.Check(p.Recipe)
 }
 
-// sendDetails sends those of some texts that are not empty, each as a named value that a terminal leaves out.
+// sendDetails sends each text that is not empty as a named value. A pipe and --verbose show such details, and a terminal leaves them out.
 func (p *preparation) sendDetails(name string, texts ...string) {
 	for _, text := range texts {
 		if text != "" {
@@ -136,7 +141,7 @@ func (p *preparation) sendFit(text string) {
 	p.sendDetails("images", text)
 }
 
-// tryPretrained makes sure that a new run can start from the weights of a model.
+// tryPretrained makes sure that a new run can start from the weights of a model, by loading them into blocks that it discards.
 func tryPretrained(r *recipe.Recipe, m recipe.Model) (start trained.Loaded, err error) {
 	network, err := r.NewNetwork()
 	if err != nil || m.Pretrained == "" {

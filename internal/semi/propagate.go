@@ -15,7 +15,7 @@ const truncation = 1e-12
 type affinities struct {
 	labels []int32
 	width  int       // C
-	reach  []float64 // N x C: how much of the labels of each class arrives at a row
+	reach  []float64 // H, N x C: how much of the labels of each class arrives at a row
 	mass   []float64 // N: the sum of each row of reach
 }
 
@@ -23,7 +23,7 @@ type affinities struct {
 //
 //	F = A W0 A^T,   A = (1-gamma) (I - gamma S)^-1,   W0[i,j] = 1, -1 or 0
 //
-// for labels that are equal, that differ, or of which one is unknown (negative). W0 is 2 Y Y^T - 1 1^T
+// for labels that are equal, that differ, or of which one is unknown (negative). S has the graph's normalised edge weights. W0 is 2 Y Y^T - 1 1^T
 // over labelled rows, Y their classes one-hot, so with H = A Y
 //
 //	F[i,j] = 2 SUM_c H[i,c] H[j,c] - SUM_c H[i,c] SUM_c H[j,c]
@@ -35,14 +35,14 @@ type affinities struct {
 func propagate(g *graph, labels []int32, gamma float64, threads int) *affinities {
 	n := len(labels)
 	a := &affinities{labels: labels}
-	columns := map[int32]int{}
+	columns := map[int32]int{} // the column of each known label in Y and H
 	for _, label := range labels {
 		if _, ok := columns[label]; label >= 0 && !ok {
 			columns[label] = len(columns)
 		}
 	}
 	a.width = len(columns)
-	source := make([]float64, n*a.width)
+	source := make([]float64, n*a.width) // (1-gamma) Y
 	for i, label := range labels {
 		if label >= 0 {
 			source[i*a.width+columns[label]] = 1 - gamma
@@ -58,7 +58,8 @@ func propagate(g *graph, labels []int32, gamma float64, threads int) *affinities
 	return a
 }
 
-// iterations returns the number of products with S that propagate makes.
+// iterations returns the number of products with S that propagate makes. After T of them, the Chebyshev iteration errs by at most
+// 2 rate^T, which must not exceed truncation.
 func iterations(gamma float64) int {
 	if gamma == 0 {
 		return 0
@@ -71,6 +72,9 @@ func iterations(gamma float64) int {
 // Varga 1961):
 //
 //	x <- omega (gamma S x + b - previous) + previous,   omega <- 1 / (1 - gamma^2 omega / 4)
+//
+// omega is 1 in the first step, and 1 / (1 - gamma^2 / 2) in the second. A conversion to float64 rounds a product before it is added,
+// so that no processor fuses the two operations.
 func solve(g *graph, b []float64, width int, gamma float64, threads int) []float64 {
 	x, previous := slices.Clone(b), make([]float64, len(b))
 	omega := 1.0 // the first step, from x = b, has weight 1 and no predecessor
@@ -81,16 +85,16 @@ func solve(g *graph, b []float64, width int, gamma float64, threads int) []float
 			omega = 1 / (1 - gamma*gamma*omega/4)
 		}
 		parallel.For(threads, len(g.edges), func(_, i int) {
-			old := previous[i*width : (i+1)*width] // becomes row i of the next x
-			for c := range old {
-				old[c] = float64((1 - omega) * old[c])
-				old[c] += float64(omega * b[i*width+c])
+			next := previous[i*width : (i+1)*width] // Row i of the next x is computed in the place of the previous one.
+			for c := range next {
+				next[c] = float64((1 - omega) * next[c])
+				next[c] += float64(omega * b[i*width+c])
 			}
 			for _, e := range g.edges[i] {
 				scale := omega * gamma * e.weight
 				from := x[int(e.to)*width:][:width]
 				for c, v := range from {
-					old[c] += float64(scale * v)
+					next[c] += float64(scale * v)
 				}
 			}
 		})

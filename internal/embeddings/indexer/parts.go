@@ -13,6 +13,13 @@ import (
 	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
+// An indexing is one task's state while it builds an index. In this file, its target is where the index goes, and its table has the rows.
+// Its update is nil, or says how an existing index is treated: an update keeps the old vectors (keepsVectors), and a rebuild replaces
+// them all. Its scans are nil unless the vectors have been computed already, shard by shard.
+//
+// Every index here is written in parts. If target.InParts holds, the folder of parts is the index. Otherwise the parts are temporary,
+// and are joined into one file.
+
 // inParts is an index that is written in parts.
 type inParts struct {
 	*indexing
@@ -45,7 +52,7 @@ func (w *indexing) writeParts(ctx context.Context) (err error) {
 	id := w.table.Plan
 	if w.update.keepsVectors() {
 		w.table.Update = planOfUpdate(id, &w.table)
-		if w.isLate() && w.update.Old.Update == w.table.Update {
+		if w.isLate() && w.update.Old.Update == w.table.Update { // The other tasks have completed this very update.
 			return w.completeAlready(ctx, w.table.Update)
 		}
 		if err := w.loadOld(ctx); err != nil {
@@ -62,6 +69,7 @@ func (w *indexing) writeParts(ctx context.Context) (err error) {
 	}
 	ranges := slices.Collect(slices.Chunk(order, partRows(len(w.images))))
 	p := &inParts{indexing: w, count: len(ranges), total: len(order)}
+	// The table has all rows, so a row's number is also its position in the index.
 	p.rowsOf = func(part int) (rows, positions []int, err error) { return ranges[part], ranges[part], nil }
 	return p.run(ctx, id)
 }
@@ -102,7 +110,8 @@ func (p *inParts) run(ctx context.Context, id string) (err error) {
 	}
 	outcome, err := p.do(ctx, id)
 	// If this task could read none of its images, another task may have discarded its empty parts, which explains the error.
-	readNone := len(w.missing) >= max(1, w.embedded)
+	// embedded also counts the images that have turned out to be missing.
+	readNone := len(w.missing) > 0 && len(w.missing) >= w.embedded
 	if err != nil && !usererror.Is(err) && readNone {
 		err = fmt.Errorf("%w; the images of this task cannot be read, such as %s", err, w.missing[0])
 	}
@@ -117,7 +126,7 @@ func (p *inParts) run(ctx context.Context, id string) (err error) {
 func (p *inParts) report(outcome parts.Outcome) {
 	if p.finished {
 		p.reportWritten(p.rows, p.finalTable)
-		if lost := p.total - p.rows; lost > len(p.missing) {
+		if lost := p.total - p.rows; lost > len(p.missing) { // Other tasks have left out images, too.
 			p.show.Line("In all parts, %d images could not be read and are left out; --update tries them again.", lost)
 		}
 	}
@@ -139,7 +148,8 @@ func (p *inParts) do(ctx context.Context, id string) (parts.Outcome, error) {
 	job.Finish = p.finish
 	job.Progress = countParts(ctx, "parts written")
 	// A rebuild, or an update that changes rows, replaces the existing index even if that has the same ID.
-	job.Anew = t.Exists && (!p.update.keepsVectors() || p.changesRows())
+	isRebuild := !p.update.keepsVectors()
+	job.Anew = t.Exists && (isRebuild || p.changesRows())
 	task := t.Task
 	if p.scans != nil { // The task that joins scans writes all parts, since no other has the rows.
 		task = parts.Task{}
@@ -148,21 +158,27 @@ func (p *inParts) do(ctx context.Context, id string) (parts.Outcome, error) {
 	if err != nil && p.refusedParts != nil {
 		return outcome, errors.Join(err, p.discardRefused(ctx))
 	}
-	// The rest concerns only a new index in parts, for which several tasks were started. Unshared says that this task has seen no sign
-	// of the others in the folder.
-	if !t.InParts() || t.Exists || t.Task.Alone() {
+	if !p.mayBecomeFile() {
 		return outcome, err
 	}
-	// A task that does not share its output folder with the others is expected to write one file.
-	if err == nil && outcome.Manifest.Unshared && (p.scans == nil || p.scans.Unshared) {
-		return outcome, p.becomeFile(ctx, outcome.Manifest)
-	}
 	if err != nil {
-		if published, _ := t.Published(ctx, p.table.Plan); published { // Another task has made that file.
+		if published, _ := t.Published(ctx, p.table.Plan); published { // Another task has turned the parts into a file.
 			return outcome, nil
 		}
+		return outcome, err
 	}
-	return outcome, err
+	// Unshared says that this task has seen no sign of the others in the folder, while it wrote the parts or the scans.
+	if outcome.Manifest.Unshared && (p.scans == nil || p.scans.Unshared) {
+		return outcome, p.becomeFile(ctx, outcome.Manifest)
+	}
+	return outcome, nil
+}
+
+// mayBecomeFile reports whether the index is a new folder of parts, for which several tasks were started. A task that turns out not to
+// share its output folder with the others replaces such a folder by one file.
+func (p *inParts) mayBecomeFile() bool {
+	t := p.target
+	return t.InParts() && !t.Exists && !t.Task.Alone()
 }
 
 // job returns the parts.Job with the given ID, which says where the parts go and how they are published.
@@ -184,9 +200,12 @@ func (w *indexing) published() func(context.Context) (bool, error) {
 // isLate reports whether other tasks have written the index of this plan before this one started.
 func (w *indexing) isLate() bool {
 	u := w.update
-	// An index without BlackGrounds is from a release up to 0.7.0 and may have outdated vectors, so an update still has work to do.
-	// With a Refusal, no update was asked for, and the equal plan is enough.
-	return !w.target.Task.Alone() && u.hasOld() && u.Old.Plan == w.table.Plan && (u.Old.BlackGrounds || u.Refusal != nil)
+	if w.target.Task.Alone() || !u.hasOld() || u.Old.Plan != w.table.Plan {
+		return false
+	}
+	// Releases up to 0.7.0 embedded some transparent images as blank ones. Their indexes lack BlackGrounds, so an update still has work to
+	// do. With a Refusal, no update was asked for, and the equal plan is enough.
+	return u.Old.BlackGrounds || u.Refusal != nil
 }
 
 // changesRows reports whether an update, whose keys have been read, differs from the old index.
@@ -207,7 +226,10 @@ func (w *indexing) completeAlready(ctx context.Context, id string) error {
 // deletesOthers reports whether the unfinished parts of another index may be deleted. They may with --force, if an existing index
 // is updated or rebuilt, or if they are the temporary parts of a file that a single task writes.
 func (w *indexing) deletesOthers() bool {
-	return w.update != nil && (w.update.Force || w.target.Exists) || w.target.Task.Alone() && !w.target.InParts()
+	if w.update != nil && (w.update.Force || w.target.Exists) {
+		return true
+	}
+	return w.target.Task.Alone() && !w.target.InParts()
 }
 
 // explainOthers adds the remedy to an error about another job.
@@ -238,7 +260,7 @@ func countParts(ctx context.Context, what string) func(finished, total int) {
 // writePart embeds the images of one part, and writes the part to f. It is the Write callback of the parts.Job.
 func (p *inParts) writePart(ctx context.Context, part int, f *os.File) error {
 	// Another task may have published the index as one file meanwhile (see becomeFile).
-	if p.target.InParts() && !p.target.Exists && !p.target.Task.Alone() {
+	if p.mayBecomeFile() {
 		changed, err := p.target.Changed(ctx)
 		if changed {
 			return fmt.Errorf("%s %w", p.target.Address, parts.ErrOvertaken)

@@ -25,12 +25,13 @@ import (
 // Of combines engines of one kind, one for each device, into an engine whose replicas compute on all of these devices.
 func Of(devices ...engine.Engine) engine.Engine { return severalEngines{devices[0], devices} }
 
+// severalEngines is the result of Of.
 type severalEngines struct {
-	engine.Engine
-	devices []engine.Engine
+	engine.Engine // the first device
+	devices       []engine.Engine
 }
 
-// EarlierDescriptions implements engine.Redescribed.
+// EarlierDescriptions implements engine.Redescribed. It leaves out the first description, which is the current one.
 func (e severalEngines) EarlierDescriptions() []string { return engine.Descriptions(e.Engine)[1:] }
 
 // Devices returns the engines that Of has combined into e. For any other engine it returns just e.
@@ -51,7 +52,8 @@ func (e severalEngines) Close() error {
 
 // Open implements engine.Engine. A replica that does not train has only one device.
 func (e severalEngines) Open(c engine.Config) (engine.Replica, error) {
-	if c.Training == nil || c.Network == nil || c.Blocks == nil || c.Blocks.Optimizer == nil || len(e.devices) == 1 {
+	trains := c.Training != nil && c.Network != nil && c.Blocks != nil && c.Blocks.Optimizer != nil
+	if !trains || len(e.devices) == 1 {
 		return e.Engine.Open(c)
 	}
 	// syncedVersion differs from the present version, so that the first call of syncMembers copies the blocks.
@@ -59,7 +61,7 @@ func (e severalEngines) Open(c engine.Config) (engine.Replica, error) {
 	for _, device := range e.devices {
 		m, err := r.newMember(c)
 		if err == nil {
-			c.Blocks = m.blocks
+			c.Blocks = m.blocks // c is a copy, and r.blocks remains the caller's.
 			m.Replica, err = device.Open(c)
 		}
 		if err != nil {
@@ -127,6 +129,7 @@ type replica struct {
 	busyDevices   int                 // number of devices that have shards in this step
 	readyDevices  map[engine.Part]int // for each part of the backbone, how many devices have completed its gradients
 
+	// In its last backward pass, a device may wait after each part until the sum of that part is launched; see partReady.
 	sumLaunched map[engine.Part]chan struct{} // closed when the sum of a part is launched
 	timedOut    bool                          // a device's wait in awaitLaunch has timed out in this step
 
@@ -223,6 +226,7 @@ func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) (
 		return nil, errors.New("multidevice: the tape belongs to another replica")
 	}
 	m := deviceTape.member
+	// Whole marks the pass that completes a shard's gradients. A pass through the head alone completes none of the backbone's.
 	endsShard := opt.Whole && opt.Stages != engine.HeadOnly
 	if endsShard {
 		m.shardsLeft--
@@ -239,9 +243,10 @@ func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) (
 	return dMaps, errors.Join(err, sumErr)
 }
 
-// partReady is a device's Backward.Ready. callerReady is the caller's, and may be nil.
+// partReady is a device's Backward.Ready: the device has completed a part of the backbone's gradients. If the devices sum during the
+// backward pass and the caller awaits the parts, the device then waits for the others. callerReady is the caller's, and may be nil.
 func (r *replica) partReady(part engine.Part, callerReady func(lo, hi int)) error {
-	sumsNow := r.joint != nil && r.joint.Shares()
+	sumsNow := r.sumsDuringBackward()
 	err := r.countReadyDevice(part, callerReady)
 	if callerReady != nil && sumsNow { // the other devices are in their last backward pass, or have finished it
 		r.awaitLaunch(part)
@@ -249,8 +254,11 @@ func (r *replica) partReady(part engine.Part, callerReady func(lo, hi int)) erro
 	return err
 }
 
+// sumsDuringBackward reports whether the devices sum each part among themselves as soon as it is complete.
+func (r *replica) sumsDuringBackward() bool { return r.joint != nil && r.joint.Shares() }
+
 // countReadyDevice records that a device has completed a part of the backbone's gradients. When all devices with shards have, it launches
-// their sum if that is not left until after the backward pass (Joint.Shares), calls ready, and ends the waits in awaitLaunch.
+// their sum if sumsDuringBackward holds, calls ready, and ends the waits in awaitLaunch.
 func (r *replica) countReadyDevice(part engine.Part, ready func(lo, hi int)) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -258,10 +266,10 @@ func (r *replica) countReadyDevice(part engine.Part, ready func(lo, hi int)) err
 	if r.readyDevices[part] < r.busyDevices {
 		return nil
 	}
-	if r.readyDevices[part] == r.busyDevices {
+	if r.readyDevices[part] == r.busyDevices { // The channel must be closed only once.
 		defer close(r.launchedChannel(part))
 	}
-	if r.joint != nil && r.joint.Shares() {
+	if r.sumsDuringBackward() {
 		if err := r.joint.Total(); err != nil {
 			return err
 		}
@@ -307,8 +315,8 @@ type Joint interface {
 	// Join makes the receiver the leader of all, or returns why these replicas cannot sum among themselves. An error with an event.Code
 	// is shown to the user.
 	Join(all []engine.Replica) error
-	// Shares reports whether the host has asked for gradients in this step or the previous one. If not, the gradients are summed after
-	// the backward pass.
+	// Shares reports whether the gradients are shared with the host, which is so if it has asked for them in this step or the previous
+	// one. They are then summed part by part during the backward pass, and otherwise after it.
 	Shares() bool
 	// Total adds up the gradients that are complete on all devices. The first device's Reduce then uses these sums.
 	Total() error
@@ -325,7 +333,7 @@ func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) erro
 		}
 		return r.members[0].Reduce(part, sum)
 	}
-	// Even without other workers, the host must add up the devices' summands. It completes them with zeros.
+	// sum is nil without other workers. The host must still add up the devices' summands, and takes zeros for those of the others.
 	if sum == nil {
 		sum = func(total engine.Summands) error { return total.Finish(make([]int64, part.Len()), 0) }
 	}
@@ -356,7 +364,7 @@ func (r *replica) mergeStatistics() {
 		return
 	}
 	r.statisticsMerged = true
-	statistics := engine.Part{Lo: r.blocks.Statistics.Lo, Hi: r.blocks.Extra.Lo}
+	statistics := engine.Part{Lo: r.blocks.Statistics.Lo, Hi: r.blocks.Extra.Lo} // the parts Statistics and Forwards
 	for _, m := range r.members[1:] {
 		for i, v := range m.blocks.ExactOf(statistics) {
 			r.blocks.ExactOf(statistics)[i] += v
@@ -368,7 +376,8 @@ func (r *replica) mergeStatistics() {
 // are valid only during its call of Reduce. collected has those of the members before.
 func gatherSummands(members []*member, collected summands, part engine.Part, sum func(engine.Summands) error) error {
 	// Devices without a shard have nothing to add. The first device takes part in any case, since it receives the result.
-	for len(members) > 0 && len(collected) > 0 && members[0].shards == 0 {
+	pastFirst := len(collected) > 0
+	for pastFirst && len(members) > 0 && members[0].shards == 0 {
 		members = members[1:]
 	}
 	if len(members) == 0 {

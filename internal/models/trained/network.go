@@ -27,8 +27,8 @@ import (
 )
 
 // Network describes a model, whether it is a checkpoint, an export or a published one. Recipe has its architecture, its head and its
-// preprocessing (recipe.RoleOf), Threshold its threshold, and ClassesOf(Manifest) what it was trained on. The recipe of a published
-// network adds no head: its features are the embedding.
+// preprocessing (recipe.RoleOf), the method Threshold its threshold for "unknown", and ClassesOf(Manifest) what it was trained on. The
+// recipe of a pretrained network adds no head: its features are the embedding.
 type Network struct {
 	Path     string // local path of the checkpoint, or the name of the published network with its commit
 	Manifest checkpoint.Manifest
@@ -38,14 +38,16 @@ type Network struct {
 	Published  bool // the model is a pretrained one or an export, not a checkpoint
 	FromExport bool // metrix export has written the model, which also counts as Published
 
-	files          *pretrained.Network // nil for a checkpoint
-	export         *recipe.Recipe      // recipe of the run that was exported, or nil
-	origin         *pretrained.Origin  // the model that an export was made from; nil if unknown
-	anyDecoder     bool                // the model's indexes do not depend on the JPEG decoder, see pixelsHash
-	lacksTurbo     bool                // Go's JPEG decoder stands in for libjpeg-turbo, which this machine lacks
-	hashesTurbo    bool                // the model lacksTurbo, but has adopted an index that names that decoder
-	chosenFit      string              // see SetFit
-	defaultFraming framing             // the model's default framing; zero until another fit is tried
+	files  *pretrained.Network // nil for a checkpoint
+	export *recipe.Recipe      // recipe of the run that was exported, or nil
+	origin *pretrained.Origin  // the model that an export was made from; nil if unknown
+
+	// An index, which is a file of embeddings, records a hash of its model's preprocessing. The next fields affect that hash.
+	anyDecoder     bool    // the hash leaves out the JPEG decoder, see pixelsHash
+	lacksTurbo     bool    // Go's JPEG decoder stands in for libjpeg-turbo, which this machine lacks
+	hashesTurbo    bool    // the model lacksTurbo, but has adopted an index that names that decoder
+	chosenFit      string  // whether images are cropped or squeezed to the input's size; see SetFit
+	defaultFraming framing // the model's default framing; zero until another fit is tried
 
 	head      string            // if not empty, this earlier head of the checkpoint replaces the final one
 	address   string            // where the checkpoint is; equals Path unless it is in an object store
@@ -78,8 +80,8 @@ func (n *Network) describe(ctx context.Context, progress hub.Progress) (err erro
 	if err != nil {
 		return fmt.Errorf("no checkpoint, and no pretrained model that metrix can use: %w", err)
 	}
-	// An export keeps the JPEG decoder of its run. Any other published model gets the best decoder of this machine, and so does an
-	// export on a machine that lacks libjpeg-turbo.
+	// An export that preprocesses images as its run does (HasRunPixels) keeps that run's JPEG decoder, unless it is libjpeg-turbo and this
+	// machine lacks it. Any other published model gets the best decoder of this machine.
 	switch decoder := &n.Recipe.Data.Decoder; {
 	case !files.HasRunPixels():
 		*decoder = bestDecoder()
@@ -95,8 +97,9 @@ func (n *Network) describe(ctx context.Context, progress hub.Progress) (err erro
 	if n.FromExport {
 		n.export, n.origin = files.Exported(), files.Export().Origin
 	}
-	// An export that stands for its run must hash the decoder, as the indexes of that run do.
-	n.anyDecoder = n.origin == nil || !files.HasRunPixels()
+	// An export that can search the indexes of its run must hash the decoder, as those indexes do.
+	standsForRun := n.origin != nil && files.HasRunPixels()
+	n.anyDecoder = !standsForRun
 	n.Manifest = checkpoint.Manifest{
 		Run: n.Recipe.Name, Recipe: string(n.Recipe.Canonical()), RecipeHash: n.Recipe.Hash(),
 		Files: map[string]checkpoint.File{"model.safetensors": {SHA256: files.SHA256}},
@@ -110,7 +113,7 @@ func (n *Network) Fill(network *model.Network, params, buffers []float32) error 
 	if !n.Published {
 		return loadWithHead(n.Path, n.head, network, params, buffers)
 	}
-	if n.Recipe.Model.LoRA > 0 {
+	if n.Recipe.Model.LoRA > 0 { // The model is an export that has kept its LoRA adapters apart from the weights.
 		return n.fillUnmerged(network, params, buffers)
 	}
 	if _, err := LoadPretrained(n.Recipe.Model, network, params, buffers); err != nil {

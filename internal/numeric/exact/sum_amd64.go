@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/cpu"
 )
 
-// The AVX2 loops take n elements, a multiple of 8, and compute the same bits as the plain Go loops.
+// The AVX2 loops take n elements, a multiple of 8, and compute the same bits as the plain Go loops, such as addPlain, which
+// handle the remaining elements. A uint32 result has the float32 bits of the largest magnitude; such bits compare as the magnitudes do.
 
 //go:noescape
 func largestAVX2(x *float32, n int) uint32
@@ -53,6 +54,7 @@ func lengthForAVX512(n int) int {
 	return n &^ 15
 }
 
+// largest returns the float32 bits of the largest magnitude in x.
 func largest(x []float32) uint32 {
 	n := lengthForAVX2(len(x))
 	if n == 0 {
@@ -66,7 +68,7 @@ func largest(x []float32) uint32 {
 func add(acc []int64, x []float32, c float32, largest uint32) {
 	n := lengthForAVX2(len(x))
 	if n > 0 && largest < math.Float32bits(limitOfAVX2) {
-		addAVX2(&acc[:n][0], &x[0], n, c)
+		addAVX2(&acc[:n][0], &x[0], n, c) // Slicing checks that acc is long enough, which the assembly does not.
 		acc, x = acc[n:], x[n:]
 	}
 	addPlain(acc, x, c)
@@ -74,13 +76,14 @@ func add(acc []int64, x []float32, c float32, largest uint32) {
 
 // addAndMeasure adds x to acc in fixed point and returns the float32 bits of its largest magnitude, in one pass where that is possible.
 func addAndMeasure(acc []int64, x []float32) (largest uint32) {
-	n := lengthForAVX512(len(x))
+	n := lengthForAVX512(len(x)) // the number of elements that a vector loop adds
 	if n > 0 {
 		largest = addAVX512(&acc[:n][0], &x[0], n)
-	}
-	if m := lengthForAVX2(len(x)); n == 0 && m > 0 {
-		n = m
-		largest = addAndMeasureAVX2(acc[:n], x[:n])
+	} else {
+		n = lengthForAVX2(len(x))
+		if n > 0 {
+			largest = addAndMeasureAVX2(acc[:n], x[:n])
+		}
 	}
 	return max(largest, addInTwoPasses(acc[n:], x[n:]))
 }
@@ -101,7 +104,7 @@ func addAndMeasureAVX2(acc []int64, x []float32) uint32 {
 	return largest
 }
 
-// short is shortPlain for whole blocks, of which the AVX2 loop handles 16 numbers at a time.
+// short writes x times scale to dst, rounded to 16-bit integers. len(x) must be a multiple of 16, which the AVX2 loop takes at a time.
 func short(dst []byte, x []float32, scale float32) {
 	if lengthForAVX2(len(x)) == 0 {
 		shortPlain(dst, x, scale)
@@ -123,6 +126,7 @@ func toFloat32(dst []float32, acc []int64) (largest uint32) {
 	return max(largest, toFloat32Plain(dst[n:], acc[n:]))
 }
 
+// addIntegers adds src to dst.
 func addIntegers(dst, src []int64) {
 	n := lengthForAVX2(len(dst))
 	if n > 0 {
