@@ -17,10 +17,13 @@ import (
 // A node without a log may be a former member that has forgotten its votes and the entries that it acknowledged. So it joins in steps:
 //
 //  1. With its raft port closed, it has any old membership removed by a majority that does not need it.
-//  2. It stores that it is joining, and opens the port. A node that cannot write so never counts for a majority.
+//  2. It stores that it is joining, and opens the port. So a node that cannot write never counts for a majority.
 //  3. The leader adds it as a new member, and sends it the log.
 //
 // After step 2 it forgets nothing, and never returns to step 1: however slow its disk is, and even if it is killed, it has lost no data.
+//
+// The type membership keeps this node in its group. Two of its flags record the progress: admitted is set in step 2, and opens the
+// raft port; accepted is set once the leader has committed step 3.
 
 const (
 	joinPause   = 100 * time.Millisecond // between attempts to join
@@ -103,10 +106,13 @@ func (m *membership) mayBootstrap(answers map[string]api.Hello) error {
 	var missing, holding []string // the peers that have not answered, and those that hold a log
 	ids := slices.Sorted(maps.Keys(m.cfg.Peers))
 	for _, id := range ids {
-		switch hello, ok := answers[id]; {
-		case !ok:
+		hello, answered := answers[id]
+		// Last is the index of the peer's last log entry. Version 1 does not send it, and says only whether the peer is empty.
+		holdsLog := hello.Last > 0 || hello.Version < 2 && !hello.Empty
+		switch {
+		case !answered:
 			missing = append(missing, id)
-		case hello.Last > 0, hello.Version < 2 && !hello.Empty: // version 1 does not send Last
+		case holdsLog:
 			holding = append(holding, id)
 		}
 	}

@@ -13,11 +13,16 @@ import (
 	"github.com/metrixml/metrix/internal/storage/archive"
 )
 
-// keepSeriesWhole keeps a shard with the others of its part if extra words in its name only suggest a further split. splits maps the
-// split names of the shards to their parts, and the parts in shards are changed in place. A hash in a file name, such as train-3fa9c,
-// must not make a further split either. The result has the splits that a note should name, without the letters of hashes.
+// Split names are read from the words in the paths of shards, so chance words can make a split. This file corrects that, and warns
+// where it is unsure. rows.Splits maps split names to their parts. A name is certain (rows.IsCertain) if it is that of a part, or one of
+// a few usual ones such as train_extra; any other only suggests its meaning. A hash is here a hexadecimal number or a UUID in a name.
+
+// keepSeriesWhole keeps a shard with the others of its part if extra words in its name only suggest a further split: beside train.tar,
+// train_batch2.tar is for training too. A hash in a file name, such as train-3fa9c, must not make a further split either. splits has the
+// parts of the names as they are, and the parts in shards are changed in place. The result has the splits of the shards that were not
+// moved, by their names without hashes, for notes to name.
 func keepSeriesWhole(r columns.Naming, shards []Shard, splits rows.Splits, notes *phrase.Notes) rows.Splits {
-	names := map[int]string{} // split name of each shard that has one, by its index
+	names := map[int]string{} // split name, without hashes, of each shard that has one, by its index
 	for i, s := range shards {
 		if splits[nameOf(s)] != "" && !s.Imageless {
 			names[i] = nameWithoutHashes(r, s)
@@ -25,29 +30,30 @@ func keepSeriesWhole(r columns.Naming, shards []Shard, splits rows.Splits, notes
 	}
 	// splitsWithoutHashes is what the splits would be without the letters of hashes, which can make one split look like many.
 	splitsWithoutHashes := rows.SplitsOf(slices.Collect(maps.Values(names)))
-	toNote := rows.Splits{}
-	firstPlainShard := map[string]string{} // for each part, the first shard whose name alone gives it that part
-	// joinedShards has the paths of the shards that were moved to a part, by that part. otherShards has those of the others, by split name.
-	joinedShards, otherShards := map[string][]string{}, map[string][]string{}
+	// Each shard either is moved to a part, or stays as it is.
+	movedByPart := map[string][]string{}  // paths of the shards that were moved
+	stayedByName := map[string][]string{} // paths of those that stayed, unless a Hive partition gives their split
+	stayedSplits := rows.Splits{}         // parts of those that stayed, by split name
+	exampleOfPart := map[string]string{}  // the first shard that stayed in each part
 	for _, i := range slices.Sorted(maps.Keys(names)) {
 		s, name := &shards[i], names[i]
 		if part := partToJoin(*s, name, splits, splitsWithoutHashes); part != "" {
 			s.Part = part
-			joinedShards[part] = append(joinedShards[part], s.Path)
+			movedByPart[part] = append(movedByPart[part], s.Path)
 			continue
 		}
-		toNote[name] = s.Part
-		firstPlainShard[s.Part] = cmp.Or(firstPlainShard[s.Part], s.Path)
+		stayedSplits[name] = s.Part
+		exampleOfPart[s.Part] = cmp.Or(exampleOfPart[s.Part], s.Path)
 		if !isPartition(*s) {
-			otherShards[name] = append(otherShards[name], s.Path)
+			stayedByName[name] = append(stayedByName[name], s.Path)
 		}
 	}
-	for _, part := range slices.Sorted(maps.Keys(joinedShards)) {
+	for _, part := range slices.Sorted(maps.Keys(movedByPart)) {
 		notes.Doubt("the further words in the names of some shards may mean another split", ", so these are read as %s, like %s: %s; move away any that are not",
-			part, cmp.Or(firstPlainShard[part], "each other"), phrase.FirstOf(joinedShards[part]))
+			part, cmp.Or(exampleOfPart[part], "each other"), phrase.FirstOf(movedByPart[part]))
 	}
-	noteDoubtful(toNote, otherShards, slices.ContainsFunc(shards, lacksSplit), notes)
-	return toNote
+	noteDoubtful(stayedSplits, stayedByName, slices.ContainsFunc(shards, lacksSplit), notes)
+	return stayedSplits
 }
 
 // partToJoin returns the part that a shard should move to, or "" if it stays as it is. name is the shard's split name without the
@@ -75,9 +81,9 @@ func lacksSplit(s Shard) bool { return s.Split == "" && !s.Imageless && !namesSp
 // the shards by split name. besideOthers says that some shards have no split.
 func noteDoubtful(splits rows.Splits, files map[string][]string, besideOthers bool, notes *phrase.Notes) {
 	names := slices.Sorted(maps.Keys(files))
-	// A name is normally doubtful only if a run has its training and test splits without it. If the splits do not suffice for a run
-	// and other shards have none, every name that is not certain is doubtful.
-	doubtful := rows.Doubtful(names, nil)
+	// A name is normally doubtful only if a run has its training and test splits without it. If the splits lack one of
+	// these two (Suffice), and other shards have no split, every name that is not certain is doubtful.
+	doubtful := rows.Doubtful(names, nil) // nil: no further names are known to be splits
 	if besideOthers && !splits.Suffice() {
 		doubtful = slices.DeleteFunc(slices.Clone(names), rows.IsCertain)
 	}
@@ -96,6 +102,7 @@ func namesSplitsOnTheHub(shard string) bool {
 	return archive.IsParquet(shard) || hubSeries.MatchString(shard)
 }
 
+// namesCopy reports whether a split name has the word copy or backup, as train_copy has.
 func namesCopy(name string) bool {
 	return slices.ContainsFunc(rows.OtherWords(name), func(word string) bool { return word == "copy" || word == "backup" })
 }
@@ -111,7 +118,8 @@ var (
 	uuid = regexp.MustCompile(`(?i)[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 	// token matches the pieces of a name between its punctuation.
 	token = regexp.MustCompile(`[\pL\d]+`)
-	hash  = regexp.MustCompile(`(?i)^([a-f]*\d[0-9a-f]*|[a-f]{8,})$`)
+	// hash matches a piece of hexadecimal digits that has a decimal digit, or at least eight letters.
+	hash = regexp.MustCompile(`(?i)^([a-f]*\d[0-9a-f]*|[a-f]{8,})$`)
 )
 
 // nameWithoutHashes is nameOf, except that it ignores UUIDs and hexadecimal numbers, whose letters would count as words.

@@ -26,6 +26,7 @@ type Lister struct {
 }
 
 // ListImages returns the images at and below rel, relative to root, and notes those that cannot be read.
+// root need not be s.Root, to which the paths in Unread are relative.
 func (s *Lister) ListImages(root, rel string) ([]string, error) {
 	s.Tree.lookAhead(root, rel)
 	return s.listImages(root, rel)
@@ -52,7 +53,8 @@ func (s *Lister) listImages(root, rel string) ([]string, error) {
 		}
 		p := path.Join(rel, e.Name())
 		file := filepath.Join(root, filepath.FromSlash(p))
-		if e.IsDir() || !e.Type().IsRegular() && s.Tree.IsFolder(file) {
+		mayBeLink := !e.Type().IsRegular()
+		if e.IsDir() || mayBeLink && s.Tree.IsFolder(file) {
 			below, err := s.listImages(root, p)
 			if err != nil {
 				return nil, err
@@ -67,11 +69,11 @@ func (s *Lister) listImages(root, rel string) ([]string, error) {
 		case readable:
 			paths = append(paths, p)
 		default:
-			rel, err := filepath.Rel(s.Root, file)
+			belowRoot, err := filepath.Rel(s.Root, file)
 			if err != nil {
 				return nil, err
 			}
-			s.Unread = append(s.Unread, filepath.ToSlash(rel))
+			s.Unread = append(s.Unread, filepath.ToSlash(belowRoot))
 		}
 	}
 	return paths, nil
@@ -80,7 +82,10 @@ func (s *Lister) listImages(root, rel string) ([]string, error) {
 // linkCycle returns the folder above root/rel that root/rel is a link to, or "" if there is no such cycle.
 func (t FS) linkCycle(root, rel string) string {
 	here := t.Folders().ID(filepath.Join(root, rel))
-	for here != (dircache.ID{}) && rel != "." {
+	if here == (dircache.ID{}) { // The identity of the folder is unknown.
+		return ""
+	}
+	for rel != "." {
 		rel = path.Dir(rel)
 		above := filepath.Join(root, rel)
 		if t.Folders().ID(above) == here {
@@ -104,6 +109,7 @@ func (s *Lister) Pass(file string) {
 }
 
 // HoldsAnyImage is like HoldsImages for a folder or a link to one, but also recognises images without an extension.
+// A folder that cannot be listed completely counts as holding some.
 func (t FS) HoldsAnyImage(dir string) bool {
 	if t.HoldsImages(dir + string(filepath.Separator)) {
 		return true

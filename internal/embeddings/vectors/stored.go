@@ -21,18 +21,17 @@ func readAt(ctx context.Context, address string, visit visitor) (*Set, error) {
 	if isDir(address) {
 		return readFolder(ctx, address, visit)
 	}
-	s, err := readFile(ctx, address, visit)
-	if !errors.Is(err, fs.ErrNotExist) {
-		return s, err
+	s, fileErr := readFile(ctx, address, visit)
+	if !errors.Is(fileErr, fs.ErrNotExist) {
+		return s, fileErr
 	}
 	// In a bucket, a .parquet address that is no object may be a folder of parts.
 	if bucket.Is(address) && path.Ext(address) == PartExtension {
-		s, failure := readFolder(ctx, address, visit)
-		if !errors.Is(failure, fs.ErrNotExist) {
-			return s, failure
+		if s, err := readFolder(ctx, address, visit); !errors.Is(err, fs.ErrNotExist) {
+			return s, err
 		}
-		s, failure = readFile(ctx, address, visit) // The parts may have become a file just now.
-		if failure == nil {
+		// The parts may have become a file just now.
+		if s, err := readFile(ctx, address, visit); err == nil {
 			return s, nil
 		}
 	}
@@ -40,17 +39,25 @@ func readAt(ctx context.Context, address string, visit visitor) (*Set, error) {
 	if isDir(asideOf(address)) {
 		return readFolder(ctx, asideOf(address), visit)
 	}
-	// There is no index. Parts that wait to be joined, or the embeddings of shards, show that one is unfinished.
+	if err := checkNotBegun(ctx, address); err != nil {
+		return nil, err
+	}
+	return nil, fileErr
+}
+
+// checkNotBegun returns a parts.ErrUnfinished if a missing index has been begun. Its work folders show that: they hold parts that wait
+// to be joined (stagedSuffix), or the embeddings of shards (scansSuffix). Other errors are ignored.
+func checkNotBegun(ctx context.Context, address string) error {
 	for _, suffix := range []string{stagedSuffix, scansSuffix} {
-		_, failure := manifestAt(ctx, vfs.WorkName(address, suffix))
-		if failure == nil {
-			failure = fmt.Errorf("%s is %w: its parts are not joined yet; wait for the command that writes it, or repeat that command", address, parts.ErrUnfinished)
+		_, err := manifestAt(ctx, vfs.WorkName(address, suffix))
+		if err == nil {
+			return fmt.Errorf("%s is %w: its parts are not joined yet; wait for the command that writes it, or repeat that command", address, parts.ErrUnfinished)
 		}
-		if errors.Is(failure, parts.ErrUnfinished) {
-			return nil, failure
+		if errors.Is(err, parts.ErrUnfinished) {
+			return err
 		}
 	}
-	return nil, err
+	return nil
 }
 
 // Clean drops the slash with which a shell completes the name of an index in parts.

@@ -105,6 +105,7 @@ func (r *replica) uploadWeights() (err error) {
 		keepLocked(r.gradients, "moments", host.Moments(state))
 		keepLocked(r.gradients, "averages", b.Averages)
 	}
+	// send does nothing after the first error, which stays in err.
 	send := func(p packing, x []float32) (sent handle) {
 		if err == nil {
 			sent, err = uploadPacked(r.client, p, x)
@@ -120,7 +121,7 @@ func (r *replica) uploadWeights() (err error) {
 			r.averages = send(r.trainedParts, b.Averages)
 		}
 	}
-	r.weights = send(packing{{Hi: len(b.Weights)}}, b.Weights)
+	r.weights = send(packing{{Hi: len(b.Weights)}}, b.Weights) // all weights, the frozen ones too
 	r.uploadedVersion, r.deviceIsNewer, r.lostErr = b.Version, false, nil
 	return err
 }
@@ -136,23 +137,27 @@ func (r *replica) freeWeights() {
 func (r *replica) Fetch() (err error) {
 	defer nameStage(&err, "fetching weights")
 	b := r.blocks
-	// Weights are not handed out after a failed update, or if checkEarlier finds that a step's gradients were out of range. There is
-	// nothing to download if the device has made no update, or if the caller has written to Blocks since the upload.
 	r.endStep()
+	// Weights are not handed out after a failed update, or if checkEarlier finds that a step's gradients were out of range.
 	if r.lostErr != nil && r.uploadedVersion == b.Version {
 		return r.lostErr
 	}
-	if err := r.checkEarlier(); err != nil || !r.deviceIsNewer || r.uploadedVersion != b.Version {
+	if err := r.checkEarlier(); err != nil {
 		return err
 	}
+	// There is nothing to download if the device has made no update, or if the caller has written to Blocks since the upload.
+	if !r.deviceIsNewer || r.uploadedVersion != b.Version {
+		return nil
+	}
 	err = download(r.client, b.Weights, r.weights)
-	for i, state := range r.moments {
-		err = errors.Join(err, downloadPacked(r.client, r.trainedParts, host.Moments(b)[i*len(b.Weights):][:len(b.Weights)], state))
+	for i, onDevice := range r.moments {
+		onHost := host.Moments(b)[i*len(b.Weights):][:len(b.Weights)]
+		err = errors.Join(err, downloadPacked(r.client, r.trainedParts, onHost, onDevice))
 	}
 	if r.averages != nil {
 		err = errors.Join(err, downloadPacked(r.client, r.trainedParts, b.Averages, r.averages))
 	}
-	r.deviceIsNewer = err != nil
+	r.deviceIsNewer = err != nil // After a failed download, Blocks is still behind.
 	return err
 }
 

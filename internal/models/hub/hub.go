@@ -82,7 +82,8 @@ func (c *Client) Recheck(ctx context.Context, file string) (string, error) {
 	if serverErr == nil {
 		serverErr = c.retry(ctx, func() error {
 			err := c.bring(ctx, file)
-			if path, _ := c.cached(c.lastCommit(), file); path != "" && errors.Is(err, ErrAway) { // a cached file needs no retry
+			// If the server is away, a file that the last known commit has in the cache needs no retry.
+			if path, _ := c.cached(c.lastCommit(), file); path != "" && errors.Is(err, ErrAway) {
 				c.commit = c.lastCommit()
 				return nil
 			}
@@ -94,13 +95,13 @@ func (c *Client) Recheck(ctx context.Context, file string) (string, error) {
 	}
 	// Whatever the server has done, the answer comes from the cache: the file, the record that it does not exist, or neither.
 	commit := c.lastCommit()
-	path, err := c.cached(commit, file)
+	path, knownAbsent := c.cached(commit, file)
 	switch {
 	case path != "":
 		c.commit = commit
 		return path, nil
-	case err != nil:
-		return "", err
+	case knownAbsent != nil:
+		return "", knownAbsent
 	case serverErr == nil:
 		return "", fmt.Errorf("%s of %s has vanished from %s; repeat the command", file, c.name, c.cache)
 	case errors.Is(serverErr, fs.ErrNotExist):
@@ -110,7 +111,8 @@ func (c *Client) Recheck(ctx context.Context, file string) (string, error) {
 	return "", notCached{serverErr}
 }
 
-// bring asks the server for a file, and fetches it unless it is cached.
+// bring asks the server for a file, and fetches it unless it is cached. The first answer that names a commit fixes the client's.
+// remember writes that commit, or the absence of a file, to the cache.
 func (c *Client) bring(ctx context.Context, file string) error {
 	head, err := c.headRequest(ctx, file)
 	missing := errors.Is(err, fs.ErrNotExist)
@@ -122,7 +124,9 @@ func (c *Client) bring(ctx context.Context, file string) error {
 		remember(c.ref(), c.commit)
 	}
 	if missing {
-		if head.absent && head.commit == c.commit && c.commit != "" { // a bare 404 may be a passing fault of a proxy
+		// An absence is recorded only if the server confirms it for this commit. A bare 404 may be a passing fault of a proxy.
+		ofThisCommit := c.commit != "" && head.commit == c.commit
+		if head.absent && ofThisCommit {
 			remember(c.absence(c.commit, file), "")
 		}
 		return err

@@ -15,6 +15,7 @@ import (
 
 // A pod of a self-contained Job can run without having joined the leader, and its log says nothing of that for ten minutes. So the
 // Follower makes roll calls: it runs metrix status in one pod, which either lists who has joined or says that it cannot reach the leader.
+// A Job is self-contained if its pods run metrix train, and elect the leader among themselves. f.Every is the time between two looks.
 // A probe is a roll call in a pod that has been missing for long. A look is one of the Follower's polls of the cluster.
 const (
 	looksPerCall     = 1 // looks between two roll calls while a pod is missing
@@ -39,6 +40,7 @@ type attendance struct {
 	failures     int       // failed calls of any kind since the pod's last answer
 }
 
+// miss marks the pod as missing from now on, unless it is missing already.
 func (a *attendance) miss() { a.missingSince = cmp.Or(a.missingSince, time.Now()) }
 
 // fail notes that a pod could not reach the leader.
@@ -54,7 +56,8 @@ func (r *roll) fail(name string) {
 	}
 }
 
-// countJoined returns how many workers take part in the run of a Job with some running pods, or 0 if that is not known.
+// countJoined returns how many workers take part in the run of a Job with some running pods, or 0 if that is not known. It
+// makes a roll call if one is due, and tells the user of a pod that is cut off.
 func (f *Follower) countJoined(ctx context.Context, job *Job, pods []object) int {
 	if len(pods) == 1 && job.More == "" { // a single pod is the leader
 		return 1
@@ -87,8 +90,10 @@ func (r *roll) choose(pods []object, grace time.Duration) string {
 		since := r.pods[o.Metadata.Name].missingSince
 		return !since.IsZero() && time.Since(since) >= grace
 	})
-	r.lastWasProbe = overdue >= 0 && !r.lastWasProbe && r.cutOffPod == ""
-	if r.lastWasProbe {
+	// Probes end once a pod has been reported as cut off.
+	probes := overdue >= 0 && !r.lastWasProbe && r.cutOffPod == ""
+	r.lastWasProbe = probes
+	if probes {
 		return pods[overdue].Metadata.Name
 	}
 	fewerFailures := func(a, b object) int { return r.pods[a.Metadata.Name].failures - r.pods[b.Metadata.Name].failures }

@@ -20,6 +20,9 @@ import (
 	"github.com/metrixml/metrix/internal/storage/prefetch"
 )
 
+// A frozenBackbone has the cached features of a run, as one featureRows for each split. An extractor x is the network that computes
+// them. x.blocks and t.blocks are the memory of the weights (engine.Blocks), and have nothing to do with the blocks of images.
+
 // computeAll divides the blocks of a split among the workers, and gathers their features. A block is a fixed group of images that
 // go through the backbone together, and whose features are cached together.
 func (t *frozenBackbone) computeAll(ctx context.Context, g *Group, split *dataset.Split, features *featureRows) (err error) {
@@ -27,7 +30,8 @@ func (t *frozenBackbone) computeAll(ctx context.Context, g *Group, split *datase
 	progress.Enter(ctx, progress.FeatureExtraction)
 	// Blocks are formed by the images' content hashes, so that a new image changes only one block of the cache.
 	if features.blocks == nil {
-		if features.hashes, err = hashesOf(ctx, split, slices.Concat(inOrder(len(split.Images))...), t.cfg.Threads); err != nil {
+		everyImage := slices.Concat(inOrder(len(split.Images))...) // 0, 1, 2 and so on
+		if features.hashes, err = hashesOf(ctx, split, everyImage, t.cfg.Threads); err != nil {
 			return err
 		}
 		features.blocks = byContent(features.hashes)
@@ -86,7 +90,8 @@ func (f *featureRows) put(images []int, rows []float32) {
 
 // compute gets the features of the blocks p of a split. It computes only the blocks that are neither in memory nor in the cache on disk.
 func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *dataset.Split, features *featureRows, p engine.Part) (err error) {
-	// Frozen computes as a training step with frozen batch norm does, which can round differently from an evaluation.
+	// Frozen computes as a training step with frozen batch norm does, which can round differently from an evaluation. It is set for
+	// all images but the test split. The replica is opened only when the first block must be computed.
 	e := evaluate.Embedder{Network: x.network, Transform: t.cfg.Recipe.Data.Transform(), Threads: t.cfg.Threads, Features: true, Frozen: split != t.cfg.Data.Test}
 	defer func() {
 		if e.Replica != nil {
@@ -122,7 +127,7 @@ func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *datase
 			}
 			if err := save(store, rows, split, images, hashes); err != nil {
 				t.cfg.Log.Warn("features cannot be cached for other runs", "error", err)
-				store = nil
+				store = nil // The remaining blocks do without the cache.
 			}
 		}
 		t.finishBlock(ctx, features, b, rows)
@@ -134,11 +139,11 @@ func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *datase
 // computeByImage is compute with the cache that embed, eval and audit share, on all devices of the worker. Several blocks go through the
 // backbone in one call, so that a GPU computes one while the next is decoded.
 func (t *frozenBackbone) computeByImage(ctx context.Context, x extractor, split *dataset.Split, features *featureRows, p engine.Part) error {
-	images := features.countImages(p)
-	countDone := progress.BeginShare(ctx, "images with cached features", images)
+	ownImages := features.countImages(p)
+	countDone := progress.BeginShare(ctx, "images with cached features", ownImages)
 	devices := multidevice.Devices(t.cfg.Engine)
 	// A call is a group of blocks. It has at most a device's share of the images, so that every device gets work.
-	calls := features.missingBlocks(p, min(evaluate.CachedRows, images/len(devices)), countDone)
+	calls := features.missingBlocks(p, min(evaluate.CachedRows, ownImages/len(devices)), countDone)
 	devices = devices[:min(len(devices), len(calls))]
 	// A device begins with the call of its own index, and then takes the next call that no device has taken.
 	var lastTaken atomic.Int64
@@ -199,6 +204,7 @@ func (f *featureRows) missingBlocks(p engine.Part, most int, done func(images in
 	return groups
 }
 
+// imagesOf returns the images of some blocks, as indices in the split.
 func (f *featureRows) imagesOf(blocks []int) (images []int) {
 	for _, b := range blocks {
 		images = append(images, f.blocks[b]...)
@@ -206,6 +212,7 @@ func (f *featureRows) imagesOf(blocks []int) (images []int) {
 	return images
 }
 
+// hashesOf returns the hashes that some images had when the blocks were formed. The function hashesOf reads them from the split.
 func (f *featureRows) hashesOf(images []int) []string {
 	hashes := make([]string, len(images))
 	for at, i := range images {
@@ -218,7 +225,7 @@ func (f *featureRows) hashesOf(images []int) []string {
 func (t *frozenBackbone) openReplica(x extractor, frozen bool) (engine.Replica, error) {
 	c := engine.Config{Network: x.network, Blocks: x.blocks, Threads: t.cfg.Threads}
 	if frozen {
-		x.blocks.Train(nil, 0)
+		x.blocks.Train(nil, 0) // This allocates the gradient sums, which compute frees.
 		c.Training = &engine.Training{Shards: 1}
 	}
 	return t.cfg.Engine.Open(c)
