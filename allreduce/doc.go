@@ -4,7 +4,8 @@
 // core NATS. [Direct] uses NATS to set up shared memory between processes of one machine, and TCP connections between machines.
 //
 // A collective cuts its vector into segments, usually one for each rank, and each segment into chunks. A frame is one message: a
-// header, and a payload such as a chunk.
+// header, and a payload such as a chunk. A receiver returns credits, which allow the sender further chunks, and the window is the
+// number of chunks that may be under way (see Flow control). World is the number of ranks.
 //
 // # Use
 //

@@ -8,10 +8,11 @@ import (
 	gg "gorgonia.org/gorgonia"
 )
 
-// assembler adds layers to the graph of a program. It has a method for each kind of layer, and hence many.
+// assembler adds layers to the graph of a program. It has a method for each kind of layer. Its receiver is called p, as the
+// program's is.
 type assembler struct{ *program }
 
-// layers adds a list of layers. A ReLU that follows a norm or a residual is fused with it.
+// layers adds a list of layers, and returns their output with its shape. A ReLU that follows a norm or a residual is fused with it.
 func (p assembler) layers(layers []model.Layer, x *gg.Node, in model.Shape) (*gg.Node, model.Shape, error) {
 	for i := 0; i < len(layers); i++ {
 		relu := fuses(layers, i)
@@ -21,7 +22,7 @@ func (p assembler) layers(layers []model.Layer, x *gg.Node, in model.Shape) (*gg
 		}
 		x, in = y, layers[i].Output(in)
 		if relu {
-			i++
+			i++ // The ReLU has been added already.
 		}
 	}
 	return x, in, nil
@@ -128,10 +129,12 @@ func (p assembler) addGradient(ref model.Ref, add func(gradient []float32)) {
 	}
 }
 
-// back adds the op that computes the gradient with respect to x. The op calls run with the values of the nodes from. run must add to
-// the gradients of parameters first, so that these are ready in reverse layer order. dx is nil if x needs no gradient.
-func (p assembler) back(name string, x *gg.Node, run func(dx []float32, from [][]float32), from ...*gg.Node) (gg.Nodes, error) {
-	o, frozen := &op{name: name + "'", out: x.Shape()}, p.frozen[x]
+// back adds the op that computes the gradient with respect to x. That op has the nodes of inputs as its inputs, and calls run with their
+// values. run must add to the gradients of parameters first, so that these are ready in reverse layer order. dx is nil if x needs no
+// gradient.
+func (p assembler) back(name string, x *gg.Node, run func(dx []float32, values [][]float32), inputs ...*gg.Node) (gg.Nodes, error) {
+	o := &op{name: name + "'", out: x.Shape()}
+	frozen := p.frozen[x] // x depends on nothing that is trained.
 	o.run = func(dx []float32, values [][]float32) error {
 		if frozen {
 			dx = nil
@@ -139,7 +142,7 @@ func (p assembler) back(name string, x *gg.Node, run func(dx []float32, from [][
 		run(dx, values)
 		return nil
 	}
-	dx, err := p.apply(o, from...)
+	dx, err := p.apply(o, inputs...)
 	return gg.Nodes{dx}, err
 }
 
@@ -152,7 +155,9 @@ func (p assembler) unary(name string, x *gg.Node, out model.Shape, forward func(
 		return nil
 	}
 	o.diff = func(in gg.Nodes, _, dy *gg.Node) (gg.Nodes, error) {
-		return p.back(name, in[0], func(dx []float32, from [][]float32) { backward(dx, from[0], from[1]) }, in[0], dy)
+		// Gorgonia calls diff when it differentiates the graph. The backward op has two inputs, x and dy.
+		run := func(dx []float32, values [][]float32) { backward(dx, values[0], values[1]) }
+		return p.back(name, in[0], run, in[0], dy)
 	}
 	return p.apply(o, x)
 }

@@ -1,8 +1,6 @@
 package xla
 
 import (
-	"slices"
-
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/mixpool"
 	"github.com/metrixml/metrix/internal/numeric/classorder"
@@ -12,6 +10,10 @@ import (
 
 // comparison is the batch of a step, as one term of the loss sees it. Programs depend only on its sizes. All that changes from step
 // to step is an argument.
+//
+// A mixed pair has a first row, which is a positive of the anchor or the anchor itself, and a negative. A loss that lists its positives
+// (loss.listsPositives) takes them in the same table of first rows. Candidates are what anchors are compared with: rows, or proxies.
+// The enlarged batch is the batch with the mixes within each class as further rows.
 type comparison struct {
 	*replica
 	engine.Comparison
@@ -44,7 +46,8 @@ const embeddingsSum, proxiesSum = 0, 1
 
 func (x *comparison) isProxiesSum(i int) bool { return i == proxiesSum && x.hasProxies() }
 
-// roundsSum reports whether the summands of sum i are rounded first. Those of the proxies are, if those of other weights are.
+// roundsSum reports whether the summands of sum i are rounded first. Only those of the proxies can be: proxies are weights, and
+// training.Short rounds the gradients of all weights.
 func (x *comparison) roundsSum(i int) bool { return x.training.Short && x.isProxiesSum(i) }
 
 // vector is a vector on the device.
@@ -56,13 +59,14 @@ type vector struct {
 // compareTerm returns the comparison of one term of the loss, without its factors.
 func compareTerm(r *replica, l *loss, c engine.Comparison) *comparison {
 	x := &comparison{replica: r, Comparison: c, loss: l, anchorCount: metrix.NumAnchors(l.Form, c.Batch), shards: r.training.Shards}
-	if c.Mix.Weight > 0 && l.Virtual {
+	if c.Mix.Weight > 0 && l.Virtual { // A virtual form takes its mixes as further rows.
 		x.enlarge()
 	}
-	c = x.Comparison
+	// From here on, only x is up to date, since enlarge changes its Batch and clears its Mix.
 	x.needsCounts = l.Reduction == metrix.MeanOverNonZero
-	x.paddedMemory = mixpool.PaddedMemory(len(c.Batch.MemoryLabels))
-	if c.Mix.Weight > 0 && c.Mix.Rows == nil || x.loss.listsPositives {
+	x.paddedMemory = mixpool.PaddedMemory(len(x.Batch.MemoryLabels))
+	mixesEmbeddings := x.Mix.Weight > 0 && x.Mix.Rows == nil // Mix.Rows has the mixes that went through the network.
+	if mixesEmbeddings || x.loss.listsPositives {
 		x.listClassRows()
 	}
 	x.findBlocks()
@@ -72,11 +76,19 @@ func compareTerm(r *replica, l *loss, c engine.Comparison) *comparison {
 
 // fits reports whether there is a program for each term of the comparison, and room for its similarities.
 func (x *comparison) fits() bool {
-	_, shards, _ := x.training.LossShard(0)
-	terms := mixpool.Terms{Anchors: x.anchorCount, Firsts: x.firstRowCount, Candidates: x.candidateCount(), Memory: x.paddedMemory, Operator: len(x.classMixes) * len(x.Rows) / x.Batch.Dim}
+	for _, term := range x.furtherTerms {
+		if !term.fits() {
+			return false
+		}
+	}
+	_, lossShards, _ := x.training.LossShard(0) // the number of ranges into which the anchors are divided
+	sizes := mixpool.Terms{
+		Anchors: x.anchorCount, Firsts: x.firstRowCount, Candidates: x.candidateCount(), Memory: x.paddedMemory,
+		// The matrix that enlarges the batch has a column for each original row. x.Rows has Dim values for each of these.
+		Operator: len(x.classMixes) * len(x.Rows) / x.Batch.Dim,
+	}
 	mixable := !x.loss.listsPositives && !x.loss.refusesMixes
-	further := !slices.ContainsFunc(x.furtherTerms, func(term *comparison) bool { return !term.fits() })
-	return terms.Fit(shards) && (mixable || x.Mix.Weight == 0) && further
+	return sizes.Fit(lossShards) && (mixable || x.Mix.Weight == 0)
 }
 
 // enlarge adds the mixes within each class to the batch, as further rows. The device computes them.
@@ -86,7 +98,9 @@ func (x *comparison) enlarge() {
 	for i, p := range x.classMixes {
 		labels[i] = x.Batch.Labels[p.I]
 	}
-	x.Batch.Labels, x.Mix, x.anchorCount = labels, metrix.Mix{}, len(labels)
+	x.Batch.Labels = labels
+	x.anchorCount = len(labels)
+	x.Mix = metrix.Mix{} // The mixes are now rows like any other, and nothing else is mixed.
 }
 
 // setFactors fills in the numbers of the step, in the order of lambdaIndex and the constants after it.
@@ -125,11 +139,12 @@ func (x *comparison) listClassRows() {
 	}
 	add(x.Batch.Labels, 0)
 	if x.loss.listsPositives && x.paddedMemory > 0 {
-		add(x.Batch.MemoryLabels, x.candidateCount())
+		add(x.Batch.MemoryLabels, x.candidateCount()) // The rows of the memory are numbered after the candidates.
 		x.firstRowCount = mixpool.PaddedFirsts(x.firstRowCount)
 	}
+	// So far, firstRowCount is the size of the largest class, or more. The first case that applies corrects it.
 	switch {
-	case x.loss.listsPositives: // the whole class is listed
+	case x.loss.listsPositives: // the whole class is listed, so the count is right
 	case x.mixesAnchors(), x.loss.Candidates == metrix.Proxy: // the only first row is the anchor, or its proxy
 		x.firstRowCount = 1
 	case x.pairTypesDiffer(): // an anchor has either itself or its positives
@@ -143,7 +158,7 @@ func (x *comparison) listClassRows() {
 func (x *comparison) firstRowTable(lo, hi int) []int32 {
 	table := make([]int32, 0, (hi-lo)*x.firstRowCount)
 	for a := lo; a < hi; a++ {
-		class := int32(a)
+		class := int32(a) // An anchor that is a proxy has the number of its class.
 		if x.loss.Anchors == metrix.Example {
 			class = x.Batch.Labels[a]
 		}
@@ -154,7 +169,8 @@ func (x *comparison) firstRowTable(lo, hi int) []int32 {
 			table = append(table, class)
 		default:
 			for _, p := range x.rowsOfClass[class] {
-				if x.hasProxies() || int(p) != a || x.loss.anchorIsPositive {
+				isAnchor := !x.hasProxies() && int(p) == a
+				if !isAnchor || x.loss.anchorIsPositive {
 					table = append(table, p)
 				}
 			}

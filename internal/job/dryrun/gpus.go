@@ -8,8 +8,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// The FLOP/s that an H100 reaches over whole steps, by the counts in bench/model/README.md. mostImages is the limit in images per second
-// that kernel launches impose on a small network.
+// bf16Flops and f32Flops are the FLOP/s that an H100 reaches over whole steps, by the counts in bench/model/README.md. mostImages is
+// the limit in images per second that kernel launches impose on a small network.
 const (
 	bf16Flops  = 135e12
 	f32Flops   = bf16Flops / 2.5
@@ -41,24 +41,24 @@ func h100Flops(r *recipe.Recipe) float64 {
 
 // imageSeconds is a GPU's time for an image and its mixes.
 func imageSeconds(r *recipe.Recipe, n *model.Network, flops float64) float64 {
-	images, _ := mixes(r)
-	return trainingPasses * forwardFlops(n) * float64(1+images) / flops
+	mixedImages, _ := mixes(r) // for each image of the batch
+	return trainingPasses * forwardFlops(n) * float64(1+mixedImages) / flops
 }
 
 // shardSeconds is the host's time to launch all passes of a shard.
 func shardSeconds(r *recipe.Recipe, n *model.Network) float64 {
-	images, _ := mixes(r)
+	mixedImages, _ := mixes(r)
 	// All mixed images of a shard are launched as one further pass.
-	return throughput.Launch(len(n.Params)) * float64(1+min(1, images))
+	return throughput.Launch(len(n.Params)) * float64(1+min(1, mixedImages))
 }
 
 // repeatedShare is the share of forward passes that a device with the given number of shards repeats, if it has room for only one shard.
 func repeatedShare(r *recipe.Recipe, shards int) float64 {
-	images, _ := mixes(r)
+	mixedImages, _ := mixes(r)
 	// With mixed images, every forward pass is repeated. A step that finishes each shard before the next repeats none. Any other step
 	// keeps only the activations of its last shard.
 	switch {
-	case images > 0:
+	case mixedImages > 0:
 		return 1
 	case finishesShards(r):
 		return 0

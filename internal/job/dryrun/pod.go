@@ -10,7 +10,7 @@ import (
 
 // Pod estimates the resources of a worker in a container. Only Share, GPU and GPUFit depend on the number of workers.
 type Pod struct {
-	Cores        int    // cores to request; common nodes have that many
+	Cores        int    // cores to request; never more than common nodes have for the pod's GPUs
 	MostCores    int    // cores that the pod may use if they are idle
 	BusyCores    int    // cores with which the data loader keeps the pod's GPUs busy
 	FasterLoader string // a clause that says how to need fewer cores, or empty
@@ -23,7 +23,7 @@ type Pod struct {
 	Checkpoint int64 // bytes of one checkpoint
 
 	GPU    int64    // bytes of memory on each GPU
-	GPUFit []string // see Plan
+	GPUFit []string // a sentence for each kind of GPU on whether the run fits it
 }
 
 // The pods of a Kubernetes Job cannot change, and a repeated command must describe the same pods. So their cores follow from these
@@ -34,7 +34,8 @@ const (
 	turboPixels   = 417 * 224 * 224
 	decodedPixels = 177 * 224 * 224
 
-	// The host's seconds for a parameter tensor in a shard, and for all else in a step. A ResNet-50 has 161 tensors.
+	// The host's seconds for a parameter tensor in a shard, and for all else in a step. A shard of a ResNet-50, which has 161
+	// tensors, is taken to need 9 ms.
 	tensorSeconds = (6e-3 + 3e-3) / 161
 	restSeconds   = 2e-3
 )
@@ -49,17 +50,18 @@ const (
 // Without a training split, it assumes a small one.
 func ForPod(r recipe.Recipe, data Data, train *dataset.Split, loading Loading, gpus int) (Pod, error) {
 	if train == nil {
-		data, train, _ = assume("", dataset.Count{Classes: r.Batch.Classes, Images: r.Batch.Classes * max(2, r.Batch.Images)}, dataset.Count{})
+		oneBatch := dataset.Count{Classes: r.Batch.Classes, Images: r.Batch.Classes * max(2, r.Batch.Images)}
+		data, train, _ = assume("", oneBatch, dataset.Count{})
 	}
 	if loading.Packed {
-		data.decodedImageBytes = 0
+		data.decodedImageBytes = 0 // A raw pack needs no cache of decoded images.
 	}
 	p := Pod{Cores: 1}
 	sizedFor := 1 // number of workers that the batch was sized for
 	if gpus > 0 {
 		sizedFor = max(1, r.Batch.GPUs/gpus)
 	}
-	plans := map[int]*Plan{}
+	plans := map[int]*Plan{} // by the number of workers
 	for _, workers := range []int{1, r.Workers, sizedFor} {
 		if plans[workers] != nil {
 			continue
@@ -87,7 +89,7 @@ func ForPod(r recipe.Recipe, data Data, train *dataset.Split, loading Loading, g
 	if faster := loading.faster(); faster != "" {
 		p.FasterLoader = ", or " + faster
 	}
-	p.BusyCores = gpus + loading.cores(&r, network, gpus)
+	p.BusyCores = gpus + loading.cores(&r, network, gpus) // One core for each GPU launches its kernels.
 	wantedPerGPU := requestedCores(&r, network, loading.Packed)
 	cores := func(most float64) int { return int(math.Ceil(float64(gpus) * min(wantedPerGPU, most))) }
 	p.Cores, p.MostCores = cores(coresPerGPU), cores(mostCoresPerGPU)
@@ -97,10 +99,9 @@ func ForPod(r recipe.Recipe, data Data, train *dataset.Split, loading Loading, g
 // requestedCores is the number of cores that a pod would request for each GPU, if nodes had no limit. One core launches the GPU's kernels.
 func requestedCores(r *recipe.Recipe, n *model.Network, packed bool) float64 {
 	mixedImages, _ := mixes(r)
-	// shard is the host's time to launch a shard, with a second pass if there are mixed images. The result is the launching core, and
-	// the cores that load the images as fast as an H100 trains on them.
-	shard := tensorSeconds * float64(len(n.Params)) * float64(1+min(1, mixedImages))
-	images := launchedPerSecond(r, n, float64(r.Batch.Shards)*shard+restSeconds)
+	passes := 1 + min(1, mixedImages) // All mixed images of a shard are launched as one further pass.
+	secondsPerShard := tensorSeconds * float64(len(n.Params)) * float64(passes)
+	imageRate := launchedPerSecond(r, n, float64(r.Batch.Shards)*secondsPerShard+restSeconds)
 	pixelsPerCore := float64(decodedPixels)
 	switch {
 	case packed:
@@ -109,7 +110,8 @@ func requestedCores(r *recipe.Recipe, n *model.Network, packed bool) float64 {
 		pixelsPerCore = turboPixels
 	}
 	const channels = 3
-	return 1 + images*float64(n.Input.Size()/channels)/pixelsPerCore
+	// The result is the launching core, and the cores that load the images as fast as an H100 trains on them.
+	return 1 + imageRate*float64(n.Input.Size()/channels)/pixelsPerCore
 }
 
 // planOfPod returns the plan for one worker, in a run with the given number of workers.

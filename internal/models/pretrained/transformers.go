@@ -11,6 +11,9 @@ import (
 
 // describeTransformers reads config.json of Hugging Face's transformers. That library ignores unknown fields, so only the
 // fields that its models read are checked. Missing fields have the library's defaults.
+//
+// The methods of f that begin with expect refuse a field whose value is none of those given. A refusal does not stop the reading; f
+// keeps the first one. checkKnown refuses a field if metrix lacks the architecture that has been read.
 func describeTransformers(f fields) (d description) {
 	d.modelType = f.text("model_type", "")
 	vision := visionTower(f, d.modelType)
@@ -21,9 +24,12 @@ func describeTransformers(f fields) (d description) {
 		d.spec = convnext(f)
 	// These models resize their position embeddings without antialiasing, which model.positions calls plain.
 	case "vit", "dinov2", "clip", "clip_vision_model", "siglip", "siglip_vision_model":
-		d.spec, d.side, d.positions = transformer(f, vision, d.modelType), vision.side("image_size", 0), "plain"
+		d.spec = transformer(f, vision, d.modelType)
+		d.side = vision.side("image_size", 0)
+		d.positions = "plain"
 	case "vit_msn", "vit_mae", "deit", "dinov2_with_registers", "dinov3_vit":
-		d.spec, d.side = transformer(f, vision, d.modelType), vision.side("image_size", 0)
+		d.spec = transformer(f, vision, d.modelType)
+		d.side = vision.side("image_size", 0)
 	case "siglip2", "siglip2_vision_model":
 		f.refuse("model_type", "that is SigLIP 2 NaFlex, and metrix computes the SigLIP 2 models of a fixed resolution")
 	default:
@@ -79,12 +85,16 @@ func transformer(f, vision fields, modelType string) model.Spec {
 		name, activation = family, "gelu_pytorch_tanh"
 		vision.expect("vision_use_head", true)
 	}
+	// From here on, width and patch are the model's own values. heads, mlp and registers remain the defaults for missing fields.
 	width, patch = vision.integer("hidden_size", width), vision.side("patch_size", patch)
-	if sizeLetters[width] == "" {
+	if sizeLetters[width] == "" { // No size of metrix's transformers has this width, so the empty spec refuses the field.
 		return checkKnown(model.Spec{}, vision, "hidden_size")
 	}
 	s := ofFamily(name, patch, width)
-	if name == "vit" && (patch == 14) != (family == "dinov2") { // metrix's ViTs with patches of 14 pixels have layer scale
+	// metrix's ViTs have layer scale just if their patches have 14 pixels, whereas the model has it just if it is a DINOv2. If the two
+	// disagree, metrix lacks the architecture, and checkKnown refuses it below.
+	metrixHasLayerScale, modelHasLayerScale := patch == 14, family == "dinov2"
+	if name == "vit" && metrixHasLayerScale != modelHasLayerScale {
 		s.Arch = ""
 	}
 	s.Registers = vision.integer("num_register_tokens", registers)

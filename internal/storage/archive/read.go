@@ -13,7 +13,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/prefetch"
 )
 
-// Open opens a plain file and returns its size. A member's checksum is compared when it is read to its end.
+// Open opens a plain file, on disk or in an archive, and returns its size. A member's checksum is compared when it is read to its end.
 func (t *Tree) Open(name string) (io.ReadCloser, int64, error) {
 	f, size, _, err := t.open(name, anyFits)
 	return f, size, err
@@ -53,11 +53,12 @@ func (t *Tree) open(name string, fits func(bytes int64) bool) (io.ReadCloser, in
 // every path of a tree in a bucket (remote), and of a view of merged archives.
 func (t *Tree) isOnDisk(name string) bool {
 	for end := range len(name) + 1 {
-		if (end == len(name) || os.IsPathSeparator(name[end])) && Is(name[:end]) {
+		endsElement := end == len(name) || os.IsPathSeparator(name[end])
+		if endsElement && Is(name[:end]) { // The path up to here has the extension of an archive.
 			return false
 		}
 	}
-	return t == nil || t.remote == nil && t.merged == nil
+	return t == nil || (t.remote == nil && t.merged == nil)
 }
 
 // openPlain is like disk.Open, but skips the stat of the path, which costs a request to a file server. The flags keep the
@@ -128,7 +129,8 @@ func (t *Tree) ReadIfFits(name string, limit int64, fits func(bytes int64) bool)
 	data := make([]byte, size)
 	// The gauge gets the time of the opening and of the read, without that of the allocation.
 	defer t.Gauge().Observe(time.Now().Add(-openingTime), len(data))
-	if _, err := io.ReadFull(f, data); err != nil { // A file that is shorter by now is not damaged: another worker may read it whole.
+	// A file that is shorter by now is not reported as damaged, since another worker may read it whole.
+	if _, err := io.ReadFull(f, data); err != nil {
 		return nil, nil, err
 	}
 	info, err = statAgain(f.(*os.File), info)
@@ -139,7 +141,9 @@ func (t *Tree) ReadIfFits(name string, limit int64, fits func(bytes int64) bool)
 func readToChecksum(f io.Reader, size int64) ([]byte, error) {
 	data := make([]byte, size+1)
 	n, err := io.ReadFull(f, data) // Asking for one more byte makes the reader verify the checksum.
-	if int64(n) >= size && (err == nil || err == io.EOF || err == io.ErrUnexpectedEOF) {
+	// That byte does not exist, so reaching the end of the file is no error.
+	readCleanly := err == nil || err == io.EOF || err == io.ErrUnexpectedEOF
+	if int64(n) >= size && readCleanly {
 		return data[:size], nil
 	}
 	return nil, damaged(err)
