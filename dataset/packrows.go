@@ -9,6 +9,10 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/packfile"
 )
 
+// This file converts the rows of a Set to packfile.Row, the form in which a pack's index files are written. An imageRef is one row: a
+// split and an index into its images. A pass is a list of them. A row's line is its number in the dataset's table or shards, and a
+// packfile.Stored says where its image lies in the pack.
+
 // packRow returns what the split knows of a row, without its cells.
 func (r imageRef) packRow() packfile.Row {
 	return packfile.Row{Image: packfile.Image(r.image()), Part: element(r.split.parts, r.index), Line: r.line()}
@@ -31,7 +35,7 @@ func (s *Split) splitRows(images []packfile.Stored) packfile.SplitRows {
 	rows := func(yield func(packfile.Row) bool) {
 		for i := range s.Images {
 			row := imageRef{s, i}.packRow()
-			row.Stored = element(images, i)
+			row.Stored = element(images, i) // zero if images is nil
 			if !yield(row) {
 				return
 			}
@@ -45,7 +49,7 @@ func (s *Split) splitRows(images []packfile.Stored) packfile.SplitRows {
 
 // splitRows returns Train, Test and Rest in the form that package packfile encodes.
 func (c packContents) splitRows() (all [3]packfile.SplitRows) {
-	images := c.images
+	images := c.images // These are in the order of the splits, and each split takes its own off the front.
 	for k, s := range c.set.splits() {
 		all[k] = s.splitRows(images)
 		images = images[len(s.Images):]
@@ -54,27 +58,30 @@ func (c packContents) splitRows() (all [3]packfile.SplitRows) {
 }
 
 // byOffset returns the rows as packfile.PiecesFile has them: sorted by the offsets of their images, and with the folder of their
-// split as a prefix of their paths.
+// split as a prefix of their paths. folders has those of Train, Test and Rest.
 func (c packContents) byOffset(folders [3]string) iter.Seq[packfile.Row] {
-	// byLine has the indices of the rows in the order of their table's lines, and a row's place is its position in that order.
-	// twins has the parts of the test images of a combined set, where an image that is both query and gallery has the part test.
 	rows, splits := c.set.rows(), c.set.splits()
-	byLine := c.set.byLine()
-	twins := c.set.twinParts()
-	places := span(len(byLine))
-	slices.SortStableFunc(places, func(a, b int) int { return cmp.Compare(c.images[byLine[a]].Offset, c.images[byLine[b]].Offset) })
+	// A row's place is its position when the rows are sorted by line. indexAt maps a place to the row's index in rows and in c.images.
+	indexAt := c.set.byLine()
+	// combinedTestParts is nil unless the set combines several datasets. It then has the part of each test image, which is "test" for
+	// an image that is both a query and in the gallery.
+	combinedTestParts := c.set.twinParts()
+	storedAt := func(place int) packfile.Stored { return c.images[indexAt[place]] }
+	places := span(len(indexAt)) // 0, 1, 2 and so on, until they are sorted
+	slices.SortStableFunc(places, func(a, b int) int { return cmp.Compare(storedAt(a).Offset, storedAt(b).Offset) })
 	return mapped(slices.Values(places), func(place int) packfile.Row {
-		ref := rows[byLine[place]]
+		ref := rows[indexAt[place]]
 		row := ref.withCells()
 		row.Path = path.Join(folders[slices.Index(splits, ref.split)], row.Path)
 		row.Label = ref.label()
 		row.Place = place
-		row.Stored = c.images[byLine[place]]
+		row.Stored = storedAt(place)
+		// A row of Rest keeps the part that packRow has given it. The others get the part that they have in the set.
 		if ref.split != c.set.Rest {
 			row.Part = c.set.Part(ref.split, ref.index)
 		}
-		if ref.split == c.set.Test && twins != nil {
-			row.Part = twins[ref.index]
+		if ref.split == c.set.Test && combinedTestParts != nil {
+			row.Part = combinedTestParts[ref.index]
 		}
 		return row
 	})

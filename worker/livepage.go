@@ -23,11 +23,11 @@ type shown struct {
 	total             run.Step    // steps of the whole run
 	history           history.Run // the run's history; kept on every rank, since any may become rank 0
 	hasEarlierHistory bool        // history includes the steps from before this process
-	published         time.Time
+	published         time.Time   // when history was last sent to the dashboard
 
 	best          *scoring.Selection // points to state.best
-	selectsOnTest bool
-	refits        bool
+	selectsOnTest bool               // the test images choose the best model
+	refits        bool               // a refit follows this run
 }
 
 func newShown(t *trainer) shown {
@@ -44,14 +44,16 @@ const publishEvery = time.Second
 
 // loadEarlierHistory adds the history from before this process became rank 0, as soon as the stored step log has been read.
 func (t *trainer) loadEarlierHistory() {
-	if _, known := t.cfg.folder.StoredLog(); t.shown.hasEarlierHistory || !known {
+	_, logWasRead := t.cfg.folder.StoredLog()
+	if t.shown.hasEarlierHistory || !logWasRead {
 		return
 	}
 	t.shown.hasEarlierHistory = true
 	t.shown.history = t.wholeLog().History()
 }
 
-// show adds a record to the dashboard and to TensorBoard.
+// show adds a record of the step log to the history. Rank 0 also passes it to the dashboard and to TensorBoard. sample is a picture of
+// some queries of an evaluation with their neighbours, or nil.
 func (t *trainer) show(g *generation, rec scoring.StepRecord, sample *history.Neighbours) {
 	rundir.AddTo(&t.shown.history, &rec)
 	if g.Rank != 0 {
@@ -75,14 +77,16 @@ func (t *trainer) show(g *generation, rec scoring.StepRecord, sample *history.Ne
 
 // publish sends the run's history to the dashboard.
 func (s *shown) publish() {
-	c := &s.history
-	c.Run, c.Folder, c.Total = string(s.cfg.Run), s.cfg.folder.Address(s.cfg.Out), int64(s.total)
+	h := &s.history
+	h.Run, h.Folder, h.Total = string(s.cfg.Run), s.cfg.folder.Address(s.cfg.Out), int64(s.total)
 	// Kept is the model that the run has selected so far, if any.
-	c.Kept = nil
-	if at := s.best.BestAt; s.best.Best >= 0 {
-		c.Kept = &history.Kept{Step: int64(at), SelectedOnTest: s.selectsOnTest, Refit: s.refits && at > 0}
+	h.Kept = nil
+	if hasBest := s.best.Best >= 0; hasBest {
+		step := s.best.BestAt
+		isTrained := step > 0 // The initial model is not refitted.
+		h.Kept = &history.Kept{Step: int64(step), SelectedOnTest: s.selectsOnTest, Refit: s.refits && isTrained}
 	}
-	s.tell(api.NewsCourse, c)
+	s.tell(api.NewsCourse, h)
 	s.published = time.Now()
 }
 
@@ -93,7 +97,8 @@ func (s *shown) tell(news string, v any) {
 	}
 }
 
-// sample draws the neighbours of some queries; nil if that fails, which must not end training.
+// sample makes a picture of some queries of an evaluation with their neighbours. It returns nil after an error or a panic, neither of
+// which may end training.
 func (t *trainer) sample(ctx context.Context, split *dataset.Split, test retrieval.Rows, results []retrieval.Result) *history.Neighbours {
 	defer func() {
 		if p := recover(); p != nil {
@@ -128,8 +133,8 @@ func events(rec *scoring.StepRecord, sample *history.Neighbours) (b []byte) {
 		return b
 	}
 	b = append(b, scoreEvents(step, e.Images, e.Metrics)...)
-	if n := sample; n != nil {
-		b = append(b, tfevents.Image(step, "neighbours", n.Width, n.Height, n.Sheet)...)
+	if sample != nil {
+		b = append(b, tfevents.Image(step, "neighbours", sample.Width, sample.Height, sample.Sheet)...)
 	}
 	return b
 }

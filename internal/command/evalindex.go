@@ -72,91 +72,93 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 		return err
 	}
 	defer e.Close()
-	n := e.Network
+	network := e.Network
 	// Published says that the model is a pretrained one or an export, and not the checkpoint of a run.
-	if o.calibrate && n.Published {
+	if o.calibrate && network.Published {
 		return cli.Usage(fmt.Errorf("%s is no run, so it cannot store a threshold; calibrate the run and export it again, "+
 			"or leave out --calibrate and pass one of the printed thresholds to search or serve as --threshold", o.checkpoint))
 	}
 	inform(cmd, index.Outdated(o.index))
-	q, err := o.openQueries(ctx, cmd, n, &index.Table)
+	q, err := o.openQueries(ctx, cmd, network, &index.Table)
 	if err != nil {
 		return cli.Usage(err)
 	}
 	defer q.Set.Close()
-	noteQueries(cmd, n, q, index.Labels)
-	rows, err := o.searchIndex(ctx, e, q, index)
+	noteQueries(cmd, network, q, index.Labels)
+	input, err := o.searchIndex(ctx, e, q, index)
 	if err != nil {
 		return err
 	}
-	r := indexReport{Strangers: rows.queries.Len() - rows.indexedQueries, evalReport: evalReport{
-		Checkpoint: n.Path, Step: n.Manifest.Step, Data: q.Root, Split: q.Name, Images: rows.queries.Len(), Classes: countClasses(rows.queries),
+	r := indexReport{Strangers: input.queries.Len() - input.indexedQueries, evalReport: evalReport{
+		Checkpoint: network.Path, Step: network.Manifest.Step, Data: q.Root, Split: q.Name, Images: input.queries.Len(), Classes: countClasses(input.queries),
 		Note: noteText(q.Notes), notes: q.Notes,
 	}}
+	// A calibration comes before the scores, so that they are measured with the new threshold.
 	var refusal error // why --calibrate stores nothing; returned after the scores, which explain it
 	if o.calibrate {
 		var c scoring.Calibration
-		c, refusal = o.calibration(&r, rows)
+		c, refusal = o.calibration(&r, input)
 		if refusal == nil {
-			if err := o.store(ctx, cmd, &r, n, c); err != nil {
+			if err := o.store(ctx, cmd, &r, network, c); err != nil {
 				return err
 			}
-			rows.threshold, rows.source = n.Threshold(), n.ThresholdSource()
+			input.threshold, input.source = network.Threshold(), network.ThresholdSource()
 		}
 	}
 	if len(o.recall) == 0 {
-		o.recall = n.Recipe.Eval.Recall
+		o.recall = network.Recipe.Eval.Recall
 	}
 	// If the index has the class of no query, there are no retrieval metrics, and the report has only the errors of the threshold.
-	if rows.searches.Accuracy().Of > 0 {
-		if r.scores, err = o.measure(ctx, rows); err != nil {
+	if matchableQueries := input.searches.Accuracy().Of; matchableQueries > 0 {
+		if r.scores, err = o.measure(ctx, input); err != nil {
 			return err
 		}
 	}
-	if err := o.writePredictions(ctx, cmd, rows, q.Names(&index.Table)); err != nil {
+	if err := o.writePredictions(ctx, cmd, input, q.Names(&index.Table)); err != nil {
 		return err
 	}
-	r.Gallery = fmt.Sprintf("the index %s, with %d labelled images of %d classes", o.index, rows.gallery.Len(), countClasses(rows.gallery))
-	r.addThresholdErrors(rows)
+	r.Gallery = fmt.Sprintf("the index %s, with %d labelled images of %d classes", o.index, input.gallery.Len(), countClasses(input.gallery))
+	r.addThresholdErrors(input)
 	return cmp.Or(o.printIndexReport(cmd, &r), cli.Usage(refusal))
 }
 
 // noteQueries tells the user which queries are left out or heavily cropped, and which class names are nearly the same.
-func noteQueries(cmd *cobra.Command, n *trained.Network, q *evalset.Queries, indexLabels []string) {
+func noteQueries(cmd *cobra.Command, network *trained.Network, q *evalset.Queries, indexLabels []string) {
 	inform(cmd, q.Set.LeftOut()) // These are all notes of the queries' dataset.
 	similarLabels := dataset.SimilarLabels(slices.Concat(indexLabels, q.Classes))
 	if !storedtext.Includes(q.Set.Notes(), usertext.Line(similarLabels)) {
 		inform(cmd, similarLabels)
 	}
-	warnOfCrop(cmd, n, rebuildSqueeze, q.Split)
+	warnOfCrop(cmd, network, rebuildSqueeze, q.Split)
 }
 
-// searchIndex embeds the queries, and predicts their classes from the index.
-func (o *evalOptions) searchIndex(ctx context.Context, e *encoder.Encoder, q *evalset.Queries, index *vectors.Set) (rows searchInput, err error) {
+// searchIndex embeds the queries, and predicts their classes from the index. It returns all that the scores are computed from: the
+// embeddings of both, the threshold, and the outcome of the searches.
+func (o *evalOptions) searchIndex(ctx context.Context, e *encoder.Encoder, q *evalset.Queries, index *vectors.Set) (input searchInput, err error) {
 	embeddings, err := e.EmbedSplit(ctx, q.Split)
 	if err != nil {
-		return rows, err
+		return input, err
 	}
 	search, err := q.Search(ctx, embeddings, index, o.threads)
 	if err != nil {
-		return rows, cli.Usage(err)
+		return input, cli.Usage(err)
 	}
-	o.mAP = o.mAP || search.Cameras
+	o.mAP = o.mAP || search.Cameras // Images with cameras are a task of re-identification, for which mAP is the usual score.
 	// Known counts the queries whose class the index has. The other queries are the impostors.
-	rows = searchInput{queries: search.Queries, gallery: search.Gallery, indexedQueries: search.Known, rule: e.Network.Recipe.Eval.Prediction, inIndex: true}
-	rows.threshold, rows.source = o.thresholdOf(e.Network)
-	rows.searches, err = o.predict(ctx, rows)
-	return rows, err
+	input = searchInput{queries: search.Queries, gallery: search.Gallery, indexedQueries: search.Known, rule: e.Network.Recipe.Eval.Prediction, inIndex: true}
+	input.threshold, input.source = o.thresholdOf(e.Network)
+	input.searches, err = o.predict(ctx, input)
+	return input, err
 }
 
 // addThresholdErrors adds the error rates of the searches, at the model's threshold and at others.
-func (r *indexReport) addThresholdErrors(rows searchInput) {
-	r.ThresholdSource = rows.source
+func (r *indexReport) addThresholdErrors(input searchInput) {
+	r.ThresholdSource = input.source
 	// If no query is a real impostor, the searches of queries without their own class stand in for impostors.
-	rows.searches.UseStandIns()
-	r.TradeOff = rows.searches.TradeOff()
-	if rows.threshold != nil {
-		r.Errors = rows.searches.Effect(*rows.threshold)
+	input.searches.UseStandIns()
+	r.TradeOff = input.searches.TradeOff()
+	if input.threshold != nil {
+		r.Errors = input.searches.Effect(*input.threshold)
 	}
 }
 
@@ -173,29 +175,29 @@ func (o *evalOptions) printIndexReport(cmd *cobra.Command, r *indexReport) error
 
 // openQueries opens the queries. For a calibration, it excludes the index's rows that are queries themselves. Otherwise a query
 // would find images of its own photo shoot, which later queries cannot.
-func (o *evalOptions) openQueries(ctx context.Context, cmd *cobra.Command, n *trained.Network, index *vectors.Table) (*evalset.Queries, error) {
-	readings := o.queryReadings(cmd, n, index.Reading)
-	q, err := evalset.OpenQueries(ctx, n, index, o.data, o.split, readings)
+func (o *evalOptions) openQueries(ctx context.Context, cmd *cobra.Command, network *trained.Network, index *vectors.Table) (*evalset.Queries, error) {
+	readings := o.queryReadings(cmd, network, index.Reading)
+	q, err := evalset.OpenQueries(ctx, network, index, o.data, o.split, readings)
 	if err != nil || !o.calibrate {
 		return q, err
 	}
 	// LeaveOut changes the index, and returns the number of its rows that it has excluded. The queries are then opened again for that index.
-	rows := q.LeaveOut(index)
-	if rows == 0 {
+	excluded := q.LeaveOut(index)
+	if excluded == 0 {
 		return q, nil
 	}
-	stderrEvents(cmd).Noticef("%d images of the index are queries, and the calibration does not search them.", rows)
+	stderrEvents(cmd).Noticef("%d images of the index are queries, and the calibration does not search them.", excluded)
 	_ = q.Set.Close() // Nothing was written, so the error does not matter.
-	return evalset.OpenQueries(ctx, n, index, o.data, o.split, readings)
+	return evalset.OpenQueries(ctx, network, index, o.data, o.split, readings)
 }
 
 // queryReadings lists the ways in which the queries' labels may be read: as the flags say, or else like the labels of the model's
 // run or of the index.
-func (o *evalOptions) queryReadings(cmd *cobra.Command, n *trained.Network, ofIndex *vectors.Reading) []dataset.Reading {
+func (o *evalOptions) queryReadings(cmd *cobra.Command, network *trained.Network, ofIndex *vectors.Reading) []dataset.Reading {
 	if readingIsAsked(cmd) {
 		return []dataset.Reading{o.reading}
 	}
-	ofRun, _ := n.Reading(cmd.Context(), o.data, o.reading)
+	ofRun, _ := network.Reading(cmd.Context(), o.data, o.reading)
 	readings := []dataset.Reading{ofRun}
 	if ofIndex != nil {
 		readings = append(readings, indexer.Recorded(ofIndex), dataset.Reading{Layout: ofIndex.Found})

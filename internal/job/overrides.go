@@ -135,7 +135,7 @@ func (j *Job) noteCalibration(ctx context.Context) bool {
 	}
 	e := event.Note("")
 	e.Code = event.Calibrated
-	e.Lasting = true // The note is stored in the output folder, where deliverEval finds it.
+	e.Lasting = true // The note still holds after a resume, when deliverEval looks for it.
 	j.send(e, fmt.Sprintf("the threshold %.4f was %v", *a.Threshold, a.Source("")))
 	return true
 }

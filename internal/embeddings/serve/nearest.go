@@ -36,15 +36,16 @@ type Found struct {
 	Prediction *Prediction `json:"prediction,omitempty"`
 }
 
-// Index is a file of vectors that is ready for searches.
+// Index is a file of vectors that is ready for searches. A query filters and groups the rows by columns. A column gives each distinct
+// value a number, its code (column.go). That takes time, so the maps hold functions that prepare a column when it is first used.
 type Index struct {
 	*vectors.Set
-	labels      *column
+	labels      *column                          // the class of each row; "" for none
 	names       []string                         // sorted names of the classes
-	columns     map[string]func() *column        // all columns that a query can name; each is prepared when it is first used
+	columns     map[string]func() *column        // all columns that a query can name
 	longestName int                              // length of the longest key of columns, in bytes
-	fields      func() map[string]func() *column // see fieldsOf
-	classifier  *evaluate.Classifier
+	fields      func() map[string]func() *column // returns the fields of the JSON objects in columns, named COLUMN.FIELD
+	classifier  *evaluate.Classifier             // predicts a query's class from its neighbours
 }
 
 // NewIndex prepares vectors for searches. rule is the value of eval.prediction, by which classes are predicted.

@@ -22,6 +22,7 @@ func (d *Plan) stepOf(r *recipe.Recipe, n *model.Network, flops float64) through
 		Shards: d.Batch.Shards, Compute: rows * imageSeconds(r, n, flops), Launch: shardSeconds(r, n),
 		Proxies: float64(d.sampledProxyParams), Wire: r.Train.Wire,
 	}
+	// Of a worker's traffic, only the partners for mixup are needed here. Package throughput counts the rest, and what NCCL changes.
 	const noNCCL = 0
 	fused := d.mixup(r).Fused
 	for _, sent := range d.traffic(r, n, fused, noNCCL) {
@@ -29,6 +30,7 @@ func (d *Plan) stepOf(r *recipe.Recipe, n *model.Network, flops float64) through
 			w.Exchanged = float64(sent.Bytes)
 		}
 	}
+	// Each row of a shard has its own embedding, and those of its mixes.
 	w.Embeddings = rows * float64(1+gatheredMixes(r, n, fused)) * float64(n.Dim)
 	n = withFrozen(r, n)
 	for _, p := range n.Params {
@@ -41,7 +43,7 @@ func (d *Plan) stepOf(r *recipe.Recipe, n *model.Network, flops float64) through
 }
 
 // legs cuts the backward pass of the backbone between its outermost layers. A layer's share of the time is the mean of its shares of the
-// multiplications and of the activations.
+// multiplications and of the activations. Its share of the launches is its share of the parameter tensors.
 func legs(n *model.Network) (all []throughput.Leg) {
 	blocks, whole := blocksOf(n)
 	// The blocks are visited from the last to the first. The parameters of a block have the indices b.first to end.
@@ -55,9 +57,11 @@ func legs(n *model.Network) (all []throughput.Leg) {
 				leg.Gradients += float64(p.Size)
 			}
 		}
-		last := n.Params[end-1]
-		// reachesFirstLayers says that this block contains the boundary of the first lastLeg parameters, so the leg ends with it.
-		reachesFirstLayers := n.Params[b.first].Offset <= lastLeg && last.Offset+last.Size > lastLeg
+		// The block has the offsets from low to high in the vector of all parameters. If the offset lastLeg is among them, the leg
+		// ends with this block, so that the layers before it get their own.
+		lastParam := n.Params[end-1]
+		low, high := n.Params[b.first].Offset, lastParam.Offset+lastParam.Size
+		reachesFirstLayers := low <= lastLeg && lastLeg < high
 		end = b.first
 		if i == 0 || leg.Gradients >= leastLeg || reachesFirstLayers {
 			all = append(all, leg)
@@ -77,10 +81,14 @@ type block struct {
 func blocksOf(n *model.Network) (blocks []block, whole block) {
 	in := n.Input
 	for i, l := range n.Backbone {
-		weight, has := firstWeight(l)
-		b := block{int(weight), multiplications(n.Backbone[i:i+1], in), float64(in.Size() + l.Output(in).Size())}
+		weight, hasProduct := firstWeight(l) // weight is an index into n.Params.
+		b := block{
+			first:           int(weight),
+			multiplications: multiplications(n.Backbone[i:i+1], in),
+			activations:     float64(in.Size() + l.Output(in).Size()),
+		}
 		in = l.Output(in)
-		if !has {
+		if !hasProduct { // The layer's parameters go with the block before it, and its time is neglected.
 			continue
 		}
 		if blocks == nil {
@@ -90,8 +98,8 @@ func blocksOf(n *model.Network) (blocks []block, whole block) {
 		whole.multiplications += b.multiplications
 		whole.activations += b.activations
 	}
-	if blocks == nil { // custom layers
-		whole = block{0, 1, 1}
+	if blocks == nil { // A backbone of custom layers is one block, which has all of the time.
+		whole = block{first: 0, multiplications: 1, activations: 1}
 		blocks = []block{whole}
 	}
 	return blocks, whole

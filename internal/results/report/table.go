@@ -10,6 +10,10 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
+// This file turns the Rows of a sweep, which hold its runs, into a Table of figures, with a tableRow for each Row and a tableRun for each
+// Run. A row has two sets of scores: those of its runs' last evaluations (Recall, MAPAtR), and those of the models that they deliver
+// (Delivered). A view (kind.go) says which of a run's evaluations count for the first set.
+
 // Table has the results of a sweep so far, and is the object that sweep --json prints. Its other outputs show the Delivered
 // scores of its rows.
 type Table struct {
@@ -102,18 +106,18 @@ func Tabulate(rows []*Row) *Table { return new(Memo).Tabulate(rows) }
 func (m *Memo) Tabulate(rows []*Row) *Table {
 	t := &Table{sources: rows, DeliveredScoresOf: deliveredImages(rows...)}
 	// The runs evaluate test, validation or training images while they train. If they differ in that, only test scores can be compared.
-	scores := ownEvaluations
+	viewed := ownEvaluations
 	switch imageKinds := kinds(rows); {
 	case len(imageKinds) == 1:
 		t.ScoresOf = imageKinds[0]
 	case len(imageKinds) > 1:
 		t.ScoresOf = onTest
-		scores = onlyTest
+		viewed = onlyTest
 	}
 	for _, row := range rows {
-		out := tabulateRow(row, scores)
+		out := tabulateRow(row, viewed)
 		out.addDelivered(scoredOn(t.DeliveredScoresOf, row.Runs))
-		m.addDifferences(&out, row, rows, scores)
+		m.addDifferences(&out, row, rows, viewed)
 		out.mismatches = mismatchWarnings(row, firstOf(rows))
 		out.Warnings = slices.Concat(out.Warnings, scoreWarnings(row, t.DeliveredScoresOf), out.mismatches, seedWarnings(row))
 		t.SelectedOnTest = t.SelectedOnTest || out.SelectedOnTest
@@ -136,9 +140,9 @@ func (out *tableRow) addDelivered(scoredRuns []*Run) {
 
 // addDifferences compares a row with others of rows, and stores the results in out. Gain and Comparison are against the row's
 // baseline, and the differences always against the first row.
-func (m *Memo) addDifferences(out *tableRow, row *Row, rows []*Row, scores view) {
+func (m *Memo) addDifferences(out *tableRow, row *Row, rows []*Row, viewed view) {
 	out.Gain = m.gainOf(row)
-	var c contest
+	var c contest // the comparisons of Recall@1 and MAP@R; both stay nil for a row that is its own base
 	if base := baseOf(row, rows); base != row {
 		c = m.compare(base, row)
 	}
@@ -150,7 +154,7 @@ func (m *Memo) addDifferences(out *tableRow, row *Row, rows []*Row, scores view)
 	if row == first {
 		return
 	}
-	out.Difference = m.difference(first, row, scores)
+	out.Difference = m.difference(first, row, viewed)
 	if out.TestRecallAt1 != nil {
 		out.TestDifference = m.difference(first, row, bestOnTest)
 	}
@@ -170,8 +174,8 @@ func firstOf(rows []*Row) (first *Row) {
 	return first
 }
 
-// tabulateRow lists the runs of a row, and averages the evaluations that scores chooses from the finished ones.
-func tabulateRow(row *Row, scores view) tableRow {
+// tabulateRow lists the runs of a row, and averages the evaluations that the view chooses from the finished ones.
+func tabulateRow(row *Row, viewed view) tableRow {
 	out := tableRow{
 		Name: row.Name, Recipe: row.File, Steps: row.Steps,
 		Published: besidePublished(row), Warnings: slices.Clone(row.Warnings),
@@ -197,7 +201,7 @@ func tabulateRow(row *Row, scores view) tableRow {
 		if r.Result.Test != nil && r.kind() == onValidation {
 			testScores = append(testScores, *r.Result.Test)
 		}
-		s := scores.of(r)
+		s := viewed.of(r) // the run's last and best evaluation in this view; either may be nil
 		if s.last != nil {
 			lastScores = append(lastScores, s.last.Metrics)
 		}
@@ -271,6 +275,7 @@ func (t *Table) Failed() (n int) {
 	return n
 }
 
+// recallAt returns the figure of Recall@k, or nil if all lacks it.
 func recallAt(all []recallFigure, k int) *figure {
 	for i := range all {
 		if all[i].K == k {

@@ -28,15 +28,15 @@ type Writer struct {
 	output vfs.Folder      // output is the output folder, wherever it is.
 	ctx    context.Context // ctx ends the requests to output.
 
-	log         journal
-	events      *tfevents.File
-	logInUse    chan struct{} // see withLog
-	backlog     backlog
-	appendFails atomic.Bool
+	log         journal        // the step log
+	events      *tfevents.File // the event file of TensorBoard
+	logInUse    chan struct{}  // the lock of log and events, which a send takes; see withLog
+	backlog     backlog        // what is still to be appended to them
+	appendFails atomic.Bool    // the last attempt to append has failed
 
-	reachDisk func() error // see WithDiskFaults
+	reachDisk func() error // does nothing, except in simulations; see WithDiskFaults
 	closing   sync.Once
-	closed    chan struct{}
+	closed    chan struct{} // Close closes this channel.
 
 	damagedSteps  sync.Map // has the steps of the checkpoints that could not be loaded
 	earlierResult string   // text of result.json when this worker started
@@ -51,7 +51,7 @@ func WithDiskFaults(ctx context.Context, faults func() error) context.Context {
 }
 
 // NewWriter returns the writer of the folder out. If store is not nil, the store has the output, and out is the worker's own
-// staging folder, which is empty at first. Close must be called.
+// staging folder, which is empty at first. worker is the worker's name. Close must be called.
 func NewWriter(ctx context.Context, out string, store *bucket.Folder, worker string) *Writer {
 	w := &Writer{out: out, events: tfevents.New(out), logInUse: make(chan struct{}, 1), closed: make(chan struct{})}
 	w.output, w.ctx = vfs.OnDisk(out), ctx
@@ -69,8 +69,8 @@ func NewWriter(ctx context.Context, out string, store *bucket.Folder, worker str
 	}
 	w.log.name = w.Address(JournalFile(out))
 	w.log.behind = func(step run.Step) (bool, error) {
-		newest, err := w.ahead(step)
-		return newest > 0, err
+		laterCheckpoint, err := w.ahead(step) // its step, or 0 if there is none
+		return laterCheckpoint > 0, err
 	}
 	return w
 }
@@ -82,6 +82,7 @@ func (w *Writer) Close() {
 	}
 	w.closing.Do(func() {
 		close(w.closed)
+		// Close waits for the log's lock, and keeps it for good.
 		select {
 		case w.logInUse <- struct{}{}:
 			_ = w.log.file.close() // Store syncs the lines that a checkpoint relies on
@@ -118,17 +119,19 @@ func (w *Writer) Probe() error {
 	if err != nil {
 		return fmt.Errorf("the output folder %s cannot be written: free space there or choose another folder: %w", w.out, err)
 	}
-	return w.remote.writable()
+	return w.remote.writable() // This is nil without a store.
 }
 
 // find returns the path of the checkpoint or best model of a step, which it may fetch from the store; "" if there is none that can be used.
+// dir is the name of the subfolder that has the checkpoints, or the best models.
 func (w *Writer) find(dir string, step int64) (path string, err error) {
 	if path := stepFolders(filepath.Join(w.out, dir))[step]; path != "" {
 		_, err := checkpoint.Verify(path)
 		if err == nil {
 			return path, nil
 		}
-		if errors.As(err, new(*fs.PathError)) { // the checkpoint may be intact
+		// A checkpoint that cannot be read may be intact, so that is an error. A damaged one counts as missing.
+		if errors.As(err, new(*fs.PathError)) {
 			return "", err
 		}
 	}
@@ -141,6 +144,7 @@ func (w *Writer) find(dir string, step int64) (path string, err error) {
 		_, err := os.Stat(currentLog(JournalFile(w.out)))
 		return "", err
 	}
+	// The range of acceptable steps has only this step.
 	path, _, err = checkpoint.Fetch(w.remote.ctx, w.remote.Folder, dir, w.out, step, step)
 	return path, err
 }

@@ -1,4 +1,5 @@
-// Command repeated lists the tests that the plain pass of scripts/test.sh can skip, since the race pass runs them unchanged.
+// Command repeated lists the tests that the plain pass of scripts/test.sh can skip, since the race pass runs them unchanged. The
+// race pass runs tests under the race detector, and the plain pass without it.
 //
 //	go run ./internal/testenv/repeated FOLDERS OF BOTH PASSES... -- FOLDERS OF THE PLAIN PASS ALONE...
 package main
@@ -34,22 +35,30 @@ func main() {
 func repeated(both, plainOnly []string) ([]string, error) {
 	neededInPlainPass := map[string]bool{}
 	for i, dir := range slices.Concat(both, plainOnly) {
+		isPlainOnly := i >= len(both)
 		uses, err := readUses(dir)
 		if err != nil {
 			return nil, err
 		}
-		// A test that reaches one of these names may run differently in the two passes.
+		// A test that reaches one of these names may run differently in the two passes: testing.Short, testenv.Long and
+		// testenv.UnderRace.
 		differsByPass := uses.reaching("Short", "Long", "UnderRace")
 		// All tests of a folder are needed if the race pass leaves it out, or if code that runs before any test differs.
-		keepsAll := i >= len(both) || differsByPass["TestMain"] || differsByPass["init"] || differsByPass["_"]
+		setUpDiffers := differsByPass["TestMain"] || differsByPass["init"] || differsByPass["_"] // "_" is that of var _ = f().
+		keepsAll := isPlainOnly || setUpDiffers
 		for name := range uses {
 			if name != "TestMain" && (strings.HasPrefix(name, "Test") || strings.HasPrefix(name, "Fuzz")) {
 				neededInPlainPass[name] = neededInPlainPass[name] || keepsAll || differsByPass[name]
 			}
 		}
 	}
-	maps.DeleteFunc(neededInPlainPass, func(_ string, is bool) bool { return is })
-	return slices.Sorted(maps.Keys(neededInPlainPass)), nil
+	var skipped []string
+	for _, name := range slices.Sorted(maps.Keys(neededInPlainPass)) {
+		if !neededInPlainPass[name] {
+			skipped = append(skipped, name)
+		}
+	}
+	return skipped, nil
 }
 
 // uses maps each top-level name of a package's tests to the identifiers in its declaration. Methods count as part of their type.
@@ -58,6 +67,7 @@ type uses map[string][]string
 
 var raceConstraint = regexp.MustCompile(`(?m)^//go:build.*race`)
 
+// readUses parses the test files of a folder. All declarations of a file with a build constraint on race count as using UnderRace.
 func readUses(dir string) (uses, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -93,7 +103,7 @@ func readUses(dir string) (uses, error) {
 // reaching returns the given names, and all names that use one of them, directly or indirectly.
 func (u uses) reaching(names ...string) map[string]bool {
 	found := map[string]bool{}
-	for i := 0; i < len(names); i++ {
+	for i := 0; i < len(names); i++ { // names is a queue, which grows in the loop.
 		found[names[i]] = true
 		for user, used := range u {
 			if !found[user] && slices.Contains(used, names[i]) {
@@ -105,6 +115,7 @@ func (u uses) reaching(names ...string) map[string]bool {
 	return found
 }
 
+// declared returns the names that a top-level declaration declares. For a method, they include its receiver's type.
 func declared(declaration ast.Decl) (names []string) {
 	switch d := declaration.(type) {
 	case *ast.FuncDecl:
@@ -127,6 +138,7 @@ func declared(declaration ast.Decl) (names []string) {
 	return names
 }
 
+// identifiers returns all identifiers in a part of the syntax tree.
 func identifiers(root ast.Node) (names []string) {
 	for node := range ast.Preorder(root) {
 		if identifier, ok := node.(*ast.Ident); ok {
