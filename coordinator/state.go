@@ -23,8 +23,10 @@ type Command = api.Command
 // are equal to the byte (see Snapshot). The zero value is an empty group. State is not safe for
 // concurrent use.
 type State struct {
-	count uint64    // commands applied; numbers the memberships
-	runs  []*record // sorted by id
+	// count is the number of commands applied, and so the number of the current one. It serves as a logical clock: a membership is known by
+	// the number of its join, and a record's Began is the number of the command that began the run's phase.
+	count uint64
+	runs  []*record // one for each run, sorted by id
 	// answers has the answers to the latest commands by id, so that a repeated command is answered as the first time.
 	answers answerLog
 }
@@ -42,7 +44,8 @@ func (s *State) Apply(cmd Command) Result {
 	if err := cmd.Validate(); err != nil {
 		return Result{Err: err}
 	}
-	// A leader of an earlier version may have committed a command that it did not know, and so have refused it.
+	// cmd.Version is the protocol version under which the command was committed. A leader of an earlier version may have committed a command
+	// that it did not know, and then refused it. Every replica must give the same refusal, even if it knows the command.
 	if introducedIn := cmd.Op.Version(); introducedIn > 1 && cmd.Version < introducedIn {
 		return Result{Err: api.Errorf(api.CodeInvalid, "%.40q is not a command", cmd.Op)}
 	}
@@ -55,6 +58,7 @@ func (s *State) Apply(cmd Command) Result {
 	return result
 }
 
+// apply carries out a valid command that is not a repetition. A run has a new plan if the command has raised its revision.
 func (s *State) apply(cmd Command) Result {
 	switch cmd.Op {
 	case api.OpExpire:
@@ -90,8 +94,8 @@ func (s *State) apply(cmd Command) Result {
 	result := Result{Err: err}
 	if r.Revision != before {
 		result.Changed = []run.ID{r.Spec.Run}
-		// Began equals this command's number if the join has changed the run's phase, that is, started it.
-		result.Joined = cmd.Op == api.OpJoin && r.Began != s.count
+		beganPhase := r.Began == s.count // A join that begins a phase has started the run.
+		result.Joined = cmd.Op == api.OpJoin && !beganPhase
 	}
 	return result
 }
@@ -105,9 +109,12 @@ func (s *State) create(cmd Command) Result {
 		}
 		return Result{Changed: []run.ID{cmd.Run}}
 	}
-	if len(s.runs) >= maxRuns && !s.forgetOldest() {
-		return Result{Err: api.Errorf(api.CodeConflict,
-			"the group keeps %d runs and none of them is over: finish or fail one before creating run %s", maxRuns, cmd.Run)}
+	if len(s.runs) >= maxRuns {
+		madeRoom := s.forgetOldest()
+		if !madeRoom {
+			return Result{Err: api.Errorf(api.CodeConflict,
+				"the group keeps %d runs and none of them is over: finish or fail one before creating run %s", maxRuns, cmd.Run)}
+		}
 	}
 	i, _ := slices.BinarySearchFunc(s.runs, cmd.Run, byID)
 	s.runs = slices.Insert(s.runs, i, newRecord(cmd, s.count))

@@ -30,7 +30,11 @@ func (m *MixedRows) Operator() Operator {
 	return o
 }
 
-// network is the evaluation of mixed rows that went through the network.
+// network is the part of an evaluation (the state of one call of Loss.Evaluate) that deals with MixedRows. arrange prepares it. Then
+// networkTerm is called for each anchor by a worker, which here is one goroutine of the evaluation, and gradient returns the result.
+//
+// The range is the anchors that this call evaluates. The evaluation numbers the classes, first those of the range: class number n is
+// e.rangeClasses[n], if that exists.
 type network struct {
 	rows           *MixedRows
 	exampleAnchors bool // the anchors are examples and not proxies, so First may be the anchor itself
@@ -46,94 +50,97 @@ type network struct {
 	classOfRow []int
 }
 
-// arrange sorts the mixed rows by class. Rows whose two partners are of the same class are of no use, and
-// are left out.
-func (w *network) arrange(l *Loss, grad Gradient, b Batch) {
+// arrange resets net for an evaluation, keeping only its buffers, and sorts the mixed rows by class. Rows whose two partners are of the
+// same class are of no use, and are left out.
+func (net *network) arrange(l *Loss, grad Gradient, b Batch) {
 	e := &l.e
-	*w = network{order: w.order[:0], anchorGrad: w.anchorGrad, classOfRow: w.classOfRow}
+	*net = network{order: net.order[:0], anchorGrad: net.anchorGrad, classOfRow: net.classOfRow}
 	if e.mix.Weight == 0 || e.mix.Rows == nil {
 		return
 	}
-	w.rows, w.dim, w.mixedGrad = e.mix.Rows, b.Dim, grad.Mixed
-	w.exampleAnchors = l.form.Anchors == Example
+	net.rows, net.dim, net.mixedGrad = e.mix.Rows, b.Dim, grad.Mixed
+	net.exampleAnchors = l.form.Anchors == Example
 	source := b.Embeddings
-	if !w.exampleAnchors {
+	if !net.exampleAnchors {
 		source = l.rows.proxies
 	}
-	w.anchors = dense(source, len(source)/b.Dim, b.Dim)
-	w.sort(e, b.Labels)
+	net.anchors = dense(source, len(source)/b.Dim, b.Dim)
+	net.sort(e, b.Labels)
 	if e.differentiate {
-		w.anchorGrad = resize(w.anchorGrad, len(e.anchors)*b.Dim)
-		clear(w.anchorGrad)
+		net.anchorGrad = resize(net.anchorGrad, len(e.anchors)*b.Dim)
+		clear(net.anchorGrad)
 	}
 }
 
 // sort is a stable counting sort of the mixed rows by the class of First. Each class of the range's anchors gets its rows as
-// w.order[mixLo:mixHi]. sort also counts w.usedPairs, over all classes.
-func (w *network) sort(e *evaluation, labels []int32) {
-	// mixHi first counts the rows of a class, and then advances from mixLo as they are placed.
-	w.classOfRow = resize(w.classOfRow, len(w.rows.First))
-	for v, first := range w.rows.First {
-		w.classOfRow[v] = -1
+// net.order[mixLo:mixHi]. sort also counts net.usedPairs, over all classes.
+func (net *network) sort(e *evaluation, labels []int32) {
+	net.classOfRow = resize(net.classOfRow, len(net.rows.First))
+	// The first pass counts the rows of each class in its mixHi.
+	for v, first := range net.rows.First {
+		net.classOfRow[v] = -1
 		n, known := e.classNumbers[labels[first]]
-		if !known || labels[first] == labels[w.rows.Second[v]] {
+		if !known || labels[first] == labels[net.rows.Second[v]] {
 			continue
 		}
-		w.usedPairs += w.usersOfRow(e, n)
+		net.usedPairs += net.usersOfRow(e, n)
 		if n < len(e.rangeClasses) {
-			w.classOfRow[v] = n
+			net.classOfRow[v] = n
 			e.rangeClasses[n].mixHi++
 		}
 	}
+	// The second pass gives each class its place in net.order, as a range that is still empty.
 	start := 0
 	for n := range e.rangeClasses {
-		g := &e.rangeClasses[n]
-		count := g.mixHi
-		w.widest = max(w.widest, count)
-		g.mixLo, g.mixHi = start, start
+		class := &e.rangeClasses[n]
+		count := class.mixHi
+		net.widest = max(net.widest, count)
+		class.mixLo, class.mixHi = start, start
 		start += count
 	}
-	w.order = resize(w.order, start)
-	for v, n := range w.classOfRow {
+	net.order = resize(net.order, start)
+	// The third pass appends each row to its class's range.
+	for v, n := range net.classOfRow {
 		if n >= 0 {
-			w.order[e.rangeClasses[n].mixHi] = int32(v)
+			net.order[e.rangeClasses[n].mixHi] = int32(v)
 			e.rangeClasses[n].mixHi++
 		}
 	}
 }
 
 // usersOfRow returns how many anchors use a mixed row whose First is of class number n.
-func (w *network) usersOfRow(e *evaluation, n int) int {
+func (net *network) usersOfRow(e *evaluation, n int) int {
 	switch {
 	case e.mixesAnchor(n):
 		return 1 // only First itself
-	case w.exampleAnchors:
+	case net.exampleAnchors:
 		return e.anchorCounts[n] - 1 // all of the class except First
 	}
 	return e.anchorCounts[n] // the proxies of the class
 }
 
-// row lists the mixed rows that anchors[i] uses, with their similarities and labels, in the order of
-// the mixed rows. The results use e's scratch, and are valid until the next call.
-func (w *network) row(e *worker, g layoutClass, i int) (used []int32, s []float64, y []float32) {
+// row lists the mixed rows that e.anchors[i], an anchor of the class, uses, with their similarities s and labels y, in
+// the order of the mixed rows. The results use e's scratch, and are valid until the next call.
+func (net *network) row(e *worker, class layoutClass, i int) (used []int32, s []float64, y []float32) {
 	index := int32(e.anchors[i].index)
-	a := w.anchors.row(int(index))
+	a := net.anchors.row(int(index))
 	used = e.used[:0]
-	for _, v := range w.order[g.mixLo:g.mixHi] {
+	for _, v := range net.order[class.mixLo:class.mixHi] {
 		// With AnchorNegative an anchor uses the rows whose First it is, and otherwise those of the other rows of its class.
-		isFirst := w.rows.First[v] == index
-		if w.exampleAnchors && isFirst != e.mixesAnchor(g.number) {
+		isFirst := net.rows.First[v] == index
+		if net.exampleAnchors && isFirst != e.mixesAnchor(class.number) {
 			continue
 		}
 		n := len(used)
 		used = append(used, v)
-		e.s[n], e.y[n] = dot64(a, w.mixed(v)), w.rows.Lambda[v]
+		e.s[n], e.y[n] = dot64(a, net.mixed(v)), net.rows.Lambda[v]
 	}
 	e.used = used
 	return used, e.s[:len(used)], e.y[:len(used)]
 }
 
-func (w *network) mixed(v int32) []float32 { return w.rows.Embeddings[int(v)*w.dim:][:w.dim] }
+// mixed returns the embedding of mixed row v.
+func (net *network) mixed(v int32) []float32 { return net.rows.Embeddings[int(v)*net.dim:][:net.dim] }
 
 // dot64 returns the inner product of two rows in float64, where products of float32 are exact, so
 // that every processor gives the same bits.
@@ -146,38 +153,39 @@ func dot64(a, b []float32) float64 {
 	return s
 }
 
-// networkTerm returns the anchor's share of the mixed loss, unweighted, over the mixed rows it
-// uses, and adds w times its gradient: for c = dL/ds(a,v), c v to the anchor and c a to the mix.
-func (e *worker) networkTerm(g layoutClass, i int) float64 {
-	w := &e.network
-	used, s, y := w.row(e, g, i)
+// networkTerm returns the unweighted share of anchor i in the mixed loss, over the mixed rows that it uses. If gradients are wanted, it also
+// computes that share's gradient, times Mix.Weight. With c the derivative by the similarity of the anchor a and a mix v, the anchor
+// gets c v, and the mix gets c a.
+func (e *worker) networkTerm(class layoutClass, i int) float64 {
+	net := &e.network
+	used, s, y := net.row(e, class, i)
 	value, slope := e.mixesOf(s, y)
 	if slope == nil {
 		return value
 	}
-	a := w.anchors.row(e.anchors[i].index)
-	e.rowGrad = resize(e.rowGrad, w.dim)
+	a := net.anchors.row(e.anchors[i].index)
+	e.rowGrad = resize(e.rowGrad, net.dim)
 	clear(e.rowGrad)
 	for j, v := range used {
 		c := slope[j]
-		for k, x := range w.mixed(v) {
+		for k, x := range net.mixed(v) {
 			e.rowGrad[k] += c * float64(x)
 		}
-		if w.mixedGrad != nil {
-			to := w.mixedGrad[int(v)*w.dim:][:w.dim]
+		if net.mixedGrad != nil {
+			to := net.mixedGrad[int(v)*net.dim:][:net.dim]
 			for k, x := range a {
 				to[k] += float32(c * float64(x))
 			}
 		}
 	}
 	for k, x := range e.rowGrad {
-		w.anchorGrad[i*w.dim+k] = float32(x)
+		net.anchorGrad[i*net.dim+k] = float32(x)
 	}
 	return value
 }
 
 // mixesOf returns an anchor's unweighted share of the mixed loss, for mixes with the similarities s and the labels y.
-// If gradients are wanted, slope is w times the derivative of that share with respect to s.
+// If gradients are wanted, slope is Mix.Weight times the derivative of that share with respect to s. Otherwise it is nil.
 func (e *worker) mixesOf(s []float64, y []float32) (value float64, slope []float64) {
 	f := e.form
 	if f.Listwise != nil {
@@ -187,6 +195,8 @@ func (e *worker) mixesOf(s []float64, y []float32) (value float64, slope []float
 	x := emptyExtent()
 	x.add(s)
 	refPos, refNeg := f.Positive.reference(x), f.Negative.reference(x)
+	// These are the two sums of the mixed loss: of y rho+(s), and of (1-y) rho-(s). combine applies sig+, sig- and tau to them, and
+	// cPos and cNeg are the derivatives of the result by the two sums.
 	pos := Sum{e.positive.of(&f.Positive, s, refPos).sum(y, byLabel), refPos}
 	neg := Sum{e.negative.of(&f.Negative, s, refNeg).sum(y, f.negativeWeight()), refNeg}
 	value, cPos, cNeg := e.combine(e.mixedFactors, pos, neg)
@@ -201,9 +211,9 @@ func (e *worker) mixesOf(s []float64, y []float32) (value float64, slope []float
 }
 
 // gradient returns the gradient with respect to the anchors, in layout order. It has no rows if no mixes went through the network.
-func (w *network) gradient() matrix {
-	if w.rows == nil {
+func (net *network) gradient() matrix {
+	if net.rows == nil {
 		return matrix{}
 	}
-	return dense(w.anchorGrad, len(w.anchorGrad)/w.dim, w.dim)
+	return dense(net.anchorGrad, len(net.anchorGrad)/net.dim, net.dim)
 }

@@ -21,6 +21,10 @@ import (
 	"github.com/metrixml/metrix/internal/train/step"
 )
 
+// This file has the bookkeeping of the trainer, which takes a run from step to step (trainer.go): what follows a step and an evaluation,
+// what the heartbeats and the step log say of them, and the run's result. t.step is the number of steps that are done, and t.times is the
+// timetable. t.out.box has the writes that are due, and t.out.notes the messages that go to the coordinator in the background.
+
 // logEvery is the least time between two steps that a worker logs.
 const logEvery = 30 * time.Second
 
@@ -35,8 +39,9 @@ func (t *trainer) evaluation(ctx context.Context, g *generation) error {
 	}
 	recall := e.RecallAt1()
 	t.instruments.recall.Record(ctx, recall)
-	t.log.Info("evaluated", "step", t.step, "Recall@1", round3(recall), "MAP@R", round3(e.Metrics.MAPAtR), "queries", e.Metrics.Queries, "standard error", round3(e.Metrics.StandardError()), "seconds", e.Seconds)
-	isBest := t.best.Offer(t.cfg.Recipe, e)
+	t.log.Info("evaluated", "step", t.step, "Recall@1", round3(recall), "MAP@R", round3(e.Metrics.MAPAtR), "queries", e.Metrics.Queries,
+		"standard error", round3(e.Metrics.StandardError()), "seconds", e.Seconds)
+	isBest := t.best.Offer(t.cfg.Recipe, e) // also records e if it is the best so far
 	rec := t.record(g, nil, e)
 	if err := errors.Join(t.addLine(rec), t.addEvaluatedQueries(queries, e, isBest)); err != nil {
 		return err
@@ -53,9 +58,17 @@ func (t *trainer) evaluation(ctx context.Context, g *generation) error {
 	if t.step > 0 {
 		t.out.box.Add(outbox.Checkpoint)
 	}
-	if err := t.deliver(g); err != nil || g.Rank != 0 {
+	if err := t.deliver(g); err != nil { // Rank 0 begins the writes.
 		return err
 	}
+	if g.Rank != 0 {
+		return nil
+	}
+	return t.sendScore(e, recall)
+}
+
+// sendScore queues the message that tells the coordinator of an evaluation, whose Recall@1 is recall.
+func (t *trainer) sendScore(e *scoring.Evaluation, recall float64) error {
 	onTest := t.cfg.Recipe.SelectsOnTest(t.cfg.Data.HeldOut)
 	metrics, err := json.Marshal(scoring.Reported{Metrics: e.Metrics, Images: e.Images, SelectedOnTest: onTest})
 	if err != nil {
@@ -67,7 +80,8 @@ func (t *trainer) evaluation(ctx context.Context, g *generation) error {
 	return nil
 }
 
-// loggedLoss is a step's loss with a value for each further term of the recipe's sum, even if that is 0.
+// loggedLoss returns a step's loss as the step log has it. A recipe may add a second and a third term to its loss, and terms is their
+// number. Each of them is logged, even if its value is 0.
 func loggedLoss(v engine.Value, terms int) scoring.Loss {
 	l := scoring.Loss{Clean: v.Clean, Mixed: v.Mixed, Mined: v.Mined, Total: v.Total()}
 	if terms > 0 {
@@ -84,7 +98,9 @@ func (t *trainer) afterStep(ctx context.Context, g *generation, out step.Outcome
 	t.step++
 	t.restored, t.evaluated = false, false
 	t.lastLoss = loggedLoss(out.Loss, len(t.cfg.Recipe.Loss.Terms()))
-	t.trained++
+	t.trained++ // Unlike t.step, this counts only the steps of this process.
+
+	// The step is measured and reported.
 	t.activity.stepped(t.step)
 	t.watchCollapse(out.Similarity)
 	t.watchLossPlace()
@@ -102,13 +118,16 @@ func (t *trainer) afterStep(ctx context.Context, g *generation, out step.Outcome
 	if t.cfg.OnStep != nil {
 		t.cfg.OnStep(t.step, t.lastLoss)
 	}
+
+	// The step gets its line in the step log.
 	t.last = t.record(g, &out, nil)
 	if err := t.addLine(t.last); err != nil {
 		return err
 	}
 	t.show(g, t.last, nil)
+
+	// A checkpoint becomes due by the timer (Stepped), or because the program or the recipe asks for one.
 	t.out.box.Stepped(time.Now(), t.cfg.CheckpointEvery)
-	// Besides the timer, the program and the recipe can each ask for a checkpoint.
 	asked := t.cfg.Checkpoint != nil && t.cfg.Checkpoint()
 	if asked || t.times.saves(t.step) {
 		t.out.box.Add(outbox.Checkpoint)
@@ -116,6 +135,7 @@ func (t *trainer) afterStep(ctx context.Context, g *generation, out step.Outcome
 	if err := t.watchNetwork(ctx, g); err != nil {
 		return err
 	}
+	// From time to time, the workers compare checksums of their states.
 	if !t.comparisonDue() {
 		return nil
 	}
@@ -143,13 +163,16 @@ func (t *trainer) report() { t.tell("") }
 // tell is like report, and adds a description of long work other than steps. The description lasts until the next report.
 func (t *trainer) tell(doing string) {
 	t.onProgress(api.Progress{
-		Step: t.step, Loss: api.Real(t.lastLoss.Total), ImagesPerSecond: t.rate.perSecond(), Phases: t.phases.ofGeneration(), Late: t.lateShare, Fault: cmp.Or(t.out.fault, t.faultSuspicion),
+		Step: t.step, Loss: api.Real(t.lastLoss.Total), ImagesPerSecond: t.rate.perSecond(), Phases: t.phases.ofGeneration(),
+		Late: t.lateShare, Fault: cmp.Or(t.out.fault, t.faultSuspicion),
 		Doing: doing, Warning: cmp.Or(t.collapse.warning, t.slowNetwork.warning, t.hostLoss),
 		Stage: t.activity.describe(t.step, t.times.total, t.times.refits), Unwritable: t.out.fault != "",
 	})
 }
 
-// record is a line of the step log, of a step or of an evaluation.
+// record returns the line of the step log for a step (out) or for an evaluation (e); the other one is nil. It must be called once for each
+// line, since a line counts the bytes sent since the previous one, and only a generation's first line says why that generation began.
+// It also updates t.lateShare.
 func (t *trainer) record(g *generation, out *step.Outcome, e *scoring.Evaluation) scoring.StepRecord {
 	rec := scoring.StepRecord{
 		Step: t.step, Epoch: t.sampler.Epoch(max(t.step-1, 0)), Generation: uint64(g.number), Workers: g.World,
@@ -166,7 +189,7 @@ func (t *trainer) record(g *generation, out *step.Outcome, e *scoring.Evaluation
 		if out.Mix.Weight > 0 {
 			rec.MixLevel, rec.MixPairs = out.Mix.Level, out.Mix.PairsOf(t.form).String()
 		}
-		// With draws for each row, the record names the recipe's setting of the pairs.
+		// If each class has drawn its own pair type, the step has no single one. The record then names the recipe's setting.
 		if out.Mix.Draws != nil && !t.form.UsesProxies() {
 			rec.MixPairs = t.cfg.Recipe.Mix.Config().At(out.Mix.Level).Pairs
 		}
@@ -209,21 +232,25 @@ func (t *trainer) result() *scoring.Result {
 	if s := t.trainTime.Seconds(); s > 0 {
 		r.ImagesPerSecond = round3(float64(t.trained) * float64(t.sampler.Rows()) / s)
 	}
-	var best string
+	var bestAddress string // It stays empty for a run that delivers its last model.
 	if !t.defersBest() {
-		best = t.cfg.folder.Address(rundir.Best(t.cfg.Out))
+		bestAddress = t.cfg.folder.Address(rundir.Best(t.cfg.Out))
 	}
 	records := t.wholeLog().Notable()
-	scoring.TakeEvaluations(r, best, records, func(e *scoring.Evaluation) bool { return t.best.Best >= 0 && e.Step == t.best.BestAt })
+	hasBest := t.best.Best >= 0 // Best is the best model's Recall@1, or -1.
+	isBest := func(e *scoring.Evaluation) bool { return hasBest && e.Step == t.best.BestAt }
+	scoring.TakeEvaluations(r, bestAddress, records, isBest)
 	for _, rec := range records { // a run that resumed after its last step has computed no loss
 		if rec.Step == t.step && rec.Loss != nil {
 			r.FinalLoss = *rec.Loss
 		}
 	}
-	// This happens if the checkpoint is from an earlier release, and the evaluation's line in the step log is damaged.
-	if r.Best == nil && t.best.Best >= 0 && t.findings != nil {
-		if r.Best = t.storedBest(); r.Best != nil {
-			r.BestCheckpoint = best
+	// The step log lacks the best model's evaluation if the checkpoint is from an earlier release, and that line of the log is damaged.
+	isTested := t.findings != nil
+	if r.Best == nil && hasBest && isTested {
+		r.Best = t.storedBest()
+		if r.Best != nil {
+			r.BestCheckpoint = bestAddress
 		}
 	}
 	evaluate.Conclude(r, t.cfg.Recipe, t.training.Plan, t.findings)

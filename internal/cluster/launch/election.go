@@ -17,6 +17,10 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
+// This file has a Task's part in the election of the job's leader, and the beginning and the end of its leadership. Terms are numbered,
+// and each has at most one leader. t.folder is the rendezvous. t.leading is this task's own term, or nil. t.leader is what the leader that
+// the task has last reached has published. Task.Lead is the work of the job, which the leader runs on a goroutine.
+
 // vote gives the election (rendezvous.Voter) an observation, and does what it decides. s is the state of the rendezvous, and
 // readErr is the error of reading it.
 //
@@ -32,7 +36,8 @@ func (t *Task) vote(ctx context.Context, s rendezvous.State, readErr error) erro
 		leader, exists := t.claims.One(ctx, s.Leader.Claim)
 		o.Renewed, o.Gone = leader.Renewed, !exists
 	}
-	if t.hasReachedLeader { // task 0 has had its turn
+	// NotBefore makes a task wait, so that task 0 can become the first leader. Once there has been a leader, that is over.
+	if t.hasReachedLeader {
 		t.voter.NotBefore = 0
 	}
 	var action rendezvous.Action
@@ -43,20 +48,26 @@ func (t *Task) vote(ctx context.Context, s rendezvous.State, readErr error) erro
 		t.resign()
 	case rendezvous.Stand:
 		err := t.stand(ctx, s.Term+1)
-		if err == nil || !t.hasReachedLeader {
+		if isTakeover := t.hasReachedLeader; !isTakeover {
 			return err
 		}
-		// A failed takeover is remembered for the error with which the task ends if the job stays without a leader.
-		t.connectErr = err
-		if t.leading != nil { // the folder may be away: there will be another term
-			t.Note(event.Mishap(err.Error()))
-			t.resign()
+		if err != nil {
+			t.abandonTakeover(err)
 		}
 	}
 	return nil
 }
 
-// stand stands for the next term, and begins to lead if it wins.
+// abandonTakeover cleans up after a takeover that has failed, for example since the folder is away. There will be another term.
+func (t *Task) abandonTakeover(err error) {
+	t.connectErr = err    // The task ends with this error if the job stays without a leader.
+	if t.leading != nil { // The task had won the term, and has failed to begin it.
+		t.Note(event.Mishap(err.Error()))
+		t.resign()
+	}
+}
+
+// stand stands for the next term, and begins to lead if it wins. To lose is no error. If it fails after it has won, t.leading stays set.
 func (t *Task) stand(ctx context.Context, term int) (err error) {
 	won, err := t.folder.Elect(term)
 	if !won {
@@ -74,7 +85,7 @@ func (t *Task) stand(ctx context.Context, term int) (err error) {
 	}
 	l.record = rendezvous.Leader{Claim: t.claim.Name(), Group: t.leader.Group, Certificates: t.leader.Certificates, Training: l.assembled}
 	if t.hasReachedLeader { // the workers keep their group and certificates
-		l.arrived[t.leader.Claim] = true
+		l.arrived[t.leader.Claim] = true // Nobody is to wait for the lost leader.
 		t.Note(event.Mishap("the leader is gone; " + t.name() + " takes over"))
 	} else {
 		// The first leader deletes the rendezvous folders that killed jobs have left.
@@ -94,7 +105,8 @@ func (t *Task) stand(ctx context.Context, term int) (err error) {
 	return nil
 }
 
-// serve starts the servers on a free port, and publishes their address.
+// serve starts the NATS server on a free port, and the coordinator. It publishes their address in the output folder and, for the other
+// tasks, in the rendezvous.
 func (l *leadership) serve(ctx context.Context) error {
 	t, c := l.task, l.cluster
 	certs, err := credentials.Load(t.certificates(l.record, credentials.NATS), credentials.NATS)
@@ -107,25 +119,28 @@ func (l *leadership) serve(ctx context.Context) error {
 	if c.nc, err = c.server.Connect(); err != nil {
 		return err
 	}
-	c.group, l.record.Address = l.record.Group, c.server.Address()
+	c.group = l.record.Group
+	l.record.Address = c.server.Address()
 	l.undo = rundir.NewUndo(t.Out, nil)
 	const volatile = true // The coordinator of a job keeps its state in memory.
 	if err := c.coordinate(ctx, t.Out, volatile); err != nil {
 		return err
 	}
 	tls, err := filepath.Abs(t.certificates(l.record, credentials.Worker))
-	return errors.Join(err, rundir.Cluster{NATS: c.server.URL(), Group: c.group, TLS: tls}.Publish(t.Out), t.folder.Publish(l.term, l.record))
+	inOutput := rundir.Cluster{NATS: c.server.URL(), Group: c.group, TLS: tls}
+	return errors.Join(err, inOutput.Publish(t.Out), t.folder.Publish(l.term, l.record))
 }
 
-// handleLeadResult handles the return of Task.Lead. Unless the task was stopped, that is the end of the job.
+// handleLeadResult handles the return of Task.Lead. Unless the task was stopped, that is the end of the job. end ends this task,
+// and endAll tells the other tasks the job's outcome.
 func (t *Task) handleLeadResult(ctx context.Context, err error) {
 	t.leading.done = nil
 	switch {
-	// Lead has completed the job, even if a signal came just then. endErr is reset because end keeps an earlier reason, such as that signal.
+	// Lead has completed the job, even if a signal came just then.
 	case err == nil && !t.jobHasOutcome:
 		t.endAll(ctx, nil)
 		t.end(nil)
-		t.endErr = nil
+		t.endErr = nil // end keeps an earlier reason, such as that signal.
 	// Lead has failed by itself, which ends the job for all tasks.
 	case !t.isEnding && !errors.Is(err, cli.ErrInterrupted):
 		t.fail(ctx, err)

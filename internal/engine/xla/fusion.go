@@ -12,7 +12,9 @@ import (
 // (fusedhead.go), or no mixup before the embeddings (fusedloss.go). Embeddings are gathered, and their gradients are summed exactly.
 // That happens among the devices if the run has a single worker or the workers have a link (linkstep.go), and otherwise through the host.
 
-// fusion is a fused step of a worker. The worker's shard i is shard First+i of the batch. The shards go to the devices round-robin.
+// fusion is a fused step of a worker. The worker has Count shards, and its shard i is shard First+i of the batch. The shards go to the
+// devices round-robin. These two fields, Batch, Rows, Devices and Gather come from the embedded Step. Rows is the host's vector for the
+// gradient with respect to the embeddings, and Gather is nil if the run has a single worker.
 type fusion struct {
 	*replica // the replica of the first device
 	mixpool.Step
@@ -34,8 +36,7 @@ func (a accelerator) Fuse(s mixpool.Step) (dMaps []engine.DeviceRows, finish fun
 
 func (a accelerator) newFusion(s mixpool.Step) *fusion {
 	f := &fusion{replica: a.replica, Step: s, shardRows: s.Batch.Size() / a.training.Shards}
-	// Gather exchanges rows with the other workers, so it is nil for a single worker. Such a worker checks the range of its gradients
-	// a step later, so that its devices need not wait (late.go).
+	// A single worker checks the range of its gradients a step later, so that its devices need not wait (late.go).
 	f.checksLater = s.Gather == nil
 	f.Batch.Proxies = f.blocks.Proxies.Of(f.blocks.Weights)
 	// These vectors are copied to or from the devices in every step, so they stay page-locked.
@@ -62,13 +63,14 @@ func (f *fusion) copyToDevices(x *comparison, withPartners bool) {
 	}
 }
 
-// end frees the buffers of the fused step. Buffers that are still being downloaded are freed later.
+// end frees the buffers of the fused step, except those that may still be in use. These go to f.freeLater, whose buffers are freed once the
+// step's downloads have ended (late.go).
 func (f *fusion) end() {
-	f.free(slices.DeleteFunc(f.temporaries, func(x handle) bool { return slices.Contains(f.freeLater, x) })...)
+	isFreedLater := func(x handle) bool { return slices.Contains(f.freeLater, x) }
+	f.free(slices.DeleteFunc(f.temporaries, isFreedLater)...)
 	for _, c := range f.comparisons {
-		// The embeddings are among the temporaries, so they are not freed with the comparison's other vectors.
+		// The upload "rows" is the embeddings. They are among the temporaries, and must not be freed twice.
 		delete(c.uploads, "rows")
-		// The buffers in freeLater are freed once the step's downloads have ended (late.go).
 		for _, v := range c.uploads {
 			f.freeLater = append(f.freeLater, v.at)
 		}
@@ -77,7 +79,7 @@ func (f *fusion) end() {
 			f.freeLater = append(f.freeLater, x.largestBits)
 			x.largestBits = nil
 		}
-		c.release()
+		c.release() // frees what the comparison still holds
 	}
 }
 
@@ -110,10 +112,15 @@ func column(results [][]handle, at int) (handles []handle) {
 	return handles
 }
 
-// amongDevices reports whether the devices exchange rows without the host. Without a link, that needs a single worker whose devices
-// have equally many shards.
+// amongDevices reports whether the devices exchange rows without the host. Without a link, that needs a single worker that has one
+// device, or joined devices with equally many shards.
 func (f *fusion) amongDevices() bool {
-	return f.link != nil || f.Gather == nil && (len(f.comparisons) == 1 || f.joined && f.Count%len(f.comparisons) == 0)
+	if f.link != nil {
+		return true
+	}
+	devices := len(f.comparisons)
+	singleWorker := f.Gather == nil
+	return singleWorker && (devices == 1 || f.joined && f.Count%devices == 0)
 }
 
 // gatherEmbeddings gives each device the embeddings of the whole batch, given those of the worker's shards. It enters them among the
@@ -135,7 +142,7 @@ func (f *fusion) gatherBatch(what string, shards []handle, width int, onHost []f
 	switch {
 	case f.link != nil:
 		return f.gatherOverLink(shards, f.shardRows*width)
-	case f.amongDevices():
+	case f.amongDevices(): // a single worker, since there is no link
 		return f.gatherAmongDevices(shards, f.shardRows*width)
 	}
 	return f.gatherThroughHost(what, shards, width, onHost)
@@ -199,7 +206,8 @@ func (f *fusion) uploadToDevices(x []float32) ([]handle, error) {
 	return all, nil
 }
 
-// sumProxies makes the gradient of the proxies one of the sums of the step.
+// sumProxies makes the gradient of the proxies one of the sums of the step. Each device's comparison has summed its own shards' part, which
+// that device then adopts among the sums of its weights' gradients.
 func (f *fusion) sumProxies() (err error) {
 	if !f.comparisons[0].hasProxies() {
 		return nil

@@ -45,7 +45,7 @@ func wrapHelp(text string, width int) (lines []string) {
 	return lines
 }
 
-// entry is a paragraph or a row of a table.
+// entry is a paragraph or a row of a table. The row "  --out DIR   the output folder" has the head "  --out DIR   ".
 type entry struct {
 	head string // the indentation, and a row's name with the spaces after it
 	text string
@@ -58,26 +58,32 @@ func entriesOf(lines []string) (entries []entry) {
 	var last entry
 	for _, line := range lines {
 		text := strings.TrimLeft(line, " ")
-		indent, column := len(line)-len(text), len(last.head)
-		head := columnEnd.FindString(line)
-		switch {
-		// A line with a name and a description begins a row.
-		case head != "":
-		// A line that is indented like the text of the last entry continues it.
-		case last.text != "" && indent == column && (last.isRow() || indent == 0):
+		indent := len(line) - len(text)
+		// A line continues a row or an unindented paragraph if it is indented like that entry's text, unless it begins a row itself.
+		mayContinue := last.text != "" && (last.isRow() || indent == 0)
+		if mayContinue && indent == len(last.head) && !columnEnd.MatchString(line) {
 			last.text += " " + text
 			entries[len(entries)-1] = last
 			continue
-		// The line is a further row, whose name fills its column, so that only one space precedes the description.
-		case last.isRow() && indent < column && len(line) > column && line[column-1] == ' ':
-			head = line[:column]
-		default:
-			head = line[:indent]
 		}
+		head := headOf(line, indent, last)
 		last = entry{head, line[len(head):]}
 		entries = append(entries, last)
 	}
 	return entries
+}
+
+// headOf returns the head of the entry that a line begins, given the line's indentation and the entry before it.
+func headOf(line string, indent int, last entry) string {
+	if head := columnEnd.FindString(line); head != "" {
+		return head
+	}
+	// The line may be a further row whose name fills its column, so that only one space precedes the description.
+	column := len(last.head)
+	if last.isRow() && indent < column && len(line) > column && line[column-1] == ' ' {
+		return line[:column]
+	}
+	return line[:indent]
 }
 
 // wrapEntries wraps each text beside its head, or all descriptions below their names if they would get too little room.
@@ -136,7 +142,8 @@ func breakCommand(command string, width, moreIndent int) (lines []string) {
 	command, wasContinued := strings.CutSuffix(command, continuation)
 	line := command[:len(command)-len(strings.TrimLeft(command, " "))] // the command's own indentation
 	indent := line + strings.Repeat(" ", moreIndent)
-	for i, word := range withValues(shellWord.FindAllString(command, -1), width-len(indent+continuation)) {
+	words := withValues(shellWord.FindAllString(command, -1), width-len(indent+continuation))
+	for i, word := range words {
 		switch {
 		case i == 0:
 			line += word

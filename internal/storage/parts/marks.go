@@ -21,6 +21,8 @@ import (
 //	empty        the task has left the step
 //	a beat       it works on the step, as long as the file changes
 //	longer       its finish has failed; after a beat follow byUser or byOther, and the error
+//
+// For example, "ZK4TQ7MB2XWD5RHA!the disk is full" is a failure that the user must fix.
 type mark struct {
 	vfs.Entry
 	step, rank int
@@ -35,7 +37,8 @@ const (
 
 func newBeat() string { return rand.Text()[:beatBytes] }
 
-// mark writes this task's mark for a step. The steps 0 to Parts-1 are the parts, and the step Parts is the finish.
+// mark writes this task's mark for a step; w is the task's state while it runs the job (job.go). The steps 0 to Parts-1 are the parts, and
+// the step Parts is the finish.
 func (w *work) mark(ctx context.Context, step int, content string) error {
 	name := w.plan.mark(step, w.turn.Rank)
 	w.recentFiles = append(w.recentFiles, name)
@@ -71,19 +74,20 @@ func (w *work) giveUp(ctx context.Context, step int, why error) {
 	}
 	// The mark stays empty for a part, after a cancellation and if the store is away: another task may then try the step.
 	content := ""
-	switch {
-	case step < w.Parts, ctx.Err() != nil, errors.Is(why, bucket.ErrAway):
-	case usererror.Is(why):
-		content = newBeat() + byUser + why.Error()
-	default:
-		content = newBeat() + byOther + why.Error()
+	othersMayTry := step < w.Parts || ctx.Err() != nil || errors.Is(why, bucket.ErrAway)
+	if !othersMayTry {
+		kind := byOther
+		if usererror.Is(why) {
+			kind = byUser
+		}
+		content = newBeat() + kind + why.Error()
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), beatInterval)
 	defer cancel()
 	_ = w.mark(ctx, step, content) // Without the mark, the others wait until this task seems dead.
 }
 
-// failureOfFinish returns the error of a finish that has failed since this task began.
+// failureOfFinish returns the error of a finish that has failed since this task began, or nil. s is a listing of the folder.
 func (w *work) failureOfFinish(ctx context.Context, s *state) error {
 	const mostBytes = 1 << 20
 	for _, m := range s.marks {
@@ -95,8 +99,9 @@ func (w *work) failureOfFinish(ctx context.Context, s *state) error {
 		if err != nil || len(text) <= beatBytes { // The mark's task has started again.
 			continue
 		}
-		err = fmt.Errorf("task %d has failed: %s", m.rank, text[beatBytes+1:])
-		if text[beatBytes] == byUser[0] {
+		kind, message := text[beatBytes], text[beatBytes+1:]
+		err = fmt.Errorf("task %d has failed: %s", m.rank, message)
+		if kind == byUser[0] {
 			return usererror.Mark(err)
 		}
 		return err
@@ -104,10 +109,13 @@ func (w *work) failureOfFinish(ctx context.Context, s *state) error {
 	return nil
 }
 
-// readMarks looks up the sizes and versions of marks that the listing lacks, for the steps that are not done.
+// readMarks looks up the size and the version of each mark for which the listing has not given them, unless its step is done.
 func (w *work) readMarks(ctx context.Context, s *state) (err error) {
 	for i, m := range s.marks {
-		if m.Version != "" || m.step < w.Parts && s.finished[m.step] {
+		if m.Version != "" {
+			continue
+		}
+		if isPart := m.step < w.Parts; isPart && s.finished[m.step] {
 			continue
 		}
 		s.marks[i].Object, err = w.folder.protocol.look(ctx, m.Name)
