@@ -2,6 +2,9 @@ package metrix
 
 import "github.com/metrixml/metrix/internal/numeric/classorder"
 
+// A Loss evaluates a range of the anchors at a time, such as one shard's. This file sorts the batch for that range. Here, a rank is an
+// anchor's place in the order in which ranges count, and has nothing to do with workers. A run is a range of consecutive rows.
+
 // span is a run of candidate positions [lo, hi).
 type span struct{ lo, hi int }
 
@@ -9,7 +12,7 @@ type span struct{ lo, hi int }
 type anchor struct {
 	index int // index among all anchors of the global batch
 	rank  int // position in the order in which ranges count anchors (layout.ranks)
-	self  int // its own position among the candidates, or -1
+	self  int // its own position among the candidates, or -1 if the anchors are no candidates, as with proxies
 }
 
 // layoutClass is a class that has anchors in the range. Each of its fields Lo and Hi is a half-open range of indices.
@@ -56,11 +59,11 @@ func (l *layout) build(anchors, candidates, memory []int32, lo, hi int, anchorsA
 	}
 	clear(l.classNumbers)
 	l.rangeClasses, l.counts = l.rangeClasses[:0], l.counts[:0]
-	// Classes are numbered as they are first seen, so those of the range's anchors get the numbers below rangeClasses.
+	// Classes are numbered as they are first seen, so those of the range's anchors get the numbers below classesInRange.
 	for rank := lo; rank < hi; rank++ {
 		l.numberClass(anchors[l.ranks.Row(rank)])
 	}
-	rangeClasses := len(l.counts)
+	classesInRange := len(l.counts)
 	for _, class := range candidates {
 		l.numberClass(class)
 		l.counts[l.classNumbers[class]]++
@@ -68,7 +71,8 @@ func (l *layout) build(anchors, candidates, memory []int32, lo, hi int, anchorsA
 	for _, class := range memory {
 		l.numberClass(class)
 	}
-	l.sortCandidates(candidates, rangeClasses)
+	// sortCandidates makes rangeClasses, which the next two complete, and countAnchors needs the memoryCounts of sortMemory.
+	l.sortCandidates(candidates, classesInRange)
 	l.sortMemory(memory)
 	l.sortAnchors(anchors, lo, hi, anchorsAreCandidates)
 	l.countAnchors(anchors, anchorsAreCandidates)
@@ -112,8 +116,9 @@ func (l *layout) size(n int) int {
 	return l.counts[n] - l.counts[n-1]
 }
 
-// sortCandidates is a counting sort by class number, stable in the batch's order.
-func (l *layout) sortCandidates(candidates []int32, rangeClasses int) {
+// sortCandidates is a counting sort by class number, stable in the batch's order. It turns counts into end positions, and lists
+// the first classesInRange classes in rangeClasses.
+func (l *layout) sortCandidates(candidates []int32, classesInRange int) {
 	l.order = resize(l.order, len(candidates))
 	l.positionOf = resize(l.positionOf, len(candidates))
 	start := 0
@@ -127,7 +132,7 @@ func (l *layout) sortCandidates(candidates []int32, rangeClasses int) {
 		l.counts[n]++
 	}
 	lo := 0
-	for n := range rangeClasses {
+	for n := range classesInRange {
 		l.rangeClasses = append(l.rangeClasses, layoutClass{number: n, lo: lo, hi: l.counts[n]})
 		lo = l.counts[n]
 	}
@@ -155,13 +160,13 @@ func (l *layout) sortMemory(memory []int32) {
 		if n >= len(l.rangeClasses) {
 			continue
 		}
-		g := &l.rangeClasses[n]
-		if g.runHi > g.runLo && l.runs[g.runHi-1].hi == i {
-			l.runs[g.runHi-1].hi++
+		c := &l.rangeClasses[n]
+		if continuesLastRun := c.runHi > c.runLo && l.runs[c.runHi-1].hi == i; continuesLastRun {
+			l.runs[c.runHi-1].hi++
 			continue
 		}
-		l.runs[g.runHi] = span{i, i + 1}
-		g.runHi++
+		l.runs[c.runHi] = span{i, i + 1}
+		c.runHi++
 	}
 }
 
@@ -172,10 +177,10 @@ func (l *layout) sortAnchors(anchors []int32, lo, hi int, anchorsAreCandidates b
 		l.rangeClasses[l.classNumbers[anchors[l.ranks.Row(rank)]]].anchorHi++
 	}
 	start := 0
-	for g := range l.rangeClasses {
-		n := l.rangeClasses[g].anchorHi
-		l.rangeClasses[g].anchorLo, l.rangeClasses[g].anchorHi = start, start
-		start += n
+	for n := range l.rangeClasses {
+		count := l.rangeClasses[n].anchorHi
+		l.rangeClasses[n].anchorLo, l.rangeClasses[n].anchorHi = start, start
+		start += count
 	}
 	l.anchors = resize(l.anchors, start)
 	for rank := lo; rank < hi; rank++ {
@@ -184,9 +189,9 @@ func (l *layout) sortAnchors(anchors []int32, lo, hi int, anchorsAreCandidates b
 		if anchorsAreCandidates {
 			a.self = l.positionOf[i]
 		}
-		g := &l.rangeClasses[l.classNumbers[anchors[i]]]
-		l.anchors[g.anchorHi] = a
-		g.anchorHi++
+		c := &l.rangeClasses[l.classNumbers[anchors[i]]]
+		l.anchors[c.anchorHi] = a
+		c.anchorHi++
 	}
 }
 

@@ -38,7 +38,7 @@ func Reference() []Section {
 	comments := commentsOf(source)
 	var visit func(s section, path string)
 	visit = func(s section, path string) {
-		at := len(found)
+		at := len(found) // the index of this section, whose keys come before its subsections
 		found = append(found, Section{Path: path, Meaning: comments[reflect.TypeOf(s).Elem().Name()]})
 		var inner []field
 		for _, f := range s.fields() {
@@ -56,7 +56,8 @@ func Reference() []Section {
 	return found
 }
 
-// explain makes the explanation of a field in a section, with its released names.
+// explain makes the explanation of a field in a section. It shows the usual names of the key and its value, and adds the released
+// names, which stored recipes use, if they differ.
 func (f field) explain(section, meaning string) Key {
 	k := Key{join(section, f.shownKey()), f.shownValue(), meaning, f.valid()}
 	if f.usualKey != "" {
@@ -68,7 +69,7 @@ func (f field) explain(section, meaning string) Key {
 	return k
 }
 
-// usualPath gives the path of a key its usual name.
+// usualPath returns the path of a key below the section s, with the key's released name replaced by its usual one (field.usualKey).
 func usualPath(s section, path string) string {
 	key, rest, _ := strings.Cut(path, ".")
 	for _, f := range s.fields() {
@@ -123,6 +124,7 @@ func Schema() ([]byte, error) {
 	return append(b, '\n'), err
 }
 
+// schemaOf returns the schema of a section. comments is the result of commentsOf.
 func schemaOf(s section, comments map[string]string) schema {
 	keys := schema{}
 	for _, f := range s.fields() {
@@ -146,7 +148,7 @@ func schemaOf(s section, comments map[string]string) schema {
 		for k, v := range f.schema() {
 			one[k] = v
 		}
-		keys[f.key], keys[f.shownKey()] = one, one
+		keys[f.key], keys[f.shownKey()] = one, one // under both the released and the usual name
 	}
 	return schema{"type": "object", "description": comments[reflect.TypeOf(s).Elem().Name()], "properties": keys, "additionalProperties": false}
 }
@@ -157,7 +159,7 @@ func variable(s section, value any) string {
 	for _, f := range reflect.VisibleFields(v.Type()) {
 		if v.FieldByIndex(f.Index).Addr().Interface() == value {
 			owner := v.Type()
-			if len(f.Index) > 1 {
+			if len(f.Index) > 1 { // The field belongs to an embedded struct, which has its comment.
 				owner = owner.FieldByIndex(f.Index[:1]).Type
 			}
 			return owner.Name() + "." + f.Name

@@ -27,6 +27,8 @@ type gradients struct {
 	layers    []float32 // pattern of gradients that is repeated to fill Sums
 }
 
+// newGradients returns the gradients of a rank, in a network that is all backbone. With -summed or the wire format byte, they stand for
+// several shards. Each rank counts as one shard of the batch.
 func newGradients(cfg allreduce.Config, o options) (*gradients, error) {
 	g := &gradients{sumFormat: sumFormats[o.wire], layers: layers(cfg.Rank, o.wire)}
 	g.training = engine.Training{Shards: cfg.World, ClipValue: 1e3, Short: o.wire == "short"}
@@ -62,21 +64,25 @@ func layers(rank run.Rank, wire string) []float32 {
 // refill fills Sums with the gradients again, since an all-reduce overwrites them. It does nothing if the gradients are the
 // integers in Exact, which an all-reduce leaves unchanged.
 func (g *gradients) refill() {
-	for at := 0; at < len(g.Sums) && g.Exact == nil; {
+	if g.Exact != nil {
+		return
+	}
+	for at := 0; at < len(g.Sums); {
 		at += copy(g.Sums[at:], g.layers)
 	}
 }
 
-// sum adds the gradients of all ranks, in buckets.
+// sum adds the gradients of all ranks, in buckets. It begins at the end of the vector, as a backward pass does.
 func (g *gradients) sum(ctx context.Context, ring *allreduce.Ring, step run.Step) error {
 	buckets := make(chan allreduce.Bucket, len(g.Sums)/bucket+1)
 	for hi := len(g.Sums); hi > 0; hi -= bucket {
 		part := engine.Part{Lo: max(0, hi-bucket), Hi: hi}
-		acc, latest := []int64(nil), part.Of(g.Sums)
+		// Reduce takes the exact sums of earlier shards, and the floats of the last shard. Here a rank has only one of the two.
+		shardSums, lastShard := []int64(nil), part.Of(g.Sums)
 		if g.Exact != nil {
-			acc, latest = g.Exact[part.Lo:part.Hi], nil
+			shardSums, lastShard = g.Exact[part.Lo:part.Hi], nil
 		}
-		err := host.Reduce(&g.Blocks, &g.training, part, acc, latest, func(own engine.Summands) error {
+		err := host.Reduce(&g.Blocks, &g.training, part, shardSums, lastShard, func(own engine.Summands) error {
 			// The host's summands stay valid after this function.
 			buckets <- allreduce.Bucket{Summands: own, Sums: part.Of(g.Sums), Parts: pieces(part.Len(), g.training.Shards), Wire: g.sumFormat}
 			return nil
@@ -91,6 +97,7 @@ func (g *gradients) sum(ctx context.Context, ring *allreduce.Ring, step run.Step
 
 // pieces cuts n gradients into one piece of whole blocks for each rank, and returns the lengths. The last rank also gets the remainder.
 func pieces(n, world int) []int {
+	// cut is where the piece of rank r begins: its even share, rounded down to a multiple of exact.Block.
 	cut := func(r int) int { return n * r / world &^ (exact.Block - 1) }
 	lengths := make([]int, world)
 	for r := range lengths {

@@ -23,8 +23,9 @@ type library struct {
 
 	alloc func(bytes int64) uintptr
 	free  func(p uintptr, bytes int64)
-	find  func(kernel string, bf16 int64) uintptr
+	find  func(kernel string, bf16 int64) uintptr // the address of a kernel, or 0 if the shim lacks it
 
+	// A conv is a primitive for a convolution. errorOf is "" if it is valid, and kernelOf names its implementation in oneDNN.
 	newConv     func(g *geometry, like uintptr) uintptr
 	freeConv    func(conv uintptr)
 	errorOf     func(conv uintptr) string
@@ -50,6 +51,7 @@ func load(path string) (l *library, err error) {
 	return l, err
 }
 
+// openShim binds the functions of the shim at path, checks its interface, and starts it.
 func openShim(path string) (*library, error) {
 	handle, err := purego.Dlopen(path, purego.RTLD_NOW|purego.RTLD_LOCAL)
 	if err != nil {
@@ -69,6 +71,7 @@ func openShim(path string) (*library, error) {
 		if err != nil {
 			return nil, fmt.Errorf("onednn: %s lacks %s: rebuild it: %w", path, name, err)
 		}
+		// A kernel is kept as its address. Any other target is a Go function, which purego binds.
 		if kernel, ok := target.(*uintptr); ok {
 			*kernel = address
 			continue
@@ -78,14 +81,13 @@ func openShim(path string) (*library, error) {
 	if n := shimABI(); n != abi {
 		return nil, fmt.Errorf("onednn: %s has interface %d, this program %d: rebuild it", path, n, abi)
 	}
-	switch start() {
-	case 0:
-	case 2:
+	const started, otherRuntime = 0, 2 // results of mx_start
+	if status := start(); status == otherRuntime {
 		return nil, fmt.Errorf("onednn: %s: this oneDNN is built for TBB or a GPU runtime: use one built for OpenMP, as Debian's", path)
-	default:
+	} else if status != started {
 		return nil, fmt.Errorf("onednn: %s: oneDNN has no engine for this processor", path)
 	}
-	v := version()
+	v := version() // such as 30402 for 3.4.2
 	l.version = fmt.Sprintf("%d.%d.%d", v/10000, v/100%100, v%100)
 	l.isa = isaName(isa())
 	l.block, l.bf16 = int(block()), int(bf16())

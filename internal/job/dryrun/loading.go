@@ -40,7 +40,7 @@ const (
 // LoadingOf describes the images of a run without timing them. If set is nil, the images are assumed to be typical photographs.
 func LoadingOf(r *recipe.Recipe, data Data, set *dataset.Set) Loading {
 	l := Loading{Pack: loader.ExactPack{Reading: r.Data.Reading(), Delivery: r.Data.Delivery(0)}, pixels: typicalPixels}
-	if set != nil {
+	if set != nil { // Pack.Bytes stays 0; it is estimated below only for images that are not at hand.
 		_, l.Packed = set.Packed()
 		if !l.Packed && r.Data.Store == 0 && data.decodedImageBytes > 0 {
 			l.pixels = float64(data.decodedImageBytes) / decodedPixelBytes
@@ -126,33 +126,34 @@ const UnknownCores = math.MaxInt32
 // all runs. With UnknownCores, it says how many cores are needed, unless a single core can load all images.
 func LoaderAdvice(cores int, runs ...Demand) []string {
 	var neededCores, images, gpus float64
+	// threads is the most that engine.threads lets all runs use together. A run without that limit may use all cores.
 	var threads int
-	remedies := map[string]bool{}
+	remedies := map[string]bool{} // the distinct ways to load faster; "" stands for a run that has none
 	for _, d := range runs {
 		if d.loading.Image > 0 {
 			remedies[d.loading.faster()] = true
 		}
-		if d.gpus == 0 {
+		if d.gpus == 0 { // The run trains later, or was not timed.
 			continue
 		}
 		neededCores += d.Cores()
 		images += d.images
 		gpus += float64(d.gpus)
-		// threads is the most that engine.threads lets all runs use together. A run without that limit may use all cores.
 		threads += cmp.Or(d.threads, cores)
 	}
-	cores = min(cores, threads)
-	enough := float64(cores)
-	where := fmt.Sprintf(" here, and has %d", cores)
-	if cores == UnknownCores {
+	usableCores := min(cores, threads)
+	enough := float64(usableCores) // there is no advice if the loader needs at most this many cores
+	where := fmt.Sprintf(" here, and has %d", usableCores)
+	if usableCores == UnknownCores {
 		enough = gpus + 1 // one core to launch each GPU's kernels, and one to load
 		where = ""
 	}
 	if neededCores <= enough {
 		return nil
 	}
+	millisecondsPerImage := 1e3 * (neededCores - gpus) / images // without the core that launches each GPU's programs
 	text := fmt.Sprintf("the data loader takes %.2f ms of a core for an image, and an H100 trains on an estimated %.0f a second: it needs about %.0f cores for the GPUs%s",
-		1e3*(neededCores-gpus)/images, images/gpus, math.Ceil(neededCores), where)
+		millisecondsPerImage, images/gpus, math.Ceil(neededCores), where)
 	for remedy := range remedies {
 		if len(remedies) == 1 && remedy != "" {
 			text += "; " + remedy
