@@ -14,12 +14,13 @@ import (
 )
 
 // Lines reads the rows of all runs in the order of their shards and lines, as an index of embeddings has them. It holds one run at a time.
+// A run is here the sorted rows of one shard. A row's Line is its number among the rows of all shards, from 1.
 type Lines struct {
 	*Merging
 	Summary Summary // Summary also counts the unusable rows.
 	Folder  string  // Folder is the folder below Root that the paths are relative to.
 
-	cameras      cameraSet
+	cameras      cameraSet  // cameras has up to two cameras of the rows that train or test.
 	currentRun   *sortedRun // currentRun is the run of currentShard, sorted by line.
 	currentShard int
 }
@@ -73,15 +74,16 @@ func (l *Lines) summarize(run *sortedRun) {
 		r, _ := l.roleOf(row)
 		l.addCamera(l.cameras, r, row.Camera)
 		// Restricted says that cameras limit which images may match. Rows that train or test count only if they have several cameras,
-		// which Lines checks at the end.
-		if row.Camera > 0 && (l.Flat || r >= roles.Unlabelled) {
+		// which Lines checks at the end. Any other row counts if it has a camera at all.
+		trainsOrTests := !l.Flat && r < roles.Unlabelled // A flat dataset has no splits.
+		if row.Camera > 0 && !trainsOrTests {
 			l.Summary.Restricted = true
 		}
 		row.Cells.text = row.Cells.text[:0]
 	}
 }
 
-// Read passes the rows from first up to end to take.
+// Read passes the rows [first, end), counted from 0, to take.
 func (l *Lines) Read(ctx context.Context, first, end int, take func(Line)) error {
 	for at := first; at < end; at++ {
 		// Lines count from 1.

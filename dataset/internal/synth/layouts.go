@@ -10,6 +10,9 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/synth/product"
 )
 
+// The published sets are Stanford Online Products (SOP), CUB-200-2011, Cars196 and In-Shop. Classes count from 1, and those above
+// cfg.Classes are for testing. The images of a class are its views, which count from 0. A kind, such as vase, is a super class.
+
 // Layout arranges the files of a synthetic set like those of a published one, or in class folders.
 type Layout struct {
 	Halves  bool                                               // the first half of the classes trains
@@ -17,7 +20,7 @@ type Layout struct {
 	Indexes func(cfg Config, images []Image) map[string][]byte // contents of the index files, by their paths
 }
 
-// LayoutOf returns the layout with a name.
+// LayoutOf returns the layout with a name; "" means SOP.
 func LayoutOf(name string) (*Layout, error) {
 	switch name {
 	case layouts.SOP, "":
@@ -48,6 +51,7 @@ func placeSOP(im Image, _ int) string {
 	return fmt.Sprintf("%s_final/%06d_%d.JPG", im.kind, im.Class, im.View)
 }
 
+// indexSOP lists the training and the test images, each as a line "image class super-class path".
 func indexSOP(cfg Config, images []Image) map[string][]byte {
 	train, test := bytes.NewBufferString(layouts.SOPHeader+"\n"), bytes.NewBufferString(layouts.SOPHeader+"\n")
 	for i, im := range images {
@@ -72,12 +76,14 @@ func placeCUB(im Image, i int) string {
 	return fmt.Sprintf("images/%s/%s_%04d_%d.jpg", cubClass(im.Class), titleOf(im.Class), im.View+1, i+1)
 }
 
+// indexCUB writes the lists of CUB. Every box covers its whole image.
 func indexCUB(cfg Config, images []Image) map[string][]byte {
 	var paths, labels, parts, boxes, classes bytes.Buffer
 	for i, im := range images {
 		fmt.Fprintf(&paths, "%d %s\n", i+1, strings.TrimPrefix(im.Path, "images/"))
 		fmt.Fprintf(&labels, "%d %d\n", i+1, im.Class)
-		fmt.Fprintf(&parts, "%d %d\n", i+1, 1-im.View%2)
+		isTraining := 1 - im.View%2 // CUB's own split, for classification, gets 1 for the even views and 0 for the odd ones.
+		fmt.Fprintf(&parts, "%d %d\n", i+1, isTraining)
 		fmt.Fprintf(&boxes, "%d 0.0 0.0 %d.0 %d.0\n", i+1, cfg.Side, cfg.Side)
 	}
 	for class := 1; class <= cfg.Classes+cfg.TestClasses; class++ {
@@ -98,6 +104,7 @@ func noIndex(Config, []Image) map[string][]byte { return map[string][]byte{} }
 
 func inShopItem(class int) string { return fmt.Sprintf("id_%08d", class) }
 
+// placeInShop follows In-Shop. It numbers the views in groups of four, from 01_1_front.jpg to 01_4_front.jpg, then 02_1_front.jpg.
 func placeInShop(im Image, _ int) string {
 	kind, _, _ := strings.Cut(titleOf(im.Class), "_")
 	return path.Join("Img", layouts.InShopImages, "WOMEN", kind, inShopItem(im.Class), fmt.Sprintf("%02d_%d_front.jpg", im.View/4+1, im.View%4+1))
@@ -110,7 +117,8 @@ func indexInShop(cfg Config, images []Image) map[string][]byte {
 	for _, im := range images {
 		status := "train"
 		if im.Class > cfg.Classes {
-			status = layouts.InShopParts()[1+im.View%2]
+			queryOrGallery := layouts.InShopParts()[1:] // The parts are train, query and gallery.
+			status = queryOrGallery[im.View%2]
 		}
 		fmt.Fprintf(&b, "%-70s %s %s\n", strings.TrimPrefix(im.Path, "Img/"), inShopItem(im.Class), status)
 	}

@@ -77,11 +77,11 @@ type Run struct {
 	Settings
 	ID     run.ID
 	Recipe *recipe.Recipe
-	Data   string // folder of the images
-	Out    string
-	Stored *rundir.Mirror
-	Steps  int64 // number of steps of the whole run
-	Resume bool  // the run continues from the contents of Out
+	Data   string         // folder of the images
+	Out    string         // the output folder on this machine
+	Stored *rundir.Mirror // nil unless Out is the local copy of a folder in an object store
+	Steps  int64          // number of steps of the whole run
+	Resume bool           // the run continues from the contents of Out
 }
 
 // Screen displays the progress of a run.
@@ -113,6 +113,7 @@ var ErrStopped = errors.New("the run was stopped")
 
 // Train trains the run to its end and returns what rank 0 reported. Once stop is closed, the workers write a checkpoint and stop.
 func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show Screen) (*scoring.Result, error) {
+	// c.job is the tasks that supervise the workers: those of a launcher, or this process alone (oneTask).
 	spec := api.Spec{Run: t.ID, Resume: t.Resume}
 	// A resume keeps the instruction set with which the run began, and may replace its recipe by one that continues it.
 	if t.Resume {
@@ -139,12 +140,14 @@ func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show 
 	if err := t.create(ctx, c, spec); err != nil {
 		return nil, err
 	}
-	ended, err := c.job.assign(ctx, t, show)
+	// assign makes the tasks start their workers.
+	workersEnded, err := c.job.assign(ctx, t, show)
 	if err != nil {
 		return nil, err
 	}
 	// follow blocks until the run is over or stopped, and dismiss turns its error into the outcome.
-	if err := c.job.dismiss(ctx, t, t.follow(ctx, stop, ended, c, spec, show), show); err != nil {
+	followErr := t.follow(ctx, stop, workersEnded, c, spec, show)
+	if err := c.job.dismiss(ctx, t, followErr, show); err != nil {
 		return nil, err
 	}
 	return rundir.ReadResult(t.Out)
@@ -161,6 +164,6 @@ func (t *Run) create(ctx context.Context, c *Cluster, spec api.Spec) error {
 	if err := rundir.WriteRecipe(t.Out, t.Recipe); err != nil {
 		return err
 	}
-	// Stored is nil, and Push does nothing, unless the output folder is the local copy of one in an object store.
+	// Push does nothing if Stored is nil.
 	return t.Stored.Push(ctx)
 }

@@ -50,6 +50,7 @@ type Rand struct{ s [4]uint64 }
 
 // Of returns the generator of one decision.
 func Of(seed uint64, p Purpose, counters ...uint64) *Rand {
+	// The seed, the purpose and the counters are hashed into h, which splitmix64 then expands into the state.
 	h := mix(seed ^ 0x9e3779b97f4a7c15)
 	h = mix(h ^ uint64(p)*0xd1342543de82ef95)
 	for i, c := range counters {
@@ -95,6 +96,8 @@ func (r *Rand) IntN(n int) int {
 	if n <= 0 {
 		panic("random: IntN needs n > 0")
 	}
+	// This is Lemire's method: the result is the high half of 64 random bits times n. A draw whose low half is below 2^64 mod n, the
+	// threshold, would bias it, and is repeated.
 	hi, lo := bits.Mul64(r.Uint64(), uint64(n))
 	if lo < uint64(n) {
 		for threshold := -uint64(n) % uint64(n); lo < threshold; {

@@ -12,6 +12,7 @@ import (
 )
 
 // A run is identified by its output folder. Its Job has the run's name, unless a Job with another output already has that name.
+// Here an object is a Job that exists in the cluster, and a *Job one that this command wants to apply.
 
 // writes reports whether an existing Job has the output of j. A Job without the annotation is recognised by METRIX_OUT, so that no
 // second Job trains its run.
@@ -38,12 +39,13 @@ func (j *Job) name(existing []object) {
 		j.Run = runspec.OtherName(j.Run, j.Output)
 	}
 	j.Name = j.Run
-	switch {
-	// Additional Jobs (--more) join the same run, so they need names of their own.
-	case j.More == "":
-	case j.Run == jobName(j.ID):
+	if j.More == "" {
+		return
+	}
+	// Additional Jobs (--more) join the same run, so they need names of their own, with the suffix More.
+	if hasUsualName := j.Run == jobName(j.ID); hasUsualName {
 		j.Name = jobName(j.ID + "-" + j.More)
-	default:
+	} else {
 		j.Name = jobName(j.Run + "-" + j.More)
 	}
 }
@@ -69,7 +71,7 @@ func (s *Submission) existingJob(j *Job) *object {
 }
 
 // compareJobs reports whether all Jobs exist already, and names the Jobs that renew must delete. It refuses running Jobs with
-// other settings.
+// other settings, and gives a Job that is complete the number of workers that it had.
 func (s *Submission) compareJobs(ctx context.Context) (attached bool, stale []string, err error) {
 	var conflicting []string
 	attached = true
@@ -130,6 +132,7 @@ func (s *Submission) anotherRun(ctx context.Context) string {
 	return remedy + ", or discard the claim with the runs that have not been fetched: " + deletion(ctx, s.Namespace, s.objects(madeSoFar))
 }
 
+// otherSettings is the error for running Jobs whose settings differ from this command's.
 func otherSettings(ctx context.Context, namespace string, jobs []string) error {
 	return cli.Usage(fmt.Errorf("there is a Job with other settings, which cannot be changed: '%s' stops it, and this command then makes it again",
 		kubectlHint(ctx, namespace, append([]string{"delete", "job"}, jobs...)...)))

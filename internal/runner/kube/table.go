@@ -29,7 +29,7 @@ type Row struct {
 	Overridden []string `json:",omitempty"`
 
 	Chosen map[string]string `json:",omitempty"`
-	Kept   []string          `json:",omitempty"`
+	Kept   []string          `json:",omitempty"` // the keys in which a stored run keeps other values than a new run would have
 }
 
 // rowOf returns the Row of one seed's run. It first removes published scores from row that do not apply to the job's dataset.
@@ -48,8 +48,10 @@ func rowOf(j *job.Job, row *report.Row, seed uint64) *Row {
 	return r
 }
 
-// Table writes the table of metrix sweep to the folder of some runs, which may be in an object store.
+// Table writes the table of metrix sweep to the folder of some runs, which may be in an object store. The runs of one
+// Row.Name, one for each seed, share a row. A baseline must come before the rows that name it.
 func Table(ctx context.Context, out string, runs []Planned, events event.Sink) (_ *report.Table, err error) {
+	// For an object store, OpenMirror sets out to the folder of a local copy.
 	stored, err := rundir.OpenMirror(ctx, &out)
 	if err != nil {
 		return nil, err
@@ -57,7 +59,7 @@ func Table(ctx context.Context, out string, runs []Planned, events event.Sink) (
 	defer func() { err = errors.Join(err, stored.Close(ctx)) }()
 	var rows []*report.Row
 	named := map[string]*report.Row{}
-	precisions := map[string]bool{}
+	precisions := map[string]bool{} // the precisions that the pods of finished runs have chosen
 	for _, p := range runs {
 		row := named[p.Row.Name]
 		if row == nil {
@@ -82,15 +84,15 @@ func Table(ctx context.Context, out string, runs []Planned, events event.Sink) (
 		if p.AnyPrecision {
 			planned.Engine.Precision = r.Recipe.Engine.Precision
 		}
-		// Kept has the keys in which a stored run keeps other values than a new run would have.
+		// The row notes the keys in which a stored run keeps other values than a new run would have.
 		row.Keep(p.Row.Kept...)
 		row.Keep(job.DifferingKeys(r.Recipe, planned)...) // Only its pods may have seen the stored run.
 		if p.AnyPrecision && r.State == report.Finished {
 			precisions[r.Recipe.Engine.Precision] = true
 		}
 	}
-	for _, row := range rows {
-		if len(precisions) > 1 {
+	if len(precisions) > 1 {
+		for _, row := range rows {
 			row.Warn("the runs had GPUs or processors of several kinds, so some trained in bf16 and others in f32")
 		}
 	}
@@ -119,6 +121,7 @@ func (p Planned) tableRun(ctx context.Context, out string) (r *report.Run, err e
 	if err != nil {
 		return nil, err
 	}
+	// The recipe is the first that exists of three: the folder's, the checkpoints', and the planned one.
 	r.Recipe, err = rundir.Begun(out)
 	if r.Recipe == nil && err == nil { // The workers of a control plane leave the recipe only in the checkpoints.
 		r.Recipe, err = rundir.FindRecipe(ctx, p.Out)

@@ -39,10 +39,12 @@ var (
 
 // isPlain reports whether the bytes of a member follow its header as they are.
 func isPlain(h *tar.Header) bool {
-	return h.Typeflag == tar.TypeReg && h.PAXRecords["GNU.sparse.major"]+h.PAXRecords["GNU.sparse.size"] == ""
+	isSparse := h.PAXRecords["GNU.sparse.major"] != "" || h.PAXRecords["GNU.sparse.size"] != ""
+	return h.Typeflag == tar.TypeReg && !isSparse
 }
 
 // openTar indexes an uncompressed tar file by its headers, unless the tree has adopted another process's index of it (Tree.Adopt).
+// f is the opened archive.
 func openTar(t *Tree, f *mount) (_ contents, err error) {
 	if bytes.HasPrefix(disk.Head(f.path), []byte(gzipMagic)) {
 		return nil, errGzipAsTar
@@ -72,8 +74,9 @@ const maxExpansion = 100
 
 // openGzip decompresses a tar file to a temporary file, which takes the place of f.file, and indexes it on the way.
 func openGzip(_ *Tree, f *mount) (contents, error) {
-	defer f.file.Close()
-	z, err := gzip.NewReader(progress.Reading(f.file, f.info.Name(), f.info.Size()))
+	compressed := f.file
+	defer compressed.Close()
+	z, err := gzip.NewReader(progress.Reading(compressed, f.info.Name(), f.info.Size()))
 	if err != nil {
 		return nil, damaged(err)
 	}
@@ -97,7 +100,7 @@ func openGzip(_ *Tree, f *mount) (contents, error) {
 		_, err = io.Copy(io.Discard, in) // Reading to the end verifies the checksum.
 		err = damaged(err)
 	}
-	if in.N == 0 {
+	if in.N == 0 { // The limit has cut the stream off, which explains any other error.
 		err = errExpands
 	}
 	if err != nil {

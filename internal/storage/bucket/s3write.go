@@ -35,7 +35,7 @@ type upload struct {
 	metadata map[string]string // the object's user metadata
 	inParts  bool              // inParts says that the upload is a multipart one.
 
-	replaces    string // the version that the object had before
+	replaces    string // the version (ETag) that the object had before; "" if there was no object
 	conditional bool   // conditional says that the object must still have the version replaces.
 }
 
@@ -106,9 +106,9 @@ func (s *s3Store) partChecksum() types.ChecksumAlgorithm {
 	return types.ChecksumAlgorithmCrc32
 }
 
-// send sends the parts of an upload.
-func (s *s3Store) send(ctx context.Context, name string, upload *string, content io.ReaderAt, size int64) ([]types.CompletedPart, error) {
-	length := max(leastPart, (size+mostParts-1)/mostParts)
+// send sends the parts of the upload to which the store has given the ID id.
+func (s *s3Store) send(ctx context.Context, name string, id *string, content io.ReaderAt, size int64) ([]types.CompletedPart, error) {
+	length := max(leastPart, (size+mostParts-1)/mostParts) // of each part but the last
 	parts := make([]types.CompletedPart, (size+length-1)/length)
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(concurrentParts)
@@ -118,7 +118,7 @@ func (s *s3Store) send(ctx context.Context, name string, upload *string, content
 			n := min(length, size-at)
 			number := aws.Int32(int32(i + 1))
 			sent, err := s.client.UploadPart(ctx, &s3.UploadPartInput{
-				Bucket: s.bucket, Key: &name, UploadId: upload, PartNumber: number, ContentLength: &n, Body: io.NewSectionReader(content, at, n),
+				Bucket: s.bucket, Key: &name, UploadId: id, PartNumber: number, ContentLength: &n, Body: io.NewSectionReader(content, at, n),
 				ChecksumAlgorithm: s.partChecksum(),
 			})
 			if err != nil {
@@ -136,7 +136,8 @@ func (s *s3Store) send(ctx context.Context, name string, upload *string, content
 
 // complete asks the store to assemble the parts of an upload. That can take minutes without a response, and the connection may
 // break meanwhile. On a retry, some stores report success too early, and others report that there is no such upload although it
-// has succeeded. So only the object itself counts, with the ID of this upload in its metadata.
+// has succeeded. So only the object itself counts, with the ID of this upload in its metadata. That is the random one under
+// uploadKey, and not id, which is the store's.
 //
 // Of two uploads to one name, Amazon keeps the one that began last. So the object of another upload ends the wait too.
 func (s *s3Store) complete(ctx context.Context, u *upload, id *string, parts []types.CompletedPart, c condition) error {
@@ -152,6 +153,9 @@ func (s *s3Store) complete(ctx context.Context, u *upload, id *string, parts []t
 		o, headErr := s.head(ctx, u.name) // o is empty if there is no object.
 		_, hasUploadID := o.Metadata[uploadKey]
 		replaced := o.ETag != nil && *o.ETag != u.replaces
+		// A store answers NoSuchKey if the object that a condition names is gone.
+		conditionLacksObject := c != condition{} && codeOf(completeErr) == "NoSuchKey"
+		// The first case that holds decides: what the object shows counts for more than what the request has answered.
 		switch {
 		case u.hasWritten(o):
 			return nil
@@ -165,7 +169,7 @@ func (s *s3Store) complete(ctx context.Context, u *upload, id *string, parts []t
 		case replaced && (completeErr == nil || statusOf(completeErr) == http.StatusNotFound):
 			return nil
 		// The store refuses for good. After any other outcome, the request is repeated.
-		case refused(completeErr), refused(headErr), c != condition{} && codeOf(completeErr) == "NoSuchKey":
+		case refused(completeErr), refused(headErr), conditionLacksObject:
 			return cmp.Or(completeErr, headErr)
 		}
 		if clock.Sleep(ctx, pause) != nil {
