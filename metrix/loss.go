@@ -12,9 +12,9 @@ import (
 // between calls and is used by one goroutine at a time.
 type Loss struct {
 	form Form
-	team team
-	e    evaluation
-	rows rows
+	team team       // the threads
+	e    evaluation // the state of the call in progress
+	rows rows       // the normalised proxies, and the anchors and candidates in the order of the classes
 	// virtual is the workspace of forms whose mixes join the batch as rows (Form.Virtual).
 	virtual virtual
 	softmax *softmax32 // nil unless the form is evaluated in float32
@@ -105,16 +105,17 @@ func (l *Loss) prepareGeneral(ctx context.Context, b Batch, mix Mix) (func(grad 
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	// A scale is 1 over the norm of a proxy. If one is not positive, checkProxies finds that proxy and returns the error.
+	// A scale is 1 over the norm of a proxy. If one is not positive, or is NaN, checkProxies finds that proxy and returns the error.
 	if slices.ContainsFunc(l.rows.scales, func(s float64) bool { return !(s > 0) }) {
 		return nil, b.checkProxies()
 	}
 	return func(grad Gradient, lo, hi int) (v Value, _ error) {
-		switch {
-		case lo == hi:
-		case mix.Weight > 0 && l.form.Virtual:
+		if lo == hi {
+			return Value{}, ctx.Err()
+		}
+		if mix.Weight > 0 && l.form.Virtual {
 			v = l.evaluateVirtual(grad, b, mix, lo, hi)
-		default:
+		} else {
 			v = l.evaluate(grad, b, mix, lo, hi)
 		}
 		return v, ctx.Err()
@@ -164,9 +165,9 @@ func (l *Loss) evaluate(grad Gradient, b Batch, mix Mix, lo, hi int) Value {
 	e.differentiate = grad.Embeddings != nil || grad.Proxies != nil || grad.Mixed != nil
 	l.arrange(b)
 	e.groupNegatives(b.Labels)
-	e.network.arrange(l, grad, b)
+	e.network.arrange(l, grad, b) // sorts the mixes that have gone through the network (Mix.Rows), if there are any
 	l.compare()
-	l.reduce()
+	l.reduce() // sets the factors of the reduction
 	l.team.each(len(e.rangeClasses), func(thread, i int) { e.workers[thread].evaluateClass(e.rangeClasses[i]) })
 	if e.differentiate {
 		l.backward(grad, b)
@@ -178,7 +179,8 @@ func (l *Loss) evaluate(grad Gradient, b Batch, mix Mix, lo, hi int) Value {
 // describes the matrices: g compares candidates with each other, h anchors with candidates, and dg and dh are their gradients.
 func (l *Loss) compare() {
 	e, r := &l.e, &l.rows
-	mixing := e.mix.Weight > 0 && e.mix.Rows == nil
+	mixesEmbeddings := e.mix.Weight > 0 && e.mix.Rows == nil
+	// The columns are the batch's candidates, which e.order lists by class, and then the e.memory rows of the cross-batch memory.
 	columns := len(e.order) + e.memory
 	e.mixableColumns = len(e.order)
 	if e.mix.Memory {
@@ -187,12 +189,13 @@ func (l *Loss) compare() {
 	e.g, e.dg = matrix{}, matrix{}
 	// g is needed if the anchors are themselves candidates, and for the lengths of mixes. It has rows only for the
 	// e.rangeRows candidates in the classes of the range's anchors.
-	if e.anchorsAreCandidates || mixing {
+	if e.anchorsAreCandidates || mixesEmbeddings {
 		e.g = claim(&e.gStore, e.rangeRows, columns)
 		l.team.gram(e.g, r.candidates)
 		l.team.similarities(e.g.columns(len(e.order), columns), r.candidates.head(e.rangeRows), r.memory.all())
 		e.dg = e.gradientOf(&e.dgStore, e.rangeRows, columns)
 	}
+	// If the anchors are candidates, g already has their similarities.
 	e.h, e.dh = e.g, e.dg
 	if !e.anchorsAreCandidates {
 		e.h = claim(&e.hStore, len(e.anchors), columns)
@@ -202,7 +205,7 @@ func (l *Loss) compare() {
 	}
 	e.cleanTerms, e.mixedTerms = resize(e.cleanTerms, len(e.anchors)), resize(e.mixedTerms, len(e.anchors))
 	e.sizeWorkers(l.team.threads(), max(columns, e.network.widest))
-	if mixing {
+	if mixesEmbeddings {
 		e.claimMixes()
 		l.team.each(len(e.rangeClasses), func(thread, i int) { l.prepareMixes(&e.workers[thread].scratch, e.rangeClasses[i]) })
 	}
@@ -224,7 +227,8 @@ func (e *evaluation) gradientOf(store *[]float32, rows, columns int) matrix {
 	return m
 }
 
-// claimMixes sizes the matrices first, second and lambda (see evaluation). One lambda for the whole step needs a single row.
+// claimMixes sizes the matrices first and second, which have the coefficients of each mixed pair's two partners, and lambda. Unless
+// lambda differs among the pairs (Mix.PerPair, Mix.Draws), it needs a single row, which is filled here.
 func (e *evaluation) claimMixes() {
 	e.first = claim(&e.firstStore, e.rangeRows, e.mixableColumns)
 	e.second = claim(&e.secondStore, e.rangeRows, e.mixableColumns)
@@ -242,14 +246,14 @@ func (e *evaluation) claimMixes() {
 func (e *evaluation) sizeWorkers(threads, n int) {
 	e.workers = append(e.workers, make([]worker, max(0, threads-len(e.workers)))...)
 	for i := range e.workers {
-		sc := &e.workers[i]
-		sc.evaluation = e
-		sc.s, sc.c, sc.y = resize(sc.s, n), resize(sc.c, n), resize(sc.y, n)
-		sc.counts = termCounts{}
+		w := &e.workers[i]
+		w.evaluation = e
+		w.s, w.c, w.y = resize(w.s, n), resize(w.c, n), resize(w.y, n) // the similarities, their gradients and the labels
+		w.counts = termCounts{}
 	}
 }
 
-// value sums the anchors' shares in layout order, whatever thread computed them.
+// value sums the anchors' shares in the order of the classes, whatever thread computed them.
 func (e *evaluation) value() Value {
 	var v Value
 	for i, x := range e.cleanTerms {

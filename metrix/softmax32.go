@@ -16,7 +16,9 @@ import (
 //	combine   level = log SUM_b sum_b e^top_b,  l = softplus(level - c rho(s_own)),  in float64
 //	backward  G = dl/ds / |w| = l' c e^(top_b - level) E / |w|,  dX = G^T W,  dW = G X without its part along w
 //
-// Blocks and the order of their sums are fixed, so threads change no bit.
+// Here s = w.x / |w| is a similarity, s_own is that with the anchor's own class, rho applies the margin to it, and l is the anchor's loss.
+// The three stages run in this order, and overwrite terms, weights and target as the fields' comments say. A block of classes is
+// multiplied in tiles of tileRows classes. Blocks and the order of their sums are fixed, so threads change no bit.
 type softmax32 struct {
 	margin       marginSoftmax
 	team         team
@@ -25,12 +27,13 @@ type softmax32 struct {
 
 	anchors matrix    // the embeddings x of the range's anchors
 	labels  []int32   // labels of the anchors
-	operand packed    // the anchors, or their transpose
-	terms   matrix    // classes x anchors, padded to whole panels: E, and then G
+	operand packed    // the right operand of the products: the transposed anchors in forward, and the anchors in backward
+	terms   matrix    // classes x anchors, padded to whole vectors: the products w.x, then E, and then G
 	tops    matrix    // blocks x anchors: top_b
 	weights matrix    // blocks x anchors: sum_b, and then the factor that turns E into dl/ds
 	target  []float64 // for each anchor: the similarity with its class's proxy, and then dl/ds of that similarity
 
+	// These slices are the memory of the matrices, which later calls reuse.
 	termsStore, topsStore, weightsStore, transposedStore, partsStore []float32
 }
 
@@ -40,7 +43,8 @@ const (
 	// leastWeight is the factor below which a block gets no gradient from an anchor. It keeps subnormal numbers, which are slow, out
 	// of the matrix products.
 	leastWeight = 0x1p-50
-	// The blocks are divided into parts, each of which has a thread and its own sum of dX. Other values change results.
+	// The blocks are divided into parts, each of which has a thread and its own sum of dX. There are at most mostParts, and all but
+	// the last have at least leastPartBlocks blocks. Other values change results.
 	mostParts, leastPartBlocks = 32, 8
 )
 
@@ -51,7 +55,7 @@ func newSoftmax32(f Form, threads int) *softmax32 {
 	}
 	s := &softmax32{margin: *f.softmax, team: newTeam(threads)}
 	for i := range s.team.buffers {
-		s.team.buffers[i].fused = true
+		s.team.buffers[i].fused = true // The products use fused multiply-adds.
 	}
 	return s
 }
@@ -78,7 +82,7 @@ func (s *softmax32) evaluate(ctx context.Context, grad Gradient, b Batch, lo, hi
 	s.anchors = dense(b.Embeddings, b.Size(), b.Dim).rowRange(lo, hi)
 	s.labels = b.Labels[lo:hi]
 	s.forward()
-	if slices.Contains(s.inverseNorms, 0) {
+	if slices.Contains(s.inverseNorms, 0) { // invertNorms marks a norm that is out of range by 0.
 		return v, false
 	}
 	value := s.combine()
@@ -153,9 +157,11 @@ func (s *softmax32) exponentiate(lo, hi int) {
 	for i := range top {
 		top[i] = float32(-2 * s.margin.scale) // below every z, and finite also if the block has only the own class
 	}
+	// The products become the logits z, and top their maximum for each anchor.
 	for c := lo; c < hi; c++ {
 		scaleAndMax(s.terms.row(c), top, float32(s.margin.scale)*s.inverseNorms[c])
 	}
+	// The logits become E, and are added to sums.
 	clear(sums)
 	for c := lo; c < hi; c++ {
 		expAndSum(s.terms.row(c), sums, top)
@@ -165,7 +171,7 @@ func (s *softmax32) exponentiate(lo, hi int) {
 // combine returns the range's share of the loss, and leaves its derivatives in weights and target.
 func (s *softmax32) combine() (value float64) {
 	share := 1 / float64(s.batch.Size())
-	factors := make([]float64, s.tops.rows)
+	factors := make([]float64, s.tops.rows) // e^(top_b - top) of each block, which brings its sum_b to the common maximum
 	for i := range s.anchors.rows {
 		top := math.Inf(-1)
 		for b := range factors {
@@ -183,10 +189,11 @@ func (s *softmax32) combine() (value float64) {
 		lowered, slope := s.margin.rho(s.target[i])
 		l, dl := softplus(top + math.Log(sum) - s.margin.scale*lowered)
 		value += share * l
-		dl *= share * s.margin.scale
-		s.target[i] = float64(flushToZero(-dl * slope))
+		// dSimilarity is l' c, times the anchor's share of the mean.
+		dSimilarity := dl * (share * s.margin.scale)
+		s.target[i] = float64(flushToZero(-dSimilarity * slope))
 		for b, factor := range factors {
-			s.weights.row(b)[i] = flushToZero(dl * factor / sum)
+			s.weights.row(b)[i] = flushToZero(dSimilarity * factor / sum)
 		}
 	}
 	return value
@@ -206,20 +213,23 @@ func (s *softmax32) backward(grad Gradient) {
 		return
 	}
 	proxies := s.proxies()
-	size := max(leastPartBlocks, (s.tops.rows+mostParts-1)/mostParts) * blockRows
-	parts := claim(&s.partsStore, (proxies.rows+size-1)/size, len(grad.Embeddings))
+	blocks := s.tops.rows
+	partClasses := max(leastPartBlocks, (blocks+mostParts-1)/mostParts) * blockRows
+	// parts has a row for each part, with that part's sum of dX. The rows are added in order at the end.
+	parts := claim(&s.partsStore, (proxies.rows+partClasses-1)/partClasses, len(grad.Embeddings))
 	s.operand.pack(s.anchors)
-	s.team.blocks(proxies.rows, size, func(thread, first, end int) {
-		w, part := &s.team.buffers[thread], parts.row(first/size)
+	s.team.blocks(proxies.rows, partClasses, func(thread, first, end int) {
+		own, part := &s.team.buffers[thread], parts.row(first/partClasses)
 		clear(part)
 		for lo := first; lo < end && s.team.ctx.Err() == nil; lo += blockRows {
 			hi := min(lo+blockRows, end)
 			s.differentiate(lo, hi)
 			if grad.Embeddings != nil {
-				w.multiply(dense(part, s.anchors.rows, proxies.cols), s.terms.transposed().from(0, lo), proxies.rowRange(lo, hi).all())
+				// This adds G^T W of the block.
+				own.multiply(dense(part, s.anchors.rows, proxies.cols), s.terms.transposed().from(0, lo), proxies.rowRange(lo, hi).all())
 			}
 			if grad.Proxies != nil {
-				s.backwardProxies(grad.Proxies, w, lo, hi)
+				s.backwardProxies(grad.Proxies, own, lo, hi)
 			}
 		}
 	})
@@ -238,15 +248,17 @@ func (s *softmax32) differentiate(lo, hi int) {
 	})
 }
 
-// backwardProxies adds dW of the block [lo, hi) to dst, a few rows at a time while they are in the L1 cache.
-func (s *softmax32) backwardProxies(dst []float32, w *buffers, lo, hi int) {
+// backwardProxies adds dW of the block [lo, hi) to dst, a few rows at a time while they are in the L1 cache. own has the
+// buffers of the calling thread.
+func (s *softmax32) backwardProxies(dst []float32, own *buffers, lo, hi int) {
 	proxies := s.proxies()
 	for c := lo; c < hi; c += tileRows {
-		d := claim(&w.block, min(tileRows, hi-c), proxies.cols)
+		d := claim(&own.block, min(tileRows, hi-c), proxies.cols)
 		clear(d.data)
-		w.multiplyPacked(d, s.terms.strided().from(c, 0), &s.operand)
+		own.multiplyPacked(d, s.terms.strided().from(c, 0), &s.operand) // d = G X
 		for i := range d.rows {
 			proxy, inverse := proxies.row(c+i), s.inverseNorms[c+i]
+			// This adds d - (w.d / |w|^2) w, which is d without its part along the proxy w.
 			addRejection(dst[(c+i)*d.cols:], d.row(i), proxy, dot32(proxy, d.row(i))*inverse*inverse)
 		}
 	}

@@ -90,7 +90,7 @@ func (p *preparation) sayStart() error {
 	if err != nil {
 		return usererror.Mark(err)
 	}
-	// Proxies is nil unless the run can take over the proxies of the initial model.
+	// Proxies is nil unless the run can take over the proxies of the initial model. It also notes that in loaded.Report.
 	proxiesClause := ""
 	if loaded.Proxies(r, split.Trained(p.Images, p.Split, r), p.Needs.Proxies) != nil {
 		proxiesClause = "; the proxies are kept"

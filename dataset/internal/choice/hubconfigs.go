@@ -17,7 +17,17 @@ import (
 )
 
 // The README of a repository on the Hugging Face Hub begins with a YAML header. Its key configs lists the configurations of the
-// dataset, and the files of each of their splits.
+// dataset, and the files of each of their splits:
+//
+//	---
+//	configs:
+//	- config_name: default
+//	  data_files:
+//	  - split: train
+//	    path: data/train-*.parquet
+//	  - split: test
+//	    path: [data/test-*.parquet, more/**]
+//	---
 
 // HubReadme is the name of that README.
 const HubReadme = "README.md"
@@ -29,6 +39,8 @@ type hubConfig struct {
 	Dir     string    `yaml:"data_dir"`
 	Files   hubSplits `yaml:"data_files"`
 }
+
+func (c hubConfig) isDefault() bool { return c.Default || c.Name == "default" }
 
 // hubSplits are the splits of a configuration. If it lists only patterns, the paths of the files name the splits.
 type hubSplits []hubSplit
@@ -93,7 +105,7 @@ func (c hubConfig) choose(shards []Shard) []Shard {
 	var chosen []Shard
 	for _, s := range shards {
 		matches := func(pattern string) bool { return matchGlob(path.Join(c.Dir, pattern), s.Path) }
-		var names []string
+		var names []string // the splits that list the shard
 		for _, split := range splits {
 			if slices.ContainsFunc(split.Patterns, matches) {
 				names = append(names, split.Name)
@@ -114,11 +126,12 @@ func matchGlob(pattern, name string) bool {
 	components := strings.Split(name, "/")
 	matched := make([]bool, len(components)+1) // matched[n] says that the pattern so far matches the first n components.
 	matched[0] = true
+	// A negated class is [!a] in the Hub's patterns, and [^a] for path.Match.
 	for element := range strings.SplitSeq(strings.ReplaceAll(pattern, "[!", "[^"), "/") {
 		next := make([]bool, len(matched))
 		for n := range next {
 			if element == "**" {
-				next[n] = matched[n] || n > 0 && next[n-1]
+				next[n] = matched[n] || n > 0 && next[n-1] // ** takes no component, or one more than before.
 			} else if n > 0 && matched[n-1] {
 				next[n], _ = path.Match(element, components[n-1]) // A malformed pattern matches nothing.
 			}
@@ -149,24 +162,27 @@ func (s *Chooser) applyHubConfigs(shards []Shard) ([]Shard, error) {
 	if len(configs) == 0 {
 		return shards, nil
 	}
-	var names []string
+	var downloaded []string
 	for _, c := range configs {
-		names = append(names, c.Name)
+		downloaded = append(downloaded, c.Name)
 	}
+	// Of several configurations, exactly one must be the default.
 	if len(configs) > 1 {
-		configs = slices.DeleteFunc(configs, func(c hubConfig) bool { return !c.Default && c.Name != "default" })
+		configs = slices.DeleteFunc(configs, func(c hubConfig) bool { return !c.isDefault() })
 	}
 	if len(configs) != 1 {
 		return nil, errprefix.Dataset.Errorf("%s has several configurations (%s); give the folder of one, or mark one in %s with `default: true`",
-			s.Dir, phrase.FirstOf(names), HubReadme)
+			s.Dir, phrase.FirstOf(downloaded), HubReadme)
 	}
 	chosen := configs[0].choose(shards)
 	others := len(shards) - len(chosen)
 	switch {
-	case len(names) > 1:
-		s.result.Notes.Add("of the configurations in %s (%s), %s is read; for another, give its folder", HubReadme, phrase.FirstOf(names), configs[0].Name)
+	case len(downloaded) > 1:
+		s.result.Notes.Add("of the configurations in %s (%s), %s is read; for another, give its folder",
+			HubReadme, phrase.FirstOf(downloaded), configs[0].Name)
 	case others > 0:
-		s.result.Notes.Add("%s left out, which the configuration %s in %s does not list", phrase.Count(others, "file is", "files are"), configs[0].Name, HubReadme)
+		s.result.Notes.Add("%s left out, which the configuration %s in %s does not list",
+			phrase.Count(others, "file is", "files are"), configs[0].Name, HubReadme)
 	}
 	return chosen, nil
 }

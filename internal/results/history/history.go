@@ -60,49 +60,51 @@ type Change struct {
 
 // Step adds a step. It first drops the points and scores of that step and of later ones, which the run has lost and is repeating.
 // When the points exceed their bound, neighbours are merged in pairs, and Every doubles.
-func (c *Run) Step(p Point) {
-	c.Every, p.Steps = max(c.Every, 1), 1
-	c.Points = before(c.Points, p.Step, func(q Point) int64 { return q.Step })
-	c.Scores = before(c.Scores, p.Step, func(s Score) int64 { return s.Step })
-	if n := len(c.Points); n > 0 && c.Points[n-1].Steps < c.Every {
-		c.Points[n-1] = mean(c.Points[n-1], p)
+func (r *Run) Step(p Point) {
+	r.Every = max(r.Every, 1) // It is 0 in an empty Run.
+	p.Steps = 1
+	r.Points = before(r.Points, p.Step, func(q Point) int64 { return q.Step })
+	r.Scores = before(r.Scores, p.Step, func(s Score) int64 { return s.Step })
+	// The last point takes further steps until it has Every of them.
+	if n := len(r.Points); n > 0 && r.Points[n-1].Steps < r.Every {
+		r.Points[n-1] = mean(r.Points[n-1], p)
 		return
 	}
-	c.Points = append(c.Points, p)
-	if len(c.Points) <= mostPoints {
+	r.Points = append(r.Points, p)
+	if len(r.Points) <= mostPoints {
 		return
 	}
-	c.Every *= 2
-	half := c.Points[:0]
-	for pair := range slices.Chunk(c.Points, 2) {
-		half = append(half, mean(pair[0], pair[len(pair)-1]))
+	r.Every *= 2
+	half := r.Points[:0]
+	for pair := range slices.Chunk(r.Points, 2) {
+		half = append(half, mean(pair[0], pair[len(pair)-1])) // A last point without a neighbour is merged with itself.
 	}
-	c.Points = half
+	r.Points = half
 }
 
 // LastStep is the last step that was added, or 0.
-func (c *Run) LastStep() int64 {
-	if len(c.Points) == 0 {
+func (r *Run) LastStep() int64 {
+	if len(r.Points) == 0 {
 		return 0
 	}
-	return c.Points[len(c.Points)-1].Step
+	return r.Points[len(r.Points)-1].Step
 }
 
 // Score adds an evaluation.
-func (c *Run) Score(s Score) {
-	c.Scores = append(before(c.Scores, s.Step, func(s Score) int64 { return s.Step }), s)
-	if len(c.Scores) > mostPoints {
-		i := c.mostDispensable()
-		c.Scores = slices.Delete(c.Scores, i, i+1)
+func (r *Run) Score(s Score) {
+	r.Scores = append(before(r.Scores, s.Step, func(s Score) int64 { return s.Step }), s)
+	if len(r.Scores) > mostPoints {
+		i := r.mostDispensable()
+		r.Scores = slices.Delete(r.Scores, i, i+1)
 	}
 }
 
 // mostDispensable returns the index of the score whose removal leaves the smallest gap, so that a curve thins out evenly. It never
 // picks the first or the last score, nor the best by Recall@1, by MAP@R or by their sum.
-func (c *Run) mostDispensable() (index int) {
+func (r *Run) mostDispensable() (index int) {
 	bestBy := func(merit func(Score) float64) (best int) {
-		for i, s := range c.Scores {
-			if merit(s) > merit(c.Scores[best]) {
+		for i, s := range r.Scores {
+			if merit(s) > merit(r.Scores[best]) {
 				best = i
 			}
 		}
@@ -114,8 +116,8 @@ func (c *Run) mostDispensable() (index int) {
 		bestBy(func(s Score) float64 { return s.RecallAt1 + s.MAPAtR }),
 	}
 	smallest := int64(math.MaxInt64)
-	for i := 1; i < len(c.Scores)-1; i++ {
-		gap := c.Scores[i+1].Step - c.Scores[i-1].Step
+	for i := 1; i < len(r.Scores)-1; i++ {
+		gap := r.Scores[i+1].Step - r.Scores[i-1].Step
 		if gap < smallest && !slices.Contains(protected, i) {
 			index, smallest = i, gap
 		}
@@ -123,13 +125,13 @@ func (c *Run) mostDispensable() (index int) {
 	return index
 }
 
-// Change adds the start of a generation, unless it is known.
-func (c *Run) Change(g Change) {
-	if n := len(c.Changes); n > 0 && c.Changes[n-1].Generation == g.Generation && c.Changes[n-1].Step <= g.Step {
+// Change adds the start of a generation, unless the last change has that generation and no later step.
+func (r *Run) Change(change Change) {
+	if n := len(r.Changes); n > 0 && r.Changes[n-1].Generation == change.Generation && r.Changes[n-1].Step <= change.Step {
 		return
 	}
-	c.Changes = append(c.Changes, g)
-	c.Changes = c.Changes[max(len(c.Changes)-mostChanges, 0):]
+	r.Changes = append(r.Changes, change)
+	r.Changes = r.Changes[max(len(r.Changes)-mostChanges, 0):]
 }
 
 // before returns the list without the entries of step and of later steps.

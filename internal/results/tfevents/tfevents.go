@@ -16,7 +16,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// The numbers of the fields that are written here.
+// The numbers of the fields that are written here, with a line for each message: Event, SessionLog, Summary, Summary.Value and
+// Summary.Image. sessionStart alone is not a field, but the value START of sessionStatus.
 const (
 	eventTime, eventStep, eventVersion, eventSummary, eventSession = 1, 2, 3, 5, 7
 	sessionStatus, sessionStart                                    = 1, 1
@@ -68,7 +69,7 @@ func (f *File) Append(events []byte) error {
 
 // open opens the event file, or creates a new one if there is none yet or it was deleted.
 func (f *File) open() (*os.File, error) {
-	file, err := os.OpenFile(f.path, os.O_WRONLY, 0)
+	file, err := os.OpenFile(f.path, os.O_WRONLY, 0) // An empty path does not exist either.
 	if !errors.Is(err, fs.ErrNotExist) {
 		return file, err
 	}
@@ -101,12 +102,18 @@ func Scalars(step int64, list ...Scalar) []byte {
 // Image returns the event with an image of a step. file has the bytes of a JPEG or PNG file.
 func Image(step int64, tag string, width, height int, file []byte) []byte {
 	const rgb = 3
-	img := number(number(number(nil, imageHeight, height), imageWidth, width), imageColours, rgb)
-	value := message(message(nil, valueTag, []byte(tag)), valueImage, message(img, imageBytes, file))
-	return event(step, message(nil, eventSummary, message(nil, summaryValue, value)))
+	img := number(nil, imageHeight, height)
+	img = number(img, imageWidth, width)
+	img = number(img, imageColours, rgb)
+	img = message(img, imageBytes, file)
+	value := message(nil, valueTag, []byte(tag))
+	value = message(value, valueImage, img)
+	summary := message(nil, summaryValue, value)
+	return event(step, message(nil, eventSummary, summary))
 }
 
-// event frames a message with the time and a step.
+// event returns the record of an Event with the present time, a step, and the further fields in content. A record is the length of the
+// message, the checksum of that length, the message, and its checksum.
 func event(step int64, content []byte) []byte {
 	now := float64(time.Now().UnixMicro()) / 1e6
 	m := protowire.AppendFixed64(protowire.AppendTag(nil, eventTime, protowire.Fixed64Type), math.Float64bits(now))
@@ -124,10 +131,12 @@ func checksum(b []byte) uint32 {
 	return (c>>15 | c<<17) + 0xa282ead8
 }
 
+// message appends a field with bytes to b: a string, or a nested message.
 func message(b []byte, field protowire.Number, content []byte) []byte {
 	return protowire.AppendBytes(protowire.AppendTag(b, field, protowire.BytesType), content)
 }
 
+// number appends a field with an integer to b.
 func number(b []byte, field protowire.Number, v int) []byte {
 	return protowire.AppendVarint(protowire.AppendTag(b, field, protowire.VarintType), uint64(v))
 }

@@ -16,8 +16,12 @@ import (
 // shards, so that they can run on several workers. A built-in table gives each run one device, so there the rows with live batch norm
 // take one shard. That does not apply to a batch larger than the authors', or with the gradient cache, because one shard has all its
 // activations in memory at once.
+//
+// Here a file is the name of a built-in recipe, such as sop/contrastive_baseline, whose folder is its benchmark. Live batch norm
+// normalises with the statistics of the current shard, so the number of shards affects its result.
 
-// withOneShard lets a recipe of a table take one shard, if it is the paper's and the user has said nothing of the shards.
+// withOneShard returns a copy of the grid for one recipe of a table. In it, mayTakeOneShard is set if the recipe is the paper's, and the
+// user has said nothing of the shards. withShards then decides for each run.
 func (o Grid) withOneShard(file string) Grid {
 	decidesShards := func(key string) bool {
 		return slices.Contains([]string{"batch", "batch.shards", "batch.micro", "batch.gpus"}, key)
@@ -40,11 +44,11 @@ func (o Grid) withShards(ctx context.Context, q job.Request, point []report.Sett
 	return slices.Concat([]string{"batch.shards=1"}, o.defaults), err
 }
 
-// takesOneShard reports whether a run of one of the paper's recipes takes one shard. A resume may change the workers and the gradient
-// cache, so a sweep that has begun keeps its shards regardless of those settings.
+// takesOneShard reports whether a run of one of the paper's recipes takes one shard. set has its overrides. A resume may
+// change the workers and the gradient cache, so a sweep that has begun keeps its shards regardless of those settings.
 func (o Grid) takesOneShard(ctx context.Context, file string, set []string, point []report.Setting, stored *rundir.Mirror) (bool, error) {
 	r, _ := recipe.Load(file, set...) // resolving the row reports the error
-	if !hasShardsOfTable(r, file) {
+	if !tableDecidesShards(r, file) {
 		return false, nil
 	}
 	begun, err := o.begunWithLiveNorm(ctx, file, point, stored)
@@ -57,8 +61,9 @@ func (o Grid) takesOneShard(ctx context.Context, file string, set []string, poin
 	return !o.hasSeveralDevices(), err
 }
 
-// hasShardsOfTable reports whether a table decides the shards of a recipe, which may be nil. file is the paper's recipe that it comes from.
-func hasShardsOfTable(r *recipe.Recipe, file string) bool {
+// tableDecidesShards reports whether the rule above applies to a recipe: it has live batch norm, and no larger batch than the paper's
+// recipe file, from which it comes. It is false if r is nil.
+func tableDecidesShards(r *recipe.Recipe, file string) bool {
 	return r != nil && r.Model.Norm == "batch" && r.Model.BatchNorm == "live" && !isEnlarged(r, file)
 }
 
@@ -90,7 +95,8 @@ func (o Grid) hasSeveralDevices() bool {
 		return strings.TrimSpace(key) == "workers" && strings.TrimSpace(value) != "1"
 	})
 	// --workers, if it is given, overrides the key workers.
-	return setsSeveralWorkers && o.Workers == 0 || o.Workers > 1 || o.Devices > 1
+	hasSeveralWorkers := o.Workers > 1 || o.Workers == 0 && setsSeveralWorkers
+	return hasSeveralWorkers || o.Devices > 1
 }
 
 // begunWithLiveNorm returns the recipe of a begun run whose shards the table has decided, or nil. It looks at the row's own runs first,
@@ -100,8 +106,9 @@ func (o Grid) begunWithLiveNorm(ctx context.Context, file string, point []report
 		// A built-in recipe such as sop/NAME has the name sop_NAME.
 		name := strings.ReplaceAll(row, "/", "_")
 		for i := range o.Seeds {
-			r, err := o.storedRecipe(ctx, folderName(name, settingsOf(point), uint64(i+1)), stored)
-			if err != nil || hasShardsOfTable(r, row) {
+			seed := uint64(i + 1)
+			r, err := o.storedRecipe(ctx, folderName(name, settingsOf(point), seed), stored) // r is nil unless the run has begun.
+			if err != nil || tableDecidesShards(r, row) {
 				return r, err
 			}
 		}
