@@ -27,16 +27,16 @@ type trainer struct {
 	schedule           optim.Schedule
 	findings           *evaluate.Findings // findings of the test stage, once it is done
 	scored             *analysis.Scored   // the embeddings and results that rank 0 keeps for the report's error analysis; may be nil
-	finished           bool
+	finished           bool               // the run has finished
 	// this worker's role in the last generation that began
 	standing standing
 	// finds out whether this worker could write the output folder in place of rank 0
 	probe       writeProbe
-	collapse    collapse
-	activity    activity
-	fabric      fabricHistory
-	instruments *instruments
-	progress    progress
+	collapse    collapse      // watches for a model that maps all images to one point
+	activity    activity      // what the worker is doing now, for the run's status
+	fabric      fabricHistory // what the worker remembers of NCCL between generations
+	instruments *instruments  // metrics and traces
+	progress    progress      // the counters that the watchdog reads
 	onProgress  func(api.Progress)
 
 	// worksAtStart says that the method does its work as a generation starts. A joining worker would make all workers repeat that work,
@@ -44,6 +44,7 @@ type trainer struct {
 	worksAtStart bool
 }
 
+// newTrainer connects the parts of a trainer, and starts it.
 func newTrainer(ctx context.Context, cfg *Config) (t *trainer, err error) {
 	r := cfg.Recipe
 	t = &trainer{schedule: r.NewSchedule(), onProgress: func(api.Progress) {}}
@@ -72,6 +73,7 @@ func newTrainer(ctx context.Context, cfg *Config) (t *trainer, err error) {
 // close completes the step log of a run that has not finished, waits for writes to a disk, and closes the replica.
 func (t *trainer) close() error {
 	t.closeDownloads()
+	// owesLog says that this worker wrote the output last, and so must complete the step log. That is not needed after the run has finished.
 	t.out.owesLog = t.out.owesLog && !t.finished
 	if err := t.out.completeLog(); err != nil && !errors.Is(err, context.Canceled) {
 		t.log.Warn("steps.jsonl may lack its last lines until the run is resumed", "error", err)
@@ -93,10 +95,10 @@ type figures struct {
 	// seconds that the ring has waited for each rank
 	waits       map[string]float64
 	lateShare   float64 // fraction of the generation's time spent waiting for the previous rank
-	generations int
-	world       int
+	generations int     // generations in which this worker has begun to train
+	world       int     // number of ranks in the latest of them
 	rate        rate
 	lastLogTime time.Time // when a step was last logged
 	slowNetwork networkWatch
-	hostLoss    string // the warning of watchLossPlace, or empty
+	hostLoss    string // the warning that the loss is computed on the host instead of the GPUs, or empty
 }

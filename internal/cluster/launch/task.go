@@ -57,11 +57,11 @@ type Task struct {
 	initialClaim claim.Holder // this task's claim as it was on arrival
 	gpusSettled  bool         // this task's GPUs are fixed; see settle
 
-	follower
+	follower      // the connection to the leader, and this task's workers
 	voter         rendezvous.Voter
 	pollUntil     time.Time // until this time, the rendezvous is read at every tick
 	lastRead      time.Time
-	leading       *leadership // nil unless this task leads
+	leading       *leadership // nil unless this task leads; working, outcome, interrupt and abort accept nil
 	isEnding      bool        // the task only waits for its workers, and then returns endErr
 	endErr        error
 	jobHasOutcome bool // the whole job ends with the same outcome as this task
@@ -89,6 +89,7 @@ func (t *Task) Do(ctx context.Context, stop <-chan struct{}) (err error) {
 		// fail tells the other tasks if need be, and marks this one as ending, so loop returns the error at once.
 		t.fail(ctx, cli.Usage(err))
 	}
+	// From here on, ctx also ends if the claim expires and another run takes the output folder.
 	ctx, release := t.claim.Guard(ctx)
 	defer release()
 	return t.loop(ctx, waiting, stop)
@@ -131,12 +132,13 @@ func (t *Task) claimOutput(waiting context.Context) (err error) {
 func (t *Task) loop(ctx, waiting context.Context, stop <-chan struct{}) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
+	// A task that is ending goes on until its workers have ended, and Lead has returned.
 	for !t.isEnding || t.supervising() || t.leading.working() {
 		select {
 		case <-ctx.Done():
 			return interrupted(ctx)
 		case <-stop:
-			stop = nil
+			stop = nil // a closed channel would be ready again and again
 			t.leading.interrupt()
 			t.end(cli.ErrInterrupted)
 		case <-t.workersDone:
@@ -146,7 +148,7 @@ func (t *Task) loop(ctx, waiting context.Context, stop <-chan struct{}) error {
 		case err := <-t.leading.outcome():
 			t.handleLeadResult(ctx, err)
 		case <-tick.C:
-			t.report()
+			t.report() // writes the workers' progress and losses to the claim
 			if t.connected() {
 				t.lastConnected = time.Now()
 			}
@@ -176,8 +178,9 @@ const (
 
 // isTimeToRead reports whether it is time to read the rendezvous.
 func (t *Task) isTimeToRead() bool {
-	// The task reads at every tick while it has no leader, or waits for an assignment.
-	if !t.connected() || !t.supervising() && !t.retired {
+	// The task reads at every tick while it has no leader, or waits for an assignment. It keeps that up for a little longer.
+	awaitsAssignment := func() bool { return !t.supervising() && !t.retired }
+	if !t.connected() || awaitsAssignment() {
 		t.pollUntil = time.Now().Add(eagerness)
 	}
 	return time.Now().Before(t.pollUntil) || time.Since(t.lastRead) >= restInterval
@@ -220,6 +223,7 @@ func (t *Task) outcome(s rendezvous.State) (rendezvous.Outcome, bool) {
 	return rendezvous.Outcome{}, false
 }
 
+// errorOf returns the error with which another task has ended the job, with its event code. It is nil if the job is complete.
 func errorOf(o rendezvous.Outcome) error {
 	if o.Error == "" {
 		return nil
@@ -263,7 +267,7 @@ func (t *Task) awaitSiblings(ctx context.Context) {
 	if t.Job.Launcher == "" || t.Job.Unique || t.hasReachedLeader {
 		return
 	}
-	wanted := len(t.stateOnArrival.Tasks) + t.Job.Size
+	wanted := len(t.stateOnArrival.Tasks) + t.Job.Size // the tasks that were there before may be of an earlier job
 	for time.Since(t.startTime) < siblingTimeout && t.arrived() < wanted && ctx.Err() == nil {
 		time.Sleep(pollInterval)
 	}

@@ -11,12 +11,14 @@ import (
 )
 
 // An object with many rare fields is one column of JSON in an index. A query names its fields like columns, as in details.colour.
+// That field has the value red in a row whose column details has {"colour":"red","size":42}.
 
 // maxFieldName is the greatest length of a field's name in a filter, in bytes.
 const maxFieldName = 256
 
 // column returns the column or the field with the given name, or nil.
 func (x *Index) column(name string) *column {
+	// x.Columns has the table's texts. x.columns and x.fields() have functions that prepare a column for searches at its first use.
 	prepare := x.columns[name]
 	if owner, _, isField := strings.Cut(name, "."); isField && x.Columns[owner] != nil {
 		if field := x.fields()[name]; field != nil {
@@ -68,11 +70,11 @@ func fieldValues(t *vectors.Table) map[string]map[int][]string {
 // fieldColumn makes a column of one field of fieldValues.
 func fieldColumn(t *vectors.Table, name string, byRow map[int][]string) *column {
 	texts := make([]string, t.Len())
-	copy(texts, t.Columns[name]) // Some shards may have given the field a column.
+	copy(texts, t.Columns[name]) // Some shards of the dataset may have stored the field as a column of its own.
 	for row, lines := range byRow {
 		texts[row] = lines[0]
 		// If the lines differ in this field, the cell is an array with the value of each line, as in any other column.
-		if slices.Max(lines) != slices.Min(lines) {
+		if linesDiffer := slices.Max(lines) != slices.Min(lines); linesDiffer {
 			texts[row] = usertext.JSON(lines)
 		}
 	}
@@ -87,7 +89,8 @@ func eachField(name, text string, visit func(field, value string)) bool {
 		return false
 	}
 	for key, raw := range object {
-		if eachField(name+"."+key, string(raw), visit) {
+		wasObject := eachField(name+"."+key, string(raw), visit)
+		if wasObject {
 			continue
 		}
 		var value string

@@ -16,6 +16,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 )
 
+// This file has the requests of S3 for whole objects. Each method of Client passes its effect to Client.do, which simulates the request
+// with its retries. The effect runs under the store's lock and returns an HTTP status. The methods of Store here need that lock.
+
 type option = func(*s3.Options)
 
 // pageSize is the most names in one answer to a listing.
@@ -33,7 +36,8 @@ type object struct {
 	overtaken bool // overtaken says that the object's name was written or deleted during its multipart upload.
 }
 
-// write stores an object if the conditions hold, and returns the status.
+// write stores an object if the conditions hold, and returns the status. ifMatch is the ETag that the stored object must have, and
+// with ifNoneMatch there must be no such object. Both are nil for a write without conditions.
 func (s *Store) write(o *object, ifMatch, ifNoneMatch *string) int {
 	if status := s.checkConditions(o, ifMatch, ifNoneMatch); status != http.StatusOK {
 		return status
@@ -57,6 +61,7 @@ func (s *Store) write(o *object, ifMatch, ifNoneMatch *string) int {
 // checkConditions returns the status with which the service refuses a write for its conditions, or else 200.
 func (s *Store) checkConditions(o *object, ifMatch, ifNoneMatch *string) int {
 	old := s.objects[o.name]
+	// s.Conditions says how the simulated service treats conditions. The first case that holds decides.
 	switch {
 	case ifMatch == nil && ifNoneMatch == nil, s.Conditions == Ignored:
 		return http.StatusOK
@@ -120,6 +125,7 @@ func (c *Client) HeadObject(ctx context.Context, in *s3.HeadObjectInput, _ ...op
 	return out, err
 }
 
+// GetObject reads a range of an object. It refuses a request without a range.
 func (c *Client) GetObject(ctx context.Context, in *s3.GetObjectInput, _ ...option) (*s3.GetObjectOutput, error) {
 	var first, last int64
 	if _, err := fmt.Sscanf(aws.ToString(in.Range), "bytes=%d-%d", &first, &last); err != nil {
@@ -156,6 +162,7 @@ func (c *Client) DeleteObject(ctx context.Context, in *s3.DeleteObjectInput, _ .
 	})
 }
 
+// ListObjectsV2 returns a page of the names with a prefix. The continuation token is the first name of the next page.
 func (c *Client) ListObjectsV2(ctx context.Context, in *s3.ListObjectsV2Input, _ ...option) (*s3.ListObjectsV2Output, error) {
 	s, prefix := c.store, aws.ToString(in.Prefix)
 	out := &s3.ListObjectsV2Output{}
