@@ -49,7 +49,8 @@ func (u unlabelledRows) note(isCatalogue bool) string {
 }
 
 // WithUnlabelled returns the set with its unlabelled images appended to Train. These are the rows without a label, or the images of
-// the folder "unlabelled". Their Class is -1, and they are not in Pool. Rows of a validation or test split are not added.
+// the folder "unlabelled". Their Class is -1, and they are not in Pool, the images of Train and Test together.
+// Rows of a validation or test split are not added.
 // The result shares the files of s.
 func (s *Set) WithUnlabelled() *Set {
 	// The rows of neither split begin with the unlabelled ones that may be trained on.
@@ -57,12 +58,14 @@ func (s *Set) WithUnlabelled() *Set {
 	if rest == nil || rest.unlabelledForTraining == 0 {
 		return s
 	}
+	// The set and its splits are copied, so that s stays as it is.
 	out, train, test := *s, *s.Train, *s.Test
 	out.Train = &train
 	out.Test = &test
 	out.unlabelled.used = true
 	if s.parent == nil {
-		// Set.Place counts on from the end of Train, which grows here. So the test images record their places in the pool first.
+		// In a set without a parent, the place of a test image in the pool is counted from the end of Train, which grows here. So the
+		// test images record their places first.
 		out.parent = s
 		test.poolIndices = make([]int, len(test.Images))
 		for i := range test.poolIndices {
@@ -73,6 +76,7 @@ func (s *Set) WithUnlabelled() *Set {
 	trainRoot, restRoot := listing.Absolute(train.Root), rest.Root
 	if s.Layout == LayoutPack { // A pack uses the paths of its files, so that both have the same digest.
 		trainRoot, restRoot = "/"+s.packedFolders[0], "/"+s.packedFolders[restIndex]
+		// A pack finds an image by its index, and not by its path.
 		train.originIndices = slices.Concat(train.originIndices, rest.originIndices[:rest.unlabelledForTraining])
 	}
 	train.Images = slices.Clone(train.Images)

@@ -63,7 +63,7 @@ func (c progressContext) Err() error {
 
 // progress has the counters that the watchdog reads while the trainer works.
 type progress struct {
-	done      atomic.Int64
+	done      atomic.Int64                   // pieces of work, such as images loaded and checks of the context
 	ring      atomic.Pointer[allreduce.Ring] // ring of the latest generation
 	fabric    atomic.Pointer[fabric.Ring]    // fabric of the latest generation that had one
 	hangCount int                            // how often the worker has left because it hung
@@ -78,11 +78,11 @@ type watch struct {
 	allChangedAt time.Time // when allCount last changed
 	ownCount     int64     // the part of allCount that does not come from frames
 	ownChangedAt time.Time // when ownCount last changed, or this worker last waited for an all-reduce
-	left         bool      // this worker has left the run because it hangs
+	left         bool      // this worker has left the run, because it hangs or was asked to stop
 	leftAt       time.Time
 }
 
-// measure returns for how long there was no progress, and whether this worker waits for others.
+// measure returns for how long there was no progress, frames included, and whether this worker waits for others in the ring.
 func (w *watch) measure(now time.Time) (silence time.Duration, waits bool) {
 	count := w.work()
 	if ring := w.progress.ring.Load(); ring != nil {
@@ -106,7 +106,9 @@ func (w *watch) discountNCCLPolls(now time.Time, silence time.Duration, waits bo
 		isPolling, waitsForSum = f.Watched()
 	}
 	count := w.work()
-	if w.ownChangedAt.IsZero() || count != w.ownCount || !isPolling || waitsForSum {
+	// The time without own progress runs only while the workers poll, and this one waits for no all-reduce.
+	mayHang := isPolling && !waitsForSum
+	if w.ownChangedAt.IsZero() || count != w.ownCount || !mayHang {
 		w.ownCount, w.ownChangedAt = count, now
 	}
 	if !isPolling {
@@ -118,14 +120,15 @@ func (w *watch) discountNCCLPolls(now time.Time, silence time.Duration, waits bo
 // checkProgress is one check of the watchdog. It ends a generation in which frames were lost, or in which this worker hangs; in that case
 // the worker also leaves the run. stuck says that the generation has still not ended after patience.stuck.
 func (m *member) checkProgress(ctx context.Context, w *watch, now time.Time, plan api.Plan, rank run.Rank, end context.CancelCauseFunc) (stuck bool) {
-	silence, waits := w.measure(now)
-	m.reportWaiting(w, plan, silence, waits)
-	// unanswered is the time for which this worker has waited without any frame. Unlike silence below, it counts the polls about NCCL.
-	unanswered := silence
-	if !waits {
-		unanswered = 0
+	// Lost frames show in the ring's view, for which any frame is progress. unanswered is how long this worker has waited without one.
+	ringSilence, waitsInRing := w.measure(now)
+	m.reportWaiting(w, plan, ringSilence, waitsInRing)
+	var unanswered time.Duration
+	if waitsInRing {
+		unanswered = ringSilence
 	}
-	silence, waits = w.discountNCCLPolls(now, silence, waits)
+	// A hang of this worker shows only if the frames of the polls about NCCL do not count.
+	silence, waits := w.discountNCCLPolls(now, ringSilence, waitsInRing)
 	limit := m.cfg.patience
 	// The limit grows with generations that broke without a step, since a link may be so slow that a frame takes longer.
 	const mostLostDoublings, mostHangDoublings = 3, 10
@@ -133,24 +136,27 @@ func (m *member) checkProgress(ctx context.Context, w *watch, now time.Time, pla
 	if plan.World() == 1 { // no other worker can take over the step, so a very long step must succeed in the end
 		limit.hangs <<= min(w.progress.hangCount, mostHangDoublings)
 	}
-	switch {
-	// The worker has left already, and only waits for the generation to end.
-	case w.left:
-	case ctx.Err() != nil: // the worker was asked to stop, and its heartbeats have ended
-		w.left = true
-		w.leftAt = now
-	// It neither makes progress nor waits for others, so it hangs itself.
-	case !waits && silence >= limit.hangs:
-		w.left, w.leftAt = true, now
-		w.progress.hangCount++
-		m.log.Error("this worker makes no progress: its GPU, a disk or a network share may hang; it leaves the run and joins again when it continues", "for", silence)
-		m.stepAside(ctx, fmt.Sprintf("it made no progress for %v; its GPU or a disk may hang", limit.hangs))
-		end(errHangs)
-	// Only rank 0 asks the coordinator whether all ranks wait, and then ends the generation.
-	case plan.World() > 1 && rank == 0 && unanswered >= limit.lost && m.allWait(ctx, plan, limit.lost):
-		end(errLost)
+	// A worker that has left already only waits for the generation to end.
+	if !w.left {
+		switch {
+		case ctx.Err() != nil: // the worker was asked to stop, and its heartbeats have ended
+			w.left = true
+			w.leftAt = now
+		// It neither makes progress nor waits for others, so it hangs itself.
+		case !waits && silence >= limit.hangs:
+			w.left = true
+			w.leftAt = now
+			w.progress.hangCount++
+			m.log.Error("this worker makes no progress: its GPU, a disk or a network share may hang; it leaves the run and joins again when it continues", "for", silence)
+			m.stepAside(ctx, fmt.Sprintf("it made no progress for %v; its GPU or a disk may hang", limit.hangs))
+			end(errHangs)
+		// Only rank 0 asks the coordinator whether all ranks wait, and then ends the generation.
+		case plan.World() > 1 && rank == 0 && unanswered >= limit.lost && m.allWait(ctx, plan, limit.lost):
+			end(errLost)
+		}
 	}
-	return w.left && !waits && min(silence, now.Sub(w.leftAt)) >= limit.stuck
+	silentSinceLeaving := min(silence, now.Sub(w.leftAt))
+	return w.left && !waits && silentSinceLeaving >= limit.stuck
 }
 
 // reportWaiting has the heartbeats tell the coordinator for how long this worker has waited, and for whom, if a rank has sent nothing yet.
@@ -167,7 +173,8 @@ func (m *member) reportWaiting(w *watch, plan api.Plan, silence time.Duration, w
 	}
 }
 
-// allWait reports whether every rank of a plan has been waiting for others for too long.
+// allWait reports whether every rank of a plan has been waiting for others for the time lost. It asks the coordinator, which has
+// the waiting times from the heartbeats. If that fails, the answer is false.
 func (m *member) allWait(ctx context.Context, plan api.Plan, lost time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -180,7 +187,7 @@ func (m *member) allWait(ctx context.Context, plan api.Plan, lost time.Duration)
 			continue
 		}
 		for _, other := range r.Members {
-			if _, here := plan.Rank(other.Worker); here && other.Progress.Waiting < lost.Seconds() {
+			if _, hasRank := plan.Rank(other.Worker); hasRank && other.Progress.Waiting < lost.Seconds() {
 				return false
 			}
 		}

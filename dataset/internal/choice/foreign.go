@@ -18,14 +18,18 @@ import (
 	"github.com/metrixml/metrix/internal/storage/archive"
 )
 
+// This file refuses data that only other tools can read correctly: the tables of data lakes, and unsupported formats. A Chooser looks
+// at the files of one dataset, which lie in its Tree below Dir.
+
 // checkLake refuses a folder that is a table of a data lake. Only its log knows which of its files are current.
 func (c *Chooser) checkLake(folder string) error {
 	dir := c.file(folder)
 	snapshot := c.newestSnapshot(filepath.Join(dir, "metadata"))
+	deltaLog := filepath.Join(dir, "_delta_log")
 	var kind, export string
 	switch {
 	// A Delta table that has only ever been appended to is safe, since all its files are current.
-	case c.Tree.IsFolder(filepath.Join(dir, "_delta_log")) && !c.onlyAppends(filepath.Join(dir, "_delta_log")):
+	case c.Tree.IsFolder(deltaLog) && !c.onlyAppends(deltaLog):
 		kind = "a Delta"
 		export = fmt.Sprintf(`polars.scan_delta(%q).sink_parquet("current.parquet")`, dir)
 	case snapshot != "":
@@ -47,19 +51,22 @@ func (c *Chooser) checkLake(folder string) error {
 // CheckLakeAbove refuses a place in a bucket that is the data folder or a partition of a data lake table. The listing of the place
 // itself cannot show that, so it looks in the folder above.
 func CheckLakeAbove(ctx context.Context, at *listing.Place) error {
+	above, name := path.Split(at.Address)
+	if strings.HasSuffix(above, "://") { // Nothing lies above a whole bucket.
+		return nil
+	}
 	var logs []string // names of the folders beside the place that would hold a table's log
 	// Iceberg keeps its files in a folder data, beside metadata. Delta and Hudi keep their logs beside the folders of the partitions.
-	switch above, name := path.Split(at.Address); {
-	case strings.HasSuffix(above, "://"): // Nothing lies above a whole bucket.
+	switch {
 	case name == "data":
 		logs = []string{"metadata"}
 	case strings.Contains(name, "="):
 		logs = []string{"_delta_log", ".hoodie"}
 	}
 	for _, log := range logs {
-		table, err := at.Beside(ctx, log)
+		table, err := at.Beside(ctx, log) // the folder above the place, of which only the log is listed
 		if err != nil {
-			return ctx.Err() // The credentials may allow only the place itself.
+			return ctx.Err() // The credentials may allow only the place itself, so only an interruption is an error.
 		}
 		c := Chooser{Tree: table.NewTree(ctx), Dir: table.Dir}
 		if err := errors.Join(table.Explain(c.checkLake(".")), c.Tree.Close(), table.Close()); err != nil {
@@ -91,6 +98,7 @@ func (c *Chooser) onlyAppends(log string) bool {
 	entries, _ := c.Tree.ReadDir(log) // An unreadable log counts as empty, which gives false.
 	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return path.Ext(e.Name()) != ".json" })
 	isInLog := map[string]bool{}
+	// The commits of a complete log are numbered from 0 without gaps, with 20 digits.
 	for n := range entries {
 		commit, err := c.Tree.ReadFile(filepath.Join(log, fmt.Sprintf("%020d.json", n)), mostBytes)
 		if err != nil || n >= mostCommits || bytes.Contains(commit, []byte(`"remove"`)) {
@@ -101,12 +109,14 @@ func (c *Chooser) onlyAppends(log string) bool {
 		}
 	}
 	table := filepath.Dir(log)
-	// Folders with a leading underscore, such as the log, may hold Parquet files that are no data.
+	// Folders with a leading underscore, such as the log, may hold Parquet files that are no data. Walk returns true if the
+	// function has done so for every file.
 	return len(entries) > 0 && c.Tree.Walk(table, func(file string) bool {
 		return !archive.IsParquet(file) || isInLog[filepath.Base(file)] || strings.HasPrefix(file, filepath.Join(table, "_"))
 	})
 }
 
+// parquetName matches the name of a Parquet file in the JSON of a commit, without its folders.
 var parquetName = regexp.MustCompile(`[^"/]+\.parquet`)
 
 // checkFormat refuses a file whose extension is that of an unsupported dataset format, and says how to convert it.

@@ -18,13 +18,16 @@ import (
 // merger builds the index of a pack from the runs of its shards, in constant memory. The result is the same as for a set that has all
 // rows in memory. It works in three steps: add feeds each run into external sorts by class and by offset, divide distributes the
 // sorted rows to their roles and numbers the classes, and write encodes the files.
+//
+// The roles are, in order, Train, Val, Query, Gallery, Test, Unlabelled and Aside. A pack has three splits: the first two roles make
+// its training split, the next three its test split, and the last two the rest. A row is usable unless its image has a fault.
 type merger struct {
-	*Merging
-	header  Header
-	headers headerList
+	*Merging            // the plan of the merge, with all that was settled for the whole dataset, such as Assignment and Flat
+	header   Header     // the pack's header, which the merger completes
+	headers  headerList // the distinct lists of column names that rows have
 	// usable summarises the rows whose images could be decoded.
 	usable Summary
-	copies CopyCounter
+	copies CopyCounter // counts identical images
 
 	byClass, byOffset *record.Spill[*sortedRow]
 	labels            *record.Spill[string] // labels of each run, if the set is halved
@@ -32,9 +35,9 @@ type merger struct {
 	byRole            [roles.Count]roleRows
 	classes           [roles.Count]*classList // classes of each role; the roles of a split share a list, except for validation
 
-	roots   [3]string // folder that the paths of each split are relative to
-	cameras cameraSet
-	similar *record.Spill[string] // similar has the rows.SimilarEntries of the labels.
+	roots   [3]string             // folder that the paths of each split are relative to
+	cameras cameraSet             // the distinct cameras of the rows
+	similar *record.Spill[string] // entries by which labels that look alike are found, for a note (rows.SimilarEntries)
 	// hasWebPName says that a row of Train or Test has the extension of WebP, which the pack records as a correction.
 	hasWebPName bool
 	// spills has all spills of the merger, to check and to close them.
@@ -54,6 +57,7 @@ type roleRows struct {
 	webP        []int // indices, among all rows of the role, of those that are WebP by their contents, but not by name
 }
 
+// newMerger returns a merger without rows. The caller must close it.
 func newMerger(runs *Merging, header Header) *merger {
 	m := &merger{Merging: runs, header: header, cameras: cameraSet{}}
 	m.byClass = m.spillRows(compareRows)
@@ -64,6 +68,7 @@ func newMerger(runs *Merging, header Header) *merger {
 		m.byRole[r].spill = m.spillRows(nil)
 		m.byRole[r].cells = m.spillCells()
 		m.classes[r] = &classList{names: m.spillTexts(nil)}
+		// A role takes the classes of the role before it if both are in one split. Only Val has its own beside Train.
 		if r > roles.Val && m.splitOf(r) == m.splitOf(r-1) {
 			m.classes[r] = m.classes[r-1]
 		}
@@ -83,12 +88,14 @@ func (m *merger) splitOf(r roles.Role) int {
 	return restSplit
 }
 
+// spillRows returns a new spill of rows. With a nil compare, it keeps the order in which they are added.
 func (m *merger) spillRows(compare func(a, b *sortedRow) int) *record.Spill[*sortedRow] {
 	s := &record.Spill[*sortedRow]{Encode: encodeSorted, Decode: decodeSorted, Compare: compare}
 	m.spills = append(m.spills, s)
 	return s
 }
 
+// spillCells returns a new spill that keeps only the line and the cells of each row. Column names are stored as a number in m.headers.
 func (m *merger) spillCells() *record.Spill[Row] {
 	s := &record.Spill[Row]{}
 	s.Encode = func(w *record.Writer, row Row) {
@@ -102,12 +109,14 @@ func (m *merger) spillCells() *record.Spill[Row] {
 	return s
 }
 
+// spillTexts is spillRows for strings.
 func (m *merger) spillTexts(compare func(a, b string) int) *record.Spill[string] {
 	s := newTextSpill(compare)
 	m.spills = append(m.spills, s)
 	return s
 }
 
+// err returns the first error of any spill.
 func (m *merger) err() (err error) {
 	for _, s := range m.spills {
 		err = cmp.Or(err, s.Err())
@@ -124,14 +133,15 @@ func (m *merger) close() {
 
 // add adds the run of the next shard. start is the offset of its first image in the pack.
 func (m *merger) add(run *sortedRun, start int64) {
-	// The run numbers its lists of column names by itself. headers converts these numbers to those of the whole pack.
-	headers := []int{0}
+	// The run numbers its lists of column names by itself. packNumbers converts these numbers to those of the whole pack.
+	// In both, 0 means that a row has no cells.
+	packNumbers := []int{0}
 	for _, names := range run.Headers {
-		headers = append(headers, m.headers.number(names))
+		packNumbers = append(packNumbers, m.headers.number(names))
 	}
 	var labels []string
 	for _, row := range run.sorted {
-		row.header = headers[row.header]
+		row.header = packNumbers[row.header]
 		// Place counts the usable rows, and Offset the bytes. Both were local to the shard.
 		row.Place += m.usable.Rows
 		row.Stored.Offset += start
@@ -142,13 +152,14 @@ func (m *merger) add(run *sortedRun, start int64) {
 			continue
 		}
 		m.roots[trainSplit] = rows.FolderAbove(m.roots[trainSplit], row.Path)
-		m.hasWebPName = m.hasWebPName || codec.IsWebP(row.Path) && (m.Flat || m.splitOf(r) != restSplit)
+		inTrainOrTest := m.Flat || m.splitOf(r) != restSplit // Without splits (Flat), all rows end in the test split.
+		m.hasWebPName = m.hasWebPName || inTrainOrTest && codec.IsWebP(row.Path)
 		m.addCamera(m.cameras, r, row.Camera)
 		labels = append(labels, class)
 	}
 	m.usable.Rows += run.Usable.Rows
 	m.usable.Boxes = m.usable.Boxes || run.Usable.Boxes
-	for name, value := range run.Usable.Longest {
+	for name, value := range run.Usable.Longest { // the longest cell of each column
 		keepLongest(&m.usable, name, value)
 	}
 	m.similar.AddSorted(slices.Values(rows.SimilarEntries(labels)))
@@ -157,6 +168,7 @@ func (m *merger) add(run *sortedRun, start int64) {
 		m.labels.AddSorted(slices.Values(slices.Compact(labels)))
 	}
 	m.byClass.AddSorted(slices.Values(run.sorted))
+	// byClass has stored the rows, so run.sorted can now be filtered and sorted anew in place.
 	usable := slices.DeleteFunc(run.sorted, func(row *sortedRow) bool { return row.fault != "" })
 	slices.SortFunc(usable, func(a, b *sortedRow) int { return cmp.Or(cmp.Compare(a.Stored.Offset, b.Stored.Offset), a.Line-b.Line) })
 	m.byOffset.AddSorted(slices.Values(usable))
@@ -164,6 +176,7 @@ func (m *merger) add(run *sortedRun, start int64) {
 
 // halve finds the last class of the training half of a halved set, and stores it in lastTrainingClass.
 func (m *merger) halve(ctx context.Context) {
+	// The labels come sorted, with repeats from several runs. The list keeps each once, and counts them.
 	all := classList{names: m.spillTexts(nil)}
 	for label := range m.labels.All(ctx) {
 		all.number(label)
@@ -182,7 +195,8 @@ func (m *merger) halve(ctx context.Context) {
 func (m *merger) finalizeRow(row *sortedRow) (r roles.Role) {
 	r, row.Label = m.roleOf(row)
 	// Flat says that the rows have no splits, which puts them all into the test split.
-	if m.Flat || r == roles.Train && m.Assignment.Halved && row.Label > m.lastTrainingClass {
+	inSecondHalf := r == roles.Train && m.Assignment.Halved && row.Label > m.lastTrainingClass
+	if m.Flat || inSecondHalf {
 		r = roles.Test
 	}
 	row.Part = m.SplitName(r, row.Part)
@@ -242,11 +256,12 @@ func (m *merger) addToRole(row *sortedRow) {
 	} else {
 		row.Class = m.classes[r].number(row.Label)
 	}
+	// A camera restricts which rows may be compared with each other.
 	m.usable.Restricted = m.usable.Restricted || row.Camera > 0
 	m.copies.Add(row.Stored, row.Box, row.Label)
 	list.usableCount++
 	list.cells.Add(m.unpack(row))
-	row.Cells.text = row.Cells.text[:0]
-	row.Label = "" // The class number stands for the label.
+	row.Cells.text = row.Cells.text[:0] // The cells are in list.cells now.
+	row.Label = ""                      // The class number stands for the label.
 	list.spill.Add(row)
 }

@@ -27,7 +27,7 @@ const (
 // Join returns pairs of indices into all that connect the near-duplicates. Each pair has the first image of a group, and another
 // image of that group.
 func Join(ctx context.Context, all []Thumbnail) (pairs [][2]int, err error) {
-	images := make([]profile, len(all))
+	images := make([]profile, len(all)) // A profile is a thumbnail with the statistics that comparisons need.
 	for i := range all {
 		images[i] = profileOf(&all[i])
 	}
@@ -88,8 +88,11 @@ func (t *tree) search(ctx context.Context, members []member, levelsLeft int) {
 	if ctx.Err() != nil {
 		return
 	}
+	// The line goes through a random image of each half of the members, which are thus two different images.
 	half := len(members) / 2
-	l := lineThrough(&t.images[members[t.draw.IntN(half)].image], &t.images[members[half+t.draw.IntN(half)].image])
+	ofFirstHalf := members[t.draw.IntN(half)].image
+	ofSecondHalf := members[half+t.draw.IntN(half)].image
+	l := lineThrough(&t.images[ofFirstHalf], &t.images[ofSecondHalf])
 	for k := range members {
 		members[k].projection = l.project(&t.images[members[k].image])
 		members[k].tieBreaker = t.draw.Uint64()
@@ -108,9 +111,11 @@ func (t *tree) search(ctx context.Context, members []member, levelsLeft int) {
 // It is a power of two, and no larger than needed, since each cut may separate near-duplicates.
 func fanOut(images, levelsLeft int) int {
 	halvings := bits.Len(uint((images - 1) / leafSize)) // So many halvings would reach the leaves.
-	return 1 << ((halvings + levelsLeft - 1) / levelsLeft)
+	halvingsPerLevel := (halvings + levelsLeft - 1) / levelsLeft
+	return 1 << halvingsPerLevel
 }
 
+// compareAll compares all pairs of a leaf that are not in one group yet, and joins the groups of near-duplicates.
 func (t *tree) compareAll(members []member) {
 	for k, a := range members {
 		for _, b := range members[:k] {
@@ -140,7 +145,8 @@ func lineThrough(a, b *profile) (l line) {
 	return l
 }
 
-// project returns the dot product of the line with the pattern and the chroma of m, both in 1/level of a grey level.
+// project returns the dot product of the line with the pattern and the chroma of m, both in 1/level of a grey level. The
+// constant level is the unit of this package's fixed-point brightness, and has nothing to do with the levels of a tree.
 func (l *line) project(m *profile) int64 {
 	var luma, chroma int64
 	for cell, value := range m.luma() {

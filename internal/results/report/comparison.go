@@ -24,9 +24,12 @@ type method struct {
 func (t *Table) addMethods() {
 	var comparedRows []int
 	hasOtherMethods := false
+	// t.Rows[i] is the line of the table that was made from the sweep's row t.sources[i].
 	for i, row := range t.sources {
 		ofPaper := t.Rows[i].ofPaper
-		if (row.Published != nil || row.OfTable) && (!ofPaper || row.Fidelity != "") {
+		isCandidate := row.Published != nil || row.OfTable
+		showsOnlyGain := ofPaper && row.Fidelity == ""
+		if isCandidate && !showsOnlyGain {
 			comparedRows = append(comparedRows, i)
 			hasOtherMethods = hasOtherMethods || !ofPaper
 		}
@@ -43,6 +46,7 @@ func (t *Table) addMethods() {
 	}
 }
 
+// methodOf describes the model of a row, whose runs differ only in their seeds.
 func methodOf(row *Row) *method {
 	r := row.Runs[0].Recipe
 	m := &method{Backbone: r.Model.Arch, Dimensions: r.Model.Dim, ImageSize: r.Data.Size, ImageWidth: r.Data.Width, Settings: row.Fidelity}
@@ -55,9 +59,11 @@ func methodOf(row *Row) *method {
 	return m
 }
 
-// methodColumns describe the model of each compared row.
+// methodColumns describe the model of each compared row. The field in lists the outputs that have a column; inFiles is text, LaTeX
+// and CSV.
 func (t *Table) methodColumns() []column {
-	of := func(text func(*method) string) func(*tableRow) cell {
+	// cellOf makes a column's function from a text of the method. A row that is not compared gets an empty cell.
+	cellOf := func(text func(*method) string) func(*tableRow) cell {
 		return func(r *tableRow) cell {
 			if r.Method == nil {
 				return cell{}
@@ -66,10 +72,10 @@ func (t *Table) methodColumns() []column {
 		}
 	}
 	return []column{
-		{title: "backbone", in: inFiles, isText: true, of: of(func(m *method) string { return m.Backbone })},
-		{title: "dimensions", in: inFiles, of: of(func(m *method) string { return fmt.Sprint(m.Dimensions) })},
-		{title: "image size", in: inText | inCSV, isText: true, of: of((*method).size)},
-		{title: "settings", in: inText | inCSV, isText: true, of: of(func(m *method) string { return m.Settings })},
+		{title: "backbone", in: inFiles, isText: true, of: cellOf(func(m *method) string { return m.Backbone })},
+		{title: "dimensions", in: inFiles, of: cellOf(func(m *method) string { return fmt.Sprint(m.Dimensions) })},
+		{title: "image size", in: inText | inCSV, isText: true, of: cellOf((*method).size)},
+		{title: "settings", in: inText | inCSV, isText: true, of: cellOf(func(m *method) string { return m.Settings })},
 	}
 }
 

@@ -19,6 +19,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// This file writes a run's own report, the page in its output folder, as opposed to a report that compares several runs. A list of runs
+// here is the run alone, or its twin and then the run.
+
 // ReadOwn reads the run of an output folder and its twin, if any, and names them by how they train. folders has the twin first,
 // as OwnFolders returns them. stored is the mirror that has the folders, or nil.
 func ReadOwn(ctx context.Context, stored *rundir.Mirror, folders []string) (runs []Ran, err error) {
@@ -73,6 +76,7 @@ func renderOwn(runs []Ran) ([]byte, error) {
 
 // stamp returns the last line of a report: a hash by which IsWritten recognises the result that the report describes.
 func stamp(r *scoring.Result) []byte {
+	// The line is an HTML comment, which a browser does not show.
 	refit := cmp.Or(r.Refit, new(scoring.Result))
 	return fmt.Appendf(nil, "<!-- %.8x -->\n", sha256.Sum256(fmt.Appendln(nil, r.Run, r.Steps, r.Finished, r.ParameterHash, refit.ParameterHash)))
 }
@@ -86,6 +90,7 @@ func IsWritten(ctx context.Context, out string, r *scoring.Result) bool {
 // OwnFolders returns the folders that the report of the run at an address covers: the twin's, if the twin has a result, and
 // then the run's own.
 func OwnFolders(ctx context.Context, out string) []string {
+	// rundir.Twin joins paths of a disk, so only the name of the subfolder is taken from it.
 	twin := vfs.Join(out, filepath.Base(rundir.Twin("")))
 	if _, err := rundir.FetchResult(ctx, twin); err == nil {
 		return []string{twin, out}
@@ -104,6 +109,7 @@ func Rewrite(ctx context.Context, checkpoint string) (string, error) {
 	if errors.Is(err, fs.ErrNotExist) || err == nil && !result.Ended() {
 		return "", nil
 	}
+	// After any other error, ReadOwn tries to read the run again, and reports what fails.
 	runs, err := ReadOwn(ctx, nil, OwnFolders(ctx, out))
 	if err != nil {
 		return "", err
@@ -141,6 +147,7 @@ func WriteFailedAs(r *recipe.Recipe, out string, failure error) (page string, er
 	return writeFailed(out, []Ran{{Recipe: r, out: out, result: result}}, failure)
 }
 
+// writeFailed writes a report with the failure, and returns its path. A run without a result gets an empty one.
 func writeFailed(out string, runs []Ran, failure error) (page string, err error) {
 	for i, r := range runs {
 		runs[i].Name = Title(r.Recipe)

@@ -17,6 +17,15 @@ type hostWork struct {
 	computed func()       // notes that the backward pass is over
 }
 
+// The type step is the state of one training step, and mixing adds that of its mixed images or feature maps. s.path has the functions
+// that depend on where the step mixes. There are two ways back:
+//
+//	one pass for each shard   backwardShard
+//	mixed feature maps        backwardHeads for all shards, and then backwardBackbone for each, from its mapGradient
+//
+// In engine.Backward, Whole marks the pass that completes a shard's gradients. ready, if not nil, is told each range of the backbone's
+// gradients that is complete for this worker.
+
 // backward propagates the gradients of own shards' embeddings, clean and mixed. While only the head is
 // trained the backbone is left out. The backbone's gradients are summed over all workers as the last backward
 // completes them. The functions of w are called in between, unless the backbone is left out.
@@ -28,16 +37,19 @@ func (s *step) backward(ctx context.Context, w hostWork) error {
 		}
 	}
 	// Without mapGradient, one pass goes through head and backbone. With it the heads are done, and only a trained backbone is left.
-	propagate := s.backwardBackbone
-	if s.path.mapGradient == nil {
-		propagate = s.backwardShard
-	} else if s.headOnly {
-		return nil
+	propagate := s.backwardShard
+	if s.path.mapGradient != nil {
+		if s.headOnly {
+			return nil
+		}
+		propagate = s.backwardBackbone
 	}
 	// A turn is the shards that are computed at the same time, one on each device. The first s.early shards are finished already.
-	turns := s.turns()[s.early/engine.Devices(s.replica):]
-	// Start with the shards whose activations were kept, which frees room for the others.
-	if s.cache && !s.recomputes(s.place.Own.Count-1) {
+	finishedTurns := s.early / engine.Devices(s.replica)
+	turns := s.turns()[finishedTurns:]
+	// With the gradient cache, the last shards may have kept their tapes. They then go first, which frees room for the others.
+	lastShard := s.place.Own.Count - 1
+	if s.cache && !s.recomputes(lastShard) {
 		slices.Reverse(turns)
 	}
 	for at, shards := range turns {
@@ -80,7 +92,8 @@ func (s *step) backwardShard(i int, ready func(lo, hi int)) error {
 	return err
 }
 
-// backward propagates the gradient with respect to own shard i's mixed embeddings.
+// backward propagates the gradient with respect to own shard i's mixed embeddings. With the gradient cache, it first
+// repeats their forward pass.
 func (m *mixing) backward(i int, opt engine.Backward) (dMaps []float32, err error) {
 	t := m.tapes[i]
 	if m.cache {
@@ -97,33 +110,35 @@ func (m *mixing) backward(i int, opt engine.Backward) (dMaps []float32, err erro
 // backwardHeads propagates gradients through the heads of own shards down to their feature maps, clean and
 // mixed, and stores them. The gradient of a mix with another worker's feature map is also sent to that worker.
 func (m *mixing) backwardHeads(ctx context.Context) error {
-	g, width := m.place, m.width()
-	ex := m.gradientExchange() // this also sets m.returned
-	m.stores.mapGrads.Reset(width, g.hi-g.lo)
-	m.stores.mixGrads.Reset(width, (g.hi-g.lo)*m.k+len(m.returned))
+	ownRows, width := m.place.hi-m.place.lo, m.width() // width is the number of floats of a feature map
+	ex := m.gradientExchange()                         // this also sets m.returned, the mixes of other workers whose second row is an own row
+	m.stores.mapGrads.Reset(width, ownRows)
+	m.stores.mixGrads.Reset(width, ownRows*m.k+len(m.returned))
 	if err := m.eachShard(ctx, m.backwardHead); err != nil {
 		return err
 	}
 	return m.exchange(ctx, ex)
 }
 
-// backwardHead propagates the gradients of own shard i.
+// backwardHead propagates the gradients of own shard i through the head. Those with respect to its clean feature maps go into the store
+// mapGrads, and those with respect to its mixes into mixGrads.
 func (m *mixing) backwardHead(i int) error {
 	head, err := m.headTapeOf(i)
 	if err != nil {
 		return err
 	}
-	d, err := m.replica.Backward(head, m.shardGrads(i), engine.Backward{Stages: engine.HeadOnly})
-	if err == nil {
-		err = m.put(&m.stores.mapGrads, i*m.place.shardRows, d)
-	}
+	dClean, err := m.replica.Backward(head, m.shardGrads(i), engine.Backward{Stages: engine.HeadOnly})
 	if err != nil {
 		return err
 	}
-	if d, err = m.backward(i, engine.Backward{Stages: engine.HeadOnly, Whole: true}); err != nil {
+	if err := m.put(&m.stores.mapGrads, i*m.place.shardRows, dClean); err != nil {
 		return err
 	}
-	return m.put(&m.stores.mixGrads, i*m.place.shardRows*m.k, d)
+	dMixed, err := m.backward(i, engine.Backward{Stages: engine.HeadOnly, Whole: true})
+	if err != nil {
+		return err
+	}
+	return m.put(&m.stores.mixGrads, i*m.place.shardRows*m.k, dMixed)
 }
 
 // put stores rows of a shard under a lock, since other shards may be storing theirs.
@@ -191,7 +206,7 @@ func (m *mixing) mapGradient(i int) (engine.Input, error) {
 		if err := m.stores.mixGrads.Get(d, m.mixGradIndex(v)); err != nil {
 			return engine.Input{}, err
 		}
-		m.round(d)
+		m.round(d) // as if it had been sent by another worker, so that the owner of a shard does not matter
 		// The transpose of a mix adds lambda d to its first row, and (1 - lambda) d to its second.
 		pair.Transpose(out, d, width)
 	}
@@ -201,6 +216,7 @@ func (m *mixing) mapGradient(i int) (engine.Input, error) {
 // tapeOf returns the tape of own shard i. That is the tape that was kept or, with the gradient cache, a new
 // forward pass, which gives the same bits. The pass goes through the head alone if only the head is trained.
 func (s *step) tapeOf(i int) (engine.Tape, error) {
+	// headTapeOf serves both cases that need no images: it returns the tape that was kept, or starts from the stored feature maps.
 	if !s.recomputes(i) || s.headOnly && s.keepsMaps() {
 		return s.headTapeOf(i)
 	}
