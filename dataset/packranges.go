@@ -20,6 +20,7 @@ import (
 func (c packContents) writeInRanges(ctx context.Context, dir string) (trainable bool, err error) {
 	all := c.set.rows()
 	order := c.rangeOrder(all)
+	// ranges has, for each part, the indices of its rows in all. present follows the same order, one part after the other.
 	ranges := slices.Collect(slices.Chunk(order, packfile.RowsPerPart(len(order))))
 	id, present, err := c.identify(ctx, pick(all, order))
 	if err != nil {
@@ -31,24 +32,30 @@ func (c packContents) writeInRanges(ctx context.Context, dir string) (trainable 
 		w.Progress = nil
 		// All ranges but the last are as long as the first.
 		w.present = present[part*len(ranges[0]):]
-		if err := w.store(ctx, out, span(len(w.rows))); err != nil {
+		givenOrder := span(len(w.rows)) // 0, 1, 2 and so on, since the rows are in their final order already
+		if err := w.store(ctx, out, givenOrder); err != nil {
 			return nil, err
 		}
-		x := &packfile.PartIndex{Images: w.images, Bytes: w.size}
-		return x, appendThumbnails(x, out, w.thumbnails)
+		partIndex := &packfile.PartIndex{Images: w.images, Bytes: w.size}
+		return partIndex, appendThumbnails(partIndex, out, w.thumbnails)
 	}
 	index := func(parts []*packfile.PartIndex) (packContents, error) { return c.withImagesOf(parts, ranges) }
 	finish := func(ctx context.Context, finished packfile.FinishedParts) error {
 		return indexParts(ctx, finished, index)
 	}
-	return partedPack{parts: len(ranges), id: id, options: c.hashOfRows(), write: write, finish: finish}.do(ctx, dir, c.PackOptions)
+	// id identifies what determines the parts, and options what else determines the pack's index.
+	pack := partedPack{parts: len(ranges), id: id, options: c.hashOfRows(), write: write, finish: finish}
+	return pack.do(ctx, dir, c.PackOptions)
 }
 
 // rangeOrder returns the indices of all rows in the order in which the parts store them. That is storageOrder, unless the source is
 // read faster in another order, as Parquet files are.
 func (c packContents) rangeOrder(all pass) []int {
 	byClass := c.storageOrder()
-	readingOrder := slices.Concat(pass(pick(all, byClass)).batches()...)
+	// A pass is a list of images. Its batches have the positions in that list, in the order in which they are best read.
+	sortedRows := pass(pick(all, byClass))
+	readingOrder := slices.Concat(sortedRows.batches()...)
+	// pick turns these positions back into indices in all.
 	return pick(byClass, readingOrder)
 }
 
@@ -95,6 +102,7 @@ func (c packContents) identify(ctx context.Context, rows pass) (id string, prese
 func (r imageRef) version() string {
 	// A row of a combined set refers to an image of one of the original sets.
 	r = r.original()
+	// An image that is no file of its own, such as one in a pack, has the hash of its contents as its version.
 	if _, isFile := r.split.source().(fileTree); !isFile {
 		sum, _ := r.split.source().sum(r.split, r.index) // Reading the image meets the error, too.
 		return string(sum[:])
@@ -107,7 +115,7 @@ func (r imageRef) version() string {
 	return fmt.Sprint(info.Size(), info.ModTime().UnixNano())
 }
 
-// hashOfRows returns a hash of what the index says of the rows.
+// hashOfRows returns a hash of what the pack's index says of the rows, apart from where their images are stored.
 func (c packContents) hashOfRows() string {
 	h := sha256.New()
 	fmt.Fprintln(h, c.set.Halved, c.set.refusal != nil)

@@ -27,10 +27,10 @@ const (
 // component is a colour component of a JPEG file.
 type component struct {
 	id, quantizer uint8
-	across, down  int // numbers of the component's blocks in a minimum coded unit (MCU)
-	dc, ac        *huffman
-	means         []uint8 // means has a value for each block, row by row.
-	stride        int
+	across, down  int      // numbers of the component's blocks in a minimum coded unit (MCU)
+	dc, ac        *huffman // the Huffman tables of the DC and of the AC coefficients
+	means         []uint8  // means has a value for each block, row by row.
+	stride        int      // the number of blocks in a row of means
 }
 
 // frame is what the segments before the first scan say.
@@ -38,9 +38,9 @@ type frame struct {
 	size        image.Point
 	progressive bool
 	components  []component
-	quantizers  [4]int // step of the DC coefficient in each quantisation table
-	tables      [2][4]*huffman
-	interval    int // interval counts the MCUs between two restart markers, or is 0.
+	quantizers  [4]int         // step of the DC coefficient in each quantisation table
+	tables      [2][4]*huffman // by kind (0 for DC and 1 for AC coefficients), and by number
+	interval    int            // interval counts the MCUs between two restart markers, or is 0.
 }
 
 // DecodeBlockMeans decodes a JPEG file to one pixel for each block, from the DC coefficients alone, and returns the file's own size too.
@@ -49,14 +49,17 @@ type frame struct {
 func DecodeBlockMeans(data []byte, leastSide int) (*image.RGBA, image.Point) {
 	var f frame
 	data, isJPEG := bytes.CutPrefix(data, []byte("\xff\xd8"))
+	// A segment has 0xff, its marker, and two bytes with its length, which counts these two and the content.
 	for isJPEG && len(data) >= 4 && data[0] == 0xff {
 		marker, end := data[1], 2+int(binary.BigEndian.Uint16(data[2:]))
 		if end < 4 || end > len(data) {
 			break
 		}
 		segment, rest := data[4:end], data[end:]
-		// A scan that cannot be used falls through to readSegment, which refuses its marker.
-		if marker == markScan && f.components != nil && f.scan(segment, rest) {
+		if marker == markScan { // Only the first scan is decoded.
+			if f.components == nil || !f.scan(segment, rest) {
+				break
+			}
 			return f.pixels(), f.size
 		}
 		if !f.readSegment(marker, segment) {
@@ -81,7 +84,8 @@ func (f *frame) readSegment(marker byte, segment []byte) bool {
 		return f.readTables(segment)
 	case markQuantizers:
 		const tableBytes = 1 + BlockSide*BlockSide
-		// Only tables with 8-bit steps are accepted. The first step of a table is that of the DC coefficient.
+		// A table begins with a byte that is its number, from 0 to 3, if its steps have 8 bits. Only such tables are accepted.
+		// The first step is that of the DC coefficient.
 		for ; len(segment) >= tableBytes && segment[0] < 4; segment = segment[tableBytes:] {
 			f.quantizers[segment[0]] = int(segment[1])
 		}
@@ -161,14 +165,19 @@ func (f *frame) scan(header, coded []byte) bool {
 		return false
 	}
 	across, down := f.unit()
-	columns, rows := ceilDiv(f.size.X, BlockSide*across), ceilDiv(f.size.Y, BlockSide*down)
+	columns, rows := ceilDiv(f.size.X, BlockSide*across), ceilDiv(f.size.Y, BlockSide*down) // of MCUs
+	// An MCU takes at least one bit, so this test keeps a short file from causing a large allocation.
+	if columns*rows > 8*len(coded) {
+		return false
+	}
 	for k := range f.components {
 		c := &f.components[k]
 		id, tables := header[1+2*k], header[2+2*k]
 		c.dc = f.tables[0][tables>>4&3]
 		c.ac = f.tables[1][tables&3]
-		// An MCU takes at least one bit, so the last test keeps a short file from causing a large allocation.
-		if id != c.id || c.dc == nil || c.ac == nil && !f.progressive || columns*rows > 8*len(coded) {
+		// The first scan of a progressive file has no AC coefficients.
+		lacksTable := c.dc == nil || (c.ac == nil && !f.progressive)
+		if id != c.id || lacksTable {
 			return false
 		}
 		c.stride = columns * c.across
@@ -195,7 +204,9 @@ func (f *frame) decodeUnits(in *bits, columns, rows int, lowBits uint8) bool {
 					if !f.progressive {
 						in.skipAC(c.ac)
 					}
-					doubled := (2*lastDC[k]+1)<<lowBits - 1 // This is twice the middle of the values that the high bits leave open.
+					// With the high bits h, the coefficient is from h<<lowBits to (h+1)<<lowBits - 1. doubled is the sum of these
+					// ends, which is twice their middle.
+					doubled := (2*lastDC[k]+1)<<lowBits - 1
 					// The mean of a block is an eighth of its DC coefficient, plus 128. The shift by 4 also undoes the doubling, with rounding.
 					mean := 128 + (doubled*int64(f.quantizers[c.quantizer])+BlockSide)>>4
 					c.means[(row*c.down+y)*c.stride+column*c.across+x] = uint8(min(max(mean, 0), 255))
@@ -216,11 +227,12 @@ func (f *frame) pixels() *image.RGBA {
 	out := img.Pix
 	for y := range img.Rect.Dy() {
 		for x := range img.Rect.Dx() {
-			values := [3]uint8{0, 128, 128}
+			values := [3]uint8{0, 128, 128} // A grey file keeps these neutral values of Cb and Cr.
 			for k := range f.components {
 				c := &f.components[k]
 				// across and down are 1 or 2, so the shifts divide by them.
-				values[k] = c.means[(y*c.down>>(down-1))*c.stride+x*c.across>>(across-1)]
+				row, column := (y*c.down)>>(down-1), (x*c.across)>>(across-1)
+				values[k] = c.means[row*c.stride+column]
 			}
 			out[0], out[1], out[2] = color.YCbCrToRGB(values[0], values[1], values[2])
 			out[3] = 0xff

@@ -5,12 +5,17 @@ const (
 	matmulPixels   = 2048 // pixels of a task: enough to pay for packing the weights
 )
 
+// leastMatmulWeights is the number of weights from which a layer has channels for several tasks.
+const leastMatmulWeights = 128 * 256
+
 // suitsMatmul says whether the kernels of shim/matmul.h compute a layer. They do if it is a matrix product with channels for several
 // tasks. The answer does not depend on the number of rows.
 func (l *library) suitsMatmul(g geometry) bool {
-	// bfloat16 suits only if the kernels multiply in it (paired), and images in the caller's layout never do.
-	return l.matmul && g.isProduct() && g.bf16 == g.paired && g.plainInput == 0 &&
-		g.in%taskChannels == 0 && g.out%taskChannels == 0 && g.in*g.out >= 128*256
+	// The flags of a geometry are 0 or 1. bfloat16 suits only if the kernels multiply in it (paired).
+	precisionSuits := g.bf16 == g.paired
+	layoutSuits := g.plainInput == 0 // The input is not images in the caller's layout.
+	channelsSuit := g.in%taskChannels == 0 && g.out%taskChannels == 0 && g.in*g.out >= leastMatmulWeights
+	return l.matmul && g.isProduct() && precisionSuits && layoutSuits && channelsSuit
 }
 
 // leastMatmulProducts is the work for one row from which suitsMatmulWeights holds. Smaller layers take too little of a step to gain from it.
@@ -23,12 +28,15 @@ func suitsMatmulWeights(g geometry) bool {
 		g.in%taskChannels == 0 && g.out%taskChannels == 0 && g.in*g.out*g.outHeight*g.outWidth >= leastMatmulProducts
 }
 
-// weightsByMatmul emits that gradient for a later section, when the gradient g by the output is complete.
+// weightsByMatmul emits the weight gradient of a layer for which suitsMatmulWeights holds. x is the layer's input, and g the gradient
+// with respect to its output. The tasks go into a later section, when g is complete.
 func (o *convOp) weightsByMatmul(b *builder, x, g *buffer) {
 	c, kernel := o.c, b.kernel("matmul_weights")
 	ins, outs := matmulWeightRanges(int(c.base.in), int(c.base.out), b.workers)
 	b.scratch = max(b.scratch, b.lib.scratchOf("matmul", [8]int64{}))
-	b.weightGradient(b.now()+1, len(ins)*len(outs), x, g, func(at int) { c.weightsByBlocks(b, at, kernel, 0, ins, outs, x, g) })
+	const noWinograd = 0
+	tasks := len(ins) * len(outs)
+	b.weightGradient(b.now()+1, tasks, x, g, func(section int) { c.weightsByBlocks(b, section, kernel, noWinograd, ins, outs, x, g) })
 }
 
 // matmulDataRanges cuts a forward pass or an input gradient into large tasks, of which all workers get equally many if the rows allow it.
@@ -36,7 +44,9 @@ func (o *convOp) weightsByMatmul(b *builder, x, g *buffer) {
 // result. The channels are cut into at least parts ranges, if there are enough channels.
 func matmulDataRanges(rows, area, written, workers, parts int) (rowRanges, channels []span) {
 	channels = channelSpans(written, evenChannels(written, parts))
-	if workers > pieces && rows*area*len(channels) < workers*matmulPixels { // Narrower tasks keep more pixels for each packed weight.
+	manyWorkers := workers > pieces                               // pieces is the least number of pieces that the engine cuts rows into.
+	tooFewTasks := rows*area*len(channels) < workers*matmulPixels // Not every worker would get a task of matmulPixels pixels.
+	if manyWorkers && tooFewTasks {                               // Narrower tasks keep more pixels for each packed weight.
 		channels = channelSpans(written, min(matmulChannels/2, written/parts))
 	}
 	// A range has about matmulPixels pixels. Ranges are added until the tasks divide evenly among the workers.
@@ -50,7 +60,7 @@ func matmulDataRanges(rows, area, written, workers, parts int) (rowRanges, chann
 	if workers > 1 {
 		rowRanges = halveLast(rowRanges, lastRound, area, matmulPixels/4)
 	}
-	if workers > pieces { // Each worker has few tasks, so the last ones matter more.
+	if manyWorkers { // Each worker has few tasks, so the last ones matter more.
 		rowRanges = halveLast(rowRanges, lastRound, area, matmulPixels/16)
 	}
 	return rowRanges, channels
@@ -85,6 +95,7 @@ func halveLast(ranges []span, n, area, least int) (cut []span) {
 // The other workers begin with the input gradient, which is as much work.
 // Each range of outputs packs the inputs again, so these ranges are the longer ones.
 func matmulWeightRanges(in, out, workers int) (ins, outs []span) {
+	// side is the most output channels of a block. It shrinks until there are enough blocks, or it can shrink no further.
 	for side := 2 * matmulChannels; ; side -= taskChannels {
 		ins = channelSpans(in, min(side, matmulChannels))
 		outs = channelSpans(out, side)

@@ -27,7 +27,7 @@ func (t *Table) draw(format string) (file []byte, err error) {
 			err = fmt.Errorf("%v", p)
 		}
 	}()
-	var rows []int
+	var rows []int // indices in t.Rows of the rows that have scores of their delivered models
 	for i, r := range t.Rows {
 		if r.Delivered != nil {
 			rows = append(rows, i)
@@ -52,12 +52,14 @@ func (t *Table) draw(format string) (file []byte, err error) {
 		y := len(rows) - 1 - i
 		names[y] = usertext.Line(r.Name) // XML has no control characters.
 		longestName = max(longestName, len(names[y]))
-		if err := r.plot(p, scoredOn(t.DeliveredScoresOf, t.sources[at].Runs), float64(y), colours[r.Recipe]); err != nil {
+		// Only those runs of the row are drawn that were scored on the same kind of images as the table.
+		runs := scoredOn(t.DeliveredScoresOf, t.sources[at].Runs)
+		if err := r.plot(p, runs, float64(y), colours[r.Recipe]); err != nil {
 			return nil, err
 		}
 	}
 	p.NominalY(names...)
-	// The horizontal axis gets a margin of half a point, and the vertical one about half a row.
+	// The horizontal axis gets a margin of half a percentage point, and the vertical one about half a row.
 	x := watch.NewAxis([]float64{p.X.Min - 0.5, p.X.Max + 0.5})
 	p.X.Min, p.X.Max, p.X.Tick.Marker = x.Min, x.Max, plot.ConstantTicks(x.Ticks())
 	p.Y.Min, p.Y.Max = -0.5, float64(len(rows))-0.4
@@ -71,7 +73,7 @@ func (t *Table) draw(format string) (file []byte, err error) {
 	return b.Bytes(), err
 }
 
-// plot adds the mean as a dot, the standard deviation as a bar, and the runs as rings above them.
+// plot adds the mean as a dot, the standard deviation as a bar, and the runs as rings above them. y is the row's height.
 func (r tableRow) plot(p *plot.Plot, scored []*Run, y float64, c color.Color) error {
 	m, deviation := r.Delivered.recallAt1(), 0.0
 	if m.Deviation != nil {

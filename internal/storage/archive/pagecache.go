@@ -16,9 +16,9 @@ const (
 // once, so that memory depends on the size of a page and not on the number of readers. The zero value is ready.
 type pageCache struct {
 	mu        sync.Mutex
-	changed   *sync.Cond
-	slots     []*slot // slots are ordered from the least to the most recently used.
-	decodings int     // decodings counts the decoded pages, for tests.
+	changed   *sync.Cond // changed is signalled when a page has been decoded or released.
+	slots     []*slot    // slots are ordered from the least to the most recently used.
+	decodings int        // decodings counts the decoded pages, for tests.
 }
 
 // slot holds a decoded page.
@@ -84,11 +84,12 @@ func (c *pageCache) acquire(p *page) (s *slot, mustDecode bool) {
 // addSlot drops the unused slots that exceed the limits, oldest first. It then adds a slot for p, which reuses the buffers of
 // the largest dropped slot.
 func (c *pageCache) addSlot(p *page) *slot {
-	largest := new(slot)
-	for range len(c.slots) {
+	largest := new(slot) // the largest dropped slot; without buffers if none is dropped
+	for len(c.slots) > 0 {
 		all, _ := c.bytes()
-		oldest := slices.IndexFunc(c.slots, func(s *slot) bool { return s.readers == 0 })
-		if oldest < 0 || all+p.memory() <= keptBytes && len(c.slots) < keptPages {
+		hasRoom := all+p.memory() <= keptBytes && len(c.slots) < keptPages
+		oldest := slices.IndexFunc(c.slots, func(s *slot) bool { return s.readers == 0 }) // -1 if all slots are in use
+		if hasRoom || oldest < 0 {
 			break
 		}
 		if c.slots[oldest].bytes > largest.bytes {
@@ -102,6 +103,7 @@ func (c *pageCache) addSlot(p *page) *slot {
 	return s
 }
 
+// release ends a reader's use of a slot, and wakes the readers that wait.
 func (c *pageCache) release(s *slot) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
