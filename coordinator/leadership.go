@@ -42,11 +42,12 @@ func (l *leadership) run() {
 			l.service.drain(l.service.changes)
 			return
 		case leader := <-l.consensus.raft.LeaderCh():
+			// After any change the node stops serving, since even a node that leads again must first catch up with the log.
 			l.consensus.serving.Store(false)
 			if leader {
 				l.becomeLeader()
 			}
-		case m := <-l.service.changes:
+		case m := <-l.service.changes: // a request to add or remove a coordinator
 			l.service.serve(m, l.membership.change)
 		case now := <-ticker.C:
 			l.lastTick.Store(&now)
@@ -57,9 +58,15 @@ func (l *leadership) run() {
 
 // tick does the leader's periodic work, and logs changes of the leader.
 func (l *leadership) tick(now time.Time) {
+	if l.consensus.raft.State() == raft.Leader {
+		l.tickAsLeader(now)
+	}
+	l.leaderLog.logChange(l.consensus)
+}
+
+// tickAsLeader does one of three things: it begins to serve, it hands the leadership over, or it expires leases and publishes plans.
+func (l *leadership) tickAsLeader(now time.Time) {
 	switch {
-	// A follower has no periodic work.
-	case l.consensus.raft.State() != raft.Leader:
 	// Raft has elected this node, but it does not serve yet, as when an earlier becomeLeader has failed.
 	case !l.consensus.serving.Load():
 		l.becomeLeader()
@@ -75,7 +82,6 @@ func (l *leadership) tick(now time.Time) {
 			l.proposer.publish(id)
 		}
 	}
-	l.leaderLog.logChange(l.consensus)
 }
 
 // becomeLeader waits until all entries of earlier terms are applied here, restarts all leases, and starts serving.

@@ -44,8 +44,8 @@ func (s *State) Apply(cmd Command) Result {
 	if err := cmd.Validate(); err != nil {
 		return Result{Err: err}
 	}
-	// cmd.Version is the protocol version under which the command was committed. A leader of an earlier version may have committed a command
-	// that it did not know, and then refused it. Every replica must give the same refusal, even if it knows the command.
+	// The leader stamps a command with the version that introduced its operation. A lower cmd.Version means that a leader of an earlier
+	// version has committed a command that it did not know, and so has refused it. Every replica must give the same refusal.
 	if introducedIn := cmd.Op.Version(); introducedIn > 1 && cmd.Version < introducedIn {
 		return Result{Err: api.Errorf(api.CodeInvalid, "%.40q is not a command", cmd.Op)}
 	}

@@ -12,6 +12,9 @@ import (
 	"github.com/metrixml/metrix/internal/message/storedtext"
 )
 
+// This file warns if scores on a Set cannot be compared with the published ones of a benchmark. A benchmark is known by its layout, and
+// PublishedCounts fails for any other layout. For a pack, packedLayout is the layout of the dataset from which it was made.
+
 // noteNotComparable adds a note on how a copy of a benchmark differs from the published one.
 func (s *Set) noteNotComparable(format string, args ...any) {
 	s.notes.AddWith(event.NotComparable, "%s%s", storedtext.NotComparable, fmt.Sprintf(format, args...))
@@ -49,10 +52,16 @@ func (s *Set) noteResizing(layout string, published Published) {
 // splits are not the published ones.
 func (s *Set) noteOtherLayout(askedLayout string) {
 	published, err := PublishedCounts(askedLayout)
+	if err != nil { // askedLayout is no benchmark.
+		return
+	}
 	foundLayout := cmp.Or(s.packedLayout, s.Layout)
-	// No warning is due if askedLayout is no benchmark, if the set has that layout, if it is only to be embedded, or if it has given
-	// splits with the published counts.
-	if err != nil || foundLayout == askedLayout || s.forEmbedding || !s.Halved && len(published.Differences(s)) == 0 {
+	if foundLayout == askedLayout || s.forEmbedding { // A set that is only to be embedded gets no scores.
+		return
+	}
+	// Splits that the set gives itself count as the published ones if they have the same counts.
+	hasOwnSplits := !s.Halved
+	if hasOwnSplits && len(published.Differences(s)) == 0 {
 		return
 	}
 	s.noteNotComparable("the dataset has the layout %s and not %s, so it lacks the published split of %s; give a copy as in `metrix help docs/reference/datasets.md`, "+
@@ -75,7 +84,8 @@ func (s *Set) onlyBorrows(layout string) bool {
 func (s *Split) commonShorterSide() int {
 	const samples = 32
 	common := 0
-	for i := 0; i < len(s.Images); i += len(s.Images)/samples + 1 {
+	stride := len(s.Images)/samples + 1
+	for i := 0; i < len(s.Images); i += stride {
 		_, size := s.source().header(s, i)
 		side := min(size.X, size.Y)
 		if i > 0 && side != common {

@@ -13,7 +13,10 @@ import (
 
 // Table returns the set as a table (LayoutTable) with absolute paths, without the images that a report calls missing or
 // unreadable. It has the rows without a label, and the other columns of the set's own table. It lacks labelled images that are in no
-// split, unless they are marked in the column left_out, since a run on the table would use them.
+// split, unless they are marked in the column left_out, since a run on the table would use them. The result is CSV, such as:
+//
+//	path,label,split,colour
+//	/data/shop/chair/1.jpg,chair,train,red
 func (s *Set) Table(r *Report) ([]byte, error) {
 	if s.Layout == LayoutPack {
 		return nil, errPackHasNoFiles(s.Root)
@@ -23,14 +26,17 @@ func (s *Set) Table(r *Report) ([]byte, error) {
 		return nil, err
 	}
 	rows := set.rows()
-	if order := set.Order(); set.oneTable && order != nil { // Super classes are numbered in line order, and batches depend on that.
+	// A set that comes from one table keeps the order of its lines. Super classes are numbered in that order, and batches depend on that.
+	if order := set.Order(); set.oneTable && order != nil {
 		rows = pick(rows, order)
 	}
 	faultyPaths := map[*Split]map[string]bool{set.Train: r.Train.faulty(), set.Test: r.Test.faulty(), set.Rest: r.Rest.faulty()}
 	rows = slices.DeleteFunc(rows, func(row imageRef) bool {
-		// A row is dropped if its file is faulty, or if it lies in neither split (only those have parts of their own), has a label
-		// and is not marked in the column left_out.
-		return faultyPaths[row.split][row.image().Path] || row.split.parts != nil && row.label() != "" && !row.isLeftOut()
+		if faultyPaths[row.split][row.image().Path] {
+			return true
+		}
+		isInNoSplit := row.split.parts != nil // Only the images beside the two splits have a list of their parts.
+		return isInNoSplit && row.label() != "" && !row.isLeftOut()
 	})
 	header := newTableHeader(rows)
 	lines := [][]string{header.names}
@@ -64,6 +70,9 @@ func (s *SplitReport) faulty() map[string]bool {
 	return paths
 }
 
+// boxColumns returns the standard names of a bounding box's columns: x_1, y_1, x_2 and y_2.
+func boxColumns() []string { return columns.BoxColumns[0].Names[:] }
+
 // tableHeader is the header of a table that is being written, with the index of each column.
 type tableHeader struct {
 	names    []string
@@ -79,13 +88,14 @@ func newTableHeader(rows pass) *tableHeader {
 	anyImage := func(has func(Image) bool) bool {
 		return slices.ContainsFunc(rows, func(row imageRef) bool { return has(row.image()) })
 	}
-	// recognised says how the other columns would be understood when the table is opened.
+	// recognised says how the other columns would be understood when the table is opened. It is found for a header in which they follow
+	// the leading columns, so its indices count these too.
 	leading := []string{columns.Path, columns.Label}
 	recognised := columns.Naming{Label: columns.Label}.Find(slices.Concat(leading, others), columns.NoColumn)
 	h.addStandard(columns.Path, columns.Label, columns.Split)
 	if anyImage(func(im Image) bool { return im.Camera > 0 || !im.Box.Empty() }) {
 		h.addStandard(columns.Camera)
-		h.addStandard(columns.BoxColumns[0].Names[:]...)
+		h.addStandard(boxColumns()...)
 	}
 	if anyImage(func(im Image) bool { return im.Group > 0 }) {
 		h.addStandard(columns.Group)
@@ -103,7 +113,7 @@ func newTableHeader(rows pass) *tableHeader {
 
 // otherNamesOf returns the names of the other columns of some rows, in the order in which they occur.
 func otherNamesOf(rows pass) (names []string) {
-	var last []string
+	var last []string // the names of the previous row, which most rows repeat
 	for _, row := range rows {
 		cells := row.cells()
 		if cells == nil || slices.Equal(cells.Names, last) {
@@ -128,20 +138,26 @@ func (h *tableHeader) addStandard(names ...string) {
 
 // addOther adds one of the other columns. A camera or group column replaces the standard one, so that the original text is written
 // and not a number. A column that a reader would mistake for a standard column, or for a box, gets the suffix _1.
+// others has the names of all other columns.
 func (h *tableHeader) addOther(name string, isBox bool, others []string) {
-	key := columns.Key(name)
+	key := columns.Key(name) // the name in its normal form
 	index, isStandard := h.standard[key]
-	if isStandard && (key == columns.Camera || key == columns.Group) && h.names[index] == key {
+	isCameraOrGroup := isStandard && (key == columns.Camera || key == columns.Group)
+	if isCameraOrGroup && h.names[index] == key { // The standard column still has its own name.
 		h.names[index] = name
 		h.others[name] = index
 		return
 	}
 	newName := name
-	// The suffix is repeated until the name is no standard column, no other column and no column of a box.
-	for isAmbiguous := isStandard || isBox; isAmbiguous; {
+	if isStandard || isBox {
+		isTaken := func(candidate string) bool {
+			_, isStandardColumn := h.standard[columns.Key(candidate)]
+			return isStandardColumn || slices.Contains(others, candidate) || slices.Contains(boxColumns(), columns.Key(candidate))
+		}
 		newName += "_1"
-		_, isStandard = h.standard[columns.Key(newName)]
-		isAmbiguous = isStandard || slices.Contains(others, newName) || slices.Contains(columns.BoxColumns[0].Names[:], columns.Key(newName))
+		for isTaken(newName) {
+			newName += "_1"
+		}
 	}
 	h.others[name] = len(h.names)
 	h.names = append(h.names, newName)
@@ -158,9 +174,9 @@ func (h *tableHeader) lines(row imageRef, file, part string) [][]string {
 			line[index] = strconv.Itoa(number)
 		}
 	}
-	for k, v := range []int{im.Box.Min.X, im.Box.Min.Y, im.Box.Max.X, im.Box.Max.Y} {
-		if !im.Box.Empty() {
-			line[h.standard[columns.BoxColumns[0].Names[k]]] = strconv.Itoa(v)
+	if !im.Box.Empty() {
+		for k, v := range []int{im.Box.Min.X, im.Box.Min.Y, im.Box.Max.X, im.Box.Max.Y} {
+			line[h.standard[boxColumns()[k]]] = strconv.Itoa(v)
 		}
 	}
 	cells := row.cells()

@@ -18,18 +18,22 @@ import (
 
 // Workers meet first, and load a checkpoint only if it is ahead of all of them. They learn of such a checkpoint without asking the
 // store: from the plan, or from rank 0's last batch of writes.
+//
+// The state is what all workers hold alike (state.go), and the trainer embeds it. An empty state has no weights yet, and counts as being
+// at noStep, which is -1. A state at step 0 has the initial weights, and is not trained yet.
 
 // start prepares the state of a worker that has not joined yet. If the run has a checkpoint, the state stays empty until the workers meet.
 func (s *state) start(ctx context.Context) error {
-	address, c, err := s.cfg.folder.Describe(rundir.ImagesFile, split.RecordFile)
-	if err != nil { // restore skips damaged checkpoints, and reports other errors
+	// Describe reads the newest checkpoint's manifest and two small files, but no weights.
+	address, description, err := s.cfg.folder.Describe(rundir.ImagesFile, split.RecordFile)
+	if err != nil { // There is no checkpoint, or it cannot be read. restore skips damaged checkpoints, and reports other errors.
 		defer s.closeDownloads()
 		return s.restore(ctx)
 	}
 	if err := s.initialize(); err != nil {
 		return err
 	}
-	return s.takeDescription(address, c)
+	return s.takeDescription(address, description)
 }
 
 // restore sets the state to the newest checkpoint of this run, or to the beginning of the run.
@@ -38,6 +42,7 @@ func (s *state) restore(ctx context.Context) error {
 	if !errors.Is(err, checkpoint.ErrNone) {
 		return err
 	}
+	// There is no checkpoint, so the run begins. initialize leaves the state empty, and it stays so if the initial model cannot be loaded.
 	if err := s.initialize(); err != nil {
 		return err
 	}
@@ -68,7 +73,8 @@ func (s *state) loadAfter(ctx context.Context, step run.Step) error {
 // step, which is noStep for an empty state, and a checksum of its state. catchUp returns the new greetings.
 func (t *trainer) catchUp(ctx context.Context, g *generation, greetings []greeting) ([]greeting, error) {
 	// A rank knows of a checkpoint from the plan, or because one of its writes found a later one in the folder.
-	checkpointSteps, err := g.allGatherUint64(ctx, "newest checkpoint", uint64(max(g.committedStep, t.out.takeLaterStep())))
+	knownHere := max(g.committedStep, t.out.takeLaterStep())
+	checkpointSteps, err := g.allGatherUint64(ctx, "newest checkpoint", uint64(knownHere))
 	if err != nil {
 		return nil, err
 	}
@@ -97,16 +103,21 @@ func (t *trainer) catchUp(ctx context.Context, g *generation, greetings []greeti
 	}
 	t.dropDownload()
 	reachedStep := greetings[mostAdvanced(greetings)].Step
-	if errors.Is(loadErr, checkpoint.ErrNone) {
+	if errors.Is(loadErr, checkpoint.ErrNone) { // To find no later checkpoint is no failure.
 		loadErr = nil
 	}
-	// A failure to load ends this worker if no rank has a trained state, or if the checkpoint is of another recipe.
-	if loadErr != nil && reachedStep <= 0 || errors.Is(loadErr, ErrOtherRecipe) {
+	// A failure to load ends this worker if the checkpoint is of another recipe, or if no rank has a trained state.
+	if errors.Is(loadErr, ErrOtherRecipe) {
 		return nil, loadErr
 	}
-	// No rank has a state, yet this one has not failed. It waits for the generation without the ranks that have.
+	noneHasTrained := reachedStep <= 0
+	if loadErr != nil && noneHasTrained {
+		return nil, loadErr
+	}
+	// No rank has a state, yet this one has not failed. The ranks that have failed leave and never enter the barrier, so this rank waits
+	// there until a new generation begins without them.
 	if reachedStep == noStep {
-		return nil, g.ring.Barrier(ctx, 0, "workers that cannot load leave") // the workers that failed to load never enter this barrier
+		return nil, g.ring.Barrier(ctx, 0, "workers that cannot load leave")
 	}
 	if loadErr != nil {
 		t.log.Warn("the checkpoints cannot be read; continuing from the state in memory", "step", reachedStep, "error", loadErr)
@@ -123,7 +134,8 @@ const (
 // store is unreachable.
 func (t *trainer) loadPatiently(ctx context.Context, reachedStep run.Step) (err error) {
 	defer t.progress.busyFor(longestLoad, t.cfg.patience.every())()
-	for deadline := time.Now().Add(t.cfg.patience.hangs); ; {
+	deadline := time.Now().Add(t.cfg.patience.hangs)
+	for {
 		if reachedStep == noStep {
 			err = t.restore(ctx)
 		} else {
@@ -133,7 +145,8 @@ func (t *trainer) loadPatiently(ctx context.Context, reachedStep run.Step) (err 
 			// The writes that were due belong to the state that has just been replaced.
 			t.out.box.Drop(outbox.Scores | outbox.Checkpoint)
 		}
-		if reachedStep > 0 || !errors.Is(err, bucket.ErrAway) || time.Now().After(deadline) {
+		worthRetrying := reachedStep <= 0 && errors.Is(err, bucket.ErrAway)
+		if !worthRetrying || time.Now().After(deadline) {
 			return err
 		}
 		t.log.Warn("no worker has the state of the run, and its checkpoint cannot be read; trying again", "error", err)

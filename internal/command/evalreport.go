@@ -12,9 +12,11 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
-// This file builds the reports of metrix eval: for a dataset's own images, for stored embeddings, and for searches in an index.
+// This file builds the reports of metrix eval: for a dataset's own images (evalReport), for stored embeddings (embeddingsReport), and
+// for searches in an index (indexReport). All three embed the type scores, whose methods, in the second half of the file, make the lines
+// that they share. Detailf adds a line that only a pipe and --verbose get.
 
-// show reports a search among a dataset's own images.
+// show reports a search among a dataset's own images. next is a last line, which the caller supplies.
 func (e evalReport) show(view output.Renderer, next output.Line) error {
 	if err := e.showRanking(view, e.heading()); err != nil {
 		return err
@@ -130,6 +132,7 @@ func (r *indexReport) thresholdLines() (lines output.Report) {
 		lines.Add(output.Line{Label: "others", Section: output.Result, Table: &output.Table{Rows: report.ThresholdTable(r.TradeOff)}})
 	}
 	lines.Add(r.rateLines()...)
+	// The last lines say where the threshold comes from. Calibrated is the checkpoint in which --calibrate has just stored it.
 	source := output.Line{Label: "threshold", Prefix: "The threshold ", Section: output.Scores}
 	switch {
 	case r.Calibrated != "":
@@ -167,6 +170,8 @@ func (r *indexReport) verdict(rates []errorRate) string {
 	return text + " The threshold " + strings.Join(clauses, ", and ") + "."
 }
 
+// The lines that all three reports share.
+
 // scoreLine returns a line for the section of the scores.
 func scoreLine(label, format string, args ...any) output.Line {
 	return output.Line{Label: label, Section: output.Scores, Text: fmt.Sprintf(format, args...)}
@@ -182,7 +187,7 @@ func (s scores) showRanking(view output.Renderer, heading output.Report) error {
 	}
 	var lines output.Report
 	if s.NMI != nil {
-		lines.Add(output.Line{Label: "NMI", Prefix: "NMI ", Text: fmt.Sprintf("%.2f%%", 100**s.NMI)})
+		lines.Add(output.Line{Label: "NMI", Prefix: "NMI ", Text: fmt.Sprintf("%.2f%%", 100*(*s.NMI))})
 	}
 	if s.Metrics.Skipped > 0 {
 		lines.Detailf("%d embeddings were not used as queries, because no other one has their class%s", s.Metrics.Skipped, s.apartFromHidden())
@@ -205,13 +210,15 @@ func (s scores) apartFromHidden() string {
 
 // metricLines have the table of the retrieval metrics, and the mean over classes where large classes decide Recall@1.
 func (s scores) metricLines(terms output.Terms) (lines output.Report) {
-	// Telling, below, leaves out the columns of Recall@K, such as R@1000 of a small set, that are 100 % in every row.
 	table := report.ScoreTable{Columns: s.Metrics, Rows: s.rows("", terms)}
 	if s.Reranked != nil {
 		table.Rows = append(table.Rows, s.Reranked.rows("re-ranked", terms)...)
 	}
 	lines.Add(output.Gap(output.Scores))
+	// Telling leaves out the columns of Recall@K, such as R@1000 of a small set, that are 100 % in every row.
 	lines.Add(output.Line{Label: "scores", Section: output.Scores, Table: &output.Table{Rows: table.Telling(), Transposed: true}})
+	// Imbalance gives a clause with the mean over classes, or "" if large classes do not dominate. Known and New are the metrics of the
+	// classes that are, and are not, in the training split.
 	imbalances := []string{scoring.Imbalance(&s.Metrics, "queries")}
 	if s.Known != nil {
 		imbalances = []string{scoring.Imbalance(s.Known, "queries of seen classes"), scoring.Imbalance(s.New, "queries of unseen classes")}
@@ -224,6 +231,7 @@ func (s scores) metricLines(terms output.Terms) (lines output.Report) {
 	return lines
 }
 
+// rows returns the rows that the scores have in the table. terms has the words for seen and unseen classes.
 func (s scores) rows(title string, terms output.Terms) []report.ScoreRow {
 	return report.Rows(title, &scoring.Evaluation{Metrics: s.Metrics, Known: s.Known, New: s.New, Datasets: s.Datasets}, terms)
 }
@@ -261,7 +269,7 @@ func (s scores) recallSentence(terms output.Terms) string {
 	return text
 }
 
-// rateLines have the table of true and false accept rates, without those that the queries cannot show.
+// rateLines have the table of true accept rates (TAR) at given false accept rates (FAR), without those that the queries cannot show.
 func (s scores) rateLines() (lines output.Report) {
 	if len(s.TARAtFAR) == 0 {
 		return nil

@@ -43,15 +43,15 @@ func addBlocks(acc []int64, x []float32, n, block int, round bool) error {
 	limit := math.Float32bits(float32(Max(n)))
 	for len(x) > 0 {
 		part := x[:min(len(x), block)]
-		var found uint32
+		var largestBits uint32 // the largest magnitude in part
 		if round {
-			found = largest(part)
+			largestBits = largest(part)
 			// rounder returns the constant that add adds to each element and subtracts again, which rounds the element.
-			add(acc, part, rounder(found), found)
+			add(acc, part, rounder(largestBits), largestBits)
 		} else {
-			found = addAndMeasure(acc, part)
+			largestBits = addAndMeasure(acc, part)
 		}
-		if found > limit {
+		if largestBits > limit {
 			return ErrRange
 		}
 		acc, x = acc[len(part):], x[len(part):]
@@ -59,11 +59,13 @@ func addBlocks(acc []int64, x []float32, n, block int, round bool) error {
 	return nil
 }
 
-// addInTwoPasses adds x to acc and returns the bits of its largest magnitude.
+// addInTwoPasses adds x to acc and returns the bits of its largest magnitude. addAndMeasure uses it for the elements
+// that no vector loop can add and measure in one pass.
 func addInTwoPasses(acc []int64, x []float32) uint32 {
-	found := largest(x)
-	add(acc, x, 0, found)
-	return found
+	const noRounding = 0
+	largestBits := largest(x)
+	add(acc, x, noRounding, largestBits)
+	return largestBits
 }
 
 // AddIntegers adds the first len(dst) sums of src to dst.
@@ -71,7 +73,7 @@ func AddIntegers(dst, src []int64) { addIntegers(dst, src[:len(dst)]) }
 
 // Of converts v, one of n summands, to fixed point.
 func Of(v float64, n int) (int64, error) {
-	if limit := Max(n); !(v <= limit && v >= -limit) {
+	if limit := Max(n); !(v <= limit && v >= -limit) { // The negation also refuses NaN.
 		return 0, ErrRange
 	}
 	return int64(v * (1 / Unit)), nil

@@ -14,7 +14,7 @@ import (
 // Execute copies local inputs to the cluster, makes the Jobs or attaches to them, and follows them to their end. It then fetches the runs
 // whose output is on this machine. Jobs that fail are no error: their Runs have a Failure.
 func (s *Submission) Execute(ctx context.Context, out io.Writer) error {
-	if s.fetches {
+	if s.fetches { // The output is a folder of this machine.
 		if err := rundir.Make(s.Order.Out); err != nil {
 			return err
 		}
@@ -47,19 +47,22 @@ func (s *Submission) sayRemedy(ctx context.Context, failure string) {
 
 // train copies the inputs unless all Jobs exist already, applies the Jobs, and follows them to their end.
 func (s *Submission) train(ctx context.Context, out io.Writer) error {
-	// renew deletes the Jobs that have ended but must run again. attached says that all Jobs exist, so they only have to be followed.
-	attached, err := s.renew(ctx)
+	// renew deletes the Jobs that have ended but must run again.
+	allJobsExist, err := s.renew(ctx)
 	if err != nil {
 		return err
 	}
-	if attached && s.claim != "" { // pending pods do not keep their claim from being deleted
+	// If all Jobs exist, an earlier command has copied the inputs. But its own claim, if it needs one, may be gone since: pending pods do
+	// not keep their claim from being deleted.
+	alreadyCopied := allJobsExist
+	if allJobsExist && s.claim != "" {
 		found, err := getClaim(ctx, s.Namespace, s.claim)
 		if err != nil {
 			return err
 		}
-		attached = found != nil
+		alreadyCopied = found != nil
 	}
-	if attached {
+	if alreadyCopied {
 		// The claim and the copies of the inputs exist already, and are recorded for the clean-up.
 		s.claimExists = s.claim != ""
 		s.inputsExist = len(s.inputs) > 0
@@ -81,8 +84,9 @@ func (s *Submission) train(ctx context.Context, out io.Writer) error {
 
 // Summarize has a temporary pod read the results, and write the table of a sweep. It prints them as metrix job does.
 func (s *Submission) Summarize(ctx context.Context, out io.Writer) error {
-	pods, visit := s.Pods, Visit{Small: InSmallStore(s.Order.Out), Computes: true}
-	pods.Volumes = nil // only the output's volume is needed
+	visit := Visit{Small: InSmallStore(s.Order.Out), Computes: true} // what the pod needs
+	pods := s.Pods                                                   // a copy of the settings from which pods are made
+	pods.Volumes = nil                                               // only the output's volume is needed
 	if v := s.volumeOf(s.Order.Out); v != nil {
 		pods.Volumes = []Volume{*v}
 	}

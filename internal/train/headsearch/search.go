@@ -59,7 +59,7 @@ type Search struct {
 	// Share runs n fits, each of which fills dst with width values, on any workers, and returns the values of all fits.
 	Share func(ctx context.Context, name string, n, width int, fit func(ctx context.Context, i int, dst []float32) error) ([]float32, error)
 
-	fits *innerFits
+	fits *innerFits // state for the fits on inner blocks; nil outside Run
 }
 
 // Result is what a search has found.
@@ -84,7 +84,8 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 	folds := s.affordable(s.Plan.Validation)
 	// A catalogue has Plan.Guessed unlabelled images, whose labels are guessed. It gets a search of its own if nearly all its classes
 	// have a single labelled image (Bare), or if there is nothing to validate on.
-	if s.Plan.Bare || s.Plan.Guessed > 0 && len(folds) == 0 {
+	isCatalogue := s.Plan.Guessed > 0
+	if s.Plan.Bare || isCatalogue && len(folds) == 0 {
 		return s.searchCatalogue(ctx, folds)
 	}
 	// closedForm has the candidates with a closed form: the pretrained model, which is the baseline, and then the whitenings.
@@ -92,9 +93,11 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	base := closedForm[0]
-	r := &Result{Candidates: []scoring.Candidate{base, closedForm[1+s.best(closedForm[1:], base)]}}
-	whitenings := []scoring.Candidate{r.Candidates[1]} // the whitenings on which heads are trained
+	// best and choose return the index of the best of some candidates. choose considers only those that the run can deliver.
+	base, byShrinkage := closedForm[0], closedForm[1:]
+	plain := byShrinkage[s.best(byShrinkage, base)] // the best whitening without inner blocks
+	r := &Result{Candidates: []scoring.Candidate{base, plain}}
+	whitenings := []scoring.Candidate{plain} // the whitenings on which heads are trained
 	if len(s.Inner) > 0 {
 		inner, err := s.validateInnerBlocks(ctx, folds, base)
 		if err != nil {
@@ -102,7 +105,7 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 		}
 		r.Candidates = append(r.Candidates, inner)
 		// Heads are trained on inner blocks only if their whitening is chosen over the plain one.
-		if s.choose(r.Candidates[1:], base) > 0 {
+		if innerWins := s.choose([]scoring.Candidate{plain, inner}, base) == 1; innerWins {
 			whitenings = append(whitenings, inner)
 		}
 	}
@@ -114,8 +117,9 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 		r.Candidates = append(r.Candidates, trained...)
 	}
 	best := s.choose(r.Candidates, base)
-	if s.Plan.Guessed > 0 {
-		if best, err = s.addGuesses(ctx, r, best, folds); err != nil {
+	if s.Plan.Guessed > 0 { // A whitening with guessed labels is one more candidate, and may become the best.
+		best, err = s.addGuesses(ctx, r, best, folds)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -139,6 +143,7 @@ func (s *Search) usable(f split.Fold) split.Fold {
 	return f
 }
 
+// row returns the first width features of an image. With s.Dim, these are its pooled features.
 func (s *Search) row(image, width int) []float32 {
 	return s.Features[s.Plan.FeatureRow(image)*s.width():][:width]
 }
@@ -160,22 +165,25 @@ func (s *Search) labels(images []int) []int32 {
 	return labels
 }
 
+// scatter returns the mean and the within-class covariance of the pooled features of some images, from which whitenings are made.
 func (s *Search) scatter(ctx context.Context, images []int) (*scatter, error) {
 	return newScatter(ctx, s.rows(images, s.Dim), s.labels(images), s.Dim)
 }
 
 // validateWhitening scores the pretrained model, and then whitening with each shrinkage.
 func (s *Search) validateWhitening(ctx context.Context, folds []split.Fold) ([]scoring.Candidate, error) {
-	all := []scoring.Candidate{{}}
+	all := []scoring.Candidate{{}} // The zero candidate is the pretrained model.
 	for _, shrinkage := range shrinkages {
 		all = append(all, scoring.Candidate{Shrinkage: shrinkage})
 	}
+	// A fit scores all candidates on one fold. A score is sumWidth sums over the fold's queries, from which tally gives each candidate
+	// its means over all folds.
 	sums, err := s.Share(ctx, "whitening", len(folds), len(all)*sumWidth, func(ctx context.Context, f int, dst []float32) error {
-		spread, err := s.scatter(ctx, folds[f].Train)
+		statistics, err := s.scatter(ctx, folds[f].Train)
 		for k := 0; k < len(all) && err == nil; k++ {
-			var h Head
+			var h Head // nil is the identity
 			if k > 0 {
-				h = spread.whitening(all[k].Shrinkage)
+				h = statistics.whitening(all[k].Shrinkage)
 			}
 			err = s.score(ctx, dst[k*sumWidth:], h, s.Dim, folds[f])
 		}
@@ -195,7 +203,8 @@ func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, white
 		}
 	}
 	width := len(s.Stops) * sumWidth
-	// A fit trains one kind on one fold up to the last stop, and writes a score at each stop.
+	// A fit trains one kind on one fold up to the last stop, and writes a score at each stop. The scores thus lie by fold, then by kind,
+	// then by stop. tally expects that order for the candidates in all.
 	sums, err := s.Share(ctx, "heads", len(kinds)*len(folds), width, func(ctx context.Context, i int, dst []float32) error {
 		c, f := kinds[i%len(kinds)], folds[i/len(kinds)]
 		c.Steps = s.Stops[len(s.Stops)-1]
@@ -230,11 +239,11 @@ func (s *Search) whitening(ctx context.Context, c scoring.Candidate, images []in
 	if c.Shrinkage == 0 {
 		return nil, nil
 	}
-	spread, err := s.scatter(ctx, images)
+	statistics, err := s.scatter(ctx, images)
 	if err != nil {
 		return nil, err
 	}
-	return spread.whitening(c.Shrinkage), nil
+	return statistics.whitening(c.Shrinkage), nil
 }
 
 // fit makes the head of a candidate from some images. It calls use with the head after each stop of its training, or once if the
@@ -252,7 +261,7 @@ func (s *Search) fit(ctx context.Context, c scoring.Candidate, images []int, use
 		return err
 	}
 	return s.Train(ctx, x, images, c.Mixed, c.Steps, func(params []float32) error {
-		h, err := fromResidual(params, s.Dim).after(ctx, whitening, s.Dim)
+		h, err := fromResidual(params, s.Dim).after(ctx, whitening, s.Dim) // one map: the whitening, and then the trained head
 		if err != nil {
 			return err
 		}
