@@ -37,6 +37,7 @@ type pixelSource interface {
 	view(s *Split, i int, use func(raster.Pixels)) error
 }
 
+// source returns where the images of a split are stored. Without an origin, they are plain files on a disk.
 func (s *Split) source() source { return cmp.Or[source](s.origin, fileTree{}) }
 
 // fileTree finds images by their paths, which may lead into archives. Unlike a pack, it has no checksums: Files watches it for changes.
@@ -75,13 +76,15 @@ func (t fileTree) sum(s *Split, i int) ([sha256.Size]byte, error) {
 // hash is like sum, but also returns the mark of the file: its size, times and inode, which show whether it has changed.
 func (t fileTree) hash(s *Split, i int) ([sha256.Size]byte, listing.Mark, error) {
 	file, err := t.load(readRequest{imageRef{s, i}, wantHash})
+	// Without a table of hashes, load returns only the contents.
 	if file.entry != nil {
 		return file.entry.Hash, file.mark, nil
 	}
 	return sha256.Sum256(file.data), file.mark, err
 }
 
-// load returns a file as it was prefetched, or else fetches it. It adds the file to the table of hashes.
+// load returns a file as it was prefetched, or else fetches it. It adds the file to the table of hashes. A request wants the
+// file's bytes, unless its goal is wantHash.
 func (t fileTree) load(w readRequest) (file readResult, err error) {
 	file, found := t.ahead.Take(w)
 	if !found && w.goal == wantHash {
@@ -157,6 +160,7 @@ func (t fileTree) known(file string) (filehash.Entry, bool) {
 func (t fileTree) tableOf(file string) (*filehash.Table, filehash.Key, listing.Mark) {
 	var m listing.Mark
 	if t.hashes != nil && t.hashes.Load() != nil {
+		// The gauge measures how slow the storage is. It is told the time of this request, which reads 0 bytes.
 		defer t.Gauge().Observe(time.Now(), 0)
 		m = listing.MarkAt(file)
 	}
@@ -190,6 +194,7 @@ func (t fileTree) header(s *Split, i int) (format string, size image.Point) {
 	return readHeader(f)
 }
 
+// readHeader returns the format and the size of an image file, or zero values if it is in no format that is read.
 func readHeader(file io.Reader) (format string, size image.Point) {
 	in := bufio.NewReader(file)
 	head, _ := in.Peek(codec.SniffBytes) // A shorter file gives fewer bytes.

@@ -20,6 +20,7 @@ func recallLevels() []float64 { return []float64{1, 2, 4, 8, 16} }
 func smoothRecall(tau1 float64, byK bool, tau2 float64, countsQuery bool) *Listwise {
 	ks := recallLevels()
 	return &Listwise{Loss: func(n Neighbors) (value float64, nonzero int) {
+		// n.S has the anchor's similarities, the positives first, and n.self() is s(a, a). n.DS gets the gradient, unless it is nil.
 		if n.Positives == 0 {
 			return 0, 0
 		}
@@ -58,7 +59,7 @@ func recallTerm(ranks, dRanks []float64, k, temperature, share float64) float64 
 		hits += logistic((k - r) / temperature)
 	}
 	share /= min(k, float64(len(ranks)))
-	if hits >= k {
+	if hits >= k { // The sum is capped, and so has no gradient.
 		return share * k
 	}
 	for p, r := range ranks {

@@ -27,7 +27,7 @@ type section struct {
 	after     []func(r *execution)
 
 	convs     []*convolution // convolutions that the steps use, in the direction below
-	direction int
+	direction int            // the direction in which they run, such as backwardData
 }
 
 // builder turns a graph into sections. To emit work is to add a closure to a section; it runs later, when the program is executed.
@@ -42,13 +42,13 @@ type builder struct {
 	bf16     int   // 1 if activations are bfloat16, otherwise 0
 	size     int64 // bytes of one number of an activation
 	sections []*section
-	slab     []*buffer
+	slab     []*buffer                               // the buffers that are not on the tape
 	extras   map[int][]func(r *execution, w *worker) // extra tasks of future sections, by section index
 	afters   map[int][]func(r *execution)            // section.after of future sections, by section index
 	tape     int64                                   // bytes of the tape so far
 	// scratch is the largest number of bytes of a worker's scratch memory that any kernel so far needs.
 	scratch int64
-	err     error
+	err     error // a kernel is missing; finish returns this error
 
 	// postponed has the weight gradients that still wait for a section, see weightGradient.
 	postponed postponed
@@ -255,7 +255,8 @@ func spans(n, limit int) []span {
 func (b *builder) convolve(c *convolution, direction int, x, y *value) {
 	limit := rowsPerCall(c, direction, b.n, b.rowBytes(x)+b.rowBytes(y))
 	s := b.section()
-	if len(s.convs) > 0 && (direction == backwardData || limit >= 2*s.maxRows || s.maxRows >= 2*limit) {
+	limitsDiffer := limit >= 2*s.maxRows || s.maxRows >= 2*limit
+	if len(s.convs) > 0 && (direction == backwardData || limitsDiffer) {
 		b.newSection()
 		s = b.section()
 	}
@@ -271,6 +272,7 @@ const pieces = 8
 // the cache, unless reading the weights again for each call would cost more. row is the bytes of one row's input and output.
 // A call's activations are about as large as the weights, but it takes at most an eighth of the n rows.
 func rowsPerCall(c *convolution, direction, n int, row int64) int {
+	// With channels last, a call takes enough rows to have enoughPixels output pixels.
 	least := int64(1)
 	if c.base.channelsLast != 0 {
 		least = max(enoughPixels/(c.base.outHeight*c.base.outWidth), 1)
@@ -290,7 +292,7 @@ type pass struct {
 
 // finish makes the primitives that the sections need, and assigns the buffers their offsets.
 func (b *builder) finish() (*pass, error) {
-	b.emitPostponed(b.now() + 1)
+	b.emitPostponed(b.now() + 1) // The weight gradients that still wait get a section after the last.
 	// Tasks and functions may have been added for sections beyond the last one. Those sections are made now.
 	for len(b.extras) > 0 || len(b.afters) > 0 {
 		b.newSection()
@@ -300,7 +302,9 @@ func (b *builder) finish() (*pass, error) {
 			return nil, err
 		}
 	}
-	var local, shared []*lower.Span
+	// A lower.Span is no range of rows, but a buffer's size and the sections, First to Last, in which it is used. lower.Plan gives each
+	// its offset, and returns the bytes that they need together.
+	var local, inSlab []*lower.Span
 	for _, t := range b.slab {
 		// A buffer that only one section uses is local: each worker needs room for just the span that it computes.
 		if t.First == t.Last && t.row > 0 && len(b.sections[t.First].spans) > 0 {
@@ -308,13 +312,13 @@ func (b *builder) finish() (*pass, error) {
 			t.Bytes = t.row * b.sections[t.First].largest()
 			local = append(local, &t.Span)
 		} else {
-			shared = append(shared, &t.Span)
+			inSlab = append(inSlab, &t.Span)
 		}
 	}
-	return &pass{b.sections, lower.Plan(shared, alignment), lower.Plan(local, alignment), b.scratch}, b.err
+	return &pass{sections: b.sections, slab: lower.Plan(inSlab, alignment), local: lower.Plan(local, alignment), scratch: b.scratch}, b.err
 }
 
-// divide cuts the rows of a section into spans.
+// divide cuts the rows of a section into spans, and makes the primitives of its convolutions for them.
 func (b *builder) divide(s *section) error {
 	if len(s.steps) == 0 {
 		return nil
@@ -350,7 +354,7 @@ func (s *section) largest() (rows int64) {
 
 // builder returns a builder for a call with n rows, with one empty section.
 func (g *graph) builder(n int) *builder {
-	bf16 := g.net.precision(g.stage)
+	bf16 := g.net.precision(g.stage) // 1 or 0, so 4 >> bf16 is the 2 or 4 bytes of a number
 	b := &builder{
 		g: g, n: n, workers: len(g.net.workers), parts: 1, lib: g.net.lib, bf16: bf16, size: 4 >> bf16,
 		extras: map[int][]func(*execution, *worker){}, afters: map[int][]func(*execution){},

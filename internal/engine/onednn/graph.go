@@ -18,8 +18,8 @@ type value struct {
 	keep           bool       // the backward pass reads the value, so it stays on the tape
 	recomputer     recomputer // recomputes the value in the backward pass, if it is not kept
 	readByProducer bool       // the op that produced the value reads it in its own backward pass
-	readers        int
-	gradient       []*buffer // contributions to the gradient, while the backward pass is being built
+	readers        int        // number of ops that have the value as an input
+	gradient       []*buffer  // contributions to the gradient, while the backward pass is being built
 }
 
 // recomputer is an op that can recompute its output from a value that is kept.
@@ -85,7 +85,7 @@ func (net *network) newGraph(stage model.Stage, mode engine.Mode, classTokenOnly
 	if err != nil {
 		return nil, err
 	}
-	g.out = g.inLayout(out, false)
+	g.out = g.inLayout(out, false) // false asks for the blocked layout, and true for channels last.
 	g.add(&exportOp{g.out}, nil, nil, g.out)
 	if mode == engine.Eval {
 		g.fuse()
@@ -97,22 +97,23 @@ func (net *network) newGraph(stage model.Stage, mode engine.Mode, classTokenOnly
 // markFrozen marks the values that need no gradient, because they come before everything that is trained. The tape keeps a frozen
 // value only if an op with a gradient reads it. Such a value is never recomputed, since the ops before it have no backward pass.
 func (g *graph) markFrozen() {
-	read := map[*value]bool{}
+	readForGradient := map[*value]bool{} // whether an op whose output is not frozen reads the value
 	for _, o := range g.ops {
 		if o.y == nil {
 			continue
 		}
+		// An output is frozen if the op trains no parameter, and all its inputs are frozen.
 		o.y.frozen = !g.net.model.Trains(o.learned...)
 		for _, x := range o.from {
 			o.y.frozen = o.y.frozen && x.frozen
 		}
 		for _, x := range o.from {
-			read[x] = read[x] || !o.y.frozen
+			readForGradient[x] = readForGradient[x] || !o.y.frozen
 		}
 	}
 	for _, v := range g.values {
 		if v.frozen {
-			v.keep, v.recomputer = read[v], nil
+			v.keep, v.recomputer = readForGradient[v], nil
 		}
 	}
 }
@@ -152,7 +153,8 @@ func (g *graph) add(o op, y *value, learned []model.Ref, from ...*value) *value 
 	return y
 }
 
-// layers adds a list of layers. A ReLU is fused into the layer before it where that layer supports it.
+// layers adds a list of layers with the input x, and returns their output. A ReLU is fused into the layer before it where that layer
+// supports it. A norm becomes two ops: measure adds the one that collects its statistics, and normalise the one that applies them.
 func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 	for i := 0; i < len(layers); i++ {
 		_, relu := first(layers[i+1:]).(*model.ReLU)
@@ -231,20 +233,16 @@ func asInt(b bool) int {
 	return 0
 }
 
-// residual adds both branches. If the main branch ends in a norm, the sum and the ReLU are fused into that norm.
+// residual adds both branches and their sum, and with relu the ReLU that follows.
+// If the main branch ends in a norm, the sum and the ReLU are fused into that norm.
 func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error) {
 	dropped := l.Drop > 0 && g.mode != engine.Eval // stochastic depth: rows can skip the main branch
 	// The branch's last norm is split off, so that it can add the shortcut, unless rows can skip the branch or a convolution absorbs it.
 	main := l.Main
 	var lastNorm model.Layer
-	if len(main) > 0 && !dropped && !g.folds(main) {
+	if endsInNorm(main) && !dropped && !g.folds(main) {
 		lastNorm = main[len(main)-1]
-	}
-	switch lastNorm.(type) {
-	case *model.BatchNorm, *model.GroupNorm, *model.Scale:
 		main = main[:len(main)-1]
-	default:
-		lastNorm = nil
 	}
 	y, err := g.layers(main, x)
 	if err != nil {
@@ -273,6 +271,18 @@ func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error)
 		return g.relu(sum), nil
 	}
 	return sum, nil
+}
+
+// endsInNorm says whether the last of some layers is one that measure and normalise compute.
+func endsInNorm(layers []model.Layer) bool {
+	if len(layers) == 0 {
+		return false
+	}
+	switch layers[len(layers)-1].(type) {
+	case *model.BatchNorm, *model.GroupNorm, *model.Scale:
+		return true
+	}
+	return false
 }
 
 // folds says whether the last norm of a branch will be folded into a convolution.

@@ -21,7 +21,7 @@ type Seen struct {
 	Holder
 	Alive  bool          // the claim's process runs on this machine, or was seen to renew the claim
 	Silent time.Duration // how long the claim has been observed without a change
-	looked time.Time
+	looked time.Time     // when the claim was last read
 }
 
 // Outdated reports whether the claim's process is probably dead. The holder's clock may just be behind, so this is no reason
@@ -53,17 +53,18 @@ func (o *Observer) All(ctx context.Context) (all []Seen, err error) {
 	return all, err
 }
 
-// One returns a claim, if it is there and has not expired. A claim that cannot be read counts as unchanged.
+// One returns a claim, if it is there and has not expired. A claim that cannot be read or parsed counts as unchanged.
 func (o *Observer) One(ctx context.Context, name string) (_ Seen, ok bool) {
-	text, err := o.folder.read(ctx, name)
-	if errors.Is(err, fs.ErrNotExist) {
+	text, readErr := o.folder.read(ctx, name)
+	if errors.Is(readErr, fs.ErrNotExist) {
 		return Seen{}, false
 	}
 	s, known := o.seen[name]
-	if known { // time in which this process or the file system was stalled does not count
+	// A look adds at most one interval of renewal, so that time in which this process or the file system was stalled does not count.
+	if known {
 		s.Silent += min(time.Since(s.looked), o.folder.Renewal)
 	}
-	if h, invalid := parse(text); err == nil && invalid == nil {
+	if h, parseErr := parse(text); readErr == nil && parseErr == nil {
 		// A changed time of renewal proves that the holder is alive. The times are only compared for equality.
 		if !s.Renewed.IsZero() && !h.Renewed.Equal(s.Renewed) {
 			s.Alive, s.Silent = true, 0
@@ -95,7 +96,7 @@ func (f *Folder) Active(ctx context.Context) *Holder {
 			return nil
 		}
 		if clock.Sleep(ctx, f.Renewal/looksPerRenewal) != nil {
-			return &all[0].Holder
+			return &all[0].Holder // The watch was cut short, so the claim may still be alive.
 		}
 	}
 }

@@ -22,7 +22,7 @@ import (
 // OtherTable is an earlier table in a sweep's folder that has finished runs which the new sweep lacks.
 type OtherTable struct {
 	out     string
-	stored  *rundir.Mirror
+	stored  *rundir.Mirror    // nil if out is on a disk
 	lacking []string          // the names of the rows with those runs
 	files   map[string][]byte // contents of the table's files, by path
 }
@@ -69,7 +69,7 @@ func rowsLacking(text []byte, rows []*Row) (names []string) {
 		}
 	}
 	_ = json.Unmarshal(text, &old) // a damaged table has no rows
-	folders := map[string]bool{}
+	folders := map[string]bool{}   // the names of the folders of the new runs
 	for _, row := range rows {
 		for _, r := range row.Runs {
 			folders[filepath.Base(r.Out)] = true
@@ -87,6 +87,7 @@ func rowsLacking(text []byte, rows []*Row) (names []string) {
 }
 
 // folder returns where Keep puts the table. The name is a hash of the content, so that all tasks of a job agree on it.
+// An example is table-3fa9c017.
 func (t *OtherTable) folder() string {
 	return filepath.Join(t.out, fmt.Sprintf("table-%.4x", sha256.Sum256(t.files[TableFile(t.out, "json")])))
 }
@@ -108,7 +109,8 @@ func (t *OtherTable) Keep(ctx context.Context) error {
 	err := os.MkdirAll(t.folder(), 0o777)
 	for file, text := range t.files {
 		kept := filepath.Join(t.folder(), filepath.Base(file))
-		if _, missing := os.Lstat(kept); err == nil && missing != nil {
+		_, statErr := os.Lstat(kept)
+		if isMissing := statErr != nil; err == nil && isMissing {
 			err = disk.WriteFile(kept, text)
 		}
 	}

@@ -74,7 +74,8 @@ func ReadJournal(out string) (records []scoring.StepRecord, err error) {
 	return records, nil
 }
 
-// eachRecord calls do for each record that ReadJournal would return, and holds only the segments in memory.
+// eachRecord calls do for each record that ReadJournal would return, and holds only the segments in memory. Segments
+// are small files with lines that the step log lacks so far (segments.go). A line's position orders it by its step.
 func eachRecord(out string, do func(*scoring.StepRecord)) error {
 	text, readErr := readSegments(context.Background(), segmentsIn(out), os.ReadFile)
 	segments, _, parseErr := parseLog(text, filepath.Join(out, segmentsName))
@@ -84,10 +85,12 @@ func eachRecord(out string, do func(*scoring.StepRecord)) error {
 	// passSegments hands on the segments' lines that come before a position, so that all records are in order. It drops a
 	// segment's line at that position, since the log's line wins.
 	passSegments := func(before int64) {
-		for ; len(segments) > 0 && segments[0].position <= before; segments = segments[1:] {
+		for len(segments) > 0 && segments[0].position <= before {
 			if segments[0].position < before {
-				do(&segments[:1].Records()[0])
+				rec := segments[:1].Records()[0] // the first line, decoded
+				do(&rec)
 			}
+			segments = segments[1:]
 		}
 	}
 	f, err := os.Open(currentLog(JournalFile(out)))
@@ -150,12 +153,13 @@ func readObject(path, what string, newest int, into any) error {
 		Format int `json:"format"`
 	}
 	_ = json.Unmarshal(b, &version) // the next line reports invalid JSON
-	err = json.Unmarshal(b, into)
+	decodeErr := json.Unmarshal(b, into)
+	// A newer format is reported first, since it may have keys of other types.
 	if err := readable(path, version.Format, newest); err != nil {
 		return err
 	}
-	if err != nil {
-		return fmt.Errorf("%s, %s: %w", what, path, err)
+	if decodeErr != nil {
+		return fmt.Errorf("%s, %s: %w", what, path, decodeErr)
 	}
 	return nil
 }
@@ -228,7 +232,7 @@ func ReadNeighbours(out string) (*history.Neighbours, error) {
 
 // AddTo adds a record to a history.
 func AddTo(c *history.Run, rec *scoring.StepRecord) {
-	if rec.Reason != "" {
+	if rec.Reason != "" { // The record begins a generation, and says why.
 		c.Change(history.Change{Step: int64(rec.Step), Generation: rec.Generation, Workers: rec.Workers, Reason: rec.Reason})
 	}
 	if l := rec.Loss; l != nil {

@@ -15,7 +15,8 @@ import (
 )
 
 // The Kubernetes role "edit" cannot read storage classes, and a class does not say which access modes it offers. The command therefore
-// makes its claim, and learns from what happens to the claim.
+// makes its claim, and learns from what happens to the claim. A claim is here a PersistentVolumeClaim, and s.claim is its name. It is
+// bound once it has a volume, and empty if it has neither a volume nor a Job.
 
 // classlessLooks is how often a claim without a storage class is polled. Only an existing volume can be bound to it, which is quick.
 const classlessLooks = 5
@@ -100,7 +101,9 @@ func (s *Submission) claimDeleted() error {
 func (s *Submission) bind(ctx context.Context) error {
 	// The default class is asked only for ReadWriteOnce, so its mode is not in doubt. Its location matters only if the pod that copies
 	// the inputs would bind the claim before workers that need GPUs. With a queue, no temporary pod takes GPUs, so bind would not help.
-	if s.StorageClass == "" && (s.GPUs == 0 || s.Queue != "" || len(s.inputs) == 0) {
+	modeInDoubt := s.StorageClass != ""
+	locationMatters := len(s.inputs) > 0 && s.GPUs != 0 && s.Queue == ""
+	if !modeInDoubt && !locationMatters {
 		return nil
 	}
 	t := s.temporary(ctx, s.key(), Visit{Writes: ownMount, Binds: true})
@@ -142,8 +145,10 @@ func (s *Submission) bind(ctx context.Context) error {
 func refusalOf(claim, pod *object, events []object) error {
 	shared := slices.Contains(claim.Spec.AccessModes, "ReadWriteMany")
 	for _, e := range events {
+		if e.Reason != "ProvisioningFailed" {
+			continue
+		}
 		switch {
-		case e.Reason != "ProvisioningFailed":
 		case missingClass.MatchString(e.Message):
 			return fmt.Errorf("the cluster has no storage class %s; %w", claim.Spec.StorageClassName, errNoClass)
 		// The class's name is removed from the message first, so that only the provisioner's own words are matched.
@@ -164,8 +169,9 @@ func refusalOf(claim, pod *object, events []object) error {
 var errUnwritable = errors.New("choose another --storage-class, or name a user who may write there in a --patch: " +
 	"{spec: {securityContext: {runAsUser: UID, runAsGroup: GID}}}")
 
-// checkVolume says the size of the volume that a pod has mounted, and has the pod make the runs' folder on it. Only an attempt shows whether
-// pods may write: most drivers ignore fsGroup for ReadWriteMany, and some, such as the EFS driver, also ignore the pod's user.
+// checkVolume tells the user the size of the volume that a pod has mounted, and has the pod make the runs' folder on it.
+// Only an attempt shows whether pods may write: most drivers ignore fsGroup for ReadWriteMany, and some,
+// such as the EFS driver, also ignore the pod's user.
 func (s *Submission) checkVolume(ctx context.Context, pod *Temporary) error {
 	if s.capacity == "" {
 		claim, _ := getClaim(ctx, s.Namespace, s.claim) // collect looks again
@@ -173,6 +179,7 @@ func (s *Submission) checkVolume(ctx context.Context, pod *Temporary) error {
 	}
 	// A Put without files only makes the folder.
 	a, err := pod.Ask(ctx, Question{Put: ownRuns})
+	// A failure may also mean that the pod's image has another version of metrix.
 	if a.Error != "" && a.Protocol != copyProtocol {
 		return errOtherVersion
 	}
