@@ -16,10 +16,10 @@ type record struct {
 	Spec       api.Spec        `json:"spec"`
 	Phase      api.Phase       `json:"phase"`
 	Generation run.Generation  `json:"generation"`
-	Revision   uint64          `json:"revision"`
+	Revision   uint64          `json:"revision"`        // number of the current plan
 	Members    []member        `json:"members"`         // members with a rank, grouped by host, then the others in order of joining
-	Basis      *api.Basis      `json:"basis,omitempty"` // basis of the run's first member
-	Reason     string          `json:"reason"`
+	Basis      *api.Basis      `json:"basis,omitempty"` // the first member's data, engine and arithmetic, which all must share
+	Reason     string          `json:"reason"`          // why the current plan was made
 	Checkpoint *api.Checkpoint `json:"checkpoint,omitempty"`
 	Best       *api.Score      `json:"best,omitempty"`
 	Last       *api.Score      `json:"last,omitempty"`
@@ -35,6 +35,7 @@ type member struct {
 	Joined uint64 `json:"joined"`
 }
 
+// newRecord returns the waiting run that a command creates. Here and below, seq is the number of the command.
 func newRecord(cmd Command, seq uint64) *record {
 	spec := *cmd.Spec
 	spec.MinWorkers = max(1, spec.MinWorkers)
@@ -57,6 +58,7 @@ func (r *record) workers() (all []string) {
 	return all
 }
 
+// lease identifies the membership of Members[i].
 func (r *record) lease(i int) api.Lease {
 	return api.Lease{Run: r.Spec.Run, Worker: r.Members[i].Worker, Joined: r.Members[i].Joined}
 }
@@ -73,7 +75,7 @@ func (r *record) plan() api.Plan {
 	return p
 }
 
-// enter begins a phase.
+// enter begins a phase, unless the run is in it already.
 func (r *record) enter(phase api.Phase, cmd Command, seq uint64) {
 	if r.Phase != phase {
 		r.Phase, r.Since, r.Began = phase, cmd.At, seq
@@ -152,13 +154,13 @@ func (r *record) assign() error {
 // groupByHost puts the members of each host next to each other, so that the ring crosses between machines as seldom as possible.
 // The first member stays the first.
 func groupByHost(members []member) {
-	hosts := map[string]int{}
+	firstIndex := map[string]int{} // of the first member of each host
 	for i, m := range members {
-		if _, there := hosts[m.Host]; !there {
-			hosts[m.Host] = i
+		if _, there := firstIndex[m.Host]; !there {
+			firstIndex[m.Host] = i
 		}
 	}
-	slices.SortStableFunc(members, func(a, b member) int { return hosts[a.Host] - hosts[b.Host] })
+	slices.SortStableFunc(members, func(a, b member) int { return firstIndex[a.Host] - firstIndex[b.Host] })
 }
 
 // seat is what one rank of the ring is: a membership, identified by the command that began it, and its shards.

@@ -11,6 +11,10 @@ import (
 	"github.com/metrixml/metrix/internal/storage/prefetch"
 )
 
+// A split reads its images from a file tree (plain files and archives), from a pack on a disk, or from a pack in a bucket. The first two
+// each have a prefetcher, in their field ahead, and the bucket's reader prefetches by itself. The sum of an image (Split.Sum) is the
+// text that identifies its pixels, and begins with the hash of its file. A pass is a list of images.
+
 // readGoal says what a reader needs of an image. A file whose hash is known need not be read for wantHash.
 type readGoal bool
 
@@ -60,7 +64,8 @@ func (s *Split) Ahead(list func() []int) { s.Prefetch(list()) }
 
 // Prefetch is Split.Prefetch for the images that are not in the cache.
 func (c *Cache) Prefetch(images []int) (release func()) {
-	return slices.DeleteFunc(c.split.passOver(images), func(im imageRef) bool { return c.images[im.index].Load() != nil }).prefetch(wantBytes)
+	isCached := func(im imageRef) bool { return c.images[im.index].Load() != nil }
+	return slices.DeleteFunc(c.split.passOver(images), isCached).prefetch(wantBytes)
 }
 
 // passOver returns the pass over the images with the given indices. It skips indices that are out of range.
@@ -76,22 +81,23 @@ func (s *Split) passOver(images []int) pass {
 
 // prefetch announces the images to their sources, of which a combined set has several.
 func (p pass) prefetch(goal readGoal) (release func()) {
-	spans := map[*bucket.Reader][]bucket.Span{}
+	spans := map[*bucket.Reader][]bucket.Span{} // the byte ranges of the images of each pack in a bucket
 	requests := map[*prefetcher][]readRequest{}
 	for _, row := range p {
 		// A row of a combined set refers to an image of one of the original sets.
 		row = row.original()
 		pack, remote := row.split.pack(), row.split.remote()
-		tree, _ := row.split.origin.(fileTree)
-		switch {
-		// Plain files and archives have a prefetcher in their tree. The cases below concern packs.
-		case tree.ahead != nil:
+		if tree, _ := row.split.origin.(fileTree); tree.ahead != nil { // The image is a plain file, or in an archive.
 			requests[tree.ahead] = append(requests[tree.ahead], readRequest{row, goal})
-		case goal == wantHash: // The index of a pack has the hashes.
-		case remote != nil: // A bucket joins neighbouring images into one request.
+			continue
+		}
+		if goal == wantHash { // The index of a pack has the hashes, so nothing has to be read.
+			continue
+		}
+		if remote != nil { // The pack is in a bucket, whose reader joins neighbouring images into one request.
 			im := &pack.images[row.split.originIndices[row.index]]
 			spans[remote] = append(spans[remote], bucket.Span{Offset: im.Offset, Length: im.Bytes(), Valid: im.Matches})
-		case pack != nil:
+		} else if pack != nil {
 			requests[pack.ahead] = append(requests[pack.ahead], readRequest{imageRef: row})
 		}
 	}
@@ -114,10 +120,10 @@ func (p pass) window(indices []int, goal readGoal) *prefetch.Window {
 	return prefetch.NewWindow(len(indices), func(lo, hi int) func() { return pass(pick(p, indices[lo:hi])).prefetch(goal) })
 }
 
-// readEach is like each, but prefetches, for a visit that reads its image once or needs only its hash. The number of threads does
-// not limit the reads in flight.
+// readEach calls visit with every index of p, in parallel, and prefetches the images. A visit must read its image once, or need only its
+// hash. The number of threads does not limit the reads in flight.
 func (p pass) readEach(ctx context.Context, threads int, goal readGoal, visit func(k int) error) error {
-	for _, batch := range p.batches() {
+	for _, batch := range p.batches() { // A batch has the indices of images that may be read at the same time.
 		ahead := p.window(batch, goal)
 		err := parallel.Each(ctx, threads, len(batch), func(n int) error {
 			ahead.Reach(n)

@@ -90,8 +90,8 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 		return err
 	}
 	r := indexReport{Strangers: input.queries.Len() - input.indexedQueries, evalReport: evalReport{
-		Checkpoint: network.Path, Step: network.Manifest.Step, Data: q.Root, Split: q.Name, Images: input.queries.Len(), Classes: countClasses(input.queries),
-		Note: noteText(q.Notes), notes: q.Notes,
+		Checkpoint: network.Path, Step: network.Manifest.Step, Data: q.Root, Split: q.Name,
+		Images: input.queries.Len(), Classes: countClasses(input.queries), Note: noteText(q.Notes), notes: q.Notes,
 	}}
 	// A calibration comes before the scores, so that they are measured with the new threshold.
 	var refusal error // why --calibrate stores nothing; returned after the scores, which explain it
@@ -145,7 +145,10 @@ func (o *evalOptions) searchIndex(ctx context.Context, e *encoder.Encoder, q *ev
 	}
 	o.mAP = o.mAP || search.Cameras // Images with cameras are a task of re-identification, for which mAP is the usual score.
 	// Known counts the queries whose class the index has. The other queries are the impostors.
-	input = searchInput{queries: search.Queries, gallery: search.Gallery, indexedQueries: search.Known, rule: e.Network.Recipe.Eval.Prediction, inIndex: true}
+	input = searchInput{
+		queries: search.Queries, gallery: search.Gallery, indexedQueries: search.Known,
+		rule: e.Network.Recipe.Eval.Prediction, inIndex: true,
+	}
 	input.threshold, input.source = o.thresholdOf(e.Network)
 	input.searches, err = o.predict(ctx, input)
 	return input, err

@@ -45,7 +45,8 @@ longest. With TLS, 'remove' needs a worker's or coordinator's certificate.`,
 	g.flags(f)
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 
-	// listAfter makes a change in the group, unless that is nil, and then lists the runs that are left.
+	// listAfter makes a change in the group of coordinators, unless change is nil, and then lists the runs that are left. With TLS, the
+	// command needs the certificate of one of the roles.
 	listAfter := func(cmd *cobra.Command, change groupChange, roles ...credentials.Role) error {
 		s, err := g.statusAfter(cmd, change, roles...)
 		switch {
@@ -59,21 +60,27 @@ longest. With TLS, 'remove' needs a worker's or coordinator's certificate.`,
 	list := func(cmd *cobra.Command, _ []string) error {
 		return listAfter(cmd, nil, credentials.Watcher, credentials.Worker, credentials.Coordinator)
 	}
+	remove := func(cmd *cobra.Command, names []string) error {
+		return listAfter(cmd, removalOfRuns(names), credentials.Worker, credentials.Coordinator)
+	}
 	cmd.RunE = list
-	cmd.AddCommand(&cobra.Command{Use: "list", Short: "List the runs", Args: cobra.NoArgs, RunE: list}, &cobra.Command{
-		Use: "remove NAME...", Short: "End runs and delete them from the coordinators", Args: cobra.MinimumNArgs(1),
-		RunE: func(cmd *cobra.Command, names []string) error {
-			return listAfter(cmd, func(ctx context.Context, c *api.Client, s api.Status) error {
-				for _, name := range names {
-					if err := removeRun(ctx, c, run.ID(name), s.Runs, names); err != nil {
-						return err
-					}
-				}
-				return nil
-			}, credentials.Worker, credentials.Coordinator)
-		},
-	})
+	cmd.AddCommand(
+		&cobra.Command{Use: "list", Short: "List the runs", Args: cobra.NoArgs, RunE: list},
+		&cobra.Command{Use: "remove NAME...", Short: "End runs and delete them from the coordinators", Args: cobra.MinimumNArgs(1), RunE: remove},
+	)
 	return cmd
+}
+
+// removalOfRuns returns the change that removes the named runs with their refits. It stops at the first error.
+func removalOfRuns(names []string) groupChange {
+	return func(ctx context.Context, c *api.Client, s api.Status) error {
+		for _, name := range names {
+			if err := removeRun(ctx, c, run.ID(name), s.Runs, names); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
 }
 
 // A refit's id is RUN-refit-HASH. RUN is the id of its run, cut to refitPrefixLength, and HASH begins the hash of its recipe.
@@ -95,7 +102,8 @@ func removeRefit(ctx context.Context, c *api.Client, refitID, id run.ID) error {
 	if err := cmp.Or(parentErr, refitErr); err != nil {
 		return err
 	}
-	if len(id) >= refitPrefixLength && refit.Out != rundir.Refit(parent.Out) {
+	mayBeCut := len(id) >= refitPrefixLength // Other runs may then have refits with the same prefix.
+	if mayBeCut && refit.Out != rundir.Refit(parent.Out) {
 		return nil
 	}
 	return c.Remove(ctx, refitID, "its run was removed with 'metrix runs remove'")
@@ -120,6 +128,7 @@ func removeRun(ctx context.Context, c *api.Client, id run.ID, all []api.RunStatu
 	return err
 }
 
+// printRuns prints a table with a line for each run.
 func printRuns(out io.Writer, runs []api.RunStatus) error {
 	if len(runs) == 0 {
 		_, err := fmt.Fprintln(out, "no runs")

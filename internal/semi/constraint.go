@@ -24,19 +24,20 @@ func angular(degrees float64) constraint {
 	tan := math.Tan(degrees * math.Pi / 180)
 	t := tan * tan
 	return func(da, dp, dn []float64, a, p, n []float32, scale float64) float64 {
+		// The base is a - p, and the height n - c. A conversion of a product to float64 forbids a fused multiply-add.
 		var squaredBase, squaredHeight float64
 		for i := range a {
-			d, e := float64(a[i])-float64(p[i]), fromCenter(a, p, n, i)
-			squaredBase += float64(d * d)
-			squaredHeight += float64(e * e)
+			base, height := float64(a[i])-float64(p[i]), fromCenter(a, p, n, i)
+			squaredBase += float64(base * base)
+			squaredHeight += float64(height * height)
 		}
 		m := squaredBase - float64(4*t*squaredHeight)
 		slope := scale * logistic(m)
 		for i := range a {
-			d, e := 2*(float64(a[i])-float64(p[i])), 4*t*fromCenter(a, p, n, i)
-			da[i] += float64(slope * (d + e))
-			dp[i] += float64(slope * (e - d))
-			dn[i] -= float64(slope * 2 * e)
+			baseTerm, heightTerm := 2*(float64(a[i])-float64(p[i])), 4*t*fromCenter(a, p, n, i)
+			da[i] += float64(slope * (baseTerm + heightTerm))
+			dp[i] += float64(slope * (heightTerm - baseTerm))
+			dn[i] -= float64(slope * 2 * heightTerm)
 		}
 		return softplus(m)
 	}

@@ -53,13 +53,8 @@ func (p *Process) conclude(ctx, waiting context.Context, q job.Request, isPrepar
 		return
 	}
 	isWritten := report.IsWritten(ctx, p.Out, result)
-	for limit := time.Now().Add(reportPatience); awaitsWriter && !isWritten && time.Now().Before(limit); {
-		select {
-		case <-waiting.Done(): // A worker that is stopped has no time to wait.
-			awaitsWriter = false
-		case <-time.After(reportInterval):
-		}
-		isWritten = report.IsWritten(ctx, p.Out, result)
+	if awaitsWriter && !isWritten {
+		isWritten = p.awaitReport(ctx, waiting, result)
 	}
 	// Preparing the job again logs its warnings through logEvent, which keeps them for the report.
 	if !isWritten && !isPrepared {
@@ -70,9 +65,25 @@ func (p *Process) conclude(ctx, waiting context.Context, q job.Request, isPrepar
 	}
 }
 
+// awaitReport waits up to reportPatience for another worker to write the report of a result, and returns whether it is written.
+func (p *Process) awaitReport(ctx, waiting context.Context, result *scoring.Result) bool {
+	for limit := time.Now().Add(reportPatience); time.Now().Before(limit); {
+		select {
+		case <-waiting.Done(): // A worker that is stopped has no time to wait.
+			return report.IsWritten(ctx, p.Out, result)
+		case <-time.After(reportInterval):
+		}
+		if report.IsWritten(ctx, p.Out, result) {
+			return true
+		}
+	}
+	return false
+}
+
 // report writes the report unless it is written, and logs what it says.
 func (p *Process) report(ctx context.Context, q job.Request, result *scoring.Result, isWritten bool) (err error) {
-	// If the output folder is in an object store, OpenMirror replaces out by a local copy, which Discard deletes. Otherwise mirror is nil.
+	// If the output folder is in an object store, OpenMirror replaces out by a local copy, which Discard deletes. Otherwise mirror is nil,
+	// and its methods can still be called.
 	out := p.Out
 	mirror, err := rundir.OpenMirror(ctx, &out)
 	if err != nil {
@@ -96,18 +107,22 @@ func (p *Process) report(ctx context.Context, q job.Request, result *scoring.Res
 			p.log.Warn(event.Event{Text: w.Text, Remedy: w.Remedy}.Sentence())
 		}
 	}
-	about := append([]any{"run", result.Run, "selected", outcome.Model}, loggedScores(runs[len(runs)-1].Recipe, result)...)
-	p.log.Info("the run is finished: "+outcome.Verdict, append(about, "result", mirror.Address(rundir.ResultFile(out)), "report", mirror.Address(rundir.ReportFile(out)))...)
+	own := runs[len(runs)-1]
+	attributes := []any{"run", result.Run, "selected", outcome.Model}
+	attributes = append(attributes, loggedScores(own.Recipe, result)...)
+	attributes = append(attributes, "result", mirror.Address(rundir.ResultFile(out)), "report", mirror.Address(rundir.ReportFile(out)))
+	p.log.Info("the run is finished: "+outcome.Verdict, attributes...)
 	return nil
 }
 
-// writeFiles writes the recipe and the warnings to the last of a run's folders. The report comes last, so it proves that both exist.
+// writeFiles writes the recipe, the warnings and the report to the run's own folder, the last of folders. The report is written and
+// uploaded last, so it proves that the other two exist.
 func (p *Process) writeFiles(ctx context.Context, mirror *rundir.Mirror, folders []string, q job.Request, result *scoring.Result) error {
 	out := folders[len(folders)-1]
 	if err := writeRecipe(out, *q.Recipe, result.Engine); err != nil {
 		return err
 	}
-	p.notes.KeepIn(out)
+	p.notes.KeepIn(out) // This writes the warnings.
 	page, _, err := report.WriteOwn(ctx, mirror, out, folders)
 	if err != nil {
 		return err
@@ -117,9 +132,12 @@ func (p *Process) writeFiles(ctx context.Context, mirror *rundir.Mirror, folders
 
 // writeRecipe writes the recipe of a run that an engine has trained, unless the folder has it.
 func writeRecipe(out string, r recipe.Recipe, engine string) error {
-	old, err := rundir.Begun(out)
-	if err != nil || old != nil && len(job.DifferingKeys(&r, old)) == 0 {
+	stored, err := rundir.Begun(out) // nil if the folder has no recipe
+	if err != nil {
 		return err
+	}
+	if stored != nil && len(job.DifferingKeys(&r, stored)) == 0 {
+		return nil
 	}
 	r.Engine.Used = engine
 	return rundir.WriteRecipe(out, &r)
@@ -141,9 +159,13 @@ func (p *Process) concludeEarly(ctx context.Context, q job.Request, engine strin
 // checkpoint, and for one that is finished after all.
 func (p *Process) reportEarly(ctx context.Context, q job.Request, engine string, cause error) (page string, err error) {
 	newestStep, err := rundir.NewestStep(ctx, p.Out)
-	isStopped := errors.Is(cause, cli.ErrInterrupted)
-	if err != nil || isStopped && newestStep == 0 {
+	if err != nil {
 		return "", err
+	}
+	hasCheckpoint := newestStep > 0
+	isStopped := errors.Is(cause, cli.ErrInterrupted) // Otherwise the run has failed.
+	if isStopped && !hasCheckpoint {
+		return "", nil
 	}
 	// As in report, OpenMirror may replace out by a local copy of a folder in an object store.
 	out := p.Out
@@ -159,7 +181,7 @@ func (p *Process) reportEarly(ctx context.Context, q job.Request, engine string,
 		return "", nil
 	}
 	files := []string{filepath.Join(out, rundir.NotesName)}
-	if newestStep > 0 { // Without a checkpoint, the recipe would only bind a corrected command to this one's values.
+	if hasCheckpoint { // Without a checkpoint, the recipe would only bind a corrected command to this one's values.
 		if err := writeRecipe(out, *q.Recipe, engine); err != nil {
 			return "", err
 		}

@@ -14,6 +14,10 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/parallel"
 )
 
+// These methods of indexing, one task's state while it builds an index, read and embed its images. A row is an index into w.images and
+// w.table, and k an index into a list of rows. A lookahead (prefetch.go) prefetches such a list: reach(k) is called before rows[k] is
+// read, and finish once some rows are no longer needed.
+//
 // The key of an image, table.Contents[i], is a hash of its file's contents. A zero key has two meanings, one after the other:
 //
 //   - Before the image is read, its key is not known yet. readKeys, embedBlock or load reads it.
@@ -29,9 +33,9 @@ func (w *indexing) readKeys(ctx context.Context, rows []int) error {
 	}
 	ahead := w.lookahead(rows, w.readsForKey(rows[0]))
 	defer ahead.close()
-	hashed := progress.Begin(ctx, "images hashed", len(rows))
+	countHashed := progress.Begin(ctx, "images hashed", len(rows))
 	return parallel.Each(ctx, w.threads, len(rows), func(k int) error {
-		defer hashed(1)
+		defer countHashed(1)
 		ahead.reach(k)
 		defer ahead.finish(k, k+1)
 		return w.readKey(ctx, rows[k])
@@ -76,8 +80,8 @@ func (w *indexing) embedBlock(ctx context.Context, e *evaluate.Embedder, rows []
 	}
 	dim := w.encoder.Dim
 	x := make([]float32, len(rows)*dim)
-	// Sum names an image in the feature cache, and Intact says whether its vector may be stored there. An image without a key is
-	// unusable, and has no place in the cache.
+	// Sum is the hash that names an image in the feature cache, and Intact says whether its vector may be stored there. An image without
+	// a key is unusable, and has no place in the cache.
 	err := e.EmbedSource(ctx, x, len(rows), evaluate.Source{
 		Sum: func(k int) (string, error) {
 			if w.lacksKey(rows[k]) {
@@ -145,6 +149,7 @@ func (w *indexing) countFaint(why, path string) {
 	w.faint[why] = faint
 }
 
+// readKey hashes image i, and stores its key in the table. The key stays zero if the image is left out.
 func (w *indexing) readKey(ctx context.Context, i int) error {
 	return w.read(ctx, i, func(im setImage) (err error) {
 		w.table.Contents[i], err = im.key()
@@ -155,25 +160,31 @@ func (w *indexing) readKey(ctx context.Context, i int) error {
 // read calls use, which reads image i, and retries it if a disk fails. An image whose file cannot be used is reported and loses
 // its key.
 func (w *indexing) read(ctx context.Context, i int, use func(setImage) error) error {
+	// Waiting does not help against a denied permission. So that error is set aside, and Persistently sees nothing to retry.
 	var permissionErr error
 	err := dataset.Persistently(ctx, func() error {
 		err := use(w.images[i])
-		if errors.Is(err, fs.ErrPermission) { // waiting does not help
-			permissionErr, err = err, nil
+		if errors.Is(err, fs.ErrPermission) {
+			permissionErr = err
+			return nil
 		}
 		return err
 	})
 	var fileErr *dataset.FileError
-	// The file existed at the start and is out of reach now. Many such files mean that the storage is down.
-	if errors.As(err, &fileErr) && !fileErr.Broken && w.images[i].existedAtStart {
+	isOutOfReach := errors.As(err, &fileErr) && !fileErr.Broken // A broken file was read whole, but is no valid image.
+	if isOutOfReach && w.images[i].existedAtStart {
+		// checkVanished fails if many files have vanished, which means that the storage is down.
 		if err := w.checkVanished(i); err != nil {
 			return err
 		}
 		err = use(w.images[i]) // The network share may be back already.
 	}
-	// Without an error, the image was read. An error in a pack, or one that is not about this file, fails the command.
 	err = cmp.Or(err, permissionErr)
-	if w.images[i].packed || !errors.As(err, new(*dataset.FileError)) {
+	if err == nil {
+		return nil
+	}
+	// An error in a pack, or one that is not about this file, fails the command.
+	if isAboutFile := errors.As(err, new(*dataset.FileError)); w.images[i].packed || !isAboutFile {
 		return err
 	}
 	return w.leaveOut(i, err, permissionErr != nil)
@@ -186,7 +197,7 @@ func (w *indexing) leaveOut(i int, err error, isDenied bool) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	// While a shard is scanned, it is not yet known whether the image is a row of the dataset, so its error is only recorded.
-	if w.broken != nil {
+	if isScanning := w.broken != nil; isScanning {
 		w.broken[i] = cmp.Or(errors.Unwrap(err), err)
 		return nil
 	}

@@ -17,9 +17,10 @@ type setImage struct {
 	split          *dataset.Split
 	at             int  // index in split.Images
 	packed, raw    bool // whether the image is in a pack, and in a raw pack
-	existedAtStart bool // whether the image's file existed at the start
+	existedAtStart bool // whether the image's file existed when the indexing began
 }
 
+// key returns the hash of the image's contents.
 func (im setImage) key() (vectors.Key, error) { return vectors.KeyOfImage(im.split, im.at, im.raw) }
 
 // listImages lists the images of a source, in the order of the dataset's table if it has one. It also returns the index's table
@@ -60,7 +61,8 @@ func listImages(e *encoder.Encoder, source Source) ([]setImage, vectors.Table, e
 			Box:     vectors.BoxOf(im.Box),
 			Columns: entry.split.Columns(entry.at),
 		}
-		// A halved set has no splits of its own: only the order of its classes divides it. Its rows then get no split.
+		// A halved set has no splits of its own: only the order of its classes divides it. Its rows then get no split,
+		// unless the model was trained on that division (Source.Halves).
 		if !set.Halved || source.Halves {
 			row.Split = set.Part(entry.split, entry.at)
 		}
@@ -87,8 +89,10 @@ func newTable(e *encoder.Encoder, source Source) (vectors.Table, error) {
 	if set.Layout != dataset.LayoutPack {
 		return t, nil
 	}
+	// For a pack, the index also records how the labels were read from the files that were packed.
 	t.Packed = &vectors.Reading{Found: set.Origin().Layout, Pattern: set.Origin().Pattern}
-	// An update must find the rows of earlier releases, which took even the URL of a pack for a path.
+	// Rows are matched by their paths below Root. Earlier releases made a pack's Root with filepath.Abs, even of a URL, and an update
+	// must find their rows.
 	var err error
 	t.Root, err = filepath.Abs(set.Root)
 	return t, err

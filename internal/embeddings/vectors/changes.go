@@ -7,6 +7,10 @@ import (
 	"github.com/metrixml/metrix/dataset"
 )
 
+// An update compares two tables: old, that of the existing index, and now, that of the images as they are. Table.Contents has the key of
+// each row, the hash of its image. A row's Place is its absolute path, and its ID the place with its box. Table.Data is what the user has
+// named as the data, and Table.Root the folder from which the paths start.
+
 // Changes counts what an update does to the images of a file.
 type Changes struct {
 	Added, Changed, Moved, Removed int
@@ -29,8 +33,9 @@ func (c Changes) String() string {
 
 // Compare counts the changes from old to now. An image of now without a key cannot be read and counts as absent.
 func Compare(old, now *Table) Changes {
+	oldHasKeys := len(old.Contents) > 0
 	// If the old index has no keys, only the relative paths can show that its folder has moved. That is assumed if any of them stays.
-	if len(old.Contents) == 0 && old.Root != now.Root && old.Len() > 0 {
+	if !oldHasKeys && old.Root != now.Root && old.Len() > 0 {
 		if ifMoved := Compare(old.withRoot(now.Root), now); ifMoved.Removed < old.Len() {
 			return ifMoved
 		}
@@ -44,21 +49,22 @@ func Compare(old, now *Table) Changes {
 	}
 	matches := Match(old, now)
 	c.Removed = old.countRemoved(matches)
-	for i, row := range matches {
-		if row < 0 {
+	for oldRow, newRow := range matches {
+		if newRow < 0 {
 			continue
 		}
 		c.Added--
 		switch {
-		case old.Place(i) != now.Place(row):
+		case old.Place(oldRow) != now.Place(newRow):
 			c.Moved++
-		case len(old.Contents) > 0 && old.Contents[i] != now.Contents[row]:
+		case oldHasKeys && old.Contents[oldRow] != now.Contents[newRow]:
 			c.Changed++
 		}
-		if !dataset.SameLabel(old.Labels[i], now.Labels[row]) {
+		if !dataset.SameLabel(old.Labels[oldRow], now.Labels[newRow]) {
 			c.Relabelled++
 		}
-		if !old.hasCells(i, now, row) || !now.hasCells(row, old, i) {
+		// Either table may have columns that the other lacks, so the cells are compared in both directions.
+		if sameCells := old.hasCells(oldRow, now, newRow) && now.hasCells(newRow, old, oldRow); !sameCells {
 			c.OtherColumns++
 		}
 	}
@@ -71,7 +77,8 @@ func (t Table) withRoot(root string) *Table {
 	return &t
 }
 
-// countRemoved counts the rows without a match. Rows that another program has repeated count once, and not at all if one of them stays.
+// countRemoved counts the rows of the old table t that have no match in the result of Match. Rows that another program has repeated count
+// once, and not at all if one of them stays.
 func (t *Table) countRemoved(matches []int) int {
 	// Earlier releases stored no boxes, so the boxes of one file differ only by their keys there.
 	identity := func(i int) matchKey { return matchKey{RowID: t.ID(i), content: t.content(i)} }
@@ -116,24 +123,26 @@ func (t *Table) class(i int) string { return dataset.CanonicalLabel(t.Labels[i])
 
 // Match returns for each row of old the row of now that it has become, or -1. Rows of now without a key are absent.
 func Match(old, now *Table) []int {
-	keyFuncs := []func(t *Table, i int) matchKey{ // the surest first
+	// Each function says what two rows must have in common in one round. The surest comes first.
+	rounds := []func(t *Table, i int) matchKey{
+		// The path and the box are the same.
 		func(t *Table, i int) matchKey { return matchKey{RowID: t.ID(i)} },
-		// Earlier releases have stored no boxes, but the keys depend on them.
+		// The path and the key are the same. Earlier releases have stored no boxes, but the keys depend on them.
 		func(t *Table, i int) matchKey {
 			return matchKey{RowID: RowID{Place: t.Place(i)}, content: t.content(i)}
 		},
-		// A box was redrawn.
+		// A box was redrawn: the path is the same, if possible with the label.
 		func(t *Table, i int) matchKey { return matchKey{RowID: RowID{Place: t.Place(i)}, label: t.class(i)} },
 		func(t *Table, i int) matchKey { return matchKey{RowID: RowID{Place: t.Place(i)}} },
-		// A file has moved.
+		// A file has moved: the key is the same, if possible with the label.
 		func(t *Table, i int) matchKey { return matchKey{content: t.content(i), label: t.class(i)} },
 		func(t *Table, i int) matchKey { return matchKey{content: t.content(i)} },
 	}
 	// Each round pairs the rows that are still unmatched and have the same matchKey, in the order of the rows.
 	matches := slices.Repeat([]int{-1}, old.Len())
 	isMatched := make([]bool, now.Len())
-	for _, matchKeyOf := range keyFuncs {
-		unmatchedRows := map[matchKey][]int{}
+	for _, matchKeyOf := range rounds {
+		unmatchedRows := map[matchKey][]int{} // the readable rows of now that are still free
 		for row, key := range now.Contents {
 			if key != (Key{}) && !isMatched[row] {
 				k := matchKeyOf(now, row)
@@ -181,7 +190,7 @@ func CheckRebuild(file string, old, now *Table, toRemove string) error {
 func checkManyRemoved(file string, old, now *Table, removed int, toRemove string) error {
 	const many = 100
 	overHalf, overTenth := 2*removed > old.Len(), 10*removed > old.Len()
-	if !overHalf && (!overTenth || removed < many) {
+	if tooMany := overHalf || (overTenth && removed >= many); !tooMany {
 		return nil
 	}
 	cause := fmt.Sprintf("they are missing or broken; check that all disks and shares below %s are mounted", old.Root)

@@ -23,63 +23,63 @@ func New(to string) (*Proxy, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Proxy{listener: l, to: to}
-	r.running.Go(r.accept)
-	return r, nil
+	p := &Proxy{listener: l, to: to}
+	p.running.Go(p.accept)
+	return p, nil
 }
 
 // Addr is where clients connect.
-func (r *Proxy) Addr() string { return r.listener.Addr().String() }
+func (p *Proxy) Addr() string { return p.listener.Addr().String() }
 
 // Freeze lets nothing pass from now on.
-func (r *Proxy) Freeze() {
-	if !r.frozen {
-		r.gate.Lock()
-		r.frozen = true
+func (p *Proxy) Freeze() {
+	if !p.frozen {
+		p.gate.Lock()
+		p.frozen = true
 	}
 }
 
 // Thaw resumes forwarding, including the data that has arrived since Freeze.
-func (r *Proxy) Thaw() {
-	if r.frozen {
-		r.gate.Unlock()
-		r.frozen = false
+func (p *Proxy) Thaw() {
+	if p.frozen {
+		p.gate.Unlock()
+		p.frozen = false
 	}
 }
 
 // Close ends the proxy once its clients have closed their connections.
-func (r *Proxy) Close() error {
-	r.Thaw()
-	err := r.listener.Close()
-	r.running.Wait()
+func (p *Proxy) Close() error {
+	p.Thaw()
+	err := p.listener.Close()
+	p.running.Wait()
 	return err
 }
 
-func (r *Proxy) accept() {
+func (p *Proxy) accept() {
 	for {
-		client, err := r.listener.Accept()
+		client, err := p.listener.Accept()
 		if err != nil {
 			return
 		}
-		server, err := net.Dial("tcp", r.to)
+		server, err := net.Dial("tcp", p.to)
 		if err != nil {
 			_ = client.Close() // the client sees that the server is gone
 			continue
 		}
-		r.running.Go(func() { r.pass(server, client) })
-		r.running.Go(func() { r.pass(client, server) })
+		p.running.Go(func() { p.pass(server, client) })
+		p.running.Go(func() { p.pass(client, server) })
 	}
 }
 
 // pass copies until one side is closed, then closes both.
-func (r *Proxy) pass(to, from net.Conn) {
+func (p *Proxy) pass(to, from net.Conn) {
 	buffer := make([]byte, 64<<10)
 	var err error
 	for err == nil {
 		n, readErr := from.Read(buffer)
-		r.gate.RLock()
+		p.gate.RLock()
 		_, writeErr := to.Write(buffer[:n])
-		r.gate.RUnlock()
+		p.gate.RUnlock()
 		err = errors.Join(readErr, writeErr)
 	}
 	_, _ = to.Close(), from.Close() // The other direction may have closed them already.
