@@ -21,18 +21,20 @@ const leastRecordRows = 2048
 // without loading the whole index. packfile.PiecesFile has a summary of all rows and then one stream of records for each piece.
 // The header's field Pieces has the offset at which each piece begins, and last the size of that file.
 type PackPieces struct {
-	*packIndex
+	*packIndex     // the pack's header
 	dir            string
-	pieces, images packFile
-	imageBytes     int64
+	pieces, images packFile // packfile.PiecesFile, and the stored images
+	imageBytes     int64    // size of images
 	summary        RowSummary
 }
 
 // openPieces opens the pack as a *PackPieces. It returns nil for a pack without packfile.PiecesFile, which must be opened as a whole.
 func (x *packIndex) openPieces(dir string) (Pieces, error) {
-	// Pieces has fewer than two offsets if the pack has no pieces. Rules is 0 in packs of older releases. Those that combine datasets
-	// list an image twice if it is both a query and in the gallery, so they are opened as a whole too.
-	if len(x.Pieces) < 2 || x.Datasets != nil && x.Rules == 0 {
+	hasPieces := len(x.Pieces) >= 2 // One piece has two offsets, its beginning and its end.
+	// Rules is 0 in packs of older releases. Those that combine datasets list an image twice if it is both a query and in the gallery,
+	// so they are opened as a whole too.
+	mayListTwice := x.Datasets != nil && x.Rules == 0
+	if !hasPieces || mayListTwice {
 		return nil, nil
 	}
 	images, imageBytes, err := x.openImages(dir)
@@ -68,20 +70,22 @@ func (p *PackPieces) damaged(why error) error {
 	return errprefix.Dataset.Errorf("%s is damaged: %w; copy the pack again, or pack the files again", p.pieces.Name(), why)
 }
 
-// decode reads one stream of packfile.PiecesFile.
-func (p *PackPieces) decode(start, end int64, decode func(*record.Reader)) error {
+// decode calls read with the stream of records in the bytes [start, end) of packfile.PiecesFile.
+func (p *PackPieces) decode(start, end int64, read func(*record.Reader)) error {
 	data := make([]byte, end-start)
 	if _, err := p.pieces.ReadAt(data, start); err != nil {
 		return errprefix.Dataset.Errorf("%w", err)
 	}
 	r := record.NewReader(bytes.NewReader(data))
-	decode(r)
+	read(r)
 	if err := r.Close(); err != nil {
 		return p.damaged(err)
 	}
 	return nil
 }
 
+// decodeSummary reads p.summary. The fields are read in the order in which they are stored. UpTo reads a number, and records a
+// fault if it exceeds a limit.
 func (p *PackPieces) decodeSummary(r *record.Reader) {
 	p.summary = RowSummary{Rows: r.UpTo(packfile.MaxImages), Ordered: r.Bool(), Boxes: r.Bool(), Restricted: r.Bool(), Longest: map[string]string{}}
 	for _, name := range r.Texts() {
@@ -98,6 +102,7 @@ func (p *PackPieces) Read(piece int) (set *Set, rowIndices []int, err error) {
 // decodePiece reads the records of one piece, and returns the results of Read. A fault in the records is recorded in r.
 // Each row has a class of its own, named by its label, because the piece does not know the classes of the whole pack.
 func (p *PackPieces) decodePiece(r *record.Reader) (*Set, []int) {
+	// The set gets a pack of its own that lists only this piece's images, and shares p's open file. Its training split is empty.
 	images := newPack(p.images)
 	empty := Split{Root: p.dir, origin: p.source(images), decoder: decoder{delivery: p.delivery()}}
 	s := empty
@@ -106,7 +111,7 @@ func (p *PackPieces) decodePiece(r *record.Reader) (*Set, []int) {
 	s.Images = make([]Image, count)
 	s.Classes = make([]string, count) // Each row has its own entry.
 	s.parts = make([]string, count)
-	s.originIndices = span(count)
+	s.originIndices = span(count) // 0, 1, 2 and so on: row i is image i of that pack
 	images.images = make([]packfile.Stored, count)
 	for i := 0; i < count && r.OK(); i++ {
 		rowIndices[i] = r.UpTo(p.summary.Rows - 1)
@@ -118,7 +123,7 @@ func (p *PackPieces) decodePiece(r *record.Reader) (*Set, []int) {
 		if min(im.Width, im.Height) < 1 || im.Offset < 0 || im.Bytes() > p.imageBytes-im.Offset {
 			r.Fail(fmt.Errorf("image %q lies outside the %d bytes of the images", phrase.Clip(name), p.imageBytes))
 		}
-		r.Fail(checkPackedPath(name))
+		r.Fail(checkPackedPath(name)) // Fail ignores nil.
 		images.images[i] = im
 	}
 	decodeColumns(r, []*Split{&s})

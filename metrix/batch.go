@@ -31,7 +31,7 @@ type Batch struct {
 	ByClass bool
 }
 
-// order returns the order in which the rows are divided into ranges and blocks.
+// order returns the order in which the rows are divided into ranges and blocks. nil is the batch's own order.
 func (b Batch) order() classorder.Order {
 	if !b.ByClass {
 		return nil
@@ -50,7 +50,7 @@ func (b Batch) Classes() int { return len(b.Proxies) / max(b.Dim, 1) }
 type Gradient struct {
 	Embeddings []float32 // B x Dim
 	Proxies    []float32 // C x Dim, with respect to the raw proxies
-	Mixed      []float32 // V x Dim, with respect to Mix.Rows.Embeddings; includes the weight w
+	Mixed      []float32 // V x Dim, with respect to the V mixes in Mix.Rows.Embeddings; includes Mix.Weight, w
 }
 
 // Value is a range of anchors' share of the loss of the global batch: the shares of ranges that
@@ -76,8 +76,10 @@ const unitTolerance = 2e-2
 // checkUnit refuses rows that are not of unit length.
 func checkUnit(what string, x []float32, dim int) (err error) {
 	squaredNorms(dense(x, len(x)/dim, dim), func(i int, _ []float32, squared float64) {
+		if err != nil { // Only the first faulty row is reported.
+			return
+		}
 		switch norm := math.Sqrt(squared); {
-		case err != nil:
 		case math.IsNaN(norm):
 			err = errprefix.Metrix.Errorf("%s row %d is not a number; training has diverged, lower the learning rate or clip gradients", what, i)
 		case math.Abs(norm-1) > unitTolerance:
@@ -90,7 +92,8 @@ func checkUnit(what string, x []float32, dim int) (err error) {
 // checkProxies refuses proxies without a direction.
 func (b Batch) checkProxies() (err error) {
 	squaredNorms(dense(b.Proxies, b.Classes(), b.Dim), func(c int, _ []float32, squared float64) {
-		if err == nil && (!(squared > 0) || math.IsInf(squared, 1)) {
+		hasDirection := squared > 0 && !math.IsInf(squared, 1) // This is false for NaN too.
+		if err == nil && !hasDirection {
 			err = errprefix.Metrix.Errorf("proxy %d has squared norm %v; it must be positive and finite", c, squared)
 		}
 	})

@@ -23,23 +23,26 @@ const (
 	CUBClasses = "classes.txt"
 )
 
+// hasCUB reports whether a folder has the two index files that this layout needs.
 func (r Reader) hasCUB(dir string) bool {
 	return r.IsFile(filepath.Join(dir, CUBImages)) && r.IsFile(filepath.Join(dir, CUBLabels))
 }
 
+// listCUB adds the images to the survey d, in the order of their ids. Without classes.txt, a class is named by its number.
 func (r Reader) listCUB(d *Survey) error {
 	root := d.Root
 	paths, err := r.readNumbered(filepath.Join(root, CUBImages), "image id", rows.CheckPath)
 	if err != nil {
 		return err
 	}
-	labels, err := r.readNumbered(filepath.Join(root, CUBLabels), "image id", func(text string) error {
-		_, rest, err := cutNumber(text, "class id", 1)
+	checkClassID := func(text string) error {
+		_, rest, err := cutNumber(text, "class id", 1) // The ids begin at 1.
 		if err == nil && rest != "" {
 			err = fmt.Errorf("%q follows the class id; a line is \"image_id class_id\"", phrase.Clip(rest))
 		}
 		return err
-	})
+	}
+	labels, err := r.readNumbered(filepath.Join(root, CUBLabels), "image id", checkClassID)
 	if err != nil {
 		return err
 	}
@@ -51,6 +54,7 @@ func (r Reader) listCUB(d *Survey) error {
 	}
 	var items []rows.Row
 	for _, id := range slices.Sorted(maps.Keys(paths)) {
+		// All labels are numbers by now, so the parsing fails only for an image without one.
 		class, err := strconv.ParseInt(labels[id], 10, 64)
 		if err != nil || len(labels) != len(paths) {
 			return errprefix.Dataset.Errorf("%s and %s in %s do not list the same images; unpack the whole archive again", CUBImages, CUBLabels, root)
@@ -91,7 +95,7 @@ func (r Reader) readNumbered(file, what string, check func(text string) error) (
 // addHalves adds the images below a folder of a benchmark that is published without splits for metric learning. The first half of
 // its classes will train, and the paths of both splits will be relative to folder.
 func (d *Survey) addHalves(folder string, items []rows.Row) {
-	d.add("", folder, items)
+	d.add("", folder, items) // The rows get no part.
 	d.bases = []string{folder}
 	d.policy.Halves = true
 }

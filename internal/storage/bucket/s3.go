@@ -33,7 +33,8 @@ type patience struct {
 	completion time.Duration
 }
 
-// s3Store is a bucket of Amazon S3, or of an S3-compatible store.
+// s3Store is a bucket of Amazon S3, or of an S3-compatible store. Stores differ in the form in which they accept the condition of a
+// conditional write. That form is their dialect, which dialect.go finds out by trying.
 type s3Store struct {
 	patience
 	client         S3
@@ -60,7 +61,8 @@ func openS3(ctx context.Context, name string, p patience) (*s3Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	// keys and renewing together reload the credentials when the store refuses a request, and then retry it.
+	// keys wraps the SDK's credentials, and renewing its retryer. Together they reload the credentials when the store refuses a request,
+	// and then retry it.
 	k := &keys{provider: cfg.Credentials}
 	cfg.Credentials = k
 	client := s3.NewFromConfig(cfg, func(o *s3.Options) {
@@ -146,8 +148,8 @@ type idleTimeoutConn struct {
 
 // Written bytes wait in buffers, from which a slow link drains them unseen. So the silence after a large request may be longer.
 const (
-	largeRequest    = 64 << 10
-	silencesToDrain = 3
+	largeRequest    = 64 << 10 // bytes
+	silencesToDrain = 3        // the factor by which the timeout is then longer
 )
 
 // extend moves the deadline to one timeout from now.
@@ -243,7 +245,7 @@ func (s *s3Store) Delete(ctx context.Context, name string) error {
 // Close implements Store.
 func (s *s3Store) Close() error { return nil }
 
-// absence makes the error of a missing object match fs.ErrNotExist.
+// absence makes the error of a missing object match fs.ErrNotExist. It returns any other error, and nil, unchanged.
 func absence(err error) error {
 	if statusOf(err) == http.StatusNotFound {
 		return errors.Join(fs.ErrNotExist, err)

@@ -19,6 +19,9 @@ import (
 //
 // The cached features are those of the inner model, since they serve both. No flag stores the choice: the inner model's head is zeros
 // unless it is chosen. So workers that have the same weights agree on the choice too.
+//
+// A frozenBackbone (features.go) has the whole network of a run on cached features. It is Training.backbone, which is nil for other runs.
+// Training.Steps then trains only the head, so the parameters of its state are those of the plain model's head.
 
 // headPrefix begins the names of the tensors of a head.
 const headPrefix = "embedding."
@@ -55,6 +58,7 @@ func (m *innerModel) weightsFrom(plain *engine.Blocks) *engine.Blocks {
 		m.blocks = engine.NewBlocks(m.network, 0)
 	}
 	// Both networks begin with the same parameters. In a transformer, the inner model then has a layer norm for each inner block.
+	// Those norms lie behind the parameters that are copied here.
 	sharedEnd := copy(m.blocks.Weights, plain.Backbone.Of(plain.Weights))
 	for _, p := range m.network.Params {
 		if p.Stage == model.Backbone && p.Offset >= sharedEnd {
@@ -118,12 +122,12 @@ func (t *Training) SetHead(params []float32) error {
 	} else {
 		copy(plainHead, params)
 	}
-	t.Steps.Written()
+	t.Steps.Written() // plainHead is a view of the steps' state, so they must learn of the change.
 	return nil
 }
 
-// RestoreInnerBlocks loads the tensors of one of the run's checkpoints, if they are those of the inner model. Whole then returns that
-// model. For any other checkpoint it does nothing. The model must have just been initialised.
+// RestoreInnerBlocks loads the tensors of one of the run's checkpoints, if they are those of the inner model. The method Whole
+// then returns that model. For any other checkpoint it does nothing. The model must have just been initialised.
 func (t *Training) RestoreInnerBlocks(stored []checkpoint.Tensor) {
 	if t.backbone == nil || t.backbone.inner == nil {
 		return
