@@ -4,6 +4,9 @@ package metrix
 // with them. Vector lanes are different elements of the result, so every element has the order of summation of a scalar loop:
 // blocks of blockInner products are summed from left to right, and added to the element one after the other. Its bits depend on
 // the two vectors alone, not on threads, on vector instructions or on its position in the result.
+//
+// inner is the length of the products' sums within one block, at most blockInner. A panel is inner x lanes floats, row by row, and
+// the panels of a block lie one after the other. So the panel that begins with column j begins at the float j*inner.
 const (
 	tileRows    = 6
 	lanes       = 16
@@ -41,7 +44,7 @@ func (t *team) multiply(dst matrix, a strided, b selection) {
 func (w *buffers) multiply(dst matrix, a strided, b selection) {
 	for k := 0; k < b.rows; k += blockInner {
 		inner := min(blockInner, b.rows-k)
-		width := packedLimit / inner / lanes * lanes
+		width := panelColumns(inner)
 		for j := 0; j < dst.cols; j += width {
 			to := dst.columns(j, min(j+width, dst.cols))
 			w.pack(b, k, inner, j, to.cols)
@@ -49,6 +52,9 @@ func (w *buffers) multiply(dst matrix, a strided, b selection) {
 		}
 	}
 }
+
+// panelColumns returns how many columns of the right operand are taken at a time: whole panels, within packedLimit.
+func panelColumns(inner int) int { return packedLimit / inner / lanes * lanes }
 
 // packed is a right operand that is packed once for many products. It has the panels of each block of blockInner rows.
 type packed struct {
@@ -70,7 +76,7 @@ func (p *packed) pack(b matrix) {
 func (w *buffers) multiplyPacked(dst matrix, a strided, b *packed) {
 	for k := 0; k < b.rows; k += blockInner {
 		inner := min(blockInner, b.rows-k)
-		width := packedLimit / inner / lanes * lanes
+		width := panelColumns(inner)
 		for j := 0; j < dst.cols; j += width {
 			w.multiplyPanels(dst.columns(j, min(j+width, dst.cols)), a.from(0, k), b.blocks[k/blockInner].panels[j*inner:], inner)
 		}
@@ -91,6 +97,7 @@ func (w *buffers) pack(b selection, k, inner, j, cols int) {
 	for r := range inner {
 		row := b.row(k + r)[j:][:cols]
 		whole := cols / lanes * lanes // the columns that fill whole panels
+		// spread copies each piece of lanes floats to row r of its panel, and prefetches its last argument.
 		spread(w.panels[r*lanes:], inner*lanes, row[:whole], b.row(min(k+r+ahead, b.rows-1))[j:])
 		if whole < cols {
 			to := w.panels[whole*inner+r*lanes:][:lanes]
@@ -110,7 +117,7 @@ func (w *buffers) addTiles(dst matrix, a strided, panels []float32, inner int) {
 	for i := range rows {
 		rows[i] = a.data[min(i, dst.rows-1)*a.rowStride:]
 	}
-	whole := 0
+	whole := 0 // the number of columns in whole tiles, which the kernel adds straight to dst
 	if dst.rows == tileRows {
 		whole = dst.cols / lanes * lanes
 		w.addTile(dst, &rows, a.colStride, panels[:whole*inner], inner)
@@ -149,6 +156,7 @@ func (t *team) innerProducts(dst matrix, a, b selection, symmetric bool) {
 	}
 	dim := a.of.cols
 	t.packTransposed(a)
+	// A task computes the columns [lo, hi) of dst, groupLanes rows at a time.
 	t.blocks(b.rows, blockRows, func(thread, lo, hi int) {
 		rows := a.rows
 		if symmetric {
@@ -165,7 +173,8 @@ func (t *team) innerProducts(dst matrix, a, b selection, symmetric bool) {
 					to[j] = from[j*width]
 				}
 			}
-			if !symmetric || i >= lo {
+			hasMirrorImage := symmetric && i < lo // Some of these rows lie above the block on the diagonal.
+			if !hasMirrorImage {
 				continue
 			}
 			// The mirror image: the same products are also the elements of the rows [lo, hi) in the columns before lo.
@@ -188,6 +197,7 @@ func (t *team) packTransposed(a selection) {
 		for k := 0; k < dim; k += blockInner {
 			inner := min(blockInner, dim-k)
 			for i := range hi - lo {
+				// The group's earlier blocks take k*width floats, and this block's earlier panels lanes*inner each.
 				panel := group[k*width+i/lanes*lanes*inner:] // [inner, lanes]
 				lane := panel[i%lanes:]
 				for at, v := range a.row(lo + i)[k:][:inner] {
@@ -205,6 +215,7 @@ func panelProducts(dst matrix, b selection, lo, hi int, panels []float32) {
 	for k, dim := 0, b.of.cols; k < dim; k += blockInner {
 		inner := min(blockInner, dim-k)
 		for j := lo; j < hi; j += tileRows {
+			// As in addTiles, missing rows repeat the last one.
 			for i := range rows {
 				rows[i] = b.row(min(j+i, hi-1))[k:]
 			}

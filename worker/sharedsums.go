@@ -14,6 +14,7 @@ import (
 
 // Workers that have the same files, as on a shared disk, let one of them hash the images. That worker passes the hashes on in a file in
 // the output folder, whose name includes the identity of the files. A worker that cannot use that folder hashes its images itself.
+// The file has 8 little-endian bytes for each image. Package dataset and the file's name call these hashes sums.
 
 // leastShared is the smallest number of images for which sharing the hashes is worth the wait.
 const leastShared = 512
@@ -30,6 +31,7 @@ func (s *sharedHashes) mark() string { return s.name + "-begun" }
 // share returns when the images have their hashes, or when no other worker will provide them.
 func (im *imageFiles) share(c *Config) {
 	identity := im.Identity()
+	// The identity is a hash of the files' metadata. It is 0 without inodes, and nothing then shows that two workers have the same files.
 	if identity == 0 {
 		return
 	}
@@ -46,17 +48,19 @@ func (im *imageFiles) share(c *Config) {
 		Done:  func(ctx context.Context) bool { return s.adopt(ctx, im.Files) },
 		State: func() string { return fmt.Sprint(im.hashedCount.Load()) },
 		Seen: func(state string) {
-			read, _ := strconv.ParseInt(state, 10, 64)               // The count is only displayed.
-			im.hashedCount.Store(max(read, im.hashedCount.Load()+1)) // Count as progress: this worker does not hang, and takes over if the hashing worker does.
+			hashedByOther, _ := strconv.ParseInt(state, 10, 64) // The count is only displayed, so an error does not matter.
+			// hashedCount must grow at each call, so that this waiting worker does not seem to hang. If the hashing worker hangs, this
+			// one takes over.
+			im.hashedCount.Store(max(hashedByOther, im.hashedCount.Load()+1))
 		},
 	}
 	err = once.Do(im.ctx, func() error {
-		im.hashedCount.Store(0)
-		sums, err := im.Sums(im.ctx, func() { im.hashedCount.Add(1) })
+		im.hashedCount.Store(0) // It may have another worker's count.
+		hashes, err := im.Sums(im.ctx, func() { im.hashedCount.Add(1) })
 		if err != nil {
 			return err
 		}
-		return folder.Write(im.ctx, s.name, func(f *os.File) error { return binary.Write(f, binary.LittleEndian, sums) })
+		return folder.Write(im.ctx, s.name, func(f *os.File) error { return binary.Write(f, binary.LittleEndian, hashes) })
 	})
 	if err != nil && im.ctx.Err() == nil {
 		c.Logger.Info("the workers cannot share the hashes of the images, so each reads all", "error", err)
@@ -65,16 +69,17 @@ func (im *imageFiles) share(c *Config) {
 
 // adopt gives files the hashes that another worker has written, and reports whether it found them.
 func (s *sharedHashes) adopt(ctx context.Context, files *dataset.Files) bool {
-	size := 8 * files.Len()
+	const hashBytes = 8
+	size := hashBytes * files.Len()
 	data, err := s.folder.ReadAll(ctx, s.name, int64(size))
 	if err != nil || len(data) != size {
 		return false
 	}
-	sums := make([]uint64, files.Len())
-	for i := range sums {
-		sums[i] = binary.LittleEndian.Uint64(data[8*i:])
+	hashes := make([]uint64, files.Len())
+	for i := range hashes {
+		hashes[i] = binary.LittleEndian.Uint64(data[hashBytes*i:])
 	}
-	files.Adopt(sums)
+	files.Adopt(hashes)
 	return true
 }
 

@@ -67,15 +67,7 @@ func runDataPack(cmd *cobra.Command, from []string, to string, reading dataset.R
 	opt.Note = func(text string) { view.events().Detailf("%s", text) }
 	trainable, err := reading.Pack(watching(cmd), to, from, opt)
 	if err != nil {
-		switch {
-		// Only an error about missing or corrupt images gets advice.
-		case !dataset.Unusable(err):
-		case len(from) == 1 && bucket.Is(from[0]):
-			err = fmt.Errorf("%w; repeat the command with --skip-broken to leave such images out, which reads no shard again", err)
-		default:
-			err = fmt.Errorf("%w; fix the dataset: `metrix data verify` lists all such files, and --skip-broken leaves them out", err)
-		}
-		return cli.Usage(err)
+		return cli.Usage(withPackAdvice(err, from))
 	}
 	effect := fmt.Sprintf("this sets data.store: %d and data.decoder: %s", opt.Store, opt.Decoder)
 	if opt.Encoded {
@@ -87,4 +79,15 @@ func runDataPack(cmd *cobra.Command, from []string, to string, reading dataset.R
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "%s is ready; %s (%s)\n", to, use, effect)
 	return nil
+}
+
+// withPackAdvice adds a remedy to an error about missing or corrupt images in the datasets from. It leaves any other error as it is.
+func withPackAdvice(err error, from []string) error {
+	if !dataset.Unusable(err) {
+		return err
+	}
+	if len(from) == 1 && bucket.Is(from[0]) {
+		return fmt.Errorf("%w; repeat the command with --skip-broken to leave such images out, which reads no shard again", err)
+	}
+	return fmt.Errorf("%w; fix the dataset: `metrix data verify` lists all such files, and --skip-broken leaves them out", err)
 }

@@ -15,13 +15,16 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
+// In the table of an index, Data is the dataset as the user has named it, and Root is the folder from which the paths start.
+// Contents has the rows' keys, and Reading.Found is the layout in which the labels were read.
+
 // Update describes how an existing index is brought up to date, or replaced.
 type Update struct {
 	// Old is the table of the existing index. It has no rows until loadOld reads them. It is nil if a file without a table is
 	// replaced.
 	Old   *vectors.Table
 	Force bool // any number of images may be relabelled, and unfinished parts of another index be deleted
-	// Removes says that any number of images may be removed.
+	// Removes says that any number of images may be removed. It turns off all of check, also the check of the labels.
 	Removes bool
 	// ToRemove is the advice in the error that refuses a rebuild because it would remove many images.
 	ToRemove string
@@ -52,7 +55,7 @@ func (u *Update) mustKeepOtherLayout(detected string) bool {
 // loadOld reads the rows of the old index.
 func (w *indexing) loadOld(ctx context.Context) (err error) {
 	u := w.update
-	if !u.hasOld() || u.Old.Len() > 0 {
+	if !u.hasOld() || u.Old.Len() > 0 { // There are no rows to read, or they have been read already.
 		return nil
 	}
 	u.Old, err = w.target.Old(ctx)
@@ -69,8 +72,12 @@ func (w *indexing) loadOld(ctx context.Context) (err error) {
 // keepPaths makes the paths of t relative to the root of the old index, even if added or removed rows have changed the folder
 // that holds all images. A new image outside the old root gets a path with "..".
 func (u *Update) keepPaths(t *vectors.Table) {
+	if !u.hasOld() || u.Replaces {
+		return
+	}
 	// The paths stay as they are unless this updates the same data under another root. Those of a pack always stay.
-	if !u.hasOld() || u.Replaces || u.Old.Data != t.Data || u.Old.Root == t.Root || t.Reading.Found == dataset.LayoutPack {
+	rootHasChanged := u.Old.Data == t.Data && u.Old.Root != t.Root
+	if !rootHasChanged || t.Reading.Found == dataset.LayoutPack {
 		return
 	}
 	paths := make([]string, t.Len())
@@ -97,6 +104,7 @@ func (u *Update) tell(show Progress, t *vectors.Table) {
 		show.Line("%v", changes)
 		return
 	}
+	// Match gives, for each old row i, the row of t that it has become, or -1. The first relabelled one serves as the example.
 	for i, row := range vectors.Match(u.Old, t) {
 		if row >= 0 && !dataset.SameLabel(u.Old.Labels[i], t.Labels[row]) {
 			show.Line("%d images are relabelled, such as %s from %q to %q; --layout, --pattern and --label say how labels are read.",
@@ -112,13 +120,13 @@ func (u *Update) keep(t *vectors.Table, unreadableNow []int, set *dataset.Set) (
 	if !u.keepsVectors() || len(unreadableNow)+len(set.Denied) == 0 {
 		return 0
 	}
-	rows := map[vectors.RowID]int{}
-	for _, i := range unreadableNow {
-		rows[t.ID(i)] = i
+	unreadableRows := map[vectors.RowID]int{}
+	for _, row := range unreadableNow {
+		unreadableRows[t.ID(row)] = row
 	}
 	for i, key := range u.Old.Contents {
 		place := u.Old.Place(i)
-		if row, ok := rows[u.Old.ID(i)]; ok {
+		if row, ok := unreadableRows[u.Old.ID(i)]; ok {
 			t.Contents[row] = key
 			kept++
 		}
@@ -144,8 +152,11 @@ func (u *Update) check(file string, t *vectors.Table) error {
 	case u.Replaces:
 		return usererror.Mark(vectors.CheckRebuild(file, u.Old, t, u.ToRemove))
 	}
-	if err := vectors.CheckRemoval(file, u.Old, t); err != nil || u.Rereads {
+	if err := vectors.CheckRemoval(file, u.Old, t); err != nil {
 		return usererror.Mark(err)
+	}
+	if u.Rereads {
+		return nil
 	}
 	return usererror.Mark(u.checkReading(file, t))
 }
@@ -153,7 +164,7 @@ func (u *Update) check(file string, t *vectors.Table) error {
 // checkReading refuses to change the label of an image that has not moved, if the cause is the layout and not a corrected label.
 func (u *Update) checkReading(file string, t *vectors.Table) error {
 	old, found := u.Old.Reading, t.Reading.Found
-	why := "it does not record how its labels were read"
+	// In these cases, a changed label is a correction. old is nil in the indexes of earlier releases.
 	switch {
 	case old == nil && !hasLabelsInPaths(found): // The labels are stated, such as in a table, and not guessed from paths.
 		return nil
@@ -161,7 +172,9 @@ func (u *Update) checkReading(file string, t *vectors.Table) error {
 		return nil
 	case u.Old.Data != t.Data && !hasLabelsInPaths(found): // The user has given other data that states its labels.
 		return nil
-	case old != nil:
+	}
+	why := "it does not record how its labels were read"
+	if old != nil {
 		why = "its labels were read in the layout " + old.Found
 	}
 	labels := map[vectors.RowID]string{}

@@ -16,7 +16,7 @@ import (
 // User is the user and the group of a process or a file.
 type User struct{ UID, GID int }
 
-// imageUser is the user ID and the group ID of metrix's container images.
+// imageUser is the user ID and the group ID of metrix's container images, and so of the pods' default user.
 const imageUser = 65532
 
 // Permissions say who may write to a folder on a volume.
@@ -38,6 +38,7 @@ func (v Volume) Permissions(folder string) (p Permissions, err error) {
 	p.Given = ownerOf(root).GID == imageUser && root.Mode()&fsGroupBits == fsGroupBits
 	entries, err := os.ReadDir(v.Path)
 	p.Empty = err == nil && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != "lost+found" })
+	// This climbs to the nearest folder that exists and can be looked at.
 	for p.Folder = filepath.Clean(folder); v.Holds(p.Folder); p.Folder = filepath.Dir(p.Folder) {
 		info, err := os.Stat(p.Folder)
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
@@ -59,7 +60,7 @@ func ownerOf(info fs.FileInfo) User {
 
 // allows reports whether a user may create files in the folder.
 func (p Permissions) allows(u User) bool {
-	bits := p.Mode
+	bits := p.Mode // The three bits of the owner, the group or the others, whichever apply, are shifted to the end.
 	switch {
 	case u.UID == p.Owner.UID:
 		bits >>= 6
@@ -70,27 +71,28 @@ func (p Permissions) allows(u User) bool {
 	return bits&writeAndEnter == writeAndEnter
 }
 
-// writeTo decides how pods get to write to the output folder.
+// writeTo decides how pods get to write to the output folder, and sets AllowsFSGroup and Owner accordingly.
 func (p *Pods) writeTo(out Permissions) error {
+	mayWrite, ownedByRoot := out.allows(p.User()), out.Owner.UID == 0
 	// An fsGroup is allowed if it has been applied before, or if the volume is empty and root's, and pods could not write otherwise.
-	p.AllowsFSGroup = out.Given || out.Empty && out.Owner.UID == 0 && !out.allows(p.User())
-	// Nothing changes if the user has chosen the pods' identity, if they may write already, or if an fsGroup gives them the empty volume.
-	// Otherwise they become the folder's owner, unless that is root.
-	switch {
-	case !p.choosesUser(), out.allows(p.User()), out.Empty && p.AllowsFSGroup:
-	case out.Owner.UID != 0 && out.allows(out.Owner):
-		p.Owner = &out.Owner
-		p.AllowsFSGroup = false
-		p.Events.Noticef("the pods run as user %d and group %d, who own %s.", out.Owner.UID, out.Owner.GID, out.Folder)
-	default:
+	p.AllowsFSGroup = out.Given || out.Empty && ownedByRoot && !mayWrite
+	// The pods keep their identity if the user has chosen it, if they may write already, or if an fsGroup gives them the empty volume.
+	if !p.choosesUser() || mayWrite || out.Empty && p.AllowsFSGroup {
+		return nil
+	}
+	// Otherwise they become the folder's owner, who must not be root and must be allowed to write.
+	if ownedByRoot || !out.allows(out.Owner) {
 		return fmt.Errorf("pods cannot write to %s, which has the owner %d:%d and the mode %v, and metrix does not change that; choose a folder that "+
 			"another user than root may write to, or name a user in a --patch: {spec: {securityContext: {runAsUser: UID, runAsGroup: GID}}}",
 			out.Folder, out.Owner.UID, out.Owner.GID, out.Mode)
 	}
+	p.Owner = &out.Owner
+	p.AllowsFSGroup = false
+	p.Events.Noticef("the pods run as user %d and group %d, who own %s.", out.Owner.UID, out.Owner.GID, out.Folder)
 	return nil
 }
 
-// readFrom decides as which user a pod reads a folder.
+// readFrom decides as which user a pod reads a folder. It never fails; it has the signature of writeTo because Pods.read takes either.
 func (p *Pods) readFrom(folder Permissions) error {
 	// The pod takes the owner's identity only if others may not read and enter the folder.
 	const readAndEnter = 0o005
@@ -102,7 +104,8 @@ func (p *Pods) readFrom(folder Permissions) error {
 	return nil
 }
 
-// choosesUser reports whether the flags leave it to metrix how pods get to write.
+// choosesUser reports whether the flags leave it to metrix how pods get to write. They do not if AnyUser is set, or if
+// --patch names a user or a group.
 func (p *Pods) choosesUser() bool {
 	security, _ := p.Patch.Spec["securityContext"].(fields)
 	set := func(key string) bool { return security[key] != nil }
@@ -117,12 +120,14 @@ func (p *Pods) User() User {
 	return User{imageUser, imageUser}
 }
 
-// HasFSGroup reports whether the pods get an fsGroup.
+// HasFSGroup reports whether the pods get an fsGroup. Without volumes it can do no harm. With volumes, they get one only if their
+// output is on a volume that allows it.
 func (j *Job) HasFSGroup() bool {
 	return !j.AnyUser && (len(j.Volumes) == 0 || j.AllowsFSGroup && j.Mounted(j.Out))
 }
 
 // SecretMode is the mode of the mounted files of Secrets. They belong to root and, without an fsGroup, also to root's group.
+// Pods with volumes may have no fsGroup, so there the files must be readable by all.
 func (p *Pods) SecretMode() string {
 	if len(p.Volumes) > 0 {
 		return "0444"
