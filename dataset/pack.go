@@ -98,19 +98,21 @@ func openPackFiles(path string) (*Set, error) {
 	if err := choice.CheckFolder(path); err != nil && !bucket.Is(path) {
 		return nil, err
 	}
+	// A clone without Git LFS has pointers in place of the files, for which CheckPlain has the error.
 	for _, name := range []string{packfile.AboutFile, packfile.ImagesFile, packfile.ListFile, packfile.RecordsFile} {
 		if file := filepath.Join(path, name); disk.IsLFSPointer(disk.Head(file)) {
 			return nil, errprefix.Dataset.Errorf("%w", disk.CheckPlain(file))
 		}
 	}
 	x, err := readPackIndex(path)
-	var src packFile
+	var src packFile // the bytes of all images
 	var size int64
 	if err == nil {
 		src, size, err = x.openImages(path)
 	} else if errors.Is(err, fs.ErrNotExist) {
 		err = whyNoPack(path, err)
 	}
+	// From here on, err is that of the index or of the images. These first two errors say themselves what to do.
 	if errors.Is(err, parts.ErrUnfinished) || errors.Is(err, errShardsInBucket) {
 		return nil, errprefix.Dataset.Errorf("%w", err)
 	}
@@ -195,9 +197,9 @@ func (x *packIndex) newSet(path string) *Set {
 	if x.Untrainable {
 		set.refusal = errprefix.Dataset.Errorf("%s was packed from images without the labels or splits that training needs, so it can only be embedded", path)
 	}
-	if x.Undrawable != "" {
+	if x.Undrawable != "" { // It says why no test split should be drawn from the pack; see Set.CheckDraw.
 		set.drawRefusal = errprefix.Dataset.Errorf("when %s was packed: %s; then pack it again", path, x.Undrawable)
-		if x.TestRows {
+		if x.TestRows { // The reason is that some training rows are marked for testing.
 			set.drawRefusal = layouts.WithTestRows(set.drawRefusal)
 		}
 	}
@@ -266,7 +268,8 @@ func (x *packSplit) open(mayBeEmpty bool) (*Split, error) {
 		parts: x.parts, unlabelledForTraining: x.unlabelledForTraining, originIndices: make([]int, len(x.images)),
 	}
 	n := len(s.Images)
-	if s.QueryImages < 0 || s.QueryImages > n || s.QueryImages == n && !mayBeEmpty {
+	hasNoGallery := s.QueryImages == n // That includes a split without images.
+	if s.QueryImages < 0 || s.QueryImages > n || (hasNoGallery && !mayBeEmpty) {
 		return nil, fmt.Errorf("it has a split of %d images, of which %d are queries", n, s.QueryImages)
 	}
 	for i, im := range s.Images {
@@ -322,11 +325,13 @@ func (s *Set) completeVersion0(layout string) {
 	}
 }
 
+// The following methods read the images of a pack, as the source of its splits. Each takes a split, and an index i in its Images.
+
 // view calls use with image i, which is valid until use returns.
 func (p *rawPack) view(s *Split, i int, use func(raster.Pixels)) error {
 	im := p.images[s.originIndices[i]]
-	stored, found := p.ahead.Take(readRequest{imageRef: imageRef{s, i}})
-	if !found {
+	stored, prefetched := p.ahead.Take(readRequest{imageRef: imageRef{s, i}})
+	if !prefetched {
 		buf, _ := p.buffers.Get().(*[]byte)
 		if buf == nil {
 			buf = new([]byte)
@@ -365,24 +370,25 @@ func (p *pack) fill(dst []byte, s *Split, i int) (err error) {
 
 func (p *pack) size(s *Split, i int) int64 { return p.images[s.originIndices[i]].Bytes() }
 
+// read returns the stored bytes of image i, from the prefetcher if that has them.
 func (p *pack) read(s *Split, i int) ([]byte, error) {
-	w := readRequest{imageRef: imageRef{s, i}}
-	stored, found := p.ahead.Take(w)
-	if found {
+	request := readRequest{imageRef: imageRef{s, i}}
+	stored, prefetched := p.ahead.Take(request)
+	if prefetched {
 		return stored.data, nil
 	}
-	stored, err := p.fetch(w, alwaysFits)
+	stored, err := p.fetch(request, alwaysFits)
 	return stored.data, err
 }
 
 // fetch reads an image for the prefetcher, or for read. fits reports whether there is memory for that many bytes.
-func (p *pack) fetch(w readRequest, fits func(bytes int64) bool) (readResult, error) {
-	size := p.size(w.split, w.index)
+func (p *pack) fetch(request readRequest, fits func(bytes int64) bool) (readResult, error) {
+	size := p.size(request.split, request.index)
 	if !fits(size) {
 		return readResult{}, archive.ErrNoRoom
 	}
 	data := make([]byte, size)
-	return readResult{data: data}, p.fill(data, w.split, w.index)
+	return readResult{data: data}, p.fill(data, request.split, request.index)
 }
 
 // sum returns the SHA-256 that the index has for the original file of image i.
@@ -394,6 +400,7 @@ func (p *pack) sum(s *Split, i int) (sum [sha256.Size]byte, err error) {
 	return sum, err
 }
 
+// header returns the size of image i from the index, and an empty text, since the index does not have the image's format.
 func (p *pack) header(s *Split, i int) (string, image.Point) {
 	im := p.images[s.originIndices[i]]
 	return "", image.Pt(int(im.Width), int(im.Height))

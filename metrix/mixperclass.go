@@ -27,7 +27,7 @@ func DrawBatchMix(cfg MixConfig, seed uint64, step run.Step, labels []int32) Mix
 	if m.Level == LevelNone || c.Per != "class" || m.Pairs == SameClass || math.IsNaN(m.Lambda) {
 		return m
 	}
-	number := map[int32]int{}
+	number := map[int32]int{} // numbers the labels from 0, in the order of their first rows
 	for _, label := range labels {
 		if _, seen := number[label]; !seen && label >= 0 {
 			number[label] = len(number)
@@ -64,6 +64,7 @@ func stratifiedDraws(r *random.Rand, c LevelConfig, first PairType, n int) []Dra
 	for i, stratum := range r.Perm(n) {
 		draws[i] = Draw{Lambda: float32(sample[stratum*stride+offset]), Pairs: first}
 		if c.Pairs == "both" {
+			// The two pair types, PositiveNegative and AnchorNegative, are 0 and 1.
 			draws[i].Pairs = (first + PairType(stratum)) % 2
 		}
 	}
@@ -78,7 +79,8 @@ func (m Mix) drawOf(row int) Draw {
 	return m.Draws[row]
 }
 
-// checkClasses refuses Draws and Blocks that differ between the rows of a class.
+// checkClasses refuses a mix in which the rows of a class have different draws, or lie in different blocks. The blocks are Mix.Blocks
+// equal ranges of the batch, and rows are mixed only within their own.
 func (m Mix) checkClasses(b Batch) error {
 	labels := b.Labels
 	if m.Draws == nil && m.Blocks <= 1 {
@@ -91,14 +93,20 @@ func (m Mix) checkClasses(b Batch) error {
 	if len(labels)%blocks != 0 {
 		return errprefix.Metrix.Errorf("the mix has %d blocks, which does not divide a batch of %d rows", blocks, len(labels))
 	}
-	order, blockRows, firstRank := b.order(), len(labels)/blocks, map[int32]int{}
-	for rank := range labels {
-		row := order.Row(rank)
-		first, seen := firstRank[labels[row]]
+	// The blocks are ranges of places in this order, which differs from that of the rows if Batch.ByClass is set.
+	order := b.order()
+	blockRows := len(labels) / blocks
+	firstPlaceOf := map[int32]int{} // by label
+	for place := range labels {
+		row := order.Row(place)
+		firstPlace, seen := firstPlaceOf[labels[row]]
 		if !seen {
-			firstRank[labels[row]] = rank
-		} else if m.drawOf(row) != m.drawOf(order.Row(first)) || rank/blockRows != first/blockRows {
-			return errprefix.Metrix.Errorf("rows %d and %d are of one class, but differ in their draw or their block", order.Row(first), row)
+			firstPlaceOf[labels[row]] = place
+			continue
+		}
+		firstRow := order.Row(firstPlace)
+		if m.drawOf(row) != m.drawOf(firstRow) || place/blockRows != firstPlace/blockRows {
+			return errprefix.Metrix.Errorf("rows %d and %d are of one class, but differ in their draw or their block", firstRow, row)
 		}
 	}
 	return nil
@@ -118,11 +126,12 @@ func (e *evaluation) arrangeMixes(labels []int32) {
 		e.classMixes[class] = classMix{Draw: Draw{Lambda: float32(e.mix.Lambda), Pairs: e.mix.Pairs}}
 	}
 	inBlocks := e.mix.Blocks > 1 && e.form.Candidates == Example
-	if e.mix.Weight == 0 || e.mix.Draws == nil && !inBlocks {
+	classesDiffer := e.mix.Draws != nil || inBlocks
+	if e.mix.Weight == 0 || !classesDiffer {
 		return
 	}
-	for rank := range labels {
-		row := e.byClass.Row(rank)
+	for place := range labels {
+		row := e.byClass.Row(place)
 		class, known := e.classNumbers[labels[row]]
 		if !known {
 			continue
@@ -130,7 +139,8 @@ func (e *evaluation) arrangeMixes(labels []int32) {
 		e.classMixes[class].Draw = e.mix.drawOf(row)
 		if inBlocks {
 			size := len(labels) / e.mix.Blocks
-			e.classMixes[class].block = span{rank / size * size, (rank/size + 1) * size}
+			block := place / size
+			e.classMixes[class].block = span{block * size, (block + 1) * size}
 		}
 	}
 }
@@ -146,20 +156,20 @@ func (e *evaluation) mixesAnchor(class int) bool {
 func (e *evaluation) partnersOf(sc *scratch, g layoutClass) []span {
 	block := e.classMixes[g.number].block
 	sc.partners = sc.partners[:0]
-	if block.lo == block.hi {
+	if block.lo == block.hi { // The batch has no blocks.
 		sc.partners = append(sc.partners, span{0, e.mixableColumns})
 		return sc.partners
 	}
-	for rank := block.lo; rank < block.hi; rank++ {
-		at := e.positionOf[e.byClass.Row(rank)]
-		last := len(sc.partners) - 1
-		// at is the row's column. Skip the class's own columns, extend the last run if at follows it, or else begin a run.
-		switch {
-		case at >= g.lo && at < g.hi:
-		case last >= 0 && sc.partners[last].hi == at:
+	for place := block.lo; place < block.hi; place++ {
+		column := e.positionOf[e.byClass.Row(place)]
+		if column >= g.lo && column < g.hi { // The class's own rows are no negatives.
+			continue
+		}
+		// The column extends the last run if it follows that, and otherwise begins a run.
+		if last := len(sc.partners) - 1; last >= 0 && sc.partners[last].hi == column {
 			sc.partners[last].hi++
-		default:
-			sc.partners = append(sc.partners, span{at, at + 1})
+		} else {
+			sc.partners = append(sc.partners, span{column, column + 1})
 		}
 	}
 	sc.partners = addSpan(sc.partners, len(e.order), e.mixableColumns)

@@ -18,14 +18,17 @@ func (p *Pad) assemble(_ *builder, in Shape) error {
 }
 
 // innerMean is a vector that Spec.InnerBlocks appends to the pooled features, so that the embedding is made from several depths of
-// the backbone. It is the mean over all positions of the output of the backbone's first layers, and has channels values.
-type innerMean struct{ layers, channels int }
+// the backbone. It is the mean of an inner output over all its positions.
+type innerMean struct {
+	layers   int // the number of the backbone's layers that precede the output
+	channels int // the length of the vector
+}
 
 // innerMeans returns the vectors of Spec.InnerBlocks in the order of their layers, or nil if the architecture has none.
 func (s Spec) innerMeans() []innerMean {
 	a, _ := Find(s.Arch)
 	layers, channels := s.layers()
-	if a.Patch > 0 {
+	if a.Patch > 0 { // Only a vision transformer has patches.
 		return transformerMeans(layers, channels)
 	}
 	return stageMeans(layers)
@@ -34,7 +37,7 @@ func (s Spec) innerMeans() []innerMean {
 // transformerMeans returns the means after half of the blocks, three quarters, and all. It returns nil unless there are at least
 // four blocks, followed by a layer "norm".
 func transformerMeans(layers []Layer, channels int) []innerMean {
-	var ends []int
+	var ends []int // for each block, the number of layers up to its end
 	for i, l := range layers {
 		// A block is two Residuals, of which only the second has a name.
 		if block, isBlock := l.(*Residual); isBlock && block.Name != "" {
@@ -47,7 +50,9 @@ func transformerMeans(layers []Layer, channels int) []innerMean {
 	if final, isNorm := layers[len(layers)-1].(*LayerNorm); !isNorm || final.Name != "norm" {
 		return nil
 	}
-	return []innerMean{{ends[len(ends)/2-1], channels}, {ends[3*len(ends)/4-1], channels}, {len(layers), channels}}
+	afterBlocks := func(blocks int) innerMean { return innerMean{ends[blocks-1], channels} }
+	afterFinalNorm := innerMean{len(layers), channels}
+	return []innerMean{afterBlocks(len(ends) / 2), afterBlocks(3 * len(ends) / 4), afterFinalNorm}
 }
 
 // stageMeans returns the means of the inputs of the last two stages of a ResNet. All its stages but the first begin with a strided
@@ -63,7 +68,7 @@ func stageMeans(layers []Layer) []innerMean {
 			inputs = append(inputs, innerMean{i, conv.In})
 		}
 	}
-	if len(inputs) < 3 {
+	if len(inputs) < 3 { // A ResNet has four stages, and so three such shortcuts.
 		return nil
 	}
 	return inputs[len(inputs)-2:]
@@ -82,20 +87,21 @@ func (s Spec) innerWidth() (width int) {
 // transformer by "inner_norm.1" and "inner_norm.0".
 func (s Spec) innerBackbone() []Layer {
 	a, _ := Find(s.Arch)
+	isTransformer := a.Patch > 0
 	layers, _ := s.layers()
 	// The output is the pooled features followed by the means. Each branch is padded with zeros to that whole length, so that
 	// adding the branches concatenates them. The Residuals are nested from the last mean to the first, and laterValues counts the
-	// values of the later means.
+	// values of the later means. s.Pooled is the whole length, with the means.
 	backbone := slices.Concat(layers, s.pool(), []Layer{&Pad{After: s.innerWidth()}})
 	laterValues := 0
 	for index, mean := range slices.Backward(s.innerMeans()) {
 		pool := &PoolTokens{Mean: true}
 		shortcut := []Layer{pool, &Pad{Before: s.Pooled() - laterValues - mean.channels, After: laterValues}}
-		if a.Patch > 0 {
-			pool.Skip = s.prefixTokens()
+		if isTransformer {
+			pool.Skip = s.prefixTokens() // The mean is over the patches alone.
 		}
 		// The last mean of a transformer follows its final norm. The earlier ones get a norm of their own.
-		if a.Patch > 0 && mean.layers < len(layers) {
+		if isTransformer && mean.layers < len(layers) {
 			final := layers[len(layers)-1].(*LayerNorm)
 			shortcut = slices.Insert(shortcut, 0, Layer(&LayerNorm{Name: fmt.Sprint("inner_norm.", index), Channels: mean.channels, Eps: final.Eps}))
 		}

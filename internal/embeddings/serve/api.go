@@ -12,6 +12,8 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
+// This file has the handlers of the HTTP API. Each takes the parsed request, a question, and returns what is sent as JSON.
+
 // embedding is one vector in the shape of OpenAI's answers.
 type embedding struct {
 	Object    string `json:"object"`
@@ -102,7 +104,10 @@ var modelID = regexp.MustCompile(`:[0-9a-f]{12}$`)
 // even if an index made it crop images instead of squeezing them, or the reverse.
 func (p *pair) answersTo(id string) bool {
 	m := p.model
-	return id == modelID.FindString(m.Name) || id == encoder.ExactID(m.Maker) || p.index != nil && id == encoder.WeightsID(m.Maker)
+	if id == modelID.FindString(m.Name) || id == encoder.ExactID(m.Maker) {
+		return true
+	}
+	return p.index != nil && id == encoder.WeightsID(m.Maker) // the name that earlier releases gave
 }
 
 // check refuses a question that is meant for another model.
@@ -118,6 +123,7 @@ func (p *pair) check(q *question) error {
 	return nil
 }
 
+// isNot returns the error for a request that names another model.
 func (m *model) isNot(name string) error {
 	return notFound{fmt.Errorf("this server has the model %s, not %.200q", m.Name, name)}
 }
@@ -154,10 +160,12 @@ func (s *Server) card(p *pair) modelCard {
 	return card
 }
 
+// models lists the models of the server, as OpenAI's API does. There is only one.
 func (s *Server) models(r *http.Request, _ *question) (any, error) {
 	return map[string]any{"object": "list", "data": []modelCard{s.card(s.shelf.current(r.Context()))}}, nil
 }
 
+// oneModel describes the model that the request's path names, if that is the served one.
 func (s *Server) oneModel(r *http.Request, _ *question) (any, error) {
 	p := s.shelf.current(r.Context())
 	if id := r.PathValue("id"); !p.answersTo(modelID.FindString(id)) {

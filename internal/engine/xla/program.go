@@ -83,11 +83,14 @@ func (c *client) executableOf(p program) *executable {
 
 // loadOrCompile loads a program from the user's cache. If that fails, it compiles the program, and saves it there.
 func (c *client) loadOrCompile(p program) (handle, error) {
+	// withLeastGraph gives a client whose programs get a CUDA graph only for at least that many consecutive kernels.
 	switch {
-	case p.shared: // no program has so many kernels, so this one gets no CUDA graph at all
+	// A shared program has other buffers at each launch, and so gets no CUDA graph: no program has so many kernels.
+	case p.shared:
 		c = c.withLeastGraph(math.MaxInt32)
+	// With stable addresses, even a graph of two kernels saves time. Graphs leave out convolutions, and few kernels lie between those.
 	case p.stableAddresses && c.gpuName != "":
-		c = c.withLeastGraph(2) // CUDA graphs leave out convolutions, and few kernels lie between two of these
+		c = c.withLeastGraph(2)
 	}
 	text := p.text.Value()
 	path := c.cachePath(text)
@@ -102,7 +105,8 @@ func (c *client) loadOrCompile(p program) (handle, error) {
 	return loaded, nil
 }
 
-// source is a program as the plugin takes it.
+// source is a program as the plugin takes it. Like the argument structures below, it mirrors a C struct of PJRT field by field:
+// header has its size, and room is zeros for the fields of newer plugins.
 type source struct {
 	header
 	text         *byte
@@ -178,20 +182,22 @@ func (c *client) save(path string, loaded handle) error {
 
 // withCode serializes a compiled program. The bytes live until use returns.
 func (c *client) withCode(loaded handle, use func(code []byte) error) error {
-	q, err := c.ask(programExecutable, loaded)
+	answer, err := c.ask(programExecutable, loaded)
 	if err != nil {
 		return err
 	}
-	defer c.destroy(executableDestroy, q.first)
+	// PJRT serializes not the loaded program, but an executable that is made from it.
+	unloaded := answer.first
+	defer c.destroy(executableDestroy, unloaded)
 	args := struct {
 		header
 		executable handle
 		code       *byte
 		length     uintptr
-		owner      uintptr
-		free       uintptr
+		owner      uintptr // the plugin's object that holds the code
+		free       uintptr // the C function that frees owner
 		_          room
-	}{executable: q.first}
+	}{executable: unloaded}
 	if err := call(c.plugin, executableBytes, &args); err != nil {
 		return err
 	}
@@ -213,7 +219,8 @@ func (c *client) run(p program, arguments ...handle) ([]handle, error) {
 	return results[0], nil
 }
 
-// execute starts a program on one device, or on those it was compiled for, each with arguments and results of its own.
+// execute starts a program on one device or, if device is nil, on those that it was compiled for. arguments has a list for each
+// device, and so have the results.
 func (c *client) execute(p program, device handle, arguments ...[]handle) ([][]handle, error) {
 	loaded, err := c.compile(p)
 	if err != nil {
@@ -224,7 +231,8 @@ func (c *client) execute(p program, device handle, arguments ...[]handle) ([][]h
 	if len(arguments) == 1 {
 		l.device = c.device
 	}
-	if _, again := c.earlierLaunches.Load(l); !again { // XLA builds cuDNN's plans in a program's first run on a device
+	// XLA builds cuDNN's plans in a program's first run on a device. That may damage the signal handlers, as compiling does.
+	if _, hasRun := c.earlierLaunches.Load(l); !hasRun {
 		defer c.earlierLaunches.Store(l, true)
 		restoreHandlers := c.handlers.keep()
 		defer restoreHandlers()

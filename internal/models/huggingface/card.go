@@ -31,6 +31,7 @@ var cardTemplate string
 // card returns the model card: how to use the model, and what its checkpoint and its run say about it.
 func card(ctx context.Context, n *trained.Network, t *timmModel) ([]byte, error) {
 	r := n.Recipe
+	// facts has the values that card.md.tmpl reads.
 	facts := map[string]any{
 		"Network": n, "Architecture": t.architecture, "Timm": t.minVersion, "Notes": differences(r),
 		"Processor": r.Data.Fit == dataset.FitCropDown, "Rotates": r.Data.ExifRotation != dataset.RotationOff, "Preprocessing": trained.Preprocessing(&r.Data),
@@ -48,7 +49,7 @@ func card(ctx context.Context, n *trained.Network, t *timmModel) ([]byte, error)
 	if threshold := n.Threshold(); threshold != nil {
 		facts["Threshold"] = *threshold
 	}
-	if !n.Published {
+	if !n.Published { // The model is a run's checkpoint, and neither a pretrained model nor an export.
 		hash, err := parameterHash(n)
 		if err != nil {
 			return nil, err
@@ -115,21 +116,26 @@ func scores(ctx context.Context, n *trained.Network) (table [][]string, explanat
 			explanation += "\n\nWhere images were held out, the exported model was then refitted on all of them."
 		}
 	}
-	var m retrieval.Metrics
-	if len(table) == 0 && json.Unmarshal(n.Manifest.Metrics, &m) == nil {
-		table, explanation = [][]string{report.Header(m), report.Scores("this checkpoint", m)}, describeOwnScores(n.Recipe)
+	if len(table) == 0 {
+		var own retrieval.Metrics
+		if err := json.Unmarshal(n.Manifest.Metrics, &own); err == nil {
+			table = [][]string{report.Header(own), report.Scores("this checkpoint", own)}
+			explanation = describeOwnScores(n.Recipe)
+		}
 	}
 	return table, cmp.Or(explanation, "The checkpoint was not evaluated; `metrix eval` scores it.")
 }
 
 // describeOwnScores says which images a checkpoint's own scores were measured on, and whether the scores are optimistic.
 func describeOwnScores(r *recipe.Recipe) string {
+	// SelectsOnTest is asked whether the test images would choose the model in a run without validation images.
+	const validates = false
 	switch {
 	case r.Data.Protocol == recipe.ProtocolAll:
 		return "These are scores of images that were trained on."
 	case r.Searches():
 		return "These are scores of test images, which had no part in choosing the head."
-	case !r.SelectsOnTest(false):
+	case !r.SelectsOnTest(validates):
 		return "These are scores of the images that the run evaluated while it trained. If those were for validation, the scores are optimistic."
 	}
 	return "These are scores of the images with which the run chose its best checkpoint, so they are optimistic."

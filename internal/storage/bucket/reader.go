@@ -43,7 +43,7 @@ type Reader struct {
 	size   int64
 	// version is the one that the object had when it was opened.
 	version   string
-	limit     int64
+	limit     int64    // limit is the number of bytes at the object's beginning that may be cached.
 	cacheFile *os.File // cacheFile is nil if it cannot be opened; its reads and writes then fail.
 	// budget allows writes to the cache file while its disk keeps a reserve of free space.
 	budget scratch.Budget
@@ -150,6 +150,7 @@ func (r *Reader) countMiss() (fetchBlocks bool) {
 		return false
 	}
 	misses := r.misses.Add(1)
+	// Taking no bytes from the budget only asks whether the disk has room.
 	return misses > missesBeforeBlocks && r.cacheFile != nil && r.budget.Take(0)
 }
 
@@ -184,15 +185,16 @@ func (r *Reader) writeCache(p []byte, offset int64) {
 
 // fetchBlocks is like fetch, but fetches and caches the whole blocks in which the bytes lie.
 func (r *Reader) fetchBlocks(p []byte, offset int64) error {
-	for at := offset - offset%blockBytes; at < offset+int64(len(p)); at += blockBytes {
-		b, err, _ := r.fetches.Do(fmt.Sprint(at), func() (any, error) {
-			b := make([]byte, min(blockBytes, max(0, r.size-at)))
-			return b, r.fetch(b, at)
+	for start := offset - offset%blockBytes; start < offset+int64(len(p)); start += blockBytes {
+		block, err, _ := r.fetches.Do(fmt.Sprint(start), func() (any, error) {
+			b := make([]byte, min(blockBytes, max(0, r.size-start)))
+			return b, r.fetch(b, start)
 		})
 		if err != nil {
 			return err
 		}
-		copy(p[max(0, at-offset):], b.([]byte)[max(0, offset-at):])
+		from := max(start, offset) // the first byte of the object that lies both in the block and in p
+		copy(p[from-offset:], block.([]byte)[from-start:])
 	}
 	return nil
 }
