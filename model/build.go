@@ -175,13 +175,15 @@ func (s Spec) Cuts() []string {
 		if !startsBlock(l) || name == "" {
 			continue
 		}
-		var stages []string // the stages of this block, which are listed after their last block
-		// A block's stage is the part of its name before a separator, such as "layer3" of "layer3.0".
+		// A block's stages are the parts of its name before a separator: "layer3" of "layer3.0", or both "stages.1" and "stages" of
+		// "stages.1.blocks.0".
+		var stages []string
 		for _, separator := range []string{".blocks.", "."} {
 			if stage, _, ok := strings.Cut(name, separator); ok {
 				stages = append(stages, stage)
 			}
 		}
+		// A stage is listed after its last block, so each of its blocks moves it to the end.
 		cuts = slices.DeleteFunc(cuts, func(c string) bool { return slices.Contains(stages, c) })
 		cuts = append(append(cuts, name), stages...)
 	}
@@ -190,9 +192,11 @@ func (s Spec) Cuts() []string {
 
 // End returns the offset in the flat block at which the parameters before a cut end. cut is one of Cuts, AfterPooling or "".
 func (s Spec) End(cut string) (int, error) {
-	if s.InnerBlocks && cut != AfterPooling { // up to any other cut, the parameters are the same as in the plain backbone
+	// With inner blocks, a backbone always ends after the pooling. Up to any other cut, its parameters are those of the plain backbone,
+	// which is built in its place.
+	if s.InnerBlocks && cut != AfterPooling {
 		s.InnerBlocks = false
-		// The head may need the width that inner blocks add. A linear head is valid with any Dim.
+		// Dim may no longer suit the head once the pooled features are shorter. A linear head is valid with any Dim.
 		s.Head = "linear"
 	}
 	s.Cut = cut
@@ -331,7 +335,7 @@ func (s Spec) pool() []Layer {
 	case s.usesPublishedPool():
 		_, channels := s.layers()
 		return a.Pool(s, channels)
-	case a.Patch > 0:
+	case a.Patch > 0: // A vision transformer takes its class token, the mean of its patches, or both. The other cases pool a feature map.
 		return []Layer{&PoolTokens{Skip: s.prefixTokens(), Class: s.Pool != "mean", Mean: s.Pool == "mean" || s.Pool == "both"}}
 	case s.Pool == "mean":
 		return []Layer{&PoolTokens{Mean: true}}
@@ -368,6 +372,7 @@ func (s Spec) head() []Layer {
 	var middle []Layer
 	switch s.Head {
 	case "none":
+		middle = nil
 	case "plain_norm":
 		middle = []Layer{plainNorm}
 	case "plain_norm_linear":
@@ -377,7 +382,7 @@ func (s Spec) head() []Layer {
 	case "residual":
 		correction := &Linear{Name: "embedding", In: pooled, Out: pooled, Bias: true, Each: true, Zero: true}
 		middle = []Layer{&Residual{Main: []Layer{correction}}}
-	default:
+	default: // "linear" or ""
 		middle = []Layer{linear}
 	}
 	return slices.Concat(s.pool(), middle, []Layer{&L2Norm{}})

@@ -17,6 +17,7 @@ const (
 	cores = 48 // cores per node that are free for the all-reduce
 )
 
+// cluster returns nodes with one worker each, which are linked at gbit Gbit/s.
 func cluster(nodes int, gbit float64) throughput.Cluster {
 	return throughput.Cluster{Nodes: nodes, Workers: 1, GPUs: gpus, Cores: cores, Gbit: gbit}
 }
@@ -33,11 +34,11 @@ func networks() []network { return []network{resNet(), smallShards(), proxyAncho
 
 // The inputs of the estimate for fine-tuning DINOv2 ViT-S/14. The units are images, seconds and bytes.
 const (
-	training, validation = 20000, 5000
-	rows, dim            = 64, 384 // images of a shard, and the embedding's dimension
+	training, validation = 20000, 5000 // numbers of images
+	rows, dim            = 64, 384     // images of a shard, and the embedding's dimension
 	weights              = 21.6e6 + 0.15e6
-	shardOnGPU           = 16.1e-3
-	shardOnHost          = 84e-3 / gpus
+	shardOnGPU           = 16.1e-3       // a GPU's time for the forward and backward pass of a shard
+	shardOnHost          = 84e-3 / gpus  // the host's time for each GPU in a step
 	block                = 32            // images that a GPU embeds at a time
 	blockOnHost          = 4.0e-3 / gpus // CPU time for a block, which the GPU waits for
 	search               = 30e-3         // time of an evaluation's search, on the host
@@ -47,11 +48,14 @@ const (
 
 // fineTuning returns the GPUs' busy time and the total time of some epochs, including the evaluation and checkpoint that follow them.
 func fineTuning(epochs float64) (busy, whole float64) {
-	steps, blocks := epochs*training/(gpus*rows), math.Ceil(float64(validation)/(gpus*block))
-	forward := (1 - throughput.Backward) * shardOnGPU * block / rows
-	step := throughput.OneNode(gpus, shardOnGPU, weights+gpus*rows*dim, shardOnHost)
+	// The state is downloaded from a GPU. The host then copies it for the checkpoint, and a third of it, the weights, for the best model.
+	const download, copies = state / throughput.Bus, state * 4 / 3 / memory
+	steps := epochs * training / (gpus * rows)                                       // with one shard for each GPU
+	blocks := math.Ceil(float64(validation) / (gpus * block))                        // of each GPU in the evaluation
+	forward := (1 - throughput.Backward) * shardOnGPU * block / rows                 // a GPU's time for a block
+	step := throughput.OneNode(gpus, shardOnGPU, weights+gpus*rows*dim, shardOnHost) // The GPUs exchange gradients and embeddings.
 	busy = steps*shardOnGPU + blocks*forward
-	whole = steps*step + blocks*(blockOnHost+forward) + search + state/throughput.Bus + state*4/3/memory
+	whole = steps*step + blocks*(blockOnHost+forward) + search + download + copies
 	return busy, whole
 }
 
@@ -88,8 +92,8 @@ func printLinks(out io.Writer) {
 
 // speed returns the speed of a step on several nodes, relative to the same batch on one node.
 func (n network) speed(nodes int, gbit float64) float64 {
-	k, w := throughput.Measured(), n.with("exact", nodes, 1)
-	return k.Seconds(w, cluster(1, 0)) / k.Seconds(w, cluster(nodes, gbit))
+	costs, work := throughput.Measured(), n.with("exact", nodes, 1)
+	return costs.Seconds(work, cluster(1, 0)) / costs.Seconds(work, cluster(nodes, gbit))
 }
 
 func printSpeeds(out io.Writer) {
@@ -108,7 +112,8 @@ func printCores(out io.Writer) {
 		for _, wire := range []string{"exact", "byte"} {
 			fmt.Fprintf(out, "| %s | `%s` |", n.name, wire)
 			c := cluster(4, 100)
-			for _, c.Cores = range []float64{8, 16, 32, cores} {
+			for _, freeCores := range []float64{8, 16, 32, cores} {
+				c.Cores = freeCores
 				fmt.Fprintf(out, " %.0f |", 100*throughput.Measured().Busy(n.with(wire, 4, 1), c))
 			}
 			fmt.Fprintln(out)

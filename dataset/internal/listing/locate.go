@@ -13,8 +13,9 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// Locate returns the absolute path, with forward slashes, of the file that a table means by name. If no file has exactly this name, it
-// tries Windows separators, the other Unicode normal form of accents (macOS decomposes them), and the escapes of disk.Text.
+// Locate returns the absolute path, with forward slashes, of the file that a table means by name. A relative name begins in the folder
+// base. If no file has exactly this name, it tries Windows separators, the other Unicode normal form of accents (macOS decomposes them),
+// and the escapes of disk.Text, such as M%FCnchen.jpg.
 func (t FS) Locate(base, name string) string {
 	abs := func(p string) string {
 		p = filepath.ToSlash(p)
@@ -25,7 +26,8 @@ func (t FS) Locate(base, name string) string {
 	}
 	plain := abs(name)
 	// A name with only one spelling needs no look at the disk.
-	if !strings.ContainsAny(name, `\%`) && norm.NFC.IsNormalString(name) && norm.NFD.IsNormalString(name) || t.IsFile(plain) {
+	hasOneSpelling := !strings.ContainsAny(name, `\%`) && norm.NFC.IsNormalString(name) && norm.NFD.IsNormalString(name)
+	if hasOneSpelling || t.IsFile(plain) {
 		return plain
 	}
 	slashed := strings.ReplaceAll(name, `\`, "/")
@@ -38,17 +40,23 @@ func (t FS) Locate(base, name string) string {
 }
 
 // CompletePaths completes paths that are ids without an extension, or that begin in a folder of images beside the table, such as
-// train_images for train.csv. Files that are not found keep their paths, and are missing later.
+// train_images for train.csv. Files that are not found keep their paths, and are missing later. base is the table's folder, and table
+// is its name without the extension.
 func (t FS) CompletePaths(paths []*string, base, table string) {
 	c := newCompleter(t, base, table)
 	const sample = 8 // A sample keeps a table of complete paths, or of missing files, to a few disk accesses.
 	first := paths[:min(sample, len(paths))]
 	// The paths stay as they are if any of the sample exists already, or if none of it can be completed.
-	if slices.ContainsFunc(first, func(p *string) bool { return t.IsFile(t.Locate(base, *p)) }) ||
-		!slices.ContainsFunc(first, func(p *string) bool { return c.complete(*p) != "" }) {
+	exists := func(p *string) bool { return t.IsFile(t.Locate(base, *p)) }
+	if slices.ContainsFunc(first, exists) {
 		return
 	}
-	t.ListTogether(base, c.folders[:1]) // One listing answers for all rows.
+	canBeCompleted := func(p *string) bool { return c.complete(*p) != "" }
+	if !slices.ContainsFunc(first, canBeCompleted) {
+		return
+	}
+	// complete has just moved the folder that worked to the front. One listing of it answers for all rows.
+	t.ListTogether(base, c.folders[:1])
 	for _, p := range paths {
 		*p = cmp.Or(c.complete(*p), *p)
 	}
@@ -79,7 +87,7 @@ func (c *completer) complete(name string) string {
 		if len(name) <= depth {
 			continue
 		}
-		subfolders := strings.Join(strings.Split(name[:depth], ""), "/")
+		subfolders := strings.Join(strings.Split(name[:depth], ""), "/") // "a/b/c" for abc123 at the depth 3
 		for f, folder := range c.folders {
 			for e, extension := range c.extensions {
 				candidate := path.Join(folder, subfolders, name) + extension

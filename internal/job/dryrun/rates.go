@@ -51,10 +51,12 @@ func (d *Plan) drops(s optim.Schedule) string {
 		verb = "rises"
 	}
 	steps := s.Decays(d.PerEpoch)
-	every := int64(s.EveryEpochs) * int64(d.PerEpoch)
-	// The schedule "step" drops for ever. One drop more than are listed shows whether the list would be too long.
-	for i := int64(1); s.Name == "step" && i <= mostDrops+1; i++ {
-		steps = append(steps, i*every)
+	every := int64(s.EveryEpochs) * int64(d.PerEpoch) // the steps between two drops of the schedule "step"
+	// That schedule drops for ever. One drop more than are listed shows whether the list would be too long.
+	if s.Name == "step" {
+		for i := int64(1); i <= mostDrops+1; i++ {
+			steps = append(steps, i*every)
+		}
 	}
 	var reached []string
 	for _, step := range steps {
@@ -62,15 +64,15 @@ func (d *Plan) drops(s optim.Schedule) string {
 			reached = append(reached, fmt.Sprint(step))
 		}
 	}
-	last := len(reached) - 1
 	switch {
-	case last < 0 || s.Factor == 1:
+	case len(reached) == 0 || s.Factor == 1:
 		return ""
-	case last == 0:
+	case len(reached) == 1:
 		return fmt.Sprintf("; the rate %s at step %s", verb, reached[0])
-	case s.Name == "step" && last == mostDrops:
+	case s.Name == "step" && len(reached) == mostDrops+1:
 		return fmt.Sprintf("; the rate %s every %d steps", verb, every)
 	}
+	last := len(reached) - 1
 	return fmt.Sprintf("; the rate %s at steps %s and %s", verb, strings.Join(reached[:last], ", "), reached[last])
 }
 
@@ -126,11 +128,13 @@ func (d *Plan) FewSteps(r *recipe.Recipe) []string {
 	if r.Model.Pretrained != "" && r.Loss.Form == "supcon" && !r.KeepsFeatures() {
 		leastSteps = enoughStepsToFineTune
 	}
-	if base := r.Optimizer.LRBatchSize; base == 0 || d.Batch.Rows <= base || d.Steps >= leastSteps || r.Searches() {
+	base := r.Optimizer.LRBatchSize
+	isEnlarged := base != 0 && d.Batch.Rows > base
+	if !isEnlarged || d.Steps >= leastSteps || r.Searches() { // A head search has its own fixed schedule.
 		return nil
 	}
 	perEpoch := int64(d.PerEpoch)
-	remedy := fmt.Sprint("train.epochs=", (leastSteps+perEpoch-1)/perEpoch)
+	remedy := fmt.Sprint("train.epochs=", (leastSteps+perEpoch-1)/perEpoch) // rounded up
 	if r.Train.Steps > 0 {
 		remedy = fmt.Sprint("train.steps=", leastSteps)
 	}

@@ -68,15 +68,16 @@ type Reported struct {
 	SelectedOnTest bool `json:"selected_on_test,omitempty"`
 }
 
-// Jobs returns the scores of known classes and of new classes; zeros unless there are both.
+// Jobs returns the scores on the two retrieval tasks, the queries of known classes and those of new classes. They are zeros unless there
+// are queries of both.
 func (e *Evaluation) Jobs() (scores Jobs) {
 	if e.Known != nil && e.New != nil {
-		scores = Jobs{tally(e.Known), tally(e.New)}
+		scores = Jobs{Known: tally(e.Known), New: tally(e.New)}
 	}
 	return scores
 }
 
-// ScoresOf is e.Jobs, or the scores of all queries if they are of one kind.
+// ScoresOf is like e.Jobs. But if all queries are of one kind, it returns their scores as Known, whichever kind that is.
 func ScoresOf(e *Evaluation) Jobs { return cmp.Or(e.Jobs(), Jobs{Known: tally(&e.Metrics)}) }
 
 // Compared returns the scores by which the evaluations of a run are compared: the scores of the queries that all evaluations took.
@@ -116,16 +117,16 @@ type Result struct {
 	Epochs          int                `json:"epochs"`
 	World           int                `json:"workers"`
 	Finished        bool               `json:"finished"`
-	Untrained       *Evaluation        `json:"untrained,omitempty"`
-	Final           *Evaluation        `json:"final,omitempty"`
-	Best            *Evaluation        `json:"best,omitempty"`
+	Untrained       *Evaluation        `json:"untrained,omitempty"` // the evaluation of step 0
+	Final           *Evaluation        `json:"final,omitempty"`     // the last evaluation after step 0
+	Best            *Evaluation        `json:"best,omitempty"`      // the evaluation of the selected model
 	FinalLoss       Loss               `json:"final_loss"`
 	Replaced        int                `json:"replaced,omitempty"` // images of all batches that took the place of broken ones
 	ImagesPerSecond float64            `json:"images_per_second"`
 	TrainSeconds    float64            `json:"train_seconds"`
 	PhaseSeconds    map[string]float64 `json:"phase_seconds"`
-	WaitSeconds     map[string]float64 `json:"late_seconds_by_rank,omitempty"`
-	LossFile        string             `json:"loss_file"`
+	WaitSeconds     map[string]float64 `json:"late_seconds_by_rank,omitempty"` // how long the ring has waited for each rank
+	LossFile        string             `json:"loss_file"`                      // the address of the step log
 	Checkpoint      string             `json:"checkpoint,omitempty"`
 	BestCheckpoint  string             `json:"best_checkpoint,omitempty"`
 	ParameterHash   string             `json:"parameter_hash"`

@@ -33,13 +33,15 @@ type Visit struct {
 // temporaryName is the name of the temporary pod for a key. A key is a hash that a repeated command computes again; see turn.go.
 func temporaryName(key string) string { return "metrix-temporary-" + key }
 
-// temporary describes the pod of a key.
+// temporary describes the pod of a key. Pods has the settings of the workers' pods, of which it changes only its own copy.
 func (p Pods) temporary(ctx context.Context, key string, v Visit) *Temporary {
 	p.SelfContained = true // so it needs no certificates
 	p.CPU, p.Memory = v.resources(p.CPU, p.Memory)
 	name := temporaryName(key)
 	j := &Job{Pods: &p, Planned: Planned{Out: v.Writes}, Run: name, CPULimit: p.CPU}
-	j.Idle = !v.Binds || p.Queue != "" // a queue would not count its GPUs
+	// An idle pod takes no GPUs. Only a pod that binds a claim takes them, and not if the workers have a queue, which would not count them.
+	takesGPUs := v.Binds && p.Queue == ""
+	j.Idle = !takesGPUs
 	j.useSmallStore(ctx, v.Small)
 	return &Temporary{name: name, job: j, visit: v, afterFunc: time.AfterFunc}
 }
@@ -109,8 +111,9 @@ func (t *Temporary) look(ctx context.Context) (*object, error) {
 func (t *Temporary) await(ctx context.Context) error {
 	j := t.job
 	why := "it is starting"
-	for began := time.Now(); j.Timeout == 0 || time.Since(began) < j.Timeout; {
-		next := time.Now().Add(time.Second) // kubectl may fail at once
+	began := time.Now()
+	for j.Timeout == 0 || time.Since(began) < j.Timeout {
+		next := time.Now().Add(time.Second) // A round takes at least a second, even if kubectl fails at once.
 		_, err := query(ctx, j.Namespace, "wait", "--for=condition=Ready", "--timeout=10s", "pod/"+t.name)
 		if err == nil {
 			return nil
@@ -136,7 +139,8 @@ func (t *Temporary) await(ctx context.Context) error {
 // revive starts the pod again if it is known to be gone: it was evicted, or has ended while this machine slept.
 func (t *Temporary) revive(ctx context.Context) error {
 	pod, err := t.look(ctx)
-	if err != nil || pod != nil && pod.Metadata.DeletionTimestamp == "" {
+	isAlive := pod != nil && pod.Metadata.DeletionTimestamp == ""
+	if err != nil || isAlive { // After an error, nothing is known about the pod.
 		return nil
 	}
 	t.job.Events.Infof("The temporary pod has ended; starting another.")
@@ -148,7 +152,8 @@ func (t *Temporary) delete(ctx context.Context) {
 	_, _ = query(context.WithoutCancel(ctx), t.job.Namespace, "delete", "pod", t.name, "--timeout=20s") // on an error, the repeated command deletes the pod
 }
 
-// read is visit for a read-only pod whose key is Caller. If folder is on a volume, decide first gets its permissions, and may set Owner.
+// read is visit for a read-only pod whose key is p.Caller, the identity of the command. If folder is on a volume, the pod first reports its
+// permissions to decide. That function may set p.Owner, the user as whom pods run. use then gets a second pod, which runs as that user.
 func (p *Pods) read(ctx context.Context, folder string, v Visit, decide func(Permissions) error, use func(*Temporary) error) error {
 	end, err := p.takeTurn(ctx, p.Caller)
 	if err != nil {
@@ -167,12 +172,15 @@ func (p *Pods) read(ctx context.Context, folder string, v Visit, decide func(Per
 		if err == nil {
 			err = decide(a.Permissions)
 		}
-		if err != nil || p.Owner != nil {
+		if err != nil {
 			return err
+		}
+		if p.Owner != nil { // use is left to the second pod.
+			return nil
 		}
 		return use(t)
 	})
-	if err != nil || p.Owner == nil {
+	if err != nil || p.Owner == nil { // The first pod has failed, or has done the work.
 		return err
 	}
 	return p.visit(ctx, p.Caller, v, use) // start again as Owner, since the files may be private

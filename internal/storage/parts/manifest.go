@@ -20,7 +20,10 @@ const manifestFormat = 1
 // manifestBytes bounds a manifest of MaxParts names.
 const manifestBytes = 80 * MaxParts
 
-// Manifest describes a complete result.
+// Manifest describes a complete result. A plan is what the names of one job's files have in common: a hash and the number of parts.
+// With the hash PLAN, the manifest of two parts is:
+//
+//	{"format": 1, "id": "PLAN", "job": "HASH", "parts": ["part-00000-of-00002-PLAN.parquet", "part-00001-of-00002-PLAN.parquet"]}
 type Manifest struct {
 	Format int      `json:"format"`
 	ID     string   `json:"id"`    // the hash of the plan, which is in the names
@@ -60,8 +63,9 @@ var ErrUnfinished = errors.New("unfinished")
 // ErrUnfinished that names the missing parts if the result is incomplete. If parts of a published result were removed, the
 // manifest is returned with the ErrUnfinished, so that a job can replace it.
 func (f *Folder) Manifest(ctx context.Context) (*Manifest, error) {
-	var m *Manifest
-	for tries := 10; ; tries-- { // A retry follows only if another task has committed meanwhile.
+	const mostTries = 10
+	var previous *Manifest // the manifest of the previous try
+	for try := 1; ; try++ {
 		files, err := f.files.List(ctx, "")
 		if err != nil {
 			return nil, err
@@ -69,9 +73,8 @@ func (f *Folder) Manifest(ctx context.Context) (*Manifest, error) {
 		if !slices.ContainsFunc(files, func(file vfs.Entry) bool { return file.Name == ManifestName }) {
 			return nil, f.withoutManifest(files)
 		}
-		before := m
-		m, err = f.Current(ctx)
-		if m == nil {
+		m, err := f.Current(ctx)
+		if m == nil { // The manifest cannot be read, or was deleted after the listing.
 			return nil, cmp.Or(err, f.withoutManifest(nil))
 		}
 		// The listing is older than the manifest, so it may lack the parts of a result that was committed in between. Parts count as
@@ -80,9 +83,10 @@ func (f *Folder) Manifest(ctx context.Context) (*Manifest, error) {
 		if s.missing == 0 {
 			return m, nil
 		}
-		if m.Same(before) || tries == 1 {
+		if m.Same(previous) || try == mostTries {
 			return m, f.unfinished(s)
 		}
+		previous = m
 	}
 }
 
@@ -97,6 +101,7 @@ func (f *Folder) withoutManifest(files []vfs.Entry) error {
 	return &fs.PathError{Op: "open", Path: f.Address(ManifestName), Err: fs.ErrNotExist}
 }
 
+// unfinished returns the ErrUnfinished for a plan, given what a listing says of its parts.
 func (f *Folder) unfinished(s *state) error {
 	what := "it lacks its manifest"
 	if s.missing > 0 {
@@ -161,12 +166,13 @@ var errDamaged = errors.New("is damaged; remove this file, and repeat the comman
 func parseManifest(text []byte) (*Manifest, error) {
 	m := &Manifest{}
 	err := json.Unmarshal(text, m)
-	if m.Format > manifestFormat {
+	if m.Format > manifestFormat { // This comes before err, since a newer format may not parse completely.
 		return nil, fmt.Errorf("was written by a newer version of metrix (its format is %d, and this version reads up to %d); use that version", m.Format, manifestFormat)
 	}
 	if err != nil || len(m.Parts) == 0 {
 		return nil, errDamaged
 	}
+	// Each name must be that of part i of the manifest's own plan.
 	for i, name := range m.Parts {
 		e, ok := parseEntry(name)
 		if !ok || e != (entry{plan: m.plan(), kind: partFile, index: i}) {

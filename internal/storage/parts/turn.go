@@ -47,9 +47,13 @@ const (
 //
 // Task r of n takes the parts r, r+n, r+2n and so on. Then it gives the others a moment, and bids for any step that no live task has
 // marked. It proceeds once a listing shows only its own mark. Of several bidders, all but the lowest rank withdraw.
+//
+// With P parts, the steps 0 to P-1 are the parts and the step P is the finish. The methods take a state, which is what the latest listing
+// says: s.finished has an entry for each part, and s.missing counts the unfinished ones. A step is due if it is not done and can begin, so
+// the finish is due exactly when no part is missing. Each listing is given to observe before next is called.
 type turn struct {
 	Task
-	patience    time.Duration
+	patience    time.Duration // how long the task waits for others to start, to do their share, or to withdraw
 	longestPart time.Duration // the longest time that a part has taken this task
 	idlePauses  int           // pauses since the task has last worked
 	start       time.Time
@@ -66,35 +70,36 @@ type turn struct {
 // sighting is what a task has seen of another task's mark. The times come from the observer's own clock.
 type sighting struct {
 	mark
-	appeared, changed time.Time
+	appeared, changed time.Time // when the mark was first seen, and when it was first seen with its present content
 }
 
 func newTurn(t Task, patience time.Duration, now time.Time) *turn {
 	return &turn{Task: t, patience: patience, start: now, highestRank: t.Rank}
 }
 
-// observe notes who is alive, by a listing that was made between two times.
+// observe notes who is alive, by a listing that was made between two times. A change is dated at the listing's end and judged at its
+// start, so that a slow listing does not make a task seem dead.
 func (t *turn) observe(s *state, start, end time.Time) {
 	before := t.sightings
 	t.sightings = map[string]sighting{}
 	t.live = map[int][]sighting{}
 	for _, m := range s.marks {
 		t.highestRank = max(t.highestRank, m.rank)
-		// Only a mark of the size of one beat says that its task is working. A step is due if it is not done and can begin.
+		// Only a mark of the size of one beat says that its task is working.
 		if m.rank == t.Rank || m.Size != beatBytes || !s.due(m.step) {
 			continue
 		}
-		p, known := before[m.Name]
+		seen, known := before[m.Name]
 		if !known {
-			p.appeared = end
+			seen.appeared = end
 		}
-		if p.mark != m {
-			p.mark = m
-			p.changed = end
+		if seen.mark != m { // The mark has another version, which each beat gives it.
+			seen.mark = m
+			seen.changed = end
 		}
-		t.sightings[m.Name] = p
-		if start.Sub(p.changed) < deadPatiences*t.patience {
-			t.live[m.step] = append(t.live[m.step], p)
+		t.sightings[m.Name] = seen
+		if start.Sub(seen.changed) < deadPatiences*t.patience {
+			t.live[m.step] = append(t.live[m.step], seen)
 		}
 	}
 }
@@ -103,10 +108,11 @@ func (t *turn) observe(s *state, start, end time.Time) {
 // second task already works on that part.
 func (t *turn) rivals(s *state, step int, now time.Time) (ranks []int) {
 	live := t.live[step]
-	for _, p := range live {
-		hung := s.missing > 0 && t.longestPart > 0 && now.Sub(p.appeared) > max(hungTime, hungFactor*t.longestPart)
+	canTellHang := s.missing > 0 && t.longestPart > 0 // The step is a part, and this task knows how long one takes.
+	for _, seen := range live {
+		hung := canTellHang && now.Sub(seen.appeared) > max(hungTime, hungFactor*t.longestPart)
 		if !hung || len(live) > 1 {
-			ranks = append(ranks, p.rank)
+			ranks = append(ranks, seen.rank)
 		}
 	}
 	return ranks
@@ -114,41 +120,44 @@ func (t *turn) rivals(s *state, step int, now time.Time) (ranks []int) {
 
 // next returns the task's next action, and the step that it applies to.
 func (t *turn) next(s *state, now time.Time) (action, int) {
-	// A task that is alone takes the first missing part, and then the finish, whose number follows those of the parts.
-	// A pending bid is settled before anything new is begun.
-	switch {
-	case t.Alone() && s.missing == 0:
-		return proceed, len(s.finished)
-	case t.Alone():
-		return proceed, slices.Index(s.finished, false)
-	case !t.bidAt.IsZero():
+	finish := len(s.finished)
+	partsRemain := s.missing > 0
+	if t.Alone() { // The task takes the first missing part, and then the finish.
+		if partsRemain {
+			return proceed, slices.Index(s.finished, false)
+		}
+		return proceed, finish
+	}
+	if isBidding := !t.bidAt.IsZero(); isBidding { // A pending bid is settled before anything new is begun.
 		return t.settleBid(s, now), t.bidStep
 	}
 	count, countKnown := t.count(now)
 	// The task takes the first part of its own share that is due and has no rival. free collects the other steps of that kind.
 	var free []int
-	for step := range len(s.finished) + 1 {
-		switch {
-		case !s.due(step) || len(t.rivals(s, step, now)) > 0:
-		case s.missing > 0 && step%count == t.Rank%count:
+	for step := range finish + 1 {
+		if !s.due(step) || len(t.rivals(s, step, now)) > 0 {
+			continue
+		}
+		if isOwnPart := partsRemain && step%count == t.Rank%count; isOwnPart {
 			t.idlePauses = 0
 			return take, step
-		default:
-			free = append(free, step)
 		}
+		free = append(free, step)
 	}
 	if countKnown && t.shareDone.IsZero() {
 		t.shareDone = now
 	}
 	// It is too early to bid for another task's part until the number of tasks is known, and the patience has passed since this
 	// task ran out of its own parts. The finish needs no such wait.
-	tooEarly := s.missing > 0 && (!countKnown || now.Sub(t.shareDone) < t.patience)
+	tooEarly := partsRemain && (!countKnown || now.Sub(t.shareDone) < t.patience)
 	if tooEarly || len(free) == 0 {
 		return wait, 0
 	}
 	t.idlePauses = 0
 	t.bidAt = now
-	t.bidStep = free[len(free)-1-t.Rank%len(free)] // The step's owner would reach it late, and other ranks choose other steps.
+	// The step is counted from the end, where its owner would reach it late, and by rank, so that other tasks choose other steps.
+	fromEnd := t.Rank % len(free)
+	t.bidStep = free[len(free)-1-fromEnd]
 	return bid, t.bidStep
 }
 
@@ -156,12 +165,13 @@ func (t *turn) next(s *state, now time.Time) (action, int) {
 // this bid.
 func (t *turn) settleBid(s *state, now time.Time) action {
 	rivals := t.rivals(s, t.bidStep, now)
-	if len(rivals) > 0 && slices.Min(rivals) > t.Rank && now.Sub(t.bidAt) < t.patience {
+	outranksRivals := len(rivals) > 0 && slices.Min(rivals) > t.Rank
+	if outranksRivals && now.Sub(t.bidAt) < t.patience {
 		return wait
 	}
 	t.bidAt = time.Time{}
 	switch {
-	case !s.due(t.bidStep):
+	case !s.due(t.bidStep): // Another task has done the step meanwhile.
 		return wait
 	case len(rivals) > 0:
 		return withdraw
@@ -183,9 +193,11 @@ func (t *turn) count(now time.Time) (count int, countKnown bool) {
 
 // pause is the time until the next listing. It grows with the rank, so that a thousand idle tasks stay within a store's limits.
 func (t *turn) pause() time.Duration {
-	const eagerRanks, mostFactor = 16, 8
+	const eagerRanks, mostFactor, mostDoublings = 16, 8, 10
 	t.idlePauses++
-	pause := min(firstPause<<min(t.idlePauses, 10), longestPause)
+	// The first eagerRanks tasks, and any task that is bidding, double their pause each time, up to longestPause.
+	pause := min(firstPause<<min(t.idlePauses, mostDoublings), longestPause)
+	// The others take longestPause once up to rank 31, twice up to rank 63, and so on, but at most mostFactor times.
 	if t.Rank >= eagerRanks && t.bidAt.IsZero() {
 		pause = longestPause * time.Duration(min(1+t.Rank/(2*eagerRanks), mostFactor))
 	}
