@@ -48,16 +48,21 @@ func (c packContents) usable() (packContents, error) {
 		return c, nil
 	}
 	example := c.set.rows()[first]
-	set := *c.set
-	images := c.images
-	for _, split := range []**Split{&set.Train, &set.Test, &set.Rest} {
-		n := len((*split).Images)
-		kept := slices.DeleteFunc(span(n), func(i int) bool { return isUnusable(images[i]) })
-		if len(kept) < n {
-			*split = (*split).keepRows(kept)
+	// c.images has the rows of Train, Test and Rest in this order. Each call of withoutUnusable takes its split's off the front of remaining.
+	remaining := c.images
+	withoutUnusable := func(s *Split) *Split {
+		images := remaining[:len(s.Images)]
+		remaining = remaining[len(images):]
+		kept := slices.DeleteFunc(span(len(images)), func(i int) bool { return isUnusable(images[i]) })
+		if len(kept) == len(images) {
+			return s
 		}
-		images = images[n:]
+		return s.keepRows(kept)
 	}
+	set := *c.set // The caller's set stays as it is.
+	set.Train = withoutUnusable(set.Train)
+	set.Test = withoutUnusable(set.Test)
+	set.Rest = withoutUnusable(set.Rest)
 	allRows := len(c.images)
 	c.set = &set
 	c.images = slices.DeleteFunc(slices.Clone(c.images), isUnusable)
@@ -158,27 +163,27 @@ const (
 // it to RecordsVersion for contents that the older formats cannot describe.
 func (c packContents) header() packfile.Header {
 	set := c.set
-	x := packfile.Header{
+	h := packfile.Header{
 		Version: packfile.EncodedVersion, Name: set.Name, Digest: set.Digest(), Layout: cmp.Or(set.packedLayout, set.Layout),
 		Resampling: packfile.StoreVersion, Corrections: c.corrections, Halved: set.Halved, Untrainable: !set.isTrainable(),
 		Datasets: set.datasets, Parts: c.parts, Source: c.source, Rules: packfile.Rules, Warnings: set.warnings,
 		Undrawable: packfile.UndrawableText(set.drawRefusal), TestRows: set.MarksTestRows(), Pattern: set.pattern,
 	}
 	if !c.Encoded {
-		d := c.withDefaults(x.Layout)
-		x.Version = rawVersion
-		x.Store, x.Decoder, x.ExifRotation = d.Store, d.Decoder, d.ExifRotation
-		x.DecoderVersion = set.Train.decoderVersion()
-		x.BlackGrounds = true // Package codec lays a transparent image over black if it would be blank on white.
+		d := c.withDefaults(h.Layout) // the Delivery with which the pixels were decoded
+		h.Version = rawVersion
+		h.Store, h.Decoder, h.ExifRotation = d.Store, d.Decoder, d.ExifRotation
+		h.DecoderVersion = set.Train.decoderVersion()
+		h.BlackGrounds = true // Package codec lays a transparent image over black if it would be blank on white.
 		if slices.ContainsFunc(set.Train.Images, Image.annotated) || slices.ContainsFunc(set.Test.Images, Image.annotated) {
-			x.Version = annotatedRawVersion
+			h.Version = annotatedRawVersion
 		}
 	}
-	if len(set.Rest.Images) > 0 || x.Untrainable || x.Parts != nil || x.Datasets != nil {
-		x.Version = packfile.RecordsVersion
-		x.Raw = !c.Encoded
+	if len(set.Rest.Images) > 0 || h.Untrainable || h.Parts != nil || h.Datasets != nil {
+		h.Version = packfile.RecordsVersion
+		h.Raw = !c.Encoded // This version serves both kinds of pack, so it no longer tells them apart.
 	}
-	return x
+	return h
 }
 
 // writeJSON writes an index in JSON, with the images of both splits. It leaves each object open, and streams the list of images into it.

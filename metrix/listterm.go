@@ -1,8 +1,13 @@
 package metrix
 
+// This file evaluates a Listwise, a loss that takes all similarities of an anchor at once. The receiver e is the state of one goroutine
+// (evaluation.go), and no worker of a run. e.g is the Gram matrix G of the candidates, and e.dg its gradient. e.s, e.c, e.between, e.list,
+// e.listY and e.slope are scratch memory. w is the weight of the mixed loss, e.mix.Weight.
+//
+// A view is what one anchor sees: its row of similarities h, their gradient dh, and its positives and negatives as runs of columns.
+// These runs are packed into one slice for the loss, whose gradient is then unpacked into the same columns.
+
 // cleanList returns the anchor's share of the clean loss of a Listwise and adds its gradient.
-// A Listwise is a loss that takes all similarities of an anchor at once. The view has them as runs of columns, which are packed
-// into one slice for the loss. Its gradient is then unpacked into the same columns.
 func (e *worker) cleanList(v view) float64 {
 	n := e.neighbors(v)
 	// e.share is 1 over the number of anchors, and the factor turns that mean into the form's reduction.
@@ -36,22 +41,23 @@ func (e *worker) cleanList(v view) float64 {
 	return scale * value
 }
 
-// countList returns the number of strictly positive terms of an anchor.
+// countList returns how many terms of an anchor's loss are above 0.
 func (e *worker) countList(v view) int {
-	_, n := e.form.Listwise.Loss(e.neighbors(v))
-	return n
+	_, terms := e.form.Listwise.Loss(e.neighbors(v))
+	return terms
 }
 
 // neighbors packs the similarities and labels of an anchor's view into Neighbors, without gradients.
 func (e *worker) neighbors(v view) Neighbors {
-	p := pack(e.s, v.h, v.positives)
-	q := pack(e.s[len(p):], v.h, v.negatives)
-	n := Neighbors{S: e.s[:len(p)+len(q)], Y: e.labels(len(p), len(q)), Positives: len(p), Class: v.class}
-	if e.anchorsAreCandidates {
+	// The similarities of the positives come first in e.s, and then those of the negatives.
+	positives := len(pack(e.s, v.h, v.positives))
+	negatives := len(pack(e.s[positives:], v.h, v.negatives))
+	n := Neighbors{S: e.s[:positives+negatives], Y: e.labels(positives, negatives), Positives: positives, Class: v.class}
+	if e.anchorsAreCandidates { // The anchor has a column of its own, with its similarity to itself.
 		n.shortfall = 1 - float64(v.h[v.self])
 	}
-	if e.form.Listwise.Between {
-		e.between = resize(e.between, len(q))
+	if e.form.Listwise.Between { // The loss also needs the similarities of each positive with the negatives.
+		e.between = resize(e.between, negatives)
 		n.Between = func(p int) []float64 {
 			return pack(e.between, e.g.row(column(v.positives, p)), v.negatives)
 		}
@@ -77,7 +83,7 @@ func (e *worker) mixedList(v view) float64 {
 	m := e.pairsOf(v)
 	s, y := e.collect(m)
 	value, slope := e.listOf(s, y)
-	if slope == nil {
+	if slope == nil { // No gradient is wanted.
 		return value
 	}
 	// e.each visits the mixes in the same order as in collect: those of one first row p with one run n of negatives at a time.
@@ -101,7 +107,7 @@ func (e *worker) collect(m mixes) (s []float64, y []float32) {
 // listOf returns an anchor's unweighted share of the mixed loss of a Listwise, for mixes with the similarities s and the labels y.
 // If gradients are wanted, slope is w times the derivative of that share with respect to s.
 func (e *worker) listOf(s []float64, y []float32) (value float64, slope []float64) {
-	n := Neighbors{S: s, Y: y, Positives: -1}
+	n := Neighbors{S: s, Y: y, Positives: -1} // -1 says that S has mixes, which are not divided into positives and negatives.
 	if e.differentiate {
 		e.slope = resize(e.slope, len(s))
 		n.DS = e.slope

@@ -10,6 +10,9 @@ import (
 	"github.com/metrixml/metrix/internal/cli"
 )
 
+// This file adds two things to the commands that write files, each from a table: they refuse a bucket where only a disk will do
+// (refuseBuckets), and they finish their work even if nobody reads their output any more (outliveReaders).
+
 // localOutputs lists, for each command, the outputs that cannot be in a bucket. They are flags, or arguments with the names that
 // the command's usage line gives them.
 func localOutputs() map[string][]string {
@@ -32,19 +35,21 @@ func refuseBuckets(root *cobra.Command) {
 		cmd, _, _ := root.Find(strings.Fields(name)) // A test runs each command, so each exists.
 		cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
 			for _, output := range outputs {
-				err = cmp.Or(err, cli.LocalPath(strings.Trim(output, "[]")+" of "+name, givenFor(cmd, args, output)))
+				what := strings.Trim(output, "[]") + " of " + name // as in "FOLDER of fetch"
+				err = cmp.Or(err, cli.LocalPath(what, givenFor(cmd, args, output)))
 			}
 			return err
 		}
 	}
 }
 
-// givenFor returns the value of a flag or an argument.
+// givenFor returns the value of a flag or an argument, or "" if an optional argument is left out. An argument must be in the usage line.
 func givenFor(cmd *cobra.Command, args []string, name string) string {
 	if flag, isFlag := strings.CutPrefix(name, "--"); isFlag {
 		return cmd.Flag(flag).Value.String()
 	}
-	if at := slices.Index(strings.Fields(cmd.Use)[1:], name); at < len(args) {
+	argumentNames := strings.Fields(cmd.Use)[1:] // The first word is the command.
+	if at := slices.Index(argumentNames, name); at < len(args) {
 		return args[at]
 	}
 	return ""
@@ -79,7 +84,8 @@ func outliveReaders(root *cobra.Command) {
 		run := cmd.RunE
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
 			onlyPlans, _ := cmd.Flags().GetBool("dry-run") // false without that flag
-			if !onlyPlans && (flags == nil || slices.ContainsFunc(flags, cmd.Flags().Changed)) {
+			writes := flags == nil || slices.ContainsFunc(flags, cmd.Flags().Changed)
+			if writes && !onlyPlans {
 				cli.OutliveReader(cmd)
 			}
 			return run(cmd, args)

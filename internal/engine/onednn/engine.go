@@ -52,6 +52,9 @@ func (e *opener) Sharing(threads int) engine.Engine {
 // Name implements engine.Engine.
 func (e *opener) Name() string { return "onednn" }
 
+// describedKernels matches the library and the instruction set in a description, such as "fast CPU engine on oneDNN 3.7.0" and "avx2" in
+//
+//	onednn: fast CPU engine on oneDNN 3.7.0, avx2, f32
 var describedKernels = regexp.MustCompile(`^onednn: (.* oneDNN \S+), (\w+),.*$`)
 
 // KernelsOf parses a description of this engine. Descriptions are a stored format, so it must read those of every release.
@@ -66,6 +69,7 @@ func KernelsOf(description string) engine.Kernels {
 // Description implements engine.Engine.
 func (e *opener) Description() string { return e.describe(e.lib.version, e.lib.isa) }
 
+// describe returns the description of this engine with a version of oneDNN and an instruction set.
 func (e *opener) describe(version, isa string) string {
 	text := fmt.Sprintf("onednn: fast CPU engine on oneDNN %s, %s, %v", version, isa, e.precision)
 	if e.channelsLast {
@@ -91,15 +95,17 @@ func (e *opener) open(m *model.Network, mem *host.Memory, threads int) (host.Net
 		channelsLast: e.channelsLast, paired: e.paired, busy: e.busy,
 		l2Eps: []float64{model.L2Eps}, classTokenLayers: classTokenLayers(m), programs: lower.NewCache[key, *program](), convs: map[convKey]*convolution{},
 	}
+	// Attention weights underflow, and denormal numbers are slow to multiply. The wrapper, a function of the shim, calls each kernel with
+	// them flushed to zero. It is used only with the kernels that round differently anyway, and is otherwise 0.
 	var wrapper uintptr
-	// Attention weights underflow, and denormal numbers are slow to multiply. The wrapper calls each kernel with them flushed to zero.
-	if (m.BatchedKernels || e.paired) && m.Tokens {
+	isTransformer := m.Tokens
+	if isTransformer && (m.BatchedKernels || e.paired) {
 		wrapper = e.lib.flushing
 	}
 	for range threads {
 		net.workers = append(net.workers, &worker{wrapper: wrapper})
 	}
-	// With Sharing, the threads of the other replicas are this network's spare workers.
+	// With Sharing, the threads of the other replicas are this network's spare workers. Without it, the count is negative.
 	for range e.shared - threads {
 		net.spare = append(net.spare, &worker{wrapper: wrapper})
 	}

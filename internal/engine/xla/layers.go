@@ -11,20 +11,23 @@ import (
 // lowering turns the layers of a stage into programs. Values between layers are channels-last, [rows][height][width][channels], as
 // cuDNN and cuBLAS take them. The input and the output of a stage are channels-first. The type has many methods, one for each kind
 // of layer. Each writes the layer's forward pass, and returns a function that writes its backward pass.
+//
+// The order of the calls matters. Reading a parameter (param) clears allFrozen if that parameter is trained, so after a layer has been
+// written, allFrozen says whether its backward pass can be left out.
 type lowering struct {
 	builder
 	network            *model.Network
 	weightCount        int // length of params
 	mode               engine.Mode
-	dtype              string      // element type of the values between layers
-	usesFusedAttention bool        // attention uses cuDNN's fused kernels
-	allFrozen          bool        // nothing is trained up to here, so no gradients are needed
-	paramsEnd          int         // end offset of the parameters that have been read so far
-	params, buffers    tensor      // the flat vectors of weights and of running statistics
-	legPart            engine.Part // the part of params that belongs to the leg that is being written
-	legOffset          tensor      // legPart.Lo, as an argument of that leg
-	dropFactors        tensor      // stochastic depth factors, if the network has Drops; see engine.Forward.Keep
-	gradients          map[model.Ref]tensor
+	dtype              string               // element type of the values between layers
+	usesFusedAttention bool                 // attention uses cuDNN's fused kernels
+	allFrozen          bool                 // nothing is trained up to here, so no gradients are needed
+	paramsEnd          int                  // end offset of the parameters that have been read so far
+	params, buffers    tensor               // the flat vectors of weights and of running statistics
+	legPart            engine.Part          // the part of params that belongs to the leg that is being written
+	legOffset          tensor               // legPart.Lo, as an argument of that leg
+	dropFactors        tensor               // stochastic depth factors, if the network has Drops; see engine.Forward.Keep
+	gradients          map[model.Ref]tensor // flat gradients of the trained parameters; see setGradient
 	statistics         map[model.Ref]tensor // batch statistics of live batch norms
 }
 
@@ -54,6 +57,7 @@ func (l *lowering) weight(p model.Param) (x tensor) {
 	} else {
 		x = l.view(p, l.params)
 	}
+	// The backward pass need not save a weight, since it can read it again.
 	x.isStatic = true
 	x.recompute = func() tensor { return l.weight(p) }
 	return x
@@ -165,8 +169,9 @@ func (l *lowering) inChannelsFirst(x tensor, layer func(x tensor) (tensor, backw
 	return l.channelsLast(y), func(dy tensor) tensor { return l.channelsLast(backward(l.channelsFirst(dy))) }
 }
 
-func (backward *builder) channelsFirst(x tensor) tensor { return backward.transpose(x, 0, 3, 1, 2) }
-func (backward *builder) channelsLast(x tensor) tensor  { return backward.transpose(x, 0, 2, 3, 1) }
+// channelsFirst and channelsLast convert between [rows][height][width][channels] and [rows][channels][height][width].
+func (b *builder) channelsFirst(x tensor) tensor { return b.transpose(x, 0, 3, 1, 2) }
+func (b *builder) channelsLast(x tensor) tensor  { return b.transpose(x, 0, 2, 3, 1) }
 
 // shapeOf returns the shape of one row of a channels-last value.
 func shapeOf(x tensor) model.Shape { return model.Shape{C: x.dims[3], H: x.dims[1], W: x.dims[2]} }
@@ -185,7 +190,8 @@ func (l *lowering) conv(layer *model.Conv, x tensor) (tensor, backwardFunc) {
 	const images = "[b, 0, 1, f]"
 	in := shapeOf(x)
 	out := layer.Output(in)
-	if k := layer.Kernel; k > 1 && k == layer.Stride && layer.Pad == 0 && in.H%k == 0 && in.W%k == 0 {
+	k := layer.Kernel
+	if windowsTile := k > 1 && k == layer.Stride && layer.Pad == 0 && in.H%k == 0 && in.W%k == 0; windowsTile {
 		return l.patchEmbedding(layer, x)
 	}
 	weight := l.convert(x.dtype, l.param(layer.W))
@@ -212,6 +218,7 @@ func (l *lowering) conv(layer *model.Conv, x tensor) (tensor, backwardFunc) {
 // the gradient of its weights as an operation of cuDNN, and would compute it as a dilated convolution.
 func (l *lowering) patchEmbedding(layer *model.Conv, x tensor) (tensor, backwardFunc) {
 	n, k, out := x.dims[0], layer.Kernel, layer.Output(shapeOf(x))
+	// patches is [rows][out.H][out.W][channels][k][k], so a patch has the order of the convolution's weights.
 	patches := l.transpose(l.reshape(x, n, out.H, k, out.W, k, layer.In), 0, 1, 3, 5, 2, 4)
 	perPatch := &model.Linear{In: layer.In * k * k, Out: layer.Out, Each: true, W: layer.W, B: layer.B}
 	y, backward := l.linear(perPatch, l.reshape(patches, n, out.H, out.W, perPatch.In))
@@ -224,8 +231,9 @@ func (l *lowering) patchEmbedding(layer *model.Conv, x tensor) (tensor, backward
 func (l *lowering) linear(layer *model.Linear, in tensor) (tensor, backwardFunc) {
 	x, out := in, layer.Output(shapeOf(in))
 	if !layer.Each {
-		x = l.channelsFirst(in)
+		x = l.channelsFirst(in) // The weights expect the values of a row in this order.
 	}
+	// The last two arguments of matmul and dot are the dimensions of the two operands over which they sum.
 	pixels := l.reshape(x, x.size()/layer.In, layer.In)
 	weight := l.convert(x.dtype, l.reshape(l.param(layer.W), layer.Out, layer.In))
 	y := l.withBias(l.matmul(pixels, weight, 1, 1), layer.B)
@@ -245,6 +253,7 @@ func (l *lowering) linear(layer *model.Linear, in tensor) (tensor, backwardFunc)
 	}
 }
 
+// relu writes max(x, 0).
 func (l *lowering) relu(x tensor) (tensor, backwardFunc) {
 	y := l.do("maximum", x, l.constant(x, 0))
 	return y, func(dy tensor) tensor {
@@ -267,6 +276,7 @@ func (l *lowering) residual(layer *model.Residual, x tensor) (tensor, backwardFu
 		return x, nil, err
 	}
 	l.allFrozen = l.allFrozen && mainFrozen
+	// Stochastic depth multiplies each row of the main branch, and so its gradient, by a factor. DropAt numbers the blocks that have it.
 	withDropPath := func(v tensor) tensor { return v }
 	if layer.Drop > 0 && l.mode != engine.Eval {
 		n := x.dims[0]
@@ -305,30 +315,33 @@ func (l *lowering) maxPool(layer *model.MaxPool, x tensor) (tensor, backwardFunc
 	}
 	var y tensor
 	eachOffset(func(v tensor, i, j int) {
-		if i+j > 0 {
-			v = l.do("maximum", y, v)
+		if isFirstOffset := i == 0 && j == 0; isFirstOffset {
+			y = v
+		} else {
+			y = l.do("maximum", y, v)
 		}
-		y = v
 	})
 	return y, func(dy tensor) tensor {
-		var maxFound, dx tensor
+		var maxFound, dx tensor // maxFound marks the windows whose maximum lies at one of the offsets so far.
 		zero := l.constant(dy, 0)
 		eachOffset(func(v tensor, i, j int) {
+			isFirstOffset := i == 0 && j == 0
 			isFirstMax := l.compare("EQ", v, y)
 			// low and high, with s - 1 zeros between the pixels, put the gradients of all windows back at their places in the input.
 			low, high := []int{0, i - layer.Pad, j - layer.Pad, 0}, []int{0, 0, 0, 0}
 			high[1], high[2] = x.dims[1]-low[1]-reachH, x.dims[2]-low[2]-reachW
-			if i+j == 0 {
+			if isFirstOffset {
 				maxFound = isFirstMax
 			} else {
 				isFirstMax = l.do("and", isFirstMax, l.do("not", maxFound))
 				maxFound = l.do("or", maxFound, isFirstMax)
 			}
 			part := l.pad(l.do("select", isFirstMax, dy, zero), l.constant(tensor{dtype: dy.dtype}, 0), low, high, []int{0, s - 1, s - 1, 0})
-			if i+j > 0 {
-				part = l.do("add", dx, part)
+			if isFirstOffset {
+				dx = part
+			} else {
+				dx = l.do("add", dx, part)
 			}
-			dx = part
 		})
 		return dx
 	}
@@ -346,6 +359,7 @@ func (l *lowering) avgMaxPool(x tensor) (tensor, backwardFunc) {
 	}
 }
 
+// globalMaxPool is avgMaxPool without the average.
 func (l *lowering) globalMaxPool(x tensor) (tensor, backwardFunc) {
 	n, channels, area := x.dims[0], x.dims[1], x.dims[2]*x.dims[3]
 	flat := l.reshape(x, n, channels, area)
@@ -356,13 +370,14 @@ func (l *lowering) globalMaxPool(x tensor) (tensor, backwardFunc) {
 }
 
 // l2Norm divides each row by its length. A row that is shorter than model.L2Eps is divided by that instead, and gets no gradient.
-func (l *builder) l2Norm(x tensor) (tensor, backwardFunc) {
-	length := l.do("sqrt", l.sum(l.do("multiply", x, x), 1, 2, 3))
-	y := l.do("divide", x, l.broadcast(l.do("maximum", length, l.constant(length, model.L2Eps)), x, 0))
+func (b *builder) l2Norm(x tensor) (tensor, backwardFunc) {
+	length := b.do("sqrt", b.sum(b.do("multiply", x, x), 1, 2, 3))
+	y := b.do("divide", x, b.broadcast(b.do("maximum", length, b.constant(length, model.L2Eps)), x, 0))
 	return y, func(dy tensor) tensor {
-		along := l.do("multiply", y, l.broadcast(l.sum(l.do("multiply", y, dy), 1, 2, 3), y, 0))
-		dx := l.do("divide", l.do("subtract", dy, along), l.broadcast(length, x, 0))
-		tooShort := l.broadcast(l.compare("LT", length, l.constant(length, model.L2Eps)), x, 0)
-		return l.do("select", tooShort, l.constant(dx, 0), dx)
+		// The part of dy along y changes only the length, so it is taken away.
+		along := b.do("multiply", y, b.broadcast(b.sum(b.do("multiply", y, dy), 1, 2, 3), y, 0))
+		dx := b.do("divide", b.do("subtract", dy, along), b.broadcast(length, x, 0))
+		tooShort := b.broadcast(b.compare("LT", length, b.constant(length, model.L2Eps)), x, 0)
+		return b.do("select", tooShort, b.constant(dx, 0), dx)
 	}
 }

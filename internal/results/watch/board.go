@@ -21,15 +21,15 @@ import (
 // is safe for concurrent use.
 type Board struct {
 	mu     sync.Mutex
-	runs   []*entry // in the order in which the board first saw them
-	groups []*api.Client
+	runs   []*entry      // in the order in which the board first saw them
+	groups []*api.Client // the groups that the board follows now
 
 	runsSeen int   // number of runs that the board has ever seen
 	clock    int64 // logical clock of the entries: counts messages and newly seen runs
 
 	warnings     []string
 	continuation *Continuation // nil on a coordinator, whose runs outlive it
-	ending       ending
+	ending       ending        // tells the open dashboards that their command has ended (finish.go)
 }
 
 // Follow shows the runs of a group until the returned function is called. The board then keeps what it knows of them.
@@ -70,16 +70,19 @@ func (b *Board) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // machine, who can reach its ports.
 func (b *Board) Private() (_ http.Handler, path string) {
 	secret := "/" + rand.Text()
+	prefix := secret + "/"
 	below := http.StripPrefix(secret, b)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if given := r.URL.Path[:min(len(r.URL.Path), len(secret)+1)]; subtle.ConstantTimeCompare([]byte(given), []byte(secret+"/")) != 1 {
+		given := r.URL.Path[:min(len(r.URL.Path), len(prefix))]
+		if subtle.ConstantTimeCompare([]byte(given), []byte(prefix)) != 1 {
 			http.Error(w, "Open the whole address that metrix train has printed.", http.StatusForbidden)
 			return
 		}
 		below.ServeHTTP(w, r)
-	}), secret + "/"
+	}), prefix
 }
 
+// servePage serves the dashboard, with what the coordinators know at this moment.
 func (b *Board) servePage(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
@@ -113,6 +116,7 @@ func (b *Board) servePage(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// serveSheet serves a sheet: the picture of some queries and their neighbours that a run has published after an evaluation.
 func (b *Board) serveSheet(w http.ResponseWriter, r *http.Request) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -152,12 +156,12 @@ func (b *Board) ask(ctx context.Context) map[*api.Client]api.Status {
 func (b *Board) page(statuses map[*api.Client]api.Status) *Page {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	status := map[*entry]*api.RunStatus{}
+	statusOf := map[*entry]*api.RunStatus{}
 	// find also creates the entries of runs that have published nothing, in the order of their creation.
 	for group, s := range statuses {
 		byAge := func(x, y api.RunStatus) int { return x.Created.Compare(y.Created) }
 		for _, run := range slices.SortedStableFunc(slices.Values(s.Runs), byAge) {
-			status[b.find(group, string(run.Run))] = &run
+			statusOf[b.find(group, string(run.Run))] = &run
 		}
 	}
 	p := &Page{Title: "Runs", Note: "No run has begun yet.", Warnings: slices.Clone(b.warnings), Continuation: b.continuation}
@@ -166,23 +170,24 @@ func (b *Board) page(statuses map[*api.Client]api.Status) *Page {
 			p.Warnings = append(p.Warnings, usertext.Sentence(text))
 		}
 	}
-	names := map[string]int{}
+	runsWithID := map[string]int{}
 	for _, e := range b.runs {
-		names[e.id]++
+		runsWithID[e.id]++
 	}
 	for _, e := range b.runs {
-		run := &Run{Name: e.id, History: e.history, Status: status[e], Losses: e.losses, Ended: !slices.Contains(b.groups, e.group)}
+		// A run has ended when the board no longer follows its group, and is finished when its last plan says so.
+		run := &Run{Name: e.id, History: e.history, Status: statusOf[e], Losses: e.losses, Ended: !slices.Contains(b.groups, e.group)}
 		run.Finished = e.finished
 		p.addWarnings(run.Status)
 		// Runs of different groups may share an id, and are then named after their folders.
-		if names[e.id] > 1 && e.history.Folder != "" {
+		if runsWithID[e.id] > 1 && e.history.Folder != "" {
 			run.Name = filepath.Base(e.history.Folder)
 		}
 		for _, s := range e.samples {
 			run.Neighbours = append(run.Neighbours, Sample{s.Neighbours, "neighbours/" + strconv.Itoa(e.number) + "/" + strconv.FormatInt(s.Step, 10)})
 		}
 		p.Runs = append(p.Runs, run)
-		p.Title, p.Note = run.Name, ""
+		p.Title, p.Note = run.Name, "" // The page is named after the newest run.
 	}
 	// Older runs that are not active move to a table.
 	p.shorten()

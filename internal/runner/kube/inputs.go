@@ -26,7 +26,7 @@ import (
 // input is a dataset or a model of this machine, of which pods need a copy. The name of the copy is a hash of the contents, so a repeated
 // command finds it, and changed images never pass for the old ones.
 type input struct {
-	source  string
+	source  string          // the path or the name that the user has given
 	reading dataset.Reading // how a dataset is read
 	name    string          // name of the copy's folder
 	inside  string          // the path that pods use, below that folder
@@ -44,15 +44,16 @@ func (p *Pods) localModel(r Planned) bool {
 	return !pretrained.Shared(r.Pretrained) && !p.Mounted(r.Pretrained)
 }
 
-// relocate returns a run with the paths that its local inputs will have below a folder of the pods.
+// relocate returns a run with the paths that its local inputs will have below a folder of the pods. It records each such input in
+// s.inputs, to be copied later.
 func (s *Submission) relocate(ctx context.Context, r Planned, folder string) (Planned, error) {
 	full, err := r.recipe()
 	if err != nil {
 		return r, err
 	}
-	// Each local input is recorded in s.inputs, to be copied later. A dataset becomes a pack, which stores its images in large files.
+	// A dataset becomes a pack, which stores its images in large files.
 	if s.localData(r) {
-		if r.Unreadable != "" {
+		if r.Unreadable != "" { // This says why the data could not be read.
 			return r, errors.New(r.Unreadable)
 		}
 		in, err := s.input(r.Data, full.Data.Reading(), func(in *input) error { return in.findData(ctx) })
@@ -62,7 +63,8 @@ func (s *Submission) relocate(ctx context.Context, r Planned, folder string) (Pl
 		// A pack may leave out broken images without a label. That is refused for a run that trains on such images.
 		in.needsUnlabelled = in.needsUnlabelled || split.TrainsOnUnlabelledRows(full) || r.Outline.Catalogue
 		r.Data = path.Join(folder, in.name)
-		r.NearDuplicates, r.TooMuchDecoding = "", "" // The pack has the thumbnails.
+		// Both fields concern the decoding of thumbnails by the pods, which is unnecessary now, since the pack has them.
+		r.NearDuplicates, r.TooMuchDecoding = "", ""
 	}
 	if s.localModel(r) {
 		in, err := s.input(r.Pretrained, dataset.Reading{}, func(in *input) error { return in.findModel(full.Model) })
@@ -73,9 +75,10 @@ func (s *Submission) relocate(ctx context.Context, r Planned, folder string) (Pl
 		r.Recipe, err = setPretrained(r, full)
 		return r, err
 	}
-	// A model of huggingface.co is copied too, unless a pod has planned the runs without being lent any model. The pods have then
-	// shown that they can download it.
-	if name, named := hubName(r); named && (!s.plannedInPod || len(s.lentModels) > 0) {
+	// A model of huggingface.co is copied too, unless the pods can download it. They have shown that if a pod has planned the runs, and
+	// this machine did not have to lend it any model.
+	podsCanDownload := s.plannedInPod && len(s.lentModels) == 0
+	if name, isOfHub := hubName(r); isOfHub && !podsCanDownload {
 		in, err := s.input(r.Pretrained, dataset.Reading{}, func(in *input) error { return in.findHubModel(ctx, name, full.Model.Parent) })
 		if err != nil {
 			return r, err
@@ -118,9 +121,9 @@ func (in *input) findData(ctx context.Context) error {
 	}
 	// The hash covers the images' names, labels and contents, how a raw pack was made, each image's group and part, and the images
 	// outside the two splits.
-	made, raw := set.Packed()
+	packedWith, raw := set.Packed()
 	h := sha256.New()
-	fmt.Fprintln(h, set.Digest(), sums, made, raw)
+	fmt.Fprintln(h, set.Digest(), sums, packedWith, raw)
 	for _, part := range []*dataset.Split{set.Train, set.Test} {
 		for i, im := range part.Images {
 			fmt.Fprintln(h, im.Group, set.Part(part, i))
@@ -138,7 +141,7 @@ func (in *input) findData(ctx context.Context) error {
 	return nil
 }
 
-// findModel chooses the files of a checkpoint, a published model's folder, or a file of weights.
+// findModel chooses the files of a checkpoint, a published model's folder, or a file of weights, and names their copy.
 func (in *input) findModel(m recipe.Model) error {
 	source := vfs.Abs(in.source)
 	info, err := os.Stat(source)
@@ -149,25 +152,28 @@ func (in *input) findModel(m recipe.Model) error {
 		return err
 	}
 	in.files = tree{root: filepath.Dir(source), names: []string{filepath.Base(source)}}
-	if tested := rundir.BeforeRefit(source); tested != source { // a run that inherits the split starts from the model before the refit
-		run := filepath.Dir(tested)
-		in.files = tree{root: run, names: []string{strings.TrimPrefix(source, run+"/"), filepath.Base(tested)}}
+	if beforeRefit := rundir.BeforeRefit(source); beforeRefit != source {
+		// The source is a refitted model. A run that inherits the split starts from the model before the refit, so both are copied, with
+		// their paths below the folder that has the earlier one.
+		run := filepath.Dir(beforeRefit)
+		in.files = tree{root: run, names: []string{strings.TrimPrefix(source, run+"/"), filepath.Base(beforeRefit)}}
 	} else if !info.IsDir() {
 		in.files.names = append(in.files.names, companions(source)...)
 	}
-	in.inside = in.files.names[0]
+	in.inside = in.files.names[0] // In each case, the first name is that of the source.
 	// m.Parent is the hash of the model's weights.
 	in.name = fmt.Sprintf("model-%.8x", sha256.Sum256(fmt.Append(nil, m.Parent, in.files.names)))
 	return nil
 }
 
-// companions lists the files beside a weights file that describe its model. For an index file, it also lists the shards.
+// companions lists the files beside a weights file that describe its model. If the file is the index of weights in several files, as
+// model.safetensors.index.json is for model-00001-of-00002.safetensors, it also lists those.
 func companions(file string) (names []string) {
 	entries, _ := os.ReadDir(filepath.Dir(file)) // the weights may be all that can be read
 	for _, e := range entries {
 		name := e.Name()
-		shard := strings.HasSuffix(file, ".index.json") && strings.Contains(name, "-of-")
-		if name != filepath.Base(file) && (shard || strings.HasSuffix(name, "config.json")) {
+		hasWeights := strings.HasSuffix(file, ".index.json") && strings.Contains(name, "-of-")
+		if name != filepath.Base(file) && (hasWeights || strings.HasSuffix(name, "config.json")) {
 			names = append(names, name)
 		}
 	}
@@ -198,7 +204,7 @@ func (in *input) pack(ctx context.Context, folder string) error {
 		return err
 	}
 	in.files = tree{root: temp, names: []string{"."}}
-	var count func(int)
+	var count func(int) // nil until the first report, which gives the total
 	err = dataset.Pack(ctx, temp, set, dataset.PackOptions{Encoded: true, Progress: func(_, total int) {
 		if count == nil {
 			count = progress.Begin(ctx, "images packed", total)

@@ -22,7 +22,8 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// fineTuning implements method.Method.
+// fineTuning implements method.Method. Its methods get a method.Group: the ranks that compute together, with this rank's shards (Own)
+// and the number of updates so far (Step). Data.Test has the images of the evaluations, which may be validation images.
 type fineTuning struct {
 	*method.Training
 	hooks      []Hook
@@ -44,6 +45,7 @@ func New(cfg method.Config, further ...Hook) (method.Method, *method.Training, e
 	return f, t, nil
 }
 
+// Start implements method.Method. It starts to load the rows of this rank, for the steps from g.Step on.
 func (f *fineTuning) Start(ctx context.Context, g *method.Group) (method.Stepper, error) {
 	if err := f.GatherFeatures(ctx, g); err != nil {
 		return nil, err
@@ -96,6 +98,8 @@ func (s *stepper) update(ctx context.Context, g *method.Group) (out step.Outcome
 	return out, nil
 }
 
+// Evaluate implements method.Method. It embeds the evaluation images within the Embed of each hook, has score rank them, and adds the
+// threshold and the geometry.
 func (f *fineTuning) Evaluate(ctx context.Context, g *method.Group, score func(method.Embedded) (*scoring.Evaluation, error)) (*scoring.Evaluation, error) {
 	test := method.Embedded{Split: f.Data.Test, Known: evaluate.Known(f.Data.Train, f.Data.Test)}
 	err := f.around(ctx, g, func(h Hook) Wrapper { return h.Embed }, func() (err error) {
@@ -142,13 +146,14 @@ func (f *fineTuning) calibrate(ctx context.Context, g *method.Group, e *scoring.
 	return err
 }
 
+// Heads implements method.Method. A checkpoint of this method has no tensors beside the network.
 func (*fineTuning) Heads(run.Step) []checkpoint.Tensor { return nil }
 
 // Fitted implements method.Method. The model is fitted on the training images, whose hashes come first.
 func (f *fineTuning) Fitted(hashes []uint64) []uint64 { return hashes[:len(f.Data.Train.Images)] }
 
-// Used implements method.Method. A training image is used if a batch, the initial head or the initial proxies have read it. All other
-// images count as used.
+// Used implements method.Method. It returns those of images that the run has read in its first steps. The indices count the training images
+// first. A training image is used if a batch, the initial head or the initial proxies have read it. All other images count as used.
 func (f *fineTuning) Used(images []int, steps run.Step) []int {
 	used := make([]bool, len(f.Data.Train.Images))
 	whitens, _ := f.Recipe.Whitening()
@@ -167,5 +172,6 @@ func (f *fineTuning) Used(images []int, steps run.Step) []int {
 			used[it.Image] = true
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(images), func(i int) bool { return i < len(used) && !used[i] })
+	isUnusedTrainingImage := func(i int) bool { return i < len(used) && !used[i] }
+	return slices.DeleteFunc(slices.Clone(images), isUnusedTrainingImage)
 }

@@ -22,21 +22,22 @@ func (f *fineTuning) withInitialProxies(ctx context.Context, g *method.Group, up
 	if g.Step > 0 || !headsearch.StartsAtClassMeans(f.Recipe) {
 		return update()
 	}
-	now, err := f.Steps.State()
+	// The slices of state are those of the trainer, which must be told with Written after each change to them.
+	state, err := f.Steps.State()
 	if err != nil {
 		return err
 	}
-	if !evaluate.IsZero(now.Proxies) { // an earlier run has trained them
+	if !evaluate.IsZero(state.Proxies) { // an earlier run has trained them
 		return update()
 	}
-	err = f.fitProxies(ctx, g, now.Proxies)
+	err = f.fitProxies(ctx, g, state.Proxies)
 	if err == nil {
 		f.Steps.Written()
 		f.Log.Info("the proxies are initialised with the class means")
 		err = update()
 	}
 	if err != nil {
-		bulk.Clear(now.Proxies)
+		bulk.Clear(state.Proxies)
 		f.Steps.Written()
 	}
 	return err
@@ -49,19 +50,21 @@ func (f *fineTuning) fitProxies(ctx context.Context, g *method.Group, dst []floa
 	// centers is the number of proxies of one class. sample has, for each class, the images whose mean is taken.
 	centers := f.Loss.NumProxies(1)
 	sample := headsearch.MeanSample(f.Train.ByClass())
-	add := progress.Begin(ctx, "class means computed", len(sample))
+	countClasses := progress.Begin(ctx, "class means computed", len(sample))
 	for first := 0; first < len(sample); first += meanBlock {
 		block := sample[first:min(first+meanBlock, len(sample))]
-		ofBlock, end := progress.Part(ctx, add, len(block))
-		embeddings, err := f.embedClasses(ofBlock, g, block)
+		// The progress of embedding within blockCtx advances the count of classes, and endBlock counts the rest.
+		blockCtx, endBlock := progress.Part(ctx, countClasses, len(block))
+		embeddings, err := f.embedClasses(blockCtx, g, block)
 		if err != nil {
 			return fmt.Errorf("initialising the proxies: %w", err)
 		}
 		parallel.For(f.Threads, len(embeddings)*centers, func(_, i int) {
+			// The proxies of a class are adjacent. i counts those of this block, and proxy those of all classes.
 			proxy := first*centers + i
 			headsearch.MeanProxy(dst[proxy*dim:][:dim], embeddings[i/centers], f.Recipe.Seed, proxy, len(dst)/dim)
 		})
-		end()
+		endBlock()
 	}
 	return nil
 }
