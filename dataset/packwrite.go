@@ -99,7 +99,7 @@ func (opt PackOptions) contents(set *Set) (packContents, error) {
 	if from, packed := set.Packed(); packed {
 		return packContents{}, errprefix.Dataset.Errorf("pack: %s is a pack already, with side %d; give the folder of the files", set.Root, from.Store)
 	}
-	// A pack has no class for such images in its training split. It stores them with the rows of neither split.
+	// The training split of a pack cannot have unlabelled images. A pack stores those with the rows of neither split.
 	if slices.ContainsFunc(set.Train.Images, func(im Image) bool { return im.Class == noClass }) {
 		return packContents{}, errprefix.Dataset.Errorf("pack: the set has unlabelled training images; pack it as it was opened, and call WithUnlabelled on the pack")
 	}
@@ -116,7 +116,7 @@ func (opt PackOptions) contents(set *Set) (packContents, error) {
 	return packContents{PackOptions: opt, set: set}, nil
 }
 
-// writeWhole writes a pack whose images are in one file.
+// writeWhole writes a pack whose images are in one file, as opposed to a pack in parts (packparts.go).
 func (c packContents) writeWhole(ctx context.Context, dir string) error {
 	w := newPackWriter(c, c.set.rows())
 	if bucket.Is(dir) {
@@ -137,18 +137,21 @@ func (c packContents) writeWhole(ctx context.Context, dir string) error {
 	return disk.Sync(filepath.Dir(filepath.Clean(dir)))
 }
 
-// packWriter stores the images of some rows. It identifies an image by its index in rows, which is also its index in images.
+// packWriter stores the images of some rows. It embeds the packContents, which have the options, the set, and the entries of the
+// pack's index (images). A parameter called row is an index in rows, and also in images and thumbnails.
 // If the source is slow to read in the order of the pack, the images are first copied to a spool, which is a temporary file.
 // For a bucket, the writer first only lays the images out, and the upload then reads them through ReadAt (packsource.go).
 type packWriter struct {
 	packContents
-	rows       pass
-	present    []bool   // present says which rows had their files when the parts were planned. It may be nil.
+	rows       pass     // rows has the split of each image, and its index in that split.
+	present    []bool   // present says which rows had their files when the parts of a pack in parts were planned. It may be nil.
 	indexFiles []string // indexFiles are the files of the index, in the order in which they were written.
 
 	thumbnails []packfile.Thumbnail // thumbnail of each row, set when the row is loaded
 
-	order []int // order has the rows in the order in which they are stored. The boxes of one file share its bytes, and only the first is listed.
+	// order has the rows whose bytes have been written, in that order. Rows that are boxes in one file may share its bytes, and then
+	// only the first is listed.
+	order []int
 	// size is the number of bytes of images that have been written.
 	size  int64
 	spool *spool // spool is nil if the images are read from the set as they are needed.
@@ -174,7 +177,8 @@ func newPackWriter(c packContents, rows pass) *packWriter {
 func (w *packWriter) load(row int) ([]byte, packfile.Stored, error) {
 	s, i := w.rows[row].split, w.rows[row].index
 	img, data, thumb, err := w.decode(row)
-	if errors.Is(err, fs.ErrNotExist) && element(w.present, row) {
+	wasPresent := element(w.present, row) // false if present is nil
+	if errors.Is(err, fs.ErrNotExist) && wasPresent {
 		return nil, packfile.Stored{}, fmt.Errorf("%s has vanished since the command began; check that this machine still has the data, and repeat it", s.File(i))
 	}
 	// A missing or broken image is left out if no run would use it, or if SkipBroken is set.
@@ -190,7 +194,8 @@ func (w *packWriter) load(row int) ([]byte, packfile.Stored, error) {
 	}
 	if !w.Encoded {
 		// A raw pack stores the pixels. A Length of 0 says that their size follows from the width and height.
-		data, im.Length = packedPixels(img), 0
+		data = packedPixels(img)
+		im.Length = 0
 	}
 	im.CRC = packfile.Checksum(data)
 	return data, im, nil
@@ -214,7 +219,7 @@ func (w *packWriter) decode(row int) (img *image.RGBA, data []byte, t thumbnail.
 	}
 	need := needPixels
 	if w.Encoded {
-		need = needSize
+		need = needSize // An encoded pack records only the width and the height of the decoded image.
 	}
 	img, t, err = s.decoder.decodeWithThumbnail(data, s.Images[i].Box, need)
 	if err != nil {
@@ -254,20 +259,20 @@ func (w *packWriter) write(ctx context.Context, out io.Writer, dir string) error
 	if err != nil {
 		return err
 	}
-	// The index records which of these images are read differently from the first release.
+	// The index records in which ways these images are read differently from the first release.
 	w.corrections = w.set.Corrections()
-	put := func(name string, write func(io.Writer) error) error {
+	writeIndexFile := func(name string, write func(io.Writer) error) error {
 		w.indexFiles = append(w.indexFiles, name)
 		return writeSynced(filepath.Join(dir, name), write)
 	}
-	err = put(packfile.ThumbnailsFile, func(out io.Writer) error {
+	err = writeIndexFile(packfile.ThumbnailsFile, func(out io.Writer) error {
 		_, err := packfile.WriteThumbnails(out, w.thumbnails)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return w.writeIndex(put)
+	return w.writeIndex(writeIndexFile)
 }
 
 // storageOrder returns the indices of all rows in the order in which they are stored. An encoded pack is sorted by split and class.
@@ -275,7 +280,7 @@ func (c packContents) storageOrder() []int {
 	var order []int
 	for _, s := range c.set.splits() {
 		first := len(order)
-		inSplit := span(len(s.Images))
+		inSplit := span(len(s.Images)) // 0, 1, 2 and so on
 		if c.Encoded {
 			slices.SortStableFunc(inSplit, func(a, b int) int { return s.Images[a].Class - s.Images[b].Class })
 		}

@@ -104,7 +104,7 @@ func DrawMix(cfg MixConfig, seed uint64, step run.Step) Mix {
 		m.Pairs = AnchorNegative
 	case "same_class":
 		m.Pairs = SameClass
-	case "both":
+	case "both": // Each step draws PositiveNegative or AnchorNegative, which are 0 and 1.
 		m.Pairs = PairType(random.Of(seed, random.PairType, uint64(step)).IntN(2))
 	}
 	// DrawMix returns no error. Wrong settings give an unknown pair type or a lambda of NaN, which Evaluate refuses.
@@ -137,10 +137,11 @@ func (m Mix) PairsOf(f Form) PairType {
 	return m.Pairs
 }
 
-// Lambdas returns the lambda of each pair (first[i], second[i]) of a batch of size rows, as the
-// step has drawn it.
+// Lambdas returns the lambda of each pair (first[i], second[i]), as the step has drawn it. size is the
+// number of rows in the batch.
 func (m Mix) Lambdas(size int, first, second []int32) []float32 {
 	out := make([]float32, len(first))
+	// drawn has the lambdas of row with every partner. Consecutive pairs with the same first row reuse it.
 	var drawn []float32
 	row := int32(-1)
 	for i := range out {
@@ -149,7 +150,8 @@ func (m Mix) Lambdas(size int, first, second []int32) []float32 {
 			continue
 		}
 		if drawn == nil || first[i] != row {
-			drawn, row = resize(drawn, size), first[i]
+			drawn = resize(drawn, size)
+			row = first[i]
 			m.PerPair(drawn, int(row))
 		}
 		out[i] = drawn[second[i]]
@@ -182,12 +184,15 @@ func CheckMix(f Form, c MixConfig, images int) error {
 
 // checkPairs refuses a type of pairs, or a level, at which the form cannot be mixed.
 func (f Form) checkPairs(level string, c LevelConfig) error {
-	switch {
-	// A Virtual form adds mixes within a class to the batch as rows. It has one valid setting, and the later cases do not apply to it.
-	case f.Virtual && (level != LevelEmbed || c.Pairs != "same_class" || c.Weight != 1):
+	// A Virtual form adds mixes within a class to the batch as rows. It has one valid setting.
+	if f.Virtual {
+		if level == LevelEmbed && c.Pairs == "same_class" && c.Weight == 1 {
+			return nil
+		}
 		return errprefix.Metrix.Errorf("loss form %s mixes similarities of the same class only, and the mixes count as any row; "+
 			"set mix level to embed, pairs to same_class and weight to 1", f.Name)
-	case f.Virtual:
+	}
+	switch {
 	case c.Pairs == "same_class":
 		return errprefix.Metrix.Errorf("mix pairs same_class belongs to loss form recall_at_k; "+
 			"loss form %s needs positive_negative, anchor_negative or both", f.Name)

@@ -19,6 +19,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// This file has the flag --devices, with which one process computes on several GPUs, and opens the engines for it.
+
 // DevicesUsage explains --devices.
 const DevicesUsage = "`number` of GPUs on which a worker computes at the same time, with engine xla; \"all\" takes all (default 1)"
 
@@ -69,8 +71,8 @@ func Kinds() (kinds []string) {
 	return kinds
 }
 
-// isInstance reports whether a visible GPU is a MIG instance. From driver 570 on, a process can see several instances. In a
-// container, EnvVisible may not list them.
+// isInstance reports whether a visible GPU is a MIG instance. From driver 570 on, a process can see several instances. The
+// variable EnvVisible usually lists them (listedInstances), but in a container only the GPU's name may tell.
 func isInstance(d probe.Device) bool {
 	return strings.Contains(d.Name, " MIG ") || len(listedInstances()) > 0
 }
@@ -85,7 +87,7 @@ func OpenDevices(r *recipe.Recipe, name string, device int, count Count, demand 
 	if count <= 1 {
 		return open(r, name, device, demand, log)
 	}
-	p, e, err := pluginFor(r, name, count)
+	plugin, settings, err := pluginFor(r, name, count)
 	if err != nil {
 		return nil, Placement{}, err
 	}
@@ -101,15 +103,15 @@ func OpenDevices(r *recipe.Recipe, name string, device int, count Count, demand 
 	if len(numbers) > 1 && slices.ContainsFunc(probe.Devices(), isInstance) {
 		log.Warn("NCCL cannot sum among the MIG instances of one card; give each its own worker, with --workers in place of --devices", event.GPUProblem.Attr(""))
 	}
-	p, err = budgeted(p, demand, numbers...)
+	plugin, err = budgeted(plugin, demand, numbers...)
 	if err != nil {
 		return nil, Placement{}, Blame(err)
 	}
-	eng, err := p.OpenSeveral(engine.Precision(e.Precision), numbers...)
+	eng, err := plugin.OpenSeveral(engine.Precision(settings.Precision), numbers...)
 	if err != nil {
 		return nil, Placement{}, Blame(err)
 	}
-	return configured(eng, e), newPlacement("xla", e.Precision, numbers...), nil
+	return configured(eng, settings), newPlacement("xla", settings.Precision, numbers...), nil
 }
 
 // pluginFor returns the XLA plugin and the engine settings for count devices. It refuses other engines, and more GPUs than are visible.
@@ -119,7 +121,8 @@ func pluginFor(r *recipe.Recipe, name string, count Count) (*xla.Plugin, recipe.
 	if err != nil {
 		return nil, e, err
 	}
-	if e.Name != "xla" && (e.Name != "auto" || !Accelerated()) {
+	takesXLA := e.Name == "xla" || e.Name == "auto" && Accelerated()
+	if !takesXLA {
 		return nil, e, usererror.Mark(fmt.Errorf("--devices is %v, but only engine xla computes on several devices, and this command uses %s; leave it out, or train with several workers", count, e.Name))
 	}
 	p, err := xla.Look()
@@ -136,8 +139,8 @@ func pluginFor(r *recipe.Recipe, name string, count Count) (*xla.Plugin, recipe.
 	return p, e, nil
 }
 
-// OpenCount opens an engine for inference on each of count devices, where OpenAll takes all. A count of one takes the first free GPU,
-// or the CPU.
+// OpenCount opens an engine for inference on each of count devices. A count of one takes the first free GPU, or the CPU.
+// OpenAll does the same for all GPUs.
 func OpenCount(r *recipe.Recipe, name string, count Count) ([]engine.Engine, Placement, error) {
 	if count == allDevices {
 		count = Count(Visible())
@@ -146,11 +149,11 @@ func OpenCount(r *recipe.Recipe, name string, count Count) ([]engine.Engine, Pla
 		eng, at, err := OpenToEmbed(r, name, slog.Default())
 		return []engine.Engine{eng}, at, err
 	}
-	_, e, err := pluginFor(r, name, count)
+	_, settings, err := pluginFor(r, name, count)
 	if err != nil {
 		return nil, Placement{}, err
 	}
-	return openEachGPU(e, int(count))
+	return openEachGPU(settings, int(count))
 }
 
 // envGPUList names the variable with which a supervisor gives a worker GPUs whose numbers need not be consecutive.
@@ -167,18 +170,21 @@ func ListGPUs(numbers []int) string {
 // processes of a host take count devices each, in the order of their local ranks.
 func devicesFrom(device, count, visible int) (numbers []int, err error) {
 	var listed []int
-	if json.Unmarshal([]byte(os.Getenv(envGPUList)), &listed) == nil && len(listed) == count {
+	listErr := json.Unmarshal([]byte(os.Getenv(envGPUList)), &listed)
+	if listErr == nil && len(listed) == count {
 		return listed, nil
 	}
+	first := max(0, device) // RankDevice is negative, and means the first device if there is no local rank.
 	if rank := os.Getenv(LocalRank); device == RankDevice && rank != "" {
 		process, err := parseRank(rank)
 		if err != nil {
 			return nil, err
 		}
-		device = process * count
+		first = max(0, process*count)
 	}
+	wrapAt := max(count, visible) // No number repeats, even if fewer than count GPUs are visible, as with the plugin for the CPU.
 	for i := range count {
-		numbers = append(numbers, (max(0, device)+i)%max(count, visible))
+		numbers = append(numbers, (first+i)%wrapAt)
 	}
 	return numbers, nil
 }

@@ -39,7 +39,7 @@ import (
 type Job struct {
 	Request                // with the values that Prepare has found for Data, Out, Resume and Recipe
 	Stored  *rundir.Mirror // the output folder in an object store, or nil; Out is then its local copy
-	Unnamed bool           // Out is a free folder that Prepare has chosen
+	Unnamed bool           // the request named no folder, so Prepare has chosen a free one as Out
 
 	// Images has the images for training and for the evaluations during training, and Split says how the dataset is divided.
 	// Both are nil if the job is only planned, and its dataset is not available here.
@@ -48,13 +48,15 @@ type Job struct {
 	Needs  *dryrun.Plan // what --dry-run prints; nil for a supervised worker, and for Submit if the number of images is unknown
 	Fault  error        // for a dry run, why the real run could not start on this machine
 
-	WorkerPerGPU bool // the tasks of Joining must start a worker for each GPU after all
+	// WorkerPerGPU says that the tasks of Request.Joining, which gave all their GPUs to one worker, must start one for each GPU instead.
+	WorkerPerGPU bool
 
 	// Earlier describes the resumed run, if that run had already finished.
 	Earlier Earlier
 
-	fitGPUs     func(count func(workers int) int) (recipe.GPUFit, error) // recipe.FitGPUs; nil if the request had a Recipe
-	resolveWith func(set ...string) (*recipe.Recipe, error)              // resolves the recipe with further overrides; nil like fitGPUs
+	// These two resolve the recipe again. They are nil if the request came with a resolved Recipe.
+	fitGPUs     func(count func(workers int) int) (recipe.GPUFit, error) // calls recipe.FitGPUs
+	resolveWith func(set ...string) (*recipe.Recipe, error)              // takes further overrides, as key=value
 
 	imageSummary *imageSummary   // nil unless WithoutImages has made the job
 	timedLoading *dryrun.Loading // nil until TimedLoading has measured it
@@ -75,7 +77,7 @@ func Prepare(ctx context.Context, q Request) (*Job, error) {
 		p.split,          // opens the dataset, and decides its split
 		p.keepValidation, // adapts the patience of a resumed run to its split
 		p.recall,         // compares the data of a finished run with the dataset
-		p.estimate,       // makes the plan
+		p.estimate,       // makes Job.Needs
 		p.keepWire,       // keeps the train.wire of a finished run
 		p.tryImages,      // opens a few images
 		p.announce,       // tells the user what will be done
@@ -99,7 +101,7 @@ type Trainer func(ctx context.Context, r Run) (*scoring.Result, error)
 
 // Execute stores the split, and runs every unfinished stage. It returns the runs even if there is an error.
 func Execute(ctx context.Context, j *Job, train Trainer) ([]Run, error) {
-	runs, err := j.Runs()
+	runs, err := j.Runs() // the twin, if there is one, and then the recipe's own run
 	if err != nil {
 		return nil, err
 	}
@@ -110,39 +112,43 @@ func Execute(ctx context.Context, j *Job, train Trainer) ([]Run, error) {
 	wasCalibrated := j.noteCalibration(ctx)
 	for i := range runs {
 		runs[i].Result, err = j.run(ctx, runs[i], train)
-		if err != nil || runs[i].Result == nil {
+		if err != nil || runs[i].Result == nil { // Without a result, other processes carry on with the job.
 			return runs, err
 		}
 	}
 	own := &runs[len(runs)-1]
-	// If the test images have refuted the threshold of validation, the best checkpoint still has it, and deliverEval must correct that.
+	// refuted says that the test images have refuted the threshold of validation, which the best checkpoint still has.
 	refuted := own.Result.Tested != nil && own.Result.Tested.Refuted != nil
 	if err := j.refit(ctx, own, train); err != nil {
 		return runs, err
 	}
-	if !j.Resume && !refuted { // The model of a new run already has the recipe's eval keys.
-		return runs, nil
+	// deliverEval brings the eval settings of the delivered model up to date. A new run has stored the right ones already, unless
+	// its threshold was refuted.
+	if j.Resume || refuted {
+		return runs, j.deliverEval(ctx, *own, wasCalibrated)
 	}
-	return runs, j.deliverEval(ctx, *own, wasCalibrated)
+	return runs, nil
 }
 
 // run trains one run, and first stores the split if the run has not begun. A worker stores nothing here: among standalone workers
 // only rank 0 may write, and it does so later.
 func (j *Job) run(ctx context.Context, r Run, train Trainer) (*scoring.Result, error) {
-	if j.Purpose != Work && !HasBegun(r.Out) {
+	isWorker := j.Purpose == Work
+	if !isWorker && !HasBegun(r.Out) {
 		if err := split.Store(r.Out, j.Split); err != nil {
 			return nil, err
 		}
 	}
-	if j.Purpose != Work {
+	if !isWorker {
 		// While the run trains, its output folder has the listing of the dataset's shards, so that the workers need not make it again.
-		defer split.ShareListing(ctx, j.Stored.Address(r.Out), j.Split)()
+		stopSharing := split.ShareListing(ctx, j.Stored.Address(r.Out), j.Split)
+		defer stopSharing()
 	}
 	result, err := train(ctx, r)
 	if err == nil && result != nil { // this also checks a run that had already finished
 		err = rundir.CheckDelivery(ctx, j.Stored.Address(r.Out), result)
 	}
-	if errors.Is(err, rundir.ErrBestLost) {
+	if errors.Is(err, rundir.ErrBestLost) { // The result would describe a model that the run cannot deliver.
 		return nil, err
 	}
 	return result, err
@@ -154,7 +160,7 @@ func (j *Job) refit(ctx context.Context, own *Run, train Trainer) error {
 	if err != nil {
 		return err
 	}
-	due, err := own.refit(j.Split, storedRecipe)
+	due, err := own.refit(j.Split, storedRecipe) // the run that refits; nil if own needs none
 	if err != nil {
 		return err
 	}
@@ -162,7 +168,8 @@ func (j *Job) refit(ctx context.Context, own *Run, train Trainer) error {
 		return err
 	}
 	// If no refit is due, the result is still completed if it waits for a refit, or names one that has just been discarded.
-	if due == nil && own.Result.Pending == "" && own.Result.Refit == nil {
+	mentionsRefit := own.Result.Pending != "" || own.Result.Refit != nil
+	if due == nil && !mentionsRefit {
 		return nil
 	}
 	var refit *scoring.Result

@@ -16,15 +16,22 @@ const maxPreamble = 100
 type headerLine struct {
 	above     int // number of lines above the header
 	separator rune
-	score     int // result of headerScore for the header
+	score     int // result of headerScore for the header; 0 if no line looks like one
 	// rowLike is the number of a line above the header that has as many cells as the header, and so may be a row; 0 if none has.
 	rowLike int
 }
 
 // findHeader looks for the header among the first lines of a table, below any title, comments and empty lines. It is the first of the
-// lines that name the most columns, and never stands below the line of an image. If no line names a column of paths, it is the first line.
+// lines that name the most columns, and never stands below the line of an image. If no line names a column of paths, it is the first line,
+// or the one below Excel's hint. In this table, above is 2:
+//
+//	# exported on Monday
+//	sep=;
+//	path;label
+//	cats/1.jpg;cat
 func (r *Request) findHeader(lines []string) headerLine {
-	best, separators := headerLine{separator: ','}, "|\t;," // Excel writes semicolons where a comma is the decimal sign
+	best := headerLine{separator: ','}
+	separators := "|\t;," // Excel writes semicolons where a comma is the decimal sign
 	for i, line := range lines[:min(len(lines), maxPreamble+1)] {
 		// Excel's line sep=; above the header names the separator, and no other is tried after it.
 		hinted, isExcelHint := strings.CutPrefix(strings.Trim(line, " \r\n\""), "sep=")
@@ -45,11 +52,11 @@ func (r *Request) findHeader(lines []string) headerLine {
 	if best.score == 0 {
 		return best
 	}
-	columns := len(cellsOf(lines[best.above], best.separator))
+	width := len(cellsOf(lines[best.above], best.separator))
 	// Lines count from 1, so IndexFunc's -1 becomes the 0 that stands for none.
 	best.rowLike = 1 + slices.IndexFunc(lines[:best.above], func(line string) bool {
 		cells := cellsOf(line, best.separator)
-		return columns > 1 && countFilled(cells) == columns && !isComment(cells[0])
+		return width > 1 && countFilled(cells) == width && !isComment(cells[0])
 	})
 	return best
 }
@@ -57,21 +64,23 @@ func (r *Request) findHeader(lines []string) headerLine {
 // headerScore rates how much a line's cells look like a header. It grows with the number of columns that they name. It is 0 if no cell
 // names the column of paths, and 1 for a comment or a single cell.
 func (r *Request) headerScore(cells []string) int {
-	c := r.Find(cells, columns.LoneCategory)
+	recognised := r.Find(cells, columns.LoneCategory) // the columns whose names have a meaning, such as path, label or split
 	switch {
-	case !c.Has(columns.Path):
+	case !recognised.Has(columns.Path):
 		return 0
 	case isComment(cells[0]) || countFilled(cells) == 1:
 		return 1
 	}
-	return 1 + len(c.At)
+	return 1 + len(recognised.At)
 }
 
-// isImageRow reports whether a line has the name of an image file, and is no comment.
+// isImageRow reports whether one of the separators splits a line into several cells, of which one names an image file. A comment is
+// no such row.
 func isImageRow(line, separators string) bool {
+	namesImage := func(cell string) bool { return codec.IsImageName(strings.TrimSpace(cell)) }
 	for _, separator := range separators {
 		cells := cellsOf(line, separator)
-		if countFilled(cells) > 1 && !isComment(cells[0]) && slices.ContainsFunc(cells, func(cell string) bool { return codec.IsImageName(strings.TrimSpace(cell)) }) {
+		if countFilled(cells) > 1 && !isComment(cells[0]) && slices.ContainsFunc(cells, namesImage) {
 			return true
 		}
 	}

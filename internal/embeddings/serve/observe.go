@@ -18,8 +18,8 @@ import (
 type outcome struct {
 	http.ResponseWriter
 	draining *atomic.Bool // whether the server is stopping
-	status   int
-	reason   string // why the request was refused
+	status   int          // 0 until the header is written
+	reason   string       // why the request was refused
 }
 
 // WriteHeader records the status. If the server is stopping, it tells the client to use another connection for its next request.
@@ -42,7 +42,7 @@ func (o *outcome) Write(p []byte) (int, error) {
 // Unwrap lets http.ResponseController set deadlines.
 func (o *outcome) Unwrap() http.ResponseWriter { return o.ResponseWriter }
 
-// noteReason records why a request is refused, for the log.
+// noteReason records why a request is refused, for the log. w is the request's outcome, or the exchange (limits.go) that wraps it.
 func noteReason(w http.ResponseWriter, err error) {
 	if x, ok := w.(*exchange); ok {
 		w = x.ResponseWriter
@@ -63,9 +63,11 @@ func (s *Server) observe(routes *http.ServeMux, next http.Handler) http.Handler 
 		}
 		status := cmp.Or(o.status, http.StatusOK)
 		_, pattern := routes.Handler(r)
-		// Clients must not choose the metric's label. A route's pattern has the form "METHOD /PATH", and a redirect's can be the client's path.
+		// The pattern becomes a label of the metric, which clients must not be able to choose. For a redirect, it can be the
+		// client's own path.
+		isRoute := strings.Contains(pattern, " /") // A route's pattern has the form "METHOD /PATH".
 		isRedirect := status/100 == 3 && status != http.StatusNotModified
-		if !strings.Contains(pattern, " /") || isRedirect {
+		if !isRoute || isRedirect {
 			pattern = "other"
 		}
 		s.instruments.requests.Record(r.Context(), time.Since(began).Seconds(),
@@ -80,12 +82,16 @@ func (s *Server) observe(routes *http.ServeMux, next http.Handler) http.Handler 
 // linesPerMinute is how many refusals of one status are logged, so that a flood of one kind hides no other.
 const linesPerMinute = 10
 
-// boundedLog is a log that clients cannot flood. A line says how many of its kind were left out before it.
+// failedConnections is the kind of the log lines about connections, which have no HTTP status.
+const failedConnections = 0
+
+// boundedLog is a log that clients cannot flood. The kind of a line is its HTTP status, or failedConnections.
+// A line says how many of its kind were left out before it.
 type boundedLog struct {
 	to *slog.Logger
 
 	mu    sync.Mutex
-	kinds map[int]logWindow // by HTTP status; 0 is for failed connections
+	kinds map[int]logWindow // the current minute of each kind
 }
 
 // logWindow counts the lines of one kind in a minute.
@@ -130,6 +136,6 @@ func (l *boundedLog) admit(kind int) (omitted int, admitted bool) {
 
 // Write takes a line of the HTTP server's own log, such as the report of a failed TLS handshake.
 func (l *boundedLog) Write(line []byte) (int, error) {
-	l.warn(0, "connection failed", "reason", strings.TrimSpace(string(line)))
+	l.warn(failedConnections, "connection failed", "reason", strings.TrimSpace(string(line)))
 	return len(line), nil
 }

@@ -35,7 +35,7 @@ type Partial struct {
 	kind        format
 	dim         int
 	file        *os.File
-	id          [sha256.Size]byte // hash at the start of the file
+	id          [sha256.Size]byte // hash at the start of the file; see partialID
 
 	nameless bool // the file is temporary, has no name and cannot be resumed; see Target.Scratch
 	// Outdated says that an earlier release has begun the file. It laid all transparent images over white, so some of its vectors may
@@ -103,7 +103,8 @@ func newPartial(path string, m Maker, dim int, precision string) (*Partial, erro
 	return &Partial{indexPath: path, partialPath: vfs.WorkName(path, partialSuffix), maker: m, kind: kind, dim: dim, id: id, rows: map[Key]int{}}, err
 }
 
-// partialID hashes what decides the vectors. Releases without Table.BlackGrounds left out the precision.
+// partialID hashes what decides the vectors: the Maker, the dimension and the precision, in that order. Earlier releases left out
+// the precision; see Partial.Outdated.
 func partialID(about ...any) [sha256.Size]byte {
 	return sha256.Sum256(fmt.Appendln(nil, append([]any{"metrix partial", Format}, about...)...))
 }
@@ -118,22 +119,26 @@ func (p *Partial) offset(row int) int64 { return sha256.Size + int64(row)*int64(
 // empty file.
 func (p *Partial) loadKeys() error {
 	id := p.id[:]
-	in, row := bufio.NewReaderSize(p.file, 1<<20), make([]byte, max(p.rowSize(), len(id)))
-	if _, err := io.ReadFull(in, row[:len(id)]); err != nil || !bytes.Equal(row[:len(id)], id) {
+	in := bufio.NewReaderSize(p.file, 1<<20)
+	storedID := make([]byte, len(id))
+	if _, err := io.ReadFull(in, storedID); err != nil || !bytes.Equal(storedID, id) {
 		if err := p.file.Truncate(0); err != nil {
 			return err
 		}
 		_, err = p.file.WriteAt(id, 0)
 		return err
 	}
-	row = row[:p.rowSize()]
+	row := make([]byte, p.rowSize())
 	for {
 		_, err := io.ReadFull(in, row)
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || err == nil && !hasValidChecksum(row) {
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 			return nil
 		}
 		if err != nil {
 			return err
+		}
+		if !hasValidChecksum(row) {
+			return nil // Add will overwrite the file from this row on.
 		}
 		p.rows[Key(row)] = p.next
 		p.next++
@@ -176,11 +181,12 @@ func (p *Partial) Has(k Key) bool {
 	return ok
 }
 
-// Add stores vectors under their keys. It skips the keys that p has already.
+// Add stores vectors under their keys. x has p.dim values for each key. Add skips the keys that p has already.
 func (p *Partial) Add(keys []Key, x []float32) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	out := bufio.NewWriterSize(io.NewOffsetWriter(scratch.Writer{File: p.file}, p.offset(p.next)), min(len(keys), finishRows)*p.rowSize())
+	atNextRow := io.NewOffsetWriter(scratch.Writer{File: p.file}, p.offset(p.next))
+	out := bufio.NewWriterSize(atNextRow, min(len(keys), finishRows)*p.rowSize())
 	var row []byte
 	for i, k := range keys {
 		if _, ok := p.rows[k]; ok {
@@ -282,7 +288,8 @@ func (p *Partial) Finish(t Table) (missing []string, err error) {
 		return errors.Join(err, f.Sync())
 	})
 	// After a failure, the partial file stays for a resume, unless no image has a vector.
-	if err != nil && len(missing) < t.Len() {
+	mayHaveVectors := len(missing) < t.Len()
+	if err != nil && mayHaveVectors {
 		return nil, err
 	}
 	return missing, errors.Join(err, os.Remove(p.partialPath))
@@ -302,7 +309,7 @@ func (p *Partial) copyTo(f *os.File, all Table) (missing []string, err error) {
 	return missing, p.write(f, p.kind, &t)
 }
 
-// write writes a table, each of whose rows has a vector.
+// write writes an index with the rows of t to f, and takes their vectors from the partial file, which must have them all.
 func (p *Partial) write(f *os.File, kind format, t *Table) error {
 	out, err := kind.create(f, t, p.dim)
 	if err != nil {
@@ -324,7 +331,8 @@ func (p *Partial) write(f *os.File, kind format, t *Table) error {
 			if err := out.write(x, written); err != nil {
 				return err
 			}
-			x, written = x[:0], i+1
+			x = x[:0]
+			written = i + 1
 		}
 	}
 	if err := out.write(x, written); err != nil {
@@ -350,6 +358,7 @@ func (p *Partial) reread(dst []byte, offset int64, prefix []byte) error {
 	return err
 }
 
+// overwritten returns the error for a partial file that no longer has what this process wrote.
 func (p *Partial) overwritten() error {
 	return fmt.Errorf("%s was damaged or changed by another command, so %s is left as it was; repeat this one when no other writes it", p.partialPath, p.indexPath)
 }

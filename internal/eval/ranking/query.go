@@ -10,13 +10,20 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
+// A search (search.go) is one worker's share of an evaluation. It ranks its queries in blocks, with the steps of this file:
+//
+//  1. findMatches scores the matches of each query on the host, and puts a window around each.
+//  2. takeTallies notes how many rows a device has counted above and in each window.
+//  3. settle scores the rows in the windows on the host, and stores the results of the queries whose windows are all known.
+//  4. For the other queries, a second pass calls takeSimilarities and then settle again. It leaves out the crowded ones.
+
 // query is the state of one query's ranking. Its matches are the gallery rows of its class that it may find.
 type query struct {
-	row     int32
-	matches int
+	row     int32    // index in search.queries
+	matches int      // number of its matches
 	windows []window // one for each match that can still count, nearest first
 	crowded bool     // its windows have too many rows, so the host ranks it
-	done    bool
+	done    bool     // settle stores its result, and later passes leave it out
 }
 
 // window is the range of similarities around a match in which a device's rounding could put a row on the wrong side of the match.
@@ -27,11 +34,13 @@ type window struct {
 	open  bool    // the rows in the window are not known yet
 }
 
+// ends returns the lowest and the highest similarity in a window.
 func (s *search) ends(w window) (lower, upper float32) { return w.Score - s.margin, w.Score + s.margin }
 
 // mostNear bounds the rows that the host scores for a query. Each costs the host as much as some 30 rows of its own search.
 func (s *search) mostNear() int { return max(64, s.shape.Gallery/64) }
 
+// rowsOf returns the indices of some queries in search.queries.
 func rowsOf(queries []query) []int32 {
 	rows := make([]int32, len(queries))
 	for i, q := range queries {
@@ -46,9 +55,10 @@ const scoredTogether = 16
 // score computes similarities on the host. For each query, list appends the gallery rows to score, and visit is then called with
 // each of these rows and its similarity, in that order.
 func (s *search) score(ctx context.Context, block []query, list func(q *query, rows []int32) []int32, visit func(q *query, row int32, score float32)) error {
-	var rows, distinct []int32
-	var scores []float32 // for each row in distinct, its similarity with each query in group
-	rowEnds := make([]int, scoredTogether)
+	var rows []int32                       // the lists of the queries in group, one after the other
+	var distinct []int32                   // rows, sorted and without repetitions
+	var scores []float32                   // for each row in distinct, its similarity with each query in group
+	rowEnds := make([]int, scoredTogether) // where each query's list ends in rows
 	for group := range slices.Chunk(block, scoredTogether) {
 		rows = rows[:0]
 		for i := range group {
@@ -80,7 +90,7 @@ func (s *search) score(ctx context.Context, block []query, list func(q *query, r
 
 // findMatches gives the queries their windows.
 func (s *search) findMatches(ctx context.Context, block []query) error {
-	matches := func(q *query, rows []int32) []int32 {
+	listMatches := func(q *query, rows []int32) []int32 {
 		for _, row := range s.classes[s.queries.Labels[q.row]] {
 			if !retrieval.Excluded(&s.queries, &s.gallery, q.row, row) {
 				rows = append(rows, row)
@@ -90,7 +100,7 @@ func (s *search) findMatches(ctx context.Context, block []query) error {
 		q.windows = make([]window, 0, q.matches)
 		return rows
 	}
-	err := s.score(ctx, block, matches, func(q *query, row int32, score float32) {
+	err := s.score(ctx, block, listMatches, func(q *query, row int32, score float32) {
 		q.windows = append(q.windows, window{Match: ranks.Match{Score: score, Row: row}})
 	})
 	for _, q := range block {
@@ -103,7 +113,7 @@ func (s *search) findMatches(ctx context.Context, block []query) error {
 // tallies has an entry for each window: the number of rows above it and in it, and the first and the last row in it. So the rows
 // of a window are known if there are at most two.
 func (s *search) takeTallies(q *query, tallies []gpurank.Tally) error {
-	near := 0
+	near := 0 // number of rows in all windows
 	for i, t := range tallies[:len(q.windows)] {
 		if !s.isPossible(t) {
 			return fmt.Errorf("the GPU's counts for query %d are impossible", q.row)
@@ -129,8 +139,10 @@ func (s *search) takeTallies(q *query, tallies []gpurank.Tally) error {
 // isPossible reports whether a tally fits the gallery.
 func (s *search) isPossible(t gpurank.Tally) bool {
 	n := int32(s.shape.Gallery)
-	counts := t.Above >= 0 && t.Near >= 0 && t.Near <= n-t.Above
-	return counts && (t.Near == 0 || t.First >= 0 && t.First <= t.Last && t.Last < n && t.Last-t.First >= t.Near-1)
+	countsFit := t.Above >= 0 && t.Near >= 0 && t.Near <= n-t.Above
+	endsInGallery := t.First >= 0 && t.First <= t.Last && t.Last < n
+	hasRoomForNear := t.Last-t.First >= t.Near-1 // The range from First to Last has at least Near rows.
+	return countsFit && (t.Near == 0 || endsInGallery && hasRoomForNear)
 }
 
 // takeSimilarities finds the rows in a query's open windows. It counts the rows above these windows again, since a device may round
@@ -145,8 +157,8 @@ func (s *search) takeSimilarities(q *query, similarities []float32) {
 	}
 }
 
-// tally counts the similarities above a window, and lists the rows in the window. Only such a row takes a branch that is hard to
-// predict.
+// tally counts the similarities above a window, and lists the rows in the window. The two comparisons become numbers, so that
+// only a row in the window takes a branch that is hard to predict.
 func tally(similarities []float32, lower, upper float32) (above int32, near []int32) {
 	for row, similarity := range similarities {
 		var over, reaches int32
@@ -166,7 +178,6 @@ func tally(similarities []float32, lower, upper float32) (above int32, near []in
 
 // settle finishes the queries of a block that have no open window: it scores the rows in their windows, and stores their results.
 func (s *search) settle(ctx context.Context, block []query) error {
-	settledCount := 0
 	for i := range block {
 		q := &block[i]
 		q.done = !q.crowded && !slices.ContainsFunc(q.windows, func(w window) bool { return w.open })
@@ -179,7 +190,10 @@ func (s *search) settle(ctx context.Context, block []query) error {
 		}
 	}
 	listNear := func(q *query, rows []int32) []int32 {
-		for i := 0; i < len(q.windows) && q.done; i++ {
+		if !q.done {
+			return rows
+		}
+		for i := range q.windows {
 			rows = append(rows, q.windows[i].near...)
 		}
 		return rows
@@ -188,16 +202,17 @@ func (s *search) settle(ctx context.Context, block []query) error {
 	err := s.score(ctx, block, listNear, func(q *query, row int32, score float32) {
 		w := &q.windows[slices.IndexFunc(q.windows, func(w window) bool { return len(w.near) > 0 })]
 		w.near = w.near[1:]
-		if w.Follows(row, score) {
+		if w.Follows(row, score) { // The row ranks before the match.
 			w.ahead++
 		}
 	})
 	if err != nil {
 		return err
 	}
+	settledCount := 0
 	for i := range block {
 		if q := &block[i]; q.done {
-			s.results[int(q.row)-s.lo] = q.result(s.opt.MAP)
+			s.results[int(q.row)-s.lo] = q.result(s.opt.MAP) // s.lo is the first query of the share.
 			q.windows = nil
 			settledCount++
 		}

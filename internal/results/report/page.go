@@ -15,10 +15,12 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// This file reads a run from its output folder as a Ran, and converts such runs into a web page (package watch).
+
 // Ran is a run in an output folder, finished or not.
 type Ran struct {
 	Name   string
-	out    string
+	out    string // the output folder on this machine, which for a run in an object store is a copy
 	Recipe *recipe.Recipe
 	result *scoring.Result // the result so far, with the model's current threshold
 
@@ -65,8 +67,8 @@ var errNoStep = errors.New("has not done a step yet")
 // Read reads the recipe and the result so far from a run's output folder.
 func Read(ctx context.Context, name, out string) (Ran, error) { return read(ctx, name, out, nil) }
 
-// read is Read for a folder that may be the local copy of one in an object store (stored, otherwise nil). Such a copy has no
-// checkpoints, so those are read at the store's address.
+// read is Read for a folder that may be the local copy of one in an object store. Such a copy has no checkpoints, so those are
+// read at stored.Address(out). For any other folder, stored is nil, and its Address returns out unchanged.
 func read(ctx context.Context, name, out string, stored *rundir.Mirror) (r Ran, err error) {
 	r = Ran{Name: name}
 	r.out, err = rundir.Fetch(ctx, out)
@@ -114,28 +116,34 @@ func newPage(runs []Ran) (*watch.Page, error) {
 
 // show returns the run in the form that a page shows.
 func (r *Ran) show() (*watch.Run, error) {
-	c, err := rundir.ReadHistory(r.out)
+	curves, err := rundir.ReadHistory(r.out)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a run can fail before it has a step log
 		return nil, err
 	}
-	c.Images = r.kind()
-	c.Kept = r.keptModel()
-	out := &watch.Run{Name: r.Name, Finished: r.result.Ended(), History: *c, Phases: r.result.PhaseSeconds, Recipe: string(r.Recipe.Canonical())}
-	out.SizesCaption, out.Sizes = SizeTable(r.result, output.GlossaryTerms)
-	out.TradeOffCaption, out.TradeOff = TradeOff(r.result)
+	curves.Images = r.kind() // which images the run evaluates while it trains
+	curves.Kept = r.keptModel()
+	shown := &watch.Run{
+		Name:     r.Name,
+		Finished: r.result.Ended(),
+		History:  *curves,
+		Phases:   r.result.PhaseSeconds,
+		Recipe:   string(r.Recipe.Canonical()),
+	}
+	shown.SizesCaption, shown.Sizes = SizeTable(r.result, output.GlossaryTerms)
+	shown.TradeOffCaption, shown.TradeOff = TradeOff(r.result)
 	// The table of thresholds starts expanded if its caption warns that validation and the test disagree.
-	out.TradeOffIsOpen = rateGap(r.result) != ""
+	shown.TradeOffIsOpen = rateGap(r.result) != ""
 	switch n, err := rundir.ReadNeighbours(r.out); {
 	case err == nil:
-		out.Neighbours = []watch.Sample{{Neighbours: n}}
+		shown.Neighbours = []watch.Sample{{Neighbours: n}}
 	case !errors.Is(err, fs.ErrNotExist): // runs of earlier versions lack the file
 		return nil, err
 	}
-	out.Facts = r.facts()
+	shown.Facts = r.facts()
 	if r.result.Finished && r.Recipe.Searches() { // A head search has one step, which is no training step.
-		out.Phases = nil
+		shown.Phases = nil
 	}
-	return out, nil
+	return shown, nil
 }
 
 // facts returns the lines of a page that say where the run began, how far it has come, and which checkpoint it has ended with.
@@ -164,7 +172,7 @@ func (r *Ran) facts() (facts []string) {
 	)
 }
 
-// Title says how a run trains.
+// Title says how a run trains, as in "multi_similarity, with Metrix (feature)".
 func Title(r *recipe.Recipe) string {
 	if r.Searches() {
 		return "head chosen by validation"

@@ -14,10 +14,10 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// onDisk is a Folder in a file system.
+// onDisk is a Folder in a file system. The interface (vfs.go) documents its methods, and what is special about each on a disk.
 type onDisk struct {
-	dir    string
-	cached bool // Reads may be answered from the cache of a network file system.
+	dir    string // If it is empty, each name is a path of its own.
+	cached bool   // Reads may be answered from the cache of a network file system.
 }
 
 // OnDisk returns the folder at a path. It need not be closed. If the path is empty, each name is a path of its own.
@@ -33,7 +33,8 @@ func (d onDisk) Address(name string) string {
 	return filepath.Join(d.dir, filepath.FromSlash(name))
 }
 
-// pathToRead returns the path of a file, once this machine sees what others have done to it.
+// pathToRead returns the path of a file. Unless d is cached, it first refreshes what a network file system has cached of the file's
+// folder, so that this machine sees the changes of others.
 func (d onDisk) pathToRead(name string) string {
 	if d.cached {
 		return d.Address(name)
@@ -90,11 +91,14 @@ func (d onDisk) Reach(context.Context) error {
 	}
 	defer f.Close()
 	info, err := f.Stat()
-	if err != nil || !info.IsDir() {
+	if err != nil {
 		return err
 	}
+	if !info.IsDir() {
+		return nil // The address is that of a file, which could be opened.
+	}
 	_, err = f.Readdirnames(1)
-	if errors.Is(err, io.EOF) {
+	if errors.Is(err, io.EOF) { // An empty folder may be a mount point without its volume.
 		return fmt.Errorf("%s is empty", d.dir)
 	}
 	return err
@@ -124,7 +128,7 @@ func (d onDisk) ReadAll(_ context.Context, name string, limit int64) ([]byte, er
 
 func (d onDisk) ReadFile(ctx context.Context, name string, limit int64) (content []byte, version string, err error) {
 	content, err = d.ReadAll(ctx, name, limit)
-	return content, string(content), err
+	return content, string(content), err // The content is its own version, since NFS caches the times of files.
 }
 
 func (d onDisk) ReadUnchanged(ctx context.Context, name string, found bucket.Object, read func(*os.File) error) error {
@@ -152,12 +156,12 @@ func (d onDisk) WriteFile(_ context.Context, name string, content []byte) error 
 	return nil
 }
 
-func (d onDisk) Write(_ context.Context, name, model string, fill func(*os.File) error) error {
+func (d onDisk) Write(_ context.Context, name, permissionsOf string, fill func(*os.File) error) error {
 	dir := filepath.Dir(d.Address(name))
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return err
 	}
-	err := disk.WriteLike(d.Address(name), d.Address(model), func(file *os.File) error {
+	err := disk.WriteLike(d.Address(name), d.Address(permissionsOf), func(file *os.File) error {
 		if err := fill(file); err != nil {
 			return err
 		}
