@@ -6,7 +6,7 @@ import "math"
 // distance is 0 and has no derivative.
 const coincident = 1e-9
 
-// euclidean is the distance sqrt(2 - 2s) of unit rows.
+// euclidean is the distance sqrt(2 - 2s) of unit rows with the similarity s, and its derivative.
 func euclidean(s float64) (y, dy float64) {
 	squared := 2 - 2*s
 	if squared < coincident {
@@ -21,7 +21,7 @@ func euclidean(s float64) (y, dy float64) {
 //	SUM_p SUM_n phi( d(a,p) - min(d(a,n), d(p,n)) + m ),  phi = [x]+ or log(1 + e^x),
 //
 // where d(p,n) takes part only with swap, and the sums run over the triplets that miner keeps. The terms of the loss are the
-// triplets. It costs P x N per anchor.
+// triplets. It costs P x N per anchor. distance gives d for a similarity, and smooth selects the second phi.
 func triplets(margin float64, distance Scalar, smooth, swap bool, miner tripletMiner) *Listwise {
 	phi := Hinge(1, 0)
 	if smooth {
@@ -30,10 +30,10 @@ func triplets(margin float64, distance Scalar, smooth, swap bool, miner tripletM
 	return &Listwise{
 		Between: swap,
 		Terms:   miner.terms,
-		Loss: func(n Neighbors) (value float64, nonzero int) {
-			keep := miner.of(n, margin)
-			for p := range n.Positives {
-				v, k := tripletsOf(n, p, margin, distance, phi, keep)
+		Loss: func(around Neighbors) (value float64, nonzero int) {
+			keep := miner.of(around, margin)
+			for p := range around.Positives {
+				v, k := tripletsOf(around, p, margin, distance, phi, keep)
 				value += v
 				nonzero += k
 			}
@@ -45,7 +45,7 @@ func triplets(margin float64, distance Scalar, smooth, swap bool, miner tripletM
 // tripletMiner chooses triplets. The choice is not differentiated.
 type tripletMiner struct {
 	// of returns a predicate that says whether the triplet of positive p and negative n is kept. dp and dn are their distances
-	// from the anchor.
+	// from the anchor. Both p and n count from 0: around.S has the anchor's similarities with the positives, and then with the negatives.
 	of func(around Neighbors, margin float64) func(p, n int, dp, dn float64) bool
 	// terms returns how many triplets an anchor has; nil if that does not follow from the labels.
 	terms func(positives, negatives int) int
@@ -66,7 +66,7 @@ func everyTriplet() tripletMiner {
 func hardestTriplet() tripletMiner {
 	return tripletMiner{
 		of: func(around Neighbors, _ float64) func(p, n int, dp, dn float64) bool {
-			farthest, nearest := 0, around.Positives
+			farthest, nearest := 0, around.Positives // indices into around.S
 			for i, s := range around.S {
 				if i < around.Positives && s < around.S[farthest] {
 					farthest = i
@@ -88,42 +88,45 @@ func semihardTriplets() tripletMiner {
 	}}
 }
 
-// tripletsOf sums the losses of the kept triplets of the positive p, and adds their gradient.
-func tripletsOf(n Neighbors, p int, margin float64, distance, phi Scalar, keep func(p, n int, dp, dn float64) bool) (value float64, nonzero int) {
-	toPositive, slopeToPositive := distance(n.S[p])
+// tripletsOf sums the losses of the kept triplets of the positive p, and counts those above zero. It adds their gradient with
+// respect to the similarities to around.DS, unless that is nil.
+func tripletsOf(around Neighbors, p int, margin float64, distance, phi Scalar, keep func(p, n int, dp, dn float64) bool) (value float64, nonzero int) {
+	toPositive, slopeToPositive := distance(around.S[p])
+	// With swap, between has the similarities of p with the negatives, and dBetween their gradient. Otherwise both are nil.
 	var between, dBetween []float64
-	if n.Between != nil {
-		between = n.Between(p)
+	if around.Between != nil {
+		between = around.Between(p)
 		dBetween = make([]float64, len(between))
 	}
-	for j, s := range n.S[n.Positives:] {
-		d, dd := distance(s)
-		if !keep(p, j, toPositive, d) {
+	for j, s := range around.S[around.Positives:] {
+		toNegative, slopeToNegative := distance(s)
+		if !keep(p, j, toPositive, toNegative) {
 			continue
 		}
+		// The triplet is swapped if the negative is nearer to the positive than to the anchor. It then takes that distance.
 		swapped := false
 		if between != nil {
-			if e, de := distance(between[j]); e < d {
-				d, dd, swapped = e, de, true
+			if fromPositive, slope := distance(between[j]); fromPositive < toNegative {
+				toNegative, slopeToNegative, swapped = fromPositive, slope, true
 			}
 		}
-		v, dv := phi(toPositive - d + margin)
+		v, dv := phi(toPositive - toNegative + margin)
 		value += v
 		if v > 0 {
 			nonzero++
 		}
-		if n.DS == nil || dv == 0 {
+		if around.DS == nil || dv == 0 {
 			continue
 		}
-		n.DS[p] += dv * slopeToPositive
+		around.DS[p] += dv * slopeToPositive
 		if swapped {
-			dBetween[j] -= dv * dd
+			dBetween[j] -= dv * slopeToNegative
 		} else {
-			n.DS[n.Positives+j] -= dv * dd
+			around.DS[around.Positives+j] -= dv * slopeToNegative
 		}
 	}
-	if n.DS != nil && between != nil {
-		n.AddBetween(p, dBetween)
+	if around.DS != nil && between != nil {
+		around.AddBetween(p, dBetween)
 	}
 	return value, nonzero
 }

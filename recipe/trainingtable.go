@@ -1,10 +1,15 @@
 package recipe
 
-// This file has the rows of the table of rules (rules.go) that concern the loss, mixup and the optimizer.
+// This file has the rows of the table of rules (rules.go) that concern the loss, the head search, mixup, the optimizer and the
+// prediction of classes.
 //
 // A row calls set for each of its keys if applies holds; value and when say the same in words, for the reference. A row changes
 // only open keys, unless replaces also allows a value of the base recipe (baseValue) or any stated value (anyValue). change and
 // because then tell the user what has happened. Of several rows for one key, the last that applies wins.
+//
+// A row's key may list several keys, with spaces between them; levelKeys makes such a list for the three levels of mixup. A row without
+// applies always applies. source names where the value comes from. A row sees what the rows above it have decided, so a new row goes
+// below those of every key that it reads.
 //
 // The growth is the batch size as a multiple of the size for which a key's value was chosen.
 
@@ -84,7 +89,11 @@ func (s *resolution) mixupRules() []rule {
 		{
 			key: "mix.hardest", value: "1, or 2 if the loss learns nothing from a single mix",
 			when:    "`mix.level` is `feature`",
-			applies: func(string) bool { return s.Mix.Level == "feature" }, set: func(string) { _, s.Mix.Hardest = s.leastMix() },
+			applies: func(string) bool { return s.Mix.Level == "feature" },
+			set: func(string) {
+				_, fewestMixes := s.leastMix()
+				s.Mix.Hardest = fewestMixes
+			},
 		},
 		{
 			key:   levelKeys("weight", "alpha", "pairs", "hardest"),
@@ -175,6 +184,10 @@ func (s *resolution) learningRateRules() []rule {
 }
 
 // mixupPartnerRules decide which images are mixed with each other, and how often lambda is drawn. They depend on the shards.
+//
+// The rows for model.batchnorm, mix.feature.hardest and batch.spread prevent a leak: with whole classes in a shard, the statistics of live
+// batch norm give the labels away. Spreading the classes stops that, but is impossible if feature maps are mixed with all negatives of
+// their shard. So the two remedies for that case come first: to freeze batch norm, or else to mix only the hardest negatives (spread.go).
 func (s *resolution) mixupPartnerRules() []rule {
 	return []rule{
 		{

@@ -13,13 +13,15 @@ import (
 // mostPlainFields is the number of fields up to which an object is never sparse.
 const mostPlainFields = 64
 
-// isSparse reports whether an object stays one column. It has a number of fields, which fill a number of cells in a number of rows.
+// isSparse reports whether an object stays one column. fields counts its distinct fields in all rows, and cells counts their values.
 // It stays one if it has too many fields for columns, or if it has many that fill less than a sixteenth of their cells.
 func isSparse(fields, cells, rows int) bool {
-	return fields > MostKeys || fields > mostPlainFields && 16*cells < fields*rows
+	isMostlyEmpty := 16*cells < fields*rows
+	return fields > MostKeys || fields > mostPlainFields && isMostlyEmpty
 }
 
-// sparseColumn has only the cells that exist.
+// sparseColumn has only the cells that exist, in the order of their rows. It holds any column of a table of JSON lines while that is
+// read, whatever isSparse says.
 type sparseColumn []sparseCell
 
 type sparseCell struct {
@@ -27,6 +29,7 @@ type sparseCell struct {
 	text string
 }
 
+// dense returns a text for each row up to the last one that has a cell. The rows without a cell get "".
 func (c sparseColumn) dense() []string {
 	if len(c) == 0 {
 		return nil
@@ -38,9 +41,11 @@ func (c sparseColumn) dense() []string {
 	return cells
 }
 
-// fieldCounts counts the cells of each field of each object.
+// fieldCounts counts the cells of each field of each object. The first key is the field's owner, the outermost key of the row under
+// which it lies: maker for maker.brand. The second key is the field.
 type fieldCounts map[string]map[string]int
 
+// add counts the fields of one row, which is itself a JSON object.
 func (c fieldCounts) add(o *object) {
 	for field, owner := range o.owners {
 		if c[owner] == nil {

@@ -9,6 +9,9 @@ import (
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
+// This file words a Plan. A pipe gets the details, and a terminal gets a summary in their place. A line of output.Aligned goes to both,
+// and Line.Abridged gives it a shorter text for the terminal.
+
 // Heading is the line with which a dry run begins. text is its wording for a pipe.
 func Heading(text string) output.Line {
 	return output.Line{Label: "dry run", Text: text, Short: "nothing is trained; --verbose adds the details"}
@@ -98,17 +101,18 @@ func (d *Plan) resourceLines() (lines output.Report) {
 	memory := usertext.Bytes(d.MemoryBytes)
 	lines.Add(detail("checkpoint", "%s each; at most %s on disk for all of them, including the best model", usertext.Bytes(d.Checkpoint), usertext.Bytes(d.Disk)))
 	if d.gpuMemory == nil {
-		host := output.Aligned("memory", "a worker needs about %s: %s", memory, partsText(d.Memory))
-		lines.Add(host.Abridged(fmt.Sprintf("about %s for a worker", memory)))
+		line := output.Aligned("memory", "a worker needs about %s: %s", memory, partsText(d.Memory))
+		lines.Add(line.Abridged(fmt.Sprintf("about %s for a worker", memory)))
 	} else {
 		gpu := usertext.Bytes(Total(d.gpuMemory))
-		host := output.Aligned("memory", "a worker needs about %s on the host: %s", memory, partsText(d.Memory))
-		lines.Add(host.Abridged(fmt.Sprintf("about %s on each GPU, and %s on the host for a worker", gpu, memory)))
+		line := output.Aligned("memory", "a worker needs about %s on the host: %s", memory, partsText(d.Memory))
+		lines.Add(line.Abridged(fmt.Sprintf("about %s on each GPU, and %s on the host for a worker", gpu, memory)))
 		lines.Add(detail("GPU memory", "each GPU needs about %s: %s", gpu, partsText(d.gpuMemory)))
 	}
 	caveats := d.FitCaveats()
 	for _, fit := range d.GPUFit {
-		lines.Add(output.Aligned("GPU fit", "%s", fit).DetailIf(!slices.Contains(caveats, fit)))
+		simplyFits := !slices.Contains(caveats, fit)
+		lines.Add(output.Aligned("GPU fit", "%s", fit).DetailIf(simplyFits))
 	}
 	lines.Add(summary("disk", "at most %s for checkpoints", usertext.Bytes(d.Disk)))
 	if d.Files > 0 {
@@ -125,12 +129,15 @@ func (d *Plan) resourceLines() (lines output.Report) {
 
 // speedLines say how long a run takes, and how busy its GPUs are.
 func (d *Plan) speedLines() (lines output.Report) {
+	// Nodes is nil unless the GPUs of several nodes train, and then has no fields.
 	for _, field := range d.Nodes.Fields() {
-		lines.Add(detail(field[0], "%s", field[1]))
+		label, text := field[0], field[1]
+		lines.Add(detail(label, "%s", text))
 	}
 	if d.Time != nil {
 		lines.Add(detail("time", "%v", d.Time))
 	}
+	// A terminal shows the estimate in a section of its own, the one that has the scores of a real run.
 	lines.Add(output.Gap(output.Scores))
 	if d.Nodes != nil {
 		lines.Add(
@@ -154,6 +161,9 @@ func (d *Plan) FitCaveats() (all []string) {
 	return all
 }
 
+// The rest of this file words Nodes, the estimate for several nodes with H100s, as a table. Each row is a Link: one bandwidth of the
+// network, how busy the GPUs are with it, and the flags that would help most (the remedy).
+
 // cores says how many cores a node needs, and how many the table assumes.
 func (e *Nodes) cores() string {
 	text := fmt.Sprintf("a node with H100s needs about %d", e.Cores)
@@ -170,12 +180,12 @@ func (e *Nodes) cores() string {
 func (e *Nodes) Cells() [][]string {
 	cells := [][]string{{"link, Gbit/s", "speed-up", "busy, %", "remedy", "busy then, %"}}
 	for _, l := range e.Links {
-		row := []string{fmt.Sprint(l.Gbit), fmt.Sprintf("%.2f", l.Speed), fmt.Sprint(l.Busy), "–", "–"}
+		remedy, busyThen := "–", "–"
 		if l.Remedy != nil {
-			row[3] = l.Remedy.Flags
-			row[4] = fmt.Sprint(l.Remedy.Busy)
+			remedy = l.Remedy.Flags
+			busyThen = fmt.Sprint(l.Remedy.Busy)
 		}
-		cells = append(cells, row)
+		cells = append(cells, []string{fmt.Sprint(l.Gbit), fmt.Sprintf("%.2f", l.Speed), fmt.Sprint(l.Busy), remedy, busyThen})
 	}
 	return cells
 }
@@ -195,6 +205,7 @@ func (e *Nodes) Caption() string {
 	if e.NoNCCL != "" {
 		sentences = append(sentences, "Gradients will pass through the hosts, and not NCCL: "+e.NoNCCL+".")
 	}
+	// NCCL is suggested only for the usual bandwidth of such networks, and only if it is clearly faster than the default transport.
 	for _, f := range e.Fabrics {
 		if f.Gbit == usualFabric && f.isFaster() && !e.usesNCCL {
 			sentences = append(sentences, fmt.Sprintf("On InfiniBand or RoCE at %d Gbit/s, --transport nccl keeps the GPUs %d %% busy.", f.Gbit, f.NCCL))

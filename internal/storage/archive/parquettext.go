@@ -16,8 +16,9 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 )
 
-// plainText returns a value of a column as a cell of a table, so that different values have different texts. classes are the names
-// of a ClassLabel column, or nil.
+// plainText returns a value of a column as a cell of a table, so that different values have different texts. logical is the column's
+// logical type, or nil if it has none. In a ClassLabel column of Hugging Face, a value is the number of a class, and classes has their
+// names. For other columns, classes is nil.
 func plainText(v parquet.Value, logical *format.LogicalType, classes []string) string {
 	if v.IsNull() {
 		return ""
@@ -46,12 +47,13 @@ func plainText(v parquet.Value, logical *format.LogicalType, classes []string) s
 		if classes != nil && v.Int64() < int64(len(classes)) {
 			return classes[v.Int64()]
 		}
-	case parquet.ByteArray:
+	case parquet.ByteArray: // Strings have this type. Without a logical type, the bytes may be a string or binary data.
 		if logical == nil && bytes.ContainsFunc(v.ByteArray(), unicode.IsControl) {
 			return fmt.Sprintf("%#x", v.ByteArray())
 		}
-	case parquet.FixedLenByteArray: // UUIDs and hashes have this type.
-		if logical != nil || !utf8.Valid(v.ByteArray()) || bytes.ContainsFunc(v.ByteArray(), unicode.IsControl) {
+	case parquet.FixedLenByteArray: // UUIDs and hashes have this type. Here, a logical type means binary data.
+		isText := logical == nil && utf8.Valid(v.ByteArray()) && !bytes.ContainsFunc(v.ByteArray(), unicode.IsControl)
+		if !isText {
 			return fmt.Sprintf("%#x", v.ByteArray())
 		}
 	}
@@ -67,7 +69,8 @@ func decimalText(v parquet.Value, scale int) string {
 	} else {
 		data := v.ByteArray()
 		unscaled.SetBytes(data)
-		if len(data) > 0 && data[0] >= 0x80 {
+		isNegative := len(data) > 0 && data[0] >= 0x80
+		if isNegative { // SetBytes has read an unsigned number, which is too large by 2 to the power of its number of bits.
 			unscaled.Sub(unscaled, new(big.Int).Lsh(big.NewInt(1), uint(8*len(data))))
 		}
 	}
@@ -102,10 +105,12 @@ func typedText(v parquet.Value, logical *format.LogicalType, classes []string) s
 	if v.IsNull() {
 		return ""
 	}
-	if v.Kind() == parquet.Int96 { // Spark writes the nanoseconds of the day, and the Julian day.
-		const julianEpoch = 2440588
+	if v.Kind() == parquet.Int96 { // Spark writes timestamps like this: the nanoseconds of the day, and the Julian day.
+		const julianEpoch = 2440588 // the Julian day of 1 January 1970
 		words := v.Int96()
-		return time.Unix(0, int64(words[1])<<32|int64(words[0])).UTC().AddDate(0, 0, int(words[2])-julianEpoch).Format(time.DateOnly + "T" + clock)
+		nanoseconds := int64(words[1])<<32 | int64(words[0])
+		days := int(words[2]) - julianEpoch
+		return time.Unix(0, nanoseconds).UTC().AddDate(0, 0, days).Format(time.DateOnly + "T" + clock)
 	}
 	switch kind := cmp.Or(logical, &format.LogicalType{}).Value.(type) {
 	case *format.DateType:
@@ -130,6 +135,7 @@ func typedText(v parquet.Value, logical *format.LogicalType, classes []string) s
 	return plainText(v, logical, classes)
 }
 
+// timeOf converts a count of units since 1970 to a time in UTC. A time of day thus falls on 1 January 1970.
 func timeOf(v parquet.Value, unit format.TimeUnit) time.Time {
 	switch unit.Value.(type) {
 	case *format.MilliSeconds:

@@ -17,7 +17,8 @@ import (
 func (f *fineTuning) withInitialHead(ctx context.Context, g *method.Group, update func() error) error {
 	// A short head must be fitted in the first step even if the recipe does not whiten it.
 	whitensFirst, _ := f.Recipe.Whitening()
-	if g.Step > 0 || !whitensFirst && !headsearch.IsShort(f.Recipe) {
+	fitsHead := whitensFirst || headsearch.IsShort(f.Recipe)
+	if g.Step > 0 || !fitsHead {
 		return update()
 	}
 	head, err := f.headParameters()
@@ -45,6 +46,8 @@ func (f *fineTuning) withInitialHead(ctx context.Context, g *method.Group, updat
 	return err
 }
 
+// fitInitialHead returns the parameters with which an untrained head begins. whiten matters only for a short head, since another
+// head is fitted only to whiten it.
 func (f *fineTuning) fitInitialHead(ctx context.Context, g *method.Group, whiten bool) ([]float32, error) {
 	if headsearch.IsShort(f.Recipe) {
 		return f.fitProjection(ctx, g, projectionOptions{initialHead: true, whiten: whiten})
@@ -56,7 +59,8 @@ func (f *fineTuning) fitInitialHead(ctx context.Context, g *method.Group, whiten
 // before the update, which cannot be undone if a worker fails. At the end of a cosine schedule, the update hardly changes the backbone.
 func (f *fineTuning) withFinalWhitening(ctx context.Context, g *method.Group, update func() error) error {
 	_, whitensLast := f.Recipe.Whitening()
-	if g.Step+1 != f.Total || !whitensLast {
+	isLastStep := g.Step+1 == f.Total
+	if !isLastStep || !whitensLast {
 		return update()
 	}
 	var whitened []float32
@@ -72,10 +76,11 @@ func (f *fineTuning) withFinalWhitening(ctx context.Context, g *method.Group, up
 		return err
 	}
 	f.Log.Info("the trained head is replaced by within-class whitening")
+	// The update has added a step. The whitened head goes into the averaged weights, if there are any, for which it was fitted.
 	return f.Steps.Averaged(g.Step+1, func() error { return f.setHead(whitened) })
 }
 
-// whitenBackbone is fitWhitening of the backbone's features. It leaves the head as it was.
+// whitenBackbone returns the parameters of a head that whitens the backbone's features. It leaves the model's head as it was.
 func (f *fineTuning) whitenBackbone(ctx context.Context, g *method.Group) ([]float32, error) {
 	if headsearch.IsShort(f.Recipe) {
 		// The projection is fitted anew for the trained backbone: not from the initial model's head, and with whitening.
@@ -114,15 +119,17 @@ func (f *fineTuning) fitWhitening(ctx context.Context, g *method.Group) ([]float
 
 // headParameters returns a view of the residual head's weights and bias.
 func (f *fineTuning) headParameters() ([]float32, error) {
-	now, err := f.Steps.State()
+	state, err := f.Steps.State()
 	if err != nil {
 		return nil, err
 	}
+	// The head's bias follows its weights, in the list of parameters and in the vector.
 	at := slices.IndexFunc(f.Network.Params, func(p model.Param) bool { return p.Name == "embedding.weight" })
 	weight, bias := f.Network.Params[at], f.Network.Params[at+1]
-	return now.Params[weight.Offset : bias.Offset+bias.Size], nil
+	return state.Params[weight.Offset : bias.Offset+bias.Size], nil
 }
 
+// setHead overwrites the head's weights and bias, and tells the trainer of the steps that its state has changed.
 func (f *fineTuning) setHead(params []float32) error {
 	head, err := f.headParameters()
 	if err != nil {
