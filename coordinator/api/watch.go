@@ -80,9 +80,10 @@ func (c *Client) beat(ctx context.Context, box *mailbox, b Beat) {
 	// The coordinators have lost or removed the run. A plan without members makes the worker notice.
 	case errors.Is(err, ErrUnknownRun):
 		box.lose(Plan{Run: b.Run, Phase: Waiting, Reason: err.Error()})
-	// An expiry would have raised the revision. A worker that was a member, and is none in a plan that is no newer, sees another run.
+	// The worker was a member, and is none in a plan that is no newer. An expiry of its lease would have raised the revision. So the
+	// coordinators have lost the run, and another worker has created it again.
 	case errors.Is(err, ErrNotMember) && reply.Plan != nil && reply.Plan.Revision <= b.Revision && box.lists(b.Worker):
-		box.lose(*reply.Plan) // the coordinators have lost the run, and another worker has created it again
+		box.lose(*reply.Plan)
 	case reply.Plan != nil:
 		box.offer(*reply.Plan)
 	}
@@ -95,7 +96,7 @@ type mailbox struct {
 	mu       sync.Mutex
 	revision uint64 // revision of the newest plan offered
 	last     Plan   // the last plan delivered
-	lost     bool   // the loss of the run has been delivered, which happens only once
+	lost     bool   // the loss of the run has been delivered, which happens only once until a new plan is offered
 	closed   bool
 }
 

@@ -113,7 +113,7 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	if set.Layout == dataset.LayoutPack {
 		return cli.Usage(fmt.Errorf("%s is a pack, and clean.csv could not name its images; give the folder that it was made from", data))
 	}
-	e, err := o.open(ctx, cmd, o.checkpoint, nil)
+	e, err := o.open(ctx, cmd, o.checkpoint, nil) // the model, ready to embed
 	if err != nil {
 		return err
 	}
@@ -133,7 +133,8 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	isHalved := set.Halved
 	// Unless the model's run has used those halves, all images become one split, so that clean.csv gets no splits.
 	if isHalved && !runUsesHalves {
-		set = set.Divide(set.Pool().Select(nil), set.Pool())
+		noImages := set.Pool().Select(nil)
+		set = set.Divide(noImages, set.Pool())
 	}
 	view := newPrinter(cmd, o.json)
 	progress := &counter{view: view}

@@ -11,10 +11,16 @@ import (
 	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
-// The layout of Omniglot: its archives, unpacked into one folder. images_background, or one of its two small subsets, has the
-// training characters as ALPHABET/CHARACTER/*.png. They are tested with the one-shot runs, run01 to run20 (or in all_runs), or
-// without these with images_evaluation. Each run is an episode: its answers have a line "run01/test/item01.png
-// run01/training/class08.png" for each query, with the one image of its class.
+// The layout of Omniglot is its archives, unpacked into one folder:
+//
+//	images_background/ALPHABET/CHARACTER/*.png   the training images; or images_background_small1 or _small2
+//	run01 to run20, perhaps inside all_runs      the test
+//	images_evaluation/ALPHABET/CHARACTER/*.png   the test, if there are no runs
+//
+// In this file, a run is Omniglot's name for a one-shot test, and not a training run. Each is an episode, whose queries are searched only
+// in its own gallery. Its answers, in class_labels.txt, have a line for each query, with the one image of the query's class:
+//
+//	run01/test/item01.png run01/training/class08.png
 const (
 	omniglotTrain   = "images_background"
 	omniglotTest    = "images_evaluation"
@@ -45,18 +51,19 @@ func (r Reader) hasOmniglot(dir string) bool {
 	return r.omniglotRun(dir, 1) != "" || r.firstFolder(dir, omniglotTrain) != "" && r.firstFolder(dir, omniglotTest) != ""
 }
 
-// listOmniglot gives no training images if the folder has only the runs.
+// listOmniglot adds the images of Omniglot to a survey. If the folder has no training images, the survey gets a refusal.
 func (r Reader) listOmniglot(d *Survey) error {
 	root := d.Root
+	// folders has the folder of each part whose classes are folders, or "".
 	folders := map[string]string{rows.PartTrain: r.firstFolder(root, omniglotTrain, omniglotTrain+"_small1", omniglotTrain+"_small2")}
-	used := []string{folders[rows.PartTrain]}
+	used := []string{folders[rows.PartTrain]} // Images beside these folders get a note.
 	for n := 1; r.omniglotRun(root, n) != ""; n++ {
 		run := r.omniglotRun(root, n)
 		queries, gallery, err := r.readRun(root, run, n)
 		if err != nil {
 			return err
 		}
-		d.add(rows.PartQuery, ".", queries)
+		d.add(rows.PartQuery, ".", queries) // "." says that the paths are relative to the root.
 		d.add(rows.PartGallery, ".", gallery)
 		used = append(used, run)
 	}
@@ -68,6 +75,7 @@ func (r Reader) listOmniglot(d *Survey) error {
 		if folders[part] == "" {
 			continue
 		}
+		// With the layout Nested, each folder that holds images is a class.
 		items, _, err := d.listLabelled(Reader{Layout: Nested}, nil, root, folders[part])
 		if err != nil {
 			return err
@@ -89,11 +97,11 @@ func (r Reader) readRun(root, run string, episode int) (queries, gallery []rows.
 		if err != nil {
 			return err
 		}
-		name := rows.Class{Name: path.Base(run) + "/" + strings.TrimSuffix(path.Base(answer), path.Ext(answer))}
-		queries = append(queries, rows.Row{Path: path.Join(path.Dir(run), query), Class: name, Episode: episode})
+		class := rows.Class{Name: path.Base(run) + "/" + strings.TrimSuffix(path.Base(answer), path.Ext(answer))}
+		queries = append(queries, rows.Row{Path: path.Join(path.Dir(run), query), Class: class, Episode: episode})
 		if !inGallery[answer] {
 			inGallery[answer] = true
-			gallery = append(gallery, rows.Row{Path: path.Join(path.Dir(run), answer), Class: name, Episode: episode})
+			gallery = append(gallery, rows.Row{Path: path.Join(path.Dir(run), answer), Class: class, Episode: episode})
 		}
 		return nil
 	})

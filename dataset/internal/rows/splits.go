@@ -22,6 +22,7 @@ const (
 	exactly             // test, Testing
 )
 
+// meaningOf returns the part that a name suggests, and how plainly. It returns "" and 0 if the name suggests none.
 func meaningOf(name string) (part string, plainness int) {
 	switch {
 	case PartOf(name) != "":
@@ -58,19 +59,23 @@ func SplitsOf(names []string) Splits {
 	for _, name := range names {
 		splits[name] = PartOther
 	}
-	// A split such as trainval repeats the rows of train or val, so it gets a part only if there is no other of these.
-	overlaps := len(namesByPart[PartTrain])+len(namesByPart[PartVal]) > 1
+	// A split such as trainval repeats the rows of train or val, so it gets a part only if it is the only name that suggests either.
+	severalTrainOrVal := len(namesByPart[PartTrain])+len(namesByPart[PartVal]) > 1
+	// In VeRi-776 and Market-1501, image_test and bounding_box_test are the gallery. Such a dataset is recognised by having queries but no
+	// gallery, and by a noun in the name of its test or training split.
+	lacksGallery := plainest[PartQuery] > 0 && plainest[PartGallery] == 0
+	testIsGallery := lacksGallery && (plainest[PartTest] == withNoun || plainest[PartTrain] == withNoun)
 	for _, part := range NamedParts() {
 		plainestNames := slices.DeleteFunc(namesByPart[part], func(name string) bool {
 			_, plainness := meaningOf(name)
-			return plainness < plainest[part] || overlaps && TrainAndVal.MatchString(name)
+			repeatsRows := severalTrainOrVal && TrainAndVal.MatchString(name)
+			return plainness < plainest[part] || repeatsRows
 		})
 		// Names such as val_query and test_query suggest one part, but are different splits, so none of them gets it.
 		if plainest[part] == inWords && !haveTheSameParts(plainestNames) {
 			continue
 		}
-		// In VeRi-776 and Market-1501, image_test and bounding_box_test are the gallery.
-		if part == PartTest && plainest[PartQuery] > 0 && plainest[PartGallery] == 0 && (plainest[PartTest] == withNoun || plainest[PartTrain] == withNoun) {
+		if part == PartTest && testIsGallery {
 			part = PartGallery
 		}
 		for _, name := range plainestNames {
@@ -111,6 +116,7 @@ func (s Splits) NoteJoined(notes *phrase.Notes) {
 // AreSplits reports whether the distinct values of a column or a partition are splits: two of them must name different parts. With
 // usualKey, the key is a usual one for splits, and weaker evidence suffices. But mode=train beside mode=bus and mode=car never does.
 func AreSplits(values []string, usualKey bool) bool {
+	// suggestedParts has the parts that any value suggests, and plainParts those that a value names, and does not only have among its words.
 	plainParts, suggestedParts := map[string]bool{}, map[string]bool{}
 	for _, value := range values {
 		part, plainness := meaningOf(value)
@@ -120,6 +126,9 @@ func AreSplits(values []string, usualKey bool) bool {
 		}
 	}
 	delete(suggestedParts, "")
+	if len(plainParts) > 1 {
+		return true
+	}
 	// The weaker evidence is a plain train beside a value that suggests another part, or beside just one other value.
-	return len(plainParts) > 1 || usualKey && plainParts[PartTrain] && (len(suggestedParts) > 1 || len(values) == 2)
+	return usualKey && plainParts[PartTrain] && (len(suggestedParts) > 1 || len(values) == 2)
 }

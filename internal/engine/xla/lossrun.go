@@ -13,17 +13,20 @@ import (
 
 // This file evaluates the loss of a step that is not fused. It launches the program of each shard (lossprogram.go) on that shard's device,
 // and collects the values and the gradients. comparison.go describes the batch to these programs.
+//
+// "Term" has two meanings here. The training loss is a sum of a first term and further terms, each of which is a loss of its own. Within
+// one such loss, the non-zero terms are its summands above zero, of which there are termKinds kinds: positive and negative, clean and mixed.
 
 // loss is one term of the training loss, for which there is a program.
 type loss struct {
-	metrix.Form
-	form
-	host *metrix.Loss // the host's loss, which checks rows and computes the factors from the labels
+	metrix.Form              // the definition of the loss
+	form                     // how programs compute it; its formula is nil if none can
+	host        *metrix.Loss // the host's loss, which checks rows and computes the factors from the labels
 
-	weight float64
-	term   int // 0 for the first term of the sum
+	weight float64 // the weight of this term in the sum
+	term   int     // 0 for the first term of the sum
 
-	sum          *engine.LossSum // only the first term has sum and further
+	sum          *engine.LossSum // only the first term has sum and furtherTerms
 	furtherTerms []*loss
 }
 
@@ -72,6 +75,7 @@ func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 // checkOwnRows lets the host's loss check the embeddings of this worker's shards. Other workers check their own.
 func (r *replica) checkOwnRows(c engine.Comparison) error {
 	batch := c.Batch
+	// offset is the index in the embeddings at which a shard begins.
 	offset := func(shard int) int { return c.Batch.Size() * shard / r.training.Shards * batch.Dim }
 	batch.Embeddings = batch.Embeddings[offset(c.First):offset(c.First+c.Count)]
 	if r.deviceIsNewer { // the host's proxies are outdated
@@ -96,6 +100,7 @@ func (r *replica) compareOnHost(c engine.Comparison) ([]engine.Value, error) {
 
 // evaluate has each device evaluate the loss of its own shards. The devices sum the gradients.
 func (x *comparison) evaluate() ([]engine.Value, error) {
+	// These vectors are copied to or from the devices in every step, so they stay page-locked.
 	keepLocked(x.replica.gradients, "rows", x.Batch.Embeddings)
 	keepLocked(x.replica.gradients, "gradients", x.Rows)
 	comparisons := x.copyToDevices()
@@ -107,6 +112,7 @@ func (x *comparison) evaluate() ([]engine.Value, error) {
 	if err := x.uploadEmbeddings(comparisons); err != nil {
 		return nil, err
 	}
+	// A loss that is a mean over its non-zero terms needs their number first. countFurther counts them for the further losses.
 	if x.needsCounts {
 		if err := x.countNonZeroTerms(comparisons); err != nil {
 			return nil, err
@@ -170,21 +176,25 @@ func (x *comparison) copyToDevices() (comparisons []*comparison) {
 }
 
 // uploadEmbeddings uploads the embeddings if the devices are joined. Each device gets its share from the host, and gathers the other shares.
+// What is not uploaded here is uploaded whole by each device when a program first needs it.
 func (x *comparison) uploadEmbeddings(comparisons []*comparison) error {
-	large := map[string][]float32{"rows": x.Batch.Embeddings}
-	if x.Mix.Rows != nil {
-		large["mixed"] = x.Mix.Rows.Embeddings
+	if !x.joined {
+		return nil
 	}
-	for name, rows := range large {
-		if !x.joined || len(rows) < len(comparisons) {
+	byName := map[string][]float32{"rows": x.Batch.Embeddings} // by their names among the uploads
+	if x.Mix.Rows != nil {
+		byName["mixed"] = x.Mix.Rows.Embeddings
+	}
+	for name, floats := range byName {
+		if len(floats) < len(comparisons) { // Some device would get no share.
 			continue
 		}
-		all, err := x.uploadToAll(rows)
+		all, err := x.uploadToAll(floats)
 		if err != nil {
 			return err
 		}
 		for d, c := range comparisons {
-			c.uploads[name] = vector{all[d][0], len(rows)}
+			c.uploads[name] = vector{all[d][0], len(floats)}
 		}
 	}
 	return nil
@@ -255,7 +265,8 @@ func (x *comparison) addShardCounts(dst *[termKinds]int64, shard int) error {
 	return nil
 }
 
-// hostGradientSums returns the host's vector for each of comparison.sums.
+// hostGradientSums returns the host's vector for each of comparison.sums: for the gradients with respect to the embeddings, to the proxies
+// if there are any, and to the mixed rows if there are any.
 func (x *comparison) hostGradientSums() [][]int64 {
 	to := [][]int64{x.Rows}
 	if x.hasProxies() {
@@ -270,21 +281,23 @@ func (x *comparison) hostGradientSums() [][]int64 {
 // evaluateDeviceShards evaluates this device's shards: the worker's shards first, first+devices, and so on. It starts all programs
 // before it waits for the values.
 func (x *comparison) evaluateDeviceShards(values []engine.Value, first, devices int) error {
-	parts := make([][]handle, len(values))
-	defer func() { x.free(slices.Concat(parts...)...) }()
+	// onDevice has, for each shard and each term of the loss, the buffer with its value, or nil if the term has none.
+	onDevice := make([][]handle, len(values))
+	defer func() { x.free(slices.Concat(onDevice...)...) }()
 	for i := first; i < len(values); i += devices {
 		var err error
-		if parts[i], err = x.addAllTerms(x.First + i); err != nil {
+		onDevice[i], err = x.addAllTerms(x.First + i)
+		if err != nil {
 			return errprefix.XLA.Errorf("loss of shard %d: %w", x.First+i, err)
 		}
 	}
 	for i := first; i < len(values); i += devices {
 		var value shardValue
-		for term, part := range parts[i] {
-			if part == nil {
+		for term, buffer := range onDevice[i] {
+			if buffer == nil {
 				continue
 			}
-			if err := download(x.client, value[term][:], part); err != nil {
+			if err := download(x.client, value[term][:], buffer); err != nil {
 				return err
 			}
 			x.reportProgress()
@@ -308,6 +321,7 @@ func (x *comparison) addShardLoss(shard int) (value handle, err error) {
 	if err != nil || results == nil {
 		return nil, err
 	}
+	// The program's first result is the value, and a gradient for each sum follows.
 	for i, to := range x.sums {
 		to.shardFloats = results[i+1]
 		err = errors.Join(err, x.accumulate(to, x.roundsSum(i)))
@@ -315,11 +329,14 @@ func (x *comparison) addShardLoss(shard int) (value handle, err error) {
 	return results[0], err
 }
 
-// launchShard starts the program of a shard, if it has anchors.
+// launchShard starts the program of a shard, if it has anchors. Otherwise it returns nil.
 func (x *comparison) launchShard(shard int) ([]handle, error) {
+	// The anchors are cut into equal parts, usually one for each shard. With loss.shards, several shards share a part, and only the first
+	// of them evaluates it.
 	part, parts, evaluates := x.training.LossShard(shard)
 	lo, hi := x.anchorCount*part/parts, x.anchorCount*(part+1)/parts
-	// In an enlarged batch, the shards are still ranges of the original rows, each with its mixes.
+	// An enlarged batch has mixes within a class among its rows. Its parts are still ranges of the original rows, each with its mixes.
+	// enlargedStarts has the start of each original row, and then the end.
 	if rows := len(x.enlargedStarts) - 1; rows > 0 {
 		lo, hi = x.enlargedStarts[rows*part/parts], x.enlargedStarts[rows*(part+1)/parts]
 	}

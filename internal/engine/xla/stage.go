@@ -9,6 +9,9 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
+// This file writes and caches the programs of a stage, which is the backbone or the head. A tape is the record of one forward pass
+// (pass.go), and gets its programs from the cache of its replica.
+
 // stageKey is all that the programs of a stage depend on, beside the replica's configuration.
 type stageKey struct {
 	stage          model.Stage
@@ -62,6 +65,7 @@ func (t *tape) compileBothPasses(s *stage) error {
 func (s *stage) programs() []program {
 	all := []program{s.forward}
 	for _, leg := range s.legs {
+		// Further loaded copies of a program (copies.go) are left out.
 		if leg.copy == 0 && !slices.Contains(all, leg.program) {
 			all = append(all, leg.program)
 		}
@@ -74,10 +78,13 @@ func newStage(m *model.Network, p engine.Precision, k stageKey, weights int) (*s
 	l := newLowering(m, p, k, weights)
 	in := m.StageInput(k.stage)
 	x := l.input("f32", k.rows*in.Size())
-	if drops := len(m.Drops); drops > 0 && k.mode != engine.Eval {
+	hasBackwardPass := k.mode != engine.Eval
+	if drops := len(m.Drops); drops > 0 && hasBackwardPass { // Stochastic depth takes a factor for each branch and row.
 		l.dropFactors = l.input("f32", drops*k.rows)
 	}
-	y, sections, err := l.forwardSections(k.stage, l.convert(l.dtype, l.channelsLast(l.reshape(x, k.rows, in.C, in.H, in.W))))
+	activations := l.convert(l.dtype, l.channelsLast(l.reshape(x, k.rows, in.C, in.H, in.W)))
+	// sections are the ranges of layers from which the legs are written.
+	y, sections, err := l.forwardSections(k.stage, activations)
 	if err != nil {
 		return nil, err
 	}
@@ -90,22 +97,23 @@ func newStage(m *model.Network, p engine.Precision, k stageKey, weights int) (*s
 		block, s.statistics = l.concatViews(m.Buffers, l.statistics)
 		results = append(results, block)
 	}
-	// The forward program is finished only after the legs have been written, since they decide which values it must save.
+	// The forward program is finished only after the legs have been written, since they decide which values it must save: its
+	// exports. Each leg begins another l.function, so that of the forward pass is kept here.
 	forward := l.function
-	if k.mode != engine.Eval {
+	if hasBackwardPass {
 		s.legs = l.backwardLegs(k.stage, y, sections)
 	}
 	s.forward = forward.program(append(results, forward.exports...)...)
 	s.savedNames = namesOf(forward.exports)
-	s.forward.stableAddresses = k.mode != engine.Eval
+	s.forward.stableAddresses = hasBackwardPass
 	for _, x := range forward.exports {
 		s.savedElements += x.size()
 	}
 	return s, nil
 }
 
-// newLowering begins the forward function of a stage. Only the
-// backbone keeps its values in bf16. A backbone begins with allFrozen set, since images need no gradient, whereas a head's input does.
+// newLowering begins the forward function of a stage. Only the backbone keeps its values in bf16. allFrozen says that nothing so far needs
+// a gradient. A backbone begins with it set, since images need none, whereas a head's input does.
 func newLowering(m *model.Network, p engine.Precision, k stageKey, weights int) *lowering {
 	l := &lowering{
 		network: m, weightCount: weights, mode: k.mode, usesFusedAttention: k.fusedAttention, dtype: "f32", allFrozen: k.stage == model.Backbone,
@@ -126,6 +134,7 @@ func newLowering(m *model.Network, p engine.Precision, k stageKey, weights int) 
 func (l *lowering) beginFunction() {
 	l.function = &function{}
 	l.params, l.buffers = l.input("f32", l.weightCount), l.input("f32", l.network.NumBuffers())
+	// No function saves these two vectors for a later one, which takes its own arguments in their place.
 	l.params.isStatic, l.buffers.isStatic = true, true
 	l.params.recompute = func() tensor { return l.params }
 	l.buffers.recompute = func() tensor { return l.buffers }
@@ -135,6 +144,7 @@ func (l *lowering) beginFunction() {
 func (l *lowering) flatFloats(x tensor) tensor { return l.convert("f32", l.reshape(x, x.size())) }
 
 // concatViews joins values in the order of the views that they belong to, which must be adjacent. It also returns the range of these views.
+// A view is the place of a parameter or a running statistic in its flat vector, and values is keyed by the index in views.
 func (l *lowering) concatViews(views []model.Param, values map[model.Ref]tensor) (tensor, engine.Part) {
 	var parts []tensor
 	var place engine.Part
