@@ -15,6 +15,8 @@ import (
 )
 
 // This file decides the warnings about a run's recipe, whichever command trains or plans it. Warnings about a machine come from Advice.
+// A preparation is a job that is being prepared, and its Needs is the plan that a dry run prints. event.Warn("") and event.Advice("") are
+// templates, whose method Each makes an event of each text that is not empty.
 
 // tellWarnings tells all warnings about the recipe.
 func (p *preparation) tellWarnings(ctx context.Context) {
@@ -85,8 +87,10 @@ func (p *preparation) highBackboneRate() []string {
 	}
 	rate, defaultRate := o.LR*o.BackboneLRScale, defaults.Optimizer.LR*defaults.Optimizer.BackboneLRScale
 	// There is no warning either if the parent run has trained the backbone from random weights.
+	parent, _ := p.parentRun(r)
+	parentBeganRandom := parent != nil && parent.Recipe.Model.Pretrained == ""
 	const tenTimes = 9.99 // allows for rounding
-	if parent, _ := p.parentRun(r); rate < tenTimes*defaultRate || parent != nil && parent.Recipe.Model.Pretrained == "" {
+	if rate < tenTimes*defaultRate || parentBeganRandom {
 		return nil
 	}
 	return []string{fmt.Sprintf("the learning rate of the pretrained backbone is %.3g, %.0f times the default, which can destroy its features; "+
@@ -96,9 +100,14 @@ func (p *preparation) highBackboneRate() []string {
 // trainsBackbone reports whether any weight matrix of the backbone is trained, not counting LoRA adapters.
 func trainsBackbone(r *recipe.Recipe) bool {
 	network, err := r.NewNetwork()
-	rate, _ := r.NewRate() // the recipe is valid
-	return err == nil && r.Model.LoRA == 0 && slices.ContainsFunc(network.Params, func(p model.Param) bool {
-		return len(p.Shape) > 1 && !strings.HasPrefix(p.Name, "embedding") && (rate == nil || rate(p) > 0)
+	// rate gives each parameter's factor of the learning rate, and may be nil. The recipe is valid, so there is no error.
+	rate, _ := r.NewRate()
+	if err != nil || r.Model.LoRA != 0 {
+		return false
+	}
+	return slices.ContainsFunc(network.Params, func(p model.Param) bool {
+		isMatrix, isOfHead := len(p.Shape) > 1, strings.HasPrefix(p.Name, "embedding")
+		return isMatrix && !isOfHead && (rate == nil || rate(p) > 0)
 	})
 }
 
@@ -136,7 +145,9 @@ func (p *preparation) differencesFromInitial() (notes []string) {
 		notes = append(notes, fmt.Sprintf("this run trains differently than %s: %s", m.Name, strings.Join(d.Training, ", ")))
 	}
 	was, now := m.Recipe.Data, r.Data
-	if m.Checkpoint && p.From != "" && was.Label+was.Pattern != "" && (was.Label != now.Label || was.Pattern != now.Pattern) {
+	hadLabelOrPattern := was.Label != "" || was.Pattern != ""
+	readsDifferently := was.Label != now.Label || was.Pattern != now.Pattern
+	if m.Checkpoint && p.From != "" && hadLabelOrPattern && readsDifferently {
 		notes = append(notes, "the labels are not read with the --label or --pattern of the earlier run")
 	}
 	return notes

@@ -22,7 +22,8 @@ type Indexed struct {
 	Marks, Advice string
 }
 
-// Known returns the layouts in the order in which Auto tries them.
+// Known returns the layouts in the order in which Auto tries them. The first line of each has Name, Usual, Has, list and Marks, and
+// the second Advice.
 func (r Reader) Known() []Indexed {
 	return append([]Indexed{
 		{SOP, SOPFolder, r.hasSOP, r.listSOP, SOPTrain,
@@ -43,7 +44,8 @@ func (r Reader) Known() []Indexed {
 }
 
 // find returns the published layout of the set at path, and the set's root. The root is path itself, or else its only subfolder
-// that is such a set, or the subfolder with the usual name. With Auto, found may be nil.
+// that is such a set, or the subfolder with the usual name. name is the layout to look for, or Auto for any. With
+// Auto, found may be nil.
 func (r Reader) find(path, name string) (found *Indexed, root string, err error) {
 	wanted := slices.DeleteFunc(r.Known(), func(l Indexed) bool { return name != Auto && name != l.Name })
 	if i := slices.IndexFunc(wanted, func(l Indexed) bool { return l.Has(path) }); i >= 0 {
@@ -54,23 +56,28 @@ func (r Reader) find(path, name string) (found *Indexed, root string, err error)
 		return nil, "", errprefix.Dataset.Errorf("list %s: %w", path, err)
 	}
 	folders := r.Subfolders(path, entries)
-	// The folders beside a benchmark may be large, and nothing else needs their listings.
-	if !slices.ContainsFunc(wanted, func(l Indexed) bool { return slices.Contains(folders, l.Usual) }) {
+	// Listing all subfolders at once speeds up the checks below. That is skipped if one has a usual name: the folders beside a benchmark
+	// may be large, and nothing else needs their listings.
+	hasUsualName := slices.ContainsFunc(wanted, func(l Indexed) bool { return slices.Contains(folders, l.Usual) })
+	if !hasUsualName {
 		r.ListTogether(path, folders)
 	}
-	tried := progress.Logged("checks for a benchmark done", len(wanted)*len(folders)) // A registered layout asks the disk itself.
-	defer tried(len(wanted) * len(folders))
+	// The checks may still take long, since a registered layout asks the disk itself.
+	checks := len(wanted) * len(folders)
+	countChecks := progress.Logged("checks for a benchmark done", checks)
+	defer countChecks(checks) // This completes the count after an early return.
 	for i := range wanted {
 		l := &wanted[i]
 		// If the subfolder with the usual name has the layout, the others are not considered for it.
-		usual := l.Usual != "" && l.Has(filepath.Join(path, l.Usual))
+		isInUsualFolder := l.Usual != "" && l.Has(filepath.Join(path, l.Usual))
 		for _, folder := range folders {
 			if err := r.Folders().Err(); err != nil {
 				return nil, "", err
 			}
-			tried(1)
+			countChecks(1)
 			dir := filepath.Join(path, folder)
-			if usual && folder != l.Usual || !l.Has(dir) {
+			isCandidate := !isInUsualFolder || folder == l.Usual
+			if !isCandidate || !l.Has(dir) {
 				continue
 			}
 			if found != nil {

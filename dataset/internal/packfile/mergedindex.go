@@ -18,6 +18,15 @@ import (
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
+// This file ends the merge of a pack's parts, and writes the pack's index. A Merging is the plan of the merge, and a merger (merge.go)
+// carries it out. The merger divides the rows among the roles, which make the pack's three splits in this order:
+//
+//	trainSplit   Train, Val
+//	testSplit    Query, Gallery, Test
+//	restSplit    Unlabelled, Aside
+//
+// A row is unusable if its image cannot be decoded. The list of a role counts all its rows (allCount) and the usable ones (usableCount).
+
 // Merge writes the index, and passes its notes to tell. If images of Train or Test cannot be decoded, it calls unusable, which returns
 // an error to fail, or nil to leave them out.
 func (m *Merging) Merge(ctx context.Context, tell func(...string), unusable func(first string, why error, images int) error) error {
@@ -47,6 +56,7 @@ func (m *Merging) Merge(ctx context.Context, tell func(...string), unusable func
 	}
 	builder.divide(ctx)
 	builder.header.Warnings = m.Warnings(m.Root)
+	// The notes on the dataset come before any error about its images.
 	notes := slices.Concat(m.Remarks(), m.Aside)
 	notes.Tally(len(m.Unread), layouts.UnreadImage, layouts.UnreadImages, " ("+phrase.FirstOf(m.Unread)+")")
 	tell(notes.Texts()...)
@@ -65,7 +75,7 @@ func (m *Merging) Merge(ctx context.Context, tell func(...string), unusable func
 
 // omit reports the images that are left out. It fails if a run needs them and unusable returns an error.
 func (m *merger) omit(tell func(...string), unusable func(first string, why error, images int) error) error {
-	var first *sortedRow
+	var first *sortedRow // the first unusable row, in the order of the roles
 	// needed counts the unusable images that a run would train on or score. There are none if a run refuses the dataset anyway.
 	needed := 0
 	for r, list := range m.byRole {
@@ -106,6 +116,7 @@ func NoteUnusable(images int, example string) string {
 // holdsWebP reports whether the pack has WebP images, by the same rule as dataset.Set: the names of all files, and the contents of a
 // sample of each split. Early releases decoded WebP differently, so the pack records it as a correction, as its files would.
 func (m *merger) holdsWebP() bool {
+	// sizes has the number of rows of each split, and rowsBefore the number of those that belong to earlier roles.
 	var sizes, rowsBefore [3]int
 	for r, list := range m.byRole {
 		sizes[m.splitOf(roles.Role(r))] += list.allCount
@@ -113,6 +124,7 @@ func (m *merger) holdsWebP() bool {
 	for r, list := range m.byRole {
 		k := m.splitOf(roles.Role(r))
 		isSampled := func(i int) bool { return (rowsBefore[k]+i)%SampleStride(sizes[k], MaxSampled) == 0 }
+		// list.webP has the indices, within the role, of the rows that are WebP by their contents but not by their names.
 		if k != restSplit && slices.ContainsFunc(list.webP, isSampled) {
 			return true
 		}
@@ -124,6 +136,7 @@ func (m *merger) holdsWebP() bool {
 // split returns the rows of the roles from first to last.
 func (m *merger) split(ctx context.Context, first, last roles.Role) (s SplitRows) {
 	var names []*record.Spill[string]
+	// Adjacent roles may share one list of classes, which must count only once.
 	for _, list := range slices.Compact(slices.Clone(m.classes[first : last+1])) {
 		names = append(names, list.names)
 		s.ClassCount += list.count
@@ -177,7 +190,11 @@ func (m *merger) splits(ctx context.Context) [3]SplitRows {
 	if m.Partless {
 		lastTested = roles.Aside
 	}
-	splits := [3]SplitRows{m.split(ctx, roles.Train, roles.Val), m.split(ctx, roles.Query, lastTested), m.split(ctx, lastTested+1, roles.Aside)}
+	splits := [3]SplitRows{
+		m.split(ctx, roles.Train, roles.Val),
+		m.split(ctx, roles.Query, lastTested),
+		m.split(ctx, lastTested+1, roles.Aside), // With Partless, no role is left for the rest.
+	}
 	if m.Partless {
 		splits[testSplit].Partless = m.byRole[roles.Aside].usableCount
 	}
@@ -189,16 +206,17 @@ func (m *merger) splits(ctx context.Context) [3]SplitRows {
 
 // completeHeader adds to the header what follows from the splits.
 func (m *merger) completeHeader(splits [3]SplitRows) {
-	x := &m.header
-	x.Halved = m.Assignment.Halved && !m.Flat
-	x.Untrainable = m.Refusal != nil || splits[trainSplit].RowCount == 0 || splits[testSplit].RowCount == splits[testSplit].Queries
-	x.Digest = DigestOf("", splits[trainSplit], splits[testSplit])
+	header := &m.header
+	header.Halved = m.Assignment.Halved && !m.Flat
+	lacksGallery := splits[testSplit].RowCount == splits[testSplit].Queries // This includes an empty test split.
+	header.Untrainable = m.Refusal != nil || splits[trainSplit].RowCount == 0 || lacksGallery
+	header.Digest = DigestOf("", splits[trainSplit], splits[testSplit])
 	// Corrections names what is read differently from the first release: here, that several spellings of a label are one class.
 	if len(m.alike) > 0 {
-		x.Corrections = []string{layouts.Alike}
+		header.Corrections = []string{layouts.Alike}
 	}
 	if m.holdsWebP() {
-		x.Corrections = append(x.Corrections, "WebP")
+		header.Corrections = append(header.Corrections, "WebP")
 	}
 }
 
@@ -206,7 +224,7 @@ func (m *merger) completeHeader(splits [3]SplitRows) {
 func (m *merger) write(ctx context.Context, put PutFile) error {
 	splits := m.splits(ctx)
 	m.completeHeader(splits)
-	x := &m.header
+	header := &m.header
 	// A spill that fails just ends its rows early, so its error must fail the file too.
 	putChecked := func(name string, write func(io.Writer) error) error {
 		return put(name, func(out io.Writer) error { return cmp.Or(write(out), m.err()) })
@@ -215,13 +233,14 @@ func (m *merger) write(ctx context.Context, put PutFile) error {
 	for _, list := range m.byRole {
 		cells = append(cells, list.cells)
 	}
-	if err := x.WriteColumns(putChecked, inTurn(ctx, cells)); err != nil {
+	if err := header.WriteColumns(putChecked, inTurn(ctx, cells)); err != nil {
 		return err
 	}
-	prefixes := x.Prefixes()
+	prefixes := header.Prefixes()
 	byOffset := func(yield func(Row) bool) {
 		for row := range m.byOffset.All(ctx) {
-			prefix := prefixes[m.splitOf(m.finalizeRow(row))]
+			role := m.finalizeRow(row) // This also gives the row its final label and part, and its path within its split.
+			prefix := prefixes[m.splitOf(role)]
 			if prefix != "." {
 				row.Path = path.Join(prefix, row.Path)
 			}
@@ -230,10 +249,10 @@ func (m *merger) write(ctx context.Context, put PutFile) error {
 			}
 		}
 	}
-	if err := x.WriteRecords(putChecked, splits, m.usable, byOffset); err != nil {
+	if err := header.WriteRecords(putChecked, splits, m.usable, byOffset); err != nil {
 		return err
 	}
-	return x.WriteAbout(putChecked)
+	return header.WriteAbout(putChecked)
 }
 
 // SampleStride returns the step that picks at most n evenly spaced images out of a number of images.

@@ -14,7 +14,11 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 )
 
-// The entries of an array's header, as any program may spell them.
+// The entries of an array's header, as any program may spell them. NumPy writes it as
+//
+//	{'descr': '<f4', 'fortran_order': False, 'shape': (1000, 128), }
+//
+// The groups of numpyType are the byte order, the kind and the width. Those of numpyShape are the two extents, which may be empty.
 var (
 	numpyType    = regexp.MustCompile(`['"]descr['"]\s*:\s*['"]([<|=]?)([a-zA-Z])(\d{1,12})['"]`)
 	numpyFortran = regexp.MustCompile(`['"]fortran_order['"]\s*:\s*True`)
@@ -39,7 +43,7 @@ func readArray(f io.ReaderAt, offset int64) (a array, err error) {
 	}
 	// The magic string is followed by two bytes of version and by the header's length, which has 2 bytes in version 1, and 4 later.
 	prefixBytes, length := int64(10), int64(binary.LittleEndian.Uint16(prefix[8:]))
-	if prefix[len(magic)] > 1 {
+	if majorVersion := prefix[len(magic)]; majorVersion > 1 {
 		prefixBytes, length = 12, int64(binary.LittleEndian.Uint32(prefix[8:]))
 	}
 	if string(prefix[:len(magic)]) != magic || length > maxHeaderBytes {
@@ -76,7 +80,7 @@ func readNumPy(f io.ReaderAt, size int64, visit visitor) (*Set, int, error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	if a.kind != "f" || a.width != 2 && a.width != 4 && a.width != 8 {
+	if isFloat := a.kind == "f" && (a.width == 2 || a.width == 4 || a.width == 8); !isFloat {
 		return nil, 0, fmt.Errorf("its embeddings have the type %s%d; save them as float32", a.kind, a.width)
 	}
 	if a.rows < 1 || a.dim < 1 || a.rows > size/(a.width*a.dim) {
@@ -143,7 +147,7 @@ func (a array) readValues(dst []float32, f io.ReaderAt, first int64) error {
 		_, err := f.ReadAt(dtype.Bytes(dst), offset)
 		return err
 	}
-	width, decode := dtype.Of(fmt.Sprint("F", 8*a.width))
+	width, decode := dtype.Of(fmt.Sprint("F", 8*a.width)) // F16 or F64
 	raw := make([]byte, len(dst)*width)
 	if _, err := f.ReadAt(raw, offset); err != nil {
 		return err
@@ -165,8 +169,9 @@ func readNumPyTable(t *Table, f io.ReaderAt, offset, size int64) error {
 	}
 	// width is the size of an element in bytes. Integers must have one byte. For a string, a.width counts characters, which have one
 	// byte in the kind S and four in the kind U.
-	width := map[string]int64{"u": 1, "i": 1, "S": a.width, "U": 4 * a.width}[a.kind]
-	if width == 0 || width < a.width || a.dim != 0 || a.rows > size/width {
+	width := map[string]int64{"u": 1, "i": 1, "S": a.width, "U": 4 * a.width}[a.kind] // 0 for any other kind
+	hasWideIntegers, isMatrix := width < a.width, a.dim != 0
+	if width == 0 || hasWideIntegers || isMatrix || a.rows > size/width {
 		return errors.New("its second array is no JSON text; save that as uint8")
 	}
 	text := make([]byte, a.rows*width)

@@ -14,6 +14,10 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// This file plans a run on GPUs: the memory that they and their host need, and whether the run fits a card. A gpumemory.Run is the work
+// of one GPU. Its method Within(limit) returns the fastest variant of that work which fits a limit, or else the smallest, and says whether
+// it fits. All variants have the same result. A variant with Recompute uses the gradient cache, and MixesAll says that the step is fused.
+
 // The host memory that XLA's plugin for NVIDIA GPUs takes, measured on the stub driver (internal/standin). The real driver's memory is
 // not included.
 const (
@@ -76,7 +80,7 @@ func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int, cards ...gpumemory.Card) error
 	}
 	run := d.onGPU(r, n, gpus)
 	d.usesNCCL = d.AsksForNCCL && d.whyNoNCCLOnCard(r, n, run, largest) == ""
-	var ncclRanks int64
+	var ncclRanks int64 // the GPUs of all workers; 0 without NCCL
 	if d.usesNCCL {
 		ncclRanks = int64(r.Workers * gpus)
 	}
@@ -85,7 +89,6 @@ func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int, cards ...gpumemory.Card) error
 	d.mixesSent = gatheredMixes(r, n, run.MixesAll)
 	d.Mixup = d.mixupText(r)
 	d.Loss = d.lossOnGPUs(r)
-	// Within gives the fastest variant of the run that fits a memory limit, or else the smallest. All variants have the same result.
 	variant, _ := run.Within(largest.Limit)
 	for _, term := range variant.Terms() {
 		d.gpuMemory = append(d.gpuMemory, Bytes(term))
@@ -103,7 +106,9 @@ func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int, cards ...gpumemory.Card) error
 func allocatedOnGPU(r *recipe.Recipe, run gpumemory.Run, card gpumemory.Card) int64 {
 	run.Recompute = false // a worker skips the gradient cache if it has the room
 	fastest, _ := run.Within(card.Limit)
-	if fastest.Recompute && fastest.MixedImages == 0 && !finishesShards(r) { // the worker keeps the activations of as many shards as fit
+	// With the gradient cache, the worker fills the spare room with the activations of as many shards as fit, unless it mixes images or
+	// finishes each shard at once.
+	if fastest.Recompute && fastest.MixedImages == 0 && !finishesShards(r) {
 		return max(fastest.Bytes(), run.Usable(card.Limit))
 	}
 	return fastest.Bytes()
@@ -111,8 +116,8 @@ func allocatedOnGPU(r *recipe.Recipe, run gpumemory.Run, card gpumemory.Card) in
 
 // finishesShards reports whether a step finishes each shard before the next, and so repeats no forward pass (internal/train/step/earlyshards.go).
 func finishesShards(r *recipe.Recipe) bool {
-	plain := r.Mix.Level == metrix.LevelNone || r.Mix.Level == metrix.LevelEmbed
-	return plain && r.MixupSetup(0).IndependentShards()
+	mixesAtMostEmbeddings := r.Mix.Level == metrix.LevelNone || r.Mix.Level == metrix.LevelEmbed
+	return mixesAtMostEmbeddings && r.MixupSetup(0).IndependentShards()
 }
 
 // busyRows is the size of a shard that keeps a GPU busy.
@@ -121,9 +126,9 @@ const busyRows = 64
 // FewerShards returns a smaller number of shards that still fits the card and does not move mixup between the GPUs and the host. It
 // returns 0 if there is none. gpus is the run's total number of GPUs, of which a worker has workerGPUs.
 func (d *Plan) FewerShards(r *recipe.Recipe, gpus, workerGPUs int, card gpumemory.Card) (fewest int) {
-	other := *r
-	// The search ends once a shard is large enough to keep a GPU busy. The shards must divide evenly among the GPUs, and the batch's
-	// classes and unlabelled images among the shards.
+	other := *r // the recipe with the number of shards that was tried last
+	// The search ends once the shards that were tried last are large enough to keep a GPU busy. The shards must divide evenly
+	// among the GPUs, and the batch's classes and unlabelled images among the shards.
 	for shards := d.Batch.Shards - 1; shards >= gpus && d.Batch.Rows/other.Batch.Shards < busyRows; shards-- {
 		if shards%gpus != 0 || r.Batch.Classes%shards != 0 || r.Semi.Unlabelled%shards != 0 {
 			continue
@@ -174,19 +179,21 @@ func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card, recomputes bool) 
 		smallest, fitsAlone := alone.Within(card.Limit)
 		text := plainFit
 		remedy := ""
-		switch {
-		case !fitsAlone && smallest.FitsButForNCCL(card.Limit):
+		switch { // The first case that applies decides.
+		case fitsAlone:
+			if addsGradientCache := variant.Recompute && !run.Recompute; addsGradientCache && recomputes {
+				text = "fits, by recomputing activations"
+			}
+		case smallest.FitsButForNCCL(card.Limit):
 			text = "is tried, but leaves little memory for NCCL"
-		case !fitsAlone && fitsWithAll && d.BeginsTogether:
+		case fitsWithAll && d.BeginsTogether:
 			text = "fits, unless workers are lost"
-		case !fitsAlone:
+		default:
 			remedy = gpumemory.LastResort
-			if micro := alone.Micro(card.Limit); micro > 0 {
+			if micro := alone.Micro(card.Limit); micro > 0 { // Smaller shards would fit.
 				remedy = fmt.Sprintf("add --set batch.micro=%d", micro)
 			}
 			text = fmt.Sprintf("does not fit (needs %s, has %s usable); %s", usertext.Bytes(smallest.Bytes()), usertext.Bytes(run.Usable(card.Limit)), remedy)
-		case variant.Recompute && !run.Recompute && recomputes:
-			text = "fits, by recomputing activations"
 		}
 		all = append(all, cardFit{card.Name, text, remedy})
 	}
@@ -198,7 +205,7 @@ func (d *Plan) GPUBytes() int64 { return Total(d.gpuMemory) }
 
 // onGPU describes the work of the busiest GPU, as input for package gpumemory.
 func (d *Plan) onGPU(r *recipe.Recipe, n *model.Network, gpus int) gpumemory.Run {
-	images, maps := mixes(r)
+	mixedImages, mixedMaps := mixes(r)
 	form, _ := r.Loss.NewForm() // Of has already reported any error
 	return gpumemory.Run{
 		Network: withFrozen(r, n), BF16: r.Engine.Precision == "bf16", Proxies: int(d.sampledProxyParams),
@@ -209,7 +216,7 @@ func (d *Plan) onGPU(r *recipe.Recipe, n *model.Network, gpus int) gpumemory.Run
 			Rows: d.Batch.shardRows(), Shards: ceilDiv(d.Batch.Own, gpus),
 			Classes: d.Batch.Classes, ClassRows: d.Batch.Images, Unlabelled: r.Semi.Unlabelled, Remembered: r.Memory.Size,
 			GroupClasses: form.GroupClasses,
-			MixedImages:  int(images), MixedMaps: int(maps), MixesAll: d.mixup(r).Fused, WithinShards: r.Mix.Partners == "shard",
+			MixedImages:  int(mixedImages), MixedMaps: int(mixedMaps), MixesAll: d.mixup(r).Fused, WithinShards: r.Mix.Partners == "shard",
 			Recompute: r.Batch.GradientCache == "on",
 		},
 	}
@@ -220,7 +227,7 @@ func (d *Plan) mixup(r *recipe.Recipe) mixpool.Placement {
 	return mixpool.Place(r.MixupSetup(d.Data.Train.Classes))
 }
 
-// mixupText says that for people. It is empty without mixup, and for an engine that always mixes on the host.
+// mixupText says in words where the mixup is computed. It is empty without mixup, and for an engine that always mixes on the host.
 func (d *Plan) mixupText(r *recipe.Recipe) string {
 	switch p := d.mixup(r); {
 	case r.Mix.Level == metrix.LevelNone, !engine.HasOnGPUs(r.Engine.Name, engine.DeviceMixup):

@@ -9,6 +9,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 )
 
+// This file has the tensors of a file of torch.save. Its pickle describes each as a view of a storage, whose bytes lie elsewhere in the file.
+
 // maxRank is the most axes that a tensor may have.
 const maxRank = 16
 
@@ -60,16 +62,17 @@ type tensor struct {
 	shape, stride []int // strides count values, not bytes
 }
 
-// rebuildTensor makes a tensor of (storage, offset, shape, stride, ...).
+// rebuildTensor is torch._utils._rebuild_tensor: it makes a tensor of the arguments (storage, offset, shape, stride, ...). For an unknown
+// storage, it returns a mere name (class), which constructs nothing.
 func rebuildTensor(arguments []any) (any, error) {
 	s, ok := arguments[0].(*storage)
 	if !ok {
 		return class("tensor of an unknown storage"), nil
 	}
-	start, ok := arguments[1].(int)
+	start, okStart := arguments[1].(int)
 	shape, okShape := ints(arguments[2])
 	stride, okStride := ints(arguments[3])
-	if !ok || !okShape || !okStride {
+	if !okStart || !okShape || !okStride {
 		return nil, fmt.Errorf("a tensor whose offset, shape or stride are not integers")
 	}
 	return &tensor{storage: s, start: start, shape: shape, stride: stride}, nil
@@ -99,19 +102,19 @@ func (t *tensor) elements() (int, error) {
 	if slices.Contains(t.shape, 0) {
 		return 0, nil
 	}
-	// last is the index of the tensor's last value in the storage. The tests divide, so that no product can overflow.
+	// last is the index of the tensor's last value in the storage. The comparisons divide, so that no product can overflow.
 	n, last := 1, t.start
-	for i, d := range t.shape {
-		if d > t.size/n {
+	for axis, extent := range t.shape {
+		if extent > t.size/n {
 			return 0, fmt.Errorf("shape %v needs more values than the %d of its storage", t.shape, t.size)
 		}
-		n *= d
-		if d > 1 {
-			if t.stride[i] > (t.size-last)/(d-1) {
-				last = t.size
+		n *= extent
+		if steps := extent - 1; steps > 0 {
+			if t.stride[axis] > (t.size-last)/steps {
+				last = t.size // This axis leads out of the storage, which is reported below.
 				break
 			}
-			last += (d - 1) * t.stride[i]
+			last += steps * t.stride[axis]
 		}
 	}
 	if t.start < 0 || last < 0 || last >= t.size {

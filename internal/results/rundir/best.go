@@ -23,6 +23,11 @@ import (
 // Other commands take the newest model in the folder "best". Wherever a run stops, the folder has the model that the newest
 // checkpoint names. Once there is a result, the folder has only the model that the result reports. A run that selects no model
 // stores none there before its end.
+//
+// w.out is the local folder, and w.remote the object store that has the output. For a disk, w.remote is nil, and w.out is the output.
+
+// keepAllModels is the number of checkpoints to keep that makes saving one delete no other.
+const keepAllModels = math.MaxInt
 
 // ErrBestLost says that a run cannot deliver the model that it would report.
 var ErrBestLost = errors.New("the run cannot deliver its best model")
@@ -38,13 +43,14 @@ func (w *Writer) saveBest(c *Contents) error {
 	if c == nil {
 		return nil
 	}
-	// An attempt that was killed before its next checkpoint may have had other images or other hardware.
+	// An attempt that was killed before its next checkpoint may have had other images or other hardware. The model that it has left
+	// for the same step is then replaced.
 	if old := stepFolders(Best(w.out))[c.Manifest.Step]; old != "" && holdsOtherModel(old, c.Files[ModelFile]) {
 		if err := disk.Discard(old); err != nil {
 			return err
 		}
 	}
-	_, err := checkpoint.Save(Best(w.out), c.Manifest, c.Files, math.MaxInt)
+	_, err := checkpoint.Save(Best(w.out), c.Manifest, c.Files, keepAllModels)
 	return err
 }
 
@@ -76,7 +82,7 @@ func (w *Writer) HasBest(step int64) <-chan bool {
 }
 
 // keepBest restores a missing best model while the checkpoint of its step exists. Unless the model is missing, it only lists
-// folders.
+// folders. A negative step says that there is no best model. If the model cannot be restored, the receipt r gets a warning.
 func (w *Writer) keepBest(step int64, r *Receipt) error {
 	steps, err := w.steps(bestName)
 	if step < 0 || err != nil || slices.Contains(steps, step) {
@@ -93,21 +99,23 @@ func (w *Writer) keepBest(step int64, r *Receipt) error {
 
 // secureBest makes sure that both this machine and the output have the best model of a step. The error is ErrBestLost if it is gone.
 func (w *Writer) secureBest(step int64) error {
-	// w.remote is the object store that has the output, and is nil for a disk, where this machine's folder is the output.
 	_, err := w.FindBest(step)
-	lost := errors.Is(err, ErrBestLost)
-	if lost {
+	wasLost := errors.Is(err, ErrBestLost)
+	if wasLost {
 		err = w.recoverBest(step)
 	}
 	if err != nil || w.remote == nil {
 		return err
 	}
-	// The model is uploaded if the store lacks it, or if it had to be restored. math.MaxInt keeps all other best models.
+	// The model is uploaded if the store lacks it, or if it had to be restored.
 	steps, err := w.steps(bestName)
-	if err != nil || !lost && slices.Contains(steps, step) {
+	if err != nil {
 		return err
 	}
-	return w.remote.publish(bestName, step, math.MaxInt)
+	if slices.Contains(steps, step) && !wasLost {
+		return nil
+	}
+	return w.remote.publish(bestName, step, keepAllModels)
 }
 
 // recoverBest restores the best model of a step from the checkpoint of that step.

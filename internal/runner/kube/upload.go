@@ -7,12 +7,16 @@ import (
 	"path"
 )
 
-// key returns the key of the temporary pod that copies files. All commands with the same claim have the same key, whatever their recipes.
+// This file copies the inputs, the datasets and models of this machine, to the cluster. They go to the command's own
+// PersistentVolumeClaim, whose name is s.claim. If that is empty, they go below the output folder, on a volume of the user.
+
+// key returns the key of the temporary pod that copies files. It names that pod, and the lock by which commands take turns with it.
+// All commands with the same claim have the same key, whatever their recipes.
 func (s *Submission) key() string {
 	if s.claim != "" {
 		return keyOf(s.claim)
 	}
-	return s.Caller
+	return s.Caller // Only a repetition of this command has the same Caller.
 }
 
 // inputFolder is where pods find the copies of local inputs.
@@ -28,20 +32,26 @@ func (s *Submission) copyIn(ctx context.Context) error {
 	if s.claim == "" && len(s.inputs) == 0 {
 		return nil
 	}
-	end, err := s.takeTurn(ctx, s.key())
+	endTurn, err := s.takeTurn(ctx, s.key())
 	if err != nil {
 		return err
 	}
-	defer end()
+	defer endTurn()
 	created := false
 	if s.claim != "" {
 		created, err = s.provideClaim(ctx)
 	}
-	if err != nil || len(s.inputs) == 0 && s.StorageClass == "" { // a worker must be the first to mount a claim that is not bound yet
+	if err != nil {
 		return err
 	}
-	// A run may have begun on this volume, and would leave out images that were added since. So the summary names no number of images.
-	if !created || !s.fetches {
+	// With nothing to copy, a pod is started only to check a volume of the storage class that the user has chosen. Otherwise a worker
+	// must be the first to mount a claim that is not bound yet.
+	if len(s.inputs) == 0 && s.StorageClass == "" {
+		return nil
+	}
+	// Unless the runs go to a new claim, to be fetched from there, a run may have begun on this volume. It would leave out images that
+	// were added since, so the summary says "all" without a number of images.
+	if runsAreNew := created && s.fetches; !runsAreNew {
 		for i := range s.Runs {
 			s.Runs[i].Outline.All = "all"
 		}
