@@ -7,7 +7,12 @@ import (
 )
 
 // The rules scale defaults and the values of the base recipe to the batch size (scaling.go). They do not scale what a later layer has
-// stated for the run's own batch. This file has the notes that point out such values, each with its remedy.
+// stated for the run's own batch. This file has the notes that point out such values, each with its remedy. For example:
+//
+//	the recipe file sets batch.shards to 4, so each shard grows with the batch; --set batch.shards=16 changes that
+//
+// The notes ask the resolution where a value comes from: statedBy names the kind of the last layer that has set it, inBase means the
+// first file, and isOfBuiltIn a built-in recipe. isReplaced means that a rule has decided the value. The batch size is rows().
 
 // scalingNotes collects those notes.
 type scalingNotes struct {
@@ -19,9 +24,11 @@ type scalingNotes struct {
 func (s *resolution) notesOnScaling() map[string]string {
 	n := scalingNotes{s, map[string]string{}}
 	// A head search is never scaled, and a resolved recipe needs no notes at its own size.
-	if s.Searches() || s.baseIsResolved() && s.rows() == s.base.rows() {
+	isResolvedAtOwnSize := s.baseIsResolved() && s.rows() == s.base.rows()
+	if s.Searches() || isResolvedAtOwnSize {
 		return n.byPath
 	}
+	// An optimizer.lr_batch_size of 0 turns all scaling off.
 	if key := "optimizer.lr_batch_size"; s.Optimizer.LRBatchSize == 0 && n.isForOtherSize(key) {
 		n.noteIfInFile(key, "the hyperparameters do not follow the batch size", fmt.Sprint(key, "=", n.rowsWhenStated(key)))
 	}
@@ -58,6 +65,7 @@ func (n scalingNotes) growthSinceStated(key string) float64 {
 }
 
 // isUnscaled reports whether the rules take a key to be meant for the run's batch, and so leave it as it is.
+// growth is the factor by which the rules scale. Unlike growthSinceStated, it can be 1 although a later layer has changed the size.
 func (n scalingNotes) isUnscaled(key string) bool { return n.growth(key) == 1 }
 
 // isLeftBehind reports whether a key is unscaled, although the batch size has changed since it was stated.
@@ -83,7 +91,9 @@ func (n scalingNotes) noteLearningRate() {
 		n.byPath[rate] = fmt.Sprintf("optimizer.lr is the rate for a batch of %d, and is scaled to %.3g for %d; --set optimizer.lr_scaling=none uses it as it is",
 			o.LRBatchSize, n.peakLR(), n.rows())
 	}
-	if n.baseIsSized() && n.inBase(rate) && n.inBase("batch.classes") && !n.stated(baseSize) {
+	// A first file that gives batch.gpus, the classes and the rate together has probably chosen the rate for that batch.
+	seemsChosenForBatch := n.baseIsSized() && n.inBase(rate) && n.inBase("batch.classes")
+	if seemsChosenForBatch && !n.stated(baseSize) {
 		n.byPath[rate] = fmt.Sprintf("the recipe file has batch.gpus, so optimizer.lr is the rate for the default batch of %d, and is scaled to %.3g for %d; "+
 			"if it was chosen for that batch, add --set optimizer.lr_batch_size=%[3]d", o.LRBatchSize, n.peakLR(), n.rows())
 	}
@@ -99,9 +109,11 @@ func (n scalingNotes) noteStepCounts() {
 		n.adviseCount("schedule.milestone_steps", comesElsewhere)
 	}
 	n.adviseCount("train.eval_every_steps", comesElsewhere)
-	// The least warm-up that scaling adds is not meant to follow the batch size.
-	isFloor := n.isReplaced("schedule.warmup_steps") || n.baseIsResolved() && n.Schedule.WarmupSteps == warmupFloor
-	if !isFloor {
+	// The least warm-up that scaling adds (warmupFloor) is not meant to follow the batch size. A rule may have added it in this
+	// resolution, or in the one that made a resolved base recipe.
+	addedNow := n.isReplaced("schedule.warmup_steps")
+	addedEarlier := n.baseIsResolved() && n.Schedule.WarmupSteps == warmupFloor
+	if !addedNow && !addedEarlier {
 		n.adviseCount("schedule.warmup_steps", "the warm-up takes another number of images than with its own batch")
 	}
 	if key := "train.steps"; n.hasCountForOtherSize(key) {
@@ -111,12 +123,14 @@ func (n scalingNotes) noteStepCounts() {
 }
 
 // hasCountForOtherSize reports whether the user has set a count of steps, other than 0, for another batch size than the run has.
+// Of a list of milestones, it looks at the first.
 func (n scalingNotes) hasCountForOtherSize(key string) bool {
 	return n.isForOtherSize(key) && *countsIn(n.Recipe, key)[0] > 0 && !n.isOfBuiltIn(key)
 }
 
 // adviseCount suggests the count that stands for as many images as before, if that differs from the present one.
 func (n scalingNotes) adviseCount(key, consequence string) {
+	// dividedCounts gives the value as text, with each count divided by the last argument.
 	present := dividedCounts(*n.Recipe, key, 1)
 	advised := dividedCounts(*n.Recipe, key, n.growthSinceStated(key))
 	if n.hasCountForOtherSize(key) && advised != present {
@@ -130,6 +144,7 @@ func (n scalingNotes) noteUnscaledHorizons() {
 		return
 	}
 	const notInBase = "it does not follow the batch size as it would in the base recipe"
+	// optimizer.average is the EMA's decay, which the remedy calls by its other name, optimizer.ema_decay.
 	if key := "optimizer.average"; n.Optimizer.Average > 0 && n.isLeftBehind(key) {
 		n.noteIfInFile(key, notInBase, "optimizer.ema_decay="+number(scaledDecay(n.Optimizer.Average, n.growthSinceStated(key))))
 	}
@@ -138,10 +153,14 @@ func (n scalingNotes) noteUnscaledHorizons() {
 	}
 }
 
+// noteShards notes a number of shards that has stayed while the batch has grown. It advises the most shards that divide the batch,
+// up to the number that would keep their size.
 func (n scalingNotes) noteShards() {
 	const key = "batch.shards"
-	moreShards := n.shardsOf(int(float64(n.Batch.Shards)*n.growthSinceStated(key)), 1)
-	if n.Batch.Micro == 0 && !n.followsGPUs(key) && n.isLeftBehind(key) && moreShards > n.Batch.Shards {
+	inProportion := int(float64(n.Batch.Shards) * n.growthSinceStated(key))
+	moreShards := n.shardsOf(inProportion, 1)
+	decidedByOtherKey := n.Batch.Micro != 0 || n.followsGPUs(key) // batch.micro or batch.gpus
+	if !decidedByOtherKey && n.isLeftBehind(key) && moreShards > n.Batch.Shards {
 		n.noteIfInFile(key, "each shard grows with the batch", fmt.Sprint(key, "=", moreShards))
 	}
 }
@@ -162,7 +181,10 @@ func (n scalingNotes) noteWarmup() {
 	if n.isUnscaled(key) && n.Schedule.WarmupSteps == 0 {
 		n.noteIfInFile(key, "the warm-up shrinks as the batch grows", fmt.Sprint(key, "=", warmupFloor))
 	}
-	if n.stated(key) && !n.inBase(key) && n.facts.Begun == nil && n.isReplaced("schedule.warmup_limit_share") {
+	inLaterLayer := n.stated(key) && !n.inBase(key)
+	isNewRun := n.facts.Begun == nil
+	// A rule sets this limit only for a warm-up that it takes for the one that scaling adds.
+	if inLaterLayer && isNewRun && n.isReplaced("schedule.warmup_limit_share") {
 		n.byPath[key] = fmt.Sprintf("schedule.warmup_steps is %d, like the warm-up that scaling adds, so it takes at most half of the steps before a drop of the rate; "+
 			"--set schedule.warmup_limit_share=0 lifts that limit", n.Schedule.WarmupSteps)
 	}

@@ -28,8 +28,8 @@ func (p *Process) ownAddress(ctx context.Context) (netip.Addr, error) {
 	return own, cli.Usage(err)
 }
 
-// prepareNCCL gives NCCL the interface of --address, and lets the worker read its log. It changes the environment, which belongs to
-// another program if the worker is inside one.
+// prepareNCCL gives NCCL the interface of --address, and lets the worker read its log. Both change the environment, so it does
+// nothing if the worker runs inside another program.
 func (p *Process) prepareNCCL(ctx context.Context) error {
 	if p.Transport != cli.TransportNCCL || p.inHostProgram {
 		return nil
@@ -43,9 +43,10 @@ func (p *Process) prepareNCCL(ctx context.Context) error {
 	return nil
 }
 
-// natsOptions returns how the worker reaches its NATS server.
+// natsOptions returns how the worker reaches its NATS server. certs is nil for a worker without certificates.
 func (p *Process) natsOptions(certs *credentials.Credentials) []nats.Option {
-	if folder := os.Getenv(rendezvous.Env); folder != "" { // A job has certificates.
+	// Under a launcher, the folder in which the tasks meet leads to the server. Such workers always have certificates.
+	if folder := os.Getenv(rendezvous.Env); folder != "" {
 		return append(certs.NATS(), nats.SetCustomDialer(rendezvous.Folder(folder)))
 	}
 	if certs != nil {
@@ -66,36 +67,43 @@ func (p *Process) overNATS(data *nats.Conn, rc allreduce.Config, refuse func(err
 }
 
 // connector returns how the worker reaches its peers in each generation: through the NATS connection data, and then over direct links
-// unless --transport says nats. At the first ring with peers, it logs which network interface is used, and whether a faster one exists.
+// unless --transport says nats. At the first ring with peers, it calls logInterface. refuse is as in overNATS.
 func (p *Process) connector(data *nats.Conn, certs *credentials.Credentials, log *slog.Logger, refuse func(error)) func(allreduce.Config) (allreduce.Transport, error) {
 	links := &allreduce.Links{
 		NATS: data, Address: p.ownIP, TLS: certs.With(credentials.Worker), Insecure: p.Insecure, Plaintext: p.Transport == cli.TransportTCP, Logger: log,
 	}
 	throughNATS := p.Transport == cli.TransportNATS
-	nameNetwork := sync.OnceFunc(func() {
-		address := p.ownIP
-		if !address.IsValid() || throughNATS {
-			address = netdevice.Source(data.ConnectedAddr())
-		}
-		description, advice := netdevice.Describe(netdevice.All(), address)
-		if description != "" && p.Transport == cli.TransportNCCL {
-			description, advice = "without NCCL, "+description, ""
-		}
-		if description != "" {
-			log.Info(description, event.Network.Attr(""))
-		}
-		if advice != "" && (!throughNATS || cli.Supervised()) { // --address moves a NATS server only if metrix train has started it
-			log.Warn(advice, event.FasterNetwork.Attr(""))
-		}
-	})
+	logInterfaceOnce := sync.OnceFunc(func() { p.logInterface(data, log) })
 	return func(rc allreduce.Config) (allreduce.Transport, error) {
 		if rc.World > 1 {
-			nameNetwork()
+			logInterfaceOnce()
 		}
 		t, err := p.overNATS(data, rc, refuse)
 		if err != nil || throughNATS {
 			return t, err
 		}
 		return allreduce.Direct(t, rc, links), nil
+	}
+}
+
+// logInterface logs which network interface the ring uses, and warns if --address could select a faster one.
+func (p *Process) logInterface(data *nats.Conn, log *slog.Logger) {
+	throughNATS := p.Transport == cli.TransportNATS
+	// Direct links use the address of --address. All other traffic leaves by the route to the NATS server.
+	address := p.ownIP
+	if !address.IsValid() || throughNATS {
+		address = netdevice.Source(data.ConnectedAddr())
+	}
+	description, advice := netdevice.Describe(netdevice.All(), address)
+	if description != "" && p.Transport == cli.TransportNCCL { // NCCL carries the gradients, so the ring's speed needs no advice.
+		description, advice = "without NCCL, "+description, ""
+	}
+	if description != "" {
+		log.Info(description, event.Network.Attr(""))
+	}
+	// --address moves a NATS server only if metrix train has started it, and the worker is then supervised.
+	addressHelps := !throughNATS || cli.Supervised()
+	if advice != "" && addressHelps {
+		log.Warn(advice, event.FasterNetwork.Attr(""))
 	}
 }

@@ -12,8 +12,8 @@ import (
 // A 3 x 3 convolution may use Winograd's method. A tile is then 4 x 4 output pixels, and its points are the 6 x 6 values that the
 // transform makes of each channel. The tasks multiply points, and a last transform turns the sums back into pixels.
 type batchedOp struct {
-	c    *convolution
-	x, y *value
+	c    *convolution // the layer; c.base is its geometry, whose flags are 0 or 1, and c.w and c.b are its weights and bias
+	x, y *value       // the input and the output
 }
 
 const (
@@ -49,9 +49,11 @@ func (o *batchedOp) tiles() int64 {
 	if g.kernelHeight != 3 || g.kernelWidth != 3 || g.stride != 1 || g.pad != 1 {
 		return 0
 	}
-	tiles := (g.height + 3) / 4 * ((g.width + 3) / 4)
-	// The direct method takes (3 height - 2)(3 width - 2) multiplications for each pair of channels, without those by the padding.
-	if 4*points*tiles > 3*(3*g.height-2)*(3*g.width-2) {
+	down, across := (g.height+3)/4, (g.width+3)/4
+	tiles := down * across
+	// These are the multiplications for each pair of channels. The direct method leaves out those by the padding.
+	winograd, direct := points*tiles, (3*g.height-2)*(3*g.width-2)
+	if 4*winograd > 3*direct {
 		return 0
 	}
 	return tiles
@@ -101,9 +103,12 @@ func (o *batchedOp) forward(b *builder) {
 	o.convolve(b, forward, x, o.y, func() *buffer { return b.write(o.y) })
 }
 
+// backward first emits the steps that prepare what the tasks read. The tasks of the weight gradient and of the input gradient
+// follow. The former are left out if the layer is not trained, and the latter if its input is frozen.
 func (o *batchedOp) backward(b *builder) {
 	c, g := o.c, b.takeGradient(o.y)
 	// forData and forWeights are the output's gradient g as the tasks of the input gradient and of the weight gradient read it.
+	// x is the layer's input for the weight gradient. Each stays nil if no task reads it.
 	var forData, x, forWeights *buffer
 	var rowBiasGrads []float32
 	if !o.x.frozen {
@@ -177,6 +182,7 @@ func (o *batchedOp) convolve(b *builder, direction int, from *buffer, to *value,
 	return y
 }
 
+// pointBytes is the size of the points of one row of a value. Points are always float32.
 func (o *batchedOp) pointBytes(v *value) int64 { return points * o.tiles() * int64(v.shape.C) * 4 }
 
 // toPoints returns the buffer that the tasks read for a value or its gradient: x itself, or its Winograd transform.
@@ -202,7 +208,8 @@ func (o *batchedOp) transform(b *builder, transform int64, v *value, x, transfor
 	})
 }
 
-// dataTasks emits the tasks that write the channels of a value, or of its gradient.
+// dataTasks emits the tasks that write the channels of the value v (direction forward), or of its gradient (backwardData).
+// With Winograd's method, the buffers from and to hold points.
 func (o *batchedOp) dataTasks(b *builder, direction int, from, to *buffer, v *value) {
 	c, kernel := o.c, b.kernel(o.kernel())
 	winograd := int64(asInt(o.tiles() > 0))
@@ -210,7 +217,8 @@ func (o *batchedOp) dataTasks(b *builder, direction int, from, to *buffer, v *va
 	for _, rows := range rowRanges {
 		for _, channels := range channelRanges {
 			// Paired kernels need scratch memory for the sums of a task. The factor paired is 0 or 1.
-			sums := c.base.paired * rows.rows() * channels.rows() * pixels(v)
+			channelCount := int64(channels.hi - channels.lo)
+			sums := c.base.paired * rows.rows() * channelCount * pixels(v)
 			b.scratch = max(b.scratch, b.lib.scratchOf(o.kernel(), [8]int64{c.base.out, sums}))
 			b.task(func(r *execution, w *worker) {
 				p := [10]uintptr{r.at(w, from, rows), c.batchedWeights(r.net), 0, r.at(w, to, rows), w.scratch.Address, c.geometryAddress()}
@@ -230,13 +238,15 @@ func (o *batchedOp) dataRanges(b *builder, written int) (rows, channels []span) 
 	if o.c.matmul {
 		return matmulDataRanges(b.n, int(pixels(o.y)), written, workers, b.parts)
 	}
-	most := taskPixels / pixels(o.y)
+	rowsInCache := taskPixels / pixels(o.y)
 	if o.tiles() > 0 {
-		most = taskTiles / o.tiles()
+		rowsInCache = taskTiles / o.tiles()
 	}
 	channels = channelSpans(written, taskChannels)
-	ranges := (workers + len(channels) - 1) / len(channels)
-	return spans(b.n, min(int(most), (b.n+ranges-1)/ranges)), channels
+	// With this many ranges of rows, every worker has a task. Both divisions round up.
+	rowRanges := (workers + len(channels) - 1) / len(channels)
+	rowsPerRange := (b.n + rowRanges - 1) / rowRanges
+	return spans(b.n, min(int(rowsInCache), rowsPerRange)), channels
 }
 
 // channelSpans cuts channels into nearly equal ranges of at most want. All are multiples of taskChannels.
@@ -254,7 +264,8 @@ func (o *batchedOp) weightTasks(b *builder, x, g *buffer) {
 	winograd := int64(asInt(o.tiles() > 0))
 	ins, outs := o.weightRanges(b)
 	busy := 2 * len(ins) * len(outs) // The input gradient has work for as many workers again.
-	b.weightGradient(b.now(), busy, x, g, func(at int) { c.weightsByBlocks(b, at, kernel, winograd, ins, outs, x, g) })
+	// The builder chooses the section. With many workers, it postpones the tasks until those of further layers join them.
+	b.weightGradient(b.now(), busy, x, g, func(section int) { c.weightsByBlocks(b, section, kernel, winograd, ins, outs, x, g) })
 }
 
 // weightsByBlocks emits a task for each block of input and output channels into a section. The tasks add to the caller's gradient.
@@ -267,6 +278,7 @@ func (c *convolution) weightsByBlocks(b *builder, section int, kernel uintptr, w
 			})
 		}
 	}
+	// The gradients of the weights and the bias are reported as complete after the next section.
 	b.afters[section+1] = append(b.afters[section+1], func(r *execution) { r.report(c.w, c.b) })
 }
 

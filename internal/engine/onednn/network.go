@@ -24,19 +24,19 @@ type network struct {
 	spare            []*worker     // extra workers for calls with few rows, see Sharing
 	busy             *atomic.Int32 // number of forward passes in progress in the networks that share the spare threads
 	memory           *lower.Pool   // tapes and slabs
-	l2Eps            []float64
+	l2Eps            []float64     // holds only model.L2Eps, which kernels take by its address
 
 	programs *lower.Cache[key, *program]
 	convs    map[convKey]*convolution
-	probed   map[probeKey]bool
-	dMaps    []float32
+	probed   map[probeKey]bool // results of probes, shared by all convolutions
+	dMaps    []float32         // the gradient of the feature maps, which each backward pass of the head reuses
 }
 
 // convKey identifies a convolution of a network. One layer can have several, since Eval mode folds norms into its weights.
 type convKey struct {
-	w    model.Ref
-	fold bool
-	base geometry
+	w    model.Ref // the layer's weights
+	fold bool      // a batch norm or layer scale is folded into them
+	base geometry  // the shape and the options
 }
 
 func (net *network) param(ref model.Ref) []float32 {
@@ -59,7 +59,8 @@ func (net *network) bufferSum(ref model.Ref) []float32 {
 // work is small, always computes in single precision.
 func (net *network) precision(s model.Stage) int { return asInt(net.bf16 && s == model.Backbone) }
 
-// layer returns the convolution of a layer. The first call creates it, without primitives.
+// layer returns the convolution of a layer. The first call creates it, without primitives. fold is the batch norm or layer scale
+// that Eval mode folds into the weights, or nil.
 func (net *network) layer(name string, w, bias model.Ref, fold model.Layer, base geometry) *convolution {
 	k := convKey{w, fold != nil, base}
 	if c := net.convs[k]; c != nil {
@@ -83,14 +84,14 @@ func (net *network) layer(name string, w, bias model.Ref, fold model.Layer, base
 // convolution returns the convolution of a layer in the blocked layout, with its primitives for one row.
 func (net *network) convolution(name string, w, bias model.Ref, fold model.Layer, base geometry) (*convolution, error) {
 	c := net.layer(name, w, bias, fold, base)
-	directions := 3
-	if fold != nil || base.relu != 0 {
-		directions = 1 // Eval mode
+	if c.batched { // A batched layer needs no primitives.
+		return c, nil
 	}
-	if c.batched {
-		directions = 0 // a batched layer needs no primitives
+	directions := []int{forward, backwardData, backwardWeights}
+	if fold != nil || base.relu != 0 { // Only Eval mode folds a layer or fuses a ReLU.
+		directions = []int{forward}
 	}
-	for d := range directions {
+	for _, d := range directions {
 		if d == backwardData && base.plainInput != 0 {
 			continue // plain images have no gradient
 		}
@@ -107,7 +108,7 @@ func (net *network) Forward(stage model.Stage, mode engine.Mode, x []float32, n 
 		net.busy.Add(1)
 		defer net.busy.Add(-1)
 	}
-	// The cheaper layers serve unless the caller needs whole feature maps.
+	// The layers for the class token alone are cheaper, and serve unless the caller needs whole feature maps (mem.Maps).
 	classTokenOnly := net.classTokenLayers != nil && !net.mem.Maps
 	t, err := net.forward(key{stage, mode, n, classTokenOnly}, x)
 	if err != nil {
@@ -133,11 +134,11 @@ func (net *network) forward(k key, x []float32) (*tape, error) {
 		return nil, err
 	}
 	r := &execution{net: net, p: p, n: k.n, tape: t, x: x, out: t.out}
-	for _, n := range p.graph.norms {
-		n.begin(r)
+	for _, norm := range p.graph.norms {
+		norm.begin(r)
 	}
-	for _, do := range p.graph.before {
-		do(net)
+	for _, prepareWeights := range p.graph.before {
+		prepareWeights(net)
 	}
 	if err := r.run(p.forward); err != nil {
 		t.Release()
@@ -155,7 +156,9 @@ func (net *network) refresh(p *program) error {
 	}
 	stale := slices.DeleteFunc(slices.Clone(p.graph.convs), func(c *convolution) bool { return c.isFresh(net, directions) })
 	err := parallel(p.freeWorkers(), len(stale)*directions, func(w *worker, i int) {
-		stale[len(stale)-1-i/directions].refresh(w, net, i%directions) // The last layers have the most weights.
+		// The last layers have the most weights, so their tasks come first.
+		fromLast, direction := i/directions, i%directions
+		stale[len(stale)-1-fromLast].refresh(w, net, direction)
 	})
 	// The buffers that the workers have lent for scaled weights are dropped.
 	for _, w := range p.workers {
@@ -166,9 +169,9 @@ func (net *network) refresh(p *program) error {
 
 // enoughRows refuses batch statistics over a single value, whose unbiased variance does not exist.
 func (p *program) enoughRows() error {
-	for _, n := range p.graph.norms {
-		if n.kind == ofBatch && int64(p.n)*n.area < 2 {
-			return fmt.Errorf("batch norm %s sees one value per channel: use more rows in a call, or frozen batch norm", n.bn.Name)
+	for _, norm := range p.graph.norms {
+		if norm.kind == ofBatch && int64(p.n)*norm.area < 2 {
+			return fmt.Errorf("batch norm %s sees one value per channel: use more rows in a call, or frozen batch norm", norm.bn.Name)
 		}
 	}
 	return nil
@@ -189,7 +192,7 @@ func (net *network) Backward(t host.Tape, dOut []float32, ready func(lo, hi int)
 // call overwrites. ready is told each range of parameters whose gradients are complete.
 func (net *network) backward(t *tape, dOut []float32, ready func(lo, hi int)) ([]float32, error) {
 	p := t.p
-	h, err := p.backwardPass()
+	backwardPass, err := p.backwardPass()
 	if err != nil {
 		return nil, err
 	}
@@ -201,7 +204,7 @@ func (net *network) backward(t *tape, dOut []float32, ready func(lo, hi int)) ([
 		}
 		r.dMaps = net.dMaps[:size]
 	}
-	return r.dMaps, r.run(h)
+	return r.dMaps, r.run(backwardPass)
 }
 
 // Close implements host.Net.
@@ -218,9 +221,9 @@ func (net *network) Close() error {
 
 // tape is the memory of one forward pass.
 type tape struct {
-	p      *program
-	memory lower.Piece
-	norms  []affine
+	p      *program    // nil once the tape is released
+	memory lower.Piece // the kept activations, outside Go's heap
+	norms  []affine    // what each norm saves for its backward pass
 	out    []float32
 	keep   []float32 // each row's factors of stochastic depth, see dropOp
 }
@@ -231,9 +234,11 @@ func (net *network) newTape(p *program) (*tape, error) {
 		return nil, err
 	}
 	t := &tape{p: p, keep: net.keep(p), memory: memory, out: make([]float32, p.n*p.graph.out.shape.Size())}
-	for _, n := range p.graph.norms {
-		size := n.floatsFor(p.n)
-		t.norms = append(t.norms, affine{make([]float32, size), make([]float32, size), make([]float32, size), make([]float64, size)})
+	for _, norm := range p.graph.norms {
+		size := norm.floatsFor(p.n)
+		t.norms = append(t.norms, affine{
+			a: make([]float32, size), b: make([]float32, size), mean: make([]float32, size), inverse: make([]float64, size),
+		})
 	}
 	return t, nil
 }

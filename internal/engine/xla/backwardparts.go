@@ -53,12 +53,15 @@ func (l *lowering) forwardSections(s model.Stage, x tensor) (tensor, []section, 
 		x = y
 	}
 	// The layers are merged from the last on, beginning with an empty section. The head is never cut.
-	sections := []section{{part: engine.Part{Lo: hi, Hi: hi}, backward: func(dy tensor) tensor { return dy }, allFrozen: l.allFrozen}}
+	empty := section{part: engine.Part{Lo: hi, Hi: hi}, backward: func(dy tensor) tensor { return dy }, allFrozen: l.allFrozen}
+	sections := []section{empty}
 	for _, layer := range slices.Backward(layers) {
 		current := &sections[len(sections)-1]
-		// The last leg begins where this layer and all before it are few enough for it.
+		// The backbone's parameters begin at offset 0, so part.Hi counts those of a layer and of all before it. The last leg
+		// begins with the latest layer for which they are few enough.
 		beginsLastLeg := layer.part.Hi <= maxLastLegGradients && current.part.Hi > maxLastLegGradients
-		if s == model.Backbone && (beginsLastLeg || current.part.Len() >= minLegGradients) {
+		currentIsFull := current.part.Len() >= minLegGradients
+		if s == model.Backbone && (beginsLastLeg || currentIsFull) {
 			sections = append(sections, layer)
 		} else {
 			current.prepend(layer)
@@ -80,7 +83,8 @@ func (s *section) prepend(earlier section) {
 	}
 }
 
-// legDraft is a leg whose program is not finished, because later legs may still ask for its values.
+// legDraft is a leg whose program is not finished, because later legs may still ask for its values. The embedded function has the
+// text so far, and collects the imports and exports.
 type legDraft struct {
 	*function
 	part    engine.Part
@@ -105,7 +109,8 @@ func (l *lowering) backwardLegs(s model.Stage, y tensor, sections []section) []l
 		clear(l.gradients)
 		dy = section.backward(dy)
 		// Frozen parameters within the section get zeros, so that the leg's gradients form one contiguous vector.
-		l.zeroFrozen(l.network.Params, l.gradients, func(p model.Param) bool { return p.Offset >= section.part.Lo && p.Offset < section.part.Hi })
+		inSection := func(p model.Param) bool { return p.Offset >= section.part.Lo && p.Offset < section.part.Hi }
+		l.zeroFrozen(l.network.Params, l.gradients, inSection)
 		draft := legDraft{function: l.function, part: section.part}
 		if section.part.Len() > 0 {
 			gradients, _ := l.concatViews(l.network.Params, l.gradients)
@@ -116,6 +121,11 @@ func (l *lowering) backwardLegs(s model.Stage, y tensor, sections []section) []l
 		}
 		drafts = append(drafts, draft)
 	}
+	return finishLegs(drafts)
+}
+
+// finishLegs turns the drafts of a backward pass into programs. It needs all of them, because only then are the exports known.
+func finishLegs(drafts []legDraft) []leg {
 	legs := make([]leg, len(drafts))
 	for i, d := range drafts {
 		p := d.program(append(d.results, d.exports...)...)
@@ -158,6 +168,7 @@ func assignCopies(legs []leg) {
 }
 
 // renumbered names the values of a program in the order in which they appear, so that equal programs have equal texts.
+// For example, "%17 = add %9, %9" becomes "%0 = add %1, %1". A name without a leading number, such as %arg, stays.
 func renumbered(text string) string {
 	names := map[string]string{}
 	pieces := strings.Split(text, "%")

@@ -9,12 +9,16 @@ import (
 
 // A step over a link sums the embeddings, their gradients, and each leg's gradients as soon as the leg is launched. Every device then has
 // all sums, as the devices of a single worker do. Each worker checks the range of its own summands, and tells the others the result.
+//
+// In each step, the worker calls the link's Begin, then Start as gradients become complete, and Wait at the end. These three sum the
+// gradients of the weights. The methods of fusion, at the end of the file, sum the embeddings and their gradients (the rows' gradients).
+// l.devices has a replica for each of the worker's own devices, and each replica embeds a gradients, which holds its sums.
 
 // Begin implements gpulink.Link. It makes the step that the replicas have just begun sum over the link.
 func (l *link) Begin() {
 	l.queuedSums = 0
-	for _, peer := range l.devices {
-		peer.link = l
+	for _, device := range l.devices {
+		device.link = l
 	}
 }
 
@@ -25,8 +29,8 @@ func (l *link) Start(from int) (err error) {
 	defer nameStage(&err, "summing gradients")
 	for ; l.queuedSums < len(l.devices[0].sums); l.queuedSums++ {
 		sums := make([]*exactSum, len(l.devices))
-		for d, peer := range l.devices {
-			sums[d] = &peer.sums[l.queuedSums]
+		for d, device := range l.devices {
+			sums[d] = &device.sums[l.queuedSums]
 		}
 		if sums[0].part.Lo < from {
 			return nil
@@ -42,7 +46,7 @@ func (l *link) Start(from int) (err error) {
 }
 
 // allReduceSum replaces each device's own sum by the sum over all workers.
-func (l *link) allReduceSum(sums []*exactSum, r sumMode) error {
+func (l *link) allReduceSum(sums []*exactSum, mode sumMode) error {
 	for d, x := range sums {
 		if err := l.devices[d].ensureIntegers(x); err != nil {
 			return err
@@ -52,7 +56,7 @@ func (l *link) allReduceSum(sums []*exactSum, r sumMode) error {
 	for d, x := range sums {
 		vectors[d] = x.integers
 	}
-	err := allReduceOver[int64](l, vectors, sums[0].size(), r)
+	err := allReduceOver[int64](l, vectors, sums[0].size(), mode)
 	for d, x := range sums {
 		x.integers = vectors[d]
 	}
@@ -79,53 +83,58 @@ func (g *gradients) ensureIntegers(x *exactSum) error {
 func (l *link) Wait(computed func()) (err error) {
 	defer nameStage(&err, "summing gradients")
 	// The largest summand of a device is known only once its backward pass has ended, so the wait for it is also the wait for that pass.
-	ranges := make([]exactSum, len(l.devices))
-	for d := range ranges {
-		err = errors.Join(err, l.fetchRange(d, &ranges[d]))
+	// The elements of largest are no real sums. Each only carries one device's largest magnitude to the host, for checkRange.
+	largest := make([]exactSum, len(l.devices))
+	for d := range largest {
+		err = errors.Join(err, l.fetchLargest(d, &largest[d]))
 	}
 	err = errors.Join(err, l.awaitInputs())
-	for d := range ranges {
-		err = errors.Join(err, ranges[d].awaitDownloads())
-		l.free(ranges[d].largestBits)
+	for d := range largest {
+		err = errors.Join(err, largest[d].awaitDownloads())
+		l.free(largest[d].largestBits)
 	}
 	if err != nil {
 		return err
 	}
 	computed()
 	err = l.awaitSums()
-	for d, peer := range l.devices {
-		err = cmp.Or(err, peer.checkRange(&ranges[d]))
+	for d, device := range l.devices {
+		err = cmp.Or(err, device.checkRange(&largest[d]))
 	}
 	return err
 }
 
-// fetchRange starts the download of the largest magnitude among all summands of device d in this step.
-func (l *link) fetchRange(d int, x *exactSum) (err error) {
-	// The list begins with the magnitudes of the rows' gradients, and those of the weights' gradients are appended.
-	peer, magnitudes := l.devices[d], l.rowLargestBits[d]
+// fetchLargest starts to download the largest magnitude among all summands of device d in this step, into x.hostLargest.
+func (l *link) fetchLargest(d int, x *exactSum) (err error) {
+	device := l.devices[d]
+	// The list begins with the magnitudes of the rows' gradients, and only these are freed here. Those of the weights' gradients,
+	// which are appended after the defer has taken its arguments, still belong to their sums.
+	magnitudes := l.rowLargestBits[d]
 	l.rowLargestBits[d] = nil
 	defer l.free(magnitudes...)
-	for _, summed := range peer.sums[:l.queuedSums] {
+	for _, summed := range device.sums[:l.queuedSums] {
 		magnitudes = append(magnitudes, summed.largestBits)
 	}
-	p := peer.programFor(programKey{name: "largest of sums", sizes: [4]int{len(magnitudes)}}, func() program { return largestProgram(nil, len(magnitudes)) })
-	x.largestBits, err = peer.runSingle(p, magnitudes...)
+	key := programKey{name: "largest of sums", sizes: [4]int{len(magnitudes)}}
+	p := device.programFor(key, func() program { return largestProgram(nil, len(magnitudes)) })
+	x.largestBits, err = device.runSingle(p, magnitudes...)
 	if err != nil {
 		return err
 	}
 	x.hostLargest = make([]int32, 1)
-	return startDownload(&x.downloads, peer.client, x.hostLargest, x.largestBits)
+	return startDownload(&x.downloads, device.client, x.hostLargest, x.largestBits)
 }
 
-// gatherOverLink is gatherBatch over a link, for shards of size floats. Each device puts its shards into a vector of zeros, and the vectors
-// are summed. So workers may have any number of shards.
+// gatherOverLink is gatherBatch over a link: it returns a vector of the whole batch for each device. A shard has size floats. Each device
+// puts its shards into a vector of zeros, and the vectors are summed. So workers may have any number of shards.
 func (f *fusion) gatherOverLink(ownShards []handle, size int) ([]handle, error) {
 	batch, n := make([]handle, len(f.comparisons)), size*f.training.Shards
 	defer func() { f.temporaries = append(f.temporaries, batch...) }()
 	err := eachDevice(f.comparisons, func(d int, c *comparison) error {
 		v := newInvocation(c.client)
 		var offsets, shards []tensor
-		for i := d; i < len(ownShards); i += len(batch) {
+		// The worker's shards go to its devices in turn, and its shard i is shard f.First+i of the batch.
+		for i := d; i < len(ownShards); i += len(f.comparisons) {
 			offsets = append(offsets, v.scalarArgument((f.First+i)*size))
 			shards = append(shards, v.argument("f32", size, ownShards[i]))
 		}

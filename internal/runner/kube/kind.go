@@ -38,36 +38,56 @@ const planeGuide = "metrix help docs/guides/control-plane.md"
 
 // chooseKind decides whether the Jobs are self-contained, or their workers use the control plane. hasLocalFiles says that files of this machine
 // are involved.
+//
+// s.plane must already say whether the namespace has the control plane: installed, absent, or unknown if kubectl cannot tell.
+// s.Wait says that the command applies the manifests and waits for the Jobs. Without it, the control plane may be installed later.
 func (s *Submission) chooseKind(ctx context.Context, hasLocalFiles bool) error {
 	obstacle := s.obstacleToSelfContained(ctx)
-	// The flag decides first. Without it, the Jobs use the control plane if there is a reason to and no file is local, and are otherwise
-	// self-contained if they can be.
-	switch {
-	case s.ControlPlane == WithPlane && hasLocalFiles:
-		return errors.New("a Job on the control plane cannot use files of this machine; keep the dataset, the model and --out in a bucket or on a --volume, or leave out --control-plane=yes")
-	case s.ControlPlane == WithPlane && s.Wait && s.plane == absent && !s.hasOwnNATS():
-		return fmt.Errorf("the namespace %s has no control plane; install it (%s), give its --namespace, or leave out --control-plane=yes", s.Namespace, planeGuide)
-	case s.ControlPlane == WithPlane:
-		s.usePlane("--control-plane=yes asks for it")
-	case s.ControlPlane == WithoutPlane && s.hasOwnNATS():
-		return errors.New("the patch sets METRIX_NATS, but a Job without the control plane starts its own NATS server; leave out that variable, or --control-plane=no")
-	case s.ControlPlane == "" && !hasLocalFiles && s.reasonForPlane() != "":
-		s.usePlane(s.reasonForPlane())
-	case obstacle == nil:
-		s.useOwnCoordinator()
-	// The Jobs cannot be self-contained, and the control plane is refused, is missing, or cannot use the files of this machine.
-	case s.ControlPlane == WithoutPlane || hasLocalFiles || s.Wait && s.plane == absent:
-		return obstacle
-	default: // the manifests may be for a control plane that is installed later
-		if !s.userNamespace && len(s.Volumes) == 0 {
-			s.Namespace = DefaultNamespace
+	wouldWaitInVain := s.Wait && s.plane == absent
+	switch s.ControlPlane {
+	case WithPlane:
+		if hasLocalFiles {
+			return errors.New("a Job on the control plane cannot use files of this machine; keep the dataset, the model and --out in a bucket or on a --volume, or leave out --control-plane=yes")
 		}
-		s.usePlane(s.needOfRuns())
+		if wouldWaitInVain && !s.hasOwnNATS() {
+			return fmt.Errorf("the namespace %s has no control plane; install it (%s), give its --namespace, or leave out --control-plane=yes", s.Namespace, planeGuide)
+		}
+		s.usePlane("--control-plane=yes asks for it")
+		return nil
+	case WithoutPlane:
+		if s.hasOwnNATS() {
+			return errors.New("the patch sets METRIX_NATS, but a Job without the control plane starts its own NATS server; leave out that variable, or --control-plane=no")
+		}
+		if obstacle != nil {
+			return obstacle
+		}
+		s.useOwnCoordinator()
+		return nil
 	}
+
+	// Without the flag, the Jobs use the control plane if there is a reason to and no file is local.
+	if !hasLocalFiles && s.reasonForPlane() != "" {
+		s.usePlane(s.reasonForPlane())
+		return nil
+	}
+	// Otherwise they are self-contained if they can be.
+	if obstacle == nil {
+		s.useOwnCoordinator()
+		return nil
+	}
+	// Only the control plane is left. It is of no use if files are local, or if it is needed now and is missing.
+	if hasLocalFiles || wouldWaitInVain {
+		return obstacle
+	}
+	// The manifests may be for a control plane that is installed later.
+	if !s.userNamespace && len(s.Volumes) == 0 {
+		s.Namespace = DefaultNamespace
+	}
+	s.usePlane(s.needOfRuns())
 	return nil
 }
 
-// hasOwnNATS reports whether the patch leads the workers to a NATS server.
+// hasOwnNATS reports whether the user's patch of the pods leads the workers to a NATS server.
 func (s *Submission) hasOwnNATS() bool {
 	return strings.Contains(fmt.Sprint(s.Patch.Spec), "METRIX_NATS")
 }
@@ -90,7 +110,8 @@ func (s *Submission) needOfRuns() string {
 // reasonForPlane says why Jobs without local files should use the control plane. If it is empty, they use it only if they cannot be
 // self-contained.
 func (s *Submission) reasonForPlane() string {
-	// choseSeveral says that the user, and not a built-in recipe, has asked for several workers.
+	// choseSeveral says that the user, and not a built-in recipe, has asked for several workers. OwnKeys lists the
+	// keys that the user has set.
 	choseSeveral := func(r Planned) bool { return r.Workers > 1 && slices.Contains(strings.Fields(r.OwnKeys), "workers") }
 	switch {
 	case s.plane == installed:
@@ -115,18 +136,20 @@ func (s *Submission) obstacleToSelfContained(ctx context.Context) error {
 	case bucket.Is(s.Order.Out) && (s.Order.Workers > 1 || s.More != ""):
 		return errors.New("without a control plane, or with files of this machine, the pods of a run find each other in their output folder, and a bucket cannot be that; " +
 			"give --workers 1 (--devices gives it several GPUs), or an --out on this machine or on a --volume, or use the control plane and keep all files in the bucket")
-	case s.fetches && s.More != "":
+	case s.fetches && s.More != "": // The output is fetched to this machine, and --more adds pods to runs that exist.
 		return errors.New("--more does not go with an --out on this machine; repeat the command with another --workers")
 	}
 	return nil
 }
 
-// usePlane says that the Jobs need the control plane, and why, unless it is known to be installed.
+// usePlane tells the user that the Jobs need the control plane, and why, unless it is known to be installed. It need not set anything,
+// since Jobs use the control plane unless they are made SelfContained.
 func (s *Submission) usePlane(reason string) {
 	switch {
-	case s.plane == installed && s.DryRun:
-		s.Events.Fieldf("namespace", "%s; the Jobs use its control plane", s.Namespace)
 	case s.plane == installed:
+		if s.DryRun {
+			s.Events.Fieldf("namespace", "%s; the Jobs use its control plane", s.Namespace)
+		}
 	case s.plane == absent && !s.hasOwnNATS():
 		s.Events.Warnf("these Jobs wait for a control plane in the namespace %s, which has none (%s). They need it, since %s.", s.Namespace, planeGuide, reason)
 	default:
