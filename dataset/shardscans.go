@@ -24,20 +24,23 @@ import (
 	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
-// ShardPieces are tar or Parquet files. Their labels and splits follow only from all of them. So each is scanned first, and then one task
-// opens the dataset from the scans. To scan a shard is to read it once and pass its images to a ScanVisitor, which may embed them,
-// for example. The scan is the resulting file. It has the form of a part of a pack, with the visitor's bytes in place of the images.
+// ShardPieces is a dataset in shards, which here are tar or Parquet files, not the parts of a batch. Its labels and splits follow only
+// from all shards together. So each shard is scanned first (Scan), and then one task opens the dataset from the scans (Open).
+//
+// To scan a shard is to read it once and pass its images to a ScanVisitor, which may embed them, for example. The scan is the resulting
+// file. It has the form of a part of a pack, with the visitor's bytes in place of the images.
 // A task is one of the processes that share the work, and a fault is the reason why an image is unusable.
 type ShardPieces struct {
 	*packfile.ShardFolder
 	reading Reading
 }
 
-// Scanned is the dataset of some scans. Its images have their hashes or their faults, and cannot be read.
+// Scanned is the dataset of some scans. Its images have their hashes or their faults, and cannot be read. Its rows are either all in
+// Set, and Read is nil, or they are read a range at a time with Read.
 type Scanned struct {
 	Written []int64    // Written has the number of bytes that the visitor has written at the start of each scan.
 	Set     *Set       // Set has the layout and the notes. It has the rows only if Read is nil.
-	Summary RowSummary // Summary is set with Read.
+	Summary RowSummary // Summary describes the rows that Read returns. It is zero if Read is nil.
 	// Read returns the rows from first up to end, as the test split of a set.
 	Read func(first, end int) (*Set, error)
 }
@@ -52,8 +55,10 @@ var ErrWhole = errors.New(event.Event{Code: event.WholeShards, Text: "the shards
 // scannedImages is the number of images that a visitor gets at a time, which keeps several GPUs busy.
 const scannedImages = 4096
 
+// Len returns the number of shards.
 func (s *ShardPieces) Len() int { return len(s.Shards) }
 
+// Digest returns a hash of the list of the dataset's files. It reads none of them.
 func (s *ShardPieces) Digest() string {
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, s.Shards, s.LabelFiles, s.OtherArchives)))
 }
@@ -63,9 +68,10 @@ func (s *ShardPieces) Scan(ctx context.Context, shard int, f *os.File, visit Sca
 	return packfile.WritePart(f, func(file io.Writer) (*packfile.PartIndex, error) {
 		written := &packfile.CountingWriter{}
 		out := io.MultiWriter(file, written)
-		x, err := packfile.ScanShard(ctx, s.Place, s.Shards[shard], shard, scannedImages, func(x *packfile.PartIndex, names []string, files [][]byte) error {
+		take := func(x *packfile.PartIndex, names []string, files [][]byte) error {
 			return s.visitBatch(shard, x, names, files, out, visit)
-		})
+		}
+		x, err := packfile.ScanShard(ctx, s.Place, s.Shards[shard], shard, scannedImages, take)
 		if err != nil {
 			return nil, err
 		}
@@ -74,7 +80,7 @@ func (s *ShardPieces) Scan(ctx context.Context, shard int, f *os.File, visit Sca
 			return nil, ErrWhole
 		}
 		x.Bytes = written.Bytes
-		s.Sort(shard, x)
+		s.Sort(shard, x) // This adds the parsed rows to x.
 		return x, nil
 	})
 }
@@ -99,27 +105,27 @@ func (s *ShardPieces) visitBatch(shard int, x *packfile.PartIndex, names []strin
 	return err
 }
 
-// Open returns the dataset of all scans.
+// Open returns the dataset of all scans, which lie in folder. It fails with ErrWhole if the visitors have seen the wrong pixels.
 func (s *ShardPieces) Open(ctx context.Context, folder *parts.Folder, scans *parts.Manifest) (out Scanned, err error) {
 	finished := packfile.FinishedParts{Folder: folder, Names: scans.Parts}
-	m, err := s.Prepare(ctx, finished, layouts.ForIndex)
+	merging, err := s.Prepare(ctx, finished, layouts.ForIndex)
 	if err != nil {
 		return out, s.Explain(err)
 	}
 	// If the rows of one shard depend on other shards, all rows are held in memory.
-	if m.WhyNotMerged != "" {
+	if merging.WhyNotMerged != "" {
 		out.Set, out.Written, err = s.openWhole(ctx, finished)
 		return out, err
 	}
-	// Otherwise, the rows of the scans are merged into lines, which can be read a range at a time.
-	lines, err := m.Lines(ctx)
+	// Otherwise, the rows of the scans are merged into one numbered list, the lines, which can be read a range at a time.
+	lines, err := merging.Lines(ctx)
 	if err != nil {
 		return out, s.Explain(err)
 	}
 	if lines.Summary.Boxes {
 		return out, ErrWhole
 	}
-	out.Written = m.PartBytes()
+	out.Written = merging.PartBytes()
 	out.Summary = lines.Summary
 	out.Read = func(first, end int) (*Set, error) { return s.readLines(ctx, lines, first, end) }
 	// The empty range gives a set with the layout and the notes, and without rows.
@@ -135,7 +141,7 @@ func (s *ShardPieces) readLines(ctx context.Context, lines *packfile.Lines, firs
 	err := lines.Read(ctx, first, end, func(line packfile.Line) {
 		i := len(test.Images)
 		test.Images = append(test.Images, Image(packfile.ImageOf(line.Row, i)))
-		test.Classes = append(test.Classes, line.Class.Name) // Each row has its own entry.
+		test.Classes = append(test.Classes, line.Class.Name) // Row i has class i, so class names repeat.
 		test.parts = append(test.parts, line.Part)
 		test.cells = append(test.cells, line.Cells)
 		test.lines = append(test.lines, line.Line)
@@ -163,7 +169,8 @@ func (s *ShardPieces) withAddresses(set *Set) *Set {
 	return set
 }
 
-// openWhole opens shards whose rows can only be derived from all listings together.
+// openWhole opens shards whose rows can only be derived from all listings together, and holds all rows in memory. It still uses the
+// scans, unlike the caller who gets ErrWhole.
 func (s *ShardPieces) openWhole(ctx context.Context, finished packfile.FinishedParts) (set *Set, written []int64, err error) {
 	scans, written, err := finished.ReadAll(ctx)
 	if err != nil {
@@ -174,9 +181,11 @@ func (s *ShardPieces) openWhole(ctx context.Context, finished packfile.FinishedP
 		return nil, nil, err
 	}
 	defer set.tree.Close()
-	auto := Delivery{ExifRotation: RotationAuto}
 	// The scans delivered whole images, rotated as those of a table are. They are of no use if the layout or a box asks for other pixels.
-	if auto.withDefaults(set.Layout) != auto.withDefaults(LayoutTable) || slices.ContainsFunc(set.rows(), func(r imageRef) bool { return !r.image().Box.Empty() }) {
+	auto := Delivery{ExifRotation: RotationAuto}
+	deliversOtherPixels := auto.withDefaults(set.Layout) != auto.withDefaults(LayoutTable)
+	hasBox := func(r imageRef) bool { return !r.image().Box.Empty() }
+	if deliversOtherPixels || slices.ContainsFunc(set.rows(), hasBox) {
 		return nil, nil, ErrWhole
 	}
 	for _, split := range set.splits() {
@@ -198,36 +207,37 @@ func hashesOf(s *Split, scans []*packfile.PartIndex) *memorySource {
 	return source
 }
 
-// memorySource is the source of one split whose files, or only their hashes, are in memory.
+// memorySource is the source of one split whose files, or only their hashes, are in memory. Its fields are indexed like the
+// split's images, and its methods implement the interface source.
 type memorySource struct {
-	files  [][]byte
+	files  [][]byte // nil in a set that was opened from scans
 	hashes [][sha256.Size]byte
 	faults map[int]error
 }
 
-func (h *memorySource) read(s *Split, i int) ([]byte, error) {
-	if h.files == nil {
+func (m *memorySource) read(s *Split, i int) ([]byte, error) {
+	if m.files == nil {
 		return nil, errprefix.Dataset.Errorf("the scan of its shard has nothing for %s; repeat the command with another --out", s.File(i))
 	}
-	return slices.Clone(h.files[i]), nil
+	return slices.Clone(m.files[i]), nil
 }
 
-func (h *memorySource) sum(s *Split, i int) ([sha256.Size]byte, error) {
-	if fault := h.faults[i]; fault != nil {
-		return h.hashes[i], &FileError{File: s.Root + "/" + s.Images[i].Path, Broken: true, Err: fault}
+func (m *memorySource) sum(s *Split, i int) ([sha256.Size]byte, error) {
+	if fault := m.faults[i]; fault != nil {
+		return m.hashes[i], &FileError{File: s.Root + "/" + s.Images[i].Path, Broken: true, Err: fault}
 	}
-	return h.hashes[i], nil
+	return m.hashes[i], nil
 }
 
-func (h *memorySource) size(_ *Split, i int) int64 { return int64(len(element(h.files, i))) }
+func (m *memorySource) size(_ *Split, i int) int64 { return int64(len(element(m.files, i))) }
 
-func (h *memorySource) header(_ *Split, i int) (string, image.Point) {
-	return readHeader(bytes.NewReader(element(h.files, i)))
+func (m *memorySource) header(_ *Split, i int) (string, image.Point) {
+	return readHeader(bytes.NewReader(element(m.files, i)))
 }
 
 func (*memorySource) Close() error { return nil }
 
-// openCopies is OpenImages for shards in a bucket, which it copies to this machine if they fit its cache.
+// openCopies is OpenImages for shards in a bucket, which it copies to this machine if they fit its cache. It makes and uses no scans.
 func (r Reading) openCopies(ctx context.Context, address string) (*Set, error) {
 	f, err := r.findShards(ctx, address)
 	if f == nil {

@@ -15,6 +15,12 @@ import (
 // metrix sweep and metrix job are repeated without --resume, and the defaults may have changed since their runs began. If a run's
 // stored recipe equals the one that the command gives today, it is planned exactly like a new run, so a repetition makes the same
 // Kubernetes Jobs. Any other run keeps its stored values where the user states none.
+//
+// This file compares three recipes:
+//
+//	stored  the recipe in the run's output folder
+//	fresh   what the command gives for a new run
+//	kept    what the command gives with the stored values in place of the defaults
 
 // Resolved is a request with its Recipe. Its Begun is nil unless a stored run has decided that recipe.
 type Resolved struct {
@@ -29,47 +35,60 @@ func ResolveStored(ctx context.Context, q Request, defaults []string, stored *re
 	if stored == nil {
 		return resolveOwn(ctx, q, defaults)
 	}
-	// The command is resolved up to twice: as a new run (fresh), and with the stored values in place of the defaults (kept). Only the
-	// events of the version that is returned are sent.
-	quiet, releaseFresh := q.holdingEvents()
-	quiet.OnlyChecks = true // Near-duplicates seldom change a recipe, so the first attempt does not look for them.
-	fresh, freshErr := resolveOwn(ctx, quiet, defaults)
-	if stored.GroupsNearDuplicates() && (freshErr != nil || !fresh.isThatOf(stored)) {
-		quiet, releaseFresh = q.holdingEvents()
-		fresh, freshErr = resolveOwn(ctx, quiet, defaults)
-	}
-	fresh.OnlyChecks = q.OnlyChecks
-	fresh.Events = q.Events
-	modelName := q.namedModel(ctx) // A resume would ignore the named model.
+	// Only the events of the version that is returned, fresh or kept, are sent.
+	fresh, sendFreshEvents, freshErr := resolveFresh(ctx, q, defaults, stored)
+	hasFresh := freshErr == nil
+
 	// The fresh recipe is used if it is the stored one anyway. It is also used if the command names another initial model than the
-	// run's, so that the check of the output folder refuses the command.
-	namesOtherModel := modelName != "" && (freshErr != nil || !fresh.mayBeginLike(stored)) && !q.keepsModel(ctx, modelName, stored, out)
-	if namesOtherModel || freshErr == nil && fresh.isThatOf(stored) {
-		releaseFresh()
+	// run's, which a resume would ignore, so that the check of the output folder refuses the command.
+	namesOtherModel := false
+	if name := q.namedModel(ctx); name != "" {
+		isRunsModel := (hasFresh && fresh.mayBeginLike(stored)) || q.keepsModel(ctx, name, stored, out)
+		namesOtherModel = !isRunsModel
+	}
+	if namesOtherModel || (hasFresh && fresh.isThatOf(stored)) {
+		sendFreshEvents()
 		return fresh, freshErr
 	}
-	quiet, releaseKept := q.holdingEvents()
-	quiet.Begun = new(*stored)
-	quiet.Begun.Engine.ISA = "auto" // Each run fixes its own instruction set, and records its engine.
-	quiet.Begun.Engine.Used = ""
-	if freshErr == nil && stored.Model.Parent != "" && stored.Model.Parent == fresh.Recipe.Model.Parent { // The stored path may be a pod's.
-		quiet.Begun.Model.Pretrained = fresh.Recipe.Model.Pretrained
+
+	resumed, sendKeptEvents := q.holdingEvents()
+	resumed.Begun = new(*stored)
+	resumed.Begun.Engine.ISA = "auto" // Each run fixes its own instruction set, and records its engine.
+	resumed.Begun.Engine.Used = ""
+	// Model.Parent is the hash of the initial weights. If it is the same, the command's path replaces the stored one, which may be a pod's.
+	if hasFresh && stored.Model.Parent != "" && stored.Model.Parent == fresh.Recipe.Model.Parent {
+		resumed.Begun.Model.Pretrained = fresh.Recipe.Model.Pretrained
 	}
-	kept, err := resolveOwn(ctx, quiet, nil)
+	kept, err := resolveOwn(ctx, resumed, nil)
 	if err != nil { // The command describes another run, which the check of the output folder refuses.
-		releaseFresh()
+		sendFreshEvents()
 		return fresh, cmp.Or(freshErr, ctx.Err())
 	}
-	releaseKept()
+	sendKeptEvents()
 	kept.Events = q.Events
-	if freshErr == nil {
+	if hasFresh {
 		kept.Kept = DifferingKeys(kept.Recipe, fresh.Recipe)
 	}
-	kept.Differs = freshErr != nil || len(kept.Kept) > 0
+	kept.Differs = !hasFresh || len(kept.Kept) > 0
 	return kept, nil
 }
 
-// resolveOwn resolves a request on top of some default overrides, and finds the keys that the user has stated.
+// resolveFresh resolves a request as a new run, and holds its events back until sendEvents is called. Near-duplicates seldom change a
+// recipe, so it looks for them only in a second attempt, if the first has not given the stored recipe.
+func resolveFresh(ctx context.Context, q Request, defaults []string, stored *recipe.Recipe) (fresh Resolved, sendEvents func(), err error) {
+	quiet, sendEvents := q.holdingEvents()
+	quiet.OnlyChecks = true // This skips the search for near-duplicates.
+	fresh, err = resolveOwn(ctx, quiet, defaults)
+	if stored.GroupsNearDuplicates() && (err != nil || !fresh.isThatOf(stored)) {
+		quiet, sendEvents = q.holdingEvents()
+		fresh, err = resolveOwn(ctx, quiet, defaults)
+	}
+	fresh.OnlyChecks = q.OnlyChecks
+	fresh.Events = q.Events
+	return fresh, sendEvents, err
+}
+
+// resolveOwn resolves a request on top of some default overrides, and lists the keys that the user has stated in OwnKeys.
 func resolveOwn(ctx context.Context, q Request, defaults []string) (Resolved, error) {
 	stated := keysOf(q.Set)
 	q.Set = slices.Concat(defaults, q.Set)
@@ -109,6 +128,7 @@ func (r Resolved) mayBeginLike(stored *recipe.Recipe) bool {
 // isThatOf reports whether r, resolved as a new run, has the stored recipe. Keys that a Kubernetes Job leaves to its pods do not count.
 func (r Resolved) isThatOf(stored *recipe.Recipe) bool {
 	adapted := *stored
+	// adapted takes r's value for each key that does not count.
 	if gpus, _ := r.Target(r.Recipe); gpus && r.Purpose == Submit {
 		adapted.Engine.Name = r.Recipe.Engine.Name
 		adapted.Engine.Precision = r.Recipe.Engine.Precision
@@ -122,7 +142,7 @@ func (r Resolved) isThatOf(stored *recipe.Recipe) bool {
 	if len(DifferingKeys(r.Recipe, &adapted)) > 0 {
 		return false
 	}
-	adapted.Model.Pretrained = r.Recipe.Model.Pretrained
+	adapted.Model.Pretrained = r.Recipe.Model.Pretrained // No key differs, so another path means that the initial model has moved.
 	return adapted.Hash() == r.Recipe.Hash()
 }
 
@@ -131,13 +151,14 @@ func DifferingKeys(a, b *recipe.Recipe) (keys []string) {
 	for _, change := range a.Changes(b) {
 		keys = append(keys, keyOf(change))
 	}
+	// These keys are not in a recipe's hash, so Changes does not report them.
 	outsideHash := []string{"data.layout", "data.pattern", "data.label", "data.refit", "eval.threshold", "eval.prediction"}
 	others := b.Settings(outsideHash...)
 	differing := slices.DeleteFunc(a.Settings(outsideHash...), func(setting string) bool { return slices.Contains(others, setting) })
 	return append(keys, keysOf(differing)...)
 }
 
-// SayKept names the settings that the run in a folder keeps, unless the user's own settings keep it from going on.
+// SayKept tells the user which settings the run in out keeps. It is silent if the user's own settings prevent the run from resuming.
 func (r Resolved) SayKept(out string) {
 	if len(r.Kept) > 0 && len(r.Recipe.Hindrances(r.Begun)) == 0 {
 		r.send(event.Note(""), "the run in "+out+" keeps the settings with which it began, where a new run would have others: "+
@@ -167,7 +188,7 @@ func CheckOmitted(ctx context.Context, q Request, defaults []string, kept Resolv
 	// differenceFrom rules out the latter.
 	q.Set = slices.Concat(kept.Begun.Settings(notStated...), q.Set)
 	p := q.withLayers(ctx)
-	if p == nil {
+	if p == nil { // The recipe cannot be read again, as from a pipe.
 		return ctx.Err()
 	}
 	p.Purpose = q.Purpose
@@ -182,9 +203,11 @@ func CheckOmitted(ctx context.Context, q Request, defaults []string, kept Resolv
 	if len(changes) == 0 {
 		return nil
 	}
-	if len(asked.Hindrances(kept.Recipe)) == len(changes) { // Any other change concerns the run's length, which does not depend on the machine.
+	// Hindrances are the changes that prevent a resume. Any other concerns the run's length, which does not depend on the machine.
+	mayFollowFromMachine := len(asked.Hindrances(kept.Recipe)) == len(changes)
+	if mayFollowFromMachine {
 		difference, err := p.differenceFrom(ctx, out, kept.Begun)
-		if difference == "" {
+		if difference == "" { // The command could have begun this run.
 			return err
 		}
 	}

@@ -15,17 +15,18 @@ import (
 	"github.com/metrixml/metrix/internal/storage/textfile"
 )
 
-// sampleFiles reads the files beside some images, in the order of the images. On slow storage, it prefetches them.
+// sampleFiles reads the files beside some images, such as 0001.cls beside 0001.jpg, in the order of the images. On slow storage, it
+// prefetches them.
 type sampleFiles struct {
 	tree       listing.FS
 	root       string
 	images     []string
 	extensions []string // extensions of the files that will be read
-	current    int
-	verbatim   bool // whether to accept bytes that are not text
+	current    int      // the image of the latest call of read
+	verbatim   bool     // whether to accept bytes that are not text
 
-	pool   *prefetch.Pool[string, []byte]
-	window *prefetch.Window
+	pool   *prefetch.Pool[string, []byte] // reads the announced files in the background with fetch, and holds them by path
+	window *prefetch.Window               // calls announce for the images ahead of current
 }
 
 // openSampleFiles returns the files of some images below root, which the caller closes. An empty extension names no file.
@@ -49,16 +50,17 @@ func (f *sampleFiles) read(i int, extension string) (file, text string, err erro
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		text, invalid := textfile.Decode(file, data)
-		if err == nil && !f.verbatim {
-			err = invalid
+		text, decodeErr := textfile.Decode(file, data)
+		if err == nil && !f.verbatim { // An error of the read takes precedence.
+			err = decodeErr
 		}
 		return file, strings.TrimSpace(text), err
 	}
 	return "", "", nil
 }
 
-// candidates returns the paths that a file of image i can have: with the image's name, or else with its key.
+// candidates returns the paths that a file of image i can have: with the image's name, or else with its key, which ends at the
+// first dot. For a.left.jpg and the extension .cls, these are a.left.cls and a.cls.
 func (f *sampleFiles) candidates(i int, extension string) []string {
 	if extension == "" {
 		return nil
@@ -72,6 +74,7 @@ func (f *sampleFiles) candidates(i int, extension string) []string {
 	return paths
 }
 
+// take returns a file from the pool, or reads it now if it was not prefetched.
 func (f *sampleFiles) take(file string) ([]byte, error) {
 	if data, found := f.pool.Take(file); found {
 		return data, nil
@@ -79,12 +82,14 @@ func (f *sampleFiles) take(file string) ([]byte, error) {
 	return f.tree.ReadFile(file, rows.MaxTableLine)
 }
 
+// fetch reads a file for the pool, if fits accepts its size.
 func (f *sampleFiles) fetch(file string, fits func(int64) bool) ([]byte, error) {
 	data, _, err := f.tree.ReadIfFits(file, rows.MaxTableLine, fits)
 	return data, err
 }
 
-// announce prefetches the files of the images [lo, hi), except those that were reached while the storage seemed fast.
+// announce prefetches the files of the images [lo, hi), except those that the listings show to be missing. It leaves out the
+// images up to current, which the window still passes if the storage seemed fast when they were read.
 func (f *sampleFiles) announce(lo, hi int) (release func()) {
 	var files []string
 	for i := max(lo, f.current+1); i < hi; i++ {

@@ -7,6 +7,9 @@ import (
 	"slices"
 )
 
+// On slow storage, each question about a file is a round trip. The functions here ask many at once, with Folders().Each or
+// Folders().List, and drop the answers. The sequential code that follows then finds them in the scan's cache.
+
 // Subfolders returns the names of the visible folders among the entries of dir, and of the links to folders.
 func (t FS) Subfolders(dir string, entries []fs.DirEntry) (names []string) {
 	var links []string
@@ -37,8 +40,8 @@ func (t FS) ListTogether(root string, folders []string) {
 	t.Folders().List(dirs)
 }
 
-// lookAhead fills a scan's cache with everything that ListImages will ask of the disk, one level of folders at a time. It ignores errors,
-// which ListImages then reports in their order.
+// lookAhead fills a scan's cache with everything that ListImages will ask about the folder rel below root, one level of folders at a
+// time. It ignores errors, which ListImages then reports in their order.
 func (t FS) lookAhead(root, rel string) {
 	if t.Folders() == nil || t.InArchive(filepath.Join(root, rel)) {
 		return
@@ -53,17 +56,20 @@ func (t FS) lookAhead(root, rel string) {
 	}
 }
 
-// lookInto identifies the entries of some listed folders, and returns their subfolders.
+// lookInto fills the cache with whether the entries of some listed folders are images or folders, and returns the subfolders.
+// Both folders and the result are relative to root.
 func (t FS) lookInto(root string, folders []string) (below []string) {
 	var unclear []string // links, and files whose names do not tell whether they are images
 	for _, folder := range folders {
 		entries, _ := t.ReadDir(filepath.Join(root, folder))
 		for _, e := range entries {
-			switch {
-			case e.Type().IsRegular() && nameTells(e.Name()), Hidden(e.Name()):
-			case e.IsDir():
+			knownByName := e.Type().IsRegular() && nameTells(e.Name())
+			if knownByName || Hidden(e.Name()) {
+				continue
+			}
+			if e.IsDir() {
 				below = append(below, path.Join(folder, e.Name()))
-			default:
+			} else {
 				unclear = append(unclear, path.Join(folder, e.Name()))
 			}
 		}

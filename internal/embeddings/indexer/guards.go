@@ -32,7 +32,7 @@ func (w *indexing) guard(t *vectors.Table, withoutVector, rows int) error {
 	return usererror.Mark(fmt.Errorf("%w. Also, %w", readErr, tableErr))
 }
 
-// guardKeys calls guard for the task's own table, all of whose keys have been read.
+// guardKeys calls guard for w.table, once all its images have been hashed. A row that still lacks its key is unreadable.
 func (w *indexing) guardKeys() error {
 	withoutVector := 0
 	for row := range w.table.Len() {
@@ -49,7 +49,9 @@ func (w *indexing) guardKeys() error {
 func (w *indexing) checkReadable(withoutVector, rows int) error {
 	unreadable := withoutVector + w.keptUnreadable + len(w.unsupported)
 	all := rows + len(w.unsupported)
-	if w.skipBroken || withoutVector == rows || unreadable <= fewUnreadable || 10*unreadable <= all {
+	noRowLeft := withoutVector == rows
+	tolerable := unreadable <= fewUnreadable || 10*unreadable <= all
+	if w.skipBroken || noRowLeft || tolerable {
 		return nil
 	}
 	remedy := "repair them"
@@ -61,7 +63,7 @@ func (w *indexing) checkReadable(withoutVector, rows int) error {
 }
 
 // withoutConverted filters a list of files in unsupported formats. It drops a file if a row has the same name in another
-// format, as IMG_1.jpg has for IMG_1.HEIC.
+// format, as IMG_1.jpg or IMG_1.HEIC.jpg has for IMG_1.HEIC. rows has the paths of the rows, which are valid UTF-8 (disk.Text).
 func withoutConverted(files, rows []string) []string {
 	if len(files) == 0 {
 		return nil
@@ -79,7 +81,8 @@ func withoutConverted(files, rows []string) []string {
 // rebuildSeemsToRemoveMany reports whether the paths alone suggest that a rebuild removes too many images. The images may only have moved,
 // so the keys then settle the question before anything is embedded.
 func (w *indexing) rebuildSeemsToRemoveMany() bool {
-	if u := w.update; !u.hasOld() || !u.Replaces || u.Old.Len() == 0 {
+	replacesRows := w.update.hasOld() && w.update.Replaces && w.update.Old.Len() > 0
+	if !replacesRows {
 		return false
 	}
 	listed := w.table

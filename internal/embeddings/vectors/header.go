@@ -16,18 +16,20 @@ import (
 )
 
 // Header returns the table of the existing index, without its rows. It reads the manifest, or a few kilobytes of a file.
+// If that gives no complete header, it falls back on reading the whole table (Target.Old), which also reports any damage.
 func (t *Target) Header(ctx context.Context) (*Table, error) {
 	var header Table
 	text, err := t.headerText(ctx)
-	if errors.Is(err, bucket.ErrAway) {
+	if errors.Is(err, bucket.ErrAway) { // The store cannot be reached, so the fallback would fail too.
 		return nil, err
 	}
 	if err == nil {
 		err = json.Unmarshal(text, &header)
 	}
-	// Only a part of an index names a column with the rows' positions, in Order.
-	isPart := t.Manifest == nil && header.Order != ""
-	if err == nil && header.Format == Format && header.Network != "" && !isPart {
+	// Only a part of an index names a column with the rows' positions, in Order. Without a manifest, the target is one part by itself.
+	isLonePart := t.Manifest == nil && header.Order != ""
+	isComplete := err == nil && header.Format == Format && header.Network != ""
+	if isComplete && !isLonePart {
 		return &header, nil
 	}
 	withRows, err := t.Old(ctx) // Another program or release has written the index, or it is damaged.
@@ -67,6 +69,7 @@ func HeaderOf(ctx context.Context, folder *parts.Folder, name string) ([]byte, e
 	return headerOfNumPy(file)
 }
 
+// headerOfParquet returns the table's JSON from the file's metadata. It is empty if the file has none.
 func headerOfParquet(f io.ReaderAt, size int64) (text []byte, err error) {
 	defer func() { // The Parquet module panics on some damaged files.
 		if cause := recover(); cause != nil {
@@ -89,7 +92,9 @@ func headerOfNumPy(f io.ReaderAt) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	table, err := readArray(f, vectors.start+vectors.width*vectors.rows*vectors.dim)
+	// The second array follows the vectors. It holds the bytes of the JSON, so its rows are its length.
+	vectorBytes := vectors.width * vectors.rows * vectors.dim
+	table, err := readArray(f, vectors.start+vectorBytes)
 	if err != nil {
 		return nil, err
 	}

@@ -5,9 +5,10 @@ import (
 	"github.com/metrixml/metrix/optim"
 )
 
-// summands is this worker's contribution to the all-reduce of a part of Blocks.Sums. Its integers (package exact)
-// need not be stored anywhere. The ring has them written into the buffer that it sends, and has the sums
-// of this worker's piece finished in the buffer in which it received the other workers' sums.
+// summands is this worker's contribution to the all-reduce of a part of Blocks.Sums: shardSums plus lastShard.
+// Its integers (package exact) need not be stored anywhere, since the ring asks for them range by range. Load and Add write them
+// into a buffer that the ring sends. Finish completes the sums in a buffer that the ring has received. Stored, Floats and Short are
+// shortcuts that save a copy or a conversion. All indices count from the start of the part.
 type summands struct {
 	shardSums []int64   // exact sums of shards; nil if there are none
 	lastShard []float32 // one more shard's summands, which are not in shardSums; nil if there are none
@@ -21,59 +22,60 @@ type summands struct {
 }
 
 // Load implements engine.Summands. It writes this worker's summands from the index lo on to dst.
-func (c *summands) Load(dst []int64, lo int) error {
-	if c.shardSums == nil {
+func (s *summands) Load(dst []int64, lo int) error {
+	if s.shardSums == nil {
 		clear(dst)
 	} else {
-		copy(dst, c.shardSums[lo:])
+		copy(dst, s.shardSums[lo:])
 	}
-	return c.addLastShard(dst, lo)
+	return s.addLastShard(dst, lo)
 }
 
 // Stored returns the summands [lo, hi) if they are complete in memory, or nil. The ring then packs them without a copy.
-func (c *summands) Stored(lo, hi int) []int64 {
-	if c.shardSums == nil || c.lastShard != nil {
+func (s *summands) Stored(lo, hi int) []int64 {
+	if s.shardSums == nil || s.lastShard != nil {
 		return nil
 	}
-	return c.shardSums[lo:hi]
+	return s.shardSums[lo:hi]
 }
 
 // Add implements engine.Summands. It adds this worker's summands from the index lo on to dst.
-func (c *summands) Add(dst []int64, lo int) error {
-	if c.shardSums != nil {
-		exact.AddIntegers(dst, c.shardSums[lo:])
+func (s *summands) Add(dst []int64, lo int) error {
+	if s.shardSums != nil {
+		exact.AddIntegers(dst, s.shardSums[lo:])
 	}
-	return c.addLastShard(dst, lo)
+	return s.addLastShard(dst, lo)
 }
 
 // Floats implements allreduce.Convertible. It returns the summands [lo, hi) if they are the floats of a single shard, which the ring may
 // then send as they are, and otherwise nil. Rounded summands take fewer bytes as integers.
-func (c *summands) Floats(lo, hi int) []float32 {
-	if c.shardSums != nil || c.short || c.scaled {
+func (s *summands) Floats(lo, hi int) []float32 {
+	if s.shardSums != nil || s.short || s.scaled {
 		return nil
 	}
-	return c.lastShard[lo:hi]
+	return s.lastShard[lo:hi]
 }
 
 // AddFloats implements allreduce.Convertible. It converts the floats that another worker has sent, and adds them to dst.
-func (c *summands) AddFloats(dst []int64, x []float32) error {
-	return exact.Add(dst, x, c.shards)
+func (s *summands) AddFloats(dst []int64, x []float32) error {
+	return exact.Add(dst, x, s.shards)
 }
 
 // Short implements allreduce.Convertible. It writes one block of rounded summands from the index lo on to dst, as 16-bit integers that
 // are shifted right by shift bits. A negative shift says that the summands cannot be written so.
-func (c *summands) Short(dst []byte, lo int) (shift int) {
-	if c.shardSums != nil || !c.short {
+func (s *summands) Short(dst []byte, lo int) (shift int) {
+	if s.shardSums != nil || !s.short {
 		return -1
 	}
-	return exact.Short(dst, c.lastShard[lo:], c.shards)
+	return exact.Short(dst, s.lastShard[lo:], s.shards)
 }
 
-func (c *summands) addLastShard(dst []int64, lo int) error {
-	if c.lastShard == nil {
+// addLastShard converts lastShard from the index lo on to integers, and adds it to dst.
+func (s *summands) addLastShard(dst []int64, lo int) error {
+	if s.lastShard == nil {
 		return nil
 	}
-	return add(dst, c.lastShard[lo:lo+len(dst)], c.shards, c.short)
+	return add(dst, s.lastShard[lo:lo+len(dst)], s.shards, s.short)
 }
 
 // add adds one shard's values x to the exact sums, rounded first if short is set. shards is the number of shards of the batch.
@@ -88,29 +90,29 @@ func add(sums []int64, x []float32, shards int, short bool) error {
 const blockInts = 1 << 11
 
 // Finish implements engine.Summands. others has the other workers' sums from the index lo on. Finish adds this worker's summands to
-// them, and writes the totals to c.totals as floats, with the gradients clipped.
-func (c *summands) Finish(others []int64, lo int) error {
+// them, and writes the totals to s.totals as floats, with the gradients clipped.
+func (s *summands) Finish(others []int64, lo int) error {
 	for from := 0; from < len(others); from += blockInts {
 		block := others[from:min(len(others), from+blockInts)]
-		if err := c.Add(block, lo+from); err != nil {
+		if err := s.Add(block, lo+from); err != nil {
 			return err
 		}
-		sums := c.totals[lo+from:][:len(block)]
+		sums := s.totals[lo+from:][:len(block)]
 		largest := exact.Float32(sums, block)
-		if float64(largest) > c.clip {
-			gradientsInBlock := min(len(sums), max(0, c.gradientCount-lo-from))
-			optim.ClipValue(sums[:gradientsInBlock], c.clip)
+		if float64(largest) > s.clip { // ClipValue does nothing if clip is 0.
+			gradientsInBlock := min(len(sums), max(0, s.gradientCount-lo-from))
+			optim.ClipValue(sums[:gradientsInBlock], s.clip)
 		}
 	}
 	return nil
 }
 
 // finishAlone finishes the sums [from, to) of a worker without peers.
-func (c *summands) finishAlone(from, to int) error {
+func (s *summands) finishAlone(from, to int) error {
 	var others [blockInts]int64
 	for lo := from; lo < to; lo += blockInts {
 		clear(others[:])
-		if err := c.Finish(others[:min(blockInts, to-lo)], lo); err != nil {
+		if err := s.Finish(others[:min(blockInts, to-lo)], lo); err != nil {
 			return err
 		}
 	}

@@ -28,9 +28,9 @@ var ErrNoPlugin = errprefix.XLA.Errorf(`no PJRT plugin is installed: for NVIDIA 
 // Plugin is a plugin that is installed.
 type Plugin struct {
 	Path string
-	root string // folder of Python packages that contains the plugin; empty if unknown
+	root string // folder of Python packages that contains the plugin and NVIDIA's libraries (see rootOf); empty if unknown
 
-	budget gpumemory.Budget
+	budget gpumemory.Budget // set by WithBudget
 }
 
 // WithBudget returns the plugin for a worker that has planned the memory of its GPUs.
@@ -69,13 +69,14 @@ func Look() (*Plugin, error) {
 	return nil, errprefix.XLA.Errorf("there is no plugin in %s, which %s names: install a package there with pip install --target", place, EnvPlugin)
 }
 
-// rootOf returns the folder of Python packages around a plugin that was named by its file. Libraries are loaded from that folder. So the
-// result is the working directory or a shared temporary folder only if the plugin is installed there as a package.
+// rootOf returns the folder of Python packages around a plugin that was named by its file: ROOT for ROOT/jax_plugins/NAME/plugin.so.
+// Libraries are loaded from that folder, so the working directory or a shared temporary folder is trusted only if the plugin is installed
+// there as a package. Otherwise the result is the plugin's own file, below which no library can be found.
 func rootOf(plugin string) string {
 	packages := filepath.Dir(filepath.Dir(plugin))
 	root := filepath.Dir(packages)
 	if filepath.Base(packages) != "jax_plugins" && (root == "." || owner.Shared(root)) {
-		return plugin // a file as the root, below which no library can be found
+		return plugin
 	}
 	return root
 }
@@ -147,7 +148,8 @@ func (p *Plugin) isGPU() bool {
 	return slices.ContainsFunc([]string{"cuda", "rocm", "oneapi", "gpu"}, func(s string) bool { return strings.Contains(filepath.Base(p.Path), s) })
 }
 
-// toolkit is the folder of NVIDIA's compiler, if it came as a Python package or is in PATH.
+// toolkit is the folder of NVIDIA's compiler, if it came as a Python package or is in PATH, and otherwise "". Such a folder is
+// recognised by its subfolder nvvm.
 func (p *Plugin) toolkit() string {
 	folders := []string{filepath.Join(p.root, "nvidia", "cuda_nvcc"), filepath.Join(p.root, "nvidia", "cu13")}
 	if nvcc, err := exec.LookPath("nvcc"); err == nil {
@@ -162,6 +164,8 @@ func (p *Plugin) toolkit() string {
 	}
 	return ""
 }
+
+// The rest of this file opens the devices of a plugin that was found.
 
 // Open opens a device. If there are several GPUs, ordinal is the number of the one to use. The engine is closed with
 // io.Closer. All engines of a process must be opened for the same GPUs.
@@ -200,6 +204,7 @@ func (p *Plugin) OpenEach(precision engine.Precision, ordinals ...int) ([]engine
 	return all, nil
 }
 
+// open checks the arguments and the installation, and returns a device for each ordinal.
 func (p *Plugin) open(precision engine.Precision, ordinals []int) (devices []*device, err error) {
 	switch {
 	case len(ordinals) == 0:

@@ -14,7 +14,8 @@ type Host struct {
 	Bytes   uint64 // bytes of memory
 }
 
-// Verdict says whether the run fits, how long it takes, and which change helps most, if the plan knows one.
+// Verdict says whether the run fits, how long it takes, and which change helps most, if the plan knows one. It returns
+// whole sentences, whose parts the functions below give in lower case and without a full stop.
 func (d *Plan) Verdict(host Host) string {
 	fit, remedy := d.fitOn(host)
 	sentences := []string{"it " + fit}
@@ -36,7 +37,8 @@ func (d *Plan) Verdict(host Host) string {
 func (d *Plan) fitOn(host Host) (fit, remedy string) {
 	switch {
 	case len(d.cards) > 0:
-		return FitOnGPUs(d), d.cards[len(d.cards)-1].remedy
+		largest := d.cards[len(d.cards)-1]
+		return FitOnGPUs(d), largest.remedy
 	case host.Bytes == 0:
 		return fmt.Sprintf("needs about %s of memory for a worker", usertext.Bytes(d.MemoryBytes)), ""
 	case d.OutOfMemory(host.Workers, host.Bytes) != nil:
@@ -54,12 +56,13 @@ func FitOnGPUs(plans ...*Plan) string {
 			if !slices.Contains(kinds, card.name) {
 				kinds = append(kinds, card.name)
 			}
-			if card.remedy != "" {
+			if card.remedy != "" { // Only a card that the run does not fit has a remedy.
 				tooSmall = append(tooSmall, card.name)
 			}
 		}
 	}
 	fitting := slices.DeleteFunc(slices.Clone(kinds), func(kind string) bool { return slices.Contains(tooSmall, kind) })
+	// unfit is tooSmall without repetitions, in the order of kinds.
 	unfit := slices.DeleteFunc(kinds, func(kind string) bool { return !slices.Contains(tooSmall, kind) })
 	switch {
 	case len(fitting)+len(unfit) == 0:
@@ -79,11 +82,13 @@ func (t *Duration) sentence() string {
 		return "it takes " + t.onCPU()
 	}
 	h100 := timeText(secondsPerHour * e.H100)
-	text := fmt.Sprintf("%s on an H100, and %s on a T4", h100, timeText(secondsPerHour*e.T4))
-	if e.Gbit > 0 {
+	var text string
+	if onSeveralNodes := e.Gbit > 0; onSeveralNodes {
 		text = fmt.Sprintf("%s on %d H100s at %d Gbit/s, and %s on one node", h100, e.GPUs, e.Gbit, timeText(secondsPerHour*e.OneNode))
 	} else if e.GPUs > 1 {
 		text = fmt.Sprintf("%s on %d H100s", h100, e.GPUs)
+	} else {
+		text = fmt.Sprintf("%s on an H100, and %s on a T4", h100, timeText(secondsPerHour*e.T4))
 	}
 	if e.OmitsNATS {
 		text += "; " + natsIsOmitted
@@ -91,17 +96,18 @@ func (t *Duration) sentence() string {
 	return "by estimate, it takes " + text
 }
 
-// faster is the sentence on what shortens the run most, if there is one.
+// faster returns one sentence on what shortens the run most, or none.
 func (d *Plan) faster() []string {
-	// A long run on CPUs has its own remedy, and a short one needs none. On GPUs, a remedy for waiting comes before one for idle GPUs.
-	switch {
-	case d.Time == nil:
-		return nil
-	case d.Time.isLong():
-		return []string{d.Time.remedy}
-	case d.Time.OnGPUs == nil:
+	if d.Time == nil {
 		return nil
 	}
+	if d.Time.OnGPUs == nil { // A long run on CPUs has its own remedy, and a short one needs none.
+		if d.Time.isLong() {
+			return []string{d.Time.remedy}
+		}
+		return nil
+	}
+	// On GPUs, a remedy for the wait for the network comes before one for idle GPUs.
 	if remedy := d.remedyOfLink(); remedy != nil {
 		return []string{fmt.Sprintf("using %s helps most, and %s the result", remedy.Flags, remedy.effect())}
 	}

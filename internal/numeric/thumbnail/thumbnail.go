@@ -17,20 +17,23 @@ import (
 const Version = 1
 
 const (
-	side        = 16
+	side        = 16 // cells of brightness along each side of a thumbnail
 	cells       = side * side
-	colourCells = cells / 4
-	// level is the number of parts of a grey level in which brightness is computed. Pale textures have less contrast than one grey level.
+	colourCells = cells / 4 // a cell of colour covers 2 x 2 cells of brightness
+	// level is the value of one grey level in the computation, which so has a resolution of 1/16 of a grey level. Pale textures have
+	// less contrast than one grey level.
 	level = 16
 )
 
 // Thumbnail has the same layout in memory and in a pack. Its zero value stands for an image that cannot be decoded, and matches no other.
 //
-//	1 byte     the step of the brightness, from 1 to level
+//	1 byte     the step of the brightness, in 1/level of a grey level, from 1 to level
 //	1 byte     the least brightness, in grey levels
 //	256 bytes  the brightness above that, in steps
 //	128 bytes  the chroma: Cb, then Cr
 type Thumbnail [2 + cells + 2*colourCells]uint8
+
+// step and minBrightness are both in 1/level of a grey level. The brightness of a cell is minBrightness + step * luma[cell].
 
 func (t *Thumbnail) step() int64                     { return int64(t[0]) }
 func (t *Thumbnail) minBrightness() int64            { return int64(t[1]) * level }
@@ -46,7 +49,8 @@ func Of(img *image.RGBA, scale int, region image.Rectangle) (t Thumbnail) {
 		r, g, b := rgb[0], rgb[1], rgb[2]
 		// These are JPEG's weights for Y, Cb and Cr, times 256. A coarse cell of the chroma sums 2 x 2 cells.
 		luma[cell] = (77*r + 150*g + 29*b + 128) >> 8
-		coarse := cell/(2*side)*(side/2) + cell%side/2
+		y, x := cell/side, cell%side
+		coarse := (y/2)*(side/2) + x/2
 		chroma[coarse] += 128*b - 43*r - 85*g
 		chroma[colourCells+coarse] += 128*r - 107*g - 21*b
 	}
@@ -64,7 +68,8 @@ func Of(img *image.RGBA, scale int, region image.Rectangle) (t Thumbnail) {
 	return t
 }
 
-// shrink returns the red, green and blue of each cell, in 1/level of a grey level.
+// shrink returns the red, green and blue of each cell, in 1/level of a grey level. For each row of cells, it first filters
+// the image vertically into one row of pixels, and then that row horizontally.
 func shrink(img *image.RGBA, scale int, region image.Rectangle) (out [cells][3]int64) {
 	columns := filters(region.Min.X, region.Max.X, scale)
 	left := region.Min.X / scale
@@ -96,27 +101,32 @@ func shrink(img *image.RGBA, scale int, region image.Rectangle) (out [cells][3]i
 	return out
 }
 
-// filter has the weights of the pixels from first on.
+// filter has the weights that one cell gives to the pixels from first on, along one axis. total is the sum of these weights.
 type filter struct {
 	first   int
 	weights []uint32
 	total   int64
 }
 
-// filters divides a range into cells. The filter of each is a triangle that reaches to the centres of its neighbours, and a pixel weighs
-// as much as the area above it. A box would make the cells depend on where the edges of the pixels fall, which resizing changes.
+// filters divides the range [start, end) of a region into cells. The filter of each is a triangle that reaches to the centres of its
+// neighbours, and a pixel weighs as much as the area above it. A box would make the cells depend on where the edges of the pixels fall,
+// which resizing changes. A pixel covers scale units of the range.
 func filters(start, end, scale int) (all [side]filter) {
-	const width = 1024 // width is the width of a cell in the units that place returns.
+	// place returns the position of a pixel's left edge, clamped to the range. Positions run from 0 to side*width.
+	const width = 1024 // the width of a cell
 	place := func(pixel int) int64 {
 		return int64(min(max(pixel*scale, start), end)-start) * side * width / int64(end-start)
 	}
-	area := func(offset int64) int64 { // area is the filter's area to the left of an offset from its centre.
+	// area returns twice the area of a triangle of height width, to the left of an offset from its centre. It grows from 0 at -width to
+	// 2*width*width at +width. The call of max is the offset's magnitude.
+	area := func(offset int64) int64 {
 		offset = min(max(offset, -width), width)
 		return width*width + 2*width*offset - offset*max(offset, -offset)
 	}
 	first := start / scale
 	for cell := range all {
 		centre := int64(cell*width + width/2)
+		// Skip the pixels that end before the triangle begins.
 		for place(first+1) <= centre-width {
 			first++
 		}
