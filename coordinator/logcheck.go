@@ -18,10 +18,11 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 )
 
+// errDamaged is wrapped by the errors that say that the raft log is damaged, as opposed to merely inaccessible.
 var errDamaged = errors.New("damaged")
 
-// inspect reads a whole log and checks it for damage. snapshot is the index of the newest snapshot, from which the log must
-// continue. inspect writes nothing.
+// inspect reads the whole raft log in the bbolt file at path, and checks it for damage. snapshot is the index of the last entry in
+// the newest snapshot, from which the log must continue, or 0 if there is none. inspect writes nothing.
 func inspect(path string, snapshot uint64) (err error) {
 	info, err := os.Stat(path)
 	if err != nil || info.Size() == 0 {
@@ -30,7 +31,9 @@ func inspect(path string, snapshot uint64) (err error) {
 		}
 		return nil // the log is new
 	}
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // a truncated file faults when it is read through mmap
+	// A truncated file faults when it is read through mmap. That fault, and every panic over damaged data, becomes errDamaged.
+	earlierSetting := debug.SetPanicOnFault(true)
+	defer debug.SetPanicOnFault(earlierSetting)
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%w: %v", errDamaged, p)
@@ -59,9 +62,10 @@ func checkContents(path string, snapshot uint64) error {
 	if err := cmp.Or(firstErr, lastErr); err != nil {
 		return err
 	}
-	_, _ = bolt.GetUint64([]byte(lastVoteTerm)) // A new node has not voted; a short number panics.
+	// This read only provokes the panic over a truncated number, which inspect recovers. A new node lacks the key, which is no damage.
+	_, _ = bolt.GetUint64([]byte(lastVoteTerm))
 	term, termErr := bolt.GetUint64([]byte(currentTerm))
-	joiningID, _ := bolt.Get([]byte(joiningAs)) // The key is missing unless the node has joined.
+	joiningID, _ := bolt.Get([]byte(joiningAs)) // It is empty or missing unless the node is joining a group (join.go).
 	hasHistory := last > 0 || snapshot > 0
 	// A log with entries or a snapshot must have a term. Only a joining node has a term above 1 before its first entry; any other such log has
 	// lost its entries. The first entry must follow the snapshot without a gap.
@@ -89,7 +93,8 @@ func checkContents(path string, snapshot uint64) error {
 	return nil
 }
 
-// checkEntry checks an entry's checksum, and also its form, since releases up to 8277fd2b wrote no checksums.
+// checkEntry checks an entry's checksum, and also its form, since releases up to 8277fd2b wrote no checksums. The checksum is
+// stored in entry.Extensions. index is where the entry was found, and newestTerm is the node's current term.
 func checkEntry(entry *raft.Log, index, newestTerm uint64) error {
 	switch {
 	case len(entry.Extensions) > 0 && !bytes.Equal(entry.Extensions, checksum(entry)):

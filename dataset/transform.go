@@ -64,7 +64,8 @@ func (t *Transform) Bounds() image.Point { return image.Pt(cmp.Or(t.Width, t.Siz
 // Resized returns the width and height that Eval resizes an image to, at least, before the centre crop.
 func (t *Transform) Resized() image.Point {
 	height := cmp.Or(t.Resize, t.Size)
-	return image.Pt((t.Bounds().X*height+t.Size/2)/t.Size, height)
+	width := (t.Bounds().X*height + t.Size/2) / t.Size // in the proportion of the result, rounded to the nearest pixel
+	return image.Pt(width, height)
 }
 
 // area is the number of pixels of the result.
@@ -84,8 +85,8 @@ func (t *Transform) Eval(dst []float32, img *image.RGBA) { t.eval(dst, raster.Of
 func (t *Transform) train(dst []float32, src raster.Pixels, r *random.Rand) {
 	v := t.trainingView(src.W, src.H, r)
 	v.flip = r.Float64() < t.Flip
-	colours := augment.DrawTint(r, t.Color)
-	levels := t.levels(colours)
+	tint := augment.DrawTint(r, t.Color)
+	levels := t.levels(tint)
 	if t.Operations > 0 {
 		// RandAugment works on values of 0..255, and applies the levels afterwards.
 		t.resize(dst, src, v, &asBytes)
@@ -93,8 +94,8 @@ func (t *Transform) train(dst []float32, src raster.Pixels, r *random.Rand) {
 	} else {
 		t.resize(dst, src, v, &levels)
 	}
-	if colours != augment.PlainTint {
-		colours.Recolour(dst[:3*t.area()], t.Mean, t.Std)
+	if tint != augment.PlainTint {
+		tint.Recolour(dst[:3*t.area()], t.Mean, t.Std)
 	}
 	if t.Erase > 0 && r.Float64() < t.Erase {
 		augment.Erase(dst, t.Bounds().X, t.Size, r)
@@ -129,17 +130,17 @@ type view struct {
 // levels is a lookup table from the 256 values of each channel to the floats that are written to its plane.
 type levels [3][256]float32
 
-// levels returns the lookup table that normalises samples for the network. If colours is not the plain tint, the table applies only
+// levels returns the lookup table that normalises samples for the network. For any tint but PlainTint, the table applies only
 // the tint's brightness, and Recolour normalises later.
-func (t *Transform) levels(colours augment.Tint) (l levels) {
+func (t *Transform) levels(tint augment.Tint) (l levels) {
 	for c := range l {
 		mean, scale := t.Mean[c], 1/t.Std[c]
 		for v := range l[c] {
 			level := pixel.Level(v)
-			if colours == augment.PlainTint {
+			if tint == augment.PlainTint {
 				level = pixel.Normal(level, mean, scale)
 			} else {
-				level = colours.Brighten(level)
+				level = tint.Brighten(level)
 			}
 			l[c][v] = level
 		}
@@ -147,7 +148,7 @@ func (t *Transform) levels(colours augment.Tint) (l levels) {
 	return l
 }
 
-// resize writes a view of src to the planes of dst.
+// resize writes a view of src to the planes of dst, which are its three channels. l converts the resized values to floats.
 func (t *Transform) resize(dst []float32, src raster.Pixels, v view, l *levels) {
 	stride, plane := t.Bounds().X, t.area()
 	// With FixedCrop, the window may cover only some of the result, or none. The remainder is black padding.
@@ -223,7 +224,9 @@ const maxAspect = 8
 // trimLongSide cuts the ends, which the centre crop never shows, off an extremely long image: a
 // 1 x 1000000 image resized by its short side would otherwise need gigabytes.
 func trimLongSide(r image.Rectangle, result image.Point) image.Rectangle {
-	maxWidth, maxHeight := maxAspect*r.Dy()*max(1, result.X/result.Y), maxAspect*r.Dx()*max(1, result.Y/result.X)
+	// A result that is itself long keeps that many times more in its direction.
+	maxWidth := maxAspect * r.Dy() * max(1, result.X/result.Y)
+	maxHeight := maxAspect * r.Dx() * max(1, result.Y/result.X)
 	if cut := r.Dx() - maxWidth; cut > 0 {
 		r.Min.X += cut / 2
 		r.Max.X = r.Min.X + maxWidth
@@ -238,7 +241,8 @@ func trimLongSide(r image.Rectangle, result image.Point) image.Rectangle {
 // centre returns the size of a w x h image after the resize, and the Size x Width window in its middle.
 func (t *Transform) centre(w, h int) (full image.Point, window image.Rectangle) {
 	size := t.Bounds()
-	full, round := cover(w, h, t.Resized()), math.RoundToEven
+	full = cover(w, h, t.Resized())
+	round := math.RoundToEven // rounds the margins around the window
 	switch t.Fit {
 	case FitSqueeze:
 		full = t.Resized()
@@ -256,7 +260,7 @@ func shorterSide(w, h, side int) image.Point { return cover(w, h, image.Pt(side,
 
 // cover returns the smallest size in the proportions of a w x h image that covers a rectangle.
 func cover(w, h int, target image.Point) image.Point {
-	if w*target.Y < h*target.X {
+	if w*target.Y < h*target.X { // The image is narrower in proportion than the target, so the width decides.
 		return image.Pt(target.X, int(float64(target.X)*float64(h)/float64(w)))
 	}
 	return image.Pt(int(float64(target.Y)*float64(w)/float64(h)), target.Y)

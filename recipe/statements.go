@@ -7,6 +7,9 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
+// This file applies layers to a resolution s, which is a recipe that is being resolved (resolve.go), and records which layer has
+// stated each key. The hyperparameters of a loss are the one value that is merged across layers, and not replaced.
+
 // layerKind is the kind of layer that has set a key. No rule looks at it; notes and the migration do.
 type layerKind int
 
@@ -46,8 +49,8 @@ func (s *resolution) apply(l layer, from layerKind) error {
 		return err
 	}
 	s.layers++
-	// A layer can take back a statement, by the value auto or by replacing a whole section (l.replacedSection). Other pins skip this pass,
-	// since they are many and remove no statement.
+	// A layer can take back a statement, by the value auto or by replacing a whole section. The decoder has then removed the key from
+	// s.statedAt, and s.statements must follow. A pin of a single key takes back nothing, and skips this, since there are many such pins.
 	if from != fromPin || l.replacedSection != "" {
 		maps.DeleteFunc(s.statements, func(key string, _ statement) bool { return !s.stated(key) })
 	}
@@ -57,6 +60,7 @@ func (s *resolution) apply(l layer, from layerKind) error {
 	if slices.Contains(s.layerKeys, "batch.classes") {
 		s.statedClasses = append(s.statedClasses, s.Batch.Classes)
 	}
+	// The loss may be a sum. Its first term is in the section loss itself, and termPaths are the sections of the further ones.
 	s.params = s.withLayer(s.params, "loss", s.Loss.first(), from)
 	for _, path := range termPaths() {
 		s.termParams[path] = s.withLayer(s.termParams[path], path, *s.Loss.termAt(path), from)
@@ -89,26 +93,29 @@ func (s *resolution) mergeAllParams() {
 	}
 }
 
-// mergeParams merges the hyperparameters that all layers have for a section's loss, name by name. An empty mapping clears them.
-// A layer that names a loss with its parameters drops the earlier parameters that are not for that loss. For this, all overrides
-// count as one layer.
-func (s *resolution) mergeParams(layers []statedParams, path, loss string) map[string]float64 {
+// mergeParams merges the hyperparameters that all layers have for the section at path, name by name. finalForm is the section's loss
+// after the last layer. An empty mapping clears the earlier hyperparameters. A layer that names a loss with its parameters drops the
+// earlier parameters that are not for that loss. For this, all overrides count as one layer.
+func (s *resolution) mergeParams(layers []statedParams, path, finalForm string) map[string]float64 {
 	var kept []statedParams
 	for _, p := range layers {
 		kept = slices.DeleteFunc(kept, func(earlier statedParams) bool {
-			form := p.form
+			if len(p.values) == 0 {
+				return true
+			}
+			namedForm := p.form
 			// If an override names the loss, the overrides' parameters count as stated beside that name, against those of the files.
 			if p.source == fromOverride && earlier.source == fromFile && s.statedBy(fromOverride, path+".form") {
-				form = loss
+				namedForm = finalForm
 			}
-			return len(p.values) == 0 || form != "" && !earlier.areFor(form)
+			return namedForm != "" && !earlier.areFor(namedForm)
 		})
 		kept = append(kept, p)
 	}
 	merged := map[string]float64{}
 	// Parameters that stand beside the name of another loss than the final one are left out.
 	for _, p := range kept {
-		if p.form == "" || p.form == loss {
+		if p.form == "" || p.form == finalForm {
 			maps.Copy(merged, p.values)
 		}
 	}
@@ -141,13 +148,14 @@ func (s *resolution) isOfBuiltIn(key string) bool {
 	return s.stated(key) && s.statements[key].layer <= s.builtIn.layer
 }
 
-// tellChosen calls Facts.Chosen. A run's recipe.yaml states every key, which is no choice of the user.
+// tellChosen calls Facts.Chosen for each key that the user's own files and overrides state. The keys of a built-in recipe are no
+// choice of the user, and neither are those of a run's recipe.yaml, which states every key.
 func (in input) tellChosen() {
 	if in.facts.Chosen == nil {
 		return
 	}
-	s, err := in.stack(in.files)
-	if err != nil { // resolve reports it
+	s, err := in.stack(in.files) // applies the files and the overrides, without any rule
+	if err != nil {              // resolve reports it
 		return
 	}
 	for key := range s.byKey {
@@ -158,34 +166,38 @@ func (in input) tellChosen() {
 	}
 }
 
-// pin sets a key as if a layer had done so, and keeps the rules from changing it. Errors name where as its origin.
-func (s *resolution) pin(setting, where string) error {
+// pin sets a key as if a layer had done so, and keeps the rules from changing it. setting has the form of an override, such as
+// "optimizer.lr=1e-4". origin is what errors give as the source of the value.
+func (s *resolution) pin(setting, origin string) error {
 	l, err := override(setting)
 	if err != nil {
 		return err
 	}
-	l.file = where
-	params := s.Loss.Params
+	l.file = origin
+	earlierParams := s.Loss.Params
 	if err := s.apply(l, fromPin); err != nil {
 		return err
 	}
 	for _, key := range s.layerKeys {
 		s.pinned[key] = true
 	}
-	if slices.Contains(s.layerKeys, "loss.params") && l.replacedSection == "" { // The pin sets one hyperparameter, and the others stay.
-		maps.Copy(params, s.Loss.Params)
-		s.Loss.Params = params
+	// A pin of one hyperparameter keeps the others, and leaves loss.params open to the rules.
+	if slices.Contains(s.layerKeys, "loss.params") && l.replacedSection == "" {
+		maps.Copy(earlierParams, s.Loss.Params)
+		s.Loss.Params = earlierParams
 		s.pinned["loss.params"] = false
 	}
 	return nil
 }
 
-// isComplete reports whether the layers so far set all keys that recipes have always had, as Canonical does, with some exceptions.
+// isComplete reports whether the layers so far set every key, as a stored recipe does. They may lack the keys in except.
 func (s *resolution) isComplete(except ...string) bool {
-	complete := true
 	for key, f := range s.byKey {
-		// A field with an olderValue was added in a later release, so a recipe may lack it.
-		complete = complete && (f.olderValue != "" || s.stated(key) || slices.Contains(except, key))
+		// A field with an olderValue was added in a later release, so a stored recipe may lack it.
+		mayLack := f.olderValue != "" || slices.Contains(except, key)
+		if !mayLack && !s.stated(key) {
+			return false
+		}
 	}
-	return complete
+	return true
 }

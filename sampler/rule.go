@@ -130,7 +130,8 @@ func (r *builtRule) ask(cfg Config, step run.Step) (_ []int, err error) {
 	return chosen, nil
 }
 
-// walkRule fills the rows of an epoch with the rule's classes. The rows of a step that fails Check stay zero.
+// walkRule fills plan, the rows of an epoch, with the rule's classes. cursors has one cursor for each class, whose visit fills the
+// rows of a slot with the class's next images. If the rule's choice for a step is invalid, the rows of that step stay zero.
 func (s *Sampler) walkRule(plan []pick, epoch int, cursors []cursor) {
 	for i := range s.StepsPerEpoch() {
 		chosen, _ := s.rule.ask(s.cfg, run.Step(epoch*s.StepsPerEpoch()+i)) // Check reports the error.

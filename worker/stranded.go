@@ -13,14 +13,18 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
+// A member is this worker as a member of its run. If it cannot read its images, it leaves the run and waits for them (unreadable.go).
+// This file decides how long it waits when no other worker can read them either.
+
 // stranding is a period in which no worker of the run can read the images. Workers that come back without taking a step do not end it.
 type stranding struct {
-	since time.Time
-	step  run.Step
-	saved bool
+	since time.Time // when the period began; zero if there has been none
+	step  run.Step  // the step that the run had reached then
+	saved bool      // whether this worker has saved a checkpoint in the period
 }
 
 // strand saves a checkpoint when the last worker has left for want of images, and returns how much longer the run waits for them.
+// cause is the error of the image that this worker could not read.
 func (m *member) strand(ctx context.Context, cause error) time.Duration {
 	t := m.trainer
 	reached := m.stepOfRun(ctx)
@@ -28,8 +32,9 @@ func (m *member) strand(ctx context.Context, cause error) time.Duration {
 	if m.stranded.since.IsZero() || m.stranded.step != reached {
 		m.stranded = stranding{since: time.Now(), step: reached}
 	}
-	if t.standing != outsider && t.step > 0 && !m.stranded.saved {
-		err := t.handIn(ctx)
+	hasStateToSave := t.standing != outsider && t.step > 0 // An outsider has not trained, or the run has gone on without it.
+	if hasStateToSave && !m.stranded.saved {
+		err := t.handIn(ctx) // writes the checkpoint
 		if err != nil {
 			m.log.Error("the steps since the last checkpoint are lost unless the images come back", "error", err, event.Unsaved.Attr(fmt.Sprint(t.step)))
 		}
@@ -55,7 +60,7 @@ func (m *member) stepOfRun(ctx context.Context) run.Step {
 	return m.trainer.step
 }
 
-// overdue returns the error of a stranding that has lasted for Config.ImageTimeout, or nil.
+// overdue returns the error of a stranding that has lasted for Config.ImageTimeout, or nil. With a timeout of 0, it is always nil.
 func (m *member) overdue(cause error) error {
 	limit := m.cfg.ImageTimeout
 	if limit == 0 || m.stranded.since.IsZero() || time.Since(m.stranded.since) < limit {
@@ -67,31 +72,32 @@ func (m *member) overdue(cause error) error {
 // mayComeBack reports whether waiting for the image of an error can help. It cannot if the file has other contents, or if it was
 // never readable although most others are.
 func (im *imageFiles) mayComeBack(cause error) bool {
-	// Errors of the system or of the object store may pass. A missing or forbidden file may come back if it was read before, or if
-	// so many are unreadable that the whole disk seems to be gone.
-	if !errors.Is(cause, fs.ErrNotExist) && !errors.Is(cause, fs.ErrPermission) {
-		return errors.As(cause, new(syscall.Errno)) || errors.Is(cause, bucket.ErrAway) || errors.Is(cause, bucket.ErrRefused)
+	// A missing or forbidden file may come back if it was read before, or if so many are unreadable that the whole disk seems to be gone.
+	if errors.Is(cause, fs.ErrNotExist) || errors.Is(cause, fs.ErrPermission) {
+		return im.wasHashed(imageError(cause).File) || im.manyAreUnreadable()
 	}
-	return im.wasHashed(imageError(cause).File) || im.manyAreUnreadable()
+	// Other errors of the system or of the object store may pass.
+	return errors.As(cause, new(syscall.Errno)) || errors.Is(cause, bucket.ErrAway) || errors.Is(cause, bucket.ErrRefused)
 }
 
-// wasHashed reports whether the hashing of all images has ended, and could read a file.
+// wasHashed reports whether the hashing of all images has ended, and could read a file. It starts the hashing if that has not begun.
 func (im *imageFiles) wasHashed(file string) bool {
-	r := im.begin()
+	pass := im.begin()
 	select {
-	case <-r.done:
+	case <-pass.done:
 	default:
 		return false
 	}
-	for i := range r.hashes.count() {
+	for i := range pass.hashes.count() {
 		if im.File(i) == file {
-			return r.hashes.at(i) != noHash
+			return pass.hashes.at(i) != noHash
 		}
 	}
 	return false
 }
 
-// manyAreUnreadable samples images from all over the dataset, and reports whether at least half of them cannot be read.
+// manyAreUnreadable samples images from all over the dataset, and reports whether at least half of them cannot be read. A file that
+// is read but has broken contents does not count.
 func (im *imageFiles) manyAreUnreadable() bool {
 	const tried = 8
 	unreadable := 0

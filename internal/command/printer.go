@@ -19,8 +19,9 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
-// printer is where a command's output goes. It has three kinds: Show takes the lines of a report, Send takes the events that arise
-// while the command works, and live takes its progress.
+// printer is where a command's output goes. There are three kinds of output: Show takes the lines of a report, Send takes the events
+// that arise while the command works, and live takes its progress. Show comes from the Renderer, which is either that for pipes, with all
+// details, or that for terminals, with a summary.
 type printer struct {
 	output.Renderer
 	out     io.Writer
@@ -81,13 +82,14 @@ func (p *printer) events() event.Sink { return p.Send }
 // Progress returns the display of one run's progress, and a function that removes its live line. It implements local.Screen.
 func (p *printer) Progress() (_ launch.Screen, end func()) { return p.progress(), p.clear }
 
-// live sets the live line of a terminal, and clear removes it.
+// live sets the live line of a terminal, which is the line of progress that is redrawn in place.
 func (p *printer) live(s progress.Status, figures ...string) {
 	if p.console != nil && !p.noLive {
 		p.console.Live(s, figures...)
 	}
 }
 
+// clear removes the live line.
 func (p *printer) clear() {
 	if p.console != nil {
 		p.console.Clear()
@@ -120,7 +122,8 @@ func stderrEvents(cmd *cobra.Command) event.Sink {
 		if e.Text == "" {
 			return
 		}
-		p := newPrinter(cmd, true).fitToScreen(false)
+		const toStderr, verbose = true, false
+		p := newPrinter(cmd, toStderr).fitToScreen(verbose)
 		if p.console != nil {
 			p.console.Blank() // Another printer may have drawn a live line.
 		}
@@ -147,8 +150,8 @@ func show(cmd *cobra.Command, asJSON bool, report fmt.Stringer) error {
 	return err
 }
 
-// beside returns a printer for one of several goroutines, which writes whole lines behind a prefix. They can share the renderer for
-// terminals, which leaves out the details that a prefix would tell apart.
+// beside returns a printer for one of several goroutines, which writes whole lines behind a prefix. screen is the lock that they share.
+// If p has the renderer for terminals, beside returns p itself: that renderer leaves out the details that a prefix would tell apart.
 func (p *printer) beside(screen *sync.Mutex, prefix string) *printer {
 	if !p.Shows(output.Detail) {
 		return p
@@ -163,6 +166,7 @@ type prefixed struct {
 	prefix, rest string
 }
 
+// Write writes the lines that b completes. It leaves out empty lines, unless there is no prefix.
 func (w *prefixed) Write(b []byte) (_ int, err error) {
 	w.screen.Lock()
 	defer w.screen.Unlock()

@@ -17,7 +17,13 @@ import (
 	"github.com/metrixml/metrix/internal/storage/textfile"
 )
 
-// A list has a line "path label" for each image, and needs no header. As in Caffe, the label is the last word, so a path may have spaces.
+// A list has a line "path label" for each image, and needs no header. As in Caffe, the label is the last word, so a path may have spaces:
+//
+//	# photos of March
+//	cats/1.jpg 0
+//	old dogs/2.jpg 1
+//
+// In this file, the parameter file is the path of the list, and r.Tree.Finds(file, path) reports whether a path in it leads to a file.
 
 // blanks separate the words of a list.
 const blanks = " \t"
@@ -57,10 +63,10 @@ func (r *Request) findList(lines []string, file string) int {
 		return -1
 	}
 	path, label := cutLabel(lines[above])
-	if label == "" || !r.Tree.Finds(file, path) && !r.hasFileAmongWords(file, path) {
-		return -1
+	if label != "" && (r.Tree.Finds(file, path) || r.hasFileAmongWords(file, path)) {
+		return above
 	}
-	return above
+	return -1
 }
 
 // isListLine reports whether a line has the name of an image and a further word, and is neither CSV nor YAML.
@@ -69,8 +75,10 @@ func isListLine(line string) bool {
 		return false
 	}
 	image, rest := CutImage(line)
-	// Either words follow the image's name, or the line ends with that name and has none of the separators of CSV.
-	return rest != "" && image != "" || rest == "" && !strings.ContainsAny(line, ",;|")
+	if rest == "" { // The line ends with the image's name, as a row of a CSV file might.
+		return !strings.ContainsAny(line, ",;|")
+	}
+	return image != ""
 }
 
 // isYAML reports whether a line, which is not blank, begins with the key of a recipe.
@@ -89,9 +97,10 @@ func isBlankOrComment(line string) bool {
 func HasImageExtension(text string) bool { return codec.Named(strings.TrimSpace(text)) != nil }
 
 // CutImage cuts a line after its last word with the extension of an image. If it has none, all of it is the rest.
+// For "old dogs/2.jpg 1 left", it returns "old dogs/2.jpg" and "1 left".
 func CutImage(line string) (image, rest string) {
 	line = strings.TrimSpace(line)
-	for image = line; image != ""; {
+	for image = line; image != ""; { // Each round drops the last word.
 		start := strings.LastIndexAny(image, blanks) + 1
 		if HasImageExtension(image[start:]) {
 			break
@@ -128,7 +137,8 @@ func readList(r *Request, text io.Reader, file string, above int) error {
 			err = r.skipLine(file, number, line)
 		default:
 			cells[0], cells[1] = cutLabel(line)
-			if r.hasFurtherFields(file, cells[0], number == above+1) {
+			isFirstImage := number == above+1
+			if r.hasFurtherFields(file, cells[0], isFirstImage) {
 				return fmt.Errorf(`%s:%d: the line %q is not just "path label"; for other fields, or labels with spaces, separate the cells by commas or tabs, `+
 					"and name the columns in a first line such as path,label,camera", file, number, phrase.Clip(line))
 			}
@@ -152,8 +162,10 @@ func readList(r *Request, text io.Reader, file string, above int) error {
 // gets a note.
 func (r *Request) skipLine(file string, number int, line string) error {
 	words := strings.Fields(line)
-	if !isBlankOrComment(line) && (len(words) != 2 || !r.Find(words, columns.NoColumn).Has(columns.Path)) {
+	isHeader := len(words) == 2 && r.Find(words, columns.NoColumn).Has(columns.Path)
+	if !isBlankOrComment(line) && !isHeader {
 		text := fmt.Sprintf("line %d of %s, %q, stands above the first image, and is not read", number, filepath.Base(file), phrase.Clip(line))
+		// Join keeps only the first note of a topic.
 		r.Notes.Join(phrase.Note{Topic: "above the list " + file, Text: text})
 	}
 	return r.checkText(file, number, line)
@@ -166,10 +178,10 @@ func (r *Request) hasFurtherFields(file, path string, isFirst bool) bool {
 	if blank < 0 {
 		return false
 	}
-	inner, _ := CutImage(path[:blank])
+	innerImage, _ := CutImage(path[:blank])
 	// The blanks are suspect if an image's name stands before one, if there is a tab, or if some of the words name a file. A file
 	// with the whole path as its name clears the suspicion.
-	suspect := inner != "" || strings.Contains(path, "\t") || isFirst && r.hasFileAmongWords(file, path)
+	suspect := innerImage != "" || strings.Contains(path, "\t") || isFirst && r.hasFileAmongWords(file, path)
 	return suspect && !r.Tree.Finds(file, path)
 }
 

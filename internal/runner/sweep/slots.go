@@ -25,7 +25,7 @@ type gpus struct {
 // modelsOf returns the GPU model of each slot's first GPU. GPUs of an unknown model are assumed to all differ.
 func (g gpus) modelsOf(slots []launch.Settings) (models []string) {
 	for i, slot := range slots {
-		model := fmt.Sprint("that of slot ", i)
+		model := fmt.Sprint("that of slot ", i) // a name that no other slot has
 		if len(slot.Cards) > 0 && slot.Cards[0] < len(g.kinds) {
 			model = g.kinds[slot.Cards[0]]
 		}
@@ -37,7 +37,7 @@ func (g gpus) modelsOf(slots []launch.Settings) (models []string) {
 // gpusFor returns the GPUs on which some runs can train.
 func gpusFor(runs []pending) gpus {
 	if slices.ContainsFunc(runs, func(r pending) bool { return devices.OnGPU(r.Recipe) }) {
-		return gpus{devices.Visible(), devices.Busy, devices.Kinds()}
+		return gpus{count: devices.Visible(), busy: devices.Busy, kinds: devices.Kinds()}
 	}
 	return gpus{}
 }
@@ -52,13 +52,15 @@ func mostWorkers(runs []pending) int {
 }
 
 // slots divides this task's part of the machine among the runs that train at the same time: each gets its own GPUs, and a share of the
-// cores.
+// cores. A task is this process, which may be one of several that a launcher has started for the sweep (o.Tasks).
+//
+// A slot is a copy of the task's settings, in which Cards are the run's GPUs and Cores its share of the cores. Beside tells the run that
+// others have workers on this machine, and FirstRank is the local rank of its first worker, which keeps their ports apart.
 func (o Grid) slots(task launch.Settings, runs []pending, machine gpus) []launch.Settings {
-	slotCount, workers := min(o.Parallel, len(runs)), mostWorkers(runs)
+	slotCount := min(o.Parallel, len(runs))
+	workers := mostWorkers(runs) // Every slot must suit the largest run, with a GPU for each worker.
 	task.Cores = o.taskCores(task)
-	// cards lists the GPUs to divide. Beside tells a run that others have workers on this machine, and FirstRank is the local rank of its
-	// first worker, which keeps their ports apart.
-	var cards []int
+	var cards []int // the GPUs to divide; empty if the runs take none, or find their own
 	switch {
 	case o.Tasks.Size > 1: // the launcher has divided the GPUs
 		taskGPUs := o.Tasks.Devices(machine.count)
@@ -131,19 +133,23 @@ func (o Grid) freeGPUs(machine gpus, wanted, needed int) []int {
 
 // Advice is like job.Job.Advice, for the remaining runs that train at the same time. jobs has what Check has returned for each row.
 func (o Grid) Advice(ctx context.Context, rows []*report.Row, jobs []*job.Job) (all []string) {
-	runs := o.left(rows)
+	runs := o.left(rows) // the unfinished runs, in the order in which they start
 	if len(runs) == 0 {
 		return nil
 	}
-	concurrentRuns, workers, machine := min(o.Parallel, len(runs)), mostWorkers(runs), gpusFor(runs)
+	workers, machine := mostWorkers(runs), gpusFor(runs)
+	concurrentRuns := min(o.Parallel, len(runs))
 	if machine.count > 0 {
 		concurrentRuns = min(concurrentRuns, max(1, machine.count/workers))
 	}
 	if possibleRuns := min(len(runs), machine.count/workers); possibleRuns > concurrentRuns && o.Tasks.Size <= 1 {
-		all = append(all, fmt.Sprintf("%d of the %d GPUs of this machine are idle; --parallel %d trains more runs at once", machine.count-concurrentRuns*workers, machine.count, possibleRuns))
+		idle := machine.count - concurrentRuns*workers
+		all = append(all, fmt.Sprintf("%d of the %d GPUs of this machine are idle; --parallel %d trains more runs at once",
+			idle, machine.count, possibleRuns))
 	}
+	// One job stands for all: that of the next run or, on CPUs, where memory is the limit, the one that needs the most.
 	example := jobs[slices.Index(rows, runs[0].row)]
-	if machine.count == 0 { // on CPUs, memory is the limit
+	if machine.count == 0 {
 		example = slices.MaxFunc(jobs, func(a, b *job.Job) int { return cmp.Compare(a.Needs.MemoryBytes, b.Needs.MemoryBytes) })
 	}
 	all = append(all, example.SweepAdvice(concurrentRuns)...)
@@ -159,11 +165,13 @@ func (o Grid) loaderAdvice(ctx context.Context, rows []*report.Row, jobs []*job.
 	var together []dryrun.Demand
 	for i, j := range jobs {
 		if devices.OnGPU(j.Recipe) {
-			demands[rows[i]] = j.TimedLoading(ctx).Demand(j.Recipe, j.Recipe.Workers, j.Recipe.Workers)
-			// Later adds the row without any demand, so that a remedy is named only if it suits all rows.
+			workers := j.Recipe.Workers // Each worker keeps one GPU busy.
+			demands[rows[i]] = j.TimedLoading(ctx).Demand(j.Recipe, workers, workers)
+			// Later is the row's demand without its cores. Every row is listed so, since a remedy is named only if it suits all rows.
 			together = append(together, demands[rows[i]].Later())
 		}
 	}
+	// The rows that train together at the peak of the predicted schedule are added with their cores.
 	times := simulateSchedule(o.left(rows), equalSlots(concurrentRuns), nil, lengthOf)
 	for _, row := range times.peak(func(row *report.Row) float64 { return demands[row].Cores() }) {
 		together = append(together, demands[row])

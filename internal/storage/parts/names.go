@@ -19,12 +19,13 @@ const onceName = ".once"
 // MaxParts is the largest number of parts of a result.
 const MaxParts = 1_000_000
 
-// plan is what the names of one job's files have in common.
+// plan is what the names of one job's files have in common. The package comment has an example of each name.
 type plan struct {
-	hash  string
-	parts int
+	hash  string // PLAN in those examples
+	parts int    // the number of parts
 }
 
+// hashOf returns the first 8 bytes of the SHA-256 of a text, as 16 hexadecimal digits.
 func hashOf(text string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text))) }
 
 // kind is the prefix of the name of a plan's file.
@@ -37,6 +38,7 @@ const (
 	draftFile  kind = ".new" // a part that is being written to a disk
 )
 
+// part returns the file name of part i. ext begins with a dot.
 func (p plan) part(i int, ext string) string {
 	return fmt.Sprintf("%s-%05d-of-%05d-%s%s", partFile, i, p.parts, p.hash, ext)
 }
@@ -53,7 +55,7 @@ func (p plan) newDraft() string  { return fmt.Sprintf("%s-%s.%s.tmp", draftFile,
 type entry struct {
 	plan
 	kind  kind
-	index int
+	index int // the number of a part, or the step of a mark
 	rank  int // the rank of the task that has left a mark
 }
 
@@ -74,18 +76,19 @@ func parseEntry(name string) (entry, bool) {
 		e.index, _ = strconv.Atoi(index)
 		e.parts, _ = strconv.Atoi(count)
 	}
-	e.hash, rest, _ = strings.Cut(rest, ".")
-	// rest is now what follows the hash: the extension of a part, the rank of a mark, or a random text. The index of a mark may
+	var ending string
+	e.hash, ending, _ = strings.Cut(rest, ".")
+	// The ending is the extension of a part, the rank of a mark, or a random text. The index of a mark may
 	// equal the number of parts, which stands for the finish.
 	ok := false
 	switch e.kind {
 	case partFile:
-		ok = e.index < e.parts && consistsOf(rest, digits+"abcdefghijklmnopqrstuvwxyz", 1, maxEnding)
+		ok = e.index < e.parts && consistsOf(ending, digits+"abcdefghijklmnopqrstuvwxyz", 1, maxEnding)
 	case markFile:
-		ok = e.index <= e.parts && consistsOf(rest, digits, 1, maxEnding)
-		e.rank, _ = strconv.Atoi(rest)
+		ok = e.index <= e.parts && consistsOf(ending, digits, 1, maxEnding)
+		e.rank, _ = strconv.Atoi(ending)
 	case intentFile, draftFile:
-		ok = !strings.Contains(rest, "/")
+		ok = !strings.Contains(ending, "/")
 	}
 	if !ok || e.parts > MaxParts || !consistsOf(e.hash, digits+"abcdef", hashDigits, hashDigits) {
 		return entry{}, false
@@ -93,6 +96,7 @@ func parseEntry(name string) (entry, bool) {
 	return e, true
 }
 
+// consistsOf reports whether a text has only the given letters, and a length from least to most.
 func consistsOf(text, letters string, least, most int) bool {
 	return least <= len(text) && len(text) <= most && strings.TrimLeft(text, letters) == ""
 }
@@ -102,33 +106,36 @@ type state struct {
 	finished   []bool // by part
 	missing    int    // the number of parts that are not finished
 	marks      []mark
-	otherPlans map[string]int // the number of parts of every other plan that has files, by its hash
+	otherPlans map[string]int // for every other plan that has files, by its hash, how many of them are finished parts
 	unrelated  []string       // the files that belong to no plan
 }
 
+// stateOf sorts the files of the folder into the state of p.
 func (p plan) stateOf(files []vfs.Entry) *state {
 	s := &state{finished: make([]bool, p.parts), missing: p.parts, otherPlans: map[string]int{}}
 	for _, file := range files {
 		e, ok := parseEntry(file.Name)
-		switch {
-		case !ok:
+		if !ok {
 			s.unrelated = append(s.unrelated, file.Name)
+			continue
+		}
+		// An intent or a draft of this plan matches no case, and is ignored.
+		switch {
 		case e.plan == p && e.kind == partFile:
 			s.finish(e.index)
-		case e.plan == p: // Only parts and marks have the number of parts in their names.
+		case e.plan == p: // It is a mark, since only parts and marks have the number of parts in their names.
 			s.marks = append(s.marks, mark{Entry: file, step: e.index, rank: e.rank})
-		// An intent or a draft of this plan is ignored.
-		case e.hash == p.hash:
-		case e.kind == partFile:
+		case e.hash != p.hash && e.kind == partFile:
 			s.otherPlans[e.hash]++
-		default:
-			// This records that the other plan has files, though none of them may be a part.
+		case e.hash != p.hash:
+			// Adding 0 creates the entry, which records that the other plan has files, even if none of them is a part.
 			s.otherPlans[e.hash] += 0
 		}
 	}
 	return s
 }
 
+// finish records that a part is finished.
 func (s *state) finish(part int) {
 	if !s.finished[part] {
 		s.finished[part] = true
@@ -138,7 +145,7 @@ func (s *state) finish(part int) {
 
 // due reports whether a step is still to be done and can begin. The finish can begin once no part is missing.
 func (s *state) due(step int) bool {
-	if step == len(s.finished) {
+	if step == len(s.finished) { // The step after the last part is the finish.
 		return s.missing == 0
 	}
 	return !s.finished[step]

@@ -21,10 +21,12 @@ type sampledProxies struct {
 	classes []int32   // the classes of the current step, in ascending order
 }
 
-// newBlocks makes room for all that is trained, with the proxies that take part in a step.
+// newBlocks allocates the Blocks, the flat arrays of all that is trained, with the proxies that take part in a step. If the run
+// samples its classes, it also sets t.sampled, which otherwise stays nil.
 func (t *Trainer) newBlocks() *engine.Blocks {
 	cfg := &t.cfg
-	classes, width := cfg.Classes, cfg.Loss.NumProxies(1)*t.dim
+	classes := cfg.Classes
+	width := cfg.Loss.NumProxies(1) * t.dim // floats of one class's proxies; 0 for a loss without proxies
 	if width > 0 && cfg.SampledClasses > 0 && cfg.SampledClasses < classes {
 		t.sampled = &sampledProxies{width: width, weights: make([]float32, classes*width)}
 		classes = cfg.SampledClasses
@@ -53,8 +55,11 @@ func (t *Trainer) resetProxyState() {
 	}
 }
 
-// proxyState returns the optimizer state of sampled proxies. It clears the moments and averages that the last step has left in Blocks.
-// These are not part of the state, since they depend on whether a worker has begun the next step, or was resumed.
+// proxyState returns the optimizer state of sampled proxies, or nil if the run samples none. averages are the averaged weights, laid
+// out like Blocks.Weights, or empty.
+//
+// It also clears the proxies' moments in Blocks, and their part of averages. These are leftovers of one step's sample, and depend on
+// whether a worker has begun the next step, or was resumed. So they must not enter the state that the workers compare and save.
 func (t *Trainer) proxyState(averages []float32) []float32 {
 	if t.sampled == nil {
 		return nil
@@ -94,22 +99,24 @@ func (t *Trainer) scatterProxies() error {
 
 // eachSampledRow calls do for the weights and for each moment of every class of the step, with the copy in Blocks and the stored one.
 func (t *Trainer) eachSampledRow(do func(sampled, stored []float32)) error {
-	if err := engine.FetchProxies(t.replica); err != nil {
+	if err := engine.FetchProxies(t.replica); err != nil { // A replica on a GPU may have newer values than Blocks.
 		return err
 	}
 	p, b := t.sampled, t.blocks
+	// Both lists have a vector for each moment, and then the weights.
 	sampled := append(b.ProxyMoments(), b.Proxies.Of(b.Weights))
 	stored := append(slices.Collect(slices.Chunk(p.state, len(p.weights))), p.weights)
 	parallel.For(t.cfg.Threads, len(p.classes), func(_, i int) {
+		class := int(p.classes[i])
 		for k := range sampled {
-			do(sampled[k][i*p.width:][:p.width], stored[k][int(p.classes[i])*p.width:][:p.width])
+			do(sampled[k][i*p.width:][:p.width], stored[k][class*p.width:][:p.width])
 		}
 	})
 	return nil
 }
 
 // relabel numbers the classes of a batch by their positions in the sample. Rows of the memory can be of other classes, which
-// get numbers that no proxy has.
+// get numbers that no proxy has. Negative labels stay as they are. If p is nil, b is returned unchanged.
 func (p *sampledProxies) relabel(b metrix.Batch) metrix.Batch {
 	if p == nil {
 		return b
@@ -125,6 +132,8 @@ func (p *sampledProxies) relabel(b metrix.Batch) metrix.Batch {
 		}
 		return out
 	}
-	b.Labels, b.MemoryLabels, b.Sampled = positions(b.Labels), positions(b.MemoryLabels), p.classes
+	b.Labels = positions(b.Labels)
+	b.MemoryLabels = positions(b.MemoryLabels)
+	b.Sampled = p.classes
 	return b
 }
