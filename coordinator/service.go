@@ -19,7 +19,13 @@ const (
 )
 
 // service is the node's API on NATS. It dispatches requests to their handlers (handlers.go) if this node leads, and redirects
-// them to the leader otherwise.
+// them to the leader otherwise. The last word of a subject names one of six kinds of message:
+//
+//   - find asks every node who it is and whether it leads.
+//   - beat is the heartbeat of a worker, which renews its lease.
+//   - command changes the replicated state, and query reads it.
+//   - admit adds or removes a node.
+//   - echo is a message from this node to itself, which shows that NATS still delivers.
 type service struct {
 	cfg        Config
 	log        hclog.Logger
@@ -65,7 +71,9 @@ func (s *service) start() error {
 func (s *service) stop() error {
 	var errs []error
 	for _, sub := range s.subs {
-		if err := sub.Drain(); !errors.Is(err, nats.ErrConnectionClosed) && !errors.Is(err, nats.ErrBadSubscription) {
+		err := sub.Drain()
+		alreadyEnded := errors.Is(err, nats.ErrConnectionClosed) || errors.Is(err, nats.ErrBadSubscription)
+		if err != nil && !alreadyEnded {
 			errs = append(errs, err)
 		}
 	}
@@ -77,6 +85,7 @@ func (s *service) stop() error {
 	return errors.Join(errs...)
 }
 
+// serveInbox handles echoes, discovery requests and beats in the order of their arrival, until the node ends.
 func (s *service) serveInbox() {
 	for {
 		select {
@@ -90,7 +99,7 @@ func (s *service) serveInbox() {
 				s.lastEcho.Store(&now)
 			case api.SubjectFind(s.cfg.Group):
 				s.respond(m, s.membership.hello())
-			default:
+			default: // Beats are the only other messages in the inbox.
 				s.serve(m, s.beat)
 			}
 		}
@@ -125,7 +134,7 @@ func (s *service) serveWork() {
 	}
 }
 
-// drain redirects the requests that are still queued when the node ends.
+// drain redirects the requests that are still queued when the node ends. Discovery requests get no answer.
 func (s *service) drain(messages chan *nats.Msg) {
 	for {
 		select {
@@ -139,7 +148,7 @@ func (s *service) drain(messages chan *nats.Msg) {
 	}
 }
 
-// serve answers a message if this node leads.
+// serve answers a message if this node leads, and redirects its sender otherwise.
 func (s *service) serve(m *nats.Msg, answer func(data []byte) api.Reply) {
 	if s.consensus.leading() {
 		s.respond(m, answer(m.Data))
@@ -159,7 +168,8 @@ func (s *service) respond(m *nats.Msg, v any) {
 	}
 }
 
-// sendEchoes sends this node messages through NATS until it ends. It waits for no commit, so a slow disk does not look like a broken connection.
+// sendEchoes sends an echo as often as the leader checks the leases, until the node ends. It waits for no commit, so a slow disk
+// does not look like a broken connection.
 func (s *service) sendEchoes() {
 	for {
 		_ = s.cfg.NATS.Publish(api.Subject(s.cfg.Group, s.cfg.ID, "echo"), nil) // an error shows as a missing echo

@@ -68,6 +68,7 @@ func combine(names []string, sets []*Set, note func(format string, args ...any))
 		c.hasSupers = c.hasSupers || slices.ContainsFunc(s.Train.Images, func(im Image) bool { return im.Super > 0 })
 	}
 	for k, s := range sets {
+		// Only the first case that applies counts, so a dataset without given splits is never refused by the last.
 		switch {
 		// A benchmark must be tested on unseen classes, so one with a class in both splits is refused.
 		case s.IsBenchmark() && len(s.ClassesInBoth()) > 0:
@@ -90,9 +91,10 @@ func combine(names []string, sets []*Set, note func(format string, args ...any))
 	return c.set, nil
 }
 
-// buildSplits makes Train, Test and Rest of the rows that were added.
+// buildSplits makes Train, Test and Rest of the rows that were added. The order of the parts is that which a Split
+// expects: validation rows come last, whereas queries and the unlabelled rows for training come first.
 func (c *combination) buildSplits() {
-	origin := &union{}
+	origin := &union{} // The three splits share one source, which reads each image from its original set.
 	c.set.Train = c.split(origin, rows.PartTrain, rows.PartVal)
 	c.set.Train.validationClasses = len(rows.ClassesOf(c.byPart[rows.PartVal]))
 	c.set.Test = c.split(origin, rows.PartQuery, rows.PartGallery, rows.PartTest)
@@ -124,6 +126,7 @@ func (c *combination) addRows(k int, name string, s *Set) {
 	}
 	for i, original := range s.rows() {
 		im := original.image()
+		// For episodes and super classes, 0 is a number like any other, so a dataset's begin 1 above the highest so far.
 		row := rows.Row{
 			Path:    path.Join(name, folders[original.split], im.Path),
 			Box:     im.Box,
@@ -218,7 +221,7 @@ func (c *combination) split(origin *union, parts ...string) *Split {
 	}
 	s := newSplit("", items)
 	s.origin = origin
-	s.originIndices = span(len(origin.rows))[first:]
+	s.originIndices = span(len(origin.rows))[first:] // These are the indices of the rows that were just added to origin.
 	return s
 }
 

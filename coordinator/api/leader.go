@@ -13,6 +13,9 @@ import (
 	"github.com/metrixml/metrix/internal/clock"
 )
 
+// This file has the way in which a Client finds the leader, caches its id, and repeats a request until the leader answers.
+// A refusal is an *Error with which the leader has answered. It is final, whereas most other errors are worth another attempt.
+
 const (
 	findWindow     = 250 * time.Millisecond // how long the first node may take to say whether it leads
 	findSettle     = 30 * time.Millisecond  // how long the other nodes may take after the first answer
@@ -26,8 +29,8 @@ const (
 
 var errNoConnection = errors.New("coordinator: the NATS connection is nil; open one with nats.Connect")
 
-// ask sends v to the leader's subject of the given kind, and retries until the leader answers or ctx ends. v carries its own id, so
-// a retry is harmless. what describes the request in errors.
+// ask sends v to the leader's subject of the given kind, such as "command", and retries until the leader answers or ctx ends. A
+// command carries its own id, so a retry is harmless. what describes the request in errors.
 func (c *Client) ask(ctx context.Context, what string, kind string, v any) (Reply, error) {
 	if c.nc == nil {
 		return Reply{}, errNoConnection
@@ -76,6 +79,7 @@ type question struct {
 	decided  chan outcome // decided has the first success or refusal of any attempt.
 }
 
+// outcome is the result of one attempt.
 type outcome struct {
 	reply Reply
 	err   error
@@ -96,13 +100,14 @@ func (q *question) try(ctx context.Context) (Reply, error) {
 	failed := make(chan outcome, 1)
 	q.attempts.Go(func() {
 		reply, err := q.client.request(ctx, node, q.kind, q.payload, lateAnswer)
+		isRefusal := errors.As(err, new(*Error))
 		to := failed
-		if err == nil || errors.As(err, new(*Error)) {
+		if err == nil || isRefusal {
 			to = q.decided
 		}
 		select {
 		case to <- outcome{reply, err}:
-		default:
+		default: // Another attempt has already decided the question.
 		}
 	})
 	var o outcome
@@ -153,8 +158,8 @@ func (c *Client) request(ctx context.Context, node, kind string, payload []byte,
 	if reply.Error == nil {
 		return reply, nil
 	}
-	// With Wait the node does lead, and only asks the worker to come again later, so it stays cached.
 	if reply.Error.Code == CodeNotLeader {
+		// The code also comes with Wait, from a node that does lead and only asks the worker to come again later. That node stays cached.
 		if !reply.Wait {
 			c.replaceLeader(node, reply.Leader)
 		}
@@ -164,6 +169,7 @@ func (c *Client) request(ctx context.Context, node, kind string, payload []byte,
 }
 
 // replaceLeader changes the cached leader to the node to, unless another call has already replaced the node from.
+// "" stands for an unknown leader. The leader also becomes unknown if to is invalid, or is the same node again.
 func (c *Client) replaceLeader(from, to string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -192,7 +198,7 @@ func (c *Client) find(ctx context.Context) (string, error) {
 			node = hello.ID
 			return false
 		}
-		if len(responders) == 0 {
+		if len(responders) == 0 { // The first answer shortens the wait for the others.
 			time.AfterFunc(findSettle, cancel)
 		}
 		responders = append(responders, hello.ID)
@@ -235,7 +241,10 @@ func Greet(ctx context.Context, nc *nats.Conn, group string, heard func(Hello) b
 			return nil // a timeout is no error: nodes that have not answered are left out
 		case m := <-answers:
 			hello, err := Decode[Hello](m.Data)
-			if err == nil && ValidToken(hello.ID) && !heard(hello) { // "no responders" is skipped: a node may still subscribe in time
+			if err != nil || !ValidToken(hello.ID) {
+				continue // This also skips the "no responders" message of NATS, since a node may still subscribe in time.
+			}
+			if wantsMore := heard(hello); !wantsMore {
 				return nil
 			}
 		}

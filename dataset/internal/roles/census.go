@@ -9,7 +9,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/rows"
 )
 
-// Census counts the rows of each part that the data names. It does not depend on their order.
+// Census counts the rows of each part that the data names, such as train or query. It does not depend on their order.
 type Census map[string]Tally
 
 // Tally counts the rows of a part.
@@ -26,13 +26,14 @@ type Tally struct {
 // CensusOf counts some rows.
 func CensusOf(items []rows.Row) Census {
 	c := Census{}
+	// Consecutive rows that are alike are counted at once. The example stands for them, with the smallest of their paths.
 	for first := 0; first < len(items); {
-		it, end := items[first], first+1
-		for end < len(items) && items[end].Part == it.Part && items[end].Class == it.Class && items[end].LeftOut == it.LeftOut {
-			it.Path = min(it.Path, items[end].Path)
+		example, end := items[first], first+1
+		for end < len(items) && items[end].Part == example.Part && items[end].Class == example.Class && items[end].LeftOut == example.LeftOut {
+			example.Path = min(example.Path, items[end].Path)
 			end++
 		}
-		c.Add(it.Part, TallyOf(it, end-first))
+		c.Add(example.Part, TallyOf(example, end-first))
 		first = end
 	}
 	return c
@@ -68,12 +69,14 @@ func (c Census) LeftOut() (n int) {
 	return n
 }
 
+// Join adds the rows of another tally to t.
 func (t *Tally) Join(more Tally) {
 	t.Labelled += more.Labelled
 	t.Unlabelled += more.Unlabelled
 	t.LeftOut += more.LeftOut
 	t.Label = cmp.Or(t.Label, more.Label)
-	t.Several = t.Several || more.Several || more.Labelled > 0 && more.Label != t.Label
+	bringsOtherLabel := more.Labelled > 0 && more.Label != t.Label
+	t.Several = t.Several || more.Several || bringsOtherLabel
 	if more.Labelled > 0 {
 		t.Example = min(cmp.Or(t.Example, more.Example), more.Example)
 	}
@@ -91,11 +94,17 @@ func isDummy(label string) bool {
 	if label == "" || unicode.IsDigit(rune(label[0])) {
 		return false
 	}
-	return rows.IsPlaceholder(label) || rows.PartOfFolder(label) != "" || slices.Contains([]string{"images", "imgs", "img", "data", "all"}, strings.ToLower(label))
+	return rows.IsPlaceholder(label) ||
+		rows.PartOfFolder(label) != "" || // The label is the name of a split, such as test or test_images.
+		slices.Contains([]string{"images", "imgs", "img", "data", "all"}, strings.ToLower(label))
 }
 
 // onlyDummy reports whether a validation or test split has only one label, which is a dummy and not a training class.
 func (c Census) onlyDummy(part string) bool {
-	n := c[part]
-	return (part == rows.PartVal || part == rows.PartTest) && !n.Several && len(n.Dummies) > 0 && !slices.Contains(c[rows.PartTrain].Dummies, n.Label)
+	if part != rows.PartVal && part != rows.PartTest {
+		return false
+	}
+	t := c[part]
+	hasOneDummy := !t.Several && len(t.Dummies) > 0
+	return hasOneDummy && !slices.Contains(c[rows.PartTrain].Dummies, t.Label)
 }

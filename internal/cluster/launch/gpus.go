@@ -18,8 +18,12 @@ import (
 // A task first plans its GPUs as if it were alone, and writes them into its claim. When the tasks have arrived, the leader divides the
 // GPUs that several of them see, and publishes the division with the assignment. A later task takes the GPUs that the others left.
 
-// placement is the GPUs of the workers of one process. A card is a GPU, and a share is the workers that one process supervises.
-// A plan is settled once the division can no longer change it. Joined GPUs all belong to one worker.
+// placement is the GPUs of the workers of one process, and is embedded in Settings. A card is a GPU, and a share is the workers that
+// one process supervises. A plan is here a task's choice of GPUs. It is settled once the division can no longer change it. Joined
+// GPUs all belong to one worker.
+//
+// Two fields have similar names. Settings.Cards lists the numbers of the GPUs that the caller gives the workers. placement.cards is
+// the plan, in which UUIDs lists the GPUs that the task sees, and Takes has indices into that list, worker by worker.
 type placement struct {
 	gpus        []devices.GPU // the GPUs that the workers can take; nil if their UUIDs are unknown
 	cards       *claim.Cards  // the plan as it appears in the claim; nil if gpus is nil
@@ -91,18 +95,20 @@ func (s *Settings) place(ctx context.Context, own share) {
 // firstGPU returns the first GPU of worker i of a share, if each worker takes perWorker GPUs and derives them itself. It mirrors workers.start.
 func (s *Settings) firstGPU(own share, i, perWorker int) int {
 	userGPU, err := strconv.Atoi(os.Getenv(envDevice))
+	userGaveNumber := err == nil
+	// The cases are in their order of precedence. A negative number names no GPU, but still turns FirstGPUs off.
 	switch {
-	case err == nil && userGPU >= 0:
+	case userGaveNumber && userGPU >= 0:
 		return userGPU
-	case len(s.FirstGPUs) > 0 && err != nil:
+	case !userGaveNumber && len(s.FirstGPUs) > 0:
 		return s.FirstGPUs[i%len(s.FirstGPUs)]
-	case len(s.Cards) > 0:
+	case len(s.Cards) > 0: // The worker gets its entry of Cards as its local rank.
 		return s.Cards[i%len(s.Cards)] * perWorker
 	}
 	return (own.first + i) * perWorker
 }
 
-// passOverBusy plans for a worker that takes the first free GPU.
+// passOverBusy plans for a worker that takes the first free GPU, and lists the busy ones. If all are busy, the plan stays as it is.
 func (p placement) passOverBusy() {
 	var free []int
 	for gpu := range p.gpus {
@@ -130,18 +136,22 @@ func (p placement) env(i, workers int) []string {
 	perWorker := len(p.cards.Takes) / workers
 	takes := p.cards.Takes[i*perWorker : (i+1)*perWorker]
 	if instance := p.gpus[takes[0]].Instance; instance != "" {
+		// The worker sees only its MIG instance, which is then its device 0.
 		return []string{devices.EnvVisible + "=" + instance, envDevice + "=0"}
 	}
 	return []string{envDevice + "=" + strconv.Itoa(takes[0]), devices.ListGPUs(takes)}
 }
 
+// The leader's part: the division of the GPUs.
+
 // divide divides the GPUs among the tasks that have arrived. Other claims may be those of a job that has died.
 func (l *leadership) divide(ctx context.Context, r *recipe.Recipe) {
 	l.onCPU = !devices.TakesGPUs(r)
 	tasks := l.tasks(ctx, nil)
-	if gpushare.Known(tasks) {
-		tasks = l.ofArrived(tasks)
-		l.division = gpushare.Divide(tasks, len(tasks) >= l.task.Job.Size)
+	if gpushare.Known(tasks) { // There is no division unless every claim lists its GPUs.
+		arrived := l.ofArrived(tasks)
+		allArrived := len(arrived) >= l.task.Job.Size
+		l.division = gpushare.Divide(arrived, allArrived)
 	}
 }
 
@@ -155,12 +165,15 @@ func (c *Cluster) GPUs(ctx context.Context) int {
 	l := c.job.(*leadership)
 	// own is the leader's claim as it was on arrival. It stands for each missing task, and for a claim without a number of devices.
 	tasks, own := l.ofArrived(l.tasks(ctx, nil)), l.task.initialClaim
-	gpus := max(0, l.task.Job.Size-len(tasks)) * own.Workers * max(1, own.Devices)
+	missingTasks := max(0, l.task.Job.Size-len(tasks))
+	gpus := missingTasks * own.Workers * max(1, own.Devices)
 	for _, task := range tasks {
 		gpus += task.Workers * cmp.Or(task.Devices, own.Devices, 1)
 	}
 	return gpus
 }
+
+// Each task's part: taking its GPUs from the division.
 
 // settle fixes this task's GPUs at its first assignment. Later assignments use the same GPUs.
 func (t *Task) settle(ctx context.Context, a rendezvous.Assignment, r *recipe.Recipe) {
@@ -177,10 +190,13 @@ func (t *Task) settle(ctx context.Context, a rendezvous.Assignment, r *recipe.Re
 		others = t.otherTasks(ctx)
 		takes = gpushare.Divide(append(others, me), false)[me.Name]
 	}
+	// Settle writes the GPUs into me, and may change its numbers of workers and devices. An empty takes keeps the task's own plan.
 	gpushare.Settle(&me, takes)
-	if shared := gpushare.Shared([]claim.Holder{me}, others...); shared != "" && len(others) > 0 {
-		t.Note(event.Event{Kind: event.Warning, Prefix: t.name() + ": Warning: ", Text: shared + "; " + fewerTasks})
+	// A task that has divided for itself warns if several workers compute on one of its GPUs.
+	if warning := gpushare.Shared([]claim.Holder{me}, others...); warning != "" && len(others) > 0 {
+		t.Note(event.Event{Kind: event.Warning, Prefix: t.name() + ": Warning: ", Text: warning + "; " + fewerTasks})
 	}
+	// The task's settings and its claim now follow me.
 	if me.Devices != t.GPUsPerWorker {
 		t.Devices = strconv.Itoa(me.Devices)
 	}
@@ -197,13 +213,14 @@ func (t *Task) settle(ctx context.Context, a rendezvous.Assignment, r *recipe.Re
 }
 
 // ports returns the offset of each worker's HTTP port (share.ports). The tasks of a node plan equally many workers, but the division
-// of GPUs may give some tasks more. These extra workers get offsets after all planned workers, in turn by task.
+// of GPUs may give some tasks more. These extra workers get offsets after all planned workers, in turn by task. If two tasks plan
+// one worker each and get two, the first has the offsets 0 and 2, and the second 1 and 3. The result is nil if no GPUs were planned.
 func (t *Task) ports() (ports []int) {
 	if t.initialClaim.Cards == nil {
 		return nil
 	}
 	plannedWorkers := t.initialClaim.Workers
-	if t.initialClaim.Cards.Joined && !t.JoinsGPUs { // see splitGPUs
+	if t.initialClaim.Cards.Joined && !t.JoinsGPUs { // splitGPUs has since given each GPU of the only worker a worker of its own.
 		plannedWorkers = t.initialClaim.Devices
 	}
 	for i := range t.Workers {

@@ -5,20 +5,28 @@ import (
 	"slices"
 )
 
-// leastVectors is the number of rows from which the kernel vectors, whose tiles have eight rows, is faster than oneDNN.
+// This file lets two C kernels of shim/vectors.h replace oneDNN in a linear layer (type convolution), where they give the same bits.
+// The kernel "vectors" computes the forward pass and the input gradient (the direction backwardData), and "vectors_weights" computes
+// the weight gradient (backwardWeights). Sizes of memory are in bytes, four for each float.
+
+// leastVectors is the number of rows from which the kernel "vectors", whose tiles have eight rows, is faster than oneDNN.
 const leastVectors = 4
 
 // suitsVectors says whether the kernels of shim/vectors.h can compute a convolution. They are for linear layers in single precision whose
 // rows are vectors (maps of one pixel), as in a head.
 func (l *library) suitsVectors(g geometry) bool {
-	plain := g.bf16 == 0 && g.plainInput == 0 && g.channelsLast == 0 && g.relu == 0
-	return l.vectors != 0 && plain && g.isProduct() && g.height*g.width == 1 && g.in%16 == 0 && g.out%16 == 0
+	hasKernels := l.vectors != 0
+	hasNoFlags := g.bf16 == 0 && g.plainInput == 0 && g.channelsLast == 0 && g.relu == 0
+	isLinearOnVectors := g.isProduct() && g.height*g.width == 1
+	fillsChannelBlocks := g.in%16 == 0 && g.out%16 == 0
+	return hasKernels && hasNoFlags && isLinearOnVectors && fillsChannelBlocks
 }
 
 // prepareVectors decides whether the kernels of shim/vectors.h replace the prepared primitive for a direction and a number of rows.
-// They do if they give the same bits.
+// They do if they give the same bits. The decision is stored in c.usesVectors.
 func (c *convolution) prepareVectors(direction, rows int) {
-	if !c.lib.suitsVectors(c.base) || direction != backwardWeights && rows < leastVectors {
+	tooFewRows := direction != backwardWeights && rows < leastVectors
+	if !c.lib.suitsVectors(c.base) || tooFewRows {
 		return
 	}
 	k := probeKey{base: c.base, rows: rows}
@@ -40,7 +48,10 @@ func (c *convolution) probeVectors(direction, rows int) bool {
 	w := &worker{}
 	defer w.release(c.lib)
 	// The kernels read the primitive's weights, so these must have no padding.
-	if c.lib.convWeights(c.firstPrimitive[direction]) != 4*c.weights || w.equip(c.lib, c.scratch[direction], 0) != nil {
+	if c.lib.convWeights(c.firstPrimitive[direction]) != 4*c.weights {
+		return false
+	}
+	if err := w.equip(c.lib, c.scratch[direction], 0); err != nil {
 		return false
 	}
 	g := c.base
@@ -49,19 +60,22 @@ func (c *convolution) probeVectors(direction, rows int) bool {
 	for i := range results {
 		x, y := probeValues(4*g.in*int64(rows), 1), probeValues(4*g.out*int64(rows), 2)
 		weights, bias := probeValues(4*c.weights, 3), probeValues(4*g.out, 4)
-		var biasAt uintptr
+		var biasAt uintptr // 0 stands for no bias.
 		if g.bias != 0 && direction != backwardData {
 			biasAt = addressOf(bias)
 		}
-		switch byLibrary := i == 0; {
-		case byLibrary && direction == backwardWeights:
+		// In the backward pass, y is the gradient of the output. backwardData writes x, and backwardWeights writes weights and bias.
+		byLibrary, ofWeights := i == 0, direction == backwardWeights
+		switch {
+		case byLibrary && ofWeights:
 			w.addPrimitiveGradient(c, rows, addressOf(x), addressOf(weights), bias, addressOf(y))
-		case byLibrary:
+		case byLibrary && !ofWeights:
 			w.runPrimitive(c, c.primitives[direction][rows], addressOf(x), addressOf(weights), biasAt, addressOf(y))
-		case direction == backwardWeights:
-			clear(bias)
+		case ofWeights:
+			clear(bias) // The kernel adds to the bias gradient, whereas oneDNN overwrites it.
 			pointers := [10]uintptr{addressOf(x), addressOf(y), addressOf(weights), biasAt}
-			w.run(c.lib.find("vectors_weights", 0), pointers, [8]int64{int64(rows), 1, 1, g.in, g.out, 0, g.out})
+			const pieces, pixels, firstOutput = 1, 1, 0
+			w.run(c.lib.find("vectors_weights", 0), pointers, [8]int64{int64(rows), pieces, pixels, g.in, g.out, firstOutput, g.out})
 		default:
 			w.runVectors(c, direction, rows, addressOf(x), addressOf(weights), biasAt, addressOf(y))
 		}
@@ -74,18 +88,22 @@ func (c *convolution) probeVectors(direction, rows int) bool {
 // addPrimitiveGradient adds oneDNN's weight gradient over some rows to dw, in the plain layout, and overwrites db with the bias gradient.
 func (w *worker) addPrimitiveGradient(c *convolution, rows int, x, dw uintptr, db []uint16, dy uintptr) {
 	g := c.base
-	blocked := probeValues(4*c.weights, 5)
+	blocked := probeValues(4*c.weights, 5) // This aligned memory gets the gradient in oneDNN's blocked layout.
 	clear(db)
 	var dbAt uintptr
 	if g.bias != 0 {
 		dbAt = addressOf(db)
 	}
 	w.runPrimitive(c, c.primitives[backwardWeights][rows], x, addressOf(blocked), dbAt, dy)
-	w.run(c.lib.find("unpack", 0), [10]uintptr{addressOf(blocked), dw}, [8]int64{g.out, g.in, 1, 0, 0, 1, 0, g.out / int64(c.lib.block)})
+	// The kernel "unpack" adds partial gradients in the blocked layout to dw. Here there is one, with all blocks of output channels.
+	const taps, plainInput, partialStride, partials, firstBlock = 1, 0, 0, 1, 0
+	numbers := [8]int64{g.out, g.in, taps, plainInput, partialStride, partials, firstBlock, g.out / int64(c.lib.block)}
+	w.run(c.lib.find("unpack", 0), [10]uintptr{addressOf(blocked), dw}, numbers)
 	runtime.KeepAlive(blocked)
 }
 
-// runVectors is runPrimitive with the kernel vectors, for the forward pass or for the input gradient.
+// runVectors is runPrimitive with the kernel "vectors", for the forward pass or for the input gradient. In both directions, src is
+// on the side of the layer's input and dst on that of its output. So the backward pass reads dst and writes src.
 func (w *worker) runVectors(c *convolution, direction, rows int, src, weights, bias, dst uintptr) {
 	reads, writes := c.base.in, c.base.out
 	if direction == backwardData {
@@ -95,14 +113,20 @@ func (w *worker) runVectors(c *convolution, direction, rows int, src, weights, b
 	w.run(c.lib.vectors, [10]uintptr{src, weights, bias, dst}, [8]int64{int64(rows), reads, writes})
 }
 
-// weightsByVectors says whether the kernel vectors_weights computes the weight gradient, given the pieces of its rows.
-func (o *convOp) weightsByVectors(b *builder, list []span) bool {
+// weightsByVectors says whether the kernel "vectors_weights" computes the weight gradient, which is summed over the given spans of
+// rows. It does if it gives oneDNN's bits for every span. To find out, this prepares the primitive of each span, and so probes it.
+func (o *convOp) weightsByVectors(b *builder, spans []span) bool {
 	c := o.c
 	if !c.lib.suitsVectors(c.base) {
 		return false
 	}
-	differs := func(s span) bool {
-		return b.prepare(c, backwardWeights, s) != nil || !c.usesVectors[backwardWeights][s.hi-s.lo]
+	for _, s := range spans {
+		if err := b.prepare(c, backwardWeights, s); err != nil {
+			return false
+		}
+		if !c.usesVectors[backwardWeights][s.hi-s.lo] {
+			return false
+		}
 	}
-	return !slices.ContainsFunc(list, differs)
+	return true
 }

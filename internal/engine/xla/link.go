@@ -15,6 +15,9 @@ import (
 // so its sums overlap with the programs. No program depends on the number of workers. In a step over a link, no program has a
 // collective, because two communicators that run at once can deadlock. linkstep.go has the sums of a step, and sumcheck.go has the
 // trial sums.
+//
+// A summand is the vector that one device adds to a sum. It is lent to NCCL under a lease, which keeps its memory valid. The tally
+// counts the sums that were queued and those that have ended, so that workers can find a hang.
 
 // abortLimit is how long NCCL may take to end its kernels. After that, Failure ends the worker.
 const abortLimit = 30 * time.Second
@@ -26,7 +29,7 @@ type link struct {
 	streams []stream
 	library *nccl.Library
 	comm    *nccl.Communicator
-	ranks   int // number of devices of all workers
+	ranks   int // NCCL's ranks: the number of devices of all workers, or of this worker until Connect
 
 	// tallyKeeper watches the events of the sums, and keeps the link's tally (linktally.go).
 	tallyKeeper *tallyKeeper
@@ -95,6 +98,8 @@ func (l *link) Connect(m gpulink.Member) (trial gpulink.Trial, err error) {
 	}
 	l.ranks = m.Devices
 	trial.Library, trial.Network = l.library.String(), nccl.Network()
+	// The short trial sum adds the summands in m. In a long one, each device adds a pattern times its own factor, and Right counts
+	// the elements that come out right. The first error skips the remaining steps.
 	trial.Sums, err = l.sumFromHost(m.Summands)
 	trial.Right = make([]int, len(m.LongSums))
 	for i := 0; i < len(m.LongSums) && err == nil; i++ {
@@ -179,7 +184,7 @@ func (l *link) zeros(n int) (all []handle, err error) {
 		if err != nil {
 			return all, err
 		}
-		l.free(results[1])
+		l.free(results[1]) // The program returns the vector and its largest magnitude, which is not needed here.
 		all = append(all, results[0])
 		if err := l.wait(results[0]); err != nil {
 			return all, err
@@ -198,9 +203,10 @@ const (
 
 // allReduceOver queues the sum of vectors of n elements over all devices of all workers. vectors has one for each of the worker's
 // devices. Each is replaced by the sum, or by nil after an error. Floats are added as the integers of their bits.
-func allReduceOver[E float32 | int64](l *link, vectors []handle, n int, r sumMode) error {
+func allReduceOver[E float32 | int64](l *link, vectors []handle, n int, mode sumMode) error {
 	// Without arguments, endLeases only frees what earlier leases no longer need (views.go).
 	l.endLeases()
+	// The buffers now belong to the leases, so vectors is cleared until it gets the sums.
 	summands := slices.Clone(vectors)
 	leased := make([]*lease, len(vectors))
 	for d, buffer := range vectors {
@@ -208,25 +214,26 @@ func allReduceOver[E float32 | int64](l *link, vectors []handle, n int, r sumMod
 	}
 	l.activeLeases = append(l.activeLeases, leased...)
 	clear(vectors)
-	name, kind := kindOf[E]()
-	integers, bytes := nccl.Int32, 4*int64(n)
-	if name == "i64" {
-		integers, bytes = nccl.Int64, 8*int64(n)
+	typeName, pluginType := kindOf[E]()
+	ncclType, bytes := nccl.Int32, 4*int64(n)
+	if typeName == "i64" {
+		ncclType, bytes = nccl.Int64, 8*int64(n)
 	}
+	// launchGuarded keeps the sum apart from the first runs of programs (firstrun.go).
 	_, err := l.launchGuarded(launch{sumLength: n}, func() (results [][]handle, err error) {
 		addresses, err := l.handOver(leased)
 		if err != nil {
 			return nil, err
 		}
 		// The sum enters the tally. reportResults must then get its results, or nil if there are none.
-		reportResults, err := l.addToTally(summands, bytes, r)
+		reportResults, err := l.addToTally(summands, bytes, mode)
 		if err != nil {
 			return nil, err
 		}
-		err = l.comm.AllReduce(addresses, n, integers)
+		err = l.comm.AllReduce(addresses, n, ncclType)
 		for d := 0; d < len(vectors) && err == nil; d++ {
 			// NCCL overwrites the summand. A view is a new buffer on the same memory, which is ready once the stream has finished the sum.
-			vectors[d], err = l.streams[d].view(leased[d], kind, n)
+			vectors[d], err = l.streams[d].view(leased[d], pluginType, n)
 			results = append(results, vectors[d:d+1])
 		}
 		if err != nil {
@@ -245,11 +252,12 @@ func (l *link) handOver(leased []*lease) (addresses []uintptr, err error) {
 		if err != nil {
 			return nil, s.annotate(err)
 		}
+		computed := q.first // The answer is the event that marks the end of the buffer's program.
 		// The host does not wait for a program that is still running. awaitInputs learns of its failure later.
-		if s.hasHappened(q.first) {
-			err = s.await(q.first)
+		if s.hasHappened(computed) {
+			err = s.await(computed)
 		} else {
-			l.summandEvents = append(l.summandEvents, deviceEvent{s.client, q.first})
+			l.summandEvents = append(l.summandEvents, deviceEvent{s.client, computed})
 		}
 		if err == nil {
 			err = s.acquire(leased[d])
@@ -267,7 +275,7 @@ func (l *link) awaitInputs() error {
 	return l.summandEvents.await()
 }
 
-// awaitSums waits until the streams are idle.
+// awaitSums waits until the streams are idle, and then ends the leases. An error of the communicator comes before any other.
 func (l *link) awaitSums() error {
 	err := cmp.Or(l.awaitInputs(), l.awaitCollective())
 	err = cmp.Or(l.comm.Err(), err)

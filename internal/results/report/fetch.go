@@ -15,10 +15,10 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
-	"github.com/metrixml/metrix/recipe"
 )
 
 // Fetch copies everything below an address in an object store to the folder to, and returns the folders of the runs in it.
+// Each is the rest of its path after to, such as "/seed-1", or "" if to itself is the run.
 func Fetch(ctx context.Context, address, to string) (runs []string, err error) {
 	from, err := bucket.Open(ctx, address)
 	if err != nil {
@@ -67,24 +67,30 @@ func completeRuns(ctx context.Context, folder string) (runs []string, err error)
 		if err != nil || !d.IsDir() || !rundir.Holds(out) {
 			return err
 		}
-		folders := slices.DeleteFunc([]string{rundir.Twin(out), out}, func(out string) bool { return !rundir.Holds(out) })
-		for _, out := range folders {
-			_, err := rundir.ReadRecipe(out)
-			if errors.Is(err, fs.ErrNotExist) { // on a cluster only the checkpoints have the recipe
-				var r *recipe.Recipe
-				if r, err = rundir.StoredRecipe(out); err == nil {
-					err = rundir.WriteRecipe(out, r)
-				}
-			}
-			if err != nil {
+		// out is the output folder of a run. The folder of its twin, if it has one, lies inside it.
+		twinAndRun := slices.DeleteFunc([]string{rundir.Twin(out), out}, func(dir string) bool { return !rundir.Holds(dir) })
+		for _, dir := range twinAndRun {
+			if err := ensureRecipeFile(dir); err != nil {
 				return err
 			}
 		}
-		if _, _, err := WriteOwn(ctx, nil, out, folders); err != nil {
+		if _, _, err := WriteOwn(ctx, nil, out, twinAndRun); err != nil { // WriteOwn writes the report of out.
 			return err
 		}
 		runs = append(runs, strings.TrimPrefix(out, folder))
 		return fs.SkipDir
 	})
 	return runs, err
+}
+
+// ensureRecipeFile writes the recipe file of a run if it is missing. On a cluster, only the checkpoints have the recipe.
+func ensureRecipeFile(out string) error {
+	if _, err := rundir.ReadRecipe(out); !errors.Is(err, fs.ErrNotExist) {
+		return err // The error is nil if the file is there and can be read.
+	}
+	r, err := rundir.StoredRecipe(out)
+	if err != nil {
+		return err
+	}
+	return rundir.WriteRecipe(out, r)
 }

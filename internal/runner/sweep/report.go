@@ -11,7 +11,7 @@ import (
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
-// This file has the report of a sweep's dry run.
+// This file words the Estimate of a sweep's dry run (estimate.go). A row is one recipe of the sweep, with a run for each seed.
 
 // Report returns the estimate for people.
 func (e *Estimate) Report() (lines output.Report) {
@@ -23,8 +23,10 @@ func (e *Estimate) Report() (lines output.Report) {
 	for _, advice := range e.Advice {
 		lines.Add(output.Warning("Note: ", advice))
 	}
+	// A kind of GPU that the runs simply fit is a detail. So is every sentence of the summary but that on runs with several GPUs.
 	for _, fit := range e.GPUFit {
-		lines.Add(output.Line{Label: "GPU fit", Prefix: "GPU fit: ", Text: fit}.DetailIf(!slices.Contains(e.caveats, fit)))
+		isCaveat := slices.Contains(e.caveats, fit)
+		lines.Add(output.Line{Label: "GPU fit", Prefix: "GPU fit: ", Text: fit}.DetailIf(!isCaveat))
 	}
 	for _, sentence := range e.Summary {
 		lines.Add(output.Line{Label: "GPUs", Prefix: "Estimate: ", Text: sentence}.DetailIf(sentence != e.wide))
@@ -49,8 +51,9 @@ const (
 	coresColumn
 )
 
-// shortCells is Cells without the beginning that all names share. It also returns the headings of the columns that a narrow terminal does without, the
-// least important first. The memory of a plan for CPUs does not stand beside hours on GPUs.
+// shortCells returns the table of Cells in a shorter form. The beginning that all names share moves into the heading, and the
+// columns that do not apply are left out. minor has the headings of the columns that a narrow terminal does without, the least
+// important first.
 func (e *Estimate) shortCells() (cells [][]string, minor []string) {
 	cells = e.Cells()
 	cells[0][nameColumn] = "one run of"
@@ -66,9 +69,9 @@ func (e *Estimate) shortCells() (cells [][]string, minor []string) {
 		minor = append(minor, cells[0][column])
 	}
 	switch {
-	case e.Total.H100 == 0:
+	case e.Total.H100 == 0: // No hours were estimated, as for runs on cached features.
 		cells = only(cells, nameColumn, runsColumn, memoryColumn, diskColumn)
-	case e.fit == "":
+	case e.fit == "": // The memory was planned for CPUs, and would mislead beside hours on GPUs.
 		cells = only(cells, nameColumn, runsColumn, h100Column, t4Column, diskColumn, busyColumn, coresColumn)
 	}
 	return cells, minor
@@ -85,7 +88,8 @@ func only(cells [][]string, columns ...int) [][]string {
 	return kept
 }
 
-// sharedWords returns the leading words that the names of all rows share, with the separator after them. No name may consist of them alone.
+// sharedWords returns the leading words that the names of all rows share, with the separator after them, such as "cub_" for
+// cub_ms and cub_contrastive. No name may consist of them alone.
 func sharedWords(rows []Needs) (prefix string) {
 	if len(rows) < 2 {
 		return ""
@@ -112,11 +116,12 @@ func (e *Estimate) Verdict() string {
 	}
 	memory := usertext.Bytes(t.Memory)
 	disk := usertext.Bytes(t.Disk)
-	needs := fmt.Sprintf("The sweep needs about %s of memory and %s of disk space.", memory, disk)
-	if t.H100 == 0 {
+	if t.H100 == 0 { // No hours were estimated.
+		needs := fmt.Sprintf("The sweep needs about %s of memory and %s of disk space.", memory, disk)
 		return needs + " The dry run of metrix train estimates the time of a run on cached features."
 	}
-	if e.fit == "" {
+	var needs string
+	if e.fit == "" { // The plan is for CPUs. Otherwise fit is a phrase such as "fits the GPUs (80 GB)".
 		needs = fmt.Sprintf("On CPUs, the sweep needs about %s of memory and %s of disk space; add --set engine.name=xla to see which GPUs it fits.", memory, disk)
 	} else {
 		needs = fmt.Sprintf("The sweep %s, and needs about %s on the host and %s of disk space.", e.fit, memory, disk)
@@ -129,5 +134,6 @@ func (e *Estimate) Verdict() string {
 	if t.GPUs > 1 {
 		gpus = fmt.Sprintf("%d H100s", t.GPUs)
 	}
-	return fmt.Sprintf("%s By estimate, it takes %s on %s, %s.", needs, (&dryrun.Duration{Seconds: t.H100 * time.Hour.Seconds()}).Total(), gpus, cores)
+	duration := &dryrun.Duration{Seconds: t.H100 * time.Hour.Seconds()} // H100 is in hours.
+	return fmt.Sprintf("%s By estimate, it takes %s on %s, %s.", needs, duration.Total(), gpus, cores)
 }

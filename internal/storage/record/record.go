@@ -1,6 +1,7 @@
 // Package record writes and reads streams of numbers and texts, for lists of millions of rows.
 //
 // A stream is compressed with gzip, whose checksum covers it. A number is a signed varint, and a text is its length and its bytes.
+// So Int(1, -1) followed by Text("ab") gives the bytes 02 01 04 61 62, before compression.
 // The stream does not describe itself: its reader must ask for what its writer wrote.
 //
 // Both sides remember their first error and then do nothing, so callers check once, in Close.
@@ -95,9 +96,9 @@ func (w *Writer) Fixed(data []byte) {
 	w.Encoded(append(w.out.AvailableBuffer(), data...)) // The copy lets data stay on its caller's stack.
 }
 
-// Encoded writes what AppendText has made.
-func (w *Writer) Encoded(texts []byte) {
-	_, _ = w.out.Write(texts) // Close returns the error.
+// Encoded writes bytes that are already in the encoding of a stream, such as those that AppendText has made.
+func (w *Writer) Encoded(encoded []byte) {
+	_, _ = w.out.Write(encoded) // Close returns the error.
 }
 
 // AppendText appends a text in the encoding of a stream.
@@ -159,6 +160,7 @@ func (r *Reader) take(n int) []byte {
 	return taken
 }
 
+// unexpected turns io.EOF into io.ErrUnexpectedEOF, for a stream that ends while more is being read.
 func unexpected(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF
@@ -187,7 +189,7 @@ func (r *Reader) Int64() int64 {
 		r.fill(binary.MaxVarintLen64)
 	}
 	n, size := binary.Varint(r.unread)
-	if size <= 0 {
+	if size <= 0 { // Either the stream ends within the number, or the number overflows.
 		r.Fail(cmp.Or(r.end, errors.New("it has a number of more than 64 bits")))
 		return 0
 	}
@@ -247,7 +249,7 @@ func (r *Reader) Texts() []string {
 
 // Fixed fills dst.
 func (r *Reader) Fixed(dst []byte) {
-	// take cannot return more than the buffer holds, and runBytes is the size of the smallest buffer, that of a Spill's reader.
+	// take cannot return more than the buffer holds, and runBytes is the size of the smallest buffer, which spill.go uses.
 	for piece := range slices.Chunk(dst, runBytes) {
 		copy(piece, r.take(len(piece)))
 	}
