@@ -46,10 +46,12 @@ func (m *membership) start() error {
 	if err != nil {
 		return err
 	}
+	hasOtherPeers := len(m.cfg.Peers) > 1 // The peers, if any are given, include this node.
 	// An earlier start may have been interrupted while the leader was adding this node. Its log then need not list it yet.
-	joining := len(m.cfg.Peers) > 1 && m.wasJoining()
+	joining := hasOtherPeers && m.wasJoining()
+	isNew := len(storedIDs) == 0 // The data directory belongs to no group.
 	switch {
-	case len(storedIDs) > 0 && !slices.Contains(storedIDs, m.cfg.ID) && !joining:
+	case !isNew && !slices.Contains(storedIDs, m.cfg.ID) && !joining:
 		return fmt.Errorf("coordinator %s: it is not in the group of %s, to which the data directory %s belongs: if it was removed and shall return, empty the directory and run 'metrix coordinators add'",
 			m.cfg.ID, strings.Join(storedIDs, ", "), m.cfg.DataDir)
 	case len(storedIDs) > 1 && len(m.cfg.Peers) == 0:
@@ -57,18 +59,18 @@ func (m *membership) start() error {
 			m.cfg.ID, m.cfg.DataDir, strings.Join(storedIDs, ", "))
 	}
 	// A node that runs alone makes sure that no other group on this NATS server has its group's name.
-	if len(m.cfg.Peers) < 2 && len(storedIDs) < 2 {
+	if !hasOtherPeers && len(storedIDs) < 2 {
 		if err := m.checkNameFree(); err != nil {
 			return err
 		}
 	}
-	m.admitted.Store(joining || len(storedIDs) > 0)
+	m.admitted.Store(joining || !isNew)
 	switch {
 	// The node has peers, and is new or has not finished joining.
-	case joining, len(storedIDs) == 0 && len(m.cfg.Peers) > 1:
+	case joining, isNew && hasOtherPeers:
 		m.life.running.Go(m.join)
 	// The node is new and alone, so it creates the group.
-	case len(storedIDs) == 0:
+	case isNew:
 		err = m.bootstrap()
 	// The node is the only one of its stored group, and need not wait for an election timeout.
 	case len(storedIDs) == 1:
@@ -85,6 +87,7 @@ func (m *membership) start() error {
 }
 
 // monitor checks, whenever there is no leader, whether this node has been removed or has to recover the group, and fails the node if so.
+// A group needs recovery if at least half of its nodes have lost their data (mustRescue). ErrRescue asks for a restart that does so.
 func (m *membership) monitor() {
 	rescueProbes := 0 // consecutive probes for which mustRescue was true
 	for {
@@ -95,13 +98,15 @@ func (m *membership) monitor() {
 			rescueProbes = 0
 			continue
 		}
-		accepted := m.accepted.Load() // read before the answers, which may be older than the admission
+		// This is read before the probe. Otherwise an answer from before this node was added could be taken for its removal.
+		accepted := m.accepted.Load()
 		answers, err := m.discoverLeader()
 		if err != nil {
 			continue // NATS is unreachable
 		}
-		rescueProbes++
-		if !m.mustRescue(answers) {
+		if m.mustRescue(answers) {
+			rescueProbes++
+		} else {
 			rescueProbes = 0
 		}
 		if rescueProbes == rescueAfter {
@@ -126,7 +131,7 @@ func (m *membership) discoverLeader() (map[string]api.Hello, error) {
 	answers := map[string]api.Hello{}
 	err := api.Greet(ctx, m.cfg.NATS, m.cfg.Group, func(hello api.Hello) bool {
 		answers[hello.ID] = hello
-		return !hello.Leading
+		return !hello.Leading // Greet stops at false.
 	})
 	return answers, err
 }
@@ -134,8 +139,16 @@ func (m *membership) discoverLeader() (map[string]api.Hello, error) {
 // hello returns this node's answer to discovery.
 func (m *membership) hello() api.Hello {
 	c := m.consensus
-	hello := api.Hello{ID: m.cfg.ID, Leading: c.leading(), Empty: c.raft.LastIndex() == 0 && !m.admitted.Load(),
-		Version: api.Version, Instance: m.instance, Index: c.raft.AppliedIndex(), Last: c.raft.LastIndex(), Fault: m.faultOf(m.cfg.ID)}
+	hello := api.Hello{
+		ID:       m.cfg.ID,
+		Leading:  c.leading(),
+		Empty:    c.raft.LastIndex() == 0 && !m.admitted.Load(),
+		Version:  api.Version,
+		Instance: m.instance,
+		Index:    c.raft.AppliedIndex(),
+		Last:     c.raft.LastIndex(),
+		Fault:    m.faultOf(m.cfg.ID),
+	}
 	if hello.Leading {
 		hello.Nodes, _ = c.memberIDs() // fails only when the node ends
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/thumbnail"
 )
 
-// A thumbnail is a tiny copy of an image, which serves to find near-duplicates. It follows from the file and the box alone. No
-// Delivery changes it, and libjpeg-turbo has no part in it. For a large JPEG file, it is made from the means of the file's
-// 8 x 8 blocks, which need no full decoding.
+// A thumbnail is a tiny copy of an image, which serves to find near-duplicates. It follows from the file and the box alone. The box
+// (Image.Box) is the part of the file that is the image, and an empty box means all of it. No Delivery changes a thumbnail, and
+// libjpeg-turbo has no part in it. For a large JPEG file, it is made from the means of the file's 8 x 8 blocks, which need no full decoding.
 
 // leastReduced is the shorter side, in pixels, from which the block means of a JPEG file are fine enough for a thumbnail.
 const leastReduced = 256
@@ -90,7 +90,8 @@ func (d *decoder) canReuse(img *image.RGBA, data []byte, need imageNeed) bool {
 	// img is rotated already. But d may not rotate at all, or only after resizing, which gives other pixels.
 	resizes := d.delivery.Store > 0 && min(img.Rect.Dx(), img.Rect.Dy()) > d.delivery.Store
 	rotatesAlike := d.delivery.ExifRotation == RotationOn && !resizes
-	return rotatesAlike || codec.Orientation(data) == 1
+	const upright = 1 // the EXIF orientation of an image that needs no rotation
+	return rotatesAlike || codec.Orientation(data) == upright
 }
 
 // Thumbnails returns the thumbnails of some images, which serve to find near-duplicates when a dataset is split. It takes them from
@@ -104,10 +105,12 @@ func (s *Split) Thumbnails(ctx context.Context, images []int, done func()) ([]th
 			return nil, err
 		}
 	}
-	missing := slices.DeleteFunc(span(len(all)), func(k int) bool { return found[k] != thumbnail.Thumbnail{} })
-	err := pass(pick(all, missing)).readEach(ctx, runtime.GOMAXPROCS(0), wantBytes, func(n int) error {
+	isFound := func(k int) bool { return found[k] != thumbnail.Thumbnail{} }
+	missing := slices.DeleteFunc(span(len(all)), isFound) // indices into all and found
+	toDecode := pass(pick(all, missing))
+	err := toDecode.readEach(ctx, runtime.GOMAXPROCS(0), wantBytes, func(n int) error {
 		defer done()
-		k := missing[n]
+		k := missing[n] // n is an index into toDecode.
 		// Persistently retries a failed read. Unusable then says that the file is missing or broken.
 		err := Persistently(ctx, func() (err error) {
 			found[k], err = s.thumbnail(all[k].index)
@@ -125,6 +128,7 @@ func (s *Split) Thumbnails(ctx context.Context, images []int, done func()) ([]th
 func (s *Split) StoresThumbnail(ctx context.Context, i int) (stored bool, err error) {
 	images := s.passOver([]int{i})
 	if p := s.pack(); p != nil {
+		// readThumbnails calls its last argument only for an image whose thumbnail the pack has.
 		err = p.readThumbnails(ctx, images, make([]thumbnail.Thumbnail, len(images)), func() { stored = true })
 	}
 	return stored, err

@@ -12,7 +12,8 @@ import (
 )
 
 // A checkpoint stores a hash of every image file, so that a run cannot continue on other images unnoticed. This file writes those hashes,
-// reads them, and compares them with the worker's own.
+// reads them, and compares them with the worker's own, which its imageFiles computes in the background (images.go). The identity of
+// the files is a hash of their metadata, such as inodes. Two workers have the same one only if they read the very same files.
 
 // imageHashes holds the 48-bit hash of each image, first those for training. A hash is split into two floats of 24 bits, so that
 // checkpoints and collectives can carry it like weights.
@@ -50,7 +51,7 @@ const identityKey = "files"
 
 // checkpointImages is what a checkpoint says about the images of its run.
 type checkpointImages struct {
-	// hashes is nil if nothing is left to compare.
+	// hashes is nil if no checkpoint with hashes has been loaded, or if checkImages has accepted them.
 	hashes imageHashes
 	// identity is dataset.Files.Identity on the worker that wrote the checkpoint. It is 0 if that is unknown.
 	identity uint64
@@ -94,7 +95,8 @@ func (s *state) checkImages(ctx context.Context) error {
 		return nil
 	}
 	// If hashing has not begun and the files are the very same, the stored hashes save reading every file again.
-	if im.hashPass == nil && stored.identity != 0 && stored.identity == im.Identity() {
+	hashingHasBegun := im.hashPass != nil
+	if !hashingHasBegun && stored.identity != 0 && stored.identity == im.Identity() {
 		im.Adopt(stored.hashes.unpack())
 	}
 	own, err := im.hashes(ctx)

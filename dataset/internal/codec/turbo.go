@@ -25,6 +25,7 @@ const (
 // interpolated ("fancy" upsampling). Go's decoder rounds its DCT otherwise and repeats chroma
 // samples, so the two differ by a few steps in most pixels, and no flag of either removes that.
 type Turbo struct {
+	// LoadTurbo binds these to the functions of the library. header and decompress return 0 if they succeed.
 	init       func() uintptr
 	destroy    func(handle uintptr) int32
 	errorCode  func(handle uintptr) int32
@@ -59,6 +60,7 @@ func (t *Turbo) Decode(data []byte, s *Scratch) (*image.RGBA, error) {
 
 // TryDecode decodes a JPEG file with the library. It returns nil if the file must be left to Go's decoder. If s is not nil, the result
 // may lie in its buffer, and s.Rows may ask for the top rows only. s.Intact is set once the whole file has been decoded without a warning.
+// For an image of more than Large pixels, s is neither read nor changed.
 func (t *Turbo) TryDecode(data []byte, s *Scratch) *image.RGBA {
 	// A handle keeps the tables of its last file, and its state after an error, so each file gets a new one.
 	handle := t.init()
@@ -71,19 +73,24 @@ func (t *Turbo) TryDecode(data []byte, s *Scratch) *image.RGBA {
 	if t.header(handle, &data[0], n, &w, &h, &sampling, &colours) != 0 {
 		return nil
 	}
-	if w <= 0 || h <= 0 || int64(w)*int64(h) > maxPixels || colours != turboYCbCr && colours != turboGray {
+	pixels := int64(w) * int64(h)
+	convertsToRGB := colours == turboYCbCr || colours == turboGray
+	if w <= 0 || h <= 0 || pixels > maxPixels || !convertsToRGB {
 		return nil
 	}
-	defer reserve(int64(w) * int64(h))()
+	release := reserve(pixels) // Very large images are decoded one at a time.
+	defer release()
 	// A very large image gets a buffer of its own, so that the caller's reusable one does not stay that large.
-	if s == nil || int64(w)*int64(h) > Large {
+	if s == nil || pixels > Large {
 		s = new(Scratch)
 	}
 	img := s.image(int(w), int(h))
 	// top is a copy of the file whose header ends the image below the needed rows. If decoding it fails, the whole file is decoded.
 	if top := s.shortened(data, int(w), int(h)); top != nil {
-		// The data of the other rows causes a warning.
-		if t.decompress(handle, &top[0], n, &img.Pix[0], 0, int32(img.Stride), 0, turboRGBA, turboFlags&^turboStopOnDamage) == 0 || t.errorCode(handle) == turboWarning {
+		const asInHeader = 0 // This width or height makes the library take that of the file.
+		// The data of the other rows causes a warning, which must not stop the decoding.
+		status := t.decompress(handle, &top[0], n, &img.Pix[0], asInHeader, int32(img.Stride), asInHeader, turboRGBA, turboFlags&^turboStopOnDamage)
+		if status == 0 || t.errorCode(handle) == turboWarning {
 			return img
 		}
 	}

@@ -16,15 +16,20 @@ func (e *opener) ChannelsLast() engine.Engine {
 // triesChannelsLast says whether the convolutions of a graph try channels last. With oneDNN 2, weight gradients in bfloat16 are many times
 // slower in that layout.
 func (net *network) triesChannelsLast(stage model.Stage, mode engine.Mode) bool {
-	return net.channelsLast && stage == model.Backbone && (mode == engine.Eval || !net.bf16 || net.lib.major() >= 3)
+	if !net.channelsLast || stage != model.Backbone {
+		return false
+	}
+	hasSlowGradients := mode != engine.Eval && net.bf16 && net.lib.major() < 3
+	return !hasSlowGradients
 }
 
 // channelsLastConvolution returns a convolution with channels last, or nil if oneDNN has no fast kernel for a direction that the graph needs.
-// The choice does not depend on the number of rows.
+// The choice does not depend on the number of rows. x is the input. name, w, bias, fold and base describe the layer, as for network.layer.
 func (g *graph) channelsLastConvolution(name string, w, bias model.Ref, fold model.Layer, base geometry, x *value) *convolution {
 	block := int64(g.net.lib.block)
 	// Channels must fill whole blocks, except those of the images that a first convolution reads (g.image).
-	if !g.net.triesChannelsLast(g.stage, g.mode) || base.out%block != 0 || base.in%block != 0 && x != g.image {
+	fillsBlocks := base.out%block == 0 && (base.in%block == 0 || x == g.image)
+	if !g.net.triesChannelsLast(g.stage, g.mode) || !fillsBlocks {
 		return nil
 	}
 	base.channelsLast = 1
@@ -33,12 +38,13 @@ func (g *graph) channelsLastConvolution(name string, w, bias model.Ref, fold mod
 	// Eval mode needs only the forward pass, and images need no gradient.
 	switch {
 	case g.mode == engine.Eval:
-		directions = directions[:1]
+		directions = []int{forward}
 	case x == g.image:
-		directions = directions[:2]
+		directions = []int{forward, backwardWeights}
 	}
 	for _, d := range directions {
-		if c.prepare(d, 1) != nil {
+		err := c.prepare(d, 1) // This asks oneDNN for a primitive for one row.
+		if err != nil {
 			return nil
 		}
 	}
@@ -52,7 +58,8 @@ func (g *graph) acceptsChannelsLast(l model.Layer, x *value) bool {
 		return true
 	case *model.Attention:
 		// The input has queries, keys and values side by side. The channels of each head must fill whole blocks.
-		return x.shape.C/3/l.Heads%g.net.lib.block == 0
+		headChannels := x.shape.C / 3 / l.Heads
+		return headChannels%g.net.lib.block == 0
 	}
 	return false
 }
@@ -62,10 +69,12 @@ func (g *graph) inLayout(x *value, channelsLast bool) *value {
 	switch {
 	case x.channelsLast == channelsLast:
 		return x
-	case x == g.image: // the image is imported in the layout of its only reader
+	// The images need no copy: they are imported in the layout of their only reader. They begin without channels last, so that is asked for.
+	case x == g.image:
 		x.channelsLast = true
 		x.plain = false
 		return x
+	// The first reader that needs the other layout adds the copy, and later ones share it.
 	case x.reordered == nil:
 		y := g.value(x.shape)
 		y.channelsLast = channelsLast
@@ -104,7 +113,7 @@ func (o *reorderOp) backward(b *builder) {
 	b.giveGradient(o.x, dx)
 }
 
-// reorder emits a copy of a buffer in the layout of the value v.
+// reorder emits a step that copies from to dst. dst gets the layout of the value v, and from has the other one.
 func (b *builder) reorder(dst, from *buffer, v *value) {
 	kernel, blocks := b.kernel("reorder"), b.blocks(v)
 	b.step(func(r *execution, w *worker, s span) {
@@ -117,13 +126,17 @@ func (b *builder) reorder(dst, from *buffer, v *value) {
 const enoughPixels = 512
 
 // suitsRows says whether a primitive for several rows can replace one call for each row. It must use the same kernel, which the
-// fixed layout of the weights can prevent. In the forward pass it must also give the same bits.
+// fixed layout of the weights can prevent. In the forward pass it must also give the same bits. If the kernel is the same,
+// suitsRows also enlarges the convolution's scratch memory to what the primitive needs, since the comparison of the bits runs it.
 func (c *convolution) suitsRows(primitive uintptr, direction, rows int) bool {
 	if !c.lib.sameKernel(primitive, c.firstPrimitive[direction]) {
 		return false
 	}
 	c.scratch[direction] = max(c.scratch[direction], c.lib.convScratch(primitive))
-	return direction != forward || c.hasBitsOfSingleRows(func(w *worker, x, weights, bias, y uintptr) {
-		w.runPrimitive(c, primitive, x, weights, bias, y)
-	}, rows, 1)
+	if direction != forward {
+		return true
+	}
+	compute := func(w *worker, x, weights, bias, y uintptr) { w.runPrimitive(c, primitive, x, weights, bias, y) }
+	const parts = 1 // The rows are not divided.
+	return c.hasBitsOfSingleRows(compute, rows, parts)
 }

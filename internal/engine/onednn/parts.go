@@ -2,6 +2,9 @@ package onednn
 
 // A forward pass in Eval mode with fewer rows than workers divides each row into parts: by channels, or with channels last by pixels.
 // Every output is still computed by one thread in the order of a batch, so an image has the same embedding either way.
+//
+// A partition is the axis along which a row is cut, and all steps of a section have the same one. A division is the partition that an
+// op could use, with what the builder needs to decide on it. A portion is the memory of a value that one part covers.
 
 // The least work of a part. A smaller part costs more in waiting than it saves.
 const (
@@ -11,7 +14,7 @@ const (
 
 // partition says how the steps of a section divide a row. The zero value leaves it whole.
 type partition struct {
-	by    int
+	by    int   // byChannels, byPixels or byHeads; 0 for whole rows
 	count int64 // number of channels, pixels or heads
 }
 
@@ -20,6 +23,9 @@ const (
 	byPixels
 	byHeads
 )
+
+// divides reports whether the partition cuts a row at all.
+func (p partition) divides() bool { return p.by != 0 }
 
 // division is how an op can be computed in parts.
 type division struct {
@@ -36,30 +42,32 @@ func (b *builder) admit(o op) {
 	if b.parts == 1 {
 		return
 	}
-	if m, ok := o.(measureOp); ok && m.kind == ofRunning { // such an op has no steps
+	if m, ok := o.(measureOp); ok && m.kind == ofRunning { // A norm with running statistics measures nothing, so this op has no steps.
 		return
 	}
-	var d division
+	var d division // The zero value is that of an op that takes whole rows.
 	if o, ok := o.(divisible); ok {
 		d = o.division(b)
 	}
-	switch now := b.section().partition; {
-	// The op can go on in the current section, on the parts that the ops before it have written.
-	case d.needsNoBarrier && d.partition == now:
+	current := b.section().partition
+	if d.needsNoBarrier && d.partition == current {
+		return // The op goes on in the current section, on the parts that the ops before it have written.
+	}
+	switch {
 	// The op gets a new divided section, whose spans are single rows.
-	case d.worthASection && d.by != 0:
+	case d.worthASection && d.divides():
 		b.newSection()
 		s := b.section()
 		s.partition = d.partition
 		s.parts = b.parts
 		s.maxRows = 1
 	// The op takes whole rows, so the divided section must end. In an undivided section, nothing needs to change.
-	case now.by != 0:
+	case current.divides():
 		b.newSection()
 	}
 }
 
-// partitionOf is how the rows of a value are divided, if they can be.
+// partitionOf is how the rows of a value are divided, if they can be. Images in the caller's layout (plain) cannot be.
 func partitionOf(v *value) partition {
 	switch {
 	case v.channelsLast:
@@ -80,6 +88,8 @@ const partChannels = 16
 
 // bounds returns the range of channels, pixels or heads of the part with the index part, out of parts. The range may be empty.
 func (p partition) bounds(part, parts int) (lo, hi int64) {
+	// A part is a whole number of units. For channels, a unit is what a task of the batched kernels writes (taskChannels), if those
+	// divide evenly among the parts.
 	unit := int64(1)
 	if p.by == byChannels {
 		unit = partChannels
@@ -88,7 +98,9 @@ func (p partition) bounds(part, parts int) (lo, hi int64) {
 		}
 	}
 	units := p.count / unit
-	return units * int64(part) / int64(parts) * unit, units * int64(part+1) / int64(parts) * unit
+	firstUnit := units * int64(part) / int64(parts)
+	endUnit := units * int64(part+1) / int64(parts)
+	return firstUnit * unit, endUnit * unit
 }
 
 // portion is one part's share of a row of a value. It is contiguous in memory.
@@ -100,27 +112,27 @@ type portion struct {
 	offset       uintptr // bytes from the start of the row
 }
 
-// portions divides a row of a value by a partition.
-func (b *builder) portions(v *value, by partition) []portion {
+// portions divides a row of a value by a partition. It returns one portion for each part, or a single one for a whole row.
+func (b *builder) portions(v *value, cut partition) []portion {
 	block := int64(b.lib.block)
 	whole := portion{blocks: b.blocks(v), area: pixels(v), values: b.rowBytes(v) / b.size}
-	if by.by == 0 {
+	if !cut.divides() {
 		return []portion{whole}
 	}
 	list := make([]portion, b.parts)
 	for i := range list {
 		p := whole
-		lo, hi := by.bounds(i, b.parts)
-		if by.by == byPixels {
+		lo, hi := cut.bounds(i, b.parts)
+		if cut.by == byPixels {
 			p.pixel = lo
 			p.area = hi - lo
 		} else {
 			p.channel = lo
 			p.blocks = (hi - lo) / block
 		}
-		each := whole.values / by.count
+		each := whole.values / cut.count // the values of one channel or pixel
 		p.values = (hi - lo) * each
-		p.offset = uintptr(lo * each * b.size)
+		p.offset = uintptr(lo * each * b.size) // b.size is the bytes of a value.
 		list[i] = p
 	}
 	return list

@@ -18,12 +18,18 @@ import (
 )
 
 // bookmark records the cluster and the namespace in which a command has made objects, so that the repeated command finds them again.
-// It is a file in the user's cache. Objects are written KIND/NAME.
+// It is a file in the user's cache, such as
+//
+//	{"Context":"lab","Namespace":"default","Objects":["job/cars","pvc/cars"]}
+//
+// Context is the name of a context of kubectl, which stands for a cluster. A context.Context carries such a name too: Pin stores
+// it there, pinned reads it, and every call of kubectl uses it. With the context.Context of offline, kubectl counts as having no cluster.
 type bookmark struct {
 	Context, Namespace string
 	Objects            []string
 }
 
+// parseBookmark decodes and checks a bookmark. Its objects become arguments of kubectl, so each must be KIND/NAME, and no flag.
 func parseBookmark(text []byte) (b bookmark, err error) {
 	if err := json.Unmarshal(text, &b); err != nil {
 		return b, err
@@ -50,10 +56,12 @@ func (s *Submission) Begin(ctx context.Context) (context.Context, error) {
 	s.userNamespace = s.Namespace != ""
 	// Identify sets Caller, a hash that the repeated command computes again. It names the bookmark.
 	s.Identify(o.Paths, o.Set, o.Grid, o.Seeds, o.Data, o.From, o.Out, s.More, s.Namespace)
-	if s.DryRun && (s.isLocal(o.Out) || s.namesLocalInput()) { // only a command with --wait can use local files, so plan that one
+	// Only a command with --wait can use files of this machine, so a dry run with such files plans that command.
+	if s.DryRun && (s.isLocal(o.Out) || s.namesLocalInput()) {
 		s.Wait = true
 	}
-	if s.ControlPlane != "" && !s.Wait {
+	userChosePlane := s.ControlPlane != ""
+	if userChosePlane && !s.Wait {
 		ctx = offline(ctx)
 	} else {
 		ctx = Pin(ctx)
@@ -61,12 +69,17 @@ func (s *Submission) Begin(ctx context.Context) (context.Context, error) {
 	if !s.userNamespace {
 		s.Namespace = FindNamespace(ctx)
 	}
-	// A dry run goes on without a cluster that does not answer. Only a command with --wait makes objects, and so has a bookmark.
+	// A dry run goes on without a cluster that does not answer. The query for the control plane serves as the test.
 	if s.DryRun && Configured(ctx) && controlPlane(ctx, s.Namespace) == unknown {
 		s.Events.Noticef("kubectl cannot look at the namespace %s, so this plan is made without the cluster.", s.Namespace)
 		return offline(ctx), nil
 	}
-	if !s.Wait || s.DryRun && !Configured(ctx) {
+	// Only a command with --wait makes objects, and so has a bookmark.
+	if !s.Wait {
+		return ctx, nil
+	}
+	// A dry run needs no cluster, and cannot follow a bookmark without one.
+	if s.DryRun && !Configured(ctx) {
 		return ctx, nil
 	}
 	atBookmark, err := s.followBookmark(ctx)
@@ -87,8 +100,12 @@ func (s *Submission) followBookmark(ctx context.Context) (context.Context, error
 		return nil, err
 	}
 	b, err := parseBookmark(text)
-	if err != nil || b.Context == pinned(ctx) && b.Namespace == s.Namespace {
+	if err != nil {
 		return ctx, err
+	}
+	isThereAlready := b.Context == pinned(ctx) && b.Namespace == s.Namespace
+	if isThereAlready {
+		return ctx, nil
 	}
 	atBookmark := context.WithValue(ctx, contextKey{}, b.Context)
 	found, err := query(atBookmark, b.Namespace, slices.Concat([]string{"get"}, b.Objects, []string{"--ignore-not-found", "-o", "name"})...)
@@ -105,7 +122,7 @@ func (s *Submission) followBookmark(ctx context.Context) (context.Context, error
 
 // saveBookmark records the objects that the command is about to make.
 func (s *Submission) saveBookmark(ctx context.Context) {
-	b := bookmark{pinned(ctx), s.Namespace, s.objects(madeOrPlanned)}
+	b := bookmark{Context: pinned(ctx), Namespace: s.Namespace, Objects: s.objects(madeOrPlanned)}
 	if b.Context == "" || len(b.Objects) == 0 {
 		return
 	}
@@ -119,7 +136,8 @@ func (s *Submission) saveBookmark(ctx context.Context) {
 // A bookmark that cannot be deleted does no harm.
 func (s *Submission) dropBookmark(ctx context.Context) {
 	_ = os.Remove(s.bookmarkFile())
-	if s.claim == "" || s.claimExists {
+	claimIsGone := s.claim != "" && !s.claimExists
+	if !claimIsGone {
 		return
 	}
 	names, _ := fs.Glob(os.DirFS(bucket.Cache()), "job-*.json") // the pattern is valid

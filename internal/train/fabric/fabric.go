@@ -55,21 +55,22 @@ type Config struct {
 }
 
 // Ring is the ring of a generation whose workers all ask for a fabric. They connect it in the first step that can use it.
+//
+// A step calls Begin. If that returns true, it calls Start as gradients become ready, then Commit, and End even after an error.
 type Ring struct {
 	*allreduce.Ring
 	cfg   Config
 	peers peers
 
-	// the workers have tried to connect, which they do once in a generation
-	decided bool
+	decided bool         // the workers have tried to connect, which they do once in a generation
 	link    gpulink.Link // nil unless all workers have a link
 	unwatch func() bool  // stops aborting the link when the step's context ends
 
-	rounds  *statusRounds // nil unless status rounds are going on, see watch.go
-	series  atomic.Pointer[roundSeries]
-	stall   stall
-	hang    error // the hang that the workers have found, if any
-	failure error // the link's own failure, if any
+	rounds  *statusRounds               // nil unless status rounds are going on, see watch.go
+	series  atomic.Pointer[roundSeries] // the latest status rounds, for the worker's watchdog
+	stall   stall                       // for how long the status rounds have found the same sum unfinished
+	hang    error                       // the hang that the workers have found, if any
+	failure error                       // the link's own failure, if any
 }
 
 // externalCause is a cause of an abort that is not the fabric's fault.
@@ -134,11 +135,13 @@ func (r *Ring) Total() gpulink.Tally {
 // exact.ErrRange on all workers if anything was out of range on one.
 func (r *Ring) Commit(finite bool, computed func()) error {
 	err := r.link.Wait(computed)
-	if err != nil && !errors.Is(err, exact.ErrRange) {
+	outOfRange := errors.Is(err, exact.ErrRange)
+	if err != nil && !outOfRange {
 		return err
 	}
-	diverged, err := r.join(err != nil || !finite)
-	if diverged {
+	// The last status rounds wait for all workers, and tell each of them whether any has diverged.
+	anyDiverged, err := r.join(outOfRange || !finite)
+	if anyDiverged {
 		return exact.ErrRange
 	}
 	return err
@@ -153,15 +156,16 @@ func (r *Ring) End(err error) error {
 	if err == nil {
 		return nil
 	}
-	broken := r.link.Err()
+	linkErr := r.link.Err() // This is read before Abort, to tell whether the link has failed first.
 	r.link.Abort(err)
-	if broken == nil {
+	if linkErr == nil {
 		return err
 	}
-	if !errors.As(broken, new(externalCause)) {
-		r.failure = broken
+	// An abort because the step's context has ended does not count against the fabric (History.Ended).
+	if !errors.As(linkErr, new(externalCause)) {
+		r.failure = linkErr
 	}
-	return &BrokenError{broken}
+	return &BrokenError{linkErr}
 }
 
 // Release closes the link. An error says that the devices hang.

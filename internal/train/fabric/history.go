@@ -24,22 +24,28 @@ const (
 const hasHung = "one of its sums has hung"
 
 // History is what a worker remembers of the fabric between generations. The zero value is that of a new worker.
+//
+// When a generation begins, a worker calls Meet, and then Pool. When it ends, the worker calls Ended, and Trained and Excuse if they apply.
 type History struct {
 	own     record
 	workers []string // the workers of the last generation
 }
 
-// record is what a rank tells the others of its history.
+// record is what a rank tells the others of its history. A message must have a fixed size, so texts are arrays that are padded with zeros.
 type record struct {
-	Failures int32
+	Failures int32         // failures that count towards MostFailures
 	Calm     time.Duration // time of training since the last failure
 	GivenUp  [200]byte     // why the workers have given the fabric up; zeros if they have not
 
-	// The following fields describe the worker's last generation.
-	Step    run.Step
-	Failure [400]byte
-	Lost    bool // a worker has left the generation, or has ended it for a reason of its own
+	// The following fields describe the worker's last generation. Pool clears them.
+	Step    run.Step  // the step at which it ended
+	Failure [400]byte // the error of this worker's link; zeros if the link has not failed
+	Lost    bool      // a worker has left the generation, or has ended it for a reason of its own
 }
+
+func (r record) hasGivenUp() bool { return r.GivenUp[0] != 0 }
+
+func (r record) hasFailed() bool { return r.Failure[0] != 0 }
 
 // Trained adds the duration of a generation that has made steps.
 func (h *History) Trained(d time.Duration) { h.own.Calm += d }
@@ -81,23 +87,23 @@ func (h *History) Meet(workers []string) {
 	h.workers = workers
 }
 
-// pool merges the records of all ranks into the one that each of them then keeps.
+// pool merges the records of all ranks into the one that each of them then keeps. news is as for Pool.
 func pool(all []record) (merged record, news string) {
 	lost := false
 	for _, r := range all {
 		merged.Failures = max(merged.Failures, r.Failures)
 		merged.Calm = max(merged.Calm, r.Calm)
 		lost = lost || r.Lost
-		if merged.GivenUp[0] == 0 {
+		if !merged.hasGivenUp() {
 			merged.GivenUp = r.GivenUp
 		}
 	}
 	if merged.Calm >= forgetAfter {
 		merged.Failures = 0
 	}
-	rank := slices.IndexFunc(all, func(r record) bool { return r.Failure[0] != 0 })
+	failedRank := slices.IndexFunc(all, record.hasFailed)
 	// A failure does not count if a worker was lost, which explains it, or if the fabric has been given up already.
-	if rank < 0 || lost || merged.GivenUp[0] != 0 {
+	if failedRank < 0 || lost || merged.hasGivenUp() {
 		return merged, ""
 	}
 	merged.Failures++
@@ -108,5 +114,5 @@ func pool(all []record) (merged record, news string) {
 		next = "the workers take the default transport from now on"
 	}
 	return merged, fmt.Sprintf("NCCL has failed in step %d (failure %d of at most %d), and %s; on rank %d, %s",
-		all[rank].Step+1, merged.Failures, MostFailures, next, rank, textOf(all[rank].Failure[:]))
+		all[failedRank].Step+1, merged.Failures, MostFailures, next, failedRank, textOf(all[failedRank].Failure[:]))
 }
