@@ -10,10 +10,15 @@ import (
 
 // This file has the rules of batch.gpus, each of which takes the value of its key from sizedBatch. Their targets follow from the
 // recipe's own batch and the data alone, so stating one of the resulting values changes no other.
+//
+// The rules (batchtable.go) run in the order sizeClasses, sizeImages, sizeMicro, sizeShards. The condition of each is followsGPUs, or
+// sizesImages or sizesMicro, which narrow it. In a batchKeys, "open" means that the sizing may change a key, even if a layer has stated it.
+// The methods at the end of the file count the data for these rules.
 
 // maxGPUs is the largest batch.gpus: the number of default shards that fill the largest batch.
 const maxGPUs = maxShards / gpuShardRows
 
+// These texts are for the table of rules: when the rules of this file apply, and how they have changed a key.
 const (
 	whenSized = "`batch.gpus` is set, and the key is not set with it, by `--set` or by a derived recipe of your own"
 	sized     = "sized for batch.gpus"
@@ -28,13 +33,18 @@ func (s *resolution) followsGPUs(key string) bool {
 	return s.Batch.GPUs > 0 && (s.isOpen(key) || s.isForOtherGPUs(key) || s.isReplaced(key))
 }
 
+// sizesImages is the condition for batch.images. A run on cached features keeps the size of its batch.
 func (s *resolution) sizesImages(key string) bool { return !s.KeepsFeatures() && s.followsGPUs(key) }
 
+// sizesMicro is the condition for batch.micro, where 0 means that the batch is not given by micro-batches.
 func (s *resolution) sizesMicro(key string) bool { return s.Batch.Micro > 0 && s.followsGPUs(key) }
 
 // batchRequest describes the batch as the rules have decided it so far.
 func (s *resolution) batchRequest(open batchKeys) batchRequest {
-	return batchRequest{Batch: s.Batch, open: open, base: s.batchToSize(), unlabelled: s.Semi.Unlabelled, liveBatchNorm: s.hasLiveBatchNorm(), cachedFeatures: s.KeepsFeatures()}
+	return batchRequest{
+		Batch: s.Batch, open: open, base: s.batchToSize(), unlabelled: s.Semi.Unlabelled,
+		liveBatchNorm: s.hasLiveBatchNorm(), cachedFeatures: s.KeepsFeatures(),
+	}
 }
 
 func (s *resolution) batchData() batchData {
@@ -44,7 +54,8 @@ func (s *resolution) batchData() batchData {
 // hasLoweredClasses reports whether the user has asked for more classes than the data has.
 func (s *resolution) hasLoweredClasses() bool {
 	const key = "batch.classes"
-	return s.isReplaced(key) && !s.isOpen(key) && !s.isForOtherGPUs(key)
+	// The number was stated for this run's GPUs, and yet a rule has replaced it.
+	return s.isReplaced(key) && s.stated(key) && !s.isForOtherGPUs(key)
 }
 
 // sizedBatch returns the batch in which the keys in open are sized for batch.gpus. The batch comes from the arithmetic of sizeBatch,
@@ -53,36 +64,43 @@ func (s *resolution) hasLoweredClasses() bool {
 func (s *resolution) sizedBatch(open batchKeys) Batch {
 	q := s.batchRequest(open)
 	q.classesWereLowered = s.hasLoweredClasses()
-	// Plain arithmetic serves if there is no search, and for a resumed run whose micro-batch has been lowered. Any other resumed run
-	// keeps its batch. A new run searches once, and s.sizing keeps the result.
-	switch begun := s.facts.Begun; {
-	case !s.searchesBatch(), begun != nil && open.micro && s.Batch.Micro < begun.Batch.Micro:
+	begun := s.facts.Begun // the recipe of the run that is resumed, or nil
+	isResumed := begun != nil
+	resumesWithLowerMicro := isResumed && open.micro && s.Batch.Micro < begun.Batch.Micro
+	if !s.searchesBatch() || resumesWithLowerMicro {
 		return sizeBatch(q, s.batchData(), s.Batch.GPUs)
-	case begun != nil: // The data of a resumed run is not counted again.
+	}
+	// Any other resumed run keeps its batch, so its data is not counted again.
+	if isResumed {
 		return begun.Batch
-	case s.sizing == nil:
+	}
+	// A new run searches once, and s.sizing keeps the result.
+	if s.sizing == nil {
 		s.searchBatch(q)
 	}
 	return s.sizing.Batch
 }
 
-// searchBatch sets s.sizing, and names the limit if some GPUs get less work.
+// searchBatch searches for all keys that follow batch.gpus at once, whichever q has open, and keeps the result in s.sizing. If some GPUs
+// get less work, it adds a remark with the reason, which the search calls its limit.
 func (s *resolution) searchBatch(q batchRequest) {
 	q.open = batchKeys{
 		classes: s.followsGPUs("batch.classes"), images: s.followsGPUs("batch.images"),
 		micro: s.followsGPUs("batch.micro"), shards: s.followsGPUs("batch.shards"),
 	}
-	if s.isForOtherGPUs("batch.micro") { // The value may also have been lowered for another batch.
+	// A micro-batch that was chosen for other GPUs may also have been lowered for another batch, so the search starts from the base's.
+	if s.isForOtherGPUs("batch.micro") {
 		q.Micro = q.base.Micro
 	}
 	found := batchSearch{q, s.batchData(), s.Batch.GPUs, s.limits()}.find()
 	s.sizing = &found
-	// An empty limit means that all GPUs get equally many shards. Otherwise the shards may still suit fewer GPUs (found.gpus).
-	switch {
-	case found.limit == "":
-	case found.Shards%found.gpus == 0:
+	if found.limit == "" { // All GPUs get equally many shards.
+		return
+	}
+	// The shards may still suit a smaller number of GPUs, found.gpus.
+	if found.Shards%found.gpus == 0 {
 		s.remarkOnGPUs(found.gpus, found.limit)
-	default:
+	} else {
 		s.remarks["batch.gpus"] = fmt.Sprintf("%d GPUs cannot have equally many shards, since %s", s.Batch.GPUs, found.limit)
 	}
 }
@@ -91,8 +109,11 @@ func (s *resolution) remarkOnGPUs(usable int, limit string) {
 	s.remarks["batch.gpus"] = fmt.Sprintf("the batch is sized for %d of the %d GPUs, since %s", usable, s.Batch.GPUs, limit)
 }
 
+// sizeClasses sets batch.classes, with a remark if the data has too few classes or cannot be counted.
 func (s *resolution) sizeClasses(key string) {
-	s.Batch.Classes = s.sizedBatch(batchKeys{classes: true, images: s.sizesImages("batch.images"), shards: s.followsGPUs("batch.shards")}).Classes
+	// The best number of classes depends on whether the later rules may change the images and the shards.
+	open := batchKeys{classes: true, images: s.sizesImages("batch.images"), shards: s.followsGPUs("batch.shards")}
+	s.Batch.Classes = s.sizedBatch(open).Classes
 	// The remark of an earlier rule is about the value that has just been replaced.
 	delete(s.remarks, key)
 	data := s.batchData()
@@ -102,6 +123,7 @@ func (s *resolution) sizeClasses(key string) {
 	case data.classes == 0 && s.imagesAreElsewhere():
 		s.remarks[key] = fmt.Sprintf("the classes cannot be counted from here, so batch.gpus takes %d for a batch; if there are fewer, set batch.classes", s.Batch.Classes)
 	}
+	// At most one GPU is usable for each class, so with fewer classes than GPUs, gpus is also their number. A search makes its own remark.
 	if gpus := data.usableGPUs(s.Batch.GPUs); gpus < s.Batch.GPUs && !s.searchesBatch() {
 		s.remarkOnGPUs(gpus, fmt.Sprintf("there are only %d classes to train on", gpus))
 	}
@@ -175,7 +197,8 @@ func (s *resolution) knownSupers() (sizes []int) {
 	}
 	classes, err := s.facts.Supers(s.Recipe)
 	s.fail(err)
-	if len(classes) == 1 && classes[0] > 0 { // The data has no super classes.
+	// classes is a map from each super class to its count. If all classes are under the key 0, the data has no super classes.
+	if len(classes) == 1 && classes[0] > 0 {
 		return nil
 	}
 	for _, super := range slices.Sorted(maps.Keys(classes)) {

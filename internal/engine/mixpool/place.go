@@ -18,7 +18,7 @@ type Setup struct {
 	Spread       bool // the rows of a class lie in several shards
 
 	Rows, ClassRows    int // rows of the global batch, and of each of its classes
-	Shards, LossShards int // both at least 1
+	Shards, LossShards int // shards of the batch, and shards in which the loss is evaluated; both at least 1
 	Memory             int // rows of the cross-batch memory
 	Proxies            int // number of proxies that take part in a step
 	Classes            int // number of classes in the training split; 0 if unknown
@@ -113,18 +113,20 @@ func (s Setup) placeAllNegatives() Placement {
 
 // whyNeverFused returns what rules out Device.Fuse with all negatives for any batch, or "" if nothing does.
 func (s Setup) whyNeverFused() string {
-	switch f := s.Loss; {
-	// These losses add their mixes to the batch as rows, have no meaning for labels between 0 and 1, or have several proxies of a class
-	// as anchors.
-	case f.Virtual, f.Listwise != nil && !f.Listwise.Soft, f.Anchors == metrix.Proxy && f.Centers > 1:
+	f := s.Loss
+	addsMixesAsRows := f.Virtual
+	needsHardLabels := f.Listwise != nil && !f.Listwise.Soft // The loss has no meaning for labels between 0 and 1.
+	hasSeveralAnchorsPerClass := f.Anchors == metrix.Proxy && f.Centers > 1
+	switch {
+	case addsMixesAsRows, needsHardLabels, hasSeveralAnchorsPerClass:
 		return fmt.Sprintf("the GPUs cannot mix all negatives for the loss %s", f.Name)
-	case Of(s.Network) == nil:
+	case Of(s.Network) == nil: // The network has no pooling that this package can compute.
 		return "the head does not begin with a pooling"
 	case s.Memory > 0:
 		return "the run has a cross-batch memory"
 	case s.Mix.Level == metrix.LevelRandom:
 		return "mix.level is random"
-	case !s.furtherFit(s.Shards):
+	case !s.furtherFit(s.Shards): // A device has no room for the similarities of one of the further terms.
 		return TooManyTerms
 	}
 	return s.whyLossOnHost()
@@ -135,11 +137,14 @@ func (s Setup) placeEmbeddings() Placement {
 	if reason := s.whyLossOnHost(); reason != "" {
 		return Placement{Reason: reason}
 	}
-	switch terms := s.largestTerms(); {
-	// If the loss does not fit in its own shards, it may fit in the shards of the batch, which are then suggested.
-	case terms.Fit(s.LossShards) && s.furtherFit(s.LossShards):
+	terms := s.largestTerms()
+	// fitsIn reports whether a device has room for the similarities of every term, if the loss is evaluated in that many shards.
+	fitsIn := func(shards int) bool { return terms.Fit(shards) && s.furtherFit(shards) }
+	if fitsIn(s.LossShards) {
 		return Placement{}
-	case terms.Fit(s.Shards) && s.furtherFit(s.Shards):
+	}
+	// If the loss does not fit in its own shards, it may fit in the shards of the batch, which are then suggested.
+	if fitsIn(s.Shards) {
 		return Placement{Reason: fewLossShards, Setting: allLossShards}
 	}
 	return Placement{Reason: "a shard has too many mixed embeddings for a GPU", TooLarge: true}
@@ -151,7 +156,7 @@ func (s Setup) placeEmbeddings() Placement {
 func (s Setup) largestTerms() Terms {
 	t := Terms{Anchors: s.Rows, Firsts: s.ClassRows - 1, Candidates: s.Rows, Memory: PaddedMemory(s.memoryOfFirst())}
 	switch {
-	// The batch grows by the mixes of every two rows of a class.
+	// The batch grows by the mixes of every two rows of a class, so a class of n rows then has n + n(n-1)/2 = n(n+1)/2.
 	case s.Loss.Virtual:
 		t.Firsts = s.ClassRows * (s.ClassRows + 1) / 2
 		t.Anchors = s.Rows * (s.ClassRows + 1) / 2
@@ -170,5 +175,7 @@ func (s Setup) largestTerms() Terms {
 // IndependentShards reports whether the loss of each shard can be evaluated alone, as long as no images or feature maps are mixed.
 func (s Setup) IndependentShards() bool {
 	f := s.Loss
-	return f.Candidates == metrix.Proxy && f.Reduction != metrix.MeanOverNonZero && !f.Virtual && !s.Semi && s.LossShards == s.Shards && len(s.Further) == 0
+	comparesOnlyWithProxies := f.Candidates == metrix.Proxy && !f.Virtual && !s.Semi && len(s.Further) == 0
+	countsOverBatch := f.Reduction == metrix.MeanOverNonZero // The divisor depends on the other shards.
+	return comparesOnlyWithProxies && !countsOverBatch && s.LossShards == s.Shards
 }

@@ -9,6 +9,9 @@ import (
 	"github.com/metrixml/metrix/internal/engine/host"
 )
 
+// Proxies are the vectors that a loss learns for the classes. They are the last part of the weights, blocks.Proxies. This file first adds
+// their gradient to the sums of a step (the methods of gradients), and then copies the proxies themselves between the host and the device.
+
 // adoptProxies makes the gradient of the proxies, which the loss has summed on the device, one of the sums of the step. It then goes to
 // the host as the network's gradients do: only if other workers need it, and during the backward pass.
 func (g *gradients) adoptProxies(x *exactSum) error {
@@ -49,12 +52,15 @@ func (g *gradients) mergeSums(dst, x *exactSum) error {
 	return nil
 }
 
-// mergeProgram returns the program of mergeSums.
+// mergeProgram returns the program of mergeSums. Each call of input declares the next argument, in the order in which mergeSums passes
+// them: two vectors of share integers, their largest magnitudes, and two remainders of rest integers, if there are any.
 func mergeProgram(share, rest int) program {
 	b := &builder{function: &function{}}
 	earlier := b.input("i64", share)
 	b.donate(earlier, 0)
-	results := []tensor{b.do("add", earlier, b.input("i64", share)), b.do("maximum", b.input("i32"), b.input("i32"))}
+	sum := b.do("add", earlier, b.input("i64", share))
+	largestBits := b.do("maximum", b.input("i32"), b.input("i32"))
+	results := []tensor{sum, largestBits}
 	if rest > 0 {
 		results = append(results, b.do("add", b.input("i64", rest), b.input("i64", rest)))
 	}
@@ -69,22 +75,25 @@ func (g *gradients) deviceGradientsEnd() int {
 	return g.blocks.Proxies.Lo
 }
 
-// proxyBlock is a vector on the device whose last part belongs to the proxies. onHost is the host's copy of that part.
+// proxyBlock is a vector on the device whose last part belongs to the proxies.
 type proxyBlock struct {
-	device *handle
-	size   int
-	onHost []float32
+	device *handle   // the replica's field that holds the vector, which SendProxies replaces
+	size   int       // length of the whole vector
+	onHost []float32 // the host's copy of the proxies' part
 }
 
 // proxyBlocks returns the proxyBlock of the weights, and that of each moment if the proxies are trained.
 func (r *replica) proxyBlocks() []proxyBlock {
+	// A replica that follows another device takes the host's values from the blocks of that leader.
 	b := cmp.Or(r.leader, r.blocks)
 	blocks := []proxyBlock{{&r.weights, len(b.Weights), b.Proxies.Of(b.Weights)}}
 	if len(trainedIn(r.training, b.Proxies)) == 0 {
 		return blocks
 	}
 	for i := range r.moments {
-		blocks = append(blocks, proxyBlock{&r.moments[i], r.trainedParts.size(), b.Proxies.Of(host.Moments(b)[i*len(b.Weights):])})
+		// The host has one moment after the other, each as long as the weights. The device's moments are packed.
+		hostMoment := host.Moments(b)[i*len(b.Weights):]
+		blocks = append(blocks, proxyBlock{&r.moments[i], r.trainedParts.size(), b.Proxies.Of(hostMoment)})
 	}
 	return blocks
 }
@@ -105,8 +114,9 @@ func (r *replica) FetchProxies() (err error) {
 
 // downloadProxies copies the proxies' part of a vector to the host.
 func (r *replica) downloadProxies(x proxyBlock) error {
-	p := &builder{function: &function{}}
-	part, err := r.runSingle(p.program(p.part(p.input("f32", x.size), engine.Part{Lo: x.size - len(x.onHost), Hi: x.size})), *x.device)
+	b := &builder{function: &function{}}
+	proxies := b.part(b.input("f32", x.size), engine.Part{Lo: x.size - len(x.onHost), Hi: x.size})
+	part, err := r.runSingle(b.program(proxies), *x.device)
 	if err != nil {
 		return err
 	}

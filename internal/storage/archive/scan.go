@@ -15,6 +15,9 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
+// A Listing describes a tar or Parquet file, with a short text in place of each member's content. With it, one machine can open a
+// dataset whose archives other machines have read. This file makes Listings, and Tree.Show uses them.
+
 // Scannable reports whether a file name has a format that Scan reads.
 func Scannable(name string) bool {
 	return IsParquet(name) || IsGzip(name) || strings.EqualFold(filepath.Ext(name), ".tar")
@@ -102,9 +105,10 @@ func readMember(in io.Reader, m memberInfo, wanted Wanted, standIn StandIn) (mem
 		if refusal != nil {
 			return faultyMember(refusal), nil
 		}
-		whole := make([]byte, max(size, small))
-		_, err = io.ReadFull(in, whole[copy(whole, data):])
-		data = whole
+		longer := make([]byte, max(size, small))
+		alreadyRead := copy(longer, data)
+		_, err = io.ReadFull(in, longer[alreadyRead:])
+		data = longer
 	}
 	if err != nil {
 		return memberInfo{}, damaged(err)
@@ -171,7 +175,7 @@ func (l *listedTable) addCells(t *Table) error {
 			return err
 		}
 		l.cells[name] = cells
-		l.faults[name] = ""
+		l.faults[name] = "" // An empty fault says that the column can be read.
 		if err != nil {
 			l.faults[name] = err.Error()
 		}

@@ -47,50 +47,55 @@ func (f *Folder) explain(doing, name string, err error) error {
 	if err == nil || errors.Is(err, context.Canceled) {
 		return err
 	}
+	reason, kind := diagnose(err)
+	return &sentence{fmt.Sprintf("cannot %s %s: %s", doing, f.Address(name), reason), kind, err}
+}
+
+// diagnose says why a request has failed, with a remedy if one is known. kind is ErrRefused, ErrAway, or nil if the error is neither.
+func diagnose(err error) (reason string, kind error) {
 	var answer smithy.APIError
 	var request *url.Error
 	var timeout net.Error
-	reason := err.Error()
-	kind := ErrRefused // unless a case changes it
+	text := err.Error()
 	storeMessage := "" // the store's own code and message, if it has answered
 	if errors.As(err, &answer) {
 		storeMessage = strings.TrimRight(answer.ErrorCode()+": "+answer.ErrorMessage(), ": ")
 	}
 	status := statusOf(err)
+	requestFailed := errors.As(err, &request)
 	// The first case that matches wins. Causes with a known remedy come first, since their errors match the general cases too:
 	// a missing bucket is also a 404, and an untrusted certificate is also a failed request.
 	switch {
 	case strings.HasPrefix(storeMessage, "NoSuchBucket"):
-		reason = "the bucket does not exist; create it, or correct its name"
+		return "the bucket does not exist; create it, or correct its name", ErrRefused
 	case status == http.StatusMovedPermanently, strings.HasPrefix(storeMessage, "AuthorizationHeaderMalformed"):
-		reason = "the bucket is in another region (" + storeMessage + "); set AWS_REGION to that of the bucket"
+		return "the bucket is in another region (" + storeMessage + "); set AWS_REGION to that of the bucket", ErrRefused
 	case status == http.StatusRequestEntityTooLarge:
-		reason = "the store answers " + storeMessage + "; let it, and any proxy before it, accept requests of 16 MiB"
-	case status == http.StatusForbidden, status == http.StatusUnauthorized, strings.Contains(storeMessage, "access key"), expiredCredentials.MatchString(storeMessage):
-		reason = "the store refuses the credentials (" + storeMessage + "); " + credentialsAdvice
-	case untrusted(err) && errors.As(err, &request):
-		reason = "the store's certificate is not accepted (" + request.Err.Error() + "); " +
-			"if a private certificate authority has issued it, set AWS_CA_BUNDLE to that authority's PEM file"
+		return "the store answers " + storeMessage + "; let it, and any proxy before it, accept requests of 16 MiB", ErrRefused
+	case status == http.StatusForbidden, status == http.StatusUnauthorized,
+		strings.Contains(storeMessage, "access key"), expiredCredentials.MatchString(storeMessage):
+		return "the store refuses the credentials (" + storeMessage + "); " + credentialsAdvice, ErrRefused
+	case untrusted(err) && requestFailed:
+		return "the store's certificate is not accepted (" + request.Err.Error() + "); " +
+			"if a private certificate authority has issued it, set AWS_CA_BUNDLE to that authority's PEM file", ErrRefused
 	case errors.Is(err, fs.ErrNotExist):
-		reason, kind = "it does not exist", nil
+		return "it does not exist", nil
 	// These two cases recognise failures of the SDK before any request to the store, by their text.
-	case strings.Contains(reason, "get credentials"), strings.Contains(reason, "refresh cached credentials"):
-		reason = "there are no credentials; " + credentialsAdvice
-	case strings.Contains(reason, "Invalid region"):
-		reason = "the region of the bucket is not known; set AWS_REGION"
+	case strings.Contains(text, "get credentials"), strings.Contains(text, "refresh cached credentials"):
+		return "there are no credentials; " + credentialsAdvice, ErrRefused
+	case strings.Contains(text, "Invalid region"):
+		return "the region of the bucket is not known; set AWS_REGION", ErrRefused
 	case storeMessage == "" && errors.As(err, &timeout) && timeout.Timeout():
-		reason, kind = "the store does not answer", ErrAway
-	case errors.As(err, &request):
-		reason, kind = "the store cannot be reached ("+request.Err.Error()+")", ErrAway
+		return "the store does not answer", ErrAway
+	case requestFailed:
+		return "the store cannot be reached (" + request.Err.Error() + ")", ErrAway
 	case storeMessage != "":
-		reason, kind = "the store answers "+storeMessage, nil
 		if transient(status) || errors.Is(err, context.DeadlineExceeded) {
-			kind = ErrAway
+			return "the store answers " + storeMessage, ErrAway
 		}
-	default:
-		kind = nil
+		return "the store answers " + storeMessage, nil
 	}
-	return &sentence{fmt.Sprintf("cannot %s %s: %s", doing, f.Address(name), reason), kind, err}
+	return text, nil
 }
 
 // statusOf is the HTTP status of a failed request, or 0 if there was no answer.

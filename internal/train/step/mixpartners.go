@@ -10,6 +10,10 @@ import (
 	"github.com/metrixml/metrix/sampler"
 )
 
+// This file obtains the partners of mixes on the host. Its receivers are the step (s), and the step's mixing (m), which embeds it.
+// s.cache says that the gradient cache is in effect. This worker owns the rows [place.lo, place.hi) of the global batch, and
+// place.span gives that range for any rank. Rows are counted in the global batch, unless a comment calls them own rows.
+
 // partners are the images or feature maps that are mixed for rows [lo, hi) of the batch, all own rows or
 // one shard's.
 type partners struct {
@@ -66,11 +70,15 @@ func (s *step) fetchesImages() bool { return s.mixes(metrix.LevelInput) && s.cfg
 // keepsMaps reports whether the feature maps of own rows are stored. They are if they are mixed, or if the backbone is frozen in a step
 // with the gradient cache, which then need not repeat the backbone's forward pass.
 func (s *step) keepsMaps() bool {
-	return s.mixes(metrix.LevelFeature) || s.headOnly && s.cache && !s.fetchesImages()
+	if s.mixes(metrix.LevelFeature) {
+		return true
+	}
+	// Fetched images take the one store that there is for own rows.
+	return s.headOnly && s.cache && !s.fetchesImages()
 }
 
 // keepMixable stores the images or feature maps of own shard i, if they are mixed or needed again. It does not store images that stay
-// in memory or are loaded again.
+// in memory or are loaded again. Shard 0 must come first, since it empties the store.
 func (s *step) keepMixable(i int, images engine.Input, t engine.Tape) error {
 	var x []float32
 	width := s.width()
@@ -114,14 +122,14 @@ func (m *mixing) findPartners(ctx context.Context) (err error) {
 	return err
 }
 
-// load loads the images that are mixed with own rows [lo, hi). It finds them by the batch's items, which
-// every worker knows.
-func (m *mixing) load(ctx context.Context, lo, hi int) (partners, error) {
-	own, err := m.images(lo, hi)
+// load loads the images that are mixed with own rows [ownLo, ownHi), counted from this worker's first row. It finds them by the
+// batch's items, which every worker knows.
+func (m *mixing) load(ctx context.Context, ownLo, ownHi int) (partners, error) {
+	own, err := m.images(ownLo, ownHi)
 	if err != nil {
 		return partners{}, err
 	}
-	p := partners{lo: m.place.lo + lo, hi: m.place.lo + hi, own: m.imageReader(own)}
+	p := partners{lo: m.place.lo + ownLo, hi: m.place.lo + ownHi, own: m.imageReader(own)}
 	p.ids = m.partnerRows(p.lo, p.hi)
 	items := make([]sampler.Item, len(p.ids))
 	for i, row := range p.ids {
@@ -136,6 +144,7 @@ func (m *mixing) load(ctx context.Context, lo, hi int) (partners, error) {
 func (m *mixing) fetch(ctx context.Context) (partners, error) {
 	place := m.place
 	p := partners{lo: place.lo, hi: place.hi, own: m.stores.own.Get, ids: m.partnerRows(place.lo, place.hi), others: m.stores.others.Get}
+	// Without the gradient cache, own images are still in the batch, and keepMixable has not stored them.
 	if m.mixes(metrix.LevelInput) && !m.cache {
 		own, err := m.batch.Images(0, place.hi-place.lo)
 		if err != nil {
@@ -161,6 +170,7 @@ func (m *mixing) partnerExchange() exchange {
 	for rank := range needs {
 		needs[rank] = m.partnerRows(place.span(rank))
 	}
+	// A rank sends to another those of its rows that the other needs.
 	ex.ids = place.pairwise(func(from, to int) []int32 {
 		lo, hi := place.span(from)
 		return between(needs[to], lo, hi)
