@@ -22,11 +22,15 @@ import (
 // remarks returns the set's notes, except those on unread images and denied folders. They are the notes recorded when it was
 // opened, then those on placeholder labels, on unlabelled rows and on why no test split can be drawn, and last the total left out.
 func (s *Set) remarks() []string {
-	notes := slices.Concat(s.notes.Texts(), s.placeholderLabels(), []string{s.unlabelled.note(s.isCatalogue()), s.noteUndrawable(), s.leftOutNote()})
+	notes := slices.Concat(
+		s.notes.Texts(),
+		s.placeholderLabels(),
+		[]string{s.unlabelled.note(s.isCatalogue()), s.noteUndrawable(), s.leftOutNote()}, // each is "" if it does not apply
+	)
 	return slices.DeleteFunc(notes, func(note string) bool { return note == "" })
 }
 
-// note adds a sentence to what LeftOut says.
+// note adds a sentence to the set's Notes.
 func (s *Set) note(format string, args ...any) { s.notes.Add(format, args...) }
 
 // LeftOut returns all Notes as one text, such as which images are left out of the set. It is empty if there are no notes.
@@ -115,10 +119,12 @@ func (s *Set) placeholderLabels() []string {
 
 // noteUnusedFlags adds a note if r asks for labels from another source than the pack was made with, because a pack keeps its labels.
 func (s *Set) noteUnusedFlags(r Reading) {
-	flag := ""
+	// packedLayout is the layout of the files from which a pack was made, or "" if the pack does not record it.
+	if s.Layout != LayoutPack || s.packedLayout == "" {
+		return
+	}
+	flag := "" // Only the first unused flag is named.
 	switch {
-	// The set is no pack, or the pack does not record the layout of its files (packedLayout).
-	case s.Layout != LayoutPack || s.packedLayout == "":
 	case r.Pattern != "" && s.packedLayout != LayoutNames:
 		flag = "--pattern"
 	// The pack took its labels from folder or file names, so no column or label file is read.
@@ -140,7 +146,7 @@ func SimilarLabels(labels []string) string {
 
 // noteSimilarLabels adds the note of SimilarLabels, unless the set is a pack that has kept it.
 func (s *Set) noteSimilarLabels() {
-	if len(storedtext.With(event.SimilarLabels, s.warnings)) > 0 {
+	if isKeptByPack := len(storedtext.With(event.SimilarLabels, s.warnings)) > 0; isKeptByPack {
 		return
 	}
 	var labels []string
@@ -167,6 +173,7 @@ func (s *Set) noteSlowReads(t listing.FS) {
 	}
 }
 
+// anyFile returns the path of one image, which shows how the set is stored. It is "" for a set without test images.
 func (s *Set) anyFile() string {
 	if s.Test == nil || len(s.Test.Images) == 0 {
 		return ""

@@ -4,7 +4,15 @@ package recipe
 //
 // A row calls set for its key if applies holds; value and when say the same in words, for the reference. A row changes only
 // open keys, unless replaces also allows a value of the base recipe (baseValue) or any stated value (anyValue). change and
-// because then tell the user what has happened, and source names where a default comes from. Rows are applied in order.
+// because then tell the user what has happened, and source names where a default comes from. Rows are applied in order, so a
+// row sees what the rows above have set.
+//
+// The constants whose names begin with "when" are texts that rows share. The actions take the row's key, so one action can serve
+// several keys, as fitBase does for batch.classes, batch.micro and batch.shards. Three kinds of change recur:
+//
+//	fittedToData   the data has too few classes for the batch, which is made smaller
+//	scaledToBatch  the batch has another size than the base batch, and a key follows that size
+//	sized          batch.gpus chooses the key for a number of GPUs (gpurules.go)
 
 // batchSizeRules choose the sampler and the size of the batch. The last row records the size for which the learning rate was chosen.
 // Later rules scale their keys by the ratio of the two sizes, which their texts call the growth.
@@ -32,6 +40,8 @@ func (s *resolution) batchSizeRules() []rule {
 			change:   "replaced by another sampler",
 			because:  func() string { return "batch.super_classes or batch.by_size chooses the classes" },
 		},
+
+		// Data with many classes gets batches of pairs: two images of each class.
 		{key: "batch.images", value: "2", when: whenLargeSearch, applies: s.searchesManyClasses, set: s.takePairs},
 		{key: "batch.images", value: "2", when: whenSmallClasses, applies: s.tunesOnSmallClasses, set: s.takePairs},
 		{
@@ -42,6 +52,8 @@ func (s *resolution) batchSizeRules() []rule {
 			key: "batch.classes", value: "32", when: whenSmallClasses + "; and `batch.images` is 2",
 			applies: s.tunesOnPairs, set: func(string) { s.Batch.Classes = pairClasses },
 		},
+
+		// The batch is first fitted to the data, and then sized for the GPUs.
 		{
 			key: "batch.classes", value: "as many as there are, rounded down to fill the shards", when: whenFewClasses,
 			applies: s.baseIsTooLarge, set: s.fitBase, source: s.dataOrigin,
@@ -71,7 +83,8 @@ func (s *resolution) batchSizeRules() []rule {
 	}
 }
 
-// lengthRules decide the length of the run. Counts of steps follow the batch size.
+// lengthRules decide the length of the run. Counts of steps follow the batch size. The key of a row may be several keys, separated
+// by spaces.
 func (s *resolution) lengthRules() []rule {
 	return []rule{
 		{key: "train.epochs", value: "10", when: whenPretrained, applies: s.startsPretrained, set: s.setTo("10")},

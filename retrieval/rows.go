@@ -90,16 +90,17 @@ type Options struct {
 	kernel                   kernel // inner product; nil means the fastest. For tests.
 }
 
-// fill replaces zeros by defaults. Blocks are sized so that the panels of the queries, the rows and the
-// scores of a block fit into a core's L2 cache, for embeddings of 512 dimensions.
+// fill replaces zeros by defaults, for a search with a number of queries. A block of queries is compared with a block of gallery rows at
+// a time. They are sized so that both and their scores fit into a core's L2 cache, for embeddings of 512 dimensions.
 func (o Options) fill(queries int) Options {
 	if o.Threads < 1 {
 		o.Threads = runtime.GOMAXPROCS(0)
 	}
 	if o.queryBlock == 0 {
-		// Each thread should get a block, of whole panels and at most 128 queries.
-		share := (queries + o.Threads - 1) / o.Threads
-		o.queryBlock = min(128, max(lanes, (share+lanes-1)/lanes*lanes))
+		// Each thread should get a block, of whole panels and at most 128 queries. A panel is the lanes queries that the kernel takes at once.
+		perThread := (queries + o.Threads - 1) / o.Threads
+		panels := max(1, (perThread+lanes-1)/lanes)
+		o.queryBlock = min(128, panels*lanes)
 	}
 	if o.galleryBlock == 0 {
 		o.galleryBlock = 192

@@ -79,7 +79,8 @@ func (g *group) removeNode(cmd *cobra.Command, id string) error {
 	return g.listNodesAfter(cmd, remove, credentials.Coordinator)
 }
 
-// listNodesAfter is statusAfter, and prints the group's nodes.
+// listNodesAfter connects to the group of coordinators that the flags in g name, makes a change unless that is nil, and prints the
+// group's nodes. roles are the roles whose TLS certificates the command accepts.
 func (g *group) listNodesAfter(cmd *cobra.Command, change groupChange, roles ...credentials.Role) error {
 	s, err := g.statusAfter(cmd, change, roles...)
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 
 // embedOptions are the flags of metrix embed.
 type embedOptions struct {
-	encoding
+	encoding      // the flags that choose the model's precision, threads and devices; its method open makes the encoder
 	out           string
 	reading       dataset.Reading
 	force, update bool
@@ -33,6 +33,12 @@ type embedOptions struct {
 	guardsRebuild bool
 }
 
+// newEmbed builds metrix embed. In this file, old is the index that exists at --out, or nil, and the flags decide what becomes of it:
+//
+//	neither flag       the command is refused
+//	--update           its vectors are kept, and only new and changed images are embedded
+//	--force            it is rebuilt: all images are embedded anew
+//	--update --force   it is updated, or rebuilt if it does not match the model, and any number of images may be removed
 func newEmbed() *cobra.Command {
 	var o embedOptions
 	cmd := &cobra.Command{
@@ -81,7 +87,7 @@ var errBegunOtherwise = errors.New("it was begun with other settings")
 // embed writes the index. If an earlier release or another processor has begun the index in f32, it is continued in f32.
 // The names of the index's parts contain only a hash of the precision, so only a failed attempt in bf16 reveals that case.
 func (o *embedOptions) embed(cmd *cobra.Command, model, images string) error {
-	inF32 := *o
+	inF32 := *o // This copy comes first, since write changes o.
 	inF32.precision = "f32"
 	err := o.write(cmd, model, images)
 	if !errors.Is(err, errBegunOtherwise) {
@@ -91,8 +97,8 @@ func (o *embedOptions) embed(cmd *cobra.Command, model, images string) error {
 	return inF32.write(cmd, model, images)
 }
 
-// choseBF16 reports whether the encoder computes in bf16 only because this processor supports it. settingsIndex is the old index whose
-// settings the encoder takes over, or nil.
+// choseBF16 reports whether the encoder computes in bf16 only because this processor supports it: no flag, old index or training run
+// has decided the precision. settingsIndex is the old index whose settings the encoder takes over, or nil.
 func (o *embedOptions) choseBF16(e *encoder.Encoder, settingsIndex *vectors.Table) bool {
 	followsIndex := settingsIndex != nil && settingsIndex.Network == e.Maker.Network
 	return o.precision == "" && !followsIndex && e.Network.HasNoRun() && e.Recipe.Engine.Precision == "bf16"
@@ -190,7 +196,8 @@ func (o *embedOptions) configurePieces(cmd *cobra.Command, view *printer, e *enc
 // updateOf decides from the flags whether the old index is updated, replaced or protected. old is nil if there is none.
 func (o *embedOptions) updateOf(cmd *cobra.Command, e *encoder.Encoder, old *vectors.Table) (*indexer.Update, error) {
 	switch {
-	// Only one of several tasks gets here (see readOldIndex). It refuses the index, unless the other tasks of its job have just written it.
+	// readOldIndex has refused this case for a task that works alone. A task that shares the work leaves the refusal to the indexer, which
+	// drops it if the other tasks have just written this index.
 	case old != nil && !o.update && !o.force:
 		return &indexer.Update{Old: old, Replaces: true, Refusal: o.existsError()}, nil
 	case old != nil:
@@ -235,10 +242,11 @@ func deliverSource(cmd *cobra.Command, view *printer, e *encoder.Encoder, source
 
 // readOldIndex reads the index that is to be updated or replaced. It returns nil if there is no file, or if the file to be replaced is no index.
 func (o *embedOptions) readOldIndex(ctx context.Context, target *vectors.Target) (*vectors.Table, error) {
+	mayChange := o.update || o.force
 	switch {
 	case !target.Exists:
 		return nil, nil
-	case !o.update && !o.force && target.Task.Alone():
+	case !mayChange && target.Task.Alone():
 		return nil, o.existsError()
 	}
 	read := target.Header // One of several tasks may start late, and then needs only the header.
@@ -249,7 +257,8 @@ func (o *embedOptions) readOldIndex(ctx context.Context, target *vectors.Target)
 	if errors.Is(err, bucket.ErrAway) {
 		return nil, err
 	}
-	if !o.update && !o.force && (err != nil || old.Plan == "") { // An index with a Plan may be the work of this job's other tasks.
+	// Plan is the hash by which tasks recognise their common work, so an index that has one may be the work of this job's other tasks.
+	if !mayChange && (err != nil || old.Plan == "") {
 		return nil, o.existsError()
 	}
 	// --force replaces a file that cannot be read as an index, so only an interruption is an error.
@@ -271,8 +280,9 @@ func (o *embedOptions) existsError() error { return fmt.Errorf("%s %w", o.out, e
 // shareNode limits this task to its share of the cores, and to one GPU if its node has a task for each GPU. Flags take precedence.
 func (o *embedOptions) shareNode(cmd *cobra.Command) error {
 	tasks, err := rendezvous.Detect(os.Getenv, 0)
-	if err != nil || tasks.LocalSize < 2 || tasks.Terminal && rendezvous.InShell() {
-		return nil // This task works alone.
+	// LocalSize is the number of tasks on this node. A command that was typed into the shell of srun --pty only seems to have peers.
+	if err != nil || tasks.LocalSize < 2 || (tasks.Terminal && rendezvous.InShell()) {
+		return nil // This task has the node to itself.
 	}
 	if !cmd.Flags().Changed("threads") {
 		o.threads = tasks.Cores(o.threads)

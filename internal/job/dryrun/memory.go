@@ -18,6 +18,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// A worker's host memory is estimated as a list of named parts (Bytes). The names are printed, and lessMemory looks for some of them.
+// floatBytes is the size of a float32, sumBytes that of an exact sum, and momentBytes that of the optimizer's state for one weight.
+
 // Measured constants of a worker with the engine onednn; bench/large/memory.py compares the estimate with the peak of runs.
 const (
 	programBytes    = 62 << 20
@@ -56,22 +59,22 @@ func (d *Plan) lessMemory() (largest, remedy string) {
 // memory lists a worker's host memory at its peak. n is the network that the steps train, and gpus is 0 on CPUs.
 func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus int) []Bytes {
 	parts := d.heap(r, n, form, gpus)
-	// Go's garbage collector lets the heap grow in proportion to what is allocated, even if that is not resident.
-	var notResident int64
 	// inTransit is the bytes of an evaluation's images that are on their way to the GPUs.
 	inTransit := imageBytes(n) * min(blocksInTransit*evaluate.BlockRows*int64(gpus), int64(d.Data.Test.Images))
+	var notResident int64 // bytes of the heap that are allocated, but take no physical memory
 	if gpus > 0 {
 		parts = append(parts, Bytes{"images of an evaluation", inTransit})
 		// Each further GPU has a host buffer for gradients, of which half counts.
 		notResident = floatBytes * int64(n.NumParams()) * int64(gpus-1) / 2
 	}
+	// Go's garbage collector lets the heap grow in proportion to what is allocated, even if that is not resident.
 	mostGarbage := (Total(parts) + notResident) * cli.GCPercent / 100
-	garbage := mostGarbage * 2 / 3 // A short run has no garbage, and a long one has mostGarbage.
+	garbage := mostGarbage * 2 / 3 // This lies between a short run, which has no garbage, and a long one, which has mostGarbage.
 
 	// The engines allocate outside of Go's heap.
 	if gpus == 0 {
-		mixedImages, _ := mixes(r)
-		parts = append(parts, Bytes{"activations", d.heldRows(r) * (1 + mixedImages) * activations(r, n)})
+		mixesPerRow, _ := mixes(r) // Each mixed image passes through the network like a further row.
+		parts = append(parts, Bytes{"activations", d.heldRows(r) * (1 + mixesPerRow) * activations(r, n)})
 	} else {
 		const batchesInTransit = 2
 		parts = append(parts, pluginMemory(max(inTransit, batchesInTransit*d.loadedBatchBytes(r, n, gpus)))...)
@@ -97,7 +100,7 @@ func (d *Plan) heap(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus i
 		{"embeddings of an evaluation", (floatBytes*dim + queryBytes) * int64(d.Data.Test.Images)},
 	}
 	if r.KeepsFeatures() {
-		// The head's input is an image's features.
+		// The head's input is an image's features, so imageBytes is their size. The trunk is the frozen backbone.
 		features := int64(d.Data.imagesWithFeatures()) * (imageBytes(n) + innerFeatureBytes(r))
 		parts = append(parts, Bytes{"the trunk", frozenBackbone}, Bytes{"features of all images", features})
 	} else if d.Data.decodedImageBytes > 0 {
@@ -136,7 +139,7 @@ func (d *Plan) loaderCacheBytes(r *recipe.Recipe) int64 {
 
 // proxyStoreBytes is the memory of all proxies and their moments if a step uses only a sample of them, and otherwise 0.
 func (d *Plan) proxyStoreBytes(r *recipe.Recipe) int64 {
-	if d.sampledProxyParams >= int64(d.Proxies) {
+	if d.sampledProxyParams >= int64(d.Proxies) { // Both count parameters, not proxies.
 		return 0
 	}
 	return (floatBytes + momentBytes(r)) * int64(d.Proxies)
@@ -162,7 +165,7 @@ func (d *Plan) hostWeightBytes(r *recipe.Recipe, gpus int) int64 {
 	switch {
 	case gpus > 0 && r.Workers == 1 && !d.elastic:
 		return state
-	case d.Batch.Own == 1:
+	case d.Batch.Own == 1: // Own is the largest number of shards that a worker has.
 		return state + floatBytes
 	}
 	return state + floatBytes + sumBytes
@@ -209,13 +212,15 @@ func (d *Plan) lossBytes(r *recipe.Recipe, form metrix.Form, dim int64) int64 {
 	} else if form.Candidates == metrix.Proxy {
 		candidates = proxies
 	}
-	images, maps := mixes(r)
-	embeddings := mixBytes * rows * (1 + max(images, maps)) * dim
+	// Each row has its own embedding, and one for each of its mixed images or mixed feature maps.
+	mixedImages, mixedMaps := mixes(r)
+	embeddings := mixBytes * rows * (1 + max(mixedImages, mixedMaps)) * dim
 	crossBatchMemory := floatBytes * memoryRows * dim
 	shardOfLoss := floatPairBytes*anchors*dim + similarityBytes(r, form)*anchors*candidates
 	// Each further term of a sum of losses has its own gradients, and the anchors and similarities of a shard.
 	furtherTerm := sumBytes*rows*dim + floatPairBytes*rows/shards*(dim+rows+memoryRows)
-	return embeddings + crossBatchMemory + shardOfLoss + int64(len(r.Loss.Terms()))*furtherTerm
+	furtherTerms := int64(len(r.Loss.Terms())) // Terms leaves out the first.
+	return embeddings + crossBatchMemory + shardOfLoss + furtherTerms*furtherTerm
 }
 
 // floatPairBytes is a float32 with its gradient as a float32.
@@ -240,7 +245,7 @@ func innerFeatureBytes(r *recipe.Recipe) int64 {
 	if r.Model.InnerBlocks != "auto" {
 		return 0
 	}
-	with := *r
-	with.Model.InnerBlocks = "yes"
-	return 2 * floatBytes * int64(headsearch.FullSize(&with).Model.Dim)
+	withInner := *r
+	withInner.Model.InnerBlocks = "yes"
+	return 2 * floatBytes * int64(headsearch.FullSize(&withInner).Model.Dim)
 }

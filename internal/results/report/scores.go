@@ -12,6 +12,11 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
+// A run's result has up to two kinds of scores. The evaluations during training are Untrained, Best and Final, which ResultTable shows.
+// The test stage after training fills Tested. If Tested.Validated is set, the evaluations were of validation images, and TestTable shows
+// the test scores. Otherwise the evaluations were of the test images already. terms has the words for seen and unseen classes, which
+// differ between pages and piped output.
+
 // ScoreTable is the scores of some models, or of some kinds of queries.
 type ScoreTable struct {
 	Columns retrieval.Metrics // Columns has the metrics that the header names.
@@ -49,8 +54,9 @@ func (t ScoreTable) Telling() [][]string {
 		if recall.K == 1 || slices.ContainsFunc(t.Rows, isBelowFull) {
 			continue
 		}
+		column := 1 + i // The title comes first.
 		for at, row := range cells {
-			cells[at] = slices.Delete(row, 1+i, 2+i) // The title comes first.
+			cells[at] = slices.Delete(row, column, column+1)
 		}
 	}
 	return cells
@@ -71,17 +77,17 @@ func ResultTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 		}
 		table.Rows = append(table.Rows, Rows(title, e, terms)...)
 	}
-	first := runs[0].initial()
+	initialTitle := runs[0].initial()
 	if best := runs[len(runs)-1].result.Best; best != nil && best.Step == 0 {
-		first += " (best)"
+		initialTitle += " (best)"
 	}
-	add(first, runs[0].result.Untrained)
+	add(initialTitle, runs[0].result.Untrained)
 	for _, r := range runs {
 		switch delivered, last := r.source().Delivered(), r.result.Final; {
 		// A head search has one row, for the chosen head.
 		case last != nil && last.Chosen() != nil:
 			add("chosen: "+last.Chosen().String(), last)
-		// No step has been evaluated yet, or the last model is the delivered one.
+		// The last model is the delivered one, or there is no evaluation yet, for which add adds nothing.
 		case last == nil || delivered.Step == last.Step:
 			add(r.Name, last)
 		default:
@@ -99,7 +105,6 @@ func ResultTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 func (r Ran) initial() string { return summary.Baseline(r.Recipe, r.result) }
 
 // TestTable is the test scores of the best models of the runs whose evaluations were for validation. It may have no rows.
-// Here and in the other tables, terms has the words for seen and unseen classes, which differ between pages and piped output.
 func TestTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 	for _, r := range runs {
 		// Tested is never nil if there are test scores.
@@ -132,7 +137,7 @@ func AllScores(runs []Ran, terms output.Terms) (table ScoreTable, sentences []st
 	if tested == nil || own.Recipe.Data.Protocol == recipe.ProtocolAll {
 		return table, []string{own.describeEvaluations()}
 	}
-	prefix := "test: "
+	prefix := "test: " // the prefix of ResultTable's rows
 	if tested.Validated {
 		prefix = "validation: "
 	}
@@ -146,6 +151,7 @@ func AllScores(runs []Ran, terms output.Terms) (table ScoreTable, sentences []st
 		table.Rows = append(table.Rows, ScoreRow{"test: " + row.Title, row.Metrics})
 	}
 	sentences = append([]string{"Tested: " + tested.Description + "."}, tested.Sentences()...)
+	// With WarnsOfSelection, tested has this warning already.
 	if own.result.SelectedOnTest(own.Recipe) && !own.result.WarnsOfSelection() {
 		sentences = append(sentences, "Warning: "+scoring.SelectedOnTestClause+".")
 	}
@@ -263,13 +269,13 @@ func SizeTable(r *scoring.Result, terms output.Terms) (caption string, rows [][]
 		}
 		rows = append(rows, row)
 	}
-	of := "Validation scores"
 	// The sizes are scored on the images of the run's evaluations, but those of a head search on its validation images.
-	if r.Final.Chosen() == nil && (r.Tested == nil || !r.Tested.Validated) {
-		of = "Test scores"
-	}
+	isHeadSearch := r.Final.Chosen() != nil
+	scores := "Test scores"
 	if r.Final.Images == onTraining {
-		of = "Training scores"
+		scores = "Training scores"
+	} else if isHeadSearch || (r.Tested != nil && r.Tested.Validated) {
+		scores = "Validation scores"
 	}
-	return of + " of the last model with fewer dimensions (PCA). A new run with --set model.dim=N delivers that size.", rows
+	return scores + " of the last model with fewer dimensions (PCA). A new run with --set model.dim=N delivers that size.", rows
 }

@@ -37,17 +37,17 @@ type Pods struct {
 	GPUs               int // GPUs of each worker
 	Transport          cli.Transport
 	Volumes            []Volume
-	Patch              Patch
+	Patch              Patch             // the user's changes to the manifest
 	Pool               map[string]string // labels that the nodes must have
-	Queue              string
-	More               string // name suffix of additional Jobs, whose workers join existing runs
-	Place              string // spread or pack
-	AnyUser            bool
-	SelfContained      bool          // the pods run metrix train, and need no control plane
-	Timeout            time.Duration // how long a command waits while no pod runs; 0 for no limit
-	Owner              *User         // the user that pods run as, if the default user cannot write to the output volume
-	AllowsFSGroup      bool          // the output volume has no files of other users, so Kubernetes may give it to the pods' group
-	Caller             string        // identifies the command: equal for a repeated command, and different for any other; see Identify
+	Queue              string            // the Kueue queue that admits the Jobs; empty for none
+	More               string            // name suffix of additional Jobs, whose workers join existing runs
+	Place              string            // spread or pack
+	AnyUser            bool              // the cluster assigns the user ID, as OpenShift requires
+	SelfContained      bool              // the pods run metrix train, and need no control plane
+	Timeout            time.Duration     // how long a command waits while no pod runs; 0 for no limit
+	Owner              *User             // the user that pods run as, if the default user cannot write to the output volume
+	AllowsFSGroup      bool              // the output volume has no files of other users, so Kubernetes may give it to the pods' group
+	Caller             string            // identifies the command: equal for a repeated command, and different for any other; see Identify
 
 	Events event.Sink `json:"-"` // takes notes for people
 
@@ -57,7 +57,7 @@ type Pods struct {
 // interval is the time between two polls of a claim, and before the first retry of an exchange.
 func (p *Pods) interval() time.Duration { return cmp.Or(p.testInterval, time.Second) }
 
-// Validate refuses values that the API server would refuse too, but without naming the flag.
+// Validate refuses bad values and names their flag, which the API server's own refusal would not do.
 func (p *Pods) Validate() error {
 	if p.Place != "spread" && p.Place != "pack" {
 		return fmt.Errorf("--place is %q; it must be spread or pack", p.Place)
@@ -79,7 +79,7 @@ func (p *Pods) transport() string {
 	return cmp.Or(patched, flag)
 }
 
-// Job has the values that fill the manifest of one run.
+// Job has the values that fill the manifest of one run. The template job.yaml.tmpl reads its fields and calls its exported methods.
 type Job struct {
 	*Pods
 	Planned
@@ -105,10 +105,12 @@ func (j *Job) Devices() int {
 
 // SharedMemory reports whether a pod gets a /dev/shm of its own. A patch may have mounted one already.
 func (j *Job) SharedMemory() bool {
+	// fmt prints the patch's nested maps as key:value, so this finds a mount at any depth.
 	return j.Devices() > 0 && !strings.Contains(fmt.Sprint(j.Patch.Spec), "mountPath:/dev/shm")
 }
 
-// ServesMetrics reports whether the template gives the workers the port for metrics. Only the probes of a Job on the control plane need it.
+// ServesMetrics reports whether the template gives the workers the port for metrics. A Job on the control plane always gets it, since its
+// probes need it. A self-contained Job leaves the port to a patch that claims it.
 func (j *Job) ServesMetrics() bool {
 	return !j.SelfContained || !j.Patch.claimsMetricsPort()
 }
@@ -141,8 +143,13 @@ func (j *Job) warnOfEngine() {
 		return
 	}
 	// There is no warning if the patch can choose the engine: by its own arguments in a self-contained Job, or else by METRIX_ENGINE.
-	_, ownArguments := j.Patch.worker()["args"]
-	if j.SelfContained && ownArguments || !j.SelfContained && j.Patch.variable("METRIX_ENGINE") != "" {
+	var patchMayChoose bool
+	if j.SelfContained {
+		_, patchMayChoose = j.Patch.worker()["args"]
+	} else {
+		patchMayChoose = j.Patch.variable("METRIX_ENGINE") != ""
+	}
+	if patchMayChoose {
 		return
 	}
 	j.Events.Warnf("pods with GPUs train with the engine xla, which replaces the recipe's engine %s (metrix help docs/guides/kubernetes.md).", r.Engine.Name)
@@ -153,11 +160,11 @@ func (j *Job) TmpGiB() int { return max(100, j.DiskGiB) }
 
 // Settings is a hash of the Job's manifest, without the parts that may change: the number of workers, and how long the Job stays.
 func (j *Job) Settings() string {
-	same := *j
-	same.Workers = 0
-	same.Kept = false
-	same.NearDuplicates = ""   // The near-duplicates change no result.
-	text, _ := same.render("") // manifest reports the error
+	hashed := *j
+	hashed.Workers = 0
+	hashed.Kept = false
+	hashed.NearDuplicates = ""   // This line only saves the pods some decoding, and changes no result.
+	text, _ := hashed.render("") // The method manifest reports any error.
 	return fmt.Sprintf("%.8x", sha256.Sum256(text))
 }
 
@@ -177,10 +184,13 @@ func Manifests(jobs []*Job) (string, error) {
 	return all.String(), nil
 }
 
+// manifest returns the Job's manifest, which records the hash of its own settings.
 func (j *Job) manifest() ([]byte, error) { return j.render(j.Settings()) }
 
+// render fills the template and applies the patch. settings is the hash to record, or "" for the text that is to be hashed.
 func (j *Job) render(settings string) ([]byte, error) {
-	manifest := template.Must(template.New("job").Funcs(template.FuncMap{"indent": indent, "quote": strconv.Quote, "literal": literal, "line": usertext.Line}).Parse(jobManifest))
+	functions := template.FuncMap{"indent": indent, "quote": strconv.Quote, "literal": literal, "line": usertext.Line}
+	manifest := template.Must(template.New("job").Funcs(functions).Parse(jobManifest))
 	var text bytes.Buffer
 	if err := manifest.Execute(&text, templateData{j, settings}); err != nil {
 		return nil, err
