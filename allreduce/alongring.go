@@ -9,8 +9,10 @@ import (
 // The other sends this rank's own chunks, and the chunks that the receiver queues for forwarding. So a rank computes
 // on one chunk while another is being sent.
 //
-// Long segments travel in groups of depth chunks: first the chunks [0, depth) of every segment go
-// all the way, then the next ones. With a queue of depth frames the ranks cannot deadlock, whatever
+// c describes the collective as this rank sees it. It has a hop for each segment that the rank receives. Long segments travel in
+// groups of depth chunks (ringDepth): first the chunks [0, depth) of every segment go all the way, then the next ones.
+//
+// With a queue of depth frames the ranks cannot deadlock, whatever
 // the window and however uneven the segments. Call (group, hop, chunk) the position of a sender or a receiver.
 // A sender that waits for credit waits for a successor whose receiver is at an earlier position. That receiver may
 // wait for its full queue. But the oldest frame in a full queue was received at least depth chunks
@@ -124,28 +126,29 @@ func receiveHops(ctx context.Context, l *peerLinks, p *peer, c *call, queue chan
 
 // consumeChunk stores or sums the elements x received from p and, with forward, queues the result for the successor.
 func consumeChunk(ctx context.Context, l *peerLinks, p *peer, c *call, x span, m message, forward bool, queue chan<- []byte) error {
-	frame := m.frame
-	var err error
-	// A collective without summands (c.summands) copies floats into c.values. One with summands adds this rank's integers if the segment
-	// travels on, and otherwise hands the sums to c.summands.Finish, because the segment ends at this rank.
-	switch {
-	case c.summands == nil:
+	// A collective either copies floats into c.values, or sums integers, of which c.summands has this rank's.
+	copiesFloats := c.summands == nil
+	if copiesFloats {
 		c.wire.unpack(c.values[x.lo:x.hi], m.frame[headerBytes:])
-	case forward:
-		frame, err = addOwn(l, c, x, m)
-	default:
-		err = c.sumChunk(x, c.summands.Finish, m)
 	}
-	// Dispose of the received frame. It is freed if nothing is forwarded, sent on itself if it has floats, and recycled if
-	// addOwn has written the sums to a new frame.
-	switch {
-	case err != nil:
-		return err
-	case !forward:
+	if !forward {
+		// The segment ends at this rank, which completes the sums, recycles the frame and grants credit for it.
+		if !copiesFloats {
+			if err := c.sumChunk(x, c.summands.Finish, m); err != nil {
+				return err
+			}
+		}
 		return l.release(ctx, p, c, m)
-	case c.summands == nil:
-		frame = forwardable(l, frame)
-	default:
+	}
+	// The segment travels on: floats as they came, and sums in a new frame.
+	var frame []byte
+	if copiesFloats {
+		frame = forwardable(l, m.frame)
+	} else {
+		var err error
+		if frame, err = addOwn(l, c, x, m); err != nil {
+			return err
+		}
 		l.recycle(p, m.frame)
 	}
 	if err := l.grantCredit(ctx, p, c); err != nil {
@@ -162,6 +165,7 @@ func consumeChunk(ctx context.Context, l *peerLinks, p *peer, c *call, x span, m
 // addOwn adds this rank's integers x to those of a message and returns a frame of the sums for the successor.
 // The sums are plain int64 if the frame lies in memory shared with the successor, and packed (packed.go) otherwise.
 func addOwn(l *peerLinks, c *call, x span, m message) ([]byte, error) {
+	// lend returns memory that is shared with the successor, or nil if there is none.
 	out := l.direct.lend(l.next.rank, headerBytes+integerBytes*x.len())
 	n := headerBytes // bytes of out that are filled
 	packed := out == nil
@@ -184,10 +188,10 @@ func addOwn(l *peerLinks, c *call, x span, m message) ([]byte, error) {
 // shared with the successor, or if the frame lies in memory shared with the predecessor, which has to be returned.
 func forwardable(l *peerLinks, frame []byte) []byte {
 	out := l.direct.lend(l.next.rank, len(frame))
-	if out == nil && !l.direct.holds(l.prev.rank, frame) {
-		return frame
-	}
 	if out == nil {
+		if !l.direct.holds(l.prev.rank, frame) {
+			return frame
+		}
 		out = make([]byte, len(frame))
 	}
 	copy(out, frame)

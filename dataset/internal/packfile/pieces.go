@@ -1,37 +1,45 @@
 package packfile
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"io"
 	"iter"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/metrixml/metrix/dataset/internal/rows"
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
-// PiecesFile repeats the rows of a pack in the order of their images, so that a task can read some without holding all. It has record
-// streams with nothing between them, whose ends are Header.Pieces:
+// This file writes PiecesFile. It repeats the rows of a pack in the order in which their images are stored, so that a task can read
+// some without holding all. A piece is RowsPerPart consecutive rows, or fewer if it is the last. The summary and each piece are a
+// stream of package record, and the streams follow each other with nothing between them:
 //
 //	the Summary
-//	for each piece: the number of its rows; the place, path, label, part, box and stored image of each; their cells, as in ColumnsFile
+//	for each piece: the number of its rows; Place, Path, Label, Part, Box and Stored of each Row; their cells, as in ColumnsFile
+//
+// Header.Pieces has the offset at which each stream ends. For example, a pack of 100 rows has three offsets: the ends of the
+// summary, of the rows 0 to 63, and of the rows 64 to 99.
 
 // Summary is what holds for all rows of a pack.
 type Summary struct {
 	Rows       int
-	Ordered    bool              // Ordered says that the rows have the order of a table or of shards.
+	Ordered    bool              // Ordered says that the rows have an order of their own, from a table or from shards.
 	Boxes      bool              // Boxes says that some rows have a bounding box.
-	Restricted bool              // Restricted says that some rows have a camera or an episode.
+	Restricted bool              // Restricted says that some rows have a camera or an episode, which limit their matches.
 	Longest    map[string]string // Longest has the longest value of each column.
 }
 
-// RowsPerPart returns the size of a part or a piece. It aims at 64 parts, so that many tasks have work, but no part is tiny or slow.
-func RowsPerPart(rows int) int { return min(max((rows+63)/64, 64), MostRowsPerPart) }
+// RowsPerPart returns the number of rows in a part or a piece, given those of the pack. It aims at enough parts for many tasks to
+// have work, but no part is tiny or slow.
+func RowsPerPart(rows int) int {
+	const wantedParts, fewestRows = 64, 64
+	evenShare := (rows + wantedParts - 1) / wantedParts
+	return min(max(evenShare, fewestRows), MostRowsPerPart)
+}
 
+// MostRowsPerPart is the upper limit of RowsPerPart.
 const MostRowsPerPart = 8192
 
 // CountingWriter counts the bytes that were written.
@@ -42,7 +50,8 @@ func (c *CountingWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// encodePieces writes PiecesFile, and describes it in the index.
+// encodePieces writes PiecesFile, and records its offsets and its SHA-256 in the header of the pack's index. byOffset must yield
+// summary.Rows rows, in the order in which their images are stored.
 func (x *Header) encodePieces(file io.Writer, summary Summary, byOffset iter.Seq[Row]) error {
 	sum, written := sha256.New(), &CountingWriter{}
 	out := io.MultiWriter(file, sum, written)
@@ -59,7 +68,8 @@ func (x *Header) encodePieces(file io.Writer, summary Summary, byOffset iter.Seq
 		row.Cells.text = append(slot.Cells.text[:0], row.Cells.text...) // The next row may overwrite the original.
 		*slot = row
 		rowsLeft--
-		if len(piece) < cap(piece) && rowsLeft > 0 {
+		isComplete := len(piece) == cap(piece) || rowsLeft <= 0
+		if !isComplete {
 			continue
 		}
 		if err := encodePiece(out, piece); err != nil {
@@ -121,7 +131,8 @@ func keepLongest(s *Summary, column, value string) {
 	if s.Longest == nil {
 		s.Longest = map[string]string{}
 	}
-	if longest := s.Longest[column]; cmp.Or(len(value)-len(longest), strings.Compare(value, longest)) >= 0 {
+	longest := s.Longest[column]
+	if len(value) > len(longest) || len(value) == len(longest) && value >= longest {
 		s.Longest[column] = value
 	}
 }

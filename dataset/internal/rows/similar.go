@@ -15,7 +15,8 @@ import (
 )
 
 // Labels that differ only by case, width or punctuation may be typing errors. They stay apart, as a and A can be two classes.
-// Sorting their entries brings them together, also in an external sort.
+// This file makes a note on them. Each label becomes an entry that begins with its loose form, so that sorting the entries brings
+// similar labels together, also in an external sort. For example, "Red Fox" has the entry "redfox\x00Red Fox".
 
 // looseForm returns a label without what people type in several ways: case, punctuation, blanks and the width of letters. A
 // separator between two digits stays, as 1-12 is not 11-2, and so does the sign of a number.
@@ -25,17 +26,21 @@ func looseForm(label string) string {
 		folded = cases.Fold().String(norm.NFKC.String(label))
 	}
 	var b strings.Builder
-	var last, gap rune // the last character that was kept, and the last that was dropped since
+	var kept, dropped rune // the last character that was kept, and the last that was dropped since; 0 if there is none
 	for _, r := range folded {
 		if unicode.IsPunct(r) || unicode.IsSpace(r) || unicode.IsControl(r) {
-			gap = r
+			dropped = r
 			continue
 		}
-		if unicode.IsDigit(r) && (unicode.IsDigit(last) && gap != 0 || last == 0 && gap == '-') {
-			b.WriteByte('-')
+		if unicode.IsDigit(r) {
+			followsSeparator := unicode.IsDigit(kept) && dropped != 0
+			followsSign := kept == 0 && dropped == '-'
+			if followsSeparator || followsSign {
+				b.WriteByte('-')
+			}
 		}
 		b.WriteRune(r)
-		last, gap = r, 0
+		kept, dropped = r, 0
 	}
 	return b.String()
 }
@@ -44,7 +49,8 @@ func looseForm(label string) string {
 func SimilarEntries(labels []string) []string {
 	var entries []string
 	for i, label := range labels {
-		if i > 0 && label == labels[i-1] || !utf8.ValidString(label) {
+		isRepeated := i > 0 && label == labels[i-1]
+		if isRepeated || !utf8.ValidString(label) {
 			continue
 		}
 		label = Canonical(label)
@@ -59,9 +65,11 @@ func SimilarEntries(labels []string) []string {
 // NoteSimilar returns the note on the similar labels among some sorted entries, which may repeat. It is empty if there are none.
 func NoteSimilar(entries iter.Seq[string]) string {
 	const few = 5 // most groups that the note names, and most labels of each
+	// A key is a loose form, and a group is two or more labels with the same key.
 	var groups [][]string
 	unnamedGroups := 0
-	lastKey, lastLabel, spellings := "", "", 0
+	lastKey, lastLabel := "", ""
+	spellings := 0 // the number of different labels with the current key so far
 	for entry := range entries {
 		key, label, _ := strings.Cut(entry, "\x00")
 		if key != lastKey {
@@ -76,7 +84,7 @@ func NoteSimilar(entries iter.Seq[string]) string {
 			groups = append(groups, []string{lastLabel, label})
 		case spellings == 2:
 			unnamedGroups++
-		case spellings > 2 && spellings <= few && unnamedGroups == 0:
+		case spellings > 2 && spellings <= few && unnamedGroups == 0: // the current group is the last of groups
 			groups[len(groups)-1] = append(groups[len(groups)-1], label)
 		}
 		lastKey, lastLabel = key, label

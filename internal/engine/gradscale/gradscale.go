@@ -41,11 +41,13 @@ const (
 )
 
 // Scale describes the quantisation steps of one stage of the network in one training step. The zero value scales nothing. The biased
-// exponent of a weight's step is max((e + Shift) >> 1, Least), where e is the biased exponent of its second moment.
+// exponent of a weight's step is max((e + Shift) >> 1, Least), where e is the biased exponent of its second moment. Adding Shift
+// multiplies the second moment by a factor, and halving the exponent takes the square root.
 type Scale struct {
-	Shift, Least int32
-	Limit        float32 // largest magnitude of a shard's gradient, in quantisation steps
-	Range        float32 // larger gradients stay as they are, so that summing them reports exact.ErrRange
+	Shift int32   // biased exponent of the factor that turns a second moment into a squared quantisation step
+	Least int32   // biased exponent of the smallest quantisation step
+	Limit float32 // largest magnitude of a shard's gradient, in quantisation steps
+	Range float32 // larger gradients stay as they are, so that summing them reports exact.ErrRange
 }
 
 // On reports whether gradients are scaled.
@@ -61,20 +63,15 @@ func Of(b *engine.Blocks, t *engine.Training, part engine.Part) Scale {
 	if !t.Scaled || part.Hi > stage.Hi {
 		return Scale{}
 	}
-	// updates is the fewest updates that a trained group of the stage has had. The last entry of the state counts them by group.
-	state, updates := b.Optimizer.State(), math.Inf(1)
-	for i, g := range t.Groups {
-		if g.LRScale != 0 && g.Lo < stage.Hi && stage.Lo < g.Hi {
-			updates = min(updates, float64(state[len(state)-1].Data[i]))
-		}
-	}
+	updates := fewestUpdates(b, t, stage)
 	if updates < warmUpdates {
 		return Scale{}
 	}
 	// correction is Adam's bias correction of the second moment. Below, the factor of sqrt(2) makes Ilogb round to the nearest exponent.
 	correction := 1 - math.Pow(t.Optimizer.Betas[1], updates)
 	factor := resolution * resolution / float64(t.Shards) / correction // the squared step, as a share of the second moment
-	// clippingExponent corrects the second moment for optimizer.clip_norm.
+	// clippingExponent corrects the second moment for optimizer.clip_norm. exact.Unit is the resolution of exact sums, and exact.Max
+	// is the largest summand that they allow.
 	return Scale{
 		Shift: int32(bias + math.Ilogb(factor*math.Sqrt2) + clippingExponent(b)),
 		Least: int32(bias + math.Ilogb(max(exact.Unit, t.Optimizer.Eps*belowEps))),
@@ -83,12 +80,26 @@ func Of(b *engine.Blocks, t *engine.Training, part engine.Part) Scale {
 	}
 }
 
-// Squares returns the second moments of a part of the weights on the host.
+// fewestUpdates returns the fewest updates that a trained group of weights in a stage has had, or infinity if there is no such group.
+func fewestUpdates(b *engine.Blocks, t *engine.Training, stage engine.Part) float64 {
+	state := b.Optimizer.State()
+	updatesByGroup := state[len(state)-1].Data
+	fewest := math.Inf(1)
+	for i, g := range t.Groups {
+		isTrained, overlapsStage := g.LRScale != 0, g.Lo < stage.Hi && stage.Lo < g.Hi
+		if isTrained && overlapsStage {
+			fewest = min(fewest, float64(updatesByGroup[i]))
+		}
+	}
+	return fewest
+}
+
+// Squares returns the second moments of a part of the weights on the host. They follow the first moments in Adam's state.
 func Squares(b *engine.Blocks, part engine.Part) []float32 {
 	return part.Of(b.Optimizer.State()[1].Data)
 }
 
-// Apply scales and rounds the gradients of a shard.
+// Apply scales and rounds the gradients of a shard in place. squares has their second moments (Squares).
 func (s Scale) Apply(gradients, squares []float32, threads int) {
 	inPieces(gradients, squares, threads, s.apply)
 }
@@ -99,6 +110,8 @@ func (s Scale) Undo(sums, squares []float32, clip float32, threads int) {
 	inPieces(sums, squares, threads, func(x, squares []float32) { s.undo(x, squares, clip) })
 }
 
+// inPieces calls do on matching pieces of x and squares, in parallel. Apply and Undo pass it the kernels of this processor, which are
+// in assembly (scale_amd64.go) or else applyPlain and undoPlain.
 func inPieces(x, squares []float32, threads int, do func(x, squares []float32)) {
 	const piece = 1 << 16
 	parallel.For(threads, (len(x)+piece-1)/piece, func(_, i int) {
@@ -125,6 +138,7 @@ func (s Scale) applyPlain(x, squares []float32) {
 	}
 }
 
+// undoPlain is Undo in plain Go.
 func (s Scale) undoPlain(x, squares []float32, clip float32) {
 	for i := range x {
 		x[i] = max(-clip, min(clip, x[i]*power(s.exponent(squares[i])-UnitExponent)))

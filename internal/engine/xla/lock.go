@@ -12,7 +12,8 @@ import (
 // XLA's plugin for GPUs copies memory that is not page-locked through a staging buffer of the same size. Staging buffers come from a
 // page-locked pool that never shrinks. So long vectors are page-locked in place, and devices copy them without the host's help.
 
-// area has the arguments of lockMemory and unlockMemory: a range of host memory.
+// area has the arguments of the plugin's functions lockMemory and unlockMemory: a range of host memory. Like all structures of
+// arguments, it begins with a header and ends with padding.
 type area struct {
 	header
 	client handle
@@ -76,12 +77,15 @@ func (c *client) unlockArea(a *lockedArea) {
 	}
 }
 
-// uploadLong is upload without a staging buffer, for vectors as long as the weights. It waits for the copy.
+// uploadLong copies a vector as long as the weights to the device, without a staging buffer. It waits for the copy.
 func uploadLong[E element](c *client, x []E) (handle, error) {
-	defer lock(c, x)()
+	unlock := lock(c, x)
+	defer unlock()
 	sent, done, err := startUpload(c, x)
 	return sent, cmp.Or(err, c.await(done))
 }
+
+// The rest of this file locks images. An accelerator is a replica in its role as an engine.Accelerator.
 
 // LockPixels page-locks memory from which an evaluation uploads block after block. No upload may still be reading it when unlock
 // is called.
@@ -101,7 +105,7 @@ func (a accelerator) LockImages(x engine.Input) {
 }
 
 // lockIfRecent moves a vector to the end of the replica's list of recent batches, and page-locks it if it was already listed. It unlocks
-// the batch that drops out of the list.
+// the batch that drops out of the list. A listed batch whose unlock is nil has been seen only once, and is not locked.
 func lockIfRecent[E element](r *replica, x []E) {
 	batch := lockedVector{at: unsafe.SliceData(x)}
 	if i := slices.IndexFunc(r.recentBatches, func(other lockedVector) bool { return other.at == batch.at }); i >= 0 {
@@ -111,11 +115,12 @@ func lockIfRecent[E element](r *replica, x []E) {
 			batch.unlock = lock(r.client, x)
 		}
 	}
-	r.keepBatches(batchBuffers - 1)
+	r.keepBatches(batchBuffers - 1) // leaves room for this batch
 	r.recentBatches = append(r.recentBatches, batch)
 }
 
-// keepBatches forgets all but the n latest batches. At most two are being uploaded at a time.
+// keepBatches unlocks and forgets all but the n latest batches. At most the latest two are being uploaded, so older ones are safe
+// to unlock.
 func (r *replica) keepBatches(n int) {
 	old := max(0, len(r.recentBatches)-n)
 	for _, x := range r.recentBatches[:old] {

@@ -10,13 +10,16 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// This file compares the two transports of gradients: the default, which is the ring, and NCCL. A fabric is an InfiniBand or RoCE network.
+
 // fabricSpeeds are common bandwidths of a node's InfiniBand or RoCE in Gbit/s, fastest first.
 var fabricSpeeds = []int{3200, 400, 100}
 
 // usualFabric is the bandwidth in Gbit/s that the total time of a run with NCCL assumes.
 const usualFabric = 400
 
-// Fabric compares the transports on InfiniBand or RoCE of one speed.
+// Fabric compares the transports on InfiniBand or RoCE of one speed. Default and NCCL are the percentages of a step in which
+// the GPUs compute with each transport.
 type Fabric struct {
 	Gbit    int `json:"gbit_per_second"`
 	Default int `json:"gpu_busy_percent_default"`
@@ -28,7 +31,7 @@ type Fabric struct {
 func (d *Plan) WhyNoNCCL(r *recipe.Recipe, n *model.Network) string {
 	n = withFrozen(r, n)
 	mixup := d.mixup(r)
-	images, maps := mixes(r)
+	mixedImages, mixedMaps := mixes(r) // for each row of the batch
 	trainsBackbone := slices.ContainsFunc(n.Params, func(p model.Param) bool { return p.Stage == model.Backbone && !p.Frozen })
 	// liveHead says that the head has batch norm statistics that training updates.
 	liveHead := r.Model.BatchNorm != "frozen" && slices.ContainsFunc(n.Buffers, func(p model.Param) bool { return p.Stage == model.Head && !p.Frozen })
@@ -38,11 +41,13 @@ func (d *Plan) WhyNoNCCL(r *recipe.Recipe, n *model.Network) string {
 		return "the engine is not xla"
 	case r.Train.Wire != "exact":
 		return "train.wire is not exact"
-	// A fused mixup implies a fused step. Without one, the step is fused only if it mixes neither images nor feature maps nor on the
-	// host, trains the backbone, has no live batch norm in its head, and computes its loss on the GPUs.
-	case mixup.Fused:
+	case mixup.Fused: // a fused mixup implies a fused step
 		return ""
-	case images > 0, maps > 0, mixup.OnHost():
+	}
+	// Without a fused mixup, each of the following keeps the step from being fused. LossOnHost returns a reason, or "" for a loss
+	// on the GPUs.
+	switch {
+	case mixedImages > 0, mixedMaps > 0, mixup.OnHost():
 		return "a step with this mixup is not fused"
 	case !trainsBackbone, liveHead, r.MixupSetup(d.Data.Train.Classes).LossOnHost() != "":
 		return "a step with this model and loss is not fused"
@@ -55,18 +60,19 @@ func (d *Plan) whyNoNCCLOnCard(r *recipe.Recipe, n *model.Network, run gpumemory
 	if reason := d.WhyNoNCCL(r, n); reason != "" {
 		return reason
 	}
-	run.Recompute = false // a worker skips the gradient cache if it has the room
-	run, _ = run.Within(card.Limit)
+	// Recompute stands for the gradient cache. Like a worker, Within turns it on only if the run does not fit without it.
+	run.Recompute = false
+	fitted, _ := run.Within(card.Limit)
 	switch {
-	case run.Recompute && !d.mixup(r).Fused:
+	case fitted.Recompute && !d.mixup(r).Fused:
 		return "the step is not fused, since it needs the gradient cache"
-	case !run.FitsWithFabric(card.Limit):
+	case !fitted.FitsWithFabric(card.Limit):
 		return gpumemory.NoRoomForFabric
 	}
 	return ""
 }
 
-// way completes the sentence about what a worker sends.
+// way completes the report's "a worker sends about ... in a step" with the way that the bytes take. It is empty for the ring.
 func (d *Plan) way() string {
 	if d.usesNCCL {
 		return ", from GPU to GPU"
@@ -75,6 +81,7 @@ func (d *Plan) way() string {
 }
 
 // links returns the network bandwidths in Gbit/s for which a run is estimated, and the bandwidth that its total time assumes.
+// A placedRun is a run on the layout p.at. Without NCCL, the bandwidths are those of ordinary networks.
 func (p *placedRun) links() (all []int, usual int) {
 	if p.at.NCCL {
 		return fabricSpeeds, usualFabric
@@ -95,7 +102,8 @@ func (p *placedRun) fabrics() (all []Fabric) {
 	return all
 }
 
-// isFaster reports whether NCCL is faster than the default transport. Only a clear gain is worth leaving the default.
+// isFaster reports whether NCCL is faster than the default transport. Only a clear gain is worth leaving the default, so
+// leastGain is a factor a little above 1.
 func (f Fabric) isFaster() bool { return float64(f.NCCL) > leastGain*float64(f.Default) }
 
 // String names the faster transport.

@@ -20,7 +20,7 @@ import (
 // Default returns the default output folder: the first free one of runs/NAME, runs/NAME-2 and so on. With resume, it returns
 // the last folder before that in which this user has begun a run, if there is one.
 func Default(name string, resume bool) string {
-	lastOwn := ""
+	lastOwn := "" // stays empty without resume
 	for n := 1; ; n++ {
 		out := numbered(name, n)
 		if isFree(out) {
@@ -42,8 +42,8 @@ func Own(name string) []string {
 func SkippedForOwner(name string, resume bool) string {
 	var skipped []string
 	for _, out := range allNumbered(name) {
-		isForeign := !isFree(out) && !begunByUser(out)
-		if isForeign && (resume || Vacant(out)) {
+		isUsable := isFree(out) || begunByUser(out)
+		if !isUsable && (resume || Vacant(out)) {
 			skipped = append(skipped, out)
 		}
 	}
@@ -71,13 +71,16 @@ func skippedNote(skipped []string) string {
 func allNumbered(name string) (folders []string) {
 	first := numbered(name, 1)
 	entries, _ := os.ReadDir(filepath.Dir(disk.Fresh(first))) // a folder that cannot be read has no runs
-	found := map[int]string{}
+	found := map[int]string{}                                 // the folders by their numbers
 	for _, e := range entries {
 		out := filepath.Join(filepath.Dir(first), e.Name())
-		n, err := strconv.Atoi(strings.TrimPrefix(out, first+"-"))
 		if out == first {
 			found[1] = out
-		} else if err == nil && n > 1 && numbered(name, n) == out {
+			continue
+		}
+		// The comparison with numbered rejects other spellings of a number, such as NAME-02.
+		n, err := strconv.Atoi(strings.TrimPrefix(out, first+"-"))
+		if err == nil && n > 1 && numbered(name, n) == out {
 			found[n] = out
 		}
 	}
@@ -109,11 +112,16 @@ func numbered(name string, n int) string {
 	return fmt.Sprintf("%s-%d", out, n)
 }
 
-// isFree reports whether this user can begin a run in a folder.
+// isFree reports whether this user can begin a run in a folder. The folder must be vacant, that is, missing or empty.
 func isFree(out string) bool {
 	info, err := os.Stat(out)
-	// A vacant folder is not free if it belongs to another user and this one may not write it. Make reports any other problem.
-	return Vacant(out) && (err != nil || !info.IsDir() || owner.CanWrite(out) || owner.Mine(out))
+	if !Vacant(out) {
+		return false
+	}
+	if isFolder := err == nil && info.IsDir(); isFolder {
+		return owner.CanWrite(out) || owner.Mine(out)
+	}
+	return true // Make creates the folder, or reports why it cannot
 }
 
 // begunByUser reports whether this user owns a folder, or else everything in it, as in a volume that was made for the run.

@@ -15,13 +15,15 @@ type Folds struct {
 	IgnoresGroups bool `json:"ignores_declared_groups,omitempty"`
 	// IgnoresCopies says that identical files are left out of the scores of the given splits.
 	IgnoresCopies bool `json:"ignores_identical_files,omitempty"`
-	// Division says which images the workers get: the dataset as it is, without some validation classes, or a fold.
+	// Division says which images the workers train on: "undivided" for the dataset as it is, "classes" for its training split
+	// without some validation classes, and "fold" for a fold of the pool.
 	Division string `json:"division"`
 
-	// GroupsBesideCameras says that the group of an image hides matches even if the image has a camera.
+	// GroupsBesideCameras says that the dataset gives images both groups and cameras, and that both hide matches from a query.
 	GroupsBesideCameras bool `json:"groups_beside_cameras,omitempty"`
 
-	// Stages lists the run's stages, and Refit is the data.refit that they were planned for.
+	// Stages lists the run's stages, such as "baseline", "training" and "test". Refit is the value of data.refit that they were
+	// planned for.
 	Stages []string `json:"stages"`
 	Refit  string   `json:"refit"`
 
@@ -49,8 +51,9 @@ type Fold struct {
 	// Copied is the number of a given split's queries that are left out, since they have an identical training file.
 	Copied int `json:"copied,omitempty"`
 	// Fitted is the number of its other queries that are left out, since the initial model was fitted on them.
-	Fitted int  `json:"fitted,omitempty"`
-	Given  bool `json:"given,omitempty"`
+	Fitted int `json:"fitted,omitempty"`
+	// Given says that the dataset has this split, so the run did not draw it.
+	Given bool `json:"given,omitempty"`
 	// Limited says that eval.held_out has lowered the number of queries.
 	Limited bool `json:"limited,omitempty"`
 	// WholeGallery is the number of images from which Gallery was sampled; 0 if it is no sample.
@@ -58,12 +61,13 @@ type Fold struct {
 }
 
 // Places is a list of indices into File.Images, in run-length encoding. Each run of consecutive indices is two numbers: its
-// distance from the end of the previous run, and its length.
+// distance from the end of the previous run, and its length. The first run counts from 0, and a distance may be negative.
+// For example, the indices 5, 6, 7, 10, 0 are stored as 5, 3, 2, 1, -11, 1.
 type Places []int
 
 // PlacesOf encodes a list of indices.
 func PlacesOf(list []int) (p Places) {
-	end := 0
+	end := 0 // the index after the last run
 	for _, index := range list {
 		if index != end || p == nil {
 			p = append(p, index-end, 0)
@@ -76,11 +80,13 @@ func PlacesOf(list []int) (p Places) {
 
 // List decodes the indices, and reports whether they are valid for the given number of images.
 func (p Places) List(images int) (list []int, valid bool) {
-	end := 0
+	end := 0 // the index after the last run
 	for ; len(p) >= 2; p = p[2:] {
 		distance, length := p[0], p[1]
 		// The run must lie within 0 to images, and the list must not grow longer than images. The terms are arranged not to overflow.
-		if distance < -end || distance > images-end || length < 1 || length > images-end-distance || length > images-len(list) {
+		startsWithin := -end <= distance && distance <= images-end
+		fits := startsWithin && 1 <= length && length <= images-end-distance && length <= images-len(list)
+		if !fits {
 			return nil, false
 		}
 		end += distance
