@@ -11,7 +11,8 @@ import (
 
 // This file finds the keys that have no effect, such as optimizer.momentum with Adam, so that a user who sets one is told.
 
-// headOnlyStatistics is the key that is stated once for all recipes of the paper, also for the recipes whose batch norm is frozen.
+// headOnlyStatistics is a key that is not reported if the base recipe states it. The built-in recipes of the paper state it once for
+// all, also for those whose batch norm is frozen.
 const headOnlyStatistics = "schedule.head_only_statistics"
 
 // disabled is a group of keys that have no effect because of the value of another key.
@@ -24,7 +25,7 @@ type disabled struct {
 // disabledList collects groups of disabled keys. If a key is in several groups, the first gives the reason.
 type disabledList []disabled
 
-// add adds a group if its condition holds. The last arguments format its reason.
+// add adds a group if its condition holds. keys are separated by spaces. The last arguments format the group's reason.
 func (l *disabledList) add(holds bool, keys, cause, format string, args ...any) {
 	if holds {
 		*l = append(*l, disabled{keys, cause, fmt.Sprintf(format, args...)})
@@ -114,6 +115,7 @@ func (s *resolution) disabledInMixup() (found disabledList) {
 	for level := range m.levels() {
 		found.add(!m.mixesAt(level), "mix."+level+".", "mix.level", "mix.level is %s", m.Level)
 	}
+	// A key of the level in use, such as mix.feature.alpha, takes the place of the general one, mix.alpha.
 	for _, f := range m.MixLevel.fields() {
 		levelKey := "mix." + m.Level + "." + f.key
 		if s.stated(levelKey) {
@@ -129,7 +131,7 @@ func (r *Recipe) Ignores(key string) bool {
 	return slices.ContainsFunc(s.disabledKeys(), func(d disabled) bool { return d.has(key) })
 }
 
-// has reports whether a key belongs to the group.
+// has reports whether a key belongs to the group. The cause never does, even if its section is listed, as mix.level is with "mix.".
 func (d disabled) has(key string) bool {
 	return key != d.cause && slices.ContainsFunc(strings.Fields(d.keys), func(listed string) bool {
 		return key == listed || strings.HasSuffix(listed, ".") && strings.HasPrefix(key, listed)
@@ -144,9 +146,14 @@ func (s *resolution) withoutEffect() map[string]string {
 	defaults := Default()
 	for key, statement := range s.statements {
 		at := slices.IndexFunc(groups, func(d disabled) bool { return d.has(key) })
-		if at < 0 || statement.source == fromPin || key == headOnlyStatistics && s.inBase(key) {
+		if at < 0 { // The key has an effect.
 			continue
 		}
+		// The user has set neither a pinned key, nor headOnlyStatistics in the base recipe.
+		if statement.source == fromPin || key == headOnlyStatistics && s.inBase(key) {
+			continue
+		}
+		// A later layer has a higher number. If no layer states the cause, its number is 0.
 		cause := s.statements[groups[at].cause]
 		turnedOff := cause.layer > statement.layer && cause.source != fromPin
 		if statement.source == fromFile && (s.baseIsResolved() || turnedOff || s.value(key) == defaults.value(key)) {

@@ -12,32 +12,33 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 )
 
-// accountForImages compares the rows with the files below root, whose listings the tree has cached. It counts the images that are not rows, and
-// notes the archives and folders that it does not open. table is the file that lists the rows, or "". labelled says that the paths
-// have labels too.
-func (d *Survey) accountForImages(root, table string, labelled bool) {
-	l := &ledger{Survey: d, root: root, rowsIn: map[string][]int32{}}
+// accountForImages compares the rows with the files below root; Survey.Tree has cached the contents of those folders. It counts the images
+// that are not rows, and notes the archives and folders that it does not open. table is the file that lists the rows, or "". labelled says
+// that the paths have labels too.
+func (s *Survey) accountForImages(root, table string, labelled bool) {
+	l := &ledger{Survey: s, root: root, rowsIn: map[string][]int32{}}
 	l.index()
 	l.visit(".")
-	d.Omitted = l.omitted
-	d.Unopened = len(l.unopened) > 0
+	s.Omitted = l.omitted
+	s.Unopened = len(l.unopened) > 0
 	// Unlisted images get a note only if there is a table. If their paths have labels, the table may be outdated, which is a doubt.
-	switch unlisted := phrase.Count(l.omitted, "image is", "images are") + " left out, such as " + l.example; {
-	case table == "" || l.omitted == 0:
-	case labelled:
-		d.Notes.Doubt(table+" may be outdated", ", so it is used; since it does not list them, %s", unlisted)
-	default:
-		d.Notes.Add("since no table lists them, %s", unlisted)
+	if table != "" && l.omitted > 0 {
+		unlisted := phrase.Count(l.omitted, "image is", "images are") + " left out, such as " + l.example
+		if labelled {
+			s.Notes.Doubt(table+" may be outdated", ", so it is used; since it does not list them, %s", unlisted)
+		} else {
+			s.Notes.Add("since no table lists them, %s", unlisted)
+		}
 	}
-	if d.Unopened {
-		d.Notes.Add("any images in these archives or folders are left out, and not counted: %s", phrase.FirstOf(l.unopened))
+	if s.Unopened {
+		s.Notes.Add("any images in these archives or folders are left out, and not counted: %s", phrase.FirstOf(l.unopened))
 	}
 }
 
 // ledger walks the folder of a dataset to find the images that are not rows. Its paths are relative to root.
 type ledger struct {
 	*Survey
-	root string
+	root string // the folder that is walked; the paths of the rows are relative to Survey.Root, which may be another
 	// rowsIn has the indices of the rows in each folder. The folders and archives above those folders have an entry too.
 	rowsIn map[string][]int32
 
@@ -48,8 +49,9 @@ type ledger struct {
 
 // index fills rowsIn. Rows of one folder usually follow each other, so the folder's path is worked out only when it changes.
 func (l *ledger) index() {
-	start := relativeThroughLinks(l.root, l.Root)
-	lastFolder, folder := "/", ""
+	start := relativeThroughLinks(l.root, l.Survey.Root)
+	lastFolder := "/" // the folder of the row before, as its path has it; no relative path has this first value
+	folder := ""      // the same folder, relative to l.root
 	for i, it := range l.items {
 		rowFolder, _ := path.Split(it.Path)
 		if rowFolder != lastFolder {
@@ -85,11 +87,16 @@ func (l *ledger) visit(folder string) {
 		}
 		name := path.Join(folder, e.Name())
 		_, leadsToRows := l.rowsIn[name]
-		switch isFile := e.Type().IsRegular(); {
-		case leadsToRows && !isFile:
-			l.visit(name)
-		case leadsToRows: // An archive with rows is not searched for further images.
-		case !isFile || codec.Named(name) != nil || listing.IsImageArchive(name):
+		isFile := e.Type().IsRegular()
+		if leadsToRows {
+			// A file that leads to rows is an archive, and is not searched for further images.
+			if !isFile {
+				l.visit(name)
+			}
+			continue
+		}
+		mayHaveImages := !isFile || codec.Named(name) != nil || listing.IsImageArchive(name)
+		if mayHaveImages {
 			l.count(name)
 		}
 	}
@@ -125,26 +132,28 @@ func relativeThroughLinks(root, folder string) string {
 }
 
 // noteUnused adds a note on the files and folders with images that lie beside the folders of the set's parts. That includes those
-// beside query and gallery inside a folder test.
+// beside query and gallery inside a folder test. parts has the folder of each part, relative to Root, or "" for a missing one.
 func (s *Survey) noteUnused(parts ...string) {
 	parts = slices.DeleteFunc(parts, func(p string) bool { return p == "" })
 	var names []string
 	total := 0
-	folders := []string{"."}
+	folders := []string{"."} // The loop appends the folders that hold a part's folder.
 	for k := 0; k < len(folders); k++ {
 		entries, _ := s.Tree.ReadDir(filepath.Join(s.Root, folders[k])) // Listing the parts reports the error.
 		for _, e := range entries {
 			name := path.Join(folders[k], e.Name())
-			switch {
-			case listing.Hidden(e.Name()) || slices.Contains(parts, name):
-			case slices.ContainsFunc(parts, func(p string) bool { return path.Dir(p) == name }):
+			if listing.Hidden(e.Name()) || slices.Contains(parts, name) {
+				continue
+			}
+			holdsPart := slices.ContainsFunc(parts, func(p string) bool { return path.Dir(p) == name })
+			if holdsPart {
 				folders = append(folders, name)
-			default:
-				images, _, _ := s.Tree.CountImages(filepath.Join(s.Root, name)) // Survey.accountForImages names what is not counted.
-				if images > 0 {
-					names = append(names, name)
-					total += images
-				}
+				continue
+			}
+			images, _, _ := s.Tree.CountImages(filepath.Join(s.Root, name)) // Survey.accountForImages names what is not counted.
+			if images > 0 {
+				names = append(names, name)
+				total += images
 			}
 		}
 	}

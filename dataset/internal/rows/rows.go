@@ -19,15 +19,15 @@ import (
 // Row is an image as a format or a layout lists it.
 type Row struct {
 	Path            string
-	Class           Class // Class has no name if the image has no label.
-	Super           int
-	Camera, Episode int
-	Group           int
-	Box             image.Rectangle
-	Line            int    // Line counts the rows of the tables or shards from 1, and is 0 elsewhere.
-	Part            string // Part is the part that the dataset names for the row, or ""; see also Given.
-	Cells           *Cells // Cells is nil unless the other columns were asked for.
-	LeftOut         bool   // LeftOut says that the row has yes in the column left_out.
+	Class           Class           // Class has no name if the image has no label.
+	Super           int             // Super numbers the super class, a group of similar classes, and is 0 if there is none.
+	Camera, Episode int             // Camera and Episode, a few-shot episode, count from 1, and are 0 if they are unknown.
+	Group           int             // Group numbers sets of related images, such as the frames of a video, from 1, and is 0 for none.
+	Box             image.Rectangle // Box is the part of the file that is the image. An empty box means the whole file.
+	Line            int             // Line counts the rows of the tables or shards from 1, and is 0 elsewhere.
+	Part            string          // Part is the part that the dataset names for the row, or "". Until all names are known, see Given.
+	Cells           *Cells          // Cells is nil unless the other columns were asked for.
+	LeftOut         bool            // LeftOut says that the row has yes in the column left_out.
 }
 
 // Class is a class as a layout names it. Classes come in the order of their numbers, or, where they have none, of
@@ -41,10 +41,11 @@ func (c Class) Compare(other Class) int {
 	return cmp.Or(cmp.Compare(c.Number, other.Number), strings.Compare(c.Name, other.Name))
 }
 
-// ClassesOf returns the classes of some images, in their order.
+// ClassesOf returns the distinct classes of some rows, sorted by Class.Compare.
 func ClassesOf(items []Row) []Class {
 	var all []Class
 	for i, it := range items {
+		// Rows of one class usually follow each other, so this keeps the list short.
 		if i == 0 || it.Class != items[i-1].Class {
 			all = append(all, it.Class)
 		}
@@ -56,6 +57,7 @@ func ClassesOf(items []Row) []Class {
 // Numbering numbers names from 1 in the order in which they come; "" is 0.
 type Numbering map[string]int
 
+// Of returns the number of a name, and gives a new name the next number.
 func (n *Numbering) Of(name string) int {
 	if *n == nil {
 		*n = Numbering{}
@@ -64,6 +66,15 @@ func (n *Numbering) Of(name string) int {
 		(*n)[name] = len(*n) + 1
 	}
 	return (*n)[name]
+}
+
+// Names returns the names in the order of their numbers.
+func (n Numbering) Names() []string {
+	names := make([]string, len(n))
+	for name, number := range n {
+		names[number-1] = name
+	}
+	return names
 }
 
 // CheckPath refuses paths that could name a file outside the set.
@@ -86,17 +97,8 @@ const (
 	MaxTableCell = 4096      // size of a path or a label
 )
 
-// Names returns the names in the order of their numbers.
-func (n Numbering) Names() []string {
-	names := make([]string, len(n))
-	for name, number := range n {
-		names[number-1] = name
-	}
-	return names
-}
-
-// CompareSamples orders the rows of shards as if each class were a folder, so that a run does not depend on how they were sharded.
-// Rows without a label are equal.
+// CompareSamples orders two rows, given by their classes and paths, as if each class were a folder: by class, and then by the name of
+// the file. So a run does not depend on how the rows were divided among shards (archives or Parquet files). Rows without a label are equal.
 func CompareSamples(a, b Class, pathA, pathB string) int {
 	order := a.Compare(b)
 	if order != 0 || a.Name == "" {
@@ -105,8 +107,8 @@ func CompareSamples(a, b Class, pathA, pathB string) int {
 	return strings.Compare(path.Base(pathA), path.Base(pathB))
 }
 
-// FolderAbove returns the deepest folder that holds both a file and the folder root, which may be empty. Both paths are relative to
-// the same folder.
+// FolderAbove returns the deepest folder that holds both a file and the folder root. Both paths are relative to the same
+// folder. With root "", it returns the file's own folder. For a/b and a/c/1.jpg, it returns a.
 func FolderAbove(root, file string) string {
 	if root == "" {
 		return path.Dir(file)

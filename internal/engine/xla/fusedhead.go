@@ -18,7 +18,12 @@ import (
 //  5. The gradients with respect to the embeddings and the partners are summed exactly over all shards.
 //  6. Each shard's backward pass through the head gives the gradient with respect to its feature maps [n, F].
 //
-// Slices by shard are indexed by the worker's own shards. The worker's shard i is shard f.First+i of the batch.
+// Slices by shard are indexed by the worker's own shards. The worker's shard i is shard f.First+i of the batch. The shards go to the
+// devices round-robin, and f.comparisons has one comparison for each device. eachShard calls a function with each shard's index and its
+// device's comparison, and collects the buffers that it returns. column then picks one of these buffers for all shards.
+//
+// "Term" has two meanings. The loss may be a sum of several losses, of which only the first term sees mixes. The terms that stage 3
+// counts are the summands of one loss, such as its pairs.
 
 // mixupResult is what stage 4 gives for one shard. All buffers are on the shard's device.
 type mixupResult struct {
@@ -79,9 +84,10 @@ func (f *fusion) embedAndGather(maps []handle) (partners []handle, err error) {
 func (f *fusion) mixShards(maps, partners []handle) (mixups []mixupResult, err error) {
 	counts := make([]handle, len(f.comparisons)) // by device; nil unless stage 3 has run
 	launchShard := func(i int, c *comparison) ([]handle, error) {
-		d := i % len(f.comparisons)
-		return f.mixAndCompare(c, f.First+i, maps[i], partners[d], counts[d])
+		device := i % len(f.comparisons)
+		return f.mixAndCompare(c, f.First+i, maps[i], partners[device], counts[device])
 	}
+	// launchShard serves both stages. It runs the program that only counts while needsCounts is set, and afterwards sees the new counts.
 	if f.comparisons[0].needsCounts {
 		counts, err = f.countTerms(launchShard)
 		if err != nil {
@@ -128,7 +134,7 @@ func (f *fusion) sumRowGradients() (dEmbeddings, dPartners *rowSums, err error) 
 	if !f.crossesShards() {
 		return dEmbeddings, nil, f.endTotals(dEmbeddings)
 	}
-	partnersSum := len(f.comparisons[0].sums) - 1
+	partnersSum := len(f.comparisons[0].sums) - 1 // The sum for the partners is the last, after that for the proxies, if any.
 	dPartners, err = f.startTotal("feature gradients", partnersSum, nil)
 	if err != nil {
 		return nil, nil, err
@@ -144,18 +150,18 @@ func (f *fusion) backwardHeads(maps []handle, mixups []mixupResult) ([]engine.De
 	}
 	dMaps := make([]engine.DeviceRows, f.Count)
 	_, err = f.eachShard(func(i int, c *comparison) ([]handle, error) {
-		dEmbeddings, temporary, err := f.sumsForShard(embeddingSums, i, c)
+		dEmbeddings, embeddingsTemporary, err := f.sumsForShard(embeddingSums, i, c)
 		if err != nil {
 			return nil, err
 		}
-		defer f.free(temporary)
-		var dPartners handle
+		defer f.free(embeddingsTemporary)
+		var dPartners, partnersTemporary handle
 		if partnerSums != nil {
-			dPartners, temporary, err = f.sumsForShard(partnerSums, i, c)
+			dPartners, partnersTemporary, err = f.sumsForShard(partnerSums, i, c)
 			if err != nil {
 				return nil, err
 			}
-			defer f.free(temporary)
+			defer f.free(partnersTemporary)
 		}
 		gradient, err := f.backwardHead(c, f.First+i, maps[i], mixups[i], dEmbeddings, dPartners)
 		if gradient != nil {

@@ -3,15 +3,21 @@ package xla
 // Listwise losses compare each positive of an anchor with the anchor's other candidates. Their programs work on tensors of
 // [anchors][positives][candidates]. t.s has the similarities, and t.positiveColumns lists the columns of each anchor's positives, padded
 // with -1. t.label is 1 for positives, and t.member is 1 for all candidates that take part. factors[0] multiplies an anchor's loss.
+//
+// The numbers after the tensors are dimensions. t.sum(x, 2) sums over the candidates. t.broadcast(x, cube, 0, 2) takes an x of
+// [anchors][candidates], and repeats it for each positive; with 0, 1 it takes [anchors][positives], and repeats it for each candidate.
+// For the two losses of average precision, the anchor is one of its own positives.
 
 // listedPositives returns the similarities of the listed positives, [anchors][positives]. cube has only dimensions:
 // [anchors][positives][candidates]. toTerms maps a gradient with respect to these similarities to a gradient with respect to t.s.
 func (t terms) listedPositives() (similarities, cube tensor, toTerms backwardFunc) {
 	cube = tensor{dims: []int{t.s.dims[0], t.positiveColumns.dims[1], t.s.dims[1]}}
-	here := t.compare("EQ", t.broadcast(t.positiveColumns, cube, 0, 1), t.iota(cube, 2))
+	// isItsColumn marks, for each positive, the one candidate that is this positive.
+	isItsColumn := t.compare("EQ", t.broadcast(t.positiveColumns, cube, 0, 1), t.iota(cube, 2))
 	zero := t.constant(tensor{dtype: "f32", dims: cube.dims}, 0)
-	return t.sum(t.do("select", here, t.broadcast(t.s, cube, 0, 2), zero), 2), cube, func(d tensor) tensor {
-		return t.sum(t.do("select", here, t.broadcast(d, cube, 0, 1), zero), 1)
+	similarities = t.sum(t.do("select", isItsColumn, t.broadcast(t.s, cube, 0, 2), zero), 2)
+	return similarities, cube, func(d tensor) tensor {
+		return t.sum(t.do("select", isItsColumn, t.broadcast(d, cube, 0, 1), zero), 1)
 	}
 }
 
@@ -20,22 +26,26 @@ func (t terms) listedPositives() (similarities, cube tensor, toTerms backwardFun
 func (t terms) ranks(temperature float64, weights ...tensor) (ranks []tensor, back func(d ...tensor) tensor) {
 	positives, cube, toTerms := t.listedPositives()
 	forEachPositive := func(x tensor) tensor { return t.broadcast(x, cube, 0, 2) }
-	isAhead := t.do("logistic", t.scale(t.do("subtract", forEachPositive(t.s), t.broadcast(positives, cube, 0, 1)), 1/temperature))
+	gap := t.do("subtract", forEachPositive(t.s), t.broadcast(positives, cube, 0, 1)) // s_x - s_p
+	isAhead := t.do("logistic", t.scale(gap, 1/temperature))
 	for _, w := range weights {
 		r := t.sum(t.convert("f64", t.do("multiply", isAhead, forEachPositive(w))), 2)
-		ranks = append(ranks, t.do("add", r, t.constant(r, 0.5))) // the positive itself counts a half
+		// The sum includes x = p, which gives sigma(0) = 0.5. Another half completes the 1 of the formula.
+		ranks = append(ranks, t.do("add", r, t.constant(r, 0.5)))
 	}
 	return ranks, func(d ...tensor) tensor {
 		slope := t.scale(t.do("multiply", isAhead, t.do("subtract", t.constant(isAhead, 1), isAhead)), 1/temperature)
-		var dGap tensor
+		var dIsAhead tensor // the sum over all kinds of rank
 		for i, w := range weights {
 			x := t.do("multiply", t.broadcast(t.convert("f32", d[i]), cube, 0, 1), forEachPositive(w))
-			if i > 0 {
-				x = t.do("add", dGap, x)
+			if i == 0 {
+				dIsAhead = x
+			} else {
+				dIsAhead = t.do("add", dIsAhead, x)
 			}
-			dGap = x
 		}
-		dGap = t.do("multiply", dGap, slope)
+		dGap := t.do("multiply", dIsAhead, slope)
+		// The gradient of a gap goes to its candidate, and with the opposite sign to its positive.
 		return t.do("subtract", t.sum(dGap, 1), toTerms(t.sum(dGap, 2)))
 	}
 }
@@ -58,6 +68,7 @@ func smoothPrecision(temperature float64) formula {
 		precision := t.do("divide", amongPositives, amongAll)
 		y := t.do("subtract", anchorWeight(), t.sum(t.do("multiply", positiveWeight, precision), 1))
 		return y, func(d tensor) tensor {
+			// With the weight w, the derivative is -w / r with respect to r+, and w r+ / r^2 with respect to r.
 			perRank := t.do("divide", t.do("multiply", t.broadcast(d, positiveWeight, 0), positiveWeight), amongAll)
 			return toTerms(t.do("negate", perRank), t.do("multiply", perRank, precision))
 		}
@@ -90,7 +101,7 @@ func boundedPrecision(c map[string]float64) formula {
 }
 
 // stepFromAbove is the function H of SupAP, with its derivative. H is a smooth upper bound of the step function: a logistic function,
-// raised by a half above 0, and a line with the slope rho beyond delta.
+// raised by a half above 0, and a line with the slope rho beyond delta, where it begins at the value offset.
 func (t terms) stepFromAbove(x tensor, c map[string]float64) (y, slope tensor) {
 	zero, delta := t.constant(x, 0), t.constant(x, c["delta"])
 	y = t.do("logistic", t.scale(x, 1/c["temperature"]))
@@ -112,7 +123,7 @@ func smoothRecall(rankTemperature float64, byK bool, similarityTemperature float
 			candidates = t.do("add", candidates, t.convert("f32", t.isAnchor))
 		}
 		ranks, toTerms := t.ranks(similarityTemperature, candidates)
-		r, zero := ranks[0], t.constant(count, 0)
+		r, zero := ranks[0], t.constant(count, 0) // r is [anchors][positives], and zero is [anchors].
 		hasPositive := t.compare("GT", count, zero)
 		y, byRank := t.constant(count, 1), t.constant(r, 0)
 		levels := []float64{1, 2, 4, 8, 16}
@@ -125,11 +136,13 @@ func smoothRecall(rankTemperature float64, byK bool, similarityTemperature float
 			// gradient once hits reaches k. byRank collects the derivative of the loss with respect to the ranks.
 			hit := t.do("multiply", listed, t.do("logistic", t.scale(t.do("subtract", t.constant(r, k), r), 1/temperature)))
 			hits, mostHits := t.sum(hit, 1), t.constant(count, k)
-			hitWeight := t.do("divide", t.constant(count, 1/float64(len(levels))), t.do("maximum", t.do("minimum", mostHits, count), t.constant(count, 1)))
+			levelWeight := t.constant(count, 1/float64(len(levels)))
+			possibleHits := t.do("maximum", t.do("minimum", mostHits, count), t.constant(count, 1)) // min(k, |P|), but at least 1
+			hitWeight := t.do("divide", levelWeight, possibleHits)
 			y = t.do("subtract", y, t.do("multiply", hitWeight, t.do("minimum", hits, mostHits)))
 			slope := t.scale(t.do("multiply", hit, t.do("subtract", t.constant(hit, 1), hit)), 1/temperature)
-			hitWeight = t.do("select", t.compare("LT", hits, mostHits), hitWeight, zero)
-			byRank = t.do("add", byRank, t.do("multiply", slope, t.broadcast(hitWeight, r, 0)))
+			slopeWeight := t.do("select", t.compare("LT", hits, mostHits), hitWeight, zero)
+			byRank = t.do("add", byRank, t.do("multiply", slope, t.broadcast(slopeWeight, r, 0)))
 		}
 		anchorWeight := t.do("select", hasPositive, factors[0], zero)
 		return t.do("multiply", y, anchorWeight), func(d tensor) tensor {

@@ -17,8 +17,9 @@ import (
 )
 
 // remote is an output folder in an object store. The worker stages its files in a local folder of its own.
+// A nil *remote stands for an output folder on a disk. noteIdle, uploadLocalFiles and writable accept it, and do nothing.
 type remote struct {
-	Mirror
+	Mirror    // has the local folder, and the store's operations: Look, Get, Put and Delete
 	ctx       context.Context
 	uploadCtx context.Context // like ctx, but the bytes that an upload sends count as progress
 	cancel    context.CancelFunc
@@ -76,7 +77,8 @@ func (w *Writer) Transferring() bool {
 		return false
 	}
 	lastProgress := w.remote.lastProgress.Load()
-	return lastProgress != nil && time.Since(*lastProgress) < uploadPause || w.remote.downloads.Load() > 0
+	isUploading := lastProgress != nil && time.Since(*lastProgress) < uploadPause
+	return isUploading || w.remote.downloads.Load() > 0
 }
 
 // noteProgress records that a transfer has just made progress.
@@ -92,7 +94,7 @@ func (store *remote) noteIdle() {
 // eventFileBytes is the size at which an event file is complete. Until then, it is uploaded again as it grows.
 const eventFileBytes = 128 << 10
 
-// uploadLocalFiles uploads the additions in the worker's folder, if they have changed: the split and TensorBoard's events.
+// uploadLocalFiles uploads the split and TensorBoard's event files from the worker's local folder, if they have changed.
 func (store *remote) uploadLocalFiles() error {
 	if store == nil {
 		return nil
@@ -117,7 +119,12 @@ func (store *remote) uploadLocalFiles() error {
 			return err
 		}
 		store.uploaded[name] = info
-		if name != splitName && info.Size() >= eventFileBytes && os.Remove(filepath.Join(store.local, name)) == nil { // the removal starts a new event file
+		isFullEventFile := name != splitName && info.Size() >= eventFileBytes
+		if !isFullEventFile {
+			continue
+		}
+		// The removal of the local copy starts a new event file. If it fails, this one goes on growing.
+		if err := os.Remove(filepath.Join(store.local, name)); err == nil {
 			delete(store.uploaded, name)
 		}
 	}

@@ -37,6 +37,7 @@ func (s *Search) embedIn(ctx context.Context, h Head, dim int, f split.Fold) (re
 	return rows, err
 }
 
+// embed is like Embed, but divides the embeddings into the fold's queries and its gallery.
 func (s *Search) embed(ctx context.Context, h Head, f split.Fold) (queries, gallery retrieval.Rows, err error) {
 	rows, err := s.Embed(ctx, h, f)
 	queries, gallery = evaluate.Queries(s.Plan.Split(f), rows)
@@ -59,9 +60,9 @@ func scoreRows(ctx context.Context, dst []float32, queries, gallery retrieval.Ro
 	for q, r := range results {
 		sums := dst
 		if q >= known {
-			sums = dst[halfWidth:]
+			sums = dst[halfWidth:] // the half for new classes
 		}
-		// A query counts only if it is valid. FirstHit is the rank of its first match, from 1.
+		// A query counts only if it is valid: the gallery has a match for it. FirstHit is the rank of its first match, from 1, or else 0.
 		if r.Valid {
 			sums[sumQueries]++
 			sums[sumAP] += r.AP
@@ -83,6 +84,7 @@ func tally(all []scoring.Candidate, sums []float32) {
 				t.RecallAt1 += float64(own[sumHits])
 				t.MAPAtR += float64(own[sumAP])
 			}
+			// The sums become means.
 			t.RecallAt1 /= float64(max(t.Queries, 1))
 			t.MAPAtR /= float64(max(t.Queries, 1))
 		}
@@ -94,11 +96,13 @@ func tally(all []scoring.Candidate, sums []float32) {
 // ranks below all that are not.
 func (s *Search) best(all []scoring.Candidate, base scoring.Candidate) (at int) {
 	merit := func(c scoring.Candidate) float64 {
-		// Merit's first argument subtracts the margin for a trained head. With inner blocks, recallError is subtracted instead.
-		if c.InnerBlocks && c.Steps > 0 {
-			return c.Merit(false, base.Jobs) - recallError(c.Jobs)
+		isTrained := c.Steps > 0
+		// Merit subtracts Jobs.Margin, the largest possible standard error, if its first argument is true.
+		if c.InnerBlocks && isTrained {
+			const withMargin = false
+			return c.Merit(withMargin, base.Jobs) - recallError(c.Jobs)
 		}
-		return c.Merit(c.Steps > 0, base.Jobs)
+		return c.Merit(isTrained, base.Jobs)
 	}
 	for i, c := range all {
 		if merit(c) > merit(all[at]) {
@@ -112,6 +116,7 @@ func (s *Search) best(all []scoring.Candidate, base scoring.Candidate) (at int) 
 // often validates so close to 100 % that no trained head could lead by that margin.
 func recallError(j scoring.Jobs) float64 {
 	queries := float64(max(j.Known.Queries+j.New.Queries, 1))
+	// This is the recall over both kinds of query. The outer conversions round each product, so that no processor fuses it with the sum.
 	recall := (float64(j.Known.RecallAt1*float64(j.Known.Queries)) + float64(j.New.RecallAt1*float64(j.New.Queries))) / queries
 	return math.Sqrt(max(0, recall*(1-recall))/queries) + 1/queries
 }

@@ -18,7 +18,8 @@ import (
 // A residual head with fewer dimensions than the backbone has features (headsearch.IsShort) is a PCA projection. It begins as zeros, and
 // like the whitening is fitted in the first step. The evaluation of step 0 fits a temporary projection.
 
-// trainingSample is the training images on which heads are fitted in closed form.
+// trainingSample is the training images on which heads are fitted in closed form. In a run on cached features, it also
+// gathers their features.
 func (f *fineTuning) trainingSample(ctx context.Context, g *method.Group) (*dataset.Split, error) {
 	if f.headSample == nil {
 		f.headSample = f.Train.Select(headsearch.WhiteningSample(f.Train.ByClass()))
@@ -63,7 +64,7 @@ func (f *fineTuning) fitProjection(ctx context.Context, g *method.Group, options
 	if err != nil {
 		return nil, err
 	}
-	var whitening headsearch.Head
+	var whitening headsearch.Head // nil is the identity
 	if options.whiten && evaluate.IsZero(full.head()) {
 		if whitening, err = headsearch.Whiten(ctx, rows.X, sample.Labels(), rows.Dim); err != nil {
 			return nil, err
@@ -82,7 +83,7 @@ func (f *fineTuning) withInitialProjection(ctx context.Context, g *method.Group,
 	if err != nil {
 		return err
 	}
-	if !evaluate.IsZero(head) {
+	if !evaluate.IsZero(head) { // The initial model has brought a fitted head.
 		return embed()
 	}
 	zeros := slices.Clone(head)
@@ -102,7 +103,8 @@ func (f *fineTuning) withInitialProjection(ctx context.Context, g *method.Group,
 }
 
 // scoreSizes adds to the last evaluation of a fine-tuning the scores that the model would have with fewer dimensions. It is a
-// Hook.Evaluated, whose result final is always false, so the calibration of the threshold goes on.
+// Hook.Evaluated. Its result final is always false, so the calibration of the threshold goes on. There are scores only for a residual
+// head on a pretrained backbone, and not if the run delivers its last model whatever the scores (DeliversLast).
 func (f *fineTuning) scoreSizes(ctx context.Context, g *method.Group, e *scoring.Evaluation, embedded method.Embedded) (final bool, err error) {
 	r := f.Recipe
 	if g.Step != f.Total || r.Model.Head != "residual" || r.Model.Pretrained == "" || r.DeliversLast() {

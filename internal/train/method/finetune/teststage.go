@@ -19,10 +19,14 @@ import (
 
 // Test implements method.Method. If a published benchmark has only new test classes and the run has evaluated on them, the best
 // evaluation's scores stand, and Test adds nothing. Any other test split is embedded again, so that its near-duplicates are counted.
+// Test embeds the test split with the best model, and the caller's function score adds the scores of those embeddings to the findings.
+// If the best model cannot be loaded, Findings.Untested has the reason, and there is no error.
 func (f *fineTuning) Test(ctx context.Context, g *method.Group, best scoring.Selection, score func(*evaluate.Findings, method.Embedded) error) (*evaluate.Findings, error) {
 	findings := &evaluate.Findings{Validated: f.Data.HeldOut}
 	source, _ := f.Plan.Source()
-	if !findings.Validated && f.Plan.Test.Known == 0 && source.IsPublished() {
+	evaluatedOnTest := !findings.Validated // No validation images were held out.
+	hasOnlyNewClasses := f.Plan.Test.Known == 0
+	if evaluatedOnTest && hasOnlyNewClasses && source.IsPublished() {
 		return findings, nil
 	}
 	if f.testSplit == nil {
@@ -59,9 +63,10 @@ func (f *fineTuning) withBest(ctx context.Context, g *method.Group, best scoring
 	if err != nil {
 		return err
 	}
+	// whole is the model in use, with its backbone even if the steps train only a head. params and buffers receive the best model.
 	whole := f.Whole(now)
 	params, buffers := bulk.Clone(whole.Params), slices.Clone(whole.Buffers)
-	// The ranks that could load it broadcast it to the others.
+	// The ranks that can load the best model broadcast it to the others. A rank that cannot read it does not try, and keeps this error.
 	loadErr := errors.New("rank 0 could not load it")
 	if f.Checkpoints.Readable(g.Rank) {
 		loadErr = f.loadBest(ctx, best.BestAt, whole.Network, params, buffers)
@@ -96,16 +101,18 @@ func swap(a, b []float32) {
 	}
 }
 
-// initialWeights returns the keys that name the weights with which the run begins. It drops the name of the head that split.Start
-// chooses, since a test needs the head from before the earlier run's refit.
+// initialWeights returns the recipe's section model, which names the weights with which the run begins. split.Start also chooses one of
+// the heads that are stored with them. That choice is dropped, since a test always needs the head from before the earlier run's refit.
 func (f *fineTuning) initialWeights() recipe.Model {
 	const holdsImagesOut = true
 	start, _ := split.Start(f.Recipe, f.Plan, holdsImagesOut)
 	return start
 }
 
-// loadBest loads the best model for the test. If that is the earlier run's model, it has the head from before that run's refit.
+// loadBest loads the best model, that of the step at, for the test. At step 0 that may be the earlier run's model. It then gets the head
+// from before that run's refit, which has not seen the test images.
 func (f *fineTuning) loadBest(ctx context.Context, at run.Step, n *model.Network, params, buffers []float32) error {
+	// A run that has inherited its split takes the model of step 0 from the earlier run's files.
 	if f.inherits() && at == 0 {
 		if parent, _ := f.openParent(ctx); parent != nil { // otherwise the run's own checkpoint has the model
 			_, err := trained.BeginRun(f.Recipe, f.initialWeights(), n, params, buffers, split.HeadBeforeRefit)
@@ -152,7 +159,8 @@ func (f *fineTuning) testInitial(ctx context.Context, g *method.Group, test meth
 	if err != nil {
 		return err
 	}
-	e := scoring.NewEvaluation(0, results, queries, test.Known, r.Eval.Recall)
+	const initialStep = 0
+	e := scoring.NewEvaluation(initialStep, results, queries, test.Known, r.Eval.Recall)
 	e.Datasets = scoring.ByDataset(results, queries, test.Split.Dataset, r.Eval.Recall)
 	findings.Initial = e
 	findings.InitialResults = results
