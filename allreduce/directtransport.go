@@ -15,8 +15,9 @@ import (
 // "below" in this package. That transport carries the notes (control messages) that set up the direct paths, and every frame
 // that cannot go directly.
 //
-// With its hellos, a rank offers each peer a separate lane: an anonymous file in memory, identified by process ID and file
-// descriptor. A peer that can open the lane, and finds the token of the offer in it, is on the same machine and answers. Until
+// A hello is a frame of the ring's handshake. With its hellos, a rank offers each peer a separate lane: an anonymous file in memory,
+// identified by process ID and file descriptor. The offer also has a token, which is a random value.
+// A peer that can open the lane, and finds the token of the offer in it, is on the same machine and answers. Until
 // then, chunks go below. The file has no name, so nothing stays behind if a process dies. For each chunk in a lane, a note
 // travels below that says in which slot it is. The ring writes chunks straight into the memory where the peer reads them, by
 // means of lend, holds and giveBack. A nil *directTransport shares no memory with any peer.
@@ -38,10 +39,10 @@ import (
 type directTransport struct {
 	Transport
 	cfg            Config
-	links          *Links
-	minSharedBytes int // frames of fewer bytes do not go through shared memory
-	peers          []directPeer
-	pool           *pool
+	links          *Links       // how this rank connects to other machines; nil if it must not
+	minSharedBytes int          // frames of fewer bytes do not go through shared memory
+	peers          []directPeer // by rank
+	pool           *pool        // spare buffers for the frames of the links
 
 	ctx     context.Context // context of the links, which Close cancels
 	end     context.CancelFunc
@@ -59,10 +60,10 @@ type directPeer struct {
 	token        token       // token of this rank's offer; zero before the first offer
 	laneAccepted atomic.Bool // the peer has opened out
 
-	link           atomic.Pointer[link]
-	sending        sync.Mutex // held while a frame is sent
-	sendsOnLink    bool       // this rank's frames go through the link; guarded by sending
-	receivesOnLink bool       // the peer's frames come through the link; owned by the receiving goroutine
+	link           atomic.Pointer[link] // nil until a link is being set up; it carries frames only while it is up
+	sending        sync.Mutex           // held while a frame is sent
+	sendsOnLink    bool                 // this rank's frames go through the link; guarded by sending
+	receivesOnLink bool                 // the peer's frames come through the link; owned by the receiving goroutine
 }
 
 // minSharedFrame is the size in bytes of the shortest frame for which shared memory is worth the extra note.
@@ -184,10 +185,11 @@ func (t *directTransport) encrypted(to run.Rank) bool {
 	if !t.linked(to) {
 		return false
 	}
-	_, is := t.peers[to].link.Load().conns[0].(*encrypted)
-	return is
+	_, isEncrypted := t.peers[to].link.Load().conns[0].(*encrypted)
+	return isEncrypted
 }
 
+// Send sends a frame to a peer, on the path that sendParts chooses.
 func (t *directTransport) Send(ctx context.Context, to run.Rank, frame []byte) error {
 	return t.sendParts(ctx, to, frame, nil)
 }
@@ -206,7 +208,7 @@ func (t *directTransport) sendParts(ctx context.Context, to run.Rank, frame, bod
 	p.sending.Lock()
 	defer p.sending.Unlock()
 	l := p.link.Load()
-	// A hello is a frame of the ring's handshake. It brings an offer along until there is a lane or a link to the peer.
+	// A hello brings an offer along until there is a lane or a link to the peer.
 	if isHello(frame) && !p.laneAccepted.Load() && l == nil {
 		if err := t.offer(ctx, to); err != nil {
 			return err
@@ -218,6 +220,7 @@ func (t *directTransport) sendParts(ctx context.Context, to run.Rank, frame, bod
 			return err
 		}
 	}
+	// A frame in memory from lend is in the lane already, so only a note that points to it is sent in its place.
 	if p.laneAccepted.Load() {
 		if slot, ok := p.out.find(frame); ok {
 			frame = note{Kind: noteChunk, Slot: uint64(slot), Bytes: uint64(len(frame))}.encode()
@@ -240,10 +243,10 @@ func (t *directTransport) sendLink(ctx context.Context, to run.Rank, l *link, fr
 		}
 		p.sendsOnLink = true
 	}
-	if l.write(ctx, frame, body) != nil { // the link has broken, so the frame goes below
+	if err := l.write(ctx, frame, body); err != nil { // the link has broken, so the frame goes below
 		return false, nil
 	}
-	t.pool.keep(frame)
+	t.pool.keep(frame) // The buffer can now be used again.
 	return true, nil
 }
 
@@ -273,6 +276,7 @@ func (t *directTransport) Receive(ctx context.Context, from run.Rank) ([]byte, e
 		if !ok {
 			return frame, nil
 		}
+		// Only a note of a chunk yields a frame. After any other, the loop waits for the next message.
 		switch n.Kind {
 		case noteOffer:
 			err = t.answer(p, from, n)
@@ -300,7 +304,7 @@ func (t *directTransport) Receive(ctx context.Context, from run.Rank) ([]byte, e
 func (t *directTransport) offer(ctx context.Context, to run.Rank) error {
 	p := &t.peers[to]
 	p.mu.Lock()
-	if p.token == (token{}) {
+	if p.token == (token{}) { // This is the first offer to the peer.
 		// A lane that cannot be made is no error: the chunks then take another path.
 		p.out, _ = newLane(t.slots(), t.slotBytes())
 		if p.out != nil {
@@ -312,8 +316,10 @@ func (t *directTransport) offer(ctx context.Context, to run.Rank) error {
 	// The fields of a note are reused. In an offer, Port is the number of connections that this rank would open, Slot is the
 	// number of slots of the lane, and Bytes is the size of a slot.
 	n := note{Kind: noteOffer, Token: p.token, Host: t.links.host(), Port: uint32(t.links.connections(t.cfg.World))}
-	if l := p.out; l != nil {
-		n.Place, n.Slot, n.Bytes = l.place, uint64(l.slots), uint64(l.slotBytes)
+	if p.out != nil {
+		n.Place = p.out.place
+		n.Slot = uint64(p.out.slots)
+		n.Bytes = uint64(p.out.slotBytes)
 	}
 	p.mu.Unlock()
 	return t.Transport.Send(ctx, to, n.encode())
@@ -325,11 +331,11 @@ func (t *directTransport) offer(ctx context.Context, to run.Rank) error {
 func (t *directTransport) answer(p *directPeer, from run.Rank, n note) error {
 	p.mu.Lock()
 	if p.in == nil {
-		p.in, _ = openLane(n.Place, n.Token, n.Slot, n.Bytes)
+		p.in, _ = openLane(n.Place, n.Token, n.Slot, n.Bytes) // This fails if the peer is on another machine.
 	}
-	ok := p.in != nil && p.in.token == n.Token
+	sharesMemory := p.in != nil && p.in.token == n.Token
 	p.mu.Unlock()
-	if !ok {
+	if !sharesMemory {
 		return t.listen(p, from, n)
 	}
 	return t.Transport.Send(t.ctx, from, note{Kind: noteAnswer, Token: n.Token}.encode())

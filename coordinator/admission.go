@@ -20,7 +20,7 @@ import (
 // A backoff is the time for which the workers of a host may not join a run again.
 type admission struct {
 	log      hclog.Logger
-	fsm      *fsm
+	fsm      *fsm // the replicated state, which has a record for each run
 	proposer *proposer
 	discover func() ([]api.Hello, error) // asks all coordinators for their versions
 
@@ -32,13 +32,14 @@ type admission struct {
 
 // recordBeat renews the lease of a member and records its progress.
 func (a *admission) recordBeat(lease api.Lease, b api.Beat, now time.Time) {
-	if a.leases.beat(lease, b.Progress, now) {
+	hasStepped := a.leases.beat(lease, b.Progress, now)
+	if hasStepped {
 		a.breakdowns.recordStep(b.Run)
 	}
 }
 
-// review returns the final reply to a command that must not be committed now. For any other command it first proposes
-// whatever has to precede it.
+// review examines a command before it is proposed. If the command must not be committed now, final is true, and reply is the
+// client's answer. Otherwise review proposes whatever has to precede the command, and reply is empty.
 func (a *admission) review(cmd Command) (reply api.Reply, final bool) {
 	if cmd.Validate() != nil {
 		return reply, false // State.Apply rejects the command
@@ -87,7 +88,7 @@ func (a *admission) checkCommandVersion(cmd Command) error {
 }
 
 // reviewJoin rejects a worker that is incompatible with the run, and delays one whose host is in backoff. There is no delay
-// if the run is not running.
+// if the run is not running. If the run does not exist, look calls nothing, and State.Apply answers the command.
 func (a *admission) reviewJoin(cmd Command) (reply api.Reply, final bool) {
 	a.fsm.look(cmd.Run, func(r *record) { reply = a.refusalOfJoin(r, cmd.Member) })
 	return reply, reply.Error != nil
@@ -134,9 +135,11 @@ func (a *admission) reviewRegroup(cmd Command) {
 			workersOnTrial = append(workersOnTrial, m.Worker)
 		}
 	}
+	isFirstReport := brokenInRow > 0
+	someAreOnTrial := len(workersOnTrial) > 0 && len(workersOnTrial) < len(ring) // If all are on trial, that singles out none.
 	switch {
-	// One failure is enough to exclude a worker on trial, unless all are on trial, which singles out none.
-	case brokenInRow > 0 && len(workersOnTrial) > 0 && len(workersOnTrial) < len(ring):
+	// One failure is enough to exclude a worker on trial.
+	case isFirstReport && someAreOnTrial:
 		a.exclude(cmd.Run, a.breakdowns.mostBlamed(cmd.Run, workersOnTrial), ring, "the ring broke again with it", now)
 	// Generations have failed often and long enough, so the most blamed of all workers is excluded.
 	case timeToExclude:
@@ -187,7 +190,7 @@ func (a *admission) exclude(id run.ID, worker string, ring []api.Member, why str
 	}
 }
 
-// prepareBackoff finds the leaving members that joined only recently, and returns a function that starts the backoff of their
+// prepareBackoff finds the leaving members that joined less than grace ago, and returns a function that starts the backoff of their
 // hosts. Call that function once their removal is committed. The only worker of a run gets no backoff.
 func (a *admission) prepareBackoff(leases []api.Lease, now time.Time) (startBackoff func()) {
 	type exit struct {
@@ -204,8 +207,8 @@ func (a *admission) prepareBackoff(leases []api.Lease, now time.Time) (startBack
 		})
 	}
 	return func() {
-		for _, p := range earlyExits {
-			a.backoffs.died(p.runHost, p.worker, now)
+		for _, e := range earlyExits {
+			a.backoffs.died(e.runHost, e.worker, now)
 		}
 	}
 }

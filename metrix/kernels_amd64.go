@@ -8,6 +8,7 @@ import (
 
 // The assembly checks no bounds, and needs counts above 0 that are multiples of its vector length. Each Go function checks the bounds,
 // gives it the whole vectors, and leaves the rest to the portable loop with the suffix Plain, which kernels.go documents.
+// An argument such as &dst[:n][0] is such a check: it panics if dst has no room for n elements.
 
 //go:noescape
 func spreadAVX2(dst *float32, stride int, src, next *float32, n int)
@@ -15,7 +16,8 @@ func spreadAVX2(dst *float32, stride int, src, next *float32, n int)
 //go:noescape
 func addAVX2(dst, src *float32, n int)
 
-// expAVX2 stops before the first vector with an argument whose exponential may not be a normal number.
+// expAVX2 stops before the first vector with an argument whose exponential may not be a normal number. It returns how many
+// elements it has replaced.
 //
 //go:noescape
 func expAVX2(x *float64, n int) (done int)
@@ -52,13 +54,15 @@ func vectorised(n, length int) int {
 	return n &^ (length - 1)
 }
 
-// spread is spreadPlain with AVX2. It also prefetches as many floats of next as it copies.
+// spread is spreadPlain with AVX2. It also prefetches as many floats of next as it copies. Both copy only whole pieces
+// of lanes floats, so nothing is left for the portable loop.
 func spread(dst []float32, stride int, src, next []float32) {
 	if vectorised(len(src), lanes) == 0 {
 		spreadPlain(dst, stride, src)
 		return
 	}
-	_ = dst[(len(src)/lanes-1)*stride+lanes-1]
+	lastPiece := len(src)/lanes - 1
+	_ = dst[lastPiece*stride+lanes-1] // checks the bounds
 	spreadAVX2(&dst[0], stride, &src[0], &next[0], len(src))
 }
 
@@ -89,10 +93,9 @@ func scaleRow(dst, x []float32, scale float64) {
 func tangent(dst, dy, x []float32, scale, radial float64) {
 	n := vectorised(len(x), 4)
 	switch {
-	case n == 0:
-	case n%8 == 0 && cpu.X86.HasAVX512F:
+	case n > 0 && n%8 == 0 && cpu.X86.HasAVX512F:
 		tangentAVX512(&dst[:n][0], &dy[:n][0], &x[0], n, scale, radial)
-	default:
+	case n > 0:
 		tangentAVX2(&dst[:n][0], &dy[:n][0], &x[0], n, scale, radial)
 	}
 	tangentPlain(dst[n:], dy[n:], x[n:], scale, radial)
@@ -126,7 +129,7 @@ func radials(x, dy *quad, scale *[4]float64) (sums [4]float64) {
 	n := vectorised(len(x[0]), 4)
 	if n > 0 {
 		for i := range x {
-			_, _ = x[i][n-1], dy[i][n-1]
+			_, _ = x[i][n-1], dy[i][n-1] // checks the bounds
 		}
 		radialsAVX2(&sums, x, dy, scale, n)
 	}
@@ -138,7 +141,7 @@ func radials(x, dy *quad, scale *[4]float64) (sums [4]float64) {
 // another version of Go.
 var vectorExp = cpu.X86.HasAVX2 && cpu.X86.HasFMA && expAgrees()
 
-// expAgrees compares the two on a sample of arguments.
+// expAgrees compares expAVX2 with math.Exp on a sample of arguments, from about -65 to 18.
 func expAgrees() bool {
 	want := make([]float64, 256)
 	for i := range want {
@@ -153,7 +156,8 @@ func expAgrees() bool {
 // exp replaces every element by its exponential. Where expAVX2 stops early, math.Exp takes the next 8 elements.
 func exp(x []float64) {
 	for vectorExp && len(x) >= 8 {
-		x = x[expAVX2(&x[0], len(x)&^7):]
+		done := expAVX2(&x[0], len(x)&^7) // The length is rounded down to a multiple of 8.
+		x = x[done:]
 		n := min(len(x), 8)
 		expPlain(x[:n])
 		x = x[n:]

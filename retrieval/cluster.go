@@ -76,6 +76,16 @@ func cluster(ctx context.Context, rows Rows, k int, seed uint64, opt Options) ([
 	return c.clusterOf, nil
 }
 
+// clusterer is k-means in progress.
+type clusterer struct {
+	rows      Rows
+	augmented Rows // the rows with a 1 appended to each, see assign
+	opt       Options
+	k         int
+	centroids []float32 // k x dim
+	clusterOf []int32   // cluster of each row
+}
+
 // run draws the centroids, and iterates until no row changes its cluster.
 func (c *clusterer) run(ctx context.Context, seed uint64) error {
 	if err := c.seed(ctx, seed); err != nil {
@@ -90,21 +100,11 @@ func (c *clusterer) run(ctx context.Context, seed uint64) error {
 		if err := c.iterate(ctx); err != nil {
 			return err
 		}
-		if i > 0 && slices.Equal(before, c.clusterOf) {
+		if i > 0 && slices.Equal(before, c.clusterOf) { // Before the first iteration, the rows have no clusters yet.
 			break
 		}
 	}
 	return nil
-}
-
-// clusterer is k-means in progress.
-type clusterer struct {
-	rows      Rows
-	augmented Rows // the rows with a 1 appended to each, see assign
-	opt       Options
-	k         int
-	centroids []float32 // k x dim
-	clusterOf []int32   // cluster of each row
 }
 
 // seed draws the centroids by k-means++: the first uniformly among the rows, each other one with a
@@ -118,7 +118,7 @@ func (c *clusterer) seed(ctx context.Context, seed uint64) error {
 	for {
 		c.centroids = append(c.centroids, c.rows.row(chosen)...)
 		drawn := len(c.centroids) / dim
-		// Drawing all centroids counts as one pass over the n rows.
+		// Drawing all centroids counts as one pass over the n rows. Each reports its share, and the shares add up to exactly n.
 		c.opt.Progress(n*drawn/c.k - n*(drawn-1)/c.k)
 		if len(c.centroids) == c.k*dim {
 			return ctx.Err()
@@ -170,7 +170,7 @@ func (c *clusterer) iterate(ctx context.Context) error {
 	if err := c.assign(ctx); err != nil {
 		return err
 	}
-	members := maps.Collect(groups(c.clusterOf))
+	members := maps.Collect(groups(c.clusterOf)) // the rows of each cluster
 	dim := c.rows.Dim
 	const centroidsPerBlock = 64
 	return c.opt.blocks(ctx, c.k, centroidsPerBlock, func(lo, hi int) {
@@ -180,8 +180,8 @@ func (c *clusterer) iterate(ctx context.Context) error {
 				continue
 			}
 			c.rows.mean(mean, members[int32(j)])
-			for k, v := range mean {
-				c.centroids[j*dim+k] = float32(v)
+			for d, v := range mean {
+				c.centroids[j*dim+d] = float32(v)
 			}
 		}
 	})
@@ -198,6 +198,7 @@ func (c *clusterer) assign(ctx context.Context) error {
 		}
 		centroids.X = append(append(centroids.X, x...), float32(-squared/2))
 	}
+	// Search finds, for all rows, the one centroid with the largest inner product.
 	near, err := Search(ctx, c.augmented, centroids, 0, c.augmented.Len(), 1, c.opt)
 	for i, list := range near {
 		c.clusterOf[i] = list[0].Index

@@ -23,6 +23,7 @@ func (p *Planes) Load(src []float32, width, height int) {
 	}
 }
 
+// swap makes the spare planes, which an operation has just written, the image.
 func (p *Planes) swap() { p.Planes, p.spare = p.spare, p.Planes }
 
 // Move applies the affine transform m = (a, b, c, d, e, f). It takes each pixel (x, y) from the nearest pixel to
@@ -57,12 +58,14 @@ func (p *Planes) Rotate(degrees float64) {
 	p.Move([6]float64{cos, sin, -cos*x - sin*y + x, -sin, cos, sin*x - cos*y + y})
 }
 
-// Blend interpolates between another image (factor 0) and this one (factor 1). A larger factor extrapolates.
+// Blend interpolates between another image (factor 0) and this one (factor 1). A larger factor extrapolates. other returns
+// the value of the other image's pixel i.
 func (p *Planes) Blend(factor float64, other func(channel, i int) uint8) {
 	f := float32(factor)
 	for c := range p.Planes {
 		for i, v := range p.Planes[c] {
 			from := int(other(c, i))
+			// The inner conversion rounds the product, and so prevents a fused multiply-add, which would give other bits.
 			p.spare[c][i] = uint8(min(max(float32(from)+float32(f*float32(int(v)-from)), 0), 255))
 		}
 	}
@@ -84,7 +87,8 @@ func (p *Planes) Contrast(m float64) {
 	p.Blend(1+m, func(int, int) uint8 { return mean })
 }
 
-// Sharpen blends with a smooth image: the mean of each pixel, which counts 5 times, and its 8 neighbours. The edge stays as it is.
+// Sharpen blends with a smooth image, by the factor 1+m. That image has the mean of each pixel, which counts 5 times, and its 8
+// neighbours. The edge stays as it is.
 func (p *Planes) Sharpen(m float64) {
 	width := p.Width
 	p.Blend(1+m, func(c, i int) uint8 {
@@ -92,7 +96,7 @@ func (p *Planes) Sharpen(m float64) {
 		if x == 0 || y == 0 || x == width-1 || y == p.Height-1 {
 			return plane[i]
 		}
-		sum := 4 * int(plane[i])
+		sum := 4 * int(plane[i]) // The loop adds the pixel a fifth time.
 		for _, row := range []int{i - width, i, i + width} {
 			sum += int(plane[row-1]) + int(plane[row]) + int(plane[row+1])
 		}
@@ -124,7 +128,7 @@ func (p *Planes) count() (counts [3][256]int) {
 	return counts
 }
 
-// Stretch makes the least value of each channel 0 and the largest 255.
+// Stretch makes the least value of each channel 0 and the largest 255. It ignores its argument, as Equalize does.
 func (p *Planes) Stretch(float64) {
 	counts := p.count()
 	var scale, offset [3]float64
@@ -149,6 +153,8 @@ func (p *Planes) Stretch(float64) {
 // signature of the other operations of RandAugment.
 func (p *Planes) Equalize(float64) {
 	counts := p.count()
+	// As in Pillow, a value v becomes the number of pixels below v, divided by step and rounded. step is the number of pixels for
+	// each of the 255 steps of the result, where the pixels with the largest value do not count.
 	var step, below [3]int
 	for c := range counts {
 		last := 255
@@ -156,7 +162,7 @@ func (p *Planes) Equalize(float64) {
 			last--
 		}
 		step[c] = (len(p.Planes[c]) - counts[c][last]) / 255
-		below[c] = step[c] / 2
+		below[c] = step[c] / 2 // This makes the division round to nearest.
 	}
 	// LookUp asks for the values in ascending order, so below can accumulate the histogram.
 	p.LookUp(func(c, v int) int {

@@ -63,25 +63,31 @@ func versionOfFolder(ctx context.Context, address string) (version, error) {
 	if err != nil {
 		return "", err
 	}
-	look := func(name string) (version, error) {
+	versionOfName := func(name string) (version, error) {
 		stamp, err := folder.Stamp(ctx, name)
 		return version(stamp), err
 	}
 	// Of an index in parts, only the manifest counts, since the parts of the next index are written beside it.
 	if len(glob(parts.ManifestName)) > 0 {
-		return look(parts.ManifestName)
+		return versionOfName(parts.ManifestName)
 	}
-	return folderVersion(glob, look)
+	return folderVersion(glob, versionOfName)
 }
 
 // folderVersion joins the versions of the files that identify a model. For a run, these are the JSON files of the checkpoints among
 // which rundir.FindCheckpoint chooses: a manifest has the hashes of the weights, and an amendment the threshold. For an export,
 // they are all its files.
-func folderVersion(glob func(pattern string) []string, look func(name string) (version, error)) (version, error) {
-	pattern := "*"
-	// The first of these folders that has a manifest holds the checkpoints: the folder itself, its subfolders, the best checkpoints of
-	// the run's refit, the run's own best checkpoints, and its other checkpoints.
-	for _, folder := range []string{"", "*", rundir.Best(rundir.Refit("")) + "/*", rundir.Best("") + "/*", rundir.Checkpoints("") + "/*"} {
+func folderVersion(glob func(pattern string) []string, versionOfName func(name string) (version, error)) (version, error) {
+	// The first of these patterns that finds a manifest says where the checkpoints are.
+	checkpointFolders := []string{
+		"",                                   // the folder itself
+		"*",                                  // its subfolders
+		rundir.Best(rundir.Refit("")) + "/*", // the best checkpoints of the run's refit
+		rundir.Best("") + "/*",               // the run's own best checkpoints
+		rundir.Checkpoints("") + "/*",        // its other checkpoints
+	}
+	pattern := "*" // Without any manifest, the folder is an export.
+	for _, folder := range checkpointFolders {
 		if len(glob(path.Join(folder, "manifest.json"))) > 0 {
 			pattern = path.Join(folder, "*.json")
 			break
@@ -89,7 +95,7 @@ func folderVersion(glob func(pattern string) []string, look func(name string) (v
 	}
 	var all version
 	for _, name := range glob(pattern) {
-		v, err := look(name)
+		v, err := versionOfName(name)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // The file may have been deleted just now.
 			return "", err
 		}

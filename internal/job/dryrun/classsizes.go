@@ -9,7 +9,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// AboutClassSizes names the settings that do not suit the numbers of images in the training classes.
+// AboutClassSizes names the settings that do not suit the numbers of images in the training classes. Each check below takes the
+// images of each class, and returns one sentence or none.
 func (d *Plan) AboutClassSizes(r *recipe.Recipe, train *dataset.Split) []string {
 	classes := train.ByClass()
 	return slices.Concat(droppedClasses(r, classes), d.longTail(r, classes, len(train.Images)), d.singleImages(r, classes), d.hardNegatives(r, classes))
@@ -41,7 +42,9 @@ func (d *Plan) hardNegatives(r *recipe.Recipe, classes [][]int) []string {
 		}
 	}
 	grouped := classorder.GroupCount(r.Batch.Classes, r.Loss.GroupClasses) > 1
-	if r.Loss.Form != "multi_similarity" || grouped || d.Batch.Rows < largeBatch || 2*smallClasses <= len(classes) || r.Searches() {
+	mostAreSmall := 2*smallClasses > len(classes)
+	losesAccuracy := r.Loss.Form == "multi_similarity" && !grouped && d.Batch.Rows >= largeBatch && mostAreSmall
+	if !losesAccuracy || r.Searches() { // A head search gets no such advice.
 		return nil
 	}
 	return []string{fmt.Sprintf("%d %% of the classes have fewer than %d images. On such data, multi-similarity lost more accuracy at a large batch "+
@@ -50,15 +53,17 @@ func (d *Plan) hardNegatives(r *recipe.Recipe, classes [][]int) []string {
 
 // longTail warns of class sizes that the sampler serves badly: it visits all classes equally often, and takes batch.images each time.
 func (d *Plan) longTail(r *recipe.Recipe, classes [][]int, allImages int) []string {
-	drawnPerClass := max(1, d.PerEpoch*r.Batch.Classes*r.Batch.Images/len(classes)) // images that an epoch draws from each class
+	drawnPerEpoch := d.PerEpoch * r.Batch.Classes * r.Batch.Images // d.PerEpoch is the number of steps of an epoch.
+	drawnPerClass := max(1, drawnPerEpoch/len(classes))
 	largestClass, unseenImages := 0, 0
 	for _, images := range classes {
 		largestClass = max(largestClass, len(images))
 		unseenImages += max(0, len(images)-drawnPerClass)
 	}
-	bySize := r.Batch.BySize == "drop" || r.Batch.BySize == "pad"
+	drawsBySize := r.Batch.BySize == "drop" || r.Batch.BySize == "pad" // The sampler then visits large classes more often.
 	// The warning needs a largest class of which an epoch draws less than a tenth, and more than a quarter of all images left out.
-	if bySize || largestClass <= 10*drawnPerClass || 4*unseenImages <= allImages {
+	hasLongTail := largestClass > 10*drawnPerClass && 4*unseenImages > allImages
+	if drawsBySize || !hasLongTail {
 		return nil
 	}
 	return []string{fmt.Sprintf("the classes have a long tail: an epoch draws about %d images of each, also of the largest with %d, and leaves out %d %% of "+
@@ -78,7 +83,7 @@ func (d *Plan) singleImages(r *recipe.Recipe, classes [][]int) []string {
 		return nil
 	}
 	remedy := "leave them out, or take a loss with proxies and batch.images: 1"
-	// singleBySplit counts the classes whose other images the split has held out.
+	// If most of these classes have other images that the split has held out, the split is the cause.
 	if 2*d.Data.singleBySplit > singleImageClasses {
 		remedy = "most have more images, which are held out; --protocol new holds out whole classes instead"
 	}

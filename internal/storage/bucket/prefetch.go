@@ -6,6 +6,9 @@ import (
 	"sync"
 )
 
+// A Reader (reader.go) reads one large object, and its prefetcher fetches in advance what will be read. Ahead queues requests for
+// spans, advance starts them as far as there is room, serve loads the bytes of one, and take hands a span to a read.
+
 // Span is a byte range of an object that will be read. Valid checks its bytes, as in Reader.Read. Any two spans must be equal or
 // disjoint.
 type Span struct {
@@ -43,12 +46,12 @@ type wantedSpan struct {
 
 // request fetches adjacent spans.
 type request struct {
-	spans        []Span
+	spans        []Span // in ascending order; serve overwrites them
 	offset, size int64
-	wantedSpans  int   // the number of its spans that are still wanted
-	held         int64 // its share of prefetcher.held
-	once         sync.Once
-	data         []byte
+	wantedSpans  int       // the number of its spans that are still wanted
+	held         int64     // its share of prefetcher.held
+	once         sync.Once // lets serve load data only once
+	data         []byte    // the bytes of all spans
 }
 
 // Ahead announces spans that will be read, and starts to prefetch them. It does not wait.
@@ -68,11 +71,12 @@ func (r *Reader) Ahead(spans []Span) {
 // enqueue expects one more read of each of some sorted spans, and returns their records. Spans that are not wanted yet join the
 // queue, adjacent ones in one request.
 func (p *prefetcher) enqueue(spans []Span) (call []*wantedSpan) {
-	var q *request
+	var q *request // the last request that this call has queued
 	for _, s := range spans {
 		w := p.wanted[s.Offset]
 		if w == nil {
-			if q == nil || q.offset+q.size != s.Offset || q.size >= requestBytes {
+			extendsRequest := q != nil && q.offset+q.size == s.Offset && q.size < requestBytes
+			if !extendsRequest {
 				q = &request{offset: s.Offset}
 				p.queue = append(p.queue, q)
 			}
@@ -100,7 +104,8 @@ func (p *prefetcher) expireOldestCall() {
 	p.calls = slices.Delete(p.calls, 0, 1)
 }
 
-// dropRead frees the lists of the calls whose spans have all been read.
+// dropRead frees the lists of the calls whose spans have all been read. Their places in p.calls stay, since these count
+// the age of the other calls.
 func (p *prefetcher) dropRead() {
 	for i, call := range p.calls {
 		if !slices.ContainsFunc(call, func(w *wantedSpan) bool { return w.pendingReads > 0 }) {
@@ -128,7 +133,7 @@ func (r *Reader) advance() {
 		if q.wantedSpans > 0 && !hasRoom {
 			return
 		}
-		p.queue[0] = nil
+		p.queue[0] = nil // The queue's array must not keep the request's bytes alive.
 		p.queue = p.queue[1:]
 		if q.wantedSpans == 0 { // Nobody wants the request any more.
 			continue
@@ -164,7 +169,8 @@ func (r *Reader) serve(q *request) []byte {
 	return q.data
 }
 
-// take copies the announced span at an offset into dst. It reports false if no such span was announced.
+// take copies the announced span at an offset into dst. It reports false if no such span was announced. If the span's
+// request has not started yet, take serves it itself.
 func (r *Reader) take(dst []byte, offset int64) bool {
 	p := &r.ahead
 	p.mu.Lock()
