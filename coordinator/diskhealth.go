@@ -10,6 +10,8 @@ import (
 	"github.com/metrixml/metrix/internal/clock"
 )
 
+// This file judges the disk under a node's raft log. c.writes times every write, and its Health has the figures.
+
 // An election takes six writes in a row, each with two fsyncs: the term and the two parts of a vote, on the candidate and then on a voter.
 // Raft gives it between one and two election timeouts.
 const (
@@ -71,24 +73,30 @@ func (c *consensus) logDiskFaults() {
 	logged := diskHealthy
 	for clock.Sleep(c.life.ctx, probeInterval) == nil {
 		state, fault := c.diskFault()
-		switch state {
-		case logged:
-		case diskHealthy:
+		if state == logged {
+			continue
+		}
+		if state == diskHealthy {
 			c.log.Info("the disk of this coordinator works again")
-		default:
+		} else {
 			c.log.Warn("this coordinator reports that " + fault)
 		}
 		logged = state
 	}
 }
 
-// probeDisk writes to an idle disk until the node ends. So a fault shows before an election depends on the disk, and is no longer reported once it is over.
+// probeDisk writes to an idle disk until the node ends. So a fault shows before an election depends on the disk, and is no
+// longer reported once it is over.
 func (c *consensus) probeDisk() {
 	for clock.Sleep(c.life.ctx, probeInterval) == nil {
 		health := c.writes.Health()
 		electing := c.raft.State() == raft.Candidate // A probe would delay the votes.
+		if health.Idle < idleProbe {
+			continue
+		}
 		// A node without others needs no votes, so it probes only to learn that a failure is over.
-		if health.Idle >= idleProbe && (c.hasOthers() && !electing || health.Failure != nil) {
+		preparesForVotes := c.hasOthers() && !electing
+		if preparesForVotes || health.Failure != nil {
 			_ = c.store.stable.SetUint64([]byte(diskProbe), 0) // diskFault reports the error
 		}
 	}

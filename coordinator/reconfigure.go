@@ -11,6 +11,9 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 )
 
+// This file has the leader's side of adding and removing coordinators. A member is here a node in raft's configuration, and never a
+// worker. The peers are the nodes that --peers lists.
+
 // change adds or removes a node at the request of that node or of an operator. Only the leadership loop calls it, one
 // request at a time, so that a retry cannot overtake the original.
 //
@@ -18,7 +21,7 @@ import (
 // Open, while its raft port is closed, to have any old membership removed, and then with Open, to be added as a voter.
 func (m *membership) change(data []byte) api.Reply {
 	a, err := api.Decode[api.Admission](data)
-	if err == nil && m.consensus.stream == nil {
+	if err == nil && m.consensus.stream == nil { // A single node has no network transport for raft.
 		err = errors.New("the leader was started without --peers and --raft-addr, so its group cannot change")
 	}
 	if err != nil {
@@ -43,7 +46,7 @@ func (m *membership) applyChange(a api.Admission) error {
 	switch {
 	case a.Address != "":
 		return m.invite(a.Node, a.Address)
-	case a.Remove && a.Node == m.cfg.ID && len(ids) > 1:
+	case a.Remove && a.Node == m.cfg.ID && len(ids) > 1: // The leader does not remove itself.
 		m.consensus.transferLeadership() // the next leader removes this node
 		return raft.ErrNotLeader
 	case a.Remove:
@@ -91,7 +94,7 @@ func (m *membership) addressOf(node string) string {
 	return string(address)
 }
 
-// remove removes a node from the group if a majority of the others is running. It is idempotent.
+// remove removes a node from the group if a majority of the others is running. ids lists the members. It is idempotent.
 func (m *membership) remove(node string, ids []string) error {
 	delete(m.invited, node)
 	i := slices.Index(ids, node)
@@ -105,13 +108,14 @@ func (m *membership) remove(node string, ids []string) error {
 	ctx, cancel := context.WithTimeout(m.life.ctx, discoveryTimeout)
 	defer cancel()
 	answers := map[string]bool{}
+	majority := len(rest)/2 + 1
 	err := api.Greet(ctx, m.cfg.NATS, m.cfg.Group, func(hello api.Hello) bool {
 		if slices.Contains(rest, hello.ID) {
 			answers[hello.ID] = true
 		}
-		return len(answers) <= len(rest)/2
+		return len(answers) < majority // Greet listens for as long as this is true.
 	})
-	if err != nil || len(answers) <= len(rest)/2 {
+	if err != nil || len(answers) < majority {
 		return errors.Join(err, fmt.Errorf("only %d of the other %d coordinators answer, and they need a majority: start them first", len(answers), len(rest)))
 	}
 	m.log.Info("a coordinator is removed from the group, as an operator asked", "id", node)

@@ -71,7 +71,8 @@ func Examine(e recipe.Engine, device int, try func(precision string, device int)
 	if p, err := xla.Look(); err == nil {
 		p.Preload() // as training does, so that the report lists the libraries that training gets
 	}
-	if number, err := deviceFor("auto", device); err == nil { // the engines report an error themselves
+	// device may be RankDevice, which is resolved here so that all engines try the same GPU. They report an error themselves.
+	if number, err := deviceFor("auto", device); err == nil {
 		device = number
 	}
 	xlaFailure := try(e.Precision, device)
@@ -104,7 +105,7 @@ func Examine(e recipe.Engine, device int, try func(precision string, device int)
 	}
 	at := newPlacement(eng.Name(), e.Precision, device)
 	r.Used, r.Device = eng.Name(), at.Device()
-	if r.Used == "onednn" {
+	if r.Used == "onednn" { // Its speed depends on the instruction set for bf16, and on whether the library is the older version 2.
 		r.Speed = speedNote(e.Precision, isaForBF16(), hasOneDNN2())
 	}
 	return r, Close(eng)

@@ -30,16 +30,18 @@ func (q Request) Recall(ctx context.Context, out string) (e Earlier, err error) 
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return e, err
 	}
+	// The inventory identifies the run's images. It is nil if the run has stored no split, and its methods allow for that.
 	inventory, err := split.ReadInventory(ctx, out)
 	if err != nil {
 		return e, err
 	}
+	// The images are compared by their names and labels, and for a finished run also by their contents.
 	depth := split.Names
 	if result != nil && result.Finished {
 		e.Result = result
 		depth = split.Contents
-		if gap := inventory.Unchecked(); gap != "" {
-			e.Note = "a run that finished earlier " + gap
+		if clause := inventory.Unchecked(); clause != "" { // An example is "has not recorded its images, so ...".
+			e.Note = "a run that finished earlier " + clause
 		}
 	}
 	e.Changes, err = q.Datasets.Compare(ctx, inventory, q.Data, q.Recipe, depth)
@@ -67,8 +69,8 @@ func CheckFinished(ctx context.Context, q Request, out string) (err error) {
 // AnotherName is the remedy for a changed dataset where a run's name decides its folder, as on a cluster.
 const AnotherName = "nothing is trained; to train on these images, give the run another name with --set name=NAME"
 
-// recall refuses to resume a finished run with other images. The split step has already checked the images' names and labels, and
-// has left out added images.
+// recall is the step of Prepare that refuses to resume a finished run with other images, and otherwise sets p.Earlier. It calls
+// Recall of the embedded Request. The split step has already checked the images' names and labels, and has left out added images.
 func (p *preparation) recall(ctx context.Context) error {
 	if !p.Resume || p.Purpose != Train || !rundir.Finished(p.Out) {
 		return nil
@@ -77,7 +79,8 @@ func (p *preparation) recall(ctx context.Context) error {
 	if err != nil {
 		return p.blame(err)
 	}
-	if earlier.Result != nil && !earlier.Changes.OnlyAdded() {
+	imagesIntact := earlier.Changes.OnlyAdded() // This also holds if nothing has changed.
+	if earlier.Result != nil && !imagesIntact {
 		return p.blame(earlier.Changes.Refusal(p.Data, p.Stored.Address(p.Out), split.RestoreOrRestart))
 	}
 	p.Earlier = earlier

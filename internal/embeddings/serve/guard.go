@@ -21,8 +21,10 @@ func (c *Config) normalize() (err error) {
 	if c.Public && c.Token != "" {
 		return errors.New("--public answers everybody, and --token only those who send it; leave out one of them")
 	}
+	// The prefix gets a slash at its start and none at its end, so "search/" becomes "/search", and "/" becomes "".
 	prefix := strings.TrimSuffix("/"+strings.Trim(c.PathPrefix, "/"), "/")
-	if prefix != "" && path.Clean(prefix) != prefix || strings.ContainsAny(prefix, "?#%") {
+	isClean := prefix == "" || path.Clean(prefix) == prefix
+	if !isClean || strings.ContainsAny(prefix, "?#%") {
 		return fmt.Errorf("--path-prefix %q must be a plain path, such as /search", c.PathPrefix)
 	}
 	c.PathPrefix = prefix
@@ -39,7 +41,7 @@ func (c *Config) normalize() (err error) {
 	return err
 }
 
-// parseOrigin returns an origin as browsers write it.
+// parseOrigin returns an origin as browsers write it: "HTTPS://Shop.example.com:443/" becomes "https://shop.example.com".
 func parseOrigin(text string) (string, error) {
 	if text == "*" {
 		return text, nil
@@ -52,7 +54,8 @@ func parseOrigin(text string) (string, error) {
 	return strings.TrimSuffix(u.String(), defaultPort), nil
 }
 
-// guard answers probes and preflights, which carry no token, and lets other requests through if they may be answered.
+// guard answers probes and preflights, which carry no token, and lets other requests through if they may be answered. A probe is a
+// health check, such as GET /healthz. A preflight is the request with which a browser asks whether a page may call this server (CORS).
 func (s *Server) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// The order matters. Probes pass whatever their Host is. The Host is checked before anything else is answered. A preflight
@@ -103,6 +106,7 @@ func (s *Server) shareWithOrigins(next http.Handler) http.Handler {
 	})
 }
 
+// preflight allows the calls of a page from an allowed origin, with whatever headers it asks for, and refuses other origins.
 func (s *Server) preflight(w http.ResponseWriter, r *http.Request) {
 	origin := r.Header.Get("Origin")
 	if !s.allowsOrigin(origin) {

@@ -34,6 +34,7 @@ func (t tensor) String() string {
 	return string(t.appendType(make([]byte, 0, 64)))
 }
 
+// appendType appends the tensor's type, such as tensor<32x512xf32>.
 func (t tensor) appendType(s []byte) []byte {
 	s = append(s, "tensor<"...)
 	for _, d := range t.dims {
@@ -159,7 +160,8 @@ func (b *builder) importValues(operands []tensor) []tensor {
 	return operands
 }
 
-// op applies an operation with attributes, which may follow a region, to operands.
+// op applies an operation to operands, and returns its result, which has the given type and dimensions. attributes is MLIR text. For
+// an operation that has a region, such as a reduction, that text begins with the region.
 func (b *builder) op(operation, attributes, dtype string, dims []int, operands ...tensor) tensor {
 	operands = b.importValues(operands)
 	out := b.newValue(dtype, dims)
@@ -177,7 +179,9 @@ func (b *builder) op(operation, attributes, dtype string, dims []int, operands .
 	return out
 }
 
-// writeLine writes an operation. It avoids package fmt, since some programs are written in every step.
+// writeLine writes an operation. It avoids package fmt, since some programs are written in every step. A line looks like this:
+//
+//	%3 = "stablehlo.add"(%1, %2)  : (tensor<8xf32>, tensor<8xf32>) -> tensor<8xf32>
 func (f *function) writeLine(out tensor, operation, attributes string, operands []tensor) {
 	names, types := make([]byte, 0, 64), make([]byte, 0, 256)
 	for i, o := range operands {
@@ -190,7 +194,7 @@ func (f *function) writeLine(out tensor, operation, attributes string, operands 
 	}
 	types = out.appendType(append(types, ") -> "...))
 	dialect := "stablehlo."
-	if strings.Contains(operation, ".") {
+	if strings.Contains(operation, ".") { // The operation names its own dialect.
 		dialect = ""
 	}
 	f.body.WriteString(out.name + ` = "` + dialect + operation + `"(` + string(names) + ") " + attributes + " : (" + string(types) + "\n")
@@ -214,14 +218,14 @@ func (b *builder) literal(like tensor, value string) tensor {
 
 // constant returns a constant with the type of like, whose elements are all v.
 func (b *builder) constant(like tensor, v float64) tensor {
-	digits := 9
+	digits := 9 // This many digits identify a float32, and 17 a float64.
 	if like.dtype == "f64" {
 		digits = 17
 	}
 	return b.literal(like, fmt.Sprintf("%.*e", digits, v))
 }
 
-// minusInfinity returns a constant with the type of like, whose elements are all minus infinity.
+// minusInfinity returns a constant with the type of like, whose elements are all minus infinity. MLIR takes it only as bits.
 func (b *builder) minusInfinity(like tensor) tensor {
 	if like.dtype == "bf16" {
 		return b.literal(like, "0xFF80")
@@ -277,10 +281,10 @@ func otherDims(x tensor, over []int) (dims, at []int) {
 	return dims, at
 }
 
-// reduce folds x over dimensions with the named operation. first is the initial value.
-func (b *builder) reduce(name string, x, first tensor, over ...int) tensor {
+// reduce folds x over dimensions with the named operation, starting from an initial value.
+func (b *builder) reduce(name string, x, initial tensor, over ...int) tensor {
 	dims, _ := otherDims(x, over)
-	return b.op("reduce", region(name, x.dtype)+fmt.Sprintf(" {dimensions = %s}", integersText(over)), x.dtype, dims, x, first)
+	return b.op("reduce", region(name, x.dtype)+fmt.Sprintf(" {dimensions = %s}", integersText(over)), x.dtype, dims, x, initial)
 }
 
 // region returns the MLIR region that combines two numbers with the named operation, as reductions and collectives need it.
@@ -304,10 +308,12 @@ func (b *builder) firstMaxMask(x tensor) tensor {
 	last := len(x.dims) - 1
 	_, others := otherDims(x, []int{last})
 	index := b.iota(x, last)
-	largest := b.compare("EQ", x, b.broadcast(b.reduceMax(x, last), x, others...))
-	end := b.literal(index, fmt.Sprint(x.dims[last]))
-	at := b.reduce("minimum", b.do("select", largest, index, end), b.literal(tensor{dtype: "i32"}, fmt.Sprint(x.dims[last])), last)
-	return b.compare("EQ", index, b.broadcast(at, index, others...))
+	isLargest := b.compare("EQ", x, b.broadcast(b.reduceMax(x, last), x, others...))
+	// The largest elements keep their indices, and all others get one past the end. The minimum is then the first largest one.
+	pastEnd := fmt.Sprint(x.dims[last])
+	candidates := b.do("select", isLargest, index, b.literal(index, pastEnd))
+	first := b.reduce("minimum", candidates, b.literal(tensor{dtype: "i32"}, pastEnd), last)
+	return b.compare("EQ", index, b.broadcast(first, index, others...))
 }
 
 // slice takes every stride-th of the elements [lo, hi) of each dimension.
@@ -392,12 +398,13 @@ func (b *builder) concat(dimension int, x ...tensor) tensor {
 	return b.op("concatenate", fmt.Sprintf("{dimension = %d : i64}", dimension), x[0].dtype, dims, x...)
 }
 
+// precisions returns the attribute that gives both operands of a product or a convolution the builder's precision.
 func (b *builder) precisions() string {
 	return strings.ReplaceAll("precision_config = [#stablehlo<precision P>, #stablehlo<precision P>]", "P", b.precision)
 }
 
 // dot is a batched matrix product. x and y share their first batchDims dimensions, and it sums over dimension i of x and j of y. The result
-// has the shared dimensions, then the remaining dimensions of x, and then those of y.
+// has the shared dimensions, then the remaining dimensions of x, and then those of y. batchDims is at most 2.
 func (b *builder) dot(dtype string, batchDims int, x, y tensor, i, j int) tensor {
 	batch := []int{0, 1}[:batchDims]
 	dims, _ := otherDims(x, []int{i})
@@ -415,7 +422,7 @@ type convWindow struct {
 	stride                        int
 	padBefore                     int // padding at the top and on the left
 	padAfterH, padAfterW          int // padding at the bottom and on the right; a negative number cuts pixels off
-	imageDilation, kernelDilation int // dilations
+	imageDilation, kernelDilation int // distance between the pixels of the image, and between the taps of the kernel; 1 for no gaps
 }
 
 // plainWindow has the same padding on all sides, and no dilation.
@@ -423,13 +430,25 @@ func plainWindow(stride, pad int) convWindow {
 	return convWindow{stride: stride, padBefore: pad, padAfterH: pad, padAfterW: pad, imageDilation: 1, kernelDilation: 1}
 }
 
-// convolve convolves x by w. order names the dimensions: "[b, f, 0, 1]x[o, i, 0, 1]->[b, f, 0, 1]".
+// convolve convolves x by w, and gives a result with the dimensions dims. order names the dimensions of x, of w and of the result, as in
+// "[b, f, 0, 1]x[o, i, 0, 1]->[b, f, 0, 1]": b is the batch, f the features, o and i the output and input features, and 0 and 1 the
+// height and the width.
 func (b *builder) convolve(x, w tensor, order string, window convWindow, dims ...int) tensor {
 	return b.convolveGroups(x, w, order, window, 1, 1, dims...)
 }
 
 // convolveGroups is convolve for groups of the features or of the batch of x. Each group has its own part of w.
-func (b *builder) convolveGroups(x, w tensor, order string, window convWindow, features, batches int, dims ...int) tensor {
-	return b.op("convolution", fmt.Sprintf("{window_strides = array<i64: %d, %[1]d>, padding = dense<[[%d, %d], [%[2]d, %[4]d]]> : tensor<2x2xi64>, lhs_dilation = array<i64: %[5]d, %[5]d>, rhs_dilation = array<i64: %[6]d, %[6]d>, dimension_numbers = #stablehlo.conv<%[7]s>, feature_group_count = %[8]d : i64, batch_group_count = %[9]d : i64, %[10]s}",
-		window.stride, window.padBefore, window.padAfterH, window.padAfterW, window.imageDilation, window.kernelDilation, order, features, batches, b.precisions()), x.dtype, dims, x, w)
+func (b *builder) convolveGroups(x, w tensor, order string, window convWindow, featureGroups, batchGroups int, dims ...int) tensor {
+	attributes := []string{
+		fmt.Sprintf("window_strides = array<i64: %d, %[1]d>", window.stride),
+		fmt.Sprintf("padding = dense<[[%d, %d], [%d, %d]]> : tensor<2x2xi64>",
+			window.padBefore, window.padAfterH, window.padBefore, window.padAfterW),
+		fmt.Sprintf("lhs_dilation = array<i64: %d, %[1]d>", window.imageDilation),
+		fmt.Sprintf("rhs_dilation = array<i64: %d, %[1]d>", window.kernelDilation),
+		fmt.Sprintf("dimension_numbers = #stablehlo.conv<%s>", order),
+		fmt.Sprintf("feature_group_count = %d : i64", featureGroups),
+		fmt.Sprintf("batch_group_count = %d : i64", batchGroups),
+		b.precisions(),
+	}
+	return b.op("convolution", "{"+strings.Join(attributes, ", ")+"}", x.dtype, dims, x, w)
 }

@@ -10,6 +10,10 @@ import (
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
+// This file chooses the memory, the cores and the disk of a Job's pods. j.Memory, j.CPU and j.Disk begin with the values of the flags,
+// and are empty or 0 without them. j.Needs has the estimates of the dry run for one pod. In Kubernetes, a request is what a pod is
+// guaranteed, and a limit is the most that it may use.
+
 // gpuRuntimeGiB is an allowance for the host memory of CUDA and XLA's compiler, for each GPU. It is not measured.
 const gpuRuntimeGiB = 4
 
@@ -19,14 +23,18 @@ const leastMemoryGiB = 2
 // gib converts bytes to GiB, and rounds up.
 func gib(bytes int64) int { return int((bytes + 1<<30 - 1) >> 30) }
 
-// amount returns the value of a Kubernetes quantity, or 0 if the text is not one.
+// amount returns the value of a Kubernetes quantity, such as 500m or 8Gi, or 0 if the text is not one.
 func amount(text string) float64 {
 	m := quantity.FindStringSubmatch(text)
 	if m == nil {
 		return 0
 	}
-	n, _ := strconv.ParseFloat(m[1], 64)
-	return n * map[string]float64{"": 1, "m": 1e-3, "k": 1e3, "M": 1e6, "G": 1e9, "T": 1e12, "Ki": 1 << 10, "Mi": 1 << 20, "Gi": 1 << 30, "Ti": 1 << 40}[m[2]]
+	number, suffix := m[1], m[2]
+	factors := map[string]float64{
+		"": 1, "m": 1e-3, "k": 1e3, "M": 1e6, "G": 1e9, "T": 1e12, "Ki": 1 << 10, "Mi": 1 << 20, "Gi": 1 << 30, "Ti": 1 << 40,
+	}
+	n, _ := strconv.ParseFloat(number, 64)
+	return n * factors[suffix]
 }
 
 // plusAQuarter adds a safety margin to an estimate.
@@ -35,7 +43,8 @@ func plusAQuarter(bytes int64) int64 { return bytes * 5 / 4 }
 // withMargin is the memory of a pod whose worker needs an estimated number of bytes, with a margin and the GPUs' allowance.
 func (j *Job) withMargin(bytes int64) string {
 	const spareBytes = 512 << 20
-	return fmt.Sprint(max(leastMemoryGiB, gib(plusAQuarter(bytes)+spareBytes))+gpuRuntimeGiB*j.GPUs, "Gi")
+	workerGiB := max(leastMemoryGiB, gib(plusAQuarter(bytes)+spareBytes))
+	return fmt.Sprint(workerGiB+gpuRuntimeGiB*j.GPUs, "Gi")
 }
 
 // chooseResources decides the resources that no flag gives, and tells the user. They do not depend on the number of workers, since the
@@ -57,7 +66,8 @@ func (j *Job) chooseMemory() error {
 	// the batch was sized for.
 	needs := j.Needs
 	safeMemory := j.withMargin(needs.Alone)
-	if j.Memory == "" && needs.Sized > 0 && j.withMargin(needs.Sized) != safeMemory { // a worker has the whole batch only until others join
+	// A worker has the whole batch only until others join. So without --memory, it requests Sized, and Alone is only its limit.
+	if j.Memory == "" && needs.Sized > 0 && j.withMargin(needs.Sized) != safeMemory {
 		j.Memory = j.withMargin(needs.Sized)
 		j.MemoryLimit = safeMemory
 	}
@@ -75,10 +85,11 @@ func (j *Job) chooseMemory() error {
 // chooseCores sets the request and the limit of a pod's cores, and says if GPUs may wait for them.
 func (j *Job) chooseCores() {
 	needs := j.Needs
+	// --cpu is both the limit and the request. The limit is set first, while j.CPU still has only the flag's value.
 	j.CPULimit = cmp.Or(j.CPU, fmt.Sprint(max(needs.Cores, needs.MostCores)))
 	j.CPU = cmp.Or(j.CPU, fmt.Sprint(needs.Cores))
 	switch cores := amount(j.CPU); {
-	case j.Nodes != nil && cores < float64(j.Nodes.Cores):
+	case j.Nodes != nil && cores < float64(j.Nodes.Cores): // Nodes is the estimate for several pods with GPUs.
 		j.Events.Noticef("fast GPUs may wait for the data loader and the all-reduce; a worker requests %s cores and may use %s. Give --cpu %d, or as many as a node has",
 			j.CPU, j.CPULimit, j.Nodes.Cores)
 	case j.GPUs > 0 && cores < float64(needs.BusyCores):
@@ -106,11 +117,13 @@ const (
 // chooseDisk sets the size of a pod's disk, which holds the images that are cached from an object store, and what the run writes.
 // The cache gets at least half of the default size or of --disk.
 func (j *Job) chooseDisk() {
-	imagesGiB, outputGiB := gib(j.Pack), gib(j.Needs.Disk)
+	imagesGiB, outputGiB := gib(j.Pack), gib(j.Needs.Disk) // Pack is the size of the images, if they are in an object store.
 	if j.Disk > 0 {
+		// The disk is given. The cache grows beyond its half only into the room that the output leaves.
 		j.DiskGiB = j.Disk
 		j.CacheGiB = max(1, j.Disk/2, min(imagesGiB, j.Disk-outputGiB))
 	} else {
+		// The cache holds the images, up to its usual limit, and the disk grows to hold the cache and the output.
 		defaultGiB := leastDiskGiB
 		if bucket.Is(j.Data) {
 			defaultGiB = leastDiskWithCacheGiB

@@ -50,11 +50,12 @@ type outageWaiter struct {
 	since time.Time // when the outage began, so that the runs of a queue do not each wait for it; zero if there is none
 }
 
-// newOutageWaiter keeps the probes that succeed now, for some runs. The probes repeat what Check has said, unless o.Events is nil.
+// newOutageWaiter returns a waiter for some runs. It keeps only the probes that succeed now, since any other would make every failure
+// look like an outage. Some probes prepare a row again, and so repeat the messages of Grid.Check unless o.Events is nil.
 func (o Grid) newOutageWaiter(ctx context.Context, runs []pending, stored *rundir.Mirror, limit time.Duration) *outageWaiter {
-	p := &outageWaiter{limit: limit, own: map[*report.Row][]probe{}}
+	w := &outageWaiter{limit: limit, own: map[*report.Row][]probe{}}
 	if len(runs) == 0 {
-		return p
+		return w
 	}
 	output := func(ctx context.Context) error {
 		if err := disk.Probe(o.Out); err != nil {
@@ -62,10 +63,11 @@ func (o Grid) newOutageWaiter(ctx context.Context, runs []pending, stored *rundi
 		}
 		return stored.Claims(o.Out).Probe(ctx)
 	}
-	p.shared = slices.DeleteFunc([]probe{output, o.TryNATS}, func(try probe) bool { return try == nil || try(ctx) != nil })
+	w.shared = slices.DeleteFunc([]probe{output, o.TryNATS}, func(try probe) bool { return try == nil || try(ctx) != nil })
+	// readable says of each place that was tried whether it could be read. "" stands for a key that is not set, and is never tried.
 	readable := map[string]bool{"": false}
 	for _, r := range runs {
-		if p.own[r.row] != nil {
+		if w.own[r.row] != nil { // Another run of this row has already added its probes.
 			continue
 		}
 		for _, place := range []string{r.row.Data, r.Recipe.Data.Path, r.Recipe.Model.Pretrained} {
@@ -73,15 +75,15 @@ func (o Grid) newOutageWaiter(ctx context.Context, runs []pending, stored *rundi
 				readable[place] = read(ctx, place) == nil
 			}
 			if readable[place] {
-				p.own[r.row] = append(p.own[r.row], func(ctx context.Context) error { return read(ctx, place) })
+				w.own[r.row] = append(w.own[r.row], func(ctx context.Context) error { return read(ctx, place) })
 			}
 		}
-		p.own[r.row] = append(p.own[r.row], func(ctx context.Context) error {
+		w.own[r.row] = append(w.own[r.row], func(ctx context.Context) error {
 			_, err := o.prepareRow(ctx, r.row) // this has succeeded in Check
 			return err
 		})
 	}
-	return p
+	return w
 }
 
 // read probes a file, a folder or an address in an object store.
@@ -89,14 +91,15 @@ func read(ctx context.Context, place string) error {
 	return vfs.With(ctx, place, func(folder vfs.Folder) error { return folder.Reach(ctx) })
 }
 
-// away returns the error of the first probe that fails for a row. row may be nil. The error of a shared probe is an errOutage.
-func (p *outageWaiter) away(ctx context.Context, row *report.Row) error {
-	for _, try := range p.shared {
+// firstUnreachable returns the error of the first probe that fails for a row, or nil if all succeed. row may be nil. The error of a
+// shared probe is an errOutage.
+func (w *outageWaiter) firstUnreachable(ctx context.Context, row *report.Row) error {
+	for _, try := range w.shared {
 		if err := try(ctx); err != nil {
 			return outage{err}
 		}
 	}
-	for _, try := range p.own[row] {
+	for _, try := range w.own[row] {
 		if err := try(ctx); err != nil {
 			return err
 		}
@@ -109,22 +112,26 @@ type outage struct{ error }
 
 func (outage) Is(target error) bool { return target == errOutage }
 
-// mayPass reports whether an error comes from a server that the sweep has reached before. The server may be back before it is probed.
-func (p *outageWaiter) mayPass(err error) bool {
-	return len(p.shared) > 0 && (errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) || errors.Is(err, hub.ErrAway))
+// mayBeBriefOutage reports whether an error comes from an object store or the model hub, which may be back before it is probed.
+// A waiter without shared probes, such as the zero value, takes no error for one.
+func (w *outageWaiter) mayBeBriefOutage(err error) bool {
+	isOfServer := errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) || errors.Is(err, hub.ErrAway)
+	return len(w.shared) > 0 && isOfServer
 }
 
 // do calls try until it succeeds, fails without an outage, or the outage outlasts the limit. In the last case, the error is an errOutage
-// if no other run could go on either. row is the row of the run that is tried, or nil.
-func (p *outageWaiter) do(ctx context.Context, row *report.Row, try func() error) error {
+// if no other run could go on either. row is the row of the run that is tried. It is nil for other work, such as taking the
+// next run from the queue.
+func (w *outageWaiter) do(ctx context.Context, row *report.Row, try func() error) error {
 	pause, outages := firstPause, 1
 	for {
 		began := time.Now()
 		err := try()
 		if err == nil {
 			// A success ends the outage only if it is a run's, or has followed a wait. Handing out a run says nothing of its data.
-			if row != nil || pause > firstPause {
-				p.reset()
+			hasWaited := pause > firstPause
+			if row != nil || hasWaited {
+				w.reset()
 			}
 			return nil
 		}
@@ -132,42 +139,47 @@ func (p *outageWaiter) do(ctx context.Context, row *report.Row, try func() error
 		if ctx.Err() != nil || errors.Is(err, cli.ErrInterrupted) || errors.As(err, new(*claim.Taken)) {
 			return err
 		}
-		// away is the error of the first failing probe. If all succeed, the failure is the run's own, unless a server may have been away briefly.
-		away := p.away(ctx, row)
-		if away == nil && !p.mayPass(err) {
-			p.reset()
+		// If all probes succeed, the failure is the run's own, unless a server may have been away briefly.
+		unreachable := w.firstUnreachable(ctx, row)
+		if unreachable == nil && !w.mayBeBriefOutage(err) {
+			w.reset()
 			return err
 		}
-		if p.limit > 0 && time.Since(began) > p.limit && outages < mostOutages { // the run has trained since the last outage
+		// An attempt that lasted longer than the limit has trained since the last outage, so this is a new one.
+		isNewOutage := w.limit > 0 && time.Since(began) > w.limit
+		if isNewOutage && outages < mostOutages {
 			outages++
-			p.reset()
+			w.reset()
 		}
 		// The loop pauses at least once, and then until all probes succeed.
-		for waited := false; away != nil || !waited; waited = true {
+		for {
 			cause := err
-			if away != nil {
-				cause = away
+			if unreachable != nil {
+				cause = unreachable
 			}
-			if err := p.wait(ctx, cause, pause); err != nil {
+			if err := w.wait(ctx, cause, pause); err != nil {
 				return err
 			}
 			pause = min(2*pause, lastPause)
-			away = p.away(ctx, row)
+			unreachable = w.firstUnreachable(ctx, row)
+			if unreachable == nil {
+				break
+			}
 		}
 	}
 }
 
 // wait pauses during an outage. If that has reached the limit, it returns the cause instead.
-func (p *outageWaiter) wait(ctx context.Context, cause error, pause time.Duration) error {
+func (w *outageWaiter) wait(ctx context.Context, cause error, pause time.Duration) error {
 	if ctx.Err() != nil {
 		return cli.ErrInterrupted
 	}
-	lasted := p.lasted(cause)
-	if p.limit > 0 && lasted >= p.limit {
-		return fmt.Errorf("after %v (--timeout): %w", p.limit, cause)
+	lasted := w.lasted(cause)
+	if w.limit > 0 && lasted >= w.limit {
+		return fmt.Errorf("after %v (--timeout): %w", w.limit, cause)
 	}
-	if p.limit > 0 {
-		pause = min(pause, p.limit-lasted)
+	if w.limit > 0 {
+		pause = min(pause, w.limit-lasted)
 	}
 	select {
 	case <-ctx.Done():
@@ -177,26 +189,26 @@ func (p *outageWaiter) wait(ctx context.Context, cause error, pause time.Duratio
 	}
 }
 
-// lasted returns how long the outage has lasted, and announces a new one.
-func (p *outageWaiter) lasted(cause error) time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.since.IsZero() {
-		p.since = time.Now()
+// lasted returns how long the outage has lasted, and begins and announces one if there is none.
+func (w *outageWaiter) lasted(cause error) time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.since.IsZero() {
+		w.since = time.Now()
 		limit := "without a limit"
-		if p.limit > 0 {
-			limit = fmt.Sprint("for up to ", p.limit)
+		if w.limit > 0 {
+			limit = fmt.Sprint("for up to ", w.limit)
 		}
-		p.events.Noticef("the sweep waits %s (--timeout): %s", limit, usererror.Sentence(cause))
+		w.events.Noticef("the sweep waits %s (--timeout): %s", limit, usererror.Sentence(cause))
 	}
-	return time.Since(p.since)
+	return time.Since(w.since)
 }
 
 // reset ends the outage, so that the next one has the whole timeout.
-func (p *outageWaiter) reset() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.since = time.Time{}
+func (w *outageWaiter) reset() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.since = time.Time{}
 }
 
 // removeOwnClaims removes from a run's folder the claims of this process's earlier attempts, which an outage has left behind.

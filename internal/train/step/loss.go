@@ -9,7 +9,11 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
-// newLoss sets t.sum, and returns it for the engine. A single loss of weight 1 is an engine.Supervised, which any engine can recognise.
+// This file builds the loss that a Trainer gives its engine: a weighted sum of supervised losses, which semi-supervised training
+// wraps in a semiSupervised.
+
+// newLoss sets t.sum to the weighted sum of the first loss (Config.Loss) and the further terms, and returns it for the engine.
+// If the sum is a single loss of weight 1, it returns that engine.Supervised instead, which any engine can recognise.
 func (t *Trainer) newLoss() (engine.Loss, error) {
 	cfg := &t.cfg
 	if len(cfg.Terms) > engine.MostTerms {
@@ -28,7 +32,9 @@ func (t *Trainer) newLoss() (engine.Loss, error) {
 		if err != nil {
 			return nil, err
 		}
-		t.sum.Terms = append(t.sum.Terms, engine.LossTerm{Supervised: engine.Supervised{Loss: loss}, Weight: term.Weight, BatchOnly: term.BatchOnly, Waits: term.Waits})
+		t.sum.Terms = append(t.sum.Terms, engine.LossTerm{
+			Supervised: engine.Supervised{Loss: loss}, Weight: term.Weight, BatchOnly: term.BatchOnly, Waits: term.Waits,
+		})
 	}
 	if t.sum.Weight == 1 && len(t.sum.Terms) == 0 {
 		return t.sum.First, nil
@@ -37,12 +43,12 @@ func (t *Trainer) newLoss() (engine.Loss, error) {
 }
 
 // semiSupervised is the supervised loss of a batch's labelled rows, plus a triplet loss over all rows, whose triplets are mined with
-// propagated labels.
+// propagated labels. In each step, begin must be called once, and then Share for each own shard.
 type semiSupervised struct {
 	supervised engine.Loss
 	triplets   *semi.Loss
-	weight     float64
-	indices    []int // indices of the batch's labelled rows
+	weight     float64 // weight of the triplet loss
+	indices    []int   // indices of the batch's labelled rows
 
 	// The following are the labels, embeddings and gradients of the labelled rows alone.
 	labels []int32
@@ -64,7 +70,8 @@ func (l *semiSupervised) begin(rows []float32, labels []int32, dim int) error {
 // Share implements engine.Loss. It evaluates the supervised loss on the labelled rows alone, scatters its gradient back to their places
 // in the batch, and adds the triplet loss of the shard's range of all rows.
 func (l *semiSupervised) Share(grad metrix.Gradient, b metrix.Batch, mix metrix.Mix, shard, shards int) (engine.Value, error) {
-	batchGrads, n := grad.Embeddings, len(b.Labels)
+	// grad, b and mix are copies, which are narrowed to the labelled rows below. These two keep their values for the whole batch.
+	batchGrads, batchRows := grad.Embeddings, len(b.Labels)
 	clear(l.grads)
 	labels := l.labels
 	// With sampled proxies, the batch's classes have been renumbered since begin, so the labels are gathered again.
@@ -82,7 +89,9 @@ func (l *semiSupervised) Share(grad metrix.Gradient, b metrix.Batch, mix metrix.
 	if err != nil {
 		return v, err
 	}
+	// Both Scatter and Evaluate add to batchGrads.
 	semi.Scatter(batchGrads, l.grads, l.indices, b.Dim)
-	v.Mined = l.triplets.Evaluate(batchGrads, n*shard/shards, n*(shard+1)/shards, l.weight)
+	lo, hi := batchRows*shard/shards, batchRows*(shard+1)/shards
+	v.Mined = l.triplets.Evaluate(batchGrads, lo, hi, l.weight)
 	return v, nil
 }
