@@ -10,7 +10,8 @@ import (
 )
 
 // Each row of a set is an image of Train, Test or Rest, with its class, its part, its line in the table and its other cells.
-// Whatever copies or checks a set calls Set.withAllRows, and goes through Set.rows.
+// Whatever copies or checks a set calls Set.withAllRows, and goes through Set.rows. That returns a pass, a list with an imageRef
+// (a split and an index in it) for each row. A set is derived if it was made from another, its parent, as by HoldOut or Divide.
 
 // withAllRows returns the set with all its rows and columns. Its Rest is not nil. It shares the files of s, and reads no image.
 // A set that was divided has only the images of its splits.
@@ -26,7 +27,8 @@ func (s *Set) withAllRows() (*Set, error) {
 	} else {
 		out.readCells = nil
 	}
-	restCopy := *cmp.Or(rest, &Split{Root: train.Root, origin: train.origin})
+	empty := &Split{Root: train.Root, origin: train.origin}
+	restCopy := *cmp.Or(rest, empty)
 	restCopy.decoder = train.decoder
 	out.Rest = &restCopy
 	return &out, out.loadCells()
@@ -75,13 +77,15 @@ func element[T any](list []T, i int) (value T) {
 // It is nil for other sets.
 func (s *Set) Order() []int {
 	// The lines are unknown for a derived set, for one whose cells have not been loaded yet, and for one without a table or shards.
-	if s.parent != nil || s.readCells != nil || !slices.ContainsFunc(s.splits(), func(split *Split) bool { return split.lines != nil }) {
+	hasLines := func(split *Split) bool { return split.lines != nil }
+	if s.parent != nil || s.readCells != nil || !slices.ContainsFunc(s.splits(), hasLines) {
 		return nil
 	}
 	return s.byLine()
 }
 
-// byLine returns the indices of the rows in the order of their lines. An image of a combined set that has two roles counts once.
+// byLine returns the indices into Set.rows in the order of their lines. In a set that combines datasets, an image may be in two parts
+// with the same line, and then counts once.
 func (s *Set) byLine() []int {
 	all := s.rows()
 	order := span(len(all))
@@ -106,7 +110,9 @@ func span(n int) []int {
 // isTrainable reports whether Open could have returned a set: it has both splits, and each of their images has a label and a part.
 func (s *Set) isTrainable() bool {
 	for _, split := range []*Split{s.Train, s.Test} {
-		if len(split.Images) <= split.QueryImages || split.rowsWithoutPart > 0 || slices.Contains(split.Classes, "") {
+		lacksImages := len(split.Images) <= split.QueryImages // The split is empty, or has queries without a gallery.
+		lacksLabels := slices.Contains(split.Classes, "")
+		if lacksImages || split.rowsWithoutPart > 0 || lacksLabels {
 			return false
 		}
 	}
@@ -124,6 +130,7 @@ func (s *Split) keepRows(kept []int) *Split {
 		n, _ := slices.BinarySearch(kept, end)
 		return n
 	}
+	// Queries and unlabelled training images are at the start of a split, and rows without a part are at its end.
 	out.QueryImages = countKeptBefore(s.QueryImages)
 	out.unlabelledForTraining = countKeptBefore(s.unlabelledForTraining)
 	out.rowsWithoutPart = len(kept) - countKeptBefore(len(s.Images)-s.rowsWithoutPart)

@@ -16,9 +16,11 @@ import (
 	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
-// Shards are embedded as they are read, before their labels are known. The scan of a shard has its vectors and rows, and is stored
-// as a part in the folder Target.Scans. One task then opens the dataset from the scans, finds each row's vector by its key, and
-// writes the index.
+// A shard is here one of the files of a dataset, as in WebDataset, and not a share of a batch. Shards are embedded as they are read,
+// before their labels are known. The scan of a shard has its vectors and rows, and is stored as a part in the folder Target.Scans.
+// One task then opens the dataset from the scans, finds each row's vector by its key, and writes the index.
+//
+// The receiver w is one task's state (index.go). Its field update describes the index that exists already, and is nil without one.
 
 // scans are the stored scans of all shards.
 type scans struct {
@@ -36,25 +38,26 @@ func (w *indexing) writeShards(ctx context.Context, shards *dataset.ShardPieces)
 		Published: w.published(), Supersede: w.deletesOthers(), Note: w.show.Line,
 	}
 	fewLocalShards := shards.Len() < t.Task.Count && !bucket.Is(w.pieces.source.Data)
-	// The first two cases concern an index that exists: it is this very index, or the user has not asked to replace it.
 	switch {
-	case w.isLate():
+	case w.isLate(): // Other tasks have completed this very index.
 		err = w.completeAlready(ctx, w.table.Plan)
-	case u != nil && u.Refusal != nil:
+	case u != nil && u.Refusal != nil: // Another index exists, and the user has not asked to replace it.
 		return usererror.Mark(u.Refusal)
 	case !w.encoder.BatchInvariant, fewLocalShards && !t.HasScans():
 		err = w.writeWhole(ctx)
 	default:
 		err = w.scanAndJoin(ctx, shards, job)
-		if err == nil || !event.WholeShards.In(err.Error()) { // The error of another task arrives as text.
+		// The error of another task arrives as text, so dataset.ErrWhole is recognised by the code in its message.
+		needsWhole := err != nil && event.WholeShards.In(err.Error())
+		if !needsWhole {
 			return err
 		}
-		// The scans are given up, and all images are decoded again, so the count of faint images starts anew.
+		// The scans are given up, and all images are decoded again, so the list of faint images (dataset.Split.Faint) starts anew.
 		w.faint = map[string]faintImages{}
 		err = w.writeWhole(ctx)
 	}
 	if err == nil && t.Task.Rank == 0 {
-		job.Tidy(ctx)
+		job.Tidy(ctx) // The index was completed without this task's scans, but some may be left in their folder.
 	}
 	return err
 }
@@ -85,7 +88,7 @@ func (w *indexing) scanAndJoin(ctx context.Context, shards *dataset.ShardPieces,
 			return w.embedScanned(progress.With(ctx, nil), images, oldKeys, out)
 		})
 	}
-	joined := false
+	joined := false // Finish runs in only one of the tasks, and joined says that this one has written the index.
 	job.Finish = func(ctx context.Context, folder *parts.Folder, m *parts.Manifest) error {
 		err := w.joinScans(ctx, shards, &scans{Manifest: m, folder: folder})
 		joined = err == nil
@@ -104,7 +107,8 @@ func (w *indexing) scanAndJoin(ctx context.Context, shards *dataset.ShardPieces,
 	return nil
 }
 
-// embedScanned is a dataset.ScanVisitor that writes the vectors of the images whose keys are not in oldKeys.
+// embedScanned is a dataset.ScanVisitor that writes the vectors of the images whose keys are not in oldKeys. It returns the error of
+// each broken image, by its row.
 func (w *indexing) embedScanned(ctx context.Context, images *dataset.Set, oldKeys map[vectors.Key]bool, out io.Writer) (map[int]error, error) {
 	if err := w.takePiece(images); err != nil {
 		return nil, err
@@ -133,7 +137,7 @@ func (w *indexing) embedScanned(ctx context.Context, images *dataset.Set, oldKey
 	if err := w.embedRows(ctx, todo, func(int) {}); err != nil {
 		return nil, err
 	}
-	// The vectors move from the partial file into the scan. The result has the error of each broken image, by its row.
+	// The vectors move from the partial file into the scan.
 	return w.broken, w.partial.Drain(out)
 }
 
@@ -154,14 +158,15 @@ func (w *indexing) joinScans(ctx context.Context, shards *dataset.ShardPieces, s
 	}
 	w.scans = s
 	w.unsupported = source.Unread
-	// Without a Read function, scanned.Set has all rows. With one, the rows are read a part at a time where possible, or else all at once.
-	switch {
-	case scanned.Read == nil:
-	case w.target.Folder != "" && !w.update.keepsVectors():
-		return w.joinRanges(ctx, scanned)
-	default:
-		source.Set, err = scanned.Read(0, scanned.Summary.Rows)
+	if scanned.Read == nil { // scanned.Set has all rows.
+		return w.write(ctx, source)
 	}
+	// The rows have yet to be read: a part at a time where possible, or else all at once.
+	writesParts := w.target.Folder != ""
+	if writesParts && !w.update.keepsVectors() {
+		return w.joinRanges(ctx, scanned)
+	}
+	source.Set, err = scanned.Read(0, scanned.Summary.Rows)
 	if err != nil {
 		return err
 	}
@@ -172,7 +177,9 @@ func (w *indexing) joinScans(ctx context.Context, shards *dataset.ShardPieces, s
 func (w *indexing) joinRanges(ctx context.Context, scanned dataset.Scanned) error {
 	total := scanned.Summary.Rows
 	size := partRows(total)
-	return w.writePieces(ctx, w.table.Plan, (total+size-1)/size, scanned.Summary, func(part int) (positions []int, err error) {
+	count := (total + size - 1) / size
+	// The function loads the rows of one part into w, and returns their positions in the whole index.
+	return w.writePieces(ctx, w.table.Plan, count, scanned.Summary, func(part int) (positions []int, err error) {
 		source := w.pieces.source
 		source.Set, err = scanned.Read(part*size, min((part+1)*size, total))
 		if err == nil {

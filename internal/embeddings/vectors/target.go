@@ -20,7 +20,8 @@ import (
 // stagedSuffix ends the name of the folder in which the parts of one file wait until they are joined.
 const stagedSuffix = ".parts"
 
-// scansSuffix ends the name of the folder in which the embeddings of shards wait for their rows.
+// scansSuffix ends the name of the folder of scans. A dataset that comes in several files, called shards, is embedded before its labels
+// are known. The scan of a shard holds its vectors until they are joined to the rows of the index.
 const scansSuffix = ".shards"
 
 // Target is the destination of an index that a command writes. It remembers what was there when it was opened, so that it notices
@@ -36,10 +37,10 @@ type Target struct {
 	// Manifest is the manifest of the index in parts that OpenTarget found, or nil.
 	Manifest *parts.Manifest
 
-	release func()     // nil unless the file is claimed
-	parent  vfs.Folder // parent has the file under name.
-	name    string
-	version string // version of the file that OpenTarget found; empty if there was none
+	release func()     // ends the claim that keeps other commands from writing the file; nil without a claim
+	parent  vfs.Folder // the folder that holds the file, on a disk or in a bucket
+	name    string     // name of the file in parent
+	version string     // version of the file that OpenTarget found; empty if there was none
 }
 
 // OpenTarget finds what is at a path or an address. A task that works alone keeps other commands from writing that path, until Close.
@@ -81,19 +82,18 @@ func (t *Target) survey(ctx context.Context) (err error) {
 	t.Manifest, err = manifestAt(ctx, t.Address)
 	// No file is at the .parquet address. If finished or unfinished parts are there, the index is in parts. If there are none, it will
 	// be in parts when several tasks share it, or when the address is a folder already.
-	switch {
-	case err == nil, errors.Is(err, parts.ErrUnfinished):
-		t.Folder = t.Address
-		t.Exists = err == nil
-	case !errors.Is(err, fs.ErrNotExist):
+	t.Exists = err == nil
+	hasParts := t.Exists || errors.Is(err, parts.ErrUnfinished)
+	if !hasParts && !errors.Is(err, fs.ErrNotExist) {
 		return err
-	case !t.Task.Alone(), isDir(t.Address):
+	}
+	if hasParts || !t.Task.Alone() || isDir(t.Address) {
 		t.Folder = t.Address
 	}
 	return nil
 }
 
-// fileVersion returns the version of the file, which is empty if there is none.
+// fileVersion returns the size of the file, a space, and the version that its disk or bucket gives it. It is empty if there is no file.
 func (t *Target) fileVersion(ctx context.Context) (string, error) {
 	object, err := t.parent.Stat(ctx, t.name)
 	switch {
@@ -129,7 +129,7 @@ func (t *Target) Published(ctx context.Context, plan string) (bool, error) {
 	current := *t
 	changed, err := t.Changed(ctx)
 	if changed {
-		current.Manifest = nil
+		current.Manifest = nil // The new index is a file.
 	} else if err == nil && t.InParts() {
 		current.Manifest, err = currentAt(ctx, t.Address)
 		changed = !current.Manifest.Same(t.Manifest)
@@ -153,7 +153,7 @@ func (t *Target) Version() string {
 	return t.version
 }
 
-// Scans is the folder in which the embeddings of shards wait for their rows.
+// Scans is the address of the folder of scans; see scansSuffix.
 func (t *Target) Scans() string { return vfs.WorkName(t.Address, scansSuffix) }
 
 // HasScans reports whether the folder Scans exists on this disk.
@@ -228,7 +228,7 @@ func (t *Target) checkUnchanged(ctx context.Context, plan string) error {
 		return fmt.Errorf("%s %w", t.Address, parts.ErrOvertaken)
 	}
 	if err == nil && t.InParts() {
-		_, err = t.Published(ctx, plan)
+		_, err = t.Published(ctx, plan) // Parts of the same plan may be replaced, so only the error matters.
 	}
 	return err
 }
@@ -243,6 +243,7 @@ func (t *Target) replaceFolder(ctx context.Context, fill func(*os.File) error) e
 		return err
 	}
 	aside := asideOf(folder)
+	// An interrupted command may have left a folder under that name.
 	if err := disk.Discard(aside); err != nil && !errors.Is(err, fs.ErrNotExist) && isDir(aside) {
 		return err
 	}

@@ -8,6 +8,10 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
+// This file has the layers of transformers. A token counts as a pixel, so pixels(x) is the number of tokens of a row. The notes of an
+// op are what its forward kernel saves for its backward kernel. A method division says how threads can share a single row in Eval
+// mode (parts.go); the zero division leaves rows whole.
+
 // noNotes is kernelOp.bytes for an op that saves no notes.
 func noNotes(*builder) int64 { return 0 }
 
@@ -48,10 +52,13 @@ type attentionOp struct {
 
 func (o *attentionOp) division(b *builder) division {
 	width := int64(o.y.shape.C)
-	if width/o.heads%int64(b.lib.block) != 0 {
+	headWidth := width / o.heads
+	if headWidth%int64(b.lib.block) != 0 { // Two heads would share a channel block.
 		return division{}
 	}
-	return division{partition: partition{byHeads, o.heads}, worthASection: 2*width*pixels(o.y)*pixels(o.y) >= int64(b.parts)*leastProducts}
+	// Each pair of tokens costs two products for each channel: one for its score, and one for the weighted sum of the values.
+	products := 2 * width * pixels(o.y) * pixels(o.y)
+	return division{partition: partition{byHeads, o.heads}, worthASection: products >= int64(b.parts)*leastProducts}
 }
 
 func (o *attentionOp) forward(b *builder) {
@@ -92,7 +99,8 @@ func (g *graph) rotary(l *model.Rotary, x *value) *value {
 	block, size := g.net.lib.block, x.shape.C/3/l.Heads
 	angles := l.Angles(int(pixels(x)), size)
 	// The table has all cosines and then all sines, each as [block of angles][token][angle]. sines is the index of the first sine.
-	sines := (size/2 + block - 1) / block * block * len(angles)
+	paddedAngles := (size/2 + block - 1) / block * block // a token has one angle for two channels, padded to whole blocks
+	sines := paddedAngles * len(angles)
 	table := make([]float32, 2*sines)
 	for p, ofToken := range angles {
 		for k, angle := range ofToken {
@@ -109,6 +117,7 @@ func (g *graph) rotary(l *model.Rotary, x *value) *value {
 	})
 }
 
+// poolTokens adds the pooling of a row's tokens into one vector.
 func (g *graph) poolTokens(l *model.PoolTokens, x *value) *value {
 	return g.addKernelOp(&kernelOp{
 		x: x, y: g.value(l.Output(x.shape)), bytes: noNotes,
@@ -137,8 +146,9 @@ func (g *graph) tokens(l *model.Tokens, x *value) *value {
 func (o *tokensOp) each(block int, view func(model.Ref) []float32, do func(learned, table *float32)) {
 	// skip counts the tokens before the patches: class tokens, and then registers. Registers have no position embedding.
 	channels, tokens, skip := o.l.Channels, o.y.shape.H, o.l.Before()
-	class := skip - o.l.Registers
-	add := func(ref model.Ref, from, to, token int) { // visits the vectors [from, to) of a parameter
+	classTokens := skip - o.l.Registers
+	// visit pairs the vectors [from, to) of a parameter with the table's tokens, from the given token on.
+	visit := func(ref model.Ref, from, to, token int) {
 		if ref == model.None {
 			return
 		}
@@ -152,10 +162,10 @@ func (o *tokensOp) each(block int, view func(model.Ref) []float32, do func(learn
 			}
 		}
 	}
-	add(o.l.Class, 0, class, 0)
-	add(o.l.Register, 0, o.l.Registers, class)
-	add(o.l.Position, 0, class, 0)
-	add(o.l.Position, class, class+int(pixels(o.x)), skip)
+	visit(o.l.Class, 0, classTokens, 0)
+	visit(o.l.Register, 0, o.l.Registers, classTokens)
+	visit(o.l.Position, 0, classTokens, 0)
+	visit(o.l.Position, classTokens, classTokens+int(pixels(o.x)), skip)
 }
 
 func (o *tokensOp) numbers(b *builder, rows int64) [8]int64 {
@@ -165,13 +175,13 @@ func (o *tokensOp) numbers(b *builder, rows int64) [8]int64 {
 func (o *tokensOp) forward(b *builder) {
 	block := b.lib.block
 	o.table = make([]float32, b.blocks(o.y)*int64(block)*pixels(o.y))
-	filled, version := false, uint64(0)
+	reusable, version := false, uint64(0) // whether the table can serve again, and the version of the weights in it
 	// The table is filled at the end of the current section, and read in the next. Eval mode fills it again only for new weights.
 	b.after(func(r *execution) {
-		if filled && version == *r.net.mem.Version {
+		if reusable && version == *r.net.mem.Version {
 			return
 		}
-		filled = b.g.mode == engine.Eval // a backward pass writes over the table
+		reusable = b.g.mode == engine.Eval // a backward pass writes over the table
 		version = *r.net.mem.Version
 		clear(o.table)
 		o.each(block, r.net.param, func(learned, table *float32) { *table += *learned })
@@ -207,6 +217,9 @@ func (o *tokensOp) backward(b *builder) {
 	})
 }
 
+// layerNormNoteBytes is the size of a layer norm's notes for one pixel: two float32, for its mean and its deviation.
+const layerNormNoteBytes = 2 * 4
+
 // layerNormOp normalises the channels of each pixel. Means and deviations are kept, its output is not.
 type layerNormOp struct {
 	l      *model.LayerNorm
@@ -215,7 +228,7 @@ type layerNormOp struct {
 	eps    []float32
 	dw, db []float32 // each row's gradients of scale and shift, padded to whole blocks
 
-	ones, zeros []float32 // scale and shift of a plain norm
+	ones, zeros []float32 // scale and shift of a plain norm, which has no parameters
 }
 
 func (g *graph) layerNorm(l *model.LayerNorm, x *value) *value {
@@ -250,15 +263,15 @@ func (o *layerNormOp) division(b *builder) division {
 func (o *layerNormOp) forward(b *builder) {
 	b.read(o.x)
 	y := b.write(o.y)
-	// The notes are two floats for each pixel.
-	o.notes = b.keepFor(o.y, 2*4*pixels(o.x))
+	o.notes = b.keepFor(o.y, layerNormNoteBytes*pixels(o.x))
 	o.recomputeInto(b, y)
 }
 
+// recomputeInto emits the step that writes the output to y. The forward pass uses it, too.
 func (o *layerNormOp) recomputeInto(b *builder, y *buffer) {
 	normalise := b.kernelFor("layernorm", o.x)
 	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
-		notes := r.at(w, o.notes, s) + uintptr(2*4*p.pixel)
+		notes := r.at(w, o.notes, s) + uintptr(layerNormNoteBytes*p.pixel)
 		scale, shift := o.scaleShift(r.net)
 		w.run(normalise, [10]uintptr{
 			r.in(w, y, s, p), r.in(w, o.x.buf, s, p), floats(scale), floats(shift), notes, floats(o.eps),
@@ -269,9 +282,9 @@ func (o *layerNormOp) recomputeInto(b *builder, y *buffer) {
 // backward also adds, in the same pass, the gradient that has reached x through a residual connection.
 func (o *layerNormOp) backward(b *builder) {
 	g, back := b.takeGradient(o.y), b.kernelFor("layernorm_back", o.x)
-	var other *buffer
+	var residual *buffer // stays nil unless exactly one gradient has reached x so far
 	if len(o.x.gradient) == 1 {
-		other = b.takeGradient(o.x)
+		residual = b.takeGradient(o.x)
 	}
 	dx := b.gradientTarget(g, nil)
 	channels := int(b.blocks(o.x)) * b.lib.block
@@ -280,7 +293,7 @@ func (o *layerNormOp) backward(b *builder) {
 		from := s.lo * channels
 		scale, _ := o.scaleShift(r.net)
 		w.run(back, [10]uintptr{
-			r.at(w, dx, s), r.at(w, g, s), r.at(w, other, s), r.at(w, o.x.buf, s), floats(scale), r.at(w, o.notes, s),
+			r.at(w, dx, s), r.at(w, g, s), r.at(w, residual, s), r.at(w, o.x.buf, s), floats(scale), r.at(w, o.notes, s),
 			floats(o.dw[from:]), floats(o.db[from:]),
 		}, o.numbers(s))
 	})

@@ -9,12 +9,16 @@ import (
 	"github.com/metrixml/metrix/dataset"
 )
 
+// An image processor is the class that prepares images in Hugging Face's transformers. This file turns its settings into pixels.
+// The methods of fields do not stop at a setting that metrix cannot honour: they note the first refusal, which fields.err returns.
+
 // readProcessor reads the settings of transformers' image processor, if there are any. Version 5 of transformers saves them
-// inside processor_config.json, which is therefore tried first.
+// inside processor_config.json, which is therefore tried first. If that file cannot be fetched, preprocessor_config.json may replace it.
 func (n *Network) readProcessor(ctx context.Context) error {
-	text, firstErr := n.read(ctx, n.file, "processor_config.json")
-	if firstErr != nil && !unavailable(firstErr) {
-		return firstErr
+	// The text of a file that does not exist is nil, without an error.
+	text, newerErr := n.read(ctx, n.file, "processor_config.json")
+	if newerErr != nil && !unavailable(newerErr) {
+		return newerErr
 	}
 	if text != nil && n.describeProcessor("processor_config.json", text) {
 		return nil
@@ -25,7 +29,7 @@ func (n *Network) readProcessor(ctx context.Context) error {
 		text, err = n.read(ctx, n.client.Recheck, file)
 	}
 	if text == nil {
-		return cmp.Or(err, firstErr)
+		return cmp.Or(err, newerErr)
 	}
 	n.describeProcessor(file, text)
 	return nil
@@ -63,6 +67,7 @@ func classOf(name string) (c processorClass, ok bool) {
 	c = processorClass{pixels: siglipPixels, square: true}
 	switch name {
 	case "siglip":
+		return c, true
 	case "deit":
 		c.resize, c.crops = 256, true
 	case "bit", "clip":
@@ -83,13 +88,13 @@ var usualClasses = map[string]string{
 	"deit": "deit", "dinov2": "bit", "dinov3": "dinov3vit", "clip": "clip", "siglip": "siglip", "resnet": "convnext", "convnext": "convnext",
 }
 
-// processorPixels returns the preprocessing of a transformers image processor, for a model of modelType. input is the side of
+// processorPixels returns the preprocessing of a transformers image processor, for a model of modelType. inputSide is the side of
 // the model's input, or 0 if unknown. A processor that neither crops nor has a size resizes to that side.
-func processorPixels(f fields, modelType string, input int) *pixels {
+func processorPixels(f fields, modelType string, inputSide int) *pixels {
 	name := processorName(f, modelType)
 	class, isKnownClass := classOf(name)
 	if !class.crops {
-		class.resize = cmp.Or(input, class.resize)
+		class.resize = cmp.Or(inputSide, class.resize)
 	}
 	p := &pixels{fit: dataset.FitCropDown, filter: filterOf(f, "resample", class.filter)}
 	p.readResizeAndCrop(f, class, name == "convnext")
@@ -104,7 +109,11 @@ func processorPixels(f fields, modelType string, input int) *pixels {
 	}
 	f.expectUnset("pad_size")
 	if !isKnownClass { // neither the class's defaults nor its other fields are known
-		f.expectUnset(f.unread("processor_class", "_valid_processor_keys", "do_convert_rgb", "crop_size", "image_mean", "image_std", "data_format", "image_seq_length")...)
+		harmless := []string{
+			"processor_class", "_valid_processor_keys", "do_convert_rgb", "crop_size", "image_mean", "image_std",
+			"data_format", "image_seq_length",
+		}
+		f.expectUnset(f.unread(harmless...)...)
 		for _, key := range []string{"size", "resample", "image_mean", "image_std"} {
 			if !f.has(key) {
 				f.refuse(key, "metrix does not know the default of this image processor")
@@ -132,10 +141,12 @@ func (p *pixels) readResizeAndCrop(f fields, class processorClass, isConvNeXt bo
 	side, square := processorSize(f, "size", class.resize, numberIsSquare)
 	p.size, p.resize = side, side
 	crops := f.flag("do_center_crop", class.crops)
+	// If ConvNeXt's processor is given the shorter side, it follows its own rule, whatever do_center_crop says.
+	followsConvNeXt := isConvNeXt && !square
 	switch {
-	case isConvNeXt && !square && side >= convNeXtUncroppedSide:
+	case followsConvNeXt && side >= convNeXtUncroppedSide:
 		square = true
-	case isConvNeXt && !square: // Here the file's size is that of the crop.
+	case followsConvNeXt: // Here the file's size is that of the crop.
 		p.resize = int(float64(side) / cropShare(f))
 	case crops:
 		p.size, _ = processorSize(f, "crop_size", class.size, true)
@@ -150,7 +161,8 @@ func (p *pixels) readResizeAndCrop(f fields, class processorClass, isConvNeXt bo
 	}
 }
 
-// processorSize reads a size: a number, a pair or an object. square is false if the side is only the shorter one.
+// processorSize reads a size, such as 224, [224, 224], {"height": 224, "width": 224} or {"shortest_edge": 224}. square is false if
+// the side is only the shorter one. numberIsSquare says what a single number means, and fallback stands for a missing key.
 func processorSize(f fields, key string, fallback int, numberIsSquare bool) (side int, square bool) {
 	switch f.get(key).(type) {
 	case map[string]any:

@@ -20,6 +20,9 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
+// An Order is what metrix job is asked to train. This file plans it: it prepares each of its runs, compares the run with its output
+// folder, and estimates what its pods need. A job is here a job.Job, the prepared form of a request, and a Job is that of Kubernetes.
+
 // Planned is a run whose recipe has been completed for its data.
 type Planned struct {
 	// Recipe is the text that the pods get.
@@ -63,14 +66,16 @@ func (o *Order) request(q job.Request) job.Request {
 func (o *Order) Plan(ctx context.Context, q job.Request) (all []Planned, err error) {
 	q = o.request(q)
 	defer q.Datasets.Close()
-	o.learn(o.FindRecipes(ctx, o.unknown(o.Folders(ctx))))
-	// older has each run's recipe as it would be on GPUs without bf16. It shows whether the precision can be left to the pods.
-	older, err := o.withoutBF16(ctx, q)
+	// Runs that have begun keep their stored recipes, so those that o.Begun lacks are read first.
+	withoutRecipe := o.unknown(o.Folders(ctx))
+	o.learn(o.FindRecipes(ctx, withoutRecipe))
+	// onOlderGPUs has each run's recipe as it would be on GPUs without bf16. It shows whether the precision can be left to the pods.
+	onOlderGPUs, err := o.withoutBF16(ctx, q)
 	if err != nil {
 		return nil, err
 	}
 	err = o.eachRun(ctx, q, func(j *job.Job, r job.Run, row *Row) error {
-		p, err := o.plan(ctx, j, r, leavesPrecision(j, r.Recipe, older[r.Out]))
+		p, err := o.plan(ctx, j, r, leavesPrecision(j, r.Recipe, onOlderGPUs[r.Out]))
 		if o.GPUs > 0 && err == nil {
 			for _, text := range o.gpuAdvice(j, r.Recipe) {
 				q.Events.Noticef("%s", text)
@@ -83,11 +88,12 @@ func (o *Order) Plan(ctx context.Context, q job.Request) (all []Planned, err err
 	return all, err
 }
 
-// isResized reports whether a batch follows batch.gpus, or has another size than its base. Limits such as batch norm then decide its
-// shards, so idle GPUs are no mistake in the command.
+// isResized reports whether a batch follows batch.gpus, or has another size than its base, the size for which the learning rate was
+// chosen. Limits such as batch norm then decide its shards, so idle GPUs are no mistake in the command.
 func isResized(r *recipe.Recipe) bool {
 	base := r.Optimizer.LRBatchSize
-	return r.Batch.GPUs > 0 || base > 0 && base != r.Batch.Classes*r.Batch.Images+r.Semi.Unlabelled
+	size := r.Batch.Classes*r.Batch.Images + r.Semi.Unlabelled
+	return r.Batch.GPUs > 0 || (base > 0 && size != base)
 }
 
 // gpuAdvice returns the advice for all GPUs of a run's pods. Any advice about idle GPUs comes last.
@@ -99,10 +105,12 @@ func (o *Order) gpuAdvice(j *job.Job, r *recipe.Recipe) []string {
 func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision bool) (p Planned, err error) {
 	r := *own.Recipe
 	p = Planned{
-		ID: string(own.ID), Title: own.Title, Workers: r.Workers, Outline: j.Outline(), AnyPrecision: anyPrecision, AnyDecoder: j.LeavesDecoder && canLeaveDecoder(&r), OwnKeys: j.OwnKeys,
+		ID: string(own.ID), Title: own.Title, Workers: r.Workers, Outline: j.Outline(),
+		AnyPrecision: anyPrecision, AnyDecoder: j.LeavesDecoder && canLeaveDecoder(&r), OwnKeys: j.OwnKeys,
 		Data: j.Data, Pretrained: r.Model.Pretrained, Out: o.folder(own.Out), Folder: own.Out, Twin: own.Out == rundir.Twin(j.Out),
 	}
-	data, train, _ := dryrun.Expected(&r)           // empty if the numbers are unknown
+	// The estimates need the numbers of images and the training split. Unless the dataset can be read, they are what the recipe expects.
+	counts, train, _ := dryrun.Expected(&r)         // empty if the numbers are unknown
 	packed := bucket.Is(j.Data) && r.Data.Store > 0 // a guess at whether the dataset is a raw pack, in case it cannot be read
 	switch {
 	case j.Data == "" && r.Data.Synth.Classes == 0:
@@ -111,13 +119,12 @@ func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision 
 	case o.GPUs > r.Batch.Shards && !isResized(&r):
 		gpuNotes := o.gpuAdvice(j, &r)
 		return p, fmt.Errorf("%s. As it is, %s runs with --devices %d", gpuNotes[len(gpuNotes)-1], r.Name, r.Batch.Shards)
-	// The dataset could be read here. If it could not, Fault says why, and the expected numbers stay.
-	case j.Images != nil:
-		data, train = dryrun.Describe(j.Data, j.Images, j.Split, &r)
+	case j.Images != nil: // The dataset could be read here.
+		counts, train = dryrun.Describe(j.Data, j.Images, j.Split, &r)
 		_, packed = j.Images.Packed()
 		p.passNearDuplicates(ctx, j, o.GPUs)
 		p.Pack, err = packBytes(ctx, j.Data)
-	case j.Data != "":
+	case j.Data != "": // It could not be read, and Fault says why.
 		p.Unreadable = j.Fault.Error()
 	}
 	if err == nil {
@@ -127,7 +134,7 @@ func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision 
 	loading.Packed = packed
 	p.RawPack = packed
 	if err == nil {
-		p.Needs, err = dryrun.ForPod(r, data, train, loading, o.GPUs)
+		p.Needs, err = dryrun.ForPod(r, counts, train, loading, o.GPUs)
 	}
 	if o.GPUs > 0 && !p.Twin {
 		at := dryrun.Layout{Nodes: r.Workers, Workers: 1, GPUs: o.GPUs, Cores: amount(o.CPU), NCCL: j.Planned.UsesNCCL(), NATS: j.Planned.UsesNATS()}
@@ -139,7 +146,8 @@ func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision 
 	return p, err
 }
 
-// passNearDuplicates sets NearDuplicates, unless that line is too long for an annotation. TooMuchDecoding says if the pods would
+// passNearDuplicates hands the near-duplicates that the split has found here on to the pods, which would otherwise decode the images
+// to find them. It sets NearDuplicates, unless that line is too long for an annotation. It sets TooMuchDecoding if the pods would
 // refuse the images that are left for them to decode. gpus is the number of GPUs of a pod.
 func (p *Planned) passNearDuplicates(ctx context.Context, j *job.Job, gpus int) {
 	const mostBytes = 128 << 10 // All annotations of an object may have 256 KiB.
@@ -165,7 +173,9 @@ const recallTimeout = 10 * time.Second
 // recall refuses a dataset that differs from the dataset of the run in the output folder, since the Job would train nothing or fail.
 // An unfinished run continues without any added images. The workers check the same, so a folder that is unreadable here is left to them.
 func (p *Planned) recall(ctx context.Context, j *job.Job, r *recipe.Recipe) error {
-	if bucket.Is(p.Out) && (j.Images == nil || !bucket.Is(j.Data)) { // nothing shows that this machine reaches the object store
+	// Only a dataset that was read from an object store shows that this machine reaches one.
+	reachesStore := j.Images != nil && bucket.Is(j.Data)
+	if bucket.Is(p.Out) && !reachesStore {
 		return nil
 	}
 	// Generated images follow from the recipe, so only the recipe is compared.
@@ -184,18 +194,20 @@ func (p *Planned) recall(ctx context.Context, j *job.Job, r *recipe.Recipe) erro
 	q := j.Request
 	q.Recipe = r
 	earlier, err := q.Recall(ctx, p.Out)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case earlier.Changes.None():
-	case earlier.Result == nil && earlier.Changes.OnlyAdded():
+	}
+	finished := earlier.Result != nil
+	if !earlier.Changes.None() {
+		canContinue := !finished && earlier.Changes.OnlyAdded()
+		if !canContinue {
+			return earlier.Changes.Refusal(j.Data, p.Out, job.AnotherName)
+		}
 		j.Events.Noticef("since the run in %s began, %v; it cannot train on them.", p.Out, earlier.Changes)
 		// The run leaves out the added images, so its summary cannot name the number of its images.
 		p.Outline.All = "all"
-	default:
-		return earlier.Changes.Refusal(j.Data, p.Out, job.AnotherName)
 	}
-	p.compare(ctx, j, r, earlier.Result != nil)
+	p.compare(ctx, j, r, finished)
 	if earlier.Note != "" {
 		j.Events.Noticef("%s.", earlier.Note)
 	}
@@ -208,13 +220,13 @@ func (p *Planned) compare(ctx context.Context, j *job.Job, r *recipe.Recipe, fin
 	if !finished {
 		return
 	}
-	out := p.Out
-	if bucket.Is(out) {
-		out, _ = rundir.Fetch(ctx, out) // on an error, no recipe is found
+	local := p.Out // the output folder, or its copy on this machine
+	if bucket.Is(p.Out) {
+		local, _ = rundir.Fetch(ctx, p.Out) // on an error, no recipe is found
 	}
-	old, _ := rundir.Begun(out)
+	old, _ := rundir.Begun(local)
 	p.Finished = true
-	p.Unchecked = out == "" || old == nil
+	p.Unchecked = local == "" || old == nil
 	if !p.Unchecked {
 		p.Differs = p.changes(j, r, old)
 		p.Finished = p.Differs == ""
@@ -256,15 +268,15 @@ func packBytes(ctx context.Context, data string) (int64, error) {
 		return 0, err
 	}
 	defer f.Close()
-	o, missing := f.Look(ctx, "images.pack")
-	if !errors.Is(missing, fs.ErrNotExist) {
-		return o.Size, missing
+	whole, wholeErr := f.Look(ctx, "images.pack")
+	if !errors.Is(wholeErr, fs.ErrNotExist) { // The file was found, or the request has failed.
+		return whole.Size, wholeErr
 	}
 	// A pack that was written in parts has no images.pack, and lists the parts' sizes in pack.json.
 	var inParts struct{ Parts []int64 }
 	about, err := f.ReadSmall(ctx, "pack.json")
 	if err != nil || json.Unmarshal(about, &inParts) != nil || inParts.Parts == nil {
-		return 0, missing
+		return 0, wholeErr
 	}
 	size := int64(0)
 	for _, bytes := range inParts.Parts {
@@ -281,7 +293,8 @@ func (o *Order) eachRun(ctx context.Context, q job.Request, use visit) error {
 	if o.Sweeps() {
 		return o.eachOfSweep(ctx, q, use)
 	}
-	for _, q.File = range o.Paths {
+	for _, path := range o.Paths {
+		q.File = path
 		own, err := o.asBegun(ctx, q)
 		if err != nil {
 			return err
@@ -301,6 +314,7 @@ func (o *Order) eachRun(ctx context.Context, q job.Request, use visit) error {
 	return nil
 }
 
+// eachOfSweep is eachRun for a sweep, which has a run for each row and seed.
 func (o *Order) eachOfSweep(ctx context.Context, q job.Request, use visit) error {
 	if o.From != "" {
 		return errors.New("--from does not go with --seeds, --grid or a table such as paper/sop; use --set model.pretrained=URL")

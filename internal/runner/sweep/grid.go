@@ -23,6 +23,7 @@ import (
 )
 
 // Grid describes a sweep: a request, and the values and seeds by which its recipes are multiplied. Out is the folder of all runs.
+// The receiver of its methods, o, is a copy, so what a method sets in it holds only for the calls that this method makes.
 type Grid struct {
 	job.Request
 	Seeds    int
@@ -58,7 +59,7 @@ func (o Grid) Rows(ctx context.Context, paths []string, stored *rundir.Mirror) (
 	if err != nil {
 		return nil, err
 	}
-	if err := o.refuseIgnored(points[0]); err != nil {
+	if err := o.refuseIgnored(points[0]); err != nil { // All points have the same keys, and there is at least one.
 		return nil, err
 	}
 	paths, ofTable, err := o.expand(paths)
@@ -96,8 +97,10 @@ func (o Grid) requestAt(path string, point []report.Setting) job.Request {
 	return q
 }
 
-// rowsOfFiles returns the rows of all recipe files.
-func (o Grid) rowsOfFiles(ctx context.Context, paths []string, points [][]report.Setting, ofTable map[string]bool, stored *rundir.Mirror) (rows []*report.Row, err error) {
+// rowsOfFiles returns the rows of all recipe files. ofTable marks the paths that a built-in table has named.
+func (o Grid) rowsOfFiles(
+	ctx context.Context, paths []string, points [][]report.Setting, ofTable map[string]bool, stored *rundir.Mirror,
+) (rows []*report.Row, err error) {
 	for _, path := range paths {
 		own, err := o.rowsOf(ctx, path, points, ofTable[path], stored)
 		if err != nil {
@@ -110,7 +113,9 @@ func (o Grid) rowsOfFiles(ctx context.Context, paths []string, points [][]report
 
 // rowsOf returns the rows of a recipe file. ofTable says that a built-in table has named the file. The grid then adds the defaults that
 // fit the recipe to the user's model, and that prepare and batch the images as the recipe's authors did.
-func (o Grid) rowsOf(ctx context.Context, path string, points [][]report.Setting, ofTable bool, stored *rundir.Mirror) (rows []*report.Row, err error) {
+func (o Grid) rowsOf(
+	ctx context.Context, path string, points [][]report.Setting, ofTable bool, stored *rundir.Mirror,
+) (rows []*report.Row, err error) {
 	var modelWarning, pixelWarning string
 	if ofTable {
 		o, modelWarning = o.withFittingModel(path)
@@ -185,9 +190,11 @@ func (o Grid) row(ctx context.Context, path string, point []report.Setting, stor
 	if err != nil {
 		return nil, err
 	}
+	variesData := slices.ContainsFunc(point, func(s report.Setting) bool { return s.Key == "data.path" })
+	// Each q is the resolved request of one seed. Its Data is the dataset of the command line, which overrides the recipe's.
 	for _, q := range runs {
 		r := q.Recipe
-		if q.Data != "" && slices.ContainsFunc(point, func(s report.Setting) bool { return s.Key == "data.path" }) {
+		if q.Data != "" && variesData {
 			return nil, fmt.Errorf("--grid data.path: every row would be trained on %s; give a recipe, and leave out --data", q.Data)
 		}
 		if err := refuseLowered(point, r); err != nil {
@@ -207,6 +214,7 @@ func (o Grid) row(ctx context.Context, path string, point []report.Setting, stor
 
 // Prepare prepares one run of a row, which is resumed if it has begun.
 func (o Grid) Prepare(ctx context.Context, row *report.Row, r *report.Run) (*job.Job, error) {
+	// The request in this copy of the grid becomes that of the run. r.Place is the address of its folder, perhaps in an object store.
 	o.Recipe, o.Data, o.Out = r.Recipe, row.Data, r.Place
 	o.OwnKeys = r.OwnKeys
 	o.LeavesDecoder = r.LeavesDecoder
@@ -215,7 +223,8 @@ func (o Grid) Prepare(ctx context.Context, row *report.Row, r *report.Run) (*job
 	// A run that trains resumes whatever its folder holds. prepareNew passes a run without a folder.
 	o.Repeated = o.Purpose == job.Train && r.Place != ""
 	isNew := func(run *report.Run) bool { return !job.HasBegun(run.Out) }
-	if o.Purpose == job.Train && !slices.ContainsFunc(row.Runs, isNew) { // The row no longer needs its initial model.
+	// If all runs of the row have begun, the recipe is passed as a stored one, so that the initial model is no longer needed.
+	if o.Purpose == job.Train && !slices.ContainsFunc(row.Runs, isNew) {
 		o.Begun = r.Recipe
 	}
 	return job.Prepare(ctx, o.Request)
@@ -286,11 +295,11 @@ func gridPoints(grid []string) ([][]report.Setting, error) {
 	return points, nil
 }
 
-// splitValues cuts at commas outside brackets; nil if a value is empty.
+// splitValues cuts at commas outside brackets, so "[1,2],[3]" has two values. It returns nil if a value is empty.
 func splitValues(text string) []string {
 	var values []string
 	depth, begin := 0, 0
-	for i, c := range text + "," {
+	for i, c := range text + "," { // The added comma ends the last value, even inside an unclosed bracket.
 		switch {
 		case strings.ContainsRune("[{", c):
 			depth++
