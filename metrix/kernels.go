@@ -2,13 +2,17 @@ package metrix
 
 import "math"
 
-// The portable inner loops. Their SIMD versions give the same bits.
+// This file has the portable inner loops. The package calls each by its name without Plain, which selects a SIMD version where there is
+// one (kernels_amd64.go). Those versions give the same bits, so the order of the operations must not change in one of them alone.
 
-// tilePlain adds to tileRows rows of dst the products of a with panels of inner x lanes floats, lanes columns for each:
+// tilePlain is the core of a matrix product (gemm.go). It multiplies the tileRows rows of a, whose elements are step apart, by a matrix
+// with inner rows, and adds the result to dst, whose rows are stride apart. The matrix comes as panels, each of which has lanes
+// consecutive columns, row by row. For row i, and column l of panel p:
 //
 //	dst[i*stride + p*lanes + l] += SUM_k a[i][k*step] panels[(p*inner+k)*lanes + l]
 func tilePlain(dst []float32, stride int, a *[tileRows][]float32, step int, panels []float32, inner int) {
 	for p := 0; p*inner*lanes < len(panels); p++ {
+		// Three rows and two columns are summed at a time, in registers: s21 is the sum for row i+2 and column l+1.
 		for i := 0; i < tileRows; i += 3 {
 			a0, a1, a2 := a[i], a[i+1], a[i+2]
 			for l := 0; l < lanes; l += 2 {
@@ -54,10 +58,10 @@ func expPlain(x []float64) {
 	}
 }
 
-// logitsPlain writes (s - top) / t - level.
-func logitsPlain(dst, s []float64, top, t, level float64) {
+// logitsPlain writes the logarithm of a softmax of the similarities s: (s - largest) / temperature - logSumExp.
+func logitsPlain(dst, s []float64, largest, temperature, logSumExp float64) {
 	for k, x := range s {
-		dst[k] = (x-top)/t - level
+		dst[k] = (x-largest)/temperature - logSumExp
 	}
 }
 
@@ -69,7 +73,8 @@ func scalePlain(dst, x []float32, scale float64) {
 	}
 }
 
-// tangentPlain adds (dy - y radial) scale to dst, where y is x times scale.
+// tangentPlain adds (dy - y radial) scale to dst, where y is x times scale. That is the backward pass of the normalisation of a row x,
+// with scale = 1/|x| and radial the inner product of y and its gradient dy.
 func tangentPlain(dst, dy, x []float32, scale, radial float64) {
 	dst, dy = dst[:len(x)], dy[:len(x)]
 	for j, v := range x {
@@ -92,7 +97,7 @@ func addNarrowedPlain(dst []float32, x []float64, scale float64) {
 	}
 }
 
-// addNegativesPlain adds scale (1 - y) x to dst.
+// addNegativesPlain adds scale (1 - y) x to dst. y has the labels, so byComplement.of gives 1 - y, a candidate's weight as a negative.
 func addNegativesPlain(dst, x []float64, y []float32, scale float64) {
 	dst, y = dst[:len(x)], y[:len(x)]
 	for k, v := range x {
@@ -103,7 +108,8 @@ func addNegativesPlain(dst, x []float64, y []float32, scale float64) {
 // quad is four rows of equal length. Their sums are computed side by side, since each sum is a chain of dependent additions.
 type quad [4][]float32
 
-// radialsPlain adds to each sum the products (x scale) dy of its rows, from column first on, from left to right.
+// radialsPlain computes the radial of tangentPlain for four rows. It adds to sums[i] the products (x[i][j] scale[i]) dy[i][j], from
+// column j = first on, from left to right.
 func radialsPlain(sums *[4]float64, x, dy *quad, scale *[4]float64, first int) {
 	for i, row := range x {
 		sum, s, d := sums[i], scale[i], dy[i][first:]

@@ -26,18 +26,18 @@ import (
 // Cluster is what a run needs beside its workers: a NATS server, unless one is given, a coordinator, and the claim on the output folder.
 // Each Cluster has its own coordinator group, so that runs which share a NATS server do not interfere.
 type Cluster struct {
-	url    string
-	group  string
-	server *natsd.Server
+	url    string        // the URL of the NATS server
+	group  string        // the name of the coordinator group, which also identifies this cluster in claims
+	server *natsd.Server // nil if the server was given
 	nc     *nats.Conn
 	node   *coordinator.Node
 	Client *api.Client
 
-	claim          *claim.Claim // nil in a job, where each task has one
+	claim          *claim.Claim // nil if the leader was elected, since each task then has its own
 	publishedIn    string       // the output folder, once the cluster's address is published there
-	undo           *rundir.Undo // nil in a job, where leadership has the Undo
-	job            job
-	inventoryShown bool // the inventory of tasks and GPUs has been shown
+	undo           *rundir.Undo // nil if the leader was elected, since the type leadership then has it
+	job            job          // the tasks that supervise the workers
+	inventoryShown bool         // the inventory of tasks and GPUs has been shown
 
 	withoutP2P atomic.Bool // a worker's first all-reduce among its GPUs has hung, so later workers make no peer-to-peer transfers
 }
@@ -81,8 +81,9 @@ func Start(ctx context.Context, o Options) (_ *Cluster, err error) {
 		return nil, err
 	}
 	me := claim.Holder{Owner: c.group, Command: command, Group: c.group}
-	// Without an object store, o.Stored is nil, and its methods then refer to o.Out itself. Only claims of this group share the folder.
-	if c.claim, err = rundir.Claim(ctx, o.Stored.Claims(o.Out), o.Stored.Address(o.Out), me, func(h claim.Holder) bool { return h.Group == c.group }); err != nil {
+	mayShareFolder := func(h claim.Holder) bool { return h.Group == c.group }
+	// Without an object store, o.Stored is nil, and its methods then refer to o.Out itself.
+	if c.claim, err = rundir.Claim(ctx, o.Stored.Claims(o.Out), o.Stored.Address(o.Out), me, mayShareFolder); err != nil {
 		return nil, err
 	}
 	c.undo = rundir.NewUndo(o.Out, o.Stored)
@@ -107,7 +108,9 @@ func (c *Cluster) coordinate(ctx context.Context, out string, volatile bool) (er
 	if errors.Is(err, coordinator.ErrInUse) { // held by an earlier release, which claims no folders
 		return cli.Usage(fmt.Errorf("a run is active in %s; metrix status %s shows it", out, usertext.Quote(out)))
 	}
-	if err != nil && !volatile && !errors.As(err, new(syscall.Errno)) { // The disk works, so the log is damaged beyond repair.
+	// If no system call has failed, the disk works, and the log is damaged beyond repair. The coordinator then starts without it.
+	systemFailed := errors.As(err, new(syscall.Errno))
+	if err != nil && !volatile && !systemFailed {
 		return c.coordinate(ctx, out, true)
 	}
 	c.Client = api.Dial(c.nc, c.group)
@@ -152,7 +155,10 @@ func (c *Cluster) subjectChanged() string { return c.group + ".rendezvous" }
 
 // announce tells the other tasks that the rendezvous folder has changed. A lost message only delays them until their next read.
 func (c *Cluster) announce() {
-	if c != nil && c.nc != nil && c.nc.IsConnected() && c.nc.Publish(c.subjectChanged(), nil) == nil {
+	if c == nil || c.nc == nil || !c.nc.IsConnected() {
+		return
+	}
+	if err := c.nc.Publish(c.subjectChanged(), nil); err == nil {
 		_ = c.nc.FlushTimeout(time.Second)
 	}
 }

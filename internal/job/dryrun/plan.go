@@ -37,8 +37,8 @@ type Plan struct {
 	Nodes       *Nodes          `json:"nodes,omitempty"`   // if GPUs of several nodes train
 	Advice      []string        `json:"advice,omitempty"`  // settings with which the run is worse than it could be
 	Origins     []recipe.Origin `json:"origins,omitempty"` // where each key's value came from, if that was asked for
-	sizes
-	Selection
+	sizes                       // a worker's memory, disk space and network traffic
+	Selection                   // which model the run will deliver
 
 	// Warnings are the items of Advice that concern the run's result. A run that trains tells them too.
 	Warnings []event.Event `json:"-"`
@@ -80,7 +80,7 @@ type Data struct {
 	validation      dataset.Count // the images that are held out for validation
 	heldOutTest     dataset.Count // the images that are held out for the test
 
-	plan              *split.Plan // nil if the counts are assumed, and in a Plan
+	plan              *split.Plan // the split; nil if the counts are assumed, and once Of has used it
 	gallery           int         // gallery images of a head search, whose Test has only the queries
 	queries           int         // number of queries among the test images, if the rest are the gallery
 	decodedImageBytes int64       // mean bytes of a training image in the loader's cache; 0 for a raw pack, which needs no cache
@@ -113,6 +113,7 @@ func (b Batch) workerRows() int { return b.shardRows() * b.Own }
 func ceilDiv(a, b int) int { return (a + b - 1) / b }
 
 // Of plans the runs of the recipe r on the given data, for CPUs. titles names the runs, and train has the training images.
+// The methods that it calls read the fields of the plan that are set before them, so their order matters.
 func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Plan, error) {
 	form, err := r.Loss.NewForm()
 	if err != nil {
@@ -146,32 +147,33 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 		d.classMeanImages = len(slices.Concat(headsearch.MeanSample(train.ByClass())...))
 	}
 	d.countEvaluations(r)
-	d.trainableParams, err = countTrainable(r, network)
+	trainable, err := countTrainable(r, network)
 	if err != nil {
 		return nil, err
 	}
-	// With cached features the steps train only the head, so the sizes below are those of the head.
+	// inSteps is the network that the steps train, and whose sizes count below. With cached features it is only the head.
+	inSteps := network
 	if r.KeepsFeatures() {
-		network, err = r.NewHead()
+		inSteps, err = r.NewHead()
 		if err != nil {
 			return nil, err
 		}
 	}
-	d.trainableParams = min(d.trainableParams, network.NumParams())
+	d.trainableParams = min(trainable, inSteps.NumParams())
 	d.searches = r.Searches()
-	d.sizes = d.estimateSizes(r, network, form)
-	d.mixesSent = gatheredMixes(r, network, notFused)
+	d.sizes = d.estimateSizes(r, inSteps, form)
+	d.mixesSent = gatheredMixes(r, inSteps, notFused)
 	d.Search = d.search(r)
 	d.Stages = d.stages(r)
-	d.Data.plan = nil // A sweep keeps a Plan for each row, and a split has the size of the dataset.
-	run, refit := d.work()
-	d.Search.CoreSeconds = d.searchSeconds(run.Pairs+refit.Pairs, network.Dim)
+	d.Data.plan = nil      // A sweep keeps a Plan for each row, and a split has the size of the dataset.
+	run, refit := d.work() // the sums of the stages, without the refit and of the refit alone
+	d.Search.CoreSeconds = d.searchSeconds(run.Pairs+refit.Pairs, inSteps.Dim)
 	d.Search.forGPUs = run.pairsForGPUs > 0 && engine.Has(r.Engine.Name, engine.DeviceRanking)
 	d.Warnings = d.warnings(r, train)
 	for _, e := range d.Warnings {
 		d.Advice = append(d.Advice, e.Text)
 	}
-	d.Advice = append(d.Advice, d.costlyLoss(r, form, network.Dim)...)
+	d.Advice = append(d.Advice, d.costlyLoss(r, form, inSteps.Dim)...)
 	return d, nil
 }
 
@@ -190,16 +192,16 @@ func (d *Plan) countEvaluations(r *recipe.Recipe) {
 
 // warnings computes Plan.Warnings.
 func (d *Plan) warnings(r *recipe.Recipe, train *dataset.Split) []event.Event {
-	advice := event.Advice("")
+	advice, warning := event.Advice(""), event.Warn("") // templates, of which Each makes an event for each text
 	ofSteps := slices.Concat(d.FewSteps(r), d.UnreachedPhases(r), d.LongWarmup(r))
-	all := slices.Concat(advice.Each(r.Advice()...), event.Warn("").Each(ofSteps...))
+	all := slices.Concat(advice.Each(r.Advice()...), warning.Each(ofSteps...))
 	if r.Searches() {
 		return all
 	}
 	return append(all, advice.Each(d.AboutClassSizes(r, train)...)...)
 }
 
-// countTrainable counts the parameters whose learning rate is not 0.
+// countTrainable counts the parameters whose learning rate is not 0. A recipe without a rate for each parameter trains them all.
 func countTrainable(r *recipe.Recipe, n *model.Network) (count int, err error) {
 	rate, err := r.NewRate()
 	for _, p := range n.Params {
@@ -210,6 +212,8 @@ func countTrainable(r *recipe.Recipe, n *model.Network) (count int, err error) {
 	return count, err
 }
 
+// String gives the counts of each use and their source, as in "80 images of 8 classes for training, 20 images of 2 classes for testing,
+// from photos".
 func (d Data) String() string {
 	part := func(c dataset.Count, use string) string {
 		return fmt.Sprintf("%d images of %d classes for %s", c.Images, c.Classes, use)

@@ -22,6 +22,8 @@ import (
 
 // Mirror is an output folder in an object store, or a folder of several such, together with a local folder in which a process
 // has copies of some of its files. A nil *Mirror stands for a local output folder, and has nothing to copy.
+// The methods take local paths: out is a run's folder, which is local or lies below it. bucket.Name turns such a path into the name of
+// an object in the store.
 type Mirror struct {
 	*bucket.Folder
 	local string
@@ -87,11 +89,13 @@ func (m *Mirror) Pull(ctx context.Context) error {
 		case slices.Contains(runFiles, name):
 			err = errors.Join(err, m.Get(ctx, file, local))
 		case name == NotesName:
-			if _, missing := os.Stat(local); missing != nil { // an existing copy stays, because this process adds to it
+			if _, statErr := os.Stat(local); statErr != nil { // An existing copy stays, because this process adds to it.
 				err = errors.Join(err, m.Get(ctx, file, local))
 			}
-		case name == manifestName: // an empty folder of checkpoints shows that there is a run
-			err = errors.Join(err, os.MkdirAll(filepath.Dir(filepath.Dir(local)), 0o777))
+		case name == manifestName:
+			// Each checkpoint is a folder with a manifest. Only the folder of all checkpoints is made, which shows that there is a run.
+			checkpoints := filepath.Dir(filepath.Dir(local))
+			err = errors.Join(err, os.MkdirAll(checkpoints, 0o777))
 		}
 	}
 	return err
@@ -126,13 +130,13 @@ func (m *Mirror) After(ctx context.Context, out string, step int64) (address str
 	return checkpoint.Newest(ctx, m.Folder, bucket.Name(Checkpoints(out), m.local), step)
 }
 
-// ResumeFrom returns the newest checkpoint that can be used, if there is one. Resuming from an older checkpoint leads to the
-// same result.
+// ResumeFrom returns the newest checkpoint that can be used, or "" if there is none, and the newer ones that it has skipped.
+// Resuming from an older checkpoint leads to the same result.
 func (m *Mirror) ResumeFrom(ctx context.Context, out string) (address string, skipped []checkpoint.Skipped, err error) {
 	// With a mirror, the local folder has no checkpoints. The newest in the store counts instead, and is not verified here.
 	address, skipped, err = checkpoint.Find(Checkpoints(out))
 	if m != nil {
-		address, err = m.After(ctx, out, -1)
+		address, err = m.After(ctx, out, -1) // Every step is later than -1.
 	}
 	switch {
 	case err == nil, errors.Is(err, checkpoint.ErrNone):
@@ -216,7 +220,8 @@ func Fetch(ctx context.Context, address string) (local string, err error) {
 // fetchTries is how often Copy starts over. An active run deletes old checkpoints, so a listed file can be gone before it is copied.
 const fetchTries = 5
 
-// Copy copies all that is in a folder of an object store, as it was when it was listed.
+// Copy copies all that is in a folder of an object store, except claims, as it was when it was listed. If a listed file is gone, it
+// deletes the folder to and starts over.
 func Copy(ctx context.Context, from *bucket.Folder, to string) error {
 	var err error
 	for range fetchTries {

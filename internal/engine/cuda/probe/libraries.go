@@ -28,7 +28,7 @@ type Library struct {
 	handle uintptr
 }
 
-// onlyLoaded is Linux's RTLD_NOLOAD.
+// onlyLoaded is Linux's RTLD_NOLOAD, with which Dlopen succeeds only for a library that the process has already loaded.
 const onlyLoaded = 4
 
 // open returns a library that has one of the names. It prefers one that the process has already loaded, unless METRIX_CUDA_LIBS is
@@ -39,10 +39,12 @@ func open(names ...string) (Library, error) {
 	defer runtime.UnlockOSThread()
 	// If an engine has loaded cuBLAS 13, the system's cuBLAS 12 is not the one in use.
 	for _, name := range names {
-		if handle, err := purego.Dlopen(name, purego.RTLD_NOW|purego.RTLD_GLOBAL|onlyLoaded); err == nil && os.Getenv(EnvLibraries) == "" {
+		handle, err := purego.Dlopen(name, purego.RTLD_NOW|purego.RTLD_GLOBAL|onlyLoaded)
+		if err == nil && os.Getenv(EnvLibraries) == "" {
 			return Library{Path: name, handle: handle}, nil
 		}
 	}
+	// broken is the first error of a file that exists, and absent the first of the loader's own search for a bare name.
 	var broken, absent error
 	for _, name := range names {
 		for _, path := range places(name) {
@@ -50,7 +52,7 @@ func open(names ...string) (Library, error) {
 			if err == nil {
 				return Library{Path: path, handle: handle}, nil
 			}
-			if _, e := os.Stat(path); e == nil {
+			if _, statErr := os.Stat(path); statErr == nil {
 				broken = cmp.Or(broken, err)
 			} else if path == name {
 				absent = cmp.Or(absent, err)
