@@ -19,11 +19,11 @@ type peerLinks struct {
 	cfg         Config
 	transport   Transport        // may be nil if World == 1
 	direct      *directTransport // transport, if it is a directTransport; otherwise nil
-	pool        *pool
-	run         uint64 // hash of the run id
-	chunkFloats int    // floats of a full chunk
-	pairWindow  int    // chunks that may be in flight to one peer if all ranks send to it
-	grantEvery  uint64 // consumed chunks for one credit frame, at most pairWindow
+	pool        *pool            // spare buffers for frames
+	run         uint64           // hash of the run id
+	chunkFloats int              // floats of a full chunk
+	pairWindow  int              // chunks that may be in flight to one peer if all ranks send to it
+	grantEvery  uint64           // consumed chunks for one credit frame, at most pairWindow
 
 	prev, next *peer // the same one if World == 2; nil if World == 1
 
@@ -51,16 +51,20 @@ func newPeerLinks(cfg Config, t Transport) (*peerLinks, error) {
 		return nil, fmt.Errorf("ring: the transport takes frames of %d bytes, but a header and 16 bytes need %d: raise max_payload of the NATS server", t.MaxFrame(), headerBytes+16)
 	}
 	// When all ranks send to one, they divide exchangeWindows full windows among them.
-	l.pairWindow = max(1, min(cfg.Window, exchangeWindows*cfg.Window/(cfg.World-1)))
+	senders := cfg.World - 1
+	l.pairWindow = max(1, min(cfg.Window, exchangeWindows*cfg.Window/senders))
+	// Credit is granted well before either window is used up.
 	l.grantEvery = uint64(max(1, min(cfg.Window/4, l.pairWindow/2)))
 	l.pool = &pool{maxSpare: 2 * cfg.Window, size: headerBytes + floatBytes*l.chunkFloats}
+	// A direct transport has a pool of its own, and wraps another transport.
+	base := t
 	if l.direct != nil {
 		l.pool = l.direct.pool
-		t = l.direct.Transport
+		base = l.direct.Transport
 	}
 	// The NATS transport copies each frame that it sends, so it can return the buffer to the pool.
-	if below, ok := t.(*natsTransport); ok {
-		below.pool = l.pool
+	if overNATS, ok := base.(*natsTransport); ok {
+		overNATS.pool = l.pool
 	}
 	l.peers = map[run.Rank]*peer{}
 	l.prev, l.next = l.peerAt(-1), l.peerAt(1)
@@ -85,6 +89,7 @@ func (l *peerLinks) awaited() (rank run.Rank, waits bool) {
 	for o := range l.cfg.World { // backwards around the ring, starting with the predecessor
 		rank = run.Rank(mod(int(l.cfg.Rank)-1-o, l.cfg.World))
 		p := l.peers[rank]
+		// A peer has two streams of chunks: main, and returned for the sums of a pipelined all-reduce.
 		if p != nil && (p.main.awaited.Load() || p.returned.awaited.Load()) {
 			return rank, true
 		}
@@ -106,7 +111,10 @@ func (l *peerLinks) send(ctx context.Context, to *peer, frame, body []byte, h he
 	if err != nil {
 		return fmt.Errorf("send to rank %d: %w", to.rank, err)
 	}
-	l.count(func(s *Stats) { s.FramesSent, s.BytesSent = s.FramesSent+1, s.BytesSent+int64(size) })
+	l.count(func(s *Stats) {
+		s.FramesSent++
+		s.BytesSent += int64(size)
+	})
 	return nil
 }
 
@@ -141,6 +149,7 @@ func (l *peerLinks) abort(ctx context.Context, err error) {
 		if p.rank == cause.via || p.rank == cause.origin {
 			continue
 		}
+		// The payload of an abort is its reason, and the header's field Sequence has its origin.
 		frame := append(make([]byte, headerBytes), cause.reason[:min(len(cause.reason), maxReason)]...)
 		// The ring is dead already; a peer that cannot be notified finds out by itself.
 		_ = l.send(ctx, p, frame, nil, header{Kind: kindAbort, Sequence: uint64(cause.origin), Sum: checksum(frame[headerBytes:])})

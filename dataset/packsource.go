@@ -1,7 +1,6 @@
 package dataset
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"path/filepath"
@@ -13,6 +12,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/scratch"
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
+
+// This file has what packs need for object stores: first for reading one, and from packToStore on for uploading one.
 
 // packFile reads one file of a pack: a local file, or an object in a store, of which this machine caches parts.
 type packFile = vfs.LargeFile
@@ -92,14 +93,15 @@ func packToStore(ctx context.Context, address string, w *packWriter) (err error)
 	return nil
 }
 
-// ReadAt reads packfile.ImagesFile from the original images, after write has laid it out. It is safe for concurrent use.
+// ReadAt reads packfile.ImagesFile from the original images, after packWriter.write has laid it out. Through it, the store reads the
+// file that it uploads, in several streams at once. A row is here an index in w.rows and w.images. It is safe for concurrent use.
 func (w *packWriter) ReadAt(dst []byte, offset int64) (n int, err error) {
 	for n < len(dst) {
 		at := offset + int64(n)
 		if at >= w.size {
 			return n, io.EOF
 		}
-		// w.order lists the images by ascending offset, so this finds the one that holds the byte at.
+		// w.order lists the images by ascending offset, so this finds the one that holds the byte at: the last that does not begin after it.
 		position := sort.Search(len(w.order), func(k int) bool { return w.images[w.order[k]].Offset > at }) - 1
 		row := w.order[position]
 		if at == w.images[row].Offset {
@@ -118,11 +120,11 @@ func (w *packWriter) ReadAt(dst []byte, offset int64) (n int, err error) {
 func (w *packWriter) prefetchAfter(position int) {
 	// At every 32nd image, the next 32 are prefetched. An upload has several streams, and each leaves its last prefetch unfinished,
 	// so only the newest ones are kept.
-	const images, maxPrefetches = 32, 16
-	if position%images != 0 || w.spool != nil {
+	const imagesAhead, maxPrefetches = 32, 16
+	if position%imagesAhead != 0 || w.spool != nil { // With a spool, the upload does not read the original images.
 		return
 	}
-	nextRows := w.order[position+1 : min(position+1+images, len(w.order))]
+	nextRows := w.order[position+1 : min(position+1+imagesAhead, len(w.order))]
 	release := pass(pick(w.rows, nextRows)).prefetch(wantBytes)
 	w.keepNewestPrefetches(maxPrefetches, release)
 }
@@ -155,8 +157,11 @@ func (w *packWriter) reload(row int) (data []byte, err error) {
 	default:
 		data, _, err = w.load(row)
 	}
-	if err != nil || !w.images[row].Matches(data) {
-		return nil, cmp.Or(err, errprefix.Dataset.Errorf("%s has changed while it was packed; repeat the command", s.File(i)))
+	if err != nil {
+		return nil, err
+	}
+	if !w.images[row].Matches(data) {
+		return nil, errprefix.Dataset.Errorf("%s has changed while it was packed; repeat the command", s.File(i))
 	}
 	slot := w.reloads.Add(1) % uint32(len(w.recent))
 	w.recent[slot].Store(&recentImage{row, data})

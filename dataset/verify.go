@@ -98,7 +98,7 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 			return nil, err
 		}
 	}
-	checks, err := checkImages(ctx, set.rows())
+	checks, err := checkImages(ctx, set.rows()) // those of Train, then of Test, then of Rest
 	if err != nil {
 		return nil, errprefix.Dataset.Errorf("verify %s: %w", set.Root, err)
 	}
@@ -107,7 +107,7 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 	trainChecks, testChecks, restChecks := checks[:trainEnd], checks[trainEnd:testEnd], checks[testEnd:]
 
 	trainName, testName := "train", "test"
-	if set.Halved {
+	if set.Halved { // The dataset has no splits of its own, so the notes do not name these provisional ones.
 		trainName, testName = "the dataset", "the dataset"
 	}
 	r.Train = r.checkSplit(set.Train, trainName, trainChecks)
@@ -162,7 +162,9 @@ func findDuplicates(set *Set, checks []fileCheck) []Duplicate {
 			splitName = "test"
 		}
 		// A combined set lists some images both as a query and in the gallery. These twins are no duplicates, so only one entry counts.
-		isTwinQuery := row.split == set.Test && row.index < set.Test.QueryImages && element(testParts, row.index) == rows.PartTest
+		// twinParts marks them with the part "test", and is nil for other sets.
+		isQuery := row.split == set.Test && row.index < set.Test.QueryImages
+		isTwinQuery := isQuery && element(testParts, row.index) == rows.PartTest
 		hash := checks[k].sum
 		if hash == "" || isTwinQuery {
 			continue
@@ -211,7 +213,7 @@ func (s *Split) check(i int) fileCheck {
 	if err != nil {
 		return fileCheck{missing: errors.Is(err, fs.ErrNotExist), reason: errors.Unwrap(err).Error()}
 	}
-	if _, decoded := s.origin.(pixelSource); decoded {
+	if _, isRawPack := s.origin.(pixelSource); isRawPack {
 		sum, _ := s.origin.sum(s, i) // zeros if the index has none
 		return fileCheck{bytes: int64(len(data)), sum: hex.EncodeToString(sum[:])}
 	}
@@ -230,6 +232,7 @@ func hexSum(data []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
+// reportSplit sums up the checks of a split's images, and lists its classes with a single image.
 func reportSplit(s *Split, checks []fileCheck) SplitReport {
 	r := SplitReport{Contents: s.contents(), Single: []string{}, Missing: []string{}, Unreadable: []BadFile{}}
 	for i, c := range checks {
@@ -301,7 +304,8 @@ func mostlyOutside(box image.Rectangle, size image.Point) bool {
 func boxNotes(s *Split, name string, checks []fileCheck) []string {
 	var paths []string
 	for i, c := range checks {
-		if c.size.X > 0 && mostlyOutside(s.Images[i].Box, c.size) {
+		wasDecoded := c.size.X > 0
+		if wasDecoded && mostlyOutside(s.Images[i].Box, c.size) {
 			paths = append(paths, s.Images[i].Path)
 		}
 	}

@@ -41,7 +41,8 @@ const (
 var ErrFailed = errors.New("failed")
 
 // follow shows the run until it is over. It returns ErrStopped when stop is closed, and nil when ended is closed (see job.assign).
-// It also limits the time for which the run may go without training, as while the workers start.
+// It also limits the time for which the run may go without training, as while the workers start. t.Timeout is --timeout, and
+// 0 means no limit.
 func (t *Run) follow(ctx context.Context, stop, ended <-chan struct{}, c *Cluster, spec api.Spec, show Screen) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -65,15 +66,18 @@ func (t *Run) follow(ctx context.Context, stop, ended <-chan struct{}, c *Cluste
 		}
 		s := c.status(waiting, t.ID)
 		show.Update(s, t.Steps)
+		// The order matters: each case assumes that those above it do not hold.
 		switch {
-		case s == nil: // the workers limit the wait for a coordinator
+		// The coordinator does not answer, or does not know the run. This time is not counted, since the workers limit that wait.
+		case s == nil:
 			lastSignOfLife = time.Now()
 		case s.Phase == api.Running: // workers that hang are replaced after Timeout, and the new ones need time too
 			lastSignOfLife = time.Now()
 			silenceLimit = t.Timeout + joinTimeout
 		case s.Phase == api.Failed:
 			return fmt.Errorf("%s; run %s has %w, and the logs of the workers are in %s", s.Reason, s.Run, ErrFailed, t.Stored.Address(rundir.Logs(t.Out)))
-		case c.job.complete(t): // also while it waits: the workers of an earlier leader may have finished it
+		// This is asked even if the run is in the phase Waiting, since the workers of an earlier leader may have finished it.
+		case c.job.complete(t):
 			return nil
 		// The run is not training. Once a second, progress reports of preparing workers restart the wait, and checkWorkers sees who is left.
 		case time.Since(lastCheck) >= time.Second:
@@ -94,7 +98,7 @@ func (t *Run) follow(ctx context.Context, stop, ended <-chan struct{}, c *Cluste
 // checkWorkers checks the workers of a run that is not training. It lowers MinWorkers to the number of workers that are left, and returns
 // an error if none is left or the wait is overdue.
 func (t *Run) checkWorkers(ctx context.Context, c *Cluster, spec api.Spec, s *api.RunStatus, tasks []claim.Holder, overdue bool) error {
-	fault := ""
+	fault := "" // the first fault that a task reports
 	for _, task := range tasks {
 		fault = cmp.Or(fault, task.Fault)
 	}
@@ -107,6 +111,7 @@ func (t *Run) checkWorkers(ctx context.Context, c *Cluster, spec api.Spec, s *ap
 	case overdue:
 		return fmt.Errorf("only %d of %d workers have joined run %s within %v (--timeout); their logs are in %s",
 			len(s.Members), s.MinWorkers, t.ID, t.Timeout, t.Stored.Address(rundir.Logs(t.Out)))
+	// The run waits for more workers than are left. Creating the run again, as a resume, lets it start with those.
 	case s.Phase == api.Waiting && workers > 0 && workers < s.MinWorkers:
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
@@ -116,6 +121,7 @@ func (t *Run) checkWorkers(ctx context.Context, c *Cluster, spec api.Spec, s *ap
 	return nil
 }
 
+// reportsOf adds up the tasks' counts of progress reports. The sum changes while workers are preparing.
 func reportsOf(tasks []claim.Holder) (n int64) {
 	for _, task := range tasks {
 		n += task.Progress
@@ -123,6 +129,7 @@ func reportsOf(tasks []claim.Holder) (n int64) {
 	return n
 }
 
+// workersOf counts the workers that the tasks report in their claims.
 func workersOf(tasks []claim.Holder) (n int) {
 	for _, task := range tasks {
 		n += task.Workers
@@ -137,8 +144,8 @@ func (t *Run) lostSteps(ctx context.Context, lastStep int64) string {
 		lastStep = max(lastStep, h.Points[len(h.Points)-1].Step)
 	}
 	const anyStep = -1
-	newest, _ := t.Stored.After(ctx, t.Out, anyStep) // a checkpoint that cannot be read counts as missing
-	savedStep, _ := checkpoint.StepOf(path.Base(newest))
+	newest, _ := t.Stored.After(ctx, t.Out, anyStep)     // a checkpoint that cannot be read counts as missing
+	savedStep, _ := checkpoint.StepOf(path.Base(newest)) // 0 without a checkpoint
 	switch {
 	case lastStep <= savedStep:
 		return ""

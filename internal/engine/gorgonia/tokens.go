@@ -9,35 +9,37 @@ import (
 	gg "gorgonia.org/gorgonia"
 )
 
-// tokens adds the class token, the registers and the position embeddings to a grid of patches. The output has the class token
-// (class is 1 if there is one, and otherwise 0), then the registers, and from the index skip on the patches. Registers get no position.
+// tokens adds the class token, the registers and the position embeddings to a grid of patches. The output has the class token, if
+// there is one, then the registers, and then the patches. Registers get no position. Values are [row][channel][token], while a
+// parameter is [vector][channel], with one vector for each token that it is added to.
 func (p assembler) tokens(l *model.Tokens, x *gg.Node, in model.Shape) (*gg.Node, error) {
-	area, count, skip := in.H*in.W, l.Output(in).H, l.Before()
-	class := skip - l.Registers
+	area, allTokens, firstPatch := in.H*in.W, l.Output(in).H, l.Before()
+	classTokens := firstPatch - l.Registers // 0 or 1
 	// refs are the parameters that the layer has.
 	refs := slices.DeleteFunc([]model.Ref{l.Class, l.Position, l.Register}, func(r model.Ref) bool { return r == model.None })
-	// eachRun calls do for each run of tokens that a parameter is added to, with the index of the parameter's first vector for that run.
-	eachRun := func(ref model.Ref, do func(token, vector, count int)) {
+	// eachRun calls do for each run of tokens that a parameter is added to. do gets the run's first token, the parameter's vector for
+	// that token, and the length of the run.
+	eachRun := func(ref model.Ref, do func(token, vector, length int)) {
 		switch ref {
 		case l.Class:
 			do(0, 0, 1)
 		case l.Register:
-			do(class, 0, l.Registers)
+			do(classTokens, 0, l.Registers)
 		default: // the position embeddings
-			do(0, 0, class)
-			do(skip, class, area)
+			do(0, 0, classTokens)
+			do(firstPatch, classTokens, area)
 		}
 	}
 	o := &op{name: "tokens", out: p.rows(l.Output(in)), learned: refs}
 	o.run = func(y []float32, values [][]float32) error {
-		parallel.For(p.net.threads, p.n*in.C, func(_, i int) {
-			dst, c := y[i*count:][:count], i%in.C
-			clear(dst[:skip])
-			copy(dst[skip:], values[0][i*area:][:area])
+		parallel.For(p.net.threads, p.n*in.C, func(_, plane int) {
+			dst, c := y[plane*allTokens:][:allTokens], plane%in.C
+			clear(dst[:firstPatch])
+			copy(dst[firstPatch:], values[0][plane*area:][:area])
 			for _, ref := range refs {
 				vectors := p.net.param(ref)
-				eachRun(ref, func(token, vector, count int) {
-					for t := range count {
+				eachRun(ref, func(token, vector, length int) {
+					for t := range length {
 						dst[token+t] += vectors[(vector+t)*in.C+c]
 					}
 				})
@@ -49,12 +51,12 @@ func (p assembler) tokens(l *model.Tokens, x *gg.Node, in model.Shape) (*gg.Node
 		dy := from[0]
 		for _, ref := range refs {
 			p.addGradient(ref, func(dst []float32) {
-				eachRun(ref, func(token, vector, number int) {
+				eachRun(ref, func(token, vector, length int) {
 					parallel.For(p.net.threads, in.C, func(_, c int) {
-						for t := range number {
+						for t := range length {
 							var sum float64
 							for i := range p.n {
-								sum += float64(dy[(i*in.C+c)*count+token+t])
+								sum += float64(dy[(i*in.C+c)*allTokens+token+t])
 							}
 							dst[(vector+t)*in.C+c] += float32(sum)
 						}
@@ -63,8 +65,8 @@ func (p assembler) tokens(l *model.Tokens, x *gg.Node, in model.Shape) (*gg.Node
 			})
 		}
 		// The loop does nothing if x needs no gradient, since dx is then nil.
-		for i := range len(dx) / area {
-			copy(dx[i*area:][:area], dy[i*count+skip:])
+		for plane := range len(dx) / area {
+			copy(dx[plane*area:][:area], dy[plane*allTokens+firstPatch:])
 		}
 	}
 	o.diff = func(inputs gg.Nodes, _, dy *gg.Node) (gg.Nodes, error) {
@@ -133,7 +135,7 @@ func (p assembler) gelu(l *model.GELU, x *gg.Node, in model.Shape) (*gg.Node, er
 func (p assembler) poolTokens(l *model.PoolTokens, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	area, out := in.H*in.W, l.Output(in)
 	share := 1 / float64(area-l.Skip)
-	// meanIndex returns the index in the output of the mean of channel c of row i.
+	// meanIndex returns the index in the output of the mean of channel c of row i. The means are the last in.C values of a row.
 	meanIndex := func(i, c int) int { return i*out.C + out.C - in.C + c }
 	forward := func(y, x []float32) {
 		for k := range p.n * in.C {

@@ -55,13 +55,15 @@ func (s *Loaded) Proxies(r *recipe.Recipe, classes *dataset.Split, size int) []f
 	if err != nil || r.Searches() || earlierRun.Searches() || earlierRun.Loss.Form != r.Loss.Form {
 		return nil
 	}
-	// Proxies that start as class means are still zero in step 0. A final whitening changes the head, and new class means then
-	// fit it better than the old proxies.
-	allZero := !slices.ContainsFunc(s.proxies, func(x float32) bool { return x != 0 })
+	// Proxies that start as class means are still zero in step 0.
+	hasValues := slices.ContainsFunc(s.proxies, func(x float32) bool { return x != 0 })
+	// A final whitening changes the head, and new class means then fit it better than the old proxies.
 	_, whitensLast := earlierRun.Whitening()
-	if allZero || whitensLast && r.Loss.ProxyInit == "class_means" {
+	prefersClassMeans := whitensLast && r.Loss.ProxyInit == "class_means"
+	if !hasValues || prefersClassMeans {
 		return nil
 	}
+	// weights.Apply has reported the proxies as ignored, since they are no part of the network.
 	s.Report.Loaded++
 	s.Report.Ignored = slices.DeleteFunc(s.Report.Ignored, func(name string) bool { return name == ProxiesName })
 	return s.proxies
@@ -80,6 +82,7 @@ func Begin(m recipe.Model, n *model.Network, params, buffers []float32, head str
 		return s, fmt.Errorf("%w: %w; 'metrix help docs/guides/models.md' says what it can be", ErrPretrained, err)
 	}
 	s.From = *from
+	// These two calls move tensors that are no part of the network into s: the unmerged ones of LoRA, and the earlier heads.
 	stored := s.withHead(s.withoutUnmerged(tensors), head)
 	if at := indexOfTensor(stored, ProxiesName); at >= 0 {
 		s.proxies = stored[at].Data
@@ -106,6 +109,7 @@ func Begin(m recipe.Model, n *model.Network, params, buffers []float32, head str
 // checkpoint without split.HeadBeforeValidation supplies split.HeadBeforeRefit in its place.
 func (s *Loaded) withHead(stored []checkpoint.Tensor, name string) []checkpoint.Tensor {
 	var head []float32
+	// The order matters. If name is HeadBeforeValidation, it first gets HeadBeforeRefit, and then its own head if that is stored.
 	for _, earlier := range []string{split.HeadBeforeRefit, split.HeadBeforeValidation} {
 		at := indexOfTensor(stored, earlier)
 		if at < 0 {
@@ -190,7 +194,8 @@ func loadWithHead(path, head string, n *model.Network, params, buffers []float32
 	if err != nil {
 		return err
 	}
-	if err := FillTensors(weights.Tensors(n, params, buffers), new(Loaded).withHead(files[rundir.ModelFile], head)); err != nil {
+	stored := new(Loaded).withHead(files[rundir.ModelFile], head) // The earlier heads that the Loaded collects are not needed.
+	if err := FillTensors(weights.Tensors(n, params, buffers), stored); err != nil {
 		return fmt.Errorf("checkpoint %s: %w", path, err)
 	}
 	return nil

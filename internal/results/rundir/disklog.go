@@ -21,9 +21,12 @@ import (
 // Replacing the file is a compare-and-swap without locks. A writer makes a draft, deletes the drafts of all others, checks that
 // the log is still the file that it has read, and renames its draft. If two writers overlap, one of them sees the other's log
 // or has lost its draft.
+//
+// A merge (journal.go) calls read and then write. The error errChanged says that another writer was faster, and the merge is then repeated.
+// Segments are made only in an object store. If the folder has some, their lines are merged into the log.
 type diskLog struct {
 	path     string
-	isCached bool        // lastStat is valid
+	isCached bool        // the last read or write has succeeded, so read may skip a file that still matches lastStat
 	lastStat fs.FileInfo // the log file at the last read or write; nil if there was none
 	ownFile  *os.File    // the open log; nil unless this writer has created the file of lastStat
 
@@ -46,16 +49,17 @@ func statShared(path string) (fs.FileInfo, error) {
 	return f.Stat()
 }
 
-// isUnchanged reports whether the file at path is the one of the last read or write, and has not grown since.
+// isUnchanged reports whether the file at path is the one of the last read or write, and has not grown since. If there was no
+// file then, it reports whether there is still none.
 func (d *diskLog) isUnchanged(path string) bool {
 	now, err := statShared(path)
-	if err != nil || d.lastStat == nil {
-		return d.lastStat == nil && errors.Is(err, fs.ErrNotExist)
+	if d.lastStat == nil {
+		return errors.Is(err, fs.ErrNotExist)
 	}
-	return os.SameFile(now, d.lastStat) && now.Size() == d.lastStat.Size()
+	return err == nil && os.SameFile(now, d.lastStat) && now.Size() == d.lastStat.Size()
 }
 
-// read implements logFile. It returns nil if the file is still as this writer last saw it.
+// read implements logFile. It returns nil if the file is still as this writer last saw it. It ignores the argument whole.
 func (d *diskLog) read(bool) (text *logText, err error) {
 	if d.isCached && d.lastStat != nil && d.isUnchanged(d.path) {
 		return nil, nil
@@ -84,13 +88,16 @@ func (d *diskLog) read(bool) (text *logText, err error) {
 // write implements logFile. The first storedCount lines of all are in the file already. If that is 0 and the file is not empty, the
 // file is rewritten. The other lines are appended only if this writer has created the file, and there are no segments.
 func (d *diskLog) write(all Lines, storedCount int, _ bool) (err error) {
+	keepsStoredLines := d.lastStat != nil && (storedCount > 0 || d.lastStat.Size() == 0)
 	// inPlace says that the file that was read needs at most further lines. Segments have to be merged into a new file.
-	inPlace := d.lastStat != nil && len(d.segments) == 0 && (storedCount > 0 || d.lastStat.Size() == 0)
+	inPlace := keepsStoredLines && len(d.segments) == 0
 	switch {
+	// The log has all lines already.
 	case inPlace && storedCount == len(all) && d.isUnchanged(d.path):
 		return nil
 	case inPlace && d.ownFile != nil:
 		err = d.append(all[storedCount:].Text())
+	// The file is missing, needs other lines, or is another writer's.
 	default:
 		err = d.replace(all.Text())
 	}
@@ -109,12 +116,14 @@ func (d *diskLog) append(text []byte) (err error) {
 		return err
 	}
 	d.lastStat, err = d.ownFile.Stat()
-	if err == nil && d.lastStat.Size() != end+int64(len(text)) { // NFS reports a failed write late
+	// NFS reports a failed write late, so after a wrong size Sync is asked for the error. If it has none, somebody else has written.
+	if err == nil && d.lastStat.Size() != end+int64(len(text)) {
 		return cmp.Or(d.ownFile.Sync(), errChanged)
 	}
 	return err
 }
 
+// sync implements logFile.
 func (d *diskLog) sync() error {
 	if d.ownFile != nil { // only this descriptor reports its failed writes
 		err := d.ownFile.Sync()
@@ -229,7 +238,8 @@ func besideLog(path, mark string) (found []string) {
 	return found
 }
 
-// currentLog returns the file that has the lines of the step log at a path.
+// currentLog returns the file that has the lines of the step log at a path. That is the path itself, unless a swap has moved the log
+// aside and has not yet renamed its draft. It is then the newest of the old logs, whose names sort by time.
 func currentLog(path string) string {
 	if _, err := os.Stat(disk.Fresh(path)); !errors.Is(err, fs.ErrNotExist) {
 		return path

@@ -19,7 +19,10 @@ import (
 // rewriting a mark (a heartbeat file) in their folder, and the others wait as long as the mark changes. The mark is not a lock, so
 // the work must be safe to do twice.
 //
-// The mark's first line is the owner. Its second line is the owner's state, or failedState and the owner's error.
+// The mark's first line is the owner. Its second line is the owner's state, or failedState and the owner's error:
+//
+//	task 3
+//	failed: the disk is full
 type Once struct {
 	Folder *Folder
 	Mark   string // Mark is the name of the mark's file.
@@ -68,7 +71,7 @@ func (o Once) Do(ctx context.Context, work func() error) error {
 func (o Once) await(ctx context.Context) (mustWork bool, err error) {
 	lastText := ""
 	lastChange := time.Now()
-	marked := false // This process has written the mark.
+	marked := false // This process's last attempt to write the mark has succeeded.
 	for round := 0; !o.Done(ctx); round++ {
 		text, err := o.Folder.ReadAll(ctx, o.Mark, markBytes)
 		if err != nil && !isGone(err) {
@@ -80,8 +83,10 @@ func (o Once) await(ctx context.Context) (mustWork bool, err error) {
 			lastText = string(text)
 			lastChange = time.Now()
 		}
+		// The order of the cases matters: the third has only the own marks and the failures that the first two have left.
 		switch {
-		case owner == o.Owner && marked: // Of the processes that have marked at once, the last goes ahead.
+		// This process has marked in an earlier round, and its mark has stayed. Of those that have marked at once, the last goes ahead.
+		case owner == o.Owner && marked:
 			return true, nil
 		// A failure that is there at the first look is left from an earlier command, so only a later one counts.
 		case failed && round > 0:
@@ -90,9 +95,12 @@ func (o Once) await(ctx context.Context) (mustWork bool, err error) {
 		case owner == "" || owner == o.Owner || failed || time.Since(lastChange) > missedBeats*o.Beat:
 			err := o.mark(ctx, o.State())
 			marked = err == nil
-			if !marked && (!isGone(err) || time.Since(lastChange) > 2*missedBeats*o.Beat) { // A cleanup may delete the mark's temporary file.
+			// A cleanup may delete the mark's temporary file. The write is then repeated, until the mark is twice as old as a dead owner's.
+			mayRetry := isGone(err) && time.Since(lastChange) <= 2*missedBeats*o.Beat
+			if err != nil && !mayRetry {
 				return false, err
 			}
+		// Another process is at work.
 		case o.Seen != nil:
 			o.Seen(state)
 		}
@@ -104,11 +112,13 @@ func (o Once) await(ctx context.Context) (mustWork bool, err error) {
 	return false, nil
 }
 
+// isGone reports whether an error says that a file is missing. NFS says so with a stale handle.
 func isGone(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESTALE) }
 
 // markBytes is the size of every mark. A longer state is cut, and a shorter one padded with spaces.
 const markBytes = 1024
 
+// mark writes the mark, with this process as its owner.
 func (o Once) mark(ctx context.Context, state string) error {
 	return o.Folder.Write(ctx, o.Mark, func(f *os.File) error {
 		_, err := f.WriteString((o.Owner + "\n" + state + strings.Repeat(" ", markBytes))[:markBytes])
