@@ -23,24 +23,29 @@ func mend(dir string, hasOtherNodes bool, log hclog.Logger) (lostLog bool, err e
 	if err != nil {
 		return false, err
 	}
+	// inspect returns nil for an intact log, errDamaged for a damaged one, and another error for one that it cannot access.
 	damage := inspect(filepath.Join(dir, logFile), snapshot)
+	if errors.Is(damage, bolterrors.ErrTimeout) { // another process has locked the log
+		return false, inUse(dir)
+	}
+	onlySnapshotsBroken := damage == nil && allBroken
+	needsRepair := onlySnapshotsBroken || errors.Is(damage, errDamaged)
+	if !needsRepair {
+		return false, nil // raft's store reports an inaccessible log
+	}
 	// names are the files to set aside, and next tells the user how the node continues.
 	names := []string{logFile, snapshotsFolder}
 	var next string
 	switch {
-	case errors.Is(damage, bolterrors.ErrTimeout):
-		return false, inUse(dir)
 	// The log was inspected without a snapshot and is intact, so it begins with the first entry and needs none.
-	case damage == nil && allBroken:
+	case onlySnapshotsBroken:
 		damage = errors.New("none of its snapshots can be read")
 		names = []string{snapshotsFolder}
 		next = "it continues from its entries, which are complete"
-	case !errors.Is(damage, errDamaged):
-		return false, nil // raft's store reports any other error
-	// In this and the remaining cases, the log is damaged.
+	// In the remaining cases, the log is damaged.
 	case hasOtherNodes:
 		next = "the others of its group give it their state"
-	case snapshot == 0:
+	case snapshot == 0: // there is no intact snapshot either
 		next = "the workers give it their runs again"
 	default:
 		lostLog = true
@@ -70,7 +75,8 @@ func setAside(dir string, names []string) (aside string, err error) {
 	return aside, nil
 }
 
-// newestSnapshot returns the index of the newest intact snapshot, or 0. allBroken says that there are snapshots, but none is intact.
+// newestSnapshot returns the index of the last log entry in the newest intact snapshot, or 0 if there is none. allBroken says that
+// there are snapshots, but none is intact.
 func newestSnapshot(dir string) (index uint64, allBroken bool, err error) {
 	store, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshotsKept, hclog.NewNullLogger())
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 
 // searchOptions are the flags of metrix search.
 type searchOptions struct {
-	encoding
-	index, page string
+	encoding           // the flags that all commands that embed images share, such as --engine and --threshold
+	index, page string // the files of --index and --page
 	query       serve.Query
 	json        bool
 }
@@ -33,6 +33,7 @@ Hits have the other columns of the table that was indexed. A row passes the filt
 every column that they name. Values are compared as text. Only such rows count for the prediction (docs/guides/serve.md).`,
 		Example: `  metrix search facebook/dinov2-small --index photos.npy shoe.jpg --page similar.html
   metrix search runs/shop --index shop.npy shoe.jpg --filter category=boots --group-by class`,
+		// ordered also checks that the model comes before the images.
 		Args: ordered(cobra.MinimumNArgs(2)),
 		RunE: cli.Interruptible(func(cmd *cobra.Command, args []string) error { return o.search(cmd, args[0], args[1:]) }),
 	}
@@ -53,6 +54,7 @@ every column that they name. Values are compared as text. Only such rows count f
 // indexUsage describes --index.
 const indexUsage = "file of embeddings to search in, written by metrix embed (required)"
 
+// search embeds the query images in files with a model, finds their neighbours in the index, and prints them.
 func (o *searchOptions) search(cmd *cobra.Command, model string, files []string) error {
 	ctx := cmd.Context()
 	e, index, err := o.openIndex(ctx, cmd, model, o.index)
@@ -60,6 +62,7 @@ func (o *searchOptions) search(cmd *cobra.Command, model string, files []string)
 		return err
 	}
 	defer e.Close()
+	// Outdated and SimilarLabels return a note for the user, or "", for which inform prints nothing.
 	inform(cmd, index.Outdated(o.index))
 	searchable := serve.NewIndex(index, e.Recipe.Eval.Prediction)
 	inform(cmd, searchable.SimilarLabels())
@@ -87,7 +90,7 @@ func (o *searchOptions) search(cmd *cobra.Command, model string, files []string)
 	}
 	for i, file := range files {
 		r.Results[i].Picture = file
-		r.Results[i].Prediction.Decide(e.Threshold)
+		r.Results[i].Prediction.Decide(e.Threshold) // sets the class, unless the similarity is below the threshold
 	}
 	if o.page != "" {
 		if err := r.WritePage(o.page, index); err != nil {
@@ -97,11 +100,13 @@ func (o *searchOptions) search(cmd *cobra.Command, model string, files []string)
 	if o.json {
 		return printJSON(cmd.OutOrStdout(), r)
 	}
-	view := newPrinter(cmd, false).fitToScreen(false)
+	const toStderr, verbose = false, false
+	view := newPrinter(cmd, toStderr).fitToScreen(verbose)
 	for _, lines := range searchReport(r, searchable.ColumnNames(), o.query) {
 		if err := view.Show(lines...); err != nil {
 			return err
 		}
 	}
+	// The last line suggests the command to run next.
 	return view.Show(view.next("serve", model, "--index", o.index))
 }

@@ -30,6 +30,7 @@ const (
 // Assemble returns the number of workers that will train the recipe. In a job of several tasks, it first waits for the tasks to
 // arrive. It must be called before Run.Train.
 func (c *Cluster) Assemble(ctx context.Context, r *recipe.Recipe, stage Stage, note func(string)) (workers int, err error) {
+	// A leadership is the leading task's view of a job with several tasks.
 	l, hasSeveralTasks := c.job.(*leadership)
 	if !hasSeveralTasks {
 		return r.Workers, nil
@@ -41,7 +42,7 @@ func (c *Cluster) Assemble(ctx context.Context, r *recipe.Recipe, stage Stage, n
 	}
 	// Now that it is known which tasks there are, the GPUs that several of them see are divided. That may change their numbers of workers.
 	l.divide(ctx, r)
-	return workersOf(l.tasks(ctx, nil)), nil
+	return workersOf(l.tasks(ctx, nil)), nil // nil: no Run has started yet
 }
 
 // awaitTasks polls the tasks' claims until the job may begin. It tells the user once that it is waiting.
@@ -85,7 +86,8 @@ const (
 const sharedFolder = "the same --out, on a volume that they share"
 
 // assembly decides what a leader does about missing tasks, and what it tells the user. arrived is the number of tasks so far, hosts
-// lists their hosts, and waited is how long the leader has waited. There are three kinds of job:
+// lists their hosts, and waited is how long the leader has waited. The text is empty if there is nothing to tell. There are three
+// kinds of job:
 //
 //   - A launcher such as srun starts all tasks at once, so a task that is missing after Timeout is an error.
 //   - The pods of a Kubernetes job may stay pending (Job.Queued). After a while, the others begin without them.
@@ -97,9 +99,11 @@ func (t *Task) assembly(stage Stage, arrived int, hosts string, waited time.Dura
 	if arrived >= wanted {
 		return begin, ""
 	}
-	// Tasks that start together still need a few seconds to arrive, which is not worth a message.
+	// Tasks that start together still need a few seconds to arrive, which is not worth a message. They get as long as the election
+	// waits for task 0 (Precedence).
 	isStarting := waited < min(t.usualPendingWait(), rendezvous.Precedence)
-	// A finished run needs no other task. They may have ended long ago.
+	// A finished run needs no other task, since the others may have ended long ago. A job that is not elastic still gives them
+	// those few seconds.
 	if stage == Finished && (job.Elastic || !isStarting) {
 		return begin, ""
 	}
@@ -122,6 +126,7 @@ func (t *Task) assembly(stage Stage, arrived int, hosts string, waited time.Dura
 		return begin, fmt.Sprintf("the job asks for at least %d pods and has %d so far; training begins. If the others run but do not join, "+
 			"check that all have %s", wanted, arrived, sharedFolder)
 	}
+	// What remains is a job of a fixed size.
 	pendingWait := t.pendingWait()
 	mayBeginIncomplete := job.Queued && pendingWait > 0
 	if mayBeginIncomplete && waited >= pendingWait {
@@ -157,7 +162,7 @@ func (l *leadership) recordArrivals(ctx context.Context) []claim.Holder {
 	// The rendezvous lists every task that has ever arrived, also one that has died since.
 	state, _ := t.folder.Read() // After an error, the next poll reads the folder again.
 	for _, name := range state.Tasks {
-		// A task that was listed before this one came may belong to an earlier job with the same id.
+		// A task that was listed before this one came may belong to an earlier job with the same id, unless the id is Unique.
 		if t.Job.Unique || !slices.Contains(t.stateOnArrival.Tasks, name) {
 			l.arrived[name] = true
 		}

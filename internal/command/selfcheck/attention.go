@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// attentionModel has four blocks of a ViT-S, which compile fast, and 785 tokens, which keep a GPU busy.
+	// attentionModel is overrides of the recipe, separated by spaces. It has four blocks of a ViT-S, which compile fast, and
+	// 785 tokens, which keep a GPU busy.
 	attentionModel = "model.arch=vit4 model.width=384 model.norm=layer data.size=224 data.resize=224 loss.form=multi_similarity mix.level=none"
 	attentionSteps = 25
 	// attentionTolerance bounds the relative error of the gradient with fused attention against plain attention, both in bf16.
@@ -21,8 +22,11 @@ const (
 )
 
 // attention checks fused attention (engine.attention: cudnn). Training does not need it, so an error says how to do without it.
+// The text is the check's line in the report: its figures or, with errSkipped, why it was skipped.
 func (c *checker) attention(ctx context.Context) (string, error) {
-	if !engine.Has(c.Engine.Name, engine.FusedAttention) || c.Engine.Precision != "bf16" || !devices.Accelerated() || devices.Visible() == 0 {
+	canFuse := engine.Has(c.Engine.Name, engine.FusedAttention) && c.Engine.Precision == "bf16" &&
+		devices.Accelerated() && devices.Visible() != 0
+	if !canFuse {
 		return "fused attention needs xla in bf16 on an NVIDIA GPU", errSkipped
 	}
 	if gpumemory.ForcesFusedAttention() {
@@ -59,7 +63,9 @@ func (c *checker) compareAttention(ctx context.Context, plain string) (string, e
 	if err != nil {
 		return "", err
 	}
-	defer c.compileAfresh("attention")() // cuDNN must choose the same plan again
+	// The second fused run starts with an empty cache of compiled programs, to show that cuDNN chooses the same plan again.
+	restoreCache := c.compileAfresh("attention")
+	defer restoreCache()
 	_, secondHash, err := c.timeAttention(ctx, fused)
 	if err != nil {
 		return "", err
@@ -68,11 +74,13 @@ func (c *checker) compareAttention(ctx context.Context, plain string) (string, e
 	return fmt.Sprintf("relative error against plain: %.2g; %.0f images/s against %.0f; %s", relative, fusedSpeed, plainSpeed, text), err
 }
 
-// timeAttention trains on batches of 32 images.
-func (c *checker) timeAttention(ctx context.Context, set string) (imagesPerSecond float64, hash string, err error) {
+// timeAttention trains on batches of 32 images, with overrides of the recipe. It returns the speed of the last step, and the hash
+// of the trained parameters.
+func (c *checker) timeAttention(ctx context.Context, overrides string) (imagesPerSecond float64, hash string, err error) {
 	const name = "attention"
+	const training = " batch.classes=8 batch.shards=1 optimizer.lr=1e-5 train.eval_every_steps=0 train.checkpoint_every_steps=1000"
 	defer os.RemoveAll(filepath.Join(c.dir, name))
-	log, err := c.steps(ctx, name, attentionSteps, set+" batch.classes=8 batch.shards=1 optimizer.lr=1e-5 train.eval_every_steps=0 train.checkpoint_every_steps=1000")
+	log, err := c.steps(ctx, name, attentionSteps, overrides+training)
 	if err != nil {
 		return 0, "", err
 	}

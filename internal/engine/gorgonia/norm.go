@@ -21,9 +21,9 @@ import (
 // Gorgonia's BatchNorm has no gradient in evaluation mode and keeps its statistics where the caller
 // cannot fold them over workers, so it is not used.
 type norm struct {
-	p        assembler
+	p        assembler // the program that the layer is part of; p.n is its number of rows
 	name     string
-	w, b     model.Ref
+	w, b     model.Ref // the weight and the bias of each channel
 	shape    model.Shape
 	area     int
 	kind     normKind
@@ -32,7 +32,7 @@ type norm struct {
 	variance model.Ref // mean and variance refer to buffers, for batchKind and fixedKind
 	relu     bool
 
-	mu, inv []float32 // per plane, set by forward
+	mu, inv []float32 // the mean and the inverse deviation of each plane, set by forward
 
 	// backward sets the sums of dy and of dy xhat for each plane, where xhat is (x - mean) inv.
 	sumDy, sumDyXhat []float32
@@ -60,18 +60,21 @@ func (p assembler) batchNorm(l *model.BatchNorm, x *gg.Node, in model.Shape, rel
 	return p.norm(&norm{name: l.Name, w: l.W, b: l.B, kind: kind, mean: l.Mean, variance: l.Var, relu: relu}, x, in)
 }
 
+// norm completes n for inputs of the shape in, and adds it to the graph as one operation on x.
 func (p assembler) norm(n *norm, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	n.p, n.shape, n.area = p, in, in.H*in.W
 	n.mu, n.inv = make([]float32, p.n*in.C), make([]float32, p.n*in.C)
 	n.sumDy, n.sumDyXhat = make([]float32, p.n*in.C), make([]float32, p.n*in.C)
 	o := &op{name: n.name, out: p.rows(in), run: n.forward, learned: []model.Ref{n.w, n.b}}
-	o.diff = func(in gg.Nodes, y, dy *gg.Node) (gg.Nodes, error) {
-		return p.back(n.name, in[0], n.backward, in[0], y, dy)
+	o.diff = func(inputs gg.Nodes, y, dy *gg.Node) (gg.Nodes, error) {
+		// The gradient is with respect to the input. The nodes after n.backward are those whose values it gets.
+		input := inputs[0]
+		return p.back(n.name, input, n.backward, input, y, dy)
 	}
 	return p.apply(o, x)
 }
 
-// planes calls do for every plane, over the threads.
+// planes calls do for every plane, over the threads. i is the index of the plane, and [lo, hi) is the range of its values.
 func (n *norm) planes(do func(i, channel, lo, hi int)) {
 	parallel.For(n.p.net.threads, n.p.n*n.shape.C, func(_, i int) {
 		do(i, i%n.shape.C, i*n.area, (i+1)*n.area)
@@ -100,7 +103,7 @@ func (n *norm) forward(y []float32, in [][]float32) error {
 	return nil
 }
 
-// statistics sets mu and inv of every plane.
+// statistics sets mu and inv of every plane. A live batch norm also adds to the sums for its running statistics.
 func (n *norm) statistics(x []float32) error {
 	C := n.shape.C
 	if n.kind == fixedKind {
@@ -154,14 +157,14 @@ func (n *norm) sets() []planeSet {
 	if n.kind == batchKind {
 		sets := make([]planeSet, C)
 		for c := range sets {
-			sets[c] = planeSet{c, C, n.p.n}
+			sets[c] = planeSet{first: c, step: C, count: n.p.n}
 		}
 		return sets
 	}
-	per := C / n.groups
+	perGroup := C / n.groups
 	sets := make([]planeSet, n.p.n*n.groups)
 	for i := range sets {
-		sets[i] = planeSet{i * per, 1, per}
+		sets[i] = planeSet{first: i * perGroup, step: 1, count: perGroup}
 	}
 	return sets
 }
@@ -267,7 +270,9 @@ func (n *norm) inputGrad(dx, x, y, dy []float32) {
 	})
 }
 
-// coefficients returns a, b and c of inputGrad for each plane.
+// coefficients returns a, b and c of inputGrad for each plane. They follow from the formula of backward, with xhat written out:
+//
+//	a = inv w_c,  b = -inv^2 M2,  c = inv (inv M2 mean - M1)
 func (n *norm) coefficients(w []float32) [][3]float32 {
 	C := n.shape.C
 	coef := make([][3]float32, n.p.n*C)

@@ -13,10 +13,10 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Encoder embeds images with several replicas of a network at once.
+// Encoder embeds images with several replicas of a network at once. Each replica computes one block, or batch, of images at a time.
 type Encoder struct {
 	Dim       int
-	Embedders []*evaluate.Embedder
+	Embedders []*evaluate.Embedder                   // one for each replica
 	Decode    func(data []byte) (*image.RGBA, error) // decodes images that belong to no dataset
 	// BatchInvariant says that an image's embedding has the same bits in any batch, so that images may be embedded in any order.
 	BatchInvariant bool
@@ -45,34 +45,38 @@ func (n *Network) Encoder(engines []engine.Engine, threads int) (*Encoder, error
 	if err := n.Fill(network, hostWeights.Weights, hostWeights.Buffers); err != nil {
 		return nil, err
 	}
-	if cpu, ok := engines[0].(engine.ThreadSharer); ok { // so that a single image takes all cores
+	// If the engine allows it, all replicas share one set of threads, so that a single image takes all cores.
+	if cpu, ok := engines[0].(engine.ThreadSharer); ok {
 		engines = slices.Repeat([]engine.Engine{cpu.Sharing(threads)}, len(engines))
 	}
-	threads = max(1, threads/len(engines))
+	threadsPerReplica := max(1, threads/len(engines))
 	engineName := engines[0].Name()
 	e := &Encoder{Dim: network.Dim, Decode: decode, BatchInvariant: engine.Has(engineName, engine.BatchInvariant)}
-	e.anyBlockSize = e.BatchInvariant && !engine.Has(engineName, engine.Compiles) // Each size of a block would need a program.
-	caches := map[string]*featurecache.Rows{}                                     // by the engine's description; opening one hashes the weights
+	// An engine that compiles would need a program for each size of a block.
+	e.anyBlockSize = e.BatchInvariant && !engine.Has(engineName, engine.Compiles)
+	// Opening a cache hashes the weights, so engines with the same description share one.
+	caches := map[string]*featurecache.Rows{}
 	for _, eng := range engines {
 		cache, opened := caches[eng.Description()]
 		if !opened {
 			cache = n.openCache(network, hostWeights, eng)
 			caches[eng.Description()] = cache
 		}
-		replica, err := eng.Open(engine.Config{Network: network, Blocks: hostWeights, Threads: threads})
+		replica, err := eng.Open(engine.Config{Network: network, Blocks: hostWeights, Threads: threadsPerReplica})
 		if err != nil {
 			return nil, errors.Join(err, e.Close())
 		}
 		e.onAccelerator = len(engine.Accelerators(replica)) > 0
 		e.Embedders = append(e.Embedders, &evaluate.Embedder{
-			Replica: replica, Network: network, Transform: n.Recipe.Data.Transform(), Threads: threads,
+			Replica: replica, Network: network, Transform: n.Recipe.Data.Transform(), Threads: threadsPerReplica,
 			Cache: cache, Pixels: new([]float32),
 		})
 	}
 	return e, nil
 }
 
-// joinsCache reports whether the network has no run, and uses the pooled features that runs have cached.
+// joinsCache reports whether the network may use the pooled features that runs have cached for its backbone. That takes a pretrained
+// model that metrix has neither trained nor exported, and an engine that computes the same bits for it as for those runs.
 func (n *Network) joinsCache(eng engine.Engine) bool {
 	return n.HasNoRun() && featurecache.CanJoin(eng)
 }
@@ -115,12 +119,13 @@ func (e *Encoder) Blocks(ctx context.Context, n int, embed func(ctx context.Cont
 // gets one range of the same size.
 func (e *Encoder) rangeBounds(n int) (bounds []int) {
 	replicas := len(e.Embedders)
-	size := evaluate.BlockRows
+	size := evaluate.BlockRows // the size of the ranges in the current round
 	for lo := 0; lo < n; lo += size {
 		startsRound := len(bounds)%replicas == 0
 		remaining := n - lo
 		if startsRound && e.onAccelerator { // Towards the end, an accelerator gets fewer blocks at once.
-			size = evaluate.BlockRows * min(maxBlocksPerCall, max(1, remaining/evaluate.BlockRows/replicas))
+			blocksPerReplica := max(1, remaining/evaluate.BlockRows/replicas)
+			size = evaluate.BlockRows * min(maxBlocksPerCall, blocksPerReplica)
 		}
 		if startsRound && e.anyBlockSize { // The last images are shared equally.
 			size = min(size, (remaining+replicas-1)/replicas)

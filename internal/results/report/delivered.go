@@ -12,7 +12,7 @@ import (
 )
 
 // delivered has the scores of the models that the runs of a row deliver, from before any refit. A run delivers the model that
-// other commands take from it. All outputs of a table show these scores.
+// other commands take from it. All outputs of a table show these scores. Each figure is a mean and a deviation over the seeds.
 type delivered struct {
 	Runs                int            `json:"runs"`
 	Recall              []recallFigure `json:"recall"`
@@ -43,10 +43,10 @@ func (r *Run) validation() *scoring.Evaluation {
 	switch {
 	case r.Recipe.Searches() && r.Result.Final != nil:
 		return validationOfHead(r.Result.Final.Chosen())
-	case e == nil || r.kind() != onValidation:
+	case e == nil || r.kind() != onValidation: // kind names the images that the run evaluates while it trains
 		return nil
 	}
-	return e.Compared()
+	return e.Compared() // the scores of the queries that all its evaluations took
 }
 
 // validationOfHead returns the scores of a head over all of its validation queries, or nil if it has none.
@@ -65,8 +65,8 @@ func validationOfHead(c *scoring.Candidate) *scoring.Evaluation {
 // scoredOn returns the runs whose delivered models have scores on a kind of images.
 func scoredOn(images string, runs []*Run) []*Run {
 	return slices.DeleteFunc(slices.Clone(runs), func(r *Run) bool {
-		own, e := r.delivered()
-		return e == nil || own != images
+		measuredOn, e := r.delivered()
+		return e == nil || measuredOn != images
 	})
 }
 
@@ -87,8 +87,8 @@ func deliveredBy(runs []*Run) *delivered {
 	}
 	d := &delivered{Runs: len(runs)}
 	var all []retrieval.Metrics
-	var mapsAtR, maps, validation []float64
-	var ks []int
+	var mapsAtR, maps, validation []float64 // MAP@R, mAP and the validation Recall@1 of each run that has them
+	var ks []int                            // the K of every Recall@K of every run
 	for _, r := range runs {
 		_, e := r.delivered()
 		all = append(all, e.Metrics)
@@ -123,8 +123,10 @@ func deliveredBy(runs []*Run) *delivered {
 	return d
 }
 
+// recallAt1 returns the figure of Recall@1, or zeros if there is none.
 func (d *delivered) recallAt1() *figure { return cmp.Or(recallAt(d.Recall, 1), new(figure)) }
 
+// deliveredQueries returns the per-query scores of the model that a run delivers, or nil if its folder has none.
 func (r *Run) deliveredQueries() *scoring.Queries {
 	_, e := r.delivered()
 	return rundir.FindQueries(r.Out, e)
@@ -138,10 +140,10 @@ type contest struct{ recallAt1, mapAtR *scoring.Comparison }
 func compareRows(base, row *Row) (c contest) {
 	images := deliveredImages(base, row)
 	var baseRuns, rowRuns []*Run
-	var queries [][2]*scoring.Queries
+	var queries [][2]*scoring.Queries // the per-query scores of each pair whose runs are both scored
 	// pairs matches the finished runs of the two rows by seed. Two single runs are a pair whatever their seeds.
 	for _, pair := range pairs(base, row) {
-		if len(scoredOn(images, pair[:])) < 2 {
+		if bothScored := len(scoredOn(images, pair[:])) == len(pair); !bothScored {
 			continue
 		}
 		if searchesDiffer(pair[0], pair[1]) {
@@ -160,6 +162,7 @@ func compareRows(base, row *Row) (c contest) {
 		}
 	}
 	a, b := deliveredBy(baseRuns), deliveredBy(rowRuns)
+	// These are the standard errors of the paired differences. Both are nil unless the runs can be paired query by query.
 	recallError, mapError := scoring.Paired(queries).Errors()
 	c.recallAt1 = scoring.Compare(
 		scoring.Contender{Name: base.Name, Score: a.recallAt1().Mean, StandardError: a.RecallError},
@@ -176,14 +179,15 @@ func mapContender(name string, runs []*Run) scoring.Contender {
 	return scoring.Contender{Name: name, Score: deliveredBy(runs).MAPAtR.Mean, StandardError: e.Metrics.MAPAtRError}
 }
 
+// anySearchesDiffer reports whether searchesDiffer holds for any run of one list and any of the other.
 func anySearchesDiffer(some, others []*Run) bool {
 	return slices.ContainsFunc(some, func(a *Run) bool {
 		return slices.ContainsFunc(others, func(b *Run) bool { return searchesDiffer(a, b) })
 	})
 }
 
-// searchesDiffer reports whether two scored runs are known to have different queries or galleries. Without per-query scores,
-// it can compare only the number of queries.
+// searchesDiffer reports whether two scored runs are known to have different queries or galleries. A search is here that of
+// an evaluation, and not a head search. Without per-query scores, it can compare only the number of queries.
 func searchesDiffer(a, b *Run) bool {
 	if x, y := a.deliveredQueries(), b.deliveredQueries(); x != nil && y != nil {
 		return !x.SameSearch(y)

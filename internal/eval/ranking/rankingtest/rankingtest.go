@@ -20,7 +20,7 @@ func Rows(n, dim int, noise, common float64) retrieval.Rows {
 	for k := range scale {
 		scale[k] = 1 / math.Sqrt(float64(k+4))
 	}
-	class, left := int32(0), 0
+	class, left := int32(0), 0 // the current class, and the number of its rows that are still to come
 	for i := range n {
 		if left == 0 {
 			class++
@@ -31,7 +31,7 @@ func Rows(n, dim int, noise, common float64) retrieval.Rows {
 		}
 		left--
 		row, spread := all.X[i*dim:][:dim], noise*math.Exp(0.5*r.Norm())
-		length := math.Sqrt(1 + spread*spread)
+		length := math.Sqrt(1 + spread*spread) // the standard deviation of the centre plus the noise
 		for k := range row {
 			row[k] = float32(scale[k] * ((centre[k]+spread*r.Norm())/length + common))
 		}
@@ -59,6 +59,8 @@ func (d Device) Hold(shape gpurank.Shape, rows gpurank.Rows) (gpurank.Gallery, e
 	return gallery{d, shape, rows}, nil
 }
 
+// gallery implements gpurank.Gallery. It is searched with blocks of queries. Each query has shape.Matches windows, which are ranges
+// of similarities from Block.Lower to Block.Upper.
 type gallery struct {
 	Device
 	shape gpurank.Shape
@@ -67,7 +69,8 @@ type gallery struct {
 
 func (gallery) Release() {}
 
-// each visits the similarities of the first n queries of a block.
+// each visits the similarities of the first n queries of a block, in the order of the gallery's rows. A row with the query's label,
+// ID or group has the similarity -Inf, as on a GPU, where only the rows of other classes are counted.
 func (g gallery) each(b gpurank.Block, n int, visit func(query, row int, similarity float32)) error {
 	dim := g.shape.Dim
 	return retrieval.Scan(context.Background(), retrieval.Rows{X: b.X[:n*dim], Dim: dim}, retrieval.Rows{X: g.rows.X, Dim: dim}, nil, func(row int, scores []float32) {
@@ -82,10 +85,13 @@ func (g gallery) each(b gpurank.Block, n int, visit func(query, row int, similar
 	})
 }
 
+// Similarities writes the similarities of a block's first gpurank.Shown queries to all rows, query by query.
 func (g gallery) Similarities(dst []float32, b gpurank.Block) error {
 	return g.each(b, gpurank.Shown, func(query, row int, similarity float32) { dst[query*g.shape.Gallery+row] = similarity })
 }
 
+// Count tallies for each window the rows above it (Above) and in it (Near), and notes the first and the last row in it. First stays
+// at the size of the gallery if the window is empty.
 func (g gallery) Count(dst []gpurank.Tally, b gpurank.Block) error {
 	for i := range dst {
 		dst[i] = gpurank.Tally{First: int32(g.shape.Gallery)}
