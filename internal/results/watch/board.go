@@ -118,19 +118,30 @@ func (b *Board) servePage(w http.ResponseWriter, r *http.Request) {
 
 // serveSheet serves a sheet: the picture of some queries and their neighbours that a run has published after an evaluation.
 func (b *Board) serveSheet(w http.ResponseWriter, r *http.Request) {
+	sheet, found := b.sheet(r.PathValue("run"), r.PathValue("step"))
+	if !found {
+		http.NotFound(w, r)
+		return
+	}
+	// The lock is free by now, so a browser that stops reading blocks no other.
+	w.Header().Set("Content-Type", "image/jpeg")
+	_, _ = w.Write(sheet) // the browser may have gone
+}
+
+// sheet returns the JPEG of neighbours at a step of a run, given their numbers as text.
+func (b *Board) sheet(run, step string) (jpeg []byte, found bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	run := slices.IndexFunc(b.runs, func(e *entry) bool { return strconv.Itoa(e.number) == r.PathValue("run") })
-	if run >= 0 {
-		for _, s := range b.runs[run].samples {
-			if strconv.FormatInt(s.Step, 10) == r.PathValue("step") {
-				w.Header().Set("Content-Type", "image/jpeg")
-				_, _ = w.Write(s.Sheet) // the browser may have gone
-				return
-			}
+	at := slices.IndexFunc(b.runs, func(e *entry) bool { return strconv.Itoa(e.number) == run })
+	if at < 0 {
+		return nil, false
+	}
+	for _, s := range b.runs[at].samples {
+		if strconv.FormatInt(s.Step, 10) == step {
+			return s.Sheet, true
 		}
 	}
-	http.NotFound(w, r)
+	return nil, false
 }
 
 // askPatience is how long the page waits for a coordinator. If none answers, the page is shown without the workers.

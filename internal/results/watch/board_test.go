@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -52,6 +54,32 @@ func TestTheBoardIsBounded(t *testing.T) {
 	_, text := get(b, "/")
 	require.Contains(t, text, "<h2>run-999</h2>")
 	require.Contains(t, text, ">run-900</td>")
+}
+
+// lockProbe records whether the board was locked during a write, which a slow browser can hold up.
+type lockProbe struct {
+	http.ResponseWriter
+	board     *Board
+	wasLocked bool
+}
+
+func (p *lockProbe) Write(content []byte) (int, error) {
+	p.wasLocked = !p.board.mu.TryLock()
+	if !p.wasLocked {
+		p.board.mu.Unlock()
+	}
+	return p.ResponseWriter.Write(content)
+}
+
+func TestASlowBrowserDoesNotLockTheBoard(t *testing.T) {
+	b := new(Board)
+	b.receive(nil, api.NewsCourse, []byte(`{"run": "demo"}`))
+	b.receive(nil, api.NewsNeighbours, []byte(`{"run": "demo", "step": 1, "sheet": "eHg="}`))
+	answer := httptest.NewRecorder()
+	probe := &lockProbe{ResponseWriter: answer, board: b}
+	b.ServeHTTP(probe, httptest.NewRequest(http.MethodGet, fmt.Sprintf("/neighbours/%d/1", b.runs[0].number), nil))
+	require.Equal(t, "xx", answer.Body.String())
+	require.False(t, probe.wasLocked)
 }
 
 func TestARemovedRunLeavesTheBoard(t *testing.T) {
