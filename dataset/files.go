@@ -53,6 +53,7 @@ func NewFiles(ctx context.Context, set *Set) (*Set, *Files, error) {
 	if set == nil {
 		return nil, nil, errNoSet
 	}
+	// The copy gets its own two splits. Each points to its splitFiles, and asks it whether a file has changed (check).
 	out, train, test := *set, *set.Train, *set.Test
 	out.Train, out.Test = &train, &test
 	f := &Files{splits: [2]*splitFiles{{split: &train}, {split: &test}}}
@@ -64,7 +65,7 @@ func NewFiles(ctx context.Context, set *Set) (*Set, *Files, error) {
 		if hashes := filehash.From(ctx); mutable && hashes != nil {
 			tree.hashes = cmp.Or(tree.hashes, new(atomic.Pointer[filehash.Table]))
 			tree.hashes.Store(hashes)
-			files.split.origin = tree
+			files.split.origin = tree // tree is a copy of the split's source, and now replaces it.
 		}
 	}
 	return &out, f, f.Refresh(ctx)
@@ -183,6 +184,7 @@ func (files *splitFiles) contentHash(i int) (_ uint64, err error) {
 	} else {
 		sum, err = files.split.source().sum(files.split, i)
 	}
+	// Unwritten compares only the size and the modification time, which a link or a chmod leaves as they are.
 	wasWritten := files.marks != nil && !files.marks[i].Unwritten(mark)
 	if err != nil || wasWritten {
 		return 0, err
@@ -195,8 +197,12 @@ var errChanged = errors.New("it has changed since training began; restore it, or
 // check returns errChanged if image i has changed since Refresh. data and mark are the contents and metadata that were just read.
 // Touching a file or making a link to it does not change the image.
 func (files *splitFiles) check(i int, data []byte, mark listing.Mark) error {
-	// Nothing is compared if the split is not watched, if it is a pack, or if the file's metadata are known and unchanged.
-	if files == nil || files.marks == nil || mark == files.marks[i] && mark != (listing.Mark{}) {
+	// Nothing is compared if the split is not watched (files is nil), or if it is a pack.
+	if files == nil || files.marks == nil {
+		return nil
+	}
+	markIsKnown := mark != (listing.Mark{})
+	if markIsKnown && mark == files.marks[i] {
 		return nil
 	}
 	return files.compare(i, data, mark)
@@ -226,7 +232,9 @@ func (files *splitFiles) compare(i int, data []byte, mark listing.Mark) error {
 // shortHash returns the first 48 bits of a SHA-256. It never returns 0, which stands for an unknown hash.
 func shortHash(sum []byte) uint64 { return max(1, binary.BigEndian.Uint64(sum)>>16) }
 
-// Mended reports whether the file can be used by now. For a file of a pack, it checks only that the file exists.
+// The rest of this file needs no Files. It has a check of a single file, and the texts that identify the pixels of a single image.
+
+// Mended reports whether the file that caused the error can be used by now. For a file of a pack, it checks only that the file exists.
 func (e *FileError) Mended() bool {
 	if name := filepath.Base(e.File); name == packfile.ImagesFile || name == packfile.AboutFile {
 		return bucket.Is(e.File) || fileTree{}.IsFile(e.File)
@@ -247,7 +255,8 @@ func (s *Split) Sum(i int) (string, error) {
 }
 
 // Stamp is Sum without regard to the background of a transparent image. It is part of the plans of stored indexes of embeddings,
-// so its text must never change.
+// so its text must never change. The text ends with the Delivery: the stored side, whether libjpeg-turbo decodes, and whether images
+// are rotated by their EXIF orientation, as in "9f86...0a08 256 true false".
 func (s *Split) Stamp(i int) (string, error) {
 	sum, err := s.source().sum(s, i)
 	if err != nil {

@@ -18,13 +18,19 @@ import (
 	"github.com/metrixml/metrix/internal/message/progress"
 )
 
-// The index of a pack is written and read as a stream: its text is never in memory as a whole.
+// The index of a pack is written and read as a stream: its text is never in memory as a whole. In JSON, it has the members of the
+// header, and then the two splits with their images:
+//
+//	{"Version": 1, ...,
+//	 "Train": {"Classes": ["boots"], "QueryImages": 0, "Count": 1,
+//	           "Images": [{"Path": "boots/1.jpg", ..., "Width": 256, "Height": 256, "CRC": 305419896, "SHA256": "9f86..."}]},
+//	 "Test": {...}}
 
 // packIndex is a header with the images of the three splits.
 type packIndex struct {
 	packfile.Header
 	Train, Test packSplit `json:",omitzero"`
-	rest        packSplit
+	rest        packSplit // the images without a label or a split (Set.Rest)
 }
 
 // packSplit is one split in the index of a pack.
@@ -59,17 +65,20 @@ func (x *packIndex) delivery() Delivery {
 // readPackIndex reads the whole index of the pack in dir, but no image.
 func readPackIndex(dir string) (*packIndex, error) {
 	x := &packIndex{}
-	err := x.read(dir, packfile.AboutFile)
-	switch {
-	case err != nil:
-	// The images are listed in binary records. A large pack of EncodedVersion has these too, and its header then has Pieces.
-	case x.Version == packfile.RecordsVersion || x.Pieces != nil:
-		err = readRecords(dir, packfile.RecordsFile, "", x.decodeRecords)
-	// The images are listed in compressed JSON. Older versions list them in AboutFile, which has been read already.
-	case x.Version == packfile.EncodedVersion:
-		err = x.read(dir, packfile.ListFile)
+	// AboutFile has the header, whose version says where the images are listed.
+	if err := x.read(dir, packfile.AboutFile); err != nil {
+		return x, err
 	}
-	return x, err
+	// They may be listed in binary records. A large pack of EncodedVersion has these too, and its header then has Pieces.
+	if x.Version == packfile.RecordsVersion || x.Pieces != nil {
+		return x, readRecords(dir, packfile.RecordsFile, "", x.decodeRecords)
+	}
+	// Any other pack of EncodedVersion lists them in compressed JSON.
+	if x.Version == packfile.EncodedVersion {
+		return x, x.read(dir, packfile.ListFile)
+	}
+	// Older versions list them in AboutFile itself.
+	return x, nil
 }
 
 // read decodes one JSON file of the index into x.
@@ -83,16 +92,17 @@ func (x *packIndex) read(dir, name string) error {
 	defer src.Close() //nolint:errcheck // nothing was written
 	in := &failingReader{Reader: progress.Reading(io.NewSectionReader(src, 0, size), name, size)}
 	var text io.Reader = bufio.NewReaderSize(in, 1<<20)
+	maxTextBytes := size
 	if name == packfile.ListFile {
 		if z, err := gzip.NewReader(text); err == nil { // Without a gzip header, the JSON decoder reports the damage.
-			size *= maxExpansion
-			text = io.LimitReader(z, size)
+			maxTextBytes = size * maxExpansion
+			text = io.LimitReader(z, maxTextBytes)
 		}
 	}
 	d := json.NewDecoder(text)
 	err = decodeObject(d, x, map[string]func() error{
-		"Train": func() error { return x.Train.decode(d, size) },
-		"Test":  func() error { return x.Test.decode(d, size) },
+		"Train": func() error { return x.Train.decode(d, maxTextBytes) },
+		"Test":  func() error { return x.Test.decode(d, maxTextBytes) },
 	})
 	if _, end := d.Token(); err == nil && end != io.EOF { // Reading to the end also verifies the gzip checksum.
 		err = cmp.Or(end, errors.New("there is more after its end"))
@@ -141,6 +151,7 @@ func decodeObject(d *json.Decoder, v any, streamed map[string]func() error) erro
 		if err := d.Decode(&value); err != nil {
 			return err
 		}
+		// The member is decoded as an object of its own, which leaves the other fields of v as they are.
 		name, _ := json.Marshal(key) // A string cannot fail to marshal.
 		return json.Unmarshal(fmt.Appendf(nil, "{%s:%s}", name, value), v)
 	})
@@ -163,7 +174,7 @@ func decodeEach(d *json.Decoder, open json.Delim, next func() error) error {
 	return err
 }
 
-// decode reads a split of an index of size bytes.
+// decode reads a split of an index whose text has at most size bytes.
 func (s *packSplit) decode(d *json.Decoder, size int64) error {
 	const minEntryBytes = 128 // lower bound of the bytes of an image's entry
 	const maxSide = 1 << 24

@@ -26,28 +26,30 @@ func statusReport(s api.Status) (lines output.Report) {
 		lines.Add(output.Line{Label: "run", Text: "no runs"})
 	}
 	for i, r := range s.Runs {
-		lines.Add(output.Line{}.DetailIf(i == 0))
+		lines.Add(output.Line{}.DetailIf(i == 0)) // An empty line precedes each run, but on a terminal not the first.
 		lines.Add(runLines(&r)...)
 		lines.Add(memberTable(&r)...)
 		// The warnings are made twice, in the same order: a terminal shows them with the workers' short names.
+		// EachTime keeps a terminal from dropping a warning that an earlier run has had, too.
 		abridged := runWarnings(withShortNames(r))
 		for k, line := range runWarnings(&r) {
-			lines.Add(line.Abridged(abridged[k].Short).In(output.Facts).EachTime()) // Each run has its own warnings.
+			lines.Add(line.Abridged(abridged[k].Short).In(output.Facts).EachTime())
 		}
 	}
 	return lines
 }
 
-// runLines say how far a run is.
+// runLines say how far a run is: what it is doing, with how many workers, its step, its score and its last checkpoint.
 func runLines(r *api.RunStatus) (lines output.Report) {
-	now := stage.Of(r)
-	doing := cmp.Or(now.Stage, string(r.Phase))
-	if progress := now.String(); progress != "" {
+	// The phase is the coordinator's, such as waiting or running. A stage is more precise, but a run need not be in one.
+	activity := stage.Of(r)
+	doing := cmp.Or(activity.Stage, string(r.Phase))
+	if progress := activity.String(); progress != "" {
 		doing += ": " + progress
 	}
 	heading := fmt.Sprintf("%s: %s since %s, generation %d (%s)", r.Run, r.Phase, r.Since.Format(time.DateTime), r.Generation, r.Reason)
 	lines.Add(output.Line{Label: "run", Prefix: "run ", Text: heading, Short: fmt.Sprintf("%s, %s", r.Run, doing)})
-	if now.Stage != "" {
+	if activity.Stage != "" {
 		lines.Detailf("  %s", doing)
 	}
 	if r.Phase.Over() {
@@ -59,7 +61,8 @@ func runLines(r *api.RunStatus) (lines output.Report) {
 	lines.Add(output.Line{Label: "step", Prefix: "  step ", Text: figures}.DetailIf(r.Step == 0))
 	if best := r.Best; best != nil {
 		score := fmt.Sprintf("Recall@1 %.2f%% at step %d%s", 100*best.RecallAt1, best.Step, onImages(best))
-		lines.Add(output.Line{Label: rankOf(best), Prefix: "  " + rankOf(best) + " ", Text: score})
+		label := rankOf(best) // "best", or "last" for a run that selects no model
+		lines.Add(output.Line{Label: label, Prefix: "  " + label + " ", Text: score})
 	}
 	if c := r.Checkpoint; c != nil {
 		step := fmt.Sprint("step ", c.Step)

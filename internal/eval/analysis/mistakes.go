@@ -22,7 +22,8 @@ const (
 // their own.
 const mostCompared = 500_000_000
 
-// mistake is a query whose nearest image is of another class.
+// mistake is a query whose nearest image is of another class. The evaluation knows only which queries have failed, which are called
+// errors. To trace an error is to search for that nearest image again, which makes it a mistake.
 type mistake struct {
 	query   int32
 	nearest retrieval.Neighbor
@@ -47,11 +48,13 @@ func (a *analyser) trace(ctx context.Context, errors []int32) (all []mistake, er
 // traced is a sample of the errors. out must already have ByClass and Confusions, whose errors are shown first.
 func (a *analyser) mistakes(ctx context.Context, traced []mistake, out *history.Analysis) (shown []history.Mistake, err error) {
 	className := func(image int32) string { return disk.Text(a.Split.Classes[a.classOf(image)]) }
+	// The report shows an example image for the first classesWithExample classes of ByClass.
 	isOfClassWithExample := func(q int32) bool {
 		return slices.ContainsFunc(first(out.ByClass, classesWithExample), func(c history.ClassScore) bool { return c.Class == className(q) })
 	}
 	// The sample may lack the classes that the report shows with an image, so their errors are traced separately.
 	var queriesToTrace []int32
+	// Each of a.classes has a query. spread takes up to the given number of elements, evenly spaced.
 	for _, c := range a.classes {
 		if isOfClassWithExample(c.queries[0]) {
 			queriesToTrace = append(queriesToTrace, spread(c.errors, featuredMistakes)...)
@@ -80,7 +83,9 @@ func (a *analyser) mistakes(ctx context.Context, traced []mistake, out *history.
 		return cmp.Or(a.classOf(x.query)-a.classOf(y.query), cmp.Compare(y.nearest.Score, x.nearest.Score))
 	})
 	for _, m := range chosen {
-		shown = append(shown, history.Mistake{Query: a.album.add(m.query, smallSide), Nearest: a.album.add(m.nearest.Index, smallSide), Similarity: m.nearest.Score})
+		// The album returns empty thumbnails, and fills in their pixels later.
+		query, nearest := a.album.add(m.query, smallSide), a.album.add(m.nearest.Index, smallSide)
+		shown = append(shown, history.Mistake{Query: query, Nearest: nearest, Similarity: m.nearest.Score})
 	}
 	return shown, nil
 }

@@ -36,7 +36,7 @@ type timmModel struct {
 // convert returns timm's form of a model without LoRA, or says why there is none.
 func convert(m weights.Model, r recipe.Model) (t *timmModel, err error) {
 	t = &timmModel{minVersion: oldestTimm, args: map[string]any{}, pool: "avg", poolScale: 1, tensors: weights.Tensors(m.Network, m.Params, m.Buffers)}
-	family, _, _ := strings.Cut(r.Arch, "_")
+	family, _, _ := strings.Cut(r.Arch, "_") // such as "vit" for vit_b16
 	arch, _ := model.Find(r.Arch)
 	switch {
 	case r.Pool == "gem" || r.Pool == "both":
@@ -47,12 +47,14 @@ func convert(m weights.Model, r recipe.Model) (t *timmModel, err error) {
 		err = t.resnet(r)
 	case family == "convnext":
 		err = t.convnext(r)
+	// Only a vision transformer has a patch size.
 	case arch.Patch > 0 && slices.Contains([]string{"vit4", "vit", "dinov3", "clip", "openclip", "siglip"}, family):
 		t.transformer(m.Network, r, family, arch.Patch)
 	default:
 		return nil, fmt.Errorf("timm does not have the architecture %s", r.Arch)
 	}
-	// A ConvNeXt has renamed this norm by now, since timm's has one in that place.
+	// embedding_norm is the layer norm of the head norm_linear. Only timm's ConvNeXt has a norm in that place, so convnext may have
+	// renamed it. If it is still there, timm cannot load it.
 	if err == nil && t.has("embedding_norm.weight") {
 		err = errors.New("timm has no layer norm before the classifier of this model, as model.head norm_linear needs")
 	}
@@ -60,7 +62,8 @@ func convert(m weights.Model, r recipe.Model) (t *timmModel, err error) {
 		return nil, err
 	}
 	t.args["global_pool"] = t.pool
-	// The features that a network without inner blocks would lack are the means of those blocks.
+	// With model.inner_blocks, the pooled features are followed by the means of inner blocks. Their number is the difference from
+	// the same network without them.
 	if r.InnerBlocks == "yes" {
 		plain := model.Spec{Arch: r.Arch, Side: m.Network.Input.H, Norm: r.Norm, Width: r.Width, Registers: r.Registers, Pool: r.Pool}
 		t.takeInnerBlocks(m.Network.Features.Size() - plain.Pooled())
@@ -85,6 +88,7 @@ func (t *timmModel) resnet(r recipe.Model) error {
 	}
 	switch r.Pool {
 	case "mean":
+		t.pool = "avg"
 	case "max":
 		t.pool = "max"
 	default: // metrix adds average and maximum, and timm takes their mean
@@ -238,8 +242,10 @@ func (t *timmModel) takeHead(r recipe.Model, dim int) (matrix []float64, inputs 
 		}
 		bias = t.take("embedding.bias").Data
 	}
-	if r.Head == "none" || r.Head == "residual" && inputs == dim { // a residual head with fewer outputs is a plain linear layer
-		for i := range dim {
+	// A residual head with fewer outputs than inputs is a plain linear layer.
+	addsInput := r.Head == "residual" && inputs == dim
+	if r.Head == "none" || addsInput {
+		for i := range dim { // The identity is added to the matrix.
 			matrix[i*dim+i]++
 		}
 	}
@@ -266,7 +272,7 @@ func (t *timmModel) index(name string) int {
 
 func (t *timmModel) has(name string) bool { return t.index(name) >= 0 }
 
-// take moves a tensor to the originals.
+// take moves a tensor, which must exist, to the originals, and returns it.
 func (t *timmModel) take(name string) checkpoint.Tensor {
 	i := t.index(name)
 	x := t.tensors[i]

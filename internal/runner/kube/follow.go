@@ -106,7 +106,7 @@ func (f *Follower) look(ctx context.Context, jobs []*Job) (left []*Job, running 
 			return jobs, true
 		}
 		if !s.over {
-			f.note(job, objects, s.running)
+			f.notePods(job, objects, s.running)
 			left = append(left, job)
 		}
 		f.tell(job.Name, s)
@@ -125,12 +125,16 @@ func (f *Follower) look(ctx context.Context, jobs []*Job) (left []*Job, running 
 
 // showLive shows the first of the states of all Jobs that are not over, and their number.
 func (f *Follower) showLive(states []string) {
-	switch {
-	case f.Live == nil:
-	case len(states) > 1:
-		f.Live(fmt.Sprintf("%d Jobs left; %s", len(states), states[0]))
+	if f.Live == nil {
+		return
+	}
+	switch len(states) {
+	case 0:
+		f.Live("")
+	case 1:
+		f.Live(states[0])
 	default:
-		f.Live(strings.Join(states, ""))
+		f.Live(fmt.Sprintf("%d Jobs left; %s", len(states), states[0]))
 	}
 }
 
@@ -138,24 +142,27 @@ func (f *Follower) showLive(states []string) {
 type jobState struct {
 	text, figures string
 	running, over bool
-	faulty        bool // A worker reports a fault.
-	failure       string
+	faulty        bool   // A worker reports a fault.
+	failure       string // why the Job has failed; empty if it has not
 }
 
 // isRoutine reports whether a Job is on its way, with nothing to attend to.
 func (s jobState) isRoutine() bool {
-	return s.running && !s.faulty || s.text == starting || s.text == trainingOver || s.over && s.failure == ""
+	runsWell := s.running && !s.faulty
+	succeeded := s.over && s.failure == ""
+	return s.text == starting || runsWell || s.text == trainingOver || succeeded
 }
 
-// tell writes a line when the state is new, and new figures now and then.
+// tell writes a line when the state is new, and new figures now and then. It leaves routine states to Live, if that is set.
 func (f *Follower) tell(name string, s jobState) {
 	if f.Live != nil && s.isRoutine() {
 		f.lastStates[name] = s.text
 		return
 	}
 	newFigures := s.figures != "" && s.figures != f.lastFigures[name]
-	// New figures are written at most at every second look.
-	if s.text == f.lastStates[name] && (!newFigures || time.Since(f.writtenAt[name]) < 3*f.Every/2) {
+	// New figures are written at most at every second look. A limit of one and a half intervals tolerates uneven looks.
+	figuresAreDue := newFigures && time.Since(f.writtenAt[name]) >= 3*f.Every/2
+	if s.text == f.lastStates[name] && !figuresAreDue {
 		return
 	}
 	f.lastStates[name] = s.text
@@ -172,9 +179,9 @@ func (f *Follower) once(prefix, text string) {
 	}
 }
 
-// note says what the state of a Job would hide: that a worker has died, that one is pending while others run, or that Kueue will not
+// notePods says what the state of a Job would hide: that a worker has died, that one is pending while others run, or that Kueue will not
 // wait for it.
-func (f *Follower) note(job *Job, objects []object, running bool) {
+func (f *Follower) notePods(job *Job, objects []object, running bool) {
 	prefix := job.Name + ": "
 	for _, o := range objects {
 		if !o.podOf(job.Name) {
@@ -235,7 +242,9 @@ func (f *Follower) stateOfPods(ctx context.Context, job *Job, pods []object) job
 		if o.Status.Phase == "Running" && (started.IsZero() || o.Status.StartTime.Before(started)) {
 			started = o.Status.StartTime
 		}
-		if why, hasNode := whyPending(&o, job.Volumes, f.obstacles); why != "" && (hasNode || pendingReason == "") { // a scheduled pod's reason is more informative
+		// The first reason is kept, but that of a pod which already has a node replaces it, since it is more informative.
+		why, hasNode := whyPending(&o, job.Volumes, f.obstacles)
+		if why != "" && (hasNode || pendingReason == "") {
 			pendingReason = why
 		}
 	}
@@ -267,7 +276,12 @@ const starting = "workers are being started"
 
 // failureMessage returns the last log line of the newest failed worker, or else why, the reason that Kubernetes gives.
 func (f *Follower) failureMessage(ctx context.Context, name string, objects []object, why string) string {
-	failed := slices.DeleteFunc(slices.Clone(objects), func(o object) bool { return !o.podOf(name) || o.Status.Phase != "Failed" || o.wasStopped() })
+	var failed []object
+	for _, o := range objects {
+		if o.podOf(name) && o.Status.Phase == "Failed" && !o.wasStopped() {
+			failed = append(failed, o)
+		}
+	}
 	slices.SortStableFunc(failed, func(a, b object) int { return b.Status.StartTime.Compare(a.Status.StartTime) })
 	for _, o := range failed {
 		line, err := query(ctx, f.Namespace, "logs", o.Metadata.Name, "--tail=1")

@@ -15,7 +15,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// diskProtocol is the protocol of the folder dir on a disk: the operations that a disk does with links and renames.
+// diskProtocol implements the interface protocol for the folder dir on a disk, with links and renames where a bucket has
+// conditional writes.
 type diskProtocol struct {
 	files vfs.Folder
 	dir   string
@@ -39,7 +40,7 @@ func (d diskProtocol) writeMark(_ context.Context, name, content string) error {
 	return errors.Join(err, file.Truncate(int64(len(content))), file.Close())
 }
 
-// look reads the file, since NFS caches attributes.
+// look returns the size and the version of a small file. It reads the file instead of its attributes, which NFS caches.
 func (d diskProtocol) look(ctx context.Context, name string) (bucket.Object, error) {
 	content, version, err := d.files.ReadFile(ctx, name, manifestBytes)
 	return bucket.Object{Size: int64(len(content)), Version: version}, err
@@ -53,14 +54,18 @@ func (d diskProtocol) create(ctx context.Context, name, draft string, fill func(
 		return err
 	}
 	err := os.Link(from, to)
-	if err != nil && !errors.Is(err, fs.ErrExist) && !exists(ctx, d.files, name) { // The file system has no hard links.
-		err = os.Rename(from, to)
+	if err != nil {
+		nameIsTaken := errors.Is(err, fs.ErrExist) || exists(ctx, d.files, name)
+		if !nameIsTaken { // Any other failure is taken to mean that the file system has no hard links.
+			err = os.Rename(from, to)
+		}
 	}
 	_ = disk.Sync(d.dir) // Some network file systems cannot sync a folder.
 	return err
 }
 
-// commit replaces the manifest. It starts again with a new intent, after a random pause, while rival tasks delete its own.
+// commit replaces the manifest. If a rival task has deleted this task's intent, the try fails because that file is gone.
+// commit then starts again with a new intent, after a random pause that grows with each try.
 func (d diskProtocol) commit(ctx context.Context, c commit) (err error) {
 	const tries = 20
 	for try := range tries {
@@ -68,7 +73,8 @@ func (d diskProtocol) commit(ctx context.Context, c commit) (err error) {
 		if !isGone(err) {
 			break
 		}
-		if err := clock.Sleep(ctx, jittered(time.Duration(try)*firstPause, uint64(time.Now().UnixNano()))); err != nil {
+		pause := jittered(time.Duration(try)*firstPause, uint64(time.Now().UnixNano()))
+		if err := clock.Sleep(ctx, pause); err != nil {
 			return err
 		}
 	}

@@ -13,6 +13,10 @@ import (
 	"github.com/metrixml/metrix/internal/clock"
 )
 
+// This file has what one task does while it runs a job. Its receiver w is that task's state, and embeds the Job. A state s is what one
+// listing of the folder (w.look) says: which parts are finished, and which marks there are. The steps 0 to Parts-1 are the parts, and
+// the step Parts is the finish.
+
 // complete is the main loop of a task: it does steps, or waits for other tasks. It returns nil once this task has published the
 // job.
 func (w *work) complete(ctx context.Context) error {
@@ -31,22 +35,22 @@ func (w *work) complete(ctx context.Context) error {
 			return err
 		}
 		var err error
-		// The turn chooses the action. To bid is to mark a step and see who else marks it, and to withdraw is to give that bid up.
-		switch action, step := w.turn.next(s, time.Now()); {
-		case action == wait:
+		switch action, step := w.turn.next(s, time.Now()); action {
+		case wait:
 			err = clock.Sleep(ctx, w.turn.pause())
-		case action == bid:
+		case bid: // The task marks the step, and the next listing shows who else has marked it.
 			err = w.mark(ctx, step, newBeat())
-		case action == withdraw:
+		case withdraw: // An empty mark gives the bid up.
 			err = w.mark(ctx, step, "")
-		// The actions take and proceed both do the step. The step after the last part is the finish.
-		case step == w.Parts:
-			return w.finish(ctx)
-		default:
+		case take, proceed: // Both do the step, and take marks it first.
+			if step == w.Parts {
+				return w.finish(ctx)
+			}
 			needsMark := action == take
 			err = w.write(ctx, step, needsMark)
-			s.finish(step)
+			s.finish(step) // This only records that the part is finished.
 		}
+		// A task that is alone needs no new listing, since no other changes the folder.
 		if err == nil && !w.turn.Alone() {
 			s, err = w.lookAgain(ctx, s)
 		}
@@ -63,7 +67,8 @@ func (w *work) lookAgain(ctx context.Context, before *state) (*state, error) {
 		return nil, err
 	}
 	for part, finished := range before.finished {
-		if !finished || s.finished[part] {
+		isNoLongerListed := finished && !s.finished[part]
+		if !isNoLongerListed {
 			continue
 		}
 		if !exists(ctx, w.folder.files, w.plan.part(part, w.Ext)) { // A network file system may list from its cache.
@@ -92,7 +97,7 @@ func (w *work) write(ctx context.Context, part int, needsMark bool) error {
 	writing, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// With each heartbeat, the task gives up if another one has delivered the part, or if the job is published or overtaken.
-	stop := w.beat(ctx, part, func(ctx context.Context) {
+	stopBeats := w.beat(ctx, part, func(ctx context.Context) {
 		if exists(ctx, w.folder.files, name) || isClosed(w.checkOpen(ctx)) {
 			cancel()
 		}
@@ -104,7 +109,8 @@ func (w *work) write(ctx context.Context, part int, needsMark bool) error {
 		w.outcome.Written++
 		return nil
 	})
-	stop()
+	stopBeats()
+	// A failure does not matter if another task has delivered the part. Otherwise the part is left to the other tasks.
 	if err != nil && !exists(ctx, w.folder.files, name) {
 		w.giveUp(ctx, part, err)
 		return err
@@ -126,10 +132,11 @@ func (w *work) finish(ctx context.Context) error {
 	m := w.outcome.Manifest
 	// The other plans that have files now can no longer be published once this one is, so tidy may delete them.
 	m.Obsolete = slices.Sorted(maps.Keys(s.otherPlans))
-	m.Unshared = !slices.ContainsFunc(s.marks, func(k mark) bool { return k.rank != w.turn.Rank })
-	stop := w.beat(ctx, w.Parts, func(context.Context) {})
+	othersHaveMarks := slices.ContainsFunc(s.marks, func(k mark) bool { return k.rank != w.turn.Rank })
+	m.Unshared = !othersHaveMarks // Unshared says that this task finishes the job, and has seen no sign of another.
+	stopBeats := w.beat(ctx, w.Parts, func(context.Context) {})
 	err = w.publish(ctx, m)
-	stop()
+	stopBeats()
 	if err != nil {
 		m.Unshared = false
 		w.giveUp(ctx, w.Parts, err)
@@ -151,7 +158,9 @@ func (w *work) publish(ctx context.Context, m *Manifest) (err error) {
 		guarded.guard = w.checkOpen
 		err = w.Finish(ctx, &guarded, m)
 	}
-	if err != nil || w.Published != nil {
+	// A job with the callback Published has temporary parts. Its Finish has published the result elsewhere.
+	partsAreTemporary := w.Published != nil
+	if err != nil || partsAreTemporary {
 		return err
 	}
 	// A random ID tells this commit from the manifest that it replaces, even if both have the same plan.
