@@ -51,7 +51,7 @@ func (c SynthConfig) Validate() error {
 		return fmt.Errorf("synth: kind is %s; it must be %s or %s", c.Kind, SynthProducts, SynthCharacters)
 	}
 	if c.Kind == SynthCharacters && c.Layout != "" && c.Layout != LayoutSOP && c.Layout != LayoutFolder {
-		return fmt.Errorf("synth: kind is %s; it needs layout %s, not %s", c.Kind, LayoutSOP, c.Layout)
+		return fmt.Errorf("synth: kind is %s; it needs layout %s or %s, not %s", c.Kind, LayoutSOP, LayoutFolder, c.Layout)
 	}
 	l, err := synth.LayoutOf(c.Layout)
 	if err == nil && l.Halves && c.TestClasses != 0 && c.TestClasses != c.Classes {

@@ -26,7 +26,7 @@ func Word(n int, one, several string) string {
 // Clip shortens a text that an error quotes to at most 60 bytes.
 func Clip(s string) string {
 	if len(s) > 60 {
-		return s[:57] + "..."
+		return strings.ToValidUTF8(s[:57], "") + "..." // The cut may split a character.
 	}
 	return s
 }
