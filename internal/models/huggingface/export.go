@@ -36,7 +36,8 @@ const (
 )
 
 // Export writes the model to a folder that is missing or empty. With overwrite it replaces the files of an earlier export,
-// and leaves other files alone. It returns notes on loading the model in Python. On an error nothing has changed.
+// and leaves other files alone. It returns notes on loading the model in Python. All files are written before the first is moved
+// into the folder, so only a failure to move one can leave a mixture.
 // n describes the model, and m, the result of n.Exported, has its weights.
 func Export(ctx context.Context, folder string, n *trained.Network, m weights.Model, overwrite bool) (notes []string, err error) {
 	t, err := convert(m, n.Recipe.Model) // the model in timm's form
