@@ -27,8 +27,8 @@ type Merging struct {
 	folder   *ShardFolder
 	finished FinishedParts
 	runs     []shardRun
-	// spellings has the spellings of the labels that are trained on or scored, by their canonical form. It has only the forms of
-	// which some spelling is not canonical.
+	// Labels with the same canonical form (rows.Canonical) are spellings of one class. spellings lists them by that form, for the labels
+	// that are trained on or scored. It has only the forms of which some spelling is not canonical.
 	spellings map[string][]string
 	alike     map[string]string // canonical form of each label that has several spellings
 }
@@ -49,7 +49,8 @@ func (f *ShardFolder) Prepare(ctx context.Context, finished FinishedParts, purpo
 	m := &Merging{folder: f, finished: finished, runs: make([]shardRun, len(f.Shards))}
 	summaries := make([]*layouts.Summary, len(f.Shards))
 	var lastClassNames atomic.Pointer[map[string][]string] // All shards usually have the same class names, which are then held once.
-	describe := func(k int) error {
+	// summarise sets the description and the summary of shard k.
+	summarise := func(k int) error {
 		run, err := m.describe(ctx, &m.runs[k])
 		if err != nil {
 			return err
@@ -66,8 +67,10 @@ func (f *ShardFolder) Prepare(ctx context.Context, finished FinishedParts, purpo
 	err := parallel.Each(ctx, min(16, runtime.GOMAXPROCS(0)), len(summaries), func(k int) error {
 		defer countDescribed(1)
 		// The plan has the shards in the order in which they were chosen, but the parts are numbered in the order of their names.
-		m.runs[k].part, _ = slices.BinarySearchFunc(f.Shards, f.Files.Shards[k].Path, func(file listing.File, name string) int { return strings.Compare(file.Name, name) })
-		return describe(k)
+		// f.Files.Shards has the first order, and f.Shards has the second.
+		byName := func(file listing.File, name string) int { return strings.Compare(file.Name, name) }
+		m.runs[k].part, _ = slices.BinarySearchFunc(f.Shards, f.Files.Shards[k].Path, byName)
+		return summarise(k)
 	})
 	if err != nil {
 		return nil, err
@@ -77,12 +80,13 @@ func (f *ShardFolder) Prepare(ctx context.Context, finished FinishedParts, purpo
 	// Plan calls this function for each shard that must be read again with the schema of all shards.
 	m.Plan, err = f.Reader.Plan(f.Dir, files, summaries, purpose, func(s schema.Schema, k int) error {
 		m.runs[k].schema = &s
-		return describe(k)
+		return summarise(k)
 	})
 	// WhyNotMerged gives the reason why the shards cannot be merged, and must be opened as a whole.
 	if err != nil || m.WhyNotMerged != "" {
 		return m, err
 	}
+	// Each shard has numbered its own lines, cameras, super classes and groups. These are converted to numbers of the whole dataset.
 	var numbers schema.Numbers
 	rowsBefore := 0
 	for k, s := range summaries {
@@ -97,6 +101,7 @@ func (f *ShardFolder) Prepare(ctx context.Context, finished FinishedParts, purpo
 func (m *Merging) findSpellings(ctx context.Context) error {
 	m.spellings = map[string][]string{}
 	m.alike = map[string]string{}
+	// The forms to track are those of a shard's OddLabels, the labels that are not canonical. They begin without spellings.
 	for _, r := range m.runs {
 		for _, label := range r.Shard.OddLabels {
 			m.spellings[rows.Canonical(label)] = nil
@@ -107,15 +112,16 @@ func (m *Merging) findSpellings(ctx context.Context) error {
 	}
 	return m.eachRun(ctx, "parts checked for spellings", func(_ int, run *sortedRun) {
 		for _, row := range run.sorted {
-			r, label := m.Assignment.Of(row.Part, row.Label)
+			role, label := m.Assignment.Of(row.Part, row.Label)
 			canonical := rows.Canonical(label)
-			spellings, isTracked := m.spellings[canonical]
-			if !isTracked || r >= roles.Unlabelled || slices.Contains(spellings, label) {
+			earlier, isTracked := m.spellings[canonical]
+			if !isTracked || role >= roles.Unlabelled || slices.Contains(earlier, label) {
 				continue
 			}
-			m.spellings[canonical] = append(spellings, label)
-			if len(spellings) > 0 {
-				m.alike[spellings[0]] = canonical
+			m.spellings[canonical] = append(earlier, label)
+			// A class with only one spelling keeps it, so the first spelling enters alike only when another follows.
+			if len(earlier) > 0 {
+				m.alike[earlier[0]] = canonical
 				m.alike[label] = canonical
 			}
 		}
@@ -131,13 +137,13 @@ func (m *Merging) roleOf(row *sortedRow) (roles.Role, string) {
 	return r, label
 }
 
-// shardOf returns the shard that has a line.
+// shardOf returns the shard that has a line. Lines count the rows of all shards from 1.
 func (m *Merging) shardOf(line int) int {
 	return sort.Search(len(m.runs)-1, func(k int) bool { return m.runs[k+1].rowsBefore >= line })
 }
 
-// runOf returns the run of a shard, with lines, parts, labels and numbers that are valid in the whole dataset. It may reuse the memory
-// of the rows in spare.
+// runOf returns the run of a shard, with lines, parts (the names of splits), labels and numbers that are valid in the whole dataset.
+// It may reuse the memory of the rows in spare.
 func (m *Merging) runOf(ctx context.Context, shard int, spare []*sortedRow) (*sortedRun, error) {
 	r := &m.runs[shard]
 	run, err := m.load(ctx, r, spare)
@@ -173,7 +179,8 @@ func (m *Merging) eachRun(ctx context.Context, what string, use func(shard int, 
 	return nil
 }
 
-// cameraSet has up to two cameras of the rows that train or test.
+// cameraSet has up to two cameras of the rows that train or test, which is enough to tell whether all have the same one. Cameras count
+// from 1, and 0 stands for an unknown camera.
 type cameraSet map[int]bool
 
 // addCamera adds the camera of a row with the role r to a set, if the row trains or tests.
@@ -185,14 +192,16 @@ func (m *Merging) addCamera(to cameraSet, r roles.Role, camera int) {
 
 // newTextSpill returns a list of texts, which is sorted unless compare is nil.
 func newTextSpill(compare func(a, b string) int) *record.Spill[string] {
-	return &record.Spill[string]{Encode: (*record.Writer).Text, Decode: func(r *record.Reader, _ string) string { return r.Text() }, Compare: compare}
+	decode := func(r *record.Reader, _ string) string { return r.Text() }
+	return &record.Spill[string]{Encode: (*record.Writer).Text, Decode: decode, Compare: compare}
 }
 
 // noteRows adds the notes that follow from all rows. similar has the rows.SimilarEntries of their labels.
 func (m *Merging) noteRows(cameras cameraSet, similar iter.Seq[string]) {
 	m.Sharing.Note(m.Root, &m.Notes)
 	rows.NoteAlike(m.spellings, &m.Notes)
-	if len(cameras) == 1 && !cameras[0] {
+	const unknownCamera = 0
+	if len(cameras) == 1 && !cameras[unknownCamera] {
 		m.Notes.Add(layouts.OneCamera)
 	}
 	m.Notes.Add("%s", rows.NoteSimilar(similar))
@@ -228,11 +237,11 @@ func (m *Merging) load(ctx context.Context, r *shardRun, spare []*sortedRow) (*s
 		run := &sortedRun{runAbout: r.runAbout, sorted: spare[:0]}
 		return run, m.finished.open(ctx, r.part, run.decodeRows)
 	}
-	x, err := m.finished.read(ctx, r.part)
+	index, err := m.finished.read(ctx, r.part)
 	if err != nil {
 		return nil, err
 	}
-	return newRun(m.folder.Reader, r.schema, m.folder.Dir, m.folder.Shards[r.part].Name, x)
+	return newRun(m.folder.Reader, r.schema, m.folder.Dir, m.folder.Shards[r.part].Name, index)
 }
 
 // CountRows returns the number of rows of all shards.

@@ -11,6 +11,8 @@ import (
 
 // Images are announced to the storage for prefetching, in lists. For a bucket, a list is limited by its bytes, since the bucket
 // joins neighbouring images into one request. For other storage, the number of images is limited too.
+//
+// A row is an index into indexing.images. A position is an index into lookahead.rows, and so counts in the order of reading.
 const (
 	announcedBytes  = 16 << 20 // bytes of a list; its last request may be short
 	announcedImages = 64
@@ -32,7 +34,8 @@ func (w *indexing) readingOrder() []int {
 	return rows
 }
 
-// lookahead prefetches the images of a list of rows shortly before they are read. A nil lookahead does nothing.
+// lookahead prefetches the images of some rows shortly before they are read. Its user calls reach before it reads an image, finish once
+// for each position that it is done with, and close at the end. A nil lookahead does nothing.
 type lookahead struct {
 	images []setImage
 	rows   []int // rows in reading order
@@ -42,11 +45,11 @@ type lookahead struct {
 	lists []announcement
 }
 
-// announcement is a range [lo, hi) of the rows of a lookahead, which is prefetched together.
+// announcement is one list: a range [lo, hi) of positions, whose images are prefetched together.
 type announcement struct {
 	lo, hi   int
-	finished int      // finished counts the rows that are no longer needed.
-	releases []func() // releases is nil unless the rows are announced.
+	finished int      // number of images that are no longer needed
+	releases []func() // the functions that end the prefetching; nil before it has begun, and after it has ended
 }
 
 // lookahead returns a lookahead for the given rows, each of which will be read reads times. The caller closes it.
@@ -61,7 +64,8 @@ func (w *indexing) lookahead(rows []int, reads int) *lookahead {
 		_, length := w.images[row].split.Extent(w.images[row].at)
 		bytes += length
 		next.hi++
-		isFull := bytes >= announcedBytes || !w.remote && next.hi-next.lo == announcedImages
+		count := next.hi - next.lo
+		isFull := bytes >= announcedBytes || (!w.remote && count == announcedImages)
 		if isFull || next.hi == len(rows) {
 			l.lists = append(l.lists, next)
 			next.lo = next.hi
@@ -71,13 +75,13 @@ func (w *indexing) lookahead(rows []int, reads int) *lookahead {
 	return l
 }
 
-// listOf returns the index of the announcement that contains row k.
+// listOf returns the index of the announcement that contains position k.
 func (l *lookahead) listOf(k int) int {
 	return sort.Search(len(l.lists), func(n int) bool { return l.lists[n].hi > k })
 }
 
-// reach announces the list of row k and the following lists, and is called before that row is read. Images of a pack that are in
-// the feature cache are not read, so long runs of them are not fetched.
+// reach announces the list of position k and the following lists, and is called before that image is read. It is not called for
+// images of a pack that are in the feature cache, which are not read, so long runs of them are not fetched.
 func (l *lookahead) reach(k int) {
 	if l == nil {
 		return
@@ -87,7 +91,8 @@ func (l *lookahead) reach(k int) {
 	first := l.listOf(k)
 	for n := first; n <= first+listsAhead && n < len(l.lists); n++ {
 		list := &l.lists[n]
-		if list.releases != nil || list.isFinished() {
+		isAnnounced := list.releases != nil
+		if isAnnounced || list.isFinished() {
 			continue
 		}
 		bySplit := map[*dataset.Split][]int{}
@@ -100,7 +105,7 @@ func (l *lookahead) reach(k int) {
 	}
 }
 
-// finish says that the rows from lo up to hi are no longer needed.
+// finish says that the images at the positions from lo up to hi are no longer needed.
 func (l *lookahead) finish(lo, hi int) {
 	if l == nil {
 		return
@@ -109,7 +114,7 @@ func (l *lookahead) finish(lo, hi int) {
 	defer l.mu.Unlock()
 	for n := l.listOf(lo); n < len(l.lists) && l.lists[n].lo < hi; n++ {
 		list := &l.lists[n]
-		list.finished += min(hi, list.hi) - max(lo, list.lo)
+		list.finished += min(hi, list.hi) - max(lo, list.lo) // the overlap of the two ranges
 		if list.isFinished() {
 			list.release()
 		}
@@ -143,7 +148,8 @@ func (w *indexing) readsForKey(row int) int {
 	return 1
 }
 
-// readsForSums returns how often an image is read for the feature cache, which hashes a file before and after it is embedded.
+// readsForSums returns how often an image is read for its checksums: the feature cache hashes a file before and after it is
+// embedded. Images of a pack need no such read.
 func (w *indexing) readsForSums(row int) int {
 	if w.images[row].packed || w.encoder.Embedders[0].Cache == nil {
 		return 0

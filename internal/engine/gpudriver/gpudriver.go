@@ -27,7 +27,8 @@ func bind(library string, functions map[string]any) bool {
 	return true
 }
 
-// start initialises the driver. It returns the number of GPUs, or the driver's error code. The handle of a GPU is its number.
+// start initialises the driver. It returns the number of GPUs, or the driver's error code. Both are 0 without a driver. All functions
+// of the driver return such a code, which is 0 for success, and they take the number of a GPU as its handle.
 func start() (gpus int, code int32) {
 	var initialize func(flags uint32) int32
 	var count func(n *int32) int32
@@ -107,8 +108,14 @@ const (
 // attributeOf returns an attribute of a GPU, and whether the driver has reported it.
 func attributeOf(gpu int, attribute int32) (value int32, known bool) {
 	var ask func(value *int32, attribute, device int32) int32
-	known = 0 <= gpu && gpu < Count() && bind(driverName, map[string]any{"cuDeviceGetAttribute": &ask}) && ask(&value, attribute, int32(gpu)) == 0
-	return value, known
+	if gpu < 0 || gpu >= Count() {
+		return 0, false
+	}
+	if !bind(driverName, map[string]any{"cuDeviceGetAttribute": &ask}) {
+		return 0, false
+	}
+	code := ask(&value, attribute, int32(gpu))
+	return value, code == 0
 }
 
 // anyGPU reports whether an attribute has the given value on at least one GPU.

@@ -9,6 +9,8 @@ import (
 
 // oneDNN chooses its order of summation by the shape of a call, and does not report it. That order never depends on the values. So one
 // comparison on made-up values, a probe, shows whether another division of a convolution gives the same bits as one call for each row.
+//
+// c.base is the geometry of a convolution. Its flags, such as bf16 and bias, are 0 or 1, because it is passed to C.
 
 // probeKey identifies a division of a convolution: into calls for a number of rows, or into a number of parts of a row.
 type probeKey struct {
@@ -18,6 +20,7 @@ type probeKey struct {
 }
 
 // hasBitsOfSingleRows reports whether compute, a forward pass over the given number of rows, gives the same bits as one call for each row.
+// parts is the number of parts into which compute divides a row, and serves only as a key under which the answer is remembered.
 func (c *convolution) hasBitsOfSingleRows(compute convPart, rows, parts int) bool {
 	k := probeKey{base: c.base, rows: rows, parts: parts}
 	same, known := c.probed[k]
@@ -73,19 +76,21 @@ func (c *convolution) cancel(x, weights []uint16) {
 	for i := range weights {
 		weights[i] = one
 	}
-	words := 2 >> c.base.bf16 // 16-bit words of a value; the last has its sign and exponent
-	top, in, area := words-1, int(c.base.in), int(c.base.height*c.base.width)
+	words := 2 >> c.base.bf16 // 16-bit words of a value: 2 for a float32, and 1 for a bfloat16
+	top := words - 1          // the word that has the value's sign and exponent
+	in, area := int(c.base.in), int(c.base.height*c.base.width)
 	block := c.inputBlock()
 	rowBytes, _ := c.rowBytes()
 	for row := range slices.Chunk(x, int(rowBytes/2)) {
+		// A row is [channel block][pixel][channel]. channel returns it from the first pixel of channel i on.
 		channel := func(i int) []uint16 { return row[(i/block*area*block+i%block)*words:] }
 		for i := range in / 2 {
-			lo, hi := channel(i), channel(in-1-i)
-			for at := 0; at < area*block*words; at += block * words {
+			original, mirrored := channel(i), channel(in-1-i)
+			for at := 0; at < area*block*words; at += block * words { // from pixel to pixel
 				// This raises the value's exponent by a pseudo-random number below 32. The mirrored channel gets the same value, negated.
-				lo[at+top] += lo[at+top] % 32 << exponentShift
-				copy(hi[at:], lo[at:at+words])
-				hi[at+top] ^= sign
+				original[at+top] += (original[at+top] % 32) << exponentShift
+				copy(mirrored[at:], original[at:at+words])
+				mirrored[at+top] ^= sign
 			}
 		}
 	}
@@ -120,7 +125,9 @@ func addressOf(x []uint16) uintptr { return uintptr(unsafe.Pointer(&x[0])) }
 // rowBytes returns the sizes of a row of the input and of the output.
 func (c *convolution) rowBytes() (x, y int64) {
 	g, block := c.base, int64(c.lib.block)
-	in, out, size := g.in, (g.out+block-1)/block*block, int64(4>>g.bf16)
+	size := int64(4 >> g.bf16) // bytes of a value
+	// The output's channels are padded to whole blocks, and so are those of an input in the blocked layout.
+	in, out := g.in, (g.out+block-1)/block*block
 	if g.channelsLast == 0 && g.plainInput == 0 {
 		in = (in + block - 1) / block * block
 	}

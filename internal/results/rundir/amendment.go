@@ -77,6 +77,8 @@ func PartOf(address string) string {
 	return partOfRun.FindString(strings.TrimSuffix(filepath.ToSlash(vfs.Abs(address)), "/"))
 }
 
+// partOfRun matches the end of an address in three steps, each of which is optional: /refit, then /best or /checkpoints, and after
+// one of these two /step-N.
 var partOfRun = regexp.MustCompile("(/" + refitName + ")?(/(" + bestName + "|" + checkpointsName + ")(/step-[0-9]+)?)?$")
 
 // inRun matches the end of the address of a checkpoint or best model, of a run or of its refit. What precedes it is the run's folder.
@@ -86,16 +88,19 @@ var inRun = regexp.MustCompile("(/" + refitName + ")?/(" + bestName + "|" + chec
 // Search indexes and the Python package know the model by that copy.
 func CopyAmendment(ctx context.Context, local string, a *scoring.Amendment) {
 	old, err := ReadAmendment(ctx, local)
-	switch {
-	case err == nil && reflect.DeepEqual(old, a):
-	case a == nil:
-		_ = os.Remove(filepath.Join(local, amendmentName)) // a user who cannot write the cache still gets the bucket's amendment
-	default:
-		_ = WriteAmendment(ctx, local, *a)
+	if err == nil && reflect.DeepEqual(old, a) {
+		return
 	}
+	// Errors are ignored, because a user who cannot write the cache still gets the bucket's amendment.
+	if a == nil {
+		_ = os.Remove(filepath.Join(local, amendmentName))
+		return
+	}
+	_ = WriteAmendment(ctx, local, *a)
 }
 
-// CheckpointAddress returns the address of the checkpoint that FindCheckpoint has found for a name at a local path.
+// CheckpointAddress returns the address of the original of a checkpoint. name is what FindCheckpoint was given, such as the address of
+// a run, and local is the path that it has returned. For an object store, that path is a copy.
 func CheckpointAddress(ctx context.Context, name, local string) (string, error) {
 	if !bucket.Is(name) {
 		return local, nil

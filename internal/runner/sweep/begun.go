@@ -17,6 +17,9 @@ import (
 // A run that has begun keeps its stored recipe. If that differs from the recipe of a new run, as after a change of the defaults, the row's
 // new seeds copy it. A row without such a run is resolved afresh, except for its precision. So no recipe depends on what a command has
 // trained before an interruption, or on what its other tasks have begun.
+//
+// The parameter stored mirrors the sweep's folder if that is in an object store, and is nil otherwise. Its method Address returns where
+// a local folder is really kept. Row.Kept lists the keys whose stored values a row keeps.
 
 const precisionKey = "engine.precision"
 
@@ -59,6 +62,7 @@ func (o Grid) resolveSeeds(ctx context.Context, path string, point []report.Sett
 	name := o.requestAt(path, point).Stated(ctx).Name
 	runs := make([]seedRun, o.Seeds)
 	var reference *seedRun // the first run whose recipe differs from a new run's; the other seeds copy it
+	// The runs that have begun are resolved first, because the reference may be any of them.
 	for i := range runs {
 		r := &runs[i]
 		r.seed = uint64(i + 1)
@@ -80,11 +84,14 @@ func (o Grid) resolveSeeds(ctx context.Context, path string, point []report.Sett
 	for i := range runs {
 		r := &runs[i]
 		// A run that has begun keeps its own recipe if the command can continue it. Any other run copies the reference, if there is one.
+		hasBegun := r.storedRecipe != nil
+		if hasBegun && r.refusal == nil {
+			continue
+		}
 		switch {
-		case r.storedRecipe != nil && r.refusal == nil: // The first loop has resolved it.
 		case reference != nil:
 			err = r.copyRecipeOf(reference)
-		case r.storedRecipe != nil:
+		case hasBegun:
 			err = r.refusal
 		default:
 			r.Resolved, err = o.resolveSeed(ctx, path, point, r, stored)
@@ -108,6 +115,7 @@ func (o Grid) resolveSeed(ctx context.Context, path string, point []report.Setti
 	if err != nil {
 		return job.Resolved{}, err
 	}
+	// A new run follows a row that has begun in f32, unless the user has chosen a precision.
 	if o.keepsF32 && r.storedRecipe == nil && q.Chosen(ctx)[precisionKey] == "" {
 		defaults = append(slices.Clone(defaults), precisionKey+"=f32")
 	}
