@@ -12,13 +12,15 @@ package metrix
 // and a candidate of its class like any other row, and its two partners are among its positives. The loss is
 // the mean over the enlarged batch, which has K (K-1)/2 more rows for a class of K.
 type virtual struct {
-	operator        Operator
-	starts          []int // for each row of the batch, its index in the enlarged batch; then the size of that batch
+	operator Operator // makes the enlarged batch from the batch
+	starts   []int    // for each row of the batch, its index in the enlarged batch; then the size of that batch
+
+	// These fields have an entry, or a row, for each row of the enlarged batch.
 	embeddings      []float32
 	gradient        []float32
 	labels          []int32
 	lambda          []float32
-	firsts, seconds []int32
+	firsts, seconds []int32 // the two rows of the batch that are mixed
 }
 
 // Enlarged describes the enlarged batch of SameClass mixing, for callers that compute the loss elsewhere. rows makes the enlarged batch
@@ -33,11 +35,11 @@ func (m Mix) Enlarged(b Batch) (rows Operator, starts []int) {
 func (v *virtual) build(b Batch, mix Mix) {
 	v.firsts, v.seconds = v.firsts[:0], v.seconds[:0]
 	v.starts, v.labels = resize(v.starts, b.Size()+1), v.labels[:0]
-	order := b.order()
-	for rank := range b.Labels {
-		i := order.Row(rank)
+	order := b.order() // This is the batch's own order, unless Batch.ByClass is set.
+	for position := range b.Labels {
+		i := order.Row(position)
 		class := b.Labels[i]
-		v.starts[rank] = len(v.labels)
+		v.starts[position] = len(v.labels)
 		// j = 0 pairs row i with itself. That pair gets the lambda 1 below, and so is the row itself.
 		for j, other := range b.Labels[i:] {
 			if other == class {
@@ -65,15 +67,18 @@ func (l *Loss) evaluateVirtual(grad Gradient, b Batch, mix Mix, lo, hi int) Valu
 	n := len(v.labels) * b.Dim
 	v.embeddings = resize(v.embeddings, n)
 	v.operator.Apply(v.embeddings, b.Embeddings, b.Dim)
-	large := b
-	large.Embeddings, large.Labels, large.ByClass = v.embeddings, v.labels, false
-	inner := Gradient{}
+	enlarged := b
+	enlarged.Embeddings = v.embeddings
+	enlarged.Labels = v.labels
+	enlarged.ByClass = false // build has put the rows into that order already.
+	enlargedGrad := Gradient{}
 	if grad.Embeddings != nil {
 		v.gradient = resize(v.gradient, n)
 		clear(v.gradient)
-		inner.Embeddings = v.gradient
+		enlargedGrad.Embeddings = v.gradient
 	}
-	value := l.evaluate(inner, large, Mix{}, v.starts[lo], v.starts[hi])
+	// The mixes are ordinary rows now, so nothing further is mixed.
+	value := l.evaluate(enlargedGrad, enlarged, Mix{}, v.starts[lo], v.starts[hi])
 	if grad.Embeddings != nil {
 		v.operator.Transpose(grad.Embeddings, v.gradient, b.Dim)
 	}

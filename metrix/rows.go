@@ -2,6 +2,10 @@ package metrix
 
 import "slices"
 
+// This file has the two ends of an evaluation of a range of anchors. arrange puts the batch's rows into the order of their classes, and
+// backward turns the gradient of the similarities into that of the rows. l.e is the evaluation (evaluation.go), which has the layout and
+// the matrices: G has the similarities among the candidates X, and H those of the anchors A with the candidates.
+
 // rows is the batch in layout order, read in place. The layout sorts the candidates by class, with the classes of the range's anchors
 // first. R counts the candidates of those classes (layout.rangeRows), and N counts all candidates.
 type rows struct {
@@ -11,9 +15,9 @@ type rows struct {
 	labels  []int32   // class of each proxy
 	proxies []float32 // the proxies, normalised to unit length
 	scales  []float64 // 1 / norm of each raw proxy
-	// anchorIndex has the row of each anchor in the batch, or among the proxies. result backs the result of backwardRows.
-	anchorIndex []int
-	result      []float32
+
+	anchorIndex []int     // the row of each anchor in the batch, or among the proxies
+	result      []float32 // the memory behind the result of backwardRows
 }
 
 // normalizeProxies normalises the proxies of a batch, once for all its ranges.
@@ -33,21 +37,22 @@ func (l *Loss) normalizeProxies(b Batch) {
 func (l *Loss) sort(b Batch) {
 	e, r := &l.e, &l.rows
 	e.anchorsAreCandidates = !l.form.UsesProxies()
-	anchors, candidates := b.Labels, b.Labels
+	anchorLabels, candidateLabels := b.Labels, b.Labels
+	// Batch.Classes counts the proxies. A class may have several (Form.Centers), which are adjacent.
 	r.labels = resize(r.labels, b.Classes())
-	for c := range r.labels {
-		r.labels[c] = int32(c / max(l.form.Centers, 1))
+	for proxy := range r.labels {
+		r.labels[proxy] = int32(proxy / max(l.form.Centers, 1))
 	}
 	if l.form.Anchors == Proxy {
-		anchors = r.labels
+		anchorLabels = r.labels
 	}
 	if l.form.Candidates == Proxy {
-		candidates = r.labels
+		candidateLabels = r.labels
 	}
-	e.classOf, e.sampled = anchors, b.Sampled
+	e.classOf, e.sampled = anchorLabels, b.Sampled
 	lo, hi := e.lo, e.hi
 	if l.form.Reduction == MeanOverNonZero { // counting the non-zero terms needs every anchor
-		lo, hi = 0, len(anchors)
+		lo, hi = 0, len(anchorLabels)
 	}
 	e.orderByClass(b)
 	// Ranges count the anchors class by class (Batch.ByClass) only in forms without proxies. nil is the anchors' own order.
@@ -55,19 +60,20 @@ func (l *Loss) sort(b Batch) {
 	if e.anchorsAreCandidates {
 		e.ranks = e.byClass
 	}
-	e.build(anchors, candidates, b.MemoryLabels, lo, hi, e.anchorsAreCandidates)
+	e.build(anchorLabels, candidateLabels, b.MemoryLabels, lo, hi, e.anchorsAreCandidates)
 	e.arrangeMixes(b.Labels)
-	e.share = 1 / float64(len(anchors))
+	e.share = 1 / float64(len(anchorLabels))
 }
 
-// orderByClass sets e.byClass. All ranges of a batch share it.
+// orderByClass sets e.byClass. All ranges of a batch share it, so it is computed only when the labels have changed.
 func (e *evaluation) orderByClass(b Batch) {
 	var labels []int32
 	if b.ByClass {
 		labels = b.Labels
 	}
 	if !slices.Equal(labels, e.orderedLabels) {
-		e.byClass, e.orderedLabels = b.order(), append(e.orderedLabels[:0], labels...)
+		e.byClass = b.order()
+		e.orderedLabels = append(e.orderedLabels[:0], labels...)
 	}
 }
 
@@ -147,6 +153,7 @@ func (l *Loss) backwardRows(d matrix) matrix {
 	r := &l.rows
 	result := claim(&r.result, d.rows, r.memory.cols)
 	clear(result.data)
+	// multiply adds to result. The columns of d for the candidates come first, and those for the memory rows follow.
 	l.team.multiply(result, d.strided(), r.candidates)
 	l.team.multiply(result, d.columns(r.candidates.rows, d.cols).strided(), r.memory.all())
 	return result
@@ -167,7 +174,9 @@ func (l *Loss) backwardCandidates(to destination) {
 		}
 		to(dx, e.order[lo:lo+dx.rows])
 	}
+	// These are the rows [0, R).
 	l.team.blocks(rangeRows, blockRows, func(thread, lo, hi int) { finish(&l.team.buffers[thread], top.rowRange(lo, hi), lo) })
+	// These are the rows [R, N). lo and hi count from R.
 	l.team.blocks(len(e.order)-rangeRows, blockRows, func(thread, lo, hi int) {
 		w := &l.team.buffers[thread]
 		dx := claim(&w.block, hi-lo, top.cols)

@@ -1,7 +1,6 @@
 package listing
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -19,7 +18,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// Place is a folder on a disk or in a bucket. Opening it reads no file.
+// Place is a folder on a disk or in a bucket. Opening it reads no file. A shard is a tar or Parquet file with a part of a dataset.
 type Place struct {
 	Address string
 	Dir     string // Dir is the folder's absolute path in the tree that NewTree returns.
@@ -45,11 +44,13 @@ func Open(ctx context.Context, address string) (*Place, error) {
 	address = strings.TrimRight(address, "/")
 	above, name := path.Split(address)
 	// The address may be a single tar or Parquet file. Its folder then becomes the place, with only that object.
-	if archive.Scannable(name) && !strings.HasSuffix(above, "://") {
+	isWholeBucket := strings.HasSuffix(above, "://")
+	if archive.Scannable(name) && !isWholeBucket {
 		f, err := listBucket(ctx, strings.TrimSuffix(above, "/"), name, name)
-		if err != nil || len(f.objects) > 0 { // Without objects, it is a folder with such a name, as Spark writes them.
+		if err != nil || len(f.objects) > 0 {
 			return f, err
 		}
+		// There is no such object, so it is a folder with such a name, as Spark writes them.
 		_ = f.Close() // Nothing was written.
 	}
 	return listBucket(ctx, address, "", "")
@@ -73,7 +74,8 @@ func listBucket(ctx context.Context, address, prefix, single string) (*Place, er
 	}
 	f := &Place{Address: address, Dir: filepath.Join("/", address), Single: single, folder: vfs.InBucket(store), objects: map[string]bucket.Object{}}
 	for _, o := range all {
-		if filepath.IsLocal(o.Name) && cmp.Or(single, o.Name) == o.Name {
+		isWanted := single == "" || o.Name == single
+		if isWanted && filepath.IsLocal(o.Name) { // A name that would lead out of the folder, as with "..", is left out.
 			f.objects[o.Name] = o.Object
 		}
 	}
@@ -82,7 +84,7 @@ func listBucket(ctx context.Context, address, prefix, single string) (*Place, er
 
 // NewTree returns the files of the place, which the caller closes.
 func (f *Place) NewTree(ctx context.Context) FS {
-	if f.objects == nil {
+	if f.objects == nil { // The place is on a disk.
 		return FS{new(archive.Tree)}
 	}
 	tree := archive.Remote(f.Dir)
@@ -116,6 +118,7 @@ func (o object) ReadAt(dst []byte, offset int64) (int, error) {
 // WithAddress replaces the tree's path Dir in a message with the address that the user gave. A file:// URL stays absolute.
 func (f *Place) WithAddress(text string) string {
 	url := "file://" + f.Dir
+	// The URL is replaced by itself, which keeps the Dir inside it from being replaced.
 	return strings.NewReplacer(url, url, f.Dir, f.Address).Replace(text)
 }
 
@@ -131,6 +134,7 @@ func (f *Place) Explain(err error) error {
 	return addressed{err, f.WithAddress(err.Error())}
 }
 
+// addressed is an error whose text has the user's address in place of the tree's path.
 type addressed struct {
 	cause error
 	text  string

@@ -17,8 +17,8 @@ import (
 // ShardFolder is a folder of tar or Parquet shards, on a disk or in a bucket. Opening it reads no shard.
 type ShardFolder struct {
 	*listing.Place
-	Reader layouts.Reader
-	Files  choice.Files
+	Reader layouts.Reader // Reader reads the place's file tree.
+	Files  choice.Files   // Files says which of the folder's files are shards, and which lie beside them.
 
 	Shards []listing.File // Shards are the chosen files, in the order of the parts.
 	// LabelFiles are the files beside the shards that may have labels. OtherArchives are the archives that are no shards.
@@ -42,7 +42,7 @@ func FindShards(ctx context.Context, at *listing.Place, r layouts.Reader) (*Shar
 // A folder with AboutFile is a pack, and has none.
 func (f *ShardFolder) list(ctx context.Context) (err error) {
 	switch {
-	case f.Single != "":
+	case f.Single != "": // The user has given one shard in place of its folder.
 		f.Files = choice.Single(f.Single)
 	case f.Reader.IsFolder(f.Dir) && !f.Reader.IsFile(filepath.Join(f.Dir, AboutFile)):
 		f.Files, err = f.Reader.Choose(f.Dir)
@@ -54,22 +54,26 @@ func (f *ShardFolder) list(ctx context.Context) (err error) {
 	for _, s := range f.Files.Shards {
 		shards = append(shards, s.Path)
 	}
+	// Of the archives that can be shards, only a zip file cannot be scanned from start to end.
 	firstZip := slices.IndexFunc(shards, func(name string) bool { return !archive.Scannable(name) })
+	hasZip := firstZip >= 0
 	const remedy = "%s holds %s, such as %s, which are not read in a bucket; copy it to a disk, and pack it there"
-	// On a disk, a single shard or any zip file is left to the code that opens a dataset as a whole. A bucket has no such fallback,
-	// so zip files and loose images are errors there. CheckFormats then explains unsupported formats, and returns nil otherwise.
-	switch {
-	case !bucket.Is(f.Address) && (len(shards) < 2 || firstZip >= 0):
+	// On a disk, a folder with fewer than two shards or with any zip file is left to the code that opens a dataset as a whole.
+	inBucket := bucket.Is(f.Address)
+	if !inBucket && (len(shards) < 2 || hasZip) {
 		return nil
-	case firstZip >= 0:
+	}
+	// The following cases thus arise only in a bucket, which has no such fallback.
+	switch {
+	case hasZip:
 		return errprefix.Dataset.Errorf(remedy, f.Dir, "zip files", shards[firstZip])
 	case shards == nil && f.Files.Loose != "":
 		return errprefix.Dataset.Errorf(remedy, f.Dir, "image files", f.Files.Loose)
-	case shards == nil:
+	case shards == nil: // CheckFormats explains unsupported formats, and returns nil otherwise.
 		return choice.CheckFormats(f.Reader.FS, f.Dir)
 	}
 	// The Parquet files may be the data of a Delta, Iceberg or Hudi table, which can hold deleted rows.
-	if bucket.Is(f.Address) && f.Single == "" && archive.IsParquet(shards[0]) {
+	if inBucket && f.Single == "" && archive.IsParquet(shards[0]) {
 		if err := choice.CheckLakeAbove(ctx, f.Place); err != nil {
 			return err
 		}
@@ -109,7 +113,7 @@ func (f *ShardFolder) Show(all []*PartIndex) (string, error) {
 		if err := f.Reader.Show(filepath.Join(f.Dir, f.Shards[k].Name), x.Listing); err != nil {
 			return "", err
 		}
-		x.Listing = nil // Closing the tree frees it.
+		x.Listing = nil // Only the tree refers to the listing now, so closing the tree frees it.
 	}
 	return filepath.Join(f.Dir, f.Single), nil
 }

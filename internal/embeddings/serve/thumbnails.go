@@ -34,8 +34,8 @@ func (s *Server) image(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	q.nameIgnored(w)
-	p := s.shelf.current(r.Context())
+	q.nameIgnored(w)                  // This tells the client which of its parameters the route does not accept.
+	p := s.shelf.current(r.Context()) // the live pair of a model and an index
 	row, err := p.index.rowOfImage(r.PathValue("number"), q)
 	if err != nil {
 		fail(w, notFound{err})
@@ -77,12 +77,16 @@ func (s *Server) image(w http.ResponseWriter, r *http.Request) {
 func (x *Index) rowOfImage(number string, q *question) (int, error) {
 	row, err := strconv.Atoi(number)
 	exists := err == nil && row >= 0 && row < x.Len()
+	if exists {
+		pathFits := q.path == "" || q.path == x.Paths[row]
+		if pathFits && (q.box == nil || *q.box == boxOf(&x.Table, row)) {
+			return row, nil
+		}
+	}
 	switch {
-	case exists && (q.path == "" || q.path == x.Paths[row]) && (q.box == nil || *q.box == boxOf(&x.Table, row)):
-		return row, nil
 	case q.path != "":
 		return x.rowOf(q.path, q.box)
-	case exists:
+	case exists: // Without a path, only a box can have failed to fit.
 		return 0, fmt.Errorf("image %d has not the box %v", row, *q.box)
 	}
 	return 0, fmt.Errorf("the images have the numbers 0 to %d", x.Len()-1)
@@ -127,6 +131,7 @@ func (t *thumbnails) get(ctx context.Context, tag string, queries *activity, ren
 	if t.waiting.Add(1) > waitingThumbnails {
 		return nil, errBusy
 	}
+	// The patience runs from here, so the wait for the turn counts towards it. It ends only the wait for the queries.
 	patience, cancel := context.WithTimeout(ctx, thumbnailPatience)
 	defer cancel()
 	if err := t.turn.Acquire(ctx, 1); err != nil {
@@ -147,6 +152,7 @@ func (t *thumbnails) get(ctx context.Context, tag string, queries *activity, ren
 	return file, err
 }
 
+// cached returns the file with a tag and marks it as the most recently used, or returns nil.
 func (t *thumbnails) cached(tag string) []byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -158,6 +164,7 @@ func (t *thumbnails) cached(tag string) []byte {
 	return e.Value.(thumbnail).file
 }
 
+// add stores a thumbnail, and evicts the least recently used ones until the cache fits its size.
 func (t *thumbnails) add(entry thumbnail) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -15,7 +15,7 @@ const (
 	Bus      = 50e9   // bytes per second between the host and a GPU
 	Backward = 2. / 3 // the backward pass's share of a shard's time
 
-	nvlink     = 300e9
+	nvlink     = 300e9  // bytes per second that a GPU sends to the others of its node
 	collective = 0.5e-3 // seconds to launch a collective, while the threads of all GPUs wait
 	scaling    = 0.1e-3 // seconds to launch the program that scales a leg's gradients for train.wire byte
 )
@@ -40,7 +40,7 @@ type Work struct {
 
 // Leg is a part of the backward pass.
 type Leg struct {
-	Gradients       float64
+	Gradients       float64 // number of gradients that the leg computes
 	Compute, Launch float64 // the leg's shares of the backward pass's GPU time and launch time
 }
 
@@ -57,7 +57,8 @@ type Cluster struct {
 
 func (c Cluster) allGPUs() int { return c.Nodes * c.Workers * c.GPUs }
 
-// Within is the time in which the GPUs of one worker all-reduce the given number of integers.
+// Within is the time in which the GPUs of one worker all-reduce the given number of integers. A reduce-scatter and an all-gather
+// each send all but a GPU's own share.
 func Within(gpus int, values float64) float64 {
 	return 2 * sumBytes * values * float64(gpus-1) / float64(gpus) / nvlink
 }
@@ -71,6 +72,9 @@ func OneNode(gpus int, compute, values, host float64) float64 {
 	return max(compute+Within(gpus, values), host+3*collective)
 }
 
+// The methods below apply the model. Their receiver, Costs (costs.go), has the inputs that depend on metrix's code. A step combines
+// these with a Work and a Cluster.
+
 // Seconds is the time of a step, if the data loader keeps up.
 func (k Costs) Seconds(w Work, c Cluster) float64 { return step{k, w, c}.seconds() }
 
@@ -79,13 +83,16 @@ func (k Costs) Seconds(w Work, c Cluster) float64 { return step{k, w, c}.seconds
 func (k Costs) Loaded(w Work, c Cluster, loading float64) float64 {
 	const bisections = 40
 	nodeCores := c.Cores
-	// otherSeconds is a node's CPU seconds for loading and launching. With NCCL, they get the cores that NCCL's threads leave, but at least half.
+	// otherSeconds is a node's CPU seconds for loading and launching.
 	otherSeconds := (loading + float64(w.Shards)*w.Launch) / float64(c.Nodes)
+	// A single worker has no all-reduce through the hosts, so the other work gets all cores.
 	if c.Nodes*c.Workers == 1 {
 		return max(k.Seconds(w, c), otherSeconds/nodeCores)
 	}
+	// With NCCL, the other work gets the cores that NCCL's own threads (proxyCores) leave, but at least half.
 	if (step{k, w, c}).usesNCCL() {
-		return max(k.Seconds(w, c), otherSeconds/max(nodeCores/2, nodeCores-float64(c.proxyCores())))
+		otherCores := max(nodeCores/2, nodeCores-float64(c.proxyCores()))
+		return max(k.Seconds(w, c), otherSeconds/otherCores)
 	}
 	// A bisection finds the division of the cores at which the step and the other work take equally long. few and many are its bounds
 	// on the cores for the all-reduce.
@@ -111,7 +118,7 @@ func (k Costs) Busy(w Work, c Cluster) float64 {
 func (k Costs) Cores(w Work, c Cluster) int {
 	const most, tolerance = 1024, 0.02
 	if (step{k, w, c}).usesNCCL() {
-		return c.proxyCores()
+		return c.proxyCores() // the cores of NCCL's own threads
 	}
 	c.Cores = most
 	enough := (1 - tolerance) * k.Busy(w, c)
