@@ -42,7 +42,7 @@ type directTransport struct {
 	links          *Links       // how this rank connects to other machines; nil if it must not
 	minSharedBytes int          // frames of fewer bytes do not go through shared memory
 	peers          []directPeer // by rank
-	pool           *pool        // spare buffers for the frames of the links
+	pool           *pool        // spare buffers for frames, which the ring uses too
 
 	ctx     context.Context // context of the links, which Close cancels
 	end     context.CancelFunc

@@ -9,14 +9,17 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Values of engine.isa (the instruction set to which a run limits its CPU libraries), engine.layout and engine.kernels.
+// These are values of engine.isa, the instruction set to which a run limits its CPU libraries.
 const (
-	// AVX-512 without instructions for bf16
-	isaEmulatingBF16 = "avx512_core"
+	isaEmulatingBF16 = "avx512_core" // AVX-512 without instructions for bf16
 	isaBF16          = "avx512_core_bf16"
 	isaAMX           = "avx512_core_amx"
-	channelsLast     = "channels_last"
-	// onednn's own kernels also multiply in bf16, in wide layers and attention
+)
+
+const (
+	// channelsLast is the value of engine.layout that bf16 needs in order to use AMX.
+	channelsLast = "channels_last"
+	// pairedKernels is the value of engine.kernels with which onednn's own kernels also multiply in bf16, in wide layers and attention.
 	pairedKernels = "paired"
 )
 
@@ -49,11 +52,13 @@ func hasOneDNN2() bool {
 }
 
 // slowBF16 says why the engine onednn trains more slowly in bf16 than in f32, at the instruction set that e has or would get on this
-// machine. It returns "" if bf16 is not slower.
+// machine. oneDNN2 is the result of hasOneDNN2. It returns "" if bf16 is not slower, or if e has another precision.
 func slowBF16(e recipe.Engine, oneDNN2 bool) string {
-	FixISA(&e)
+	FixISA(&e) // replaces auto by this machine's instruction set
+	if e.Precision != "bf16" {
+		return ""
+	}
 	switch {
-	case e.Precision != "bf16":
 	case e.ISA == isaEmulatingBF16:
 		return "bf16 is emulated on this processor, and slower than f32"
 	case e.ISA == isaAMX && oneDNN2:
@@ -85,7 +90,7 @@ func UsePrecision(e *recipe.Engine, precision string) {
 	switch {
 	case precision == "bf16" && isaForBF16() == isaAMX:
 		e.Layout = channelsLast
-	case precision != e.Precision:
+	case precision != e.Precision: // The recipe's layout and kernels were chosen for its own precision.
 		e.Layout = "blocked"
 		e.Kernels = pairedKernels
 	}
@@ -108,9 +113,11 @@ func slowInference(e recipe.Engine, isa string) string {
 // or slower than f32.
 func OpenToEmbed(r *recipe.Recipe, name string, log *slog.Logger) (engine.Engine, Placement, error) {
 	eng, at, err := Open(r, name, RankDevice, log)
-	whyF32 := ""
+	if r.Engine.Precision == "f32" {
+		return eng, at, err
+	}
+	whyF32 := "" // stays empty if the recipe's precision is kept
 	switch {
-	case r.Engine.Precision == "f32":
 	case err != nil:
 		whyF32 = r.Engine.Precision + " is not available here"
 	case eng.Name() == "onednn":

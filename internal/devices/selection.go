@@ -32,8 +32,9 @@ func IsName(name string) bool { return name == engine.Auto || slices.Contains(Na
 // MayTakeXLA reports whether a name selects the engine xla on a machine with its plugin for GPUs.
 func MayTakeXLA(name string) bool { return name == "xla" || name == engine.Auto }
 
-// UndoGPUChoice lets a caller compare the engine name in a stored run with the one that a recipe asks for. A run for GPUs is stored
-// with xla unless its recipe names a GPU engine (engine.ForGPUs). So the result is asked if stored is xla, and otherwise stored.
+// UndoGPUChoice returns the name that a caller should compare with asked, the engine that a recipe asks for, in place of stored, the
+// engine of a stored run. A run for GPUs is stored with xla unless its recipe names a GPU engine (engine.ForGPUs). So a stored xla
+// does not show what was asked for, and counts as equal to asked. Any other stored name is returned as it is.
 func UndoGPUChoice(stored, asked string) string {
 	if stored == engine.ForGPUs(engine.Auto) {
 		return asked
@@ -90,6 +91,7 @@ func openNamed(name, precision string, device int, demand *gpumemory.Demand) (en
 		return openXLA(precision, device, demand)
 	case name == "cuda":
 		return openCUDA(precision, device)
+	// The remaining engines are those for CPUs.
 	case !engine.Has(name, engine.Precision(precision).Needs()):
 		return nil, fmt.Errorf("%s: it does not compute in %s", name, precision)
 	case name == "onednn":
@@ -136,7 +138,8 @@ func Of(r *recipe.Recipe, name string) (recipe.Engine, error) {
 	if name != "" {
 		e.Name = name
 	}
-	// Inner blocks are means of a backbone's inner layers, appended to its pooled features. With auto, a run computes them too.
+	// widest is the recipe of the largest network that the run may compute. Inner blocks are means of a backbone's inner layers,
+	// appended to its pooled features. With model.inner_blocks auto, a run computes them too.
 	widest := *r
 	if r.Model.InnerBlocks == "auto" {
 		widest.Model.InnerBlocks = "yes"
@@ -203,8 +206,9 @@ func open(r *recipe.Recipe, name string, device int, demand *gpumemory.Demand, l
 		return nil, Placement{}, Blame(err)
 	}
 	at := newPlacement(eng.Name(), e.Precision, device)
-	if len(at.GPUs) == 0 {
-		at.Unused = whyUnused(r, cmp.Or(name, r.Engine.Name), e.Name, skipped).String()
+	if len(at.GPUs) == 0 { // The Placement then says why no GPU is used.
+		asked := cmp.Or(name, r.Engine.Name)
+		at.Unused = whyUnused(r, asked, e.Name, skipped).String()
 	}
 	// The lack of a GPU engine is normal. A warning is due only if onednn was skipped, or an installed xla was skipped for cuda.
 	for _, s := range skipped {
@@ -226,7 +230,8 @@ func Check(r *recipe.Recipe) error {
 		return usererror.Mark(err)
 	}
 	// The workers may take a GPU engine, which is not opened here.
-	if cuda.Built && e.Name != "onednn" || Accelerated() && MayTakeXLA(e.Name) {
+	mayTakeCUDA := cuda.Built && e.Name != "onednn"
+	if mayTakeCUDA || Accelerated() && MayTakeXLA(e.Name) {
 		return nil
 	}
 	eng, _, err := Find(e, RankDevice)
@@ -269,6 +274,7 @@ func CloseAll(all []engine.Engine) error {
 // OpenAll opens an engine for each replica of inference, which is one for each GPU. On the CPU two replicas take turns, if threads is
 // at least 2: while one computes, the other's images are decoded.
 func OpenAll(r *recipe.Recipe, name string, threads int) ([]engine.Engine, Placement, error) {
+	// xla must open all of several GPUs at once. An error of Of is left to OpenToEmbed below.
 	if e, err := Of(r, name); err == nil && MayTakeXLA(e.Name) && Accelerated() && Visible() > 1 {
 		all, at, err := openEachGPU(e, Visible())
 		// After a failure, auto goes on to open a single engine below, unless a GPU corrupts its results.
@@ -281,7 +287,7 @@ func OpenAll(r *recipe.Recipe, name string, threads int) ([]engine.Engine, Place
 		return nil, at, err
 	}
 	switch first.Name() {
-	case "xla":
+	case "xla": // It has a single device here.
 		return []engine.Engine{first}, at, nil
 	case "cuda":
 		return withOtherCUDADevices(first, at)

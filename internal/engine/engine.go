@@ -123,7 +123,7 @@ type Value struct {
 	Terms               [MostTerms]float64 // the further terms of a LossSum
 }
 
-// Total is the sum of the parts.
+// Total is the sum of the parts. It relies on MostTerms being 2.
 func (v Value) Total() float64 { return v.Clean + v.Mixed + v.Mined + v.Terms[0] + v.Terms[1] }
 
 // Mode says how batch norm behaves. Networks without batch norm compute the same in all modes.
@@ -164,7 +164,7 @@ func (s Stages) List() []model.Stage {
 //	Forward                 for each own shard, and for its mixes
 //	Compare
 //	Backward, with Whole    for each own shard, after those of its mixes
-//	Reduce                  for all parts of Blocks.Sums; of the backbone while the last Backward goes on
+//	Reduce                  for all parts of Blocks.Sums; the backbone's parts may be reduced during the last Backward
 //	Update
 //
 // The mixes of a shard are the further rows that mixup makes by interpolating its images or feature maps with others.
@@ -232,7 +232,8 @@ type Forward struct {
 	// Still says that the backbone is frozen in this step: its batch norms use their running statistics, and no
 	// Backward goes through it.
 	Still bool
-	// StillLive, with Still, leaves the backbone's batch norms in Mode. It must equal Blocks.StillLive.
+	// StillLive, with Still, lets the batch norms of the frozen backbone follow Mode after all, so that with Train they use the
+	// statistics of the rows. It must equal Blocks.StillLive.
 	StillLive bool
 	// Keep has the factors of stochastic depth, by which the residual branches are multiplied. There is one for each of
 	// model.Network.Drops and each row, with the factors of a branch side by side. nil means all ones. Eval ignores Keep.
@@ -277,7 +278,7 @@ type Comparison struct {
 	Batch        metrix.Batch // if the replica's own weights have newer proxies than Batch.Proxies, it uses those
 	Mix          metrix.Mix
 	First, Count int     // this worker's shards are [First, First+Count) among those of the global batch
-	Rows         []int64 // zeros, to which the gradient with respect to Batch.Embeddings is added, as exact sums
+	Rows         []int64 // the caller passes zeros, and Compare adds the gradient with respect to Batch.Embeddings, as exact sums
 	Mixed        []int64 // likewise for Mix.Rows.Embeddings, if there are any
 	// Enqueued, if not 0, is how many rows have entered Batch.Memory in the whole run; row n is in slot n modulo the number of slots.
 	// A replica that keeps a copy of the memory then takes only the new rows, until Blocks.Version is raised.

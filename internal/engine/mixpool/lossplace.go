@@ -8,6 +8,10 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
+// This file decides whether the loss of a run is computed on its accelerators or on the host. A Setup describes the run. Its loss may
+// be a sum, whose first term is Setup.Loss, and whose other terms are Setup.Further. The type Terms is no list of such terms: it has
+// the sizes of one loss's comparisons.
+
 // Term is a term of a sum of losses, other than the first.
 type Term struct {
 	Form      metrix.Form
@@ -42,17 +46,18 @@ func WhyNoProgram(semi bool, terms ...metrix.Form) string {
 		return "the loss is semi-supervised"
 	}
 	for _, f := range terms {
-		switch {
-		case HasProgram(f):
-		case f.BuiltIn() && f.Constants["swap"] != 0:
-			return fmt.Sprintf("the loss %s with swap is not implemented for GPUs", f.Name)
-		default:
-			return fmt.Sprintf("the loss %s is not implemented for GPUs", f.Name)
+		if HasProgram(f) {
+			continue
 		}
+		if f.BuiltIn() && f.Constants["swap"] != 0 {
+			return fmt.Sprintf("the loss %s with swap is not implemented for GPUs", f.Name)
+		}
+		return fmt.Sprintf("the loss %s is not implemented for GPUs", f.Name)
 	}
 	return ""
 }
 
+// whyLossOnHost is WhyNoProgram for all terms of the run's loss.
 func (s Setup) whyLossOnHost() string {
 	terms := []metrix.Form{s.Loss}
 	for _, t := range s.Further {
@@ -68,8 +73,8 @@ func (s Setup) LossOnHost() string {
 	if reason := s.whyLossOnHost(); reason != "" {
 		return reason
 	}
-	// Terms has the sizes of a loss's comparisons: anchors, candidates, and so on. Its method Fit says whether a device has room for one
-	// of so many shards of them. With embedding mixup, the sizes include the mixes.
+	// first has the sizes of the first term, which with embedding mixup include the mixes. Fit says whether a device has room for
+	// one shard of them.
 	first := s.cleanTerms(s.Loss, s.memoryOfFirst())
 	if s.mixesAt(metrix.LevelEmbed) {
 		first = s.largestTerms()
@@ -108,17 +113,21 @@ func (s Setup) cleanTerms(f metrix.Form, memory int) Terms {
 		t.Anchors = s.Proxies
 	case f.Candidates == metrix.Proxy:
 		t.Candidates = s.Proxies
-	// The program of such a loss lists no positives.
-	case f.Listwise == nil || f.Listwise.Soft || MinesFirst(f):
-	case memory == 0:
-		t.Firsts = s.ClassRows
-	// The number of classes is unknown, so a class's rows in the memory cannot be estimated.
-	case s.Classes == 0:
-		t.Firsts = PaddedFirsts(s.ClassRows)
-	default:
-		t.Firsts = PaddedFirsts(s.ClassRows + memory/s.Classes)
+	case f.Listwise != nil && !f.Listwise.Soft && !MinesFirst(f): // The programs of other losses list no positives.
+		t.Firsts = s.listedPositives(memory)
 	}
 	return t
+}
+
+// listedPositives estimates the rows of a class, in the batch and among the given number of rows in the cross-batch memory.
+func (s Setup) listedPositives(memory int) int {
+	if memory == 0 {
+		return s.ClassRows
+	}
+	if s.Classes == 0 { // The number of classes is unknown, so a class's rows in the memory cannot be estimated.
+		return PaddedFirsts(s.ClassRows)
+	}
+	return PaddedFirsts(s.ClassRows + memory/s.Classes)
 }
 
 // PaddedFirsts returns the next power of two above rows, the size of the largest class, so that few programs are needed. It is used if

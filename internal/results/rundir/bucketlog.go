@@ -23,27 +23,35 @@ type bucketLog struct {
 	replacedAt   time.Time     // when this writer last wrote the whole log
 }
 
-// A short log is rewritten whole, for readers who ignore the segments. Up to tinyLog bytes that happens with every batch. Up to
-// shortLog bytes it happens with the regular batches, which are more than shortLogAge apart.
+// A short log is rewritten whole, for programs that ignore the segments. Up to tinyLog bytes that happens with every write. Up to
+// shortLog bytes it happens if the last rewrite is at least shortLogAge ago.
 const (
 	tinyLog     = 128 << 10
 	shortLog    = 1 << 20
 	shortLogAge = 15 * time.Second
 )
 
-// read implements logFile. It lists and reads the segments before the log, since a compaction deletes them only after it has
-// written the log.
+// read implements logFile. It returns nil if nothing has changed since this writer's last read or write. Unless whole is set, only
+// a change of the log object counts, and not new segments.
+//
+// It lists and reads the segments before the log, since a compaction deletes them only after it has written the log.
 func (b *bucketLog) read(whole bool) (text *logText, err error) {
 	store := b.store
-	now, err := store.metadata(logName)
-	unchanged := b.isCached && now == b.lastStat
-	if err != nil || unchanged && !whole { // appending does not need the segments of other writers
+	stat, err := store.metadata(logName)
+	if err != nil {
 		return nil, err
 	}
+	logIsUnchanged := b.isCached && stat == b.lastStat
+	if logIsUnchanged && !whole { // appending does not need the segments of other writers
+		return nil, nil
+	}
 	names, err := store.List(store.ctx, segmentsName+"/")
-	names = slices.DeleteFunc(names, func(name string) bool { return !isSegment(name) })
-	if err != nil || unchanged && slices.Equal(names, b.segments) {
+	if err != nil {
 		return nil, err
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return !isSegment(name) })
+	if logIsUnchanged && slices.Equal(names, b.segments) {
+		return nil, nil
 	}
 	b.isCached = false
 	text = new(logText)
@@ -54,31 +62,30 @@ func (b *bucketLog) read(whole bool) (text *logText, err error) {
 		return segment, err
 	})
 	if err == nil {
-		text.log, err = store.content(logName, now)
+		text.log, err = store.content(logName, stat)
 	}
 	if err != nil {
 		return nil, err
 	}
 	b.isCached = true
-	b.lastStat = now
+	b.lastStat = stat
 	b.segments = names
 	b.segmentBytes = int64(len(text.segments))
 	return text, nil
 }
 
 // write implements logFile. The first storedCount lines of all are in the store already. The others become a segment, unless the
-// whole log is replaced.
+// whole log is replaced. That happens if whole is set, if no line is stored yet, or if the log is short.
 func (b *bucketLog) write(all Lines, storedCount int, whole bool) error {
 	size := b.lastStat.Size + b.segmentBytes
 	isShort := size <= tinyLog || size <= shortLog && time.Since(b.replacedAt) >= shortLogAge
-	allChanged := storedCount == 0
-	whole = whole || allChanged || isShort
-	switch {
-	// Nothing is new, and there are no segments to merge.
-	case storedCount == len(all) && (!whole || len(b.segments) == 0):
-		return nil
-	case whole:
+	replaces := whole || storedCount == 0 || isShort
+	hasNewLines := storedCount != len(all)
+	if replaces && (hasNewLines || len(b.segments) > 0) {
 		return b.replace(all.Text())
+	}
+	if !hasNewLines {
+		return nil
 	}
 	name, text := newSegment(all[storedCount]), all[storedCount:].Text()
 	if err := b.store.WriteIf(b.store.uploadCtx, name, text, bucket.Absent); err != nil {
@@ -118,11 +125,14 @@ func (b *bucketLog) replace(text []byte) error {
 	return err
 }
 
+// needsCompaction reports whether the segments have grown so large, relative to the log, that they should be merged into it.
 func (b *bucketLog) needsCompaction() bool { return b.segmentBytes > b.lastStat.Size/segmentShare }
 
 func (*bucketLog) sync() error  { return nil }
 func (*bucketLog) close() error { return nil }
 
+// The rest of this file repairs the log.
+//
 // In a store without conditional writes, a delayed upload of the log can overwrite a longer log. While the run goes on, the next
 // merge of rank 0 repairs that. In case the run has ended, a writer that finds itself behind after an upload adds the lines of
 // the newest checkpoint.
@@ -139,6 +149,7 @@ func (w *Writer) repairLog(ahead int64) error {
 		if errors.Is(err, bucket.ErrAway) || errors.Is(err, context.Canceled) {
 			return err
 		}
+		// A checkpoint's manifest has an excerpt of the log.
 		lines, _ := readExcerpt(m) // a manifest that is damaged, deleted or of an earlier release has no lines
 		if err := w.withLog(func() error { return w.log.writeWhole(Progress{Lines: lines}) }); err != nil {
 			return err
@@ -159,6 +170,7 @@ func (w *Writer) RepairLog(limit time.Duration) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(store.ctx), limit)
 	defer cancel()
+	// w may be closed, so a new writer with its own context does the repair.
 	again := NewWriter(ctx, w.out, store.Folder, store.name)
 	defer again.Close()
 	again.remote.mayHaveTruncatedLog.Store(true)

@@ -15,15 +15,18 @@ import (
 	"github.com/metrixml/metrix/internal/message/event"
 )
 
+// A Temporary is an idle pod that sees the cluster's volumes. In an exchange, kubectl exec starts metrix in that pod, which reads a
+// Question as JSON from its input, and writes a reply. Ask repeats the exchange if the connection breaks.
+
 const (
 	// silenceTimeout limits the time without any data from a pod. After a laptop has slept, its connections are dead without an error.
 	silenceTimeout = time.Minute
 	// linkTries limits the consecutive attempts of an exchange without progress. With the pauses, they outlast an outage of two minutes.
 	linkTries = 9
+	// podTries takes the place of linkTries if the pod was reached and has failed, or if the user may not exec into it.
+	podTries = 3
 	// mostPauseIntervals limits the pause between two attempts, which doubles from one Pods.interval.
 	mostPauseIntervals = 30
-	// podTries is the limit instead if the pod was reached and has failed, or if the user may not exec into it.
-	podTries = 3
 )
 
 var errSilent = fmt.Errorf("nothing has arrived for %v", silenceTimeout)
@@ -37,7 +40,7 @@ func (f permanentError) Unwrap() error { return f.error }
 func (t *Temporary) Ask(ctx context.Context, q Question) (a Answer, err error) {
 	err = t.persist(ctx, func() (bool, error) {
 		a, err = t.ask(ctx, q, nil)
-		return false, err
+		return false, err // A question has no partial progress.
 	})
 	return a, err
 }
@@ -83,8 +86,8 @@ func (t *Temporary) persist(ctx context.Context, attempt func() (advanced bool, 
 	}
 }
 
-// exchange runs Serve in the pod. It closes the pod's input only once read has consumed the whole reply, and ends kubectl if the
-// pod is silent.
+// exchange runs Serve in the pod, and sends it q, followed by what body writes; body may be nil. read consumes the reply. exchange
+// closes the pod's input only after that, and ends kubectl if the pod is silent.
 func (t *Temporary) exchange(ctx context.Context, q Question, body func(io.Writer) error, read func(io.Reader) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -152,6 +155,7 @@ func (w *watched) Write(p []byte) (int, error) { return w.note(w.pipe.Write(p)) 
 
 func (w *watched) Read(p []byte) (int, error) { return w.note(w.source.Read(p)) }
 
+// note records the outcome of a read or a write, and passes it on.
 func (w *watched) note(n int, err error) (int, error) {
 	w.broken = w.broken || err != nil
 	w.alive()

@@ -22,29 +22,31 @@ const SmallStore = "s3://" + bucket.ClusterBucket + "/"
 // InSmallStore reports whether a URL is in the bucket of deploy/k8s/s3, the small object store of a cluster.
 func InSmallStore(url string) bool { return strings.HasPrefix(url+"/", SmallStore) }
 
+// usesSmallStore reports whether a run has its data, its initial model or its output in the small store.
 func (r Planned) usesSmallStore() bool {
 	return slices.ContainsFunc([]string{r.Data, r.Pretrained, r.Out}, InSmallStore)
 }
 
 // useSmallStore gives the pods the small store, if they need it, and decides whether they also get its key (SmallKey).
 //
-// The user keeps the pods' settings for object stores in the Secret storage. These are usually for another store, so the small store's
+// The user keeps the pods' settings for object stores in the Secret named storage. These are usually for another store, so the small store's
 // key replaces them. They stay if the Secret or this machine names an endpoint. They also stay if the Secret has an access key, since
 // the small store then starts with that key.
 func (j *Job) useSmallStore(ctx context.Context, needed bool) {
 	j.Small = needed
 	j.SmallKey = needed && !bucket.HasEndpoint(ctx)
-	if j.SmallKey && Configured(ctx) {
+	if j.SmallKey && Configured(ctx) { // kubectl knows a cluster
 		usersSettings, _ := query(ctx, j.Namespace, "get", "secret", "storage", "-o", "jsonpath={.data.AWS_ENDPOINT_URL}{.data.AWS_ACCESS_KEY_ID}") // the Secret may not exist
 		j.SmallKey = usersSettings == ""
 	}
 }
 
-// checkOneStore refuses a Job that needs both the small store and another, since a pod has one endpoint. A store that the user or the Secret
-// storage names may have a bucket metrix among others.
+// checkOneStore refuses a Job that needs both the small store and another, since a pod has one endpoint. It allows this if the user
+// or the Secret storage names an endpoint, since that one store may have a bucket metrix among others.
 func (j *Job) checkOneStore(ctx context.Context) error {
 	for _, url := range []string{j.Data, j.Pretrained, j.Out} {
-		if !j.Small || !strings.HasPrefix(url, "s3://") || InSmallStore(url) || bucket.HasEndpoint(ctx) {
+		needsSecondStore := j.Small && strings.HasPrefix(url, "s3://") && !InSmallStore(url)
+		if !needsSecondStore || bucket.HasEndpoint(ctx) {
 			continue
 		}
 		if Configured(ctx) {
@@ -77,6 +79,7 @@ func ForwardStore(ctx context.Context, namespace string) (variables map[string]s
 	ctx, cancel := context.WithCancel(ctx)
 	deadline := time.AfterFunc(forwardTimeout, cancel)
 	defer deadline.Stop()
+	// ":7070" forwards any free local port to the store's port.
 	cmd, _ := command(ctx, deadline, namespace, "port-forward", "--address", "127.0.0.1", "statefulset/s3", ":7070")
 	errorOutput := cmd.Stderr.(*stderr)
 	cmd.WaitDelay = time.Second
@@ -108,11 +111,12 @@ func ForwardStore(ctx context.Context, namespace string) (variables map[string]s
 		return nil, nil, fmt.Errorf("kubectl cannot forward a port to the object store in the namespace %s (%w); see whether its pod s3-0 runs",
 			namespace, refusal(strings.TrimSpace(line+errorOutput.end(false))))
 	}
-	errorOutput.end(true)
+	errorOutput.end(true) // true says that the user's credentials have worked
 	variables["AWS_ENDPOINT_URL"] = "http://" + address[1]
 	return variables, stop, nil
 }
 
+// forwarded finds the local address in the first line of kubectl port-forward, "Forwarding from 127.0.0.1:41234 -> 7070".
 var forwarded = regexp.MustCompile(`^Forwarding from (127\.0\.0\.1:\d+) `)
 
 // storeKeys returns the S3 client variables for the small store, given a JSON list of the Secrets s3 and storage. The Secret storage
@@ -130,7 +134,9 @@ func storeKeys(list string) map[string]string {
 		byName[s.Metadata.Name] = s.Data
 	}
 	data := byName["s3"]
-	if endpoint := string(byName["storage"]["AWS_ENDPOINT_URL"]); data == nil || endpoint != "" && endpoint != "http://s3:7070" {
+	endpoint := string(byName["storage"]["AWS_ENDPOINT_URL"])
+	namesOtherStore := endpoint != "" && endpoint != "http://s3:7070"
+	if data == nil || namesOtherStore {
 		return nil
 	}
 	maps.Copy(data, byName["storage"])

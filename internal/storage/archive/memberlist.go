@@ -22,9 +22,9 @@ type memberList struct {
 
 // entry is the packed form of one member of a memberList.
 type entry struct {
-	start int   // start is the offset of the name in the list's text.
-	at    int64 // at is the offset of the content in the archive.
-	size  int32
+	start int    // start is the offset of the name in the list's text.
+	at    int64  // at is the offset of the content in the archive.
+	size  int32  // size is the length of the content in the archive, or else of the text that follows the name.
 	name  uint16 // name is the length of the name.
 	kind  kind
 }
@@ -33,22 +33,22 @@ type entry struct {
 type kind uint8
 
 const (
-	inText    kind = iota
-	inArchive      // The text has only the name.
-	faulty         // The text says why the member cannot be read.
+	inText    kind = iota // The content follows the name in the list's text.
+	inArchive             // The text has only the name.
+	faulty                // The text says why the member cannot be read.
 )
 
 // memberInfo is the unpacked form of one member of a memberList.
 type memberInfo struct {
 	name     string
 	kind     kind
-	text     string
+	text     string // text is the content for inText, the reason for faulty, and empty for inArchive.
 	at, size int64
 }
 
 func faultyMember(why error) memberInfo { return memberInfo{kind: faulty, text: why.Error()} }
 
-// add appends a member. It shortens an overlong name to one that members.add still refuses.
+// add appends a member. It cuts an overlong name to maxName+1 bytes, which fits an entry and is still refused later, by contents.
 func (l *memberList) add(m memberInfo) {
 	name := m.name[:min(len(m.name), maxName+1)]
 	if m.kind != inArchive {
@@ -86,6 +86,7 @@ func (m memberInfo) opener(archive io.ReaderAt) opener {
 	}
 }
 
+// encode writes the list in the form that decodeMembers reads.
 func (l *memberList) encode(w *record.Writer) {
 	w.Int(len(l.entries))
 	for i := range l.entries {
@@ -100,6 +101,7 @@ func (l *memberList) encode(w *record.Writer) {
 	}
 }
 
+// decodeMembers reads what encode has written. The caller must check r for errors.
 func decodeMembers(r *record.Reader) *memberList {
 	// A damaged count must not cause a huge allocation, so room for at most this many entries is made in advance.
 	const maxPreallocated = 1 << 16
@@ -117,22 +119,23 @@ func decodeMembers(r *record.Reader) *memberList {
 }
 
 // contents checks the names, and returns the members as a folder. archive may be nil, as in memberInfo.opener.
-// Adding each member to a map refuses names that are too long, repeated or outside the archive. That map is the result only if
-// a name is unclean or not UTF-8. Otherwise it is dropped for a sortedMembers, which needs less memory.
+//
+// It builds the folder in two forms. The first is a map (members), whose add refuses names that are too long, repeated or outside
+// the archive. The second is a sortedMembers, which needs less memory, and is the result unless a name is unclean or not UTF-8.
 func (l *memberList) contents(archive io.ReaderAt) (contents, error) {
-	all := newMembers()
+	byName := newMembers()
 	sorted := &sortedMembers{list: l, archive: archive, order: make([]int32, len(l.entries))}
 	namesAreClean := true
 	for i := range l.entries {
 		m := l.get(i)
-		if err := all.add(m.name, m.size, m.opener(archive)); err != nil {
+		if err := byName.add(m.name, m.size, m.opener(archive)); err != nil {
 			return nil, err
 		}
 		namesAreClean = namesAreClean && utf8.ValidString(m.name) && path.Clean(m.name) == m.name
 		sorted.order[i] = int32(i)
 	}
 	if !namesAreClean {
-		return all, nil
+		return byName, nil
 	}
 	slices.SortFunc(sorted.order, func(a, b int32) int { return strings.Compare(l.name(int(a)), l.name(int(b))) })
 	return sorted, nil
@@ -156,6 +159,7 @@ func (s *sortedMembers) search(name string) int {
 // pastSlash is the character after the slash, so folder+pastSlash sorts after every path in the folder.
 const pastSlash = "0"
 
+// find returns the file or the folder with a name, or nil if there is none. A folder exists if a member lies in it.
 func (s *sortedMembers) find(name string) *member {
 	k := s.search(name)
 	if k < len(s.order) && s.name(k) == name {
@@ -171,6 +175,7 @@ func (s *sortedMembers) find(name string) *member {
 	return &member{path: name, list: func() []*member { return s.children(name+"/", first, end) }}
 }
 
+// file returns the member at index k of order.
 func (s *sortedMembers) file(k int) *member {
 	m := s.list.get(int(s.order[k]))
 	return &member{path: m.name, size: m.size, open: m.opener(s.archive)}

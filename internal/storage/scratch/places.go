@@ -66,24 +66,25 @@ func makeCache(dir string) error {
 	return os.MkdirAll(dir, 0o700)
 }
 
-// restrictCache removes the permissions of other users from the cache, since it has copies of images. It reports whether the folder
-// may take more images, which another user's open folder may not. A team's folder stays as it is.
+// restrictCache removes the permissions of other users from the cache, since it has copies of images. A team's folder stays
+// as it is. The cache is unusable if it is no folder, or if it is open to others and belongs to another user.
 func restrictCache(dir string) (usable bool) {
 	target, err := filepath.EvalSymlinks(dir)
 	if err != nil {
 		return false
 	}
 	info, err := os.Stat(target)
-	// A folder that is already closed, or a team's, is usable as it is. An open one is closed if it is this user's, else refused.
-	switch {
-	case err != nil || !info.IsDir():
-		return false
-	case info.Mode()&0o077 == 0 || isTeamFolder(target):
-		return true
-	case !owner.Mine(target):
+	if err != nil || !info.IsDir() {
 		return false
 	}
-	_ = os.Chmod(target, info.Mode()&^0o077) // Some file systems have no permissions.
+	const groupAndOthers = 0o077
+	if info.Mode()&groupAndOthers == 0 || isTeamFolder(target) {
+		return true
+	}
+	if !owner.Mine(target) {
+		return false
+	}
+	_ = os.Chmod(target, info.Mode()&^groupAndOthers) // Some file systems have no permissions.
 	return true
 }
 
@@ -125,6 +126,7 @@ func Fallback() string {
 	return dir
 }
 
+// privateName returns the usual path of the user's private folder, such as /tmp/metrix-user-1000.
 func privateName() string {
 	name := filepath.Join(os.TempDir(), fmt.Sprint("metrix-user-", os.Geteuid()))
 	if whole, err := filepath.Abs(name); err == nil {
@@ -133,7 +135,8 @@ func privateName() string {
 	return name
 }
 
-// privateFolders returns the user's private folders in TMPDIR. They have a random suffix only where something else had the usual name.
+// privateFolders returns the user's private folders in TMPDIR, without creating any. That is the folder with the usual name or, if
+// something else has taken that name, those with a random suffix. A folder is private if it is this user's and closed to others.
 func privateFolders() []string {
 	usual := privateName()
 	if _, err := os.Lstat(usual); err != nil {
@@ -185,7 +188,7 @@ func privateFolder() (string, error) {
 		return "", err
 	}
 	err := os.Mkdir(usual, 0o700)
-	if !errors.Is(err, fs.ErrExist) {
+	if !errors.Is(err, fs.ErrExist) { // The folder is new, or cannot be made.
 		return usual, err
 	}
 	if found := privateFolders(); len(found) > 0 {
