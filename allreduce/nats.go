@@ -20,11 +20,14 @@ import (
 //
 // A message of a pair lands in that pair's channel without passing through a goroutine of ours.
 // Whatever may have lost a message (lost connection, full channel) fails the transport for good.
+//
+// Frames leave through publish and arrive through admit (confined.go). With machine and refused, these two let ConfinedNATS refuse a
+// peer on another machine.
 type natsTransport struct {
 	nc       *nats.Conn
 	cfg      Config
-	status   chan nats.Status
-	failed   chan struct{} // closed once err is set
+	status   chan nats.Status // delivers a value when the connection is lost
+	failed   chan struct{}    // closed once err is set
 	failOnce sync.Once
 	err      error
 	pool     *pool       // takes the frames that have been sent; may be nil
@@ -38,7 +41,7 @@ type natsTransport struct {
 // natsInbox is the subscription to one peer's frames, with the messages that have arrived.
 type natsInbox struct {
 	messages chan *nats.Msg
-	overflow <-chan nats.SubStatus
+	overflow <-chan nats.SubStatus // delivers a value when a message was dropped because messages was full
 	sub      *nats.Subscription
 }
 
@@ -74,7 +77,7 @@ func (t *natsTransport) subject(from, to run.Rank) string {
 	return fmt.Sprintf("metrix.%s.ring.%d.%d.%d", t.cfg.Run, t.cfg.Generation, from, to)
 }
 
-// subscribe opens the inboxes and waits until the server knows of them.
+// subscribe opens the inboxes of the two neighbours in the ring, and waits until the server knows of them.
 func (t *natsTransport) subscribe() error {
 	if !t.nc.IsConnected() {
 		return fmt.Errorf("the connection is %v", t.nc.Status())

@@ -65,7 +65,8 @@ func (s selection) head(n int) selection {
 	return s
 }
 
-// symmetrize replaces the leading n x n square M of m by M + M^T.
+// symmetrize replaces the leading n x n square M of m by M + M^T, on the threads of t. It goes through the upper triangle in
+// tiles of side x side, for the sake of the cache. A task has one row of tiles and its mirror image, so no two tasks share an element.
 func (t *team) symmetrize(m matrix, n int) {
 	const side = 32
 	t.each((n+side-1)/side, func(_, block int) {

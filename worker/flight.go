@@ -29,9 +29,10 @@ type flight struct {
 	// lastWriteTime is when the disk last accepted data.
 	lastWriteTime atomic.Pointer[time.Time]
 
-	staged chan struct{} // is closed once this machine's disk has done its part; an upload to an object store may go on until done is closed
-	done   chan struct{}
+	staged chan struct{} // is closed once this machine's disk has done its part; an upload to an object store may go on
+	done   chan struct{} // is closed once the batch has been stored, or has failed
 
+	// receipt and err are the outcome, and may be read once done is closed.
 	receipt rundir.Receipt
 	err     error
 }
@@ -41,12 +42,13 @@ func (f *flight) hangs(limit time.Duration) bool {
 	return f != nil && !isClosed(f.staged) && time.Since(*f.lastWriteTime.Load()) >= limit
 }
 
-// launch begins to store some writes in the background.
+// launch begins to store some writes in the background. The type output (output.go) calls it with the writes that its outbox has made
+// due. The batch b is what the folder gets, and the flight f is how this worker follows it.
 func (o *output) launch(writes outbox.Writes) error {
 	s := o.state
 	b := rundir.Batch{Progress: s.reached(), BestAt: -1, Keep: s.cfg.Recipe.Train.Keep, Delivers: writes.Has(outbox.Delivery), WholeLog: o.wholeLog}
 	f := &flight{step: s.step, hasCheckpoint: writes.Has(outbox.Checkpoint), staged: make(chan struct{}), done: make(chan struct{})}
-	// Best is -1 until an evaluation has selected a model.
+	// s.best.Best is -1 until an evaluation has selected a model. BestAt is that model's step, and -1 in a batch without one.
 	if s.best.Best >= 0 {
 		b.BestAt = int64(s.best.BestAt)
 		b.DefersBest = s.defersBest()
@@ -55,8 +57,9 @@ func (o *output) launch(writes outbox.Writes) error {
 		b.Files = s.files
 	}
 	// The best model goes with any batch that has more than the step log, until this worker has stored it.
-	if best := s.bestNetwork; writes.Urgent() && s.holdsBest(s.best.BestAt) && !best.stored {
-		if best.record == nil {
+	hasMoreThanLog := writes.Urgent()
+	if best := s.bestNetwork; hasMoreThanLog && s.holdsBest(s.best.BestAt) && !best.stored {
+		if best.record == nil { // The record lists the images that the model has seen.
 			best.record = s.recordAt(best.manifest.Step)
 		}
 		f.best = best
@@ -89,7 +92,7 @@ func (o *output) launchCheckpoint(f *flight, writes outbox.Writes, b rundir.Batc
 	for _, tensor := range sampledTensors(views) {
 		sampledBytes += 4 * int64(len(tensor))
 	}
-	values := valuesOf(c)
+	values := valuesOf(c) // the number of float32 values in the checkpoint
 	copiesState := outbox.CopiesState(sampledBytes)
 	if copiesState {
 		if values > len(o.copyBuffer) {
@@ -103,10 +106,13 @@ func (o *output) launchCheckpoint(f *flight, writes outbox.Writes, b rundir.Batc
 		f.lastWriteTime.Store(new(time.Now()))
 	})
 	b.Checkpoint = c
-	o.storeInBackground(f, writes, b, hashedOf(c.Files[rundir.ModelFile], len(s.training.Whole(views).Network.Params)))
+	parameterTensors := len(s.training.Whole(views).Network.Params)
+	o.storeInBackground(f, writes, b, hashedOf(c.Files[rundir.ModelFile], parameterTensors))
 	if !copiesState {
+		// awaitStaged shows the progress, but gives up on a disk that hangs. The batch still refers to the live state, so training must
+		// go on waiting. The watchdog deals with that hang.
 		o.awaitStaged()
-		<-f.staged // the watchdog deals with a disk that hangs
+		<-f.staged
 	}
 	return nil
 }
@@ -149,15 +155,16 @@ func (o *output) storeInBackground(f *flight, writes outbox.Writes, b rundir.Bat
 
 // awaitStaged waits for this machine's disk unless that hangs, and shows the progress of a checkpoint.
 func (o *output) awaitStaged() {
-	f, limit := o.flight, o.state.cfg.patience
-	if f == nil || isClosed(f.staged) || f.hangs(limit.hangs) { // the end of a phase would count as progress
+	f, timeouts := o.flight, o.state.cfg.patience
+	// No phase of writing is begun for a disk that hangs already, because the end of that phase would count as progress.
+	if f == nil || isClosed(f.staged) || f.hangs(timeouts.hangs) {
 		return
 	}
 	addProgress := o.viewer.beginWriting("MiB of the checkpoint written", f.sizeMiB)
 	defer addProgress(f.sizeMiB)
-	ticker := time.NewTicker(min(100*time.Millisecond, limit.every()))
+	ticker := time.NewTicker(min(100*time.Millisecond, timeouts.every()))
 	defer ticker.Stop()
-	for shownMiB := int64(0); !f.hangs(limit.hangs); {
+	for shownMiB := int64(0); !f.hangs(timeouts.hangs); {
 		select {
 		case <-f.staged:
 			return

@@ -96,7 +96,7 @@ func checkTraining(cmd *cobra.Command, e recipe.Engine, asJSON bool) (err error)
 		return cli.Usage(errors.New("--train tests all visible GPUs; choose them with CUDA_VISIBLE_DEVICES instead of --device"))
 	}
 	if !cmd.Flags().Changed("precision") {
-		e.Precision = ""
+		e.Precision = "" // The checks then take the precision that training defaults to.
 	}
 	o := selfcheck.Options{Version: cli.Version(), Engine: e, File: doctorFile, Out: cmd.OutOrStdout()}
 	if o.Program, err = os.Executable(); err != nil {
@@ -115,8 +115,11 @@ func checkTraining(cmd *cobra.Command, e recipe.Engine, asJSON bool) (err error)
 	return err
 }
 
-// tryXLA runs doctor's trial, one convolution with XLA. If the trial fails on a GPU, the error says what to install.
-// log gets what the trial's process prints.
+// The trial is one convolution with XLA, which devices.TryXLA runs in the calling process. On a GPU, libraries that do not fit together
+// crash that process, so logTrial runs it in a child, as doctor --trial. doctor reaches it through tryXLA, and a sweep through tryGPU.
+
+// tryXLA runs doctor's trial: in this process on a CPU, and otherwise in a child. If the child fails, the error says what to install.
+// log gets what the child prints.
 func tryXLA(precision string, device int, log io.Writer) error {
 	if !devices.Accelerated() {
 		return devices.TryXLA(precision, device)
@@ -130,12 +133,13 @@ func tryXLA(precision string, device int, log io.Writer) error {
 
 var errHangs = errors.New("the GPU or its driver may hang, see nvidia-smi")
 
-// tryGPU runs a convolution in a child process, because libraries that do not fit together crash it.
+// tryGPU is logTrial without a log.
 func tryGPU(ctx context.Context, precision string, device int) error {
 	return logTrial(ctx, precision, device, io.Discard)
 }
 
-// logTrial is tryGPU with a log for what the child prints.
+// logTrial runs the trial in a child process, and copies what that prints to log. If the program's own file cannot be found, the trial
+// runs in this process.
 func logTrial(ctx context.Context, precision string, device int, log io.Writer) error {
 	exe, err := os.Executable()
 	if err != nil {
@@ -144,7 +148,7 @@ func logTrial(ctx context.Context, precision string, device int, log io.Writer) 
 	const patience = 5 * time.Minute
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	var cause crash.Cause
+	var cause crash.Cause // finds the reason for a failure in the child's output
 	child := exec.CommandContext(ctx, exe, "doctor", "--trial", "--precision", precision, "--device", strconv.Itoa(device))
 	child.Stderr = io.MultiWriter(&cause, &trialLines{to: log})
 	switch err := child.Run(); {

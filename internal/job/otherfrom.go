@@ -34,6 +34,10 @@ const (
 // A job under a launcher resumes the run in its output folder without --resume, since a restart repeats the same command.
 // A new job must name the model from which that run began, as with --resume=auto. A restart must continue whatever has happened to
 // that model. So a restart is refused only if it names another location, and the model there is provably a different one.
+//
+// In this file, name is the model that the command names. storedName is the full name of the run's initial model in its stored recipe
+// (p.Begun), or "" for random weights, and original is the model that lies there now. The type initialModel (samemodel.go) compares them.
+// Its method describe refuses a model that it cannot recognise, whereas isProvablyNot gives such a model the benefit of the doubt.
 
 // checkFrom refuses to resume a run that began from another initial model than the job names. The job would print that run's result.
 func (p *preparation) checkFrom(ctx context.Context) error {
@@ -43,16 +47,16 @@ func (p *preparation) checkFrom(ctx context.Context) error {
 		return err
 	}
 	storedName := p.Begun.Model.Pretrained
-	namesSamePlace := storedName != "" && namesPlaceOf(name, storedName)
-	switch {
-	// A run that began from random weights is always refused.
-	case storedName == "":
-	// A known restart goes on, unless it names another location with a provably different model.
-	case p.Start == Restart && (namesSamePlace || !p.initialModel(ctx).isProvablyNot(name)):
-		return ctx.Err()
-	// A pod may be a restart, so it goes on if it names the same location. A refusal costs a finished run nothing.
-	case p.Start == FirstOrRestart && namesSamePlace && !rundir.Finished(p.Out):
-		return nil
+	if storedName != "" { // A run that began from random weights is always refused.
+		namesSamePlace := namesPlaceOf(name, storedName)
+		switch {
+		// A known restart goes on, unless it names another location with a provably different model.
+		case p.Start == Restart && (namesSamePlace || !p.initialModel(ctx).isProvablyNot(name)):
+			return ctx.Err()
+		// A pod may be a restart, so it goes on if it names the same location. A refusal costs a finished run nothing.
+		case p.Start == FirstOrRestart && namesSamePlace && !rundir.Finished(p.Out):
+			return nil
+		}
 	}
 	setting := "--from"
 	if p.From == "" {
@@ -68,7 +72,7 @@ func (p *preparation) tellInitialModel(ctx context.Context) {
 		return
 	}
 	name := p.namedModel(ctx)
-	if difference, _ := p.differenceOfModel(ctx, name); difference != "" { // The run does not need the answer.
+	if difference, _ := p.differenceOfModel(ctx, name); difference != "" { // An error only costs this warning.
 		p.advise("For a run from that model, choose another folder with --out.", "this run is continued, although "+difference+".")
 	}
 	if m := p.Begun.Model; m.Pretrained != "" && m.Parent != "" {
@@ -78,7 +82,8 @@ func (p *preparation) tellInitialModel(ctx context.Context) {
 
 // namedModel returns the initial model as the user has named it, or "".
 func (q Request) namedModel(ctx context.Context) string {
-	if q.From != "" || q.Recipe != nil && q.File == "" {
+	cameResolved := q.Recipe != nil && q.File == "" // The user's files and overrides cannot be read again.
+	if q.From != "" || cameResolved {
 		return cmp.Or(q.From, q.NamedModel)
 	}
 	return ModelIn(q.Chosen(ctx))
@@ -118,6 +123,7 @@ func (q Request) keepsModel(ctx context.Context, name string, stored *recipe.Rec
 // recordTimeout limits the wait for an output folder that perhaps only the pods can reach.
 const recordTimeout = 10 * time.Second
 
+// initialModel returns a new comparison with the initial model of the run that has begun.
 func (p *preparation) initialModel(ctx context.Context) *initialModel {
 	return &initialModel{ctx: ctx, begun: p.Begun, parent: p.storedInventory(ctx).Parent()}
 }
@@ -127,12 +133,12 @@ func (p *preparation) differenceOfModel(ctx context.Context, name string) (strin
 	storedName := p.Begun.Model.Pretrained
 	model := p.initialModel(ctx)
 	// A model on the Hub is the same if the name has the same repository, and no tag or branch of another commit.
-	if name == "" || onHub(storedName) && namesPlaceOf(name, storedName) && !model.isOtherRevision(name) {
+	if name == "" || (onHub(storedName) && namesPlaceOf(name, storedName) && !model.isOtherRevision(name)) {
 		return "", nil
 	}
 	_, err := model.describe(name)
 	var other otherModel
-	if !errors.As(err, &other) {
+	if !errors.As(err, &other) { // describe has recognised the model, or has failed for another reason.
 		return "", err
 	}
 	// describe has found another model. It still counts as the same if the original is unchanged, and the named one is merely another
@@ -158,8 +164,9 @@ func (m *initialModel) isOtherRevision(name string) bool {
 func namesPlaceOf(name, full string) bool {
 	named, isName := hub.Parse(name)
 	if isName && pretrained.Shared(name) && onHub(full) {
-		own, _ := hub.Parse(full)
-		return named.Repo == own.Repo && (!named.IsPinned() || named == own)
+		// A name that is pinned to a commit can only have resolved to that commit.
+		resolved, _ := hub.Parse(full)
+		return named.Repo == resolved.Repo && (!named.IsPinned() || named == resolved)
 	}
 	return namesModel(name, full)
 }
@@ -193,8 +200,10 @@ func (m *initialModel) isProvablyNot(name string) bool {
 	if found.Checkpoint {
 		return m.isOtherRun(name, found, original)
 	}
+	// The named model is an export of metrix, which has a recipe, or a foreign model. If the original is gone, an export may be its copy.
 	isExport := found.Recipe != nil
-	return original != nil || !isExport // a deleted model may have been exported first
+	mayBeExportOfOriginal := isExport && original == nil
+	return !mayBeExportOfOriginal
 }
 
 // haveOneNetwork reports whether two models differ only in their form, as a run and its export do.
@@ -227,13 +236,14 @@ func (m *initialModel) isOtherRun(name string, found, original *recipe.ModelFact
 	}
 	namedRun, _ := trained.FindParent(name)
 	if parent != nil && namedRun != nil {
-		same, err := parent.MayBecome(m.ctx, namedRun.Address(), namedRun.Manifest)
-		return !same && err == nil
+		mayBeParent, err := parent.MayBecome(m.ctx, namedRun.Address(), namedRun.Manifest)
+		return err == nil && !mayBeParent
 	}
 	// Without a record of the parent, only the step can tell. Other weights at the same or an earlier step, in the same part of a run's
 	// folder, cannot be a later state of the initial model.
 	namedStep, isStep := checkpoint.StepOf(path.Base(found.Name))
 	storedStep, _ := checkpoint.StepOf(path.Base(storedName))
+	// folderOf returns the folder of a checkpoint, relative to the folder of its run.
 	folderOf := func(name string) string {
 		return path.Dir(strings.TrimPrefix(vfs.Abs(name), rundir.RunOf(name)))
 	}

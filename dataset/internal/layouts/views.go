@@ -17,6 +17,11 @@ import (
 const Alike = "equal labels"
 
 // View has the rows of a dataset by their roles. It takes over the memory of the survey's rows, so a survey gives only one view.
+// The receiver d of this file is that Survey (survey.go), and d.items are its rows. The three groups follow the order of the roles:
+//
+//	Train  training rows, then ValidationRows
+//	Test   Queries, the gallery and other test rows, then Partless
+//	Rest   Trainable rows without a label, then the rows that are set aside
 type View struct {
 	*Survey
 	Train, Test, Rest Group
@@ -76,7 +81,8 @@ func (d *Survey) ForEmbedding() (*View, error) {
 	}
 	d.Notes.Join(d.indexNotes...)
 	d.Notes.Join(unlikeRun...)
-	d.narrowsRoot = false // All paths of an index are relative to one folder.
+	d.narrowsRoot = false // All paths of an index are relative to one folder, so divide must not narrow the root again.
+	// Unlike a run, an index of a listing keeps the rows without labels, and that of a single table keeps the name of its only split.
 	p := d.policy
 	p.EveryRow = d.hasListing
 	p.KeepsLoneSplit = d.OneTable
@@ -90,14 +96,15 @@ func (d *Survey) ForEmbedding() (*View, error) {
 // arrangeRestForIndex puts the rows of neither split where an index of embeddings has them.
 func (v *View) arrangeRestForIndex() {
 	// A lone test split counts as no split, so left-out rows must not keep its name.
-	hasLoneTestSplit := len(v.Train.Rows)+v.Queries == 0
+	hasLoneTestSplit := len(v.Train.Rows) == 0 && v.Queries == 0
 	for i, it := range v.Rest.Rows {
 		if it.LeftOut && hasLoneTestSplit {
 			v.Rest.Rows[i].Part = ""
 		}
 	}
 	// If the remaining rows of a listing name no split, they follow the test split and do not form a list of their own.
-	if v.hasListing && !slices.ContainsFunc(v.Rest.Rows, func(it rows.Row) bool { return it.Part != "" }) {
+	namesSplit := func(it rows.Row) bool { return it.Part != "" }
+	if v.hasListing && !slices.ContainsFunc(v.Rest.Rows, namesSplit) {
 		v.Partless = len(v.Rest.Rows)
 		v.Test.Rows = slices.Concat(v.Test.Rows, v.Rest.Rows)
 		v.Rest.Rows = nil
@@ -112,11 +119,15 @@ func (v *View) arrangeRestForIndex() {
 func (d *Survey) divide(p roles.Policy) *View {
 	counts := roles.CensusOf(d.items)
 	a := roles.Assign(counts, p)
+	// a.Halved says that the rows are divided by halving their classes. With p.Halves, that is a benchmark's own split, and so does not
+	// count as a missing test split in View.Halved.
 	v := &View{Survey: d, Halved: a.Halved && !p.Halves, Undrawable: d.undrawable(a)}
 	a.Explain(counts, d.partSources, &v.Aside)
 	sizes, unlabelled := d.orderRows(&a)
 	v.Unlabelled = unlabelled
-	used := Group{d.Root, d.items[:len(d.items)-sizes[roles.Unlabelled]-sizes[roles.Aside]]}
+	// Unlabelled and Aside are the last roles, so their rows end the sorted list. used has all others, which become Train and Test.
+	restRows := sizes[roles.Unlabelled] + sizes[roles.Aside]
+	used := Group{d.Root, d.items[:len(d.items)-restRows]}
 	v.Rest = Group{d.Root, d.items[len(used.Rows):]}
 	d.items = nil
 	d.listAllImages = nil
@@ -145,7 +156,7 @@ func (d *Survey) divide(p roles.Policy) *View {
 // orderRows gives the rows their final labels and parts, and sorts them by role. It returns the number of rows of each role, and
 // the number for View.Unlabelled.
 func (d *Survey) orderRows(a *roles.Assignment) (sizes [roles.Count]int, unlabelled int) {
-	// The rows of a held-out part without real labels lose theirs.
+	// OfRow returns a row's role and its final label. The rows of a held-out part without real labels lose theirs.
 	for i, it := range d.items {
 		_, d.items[i].Class.Name = a.OfRow(it)
 	}
@@ -173,7 +184,7 @@ func (d *Survey) orderRows(a *roles.Assignment) (sizes [roles.Count]int, unlabel
 	return sizes, unlabelled
 }
 
-// noteLeftOut counts the rows that are marked as left out.
+// noteLeftOut adds a note on the number of rows that are marked as left out, if there are any. ending is appended to its text.
 func noteLeftOut(counts roles.Census, ending string, notes *phrase.Notes) {
 	if n := counts.LeftOut(); n > 0 {
 		notes.Add("%s%s", describeLeftOut(n), ending)
@@ -210,7 +221,8 @@ func halve(items []rows.Row) int {
 	roleOf := make([]roles.Role, len(items))
 	var sizes [roles.Count]int
 	for i, it := range items {
-		if it.Class.Compare(classes[roles.FirstHalf(len(classes))-1]) > 0 {
+		lastOfFirstHalf := classes[roles.FirstHalf(len(classes))-1]
+		if it.Class.Compare(lastOfFirstHalf) > 0 { // Any other row keeps the zero role, Train.
 			roleOf[i] = roles.Test
 		}
 		sizes[roleOf[i]]++
@@ -227,7 +239,8 @@ func (d *Survey) normaliseRows(items []rows.Row) {
 	if rows.Unify(items, &d.Notes) {
 		d.Corrections = append(d.Corrections, Alike)
 	}
-	if len(items) > 0 && items[0].Camera > 0 && !slices.ContainsFunc(items, func(it rows.Row) bool { return it.Camera != items[0].Camera }) {
+	hasOtherCamera := func(it rows.Row) bool { return it.Camera != items[0].Camera }
+	if len(items) > 0 && items[0].Camera > 0 && !slices.ContainsFunc(items, hasOtherCamera) { // Camera 0 means none.
 		d.Notes.Add(OneCamera)
 		for i := range items {
 			items[i].Camera = 0
@@ -244,7 +257,8 @@ func (g Group) narrowed() Group {
 	return g.within([]string{cmp.Or(folder, ".")})
 }
 
-// within makes the paths relative to the first of some folders that holds all images.
+// within makes the paths relative to the first of some folders that holds all images. It changes the rows in place, and returns them
+// with their new root. Without such a folder, it returns g as it is.
 func (g Group) within(folders []string) Group {
 	for _, folder := range folders {
 		if len(g.Rows) == 0 || slices.ContainsFunc(g.Rows, func(it rows.Row) bool { return !rows.IsBelow(it.Path, folder) }) {

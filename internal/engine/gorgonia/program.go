@@ -15,11 +15,12 @@ import (
 type key struct {
 	stage model.Stage
 	mode  engine.Mode
-	n     int
+	n     int // number of rows
 }
 
 // program is one stage over n rows as a Gorgonia graph, differentiated by Gorgonia, with the machine
-// that runs it. One program serves one tape at a time.
+// that runs it. One program serves one tape at a time, that is, one forward pass whose activations are kept. Its
+// methods are called in the order forward, backward if there is one, and reset.
 //
 // The forward and the backward pass are one run of the machine in two parts. Between the output and the gradients lies
 // the pause op. The first time it is reached, it keeps the output and stops the machine with an error. When the
@@ -31,7 +32,7 @@ type program struct {
 	salt  uint32
 	net   *network
 	graph *gg.ExprGraph
-	x     *gg.Node
+	x     *gg.Node // the stage's input
 
 	tapped gg.Nodes          // parameters that a user's graph works on
 	frozen map[*gg.Node]bool // nodes that depend on nothing trained, and so need no gradient
@@ -42,7 +43,7 @@ type program struct {
 
 	// out is the output of the forward pass. dOut and ready are the arguments of backward, and are set only while it runs.
 	out    []float32
-	paused bool
+	paused bool // the forward pass has reached the pause
 	dOut   []float32
 	ready  func(lo, hi int)
 	keep   []float32 // factors of stochastic depth, see engine.Forward.Keep
@@ -101,11 +102,11 @@ func (p *program) rows(s model.Shape) tensor.Shape { return tensor.Shape{p.n, s.
 // all parameters of a user's graph. This package's ops add the gradients of their own parameters as they run.
 func (p *program) differentiate(y *gg.Node) error {
 	o := &op{name: "pause", out: y.Shape(), run: p.pause}
-	dy, err := assembler{p}.apply(o, y)
+	dy, err := assembler{p}.apply(o, y) // The output of the pause is the caller's gradient with respect to y.
 	if err != nil || p.mode == engine.Eval {
 		return err
 	}
-	if y == p.x { // a stage without layers
+	if y == p.x { // A stage without layers passes that gradient on.
 		p.dx = o
 		return nil
 	}
@@ -132,7 +133,7 @@ func (p *program) collect(dx *gg.Node) error {
 	return err
 }
 
-// pause is the border between forward and backward.
+// pause is the border between forward and backward. dOut is nil during the forward pass.
 func (p *program) pause(dst []float32, in [][]float32) error {
 	if p.dOut == nil {
 		p.out, p.paused = in[0], true
@@ -165,6 +166,7 @@ func (p *program) checkHashes() error {
 // countUses tells every op how many consumers it has. An op that Gorgonia's own operations read is
 // never recycled within a run, since they may return views of their inputs.
 func (p *program) countUses() {
+	const neverRecycled = -1 // a value of op.uses
 	ownOps := map[*op]bool{}
 	for _, o := range p.ops {
 		for _, in := range o.inputs {
@@ -178,16 +180,17 @@ func (p *program) countUses() {
 		if o, ok := n.Op().(*op); ok && ownOps[o] {
 			continue
 		}
-		children := p.graph.From(n.ID())
-		for children.Next() {
-			if c, ok := children.Node().(*gg.Node).Op().(*op); ok {
-				c.uses = -1
+		// n is one of Gorgonia's own nodes. The edges of the graph lead from a node to its inputs.
+		inputs := p.graph.From(n.ID())
+		for inputs.Next() {
+			if in, ok := inputs.Node().(*gg.Node).Op().(*op); ok {
+				in.uses = neverRecycled
 			}
 		}
 	}
 	// backward returns the buffer of this op to the caller, so it must not be recycled either.
 	if p.dx != nil {
-		p.dx.uses = -1
+		p.dx.uses = neverRecycled
 	}
 }
 

@@ -23,9 +23,9 @@ import (
 // and Release cleans up. Before Execute, at most a read-only temporary pod is created. A dry run ends with Preview, and creates nothing.
 type Submission struct {
 	Pods
-	Order        Order
-	Wait         bool // Execute will be called
-	DryRun       bool // Preview will be called instead of Execute, and no pod may be created
+	Order        Order // what the user has asked for: the recipes, the data and the output folder
+	Wait         bool  // Execute will be called
+	DryRun       bool  // Preview will be called instead of Execute, and no pod may be created
 	ControlPlane PlaneChoice
 	StorageClass string            // storage class of the command's own claim; empty for the cluster's default
 	Live         func(text string) // as in Follower
@@ -98,20 +98,27 @@ func (s *Submission) Locate(ctx context.Context) error {
 // Plan completes the recipes where their inputs can be read: in a temporary pod, or else by calling here.
 func (s *Submission) Plan(ctx context.Context, here func() ([]Planned, error)) (err error) {
 	// With volumes, a pod plans the runs, unless an input is on this machine. A pod is also needed to check an output folder on a volume.
-	s.plannedInPod = len(s.Volumes) > 0 && s.hasCluster && !s.namesLocalInput()
-	s.Order.ReachesBucket = s.plannedInPod || s.Wait && s.namesLocalInput() && !InSmallStore(s.Order.Out)
-	s.readsVolumes = s.plannedInPod || s.hasCluster && s.Mounted(s.Order.Out)
+	needsPlanningPod := len(s.Volumes) > 0 && s.hasCluster && !s.namesLocalInput()
+	s.readsVolumes = needsPlanningPod || (s.hasCluster && s.Mounted(s.Order.Out))
+	// ReachesBucket lets the process that plans try to read an output folder in an object store.
+	copiesInputs := s.Wait && s.namesLocalInput()
+	s.Order.ReachesBucket = needsPlanningPod || (copiesInputs && !InSmallStore(s.Order.Out))
+	// A dry run creates no pod, so it plans here. Its readsVolumes still says what the real command would do.
+	s.plannedInPod = needsPlanningPod && !s.DryRun
 	if s.DryRun {
-		s.plannedInPod = false
 		s.sayUnread()
 	}
 	if s.readsVolumes && !s.DryRun {
 		s.Events.Infof("Reading the volumes in a temporary pod.")
 		visit := Visit{Small: s.Order.ReadsSmallStore() || InSmallStore(s.Order.Out), Computes: s.plannedInPod}
-		// writeTo gets the permissions of the output folder, and chooses the user as which the pods write there.
+		// writeTo gets the permissions of the output folder, and chooses the user as which the pods write there. findBegun looks for the
+		// stored recipes of runs that have begun.
 		err = s.read(ctx, s.Order.Out, visit, s.writeTo, func(pod *Temporary) error {
-			if err := s.findBegun(ctx, pod); err != nil || !s.plannedInPod {
+			if err := s.findBegun(ctx, pod); err != nil {
 				return err
+			}
+			if !s.plannedInPod {
+				return nil
 			}
 			return s.planIn(ctx, pod)
 		})
@@ -171,7 +178,8 @@ func (s *Submission) runOf(j *Job) *Planned {
 // Prepare makes the Jobs of the runs.
 func (s *Submission) Prepare(ctx context.Context) error {
 	// local says that files of this machine are involved: the output, a dataset or a model.
-	local := s.fetches || len(s.lentModels) > 0 || s.Wait && slices.ContainsFunc(s.Runs, func(r Planned) bool { return s.localData(r) || s.localModel(r) })
+	hasLocalInput := func(r Planned) bool { return s.localData(r) || s.localModel(r) }
+	local := s.fetches || len(s.lentModels) > 0 || (s.Wait && slices.ContainsFunc(s.Runs, hasLocalInput))
 	if err := s.chooseKind(ctx, local); err != nil {
 		return err
 	}
@@ -209,7 +217,8 @@ func (s *Submission) Prepare(ctx context.Context) error {
 		}
 		s.allJobs = append(s.allJobs, j)
 		// A finished run gets no self-contained Job with --wait. Its result is only reported.
-		if !s.Wait || !s.SelfContained || !r.Finished {
+		isOnlyReported := s.Wait && s.SelfContained && r.Finished
+		if !isOnlyReported {
 			s.Jobs = append(s.Jobs, j)
 		}
 	}
@@ -217,7 +226,7 @@ func (s *Submission) Prepare(ctx context.Context) error {
 	return err
 }
 
-// job makes the Job of a run, with the paths that its pods see.
+// job makes the Job of a run, with the paths that its pods see. local says that files of this machine are involved.
 func (s *Submission) job(ctx context.Context, r Planned, local bool) (_ *Job, err error) {
 	output := s.outputOf(r.Out)
 	if s.fetches {
@@ -236,12 +245,12 @@ func (s *Submission) job(ctx context.Context, r Planned, local bool) (_ *Job, er
 		r.Needs.GPU, r.Needs.GPUFit, r.Nodes, r.Time = 0, nil, nil, nil
 	}
 	// Unreadable says why the dataset could not be read for the plan. If that is only because it is on a volume, the text says so.
-	switch {
-	case r.Unreadable == "" || !s.isUnread(r.Data):
-	case s.DryRun && s.readsVolumes: // The real command would read the dataset.
-		r.Unreadable = ""
-	default:
-		r.Unreadable = r.Data + " is on a volume, which only a pod can read"
+	if r.Unreadable != "" && s.isUnread(r.Data) {
+		if s.DryRun && s.readsVolumes { // The real command would read the dataset.
+			r.Unreadable = ""
+		} else {
+			r.Unreadable = r.Data + " is on a volume, which only a pod can read"
+		}
 	}
 	j, err := s.Job(ctx, r)
 	if err != nil {
@@ -250,7 +259,9 @@ func (s *Submission) job(ctx context.Context, r Planned, local bool) (_ *Job, er
 	j.Output = output
 	j.Kept = s.fetches
 	j.name(s.existingJobs)
-	if old := s.existingJob(j); old != nil { // The template of a Job's pods cannot change.
+	// The template of a Job's pods cannot change, so a Job that exists keeps its line on near-duplicates. Only a new Job is refused for
+	// too much decoding.
+	if old := s.existingJob(j); old != nil {
 		j.NearDuplicates = split.NearDuplicatesIn(old.recipe())
 	} else if r.TooMuchDecoding != "" {
 		return nil, errors.New(r.TooMuchDecoding)

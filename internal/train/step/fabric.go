@@ -15,6 +15,10 @@ import (
 
 // If the ring has a fabric, the accelerators of all workers sum a fused step among themselves. The ring then only carries the step's
 // figures, such as the loss.
+//
+// Each step calls the methods of fabric.Ring in this order. Begin agrees on the fabric with all workers. Start queues the sums of the
+// gradients from an index on, and is called with falling indices as the backward pass proceeds. Commit waits until all workers have
+// confirmed their sums. End follows in any case, also after an error.
 
 // joinFabric decides whether the step uses a fabric, alike on all workers.
 func (s *step) joinFabric(ctx context.Context) error {
@@ -39,20 +43,23 @@ func (s *step) whyNoWorkerJoins() string {
 	if len(s.devices) == 0 {
 		return "the engine is not xla"
 	}
-	_, can := s.devices[0].(gpulink.Accelerator)
-	switch {
-	case !can:
+	if _, canLink := s.devices[0].(gpulink.Accelerator); !canLink {
 		return "the engine is not xla"
-	case s.settings.Short:
+	}
+	if s.settings.Short {
 		return "train.wire is not exact"
-	case s.path.isFused():
+	}
+	if s.path.isFused() {
 		return ""
-	case s.mixed != nil:
+	}
+	// The step is not fused. Its mixup and its loss are reasons that all workers share.
+	if s.mixed != nil {
 		return "a step with this mixup of images or feature maps is not fused"
-	case !s.lossIsFusable():
+	}
+	if !s.lossIsFusable() {
 		return "a step with this model and loss is not fused"
 	}
-	return ""
+	return "" // Only this worker's memory prevents the fusion, which whyThisWorkerCannotJoin reports.
 }
 
 // whyThisWorkerCannotJoin returns "" if this worker's devices have the memory for a fused step and for the sums of all gradients, and
@@ -69,12 +76,12 @@ func (s *step) whyThisWorkerCannotJoin() string {
 	return ""
 }
 
-// gradientOverFabric is gradient for a step that uses the fabric. Until the workers have committed the step, a loss that is not finite
-// may come from a sum that was aborted.
+// gradientOverFabric replaces the method gradient in a step that uses the fabric: it runs all stages but the update. Until the workers
+// have committed the step, a loss that is not finite may come from a sum that was aborted.
 func (s *step) gradientOverFabric(ctx context.Context) (out Outcome, err error) {
 	r := &s.reduction
 	defer func() { err = r.fabric.End(err) }()
-	finish, err := s.forwardAndLoss(ctx)
+	readLoss, err := s.forwardAndLoss(ctx)
 	if err != nil {
 		return out, err
 	}
@@ -91,14 +98,16 @@ func (s *step) gradientOverFabric(ctx context.Context) (out Outcome, err error) 
 		return out, err
 	}
 	// A divergence is not returned here, but through Commit, so that all workers learn of it.
-	lossErr := finish()
+	lossErr := readLoss()
 	if lossErr != nil && !errors.Is(diverged(lossErr), ErrDiverged) {
 		return out, inStage("loss", lossErr)
 	}
 	if err := r.reduce(ctx, r.figures(), allreduce.Float32); err != nil {
 		return out, err
 	}
-	err = r.fabric.Commit(lossErr == nil, func() { s.cfg.Phase("backward") })
+	lossIsFinite := lossErr == nil
+	backwardEnded := func() { s.cfg.Phase("backward") } // Phase marks the end of a stage, for the step's timing.
+	err = r.fabric.Commit(lossIsFinite, backwardEnded)
 	if err == nil {
 		err = r.takeSums()
 	}
@@ -109,7 +118,7 @@ func (s *step) gradientOverFabric(ctx context.Context) (out Outcome, err error) 
 	return s.outcome()
 }
 
-// sumOverFabric starts the sums of each range that is announced.
+// sumOverFabric starts the sums of each range of gradients that the backward pass announces to the overlap (overlap.go).
 func (o *overlap) sumOverFabric() error {
 	for part := range o.ready {
 		if err := o.fabric.Start(part.Lo); err != nil {
@@ -126,5 +135,6 @@ func (r *reduction) takeSums() (err error) {
 			err = cmp.Or(err, r.replica.Reduce(part, nil))
 		}
 	}
-	return cmp.Or(err, r.replica.Reduce(engine.Part{Lo: r.blocks.Head.Lo, Hi: r.blocks.Proxies.Hi}, nil))
+	headAndProxies := engine.Part{Lo: r.blocks.Head.Lo, Hi: r.blocks.Proxies.Hi}
+	return cmp.Or(err, r.replica.Reduce(headAndProxies, nil))
 }
