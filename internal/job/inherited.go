@@ -15,12 +15,19 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// A run may start from a model that metrix has trained: a checkpoint of its parent run, or an export. This file has the warnings that
+// follow from that. A leak is an overlap between the data that this model has seen and the data on which the new run is scored.
+//
+// A split.Plan is the new run's split. Its Pool has the images, into which Test.Train and Test.Queries index. Given says that the test
+// split comes with the dataset, and Sums has the content hashes of the files. With recipe.ProtocolAll, a run trains on all images.
+
 // inheritedWarnings returns the warnings that follow from the images on which metrix has trained the initial model: leaks into the
 // test images, and classes that the model may forget.
 func (p *preparation) inheritedWarnings(ctx context.Context) []event.Event {
 	r := p.Recipe
-	isKept := p.Purpose == Train && (p.Resume || p.Begun != nil) // The output folder has the lasting warnings.
-	if isKept || p.Split == nil || !p.mayStartFromOwnModel() {
+	// The warnings are lasting: a run that has begun has them in its output folder, and does not repeat them.
+	alreadyWarned := p.Purpose == Train && (p.Resume || p.Begun != nil)
+	if alreadyWarned || p.Split == nil || !p.mayStartFromOwnModel() {
 		return nil
 	}
 	// head names an earlier head of the initial model that the run takes, or is empty for the model's own head.
@@ -29,6 +36,7 @@ func (p *preparation) inheritedWarnings(ctx context.Context) []event.Event {
 	if err != nil { // Whoever loads the weights reports the error.
 		return nil
 	}
+	// forgetting and leak are templates. Their method Each makes a copy for every text that is not empty.
 	forgetting := event.Advice("")
 	forgetting.Lasting = true
 	leak := forgetting
@@ -39,6 +47,7 @@ func (p *preparation) inheritedWarnings(ctx context.Context) []event.Event {
 
 // selectedByTest warns if the test images of the run have chosen its initial model, in an earlier run on the same dataset.
 func (p *preparation) selectedByTest(ctx context.Context, initial *trained.Network) string {
+	// If the model is a checkpoint, folder holds it, and out is the output folder of its run.
 	folder := filepath.Dir(initial.Path)
 	out := filepath.Dir(folder)
 	// Only a run's best checkpoint has been selected, and only a test split that comes with the dataset is the same in both runs.
@@ -54,7 +63,7 @@ func (p *preparation) selectedByTest(ctx context.Context, initial *trained.Netwo
 		return ""
 	}
 	changes, err := p.Datasets.Compare(ctx, images, p.Data, initial.Recipe, split.Names)
-	if err != nil || images.AllGone(changes) {
+	if err != nil || images.AllGone(changes) { // If none of the earlier run's images is left, this is another dataset.
 		return ""
 	}
 	return "the initial model was selected on the test images, so their scores are optimistic"
@@ -67,23 +76,25 @@ func (p *preparation) mayStartFromOwnModel() bool {
 	if p.initialFacts != nil && p.initialFacts.Recipe == nil {
 		return false
 	}
+	// Without facts, a model on the hub counts as published by others, since it would have to be downloaded.
 	return name != "" && (p.initialFacts != nil || !onHub(name))
 }
 
 // seenByParent warns if the parent run, from whose model this run starts, was trained on this run's validation or test data.
+// start and head are the results of split.Start.
 func seenByParent(r *recipe.Recipe, plan *split.Plan, start recipe.Model, head string) []string {
-	_, m, _, err := rundir.Checkpoint(start.Pretrained)
+	_, manifest, _, err := rundir.Checkpoint(start.Pretrained)
 	if err != nil || r.Data.Protocol == recipe.ProtocolAll { // a published model is no checkpoint
 		return nil
 	}
 	// HeldOut recognises a checkpoint of an earlier release, without a record of its images, whose head was fitted without this test split.
-	if trained.HeldOut(m, plan.Split(plan.Test)) {
+	if trained.HeldOut(manifest, plan.Split(plan.Test)) {
 		return []string{fmt.Sprintf("the head in %s was fitted on the validation images, so their scores are too high; repeat that run with this version of metrix", r.Model.Pretrained)}
 	}
 	// record lists the images that the parent has seen. An inherited split is the parent's own, so its classes need no warning.
 	record, _ := split.ReadRecord(start.Pretrained)
 	leaks := split.Leaks(record.SeenWith(head), plan)
-	if text := trainedClasses(r, m, record, plan); text != "" && !plan.Inherited {
+	if text := trainedClasses(r, manifest, record, plan); text != "" && !plan.Inherited {
 		leaks = append(leaks, text)
 	}
 	return leaks
@@ -118,12 +129,14 @@ func trainedClasses(r *recipe.Recipe, m checkpoint.Manifest, record *split.Recor
 	}
 	classes, testClasses := trained.ClassesOf(m), plan.Pool.Select(queries).Classes
 	sharedClasses := classes.Among(testClasses)
-	// The classes have the same names, but the model has seen none of the queries' files.
-	if len(sharedClasses) > 0 && record != nil && plan.Sums != nil && record.Seen.Among(split.SeenIn(plan.Sums, queries)) == 0 {
-		return split.SameNames(len(sharedClasses), len(testClasses), sharedClasses[0])
-	}
 	if len(sharedClasses) > 0 {
-		return fmt.Sprintf("the model in %s was trained on %d of the %d classes that are tested, such as %q, so the scores can be too high", r.Model.Pretrained, len(sharedClasses), len(testClasses), sharedClasses[0])
+		// The names may agree by chance. The warning is milder if the hashes show that the model has seen none of the queries.
+		hasHashes := record != nil && plan.Sums != nil
+		if hasHashes && record.Seen.Among(split.SeenIn(plan.Sums, queries)) == 0 {
+			return split.SameNames(len(sharedClasses), len(testClasses), sharedClasses[0])
+		}
+		return fmt.Sprintf("the model in %s was trained on %d of the %d classes that are tested, such as %q, so the scores can be too high",
+			r.Model.Pretrained, len(sharedClasses), len(testClasses), sharedClasses[0])
 	}
 	// A checkpoint that does not list its classes has only a digest of them, which shows whether they are this run's training classes.
 	if classes == nil && m.Extra[checkpoint.TrainedOn] != plan.Pool.Select(plan.Test.Train).ClassDigest() {

@@ -21,6 +21,7 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
+// This file has a standalone worker's dealings with its output folder: the claim on it, and the check that the result is there.
 // A supervised worker neither claims the output folder, nor looks for the result, nor starts the refit: metrix train does all that.
 
 func (p *Process) supervised() bool { return p.inHostProgram || cli.Supervised() }
@@ -37,7 +38,8 @@ func (p *Process) claims(store *bucket.Folder) *claim.Folder {
 func (p *Process) isAbandoned(ctx context.Context, store *bucket.Folder) bool {
 	ctx, cancel := context.WithTimeout(ctx, reportPatience)
 	defer cancel()
-	return p.claims(store).Active(ctx) == nil && ctx.Err() == nil
+	holder := p.claims(store).Active(ctx)
+	return holder == nil && ctx.Err() == nil // After a timeout, it is not known whether there is a holder.
 }
 
 // claim claims the output folder for the run, and leaves the address of its coordinators there. It waits only until waiting ends. The
@@ -50,27 +52,31 @@ func (p *Process) claim(ctx, waiting context.Context, client *api.Client, store 
 	if store == nil {
 		_ = os.MkdirAll(p.Out, 0o777) // the claim reports any error
 	}
-	s, err := p.status(waiting, client)
-	if s == nil {
+	status, err := p.status(waiting, client) // This is what the coordinators know of the run.
+	if status == nil {
 		return ctx, nil, cmp.Or(err, fmt.Errorf("run %s was removed while this worker got ready", p.Run))
 	}
 	// The owner includes the run's creation time, because a run of another cluster may have the same name. The time also changes if
 	// the coordinators lose this run and it is created again.
-	me := claim.Holder{Owner: fmt.Sprint(p.Group, " ", p.Run, " ", s.Created.UnixNano()), Command: "a worker of run " + p.Run, Group: p.Group, Worker: p.Name}
+	me := claim.Holder{Owner: fmt.Sprint(p.Group, " ", p.Run, " ", status.Created.UnixNano()), Command: "a worker of run " + p.Run, Group: p.Group, Worker: p.Name}
 	me.Cards = cardsOf(p.gpus)
 	// The claim of another owner shares the folder if it is of the same coordinator group and, if it is a worker's, that worker is
 	// a member of this run.
-	c, err := rundir.Claim(waiting, folder, p.Out, me, func(other claim.Holder) bool {
-		if other.Group != p.Group || other.Worker == "" { // each metrix train has a group of its own
-			return other.Group == p.Group
+	sharesFolder := func(other claim.Holder) bool {
+		if other.Group != p.Group {
+			return false
 		}
-		s, _ := p.status(waiting, client)
-		return s != nil && slices.ContainsFunc(s.Members, func(m api.MemberStatus) bool { return m.Worker == other.Worker })
-	})
+		if other.Worker == "" { // Each metrix train has a group of its own, so this is the one whose coordinators this worker uses.
+			return true
+		}
+		current, _ := p.status(waiting, client)
+		return current != nil && slices.ContainsFunc(current.Members, func(m api.MemberStatus) bool { return m.Worker == other.Worker })
+	}
+	c, err := rundir.Claim(waiting, folder, p.Out, me, sharesFolder)
 	if err != nil {
 		return ctx, nil, err
 	}
-	p.warnOfSharedGPUs(waiting, folder, me, s.Members)
+	p.warnOfSharedGPUs(waiting, folder, me, status.Members)
 	if store == nil {
 		_ = rundir.Cluster{NATS: p.NATS, Group: p.Group, TLS: vfs.Abs(p.TLS)}.Publish(p.Out) // metrix status says so if it is missing
 	}
@@ -78,6 +84,7 @@ func (p *Process) claim(ctx, waiting context.Context, client *api.Client, store 
 	return guarded, func() {
 		cancel()
 		c.Release()
+		// The last process that leaves a folder on a disk removes the coordinators' address from it.
 		if store == nil && rundir.Writing(ctx, p.Out) == nil {
 			_ = rundir.Withdraw(p.Out) // an address that stays behind is harmless: it leads to no run
 		}

@@ -31,6 +31,9 @@ func Open(c engine.Config, open func(network *model.Network, mem *Memory, thread
 // replica is a network on the host with its loss, sums and optimizer. Blocks.Sums accumulates the gradients of
 // one shard until the shard is complete, and they are then added to the exact integer sums. The last shard's gradients of the backbone
 // stay in Blocks.Sums until the sums over all workers replace them. So a worker with one shard needs no integer sums of the backbone.
+// The integer sums of the backbone are in backboneSums, and all others in Blocks.Exact.
+//
+// A step calls Begin, then Forward and Backward for each shard with Compare between them, Reduce for each part, and last Update.
 type replica struct {
 	net      Net
 	mem      *Memory
@@ -93,18 +96,19 @@ func (t *tape) Release() {
 
 // Forward implements engine.Replica. It passes n rows through both stages, or through the head alone.
 func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tape, error) {
-	net, row, err := r.netFor(opt)
+	net, rowShape, err := r.netFor(opt)
 	if err == nil {
-		err = x.Check(n, row)
+		err = x.Check(n, rowShape)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("forward: %w", err)
 	}
-	t, rows := &tape{replica: r, net: net, mode: opt.Mode}, r.asFloats(x, n)
+	t := &tape{replica: r, net: net, mode: opt.Mode}
+	rows := r.asFloats(x, n) // rows is the input of the next stage.
 	// The Net reads two options from its Memory: the factors of stochastic depth, and whether whole feature maps are needed.
 	r.mem.Keep, r.mem.Maps = opt.Keep, opt.Maps || opt.Stages == engine.HeadOnly
 	if opt.Stages == engine.Both {
-		if opt.Mode == engine.Train {
+		if opt.Mode == engine.Train { // The pass collects the statistics of its batch norms there.
 			clear(r.blocks.Statistics.Of(r.blocks.Sums))
 		}
 		if t.backbone, err = net.Forward(model.Backbone, opt.In(model.Backbone), rows, n); err != nil {
@@ -131,7 +135,8 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 // netFor returns the network that a forward pass enters, and the shape of its rows.
 func (r *replica) netFor(opt engine.Forward) (_ Net, row model.Shape, err error) {
 	if !opt.Pooled {
-		return r.net, r.network.StageInput(opt.Stages.List()[0]), nil
+		firstStage := opt.Stages.List()[0]
+		return r.net, r.network.StageInput(firstStage), nil
 	}
 	if r.pooledNet == nil {
 		r.pooling = mixpool.Of(r.network)
@@ -168,16 +173,18 @@ func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) (
 	if !ok || record.replica != r || record.mode == engine.Eval {
 		return nil, errors.New("backward: the tape belongs to another replica, or to a forward in the mode Eval")
 	}
-	if opt.Stages != engine.BackboneOnly {
-		dOut, err = r.backwardStage(record.net, model.Head, &record.head, dOut, nil)
+	if opt.Stages == engine.BackboneOnly {
+		dMaps = dOut
+	} else {
+		dMaps, err = r.backwardStage(record.net, model.Head, &record.head, dOut, nil)
 		if err != nil {
 			return nil, err
 		}
 		if err := r.endShard(model.Head, opt); err != nil || opt.Stages == engine.HeadOnly {
-			return dOut, err
+			return dMaps, err
 		}
 	}
-	if _, err := r.backwardStage(record.net, model.Backbone, &record.backbone, dOut, opt.Ready); err != nil {
+	if _, err := r.backwardStage(record.net, model.Backbone, &record.backbone, dMaps, opt.Ready); err != nil {
 		return nil, err
 	}
 	return nil, r.endShard(model.Backbone, opt)
@@ -209,7 +216,7 @@ func (r *replica) beginShard(s model.Stage) {
 // endShard adds the gradients of a complete shard to the exact sums. The exception is the last shard's gradients of the backbone,
 // which Reduce reads in place.
 func (r *replica) endShard(s model.Stage, opt engine.Backward) error {
-	if !opt.Whole {
+	if !opt.Whole { // Further backward passes will add to this shard.
 		return nil
 	}
 	r.shardEnded[s] = true
@@ -226,9 +233,10 @@ func (r *replica) endShard(s model.Stage, opt engine.Backward) error {
 // addShard adds the gradients of a whole shard in a part of Blocks.Sums to exact sums.
 func (r *replica) addShard(sums []int64, part engine.Part) error {
 	scaled := scaleShard(r.blocks, r.training, part)
+	short := r.training.Short && !scaled // Scaled gradients are not rounded again.
 	gradients := part.Of(r.blocks.Sums)
 	return parallel.Ranges(r.threads, len(gradients), taskValues, func(lo, hi int) error {
-		return add(sums[lo:hi], gradients[lo:hi], r.training.Shards, r.training.Short && !scaled)
+		return add(sums[lo:hi], gradients[lo:hi], r.training.Shards, short)
 	})
 }
 
@@ -244,7 +252,7 @@ func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) erro
 	if r.ownShards > 1 {
 		earlierShards = r.backboneSums[part.Lo:part.Hi]
 	}
-	scaleShard(b, r.training, part)
+	scaleShard(b, r.training, part) // The last shard has not passed through addShard, which scales the others.
 	return Reduce(b, r.training, part, earlierShards, part.Of(b.Sums), sum)
 }
 

@@ -5,6 +5,15 @@ import (
 	"fmt"
 )
 
+// In a fused step (type fusion), the loss of each shard has a gradient for every row of the batch. Each device sums these over its own
+// shards, in an exactSum. This file adds up those sums into a total, in one of three ways:
+//
+//   - If the devices exchange rows without the host (amongDevices), an all-reduce leaves the total on every device.
+//   - Otherwise, joined devices reduce-scatter it, and each downloads its share to the host.
+//   - Otherwise the host downloads the sum of each device, and adds them itself.
+//
+// A step calls startTotal for each gradient, then endTotals, and then takes each shard's rows for its backward pass.
+
 // rowSums is a gradient with respect to all rows of the batch, summed exactly over all shards, in a fused step. If there are other
 // workers, only this worker's rows are complete.
 type rowSums struct {
@@ -14,8 +23,8 @@ type rowSums struct {
 	downloadingSum *exactSum // tracks the downloads to onHost, if they are still running
 }
 
-// startTotal begins to add up one of comparison.sums over all devices. If the sum passes through the host, it is collected in onHost,
-// or in a new slice if that is nil.
+// startTotal begins to add up comparison.sums[index] over all devices, where index is embeddingsSum or partnersSum. If the sum passes
+// through the host, it is collected in onHost, or in a new slice if that is nil.
 func (f *fusion) startTotal(what string, index int, onHost []int64) (x *rowSums, err error) {
 	sums := make([]*exactSum, len(f.comparisons))
 	for d, c := range f.comparisons {
@@ -55,7 +64,8 @@ func (f *fusion) endTotals(all ...*rowSums) error {
 		if f.Scatter == nil {
 			continue
 		}
-		if err := f.Scatter(x.what, x.onHost, len(x.onHost)/f.Batch.Size()); err != nil {
+		valuesPerRow := len(x.onHost) / f.Batch.Size()
+		if err := f.Scatter(x.what, x.onHost, valuesPerRow); err != nil {
 			return err
 		}
 	}
@@ -65,7 +75,8 @@ func (f *fusion) endTotals(all ...*rowSums) error {
 // uploadShardSums starts to copy the sums of the rows of the worker's shard i to its device, for an invocation.
 func (f *fusion) uploadShardSums(v *invocation, x *rowSums, i int, c *comparison) handle {
 	size := len(x.onHost) / f.training.Shards
-	sent, err := uploadForStep(c.replica.gradients, c.client, x.onHost[(f.First+i)*size:][:size])
+	offset := (f.First + i) * size // The worker's shard i is shard First+i of the batch.
+	sent, err := uploadForStep(c.replica.gradients, c.client, x.onHost[offset:][:size])
 	v.err = errors.Join(v.err, err)
 	v.temporaries = append(v.temporaries, sent)
 	return sent
@@ -73,15 +84,17 @@ func (f *fusion) uploadShardSums(v *invocation, x *rowSums, i int, c *comparison
 
 // sumsForShard returns a vector of all rows on the device of the worker's shard i, in which at least that shard's rows are valid. Only these
 // rows are uploaded. The device pads them, so that the next program is the same for any number of workers. The caller frees temporary.
+// That is the vector itself if this call has made it, and nil if the vector belongs to x.
 func (f *fusion) sumsForShard(x *rowSums, i int, c *comparison) (all, temporary handle, err error) {
 	if x.onDevice != nil {
-		return x.onDevice[i%len(x.onDevice)], nil, nil
+		return x.onDevice[i%len(x.onDevice)], nil, nil // The shards go to the devices round-robin.
 	}
 	size := len(x.onHost) / f.training.Shards
 	v := newInvocation(c.client)
-	values, first := v.argument("i64", size, f.uploadShardSums(v, x, i, c)), v.scalarArgument((f.First+i)*size)
+	values := v.argument("i64", size, f.uploadShardSums(v, x, i, c))
+	offset := v.scalarArgument((f.First + i) * size)
 	results, err := v.start(c.programFor(programKey{name: "pad a shard", sizes: [4]int{len(x.onHost), size}}, func() program {
-		return v.program(v.amongZeros(len(x.onHost), first, values))
+		return v.program(v.amongZeros(len(x.onHost), offset, values))
 	}))
 	if err != nil {
 		return nil, nil, err
@@ -94,8 +107,10 @@ func (f *fusion) totalAmongDevices(sums []*exactSum) ([]handle, error) {
 	if f.link != nil {
 		return f.totalOverLink(sums)
 	}
-	if x := sums[0]; len(sums) == 1 {
-		if x.shardFloats != nil {
+	// The sum of a single device is already the total.
+	if len(sums) == 1 {
+		x := sums[0]
+		if x.shardFloats != nil { // A shard's gradient is still in floats, and must first be added to the integers.
 			if err := f.accumulate(x, noRounding); err != nil {
 				return nil, err
 			}
@@ -111,6 +126,7 @@ func (f *fusion) totalAmongDevices(sums []*exactSum) ([]handle, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Each device has two results: the total, and the largest magnitude among all summands, which is the same on all devices.
 	return column(results, 0), f.checkLater(results[0][1])
 }
 

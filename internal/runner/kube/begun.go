@@ -14,6 +14,8 @@ import (
 
 // A run keeps the recipe values with which it began, and these decide what its pods need and how its images are copied. So a command
 // looks for its stored runs before it plans them. If it cannot see an output folder, it leaves that to the pods; see recipe.OwnKeys.
+// An Order is what metrix job is asked to train, and its field Begun collects the recipes that were found. A claim is here a
+// PersistentVolumeClaim.
 
 // Recipes has the recipe text of each run that has begun, by the run's folder below --out.
 type Recipes map[string]string
@@ -24,7 +26,9 @@ func (o *Order) Folders(ctx context.Context) (folders []string) {
 	if o.Sweeps() {
 		return o.grid(q).Folders(ctx, o.Paths)
 	}
-	for _, q.File = range o.Paths {
+	for _, file := range o.Paths {
+		q.File = file
+		// A run's folder has the name that its recipe file and the overrides give. That is empty if the file cannot be read.
 		if name := q.Stated(ctx).Name; name != "" {
 			folders = append(folders, name)
 		}
@@ -53,8 +57,11 @@ func (all Recipes) parse(folder string) *recipe.Recipe {
 func (o *Order) FindRecipes(ctx context.Context, folders []string) Recipes {
 	found := Recipes{}
 	// A bucket is tried only if something shows that this process can reach it. ReachesBucket says so, and so does an input in a bucket.
-	if bucket.Is(o.Out) && !o.ReachesBucket && !slices.ContainsFunc(o.inputs(), bucket.Is) {
-		return found
+	if bucket.Is(o.Out) {
+		mayReach := o.ReachesBucket || slices.ContainsFunc(o.inputs(), bucket.Is)
+		if !mayReach {
+			return found
+		}
 	}
 	ctx = bucket.ShareClients(ctx)
 	for _, folder := range folders {
@@ -102,7 +109,7 @@ func (o *Order) asBegun(ctx context.Context, q job.Request) (job.Request, error)
 		return q, err
 	}
 	resolved.Events = q.Events
-	resolved.SayKept(o.folder(name))
+	resolved.SayKept(o.folder(name)) // This tells the user which stored values the run keeps.
 	q.Begun = resolved.Begun
 	return q, nil
 }
@@ -113,19 +120,23 @@ func (s *Submission) findBegun(ctx context.Context, pod *Temporary) error {
 	o := &s.Order
 	folders := o.Folders(ctx)
 	if s.plannedInPod { // the names may follow from files on a volume
-		a, err := pod.Ask(ctx, Question{Order: *o, Names: true})
-		if err != nil && a.Error == "" { // The plan reports what is wrong with the order.
+		answer, err := pod.Ask(ctx, Question{Order: *o, Names: true})
+		// An error in the answer itself says what is wrong with the order, which the plan reports later.
+		if err != nil && answer.Error == "" {
 			return err
 		}
-		folders = a.Folders
+		folders = answer.Folders
 	}
 	o.learn(s.recipesOfJobs(ctx, folders))
+	if s.DryRun { // A dry run looks no further, since only a pod could read a claim.
+		return nil
+	}
 	switch {
-	case s.DryRun: // Only a pod could read a claim.
 	// The output is on this machine, but runs that have not been fetched are still on the claim.
 	case s.fetches:
 		o.learn(o.FindRecipes(ctx, o.unknown(folders)))
 		return s.findOnClaim(ctx, folders)
+	// The output is on a volume, which only a pod sees. A pod that plans finds the recipes there itself.
 	case s.Mounted(o.Out) && !s.plannedInPod:
 		return s.askForRecipes(ctx, pod, o.Out, folders)
 	}
@@ -138,11 +149,12 @@ func (s *Submission) recipesOfJobs(ctx context.Context, folders []string) Recipe
 	jobs, _ := list(ctx, s.Namespace, "jobs") // applying the Jobs reports any error
 	for _, folder := range folders {
 		out := s.Order.folder(folder)
+		// own stands for the Job that this command would make. It has only the fields that identify its output.
 		own := &Job{Planned: Planned{Out: out}, Output: s.outputOf(out)}
-		for _, o := range jobs {
-			ended, _ := o.outcome()
-			if !ended && o.writes(own) && o.recipe() != "" {
-				found[folder] = o.recipe()
+		for _, existing := range jobs {
+			ended, _ := existing.outcome()
+			if !ended && existing.writes(own) && existing.recipe() != "" {
+				found[folder] = existing.recipe()
 			}
 		}
 	}
@@ -165,11 +177,12 @@ func (s *Submission) findOnClaim(ctx context.Context, folders []string) error {
 		return err
 	}
 	defer end()
-	if claim, _ := getClaim(ctx, s.Namespace, name); claim == nil { // the command that held the lock has fetched the runs
+	// If the claim has gone during the wait, the command whose turn it was has fetched the runs to this machine.
+	if current, _ := getClaim(ctx, s.Namespace, name); current == nil {
 		s.Order.learn(s.Order.FindRecipes(ctx, folders))
 		return nil
 	}
-	// The pod mounts only the claim, which has no files of other users.
+	// The pod mounts only the claim, which has no files of other users. So Kubernetes may change their group (fsGroup).
 	pods := s.Pods
 	pods.Volumes = []Volume{{Claim: name, Path: ownMount, OneNode: !slices.Contains(claim.Spec.AccessModes, "ReadWriteMany")}}
 	pods.AllowsFSGroup = true

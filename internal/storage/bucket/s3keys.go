@@ -30,7 +30,9 @@ func (k *keys) Retrieve(ctx context.Context) (aws.Credentials, error) {
 // justRenewed is how long after a renewal a refusal may still be due to the earlier credentials.
 const justRenewed = time.Minute
 
-// reload reloads the credentials after a refusal, and reports whether there are new ones with which to retry.
+// reload reloads the credentials after a refusal, and reports whether there are new ones with which to retry. These may also
+// come from another request's call shortly before, since many requests are refused at once. Credentials with an expiry are left to
+// Amazon's client.
 func (k *keys) reload() bool {
 	ctx, cancel := context.WithTimeout(context.Background(), justRenewed)
 	defer cancel()
@@ -60,7 +62,7 @@ type renewing struct {
 
 // IsErrorRetryable implements aws.Retryer.
 func (r renewing) IsErrorRetryable(err error) bool {
-	if untrusted(err) {
+	if untrusted(err) { // A retry cannot make the store's certificate acceptable.
 		return false
 	}
 	if r.RetryerV2.IsErrorRetryable(err) || transient(statusOf(err)) {
