@@ -24,7 +24,9 @@ import (
 	"github.com/metrixml/metrix/internal/runner/local"
 )
 
-// trainOptions are the flags of metrix train.
+// trainOptions are the flags of metrix train. Most are fields of the embedded Request, which says what is trained, and of the embedded
+// Runner, which starts the workers. The methods below also set the callbacks of both. The command begins in launched (traintasks.go),
+// which calls train.
 type trainOptions struct {
 	job.Request
 	local.Runner
@@ -102,8 +104,8 @@ Without a launcher, start the command on each machine with --tasks N (docs/guide
 	return cmd
 }
 
-// train prepares a job, and then prints its plan or runs it. stop is nil unless the caller listens to signals. A JSON object goes to
-// stdout, and all else to view.
+// train prepares a job, and then prints its plan or runs it. Closing stop asks the run to stop. If stop is nil, train itself
+// listens to signals while the job runs. A JSON object goes to stdout, and all else to view.
 //
 // The receiver is a copy, since a task of a launcher calls train again each time that it becomes the leader.
 func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, stdout io.Writer, view *printer) (err error) {
@@ -113,10 +115,12 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, stdout io
 	o.Datasets = new(split.Opener)
 	defer o.Datasets.Close()
 
-	// Signals are caught until the job is closed, or one would cut off the last upload of its output.
+	// Signals are caught until the job is closed, or one would cut off the last upload of its output. So their release is deferred
+	// before j.Close is, although cli.Interrupts supplies the function only at the end.
 	releaseSignals := func() {}
 	defer func() { releaseSignals() }()
 
+	// A stop cancels the preparation at once. The training gets ctx and stop separately, so that it can save a checkpoint first.
 	untilStop, cancel := cli.Until(ctx, stop)
 	defer cancel()
 	j, err := o.prepare(untilStop, view)
@@ -130,7 +134,8 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, stdout io
 	if o.inPod && !j.Earlier.Changes.None() {
 		return cli.Usage(j.Earlier.Changes.Refusal(j.Data, j.Stored.Address(j.Out), job.AnotherName))
 	}
-	expected := forecastOf(untilStop, j, o.assignGPUs(j), view)
+	machine := o.assignGPUs(j)
+	expected := forecastOf(untilStop, j, machine, view)
 	if o.dryRun {
 		return o.printPlan(j, expected, stdout, view)
 	}
@@ -146,8 +151,10 @@ func (o *trainOptions) prepare(ctx context.Context, view *printer) (*job.Job, er
 	if o.dryRun {
 		o.Purpose = job.DryRun
 	}
+	// Fetching shows the progress of a model's download. On a console that shares the live line, and in tagged output the log that
+	// metrix job reads.
 	o.Fetching = fetching()
-	if view.console != nil || view.tagged { // A download then shares the live line, or the log that metrix job reads.
+	if view.console != nil || view.tagged {
 		o.Fetching = &download{counter: counter{view: view}}
 	}
 
@@ -208,7 +215,7 @@ func forecastOf(ctx context.Context, j *job.Job, machine job.Machine, view *prin
 	return forecast{machine: machine, advice: j.Advice(ctx, machine), duration: j.Duration(ctx, machine), nodes: j.PlannedNodes(ctx)}
 }
 
-// printPlan ends a dry run. That fails after the plan if the run could not begin.
+// printPlan ends a dry run. If the run could not begin (j.Fault), it prints the plan and then returns that error.
 func (o *trainOptions) printPlan(j *job.Job, expected forecast, stdout io.Writer, view *printer) error {
 	plan := *j.Needs
 	plan.Time = expected.duration

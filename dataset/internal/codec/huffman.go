@@ -22,7 +22,8 @@ type huffman struct {
 // code is a decoded Huffman code: its length in bits and its symbol. The length is 0 if the code is not in the table.
 type code struct{ length, symbol uint8 }
 
-// readHuffman reads the counts and the symbols of a table. It returns nil if they are invalid.
+// readHuffman reads the counts and the symbols of a table. It returns nil if they are invalid. data begins with 16 bytes, which count
+// the codes of 1 to 16 bits, and then has the symbol of each code. rest is what follows the symbols.
 func readHuffman(data []byte) (h *huffman, rest []byte) {
 	if len(data) < longestCode {
 		return nil, nil
@@ -75,10 +76,15 @@ func newBits(coded []byte) *bits {
 		plain, rest, _ := bytes.Cut(coded, []byte{0xff})
 		data = append(data, plain...)
 		// After 0xff, a 0 stands for the byte 0xff itself, and a restart marker is dropped. Any other marker ends the data.
-		if len(rest) == 0 || rest[0] != 0 && rest[0]&^7 != markRestart {
+		if len(rest) == 0 {
 			break
 		}
-		if rest[0] == 0 {
+		isStuffed := rest[0] == 0
+		isRestart := rest[0]&^7 == markRestart // There are eight restart markers.
+		if !isStuffed && !isRestart {
+			break
+		}
+		if isStuffed {
 			data = append(data, 0xff)
 		}
 		coded = rest[1:]
@@ -104,8 +110,8 @@ func (b *bits) difference(h *huffman) int64 {
 	size := c.symbol & 15
 	b.invalid = b.invalid || c.length == 0
 	b.at += uint(c.length + size)
-	value := int64(window << c.length >> (64 - size))
-	// As JPEG codes values, one whose top bit is 0 is negative.
+	value := int64(window << c.length >> (64 - size)) // These are the size bits after the code.
+	// As JPEG codes values, one whose top bit is 0 is negative. With 2 bits, 00 is -3, 01 is -2, 10 is 2 and 11 is 3.
 	if 2*value < 1<<size {
 		value -= 1<<size - 1
 	}
@@ -119,7 +125,7 @@ func (b *bits) skipAC(h *huffman) {
 		windowBits = 57               // window returns at least this many valid bits.
 		mostBits   = longestCode + 15 // This is the length of the longest code with its value.
 	)
-	window, used := b.window(), uint(0)
+	window, used := b.window(), uint(0) // used counts the bits that have left the window, and are not yet added to b.at.
 	for k := 1; k < BlockSide*BlockSide; k++ {
 		// The window is refilled if it may lack the bits of one more code with its value.
 		if used > windowBits-mostBits {

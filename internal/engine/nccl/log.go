@@ -29,10 +29,12 @@ const Sockets = "Socket"
 func KeepLog() error {
 	level := strings.ToUpper(os.Getenv(envLevel))
 	// The levels VERSION and WARN do not count as a request for the log of connections, and are raised to INFO below.
-	if os.Getenv(envFile) != "" || !slices.Contains([]string{"", "VERSION", "WARN"}, level) {
+	isQuiet := slices.Contains([]string{"", "VERSION", "WARN"}, level)
+	if os.Getenv(envFile) != "" || !isQuiet {
 		return nil
 	}
-	// The variable names the file by this process's ID. With /proc/self, a child process would open one of its own descriptors.
+	// NCCL_DEBUG_FILE names the unlinked file as /proc/ID/fd/N, with this process's ID. With /proc/self,
+	// a child process would open one of its own descriptors.
 	process, err := os.Readlink("/proc/self")
 	if err != nil {
 		return err
@@ -86,7 +88,7 @@ func readLog(from int64) (log []byte, end int64) {
 	return log, from + int64(len(log))
 }
 
-// networkWords begin the log of a communicator.
+// networkWords begin the log of a communicator, in a line that ends like " NCCL INFO Using network IB".
 const networkWords = " NCCL INFO Using network "
 
 // lastNetwork finds the last network that a log names.
@@ -105,9 +107,11 @@ func LacksGPUDirect() bool {
 	return lacksGPUDirect(log)
 }
 
-// lacksGPUDirect returns NCCL's own verdict on its rings. If NCCL has connected no rings, GPUDirect RDMA is off if no adapter
-// supports it. The lines about single pairs say nothing, since every node has GPUs and adapters that are far apart.
+// lacksGPUDirect returns NCCL's own verdict on its rings: "GDR 0" in the line "Connected all rings" says that GPUDirect RDMA is off.
+// If NCCL has connected no rings, it is off if no adapter (HCA) supports it.
+// The lines about single pairs say nothing, since every node has GPUs and adapters that are far apart.
 func lacksGPUDirect(log []byte) bool {
+	// Only the log of the latest communicator counts.
 	log = log[max(0, bytes.LastIndex(log, []byte(networkWords))):]
 	if _, verdict, found := bytes.Cut(log, []byte(" NCCL INFO Connected all rings, ")); found {
 		verdict, _, _ = bytes.Cut(verdict, []byte("\n"))

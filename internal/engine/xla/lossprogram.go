@@ -19,6 +19,9 @@ import (
 //
 // The program is written once, so whatever changes from step to step must be an argument. recordArgument, shardArgument and
 // batchArgument declare one (script.go). Without proxies, the rows of the batch are both anchors and candidates.
+//
+// write calls the steps in their order, and each leaves its tensors in the fields below. In matmul(x, y, i, j), the sum runs over
+// dimension i of x and dimension j of y. In broadcast(x, like, at...), the dimensions of x become the dimensions at of like.
 type shardLoss struct {
 	*invocation
 	comparison               *comparison
@@ -50,8 +53,8 @@ type shardLoss struct {
 const (
 	lambdaIndex       = 0
 	mixedWeightIndex  = 1 // the weight of the mixed loss
-	cleanFactorsIndex = 2
-	mixedFactorsIndex = 4
+	cleanFactorsIndex = 2 // the pair of factors of the clean loss
+	mixedFactorsIndex = 4 // the pair of factors of the mixed loss
 )
 
 // lossPart is the loss without mixup, or the loss of the mixes.
@@ -80,12 +83,13 @@ func (s *shardLoss) write() []tensor {
 	examples := side{rows, s.labels()}
 	anchors, candidates := examples, examples
 	var proxiesBackward backwardFunc
-	switch {
-	case !s.comparison.hasProxies():
-	case s.comparison.loss.Anchors == metrix.Proxy:
-		anchors, proxiesBackward = s.proxies()
-	default:
-		candidates, proxiesBackward = s.proxies()
+	// Proxies take the place of the examples on one of the two sides.
+	if s.comparison.hasProxies() {
+		if s.comparison.loss.Anchors == metrix.Proxy {
+			anchors, proxiesBackward = s.proxies()
+		} else {
+			candidates, proxiesBackward = s.proxies()
+		}
 	}
 	s.setSides(anchors, candidates)
 	s.compareClean()
@@ -100,9 +104,12 @@ func (s *shardLoss) write() []tensor {
 // anchors over the count of its terms, or 0 without terms.
 func (s *shardLoss) readNumbers() {
 	s.numbers = batchArgument(s, s.comparison.termKey("numbers"), func(x *comparison) []float32 { return x.numbers })
-	if n := s.totalCounts; n.exists() {
-		factors := s.do("select", s.compare("GT", n, s.constant(n, 0)), s.do("divide", s.constant(n, float64(s.comparison.anchorCount)), n), n)
-		s.numbers = s.concat(0, s.part(s.numbers, engine.Part{Hi: cleanFactorsIndex}), s.convert("f32", factors))
+	if counts := s.totalCounts; counts.exists() {
+		hasTerms := s.compare("GT", counts, s.constant(counts, 0))
+		quotients := s.do("divide", s.constant(counts, float64(s.comparison.anchorCount)), counts)
+		factors := s.do("select", hasTerms, quotients, counts) // Without terms, the count itself is the 0.
+		beforeFactors := s.part(s.numbers, engine.Part{Hi: cleanFactorsIndex})
+		s.numbers = s.concat(0, beforeFactors, s.convert("f32", factors))
 	}
 }
 
@@ -133,19 +140,20 @@ func (s *shardLoss) results(rowsBackward, proxiesBackward backwardFunc) []tensor
 	s.dCandidates = s.do("add", s.dCandidates, s.matmul(s.leading(x.candidateCount(), s.dh, 1), s.anchors.rows, 0, 0))
 
 	// The gradient of the shard's anchors is placed among zeros for the other anchors.
-	dAnchors := s.constant(s.allAnchors, 0)
-	dAnchors = s.op("dynamic_update_slice", "", "f32", dAnchors.dims, dAnchors, s.dAnchors, s.firstIndex, s.literal(s.firstIndex, "0"))
-	if s.dAllAnchors.exists() {
-		dAnchors = s.do("add", dAnchors, s.dAllAnchors)
+	zeros := s.constant(s.allAnchors, 0)
+	dAnchorSide := s.op("dynamic_update_slice", "", "f32", zeros.dims, zeros, s.dAnchors, s.firstIndex, s.literal(s.firstIndex, "0"))
+	if s.dAllAnchors.exists() { // writeMixes has added to the gradient of the anchors of all shards.
+		dAnchorSide = s.do("add", dAnchorSide, s.dAllAnchors)
 	}
 	results := []tensor{s.concat(0, s.reshape(s.cleanLoss, 1), s.reshape(s.mixedLoss, 1))}
+	// The gradient of each side goes back to what stands there, as in write.
 	switch {
 	case !x.hasProxies():
-		results = append(results, rowsBackward(s.do("add", s.dCandidates, dAnchors)))
+		results = append(results, rowsBackward(s.do("add", s.dCandidates, dAnchorSide)))
 	case x.loss.Anchors == metrix.Proxy:
-		results = append(results, rowsBackward(s.dCandidates), proxiesBackward(dAnchors))
+		results = append(results, rowsBackward(s.dCandidates), proxiesBackward(dAnchorSide))
 	default:
-		results = append(results, rowsBackward(dAnchors), proxiesBackward(s.dCandidates))
+		results = append(results, rowsBackward(dAnchorSide), proxiesBackward(s.dCandidates))
 	}
 	if x.Mix.Rows != nil && s.writeMixes == nil { // the host has given the embeddings of the mixes
 		results = append(results, s.dMixed)
@@ -201,6 +209,7 @@ func (s *shardLoss) proxies() (side, backwardFunc) {
 	b := s.comparison.blocks
 	weights := s.recordArgument(func(s *shardLoss) tensor { return s.argument("f32", len(b.Weights), s.comparison.weights) })
 	raw := s.part(weights, b.Proxies)
+	// l2Norm is a layer, and so takes the proxies as feature maps of one pixel.
 	unit, toRaw := s.l2Norm(s.reshape(raw, b.Proxies.Len()/s.comparison.Batch.Dim, s.comparison.Batch.Dim, 1, 1))
 	rows := s.reshape(unit, unit.dims[:2]...)
 	classes := s.iota(tensor{dims: rows.dims[:1]}, 0)
@@ -221,7 +230,7 @@ func (s *shardLoss) labels() tensor {
 	return batchArgument(s, s.comparison.termKey("labels"), func(x *comparison) []int32 { return x.Batch.Labels })
 }
 
-// withMemory appends the rows of the cross-batch memory to x.
+// withMemory appends the rows of the cross-batch memory to x. The rows that pad the memory have the label noClass.
 func (s *shardLoss) withMemory(x side) side {
 	b, n := s.comparison.Batch, s.comparison.paddedMemory
 	if n == 0 {
@@ -247,6 +256,7 @@ func (s *shardLoss) evaluate(t terms, part lossPart) (value, ds tensor) {
 		s.counts = append(s.counts, s.countTrue(positive), s.countTrue(negative))
 		return s.constant(tensor{dtype: "f64"}, 0), s.constant(t.s, 0)
 	}
+	// t.s is the matrix of similarities, and rows is the shape of a vector with one number for each of its rows.
 	rows := tensor{dtype: "f64", dims: t.s.dims[:1]}
 	groups := t.s.dims[0] / s.anchorCount // an anchor has a row for each group of its negatives
 	perRow := func(i int) tensor { return s.broadcast(s.convert("f64", s.stepNumber(i)), rows) }
@@ -263,7 +273,8 @@ func (s *shardLoss) evaluate(t terms, part lossPart) (value, ds tensor) {
 
 // countTrue counts the elements of x that are true.
 func (s *shardLoss) countTrue(x tensor) tensor {
-	return s.reshape(s.reduce("add", s.convert("i32", x), s.literal(tensor{dtype: "i32"}, "0"), append([]int{0}, innerDims(x)...)...), 1)
+	allDims := append([]int{0}, innerDims(x)...)
+	return s.reshape(s.reduce("add", s.convert("i32", x), s.literal(tensor{dtype: "i32"}, "0"), allDims...), 1)
 }
 
 // stepNumber returns element i of s.numbers.
@@ -277,12 +288,16 @@ func (s *shardLoss) compareClean() {
 	s.h = s.matmul(s.anchors.rows, s.columns.rows, 1, 1)
 	labels := s.broadcast(s.columns.labels, s.h, 1)
 	positive := s.compare("EQ", s.broadcast(s.anchors.labels, s.h, 0), labels)
-	s.negativeMask = s.do("and", s.do("not", positive), s.compare("NE", labels, s.literal(labels, fmt.Sprint(noClass))))
+	otherClass := s.do("not", positive)
+	notPadding := s.compare("NE", labels, s.literal(labels, fmt.Sprint(noClass)))
+	s.negativeMask = s.do("and", otherClass, notPadding)
+	// Grouped negatives have their own comparison (lossgroups.go).
 	if s.comparison.grouping.groups > 0 {
 		s.cleanLoss, s.dh = s.compareGroups()
 		s.mixedLoss = s.constant(s.cleanLoss, 0)
 		return
 	}
+	// itself marks the column that is the anchor's own row, which is no positive. With proxies, no column is that row.
 	itself := s.compare("EQ", s.broadcast(s.anchorIndices, s.h, 0), s.iota(s.h, 1))
 	if !s.comparison.hasProxies() {
 		positive = s.do("and", positive, s.do("not", itself))
@@ -291,17 +306,19 @@ func (s *shardLoss) compareClean() {
 	if s.comparison.loss.usesMiner {
 		positive, negative = s.mine(s.h, positive, negative)
 	}
-	h := s.h
+	h := s.h // The loss sees h, in which some similarities are replaced by 1. s.h keeps them as they are.
 	// Some losses count the anchor among its own positives, with the constant similarity 1.
 	if s.comparison.loss.anchorIsPositive {
 		h = s.do("select", itself, s.constant(h, 1), h)
 		positive = s.do("or", positive, itself)
 	}
-	// A row that equals the anchor must not count as a term through float32 rounding, so its similarity becomes exactly 1.
+	// A row that equals the anchor must not count as a term through float32 rounding. Such a row has the same similarity as the
+	// anchor has with itself (self), which then becomes exactly 1.
 	if s.comparison.needsCounts && !s.comparison.hasProxies() && s.comparison.loss.Listwise == nil {
 		self := s.sum(s.do("select", itself, h, s.constant(h, 0)), 1)
 		h = s.do("select", s.compare("EQ", h, s.broadcast(self, h, 0)), s.constant(h, 1), h)
 	}
+	// label is 1 for a positive, and member is 1 for every pair that takes part in the loss.
 	t := terms{builder: s.builder, s: h, label: s.convert("f32", positive), member: s.convert("f32", s.do("or", positive, negative))}
 	// A loss that ranks the positives gets a list of their columns.
 	if s.comparison.loss.listsPositives {
@@ -312,7 +329,7 @@ func (s *shardLoss) compareClean() {
 		t.margin = batchArgument(s, "margins", (*comparison).margins)
 	}
 	s.cleanLoss, s.dh = s.evaluate(t, cleanPart)
-	if s.comparison.loss.anchorIsPositive {
+	if s.comparison.loss.anchorIsPositive { // The constant 1 has no gradient.
 		s.dh = s.do("select", itself, s.constant(s.dh, 0), s.dh)
 	}
 	s.mixedLoss = s.constant(s.cleanLoss, 0)
@@ -326,6 +343,7 @@ func (s *shardLoss) mine(h, positive, negative tensor) (minedPositive, minedNega
 		most := s.reduceMax(s.do("select", mask, x, s.minusInfinity(x)), 1)
 		return s.broadcast(s.do("add", most, s.constant(most, s.comparison.loss.epsilon)), x, 0)
 	}
+	// With negated similarities, the test for negatives has the same form as that for positives.
 	minusH := s.do("negate", h)
 	minedPositive = s.do("and", positive, s.compare("LT", h, bound(negative, h)))
 	minedNegative = s.do("and", negative, s.compare("LT", minusH, bound(positive, minusH)))

@@ -27,7 +27,7 @@ type Network struct {
 	Name   string // the model's name in recipes, with the commit if it has one
 	SHA256 string // hash of the weights; known at the latest when Recipe has succeeded
 
-	file      opener
+	file      opener      // opens the model's files, wherever they are
 	client    *hub.Client // nil unless the model is on the Hub
 	namedFile string      // the file of weights, if the user has named one
 	shards    []string    // local paths of the weights files
@@ -57,13 +57,15 @@ func unavailable(err error) bool {
 // a folder of metrix. progress may be nil.
 func Find(ctx context.Context, text string, progress hub.Progress) (n *Network, err error) {
 	n = &Network{Name: text, progress: progress}
-	info, err := os.Stat(text)
+	info, statErr := os.Stat(text)
+	isLocal := statErr == nil
 	hubName, isHubName := parseHubName(text)
+	// A path that exists on this machine takes precedence over a name on the Hub.
 	switch {
-	case err == nil && !info.IsDir():
+	case isLocal && !info.IsDir():
 		n.file = local(filepath.Dir(text))
 		n.namedFile = filepath.Base(text)
-	case err == nil:
+	case isLocal:
 		n.file = local(text)
 	case isHubName:
 		return n, n.open(ctx, hubName)
@@ -81,17 +83,18 @@ func Find(ctx context.Context, text string, progress hub.Progress) (n *Network, 
 			return nil, err
 		}
 		defer func() { err = errors.Join(err, store.Close()) }()
-		n.file = store.Keep
+		n.file = store.Keep // Keep gives the path of an object's local copy.
 	default:
 		return nil, missing(text)
 	}
 	if n.namedFile == "" && n.has(ctx, "manifest.json") { // a checkpoint of metrix
 		return nil, nil
 	}
-	// A folder with neither weights nor a configuration is no pretrained model. cacheFolder then returns nil, unless it has advice.
+	// fetch brings the weights to this machine.
 	switch err := n.fetch(ctx); {
 	case errors.Is(err, errNoWeights) && n.namedFile != "":
 		return nil, missing(text)
+	// A folder with neither weights nor a configuration is no pretrained model. cacheFolder then returns nil, unless it has advice.
 	case errors.Is(err, errNoWeights) && !n.has(ctx, "config.json") && !n.has(ctx, "open_clip_config.json"):
 		return nil, cacheFolder(text)
 	case err != nil:
@@ -110,7 +113,9 @@ func parseHubName(text string) (name hub.Name, ok bool) {
 	if !ok || isWeightsFile(text) {
 		return name, false
 	}
-	return name, text != name.Repo || !isFolder(filepath.Dir(text))
+	isPlain := text == name.Repo // It has no revision, for example.
+	looksLikePath := isPlain && isFolder(filepath.Dir(text))
+	return name, !looksLikePath
 }
 
 // open gets a model from the Hub. Weights are large, so for a model whose configuration is refused they are fetched only on demand.
@@ -120,7 +125,7 @@ func (n *Network) open(ctx context.Context, name hub.Name) error {
 	if err := n.loadConfig(ctx); err != nil {
 		return err
 	}
-	n.Name = n.client.Name().String()
+	n.Name = n.client.Name().String() // The client has learnt the commit from the first file.
 	if n.modelRefusal != nil || n.pixelsRefusal != nil {
 		return nil
 	}
@@ -131,12 +136,15 @@ const nameForm = "a pretrained model on huggingface.co is named OWNER/NAME, such
 
 // missing says that text names nothing, and what may have been meant.
 func missing(text string) error {
-	switch _, named := hub.Parse(text); {
-	case isWeightsFile(text):
-	case named:
-		return fmt.Errorf("%s is missing (%[1]s@main would be the model of that name on huggingface.co): %w", text, fs.ErrNotExist)
-	case filepath.Base(text) == text:
-		return fmt.Errorf("%s is missing (%s): %w", text, nameForm, fs.ErrNotExist)
+	_, couldBeHubName := hub.Parse(text)
+	isSingleWord := filepath.Base(text) == text
+	if !isWeightsFile(text) { // A file of weights cannot have been meant as a name on the Hub.
+		if couldBeHubName {
+			return fmt.Errorf("%s is missing (%[1]s@main would be the model of that name on huggingface.co): %w", text, fs.ErrNotExist)
+		}
+		if isSingleWord {
+			return fmt.Errorf("%s is missing (%s): %w", text, nameForm, fs.ErrNotExist)
+		}
 	}
 	return fmt.Errorf("%s is missing: %w", text, fs.ErrNotExist)
 }
@@ -158,8 +166,10 @@ func (n *Network) has(ctx context.Context, name string) bool {
 // It is also true for an empty text.
 func Shared(text string) bool {
 	_, err := os.Stat(text)
-	_, named := hub.Parse(text)
-	return text == "" || bucket.Is(text) || named && err != nil && !isWeightsFile(text)
+	isLocal := err == nil
+	_, couldBeHubName := hub.Parse(text)
+	isOnHub := couldBeHubName && !isLocal && !isWeightsFile(text)
+	return text == "" || bucket.Is(text) || isOnHub
 }
 
 func isWeightsFile(name string) bool {
@@ -209,7 +219,8 @@ func (n *Network) read(ctx context.Context, open opener, name string) ([]byte, e
 // short returns the model's name without folders, commit and extension, for use as the name of a run.
 func (n *Network) short() string {
 	name, _, _ := strings.Cut(path.Base(filepath.ToSlash(n.Name)), "@")
-	if name = strings.TrimSuffix(name, indexEnding); isWeightsFile(name) {
+	name = strings.TrimSuffix(name, indexEnding) // model.safetensors.index.json becomes model.safetensors.
+	if isWeightsFile(name) {
 		name = strings.TrimSuffix(name, path.Ext(name))
 	}
 	name = strings.Map(func(c rune) rune {

@@ -17,10 +17,13 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
+// A run comes to this machine in one of two ways. A Submission collects its runs from its own claim, and Pods.Fetch copies a folder of
+// any volume. Both end in Temporary.fetch, which makes the copy.
+
 // collect fetches the runs that are complete from the command's own claim. On success, its temporary pod stays as s.fetcher, with which
 // the claim is emptied later.
 func (s *Submission) collect(ctx context.Context) error {
-	if s.claim == "" {
+	if s.claim == "" { // The command needs no claim of its own.
 		return nil
 	}
 	// Commands on this machine that use the same claim take turns.
@@ -44,7 +47,8 @@ func (s *Submission) collect(ctx context.Context) error {
 			_ = os.RemoveAll(stagingOf(to)) // a command was killed just after the run had arrived
 		}
 	}
-	allFailed := len(s.Jobs) > 0 && !slices.ContainsFunc(s.Jobs, func(j *Job) bool { return j.Failure == "" })
+	anySucceeded := slices.ContainsFunc(s.Jobs, func(j *Job) bool { return j.Failure == "" })
+	allFailed := len(s.Jobs) > 0 && !anySucceeded
 	// No pod is needed. fetch then only recognises the runs that another command has fetched already.
 	if !s.claimExists || allFailed {
 		return s.fetch(ctx, nil)
@@ -66,22 +70,27 @@ func (s *Submission) collect(ctx context.Context) error {
 }
 
 // fetch copies the stored run of each Job that has not failed to its local folder. pod is nil if no run is stored.
-func (s *Submission) fetch(ctx context.Context, pod *Temporary) (err error) {
+func (s *Submission) fetch(ctx context.Context, pod *Temporary) error {
 	for _, j := range s.Jobs {
 		to := filepath.Join(s.Order.Out, j.Folder)
 		// Each hash is that of a finished run's parameters, and otherwise empty.
 		localHash, hashOnClaim := finishedHash(to), s.runsOnClaim[j.Folder].Hash
-		switch {
-		case localHash != "" && (localHash == hashOnClaim || !s.claimExists): // the same command in another terminal was quicker
-			j.Failure = ""
-		case j.Failure != "": // A failed Job has nothing to fetch.
-		case hashOnClaim == "":
-			err = fmt.Errorf("the Job %s is complete, but the claim %s lacks its result; run '%s', and repeat the command", j.Name, s.claim, kubectlHint(ctx, s.Namespace, "delete", "job", j.Name))
-		case !rundir.Vacant(to):
-			err = fmt.Errorf("%s was filled while the Job %s ran; move that folder, and repeat the command to fetch the run", to, j.Name)
-		default:
-			_, err = pod.fetch(ctx, move{from: j.Out, to: to, model: j.Pretrained, localModel: s.runOf(j).Pretrained})
+		// The same command in another terminal may have been quicker. It has then fetched the run, and perhaps deleted the claim.
+		isFetched := localHash != "" && (localHash == hashOnClaim || !s.claimExists)
+		if isFetched {
+			j.Failure = "" // The run is here, whatever has become of its Job.
+			continue
 		}
+		if j.Failure != "" { // A failed Job has nothing to fetch.
+			continue
+		}
+		if hashOnClaim == "" {
+			return fmt.Errorf("the Job %s is complete, but the claim %s lacks its result; run '%s', and repeat the command", j.Name, s.claim, kubectlHint(ctx, s.Namespace, "delete", "job", j.Name))
+		}
+		if !rundir.Vacant(to) {
+			return fmt.Errorf("%s was filled while the Job %s ran; move that folder, and repeat the command to fetch the run", to, j.Name)
+		}
+		_, err := pod.fetch(ctx, move{from: j.Out, to: to, model: j.Pretrained, localModel: s.runOf(j).Pretrained})
 		if err != nil {
 			return err
 		}
@@ -89,7 +98,8 @@ func (s *Submission) fetch(ctx context.Context, pod *Temporary) (err error) {
 	return nil
 }
 
-// Fetch is report.Fetch for a folder on one of the volumes. It continues a copy to the same folder that was interrupted.
+// Fetch copies a folder on one of the volumes to this machine, as report.Fetch does for other folders, and returns the folders of the
+// runs in it. It continues a copy to the same folder that was interrupted.
 func (p Pods) Fetch(ctx context.Context, from, to string) (runs []string, err error) {
 	p.sayCluster(ctx)
 	if err := p.findVolumes(ctx, from); err != nil {
@@ -120,8 +130,8 @@ func stagingOf(to string) string {
 // fetch copies a folder of runs to this machine, where it appears when it is complete, and returns the folders of the runs in it.
 func (t *Temporary) fetch(ctx context.Context, m move) ([]string, error) {
 	staging := stagingOf(m.to)
-	// The files arrive in partial, where an interrupted copy continues. They are then rewritten for this machine's paths, get their
-	// reports as ready, and are renamed to the run's folder in one step.
+	// The files arrive in partial, where an interrupted copy continues. m.apply then rewrites them for this machine's paths.
+	// report.FetchWith adds their reports, and leaves the result in ready, which is renamed to the run's folder in one step.
 	partial, ready := filepath.Join(staging, "partial"), filepath.Join(staging, "ready")
 	if err := rundir.Make(staging); err != nil {
 		return nil, err

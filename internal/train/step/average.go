@@ -9,9 +9,9 @@ import (
 // averages holds the exponential moving average (EMA) of the weights, followed by that of the batch norm statistics. The averages are
 // evaluated and saved in place of the current values.
 type averages struct {
-	decay   float64
-	values  []float32
-	swapped bool // the averages and the current values are swapped, see Averaged
+	decay   float64   // the configured decay; 0 if the run has no averages
+	values  []float32 // the averages of Blocks.Weights, and then those of Blocks.Buffers, which are the statistics
+	swapped bool      // the averages and the current values are swapped, see Averaged
 }
 
 func newAverages(decay float64, weights, statistics int) averages {
@@ -27,9 +27,9 @@ func (t *Trainer) beginAverages() error {
 	if a.decay == 0 {
 		return nil
 	}
-	err := t.replica.Fetch()
-	weights := bulk.Copy(a.values, t.blocks.Weights)
-	copy(a.values[weights:], t.blocks.Buffers)
+	err := t.replica.Fetch() // Fetch brings the weights from the accelerators to Blocks.
+	weightCount := bulk.Copy(a.values, t.blocks.Weights)
+	copy(a.values[weightCount:], t.blocks.Buffers)
 	// A new version tells the replica that Blocks, which may share the averages, has been written.
 	t.blocks.Version++
 	return err
@@ -50,13 +50,14 @@ func (t *Trainer) averageDecay(step run.Step) float64 {
 	return min(t.cfg.Average, float64(1+step)/float64(10+step))
 }
 
-// updateAverages updates the averages with the weights and statistics after a step.
+// updateAverages updates the averages with the weights and statistics after a step. decay is that step's averageDecay.
 func (t *Trainer) updateAverages(decay float64) error {
 	a, b := &t.average, t.blocks
 	if a.decay == 0 {
 		return nil
 	}
-	if len(b.Averages) == 0 { // otherwise the replica has updated the averages of the weights
+	// A replica that is given Blocks.Averages updates the averages of the weights itself, on its accelerators.
+	if len(b.Averages) == 0 {
 		if err := t.replica.Fetch(); err != nil {
 			return err
 		}
@@ -106,7 +107,8 @@ func swap(x, y []float32) {
 // It remembers 1 / (1 - decay) steps.
 func updateEMA(average, values []float32, decay float64, threads int) {
 	rate := float32(1 - decay)
-	pieces := max(1, min(threads, len(values)>>16)) // a smaller part is not worth a goroutine
+	const leastPiece = 1 << 16 // A smaller piece is not worth a goroutine.
+	pieces := max(1, min(threads, len(values)/leastPiece))
 	parallel.For(pieces, pieces, func(_, piece int) {
 		lo, hi := len(values)*piece/pieces, len(values)*(piece+1)/pieces
 		average, values := average[lo:hi], values[lo:hi]
