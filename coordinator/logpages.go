@@ -10,6 +10,8 @@ import (
 	"go.etcd.io/bbolt"
 )
 
+// The Raft log is stored in a file of the database bbolt, as a tree of pages. A bucket is bbolt's name for a nested tree of keys.
+//
 // bbolt trusts the types, sizes and links of its pages, even in its own check. With one wrong byte it can read beyond the file, or
 // follow a cycle until the memory is full, and no recover helps then. So the pages are checked first, in a copy of the file.
 // This is the format, with the size of each field in bytes. Numbers are in the machine's byte order:
@@ -82,6 +84,7 @@ func uint16At(b []byte, at uint64) uint64 { return uint64(binary.NativeEndian.Ui
 func uint32At(b []byte, at uint64) uint64 { return uint64(binary.NativeEndian.Uint32(b[at:])) }
 func uint64At(b []byte, at uint64) uint64 { return binary.NativeEndian.Uint64(b[at:]) }
 
+// has reports whether the file has a page with this id, other than a meta page.
 func (p pages) has(id uint64) bool { return id >= metaPages && id < uint64(len(p.file))/p.size }
 
 // visit marks a page as visited, and returns it together with its overflow pages.
@@ -98,6 +101,7 @@ func (p pages) visit(id uint64) ([]byte, error) {
 	return page[:(1+overflowPages)*p.size], nil
 }
 
+// checkTree checks the page id, and all that is below it. depth is the number of nodes above it.
 func (p pages) checkTree(id uint64, depth int) error {
 	page, err := p.visit(id)
 	if err != nil {
@@ -144,21 +148,23 @@ func (p pages) checkLeafElement(element []byte, depth int) error {
 		return errPage
 	}
 	value := element[offset+keySize:][:valueSize]
-	switch {
-	// An ordinary value links to no page.
-	case flags == 0:
+	if flags == 0 { // An ordinary value links to no page.
 		return nil
+	}
 	// Any other element must be a bucket, whose value begins with the bucket's header.
-	case flags != bucketFlag || len(value) < headerSize:
-		return errPage
-	// The bucket has pages of its own, below this root.
-	case uint64At(value, 0) != 0:
-		return p.checkTree(uint64At(value, 0), depth)
-	// The root is 0, so the bucket is inline: its only page follows the header, and must be a leaf.
-	case len(value) < 2*headerSize || uint16At(value, headerSize+pageTypeAt) != leafPage:
+	if flags != bucketFlag || len(value) < headerSize {
 		return errPage
 	}
-	return p.checkNode(value[headerSize:], max(depth, deepestTree)) // An inline bucket has nothing below it.
+	if root := uint64At(value, 0); root != 0 { // The bucket has pages of its own.
+		return p.checkTree(root, depth)
+	}
+	// The bucket is inline: its only page follows the header, and must be a leaf.
+	inlinePage := value[headerSize:]
+	if len(inlinePage) < headerSize || uint16At(inlinePage, pageTypeAt) != leafPage {
+		return errPage
+	}
+	// An inline bucket has nothing below it. It is checked at the greatest depth, so that any further bucket in it counts as damage.
+	return p.checkNode(inlinePage, max(depth, deepestTree))
 }
 
 // checkFreeList checks the list of free pages. It must follow checkTree, so that it can reject a free page that is in use.

@@ -2,6 +2,11 @@ package metrix
 
 import "math"
 
+// This file computes the sums inside a Part (form.go), which is the positive or the negative side of a loss: sig(SUM rho(s)). For an
+// exponential part, Part.Rho returns the exponent log rho(s) and that exponent's derivative, instead of rho(s) and its derivative.
+// Such a sum takes two passes. The first finds the extent of the similarities, and so the reference exponent ref. The second computes
+// the terms times e^{-ref}, which cannot overflow.
+
 // weight turns the label y of a mixed row into its weight in a sum: constant + slope * y.
 type weight struct{ constant, slope float64 }
 
@@ -28,7 +33,7 @@ func emptyExtent() extent { return extent{math.Inf(1), math.Inf(-1)} }
 func (e *extent) add(s []float64) {
 	lo, hi := e.min, e.max
 	for _, x := range s {
-		if !(x > lo && x < hi) { // rarely true, which avoids the slow min and max
+		if !(x > lo && x < hi) { // Few x lie outside, so the slow min and max are mostly skipped. NaN enters here too.
 			lo, hi = min(lo, x), max(hi, x)
 		}
 	}
@@ -39,7 +44,7 @@ func (e *extent) add(s []float64) {
 func (e *extent) join(x extent) { e.min, e.max = min(e.min, x.min), max(e.max, x.max) }
 
 // reference returns the greatest exponent of p over the extent e. terms.of subtracts it from every exponent, to avoid overflow.
-// It is 0 for parts that are not sums of exponentials.
+// It is 0 for parts that are not sums of exponentials, and for an empty extent. Rho is monotone, so the greatest exponent is at an end.
 func (p *Part) reference(e extent) float64 {
 	if !p.Exponential || e.min > e.max {
 		return 0
@@ -84,7 +89,7 @@ func (t *terms) addSlope(c []float64, y []float32, w weight, scale float64) {
 	n := len(t.slopes)
 	y, c, values := y[:n], c[:n], t.values[:n]
 	for j, dv := range t.slopes {
-		e := 1.0
+		e := 1.0 // In an exponential part, dv is the exponent's derivative, which the chain rule multiplies by the term.
 		if t.exponential {
 			e = values[j]
 		}

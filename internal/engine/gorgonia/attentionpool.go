@@ -26,7 +26,8 @@ func (q query) project(latent, weight, bias []float32) {
 
 // weights returns one head's attention weight for each pixel, given the head's keys as channels x area.
 func (q query) weights(head int, keys []float32) []float64 {
-	size := q.channels / q.heads
+	size := q.channels / q.heads // channels of a head
+	// p first has the scaled products of query and keys, which the next two loops turn into their softmax.
 	p := make([]float64, q.area)
 	largest, sum := math.Inf(-1), 0.0
 	for t := range p {
@@ -50,6 +51,7 @@ func (q query) weights(head int, keys []float32) []float64 {
 // row: the attention weights, the values as channels x area, and the gradient with respect to the output.
 func (q query) scoreGradient(weights []float64, values, dy []float32) []float64 {
 	size := q.channels / q.heads
+	// ds first has the gradient with respect to the weights. The second loop takes it back through the softmax and the scaling.
 	ds, dot := make([]float64, q.area), 0.0
 	for t := range ds {
 		for c := range size {
@@ -68,11 +70,11 @@ func (q query) scoreGradient(weights []float64, values, dy []float32) []float64 
 func (p assembler) attentionPool(l *model.AttentionPool, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	out := l.Output(in)
 	c, area := out.C, in.H*in.W
-	size := c / l.Heads
+	size := c / l.Heads // channels of a head
 	q := query{c, l.Heads, area, make([]float64, c)}
-	// heads calls do for every head of every row, with the head's keys and values. at is its offset in the output, and from is the
+	// eachHead calls do for every head of every row, with the head's keys and values. at is its offset in the output, and from is the
 	// offset of its keys in x.
-	heads := func(x []float32, do func(head, at int, keys, values []float32, from int)) {
+	eachHead := func(x []float32, do func(head, at int, keys, values []float32, from int)) {
 		parallel.For(p.net.threads, p.n*l.Heads, func(_, i int) {
 			row, head := i/l.Heads, i%l.Heads
 			from := (row*2*c + head*size) * area
@@ -81,7 +83,7 @@ func (p assembler) attentionPool(l *model.AttentionPool, x *gg.Node, in model.Sh
 	}
 	forward := func(y, x []float32) {
 		q.project(p.net.param(l.Latent), p.net.param(l.Q), p.net.param(l.B))
-		heads(x, func(head, at int, keys, values []float32, _ int) {
+		eachHead(x, func(head, at int, keys, values []float32, _ int) {
 			weights := q.weights(head, keys)
 			for i := range size {
 				var sum float64
@@ -92,10 +94,11 @@ func (p assembler) attentionPool(l *model.AttentionPool, x *gg.Node, in model.Sh
 			}
 		})
 	}
-	return p.unary(l.Name, x, out, forward, func(dx, x, dy []float32) {
+	// backward uses the query that forward has projected, and computes the attention weights again.
+	backward := func(dx, x, dy []float32) {
 		// dq is the gradient with respect to each row's query. The gradients of the parameters follow from it.
 		dq := make([]float32, p.n*c)
-		heads(x, func(head, at int, keys, values []float32, _ int) {
+		eachHead(x, func(head, at int, keys, values []float32, _ int) {
 			ds := q.scoreGradient(q.weights(head, keys), values, dy[at:][:size])
 			for i := range size {
 				var sum float64
@@ -110,16 +113,17 @@ func (p assembler) attentionPool(l *model.AttentionPool, x *gg.Node, in model.Sh
 		if dx == nil {
 			return
 		}
-		heads(x, func(head, at int, keys, values []float32, from int) {
+		eachHead(x, func(head, at int, keys, values []float32, from int) {
 			weights, dy := q.weights(head, keys), dy[at:][:size]
 			for t, ds := range q.scoreGradient(weights, values, dy) {
 				for i := range size {
-					dx[from+i*area+t] = float32(ds * q.vector[head*size+i])
-					dx[from+(c+i)*area+t] = float32(weights[t] * float64(dy[i]))
+					dx[from+i*area+t] = float32(ds * q.vector[head*size+i])      // the key
+					dx[from+(c+i)*area+t] = float32(weights[t] * float64(dy[i])) // the value
 				}
 			}
 		})
-	}, l.Latent, l.Q, l.B)
+	}
+	return p.unary(l.Name, x, out, forward, backward, l.Latent, l.Q, l.B)
 }
 
 // addQueryGradients adds the gradients of the parameters that make the query. dq is the gradient with respect to the query of each
@@ -130,6 +134,7 @@ func (p assembler) addQueryGradients(l *model.AttentionPool, dq []float32, c int
 	for i, d := range dq {
 		sums[i%c] += float64(d)
 	}
+	// Element i of the matrix is in row i/c, a channel of the query, and in column i%c, a channel of latent.
 	p.addGradient(l.Latent, func(dst []float32) {
 		for i := range weight {
 			dst[i%c] += float32(sums[i/c] * float64(weight[i]))

@@ -21,7 +21,7 @@ type gemm interface {
 // library is the engine.Engine of this package. It opens networks on Gorgonia.
 type library struct {
 	blas   BLAS
-	custom map[string]Builder
+	custom map[string]Builder // the builders of external layers, by name, as Register had them when the engine was made
 }
 
 // New makes an engine.
@@ -38,9 +38,12 @@ func newLibrary() *library {
 // Name implements engine.Engine.
 func (l *library) Name() string { return "gorgonia" }
 
+// describedKernels matches a Description that ends like "by OpenBLAS 0.3.21 for Haswell". Its groups are the text from "portable" up to
+// the library's version, and the processor whose kernels the library uses.
 var describedKernels = regexp.MustCompile(`^gorgonia: (.* OpenBLAS \S+) for (\w+)$`)
 
 // KernelsOf parses a description of this engine. Descriptions are a stored format, so it must read those of every release.
+// The result is zero for an engine without OpenBLAS.
 func KernelsOf(description string) engine.Kernels {
 	m := describedKernels.FindStringSubmatch(description)
 	if m == nil {
@@ -117,6 +120,7 @@ func (net *network) param(ref model.Ref) []float32 {
 	return net.model.Params[ref].Slice(net.mem.Params)
 }
 
+// buffer is param for the running statistics of a batch norm.
 func (net *network) buffer(ref model.Ref) []float32 {
 	return net.model.Buffers[ref].Slice(net.mem.Buffers)
 }
@@ -158,7 +162,7 @@ func (net *network) acquire(k key) (*program, error) {
 	return net.newProgram(k)
 }
 
-// giveBack caches a program for the next forward pass with the same key.
+// giveBack caches a program for the next forward pass with the same key. A key beyond maxKeys empties the cache first.
 func (net *network) giveBack(p *program) {
 	p.reset()
 	if net.idle[p.key] == nil && len(net.idle) == maxKeys {

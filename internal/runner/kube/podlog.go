@@ -12,11 +12,13 @@ import (
 
 // logState is what the logs of a self-contained Job have shown so far.
 type logState struct {
-	stage, figures string
-	notes          []event.Event // notes in the most recently read log
+	stage   string        // what the pods are doing, such as "training"; empty while they get ready
+	figures string        // the figures of the latest progress line, each preceded by ", "
+	notes   []event.Event // notes in the most recently read log
 }
 
-// read takes lines of kubectl logs --timestamps, of several pods.
+// read takes lines of kubectl logs --timestamps, of several pods. They are only the tails of the logs, so stage and figures keep their
+// values unless a line changes them.
 func (s *logState) read(log string) {
 	lines := strings.Split(log, "\n")
 	// Each line begins with its timestamp, so sorting merges the pods' logs in the order of time.
@@ -44,21 +46,24 @@ func (s *logState) read(log string) {
 
 // stateFromLogs returns the state of a self-contained Job with running pods. It reads the logs, since the coordinator answers only inside the Job.
 func (f *Follower) stateFromLogs(ctx context.Context, job *Job, pods []object) jobState {
-	log, _ := query(ctx, f.Namespace, "logs", "-l", "batch.kubernetes.io/job-name="+job.Name, "-c", "worker", "--tail=50", "--timestamps", "--ignore-errors") // on an error, the next look may succeed
+	// An error is ignored, since the Follower's next poll may succeed.
+	selector := "batch.kubernetes.io/job-name=" + job.Name
+	log, _ := query(ctx, f.Namespace, "logs", "-l", selector, "-c", "worker", "--tail=50", "--timestamps", "--ignore-errors")
 	s := f.logStates[job]
 	s.read(log)
 	f.logStates[job] = s
 	for _, e := range s.notes {
-		switch {
-		case slices.Contains(f.Shown, e.Text):
-		case e.Code == event.SetupNote:
+		if slices.Contains(f.Shown, e.Text) { // The command has shown this note while it planned the run.
+			continue
+		}
+		if e.Code == event.SetupNote {
 			f.showSetupNote(e)
-		default:
-			f.once(job.Name+": ", e.Text)
+		} else {
+			f.once(job.Name+": ", e.Text) // once writes a line unless it has been written before.
 		}
 	}
 	text := s.stage
-	joined := f.countJoined(ctx, job, pods)
+	joined := f.countJoined(ctx, job, pods) // the workers that take part in the run; 0 if that is not known
 	switch {
 	case s.stage == "":
 		return jobState{text: "workers are getting ready", running: true}
