@@ -23,7 +23,8 @@ type link struct {
 // minStripedPayload is the shortest payload that is cut into stripes, in bytes.
 const minStripedPayload = 96 << 10
 
-// connections is the number of connections that a rank opens to each peer.
+// connections is the number of connections that a rank opens to each peer. Links (tcp.go) is the configuration of all links, and
+// may be nil.
 func (l *Links) connections(world int) int {
 	switch {
 	case l == nil:
@@ -35,11 +36,13 @@ func (l *Links) connections(world int) int {
 }
 
 // eachStripe calls do for the stripes of a payload, at the same time. An error breaks the link, which ends the other calls.
+// Stripe i belongs to connection i. A short or empty payload is one stripe. Both ends derive the stripes from the payload's length alone.
 func (l *link) eachStripe(payload []byte, do func(i int, stripe []byte) error) error {
 	n := len(l.conns)
 	if len(payload) < minStripedPayload {
 		n = 1
 	}
+	// The error is recorded before the link is closed, so that it is the cause, and not what the closing makes of the other calls.
 	var firstErr atomic.Pointer[error]
 	_ = parallel(context.Background(), n, func(_ context.Context, i int) error {
 		err := do(i, payload[len(payload)*i/n:len(payload)*(i+1)/n])
@@ -69,6 +72,7 @@ func closeAll(conns []net.Conn) {
 // write writes frame followed by body, and breaks the link if that fails. If there is a body, frame is only the header.
 func (l *link) write(ctx context.Context, frame, body []byte) error {
 	defer context.AfterFunc(ctx, l.close)() // cancellation interrupts the write; the ring is then dead anyway
+	// A long frame is divided into its header and its payload, so that the payload is striped.
 	if len(body) == 0 && len(frame) >= headerBytes+minStripedPayload {
 		frame, body = frame[:headerBytes], frame[headerBytes:]
 	}
@@ -80,7 +84,7 @@ func (l *link) write(ctx context.Context, frame, body []byte) error {
 		if len(stripe) > 0 {
 			parts = append(parts, stripe)
 		}
-		if conn, ok := l.conns[i].(*encrypted); ok {
+		if conn, ok := l.conns[i].(*encrypted); ok { // This is a connection with TLS.
 			return conn.writeAll(parts)
 		}
 		_, err := parts.WriteTo(l.conns[i])
@@ -104,7 +108,8 @@ func (l *link) next(ctx context.Context) ([]byte, error) {
 // read takes in frames until the link breaks. Credits bound how many wait in l.frames.
 func (l *link) read(p *pool) error {
 	var header [headerBytes]byte
-	in := []io.Reader{bufio.NewReaderSize(l.conns[0], minSharedFrame)} // a short frame needs only one system call
+	// in has a reader for each connection. The first is buffered, so that a short frame needs only one system call.
+	in := []io.Reader{bufio.NewReaderSize(l.conns[0], minSharedFrame)}
 	for _, conn := range l.conns[1:] {
 		in = append(in, conn)
 	}

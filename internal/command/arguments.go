@@ -21,6 +21,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// This file explains mistakes in a command line: first unknown flags, and from oneRecipe on misplaced arguments. "Network" in a name
+// means the model that a command takes.
+
 // suggestFlags makes a command and its subcommands answer an unknown flag with a suggestion. That is a recipe key if other
 // tools have such a flag, or else a flag with a similar name.
 func suggestFlags(cmd *cobra.Command) {
@@ -60,7 +63,7 @@ func typedValue(args []string, name string) string {
 func withValue(settings []string, value string) []string {
 	key, example, _ := strings.Cut(settings[0], "=")
 	switch {
-	case value == "", isNumber(example) && !isNumber(value):
+	case value == "", isNumber(example) && !isNumber(value): // The user has given no value, or text for a number.
 		return settings
 	case key == "batch.classes": // The value is a batch size.
 		if size, err := strconv.Atoi(value); err == nil {
@@ -82,7 +85,8 @@ func isNumber(text string) bool {
 // at least two classes.
 func batchSettings(size int) []string {
 	images := 4
-	for images > 1 && (size%images != 0 || size < 2*images) {
+	fits := func(images int) bool { return size%images == 0 && size >= 2*images }
+	for images > 1 && !fits(images) {
 		images--
 	}
 	return []string{fmt.Sprint("batch.classes=", size/images), fmt.Sprint("batch.images=", images)}
@@ -90,7 +94,7 @@ func batchSettings(size int) []string {
 
 // meantFlag returns the hint that is appended to the error for an unknown flag.
 func meantFlag(c *cobra.Command, name, value string) string {
-	settings := recipe.Elsewhere(name)
+	settings := recipe.Elsewhere(name) // the recipe's settings for what other tools call by that name, if any
 	if c.Flags().Lookup("set") != nil && len(settings) > 0 {
 		return " (did you mean --set " + strings.Join(withValue(settings, value), " --set ") + "?)"
 	}
@@ -101,15 +105,20 @@ func meantFlag(c *cobra.Command, name, value string) string {
 
 // oneRecipe checks that train has one argument. It explains the usual mistakes: images after the recipe, or a value after --resume.
 func oneRecipe(c *cobra.Command, args []string) error {
+	if len(args) != 2 {
+		return cobra.ExactArgs(1)(c, args)
+	}
+	hasResume, hasData := c.Flags().Changed("resume"), c.Flags().Changed("data")
 	// --resume takes a value only after "=", so a word that follows it arrives here as a second argument. That word is "auto", or
 	// else is taken for a path if it belongs to a run, or if --data has already named the images.
-	if len(args) == 2 && c.Flags().Changed("resume") && slices.Contains(args, resumeAuto) {
+	if hasResume && slices.Contains(args, resumeAuto) {
 		return errors.New("write --resume=auto with the equals sign")
 	}
-	if len(args) == 2 && c.Flags().Changed("resume") && (runOf(args[1]) != "" || c.Flags().Changed("data")) {
+	if hasResume && (runOf(args[1]) != "" || hasData) {
 		return resumeWithPath(args[1])
 	}
-	if len(args) == 2 && !c.Flags().Changed("data") && !job.IsImages(args[0]) && job.IsImages(args[1]) {
+	// A recipe is followed by images.
+	if !hasData && !job.IsImages(args[0]) && job.IsImages(args[1]) {
 		return fmt.Errorf("the images are a flag: %s %s --data %s", c.CommandPath(), quote(args[0]), quote(args[1]))
 	}
 	return cobra.ExactArgs(1)(c, args)
@@ -126,7 +135,7 @@ func runOf(path string) string {
 	if bucket.Is(path) {
 		return ""
 	}
-	for range 4 { // RUN/checkpoints/STEP/FILE
+	for range 4 { // The deepest such path has four components: RUN/checkpoints/STEP/FILE.
 		if rundir.Holds(path) {
 			return path
 		}

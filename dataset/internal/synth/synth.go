@@ -43,7 +43,7 @@ func Write(ctx context.Context, root string, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	products, images := plan(cfg, layout)
+	subjects, images := plan(cfg, layout)
 	write := func(name string, data []byte) error {
 		file := filepath.Join(root, filepath.FromSlash(name))
 		return scratch.WithRoom(root, func() error {
@@ -57,7 +57,7 @@ func Write(ctx context.Context, root string, cfg Config) error {
 	err = parallel.Each(ctx, runtime.GOMAXPROCS(0), len(images), func(i int) error {
 		defer generated(1)
 		im := images[i]
-		b, err := photograph(products[im.Class-1], im, cfg)
+		b, err := photograph(subjects[im.Class-1], im, cfg)
 		if err != nil {
 			return err
 		}
@@ -74,10 +74,10 @@ func Write(ctx context.Context, root string, cfg Config) error {
 	return nil
 }
 
-// plan designs the products, class 1 first, and lists their images in the order of the index.
+// plan designs the subject of each class, class 1 first, and lists their images in the order of the index.
 func plan(cfg Config, layout *Layout) ([]subject, []Image) {
 	var (
-		products []subject
+		subjects []subject
 		images   []Image
 	)
 	for class := 1; class <= cfg.Classes+cfg.TestClasses; class++ {
@@ -85,9 +85,9 @@ func plan(cfg Config, layout *Layout) ([]subject, []Image) {
 		// A class has up to two images fewer than cfg.Images, but at least 2.
 		n := cfg.Images - r.IntN(min(3, cfg.Images-1))
 		if cfg.Kind == Characters {
-			products = append(products, script.New(r))
+			subjects = append(subjects, script.New(r))
 		} else {
-			products = append(products, product.New(kindOf(class), r))
+			subjects = append(subjects, product.New(kindOf(class), r))
 		}
 		for view := range n {
 			im := Image{Class: class, View: view, super: 1, kind: "character", tested: class > cfg.Classes}
@@ -98,16 +98,18 @@ func plan(cfg Config, layout *Layout) ([]subject, []Image) {
 			images = append(images, im)
 		}
 	}
-	return products, images
+	return subjects, images
 }
 
+// kindOf returns the index in product.Kinds of a class's kind. The classes take the kinds in turn.
 func kindOf(class int) int { return (class - 1) % len(product.Kinds()) }
 
-// subject is what the images of a class show.
+// subject is what the images of a class show: a product or a handwritten character.
 type subject interface {
 	Photograph(side int, r *random.Rand) *image.RGBA
 }
 
+// photograph draws an image of a subject, and returns it as a JPEG file of a random quality.
 func photograph(p subject, im Image, cfg Config) ([]byte, error) {
 	r := random.Of(cfg.Seed, random.Synth, uint64(im.Class), uint64(im.View))
 	img := p.Photograph(cfg.Side, r)

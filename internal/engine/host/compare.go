@@ -29,6 +29,7 @@ func Compare(b *engine.Blocks, t *engine.Training, c engine.Comparison, share Sh
 		return nil, fmt.Errorf("engine: Training.Shards is %d, but a batch has at least one shard", t.Shards)
 	}
 	x := &comparison{Comparison: c, training: t, ctx: cmp.Or(c.Context, context.Background()), share: share, lossSum: engine.AsSum(t.Loss)}
+	// grad holds the float gradient of one shard at a time. That of the proxies borrows their part of b.Sums.
 	grad := metrix.Gradient{Embeddings: make([]float32, len(c.Rows)), Proxies: b.Proxies.Of(b.Sums)}
 	if c.Mixed != nil {
 		grad.Mixed = make([]float32, len(c.Mixed))
@@ -38,7 +39,8 @@ func Compare(b *engine.Blocks, t *engine.Training, c engine.Comparison, share Sh
 	for i := range values {
 		shard := c.First + i
 		// With fewer ranges of anchors than shards (Training.LossShards), only the first shard of each group evaluates t.Loss.
-		if _, _, evaluates := t.LossShard(shard); !evaluates && share == nil {
+		_, _, evaluates := t.LossShard(shard)
+		if share == nil && !evaluates {
 			continue
 		}
 		if err := x.ctx.Err(); err != nil {
@@ -78,10 +80,10 @@ func (x *comparison) evaluate(grad metrix.Gradient, shard int) (v engine.Value, 
 		v, err = x.share(grad, shard)
 		return v, proxies, err
 	}
-	// From here on, shard and shards count ranges of anchors.
-	shard, shards, _ := x.training.LossShard(shard)
+	// The anchors are divided into ranges, of which the shard evaluates one.
+	ownRange, ranges, _ := x.training.LossShard(shard)
 	if x.lossSum == nil {
-		v, err = x.training.Loss.Share(grad, x.Batch, x.Mix, shard, shards)
+		v, err = x.training.Loss.Share(grad, x.Batch, x.Mix, ownRange, ranges)
 		return v, proxies, err
 	}
 	// A supervised loss is a sum of terms. The first has the proxies and the mixup, and Complete adds the others below.
@@ -93,8 +95,10 @@ func (x *comparison) evaluate(grad metrix.Gradient, shard int) (v engine.Value, 
 		}
 	}
 	anchors := metrix.NumAnchors(loss.Form(), x.Batch)
-	lo, hi := anchors*shard/shards, anchors*(shard+1)/shards
-	if loss.Form().Anchors == metrix.Proxy { // the range is widened to whole blocks, which are rounded together
+	lo, hi := anchors*ownRange/ranges, anchors*(ownRange+1)/ranges
+	// If the anchors are proxies, only those of the range get a gradient. Their part is widened at both ends to multiples of
+	// exact.Block, since the values of a block are rounded together.
+	if loss.Form().Anchors == metrix.Proxy {
 		proxies.Lo = lo * x.Batch.Dim / exact.Block * exact.Block
 		proxies.Hi = min(proxies.Hi, (hi*x.Batch.Dim+exact.Block-1)/exact.Block*exact.Block)
 	}
@@ -103,7 +107,8 @@ func (x *comparison) evaluate(grad metrix.Gradient, shard int) (v engine.Value, 
 		return v, proxies, err
 	}
 	grad.Proxies = proxies.Of(grad.Proxies)
-	v, err = x.lossSum.Complete(x.ctx, grad, engine.Value{Clean: value.Clean, Mixed: value.Total - value.Clean}, x.Batch, shard, shards)
+	firstTerm := engine.Value{Clean: value.Clean, Mixed: value.Total - value.Clean}
+	v, err = x.lossSum.Complete(x.ctx, grad, firstTerm, x.Batch, ownRange, ranges)
 	return v, proxies, err
 }
 

@@ -46,8 +46,9 @@ func (f *File) Own(set *dataset.Set) *dataset.Set {
 	if set == nil || len(f.Images) != len(set.Train.Images)+len(set.Test.Images) {
 		return set
 	}
+	// runSet is a copy with the stored labels and groups. If these change nothing, set itself is returned.
 	runSet := *set
-	pool := sync.OnceValue(set.Pool)
+	pool := sync.OnceValue(set.Pool) // The pool is built only if a label differs.
 	runSet.Train = f.annotate(set.Train, 0, pool)
 	runSet.Test = f.annotate(set.Test, len(set.Train.Images), pool)
 	if f.Reading != nil {
@@ -73,7 +74,8 @@ func (f *File) annotate(s *dataset.Split, first int, pool func() *dataset.Split)
 		// The file has the pool's labels, and the pool uses one spelling for labels that look alike. So the stored label counts as
 		// another only if it differs from both the split's and the pool's.
 		isRenamed := disk.Text(result.Classes[im.Class]) != stored.Label && Identify(pool(), first+i).Label != stored.Label
-		if im == s.Images[i] && !isRenamed {
+		hasOtherFields := im != s.Images[i]
+		if !hasOtherFields && !isRenamed {
 			continue
 		}
 		if result == s { // This is the first difference.
@@ -92,14 +94,16 @@ func (f *File) annotate(s *dataset.Split, first int, pool func() *dataset.Split)
 // It does so only for a dataset that has no splits of its own (Halved) and is not packed. The first FirstHalf stored images
 // become its Train, and the others its Test.
 func (f *File) restrict(set *dataset.Set) *dataset.Set {
-	if _, packed := set.Packed(); packed || !set.Halved || f.FirstHalf < 0 || f.FirstHalf >= len(f.Images) {
+	_, packed := set.Packed()
+	listsBothHalves := f.FirstHalf >= 0 && f.FirstHalf < len(f.Images)
+	if packed || !set.Halved || !listsBothHalves {
 		return nil
 	}
 	pool, indices := set.Pool(), map[Identity]int{}
 	for i := range pool.Images {
 		indices[Identify(pool, i)] = i
 	}
-	order := make([]int, len(f.Images))
+	order := make([]int, len(f.Images)) // the index in the pool of each stored image
 	for k, im := range f.Images {
 		index, found := indices[im.Identity]
 		if !found {
@@ -107,7 +111,8 @@ func (f *File) restrict(set *dataset.Set) *dataset.Set {
 		}
 		order[k] = index
 	}
-	runSet := set.WithSplits(pool.Select(order[:f.FirstHalf]), pool.Select(order[f.FirstHalf:]), 0)
+	const validationClasses = 0
+	runSet := set.WithSplits(pool.Select(order[:f.FirstHalf]), pool.Select(order[f.FirstHalf:]), validationClasses)
 	if runSet.Digest() != f.Digest {
 		return nil
 	}
