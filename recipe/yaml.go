@@ -14,7 +14,8 @@ import (
 // maxSource is how many bytes are read at most. A recipe has about 2 KiB.
 const maxSource = 64 << 10
 
-// parseYAML reads the subset of YAML that recipes use: one document of mappings, lists and scalars.
+// parseYAML reads the subset of YAML that recipes use: one document of mappings, lists and scalars. file names the source in
+// errors, and is the path of a file or an override, "--set ...". An empty source gives an empty mapping.
 func parseYAML(file string, src []byte) (*yaml.Node, error) {
 	if len(src) > maxSource {
 		return nil, tooLarge(file, int64(len(src)))
@@ -29,17 +30,19 @@ func parseYAML(file string, src []byte) (*yaml.Node, error) {
 	if errors.Is(err, io.EOF) {
 		return &yaml.Node{Kind: yaml.MappingNode}, nil
 	}
-	// A recipe is one document, so the decoding of a second one must end in io.EOF.
-	if err == nil {
-		err = d.Decode(&second)
+	if err != nil {
+		return nil, syntaxError(file, text, err)
 	}
+	// A recipe is one document, so the decoding of a second one must end in io.EOF.
+	err = d.Decode(&second)
 	if err == nil {
 		return nil, fmt.Errorf("%s: the file holds several YAML documents; a recipe is one", at(file, second.Line))
 	}
 	if !errors.Is(err, io.EOF) {
 		return nil, syntaxError(file, text, err)
 	}
-	return first.Content[0], check(file, first.Content[0])
+	root := first.Content[0]
+	return root, check(file, root)
 }
 
 func tooLarge(file string, bytes int64) error {
@@ -87,9 +90,9 @@ func check(file string, n *yaml.Node) error {
 	if n.Kind == yaml.AliasNode || n.Anchor != "" || n.Style&yaml.TaggedStyle != 0 {
 		return fmt.Errorf("%s: recipes do not use YAML's anchors, aliases and tags; write the value out", at(file, n.Line))
 	}
-	lines := map[string]int{}
+	lines := map[string]int{} // the line of each key so far
 	for i, inner := range n.Content {
-		if n.Kind == yaml.MappingNode && i%2 == 0 {
+		if n.Kind == yaml.MappingNode && i%2 == 0 { // A mapping has its keys and values in turn.
 			if first, twice := lines[inner.Value]; twice {
 				return fmt.Errorf("%s: %s is given twice, first at %s", at(file, inner.Line), quote(inner.Value), at(file, first))
 			}

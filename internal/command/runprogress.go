@@ -30,63 +30,66 @@ type runProgress struct {
 	score, fault, warning string
 }
 
+// progress begins to show a run, which is starting.
 func (p *printer) progress() *runProgress {
 	p.live(progress.Status{Stage: progress.Starting})
 	return &runProgress{view: p, beganAt: time.Now(), loggedWork: map[string]bool{}}
 }
 
 // Update shows what the coordinator knows of the run.
-func (b *runProgress) Update(s *api.RunStatus, totalSteps int64) {
+func (r *runProgress) Update(s *api.RunStatus, totalSteps int64) {
 	if s == nil {
 		return
 	}
 	if s.Last != nil && totalSteps > 1 { // A head search has one step, and prints its own tables.
-		b.noteScore(s.Last)
+		r.noteScore(s.Last)
 	}
-	b.noteProblems(s)
-	if b.view.console != nil {
-		b.draw(s)
-	} else if time.Since(b.lastLineAt) >= firstLine {
-		b.log(s, totalSteps)
+	r.noteProblems(s)
+	// Without a terminal, the first line of work comes after the delay firstLine, and lines are at least that far apart.
+	if onTerminal := r.view.console != nil; onTerminal {
+		r.draw(s)
+	} else if time.Since(r.lastLineAt) >= firstLine {
+		r.log(s, totalSteps)
 	}
 }
 
 // noteScore tells a new score.
-func (b *runProgress) noteScore(last *api.Score) {
+func (r *runProgress) noteScore(last *api.Score) {
 	score := fmt.Sprintf("R@1 %.1f%%", 100*last.RecallAt1)
+	// SampledFrom is the number of all queries, if the evaluation took only a sample of them.
 	var m scoring.Reported
 	if json.Unmarshal(last.Metrics, &m) == nil && m.SampledFrom > 0 {
 		score += fmt.Sprintf(", standard error %.1f (%d of %d queries)", 100*m.StandardError(), m.Queries+m.Skipped, m.SampledFrom)
 	}
 	score += onImages(last)
-	if score != b.score {
-		b.score = score
-		b.Note(event.Event{Text: fmt.Sprintf("step %d: %s", last.Step, score)})
+	if score != r.score {
+		r.score = score
+		r.Note(event.Event{Text: fmt.Sprintf("step %d: %s", last.Step, score)})
 	}
 }
 
 // noteProblems tells new faults and warnings of the workers.
-func (b *runProgress) noteProblems(s *api.RunStatus) {
+func (r *runProgress) noteProblems(s *api.RunStatus) {
 	fault := strings.Join(faults(s), "; ")
-	if fault != "" && fault != b.fault {
+	if fault != "" && fault != r.fault {
 		e := event.Event{Kind: event.Warning, Code: event.Incident, Prefix: "FAULT: ", Text: fault, Remedy: "Test that machine with `metrix doctor`."}
-		if s.Members[0].Progress.Unwritable {
+		if s.Members[0].Progress.Unwritable { // The first member cannot write the output folder.
 			e.Remedy = "Free space there, or mount it again; training continues meanwhile."
 		}
-		b.Note(e)
+		r.Note(e)
 	}
-	b.fault = fault
-	if text := modelWarning(s); text != "" && text != b.warning {
-		b.warning = text
+	r.fault = fault
+	if text := modelWarning(s); text != "" && text != r.warning {
+		r.warning = text
 		e := event.Warn(text)
 		e.Code = event.Incident
 		e.Lasting = true
-		b.Note(e)
+		r.Note(e)
 	}
 }
 
 // draw sets the live line.
-func (b *runProgress) draw(s *api.RunStatus) {
+func (r *runProgress) draw(s *api.RunStatus) {
 	// stage.Of derives the run's stage and the progress within it. A run that is in no stage is shown as writing its results.
 	now := stage.Of(s)
 	now.Stage = cmp.Or(now.Stage, progress.Writing)
@@ -97,48 +100,49 @@ func (b *runProgress) draw(s *api.RunStatus) {
 		}
 		figures = append(figures, stepFigures(s)...)
 	}
-	b.view.live(now, figures...)
+	r.view.live(now, figures...)
 }
 
 // log writes a line if there is news.
-func (b *runProgress) log(s *api.RunStatus, totalSteps int64) {
+func (r *runProgress) log(s *api.RunStatus, totalSteps int64) {
 	// Doing describes long work other than training steps. Its line takes the place of the steps'.
 	if len(s.Members) > 0 && s.Members[0].Progress.Doing != "" {
 		doing := usertext.Line(s.Members[0].Progress.Doing)
 		work := stage.Of(s).What
-		if time.Since(b.beganAt) >= firstLine && doing != b.lastWork && b.isDue(work) {
-			b.lastWork = doing
-			b.logLine(work, doing)
+		if time.Since(r.beganAt) >= firstLine && doing != r.lastWork && r.isDue(work) {
+			r.lastWork = doing
+			r.logLine(work, doing)
 		}
 		return
 	}
 	figures := stepFigures(s)
 	// A head search, which counts as one step, has no steps to report.
-	if len(figures) == 0 || totalSteps == 1 || int64(s.Step) == b.lastStep || !b.isDue(progress.Steps) {
+	hasNews := len(figures) > 0 && totalSteps != 1 && int64(s.Step) != r.lastStep
+	if !hasNews || !r.isDue(progress.Steps) {
 		return
 	}
 	if now := stage.Of(s); now.What == progress.Steps && now.Left() > 0 {
 		figures = append(figures, fmt.Sprintf("%v left", now.Left().Round(time.Second)))
 	}
-	b.lastStep = int64(s.Step)
-	b.logLine(progress.Steps, append([]string{fmt.Sprintf("step %d of %d", s.Step, totalSteps)}, figures...)...)
+	r.lastStep = int64(s.Step)
+	r.logLine(progress.Steps, append([]string{fmt.Sprintf("step %d of %d", s.Step, totalSteps)}, figures...)...)
 }
 
-// isDue reports whether a kind of work gets a line now.
-func (b *runProgress) isDue(work string) bool {
-	return !b.loggedWork[work] || time.Since(b.lastLineAt) >= lineInterval
+// isDue reports whether a kind of work gets a line now: if it has had none yet, or the last line of any kind is old enough.
+func (r *runProgress) isDue(work string) bool {
+	return !r.loggedWork[work] || time.Since(r.lastLineAt) >= lineInterval
 }
 
-func (b *runProgress) logLine(work string, figures ...string) {
-	b.loggedWork[work] = true
-	b.lastLineAt = time.Now()
-	b.Note(event.OfProgress(figures...))
+func (r *runProgress) logLine(work string, figures ...string) {
+	r.loggedWork[work] = true
+	r.lastLineAt = time.Now()
+	r.Note(event.OfProgress(figures...))
 }
 
 // Note writes a line of its own above the live line.
-func (b *runProgress) Note(e event.Event) {
+func (r *runProgress) Note(e event.Event) {
 	e.Prefix = "  " + e.Prefix
-	b.view.Send(e)
+	r.view.Send(e)
 }
 
 // stepFigures are the loss and the throughput, as far as they are known. A run that has just begun or resumed has neither.

@@ -23,6 +23,9 @@ import (
 // can therefore be read again without the shard: with another label, by another schema, or together with all other shards.
 //
 // A reference has the first bytes of its image, which tell the format, then referenceMark, the part and the image's number there.
+// Both numbers are little-endian uint32. For example, this is image 5 of part 2:
+//
+//	the first 12 bytes of the file, "\x00ref", 02 00 00 00, 05 00 00 00
 const (
 	referenceMark  = "\x00ref"
 	referenceBytes = codec.SniffBytes + len(referenceMark) + 8
@@ -31,17 +34,18 @@ const (
 // TakeImages stores some images, and adds an entry for each to the index of the part. The images of a Parquet file have empty names.
 type TakeImages func(x *PartIndex, names []string, files [][]byte) error
 
-// ScanShard reads a shard, and passes its images to take in their order, in batches of up to batchSize images.
+// ScanShard reads a shard, and passes its images to take in their order, in batches of up to batchSize images. The shard is the
+// file from in the place f, and part is the number of the part that it becomes.
 func ScanShard(ctx context.Context, f *listing.Place, from listing.File, part, batchSize int, take TakeImages) (*PartIndex, error) {
-	w := &shardScanner{PartIndex: PartIndex{Faults: map[int]string{}}, ctx: ctx, part: part, batchSize: batchSize, take: take}
+	s := &shardScanner{PartIndex: PartIndex{Faults: map[int]string{}}, ctx: ctx, part: part, batchSize: batchSize, take: take}
 	err := f.Read(ctx, from, func(file *os.File) (err error) {
-		w.Listing, err = archive.Scan(f.Path(from.Name), file, wantedBytes, w.standIn)
+		s.Listing, err = archive.Scan(f.Path(from.Name), file, wantedBytes, s.standIn)
 		return err
 	})
-	if err == nil && len(w.waiting) > 0 {
-		err = w.flush()
+	if err == nil && len(s.waiting) > 0 {
+		err = s.flush()
 	}
-	return &w.PartIndex, err
+	return &s.PartIndex, err
 }
 
 // mostWaitingBytes limits the total size of the images that take gets at a time.
@@ -56,7 +60,7 @@ type shardScanner struct {
 	take      TakeImages
 
 	waiting      [][]byte // waiting are the images that have a reference, and are not taken yet.
-	names        []string
+	names        []string // names are the file names of the waiting images.
 	waitingBytes int
 }
 
@@ -64,15 +68,15 @@ type shardScanner struct {
 // labels, and none of others. It refuses a file that may hold labels if the file is larger than its reader would accept.
 func wantedBytes(name string, size int64, head []byte) (int64, error) {
 	const mostIndexBytes = 16 << 20 // The index of a benchmark has a few MiB.
-	limit := int64(rows.MaxTableLine)
-	// Tables and images are needed whole, at any size. A .txt or .mat file may be the index of a benchmark, and any other file that
-	// may hold labels has the limit of one line of a table.
+	// Tables and images are needed whole, at any size. The name is tested before the contents.
+	var limit int64
 	switch {
 	case choice.IsTableName(name):
 		return size, nil
-	case path.Ext(name) == ".txt" || path.Ext(name) == ".mat":
+	case path.Ext(name) == ".txt" || path.Ext(name) == ".mat": // Such a file may be the index of a benchmark.
 		limit = mostIndexBytes
 	case listing.MayHoldLabels.MatchString(name):
+		limit = int64(rows.MaxTableLine)
 	case isImage(name, head):
 		return size, nil
 	default:
@@ -84,36 +88,44 @@ func wantedBytes(name string, size int64, head []byte) (int64, error) {
 	return size, nil
 }
 
+// isImage reports whether a file of a shard is an image, by its name or its first bytes. Only the images of a Parquet file have no name.
 func isImage(name string, head []byte) bool {
 	format := codec.Sniff(head)
 	return name == "" || codec.IsImageName(name) || format != nil && format.Decode != nil
 }
 
 // standIn is an archive.StandIn. It replaces an image with a reference, and keeps the contents of a file that may be a label or a table.
-func (w *shardScanner) standIn(name string, data []byte) (string, error) {
+func (s *shardScanner) standIn(name string, data []byte) (string, error) {
 	head := string(data[:min(len(data), codec.SniffBytes)])
-	// Files that may hold labels are kept, by their name or as short texts. An image goes on to get its reference. Of any other
-	// file, only the first bytes are kept.
+	// Files that may hold labels are kept, by their name or as short texts. Of a file that is neither that nor an image, only the
+	// first bytes are kept.
 	switch {
 	case listing.MayHoldLabels.MatchString(name):
-		return string(data), w.ctx.Err()
+		return string(data), s.ctx.Err()
 	case isImage(name, data):
+		return s.addImage(name, head, data)
 	case mayBeLabel(data):
-		return string(data), w.ctx.Err()
-	default:
-		return head + "\xff\x00\x00\x00", w.ctx.Err() // As a label, this stub is refused like the file, also after a byte-order mark.
+		return string(data), s.ctx.Err()
 	}
+	// With this ending, the stub is refused as a label, like the file, even if head has a byte-order mark.
+	const notText = "\xff\x00\x00\x00"
+	return head + notText, s.ctx.Err()
+}
+
+// addImage adds an image to the waiting ones, which it flushes if they fill a batch. It returns the image's reference. head is the
+// first bytes of data.
+func (s *shardScanner) addImage(name, head string, data []byte) (string, error) {
 	reference := append(make([]byte, codec.SniffBytes, referenceBytes), referenceMark...)
 	copy(reference, head)
-	reference = binary.LittleEndian.AppendUint32(reference, uint32(w.part))
-	reference = binary.LittleEndian.AppendUint32(reference, uint32(len(w.Images)+len(w.waiting)))
-	w.waiting = append(w.waiting, data)
-	w.names = append(w.names, name)
-	w.waitingBytes += len(data)
-	if len(w.waiting) < w.batchSize && w.waitingBytes < mostWaitingBytes {
+	reference = binary.LittleEndian.AppendUint32(reference, uint32(s.part))
+	reference = binary.LittleEndian.AppendUint32(reference, uint32(len(s.Images)+len(s.waiting)))
+	s.waiting = append(s.waiting, data)
+	s.names = append(s.names, name)
+	s.waitingBytes += len(data)
+	if len(s.waiting) < s.batchSize && s.waitingBytes < mostWaitingBytes {
 		return string(reference), nil
 	}
-	return string(reference), w.flush()
+	return string(reference), s.flush()
 }
 
 // mayBeLabel reports whether a file is a short text.
@@ -125,11 +137,12 @@ func mayBeLabel(data []byte) bool {
 	return utf8.ValidString(text)
 }
 
-func (w *shardScanner) flush() error {
-	err := w.take(&w.PartIndex, w.names, w.waiting)
-	w.waiting = nil
-	w.names = nil
-	w.waitingBytes = 0
+// flush passes the waiting images to take, which adds them to s.Images.
+func (s *shardScanner) flush() error {
+	err := s.take(&s.PartIndex, s.names, s.waiting)
+	s.waiting = nil
+	s.names = nil
+	s.waitingBytes = 0
 	return err
 }
 

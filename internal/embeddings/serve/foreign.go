@@ -47,18 +47,20 @@ func withinOneTypo(a, b string) bool {
 	return max(len(a), len(b)) <= 1 || swapped
 }
 
-// ignore notes a parameter that the route does not take, or refuses it.
+// ignore notes a parameter that the route does not take, or refuses it. A question is a parsed request, and its method unknown
+// returns the refusal.
 func (q *question) ignore(name string) error {
-	name = fmt.Sprintf("%.100s", name)
-	switch {
-	case resemblesOurs(name):
+	name = fmt.Sprintf("%.100s", name) // the first 100 characters
+	if resemblesOurs(name) {
 		return q.unknown(name)
-	case slices.Contains(q.ignored, name):
-	case len(q.ignored) == maxIgnored:
-		return fmt.Errorf("the request has more than %d parameters that this route does not take; leave them out", maxIgnored)
-	default:
-		q.ignored = append(q.ignored, name)
 	}
+	if slices.Contains(q.ignored, name) {
+		return nil
+	}
+	if len(q.ignored) == maxIgnored {
+		return fmt.Errorf("the request has more than %d parameters that this route does not take; leave them out", maxIgnored)
+	}
+	q.ignored = append(q.ignored, name)
 	return nil
 }
 

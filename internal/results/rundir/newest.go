@@ -27,7 +27,7 @@ const (
 // stepName is the name of a checkpoint's folder below the output.
 func stepName(dir string, step int64) string { return fmt.Sprintf("%s/step-%08d", dir, step) }
 
-// steps lists the checkpoints or best models of the output, by their names alone.
+// steps lists the steps of the checkpoints or best models in the subfolder dir of the output, by their names alone.
 func (w *Writer) steps(dir string) (steps []int64, err error) {
 	return listSteps(w.ctx, w.output, dir)
 }
@@ -37,7 +37,8 @@ func (w *Writer) steps(dir string) (steps []int64, err error) {
 func (w *Writer) ahead(own run.Step) (newest int64, err error) {
 	steps, err := w.steps(checkpointsName)
 	for _, step := range steps {
-		if _, isDamaged := w.damagedSteps.Load(step); step > int64(own) && !isDamaged {
+		_, isDamaged := w.damagedSteps.Load(step)
+		if step > int64(own) && !isDamaged {
 			newest = max(newest, step)
 		}
 	}
@@ -57,8 +58,9 @@ func (w *Writer) manifest(step int64) (m checkpoint.Manifest, err error) {
 	return m, err
 }
 
-// Describe returns the address and the manifest of the newest checkpoint, with the small tensor files named in groups. It reads
-// no weights.
+// Describe returns the address and the manifest of the newest checkpoint, with the tensors of some small files. groups names
+// these without their extension, such as ImagesFile, and those that the checkpoint lacks are left out. Describe reads no weights.
+// If there is no checkpoint after step 0, the error is checkpoint.ErrNone.
 func (w *Writer) Describe(groups ...string) (address string, c Contents, err error) {
 	step, err := w.ahead(0)
 	if step == 0 {
@@ -72,13 +74,19 @@ func (w *Writer) Describe(groups ...string) (address string, c Contents, err err
 	c.Files = map[string][]checkpoint.Tensor{}
 	for _, group := range groups {
 		name := group + ".safetensors"
-		if want, listed := c.Manifest.Files[name]; listed && err == nil {
-			c.Files[group], err = w.readTensors(path.Join(folder, name), want)
+		want, listed := c.Manifest.Files[name]
+		if !listed {
+			continue
+		}
+		c.Files[group], err = w.readTensors(path.Join(folder, name), want)
+		if err != nil {
+			break
 		}
 	}
 	return w.Address(filepath.Join(w.out, folder)), c, err
 }
 
+// readTensors reads a tensor file of the output, and checks it against want, its entry in the manifest.
 func (w *Writer) readTensors(name string, want checkpoint.File) ([]checkpoint.Tensor, error) {
 	content, _, err := w.read(name)
 	if err != nil {
@@ -92,7 +100,7 @@ func (w *Writer) readTensors(name string, want checkpoint.File) ([]checkpoint.Te
 
 // Fetched is a verified checkpoint on this machine.
 type Fetched struct {
-	Folder  string
+	Folder  string               // where the checkpoint is on this machine
 	Address string               // where the checkpoint is in the output
 	Skipped []checkpoint.Skipped // the newer checkpoints that cannot be used
 
@@ -107,11 +115,13 @@ func (f Fetched) Release() {
 // Fetch returns the newest usable checkpoint, if that is later than the step after. Otherwise the error is checkpoint.ErrNone.
 // It may run concurrently with Store and with itself. Release must be called, also after an error.
 func (w *Writer) Fetch(ctx context.Context, after run.Step) (f Fetched, err error) {
+	// On a disk, the checkpoint is read in place. From an object store, it is downloaded into this worker's own folder, w.out.
 	if w.remote == nil {
 		f.Folder, f.Skipped, err = checkpoint.Find(Checkpoints(w.out))
 	} else {
 		f.copies = filepath.Join(w.out, "loading", rand.Text())
-		f.Folder, f.Skipped, err = checkpoint.Fetch(ctx, w.remote.Folder, checkpointsName, f.copies, int64(after)+1, math.MaxInt64)
+		firstStep, lastStep := int64(after)+1, int64(math.MaxInt64)
+		f.Folder, f.Skipped, err = checkpoint.Fetch(ctx, w.remote.Folder, checkpointsName, f.copies, firstStep, lastStep)
 	}
 	for _, s := range f.Skipped {
 		if step, ok := checkpoint.StepOf(filepath.Base(s.Path)); ok {

@@ -9,6 +9,9 @@ import (
 	"time"
 )
 
+// This file ends a Board, which serves the dashboard of a command. A viewer is a browser tab in which the dashboard is open. It
+// asks for the page again and again, until it gets the last page.
+
 const (
 	// refreshInterval is the time between two requests of an open dashboard.
 	refreshInterval = 2 * time.Second
@@ -46,9 +49,10 @@ type ending struct {
 	mu        sync.Mutex
 	viewers   map[string]time.Time // time of the last request of each open dashboard, by its random name
 	allServed chan struct{}        // nil before the end; closed once every viewer has got the last page
-	report    []byte
+	report    []byte               // the run's report; nil before the end, and if there is none
 }
 
+// end marks the end, and waits until all viewers have got the last page, or for refreshPatience. Further calls do nothing.
 func (e *ending) end(report []byte) {
 	e.mu.Lock()
 	if e.allServed != nil {
@@ -92,18 +96,20 @@ func (e *ending) visit(r *http.Request) (ended bool, report []byte) {
 	return false, nil
 }
 
-// serveLast answers with the final page, after which a viewer sends no more requests.
+// serveLast answers with the final page, after which a viewer sends no more requests. It may be called only after visit has
+// reported the end.
 func (e *ending) serveLast(w http.ResponseWriter, r *http.Request, page []byte) {
-	w.Header().Set("Metrix-Report", "1")
+	w.Header().Set("Metrix-Report", "1")                      // This tells the viewer's script that the page is the last.
 	w.Header().Set("Content-Length", strconv.Itoa(len(page))) // The answer is then whole even if the server closes now.
 	if _, err := w.Write(page); err != nil || http.NewResponseController(w).Flush() != nil {
 		return
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	waiting := len(e.viewers)
+	// Only the request that removes the last viewer closes the channel, so it is closed once.
+	hadViewers := len(e.viewers) > 0
 	delete(e.viewers, r.URL.Query().Get("refresh"))
-	if waiting > 0 && len(e.viewers) == 0 {
+	if hadViewers && len(e.viewers) == 0 {
 		close(e.allServed)
 	}
 }

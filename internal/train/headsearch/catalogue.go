@@ -32,11 +32,12 @@ type guess struct {
 
 // validateGuesses scores the pretrained model and the whitenings with guessed labels, and returns them in that order. The first
 // whitening has fixedShrinkage, and is the only one if there are no folds. Another has the given shrinkage, which suits the labelled
-// images, if that is lower.
+// images, if that is lower. A last one adds the inner blocks, if they are optional. Broken images are removed from s.Unlabelled.
 func (s *Search) validateGuesses(ctx context.Context, folds []split.Fold, shrinkage float64) ([]scoring.Candidate, error) {
 	// A broken image has a row of zeros, and is dropped.
 	rows := slices.Collect(slices.Chunk(s.Unlabelled, s.width()))
 	s.Unlabelled = slices.Concat(slices.DeleteFunc(rows, evaluate.IsZero)...)
+	// A candidate is appended by value, so each further one is the one before with one change.
 	whitening := scoring.Candidate{InnerBlocks: s.OnlyInner, Shrinkage: fixedShrinkage, Guessed: len(s.Unlabelled) / s.width()}
 	all := []scoring.Candidate{{}, whitening} // the zero candidate is the pretrained model
 	if len(folds) == 0 {
@@ -50,6 +51,7 @@ func (s *Search) validateGuesses(ctx context.Context, folds []split.Fold, shrink
 		whitening.InnerBlocks = true
 		all = append(all, whitening)
 	}
+	// Share spreads one fit for each fold and candidate over the workers. tally turns their sums into the candidates' scores.
 	n := len(all)
 	sums, err := s.Share(ctx, "guessed labels", n*len(folds), sumWidth, func(ctx context.Context, i int, dst []float32) error {
 		candidate, fold := all[i%n], folds[i/n]
@@ -64,15 +66,18 @@ func (s *Search) validateGuesses(ctx context.Context, folds []split.Fold, shrink
 // than chance.
 func (s *Search) addGuesses(ctx context.Context, r *Result, best int, folds []split.Fold) (chosen int, err error) {
 	// r.Candidates begins with the pretrained model and the best plain whitening, whose shrinkage is also tried with guesses.
-	all, err := s.validateGuesses(ctx, folds, r.Candidates[1].Shrinkage)
+	base, plainWhitening := r.Candidates[0], r.Candidates[1]
+	all, err := s.validateGuesses(ctx, folds, plainWhitening.Shrinkage)
 	if err != nil {
 		return 0, err
 	}
-	base := r.Candidates[0]
-	guessed := all[1+s.choose(all[1:], base)]
+	// choose returns the index of the best candidate, given the pretrained model as the base.
+	whitenings := all[1:]
+	guessed := whitenings[s.choose(whitenings, base)]
 	r.Candidates = append(r.Candidates, guessed)
 	// Merit is the score by which heads are selected, here without the penalty for a trained head. Margin is a standard error.
-	behind := r.Candidates[best].Merit(false, base.Jobs) - guessed.Merit(false, base.Jobs)
+	const trained = false
+	behind := r.Candidates[best].Merit(trained, base.Jobs) - guessed.Merit(trained, base.Jobs)
 	if s.Plan.TrustsGuesses() && behind <= guessed.Margin() {
 		return len(r.Candidates) - 1, nil
 	}
@@ -87,7 +92,7 @@ func (s *Search) searchCatalogue(ctx context.Context, folds []split.Fold) (*Resu
 		return nil, err
 	}
 	r := &Result{Candidates: all}
-	chosen := &all[1]
+	chosen := &all[1] // the first whitening, which follows the pretrained model
 	if len(folds) > 0 {
 		chosen = &all[s.choose(all, all[0])]
 	}
@@ -105,6 +110,7 @@ func (s *Search) guessedWhitening(ctx context.Context, c scoring.Candidate, imag
 	labelled := s.Plan.Pool.Select(images)
 	features := s.rows(images, width)
 	var kept []guess
+	// In the first round h is nil, which leaves the features as they are.
 	for round := range guessRounds {
 		if kept, err = s.guessLabels(ctx, h, features, labelled, kept); err != nil {
 			return nil, err
@@ -121,7 +127,8 @@ func (s *Search) guessedWhitening(ctx context.Context, c scoring.Candidate, imag
 			all[i] = i
 		}
 		// Only the last round takes the inner blocks, because guessLabels applies a head to the pooled features alone.
-		h, err = extended.whitening(ctx, scoring.Candidate{InnerBlocks: c.InnerBlocks && round == guessRounds-1, Shrinkage: c.Shrinkage}, all)
+		isLastRound := round == guessRounds-1
+		h, err = extended.whitening(ctx, scoring.Candidate{InnerBlocks: c.InnerBlocks && isLastRound, Shrinkage: c.Shrinkage}, all)
 		if err != nil {
 			return nil, err
 		}
@@ -174,7 +181,8 @@ func confidentHalf(guesses []guess, classes int) (kept []guess) {
 // centredEmbeddings returns embeddings that are centred on their own mean and then normalised. Centring removes what all studio images or all
 // photographs have in common.
 func (s *Search) centredEmbeddings(ctx context.Context, h Head, features []float32) ([]float32, error) {
-	x, err := h.Apply(ctx, columns(features, s.width(), 0, s.Dim), s.Dim)
+	pooled := columns(features, s.width(), 0, s.Dim)
+	x, err := h.Apply(ctx, pooled, s.Dim)
 	mean := make([]float64, s.Dim)
 	for i, v := range x {
 		mean[i%s.Dim] += float64(v) / float64(len(x)/s.Dim)
@@ -222,7 +230,8 @@ func (s *Search) assign(ctx context.Context, x, centroids []float32) (guesses []
 	}
 	err = s.softmax(ctx, x, centroids, weights, func(p []float64) {
 		confidence := slices.Max(p)
-		guesses = append(guesses, guess{image: len(guesses), class: max(0, slices.Index(p, confidence)), confidence: confidence})
+		class := max(0, slices.Index(p, confidence)) // Index does not find a NaN.
+		guesses = append(guesses, guess{image: len(guesses), class: class, confidence: confidence})
 	})
 	return guesses, err
 }

@@ -22,14 +22,17 @@ type frozenBackbone struct {
 	inner      *innerModel    // nil unless the search decides on inner blocks
 	pool       *dataset.Split // all images of the dataset, including held-out ones; or the sample of a head search
 	unlabelled *dataset.Split // the unlabelled images of a catalogue; nil for other data
-	bySplit    map[*dataset.Split]*featureRows
+
+	// bySplit has the features that are at hand. Those of pool and unlabelled are computed (gather). Those of any other split are
+	// copied from the pool's (selectRows), and have only the field rows.
+	bySplit map[*dataset.Split]*featureRows
 }
 
 // featureRows are the features of a split.
 type featureRows struct {
-	rows   []float32
-	hashes []string // content hash of each image
-	// the images in groups whose features are computed together; nil until the images have been hashed
+	rows   []float32 // one row of features for each image
+	hashes []string  // content hash of each image
+	// blocks lists the images of each batch in which features are computed. It is nil until the images have been hashed.
 	blocks   [][]int
 	done     []bool              // for each block, whether this worker has its features
 	complete bool                // this worker has the features of all images
@@ -56,12 +59,12 @@ func newFrozenBackbone(cfg *Config) (*frozenBackbone, error) {
 }
 
 // weights returns the weights and statistics that no step trains.
-func (t *frozenBackbone) weights() [][]float32 {
-	blocks := [][]float32{t.blocks.Backbone.Of(t.blocks.Weights), t.blocks.Buffers}
-	if t.inner != nil {
-		blocks = append(blocks, t.inner.head)
+func (b *frozenBackbone) weights() [][]float32 {
+	frozen := [][]float32{b.blocks.Backbone.Of(b.blocks.Weights), b.blocks.Buffers}
+	if b.inner != nil {
+		frozen = append(frozen, b.inner.head)
 	}
-	return blocks
+	return frozen
 }
 
 // GatherFeatures gives all ranks the features of the training and the evaluation images, if features are cached.
@@ -83,12 +86,12 @@ func (t *Training) GatherFeatures(ctx context.Context, g *Group) error {
 }
 
 // gatherPool gives all ranks the features of the pool, and of a catalogue's unlabelled images.
-func (t *frozenBackbone) gatherPool(ctx context.Context, g *Group) error {
-	for _, images := range []*dataset.Split{t.pool, t.unlabelled} {
+func (b *frozenBackbone) gatherPool(ctx context.Context, g *Group) error {
+	for _, images := range []*dataset.Split{b.pool, b.unlabelled} {
 		if images == nil {
 			continue
 		}
-		if err := t.gather(ctx, g, images); err != nil {
+		if err := b.gather(ctx, g, images); err != nil {
 			return fmt.Errorf("features: %w", err)
 		}
 	}
@@ -114,15 +117,15 @@ func (t *Training) GatherFeaturesOf(ctx context.Context, g *Group, split *datase
 // Extractor is the network that computes the cached features, with inner blocks if the run may use them.
 func (t *Training) Extractor() *model.Network { return t.backbone.extractorNetwork() }
 
-// PoolFeatures returns the cached features of the pool, by Plan.FeatureRow, after GatherFeatures.
+// PoolFeatures returns the cached features of the pool, after GatherFeatures. Plan.FeatureRow gives the row of an image.
 func (t *Training) PoolFeatures() []float32 { return t.backbone.bySplit[t.backbone.pool].rows }
 
 // prepare gives all workers the features of a split that is to be embedded. They are copied from those of the pool.
-func (t *frozenBackbone) prepare(ctx context.Context, g *Group, split *dataset.Split) error {
-	if err := t.gather(ctx, g, t.pool); err != nil {
+func (b *frozenBackbone) prepare(ctx context.Context, g *Group, split *dataset.Split) error {
+	if err := b.gather(ctx, g, b.pool); err != nil {
 		return fmt.Errorf("features: %w", err)
 	}
-	t.selectRows(split, keepBroken)
+	b.selectRows(split, keepBroken)
 	return nil
 }
 
@@ -135,21 +138,21 @@ const (
 )
 
 // selectRows copies the features of a split from the pool, unless the split has them already. The pool must have been gathered.
-func (t *frozenBackbone) selectRows(split *dataset.Split, broken brokenRows) {
-	if t.bySplit[split] == nil {
-		t.bySplit[split] = &featureRows{rows: t.fromPool(split, broken)}
+func (b *frozenBackbone) selectRows(split *dataset.Split, broken brokenRows) {
+	if b.bySplit[split] == nil {
+		b.bySplit[split] = &featureRows{rows: b.fromPool(split, broken)}
 	}
 }
 
-// fromPool returns the features of a split.
-func (t *frozenBackbone) fromPool(split *dataset.Split, broken brokenRows) (rows []float32) {
+// fromPool returns a copy of the features of a split, without those of inner blocks.
+func (b *frozenBackbone) fromPool(split *dataset.Split, broken brokenRows) (rows []float32) {
 	// A row of the pool may have inner blocks after the plain network's features, so stride can exceed width.
-	width, pool := t.network.Features.Size(), t.bySplit[t.pool].rows
-	stride := t.width()
+	width, pool := b.network.Features.Size(), b.bySplit[b.pool].rows
+	stride := b.width()
 	intactRow := map[int][]float32{} // features of an intact image of each class
 	for i, im := range split.Images {
 		// Place is the image's index in the pool. A broken image has a row of zeros there.
-		row := pool[t.cfg.Data.Place(split, i)*stride:][:width]
+		row := pool[b.cfg.Data.Place(split, i)*stride:][:width]
 		rows = append(rows, row...)
 		if !evaluate.IsZero(row) {
 			intactRow[im.Class] = row
@@ -166,11 +169,11 @@ func (t *frozenBackbone) fromPool(split *dataset.Split, broken brokenRows) (rows
 
 // gather gives all workers the features of all images of a split. If one worker has them, it broadcasts them to the workers that have
 // joined since. Otherwise each worker computes a part.
-func (t *frozenBackbone) gather(ctx context.Context, g *Group, split *dataset.Split) error {
-	width, features := t.width(), t.bySplit[split]
+func (b *frozenBackbone) gather(ctx context.Context, g *Group, split *dataset.Split) error {
+	width, features := b.width(), b.bySplit[split]
 	if features == nil {
 		features = &featureRows{rows: make([]float32, len(split.Images)*width)}
-		t.bySplit[split] = features
+		b.bySplit[split] = features
 	}
 	has, err := g.WhoHas(ctx, features.complete)
 	if err != nil {
@@ -179,7 +182,7 @@ func (t *frozenBackbone) gather(ctx context.Context, g *Group, split *dataset.Sp
 	if slices.Contains(has, true) {
 		err = g.Broadcast(ctx, 0, "features", has, features.rows)
 	} else {
-		err = t.computeAll(ctx, g, split, features)
+		err = b.computeAll(ctx, g, split, features)
 	}
 	if err != nil {
 		return err
@@ -189,9 +192,9 @@ func (t *frozenBackbone) gather(ctx context.Context, g *Group, split *dataset.Sp
 }
 
 // embed writes the embeddings of images [lo, hi) of a split to dst, from their cached features.
-func (t *frozenBackbone) embed(ctx context.Context, e *evaluate.Embedder, dst []float32, split *dataset.Split, lo, hi int) error {
+func (b *frozenBackbone) embed(ctx context.Context, e *evaluate.Embedder, dst []float32, split *dataset.Split, lo, hi int) error {
 	width := e.Network.Input.Size()
-	features := t.bySplit[split].rows[lo*width : hi*width]
+	features := b.bySplit[split].rows[lo*width : hi*width]
 	err := e.EmbedEach(ctx, dst, hi-lo, func(_ context.Context, row []float32, i int) error {
 		copy(row, features[i*width:])
 		return nil
