@@ -1,6 +1,12 @@
 package metrix
 
-// table lists the rows of the paper's table of losses (Table 1 of arXiv 2106.04990). Constants are
+// Each function that returns a Row declares one built-in loss: the constants that a recipe may set, and a Build function that completes
+// the Form f from their values c. The formulas use the notation of the package comment.
+//
+// A PairLoss has one sum over the positives and one over the negatives. A PairSum literal is the term, its slope and shift, the aggregate,
+// and its scale. So PairSum{TermExp, -b, m, AggregateLog1p, 1 / b} is (1/b) log(1 + SUM e^{-b(s-m)}).
+
+// table lists the built-in losses, except laterRows. The first seven are those of the paper (Table 1 of arXiv 2106.04990). Constants are
 // the published ones for contrastive, multi-similarity and proxy anchor. The paper names none for
 // the other losses, so their defaults come from the papers that proposed them, or are 1. Triplet, NT-Xent,
 // SupCon, recall@k and Smooth-AP are not of the paper's form (Listwise); their defaults come from pytorch-metric-learning, and from
@@ -25,7 +31,7 @@ func positive(name string, value float64) Constant { return Constant{name, value
 func shift(name string, value float64) Constant { return Constant{name, value, -10, 10} }
 func flag(name string) Constant                 { return Constant{name, 0, 0, 1} }
 
-// contrastive is row 1: rho+ = m+ - s with m+ = 0, rho- = [s-m]+, sums over pairs, mean over anchors.
+// contrastive has rho+ = m+ - s with the positive margin m+ = 0, and rho- = [s-m]+. It sums over pairs, and averages over anchors.
 // Averaged over terms, it is the other common variant: rho+ = [m+ - s]+ with m+ = 1, each part averaged
 // over its strictly positive terms or over all of them.
 func contrastive() Row {
@@ -64,7 +70,6 @@ func contrastiveEuclidean() Row {
 // pairs with miner = 1. The paper's constants suit its own experiments, so recipes get by default the constants with which
 // the loss was first published.
 func multiSimilarity() Row {
-	// A PairSum literal is the term, its slope and shift, the aggregate, and its scale.
 	return Row{
 		Name:      "multi_similarity",
 		Constants: []Constant{positive("beta", 18), positive("gamma", 75), shift("margin", 0.77), flag("miner"), shift("epsilon", 0.1)},

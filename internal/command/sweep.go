@@ -25,7 +25,8 @@ import (
 	"github.com/metrixml/metrix/internal/runner/sweep"
 )
 
-// sweepOptions are the flags of metrix sweep.
+// sweepOptions are the flags of metrix sweep. The Grid says what is trained, and has the methods that list, check and train the rows.
+// The Runner says how the processes of a run are started, and executes one run.
 type sweepOptions struct {
 	sweep.Grid
 	local.Runner
@@ -208,7 +209,7 @@ func (o *sweepOptions) printEstimate(cmd *cobra.Command, p sweepPlan, view *prin
 // prepareFolder makes the output folder, and copies the table of another sweep aside. Before its first run, a built-in sweep such as
 // paper/sop also decodes all images, to find a damaged download before days of training.
 func (o *sweepOptions) prepareFolder(cmd *cobra.Command, p sweepPlan) error {
-	builtIn := slices.IndexFunc(p.rows, func(r *report.Row) bool { return r.OfTable })
+	builtIn := slices.IndexFunc(p.rows, func(r *report.Row) bool { return r.OfTable }) // the first row of a built-in sweep, or -1
 	if builtIn >= 0 && !rundir.Holds(p.rows[builtIn].Runs[0].Out) {
 		if err := o.Verify(watching(cmd), p.rows[builtIn]); err != nil {
 			return err
@@ -229,7 +230,7 @@ func (o *sweepOptions) trainRuns(cmd *cobra.Command, rows []*report.Row, stored 
 	defer release()
 	closePage := openPage(o.Board, view)
 	defer closePage()
-	var screen sync.Mutex
+	var screen sync.Mutex // shared by the printers of the sweep and of its parallel runs, which view.beside makes
 	o.Events = view.beside(&screen, "").Send
 	allRuns, unfinishedRuns := len(rows)*o.Seeds, o.Left(rows)
 	switch {

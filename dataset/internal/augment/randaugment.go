@@ -36,7 +36,7 @@ func shift(share float64, side int) float64 {
 }
 
 // operations are those of torchvision's RandAugment, in its order. The arguments of Move are an affine transform, row by row, from
-// a pixel of the result to its source.
+// a pixel of the result to its source. Blend mixes the image with another, whose values its function gives: black, or the image in grey.
 var operations = []operation{
 	{"Identity", nil, false, func(*raster.Planes, float64) {}},
 	{"ShearX", upTo(0.3), true, func(p *raster.Planes, m float64) { p.Move([6]float64{1, m, 0, 0, 1, 0}) }},
@@ -48,19 +48,31 @@ var operations = []operation{
 	{"Color", upTo(0.9), true, func(p *raster.Planes, m float64) { p.Blend(1+m, func(_, i int) uint8 { return p.Gray(i) }) }},
 	{"Contrast", upTo(0.9), true, (*raster.Planes).Contrast},
 	{"Sharpness", upTo(0.9), true, (*raster.Planes).Sharpen},
-	{"Posterize", func(share float64, _ int) float64 { return 8 - math.RoundToEven(4*share) }, false, func(p *raster.Planes, bits float64) {
-		p.LookUp(func(_, v int) int { return v &^ (1<<(8-int(bits)) - 1) })
-	}},
-	{"Solarize", func(share float64, _ int) float64 { return float64(float32(255 * (1 - share))) }, false, func(p *raster.Planes, least float64) {
-		p.LookUp(func(_, v int) int {
-			if float64(v) < least {
-				return v
-			}
-			return 255 - v
-		})
-	}},
+	{"Posterize", keptBits, false, posterize},
+	{"Solarize", solarizeThreshold, false, solarize},
 	{"AutoContrast", nil, false, (*raster.Planes).Stretch},
 	{"Equalize", nil, false, (*raster.Planes).Equalize},
+}
+
+// keptBits is the strength of posterize, which falls from 8 to 4.
+func keptBits(share float64, _ int) float64 { return 8 - math.RoundToEven(4*share) }
+
+// posterize keeps the given number of high bits of each value, and clears the others.
+func posterize(p *raster.Planes, bits float64) {
+	p.LookUp(func(_, v int) int { return v &^ (1<<(8-int(bits)) - 1) })
+}
+
+// solarizeThreshold is the strength of solarize, which falls from 255 to 0.
+func solarizeThreshold(share float64, _ int) float64 { return float64(float32(255 * (1 - share))) }
+
+// solarize inverts the values from a threshold on.
+func solarize(p *raster.Planes, threshold float64) {
+	p.LookUp(func(_, v int) int {
+		if float64(v) < threshold {
+			return v
+		}
+		return 255 - v
+	})
 }
 
 // randAugment applies random operations.

@@ -22,12 +22,12 @@ import (
 // Images reads the original images of an index, so that pages can show them.
 type Images struct {
 	table  *vectors.Table
-	Decode func(data []byte) (*image.RGBA, error)
-	pack   *dataset.Set // pack that holds the images; nil if they are files
-	order  []int        // order of the pack's rows; see dataset.Set.Order
-	files  archive.Tree
+	Decode func(data []byte) (*image.RGBA, error) // decodes any image file, rotated by its EXIF orientation
+	pack   *dataset.Set                           // pack that holds the images; nil if they are files
+	order  []int                                  // order of the pack's rows; see dataset.Set.Order
+	files  archive.Tree                           // reads the images that are in no pack, also from inside archives
 
-	opening sync.Once // sets pack
+	opening sync.Once // runs openPack, which sets pack and order
 }
 
 // OpenImages returns the images of a table. They may have been moved since they were embedded, and Image then fails.
@@ -36,38 +36,39 @@ func OpenImages(t *vectors.Table) (*Images, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Images{table: t, Decode: decode}
+	ims := &Images{table: t, Decode: decode}
 	// A table without BlackGrounds was written by a release up to 0.7.0. Its paths into zip files have the names as that release
 	// decoded them.
 	if !t.BlackGrounds {
-		p.files.ZipNames = earlier.GuessZipNames
+		ims.files.ZipNames = earlier.GuessZipNames
 	}
-	return p, nil
+	return ims, nil
 }
 
 // openPack looks for a pack when the first image is wanted, since its bucket may be slow or out of reach.
-func (p *Images) openPack() {
+func (ims *Images) openPack() {
+	// table.Data is the dataset that was embedded, and table.Reading says how it was read, if the index records that.
 	open := dataset.OpenPack
-	if r := p.table.Reading; r != nil && r.Found == dataset.LayoutPack {
+	if r := ims.table.Reading; r != nil && r.Found == dataset.LayoutPack {
 		open = dataset.Reading{}.OpenImages // This includes the rows that have no label.
 	}
-	// If the data is no pack, or cannot be opened, p.pack stays nil and the images are read as files.
-	if set, err := open(p.table.Data); err == nil {
+	// If the data is no pack, or cannot be opened, ims.pack stays nil and the images are read as files.
+	if set, err := open(ims.table.Data); err == nil {
 		upright, _ := set.With(dataset.Delivery{ExifRotation: dataset.RotationOn}) // a raw pack stays as it is
-		p.pack = cmp.Or(upright, set)
-		p.order = set.Order()
+		ims.pack = cmp.Or(upright, set)
+		ims.order = set.Order()
 	}
 }
 
 // findInPack returns the split of the pack that has row i, and the image's index in it. The split is nil if the pack has another image
 // there.
-func (p *Images) findInPack(i int) (*dataset.Split, int) {
+func (ims *Images) findInPack(i int) (*dataset.Split, int) {
 	// at counts the images of the training split, the test split and the rest, in that order.
 	at := i
-	if i < len(p.order) {
-		at = p.order[i]
+	if i < len(ims.order) {
+		at = ims.order[i]
 	}
-	for _, split := range []*dataset.Split{p.pack.Train, p.pack.Test, p.pack.Rest} {
+	for _, split := range []*dataset.Split{ims.pack.Train, ims.pack.Test, ims.pack.Rest} {
 		if split == nil {
 			break
 		}
@@ -75,38 +76,38 @@ func (p *Images) findInPack(i int) (*dataset.Split, int) {
 			at -= len(split.Images)
 			continue
 		}
-		if path.Join(split.Root, split.Images[at].Path) == path.Join(p.pack.Root, p.table.Paths[i]) {
-			return split, at
+		if path.Join(split.Root, split.Images[at].Path) != path.Join(ims.pack.Root, ims.table.Paths[i]) {
+			return nil, 0
 		}
-		break
+		return split, at
 	}
 	return nil, 0
 }
 
 // Close closes the pack or the archives that the images are in.
-func (p *Images) Close() error {
+func (ims *Images) Close() error {
 	// This waits for an openPack in progress, and prevents a later one.
-	p.opening.Do(func() {})
-	if p.pack != nil {
-		return p.pack.Close()
+	ims.opening.Do(func() {})
+	if ims.pack != nil {
+		return ims.pack.Close()
 	}
-	return p.files.Close()
+	return ims.files.Close()
 }
 
 // Image returns image i of the table, cropped to its box.
-func (p *Images) Image(i int) (*image.RGBA, error) {
-	p.opening.Do(p.openPack)
-	if p.pack != nil {
-		if split, at := p.findInPack(i); split != nil {
+func (ims *Images) Image(i int) (*image.RGBA, error) {
+	ims.opening.Do(ims.openPack)
+	if ims.pack != nil {
+		if split, at := ims.findInPack(i); split != nil {
 			return split.Decode(at)
 		}
-		return nil, fmt.Errorf("%s is another pack than the one whose images were embedded", p.table.Data)
+		return nil, fmt.Errorf("%s is another pack than the one whose images were embedded", ims.table.Data)
 	}
-	data, err := p.files.ReadFile(p.table.File(i), archive.MaxBytes)
+	data, err := ims.files.ReadFile(ims.table.File(i), archive.MaxBytes)
 	if err != nil {
 		return nil, err
 	}
-	return dataset.Delivery{ExifRotation: dataset.RotationOn}.DecodeBox(data, p.table.Box(i))
+	return dataset.Delivery{ExifRotation: dataset.RotationOn}.DecodeBox(data, ims.table.Box(i))
 }
 
 // shrink scales img down so that its longer side is at most side pixels.
@@ -128,6 +129,7 @@ const (
 )
 
 // DataURL returns a thumbnail of an image as a data URL, for a self-contained page. It returns "" if err is not nil or encoding fails.
+// It takes an error so that the results of Images.Image can be passed to it directly.
 func DataURL(img image.Image, err error) template.URL {
 	var b bytes.Buffer
 	if err != nil || jpeg.Encode(&b, shrink(img, imageSide), nil) != nil {

@@ -14,8 +14,9 @@ import (
 // allocates device memory, and so counts as a first run too.
 type firstRuns struct {
 	// gate is locked by the launch of a collective. Compilations and first runs hold its read lock until they have ended.
-	gate               sync.RWMutex
-	compilationsBefore sync.Map // for each launch, how many compilations had ended before it
+	gate sync.RWMutex
+	// compilationsBefore maps each launch to the number of compilations that had ended before its latest first run, as an int64.
+	compilationsBefore sync.Map
 
 	compilationsBegun, compilationsEnded atomic.Int64 // numbers of compilations that have begun and ended
 	hasLink                              atomic.Bool  // there are collectives with other workers (link.go), even for a single device
@@ -33,8 +34,10 @@ type launch struct {
 
 // isWarm reports whether a launch has run since the latest compilation ended, with no compilation in progress.
 func (f *firstRuns) isWarm(l launch) bool {
-	ended, _ := f.compilationsBefore.Load(l)
-	return ended == f.compilationsBegun.Load()
+	// The value is nil for a launch that has never run, and so equals no number. Any compilation that was running at the launch, or has
+	// begun since, makes the two numbers differ.
+	endedBeforeRun, _ := f.compilationsBefore.Load(l)
+	return endedBeforeRun == f.compilationsBegun.Load()
 }
 
 // beginCompiling waits for the running collectives, and holds further ones back until end is called. The caller must call end even
@@ -100,11 +103,12 @@ func (c *client) noteCollective(results [][]handle) error {
 	}
 	f.collectiveEnds = f.collectiveEnds[:0]
 	for _, ofDevice := range results {
-		q, err := c.ask(bufferReady, ofDevice[0])
+		// The plugin's answer, ready.first, is the event at which the device's first result is complete.
+		ready, err := c.ask(bufferReady, ofDevice[0])
 		if err != nil {
 			return err
 		}
-		f.collectiveEnds = append(f.collectiveEnds, deviceEvent{c.ownerOf(ofDevice[0]), q.first})
+		f.collectiveEnds = append(f.collectiveEnds, deviceEvent{c.ownerOf(ofDevice[0]), ready.first})
 	}
 	return nil
 }

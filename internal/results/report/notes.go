@@ -8,6 +8,9 @@ import (
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
+// This file writes the texts below a table: its caption and its notes. t.Rows are the rows as they are shown, and t.sources are the
+// rows of the sweep from which they were made, in the same order. A form is a set of outputs, such as inText.
+
 // Caption explains the columns of Cells.
 func (t *Table) Caption() string { return strings.Join(t.captionOf(inText), " ") }
 
@@ -45,7 +48,7 @@ func (t *Table) differenceCaption(in form) (all []string) {
 		return nil
 	}
 	first := "the first row"
-	// t.sources has the rows from which the table was made. Rows whose runs have all failed do not count as the first.
+	// Rows whose runs have all failed do not count as the first.
 	if firstOf(t.sources) != t.sources[0] {
 		first += " that has not failed"
 	}
@@ -101,7 +104,7 @@ func (t *Table) notes() (all []Note) {
 	for _, clause := range slices.Concat(t.saveWarnings, common) {
 		all = append(all, Note{Text: "Warning: " + clause, Warning: clause})
 	}
-	// These sum up the mismatches of the rows.
+	// A mismatch is a warning that a row differs from another in more than the user has varied. These clauses sum up all mismatches.
 	for _, clause := range Confounds(t.sources) {
 		all = append(all, Note{Warning: clause})
 	}
@@ -155,18 +158,18 @@ func (t *Table) Notes() (texts []string) {
 // of the means. It is empty otherwise.
 func (t *Table) differenceNote(i int) string {
 	row := &t.Rows[i]
-	base := &t.Rows[slices.Index(t.sources, baseOf(t.sources[i], t.sources))]
-	// The first and the third case need no note: there is nothing to compare, or the row is a baseline of the paper.
-	switch c := row.shownComparison(); {
-	case base == row || row.Delivered == nil || base.Delivered == nil:
+	baseSource := baseOf(t.sources[i], t.sources) // the row with which this one is compared
+	base := &t.Rows[slices.Index(t.sources, baseSource)]
+	switch shown := row.shownComparison(); {
+	case base == row || row.Delivered == nil || base.Delivered == nil: // There are no two sets of scores to compare.
 		return ""
 	case row.Comparison == nil:
 		return "no difference from " + base.Name + ", since their queries or galleries differ"
-	case c == nil:
+	case shown == nil: // The row is a baseline of the paper, whose comparison the table leaves out.
 		return ""
-	case !c.Paired:
+	case !shown.Paired:
 		return "no paired difference from " + base.Name + ", which takes a common seed and the per-query scores of both runs; its SE takes the scores as independent"
-	case len(pairs(baseOf(t.sources[i], t.sources), t.sources[i])) < max(row.Delivered.Runs, base.Delivered.Runs):
+	case len(pairs(baseSource, t.sources[i])) < max(row.Delivered.Runs, base.Delivered.Runs): // Some runs have no partner.
 		return "its Δ is over the seeds that it shares with " + base.Name
 	}
 	return ""
@@ -182,7 +185,8 @@ func (t *Table) commonWarnings() []string {
 	})
 }
 
-// scoreWarnings are clauses about a row whose runs are not finished, or lack scores on the images of the table.
+// scoreWarnings are clauses about a row whose runs are not finished, or lack scores on the images of the table. images names
+// those, as Table.images does.
 func scoreWarnings(row *Row, images string) (all []string) {
 	for _, r := range row.Runs {
 		if r.State != Finished {
@@ -191,15 +195,15 @@ func scoreWarnings(row *Row, images string) (all []string) {
 		if !r.Result.Ended() {
 			all = append(all, fmt.Sprintf("the run is not finished; its scores are those so far, after %s", count(int(r.Result.Steps), "step", "steps")))
 		}
-		own, e := r.delivered()
-		if e == nil || own == images {
+		scoredOn, scores := r.delivered()
+		if scores == nil || scoredOn == images {
 			continue
 		}
 		subject := "it"
 		if len(row.Runs) > 1 {
 			subject = fmt.Sprint("seed ", r.Seed)
 		}
-		all = append(all, fmt.Sprintf("%s has no %s scores, and those of its %s images cannot be compared with the other rows", subject, images, own))
+		all = append(all, fmt.Sprintf("%s has no %s scores, and those of its %s images cannot be compared with the other rows", subject, images, scoredOn))
 	}
 	return all
 }

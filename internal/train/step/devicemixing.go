@@ -14,6 +14,10 @@ import (
 // sources there too. Both are weighted sums of rows of a pool, with the order and the rounding of the host (mixing.go, backward.go).
 // The pool holds the rows of each device's own shards, and copies of the other rows that the device needs. A row's id is its index
 // in the batch, or for a gradient the index of its mix.
+//
+// The receiver m is the mixup of one step (mixing.go). m.pool.rows has one entry for each device, so its length is their number. This
+// worker owns the rows [place.lo, place.hi). The forward pass calls shareRows, and then mixOnDevice for each shard. The backward pass of
+// feature mixup calls backwardHeadsOnDevice, and then mapGradientOnDevice for each shard.
 
 // shareRows gives each device the images or feature maps that its shards are mixed with.
 func (m *mixing) shareRows(ctx context.Context) error {
@@ -28,8 +32,8 @@ func (m *mixing) shareRows(ctx context.Context) error {
 	// Own shard i is on device i modulo the number of devices, which needs the second rows of that shard's mixes.
 	needs := make([][]int32, len(m.pool.rows))
 	for i := range place.Own.Count {
-		d, lo := i%len(needs), (place.lo+i*n)*m.k
-		needs[d] = append(needs[d], m.second[lo:lo+n*m.k]...)
+		device, firstMix := i%len(needs), (place.lo+i*n)*m.k
+		needs[device] = append(needs[device], m.second[firstMix:firstMix+n*m.k]...)
 	}
 	// Other workers' images are loaded again from the dataset, unless the recipe has them fetched. Feature maps are always sent.
 	if m.mixes(metrix.LevelInput) && !m.fetchesImages() {
@@ -84,7 +88,7 @@ func (m *mixing) incomingRows(received []int32) func(ids []int32) (engine.Input,
 }
 
 // combine computes weighted sums of rows of the pool on the device of own shard i. terms has the terms of each result, with rows by
-// their ids. The sums are added to base, unless that is nil.
+// their ids. combine replaces these by indices into the pool. The sums are added to base, unless that is nil.
 func (m *mixing) combine(i int, base engine.DeviceRows, terms [][]engine.Term) (engine.Input, error) {
 	d := i % len(m.pool.rows)
 	for _, row := range terms {
@@ -116,6 +120,7 @@ func (m *mixing) backwardHeadsOnDevice(ctx context.Context) error {
 	m.dMaps = make([]engine.DeviceRows, place.Own.Count)
 	mixGrads := make([]engine.DeviceRows, place.Own.Count)
 	defer release(mixGrads)
+	// The head has run twice for a shard. Its pass over the clean rows gives m.dMaps[i], and that over the mixes gives mixGrads[i].
 	backwardHead := func(i int) error {
 		head, err := m.headTapeOf(i)
 		if err != nil {
@@ -143,14 +148,16 @@ func (m *mixing) backwardHeadsOnDevice(ctx context.Context) error {
 	needs := make([][]int32, len(m.pool.rows))
 	for v, row := range m.second {
 		if int(row) >= place.lo && int(row) < place.hi {
-			d := (int(row) - place.lo) / n % len(needs)
-			needs[d] = append(needs[d], int32(v))
+			ownShard := (int(row) - place.lo) / n
+			device := ownShard % len(needs)
+			needs[device] = append(needs[device], int32(v))
 		}
 	}
 	return m.pool.complete(needs, m.incomingRows(m.returned))
 }
 
-// mapGradientOnDevice is mapGradient on accelerators.
+// mapGradientOnDevice is mapGradient on accelerators. It returns the gradient of the feature maps of own shard i: that of its clean
+// rows, plus each row's share of the gradients of its mixes.
 func (m *mixing) mapGradientOnDevice(i int) (engine.Input, error) {
 	terms := make([][]engine.Term, m.place.shardRows)
 	firstRow := m.place.lo + i*m.place.shardRows
