@@ -21,16 +21,17 @@ import (
 // if no coordinator is left to be told.
 func (t *trainer) finish(ctx context.Context, g *generation) error {
 	t.enter(phase.Writing)
-	// Delivery is rank 0's check that the best model can be loaded.
+	// t.settle queues some writes, and returns on all ranks when rank 0 has done them and all earlier ones. Delivery is its check that
+	// the best model can be loaded.
 	if err := t.settle(ctx, g, outbox.Delivery); err != nil {
 		return err
 	}
 	if err := t.test(ctx, g); err != nil {
 		return err
 	}
-	t.enter(phase.Writing)
+	t.enter(phase.Writing) // The test has entered a phase of its own.
 	if g.Rank == 0 {
-		if err := t.analyse(ctx); err != nil {
+		if err := t.analyse(ctx); err != nil { // This is the error analysis for the report.
 			return err
 		}
 	}
@@ -53,19 +54,19 @@ func (t *trainer) finish(ctx context.Context, g *generation) error {
 	replyCtx, cancel := context.WithTimeout(ctx, t.cfg.patience.finishReply)
 	defer cancel()
 	err := t.cfg.Coordinator.Finish(replyCtx, t.cfg.Run, t.step)
-	var refusal *api.Error
-	switch {
-	// No coordinator has answered in time. That is only a warning, whereas a refusal or the end of ctx is an error.
-	case err != nil && ctx.Err() == nil && !errors.As(err, &refusal):
+	if err != nil {
+		// A refusal or the end of ctx is an error. If no coordinator has answered in time, that is only a warning.
+		var refusal *api.Error
+		if ctx.Err() != nil || errors.As(err, &refusal) {
+			return fmt.Errorf("telling the coordinator that the run is finished: %w", err)
+		}
 		t.log.Warn("the result is written, but no coordinator answers: they list the run as active until a worker joins it again", "error", err)
-	case err != nil:
-		return fmt.Errorf("telling the coordinator that the run is finished: %w", err)
 	}
 	t.finished = true
 	return nil
 }
 
-// test is the test stage, if the workflow has one.
+// test scores the best model on the test split, if the run has a test stage, and keeps the outcome in t.findings.
 func (t *trainer) test(ctx context.Context, g *generation) error {
 	if !split.HasStage(split.TestStage, t.cfg.Recipe, t.training.Plan) {
 		return nil
@@ -79,10 +80,11 @@ func (t *trainer) test(ctx context.Context, g *generation) error {
 		return fmt.Errorf("test: %w", err)
 	}
 	if g.Rank == 0 {
-		t.noteHashes()
+		t.noteHashes() // The stored split gets the hashes of the images.
 		t.showTest(f.Scores)
 	}
-	f.Before, t.findings = t.seenBefore, f
+	f.Before = t.seenBefore // This is the data that the initial model has seen in earlier training.
+	t.findings = f
 	return nil
 }
 
@@ -106,7 +108,7 @@ func (t *trainer) awaitResult(ctx context.Context, g *generation) error {
 	})
 	// Rank 0 never enters this barrier, so it lasts until the generation ends, the ring breaks, or the result is found.
 	err := g.ring.Barrier(waiting, t.step, "the end of the run")
-	found := waiting.Err() != nil && ctx.Err() == nil
+	found := waiting.Err() != nil && ctx.Err() == nil // Up to here, only the polling goroutine calls stop.
 	stop()
 	polling.Wait()
 	if found {

@@ -21,6 +21,10 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// This file opens the model of a command that embeds images, as its flags (type encoding) ask. The calls nest: openIndex adds an index
+// to open, which loads on devices what the method openNetwork has set up, which in turn starts from the function openNetwork.
+// A model's fit says whether it crops or squeezes images to its input size.
+
 // openNetwork opens the model that the user has named; see trained.Open. It adds a note if a stage of the model's run is pending.
 func openNetwork(ctx context.Context, name string) (*trained.Network, error) {
 	n, err := trained.Open(ctx, name, fetching())
@@ -48,7 +52,8 @@ func (o *encoding) openNetwork(ctx context.Context, name string, index *vectors.
 		}
 	}
 	if index != nil {
-		if n.Published && o.fit == "" && index.Fit != "" { // This also applies to another pretrained model that replaces the index.
+		// Without a fit from the user, a pretrained model takes that of the index, even if another model has made the index.
+		if n.Published && o.fit == "" && index.Fit != "" {
 			_ = n.SetFit(index.Fit) // SetFit fails only for the model of a run.
 		}
 		// If this model has made the index with another decoder, filter or fit, it adopts that preprocessing. Both arguments are hashes.
@@ -67,15 +72,15 @@ func (o *encoding) openNetwork(ctx context.Context, name string, index *vectors.
 
 // choosePrecision sets the model's precision: that of --precision, or else of an index of the same model, or else the default.
 func (o *encoding) choosePrecision(n *trained.Network, index *vectors.Table) {
-	network, _ := n.Identity()
+	networkHash, _ := n.Identity()
 	switch e := &n.Recipe.Engine; {
 	case o.precision != "":
 		devices.UsePrecision(e, o.precision)
-	case index != nil && index.Network == network:
+	case index != nil && index.Network == networkHash:
 		if slices.Contains(precisions(), index.Precision) && index.Precision != e.Precision {
 			devices.UsePrecision(e, index.Precision)
 		}
-	case n.HasNoRun():
+	case n.HasNoRun(): // Only a pretrained model takes the default. One that metrix has trained or exported keeps its own precision.
 		devices.UseDefaultPrecision(n.Recipe, o.engine)
 	}
 }

@@ -66,6 +66,7 @@ type Batch struct {
 	ImagesOnHost bool // the GPU also holds the images of only one shard at a time
 }
 
+// size is the number of rows of the global batch.
 func (b Batch) size() int { return b.Classes*b.ClassRows + b.Unlabelled }
 
 // Term is a named part of an estimate.
@@ -88,7 +89,9 @@ func (r Run) Bytes() int64 { return total(r.Terms()) }
 // through the network, and counts its saved activations and the weights that are trained.
 func (r Run) Terms() []Term {
 	p := r.pass()
-	weights, trained := floatBytes*int64(r.Network.NumParams()+r.Proxies), floatBytes*(p.trainedWeights+int64(r.Proxies))
+	// weights and trained are the sizes in bytes of all weights and of the trained ones, both with the proxies.
+	weights := floatBytes * int64(r.Network.NumParams()+r.Proxies)
+	trained := floatBytes * (p.trainedWeights + int64(r.Proxies))
 	moments := int64(r.Moments)
 	terms := []Term{
 		{"weights", weights},
@@ -127,7 +130,8 @@ func (r Run) passes(p *pass) []Term {
 	}
 	// The peak may lie after any layer of the first backward pass. remaining counts the layers that this pass has yet to go through.
 	for _, remaining := range p.tallyAfterLayer {
-		activationsThen := heldImages*p.savedBytes - rows*(p.savedBytes-remaining.savedBytes)
+		freedBytes := rows * (p.savedBytes - remaining.savedBytes) // The pass is that of one shard.
+		activationsThen := heldImages*p.savedBytes - freedBytes
 		gradientsThen := r.gradientBytes(p.tally) - r.gradientBytes(remaining)
 		if activationsThen+gradientsThen > activations+gradients {
 			activations, gradients = activationsThen, gradientsThen
@@ -150,15 +154,21 @@ func (r Run) updateBytes(p *pass) int64 {
 	fromPasses := r.gradientBytes(p.tally) + exactBytes*int64(r.Proxies)
 	floats := floatBytes * trained
 	if !r.ThroughHost {
-		reduced := when(gpus > 1 && r.Shards == 1, exactBytes*trained) // exact sums are reduced in place, but not floats
+		// Several GPUs reduce exact sums in place. With one shard each they have only floats, so the exact sums need new memory.
+		reduced := when(gpus > 1 && r.Shards == 1, exactBytes*trained)
 		return fromPasses + max(reduced, when(r.ClipNorm, floats))
 	}
-	if gpus > 1 { // each GPU keeps its share of the sums, and gets its share of the result
-		fromPasses = (exactBytes*trained + floats) / gpus
-	} else if r.Shards == 1 {
-		fromPasses = 0
+	// The gradients go to the host, and their sums come back as floats. kept is what the GPU still holds besides.
+	var kept int64
+	switch {
+	case gpus > 1: // Each GPU keeps its share of the sums, and gets its share of the result.
+		kept = (exactBytes*trained + floats) / gpus
+	case r.Shards == 1:
+		kept = 0
+	default:
+		kept = fromPasses
 	}
-	return fromPasses + floats + when(r.ByteWire, floats)
+	return kept + floats + when(r.ByteWire, floats)
 }
 
 // workspace returns the temporary memory of a program over rows images: the weights in bf16, the input as floats, and the
@@ -175,15 +185,17 @@ func (r Run) rowBytes() int64 {
 		ofMap        = 2 // a feature map and its gradient
 		ofMixedMap   = ofMap * ofMixedImage
 	)
-	rows, maps := r.Rows*r.Shards, r.MixedMaps
+	rows, mixedMaps := r.Rows*r.Shards, r.MixedMaps
 	if r.ImagesOnHost {
 		rows = r.Rows
 	}
 	if r.MixesAll {
-		maps = 1
+		mixedMaps = 1
 	}
-	n := r.Network
-	return floatBytes * int64(rows) * int64(n.Input.Size()*(batches+ofMixedImage*r.MixedImages)+n.Features.Size()*(ofMap+ofMixedMap*maps))
+	// These are the numbers of floats for each row.
+	imageFloats := r.Network.Input.Size() * (batches + ofMixedImage*r.MixedImages)
+	mapFloats := r.Network.Features.Size() * (ofMap + ofMixedMap*mixedMaps)
+	return floatBytes * int64(rows) * int64(imageFloats+mapFloats)
 }
 
 // lossBytes returns the memory for the loss of one shard, including its mixup of all negatives.
@@ -211,10 +223,12 @@ func (b Batch) groupedBytes() int64 {
 		return 0
 	}
 	// classes is the number of classes that an anchor meets over all groups. Only those beyond b.Classes add pairs.
-	classes := groups * ((b.Classes+groups-1)/groups + 1)
+	largestGroup := (b.Classes + groups - 1) / groups
+	classes := groups * (largestGroup + 1) // The 1 is the anchor's own class.
 	return int64(b.Rows) * int64(pairBytes*(classes-b.Classes)*b.ClassRows+groupBytes*groups)
 }
 
+// when returns bytes if something is present, and otherwise 0.
 func when(present bool, bytes int64) int64 {
 	if present {
 		return bytes

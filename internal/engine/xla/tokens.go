@@ -24,6 +24,7 @@ func (l *lowering) gelu(layer *model.GELU, x tensor) (tensor, backwardFunc) {
 	}
 }
 
+// layerScale multiplies each channel, which is dimension 3, by a weight of its own (LayerScale).
 func (l *lowering) layerScale(layer *model.Scale, x tensor) (tensor, backwardFunc) {
 	weight := l.broadcast(l.param(layer.W), x, 3)
 	return l.do("multiply", x, weight), func(dy tensor) tensor {
@@ -34,11 +35,16 @@ func (l *lowering) layerScale(layer *model.Scale, x tensor) (tensor, backwardFun
 	}
 }
 
-// tokens puts class token and registers before the patches and adds positions.
+// tokens puts class token and registers before the patches and adds positions. The sequence of a row is then:
+//
+//	[0, class)          the class token; class is 1 if there is one, and otherwise 0
+//	[class, skip)       the registers
+//	[skip, skip+area)   the patches
 func (l *lowering) tokens(layer *model.Tokens, x tensor) (tensor, backwardFunc) {
-	// skip is the number of tokens before the patches, and class is 1 if there is a class token, and otherwise 0.
+	// x has n rows of area patches with c channels.
 	n, area, c, skip := x.dims[0], x.dims[1]*x.dims[2], x.dims[3], layer.Before()
 	class := skip - layer.Registers
+	// vectors returns a parameter as count tokens, or zeros if the layer lacks it.
 	vectors := func(r model.Ref, count int) tensor {
 		if r == model.None {
 			return l.constant(tensor{dtype: "f32", dims: []int{count, c}}, 0)
@@ -55,21 +61,22 @@ func (l *lowering) tokens(layer *model.Tokens, x tensor) (tensor, backwardFunc) 
 		added = append(added, vectors(layer.Register, layer.Registers))
 	}
 	table := l.concat(0, append(added, l.narrow(positions, 0, class, class+area))...)
+	// The patches get skip tokens of zeros in front, which the table then fills.
 	y := l.pad(l.reshape(x, n, area, c), l.constant(tensor{dtype: x.dtype}, 0), []int{0, skip, 0}, make([]int, 3), make([]int, 3))
 	y = l.do("add", y, l.broadcast(table, y, 1, 2))
 	return l.reshape(y, n, skip+area, 1, c), func(dy tensor) tensor {
 		dy = l.reshape(dy, y.dims...)
-		d := l.sum(dy, 0)
+		dTable := l.sum(dy, 0) // All rows share the table.
 		if class > 0 {
-			l.setGradient(layer.Class, l.narrow(d, 0, 0, 1))
+			l.setGradient(layer.Class, l.narrow(dTable, 0, 0, 1))
 		}
 		if layer.Registers > 0 {
-			l.setGradient(layer.Register, l.narrow(d, 0, class, skip))
+			l.setGradient(layer.Register, l.narrow(dTable, 0, class, skip))
 		}
 		if layer.Position != model.None {
-			dPositions := l.narrow(d, 0, skip, skip+area)
+			dPositions := l.narrow(dTable, 0, skip, skip+area)
 			if class > 0 {
-				dPositions = l.concat(0, l.narrow(d, 0, 0, 1), dPositions)
+				dPositions = l.concat(0, l.narrow(dTable, 0, 0, 1), dPositions)
 			}
 			l.setGradient(layer.Position, dPositions)
 		}
@@ -77,7 +84,7 @@ func (l *lowering) tokens(layer *model.Tokens, x tensor) (tensor, backwardFunc) 
 	}
 }
 
-// poolTokens gives the class token, the mean of the patches, or both.
+// poolTokens gives the class token, the mean of the patches, or both, in that order along the channels.
 func (l *lowering) poolTokens(layer *model.PoolTokens, x tensor) (tensor, backwardFunc) {
 	n, count, c := x.dims[0], x.dims[1]*x.dims[2], x.dims[3]
 	flat := l.reshape(x, n, count, c)
@@ -94,6 +101,7 @@ func (l *lowering) poolTokens(layer *model.PoolTokens, x tensor) (tensor, backwa
 		dy = l.reshape(dy, y.dims...)
 		dx := l.constant(flat, 0)
 		// addGradient adds the gradient of one pooled part, which begins at the channel from, to the gradients of the tokens p.
+		// Each of these gets an equal share, and the other tokens are padded with zeros.
 		addGradient := func(from int, p engine.Part) {
 			d := l.broadcast(l.scale(l.narrow(dy, 1, from, from+c), 1/float64(p.Len())), tensor{dims: []int{n, p.Len(), c}}, 0, 2)
 			dx = l.do("add", dx, l.pad(d, l.constant(tensor{dtype: d.dtype}, 0), []int{0, p.Lo, 0}, []int{0, count - p.Hi, 0}, make([]int, 3)))
@@ -102,7 +110,7 @@ func (l *lowering) poolTokens(layer *model.PoolTokens, x tensor) (tensor, backwa
 			addGradient(0, engine.Part{Hi: 1})
 		}
 		if layer.Mean {
-			addGradient(y.dims[1]-c, patches)
+			addGradient(y.dims[1]-c, patches) // The mean is in the last c channels.
 		}
 		return l.reshape(dx, x.dims...)
 	}

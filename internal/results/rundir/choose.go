@@ -27,8 +27,8 @@ func Vacant(dir string) bool {
 
 // isUnreadable reports whether err, from listing dir, means that the folder exists but this user may not read it.
 func isUnreadable(dir string, err error) bool {
-	_, missing := os.Lstat(dir)
-	return errors.Is(err, fs.ErrPermission) && missing == nil
+	_, statErr := os.Lstat(dir)
+	return errors.Is(err, fs.ErrPermission) && statErr == nil
 }
 
 // contents lists an output folder without the claims, the cluster file, and the files that a killed process has left unfinished.
@@ -56,9 +56,13 @@ const runsName = "runs"
 // makeRuns creates the folder runsName for all who may write the working directory, if those are several users. Otherwise the
 // first user's umask would lock the others out.
 func makeRuns() {
+	const writableByGroupOrOthers = 0o022
 	here, err := os.Stat(".")
-	if err != nil || here.Mode()&0o022 == 0 || os.Mkdir(runsName, 0o777) != nil {
+	if err != nil || here.Mode()&writableByGroupOrOthers == 0 {
 		return
+	}
+	if err := os.Mkdir(runsName, 0o777); err != nil {
+		return // The folder exists already, or Make reports the error.
 	}
 	if runs, err := os.Open(runsName); err == nil {
 		owner.Inherit(runs, ".")
@@ -68,6 +72,7 @@ func makeRuns() {
 
 // CheckWritable refuses an output folder that this user could neither write nor make. It writes nothing.
 func CheckWritable(out string) error {
+	// dir climbs from out to the nearest path that exists.
 	dir := vfs.Abs(out)
 	info, err := os.Stat(dir)
 	for err != nil && dir != filepath.Dir(dir) {
@@ -110,7 +115,7 @@ const mayChange = ", such as the run's recipe.yaml. --resume can change the numb
 // CheckRecipe refuses a recipe if the run in a folder began with another. differ returns the differences that matter, and
 // remedy ends the error.
 func CheckRecipe(out string, r *recipe.Recipe, differ func(r, old *recipe.Recipe) []string, remedy string) error {
-	old, err := Begun(out)
+	old, err := Begun(out) // old is the stored recipe, or nil if no run has begun.
 	if old == nil {
 		return err
 	}
@@ -126,7 +131,7 @@ func CheckRecipe(out string, r *recipe.Recipe, differ func(r, old *recipe.Recipe
 	return nil
 }
 
-// leftIn describes what the output folder of an inactive run contains, as the end of a sentence.
+// leftIn describes what the output folder of an inactive run contains, as the end of the sentence "no run is active in FOLDER".
 func leftIn(out string) string {
 	if _, err := contents(out); isUnreadable(out, err) {
 		return " for this user, who may not read that folder"

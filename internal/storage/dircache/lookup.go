@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 )
 
+// This file answers questions about paths from the cached listings (type folder). A nil *Scan has no listings.
+
 // entry returns the cached listing that has a path, and the path's index in it. The listing is nil if there is none.
 func (s *Scan) entry(name string) (*folder, int) {
 	if s == nil {
@@ -42,8 +44,9 @@ func (s *Scan) Lacks(name string) bool {
 	return false
 }
 
-// The memo of an entry has the type bits of a link's target, the result of Sniff in its lowest byte, and these flags.
-// followed says that the type bits are set, and sniffed says the same of the lowest byte.
+// The memo of an entry is one atomic word with what has been learnt about it since the listing. Bits 0 to 7 have the result of Sniff,
+// and are valid if the flag sniffed is set. The high bits, which are those of fs.ModeType, have the type of a link's target, and are
+// valid if the flag followed is set.
 const (
 	followed = 1 << (8 + iota)
 	sniffed
@@ -72,7 +75,7 @@ func (s *Scan) Type(name string) (kind fs.FileMode, known bool) {
 // Sniff returns the result of read, which classifies a file by its first bytes. For a listed file, the first successful result is
 // cached, and read is not called again.
 func (s *Scan) Sniff(name string, read func() (result byte, ok bool)) byte {
-	memo := new(atomic.Uint32)
+	memo := new(atomic.Uint32) // A file that is not listed gets a memo that nothing keeps.
 	if parent, index := s.entry(name); parent != nil {
 		memo = &parent.entries[index].memo
 	}

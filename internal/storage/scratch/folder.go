@@ -39,7 +39,7 @@ func NewFolder(parent string) (*Folder, error) {
 	name := folderPrefix + strings.ToLower(rand.Text()[:12])
 	err := WithRoom(cmp.Or(parent, os.TempDir()), func() (err error) {
 		if f.inTMPDIR {
-			f.Path, err = makePrivate(name)
+			f.Path, err = makePrivate(name) // This makes it inside the user's own folder in TMPDIR.
 			return err
 		}
 		f.Path = filepath.Join(parent, name)
@@ -156,12 +156,13 @@ func foldersIn(parent string) (dirs []string) {
 // abandoned reports whether the process of a Folder is certainly dead, and no other process works in a Folder inside it.
 func abandoned(dir string) bool {
 	mark := filepath.Join(dir, markName)
-	if !markedHere(mark) || !owner.Mine(dir) || !unlocked(mark) {
+	processIsDead := markedHere(mark) && owner.Mine(dir) && unlocked(mark)
+	if !processIsDead {
 		return false
 	}
 	for _, inner := range foldersIn(dir) {
-		mark := filepath.Join(inner, markName)
-		if markedHere(mark) && !unlocked(mark) {
+		innerMark := filepath.Join(inner, markName)
+		if markedHere(innerMark) && !unlocked(innerMark) {
 			return false
 		}
 	}
@@ -172,6 +173,7 @@ func abandoned(dir string) bool {
 // with another boot ID counts only on a disk that no other host has mounted.
 func markedHere(mark string) bool {
 	text, _ := os.ReadFile(mark) // a missing mark is an empty one
+	// A whole mark is "HOST\nBOOT ID\n", which splits into two lines and an empty rest.
 	lines := strings.Split(string(text), "\n")
 	if len(lines) != 3 || lines[0] != hostName() {
 		return false
@@ -179,12 +181,13 @@ func markedHere(mark string) bool {
 	return lines[1] == bootID() || onLocalDisk(mark)
 }
 
+// unlocked reports whether no process holds the lock of a file. It tries the lock, and releases it again. An error counts as locked.
 func unlocked(path string) bool {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return false
 	}
 	defer f.Close()
-	locked, _ := flock.Try(f)
-	return locked
+	gotLock, _ := flock.Try(f)
+	return gotLock
 }

@@ -1,5 +1,5 @@
 // Command unrun fails if a test has passed in no pass of CI, unless .ci/unrun.txt says why it cannot. It looks at whole tests, and not
-// at subtests.
+// at subtests. A pass of CI is one call of go test.
 //
 //	go run ./internal/testenv/unrun FOLDER
 //
@@ -38,6 +38,7 @@ func main() {
 	}
 }
 
+// check lists the tests that passed nowhere, according to the events in a folder. It fails if one of them has no excuse.
 func check(folder string) error {
 	list, err := os.ReadFile(listFile)
 	if err != nil {
@@ -58,19 +59,20 @@ func check(folder string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", folder, err)
 	}
-	listed, others := seen.unrun(tests, excuses)
-	fmt.Printf("Of %d tests, %d passed nowhere for a listed reason:\n", len(tests), len(listed))
-	for _, line := range listed {
+	excused, unexcused := seen.unrun(tests, excuses)
+	fmt.Printf("Of %d tests, %d passed nowhere for a listed reason:\n", len(tests), len(excused))
+	for _, line := range excused {
 		fmt.Println("  " + line)
 	}
-	if len(others) > 0 {
+	if len(unexcused) > 0 {
 		return fmt.Errorf("%d test(s) passed in no pass of CI; let a pass run them, or add what they need to %s:\n  %s",
-			len(others), listFile, strings.Join(others, "\n  "))
+			len(unexcused), listFile, strings.Join(unexcused, "\n  "))
 	}
 	return nil
 }
 
-// parseExcuses reads a regular expression from each line that is neither empty nor a comment.
+// parseExcuses reads a regular expression from each line that is neither empty nor a comment. An excuse is matched against a line
+// "package.TestName: the reason why it was skipped".
 func parseExcuses(text string) (all []*regexp.Regexp, err error) {
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
@@ -113,6 +115,7 @@ func allTests() ([]string, error) {
 // testFunction matches the names that go test runs, and TestMain.
 var testFunction = regexp.MustCompile(`^(Test|Fuzz)([^a-z]|$)`)
 
+// testsIn returns the sorted names of the tests in some files, as allTests does.
 func testsIn(source fs.FS, files []string) (tests []string, err error) {
 	for _, file := range files {
 		text, err := fs.ReadFile(source, file)

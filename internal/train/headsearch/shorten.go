@@ -21,6 +21,10 @@ import (
 // A residual head with fewer dimensions than there are features is a linear layer: a head of the full size, followed by a projection on
 // the principal axes of its embeddings of the training images (PCA). The embeddings are not centred, so the projection keeps their dot
 // products as well as any can, and it commutes with the L2 norm.
+//
+// A Head is an affine map W x + b, stored as the dim rows of W and then b, and nil is the identity. In this file, dim is the full
+// number of outputs, and a size is a number of leading outputs that are kept. The scores of one size on one fold are sumWidth floats,
+// called its sums.
 
 // FullSize returns a recipe with the residual head that has as many dimensions as the backbone has features.
 func FullSize(r *recipe.Recipe) *recipe.Recipe {
@@ -36,7 +40,8 @@ func IsShort(r *recipe.Recipe) bool {
 	return r.Model.Head == "residual" && r.Model.Dim < FullSize(r).Model.Dim
 }
 
-// PrincipalAxes returns the rotation after which the first values of the embeddings that h gives rows x have the largest mean squares.
+// PrincipalAxes returns the rotation onto the principal axes of the embeddings that h gives the rows x. After it, the first values
+// of an embedding have the largest mean squares.
 func PrincipalAxes(ctx context.Context, h Head, x []float32, dim int) (Head, error) {
 	const block = 1024 // rows whose products are summed in float32
 	moments, products := make([]float64, dim*dim), make([]float32, dim*dim)
@@ -47,6 +52,7 @@ func PrincipalAxes(ctx context.Context, h Head, x []float32, dim int) (Head, err
 		}
 		unit := make([]float32, len(y))
 		metrix.Normalize(unit, y, dim)
+		// The dot products of all pairs of columns are the block's second moments.
 		columns := retrieval.Rows{X: transpose(unit, dim), Dim: len(unit) / dim}
 		if err := retrieval.Products(ctx, products, columns, columns, threadsOf(ctx)); err != nil {
 			return nil, err
@@ -61,6 +67,7 @@ func PrincipalAxes(ctx context.Context, h Head, x []float32, dim int) (Head, err
 	}
 	var vectors mat.Dense // a column for each eigenvalue, the smallest first
 	eigen.VectorsTo(&vectors)
+	// Row i of W is the eigenvector of the i-th largest eigenvalue, and b stays 0.
 	axes := make(Head, dim*dim+dim)
 	for i := range dim {
 		for j := range dim {
@@ -83,8 +90,9 @@ func (h Head) rotated(ctx context.Context, x []float32, dim int) (Head, error) {
 func (h Head) cut(size, dim int) Head {
 	short := slices.Clone(h)
 	in := h.Inputs(dim)
-	clear(short[size*in : dim*in])
-	clear(short[dim*in+size:])
+	weights, bias := short[:dim*in], short[dim*in:]
+	clear(weights[size*in:])
+	clear(bias[size:])
 	return short
 }
 
@@ -95,20 +103,23 @@ func (h Head) Parameters(size, dim int) []float32 {
 	if size == in {
 		return h.Residual(dim)
 	}
-	return slices.Concat(h[:size*in], h[dim*in:][:size])
+	weights, bias := h[:size*in], h[dim*in:][:size]
+	return slices.Concat(weights, bias)
 }
 
 // Shorten returns the parameters of a head of size values. x are the embeddings that a residual head with the parameters full gives a
 // sample of the training images, and whitening, if not nil, is applied to them before the projection.
 func Shorten(ctx context.Context, full []float32, whitening Head, x []float32, size, dim int) ([]float32, error) {
-	h, err := whitening.rotated(ctx, x, dim)
+	projection, err := whitening.rotated(ctx, x, dim)
 	if err != nil {
 		return nil, err
 	}
-	if h, err = h.after(ctx, fromResidual(full, dim), dim); err != nil {
+	// The whole map applies the residual head, then the whitening, and then the rotation.
+	whole, err := projection.after(ctx, fromResidual(full, dim), dim)
+	if err != nil {
 		return nil, err
 	}
-	return h.Parameters(size, dim), nil
+	return whole.Parameters(size, dim), nil
 }
 
 // sizesOf lists the embedding sizes that are compared: the usual ones below dim, the run's own size, and dim. It returns nil if that
@@ -177,6 +188,7 @@ func (s *Search) project(ctx context.Context, fits *refits) ([]scoring.Size, err
 	runSize := cmp.Or(s.Size, s.Dim)
 	short := runSize < s.Dim
 	sizes := sizesOf(runSize, s.Dim)
+	// fits has a head for each fold, in the order: test, final fit, validation folds, open-set folds.
 	// The folds [lo, hi) need their principal axes: those that validate, or all of them if their heads are to be cut.
 	lo, hi := fits.firstValidation, fits.firstOpenSet
 	if short {
@@ -187,9 +199,11 @@ func (s *Search) project(ctx context.Context, fits *refits) ([]scoring.Size, err
 	}
 	// The result of a fit is its rotated and cut head, followed by the scores of all sizes.
 	resultWidth := fits.headWidth + len(sizes)*sumWidth
+	// Share divides the fits among the workers, and gives each worker the results of all.
 	results, err := s.Share(ctx, "projection", hi-lo, resultWidth, func(ctx context.Context, i int, dst []float32) error {
 		fold, h := fits.folds[lo+i], fits.head(lo+i)
 		inputs := h.Inputs(s.Dim)
+		// The axes are fitted on the features of the fold's training images and of the unlabelled images.
 		x := append(s.rows(fold.Train, inputs), columns(s.Unlabelled, s.width(), 0, inputs)...)
 		rotated, err := h.rotated(ctx, x, s.Dim)
 		if err != nil {
