@@ -9,7 +9,8 @@ import (
 
 // The methods in this file apply the commands that concern one run. Each leaves the record unchanged if it rejects the command,
 // and raises the revision if it makes a new plan. Commit and score make no plan, since workers need not hear of them.
-// The argument seq is the command's sequence number (State.count). The method settle makes the plan.
+// The argument seq is the command's sequence number (State.count). The method settle makes the plan. With always it
+// starts a new generation, and with ifRingChanges only if the ring has changed or the run is waiting. A record is one run in the state.
 
 // recreate applies a create command to a run that exists. With Spec.Resume it may replace the recipe, lower MinWorkers, or
 // reopen a run that is over.
@@ -19,7 +20,6 @@ func (r *record) recreate(cmd Command, seq uint64) *api.Error {
 	if spec.Resume && spec.Replaces == r.Spec.Hash && spec.Shards == r.Spec.Shards && (len(r.Members) == 0 || r.Phase.Over()) {
 		r.Spec.Recipe, r.Spec.Hash = spec.Recipe, spec.Hash
 	}
-	// A run that is not over is accepted as it is, or with a lower MinWorkers. Only a resume of a run that is over passes the switch.
 	switch {
 	case spec.Hash != r.Spec.Hash:
 		return api.Errorf(api.CodeConflict, "run %s exists with recipe hash %.12s, not %.12s: give another run id or the same recipe",
@@ -27,16 +27,21 @@ func (r *record) recreate(cmd Command, seq uint64) *api.Error {
 	case spec.Shards != r.Spec.Shards:
 		return api.Errorf(api.CodeConflict, "run %s exists with %d shards, not %d: give another run id or the same recipe",
 			r.Spec.Run, r.Spec.Shards, spec.Shards)
-	case r.Phase == api.Waiting && spec.Resume && max(1, spec.MinWorkers) < r.Spec.MinWorkers:
-		r.Spec.MinWorkers = max(1, spec.MinWorkers)
-		r.settle("the run was resumed with fewer workers", ifRingChanges, cmd, seq)
+	}
+	minWorkers := max(1, spec.MinWorkers)
+	// A run that is not over is accepted as it is. While it waits, a resume may lower its MinWorkers.
+	if !r.Phase.Over() {
+		if r.Phase == api.Waiting && spec.Resume && minWorkers < r.Spec.MinWorkers {
+			r.Spec.MinWorkers = minWorkers
+			r.settle("the run was resumed with fewer workers", ifRingChanges, cmd, seq)
+		}
 		return nil
-	case !r.Phase.Over():
-		return nil
-	case !spec.Resume:
+	}
+	// A run that is over is reopened, but only by a resume.
+	if !spec.Resume {
 		return r.errOver("give another run id, or resume it")
 	}
-	r.Spec.MinWorkers = max(1, spec.MinWorkers)
+	r.Spec.MinWorkers = minWorkers
 	r.Members = nil
 	r.Step = 0
 	r.enter(api.Waiting, cmd, seq)
@@ -156,6 +161,7 @@ func (r *record) score(cmd Command) {
 	}
 }
 
+// finish ends the run successfully. A repeated command changes nothing.
 func (r *record) finish(cmd Command, seq uint64) *api.Error {
 	switch r.Phase {
 	case api.Finished:
@@ -168,6 +174,7 @@ func (r *record) finish(cmd Command, seq uint64) *api.Error {
 	return nil
 }
 
+// fail ends the run with a failure. A repeated command changes nothing.
 func (r *record) fail(cmd Command, seq uint64) *api.Error {
 	switch r.Phase {
 	case api.Failed:

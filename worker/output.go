@@ -15,10 +15,13 @@ import (
 
 // output carries out the writes that its outbox makes due. All are made in the background, so no step waits for one, except in
 // clearWayForCheckpoint and launchCheckpoint. A full disk, or one that is gone, does not end a run either: rank 0 reports it and tries again.
+//
+// The outbox decides which writes are due, and when a failed attempt is repeated. Writes that begin together are a batch, and a flight
+// (flight.go) is a batch that is being written. A fault is a failure to write that is reported and retried.
 type output struct {
 	state  *state
 	box    outbox.Box
-	notes  *notes
+	notes  *notes // messages to the coordinators
 	viewer outputViewer
 
 	flight     *flight   // nil unless a batch is being written, or its outcome has not been taken
@@ -38,6 +41,7 @@ type outputViewer interface {
 	result() *scoring.Result
 }
 
+// addEvents keeps TensorBoard events for the next append. It drops them if too many are waiting already.
 func (o *output) addEvents(events []byte) {
 	if len(o.events) < rundir.MaxEvents {
 		o.events = append(o.events, events...)
@@ -52,20 +56,23 @@ func (o *output) deliver(compared bool) error {
 	if compared && o.box.Due().Has(outbox.Checkpoint) {
 		o.clearWayForCheckpoint()
 	}
-	// After a failure, the outbox pauses before the next attempt.
-	if err := o.collect(); err != nil || o.box.Pauses(time.Now()) {
+	if err := o.collect(); err != nil {
 		return err
 	}
+	if o.box.Pauses(time.Now()) { // After a failure, the outbox pauses before the next attempt.
+		return nil
+	}
 	if o.flight.hangs(o.state.cfg.patience.hangs) {
-		o.reportFault(errors.New("the disk does not answer"), o.box.Faulted(time.Now()))
+		pause := o.box.Faulted(time.Now())
+		o.reportFault(errors.New("the disk does not answer"), pause)
 		return nil
 	}
 	// Appends to the step log have failed. A batch is made due at once, to find out why.
 	if o.state.cfg.folder.AppendFails() {
 		o.box.Check()
 	}
-	writes := o.box.Next(time.Now(), compared)
-	if writes.Has(outbox.Checkpoint) { // a checkpoint waits for the image hashes anyway
+	writes := o.box.Next(time.Now(), compared) // the writes that may begin now; 0 if there are none
+	if writes.Has(outbox.Checkpoint) {         // a checkpoint waits for the image hashes anyway
 		o.state.noteHashes()
 	}
 	if err := o.append(); err != nil || writes == 0 {
@@ -79,9 +86,12 @@ func (o *output) deliver(compared bool) error {
 // of a later step instead, so that training outlasts an outage.
 func (o *output) clearWayForCheckpoint() {
 	s, f := o.state, o.flight
+	inFlight := f != nil && !isClosed(f.done)
+	inObjectStore := s.cfg.Kept != nil
+	if !inFlight || inObjectStore {
+		return
+	}
 	switch {
-	// Nothing is in flight, or the output is an object store.
-	case f == nil || isClosed(f.done) || s.cfg.Kept != nil:
 	// A checkpoint is in flight, and the due one follows an evaluation or is asked for by the recipe, so training waits for the disk.
 	case f.hasCheckpoint && (s.evaluated || s.times.saves(s.step)):
 		o.awaitStaged()
@@ -121,7 +131,8 @@ func (o *output) collect() error {
 		o.box.Failed(time.Now())
 		return f.err
 	case f.err != nil:
-		o.reportFault(f.err, o.box.Failed(time.Now()))
+		pause := o.box.Failed(time.Now())
+		o.reportFault(f.err, pause)
 		return nil
 	// The folder has a later checkpoint, so the rest of the batch was skipped. It is due again after a pause.
 	case f.receipt.Ahead > 0:
@@ -155,7 +166,7 @@ func (o *output) takeLaterStep() run.Step {
 	return step
 }
 
-// rest waits for the batch in flight, at most for the time limit.
+// rest waits for the batch in flight, at most for the time limit. Without such a batch, it waits for the whole limit.
 func (o *output) rest(ctx context.Context, limit time.Duration) {
 	var done <-chan struct{}
 	if o.flight != nil {
@@ -171,6 +182,7 @@ func (o *output) rest(ctx context.Context, limit time.Duration) {
 // close abandons an upload, but lets a write to a disk finish.
 func (o *output) close() {
 	o.awaitStaged()
+	// A batch is staged once this machine's disk has done its part. If it is not by now, the disk hangs, and is not waited for.
 	if f := o.flight; f != nil && isClosed(f.staged) {
 		o.state.cfg.folder.Close()
 		<-f.done
@@ -180,6 +192,7 @@ func (o *output) close() {
 	}
 }
 
+// address is the path or the URL of the output folder.
 func (o *output) address() string { return o.state.cfg.folder.Address(o.state.cfg.Out) }
 
 // reportFault tells everybody who may look that the output folder cannot be written, and why.
@@ -189,6 +202,7 @@ func (o *output) reportFault(err error, pause time.Duration) {
 	o.setFault(fmt.Sprintf("the output folder %s cannot be written: %v", o.address(), err))
 }
 
+// setFault records why the folder cannot be written, or "" if it can, and tells the viewer of a change.
 func (o *output) setFault(fault string) {
 	if o.fault != fault {
 		o.fault = fault

@@ -155,27 +155,29 @@ func verify(cmd *cobra.Command, dir string, reading dataset.Reading, as, out str
 // openEvenUnlabelled opens a dataset for training. If that fails for a pack or for files without labels, it opens all their images
 // instead. For files without labels, refusal says why they cannot be trained on.
 func openEvenUnlabelled(ctx context.Context, reading dataset.Reading, path string) (set *dataset.Set, refusal, err error) {
-	set, refusal = reading.OpenContext(ctx, path)
-	if refusal == nil {
+	set, trainingErr := reading.OpenContext(ctx, path)
+	if trainingErr == nil {
 		return set, nil, nil
 	}
 	if bucket.Is(path) { // Shards in a bucket are not copied for this, so only a pack is tried.
 		reading.Layout = dataset.LayoutPack
 	}
 	set, err = reading.OpenImagesContext(ctx, path)
-	// If the images open now, a pack is accepted as it is, and files without any label come with the refusal. In all other cases the
-	// first error, refusal, is returned as err.
+	// If the images open now, a pack is accepted as it is, and files without any label come with the refusal. In all other cases,
+	// trainingErr is the error.
 	switch {
 	case err != nil:
-		return nil, nil, refusal
+		return nil, nil, trainingErr
 	case set.Layout == dataset.LayoutPack:
 		return set, nil, nil
-	// No image has a label.
-	case slices.Equal(set.Pool().Classes, []string{""}):
-		return set, refusal, nil
+	case hasNoLabels(set):
+		return set, trainingErr, nil
 	}
-	return nil, nil, errors.Join(refusal, set.Close())
+	return nil, nil, errors.Join(trainingErr, set.Close())
 }
+
+// hasNoLabels reports whether no image of a set has a label. Its only class then has an empty name.
+func hasNoLabels(set *dataset.Set) bool { return slices.Equal(set.Pool().Classes, []string{""}) }
 
 // writeClean writes a table of the usable images of a dataset.
 func writeClean(cmd *cobra.Command, set *dataset.Set, report *dataset.Report, file string) error {
@@ -183,7 +185,7 @@ func writeClean(cmd *cobra.Command, set *dataset.Set, report *dataset.Report, fi
 	if err != nil {
 		return err
 	}
-	if slices.Equal(set.Pool().Classes, []string{""}) {
+	if hasNoLabels(set) {
 		newPrinter(cmd, true).events().Detailf("%s lists the images that can be embedded", file)
 		return nil
 	}

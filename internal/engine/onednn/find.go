@@ -37,6 +37,7 @@ const (
 
 const howTo = `install it with: apt-get install libdnnl-dev gcc; without root, run "make install" in metrix's source folder, which fetches it, or install the wheel`
 
+// found returns the result of the first call of find.
 var found = sync.OnceValues(find)
 
 // Find returns the engine in a precision, or an error that says what is missing and how to get it. It
@@ -54,12 +55,13 @@ func Find(p engine.Precision) (engine.Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	if p == engine.BF16 && lib.bf16 == 0 {
+	if p == engine.BF16 && lib.bf16 == 0 { // 0 says that the processor neither has bf16 nor emulates it well.
 		return nil, errors.New("onednn: bf16 needs a processor with AVX-512: use f32")
 	}
 	return &opener{lib: lib, precision: p}, nil
 }
 
+// find loads the shim, and compiles it first if there is no usable one. Find describes the search.
 func find() (*library, error) {
 	if path := os.Getenv(envShim); path != "" {
 		lib, err := load(path)
@@ -173,12 +175,14 @@ func runScript(argument string) error {
 	switch {
 	case err == nil:
 		return nil
+	// The compiler or the linker has named oneDNN's header or library.
 	case bytes.Contains(out, []byte("dnnl.h")), bytes.Contains(out, []byte("-ldnnl")):
 		return fmt.Errorf("onednn: oneDNN and its headers are not installed: %s", howTo)
 	}
 	return fmt.Errorf("onednn: compiling the shim: %w: %s", err, bytes.TrimSpace(out))
 }
 
+// sourceHash returns 16 hexadecimal digits of a hash of the shim's source files.
 func sourceHash() (string, error) {
 	h := sha256.New()
 	err := fs.WalkDir(source, ".", func(path string, d fs.DirEntry, err error) error {

@@ -6,6 +6,11 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
+// The functions of this file compute nothing: they write the operations of a program, through the builder that terms embeds.
+// t.do("add", a, b) writes an element-wise operation, t.constant(x, v) a tensor like x that is filled with v, and t.broadcast(x, like, 0)
+// repeats a value for each anchor over the shape of like. A backwardFunc writes the backward pass: it takes the gradient with respect
+// to a function's result, and returns that with respect to the similarities.
+
 // terms has the candidates that anchors are compared with. Tensors are [anchors][candidates]. Those of mixed embeddings are
 // [anchors][first rows][candidates].
 type terms struct {
@@ -27,7 +32,7 @@ type formula func(t terms, factors [2]tensor) (tensor, backwardFunc)
 // the Term and the Aggregate of f.Positive and f.Negative. With allInDenominator, the second sum has the weight 1 in place of 1-y.
 func pairSums(f metrix.PairLoss, allInDenominator bool) formula {
 	return func(t terms, factors [2]tensor) (tensor, backwardFunc) {
-		others := t.member
+		others := t.member // the weights of the second sum
 		if !allInDenominator {
 			others = t.do("subtract", t.member, t.label)
 		}
@@ -35,7 +40,8 @@ func pairSums(f metrix.PairLoss, allInDenominator bool) formula {
 		n, negativeBackward := t.pairSum(f.Negative, others)
 		y := t.do("add", t.do("multiply", p, factors[0]), t.do("multiply", n, factors[1]))
 		zero := t.constant(y, 0)
-		inner, above := y, t.compare("GT", y, zero)
+		inner := y // the argument of tau; y becomes its result
+		above := t.compare("GT", inner, zero)
 		switch f.Outer {
 		case metrix.OuterHinge:
 			y = t.do("select", above, y, zero)
@@ -65,16 +71,20 @@ func (t terms) pairSum(f metrix.PairSum, w tensor) (tensor, backwardFunc) {
 	x := t.scale(t.do("subtract", s, t.constant(s, f.Shift)), f.Slope)
 	zero := t.constant(x, 0)
 	// rho is rho(x), slope is its derivative, and top is the exponent that was factored out. They start as those of the identity.
-	rho, slope, top := x, t.constant(x, 1), t.constant(tensor{dtype: "f64", dims: x.dims[:1]}, 0)
+	rho := x
+	slope := t.constant(x, 1)
+	top := t.constant(tensor{dtype: "f64", dims: x.dims[:1]}, 0) // one for each anchor
 	switch f.Term {
 	case metrix.TermHinge, metrix.TermDistanceHinge:
 		rho = t.do("maximum", x, zero)
 		slope = t.do("select", t.compare("GT", x, zero), distanceSlope, zero)
 	case metrix.TermExp:
+		// Only candidates with a weight count for the greatest exponent. The others may exceed it, so the exponents are capped at 0.
 		greatest := t.reduceMax(t.do("select", t.compare("GT", w, zero), x, t.minusInfinity(x)), innerDims(x)...)
 		greatest = t.do("maximum", greatest, t.constant(greatest, -1e30)) // the maximum of no terms would be -Inf
 		rho = t.do("exponential", t.do("minimum", t.do("subtract", x, t.broadcast(greatest, x, 0)), zero))
-		slope, top = rho, t.convert("f64", greatest)
+		slope = rho
+		top = t.convert("f64", greatest)
 	}
 	y, dy := t.sigma(f, t.sumPerAnchor(t.do("multiply", w, rho)), top)
 	return y, func(d tensor) tensor {
@@ -110,7 +120,8 @@ func termsAbove(f metrix.PairLoss) func(t terms) (positive, negative tensor) {
 	}
 }
 
-// sigma applies the outer function of the positive or negative side to sum * e^top. It also returns the derivative with respect to sum.
+// sigma applies f.Aggregate, times f.Scale, to sum * e^top. That is log x, log(1 + x), or else x itself. It also returns the
+// derivative with respect to sum.
 func (t terms) sigma(f metrix.PairSum, sum, top tensor) (y, dy tensor) {
 	scale, zero := t.constant(sum, cmp.Or(f.Scale, 1)), t.constant(sum, 0)
 	switch f.Aggregate {
@@ -124,8 +135,8 @@ func (t terms) sigma(f metrix.PairSum, sum, top tensor) (y, dy tensor) {
 		inner := t.do("add", t.do("exponential", t.do("negate", up)), t.do("multiply", sum, rest))
 		return t.do("multiply", scale, t.do("add", up, t.do("log", inner))), t.do("divide", t.do("multiply", scale, rest), inner)
 	}
-	scale = t.do("multiply", scale, t.do("exponential", top))
-	return t.do("multiply", scale, sum), scale
+	factor := t.do("multiply", scale, t.do("exponential", top))
+	return t.do("multiply", factor, sum), factor
 }
 
 // innerDims returns the indices of all dimensions of x except the first, which is the anchors'.
@@ -143,32 +154,33 @@ func identityMap(t terms) (tensor, backwardFunc) { return t.s, func(d tensor) te
 // softmaxOfPositives is SUM_p y_p log(1 + SUM_n (1 - y_n) e^{(s_n - withMargin(s_p))/temperature}). It is the loss of NT-Xent, CosFace
 // and ArcFace, which differ in the margin that they apply to the similarities of the positives.
 func softmaxOfPositives(temperature float64, withMargin similarityMap) form {
-	// exponents returns the exponent x of each candidate as a positive, with its weight y.
-	exponents := func(of terms) (x, y tensor, toTerms backwardFunc) {
-		negatives := of.do("subtract", of.member, of.label)
-		logSumExp, logSumExpBackward := of.pairSum(exponentials(temperature), negatives)
-		withMargins, marginBackward := withMargin(of)
-		x = of.do("subtract", of.broadcast(of.convert("f32", logSumExp), of.s, 0), of.scale(withMargins, 1/temperature))
+	// The loss is SUM_p y softplus(x), with x = log SUM_n (1 - y_n) e^{s_n/temperature} - withMargin(s_p)/temperature. exponents
+	// writes x and y for every candidate p, and the backward pass from x to the similarities.
+	exponents := func(t terms) (x, y tensor, backward backwardFunc) {
+		negatives := t.do("subtract", t.member, t.label)
+		logSumExp, logSumExpBackward := t.pairSum(exponentials(temperature), negatives)
+		withMargins, marginBackward := withMargin(t)
+		x = t.do("subtract", t.broadcast(t.convert("f32", logSumExp), t.s, 0), t.scale(withMargins, 1/temperature))
 		// An anchor without negatives has no loss.
-		hasNegative := of.compare("GT", of.sumPerAnchor(negatives), of.constant(logSumExp, 0))
-		y = of.do("multiply", of.label, of.broadcast(of.convert("f32", hasNegative), of.s, 0))
+		hasNegative := t.compare("GT", t.sumPerAnchor(negatives), t.constant(logSumExp, 0))
+		y = t.do("multiply", t.label, t.broadcast(t.convert("f32", hasNegative), t.s, 0))
 		return x, y, func(dx tensor) tensor {
-			return of.do("subtract", logSumExpBackward(of.sumPerAnchor(dx)), of.scale(marginBackward(dx), 1/temperature))
+			return t.do("subtract", logSumExpBackward(t.sumPerAnchor(dx)), t.scale(marginBackward(dx), 1/temperature))
 		}
 	}
 	return form{
-		formula: func(of terms, factors [2]tensor) (tensor, backwardFunc) {
-			x, y, toTerms := exponents(of)
-			value := of.do("multiply", of.sumPerAnchor(of.do("multiply", y, of.softplus(x))), factors[0])
+		formula: func(t terms, factors [2]tensor) (tensor, backwardFunc) {
+			x, y, backward := exponents(t)
+			value := t.do("multiply", t.sumPerAnchor(t.do("multiply", y, t.softplus(x))), factors[0])
 			return value, func(d tensor) tensor {
-				d = of.broadcast(of.convert("f32", of.do("multiply", d, factors[0])), x, 0)
-				return toTerms(of.do("multiply", d, of.do("multiply", y, of.do("logistic", x))))
+				d = t.broadcast(t.convert("f32", t.do("multiply", d, factors[0])), x, 0)
+				return backward(t.do("multiply", d, t.do("multiply", y, t.do("logistic", x))))
 			}
 		},
-		nonZeroTerms: func(of terms) (positive, negative tensor) {
-			x, y, _ := exponents(of)
-			positive = of.do("and", of.softplusAbove(x), of.compare("GT", y, of.constant(y, 0)))
-			return positive, of.literal(positive, "false")
+		nonZeroTerms: func(t terms) (positive, negative tensor) {
+			x, y, _ := exponents(t)
+			positive = t.do("and", t.softplusAbove(x), t.compare("GT", y, t.constant(y, 0)))
+			return positive, t.literal(positive, "false") // This loss has no negative part.
 		},
 	}
 }
@@ -188,17 +200,17 @@ func exponentials(temperature float64) metrix.PairSum {
 
 // supervisedContrast is the mean over positives of log SUM_x e^{s_x/temperature} - s_p/temperature.
 func supervisedContrast(temperature float64) formula {
-	return func(of terms, factors [2]tensor) (tensor, backwardFunc) {
-		logSumExp, logSumExpBackward := of.pairSum(exponentials(temperature), of.member)
-		positiveCount := of.sumPerAnchor(of.label)
-		zero := of.constant(positiveCount, 0)
-		hasPositive := of.compare("GT", positiveCount, zero)
-		positiveWeight := of.do("select", hasPositive, of.do("divide", factors[0], positiveCount), zero)
-		mean := of.scale(of.do("multiply", of.sumPerAnchor(of.do("multiply", of.label, of.s)), positiveWeight), 1/temperature)
-		anchorWeight := of.do("select", hasPositive, factors[0], zero)
-		return of.do("subtract", of.do("multiply", logSumExp, anchorWeight), mean), func(d tensor) tensor {
-			dPositive := of.broadcast(of.convert("f32", of.scale(of.do("multiply", d, positiveWeight), 1/temperature)), of.s, 0)
-			return of.do("subtract", logSumExpBackward(of.do("multiply", d, anchorWeight)), of.do("multiply", of.label, dPositive))
+	return func(t terms, factors [2]tensor) (tensor, backwardFunc) {
+		logSumExp, logSumExpBackward := t.pairSum(exponentials(temperature), t.member)
+		positiveCount := t.sumPerAnchor(t.label)
+		zero := t.constant(positiveCount, 0)
+		hasPositive := t.compare("GT", positiveCount, zero)
+		positiveWeight := t.do("select", hasPositive, t.do("divide", factors[0], positiveCount), zero)
+		mean := t.scale(t.do("multiply", t.sumPerAnchor(t.do("multiply", t.label, t.s)), positiveWeight), 1/temperature)
+		anchorWeight := t.do("select", hasPositive, factors[0], zero)
+		return t.do("subtract", t.do("multiply", logSumExp, anchorWeight), mean), func(d tensor) tensor {
+			dPositive := t.broadcast(t.convert("f32", t.scale(t.do("multiply", d, positiveWeight), 1/temperature)), t.s, 0)
+			return t.do("subtract", logSumExpBackward(t.do("multiply", d, anchorWeight)), t.do("multiply", t.label, dPositive))
 		}
 	}
 }

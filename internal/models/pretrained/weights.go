@@ -20,6 +20,9 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
+// This file fetches and reads the weights of a Network (find.go), whose function file returns the local path of one of the model's
+// files. A shard is here one of several files among which the tensors of a large model are divided.
+
 // weightFiles lists the possible names of the weights file, the best first. Recipes hold the hash of the file that is taken,
 // so new names must go last.
 var weightFiles = []string{
@@ -42,19 +45,20 @@ func (n *Network) fetch(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var hashes string
+	var joinedHashes string
 	for _, path := range paths {
 		sum, err := hash(path)
 		if err != nil {
 			return err
 		}
-		hashes += sum
+		joinedHashes += sum
 	}
+	n.shards = paths
+	n.SHA256 = joinedHashes
 	if len(paths) > 1 {
-		sum := sha256.Sum256([]byte(hashes))
-		hashes = hex.EncodeToString(sum[:])
+		sum := sha256.Sum256([]byte(joinedHashes))
+		n.SHA256 = hex.EncodeToString(sum[:])
 	}
-	n.shards, n.SHA256 = paths, hashes
 	return nil
 }
 
@@ -70,6 +74,7 @@ func (n *Network) findWeights(ctx context.Context) ([]string, error) {
 		case unavailable(err):
 			n.fetchErr = cmp.Or(n.fetchErr, err)
 		case errors.Is(err, fs.ErrNotExist):
+			continue
 		case err != nil:
 			return nil, err
 		case strings.HasSuffix(name, indexEnding):
@@ -104,9 +109,12 @@ func (n *Network) findShards(ctx context.Context, index string) (paths []string,
 	return paths, nil
 }
 
+// shardForm matches a plain file name, so that an index cannot lead out of the model's folder.
 var shardForm = regexp.MustCompile(`^\w[\w.-]*$`)
 
-// shardNames returns the files that an index lists, sorted.
+// shardNames returns the files that an index lists, sorted. An index looks like this:
+//
+//	{"weight_map": {"layer.0.weight": "model-00001-of-00002.safetensors", "layer.1.weight": "model-00002-of-00002.safetensors"}}
 func shardNames(text []byte) ([]string, error) {
 	var index struct {
 		Shards map[string]string `json:"weight_map"`
@@ -138,14 +146,14 @@ func hash(path string) (string, error) {
 	return hex.EncodeToString(sum.Sum(nil)), err
 }
 
-// Tensors reads the weights. If sha256 is not empty, the weights must have that hash.
-func (n *Network) Tensors(ctx context.Context, sha256 string) (all []checkpoint.Tensor, err error) {
+// Tensors reads the weights. If wantSHA256 is not empty, the weights must have that hash.
+func (n *Network) Tensors(ctx context.Context, wantSHA256 string) (all []checkpoint.Tensor, err error) {
 	if err := n.fetch(ctx); err != nil {
 		return nil, err
 	}
-	if sha256 != "" && sha256 != n.SHA256 {
+	if wantSHA256 != "" && wantSHA256 != n.SHA256 {
 		return nil, cmp.Or(n.fetchErr, // the right file may be the one that could not be fetched
-			fmt.Errorf("the weights in %s are not those with which the run began (SHA-256 %.12s instead of %.12s); give the same file, or begin a new run", n.Name, n.SHA256, sha256))
+			fmt.Errorf("the weights in %s are not those with which the run began (SHA-256 %.12s instead of %.12s); give the same file, or begin a new run", n.Name, n.SHA256, wantSHA256))
 	}
 	shardOfTensor := map[string]string{}
 	for _, path := range n.shards {
@@ -161,13 +169,17 @@ func (n *Network) Tensors(ctx context.Context, sha256 string) (all []checkpoint.
 		}
 		all = append(all, tensors...)
 	}
-	err = n.loadConfig(ctx)
-	export := n.export
-	// A model that is no export needs no configuration here, so the error above is dropped. An exported file still keeps its
-	// head beside a config.json that overrules the file's own description.
-	if export == nil {
-		export, err = n.exportIn(n.shards[0])
+	// The tensors of a model that metrix has exported must be converted back. loadConfig sets n.export for such a model.
+	configErr := n.loadConfig(ctx)
+	if n.export != nil {
+		if configErr != nil {
+			return nil, configErr
+		}
+		return n.restore(n.export, all)
 	}
+	// Other models need no configuration here, so configErr does not matter. The file of weights may still be an export, which
+	// keeps its head even if a config.json beside it overrules the file's own description.
+	export, err := n.exportIn(n.shards[0])
 	if err != nil {
 		return nil, err
 	}

@@ -73,6 +73,7 @@ func imageEncoder(tensors []checkpoint.Tensor) []checkpoint.Tensor {
 			continue
 		}
 		if strings.HasSuffix(t.Name, "cls_token") || strings.HasSuffix(t.Name, "pos_embed") {
+			// timm's shapes have three dimensions: 1 x tokens x channels.
 			for len(t.Shape) == 1 || len(t.Shape) == 2 {
 				t.Shape = append([]int{1}, t.Shape...)
 			}
@@ -98,6 +99,7 @@ func transformer(network *model.Network, tensors []checkpoint.Tensor) ([]checkpo
 	_, hasClassToken := params["cls_token"]
 	out := make([]checkpoint.Tensor, 0, len(tensors))
 	for _, t := range tensors {
+		// A case either changes t, which is then appended below, or skips that with continue.
 		switch {
 		// A bias that the network lacks is dropped if it is zero. This case comes first, since the next two match biases too.
 		case !hasQKVBias && qkvBias.MatchString(t.Name):
@@ -157,6 +159,7 @@ func poolingQuery(t checkpoint.Tensor) []checkpoint.Tensor {
 	if len(t.Shape) == 0 || t.Shape[0]%3 != 0 {
 		return []checkpoint.Tensor{t}
 	}
+	// The first third of the rows projects the query, and the other two the keys and the values.
 	third, rest := t.Shape[0]/3, t.Shape[1:]
 	at := len(t.Data) / 3
 	return []checkpoint.Tensor{
@@ -169,6 +172,7 @@ func poolingQuery(t checkpoint.Tensor) []checkpoint.Tensor {
 // the grid of patches, which is interpolated from the file's square grid. If the file has none for the class token, as in timm's
 // networks with registers, that one is 0. A tensor whose shape makes no sense is returned unchanged.
 func resizePositions(t checkpoint.Tensor, shape []int, hasClassToken bool, grid model.Shape) checkpoint.Tensor {
+	// Both shapes must be 1 x positions x channels, with the same channels.
 	if len(shape) != 3 || len(t.Shape) != 3 || t.Shape[0] != 1 || t.Shape[2] != shape[2] || t.Shape[1] < 1 || len(t.Data) != t.Shape[1]*t.Shape[2] {
 		return t
 	}
@@ -243,22 +247,24 @@ func PlainPositions(network *model.Network, tensors []checkpoint.Tensor) []check
 }
 
 // plainBicubic returns the weights of Keys' cubic kernel with a = -3/4, indexed by target and source position. Sources beyond the
-// border repeat the border.
+// border repeat the border. from and to are the numbers of source and of target positions.
 func plainBicubic(from, to int) [][]float64 {
 	const a = -0.75
 	filter := make([][]float64, to)
 	for i := range filter {
 		filter[i] = make([]float64, from)
+		// at is the centre of target i among the sources. It takes the two sources on each side, from left-1 to left+2.
 		at := (float64(i)+0.5)*float64(from)/float64(to) - 0.5
-		first := math.Floor(at)
+		left := math.Floor(at)
 		for k := -1.0; k <= 2; k++ {
-			x, w := math.Abs(at-first-k), 0.0
+			x := math.Abs(at - left - k) // the distance to the source
+			var w float64
 			if x <= 1 {
 				w = ((a+2)*x-(a+3))*x*x + 1
 			} else {
 				w = ((a*x-5*a)*x+8*a)*x - 4*a
 			}
-			filter[i][min(max(int(first+k), 0), from-1)] += w
+			filter[i][min(max(int(left+k), 0), from-1)] += w
 		}
 	}
 	return filter
@@ -268,7 +274,7 @@ func plainBicubic(from, to int) [][]float64 {
 func antialiased(from, to int) [][]float64 {
 	filter := make([][]float64, to)
 	scale := float64(from) / float64(to)
-	width := max(scale, 1)
+	width := max(scale, 1) // If the grid shrinks, the kernel is widened by that factor, which is the antialiasing.
 	for i := range filter {
 		filter[i] = make([]float64, from)
 		var sum float64
@@ -288,6 +294,7 @@ func antialiased(from, to int) [][]float64 {
 func resizeGrid(x []float32, channels int, down, across [][]float64) []float32 {
 	from, height, width := len(down[0]), len(down), len(across)
 	y, sum := make([]float32, 0, height*width*channels), make([]float64, channels)
+	// i is a position in the result, and j one in x. Both count row by row.
 	for i := range height * width {
 		clear(sum)
 		for j := range from * from {

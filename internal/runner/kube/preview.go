@@ -14,6 +14,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// A Submission (submission.go) is one metrix job command. With --dry-run it ends in this file, which describes what it would do.
+// The claim is the PersistentVolumeClaim that the command makes for files of this machine, and a Row is a row of a sweep.
+
 // Preview is what a dry run shows.
 type Preview struct {
 	Runs  []RunPlan   // one for each recipe, or for each row of a sweep
@@ -37,10 +40,10 @@ func (s *Submission) Request(q job.Request) job.Request {
 	return q
 }
 
-// isUnread reports whether only a pod can read a path.
+// isUnread reports whether only a pod can read a path: it lies on a volume that the pods mount, and not on this machine.
 func (s *Submission) isUnread(path string) bool {
-	_, missing := os.Stat(path)
-	return s.Mounted(path) && missing != nil
+	_, err := os.Stat(path)
+	return s.Mounted(path) && err != nil
 }
 
 // sayUnread names the inputs that a dry run must plan without.
@@ -54,7 +57,7 @@ func (s *Submission) sayUnread() {
 
 // Preview plans the runs for their pods, and lists what Execute would do. It follows Prepare, and changes nothing.
 func (s *Submission) Preview(ctx context.Context, q job.Request) (p Preview, err error) {
-	if s.fetches {
+	if s.fetches { // The output is a folder of this machine.
 		if err := rundir.CheckWritable(s.Order.Out); err != nil {
 			return p, err
 		}
@@ -72,12 +75,16 @@ func (s *Submission) plans(ctx context.Context, q job.Request) (all []RunPlan, e
 	q = s.Order.request(q)
 	defer q.Datasets.Close()
 	err = s.Order.eachRun(ctx, q, func(j *job.Job, r job.Run, row *Row) error {
-		if r.Out == rundir.Twin(j.Out) || row != nil && row.Seed > 1 { // A run's plan includes its twin, and all seeds have the same plan.
+		// row is nil outside a sweep. A run's plan includes its twin, and all seeds have the same plan.
+		isTwin := r.Out == rundir.Twin(j.Out)
+		isFurtherSeed := row != nil && row.Seed > 1
+		if isTwin || isFurtherSeed {
 			return nil
 		}
-		pods := s.allJobs[slices.IndexFunc(s.allJobs, func(own *Job) bool { return own.Folder == r.Out })]
+		// j is the training that package job has prepared, and kubeJob the Kubernetes Job that would run it.
+		kubeJob := s.allJobs[slices.IndexFunc(s.allJobs, func(own *Job) bool { return own.Folder == r.Out })]
 		timeHere := row == nil // A pod without GPUs is timed on this machine, unless it is for a row of a sweep.
-		plan, err := j.PlanForPods(ctx, pods.Workers, amount(pods.CPU), timeHere)
+		plan, err := j.PlanForPods(ctx, kubeJob.Workers, amount(kubeJob.CPU), timeHere)
 		name := r.Recipe.Name
 		if row != nil {
 			name = row.Name
@@ -93,15 +100,15 @@ func (s *Submission) steps(ctx context.Context) (steps [][2]string, err error) {
 	add := func(label, format string, args ...any) {
 		steps = append(steps, [2]string{label, fmt.Sprintf(format, args...)})
 	}
-	// attached says that all Jobs exist already. stale names those that have ended, and would be replaced.
-	attached, stale, err := s.compareJobs(ctx)
+	// allExist says that all Jobs exist already. stale names those that have ended, and would be replaced.
+	allExist, stale, err := s.compareJobs(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if s.readsVolumes {
 		add("creates", "a temporary pod that reads the volumes")
 	}
-	if !attached || len(stale) > 0 {
+	if !allExist || len(stale) > 0 {
 		copies, err := s.copySteps(ctx)
 		if err != nil {
 			return nil, err
@@ -111,7 +118,7 @@ func (s *Submission) steps(ctx context.Context) (steps [][2]string, err error) {
 	for _, j := range s.Jobs {
 		what := fmt.Sprintf("the Job %s, with %d pod(s) of %s core(s), %s of memory and %d GPU(s), which writes %s", j.Name, j.Workers, j.CPU, j.Memory, j.GPUs, j.Out)
 		switch {
-		case !s.Wait:
+		case !s.Wait: // The command only prints the Jobs.
 			add("prints", "%s", what)
 		case slices.Contains(stale, j.Name):
 			add("replaces", "%s", what)
@@ -134,7 +141,7 @@ func (s *Submission) steps(ctx context.Context) (steps [][2]string, err error) {
 	return steps, nil
 }
 
-// copySteps are the steps of copyIn.
+// copySteps are the steps of copyIn, which makes the claim and copies the inputs to it.
 func (s *Submission) copySteps(ctx context.Context) (steps [][2]string, err error) {
 	var total int64
 	for _, in := range s.inputs {
@@ -157,7 +164,7 @@ func (s *Submission) copySteps(ctx context.Context) (steps [][2]string, err erro
 
 // expectedBytes is the size of an input's copy. It packs no dataset.
 func (in *input) expectedBytes(ctx context.Context) (int64, error) {
-	if in.files.root != "" {
+	if in.files.root != "" { // These files are copied as they are. Any other input is a dataset that would be packed.
 		return in.files.bytes()
 	}
 	set, err := in.reading.OpenContext(ctx, in.source)
