@@ -1,5 +1,12 @@
 package metrix
 
+// Evaluate always takes the mean over all anchors. Any other Reduction is expressed by a factor for each of the four sums, which are the
+// positive and the negative part of the clean and of the mixed loss. For a mean over terms, the factor is anchors/terms. So this file
+// counts terms: from the labels alone (countTerms), or from the similarities if only the terms above zero count (countClass).
+//
+// The receiver e is the evaluation of one batch, or a worker, which is one of its threads (evaluation.go). A mix.Weight of 0 means no mixup.
+// mix.Rows is set if the mixes come out of the network, and nil if embeddings are mixed.
+
 // Factors returns the factors of the sums before the outermost function, for callers that compute the loss elsewhere. Their order is
 // clean positive, clean negative, mixed positive, mixed negative. They follow from the labels, so they are not available for a
 // form whose reduction is MeanOverNonZero.
@@ -18,7 +25,7 @@ func (l *Loss) Factors(b Batch, mix Mix) [4]float64 {
 
 // CountsMixes reports whether Loss.Factors depends on the pairs in mix.Rows. If not, these may be left empty.
 func (f Form) CountsMixes(mix Mix) bool {
-	return f.Reduction == MeanOverTerms || f.Reduction == MeanOverAnchors && f.averages(mix)
+	return f.Reduction == MeanOverTerms || (f.Reduction == MeanOverAnchors && f.averages(mix))
 }
 
 // termCounts has a number of terms for each part of the clean and of the mixed loss. A Listwise has only the positive parts.
@@ -37,7 +44,7 @@ const (
 // for a mean over the terms, or over the strictly positive terms.
 func (l *Loss) reduce() {
 	e := &l.e
-	anchors := 1 / e.share
+	anchors := 1 / e.share // the number of anchors of the global batch
 	e.cleanFactors, e.mixedFactors = factors{1, 1}, factors{1, 1}
 	if l.form.MeanOverPresent {
 		e.cleanFactors.positive = ratio(anchors, e.anchorsWithPositive)
@@ -54,8 +61,8 @@ func (l *Loss) reduce() {
 		n = e.countTerms()
 	case MeanOverNonZero:
 		l.team.each(len(e.rangeClasses), func(thread, i int) { e.workers[thread].countClass(e.rangeClasses[i]) })
-		for _, sc := range e.workers {
-			for i, c := range sc.counts {
+		for _, w := range e.workers {
+			for i, c := range w.counts {
 				n[i] += c
 			}
 		}
@@ -92,6 +99,7 @@ func (e *evaluation) anchorsWithMix() (n int) {
 // and len(e.order) all candidates.
 func (e *evaluation) pairCount(class int) int {
 	firsts, negatives := e.size(class), len(e.order)-e.size(class)
+	// A class may be mixed only with a block of rows, which includes its own. An empty block stands for all rows.
 	if block := e.classMixes[class].block; block.lo < block.hi {
 		negatives = block.hi - block.lo - e.size(class)
 	}
@@ -102,7 +110,7 @@ func (e *evaluation) pairCount(class int) int {
 	case e.anchorsAreCandidates:
 		firsts--
 	}
-	if e.mix.Memory {
+	if e.mix.Memory { // The rows of other classes in the cross-batch memory are negatives too.
 		negatives += e.memory - e.memoryCounts[class]
 	}
 	if e.mix.Hardest > 0 {
@@ -113,6 +121,7 @@ func (e *evaluation) pairCount(class int) int {
 
 // countTerms counts the terms of all anchors of the batch by their labels.
 func (e *evaluation) countTerms() (n termCounts) {
+	// terms returns the numbers of terms in the positive and in the negative part, for an anchor with so many positives and negatives.
 	terms := func(positives, negatives int) (int, int) {
 		if e.form.Listwise != nil {
 			return e.form.Listwise.Terms(positives, negatives), 0
@@ -130,7 +139,7 @@ func (e *evaluation) countTerms() (n termCounts) {
 		p, q := terms(positives, negatives)
 		n[cleanPositive] += anchors * p
 		n[cleanNegative] += anchors * q
-		if e.mix.Weight == 0 || e.mix.Rows != nil {
+		if e.mix.Weight == 0 || e.mix.Rows != nil { // Mixes from the network are counted below, for the whole batch.
 			continue
 		}
 		mixes := e.pairCount(class)
@@ -152,6 +161,7 @@ func (e *worker) countClass(g layoutClass) {
 		if f.Listwise != nil {
 			e.counts[cleanPositive] += e.countList(v)
 		} else {
+			// p and n are the anchor's similarities with its positives and its negatives, one after the other in the buffer e.s.
 			p := pack(e.s, v.h, v.positives)
 			n := pack(e.s[len(p):], v.h, v.negatives)
 			e.snapDuplicates(e.s[:len(p)+len(n)], v)
@@ -161,8 +171,12 @@ func (e *worker) countClass(g layoutClass) {
 			e.counts[cleanPositive] += f.Positive.countPositive(p, y, byLabel)
 			e.counts[cleanNegative] += f.Negative.countPositive(n, y[len(p):], f.negativeWeight())
 		}
+		if e.mix.Weight == 0 {
+			continue
+		}
+		// The similarities s and the labels y of the anchor's mixes come from the network's outputs, or from mixed embeddings. A Listwise
+		// needs all of the latter at once, and other forms take them piece by piece.
 		switch {
-		case e.mix.Weight == 0:
 		case e.mix.Rows != nil:
 			_, s, y := e.network.row(e, g, i)
 			e.countMixes(s, y)
@@ -175,8 +189,8 @@ func (e *worker) countClass(g layoutClass) {
 	}
 }
 
-// snapDuplicates sets the similarity with rows that equal the anchor to exactly 1. It equals the anchor's similarity with itself,
-// which float32 rounding moves away from 1, so the pair would otherwise count as a term above zero.
+// snapDuplicates sets the similarities in s of rows that equal the anchor to exactly 1. Such a row has the anchor's similarity with
+// itself, which float32 rounding moves away from 1, so the pair would otherwise count as a term above zero.
 func (e *evaluation) snapDuplicates(s []float64, v view) {
 	if !e.anchorsAreCandidates {
 		return
@@ -192,7 +206,7 @@ func (e *evaluation) snapDuplicates(s []float64, v view) {
 // countMixes counts the strictly positive terms of mixes.
 func (e *worker) countMixes(s []float64, y []float32) {
 	if e.form.Listwise != nil {
-		_, n := e.form.Listwise.Loss(Neighbors{S: s, Y: y, Positives: -1})
+		_, n := e.form.Listwise.Loss(Neighbors{S: s, Y: y, Positives: -1}) // -1 marks a list of mixes.
 		e.counts[mixedPositive] += n
 		return
 	}

@@ -26,6 +26,11 @@ import (
 //
 // A model's full name includes its commit on the Hub or its checkpoint's step. The run's recipe stores it in model.pretrained, and the
 // hash of the weights in model.parent.
+//
+// In this file, name is what the command says, such as runs/a, and storedName is that full name, such as
+// runs/a/checkpoints/step-00000010. original is the model at storedName, and current is the model that name stands for now. A part of a run
+// is the rest of such a name after the run's folder (rundir.PartOf). Each method whose name begins with find returns nil once it has
+// recorded the model with accept, an otherModel error for a different model, and any other error if it cannot tell.
 type initialModel struct {
 	ctx    context.Context
 	begun  *recipe.Recipe
@@ -44,9 +49,11 @@ func (e otherModel) Error() string { return e.text }
 // describe returns the facts of the named model if that counts as the run's initial model, and otherwise an otherModel error. The
 // recipe resolver calls it as recipe.Facts.Model.
 func (m *initialModel) describe(name string) (_ *recipe.ModelFacts, err error) {
+	if m.found != nil { // An earlier call has recognised the model.
+		return m.found, nil
+	}
 	storedName := m.begun.Model.Pretrained
 	switch {
-	case m.found != nil:
 	case storedName == "":
 		err = otherModel{fmt.Sprintf("it began from random weights, not from %s", usertext.Line(name))}
 	// The command names another part of a run than the command that began this run did, so only the same weights will do.
@@ -82,14 +89,19 @@ func (m *initialModel) findInPlace(name string) error {
 		return err
 	}
 	original, err := m.open(storedName)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	// The stored full name still has the initial weights, as a commit on the Hub always does.
-	case original != nil && (onHub(storedName) || m.hasWeights(original)):
-		return m.accept(original, initialWeights)
-	case original != nil && !isParent && (!original.Checkpoint || rundir.RunOf(storedName) != ""): // such a name has no later steps
-		return errReplaced
+	}
+	if original != nil {
+		// The stored full name still has the initial weights, as a commit on the Hub always does.
+		if onHub(storedName) || m.hasWeights(original) {
+			return m.accept(original, initialWeights)
+		}
+		// It has other weights. Only a checkpoint outside a run's folder can have later steps under the same name.
+		mayHaveLaterSteps := original.Checkpoint && rundir.RunOf(storedName) == ""
+		if !isParent && !mayHaveLaterSteps {
+			return errReplaced
+		}
 	}
 	// The initial weights are gone, so the model that name stands for now decides. If there is none, it counts as deleted. Otherwise it
 	// is taken for a later state of the initial model, unless it is an earlier step of a run that is not the recorded parent.
@@ -107,7 +119,7 @@ func (m *initialModel) findInPlace(name string) error {
 }
 
 // recognisesParent reports whether the named run is the recorded parent. If it is another run, the error is errOtherRun.
-// The result is false and nil if no parent is recorded, or if name is not a run.
+// The result is false and nil if no parent is recorded, if name is not a run, or if it is another run but has the initial weights.
 func (m *initialModel) recognisesParent(name string, errOtherRun error) (bool, error) {
 	if m.parent == nil {
 		return false, nil
@@ -125,7 +137,7 @@ func (m *initialModel) recognisesParent(name string, errOtherRun error) (bool, e
 		return same, err
 	}
 	model, err := m.open(name)
-	if err != nil || model != nil && m.hasWeights(model) { // a refit may be all that is left of its run
+	if err != nil || (model != nil && m.hasWeights(model)) { // A refit may be all that is left of its run.
 		return false, err
 	}
 	return false, errOtherRun
@@ -144,14 +156,17 @@ func (m *initialModel) mayHaveItsRefit(name string, tested *trained.Network) (bo
 	if !m.parent.HasWeights(tested.Manifest) { // A lengthened parent has a new refit.
 		return true, nil
 	}
-	now, err := m.open(name)
-	return now == nil || !isFinishedRefit(now.Name) || m.hasWeights(now), err
+	// The tested model is unchanged, so only a finished refit with other weights shows that this is another run.
+	current, err := m.open(name)
+	hasOtherRefit := current != nil && isFinishedRefit(current.Name) && !m.hasWeights(current)
+	return !hasOtherRefit, err
 }
 
 // isFinishedRefit reports whether a model's full name refers to the final model of a refit.
 func isFinishedRefit(full string) bool {
 	step, _ := checkpoint.StepOf(path.Base(full))
-	return step > 0 && path.Dir(rundir.PartOf(full)) == filepath.ToSlash(rundir.Best(rundir.Refit("/")))
+	bestOfRefit := filepath.ToSlash(rundir.Best(rundir.Refit("/"))) // the part /refit/best
+	return step > 0 && path.Dir(rundir.PartOf(full)) == bestOfRefit
 }
 
 // namedPart returns which part of a run's folder a model's name refers to, as split.Parent.Named records it. It is "." for the whole run.
@@ -198,9 +213,13 @@ func (m *initialModel) findMoved(name string) error {
 	// exactErr is nil if name has the initial weights. Otherwise it is usually the otherModel error, which is returned unless one of the
 	// checks below recognises the parent.
 	exactErr := m.findExact(name)
+	if !errors.As(exactErr, new(otherModel)) {
+		return exactErr
+	}
 	// rest is the path from the named folder to where the initial model would be, if the parent had been moved there.
-	rest, mayHaveHeldIt := strings.CutPrefix(rundir.PartOf(storedName), rundir.PartOf(name))
-	if !errors.As(exactErr, new(otherModel)) || !mayHaveHeldIt || rest == "" || onHub(name) {
+	rest, isPrefix := strings.CutPrefix(rundir.PartOf(storedName), rundir.PartOf(name))
+	mayHaveHeldIt := isPrefix && rest != "" && !onHub(name)
+	if !mayHaveHeldIt {
 		return exactErr
 	}
 	stays, err := m.staysInPlace()
@@ -213,7 +232,9 @@ func (m *initialModel) findMoved(name string) error {
 		return err
 	}
 	namedRun, err := trained.FindParent(name)
-	if namedRun == nil || m.parent == nil || !m.parent.MayHaveRecipe(namedRun.Manifest.Recipe) { // A child of the parent may have kept the parent's weights.
+	// The recipe is compared since a child of the parent may have kept the parent's weights.
+	hasParentsRecipe := namedRun != nil && m.parent != nil && m.parent.MayHaveRecipe(namedRun.Manifest.Recipe)
+	if !hasParentsRecipe {
 		return cmp.Or(err, exactErr)
 	}
 	isParent, err := m.recognisesParent(name, exactErr)
@@ -231,15 +252,16 @@ func (m *initialModel) findMoved(name string) error {
 func (m *initialModel) staysInPlace() (bool, error) {
 	storedName := m.begun.Model.Pretrained
 	original, err := m.open(storedName)
-	if err != nil || original != nil && m.hasWeights(original) {
+	if err != nil || (original != nil && m.hasWeights(original)) {
 		return true, err
 	}
-	return m.recognisesParent(rundir.RunOf(storedName), nil)
+	return m.recognisesParent(rundir.RunOf(storedName), nil) // Another run in that place is no error here.
 }
 
 // open describes a model, or returns nil if it cannot be read. Only a bucket that fails is an error, since it may have the model.
 func (m *initialModel) open(name string) (*recipe.ModelFacts, error) {
-	if onHub(name) && name != m.begun.Model.Pretrained { // its newest commit would say no more
+	// Only the stored name is looked up on the Hub. The newest commit of another name would not tell what the run began from.
+	if onHub(name) && name != m.begun.Model.Pretrained {
 		return nil, nil
 	}
 	found, err := trained.Describe(m.ctx, name, nil)
@@ -276,6 +298,7 @@ func (m *initialModel) accept(model *recipe.ModelFacts, hasInitialWeights bool) 
 	return nil
 }
 
+// onHub reports whether a name is that of a model on the Hub, as opposed to one on a disk or in a bucket.
 func onHub(name string) bool { return pretrained.Shared(name) && !bucket.Is(name) }
 
 // namesModel reports whether a name is a model's full name, perhaps without its commit or its place in a run.
@@ -288,7 +311,8 @@ func namesModel(name, full string) bool {
 	full = vfs.Abs(full)
 	// name may also be the folder of checkpoints that holds the step, or a folder of the same run that contains the model.
 	_, isItsFolder := checkpoint.StepOf(strings.TrimPrefix(full, name+"/"))
-	return name == full || isItsFolder || run != "" && strings.HasPrefix(name, run) && strings.HasPrefix(full, name+"/")
+	isAboveItInRun := run != "" && strings.HasPrefix(name, run) && strings.HasPrefix(full, name+"/")
+	return name == full || isItsFolder || isAboveItInRun
 }
 
 // isEarlierStep reports whether the checkpoint now precedes the checkpoint then in the same folder. If so, their run was started afresh.

@@ -18,8 +18,9 @@ import (
 
 // WithArchives extends err, the error for a folder without images or classes, if the folder holds archives that cannot be read in place.
 func WithArchives(t listing.FS, err error, dir string) error {
-	// Walk returns false if the function does for any file, so this tests for archives inside an archive.
-	if t.InArchive(dir) && !t.Walk(dir, func(file string) bool { return !archive.Is(file) }) {
+	// Walk reports whether the function has returned true for every file.
+	isPlain := func(file string) bool { return !archive.Is(file) }
+	if hasNestedArchive := t.InArchive(dir) && !t.Walk(dir, isPlain); hasNestedArchive {
 		return errprefix.Dataset.Errorf("%s holds archives or Parquet files, which cannot be read inside it; unpack it, and give the folder", dir)
 	}
 	// CheckFormats finds files in a dataset format that is not supported, such as TFRecord, and its error says how to convert them.
@@ -30,7 +31,10 @@ func WithArchives(t listing.FS, err error, dir string) error {
 	var names []string
 	for _, e := range entries {
 		// Archives are recognised by their first bytes. Images and spreadsheets, which may be zip files, are not counted.
-		if !listing.Hidden(e.Name()) && codec.Named(e.Name()) == nil && !isWorkbook(e.Name()) && disk.Archive(t.Head(filepath.Join(dir, e.Name()))) != "" {
+		if listing.Hidden(e.Name()) || codec.Named(e.Name()) != nil || isWorkbook(e.Name()) {
+			continue
+		}
+		if format := disk.Archive(t.Head(filepath.Join(dir, e.Name()))); format != "" {
 			names = append(names, e.Name())
 		}
 	}
@@ -71,7 +75,7 @@ func CheckFolder(path string) error {
 			"one folder per class, or generate a dataset with `metrix data synth`", path)
 	case err != nil:
 		return errprefix.Dataset.Errorf("open %s: %w", path, err)
-	case !info.IsDir() && checkFormat(path) != nil:
+	case !info.IsDir() && checkFormat(path) != nil: // The file has a dataset format that is not supported.
 		return checkFormat(path)
 	case !info.IsDir():
 		// CheckPlain has a more exact message for an archive, a spreadsheet or a pointer of Git LFS.

@@ -20,6 +20,7 @@ import (
 )
 
 // sortedRun has the rows of a shard, sorted in the order of a pack. The task that writes the shard's part parses and sorts them.
+// The part stores the run in two sections, so that its description can be read alone: about has runAbout as JSON, and rows has the rows.
 type sortedRun struct {
 	runAbout
 	sorted []*sortedRow
@@ -27,10 +28,10 @@ type sortedRun struct {
 
 // runAbout describes a run.
 type runAbout struct {
-	Reading string // Reading identifies how the labels were read.
-	Shard   *layouts.Summary
-	Bytes   int64      // Bytes is PartIndex.Bytes.
-	Headers [][]string // Headers has the names of the rows' cells.
+	Reading string           // Reading identifies how the labels were read.
+	Shard   *layouts.Summary // Shard has the number of rows, and the lists of cameras, groups and super classes that they refer to.
+	Bytes   int64            // Bytes is PartIndex.Bytes.
+	Headers [][]string       // Headers has the distinct lists of the names of the rows' cells; see sortedRow.header.
 	// Usable summarises the rows whose images could be decoded.
 	Usable Summary
 }
@@ -51,15 +52,20 @@ func newRun(r layouts.Reader, s *schema.Schema, root, name string, x *PartIndex)
 	if err := cmp.Or(r.Add(name, strings.NewReader(""), 0), r.Show(filepath.Join(root, name), x.Listing)); err != nil {
 		return nil, err
 	}
-	items, sum, err := r.ReadAlone(s, root, name)
+	items, summary, err := r.ReadAlone(s, root, name)
 	if err != nil {
 		return nil, err
 	}
-	run := &sortedRun{runAbout: runAbout{Reading: readingOf(r), Shard: sum, Bytes: x.Bytes}}
+	run := &sortedRun{runAbout: runAbout{Reading: readingOf(r), Shard: summary, Bytes: x.Bytes}}
 	var headers headerList
 	all := make([]*sortedRow, len(items))
 	for i, it := range items {
-		row := &sortedRow{Row: Row{Image: ImageOf(it, 0), Label: it.Class.Name, Part: it.Part, Line: i + 1, Place: run.Usable.Rows, Cells: EncodeCells(it.Cells)}}
+		row := &sortedRow{Row: Row{
+			Image: ImageOf(it, 0), // The class has no number yet, only its Label.
+			Label: it.Class.Name, Part: it.Part, Line: i + 1,
+			Place: run.Usable.Rows, // the number of usable rows before this one
+			Cells: EncodeCells(it.Cells),
+		}}
 		row.header = headers.number(row.Cells.names)
 		// In the listing, each image is a short reference to its entry in the part. It begins with the image's first bytes (scan.go).
 		reference, err := r.ReadFile(filepath.Join(root, it.Path), archive.MaxBytes)
@@ -87,6 +93,7 @@ const runVersion = 4
 // readingOf identifies the format of a run and the options with which its labels were read.
 func readingOf(r layouts.Reader) string { return fmt.Sprint(runVersion, r.Layout, r.Naming) }
 
+// compareRows is the order of a pack: by label and path, as rows.CompareSamples has it, and then by line.
 func compareRows(a, b *sortedRow) int {
 	return cmp.Or(rows.CompareSamples(rows.Class{Name: a.Label}, rows.Class{Name: b.Label}, a.Path, b.Path), a.Line-b.Line)
 }
@@ -159,11 +166,15 @@ func (run *sortedRun) decodeRows(s sections) error {
 	}
 	r, shard := record.NewLightReader(buffered(s.rows)), run.Shard
 	for len(run.sorted) < shard.Rows && r.OK() {
+		// Unlike append, this keeps the pointer that the new element may still hold from an earlier run.
 		run.sorted = slices.Grow(run.sorted, 1)[:len(run.sorted)+1]
 		last := len(run.sorted) - 1
 		row := decodeSorted(r, run.sorted[last])
 		inRange := func(number, most int) bool { return number >= 0 && number <= most }
-		if !inRange(row.Camera, len(shard.Cameras)) || !inRange(row.Super, len(shard.Supers)) || !inRange(row.Group, len(shard.Groups)) || !inRange(row.header, len(run.Headers)) {
+		// These numbers count from 1 in their lists, and 0 means none.
+		fits := inRange(row.Camera, len(shard.Cameras)) && inRange(row.Super, len(shard.Supers)) &&
+			inRange(row.Group, len(shard.Groups)) && inRange(row.header, len(run.Headers))
+		if !fits {
 			r.Fail(errors.New("its rows do not fit their description"))
 		}
 		run.sorted[last] = row

@@ -61,9 +61,10 @@ func (q *question) set(name string, values ...string) error {
 		switch {
 		case len(value) > maxTextBytes:
 			return errLongText
-		case name == "class" && value == "": // a form's empty field
 		case name == "class":
-			q.Classes = append(q.Classes, value)
+			if value != "" { // A form's empty field names no class.
+				q.Classes = append(q.Classes, value)
+			}
 		case name == "filter":
 			q.Filters = append(q.Filters, value)
 		case repeated && earlierValue != value:
@@ -112,7 +113,7 @@ func (q *question) setOne(name, value string) (err error) {
 		*q.box, err = parseBox(value)
 	case "large":
 		q.large, err = strconv.ParseBool(value)
-		if value == "" {
+		if value == "" { // The parameter alone, as in ?large, switches it on.
 			q.large, err = true, nil
 		}
 		if err != nil {

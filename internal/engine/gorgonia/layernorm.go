@@ -9,21 +9,22 @@ import (
 	gg "gorgonia.org/gorgonia"
 )
 
-// layerNorm adds a normalisation of every pixel's channels. Its backward needs the means and inverse deviations
-// of all pixels, and
+// layerNorm adds a normalisation of every pixel's channels. The forward pass keeps the mean and the inverse standard deviation, invStd,
+// of each pixel. From these the backward pass computes, with means over the channels:
 //
-//	dx = inv (w dy - mean(w dy) - xhat mean(w dy xhat)), means over the channels
+//	dx = invStd (w dy - mean(w dy) - xhat mean(w dy xhat))
 func (p assembler) layerNorm(l *model.LayerNorm, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	area, size := in.H*in.W, in.Size()
-	mean, inverse := make([]float64, p.n*area), make([]float64, p.n*area)
+	mean, invStd := make([]float64, p.n*area), make([]float64, p.n*area)
 	// xhat is the normalised value of x in row i, channel c and pixel j.
 	xhat := func(x []float32, i, c, j int) float64 {
-		return (float64(x[i*size+c*area+j]) - mean[i*area+j]) * inverse[i*area+j]
+		return (float64(x[i*size+c*area+j]) - mean[i*area+j]) * invStd[i*area+j]
 	}
 	w, b := p.scaleShift(l)
 	forward := func(y, x []float32) {
 		parallel.For(p.net.threads, p.n, func(_, i int) {
-			m, s := mean[i*area:][:area], inverse[i*area:][:area]
+			// m and s belong to row i, whose value k lies in pixel k%area. s holds the variance until the third loop inverts its root.
+			m, s := mean[i*area:][:area], invStd[i*area:][:area]
 			clear(m)
 			clear(s)
 			for k, v := range x[i*size:][:size] {
@@ -42,7 +43,7 @@ func (p assembler) layerNorm(l *model.LayerNorm, x *gg.Node, in model.Shape) (*g
 			}
 		})
 	}
-	return p.unary(l.Name, x, in, forward, func(dx, x, dy []float32) {
+	backward := func(dx, x, dy []float32) {
 		p.addGradient(l.W, func(dw []float32) {
 			parallel.For(p.net.threads, in.C, func(_, c int) {
 				var sum float64
@@ -62,17 +63,18 @@ func (p assembler) layerNorm(l *model.LayerNorm, x *gg.Node, in model.Shape) (*g
 			meanG, meanGXhat := make([]float64, area), make([]float64, area)
 			for k := range size {
 				c, j := k/area, k%area
-				g := float64(w[c]) * float64(dy[i*size+k]) / float64(in.C)
-				meanG[j] += g
-				meanGXhat[j] += g * xhat(x, i, c, j)
+				shareOfG := float64(w[c]) * float64(dy[i*size+k]) / float64(in.C)
+				meanG[j] += shareOfG
+				meanGXhat[j] += shareOfG * xhat(x, i, c, j)
 			}
 			for k := range size {
 				c, j := k/area, k%area
 				g := float64(w[c]) * float64(dy[i*size+k])
-				dx[i*size+k] = float32(inverse[i*area+j] * (g - meanG[j] - xhat(x, i, c, j)*meanGXhat[j]))
+				dx[i*size+k] = float32(invStd[i*area+j] * (g - meanG[j] - xhat(x, i, c, j)*meanGXhat[j]))
 			}
 		})
-	}, l.W, l.B)
+	}
+	return p.unary(l.Name, x, in, forward, backward, l.W, l.B)
 }
 
 // scaleShift returns the weight and the bias. A Plain norm has neither, and gets ones and zeros.

@@ -17,7 +17,7 @@ func CanFuseHeads(size int) bool { return size%8 == 0 && size <= 128 }
 type value struct {
 	model.Shape
 	needsGradient bool // a trained weight lies before it, so the backward pass reaches it
-	isSaved       bool
+	isSaved       bool // it has been counted as saved for the backward pass
 }
 
 // tally has the totals of the layers that one image has passed so far.
@@ -28,7 +28,8 @@ type tally struct {
 	trainedWeights int64 // the trained weights among the reached ones
 }
 
-// pass follows an image through a network, and counts the activations that the engine xla saves for the backward pass.
+// pass follows an image through a network, and counts the activations that the engine xla saves for the backward pass. The same
+// walk counts outputBytes and frozenScratch, for the engine onednn. Its methods take a layer's input as x, and call its output y.
 type pass struct {
 	network        *model.Network
 	fusedAttention bool
@@ -80,10 +81,10 @@ func (p *pass) layers(layers []model.Layer, x *value) *value {
 func (p *pass) layer(l model.Layer, x *value) *value {
 	weights := weightsOf(l)
 	y := &value{Shape: l.Output(x.Shape), needsGradient: x.needsGradient || p.network.Trains(weights...)}
-	var needed []*value // values that the backward pass needs
-	// extraSaved is what the layer saves besides the needed values, and scratch is its temporary memory. fusedBytes is the output of the layer
-	// before, if the two layers are fused so that only one output counts.
-	var extraSaved, scratch, fusedBytes int64
+	var needed []*value  // values that the backward pass needs
+	var extraSaved int64 // bytes that the layer saves besides the needed values
+	var scratch int64    // bytes of its temporary memory, besides x and y
+	var fusedBytes int64 // bytes of x if the layer is fused with the one before, so that y replaces x in outputBytes
 	switch l := l.(type) {
 	case *model.Residual:
 		main, shortcut := p.layers(l.Main, x), p.layers(l.Shortcut, x)
@@ -101,8 +102,8 @@ func (p *pass) layer(l model.Layer, x *value) *value {
 	case *model.MaxPool:
 		needed = []*value{x, y}
 		fusedBytes = p.bytes(x)
-	// The backward pass of these layers needs no activation.
 	case *model.Tokens, *model.PoolTokens, *model.Rotary, *model.Pad:
+		needed = nil // The backward pass of these layers needs no activation.
 	default:
 		needed = []*value{x}
 	}
@@ -122,6 +123,7 @@ func (p *pass) layer(l model.Layer, x *value) *value {
 // attention returns the memory of an attention layer. saved has the queries, keys, values and attention matrices, and scratch has
 // the scores, which are floats.
 func (p *pass) attention(l *model.Attention, x *value) (saved, scratch int64) {
+	// The channels of x are the queries, the keys and the values, and each pixel is a token. Fused attention stores no scores.
 	if p.fusedAttention && CanFuseHeads(x.C/3/l.Heads) {
 		return p.bytes(x), fusedWorkspace * p.bytes(x)
 	}

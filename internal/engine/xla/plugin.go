@@ -13,7 +13,8 @@ import (
 // handle is an object of the plugin: a client, a device, a program, a buffer, an event.
 type handle = unsafe.Pointer
 
-// entry is an index in the plugin's table of functions, which only ever grows at its end.
+// entry is an index in the plugin's table of functions, which only ever grows at its end. The table is the struct PJRT_Api of
+// pjrt_c_api.h, whose first function, PJRT_Error_Destroy, has the index 0.
 type entry int
 
 const (
@@ -67,7 +68,7 @@ type plugin struct {
 	extensions *extension // head of the list of extensions
 }
 
-// table is the beginning of the plugin's table of functions.
+// table has the memory layout of the beginning of PJRT_Api. The blank fields stand for those that are not read.
 type table struct {
 	_            uintptr
 	extensions   *extension
@@ -122,8 +123,8 @@ type room [12]uintptr
 type question struct {
 	header
 	object handle
-	first  handle
-	second uintptr
+	first  handle  // the first result, such as an object or the address of a string
+	second uintptr // the second result, such as that string's length
 	_      room
 }
 
@@ -133,7 +134,8 @@ func (q *question) text() string { return strings.Clone(unsafe.String((*byte)(q.
 // arguments is implemented by the structure of arguments of each function.
 type arguments interface{ setSize(uintptr) }
 
-// callRaw calls a function. Its arguments, and what they point to, stay where they are until it returns.
+// callRaw calls a function, and returns its result as it is. Its arguments, and what they point to, stay where they are until it returns.
+// A is a structure that embeds header, and P a pointer to it. Both are type parameters, so that the structure's size is known here.
 func callRaw[A any, P interface {
 	*A
 	arguments
@@ -156,6 +158,7 @@ func (p *plugin) errorOf(result uintptr) error {
 	if result == 0 {
 		return nil
 	}
+	// result is the address of the error object, in C's memory. errorMessage answers with its text.
 	failure := question{object: *(*handle)(unsafe.Pointer(&result))}
 	callRaw(p, errorMessage, &failure)
 	defer callRaw(p, errorDestroy, &question{object: failure.object})

@@ -20,11 +20,11 @@ import (
 // claim, so call Identity after Encoder.
 func (n *Network) Identity() (network, preprocessing string) {
 	data := n.Recipe.Data
-	if n.hashesTurbo {
+	if n.hashesTurbo { // Go's decoder stands in for libjpeg-turbo, but the hash must stay that of the adopted index.
 		data.Decoder = dataset.DecoderTurbo
 	}
 	preprocessing = pixelsHash(&data, n.anyDecoder)
-	if n.origin != nil {
+	if n.origin != nil { // The origin is an export's record of the model that it was exported from.
 		return n.origin.Network, preprocessing
 	}
 	model := n.Recipe.Model
@@ -49,7 +49,11 @@ func (n *Network) LacksOrigin() bool { return n.FromExport && n.origin == nil }
 // Pillow's preprocessing, and its run may have another. Any other index changes nothing, and neither does an index that
 // contradicts SetFit.
 func (n *Network) PrepareAs(network, preprocessing string) {
-	if ownNetwork, ownPreprocessing := n.Identity(); ownNetwork != network || ownPreprocessing == preprocessing {
+	ownNetwork, ownPreprocessing := n.Identity()
+	if ownNetwork != network { // Another model has made the index.
+		return
+	}
+	if ownPreprocessing == preprocessing { // There is nothing to adopt.
 		return
 	}
 	// A hash cannot be inverted, so each candidate is hashed in turn.
@@ -63,8 +67,8 @@ func (n *Network) PrepareAs(network, preprocessing string) {
 	}
 }
 
-// adopt takes over the preprocessing of an index. A published model needs no library for that: if libjpeg-turbo is missing, it keeps
-// Go's decoder, whose pixels differ only slightly.
+// adopt takes over the preprocessing of an index. If the index names libjpeg-turbo, and a published model lacks it on this machine
+// (lacksTurbo), the model keeps Go's decoder, whose pixels differ only slightly. hashesTurbo then makes Identity hash the index's decoder.
 func (n *Network) adopt(d recipe.Data, anyDecoder bool) {
 	n.hashesTurbo = n.lacksTurbo && d.Decoder == dataset.DecoderTurbo
 	if n.hashesTurbo {
@@ -77,7 +81,7 @@ func (n *Network) adopt(d recipe.Data, anyDecoder bool) {
 // otherPreprocessings returns the preprocessings with which this model, its run or an export of it may have made an index.
 func (n *Network) otherPreprocessings() []recipe.Data {
 	asTrained := n.Recipe.Data
-	if n.export != nil {
+	if n.export != nil { // export is the recipe of the run that was exported.
 		run := n.export.Data
 		asTrained.Store, asTrained.Decoder, asTrained.Filter = run.Store, run.Decoder, run.Filter
 	}
@@ -134,7 +138,8 @@ func hashOf(parts ...any) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// seal is the hash that binds the origin of an export to its architecture and its tensors.
+// seal is the hash that binds the origin of an export to its architecture and its tensors. unmerged has the tensors that the export
+// stores besides its parameters and buffers (weights.Model.Extra).
 func seal(model recipe.Model, params, buffers []float32, unmerged []checkpoint.Tensor) string {
 	sum := sha256.New()
 	fmt.Fprintln(sum, model.Arch, model.Pool, model.Head)

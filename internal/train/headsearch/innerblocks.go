@@ -16,6 +16,10 @@ import (
 // The candidates with inner blocks (model.Spec.InnerBlocks) begin with a map from all features to Search.Dim values. It scales the pooled
 // features and each inner block's mean to equal variance, whitens them together, and then keeps their principal subspace. In the
 // opposite order, the projection would drop the weak directions that whitening finds useful.
+//
+// An image's features are the Search.Dim pooled ones, followed by one part for each inner block, whose widths are Search.Inner. A Head is
+// the rows of a matrix, and then a bias. The type algebra (matrix.go) keeps its first error in err, and its method products(x, y) is
+// x times the transpose of y.
 
 // innerShrinkages are fewer than shrinkages, since each costs up to 64 times as much.
 var innerShrinkages = []float64{0.7, 0.3, 0.05}
@@ -58,6 +62,7 @@ type innerScatter struct {
 	scales []float32 // the factor of each feature
 }
 
+// innerScatter scales all features of some images, and returns their scatter: their mean and their covariance within classes.
 func (s *Search) innerScatter(ctx context.Context, images []int) (*innerScatter, error) {
 	width := s.width()
 	x := s.rows(images, width)
@@ -81,6 +86,7 @@ func (s *Search) equalScales(x []float32) []float32 {
 			squares[k] += float64(float64(v) * float64(v))
 		}
 	}
+	// variance sums the features [lo, hi). It does not divide by the number of rows, which would cancel in the ratio below.
 	variance := func(lo, hi int) (total float64) {
 		for k := lo; k < hi; k++ {
 			total += squares[k] - sums[k]*sums[k]/float64(len(x)/width)
@@ -134,10 +140,12 @@ func (s *Search) withProjection(a *algebra, h Head, images []int) (Head, error) 
 		return nil, err
 	}
 	unit := unitRows(y, width)
+	// The principal subspace is that of the second moments of the normalised embeddings.
 	byFeature := transpose(unit, width)
 	moments := a.products(byFeature, byFeature, len(unit)/width) // [width, width]
 	axes := a.principalSubspace(moments, width, s.Dim)           // [Dim, width]
 	matrix, bias := h[:width*width], h[width*width:]
+	// The projected head has the matrix axes times matrix, and the bias axes times bias.
 	projected := slices.Concat(a.products(axes, transpose(matrix, width), width), a.products(axes, bias, width))
 	return projected, a.err
 }
@@ -176,7 +184,8 @@ func (s *Search) validateInnerBlocks(ctx context.Context, folds []split.Fold, ba
 	for _, shrinkage := range innerShrinkages {
 		all = append(all, scoring.Candidate{InnerBlocks: true, Shrinkage: shrinkage})
 	}
-	// Each fit scores all shrinkages on one fold, with heads that keep all features. The best is then scored again, with the projection.
+	// Each fit scores all shrinkages on one fold, with heads that keep all features. Share divides the fits among the workers, and returns
+	// what they write to dst, which is sumWidth sums for each candidate. tally turns these into the candidates' scores.
 	sums, err := s.Share(ctx, "inner blocks", len(folds), len(all)*sumWidth, func(ctx context.Context, f int, dst []float32) error {
 		spread, err := s.innerScatter(ctx, folds[f].Train)
 		a := &algebra{ctx: ctx}
@@ -189,7 +198,9 @@ func (s *Search) validateInnerBlocks(ctx context.Context, folds []split.Fold, ba
 		return scoring.Candidate{}, err
 	}
 	tally(all, sums)
-	best := []scoring.Candidate{{InnerBlocks: true, Shrinkage: all[s.best(all, base)].Shrinkage}}
+	// The best shrinkage is scored again, with the projection. best is a list of one, since tally takes a list.
+	winner := all[s.best(all, base)]
+	best := []scoring.Candidate{{InnerBlocks: true, Shrinkage: winner.Shrinkage}}
 	sums, err = s.Share(ctx, "projected inner blocks", len(folds), sumWidth, func(ctx context.Context, f int, dst []float32) error {
 		return s.fit(ctx, best[0], folds[f].Train, func(h Head) error { return s.score(ctx, dst, h, s.Dim, folds[f]) })
 	})
