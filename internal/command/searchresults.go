@@ -41,22 +41,26 @@ func hitTable(header string, hits []serve.Hit, columns []string) [][]string {
 const shownColumns = 2
 
 // searchReport has the hits and the answer of each query. A terminal shows the answer above the hits, and prefers the columns that the
-// query names. The queries are separate reports, so that their sections stay apart.
+// query names. The queries are separate reports, so that their sections stay apart. columns are all further columns of the index.
 func searchReport(r serve.Results, columns []string, q serve.Query) []output.Report {
 	isNamed := func(column string) bool {
 		return column == q.GroupBy || slices.ContainsFunc(q.Filters, func(filter string) bool { return strings.HasPrefix(filter, column+"=") })
 	}
+	named := slices.DeleteFunc(slices.Clone(columns), func(column string) bool { return !isNamed(column) })
 	others := slices.DeleteFunc(slices.Clone(columns), isNamed)
-	preferred := append(slices.DeleteFunc(slices.Clone(columns), func(column string) bool { return !isNamed(column) }), others...)
+	preferred := slices.Concat(named, others)
 	visibleColumns := preferred[:min(len(preferred), shownColumns)]
 
 	parts := []output.Report{{{Label: "index", Text: fmt.Sprintf("%d images in %s", r.Images, r.Root)}}}
-	for _, f := range r.Results {
-		lines := output.Report{output.Gap(output.Facts), {Label: "query", Text: f.Picture, Audience: output.Summary}}
-		hits := &output.Table{Rows: hitTable(f.Picture, f.Hits, columns), Short: pathsLast(f.Hits, visibleColumns)}
-		lines.Add(output.Line{Label: "hits", Section: output.Scores, Table: hits}.DetailIf(len(f.Hits) == 0))
-		lines.Add(answerLines(f.Prediction)...)
-		if len(f.Hits) == 0 {
+	// Each result belongs to one query image, which its Picture names.
+	for _, result := range r.Results {
+		lines := output.Report{output.Gap(output.Facts), {Label: "query", Text: result.Picture, Audience: output.Summary}}
+		hits := &output.Table{Rows: hitTable(result.Picture, result.Hits, columns), Short: terminalHitTable(result.Hits, visibleColumns)}
+		// Without hits, a pipe still gets the table's header, and a terminal gets a warning instead.
+		hasNoHits := len(result.Hits) == 0
+		lines.Add(output.Line{Label: "hits", Section: output.Scores, Table: hits}.DetailIf(hasNoHits))
+		lines.Add(answerLines(result.Prediction)...)
+		if hasNoHits {
 			lines.Add(output.Line{Label: "hits", Style: console.Warning, Text: "no image passes the filters", Audience: output.Summary})
 		}
 		parts = append(parts, lines)
@@ -68,8 +72,8 @@ func searchReport(r serve.Results, columns []string, q serve.Query) []output.Rep
 	return append(parts, end)
 }
 
-// pathsLast is hitTable with the similarity first, and without the class if no hit has one.
-func pathsLast(hits []serve.Hit, columns []string) [][]string {
+// terminalHitTable is hitTable in the order similarity, class, path and further columns. It leaves out the class if no hit has one.
+func terminalHitTable(hits []serve.Hit, columns []string) [][]string {
 	rows := hitTable("path", hits, columns)
 	labelled := slices.ContainsFunc(hits, func(h serve.Hit) bool { return h.Label != "" })
 	for i, row := range rows {
@@ -83,7 +87,7 @@ func pathsLast(hits []serve.Hit, columns []string) [][]string {
 	return rows
 }
 
-// answerLines have the predicted class, which may be nil. A terminal gives the class a line of its own, above the reason.
+// answerLines show a query's prediction, or nothing if p is nil. A terminal gives the class a line of its own, above the reason.
 func answerLines(p *serve.Prediction) output.Report {
 	if p == nil {
 		return nil

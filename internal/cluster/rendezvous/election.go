@@ -2,6 +2,8 @@ package rendezvous
 
 import "time"
 
+// A leader shows that it is alive by renewing its claim, which is its lease in the output folder. To stand is to try to win the next term.
+
 const (
 	// Silence is how long a leader must be both unreachable and without a renewal of its claim before it counts as lost. Either sign
 	// alone may be a fault of the network or of the file system.
@@ -17,10 +19,10 @@ const (
 // Observation is what a task knows of its job at one time.
 type Observation struct {
 	At         time.Duration // time since the task began
-	State      State
-	Unreadable bool // the folder could not be read, so State is meaningless
-	Connected  bool // the task is connected to a leader
-	Leads      int  // the term in which this task leads, or 0
+	State      State         // what the folder says: the highest term (0 before the first election), and its Leader once that is published
+	Unreadable bool          // the folder could not be read, so State is meaningless
+	Connected  bool          // the task is connected to a leader
+	Leads      int           // the term in which this task leads, or 0
 
 	// The following fields describe the claim of State.Leader. They are unset while the task is connected.
 	Renewed time.Time // last renewal, by the leader's clock; only compared for equality
@@ -56,7 +58,8 @@ func (v Voter) Next(o Observation) (Voter, Action) {
 	v.at = o.At
 	s := o.State
 	hasLeader := s.Leader != nil
-	isOutdated := s.Term < v.term || s.Term == v.term && v.sawLeader && !hasLeader
+	leaderHasVanished := s.Term == v.term && v.sawLeader && !hasLeader
+	isOutdated := s.Term < v.term || leaderHasVanished
 	if o.Unreadable || isOutdated {
 		v.silence = 0
 		return v, Wait
@@ -68,6 +71,9 @@ func (v Voter) Next(o Observation) (Voter, Action) {
 		v.lastRenewal = o.Renewed
 		v.silence = 0
 	}
+	nobodyHasStood := s.Term == 0
+	winnerIsLate := v.silence >= Startup // It has not published itself in time.
+	leaderIsLost := v.sawLeader && (o.Gone || v.silence >= Silence)
 	switch {
 	// Another task has won a later term than the one that this task leads.
 	case o.Leads > 0 && s.Term > o.Leads:
@@ -75,8 +81,7 @@ func (v Voter) Next(o Observation) (Voter, Action) {
 	// The task leads, has a leader, or leaves the first turn to task 0.
 	case o.Leads > 0 || o.Connected || o.At < v.NotBefore:
 		return v, Wait
-	// Nobody has stood yet, or the winner has not published itself in time, or the published leader is gone or silent.
-	case s.Term == 0, v.silence >= Startup, v.sawLeader && (o.Gone || v.silence >= Silence):
+	case nobodyHasStood, winnerIsLate, leaderIsLost:
 		return v, Stand
 	}
 	return v, Wait

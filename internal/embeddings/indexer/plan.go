@@ -25,6 +25,7 @@ const (
 // same batch as when one file is written.
 func partRows(n int) int {
 	const block = evaluate.BlockRows
+	// blocks is the fewest blocks of a part with which targetParts parts hold all rows.
 	blocks := (n + targetParts*block - 1) / (targetParts * block)
 	return min(maxPartRows, max(1, blocks)*block)
 }
@@ -33,6 +34,7 @@ func partRows(n int) int {
 // hash. For a file or a shard, it is made of the size and the modification time.
 func (im setImage) stamp() filehash.Key {
 	if !im.packed {
+		// Holder finds the file on the disk: the image's own, or the archive that it is in. If there is none, the image is hashed.
 		if _, _, info, err := archive.Holder(im.split.File(im.at)); err == nil {
 			return filehash.KeyOf("", info.Size(), info.ModTime().UnixNano())
 		}
@@ -41,7 +43,8 @@ func (im setImage) stamp() filehash.Key {
 	return filehash.KeyOf(sum)
 }
 
-// plan hashes everything that decides the parts: the model, the rows, their order and the stamps of their images.
+// plan hashes everything that decides the parts: the model, the rows, their order and the stamps of their images. order lists the
+// indices of the rows in reading order, both in w.images and in w.table.
 func (w *indexing) plan(ctx context.Context, order []int) (string, error) {
 	stamps := make([]filehash.Key, len(w.images))
 	looked := progress.Begin(ctx, "images checked for changes", len(stamps))
@@ -53,6 +56,7 @@ func (w *indexing) plan(ctx context.Context, order []int) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	// The text below is only hashed, and never parsed. It has what holds for the whole index, and then each row.
 	t := &w.table
 	sum := sha256.New()
 	out := bufio.NewWriter(sum)

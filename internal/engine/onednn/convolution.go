@@ -47,7 +47,7 @@ func (g geometry) isProduct() bool {
 type convolution struct {
 	lib            *library
 	name           string
-	w, b           model.Ref
+	w, b           model.Ref // the weights and the bias; b is model.None without a bias
 	base           geometry
 	fold           model.Layer        // in Eval mode: the batch norm or layer scale that is folded into the weights
 	primitives     [3]map[int]uintptr // primitives by number of rows; 0 if each row takes a call of its own
@@ -62,7 +62,7 @@ type convolution struct {
 	parts  map[geometry]uintptr // primitives for parts of a row; 0 where there is none
 	probed map[probeKey]bool    // results of probes, shared by the network's convolutions
 
-	packed  [2]lower.Piece // the packed weights
+	packed  [2]lower.Piece // the packed weights, which only the directions forward and backwardData read
 	fresh   [2]bool        // packed is valid for the parameters of version
 	version [2]uint64      // see host.Memory.Version
 	factor  []float32      // fold's factor for each output channel
@@ -91,7 +91,8 @@ func (c *convolution) prepare(direction, rows int) error {
 	}
 	p := c.lib.newConv(&g, c.firstPrimitive[direction])
 	// With channels last, a primitive for several rows may be unsuitable. The entry 0 then makes the caller compute them one by one.
-	if g.channelsLast != 0 && rows > 1 && direction != backwardWeights && !c.suitsRows(p, direction, rows) {
+	needsCheck := g.channelsLast != 0 && rows > 1 && direction != backwardWeights
+	if needsCheck && !c.suitsRows(p, direction, rows) {
 		c.lib.freeConv(p)
 		c.primitives[direction][rows] = 0
 		return nil
@@ -137,18 +138,21 @@ func (c *convolution) isCurrent(net *network, d int) bool {
 // isFresh reports whether refresh has nothing to do. directions is 1 for the forward pass alone, or 2 to include backwardData.
 func (c *convolution) isFresh(net *network, directions int) bool {
 	for d := range directions {
-		needed := c.firstPrimitive[d] != 0 || d == forward && c.derivesWeights()
-		if needed && !c.isCurrent(net, d) {
+		// A primitive reads packed weights. A batched layer has none, but its forward pass may read a copy of the weights, too.
+		hasPrimitive := c.firstPrimitive[d] != 0
+		needsCopy := hasPrimitive || (d == forward && c.derivesWeights())
+		if needsCopy && !c.isCurrent(net, d) {
 			return false
 		}
 	}
 	return true
 }
 
-// refresh brings the packed weights of direction d up to date with the parameters.
+// refresh brings the packed weights of direction d up to date with the parameters. It leaves an error in w.err.
 func (c *convolution) refresh(w *worker, net *network, d int) {
 	// With a folded layer, the scaled weights go to a buffer that the worker lends, if no kernel reads them once they are packed.
-	if c.fold != nil && (!c.batched || c.base.packed != 0) {
+	readsScaledInPlace := c.batched && c.base.packed == 0
+	if c.fold != nil && !readsScaledInPlace {
 		w.scaled = slices.Grow(w.scaled[:0], int(c.weights))
 		c.scaled = w.scaled[:c.weights]
 		defer func() { c.scaled = nil }()
@@ -164,12 +168,13 @@ func (c *convolution) refresh(w *worker, net *network, d int) {
 	if w.err != nil {
 		return
 	}
-	x := floats(net.param(c.w))
+	unpacked := floats(net.param(c.w))
 	if c.fold != nil {
 		c.refold(w, net)
-		x = floats(c.scaled)
+		unpacked = floats(c.scaled)
 	}
-	w.p = [10]uintptr{c.firstPrimitive[d], x, c.packed[d].Address}
+	// w.p is the addresses that the shim's function pack takes: the primitive, whose layout it uses, the source and the destination.
+	w.p = [10]uintptr{c.firstPrimitive[d], unpacked, c.packed[d].Address}
 	if status := w.call(c.lib.pack); status != 0 {
 		w.fail(c.name, status)
 		return
@@ -199,11 +204,12 @@ func (c *convolution) refold(w *worker, net *network) {
 	if c.scaled == nil {
 		c.scaled = make([]float32, c.weights)
 	}
-	a, b := net.factors(c.fold)
+	// The folded layer computes scale y + shift from each output channel y.
+	scale, shift := net.factors(c.fold)
 	for o := range c.factor {
-		c.factor[o], c.offset[o] = float32(a[o]), float32(b[o])
+		c.factor[o], c.offset[o] = float32(scale[o]), float32(shift[o])
 		if c.b != model.None {
-			c.offset[o] += float32(a[o]) * net.param(c.b)[o]
+			c.offset[o] += float32(scale[o]) * net.param(c.b)[o]
 		}
 	}
 	w.run(c.lib.find("scale", 0), [10]uintptr{floats(c.scaled), floats(net.param(c.w)), floats(c.factor)}, [8]int64{c.base.out, c.weights / c.base.out})

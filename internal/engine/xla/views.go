@@ -13,6 +13,9 @@ import (
 // Another library, such as NCCL, can work on a buffer in a stream that the plugin lends. The stream first waits for the buffer. Programs
 // then get a view of the buffer's memory, which is ready when the stream is. A view owns no memory, so the buffer must be kept until the
 // plugin has ended the view.
+//
+// So the order of the calls is borrowStream once, and then for each buffer acquire, the other library's work, view and endLeases.
+// Each anonymous struct here is the arguments of a C function of the plugin, field by field.
 
 // extension is the header of each extension of a plugin's table.
 type extension struct {
@@ -24,15 +27,18 @@ type extension struct {
 // streamExtension is the extension that lends streams.
 type streamExtension struct {
 	extension
-	get, wait uintptr
+	get, wait uintptr // C functions: get returns a device's stream, and wait makes a stream wait for a buffer
 }
 
 // streamExtension returns the plugin's extension for streams, or nil if it has none, as the plugin for CPUs has not.
 func (p *plugin) streamExtension() *streamExtension {
-	const kind = 3
+	const streamKind = 3 // the number by which PJRT identifies this extension
 	// An old plugin's table ends before the function for views, without which a stream is of no use.
-	for e := p.extensions; e != nil && len(p.functions) > int(bufferView); e = e.next {
-		if e.kind == kind {
+	if len(p.functions) <= int(bufferView) {
+		return nil
+	}
+	for e := p.extensions; e != nil; e = e.next {
+		if e.kind == streamKind {
 			return (*streamExtension)(unsafe.Pointer(e))
 		}
 	}
@@ -46,6 +52,7 @@ type stream struct {
 	id        uintptr
 }
 
+// borrowStream asks the plugin for the stream that it lends on the client's device.
 func (c *client) borrowStream() (stream, error) {
 	s := stream{client: c, functions: c.streamExtension()}
 	if s.functions == nil {
@@ -81,6 +88,7 @@ func (s stream) acquire(x *lease) error {
 	if err := s.errorOf(result); err != nil {
 		return s.annotate(err)
 	}
+	// The hold keeps the buffer's address valid, until endLeases gives it up.
 	if _, err := s.ask(bufferHold, x.buffer); err != nil {
 		return s.annotate(err)
 	}
@@ -102,6 +110,7 @@ var viewEnded = sync.OnceValue(func() uintptr {
 })
 
 // view returns the memory of a lease as a vector of n elements. The vector is ready when the stream has done all work queued so far.
+// kind is the plugin's number for the type of the elements.
 func (s stream) view(x *lease, kind int32, n int) (handle, error) {
 	length := int64(n)
 	args := struct {
@@ -118,8 +127,11 @@ func (s stream) view(x *lease, kind int32, n int) (handle, error) {
 		stream   uintptr
 		buffer   handle
 		_        room
-	}{client: s.client.client, address: x.address, dims: &length, dimCount: 1, kind: kind, device: s.device, callback: viewEnded(), argument: x, stream: s.id}
-	x.hasView.Store(true)
+	}{
+		client: s.client.client, address: x.address, dims: &length, dimCount: 1, kind: kind, device: s.device,
+		callback: viewEnded(), argument: x, stream: s.id,
+	}
+	x.hasView.Store(true) // viewEnded clears this, on any thread, so it is set before the view exists.
 	err := call(s.plugin, bufferView, &args)
 	if err != nil {
 		x.hasView.Store(false)

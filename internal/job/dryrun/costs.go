@@ -29,8 +29,10 @@ func pairSeconds(dim int) float64 {
 // computes each similarity only once for both of its images.
 func (d *Plan) searchSeconds(pairs int64, dim int) float64 {
 	seconds := float64(pairs) * pairSeconds(dim)
-	// A worker that owns all shards is the only one. Data.queries is 0 if every test image is both a query and in the gallery.
-	if d.Batch.Own == d.Batch.Shards && d.Data.queries == 0 && d.Search.Sampled == d.Search.Queries {
+	isOnlyWorker := d.Batch.Own == d.Batch.Shards // It owns all shards.
+	// Data.queries is 0 if every test image is both a query and in the gallery. A sample of the queries is not the gallery.
+	queriesAreGallery := d.Data.queries == 0 && d.Search.Sampled == d.Search.Queries
+	if isOnlyWorker && queriesAreGallery {
 		return seconds / 2
 	}
 	return seconds
@@ -40,7 +42,9 @@ func (d *Plan) searchSeconds(pairs int64, dim int) float64 {
 func (d *Plan) search(r *recipe.Recipe) Search {
 	s := Search{Queries: d.Data.Test.Images, Gallery: d.Data.Test.Images}
 	if d.Data.queries > 0 {
-		s.Queries, s.Gallery = d.Data.queries, cmp.Or(d.Data.gallery, d.Data.Test.Images-d.Data.queries)
+		s.Queries = d.Data.queries
+		// Only a head search counts its gallery separately. Otherwise the gallery is the rest of the test images.
+		s.Gallery = cmp.Or(d.Data.gallery, d.Data.Test.Images-d.Data.queries)
 	}
 	s.Sampled = r.Eval.SampledQueries(s.Queries)
 	return s
@@ -64,13 +68,15 @@ func (s Search) String() string {
 // costlyLoss names the keys that make a loss with many candidates cheaper.
 func (d *Plan) costlyLoss(r *recipe.Recipe, form metrix.Form, dim int) (advice []string) {
 	const manyClasses, manyCandidates, fewAnchors = 100_000, 4000, 16
+	// The candidates are what each anchor is compared with: the rows of the batch, or the proxies that a step uses.
 	candidates := int64(d.Batch.Rows)
 	if form.Candidates == metrix.Proxy {
 		candidates = d.sampledProxyParams / int64(dim)
 	}
 	shards := r.LossShards()
-	smallShards := d.Batch.Rows < fewAnchors*shards
-	if candidates >= manyCandidates && smallShards && shards > r.Workers && !d.mixup(r).Fused {
+	hasSmallShards := d.Batch.Rows < fewAnchors*shards
+	// Each worker needs one shard of the loss, and fused mixup needs one for each shard of the batch.
+	if candidates >= manyCandidates && hasSmallShards && shards > r.Workers && !d.mixup(r).Fused {
 		advice = append(advice, fmt.Sprintf("each of the %d shards of the loss sums gradients for %d candidates, which takes longer than the loss itself; "+
 			"set loss.shards to %d", shards, candidates, r.Workers))
 	}

@@ -40,14 +40,19 @@ func paperRows(benchmark string) (names []string) {
 // IsTable reports whether an argument of sweep names a built-in table, such as paper/sop or published/sop. An existing file of that name
 // takes precedence. So does an existing folder below published, which may hold the images, unless --data names the images.
 func IsTable(path, data string) bool {
-	if strings.Contains(path, ".") {
+	if strings.Contains(path, ".") { // No table has a dot in its name, unlike a recipe file.
 		return false
 	}
 	info, err := os.Stat(path)
-	if strings.HasPrefix(path, "published/") {
-		return err != nil || info.IsDir() && data != ""
+	isMissing := err != nil
+	isFolder := err == nil && info.IsDir()
+	switch {
+	case strings.HasPrefix(path, "published/"):
+		return isMissing || (isFolder && data != "")
+	case strings.HasPrefix(path, "paper/"):
+		return isMissing || isFolder
 	}
-	return strings.HasPrefix(path, "paper/") && (err != nil || info.IsDir())
+	return false
 }
 
 // HasTable reports whether any of the arguments names a built-in table.
@@ -83,12 +88,13 @@ func (o Grid) expand(args []string) (paths []string, ofTable map[string]bool, er
 // addBaselines gives the paper's rows with mixup their baseline: the row that has the same loss, at the same point of the grid.
 func addBaselines(rows []*report.Row) {
 	for _, row := range rows {
-		loss, _, mixes := strings.Cut(row.File, "_metrix_")
-		if !row.OfTable || !mixes {
+		// For example, the baseline of sop/contrastive_metrix_embed is sop/contrastive_baseline.
+		benchmarkAndLoss, _, hasMixup := strings.Cut(row.File, "_metrix_")
+		if !row.OfTable || !hasMixup {
 			continue
 		}
 		for _, other := range rows {
-			if other.File == loss+"_baseline" && slices.Equal(other.Point, row.Point) {
+			if other.File == benchmarkAndLoss+"_baseline" && slices.Equal(other.Point, row.Point) {
 				row.Baseline = other
 			}
 		}
@@ -96,6 +102,7 @@ func addBaselines(rows []*report.Row) {
 }
 
 // warnOfSampler warns in the paper's tables whose authors drew their batches with replacement, unless the rows do so too.
+// addBaselines must have been called.
 func warnOfSampler(rows []*report.Row) {
 	const warning = "metrix's sampler made the baseline 2 points stronger than the authors' in a small run, which is as much as Metrix gains; " +
 		"--set batch.independent=yes, with another --out, draws as they do"
@@ -133,23 +140,28 @@ func (o Grid) Verify(ctx context.Context, row *report.Row) error {
 // size. The settings are added only if the recipe is refused without them, and a warning names them.
 func (o Grid) withFittingModel(path string) (_ Grid, warning string) {
 	original, err := recipe.Load(path)
-	if _, refusal := recipe.Load(path, o.Set...); err != nil || refusal == nil {
+	_, refusal := recipe.Load(path, o.Set...)
+	onlyOverridesFail := err == nil && refusal != nil
+	if !onlyOverridesFail {
 		return o, ""
 	}
 	keys := overridden(o.Set)
+	userSets := func(key string) bool { return slices.Contains(keys, key) }
 	var addedSettings []string
-	if slices.Contains(keys, "model.arch") && !slices.Contains(keys, "model.frozen") && original.Model.Frozen != "" {
+	// Another backbone may lack the layers that the recipe freezes, so nothing is frozen.
+	if userSets("model.arch") && !userSets("model.frozen") && original.Model.Frozen != "" {
 		addedSettings = append(addedSettings, "model.frozen=")
 	}
 	// linearHead is the same head with a linear layer, whose size model.dim can set.
 	linearHead := map[string]string{"none": "linear", "plain_norm": "plain_norm_linear"}[original.Model.Head]
-	if slices.Contains(keys, "model.dim") && !slices.Contains(keys, "model.head") && linearHead != "" {
+	if userSets("model.dim") && !userSets("model.head") && linearHead != "" {
 		addedSettings = append(addedSettings, "model.head="+linearHead)
 	}
 	set := slices.Concat(addedSettings, o.Set)
 	if _, err := recipe.Load(path, set...); err != nil { // resolving the row reports the error
 		return o, ""
 	}
+	// The defaults are overrides for the new runs of a table, over which the user's take precedence.
 	o.defaults = slices.Concat(addedSettings, o.defaults)
 	return o, "the overrides of the model also need --set " + strings.Join(addedSettings, " --set ")
 }

@@ -15,6 +15,13 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
+// The first half of this file decides where a step keeps its images and activations. The second half uploads the images accordingly.
+// A step embeds its residence, so s.cache, s.onDevice, s.keptShards and s.refusal are the fields below.
+//
+// A variable named run is a gpumemory.Run, which describes the training for an estimate of its memory. Its variants hold less on a
+// device, and are slower: with Recompute, only one shard's activations, and with ImagesOnHost, also only one shard's images.
+// run.Shards counts the shards of one device.
+
 // residence says where a step keeps what it needs more than once. The result has the same bits in every case.
 type residence struct {
 	cache      bool  // the gradient cache is in effect: tapes are released after the forward pass, and made again
@@ -51,16 +58,17 @@ func (t *Trainer) memoryOf(place *Place, b *Batch) (run gpumemory.Run, limit int
 		run, limit = d.Memory()
 	}
 	run.ThroughHost = run.ThroughHost || place.World > 1
-	// classRows is the number of rows of a class, taken from the first class of the labelled rows in the order of the classes.
 	labelled := slices.DeleteFunc(slices.Clone(b.Labels), func(label int32) bool { return label < 0 })
-	labelled = classorder.Apply(classorder.Of(labelled), labelled)
-	classRows := max(1, slices.IndexFunc(labelled, func(label int32) bool { return label != labelled[0] }))
+	// With the rows of each class together, the index at which the second class begins is the number of rows of a class.
+	byClass := classorder.Apply(classorder.Of(labelled), labelled)
+	classRows := max(1, slices.IndexFunc(byClass, func(label int32) bool { return label != byClass[0] }))
+	isSpread := classorder.Of(b.Labels) != nil // The rows of a class are not adjacent.
 	run.Batch = gpumemory.Batch{
 		Rows: place.shardRows, Shards: (place.Own.Count + len(t.devices) - 1) / len(t.devices),
-		Classes: len(labelled) / classRows, ClassRows: classRows, Unlabelled: len(b.Labels) - len(labelled), Remembered: t.cfg.Memory.Size,
+		Classes: len(byClass) / classRows, ClassRows: classRows, Unlabelled: len(b.Labels) - len(byClass), Remembered: t.cfg.Memory.Size,
 		GroupClasses: t.cfg.Loss.GroupClasses,
 		MixedImages:  t.hardest(metrix.LevelInput), MixedMaps: t.hardest(metrix.LevelFeature),
-		MixesAll: t.canFuseMixup(classRows, classorder.Of(b.Labels) != nil), WithinShards: t.cfg.Mix.WithinShards, Recompute: t.cfg.GradientCache,
+		MixesAll: t.canFuseMixup(classRows, isSpread), WithinShards: t.cfg.Mix.WithinShards, Recompute: t.cfg.GradientCache,
 	}
 	return run, limit
 }
@@ -70,25 +78,33 @@ func (t *Trainer) memoryOf(place *Place, b *Batch) (run gpumemory.Run, limit int
 func (t *Trainer) fit(place *Place, b *Batch) residence {
 	run, limit := t.memoryOf(place, b)
 	variant, err := t.variantWithin(run, limit)
-	switch {
-	case err != nil:
+	if err != nil {
 		return residence{refusal: err}
+	}
 	// The recipe does not ask for the gradient cache, and the estimate finds no need for it.
-	case !variant.Recompute:
+	if !variant.Recompute {
 		return residence{onDevice: true}
+	}
 	// The recipe does not ask for the cache, but the memory needs it.
-	case !t.cfg.GradientCache:
+	if !t.cfg.GradientCache {
 		slog.Info("the activations of all own shards do not fit into device memory; they are recomputed for the backward pass where the loss needs that", "shards", place.Own.Count)
 		return residence{cache: true, onDevice: !variant.ImagesOnHost, keptShards: t.countKeptShards(run)}
+	}
 	// From here on the recipe asks for the cache. It is used with images on the host if they are loaded by shard, or do not fit.
-	case !b.Loaded || variant.ImagesOnHost:
+	isLoadedByShard := !b.Loaded
+	if isLoadedByShard || variant.ImagesOnHost {
 		return residence{cache: true, keptShards: t.countKeptShards(run)}
-	// With one shard for each device and no mixed images, the cache would save nothing.
-	case limit > 0 && run.Shards+run.MixedImages == 1:
-	// Otherwise the cache is used only if the devices cannot reserve the activations of all their shards.
-	case !t.reserve(run, run.Shards):
-		// Without a limit there is no estimate, so the images stay on the devices if these have room for one shard.
-		onDevice := limit > 0 || t.reserve(run, 1)
+	}
+	// With one shard for each device and no mixed images, the cache would save nothing, and the estimate has accepted that shard.
+	// Otherwise the devices try to reserve the activations of all their shards, and the cache is used only if they cannot.
+	hasEstimate := limit > 0
+	allShardsFit := hasEstimate && run.Shards+run.MixedImages == 1
+	if !allShardsFit {
+		allShardsFit = t.reserve(run, run.Shards)
+	}
+	if !allShardsFit {
+		// Without an estimate, the images stay on the devices if these have room for one shard.
+		onDevice := hasEstimate || t.reserve(run, 1)
 		return residence{cache: true, onDevice: onDevice, keptShards: t.countKeptShards(run)}
 	}
 	slog.Info("the activations of all own shards fit into device memory; the gradient cache is skipped", "shards", place.Own.Count,
@@ -113,7 +129,8 @@ func (t *Trainer) variantWithin(run gpumemory.Run, limit int64) (gpumemory.Run, 
 	return variant, t.refuse(run)
 }
 
-// reserve allocates the activations of some shards on every device, and reports whether all have memory to spare.
+// reserve allocates the activations of some shards on every device, and reports whether all have memory to spare. Each mix of
+// a shard's images takes as much room as the shard itself.
 func (t *Trainer) reserve(run gpumemory.Run, shards int) bool {
 	for _, d := range t.devices {
 		if !d.Reserve(shards*(1+run.MixedImages), run.Rows, run.BatchBytes()) {
@@ -130,8 +147,13 @@ func (t *Trainer) countKeptShards(run gpumemory.Run) int {
 	if run.MixedImages > 0 || finishesEarly {
 		return 0
 	}
+	const lastShard, recomputedShard = 1, 1
+	most := max(0, run.Shards-lastShard-recomputedShard)
 	// Search finds the first count at which one more does not fit, beside the last shard.
-	return sort.Search(max(0, run.Shards-2), func(kept int) bool { return !t.reserve(run, kept+2) })
+	return sort.Search(most, func(kept int) bool {
+		oneMore := kept + 1
+		return !t.reserve(run, oneMore+lastShard)
+	})
 }
 
 // refuse returns an error for a run that would not fit even into empty devices. Any other run is tried: if other processes leave it too
@@ -169,9 +191,11 @@ func (s *step) recomputes(i int) bool {
 		return s.cache
 	}
 	devices := engine.Devices(s.replica)
+	// A turn is the shards that are computed at the same time, one on each device.
 	turn, lastTurn := i/devices, (s.place.Own.Count-1)/devices
-	// Shards that were finished early are not repeated, nor are the last shard of each device and the kept ones before it.
-	return s.cache && i >= s.early && turn < lastTurn-s.keptShards
+	finishedEarly := i < s.early               // The shard's backward pass has followed its forward pass at once.
+	keepsTape := turn >= lastTurn-s.keptShards // It is in the last turn, or in one of the keptShards turns before it.
+	return s.cache && !finishedEarly && !keepsTape
 }
 
 // hardest is how many mixes of each row a step makes at a level, if steps mix there at all.
@@ -240,6 +264,7 @@ func (s *step) takeImages() (err error) {
 	if err != nil || s.cache {
 		return err
 	}
+	// Without the cache, each shard's images move to a fixed address, the slot of its turn, on devices that are faster so.
 	for i, x := range s.own.shards {
 		if d, ok := s.device(i).(imageSlots); ok {
 			if err := d.MoveToSlot(x, i/len(s.devices)); err != nil {
@@ -262,5 +287,6 @@ func release(lists ...[]engine.DeviceRows) {
 	}
 }
 
-// eachDevice calls do for all devices that have own shards, at the same time.
+// eachDevice calls do for all devices that have own shards, at the same time. The first turn has shard d on device d, so it
+// lists these devices.
 func (s *step) eachDevice(do func(d int) error) error { return concurrently(s.turns()[0], do) }
