@@ -33,7 +33,7 @@ type Neighbors struct {
 	Between    func(p int) []float64
 	AddBetween func(p int, ds []float64)
 
-	shortfall float64  // 1 - s(a, a), which is above 0 for the mixes of a Virtual form
+	shortfall float64  // 1 - s(a, a), which is above 0 for the mixes of a form with Form.Virtual
 	dSelf     *float64 // receives dLoss/ds(a, a), unless s(a, a) is a constant
 }
 
@@ -55,6 +55,7 @@ func softplus(x float64) (y, dy float64) {
 func logSum(s []float64, y []float32, w weight, t float64) float64 {
 	largest := math.Inf(-1)
 	for k, x := range s {
+		// The negation lets a NaN through, which max then passes on to the result.
 		if !(x < largest) && w.of(y[k]) > 0 {
 			largest = max(largest, x)
 		}
@@ -107,8 +108,8 @@ func softmaxOfPositives(t float64, rho Scalar) *Listwise {
 			if y == 0 {
 				continue
 			}
-			s, slope := rho(s)
-			l, dl := softplus(logSumExp - s/t)
+			adjusted, slope := rho(s) // rho(s) and its derivative
+			l, dl := softplus(logSumExp - adjusted/t)
 			value += y * l
 			if l > 0 {
 				nonzero++
@@ -120,6 +121,7 @@ func softmaxOfPositives(t float64, rho Scalar) *Listwise {
 		}
 		var buffer chunk
 		scale := dLogSumExp / t
+		// The loop does not run if DS is nil. addNegatives adds scale (1 - y) e^{s/t - logSumExp} to each derivative.
 		for lo := 0; lo < len(n.DS); lo += len(buffer) {
 			addNegatives(n.DS[lo:], buffer.exp(n.S[lo:], 0, t, logSumExp), n.Y[lo:], scale)
 		}

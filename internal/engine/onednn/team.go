@@ -25,6 +25,9 @@ type team struct {
 // progress counts the tasks of a section.
 type progress struct{ taken, done atomic.Int64 }
 
+// take returns the index of the next task that no worker has taken. It is past the last task if none is left.
+func (p *progress) take() int { return int(p.taken.Add(1)) - 1 }
+
 // runAsTeam goes through the sections, and returns the first error.
 func (r *execution) runAsTeam(sections []*section) error {
 	t := &team{r: r, sections: sections, progress: make([]progress, len(sections))}
@@ -48,10 +51,13 @@ func (r *execution) runAsTeam(sections []*section) error {
 // work takes tasks for the worker with a number, until the pass ends or another replica needs its thread.
 func (t *team) work(number int) {
 	w := t.r.p.workers[number]
-	// The spare workers have the highest numbers, and program.freeWorkers leaves them out while another replica computes.
-	for at := t.await(0); at < len(t.sections) && number < len(t.r.p.freeWorkers()); at = t.await(at + 1) {
+	for at := t.await(0); at < len(t.sections); at = t.await(at + 1) {
+		// The spare workers have the highest numbers, and program.freeWorkers leaves them out while another replica computes.
+		if number >= len(t.r.p.freeWorkers()) {
+			return
+		}
 		s, p := t.sections[at], &t.progress[at]
-		for i := int(p.taken.Add(1)) - 1; i < s.tasks(); i = int(p.taken.Add(1)) - 1 {
+		for i := p.take(); i < s.tasks(); i = p.take() {
 			if w.err == nil {
 				t.r.task(s, w, i)
 			}
@@ -66,7 +72,7 @@ func (t *team) work(number int) {
 	}
 }
 
-// finish ends a section whose tasks are all done.
+// finish ends a section whose tasks are all done: it runs what follows them, and opens the next section. A failure ends the pass instead.
 func (t *team) finish(at int) {
 	if t.failed.Load() {
 		t.open(len(t.sections))

@@ -10,6 +10,10 @@ import (
 // The gradients that were summed over all workers return to the devices in pieces, while the hosts' all-reduce still sums the gradients
 // of the first layers. So the packed vector fills from its end. Each device gets its share of a piece from the host, and the other
 // shares from its peers. Only the last piece waits for the end of the all-reduce.
+//
+// A sum is here the gradient of one trained weight, summed over all workers. The receiver g holds the gradients of one device (sums.go).
+// On the first device, a step calls Deliver any number of times, and then deliverRest. Each device then calls fetchTail before its update.
+// The tail is the last sums to arrive, which are at the beginning of the vector.
 
 // delivery holds the gradients of an update, as far as they have reached a device.
 type delivery struct {
@@ -47,28 +51,28 @@ func (g *gradients) Deliver(from int) (err error) {
 	if !host.Moves(g.training) || g.noRoom {
 		return nil
 	}
-	// The counts below are of trained weights: all of them, those that are not final yet, and the n that are final but not uploaded.
-	// n is cut so that all devices get equal shares.
-	active := host.Active(g.blocks, false)
-	all := trainedIn(g.training, active).size()
-	missing := trainedIn(g.training, engine.Part{Hi: from}).size()
-	n := all - g.uploadedSums - missing
-	n -= n % len(g.receivers())
+	const headOnly = false
+	active := host.Active(g.blocks, headOnly)
+	all := trainedIn(g.training, active).size()                    // number of all sums
+	missing := trainedIn(g.training, engine.Part{Hi: from}).size() // those that are not final yet
+	ready := all - g.uploadedSums - missing                        // those that are final, but not uploaded
+	ready -= ready % len(g.receivers())                            // All devices get equal shares.
+	isWorthAPiece := ready > 0 && ready >= min(pieceRatio*missing, fullPiece)
 	// If nothing is missing, the update is about to follow, and deliverRest takes what is left.
-	if n <= 0 || missing == 0 || n < min(pieceRatio*missing, fullPiece) {
+	if missing == 0 || !isWorthAPiece {
 		return nil
 	}
 	// The first piece needs room for the whole vector and for itself, at 4 bytes each.
-	if g.uploadedSums == 0 && !g.hasRoom(4*int64(all+n)) {
+	if g.uploadedSums == 0 && !g.hasRoom(4*int64(all+ready)) {
 		g.noRoom = true
 		return nil
 	}
-	if err := g.uploadPiece(active, n); err != nil {
+	if err := g.uploadPiece(active, ready); err != nil {
 		return err
 	}
 	// A copy waits for the programs that were launched before it. So a long piece stays held, and the next copy overlaps with its
-	// collective.
-	if n >= fullPiece-len(g.receivers()) {
+	// collective. A full piece may have lost a few sums to the equal shares.
+	if ready >= fullPiece-len(g.receivers()) {
 		return nil
 	}
 	return g.insertHeld()
@@ -78,18 +82,19 @@ func (g *gradients) Deliver(from int) (err error) {
 func (g *gradients) deliverRest(active engine.Part) error {
 	trained := trainedIn(g.training, active)
 	n := trained.size() - g.uploadedSums
-	switch {
-	case n == 0: // all sums have been uploaded
+	if n == 0 { // All sums have been uploaded.
+		return g.insertHeld()
+	}
 	// A short rest is a tail only if earlier pieces have already created the vector into which it goes.
-	case g.uploadedSums > 0 && n <= longestTail:
+	if g.uploadedSums > 0 && n <= longestTail {
 		tail := packed(trained.window(0, n), active.Of(g.blocks.Sums))
 		for _, peer := range g.receivers() {
 			peer.tail = tail
 		}
-	default:
-		if err := g.uploadPiece(active, n); err != nil {
-			return err
-		}
+		return g.insertHeld()
+	}
+	if err := g.uploadPiece(active, n); err != nil {
+		return err
 	}
 	return g.insertHeld()
 }
@@ -106,8 +111,8 @@ func (g *gradients) fetchTail(active engine.Part) error {
 	return g.insertOn([]*gradients{g}, &piece{size: len(g.tail), vectorSize: trainedIn(g.training, active).size(), shares: [][]handle{{sent}}})
 }
 
-// uploadPiece uploads the n packed sums that precede the sums on the devices, and then inserts the piece that was held before. The sums on
-// the host must not change until the next step.
+// uploadPiece uploads the n packed sums that precede the sums on the devices, inserts the piece that was held before, and holds the
+// new one. The sums on the host must not change until the next step.
 func (g *gradients) uploadPiece(active engine.Part, n int) (err error) {
 	trained := trainedIn(g.training, active)
 	p := &piece{offset: trained.size() - g.uploadedSums - n, size: n, vectorSize: trained.size()}
@@ -172,7 +177,7 @@ func (g *gradients) forgetDelivery() {
 	g.delivery = delivery{}
 }
 
-// insertPieceProgram returns the program that gathers n floats, and writes them into a vector of length all. For the first piece, the
+// insertPieceProgram returns the program that gathers n floats, and writes them into a vector of vectorSize. For the first piece, the
 // program creates that vector.
 func insertPieceProgram(devices, n, vectorSize int, first bool) program {
 	b := &builder{function: &function{}}
@@ -182,7 +187,7 @@ func insertPieceProgram(devices, n, vectorSize int, first bool) program {
 		return b.program(b.amongZeros(vectorSize, at, piece))
 	}
 	vector := b.input("f32", vectorSize)
-	b.donate(vector, 0)
+	b.donate(vector, 0) // The result may take over the memory of the vector.
 	return b.program(b.insert(vector, at, piece))
 }
 

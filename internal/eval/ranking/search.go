@@ -16,7 +16,8 @@ import (
 // devices would save little. The host alone can compute each similarity once for both rows.
 var errCrowded = errors.New("most embeddings are nearly equal")
 
-// search is a worker's share of an evaluation.
+// search is a worker's share of an evaluation. A match of a query is a gallery row of its class. A block is the queries that go to a
+// device together. A query is settled when its result is stored. The IDs and groups of rows say which rows are hidden from a query.
 type search struct {
 	queries, gallery retrieval.Rows
 	lo               int                // the first query of the share
@@ -48,9 +49,9 @@ func newSearch(queries, gallery retrieval.Rows, lo, hi int) *search {
 
 // run returns the results, or the reason why the host must rank all queries.
 func (s *search) run(ctx context.Context, devices []gpurank.Device) ([]retrieval.Result, error) {
-	// size is the number of queries in a block. No more devices are used than there are blocks.
-	size := s.shape.Queries()
-	devices = devices[:min(len(devices), (len(s.results)+size-1)/size)]
+	blockSize := s.shape.Queries()
+	blocks := (len(s.results) + blockSize - 1) / blockSize
+	devices = devices[:min(len(devices), blocks)]
 	deviceGalleries, err := s.uploadGallery(ctx, devices)
 	for _, g := range deviceGalleries {
 		if g != nil {
@@ -75,7 +76,7 @@ func (s *search) run(ctx context.Context, devices []gpurank.Device) ([]retrieval
 	}
 	// The first pass settles the queries whose windows have at most two rows. The second takes the others, gpurank.Shown at a time,
 	// except for the crowded ones, which the host ranks at the end.
-	unsettled, err = s.pass(ctx, unsettled, size, s.count)
+	unsettled, err = s.pass(ctx, unsettled, blockSize, s.count)
 	if err != nil {
 		return nil, err
 	}
@@ -100,17 +101,18 @@ func (s *search) uploadGallery(ctx context.Context, devices []gpurank.Device) ([
 // perDevice is how many goroutines prepare and settle the blocks of a device, so that it need not wait for them.
 const perDevice = 3
 
-// pass calls count for the queries in blocks of the given size, and settles each block. It returns the queries that have no result
-// yet.
-func (s *search) pass(ctx context.Context, all []query, size int, count func(context.Context, *space, []query) error) ([]query, error) {
+// pass calls examine for the queries in blocks of the given size, and settles each block. It returns the queries that have no result
+// yet, in the memory of all.
+func (s *search) pass(ctx context.Context, all []query, size int, examine func(context.Context, *space, []query) error) ([]query, error) {
 	blocks := slices.Collect(slices.Chunk(all, size))
-	err := parallel.Each(ctx, perDevice*cap(s.free), len(blocks), func(i int) error {
-		if err := ctx.Err(); err != nil { // A worker counts this call as progress.
+	devices := cap(s.free)
+	err := parallel.Each(ctx, perDevice*devices, len(blocks), func(i int) error {
+		if err := ctx.Err(); err != nil { // The context of a training worker counts each call of Err as a sign of progress.
 			return err
 		}
 		buffers := s.spaces.Get().(*space)
 		defer s.spaces.Put(buffers)
-		if err := count(ctx, buffers, blocks[i]); err != nil {
+		if err := examine(ctx, buffers, blocks[i]); err != nil {
 			return err
 		}
 		return s.settle(ctx, blocks[i])
@@ -125,7 +127,7 @@ func (s *search) onDevice(use func(gpurank.Gallery) error) error {
 	return use(g)
 }
 
-// count is the first pass, which takes a device's tallies.
+// count is the first pass. It takes a device's tally for each window: the numbers of gallery rows above it and in it.
 func (s *search) count(ctx context.Context, buffers *space, block []query) error {
 	if err := s.findMatches(ctx, block); err != nil {
 		return err

@@ -10,6 +10,9 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
+// A graph (onnxgraph.go) is the ONNX graph under construction, in which tensors are known by their names. Its method node adds an
+// operation and returns the name of its output; param, buffer, floats and ints each add a constant and return its name.
+
 // The names of an ONNX file's input, N x C x H x W normalised images, and output, N x Dim unit
 // embeddings.
 const (
@@ -37,6 +40,7 @@ func writeONNX(w io.Writer, m Model) error {
 }
 
 // value is a tensor that flows between nodes. Its layout is N x C x H x W, or N x H x C for tokens, or N x C if it is flat.
+// A feature map that graph.hasChannelsLast lists is N x H x W x C instead.
 type value struct {
 	name  string
 	shape model.Shape // shape of one row
@@ -77,16 +81,17 @@ func (g *graph) toLayout(v value, channelsLast bool) value {
 	if g.network.Tokens || v.flat || g.hasChannelsLast[v.name] == channelsLast {
 		return v
 	}
-	order := []int{0, 3, 1, 2}
+	order := []int{0, 3, 1, 2} // from N x H x W x C to N x C x H x W
 	if channelsLast {
-		order = []int{0, 2, 3, 1}
+		order = []int{0, 2, 3, 1} // the reverse
 	}
 	v.name = g.transpose("", v.name, order...)
 	g.hasChannelsLast[v.name] = channelsLast
 	return v
 }
 
-// layer writes the nodes of one layer, whose input is v, and returns its output.
+// layer writes the nodes of one layer, whose input is v, and returns its output. A value literal is the name, the shape, and whether it is
+// flat.
 func (g *graph) layer(l model.Layer, v value) (value, error) {
 	out := l.Output(v.shape)
 	switch l := l.(type) {
@@ -138,8 +143,9 @@ func (g *graph) layer(l model.Layer, v value) (value, error) {
 			return g.flatten(value{g.node("GlobalAveragePool", g.poolName(), []string{v.name}), out, false}), nil
 		}
 		return value{g.poolTokens(l, v), out, true}, nil
-	// Each pooling of a network with inner blocks is padded to its place among the features. poolName numbers the poolings by this count.
 	case *model.Pad:
+		// A network may append pooled features of the backbone's inner blocks to its own. Each pooling is then padded to its place among
+		// all features, and poolName numbers the poolings by this count.
 		g.paddings++
 		amounts := g.ints(fmt.Sprintf("pads_%d_%d", l.Before, l.After), 0, l.Before, 0, l.After)
 		return value{g.node("Pad", "", []string{g.flatten(v).name, amounts}), out, true}, nil
@@ -178,6 +184,7 @@ func (g *graph) conv(l *model.Conv, v value) string {
 // scale and shift by channel. Group norm as an operation of its own came with opset 18 and was
 // redefined with 21.
 func (g *graph) groupNorm(l *model.GroupNorm, v value) string {
+	// In the shape that Reshape takes, 0 keeps a dimension, and -1 stands for the rest.
 	groups := g.node("Reshape", l.Name+".groups", []string{v.name, g.ints(l.Name+".groups_shape", 0, l.Groups, -1)})
 	inputs := []string{
 		groups,
@@ -213,7 +220,7 @@ func (g *graph) residual(l *model.Residual, v value) (value, error) {
 	if err != nil {
 		return v, err
 	}
-	const channelsLast = false // The branches may end in different layouts.
+	const channelsLast = false // The branches may end in different layouts, so both are brought to channels first.
 	main = g.toLayout(main, channelsLast)
 	short = g.toLayout(short, channelsLast)
 	return value{g.node("Add", l.Name, []string{main.name, short.name}), main.shape, main.flat}, nil

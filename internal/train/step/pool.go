@@ -13,8 +13,8 @@ import (
 type pool struct {
 	step      *step
 	shape     model.Shape
-	first     int // id of the first own row
-	shardRows int
+	first     int                 // id of the first own row
+	shardRows int                 // number of rows of each shard
 	rows      []engine.DeviceRows // the rows of each device
 	copies    []map[int32]int32   // for each device, the index of each row that it has copied from another device or worker
 	uploads   []engine.DeviceRows // kept to the end, because releasing an upload waits for its copy
@@ -50,7 +50,8 @@ func (p *pool) home(id int32) (device int, at int32) {
 		return devices, 0
 	}
 	shard, inShard := row/p.shardRows, row%p.shardRows
-	return shard % devices, int32(shard/devices*p.shardRows + inShard)
+	shardsBefore := shard / devices // the shards that precede this one on its device
+	return shard % devices, int32(shardsBefore*p.shardRows + inShard)
 }
 
 // find returns the index of a row on device d, which must have the row or a copy of it.
@@ -61,7 +62,8 @@ func (p *pool) find(d int, id int32) int32 {
 	return p.copies[d][id]
 }
 
-// byHome groups ids by the device that owns them, without duplicates and in ascending order.
+// byHome groups ids by the device that owns them, without duplicates and in ascending order. A further, last list has the ids of
+// other workers' rows.
 func (p *pool) byHome(ids []int32) [][]int32 {
 	out := make([][]int32, len(p.rows)+1)
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
@@ -82,7 +84,8 @@ func (p *pool) gather(to, from int, ids []int32, n int) (engine.DeviceRows, erro
 
 // paddedRows rounds a number of rows up to 8, 12, 16, 24, 32 and so on, because engines compile a program for each size.
 func paddedRows(n int) int {
-	unit := max(4, 1<<bits.Len(uint(n))/4)
+	powerAbove := 1 << bits.Len(uint(n)) // the least power of two above n
+	unit := max(4, powerAbove/4)
 	return max(8, (n+unit-1)/unit*unit)
 }
 
@@ -98,7 +101,7 @@ func (p *pool) complete(needs [][]int32, foreign foreignRows) error {
 	longest := 0 // the most rows that go from one device to another
 	for d := range sources {
 		sources[d] = p.byHome(needs[d])
-		sources[d][d] = nil
+		sources[d][d] = nil // A device has its own rows already.
 		for _, ids := range sources[d][:devices] {
 			longest = max(longest, len(ids))
 		}
@@ -125,6 +128,7 @@ func (p *pool) extend(d int, sources [][]int32, longest int, foreign foreignRows
 	ownShards := (p.step.place.Own.Count - d + devices - 1) / devices
 	end := ownShards * p.shardRows // the number of rows of the new array so far
 	p.copies[d] = map[int32]int32{}
+	// reserve records that the next padded rows of the new array begin with the copies of ids.
 	reserve := func(ids []int32, padded int) {
 		for i, id := range ids {
 			p.copies[d][id] = int32(end + i)
