@@ -11,11 +11,10 @@ import (
 // r+d, and receives the data of the preceding ranks from r-d. If World is not a power of two, d is n-1 in some rounds, and the
 // sender then leaves out its own data:
 //
-//	World = 6        d    rank 5 knows what
-//	                      5 has
-//	  round 1        1    4, 5
-//	  round 2        1    3, 4, 5          (4 tells what 3 has)
-//	  round 3        3    0, 1, 2, 3, 4, 5 (2 tells what 0, 1, 2 have)
+//	World = 6    n    d    rank 5 receives          and then has the data of
+//	round 1      1    1    from 4 the data of 4     4, 5
+//	round 2      2    1    from 4 that of 3         3, 4, 5
+//	round 3      3    3    from 2 that of 0, 1, 2   0, 1, 2, 3, 4, 5
 //
 // An all-gather collects segments in this way. A reduce-scatter runs the rounds in reverse order and direction: each rank sends
 // partial sums of the segments that it would have received in a round to the rank that would have sent them. An all-reduce sums
@@ -54,7 +53,8 @@ func fitsOneFrame(l *peerLinks, c *call, n int) bool {
 	return c.payloadBytes(n)+blockHead <= floatBytes*l.chunkFloats
 }
 
-// doubling runs collectives by recursive doubling.
+// doubling runs collectives by recursive doubling. A call c is one collective as this rank sees it. It copies the floats c.values,
+// or sums integers: c.summands.Load gives this rank's, and c.summands.Finish takes the sums over the other ranks.
 type doubling struct {
 	rounds    []round
 	peers     []*peer // the peers of all rounds; some occur twice, which is harmless
@@ -64,8 +64,8 @@ type doubling struct {
 
 func newDoubling(l *peerLinks) doubling {
 	d := doubling{rounds: roundsOf(l.cfg.World)}
-	for _, s := range d.rounds {
-		d.peers = append(d.peers, l.peerAt(s.distance), l.peerAt(-s.distance))
+	for _, r := range d.rounds {
+		d.peers = append(d.peers, l.peerAt(r.distance), l.peerAt(-r.distance))
 	}
 	return d
 }
@@ -83,14 +83,16 @@ func (d *doubling) begin(ctx context.Context, l *peerLinks, c *call) error {
 }
 
 // sendRound sends a payload of n elements to the rank at an offset. write fills the payload and returns its length in bytes.
-// The frame has room for one more block head, because integers in two pieces may be packed into one more block.
+// Integers are packed in blocks, each with a head (packed.go). The frame has room for one more head, because integers in two pieces
+// may need one more block.
 func sendRound(ctx context.Context, l *peerLinks, c *call, offset, n int, write func(payload []byte) int) error {
 	p, size := l.peerAt(offset), headerBytes+c.payloadBytes(n)+blockHead
-	frame := l.direct.lend(p.rank, size)
+	frame := l.direct.lend(p.rank, size) // memory that is shared with p, or nil
 	if frame == nil {
 		frame = l.pool.take(size)
 	}
-	return l.sendChunk(ctx, p, c, frame[:headerBytes+write(frame[headerBytes:])], 0)
+	written := write(frame[headerBytes:])
+	return l.sendChunk(ctx, p, c, frame[:headerBytes+written], 0)
 }
 
 // receiveRound receives a payload of n elements from the rank at an offset and passes it to read.
@@ -132,10 +134,12 @@ func (d *doubling) allGather(ctx context.Context, l *peerLinks, c *call) error {
 		return err
 	}
 	own := c.segments[l.cfg.Rank]
+	// The rank rounds its own values to the format in which they travel, so that it has the same bits as the others.
 	c.wire.round(c.values[own.lo:own.hi])
-	for i, s := range d.rounds {
-		send, n := segmentsUpTo(l.cfg, c, -s.ownLeftOut(), s.segmentCount())
-		err := sendRound(ctx, l, c, s.distance, n, func(payload []byte) (at int) {
+	for i, r := range d.rounds {
+		// The segments that are sent end with the rank's own, or just before it. Those that are received precede all that it has.
+		send, n := segmentsUpTo(l.cfg, c, -r.ownLeftOut(), r.segmentCount())
+		err := sendRound(ctx, l, c, r.distance, n, func(payload []byte) (at int) {
 			for _, x := range send {
 				c.wire.pack(payload[at:], c.values[x.lo:x.hi])
 				at += c.elementBytes * x.len()
@@ -145,8 +149,8 @@ func (d *doubling) allGather(ctx context.Context, l *peerLinks, c *call) error {
 		if err != nil {
 			return err
 		}
-		receive, n := segmentsUpTo(l.cfg, c, -s.known, s.segmentCount())
-		err = receiveRound(ctx, l, c, -s.distance, n, i == 0, func(payload []byte) error {
+		receive, n := segmentsUpTo(l.cfg, c, -r.known, r.segmentCount())
+		err = receiveRound(ctx, l, c, -r.distance, n, i == 0, func(payload []byte) error {
 			for _, x := range receive {
 				c.wire.unpack(c.values[x.lo:x.hi], payload)
 				payload = payload[c.elementBytes*x.len():]
@@ -176,10 +180,10 @@ func (d *doubling) reduceScatter(ctx context.Context, l *peerLinks, c *call) err
 			}
 		}
 	}
-	for i, s := range slices.Backward(d.rounds) {
+	for i, r := range slices.Backward(d.rounds) {
 		// The segments that allGather receives in this round are sent, and the other way round.
-		send, n := segmentsUpTo(l.cfg, c, -s.known, s.segmentCount())
-		err := sendRound(ctx, l, c, -s.distance, n, func(payload []byte) (at int) {
+		send, n := segmentsUpTo(l.cfg, c, -r.known, r.segmentCount())
+		err := sendRound(ctx, l, c, -r.distance, n, func(payload []byte) (at int) {
 			for _, x := range send {
 				at += packIntegers(payload[at:], sums[x.lo:x.hi])
 			}
@@ -188,8 +192,8 @@ func (d *doubling) reduceScatter(ctx context.Context, l *peerLinks, c *call) err
 		if err != nil {
 			return err
 		}
-		receive, n := segmentsUpTo(l.cfg, c, -s.ownLeftOut(), s.segmentCount())
-		err = receiveRound(ctx, l, c, s.distance, n, i == len(d.rounds)-1, func(payload []byte) error {
+		receive, n := segmentsUpTo(l.cfg, c, -r.ownLeftOut(), r.segmentCount())
+		err = receiveRound(ctx, l, c, r.distance, n, i == len(d.rounds)-1, func(payload []byte) error {
 			return addAll(payload, sums, receive)
 		})
 		if err != nil {
@@ -211,18 +215,18 @@ func (d *doubling) allReduce(ctx context.Context, l *peerLinks, c *call) error {
 		return err
 	}
 	copy(sums, own)
-	for i, s := range d.rounds {
+	for i, r := range d.rounds {
 		send := sums
 		// In this round the sender leaves out its own data, which the receiver has already.
-		if s.distance < s.known {
+		if r.ownLeftOut() == 1 {
 			subtract(others, sums, own)
 			send = others
 		}
-		err := sendRound(ctx, l, c, s.distance, all.hi, func(payload []byte) int { return packIntegers(payload, send) })
+		err := sendRound(ctx, l, c, r.distance, all.hi, func(payload []byte) int { return packIntegers(payload, send) })
 		if err != nil {
 			return err
 		}
-		err = receiveRound(ctx, l, c, -s.distance, all.hi, i == 0, func(payload []byte) error { return addAll(payload, sums, []span{all}) })
+		err = receiveRound(ctx, l, c, -r.distance, all.hi, i == 0, func(payload []byte) error { return addAll(payload, sums, []span{all}) })
 		if err != nil {
 			return err
 		}

@@ -50,9 +50,10 @@ func (r *Ring) Sum(ctx context.Context, step run.Step, phase string, dst []float
 }
 
 // sumDigits adds up the digits of all ranks. Each rank rounds a part of the elements to float32, and all ranks get the results in dst.
+// sums has this rank's digits, digits.count for each element of dst.
 func (r *Ring) sumDigits(ctx context.Context, step run.Step, phase string, dst []float32, sums []int64, digits digitRange) error {
 	begin := func(rank int) int { return len(dst) * rank / r.cfg.World }
-	parts, digitParts := make([]int, r.cfg.World), make([]int, r.cfg.World)
+	parts, digitParts := make([]int, r.cfg.World), make([]int, r.cfg.World) // each rank's numbers of elements and of digits
 	for rank := range parts {
 		parts[rank] = begin(rank+1) - begin(rank)
 		digitParts[rank] = parts[rank] * digits.count
@@ -67,7 +68,8 @@ func (r *Ring) sumDigits(ctx context.Context, step run.Step, phase string, dst [
 	return r.AllGather(ctx, step, phase, dst, parts)
 }
 
-// The fields of the report that a rank sends the others about its summands.
+// The fields of the report that a rank sends the others about its summands. They are integers, held as float32 for AllGather. Without a
+// value other than 0, the lowest digit is above the highest.
 const (
 	lowestDigit = iota
 	highestDigit
@@ -85,7 +87,7 @@ func reportOn(summands [][]float32, n int) (report [reportFields]float32) {
 			report[wrongLength] = float32(i + 1)
 		}
 		for _, v := range x {
-			// v-v is not 0 exactly for NaN and the infinities.
+			// v-v is 0 for a finite v, and NaN for NaN and the infinities.
 			if v-v != 0 {
 				report[notFinite] = float32(i + 1)
 			} else if v != 0 {
@@ -133,16 +135,16 @@ func (r *Ring) agreeOnDigits(ctx context.Context, step run.Step, phase string, n
 func decompose(v float32) (mantissa int64, shift int) {
 	bits := math.Float32bits(v)
 	mantissa, exponent := int64(bits&(1<<23-1)), int(bits>>23&0xff)
-	if exponent == 0 {
+	if exponent == 0 { // a subnormal number
 		return mantissa, 0
 	}
-	return mantissa | 1<<23, exponent - 1
+	return mantissa | 1<<23, exponent - 1 // with the implicit leading bit
 }
 
 // digitRange is the digits that are kept of each element, the lowest first.
 type digitRange struct{ first, count int }
 
-// add adds the digits of x to sums.
+// add adds the digits of x to sums, which has d.count digits for each element. A mantissa falls into one digit or two adjacent ones.
 func (d digitRange) add(sums []int64, x []float32) {
 	for i, v := range x {
 		if v == 0 {
@@ -168,8 +170,9 @@ func (d digitRange) round(sums []int64) float32 {
 	value, carry := 0.0, int64(0)
 	for k, sum := range sums {
 		sum += carry
-		carry = (sum + 1<<(digitBits-1)) >> digitBits
-		value += math.Ldexp(float64(sum-carry<<digitBits), (d.first+k)*digitBits-149)
+		carry = (sum + 1<<(digitBits-1)) >> digitBits // sum in units of the next digit, rounded to the nearest
+		digit := sum - carry<<digitBits
+		value += math.Ldexp(float64(digit), (d.first+k)*digitBits-149)
 	}
 	return float32(value + math.Ldexp(float64(carry), (d.first+d.count)*digitBits-149))
 }

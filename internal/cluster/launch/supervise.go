@@ -18,6 +18,10 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
+// The type workers (workers.go) is the worker processes of a run that one task supervises, and w.live lists those that still run.
+// They are dismissed once the task asks them to leave, and stopped once they have been sent the signal for that. w.err says why
+// they cannot continue. The tail of a process has what was learnt from its output, such as the error that it has reported.
+
 // grace is how long a worker may take to exit once its run is over, or it was killed.
 const grace = 10 * time.Second
 
@@ -56,14 +60,15 @@ func (w *workers) supervise(ctx context.Context, checkpoints <-chan os.Signal) {
 	}
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
-	for dismissed := w.dismissed; len(w.live) > 0; {
+	dismissed := w.dismissed
+	for len(w.live) > 0 {
 		select {
 		case <-ctx.Done():
 			return
 		case p := <-w.exits:
 			w.exited(ctx, p)
 		case <-dismissed:
-			dismissed = nil
+			dismissed = nil // the closed channel would be selected again and again
 			w.terminate()
 		case <-checkpoints:
 			for _, p := range w.live {
@@ -95,6 +100,7 @@ func (w *workers) terminate() {
 
 // watch kills workers that hang: workers that have dropped out of a run that nobody trains, and workers that do not exit. Each call
 // counts as one interval, instead of reading the clock, so that the timeouts pause while this process is suspended.
+// p.overdue counts how long a worker has been expected to exit or to rejoin. A Timeout of 0 is no limit.
 func (w *workers) watch(ctx context.Context, interval time.Duration) {
 	s := w.cluster.status(ctx, w.run.ID)
 	stranded := w.noteStranding(s)
@@ -117,7 +123,8 @@ func (w *workers) watch(ctx context.Context, interval time.Duration) {
 			}
 		// The worker has lost its membership and has not joined again, while the run waits for workers.
 		case limit > 0 && s != nil && s.Phase == api.Waiting && p.joined && !isMember:
-			if p.overdue > limit && (!stranded || p.overdue > limit+leastPatience) { // a stranded worker ends the run itself
+			// A stranded worker ends the run itself, and gets more time for that.
+			if p.overdue > limit && (!stranded || p.overdue > limit+leastPatience) {
 				p.kill()
 				w.replace(p, fmt.Sprintf("%s has made no progress for %v (--timeout), and was killed", p.name, limit))
 			}
@@ -147,7 +154,8 @@ func (w *workers) exited(ctx context.Context, p *process) {
 	w.unsavedStep = max(w.unsavedStep, p.tail.unsavedStep)
 	w.hardwareMismatch = cmp.Or(w.hardwareMismatch, p.tail.hardwareMismatch)
 	code := p.code()
-	if w.err != nil || code == cli.ExitOK || w.isDismissed() && code == cli.ExitInterrupted {
+	leftAsAsked := code == cli.ExitInterrupted && w.isDismissed()
+	if w.err != nil || code == cli.ExitOK || leftAsAsked {
 		w.drop(p)
 		return
 	}
@@ -156,35 +164,43 @@ func (w *workers) exited(ctx context.Context, p *process) {
 	defer cancel()
 	_ = w.cluster.Client.Leave(leaveCtx, w.run.ID, w.instance(p.name), "")
 	how, log := fmt.Sprintf("%s ended with code %d: %s", p.name, code, p.tail.crashCause()), w.run.Stored.Address(p.log)
-	if code == -1 {
+	if code == -1 { // a signal has ended the process
 		how = fmt.Sprintf("%s was killed (%s)", p.name, p.cmd.ProcessState)
 	}
-	// The first three cases end all workers: the run has failed, the user has to correct something, or the worker has waited for Timeout.
-	// The others return early: the run needs the worker no more, or a replacement is tried.
-	switch s := w.cluster.status(ctx, w.run.ID); {
-	case s != nil && s.Phase == api.Failed:
-		w.err = fmt.Errorf("%s; run %s has %w, and the log of %s is %s", s.Reason, s.Run, ErrFailed, p.name, log)
-	case code == cli.ExitUsage && !p.joined && rundir.HasJournal(w.run.Out): // a refused resume leaves no log
-		w.err = errors.New(how)
-	case code == cli.ExitUsage, p.tail.failure.Code == event.TimedOut:
-		w.err = fmt.Errorf("%s; its log is %s", how, log)
+	s := w.cluster.status(ctx, w.run.ID)
+	if err := w.fatalError(p, s, how, log); err != nil {
+		w.err = p.tail.markFailure(err) // adds the event code that the worker has reported
+		if code == cli.ExitUsage {
+			w.err = cli.Usage(w.err)
+		}
+		w.drop(p)
+		w.terminate()
+		return
+	}
+	switch {
 	case s != nil && s.Phase == api.Finished:
 		w.drop(p)
-		return
 	case p.tail.failure.Code == event.SumHung:
 		w.retryWithoutP2P(p, how)
-		return
 	default:
 		w.replace(p, how)
 		w.err = p.tail.markFailure(w.err) // w.err is set if that was the last worker
-		return
 	}
-	w.err = p.tail.markFailure(w.err)
-	if code == cli.ExitUsage {
-		w.err = cli.Usage(w.err)
+}
+
+// fatalError returns the error with which the exit of p ends all workers: the run has failed, the user has to correct something, or the
+// worker has waited for Timeout. It is nil after any other exit. s may be nil. how says how p has ended, and log is its log's address.
+func (w *workers) fatalError(p *process, s *api.RunStatus, how, log string) error {
+	isUsageError := p.code() == cli.ExitUsage
+	switch {
+	case s != nil && s.Phase == api.Failed:
+		return fmt.Errorf("%s; run %s has %w, and the log of %s is %s", s.Reason, s.Run, ErrFailed, p.name, log)
+	case isUsageError && !p.joined && rundir.HasJournal(w.run.Out): // a refused resume leaves no log
+		return errors.New(how)
+	case isUsageError, p.tail.failure.Code == event.TimedOut:
+		return fmt.Errorf("%s; its log is %s", how, log)
 	}
-	w.drop(p)
-	w.terminate()
+	return nil
 }
 
 // ErrNoRestarts says that a lost worker was not replaced, because Settings.Restarts is used up.

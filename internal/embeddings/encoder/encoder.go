@@ -27,7 +27,7 @@ type Encoder struct {
 	// Maker has the hashes of the weights and of the preprocessing. Embeddings are comparable only if their makers are equal.
 	Maker     vectors.Maker
 	Placement devices.Placement
-	// Threshold is the similarity below which a Prediction is "unknown"; nil for none.
+	// Threshold is the similarity below which the prediction of a search is "unknown"; nil for none.
 	Threshold *float64
 	// ThresholdSource says where Threshold comes from, for a server to show. It may be nil.
 	ThresholdSource *scoring.ThresholdSource
@@ -91,10 +91,13 @@ func (e *Encoder) Check(file string, index *vectors.Table) error {
 	err := e.Maker.Check(file, index.Maker)
 	// Two causes of a mismatch get their own advice: --fit has changed the preprocessing of the same weights, or the network is an
 	// export that does not record which model it was exported from.
-	if fit := e.Network.ChosenFit(); err != nil && e.Maker.Network == index.Network && fit != "" && fit != index.Fit {
+	sameWeights := e.Maker.Network == index.Network
+	fit := e.Network.ChosenFit() // empty without --fit
+	otherFit := fit != "" && fit != index.Fit
+	if err != nil && sameWeights && otherFit {
 		return fmt.Errorf("%s was not built with --fit %s; leave the flag out, or embed the images again", file, fit)
 	}
-	if e.Maker.Network != index.Network && e.Network.LacksOrigin() {
+	if !sameWeights && e.Network.LacksOrigin() {
 		return fmt.Errorf("%w; if this is an export of that checkpoint, an earlier release wrote it or it was changed since, so export it again", err)
 	}
 	return err

@@ -22,7 +22,11 @@ const (
 	maxColumnBytes = 1 << 20
 )
 
-// jsonBody fills a question from a JSON object.
+// jsonBody fills a question, which is a parsed request, from a JSON object such as this one:
+//
+//	{"input": ["/9j/4AAQ..."], "top": 5, "filter": {"colour": ["red", "blue"]}}
+//
+// The question's method knows says whether the route takes a parameter, set takes its text, and ignore notes or refuses any other.
 type jsonBody struct {
 	*question
 	items       int // number of names and values read so far; see maxItems
@@ -32,6 +36,7 @@ type jsonBody struct {
 // readJSON reads parameters and images from a JSON object, which must have no white space around it.
 func (q *question) readJSON(object []byte) error {
 	if !json.Valid(object) {
+		// Unmarshal is called only for its description of the error.
 		return fmt.Errorf("the body is no valid JSON: %w", json.Unmarshal(object, new(struct{})))
 	}
 	b := jsonBody{question: q}
@@ -53,6 +58,7 @@ func itemsOf(container []byte) iter.Seq[[]byte] {
 			case c == '\\':
 				i++
 			case inString:
+				continue
 			case c == '[' || c == '{':
 				depth++
 			case depth > 1 && (c == ']' || c == '}'):
@@ -78,7 +84,7 @@ func oneOrMany(value []byte) iter.Seq[[]byte] {
 
 // eachMember visits the members of an object in their order, also those whose name is repeated.
 func (b *jsonBody) eachMember(object []byte, visit func(name string, value []byte) error) error {
-	var quotedName []byte
+	var quotedName []byte // the name whose value is the next item; nil if the next item is a name
 	for item := range itemsOf(object) {
 		if quotedName == nil {
 			quotedName = item
@@ -131,7 +137,7 @@ func (b *jsonBody) setMember(name string, value []byte) error {
 // setTexts sets a parameter from a string or a list of strings, and puts prefix before each. A number is refused, since the
 // values 7 and 007 differ.
 func (b *jsonBody) setTexts(name, prefix string, value []byte) error {
-	onlyStrings := false
+	onlyStrings := false // stays false for an empty list
 	for item := range oneOrMany(value) {
 		onlyStrings = item[0] == '"'
 		if !onlyStrings {
@@ -159,7 +165,9 @@ func (b *jsonBody) setTexts(name, prefix string, value []byte) error {
 func (b *jsonBody) setInput(value []byte) error {
 	for item := range oneOrMany(value) {
 		var text string
-		if item[0] != '"' || !utf8.Valid(item) || json.Unmarshal(item, &text) != nil { // Each invalid byte would be decoded to three.
+		// Text that is not UTF-8 is refused before it is decoded, since each invalid byte would grow to three.
+		isString := item[0] == '"' && utf8.Valid(item)
+		if !isString || json.Unmarshal(item, &text) != nil {
 			return errors.New("input must be an image in base64 or a list of them")
 		}
 		if strings.HasPrefix(text, "http:") || strings.HasPrefix(text, "https:") {
@@ -168,11 +176,11 @@ func (b *jsonBody) setInput(value []byte) error {
 		if strings.HasPrefix(text, "data:") {
 			_, text, _ = strings.Cut(text, ",")
 		}
-		encoded, err := base64.StdEncoding.DecodeString(text)
+		file, err := base64.StdEncoding.DecodeString(text)
 		if err != nil {
 			return fmt.Errorf("input %d is not an image in base64: %w", len(b.input), err)
 		}
-		if err := b.addImage(encoded); err != nil {
+		if err := b.addImage(file); err != nil {
 			return err
 		}
 	}

@@ -6,19 +6,29 @@ type convPart func(w *worker, x, weights, bias, y uintptr)
 
 // division prepares o.parts, and says how they divide a row. It returns the zero division, which leaves rows whole, if the convolution
 // cannot be divided, or if it is too small to be worth it and the current section is not already divided in the same way.
+// A convOp is a convolution or a linear layer in the graph, and b.parts is the number of parts of a row.
 func (o *convOp) division(b *builder) division {
-	g, by := o.c.base, partitionOf(o.y)
-	// With channels last, a part reads only its own pixels of the input, so it needs no barrier before it.
-	// A part is worth a section if it has at least leastProducts multiplications.
-	d := division{partition: by, needsNoBarrier: g.channelsLast != 0, worthASection: o.c.weights*pixels(o.y) >= int64(b.parts)*leastProducts}
-	switch {
-	case by.by == 0, !d.worthASection && b.section().partition != by:
+	// g is the convolution's shape and options. Its flags are integers, and 0 is false.
+	g, cut := o.c.base, partitionOf(o.y)
+	d := division{
+		partition: cut,
+		// With channels last, a part reads only its own pixels of the input, so it needs no barrier before it.
+		needsNoBarrier: g.channelsLast != 0,
+		// A part is worth a section if it has at least leastProducts multiplications.
+		worthASection: o.c.weights*pixels(o.y) >= int64(b.parts)*leastProducts,
+	}
+	if !cut.divides() {
 		return division{}
+	}
+	if !d.worthASection && b.section().partition != cut {
+		return division{}
+	}
+	switch {
 	case g.pointwise != 0:
-		o.parts = o.pointwiseParts(b, by)
+		o.parts = o.pointwiseParts(b, cut)
 	// oneDNN computes the parts of the blocked layout, and with channels last those of a plain matrix product.
 	case g.channelsLast == 0 || g.isProduct():
-		o.parts = o.libraryParts(b, by)
+		o.parts = o.libraryParts(b, cut)
 	}
 	if o.parts == nil {
 		return division{}
@@ -27,10 +37,10 @@ func (o *convOp) division(b *builder) division {
 }
 
 // pointwiseParts divides a convolution by our own pointwise kernel into ranges of output channels. The ranges do not affect the bits.
-func (o *convOp) pointwiseParts(b *builder, by partition) (parts []convPart) {
+func (o *convOp) pointwiseParts(b *builder, cut partition) (parts []convPart) {
 	g, kernel := o.c.base, b.kernel("pointwise_part")
 	for i := range b.parts {
-		lo, hi := by.bounds(i, b.parts)
+		lo, hi := cut.bounds(i, b.parts)
 		parts = append(parts, func(w *worker, x, weights, bias, y uintptr) {
 			w.run(kernel, [10]uintptr{x, weights, bias, y, w.scratch.Address}, [8]int64{g.in, g.out, pixels(o.y), g.relu, lo, hi})
 		})
@@ -40,10 +50,10 @@ func (o *convOp) pointwiseParts(b *builder, by partition) (parts []convPart) {
 
 // libraryParts divides a convolution into smaller oneDNN convolutions, each of some output channels or some pixels. It returns nil
 // unless they give the same bits as the whole convolution.
-func (o *convOp) libraryParts(b *builder, by partition) (parts []convPart) {
+func (o *convOp) libraryParts(b *builder, cut partition) (parts []convPart) {
 	c := o.c
-	bytes := c.lib.convWeights(c.firstPrimitive[forward])
-	for _, p := range b.portions(o.y, by) {
+	weightBytes := c.lib.convWeights(c.firstPrimitive[forward])
+	for _, p := range b.portions(o.y, cut) {
 		// A part may be empty. It keeps its place, since workers find their part by its index.
 		if p.values == 0 {
 			parts = append(parts, func(*worker, uintptr, uintptr, uintptr, uintptr) {})
@@ -54,10 +64,10 @@ func (o *convOp) libraryParts(b *builder, by partition) (parts []convPart) {
 			return nil
 		}
 		// These are the byte offsets of the part's first pixel in the input, and of its first output channel in the packed weights.
-		inputOffset, weightOffset := uintptr(p.pixel*c.base.in*b.size), uintptr(bytes/c.base.out*p.channel)
+		inputOffset, weightOffset := uintptr(p.pixel*c.base.in*b.size), uintptr(weightBytes/c.base.out*p.channel)
 		parts = append(parts, func(w *worker, x, weights, bias, y uintptr) {
 			if bias != 0 {
-				bias += uintptr(4 * p.channel)
+				bias += uintptr(4 * p.channel) // The bias has a float32 for each channel.
 			}
 			w.runPrimitive(c, primitive, x+inputOffset, weights+weightOffset, bias, y+p.offset)
 		})
@@ -67,7 +77,9 @@ func (o *convOp) libraryParts(b *builder, by partition) (parts []convPart) {
 			part(w, x, weights, bias, y)
 		}
 	}
-	if !c.hasBitsOfSingleRows(together, 1, b.parts) {
+	// This runs all parts on one row, and compares the result with that of the whole convolution.
+	const rows = 1
+	if !c.hasBitsOfSingleRows(together, rows, b.parts) {
 		return nil
 	}
 	return parts
@@ -92,11 +104,13 @@ func (c *convolution) part(p portion) uintptr {
 		return primitive
 	}
 	primitive = c.lib.newConv(&g, like)
-	if !c.lib.sameKernel(primitive, whole) || c.lib.convWeights(primitive)*c.base.out != c.lib.convWeights(whole)*g.out {
+	// The part needs the same kernel as the whole, and as many bytes of packed weights for each output channel.
+	sharesWeights := c.lib.sameKernel(primitive, whole) && c.lib.convWeights(primitive)*c.base.out == c.lib.convWeights(whole)*g.out
+	if sharesWeights {
+		c.scratch[forward] = max(c.scratch[forward], c.lib.convScratch(primitive))
+	} else {
 		c.lib.freeConv(primitive)
 		primitive = 0
-	} else {
-		c.scratch[forward] = max(c.scratch[forward], c.lib.convScratch(primitive))
 	}
 	if c.parts == nil {
 		c.parts = map[geometry]uintptr{}

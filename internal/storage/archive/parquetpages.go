@@ -35,7 +35,7 @@ type page struct {
 
 	mu       sync.Mutex // mu guards the first decoding, which sets the following fields.
 	spans    []span     // spans has the position of each row's value.
-	verbatim bool       // verbatim says that the spans are also offsets in the decompressed page.
+	verbatim bool       // verbatim says that the spans are also offsets in the decompressed page, so a value can be read alone.
 	// restarts are the points at which a Snappy page can be decoded in pieces.
 	restarts []restart
 }
@@ -50,9 +50,9 @@ func (s span) isNull() bool { return s.lo < 0 }
 type decoded struct {
 	stored   []byte // stored is the page as it lies in the file, without its header.
 	buffer   []byte // buffer receives the decompressed bytes.
-	spans    []span
+	spans    []span // spans has the position of each row's value.
 	values   []byte // values is the data that the spans point into.
-	verbatim bool
+	verbatim bool   // verbatim says that values is the decompressed page itself.
 }
 
 // isIndexed reports whether the values of a page are indices into the dictionary.
@@ -123,8 +123,8 @@ func (p *page) decode(d *decoded) error {
 	// The definition levels say which values are null. A version 2 page stores them before the compressed part, and a version 1
 	// page at the beginning of that part.
 	levels := d.stored[:p.levelBytes]
-	start := 0
-	// If presentLevel is 0, the column has no nulls and no levels.
+	start := 0 // where the values begin in data
+	// presentLevel is the level of a value that is not null. If it is 0, the column has no nulls and no levels.
 	if p.kind == format.DataPage && p.chunk.presentLevel > 0 {
 		at := lengthPrefixed(data, 0)
 		levels = data[at.lo:at.hi]
@@ -140,7 +140,7 @@ func (p *page) decode(d *decoded) error {
 	}
 	spans := make([]span, p.rows)
 	for i := range spans {
-		if len(levels) > 0 && int(levels[i]) < p.chunk.presentLevel {
+		if isNull := len(levels) > 0 && int(levels[i]) < p.chunk.presentLevel; isNull {
 			spans[i].lo = -1
 			continue
 		}
@@ -217,7 +217,7 @@ func (p *page) findWithLibrary(d *decoded, data []byte, start int) (present []sp
 	if err != nil {
 		return nil, err
 	}
-	shift := int32(len(data) - len(values))
+	shift := int32(len(data) - len(values)) // where the values begin in d.values
 	if !bytes.HasSuffix(data, values) {
 		d.values = slices.Clip(values)
 		d.verbatim = false

@@ -28,9 +28,9 @@ type Spill[T any] struct {
 	Buffer  int              // Buffer is the number of values that are sorted in memory.
 
 	file     *os.File
-	size     int64
-	runs     []run
-	buffered []T
+	size     int64   // size is the end of the last complete run in the file.
+	runs     []run   // runs are the complete runs, in the order of their values' arrival.
+	buffered []T     // buffered has the values that are not written yet. It stays empty without Compare.
 	openRun  *Writer // openRun writes the run that has not ended yet, or is nil.
 	err      error
 }
@@ -68,11 +68,13 @@ func (s *Spill[T]) flush() {
 	s.buffered = s.buffered[:0]
 }
 
+// sorted sorts the buffered values in place, and iterates over them.
 func (s *Spill[T]) sorted() iter.Seq[T] {
 	slices.SortStableFunc(s.buffered, s.Compare)
 	return slices.Values(s.buffered)
 }
 
+// write writes values as a run of their own, which the caller adds to a list. No run may be open.
 func (s *Spill[T]) write(values iter.Seq[T]) run {
 	for value := range values {
 		s.encode(value)
@@ -94,6 +96,7 @@ func (s *Spill[T]) beginRun() bool {
 	return s.err == nil
 }
 
+// encode appends a value to the open run, which it begins if necessary.
 func (s *Spill[T]) encode(value T) {
 	if s.beginRun() {
 		s.openRun.Bool(true)
@@ -101,6 +104,7 @@ func (s *Spill[T]) encode(value T) {
 	}
 }
 
+// endRun ends the open run, or writes an empty one if none is open, and returns its range.
 func (s *Spill[T]) endRun() run {
 	if !s.beginRun() {
 		return run{}
@@ -161,6 +165,7 @@ func (s *Spill[T]) merge(ctx context.Context, runs []run) iter.Seq[T] {
 	descending := func(a, b *cursor[T]) int { return cmp.Or(s.Compare(b.value, a.value), b.run-a.run) }
 	return func(yield func(T) bool) {
 		var queue []*cursor[T]
+		// advance reads the next value of a cursor and puts the cursor into the queue. At the end of its run, it closes the cursor.
 		advance := func(c *cursor[T]) {
 			more := c.Bool()
 			if more {

@@ -59,10 +59,10 @@ func newFrozenBackbone(cfg *Config) (*frozenBackbone, error) {
 }
 
 // weights returns the weights and statistics that no step trains.
-func (b *frozenBackbone) weights() [][]float32 {
-	frozen := [][]float32{b.blocks.Backbone.Of(b.blocks.Weights), b.blocks.Buffers}
-	if b.inner != nil {
-		frozen = append(frozen, b.inner.head)
+func (t *frozenBackbone) weights() [][]float32 {
+	frozen := [][]float32{t.blocks.Backbone.Of(t.blocks.Weights), t.blocks.Buffers}
+	if t.inner != nil {
+		frozen = append(frozen, t.inner.head)
 	}
 	return frozen
 }
@@ -86,12 +86,12 @@ func (t *Training) GatherFeatures(ctx context.Context, g *Group) error {
 }
 
 // gatherPool gives all ranks the features of the pool, and of a catalogue's unlabelled images.
-func (b *frozenBackbone) gatherPool(ctx context.Context, g *Group) error {
-	for _, images := range []*dataset.Split{b.pool, b.unlabelled} {
+func (t *frozenBackbone) gatherPool(ctx context.Context, g *Group) error {
+	for _, images := range []*dataset.Split{t.pool, t.unlabelled} {
 		if images == nil {
 			continue
 		}
-		if err := b.gather(ctx, g, images); err != nil {
+		if err := t.gather(ctx, g, images); err != nil {
 			return fmt.Errorf("features: %w", err)
 		}
 	}
@@ -121,11 +121,11 @@ func (t *Training) Extractor() *model.Network { return t.backbone.extractorNetwo
 func (t *Training) PoolFeatures() []float32 { return t.backbone.bySplit[t.backbone.pool].rows }
 
 // prepare gives all workers the features of a split that is to be embedded. They are copied from those of the pool.
-func (b *frozenBackbone) prepare(ctx context.Context, g *Group, split *dataset.Split) error {
-	if err := b.gather(ctx, g, b.pool); err != nil {
+func (t *frozenBackbone) prepare(ctx context.Context, g *Group, split *dataset.Split) error {
+	if err := t.gather(ctx, g, t.pool); err != nil {
 		return fmt.Errorf("features: %w", err)
 	}
-	b.selectRows(split, keepBroken)
+	t.selectRows(split, keepBroken)
 	return nil
 }
 
@@ -138,21 +138,21 @@ const (
 )
 
 // selectRows copies the features of a split from the pool, unless the split has them already. The pool must have been gathered.
-func (b *frozenBackbone) selectRows(split *dataset.Split, broken brokenRows) {
-	if b.bySplit[split] == nil {
-		b.bySplit[split] = &featureRows{rows: b.fromPool(split, broken)}
+func (t *frozenBackbone) selectRows(split *dataset.Split, broken brokenRows) {
+	if t.bySplit[split] == nil {
+		t.bySplit[split] = &featureRows{rows: t.fromPool(split, broken)}
 	}
 }
 
 // fromPool returns a copy of the features of a split, without those of inner blocks.
-func (b *frozenBackbone) fromPool(split *dataset.Split, broken brokenRows) (rows []float32) {
+func (t *frozenBackbone) fromPool(split *dataset.Split, broken brokenRows) (rows []float32) {
 	// A row of the pool may have inner blocks after the plain network's features, so stride can exceed width.
-	width, pool := b.network.Features.Size(), b.bySplit[b.pool].rows
-	stride := b.width()
+	width, pool := t.network.Features.Size(), t.bySplit[t.pool].rows
+	stride := t.width()
 	intactRow := map[int][]float32{} // features of an intact image of each class
 	for i, im := range split.Images {
 		// Place is the image's index in the pool. A broken image has a row of zeros there.
-		row := pool[b.cfg.Data.Place(split, i)*stride:][:width]
+		row := pool[t.cfg.Data.Place(split, i)*stride:][:width]
 		rows = append(rows, row...)
 		if !evaluate.IsZero(row) {
 			intactRow[im.Class] = row
@@ -169,11 +169,11 @@ func (b *frozenBackbone) fromPool(split *dataset.Split, broken brokenRows) (rows
 
 // gather gives all workers the features of all images of a split. If one worker has them, it broadcasts them to the workers that have
 // joined since. Otherwise each worker computes a part.
-func (b *frozenBackbone) gather(ctx context.Context, g *Group, split *dataset.Split) error {
-	width, features := b.width(), b.bySplit[split]
+func (t *frozenBackbone) gather(ctx context.Context, g *Group, split *dataset.Split) error {
+	width, features := t.width(), t.bySplit[split]
 	if features == nil {
 		features = &featureRows{rows: make([]float32, len(split.Images)*width)}
-		b.bySplit[split] = features
+		t.bySplit[split] = features
 	}
 	has, err := g.WhoHas(ctx, features.complete)
 	if err != nil {
@@ -182,7 +182,7 @@ func (b *frozenBackbone) gather(ctx context.Context, g *Group, split *dataset.Sp
 	if slices.Contains(has, true) {
 		err = g.Broadcast(ctx, 0, "features", has, features.rows)
 	} else {
-		err = b.computeAll(ctx, g, split, features)
+		err = t.computeAll(ctx, g, split, features)
 	}
 	if err != nil {
 		return err
@@ -192,9 +192,9 @@ func (b *frozenBackbone) gather(ctx context.Context, g *Group, split *dataset.Sp
 }
 
 // embed writes the embeddings of images [lo, hi) of a split to dst, from their cached features.
-func (b *frozenBackbone) embed(ctx context.Context, e *evaluate.Embedder, dst []float32, split *dataset.Split, lo, hi int) error {
+func (t *frozenBackbone) embed(ctx context.Context, e *evaluate.Embedder, dst []float32, split *dataset.Split, lo, hi int) error {
 	width := e.Network.Input.Size()
-	features := b.bySplit[split].rows[lo*width : hi*width]
+	features := t.bySplit[split].rows[lo*width : hi*width]
 	err := e.EmbedEach(ctx, dst, hi-lo, func(_ context.Context, row []float32, i int) error {
 		copy(row, features[i*width:])
 		return nil
