@@ -9,20 +9,25 @@ import (
 
 // Chunks are the data frames between two ranks. They have sequence numbers, and credits limit how many are in flight
 // ("Flow control" in the package comment).
+//
+// In this file, l is one rank's links to all its peers, p is one peer, and c is the collective in progress. A stream holds the
+// counters between this rank and p. Its sent and received count all chunks, and are the sequence numbers. For flow control, the
+// sender counts sentInWindow. The receiver counts consumed, and reports it in a credit frame, which sets the sender's acked.
+// A form is the flags in a header that tell the stream, and how the payload is encoded and carried.
 
-// sendOwn encodes this rank's elements x and sends them to p as one chunk. It takes the path with the fewest copies. Elements that
-// are stored in their wire format go out in place if there is a TCP link to p. Otherwise they are written into memory shared with
-// p, where integers stay plain int64, or else into a buffer of the pool, where integers are packed.
+// sendOwn encodes this rank's elements in the range x and sends them to p as one chunk. It takes the path with the fewest copies.
 func (l *peerLinks) sendOwn(ctx context.Context, p *peer, c *call, x span) error {
 	if err := l.awaitCredit(ctx, p, c); err != nil { // with credit, there is room in shared memory
 		return err
 	}
+	// Elements that are stored in their wire format go out in place, if there is a TCP link to p.
 	if body, form := c.inPlace(x); body != nil && l.direct.linked(p.rank) {
 		return l.sendBody(ctx, p, c, x, body, form)
 	}
+	// Otherwise they are written into memory shared with p, where integers stay plain int64.
 	frame := l.direct.lend(p.rank, headerBytes+c.elementBytes*x.len())
 	layout := asInt64
-	if frame == nil {
+	if frame == nil { // Without shared memory, they go into a buffer of the pool, where integers are packed.
 		layout = asPacked
 		frame = l.pool.take(headerBytes + c.payloadBytes(x.len()))
 	}
@@ -48,7 +53,7 @@ func (l *peerLinks) sendChunk(ctx context.Context, p *peer, c *call, frame []byt
 	if err := l.awaitCredit(ctx, p, c); err != nil {
 		return err
 	}
-	if l.direct.holds(p.rank, frame) {
+	if l.direct.holds(p.rank, frame) { // The frame lies in shared memory.
 		return l.sendData(ctx, p, c, frame, nil, header{Form: f | formShared})
 	}
 	if l.direct.encrypted(p.rank) {
@@ -91,13 +96,15 @@ func (l *peerLinks) awaitCredit(ctx context.Context, p *peer, c *call) error {
 }
 
 // receiveChunk waits for the next chunk from p and checks that it is the one that c expects, with n elements, so that no
-// other frame reaches the result. With timesWait, p sends it as soon as it enters the collective, and the wait counts in
-// Stats.Late.
+// other frame reaches the result. timesWait makes the wait count in Stats.Late. It is set if p sends this chunk as soon
+// as it enters the collective, so that the wait measures how late p is.
 func (l *peerLinks) receiveChunk(ctx context.Context, p *peer, c *call, n int, timesWait bool) (message, error) {
 	s := p.stream(c.stream)
-	// While this is the first chunk of c on the stream, s.awaited tells Ring.Awaits which rank the collective is waiting for.
-	// In recursive doubling (c.creditFree) only the peer of the first round is reported. The mark stays set if the wait fails.
-	marksPeer := s.lastCall != c && (timesWait || !c.creditFree)
+	// During the wait for the first chunk of c on the stream, the mark s.awaited tells Ring.Awaits which rank the collective is
+	// waiting for. The mark stays set if the wait fails. Recursive doubling marks only the peer of its first round.
+	isFirstChunk := s.lastCall != c
+	isLaterRound := c.creditFree && !timesWait // Only recursive doubling is free of credits, and it times only its first round.
+	marksPeer := isFirstChunk && !isLaterRound
 	start := time.Now()
 	if marksPeer {
 		s.awaited.Store(true)
@@ -129,8 +136,8 @@ func (l *peerLinks) receiveChunk(ctx context.Context, p *peer, c *call, n int, t
 	return m, nil
 }
 
-// grantCredit reports to p how many of its chunks have been consumed, every few chunks. Fewer than any window stay
-// unreported, so p always gets credit eventually.
+// grantCredit reports to p how many of its chunks have been consumed, once grantEvery of them are unreported. No window is
+// smaller than grantEvery, so p always gets credit eventually.
 func (l *peerLinks) grantCredit(ctx context.Context, p *peer, c *call) error {
 	s := p.stream(c.stream)
 	if s.consumed-s.reported < l.grantEvery {

@@ -1,4 +1,5 @@
-// Command storage counts the requests that reading a dataset makes of a file server, and derives SOP's figures from them.
+// Command storage counts the requests that reading a dataset makes of a file server, and derives from them the figures for
+// Stanford Online Products (SOP). A phase is one kind of work on the dataset, such as listing, hashing or training (phases.go).
 //
 //	go run ./bench/storage                  needs strace, which records the system calls and delays them as a server would
 //	go run ./bench/storage -load FOLDER     prints the images/s of one epoch of the data loader, for bench/peers/loader.py
@@ -43,6 +44,7 @@ func main() {
 	}
 }
 
+// timeLoader prints the images per second of one epoch of the data loader on all images of a folder, with a thread for each core.
 func timeLoader(ctx context.Context, folder string) error {
 	set, err := dataset.Open(folder, dataset.LayoutFolder)
 	if err == nil {
@@ -62,6 +64,7 @@ func timeLoader(ctx context.Context, folder string) error {
 	return err
 }
 
+// count writes a small dataset, runs this program on it under strace with the flag -traced, and reports on the trace.
 func count(ctx context.Context) error {
 	work, err := os.MkdirTemp("", "storage-")
 	if err != nil {
@@ -73,6 +76,8 @@ func count(ctx context.Context) error {
 		return err
 	}
 	trace := filepath.Join(work, "trace")
+	// strace writes a file for each thread (-ff), with times (-ttt) and the paths of descriptors (-y). It also holds up the calls
+	// in delayed, so that readTrace can see how many overlap.
 	cmd := exec.CommandContext(ctx, "strace", "--seccomp-bpf", "-ff", "-ttt", "-y", "-o", trace,
 		"-e", "trace="+delayed+",read,getdents64,close", "-e", fmt.Sprintf("inject=%s:delay_exit=%d", delayed, delay.Microseconds()),
 		os.Args[0], "-traced", folder)
@@ -89,13 +94,18 @@ func count(ctx context.Context) error {
 
 // report prints the counts, and what follows for a server that takes 1 ms for each request.
 func report(phases []*phase) {
-	const sopImages, sopTest, sopClasses, sampled = 120053, 60502, 22634, 1024
-	seconds := map[string]float64{} // seconds per item, by phase
+	const (
+		sopImages  = 120053
+		sopTest    = 60502 // test images
+		sopClasses = 22634
+		sampled    = 1024 // images that the phase sampling reads
+	)
+	seconds := map[string]float64{} // seconds per item, by phase; an item is a class in the listing, and otherwise an image
 	fmt.Printf("%-28s %18s %10s\n", "", "requests per item", "in flight")
 	for _, p := range phases {
-		each := float64(p.requests) / float64(p.items)
-		seconds[p.name] = each / 1000 / float64(p.inFlight)
-		fmt.Printf("%-28s %18.1f %10d\n", p.name, each, p.inFlight)
+		requestsPerItem := float64(p.requests) / float64(p.items)
+		seconds[p.name] = requestsPerItem / 1000 / float64(p.inFlight) // A request takes 1 ms, and inFlight of them overlap.
+		fmt.Printf("%-28s %18.1f %10d\n", p.name, requestsPerItem, p.inFlight)
 	}
 	fmt.Println("\nderived for SOP, at 1 ms for each request:")
 	fmt.Printf("%8.1f s to list it as class folders\n", sopClasses*seconds[listing])

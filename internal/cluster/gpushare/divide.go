@@ -11,6 +11,9 @@ import (
 	"github.com/metrixml/metrix/internal/results/claim"
 )
 
+// The GPUs of a task are its claim.Cards. UUIDs lists those that the task sees, and Takes has indices into that list, worker by
+// worker. Takes is only a plan until the task is Settled. A task is Flexible if it may change how many GPUs it takes.
+
 // Known reports whether the claims of all tasks list their GPUs. A task that cannot read the UUIDs lists none.
 func Known(tasks []claim.Holder) bool {
 	return len(tasks) > 0 && !slices.ContainsFunc(tasks, func(t claim.Holder) bool { return !valid(t.Cards) })
@@ -99,12 +102,16 @@ func countBesideRunning(t claim.Holder, rivals []claim.Holder, load map[string]i
 			free++
 		}
 	}
-	return cmp.Or(min(largest, free), math.MaxInt)
+	if largest == 0 || free == 0 {
+		return math.MaxInt
+	}
+	return min(largest, free)
 }
 
 // fairCount returns the number of GPUs for a task. rivals are the tasks that see some of its GPUs, including the task itself.
 // Rivals that all see the same GPUs, and may all change their number, get equal parts. The first of them get one GPU each of the
-// remainder, unless all have already planned the equal part. In any other case the task keeps the number that it planned.
+// remainder, unless all have already planned the equal part. So three tasks that have planned all of 8 GPUs get 3, 3 and 2.
+// In any other case the task keeps the number that it planned.
 func fairCount(t claim.Holder, rivals []claim.Holder) int {
 	plannedCount, visible := len(t.Cards.Takes), len(t.Cards.UUIDs)
 	equalCount := max(1, visible/len(rivals))
@@ -117,7 +124,8 @@ func fairCount(t claim.Holder, rivals []claim.Holder) int {
 		allPlanEqual = allPlanEqual && len(c.Takes) == equalCount
 	}
 	position := slices.IndexFunc(rivals, func(r claim.Holder) bool { return r.Name == t.Name })
-	if !allPlanEqual && position < visible-equalCount*len(rivals) {
+	remainder := visible - equalCount*len(rivals) // negative if there are more rivals than GPUs
+	if !allPlanEqual && position < remainder {
 		return equalCount + 1
 	}
 	return equalCount
@@ -139,9 +147,11 @@ func chooseGPUs(t claim.Holder, count int, load map[string]int) (takes []int) {
 	if c.Joined {
 		perWorker = count
 	}
+	perWorker = min(perWorker, len(c.UUIDs))
 	for i := range count {
-		// ofWorker is the GPUs that the present worker already has, which it must not get twice.
-		ofWorker := takes[i-i%min(perWorker, len(c.UUIDs)):]
+		// The present worker's GPUs are the last of takes. It must not get one of them twice.
+		workerStart := i - i%perWorker
+		ofWorker := takes[workerStart:]
 		candidates := slices.DeleteFunc(slices.Clone(preferred), func(gpu int) bool { return slices.Contains(ofWorker, gpu) })
 		gpu := slices.MinFunc(candidates, func(a, b int) int { return cmp.Compare(load[c.UUIDs[a]], load[c.UUIDs[b]]) })
 		takes = append(takes, gpu)
@@ -155,7 +165,7 @@ func Settle(t *claim.Holder, takes []int) {
 	if !valid(t.Cards) || t.Cards.Settled {
 		return
 	}
-	c := *t.Cards
+	c := *t.Cards // The cards are copied, since copies of the claim share them.
 	t.Cards = &c
 	c.Settled = true
 	if len(takes) == 0 || !indicesFit(takes, &c) {
@@ -163,12 +173,12 @@ func Settle(t *claim.Holder, takes []int) {
 	}
 	// If the number of GPUs changes, a task that gives them all to one worker (Joined) changes that worker's devices. Any other task
 	// then has one worker for each GPU.
-	switch {
-	case len(takes) == len(c.Takes):
-	case c.Joined:
-		t.Devices = len(takes)
-	default:
-		t.Workers = len(takes)
+	if len(takes) != len(c.Takes) {
+		if c.Joined {
+			t.Devices = len(takes)
+		} else {
+			t.Workers = len(takes)
+		}
 	}
 	c.Takes = takes
 }

@@ -49,10 +49,11 @@ type Check struct {
 
 // describe copies the hardware, the libraries and the engine from what metrix doctor --json has found.
 func (r *Report) describe(found *devices.Report) {
-	m := found.CUDA
-	r.Machine, r.CUDA, r.CuDNN, r.CuBLAS = found.Machine, m.CUDA, m.CuDNN.Version, m.CuBLAS.Version
+	nvidia := found.CUDA
+	r.Machine = found.Machine
+	r.CUDA, r.CuDNN, r.CuBLAS = nvidia.CUDA, nvidia.CuDNN.Version, nvidia.CuBLAS.Version
 	r.GPUs = nil
-	for _, d := range m.Devices {
+	for _, d := range nvidia.Devices {
 		r.GPUs = append(r.GPUs, fmt.Sprintf("%s, %s, compute capability %s", d.Name, usertext.Bytes(int64(d.MemoryBytes)), d.Capability))
 	}
 	for _, e := range found.Engines {
@@ -93,17 +94,23 @@ func localNames() []string {
 
 var (
 	// folders matches an absolute path up to its last slash, so that the file's name stays.
-	folders   = regexp.MustCompile(`\B/[^\s"',;]*/`)
-	addresses = regexp.MustCompile(`(\d+(\.\d+){3}|\[[\da-f:]+\])[:<]\d+`) // requires a port, so that versions do not match
-	uuids     = regexp.MustCompile(`(?i)(?:(?:MIG|GPU)-)*[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}|\b(?-i:MIG|GPU)-[\da-f][\w/-]*|\b[\da-f]{32}\b`)
+	folders = regexp.MustCompile(`\B/[^\s"',;]*/`)
+	// addresses matches an IPv4 or a bracketed IPv6 address with its port, such as 10.0.0.1:4222 or 10.0.0.1<4222. It requires the
+	// port, so that versions do not match.
+	addresses = regexp.MustCompile(`(\d+(\.\d+){3}|\[[\da-f:]+\])[:<]\d+`)
+	// uuids matches three forms: a UUID with dashes, perhaps after GPU- or MIG-; a shortened one after such a prefix, as in
+	// GPU-8f6a; and 32 hexadecimal digits.
+	uuids = regexp.MustCompile(`(?i)(?:(?:MIG|GPU)-)*[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}|\b(?-i:MIG|GPU)-[\da-f][\w/-]*|\b[\da-f]{32}\b`)
 )
 
 // anonymise removes the given names, the folders of paths, network addresses and UUIDs from a message.
 func anonymise(text string, names []string) string {
 	text = uuids.ReplaceAllString(text, "UUID")
-	text = folders.ReplaceAllString(addresses.ReplaceAllString(text, "ADDRESS"), ".../")
+	text = addresses.ReplaceAllString(text, "ADDRESS")
+	text = folders.ReplaceAllString(text, ".../")
 	for _, name := range names {
 		if name != "" {
+			// A name is replaced only as a whole word, which an underscore also ends.
 			word := regexp.MustCompile(`(?i)(\b|_)` + regexp.QuoteMeta(strings.ToValidUTF8(name, "")) + `(\b|_)`)
 			text = word.ReplaceAllString(text, "${1}NAME${2}")
 		}

@@ -9,17 +9,23 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
+// This file writes the verdict of a Table. A row's index serves both t.Rows, which has its scores, and t.sources, which has its
+// recipe and runs. Delivered has the scores of the row's delivered models, and is nil while it has none. t.DeliveredScoresOf names
+// the images of these scores: test, validation or training.
+
 // conclude chooses the best row, compares it with the second best, and states the result. If the table has the paper's rows,
-// the result is their gain from mixup (see claim).
+// the result is their gain from mixup (see claim). m caches the comparisons of rows.
 func (t *Table) conclude(m *Memo) {
-	order, by := t.ranked()
+	order, rankedBy := t.ranked()
 	if len(order) > 1 {
-		t.Comparison = m.compare(t.sources[order[1]], t.sources[order[0]]).recallAt1
+		best, second := t.sources[order[0]], t.sources[order[1]]
+		t.Comparison = m.compare(second, best).recallAt1 // nil if the two cannot be compared
 	}
 	if t.Comparison != nil {
 		t.Rows[order[0]].Best = true
-		t.BestBy = by
+		t.BestBy = rankedBy
 	}
+	// The result is the first of these statements that can be made.
 	switch claim := t.claim(); {
 	case claim != "":
 		t.Result = claim
@@ -28,7 +34,7 @@ func (t *Table) conclude(m *Memo) {
 	case len(order) > 1:
 		t.Result = fmt.Sprintf("%s and %s cannot be compared, since their queries or galleries differ. Score both on the same images with `metrix eval RUN IMAGES`.",
 			t.Rows[order[0]].Name, t.Rows[order[1]].Name)
-	case len(order) > 0:
+	case len(order) == 1:
 		only := t.Rows[order[0]]
 		t.Result = fmt.Sprintf("%s has a Recall@1 of %s %% on the %s images.", only.Name, Percent(only.Delivered.recallAt1().Mean), t.DeliveredScoresOf)
 	default:
@@ -55,26 +61,30 @@ func (t *Table) ranked() (order []int, by string) {
 	return order, by
 }
 
-// validateAlike reports whether some scored rows all validate, and hold out their images in the same way. Otherwise the row with the
-// smallest validation gallery would have the best validation score.
+// validateAlike reports whether the given rows all have validation scores, and hold out their images in the same way. Otherwise the
+// row with the smallest validation gallery would have the best validation score. The rows must have Delivered scores.
 func (t *Table) validateAlike(rows []int) bool {
-	return !slices.ContainsFunc(rows, func(i int) bool {
-		return t.sources[i].holdout() != t.sources[rows[0]].holdout() || t.Rows[i].Delivered.ValidationRecallAt1 == nil
-	})
+	for _, i := range rows {
+		if t.sources[i].holdout() != t.sources[rows[0]].holdout() || t.Rows[i].Delivered.ValidationRecallAt1 == nil {
+			return false
+		}
+	}
+	return true
 }
 
 // holdout has what decides the size of a validation set.
 type holdout struct {
-	data, protocol  string
-	fraction        float64
-	images, gallery int
-	searches        bool
+	data, protocol  string  // the dataset, and data.protocol
+	fraction        float64 // data.validation
+	images, gallery int     // the upper bounds eval.held_out and eval.gallery
+	searches        bool    // the run is a head search
 }
 
 func (row *Row) holdout() holdout {
 	r := row.Runs[0].Recipe
 	data := row.Data
-	if !row.ofRuns { // The path of a stored run does not identify its dataset, which may have been moved or changed.
+	// The path stands in for a missing name of the dataset, but not in a row of stored runs, whose dataset may have been moved or changed.
+	if !row.ofRuns {
 		data = cmp.Or(data, r.Data.Path)
 	}
 	return holdout{data, r.Data.Protocol, r.Data.Validation, r.Eval.HeldOut, r.Eval.Gallery, r.Searches()}
@@ -84,14 +94,15 @@ func (row *Row) holdout() holdout {
 func (t *Table) verdict(order []int) string {
 	best, second := t.sources[order[0]], t.sources[order[1]]
 	c := t.Comparison
-	// The sentence on two level rows has a signed difference. If the table shows the second row's difference from the best, the sentence
-	// takes that comparison, so that both have the same sign.
-	inTable := t.Rows[order[1]].Comparison
-	if c.Verdict == scoring.Level && inTable != nil && baseOf(second, t.sources) == best {
-		c = inTable
+	// If neither row is clearly better (Level), the sentence has a signed difference. The table shows each row's difference from its
+	// base row. If the base of the second row is the best one, the sentence takes the table's comparison, so that the signs agree.
+	secondWithBase := t.Rows[order[1]].Comparison
+	if c.Verdict == scoring.Level && secondWithBase != nil && baseOf(second, t.sources) == best {
+		c = secondWithBase
 	}
 	rankedByOtherImages := t.BestBy != t.DeliveredScoresOf // Validation has ranked the rows, and the comparison is of other scores.
 	text := c.Sentence()
+	// The images of the comparison are named, unless the test images have both ranked and scored the rows.
 	if rankedByOtherImages || t.DeliveredScoresOf != onTest {
 		text = fmt.Sprintf("On the %s images, %s", t.DeliveredScoresOf, text)
 	}

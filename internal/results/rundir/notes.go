@@ -28,14 +28,15 @@ func ReadNotes(folder string) []event.Event {
 	return all
 }
 
-// Notes keeps the warnings and remarks of a run for its report. Several goroutines may use it; a nil *Notes keeps nothing.
+// Notes keeps the warnings and remarks of a run for its report. Several goroutines may use it. A nil *Notes keeps nothing,
+// and allows every method but Has.
 type Notes struct {
 	mu     sync.Mutex
 	folder string // the run's output folder; empty until KeepIn
 	all    []event.Event
 }
 
-// Add keeps an event, unless it is a detail or a repetition.
+// Add keeps an event, unless it repeats the text of another or is a detail, which only the detailed output shows.
 func (n *Notes) Add(e event.Event) {
 	if n == nil || e.Kind == event.Detail {
 		return
@@ -63,7 +64,8 @@ func (n *Notes) Has(sentence string) bool {
 	return slices.ContainsFunc(n.all, func(e event.Event) bool { return usertext.Sentence(e.Text) == sentence })
 }
 
-// KeepIn saves the notes in an output folder from now on. Of the notes that are already there, only the lasting ones stay.
+// KeepIn saves the notes in an output folder from now on. Of the notes that are already there, only the lasting ones stay: those that
+// still hold after a resume, which does not repeat them.
 func (n *Notes) KeepIn(folder string) {
 	if n == nil {
 		return
@@ -77,11 +79,13 @@ func (n *Notes) KeepIn(folder string) {
 			n.add(e)
 		}
 	}
-	if len(earlier)+len(n.all) > 0 {
+	// A run without notes gets no file, but a file with earlier notes is replaced in any case.
+	if len(earlier) > 0 || len(n.all) > 0 {
 		n.save()
 	}
 }
 
+// add appends an event, unless its text is already there or the limit is reached. The caller holds mu.
 func (n *Notes) add(e event.Event) {
 	repeats := func(other event.Event) bool { return other.Text == e.Text }
 	if len(n.all) < mostNotes && !slices.ContainsFunc(n.all, repeats) {
@@ -89,6 +93,7 @@ func (n *Notes) add(e event.Event) {
 	}
 }
 
+// save writes the notes, once KeepIn has named the folder. The caller holds mu.
 func (n *Notes) save() {
 	text, err := json.MarshalIndent(n.all, "", "  ")
 	if err == nil && n.folder != "" {

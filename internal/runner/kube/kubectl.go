@@ -21,7 +21,7 @@ func kubectl(ctx context.Context, namespace, in string, args ...string) (string,
 	return call(ctx, nil, namespace, in, args...)
 }
 
-// call is kubectl with a timeout timer; see limit in command.
+// call does the work of kubectl and query. limit is nil, or the timer that ends ctx; see command.
 func call(ctx context.Context, limit *time.Timer, namespace, in string, args ...string) (string, error) {
 	var out strings.Builder
 	cmd, explain := command(ctx, limit, namespace, args...)
@@ -44,27 +44,32 @@ func query(ctx context.Context, namespace string, args ...string) (string, error
 	return call(ctx, limit, namespace, "", args...)
 }
 
-// command prepares kubectl for a namespace of the pinned cluster. explain turns an error of running it into one for people.
-// limit, if not nil, is the timer that ends ctx. It is extended while the user signs in.
+// command prepares kubectl for a namespace of the cluster that ctx is pinned to (see Pin). The caller passes the result
+// of running cmd to explain, which turns an error into one for people. limit, if not nil, is the timer that ends ctx. It is
+// extended while the user signs in.
 func command(ctx context.Context, limit *time.Timer, namespace string, args ...string) (cmd *exec.Cmd, explain func(error) error) {
 	place := []string{"--namespace", namespace}
 	if name := pinned(ctx); name != "" {
 		place = append(place, "--context="+name)
 	}
-	said := newStderr(ctx, limit)
+	errorOutput := newStderr(ctx, limit)
 	cmd = exec.CommandContext(ctx, "kubectl", append(place, args...)...)
-	cmd.Stderr = said
+	cmd.Stderr = errorOutput
 	cmd.WaitDelay = 5 * time.Second
 	return cmd, func(err error) error {
-		text := said.end(err == nil && args[0] != "config") // kubectl config needs no credentials
+		signedIn := err == nil && args[0] != "config" // kubectl config needs no credentials
+		text := errorOutput.end(signedIn)
+		// The timeout also ends ctx, so it is tested before any other end of ctx.
 		switch {
+		case err == nil:
+			return nil
 		case errors.Is(err, exec.ErrNotFound):
 			return cli.Usage(errors.New("--wait needs kubectl; install it, or leave out --wait and take what is printed to where it is"))
-		case err != nil && errors.Is(context.Cause(ctx), errNoAnswer):
+		case errors.Is(context.Cause(ctx), errNoAnswer):
 			return errors.New(strings.TrimSuffix(fmt.Sprintf("kubectl %s: %v: %v", args[0], errNoAnswer, refusal(text)), ": "))
-		case err != nil && ctx.Err() != nil:
+		case ctx.Err() != nil:
 			return fmt.Errorf("kubectl %s: %w", args[0], ctx.Err())
-		case err != nil && text != "":
+		case text != "":
 			return refusal(text)
 		}
 		return err
@@ -85,8 +90,8 @@ func Configured(ctx context.Context) bool {
 	return err == nil || errors.As(err, new(refusal)) && os.Getenv("KUBERNETES_SERVICE_HOST") != ""
 }
 
-// FindImage sets Image, unless the user has given one. It takes the container image that the Helm chart has recorded, or else the one
-// that was built with this program.
+// FindImage sets the pods' container image, unless the user has given one. It takes the image that the Helm chart has recorded in
+// a ConfigMap, or else the one that was built with this program.
 func (p *Pods) FindImage(ctx context.Context) {
 	key, name := "image", "metrix-worker"
 	if p.GPUs > 0 {
@@ -105,6 +110,7 @@ func (p *Pods) FindImage(ctx context.Context) {
 // refusal is the error of a failed kubectl call. It holds the call's whole standard error.
 type refusal string
 
+// Error returns the text. Of a text that is too long, it keeps the beginning and, at twice that length, the end.
 func (r refusal) Error() string {
 	if len(r) <= longestError {
 		return string(r)

@@ -3,7 +3,6 @@ package archive
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -29,11 +28,14 @@ type chunk struct {
 	pages        []*page
 }
 
-// index reads the headers of the pages.
+// index reads the headers of the pages of a row group with the given number of rows, and sets hasNulls, dictionary and pages.
 func (c *chunk) index(meta *format.ColumnMetaData, rows int) error {
 	c.hasNulls = meta.Statistics.NullCount > 0
 	// The chunk begins with its dictionary page, if it has one. An offset of 0 means that it has none.
-	at := min(cmp.Or(meta.DictionaryPageOffset, meta.DataPageOffset), meta.DataPageOffset)
+	at := meta.DataPageOffset
+	if meta.DictionaryPageOffset != 0 {
+		at = min(at, meta.DictionaryPageOffset)
+	}
 	end := c.firstRow + rows
 	for row := c.firstRow; row < end; {
 		p, err := c.readHeader(at, meta.Codec)
@@ -101,8 +103,10 @@ func (c *chunk) readHeader(at int64, codec format.CompressionCodec) (*page, erro
 	return p, nil
 }
 
+// pageOf returns the data page that has a row.
 func (c *chunk) pageOf(row int) *page {
-	return c.pages[sort.Search(len(c.pages), func(i int) bool { return c.pages[i].firstRow > row })-1]
+	next := sort.Search(len(c.pages), func(i int) bool { return c.pages[i].firstRow > row })
+	return c.pages[next-1]
 }
 
 // holder returns the page that has the bytes of a row's image: its own, or the dictionary.
@@ -118,13 +122,14 @@ func (c *chunk) holder(row int) *page {
 func (c *chunk) value(row int) (data []byte, err error) {
 	defer asDamage(&err)
 	p := c.pageOf(row)
-	// v is the byte range lo to hi of the value in the decoded page.
 	v, err := p.locate(row - p.firstRow)
-	// An indexed page holds only positions in the dictionary, which has the bytes.
+	// An indexed page holds only positions in the dictionary, which has the bytes. It returns such a position as v.lo.
 	if err == nil && !v.isNull() && p.isIndexed() {
+		position := int(v.lo)
 		p = c.dictionary
-		v, err = p.locate(int(v.lo))
+		v, err = p.locate(position)
 	}
+	// From here on, p is the page with the image's bytes, and v is their range [lo, hi) in the decoded page.
 	if err != nil || v.isNull() || v.lo == v.hi {
 		return nil, err
 	}
@@ -160,7 +165,10 @@ func (c *chunk) nullRows() (rows []int, err error) {
 		// The header of a version 2 page counts its nulls. A version 1 page (DataPage) has no such count, so it is searched if the
 		// chunk's statistics count nulls, or if it holds only positions in the dictionary and is therefore small.
 		mayHaveNulls := p.nulls > 0 || p.kind == format.DataPage && (c.hasNulls || p.isIndexed())
-		for n := 0; mayHaveNulls && n < p.rows; n++ {
+		if !mayHaveNulls {
+			continue
+		}
+		for n := range p.rows {
 			v, err := p.locate(n)
 			if err != nil {
 				return nil, err

@@ -11,6 +11,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 )
 
+// A conditional write succeeds only if the object has an expected version. In S3 that is its ETag, or Absent for an object that
+// must not exist. This file finds out how a store wants that condition to be sent; s3Store.writeIf uses the result.
+
 // dialect is the form in which a store accepts the condition of a conditional write, when that condition holds. Whether the store
 // also refuses a condition that does not hold is another question; see HasConditionalWrites.
 type dialect int
@@ -102,12 +105,13 @@ func (s *s3Store) findDialect(ctx context.Context, failed *upload) (dialect, err
 		candidates = append(candidates, bareETags)
 	}
 	// A condition is the cause only if it fails both before and after a write without one succeeds. Otherwise an outage has just ended.
+	// So each round tries all candidates, and a plain write comes between two rounds. If no round succeeds, no condition is sent.
 	const rounds = 3
 	for round := range rounds {
 		for _, d := range candidates {
-			// An unexplained error is the refusal of a condition that holds. Success, or any other error, ends the search.
-			unexplained, err := s.tryCondition(ctx, probe, d)
-			if !unexplained {
+			// The search goes on only if the store has refused a condition that holds. Success, or any other error, ends it.
+			wronglyRefused, err := s.tryCondition(ctx, probe, d)
+			if !wronglyRefused {
 				return d, err
 			}
 		}
@@ -148,13 +152,15 @@ func (f *Folder) HasConditionalWrites(ctx context.Context) bool {
 	}
 	name := f.prefix + ProbePrefix + rand.Text()
 	defer s.Delete(ctx, name) //nolint:errcheck // a tiny, hidden object does no harm
-	// enforces writes the probe twice: expecting the version right, which must succeed, and then wrong, which must fail with 412.
-	enforces := func(right, wrong string) bool {
+	// enforces writes the probe twice: a write that expects rightVersion must succeed, and then one that expects wrongVersion
+	// must fail with status 412.
+	enforces := func(rightVersion, wrongVersion string) bool {
 		probe := newProbe(name, false)
-		if s.writeIf(ctx, probe, right) != nil {
+		if s.writeIf(ctx, probe, rightVersion) != nil {
 			return false
 		}
-		return statusOf(s.put(ctx, probe, s.dialectOf(probe.kind()).condition(wrong))) == http.StatusPreconditionFailed
+		failing := s.dialectOf(probe.kind()).condition(wrongVersion)
+		return statusOf(s.put(ctx, probe, failing)) == http.StatusPreconditionFailed
 	}
 	// The condition Absent holds for the first write, which creates the probe, and so not for the second. If-Match is tested next,
 	// with the probe's real ETag and then a made-up one.
