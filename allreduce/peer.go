@@ -15,8 +15,8 @@ import (
 type peer struct {
 	rank    run.Rank
 	reading chan struct{} // the reading token: a lock that is full while a goroutine reads
-	hellos  chan message
-	heard   bool // a hello has arrived; guarded by reading
+	hellos  chan message  // the frames of the handshake
+	heard   bool          // a hello has arrived; guarded by reading
 
 	main     stream
 	returned stream // the sums of a pipelined all-reduce, which travel beside the summands of later chunks
@@ -48,7 +48,7 @@ type stream struct {
 	lastCall *call  // the last collective in which a data frame came
 }
 
-// stream returns the stream of frames of a form.
+// stream returns the stream to which a frame belongs, by the flags in its header (its form).
 func (p *peer) stream(f form) *stream {
 	if f&formReturned != 0 {
 		return &p.returned
@@ -128,7 +128,8 @@ func (l *peerLinks) read(ctx context.Context, p *peer) error {
 		return err
 	}
 	// A peer repeats its hello for ever if the answer is lost. A watchdog must not take that for progress.
-	if m.Kind != kindHello || !p.heard {
+	isRepeatedHello := m.Kind == kindHello && p.heard
+	if !isRepeatedHello {
 		l.count(func(s *Stats) { s.FramesReceived++ })
 	}
 	p.heard = p.heard || m.Kind == kindHello
@@ -138,7 +139,7 @@ func (l *peerLinks) read(ctx context.Context, p *peer) error {
 	}
 	select {
 	case p.queue(m.header) <- m:
-	default:
+	default: // The queue is full.
 		if m.Kind != kindHello { // hellos are repeated, so one may be dropped
 			return fmt.Errorf("rank %d sent more frames than it had credit for", p.rank)
 		}
@@ -167,7 +168,7 @@ func (l *peerLinks) validate(p *peer, frame []byte) (m message, stale bool, err 
 		return message{}, false, errors.New("frame has no checksum of its payload, and does not lie in shared memory")
 	case h.Sender != uint32(p.rank):
 		return message{}, false, fmt.Errorf("frame says that rank %d sent it", h.Sender)
-	case h.Kind == kindAbort:
+	case h.Kind == kindAbort: // An abort has the rank that failed first in place of a sequence number, and the reason as its payload.
 		return message{}, false, &abortError{origin: run.Rank(h.Sequence), via: p.rank, reason: string(payload[:min(len(payload), maxReason)])}
 	}
 	return message{header: h, frame: frame}, false, nil

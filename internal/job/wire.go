@@ -14,16 +14,18 @@ import (
 
 // train.wire is the format in which workers exchange gradients. A resume may change it, which affects only the remaining steps.
 // If no step remains, the run's result belongs to the format that the run was trained with.
+// In a preparation, Begun is the stored recipe of the run, or nil for a new run, and Needs is the plan with the number of steps.
 
-// trainsOn reports whether resuming the finished run in out, with the given train settings and plan, would add a step.
+// trainsOn reports whether resuming the finished run in out, with the given train settings and plan, would add a step. If the
+// run's result cannot be read, it assumes so.
 func trainsOn(out string, train recipe.Train, plan *dryrun.Plan) bool {
 	result, err := rundir.ReadResult(out)
 	if err != nil {
 		return true
 	}
 	total := run.Step(plan.Steps)
-	stopped := result.Best != nil && method.StopsEarly(train, result.Best.Step, result.Steps, run.Step(plan.PerEpoch), total)
-	return result.Steps < total && !stopped
+	stoppedEarly := result.Best != nil && method.StopsEarly(train, result.Best.Step, result.Steps, run.Step(plan.PerEpoch), total)
+	return result.Steps < total && !stoppedEarly
 }
 
 // differenceOfWire names the difference if the command would only get the result of a finished run with another train.wire.
@@ -33,8 +35,12 @@ func (p *preparation) differenceOfWire(ctx context.Context) string {
 	if askedWire == usedWire || !rundir.Finished(p.Out) {
 		return ""
 	}
+	// The resume is planned on a copy, so that p stays as it is.
 	resumed := *p
-	if resumed.planResume(ctx) != nil || trainsOn(p.Out, resumed.Recipe.Train, resumed.Needs) { // the resume reports the error
+	if err := resumed.planResume(ctx); err != nil {
+		return "" // The resume itself reports the error.
+	}
+	if trainsOn(p.Out, resumed.Recipe.Train, resumed.Needs) {
 		return ""
 	}
 	return fmt.Sprintf("train.wire is %s instead of %s", askedWire, usedWire)
@@ -62,7 +68,8 @@ func (p *preparation) planResume(ctx context.Context) (err error) {
 
 // keepWire resets train.wire to the stored value if the job trains no step, so that the stored recipe still says how the run was trained.
 func (p *preparation) keepWire(ctx context.Context) error {
-	if p.Purpose != Train || p.Begun == nil || p.Recipe.Train.Wire == p.Begun.Train.Wire || !p.trainsNoStep(ctx) {
+	resumesWithOtherWire := p.Purpose == Train && p.Begun != nil && p.Recipe.Train.Wire != p.Begun.Train.Wire
+	if !resumesWithOtherWire || !p.trainsNoStep(ctx) {
 		return nil
 	}
 	used := p.Begun.Train.Wire
@@ -74,10 +81,11 @@ func (p *preparation) keepWire(ctx context.Context) error {
 // trainsNoStep reports whether the job has no step left to train. That includes an unfinished run whose checkpoint has all steps,
 // unless a refit follows.
 func (p *preparation) trainsNoStep(ctx context.Context) bool {
-	if p.Earlier.Result != nil {
+	if p.Earlier.Result != nil { // The run has finished.
 		return !trainsOn(p.Out, p.Recipe.Train, p.Needs)
 	}
-	// last is a checkpoint that has all steps, if there is one. estimate has already reported any error.
+	// last is a checkpoint after step Steps-1, and so with all steps, or "" if there is none. The method estimate has
+	// already reported any error.
 	last, _ := p.Stored.After(ctx, p.Out, p.Needs.Steps-1)
 	return last != "" && !p.Outline().Refits
 }

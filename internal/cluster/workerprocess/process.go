@@ -95,11 +95,14 @@ func (p *Process) Work(ctx context.Context) error {
 		event.ForwardDefault(os.Stderr)
 	}
 	p.name()
+	// The garbage collector is tuned while the worker runs, unless the user has set it. Go gets seven eighths of a container's memory.
 	if os.Getenv("GOGC") == "" {
-		defer debug.SetGCPercent(debug.SetGCPercent(cli.GCPercent))
+		previous := debug.SetGCPercent(cli.GCPercent)
+		defer debug.SetGCPercent(previous)
 	}
-	if limit := devices.ReadMachine(os.DirFS("/")).LimitBytes; limit > 0 && os.Getenv("GOMEMLIMIT") == "" { // the container's memory limit
-		defer debug.SetMemoryLimit(debug.SetMemoryLimit(int64(limit / 8 * 7)))
+	if limit := devices.ReadMachine(os.DirFS("/")).LimitBytes; limit > 0 && os.Getenv("GOMEMLIMIT") == "" {
+		previous := debug.SetMemoryLimit(int64(limit / 8 * 7))
+		defer debug.SetMemoryLimit(previous)
 	}
 	// The first signal closes stop, after which the worker writes a checkpoint. A signal that insists ends ctx.
 	ctx, stop, release := cli.Interrupts(ctx)
@@ -142,7 +145,9 @@ func (p *Process) name() {
 	p.Name = cmp.Or(p.Name, fmt.Sprintf("%s-%d-%d", host, os.Getpid(), time.Now().UnixNano()))
 }
 
-// work connects, and takes part in the run and in its refit.
+// work connects, and takes part in the run and in its refit. It publishes its two NATS connections in connections, for the
+// readiness probe. The control connection is for the coordinators and the other for the ring, so that heartbeats do not queue behind
+// gradients.
 func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *atomic.Pointer[[2]*nats.Conn]) error {
 	certs, err := credentials.Load(p.TLS, credentials.Worker)
 	if err != nil {
@@ -174,7 +179,7 @@ func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *a
 	options := p.natsOptions(certs)
 	starting, cancel := context.WithTimeout(waiting, p.WaitForGroup)
 	defer cancel()
-	var conns [2]*nats.Conn // beats must not queue behind gradients
+	var conns [2]*nats.Conn
 	for i, purpose := range []string{" control", " ring"} {
 		if conns[i], err = cli.AwaitNATS(starting, log.Info, p.NATS, p.Name+purpose, options...); err != nil {
 			return err
@@ -182,19 +187,20 @@ func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *a
 		defer conns[i].Close()
 	}
 	connections.Store(&conns)
-	control, data := conns[0], conns[1]
+	control, ringConn := conns[0], conns[1]
 	// connectedCtx is like waiting, but also ends if the server closes one of the connections for good.
-	connectedCtx, cancel := cli.WhileOpen(waiting, control, data)
+	connectedCtx, cancel := cli.WhileOpen(waiting, control, ringConn)
 	defer cancel()
 	client := api.Dial(control, p.Group)
-	// execute calls the function for each stage. Its p is that stage's Process, and hides the receiver.
-	err = p.execute(ctx, connectedCtx, client, func(p *Process, j *job.Job) (err error) {
-		if !p.cameLate {
-			err = p.train(ctx, j, client, connectedCtx.Done(), log, data, certs)
+	// execute calls the function for each stage. It passes the Process of that stage.
+	err = p.execute(ctx, connectedCtx, client, func(stage *Process, j *job.Job) (err error) {
+		if !stage.cameLate {
+			err = stage.train(ctx, j, client, connectedCtx.Done(), log, ringConn, certs)
 		}
-		if p.cameLate || errors.Is(err, api.ErrRunOver) && p.runIsFinished(ctx, client) {
-			log.Info("the run has already finished, so nothing is trained; use another --run to train again", "run", p.Run)
-			return p.checkResultIsHere(ctx, client, nil, log)
+		// The run may also have finished while this worker got ready.
+		if stage.cameLate || errors.Is(err, api.ErrRunOver) && stage.runIsFinished(ctx, client) {
+			log.Info("the run has already finished, so nothing is trained; use another --run to train again", "run", stage.Run)
+			return stage.checkResultIsHere(ctx, client, nil, log)
 		}
 		return err
 	})
@@ -218,7 +224,7 @@ func connected(connections *[2]*nats.Conn) error {
 }
 
 // train takes part in the run until it is over.
-func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, stop <-chan struct{}, log *slog.Logger, data *nats.Conn, certs *credentials.Credentials) (err error) {
+func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, stop <-chan struct{}, log *slog.Logger, ringConn *nats.Conn, certs *credentials.Credentials) (err error) {
 	waiting, cancel := cli.Until(ctx, stop)
 	defer cancel()
 
@@ -227,7 +233,7 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	switch {
 	case waiting.Err() != nil:
 		return cli.ErrInterrupted
-	case runspec.OtherHardware(err) != "":
+	case runspec.OtherHardware(err) != "": // The worker's CPU, GPU or library rounds differently from the run's.
 		return p.hardwareError(ctx, client, log, err)
 	case err != nil:
 		return err
@@ -240,9 +246,9 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	// The connector calls abort if gradients would leave the machine unencrypted.
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
-	cfg.Connect = p.connector(data, certs, log, abort)
+	cfg.Connect = p.connector(ringConn, certs, log, abort)
 
-	// Open the output folder, and claim it.
+	// Open the output folder, and claim it. If it is in an object store, cfg.Kept is that store, and the worker gets a local folder too.
 	release, err := p.keepRemotely(ctx, cfg)
 	if err != nil {
 		return cli.Usage(err)
@@ -266,8 +272,9 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	}()
 
 	// Train.
-	defer p.checkpointOnSignal(cfg)()
-	stalled, unwatch := p.watch(waiting, client, cfg)
+	stopSignals := p.checkpointOnSignal(cfg)
+	defer stopSignals()
+	stalled, unwatch := p.watch(waiting, client, cfg) // stalled returns an error if --timeout has stopped the worker.
 	defer unwatch()
 	boundGPUCheck(cfg.Engine, p.Timeout, waiting.Done())
 	log.Info("worker ready", "run", cfg.Run, "name", cfg.Name, "engine", cfg.Engine.Description(), "threads", cfg.Threads)

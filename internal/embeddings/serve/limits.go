@@ -46,13 +46,13 @@ type transfer struct {
 	bytes int64
 }
 
-// deadline is when the next bytes must have been transferred.
+// deadline is when the next bytes must have been transferred. The first call starts the transfer's clock.
 func (t *transfer) deadline() time.Time {
 	now := time.Now()
 	if t.began.IsZero() {
 		t.began = now
 	}
-	// earned is the time that the bytes so far have paid for at minimumRate. A transfer that lags behind it loses that much of
+	// earned is the moment up to which the bytes so far have paid at minimumRate. A transfer that lags behind it loses that much of
 	// stallTime, and one that is ahead gains nothing.
 	earned := t.began.Add(time.Duration(t.bytes) * time.Second / minimumRate)
 	return now.Add(stallTime + min(0, earned.Sub(now)))
@@ -75,9 +75,13 @@ func (s *Server) limit(next http.Handler) http.Handler {
 		case r.ContentLength > MaxBody:
 			fail(x, errTooLarge)
 		// A declared length that cannot fit is refused at once. It is not reserved: Read counts the bytes as they arrive.
-		case !fits(r.ContentLength, s.inFlight.Load()+r.ContentLength) || !x.reserve(requestBytes):
+		case !fits(r.ContentLength, s.inFlight.Load()+r.ContentLength):
 			fail(x, errBusy)
 		default:
+			if reserved := x.reserve(requestBytes); !reserved {
+				fail(x, errBusy)
+				return
+			}
 			next.ServeHTTP(x, &limited)
 		}
 	})
@@ -157,9 +161,10 @@ const statusClientGone = 499
 
 // fail responds with an error and its status.
 func fail(w http.ResponseWriter, err error) {
-	for limit, status := range map[error]int{
+	statusOfLimit := map[error]int{
 		errBusy: http.StatusServiceUnavailable, errTooLarge: http.StatusRequestEntityTooLarge, errTooSlow: http.StatusRequestTimeout,
-	} {
+	}
+	for limit, status := range statusOfLimit {
 		if errors.Is(err, limit) {
 			if limit == errBusy {
 				w.Header().Set("Retry-After", "1")

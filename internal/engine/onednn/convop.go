@@ -6,7 +6,9 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// convOp is a convolution or a linear layer.
+// convOp is a convolution or a linear layer. The methods of graph in this file add it to a graph, and its own methods emit its passes.
+// A value is an activation in the graph, and a buffer is memory for one. r.at gives the address of a span's rows in a buffer, and the
+// empty span stands for the buffer's start. forward, backwardData and backwardWeights also name oneDNN's three directions.
 type convOp struct {
 	c     *convolution
 	x, y  *value
@@ -37,7 +39,7 @@ func (g *graph) conv(l *model.Conv, rest []model.Layer, x *value) (y *value, abs
 	return y, absorbed, g.convolution(l.Name, l.W, l.B, fold, base, x, y)
 }
 
-// linear is a convolution whose window is the whole image, or one pixel.
+// linear adds a linear layer, as a convolution whose window is the whole image. With l.Each, the window is one pixel.
 func (g *graph) linear(l *model.Linear, x *value) (*value, error) {
 	y := g.value(l.Output(x.shape))
 	base := g.geometry(x, y)
@@ -49,6 +51,7 @@ func (g *graph) linear(l *model.Linear, x *value) (*value, error) {
 	return y, g.convolution(l.Name, l.W, l.B, nil, base, x, y)
 }
 
+// geometry describes a convolution from x to y. The caller adds the window and the bias.
 func (g *graph) geometry(x, y *value) geometry {
 	return geometry{
 		bf16: int64(g.net.precision(g.stage)), paired: g.paired(), plainInput: int64(asInt(x.plain)),
@@ -61,7 +64,7 @@ func (g *graph) geometry(x, y *value) geometry {
 // layout. fold is the layer that is folded into the weights, or nil.
 func (g *graph) convolution(name string, w, bias model.Ref, fold model.Layer, base geometry, x, y *value) (err error) {
 	base = g.forInference(base)
-	c := g.channelsLastConvolution(name, w, bias, fold, base, x)
+	c := g.channelsLastConvolution(name, w, bias, fold, base, x) // c is nil if that layout does not apply.
 	y.channelsLast = c != nil
 	x = g.inLayout(x, y.channelsLast)
 	if c == nil {
@@ -89,12 +92,15 @@ func (o *convOp) forward(b *builder) {
 		return
 	}
 	c := o.c
-	b.convolve(c, forward, o.x, o.y)
+	b.convolve(c, forward, o.x, o.y) // This only fits the section's spans to the convolution. w.convolve computes it.
 	x, y := b.read(o.x), o.output(b)
 	// oneDNN may choose its order of summation by the number of rows, but an image must have the same embedding in any batch. So Eval mode
 	// calls it for one row at a time. With channels last, suitsRows has already checked the bits.
-	rowByRow := b.g.mode == engine.Eval && c.base.channelsLast == 0 && c.base.pointwise == 0 && b.lib.kernelOf(c.firstPrimitive[forward]) != "winograd"
+	// Our own kernels, pointwise and Winograd's, are exempt too.
+	rowByRow := b.g.mode == engine.Eval && c.base.channelsLast == 0 && c.base.pointwise == 0 &&
+		b.lib.kernelOf(c.firstPrimitive[forward]) != "winograd"
 	b.step(func(r *execution, w *worker, s span) {
+		// each gives a call only its number of rows. The addresses say which rows these are.
 		calls, each := int64(1), s
 		if rowByRow {
 			calls, each = s.rows(), span{0, 1}
@@ -106,6 +112,7 @@ func (o *convOp) forward(b *builder) {
 }
 
 func (o *convOp) backward(b *builder) {
+	// b.convolve may begin a new section, so it comes before the gradient is taken.
 	if !o.x.frozen {
 		b.convolve(o.c, backwardData, o.x, o.y)
 	}
@@ -118,6 +125,7 @@ func (o *convOp) backward(b *builder) {
 	}
 }
 
+// backwardData emits the gradient of the input, given g, the gradient of the output.
 func (o *convOp) backwardData(b *builder, g *buffer) {
 	c, dx := o.c, b.temporary(b.rowBytes(o.x))
 	b.step(func(r *execution, w *worker, s span) {
@@ -143,16 +151,19 @@ func (o *convOp) backwardWeights(b *builder, g *buffer) {
 	}
 	tasks := len(rowPieces)
 	kernel := o.kernelByOutputs(b, rowPieces)
-	if kernel != "" {
+	byOutputs := kernel != ""
+	if byOutputs {
 		tasks = int(c.base.out) / o.outputsOfTask(b)
 	}
-	b.weightGradient(b.now()+1, tasks, x, g, func(at int) {
-		if kernel != "" {
-			o.weightsByOutputs(b, kernel, at, x, g, len(rowPieces))
+	// The builder chooses the section, which is the next one or a later one.
+	b.weightGradient(b.now()+1, tasks, x, g, func(section int) {
+		if byOutputs {
+			o.weightsByOutputs(b, kernel, section, x, g, len(rowPieces))
 		} else {
-			o.weightsByPieces(b, at, x, g, rowPieces)
+			o.weightsByPieces(b, section, x, g, rowPieces)
 		}
-		b.afters[at+1] = append(b.afters[at+1], func(r *execution) { r.report(c.w, c.b) })
+		// After the section that follows, the gradients are complete and are reported.
+		b.afters[section+1] = append(b.afters[section+1], func(r *execution) { r.report(c.w, c.b) })
 	})
 }
 
@@ -181,6 +192,7 @@ func (o *convOp) weightsByPieces(b *builder, section int, x, g *buffer, rowPiece
 			w.convolve(c, backwardWeights, s, r.at(w, x, s), dw, db, r.at(w, g, s))
 		})
 	}
+	// The sums take their strides in floats, of 4 bytes each.
 	o.addUp(b, section+1, partials, stride/4, len(rowPieces))
 	if c.b != model.None {
 		// The kernel fold adds up the pieces. It has nothing to do with folding a layer into the weights.
@@ -201,6 +213,7 @@ func (o *convOp) addUp(b *builder, section int, partials *buffer, stride int64, 
 	}
 	block := int64(b.lib.block)
 	blocks, unpack := (c.base.out+block-1)/block, b.kernel("unpack")
+	// Each task takes about a quarter of the blocks of output channels, so s is here a range of blocks and not of rows.
 	for _, s := range spans(int(blocks), int(max(blocks/4, 1))) {
 		b.later(section, func(r *execution, w *worker) {
 			w.run(unpack, [10]uintptr{r.at(w, partials, span{}), floats(r.net.grad(c.w))},

@@ -13,7 +13,10 @@ import (
 )
 
 // gradients holds the gradients of a step. This file sums them exactly on the device, tohost.go downloads them, and devicesums.go sums
-// them among the devices of a worker.
+// them among the devices of a worker. Each replica, which is one device, embeds its own gradients.
+//
+// A step calls Begin, and then addGradients for each leg of each backward pass. When a shard is whole, endShard converts its floats to
+// integers. blocks.Exact is the host's array of such integers. Gradients are short if they are rounded to fewer bits first.
 type gradients struct {
 	*client
 	blocks   *engine.Blocks
@@ -32,7 +35,7 @@ type gradients struct {
 	isFollower       bool // this device follows another (multidevice.Follower), so only tape.addStatistics writes to its blocks
 	statisticsOnHost bool // tape.addStatistics has written statistics to the blocks in this step
 
-	imageSlots map[imageSlot][]handle
+	imageSlots map[imageSlot][]handle // the permanent buffers for images (copies.go)
 
 	pendingUploads []pendingUpload         // uploads that may still be running
 	lockedVectors  map[string]lockedVector // page-locked vectors of the host, by name
@@ -75,7 +78,7 @@ func (x *exactSum) size() int {
 
 // summand describes what a device adds to a sum.
 type summand struct {
-	n       int
+	n       int     // length of the vector that is passed in; floats are not packed yet
 	trained packing // see exactSum
 	floats  bool    // the summand is the float gradients of one shard, and not yet integers
 	short   bool    // floats are rounded first
@@ -97,19 +100,20 @@ func sumsOf(m *model.Network, p engine.Precision, t *engine.Training, weights in
 			return nil, err
 		}
 		for _, leg := range programs.legs {
-			switch trained := trainedIn(t, leg.part); trained.size() {
-			case 0: // the leg has only frozen weights
-			case leg.part.Len():
-				sums = append(sums, exactSum{part: leg.part})
-			default:
-				sums = append(sums, exactSum{part: leg.part, trainedParts: trained})
+			trained := trainedIn(t, leg.part)
+			if trained.size() == 0 { // The leg has only frozen weights.
+				continue
 			}
+			if trained.size() == leg.part.Len() { // Nothing is frozen, so the sum needs no packing.
+				trained = nil
+			}
+			sums = append(sums, exactSum{part: leg.part, trainedParts: trained})
 		}
 	}
 	return sums, nil
 }
 
-// Begin implements engine.Replica.
+// Begin implements engine.Replica. It resets the sums for a step in which this device has the given number of shards.
 func (g *gradients) Begin(own int) error {
 	g.freeStep()
 	// The permanent buffers for images (copies.go) belong to the device's shards, whose number has changed.
@@ -122,7 +126,9 @@ func (g *gradients) Begin(own int) error {
 	for i := range g.sums {
 		g.sums[i].shardsLeft = own
 	}
-	b := g.blocks // the head's sums are not cleared, since they are overwritten if they are needed
+	// The host's sums after the proxies are cleared: the batch statistics, the count of forward passes and the caller's own sums.
+	// A follower skips that unless it has written to them. The head's sums are not cleared, since they are overwritten if they are needed.
+	b := g.blocks
 	if !g.isFollower || g.statisticsOnHost {
 		clear(b.ExactOf(engine.Part{Lo: b.Proxies.Hi, Hi: b.Extra.Hi}))
 	}
@@ -183,11 +189,12 @@ func (r *replica) addGradients(part engine.Part, gradients handle, whole bool) e
 		g.free(gradients)
 		return nil
 	}
-	if x.shardFloats != nil {
+	if x.shardFloats != nil { // An earlier backward pass of the same shard has left gradients.
 		both := []handle{gradients, x.shardFloats}
 		x.shardFloats = nil
 		var err error
-		gradients, err = g.runSingle(g.programFor(programKey{name: "plus", sizes: [4]int{part.Len()}}, func() program { return addProgram(part.Len()) }), both...)
+		add := g.programFor(programKey{name: "plus", sizes: [4]int{part.Len()}}, func() program { return addProgram(part.Len()) })
+		gradients, err = g.runSingle(add, both...)
 		g.free(both...)
 		if err != nil {
 			return err
@@ -224,7 +231,8 @@ func (r *replica) endShard(all ...*exactSum) error {
 			return err
 		}
 	}
-	// The floats become integers here, except in two cases in which the device has a single shard and no link.
+	// The floats become integers here, except in two cases in which the device has a single shard and no link. Joined devices
+	// convert them in their collective. A worker's only device leaves the backbone's floats to the host or to the update.
 	collectiveConverts := g.joined && g.ownShards == 1 && g.link == nil
 	hostOrUpdateConverts := g.hasSingleShard() && part.Lo < g.blocks.Backbone.Hi
 	if !collectiveConverts && !hostOrUpdateConverts {
@@ -283,7 +291,7 @@ func (g *gradients) accumulateAll(all []*exactSum, short bool) error {
 	if err != nil {
 		return err
 	}
-	for i, x := range all {
+	for i, x := range all { // The program has two results for each sum.
 		x.integers, x.largestBits = results[2*i], results[2*i+1]
 	}
 	return nil
@@ -370,7 +378,8 @@ func (b *builder) fromUnits(x tensor) tensor {
 // maxMagnitudeBits returns the bits of the largest magnitudes over a dimension.
 func (b *builder) maxMagnitudeBits(x tensor, over int) tensor {
 	bits := b.op("bitcast_convert", "", "i32", x.dims, x)
-	return b.reduce("maximum", b.do("and", bits, b.literal(bits, fmt.Sprint(math.MaxInt32))), b.literal(tensor{dtype: "i32"}, "0"), over)
+	magnitudes := b.do("and", bits, b.literal(bits, fmt.Sprint(math.MaxInt32))) // The mask clears the sign bit.
+	return b.reduce("maximum", magnitudes, b.literal(tensor{dtype: "i32"}, "0"), over)
 }
 
 // roundBlocks rounds as exact.AddRounded does. It adds and subtracts a number that is so much larger than the largest value of a block that

@@ -8,18 +8,23 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
+// A scoring.Effect, here also called a point, is one threshold with its two error rates: Lost for the correct matches that it rejects,
+// and Accepted for the impostors that it lets through. SE is the standard error of a rate.
+
 // TradeOff returns the table from which a user picks a threshold for "unknown", with its caption. It has the error rates on the
 // validation images and on the test images, as far as the run has them. rows is nil if it has neither.
 func TradeOff(r *scoring.Result) (caption string, rows [][]string) {
 	const use = " To use one, pass it as --threshold to search or serve."
-	t := cmp.Or(r.Tested, new(scoring.Tested))
+	tested := cmp.Or(r.Tested, new(scoring.Tested))
 	points, images := validationPoints(r), "validation"
 	// AtValidation has the test's rates at validation's thresholds. If it has one for each, the table shows both side by side.
-	if len(points) > 0 && len(t.AtValidation) == len(points) {
-		return `Thresholds for "unknown" on the validation images and on the test images, with the percentages of correct matches that they reject and of impostors that they accept.` + use + rateGap(r), bothTable(points, t)
+	if len(points) > 0 && len(tested.AtValidation) == len(points) {
+		const both = `Thresholds for "unknown" on the validation images and on the test images, ` +
+			`with the percentages of correct matches that they reject and of impostors that they accept.`
+		return both + use + rateGap(r), bothTable(points, tested)
 	}
 	if points == nil {
-		points, images = t.TradeOff, "test"
+		points, images = tested.TradeOff, "test"
 	}
 	if len(points) == 0 {
 		return "", nil
@@ -48,7 +53,8 @@ func rateGap(r *scoring.Result) string {
 	at := min(2, len(points)-1)
 	// Lost is the rate of correct matches that a threshold rejects.
 	validation, test := points[at].Lost, r.Tested.AtValidation[at].Lost
-	if test.Share()-validation.Share() <= max(leastGap, 2*(validation.StandardError+test.StandardError)) {
+	noise := 2 * (validation.StandardError + test.StandardError)
+	if test.Share()-validation.Share() <= max(leastGap, noise) {
 		return ""
 	}
 	return fmt.Sprintf(" The two differ widely: %.4f rejects %s %% of the correct matches in validation, but %s %% in the test. For queries like the test images, go by the test's rates.",
@@ -66,7 +72,7 @@ func bothTable(validation []scoring.Effect, t *scoring.Tested) [][]string {
 	}
 	for _, test := range t.TradeOff {
 		if test.Threshold < validation[0].Threshold {
-			add(scoring.Effect{}, test)
+			add(scoring.Effect{}, test) // Validation has no rates there, and gets dashes.
 		}
 	}
 	for i, v := range validation {
@@ -75,6 +81,7 @@ func bothTable(validation []scoring.Effect, t *scoring.Tested) [][]string {
 	return rows
 }
 
+// rateCells returns a rate and its standard error in percent, or dashes if the rate counts no query.
 func rateCells(r scoring.Rate) []string {
 	if r.Of == 0 {
 		return []string{"-", "-"}

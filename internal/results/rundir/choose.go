@@ -115,7 +115,7 @@ const mayChange = ", such as the run's recipe.yaml. --resume can change the numb
 // CheckRecipe refuses a recipe if the run in a folder began with another. differ returns the differences that matter, and
 // remedy ends the error.
 func CheckRecipe(out string, r *recipe.Recipe, differ func(r, old *recipe.Recipe) []string, remedy string) error {
-	old, err := Begun(out) // old is the stored recipe, or nil if no run has begun.
+	old, err := Begun(out) // old is the stored recipe, or nil if there is none to compare with.
 	if old == nil {
 		return err
 	}

@@ -63,6 +63,7 @@ func createFile(path string) (file, error) {
 	return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 }
 
+// save is one attempt of Save.
 func (create creator) save(dir string, m Manifest, files map[string][]Tensor, keep int) (string, error) {
 	if m.Step < 0 {
 		return "", errors.New("steps start at 0")
@@ -111,16 +112,17 @@ func alreadyThere(final string, m Manifest) (bool, error) {
 		return false, err
 	}
 	old, err := Verify(final)
-	if errors.Is(err, ErrNewer) {
+	if errors.Is(err, ErrNewer) { // A checkpoint of a newer release is not damaged, and must stay.
 		return false, err
 	}
 	if err != nil || old.Step != m.Step {
 		return false, disk.Discard(final)
 	}
-	if (old.RecipeHash != m.RecipeHash || old.Seed != m.Seed) && (m.Continues == nil || !m.Continues(old.Recipe)) {
-		return false, fmt.Errorf("it holds this step of another recipe (run %s); choose another folder or delete that one", old.Run)
+	isSameRecipe := old.RecipeHash == m.RecipeHash && old.Seed == m.Seed
+	if isSameRecipe || m.Continues != nil && m.Continues(old.Recipe) {
+		return true, nil
 	}
-	return true, nil
+	return false, fmt.Errorf("it holds this step of another recipe (run %s); choose another folder or delete that one", old.Run)
 }
 
 // fill writes the checkpoint into the folder and syncs it to the disk.
@@ -221,17 +223,18 @@ func removeLeftovers(dir string) {
 		return
 	}
 	for _, e := range entries {
-		old := isDraftOfStep(e.Name(), discardedPrefix)
+		isLeftover := isDraftOfStep(e.Name(), discardedPrefix)
 		if isDraftOfStep(e.Name(), temporaryPrefix) {
-			old = time.Since(lastWrite(filepath.Join(dir, e.Name()))) > abandonedAfter
+			isLeftover = time.Since(lastWrite(filepath.Join(dir, e.Name()))) > abandonedAfter
 		}
-		if old && e.IsDir() {
+		if isLeftover && e.IsDir() {
 			os.RemoveAll(filepath.Join(dir, e.Name())) //nolint:errcheck // see above
 		}
 	}
 }
 
-// isDraftOfStep reports whether a name consists of a prefix, the folder name of a checkpoint, and perhaps a random suffix.
+// isDraftOfStep reports whether a name consists of a prefix, the folder name of a checkpoint, and perhaps a random suffix,
+// as in .tmp-step-00000100-K3X9.
 func isDraftOfStep(name, prefix string) bool {
 	rest, found := strings.CutPrefix(name, prefix)
 	return found && draftOfStep.MatchString(rest)
