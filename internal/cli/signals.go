@@ -38,13 +38,14 @@ func (r *stopRequests) insists(s os.Signal, now time.Time) bool {
 		return false
 	}
 	// After the first request, Ctrl-C always insists. SIGTERM insists only if it cannot be a repetition of that request.
-	return s == os.Interrupt || !r.relayed && now.Sub(r.askedAt) >= duplicateWindow
+	mayBeRepetition := r.relayed || now.Sub(r.askedAt) < duplicateWindow
+	return s == os.Interrupt || !mayBeRepetition
 }
 
 // listen calls stop at the first signal, and abort at a signal that insists. Later signals have their default effect again.
 // An ignored SIGHUP, as under nohup, stays ignored. release stops listening.
 func listen(stop func(), abort func(syscall.Signal)) (release func()) {
-	var hangUp []os.Signal
+	var hangUp []os.Signal // SIGHUP, unless it is ignored
 	if !signal.Ignored(syscall.SIGHUP) {
 		hangUp = append(hangUp, syscall.SIGHUP)
 	}
@@ -61,7 +62,8 @@ func listen(stop func(), abort func(syscall.Signal)) (release func()) {
 			case <-quit:
 				return
 			case s := <-signals:
-				if first { // The signal may have ended the terminal or tee as well.
+				if first {
+					// The signal may have ended the terminal, or a tee that reads the output. The process must survive that to save its work.
 					outlive(append(hangUp, syscall.SIGPIPE)...)
 					stop()
 				}

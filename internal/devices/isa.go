@@ -72,7 +72,8 @@ func highestISA(precision, limit string) string {
 			highest = l.name
 		}
 		// The levels above avx512_core add only instructions for bf16.
-		if l.name == limit || l.name == "avx512_core" && precision != "bf16" {
+		sufficesForPrecision := l.name == "avx512_core" && precision != "bf16"
+		if l.name == limit || sufficesForPrecision {
 			break
 		}
 	}
@@ -119,12 +120,13 @@ func UseISAInProgram(r *recipe.Recipe, name string) error {
 		name = ofNewRuns
 	}
 	level, supported := supportedLevel(name)
-	unlimited := name == ofNewRuns && name == highestISA(precision, "")
+	// The libraries need no limit if the run has the level that they choose by themselves, and the environment does not lower it.
+	needsNoLimit := name == ofNewRuns && name == highestISA(precision, "")
 	// A run on GPUs uses neither library, so it must not limit the program's later runs.
-	if !supported || unlimited || IsGPU(r.Engine.Name) {
+	if !supported || needsNoLimit || IsGPU(r.Engine.Name) {
 		return nil
 	}
-	var addedVariables []string
+	var addedVariables []string // the variables that UseISA will set, and that a refusal must unset
 	for variable := range level.variables() {
 		if os.Getenv(variable) == "" {
 			addedVariables = append(addedVariables, variable)
@@ -150,10 +152,12 @@ func UseISAInProgram(r *recipe.Recipe, name string) error {
 func otherISAInUse(r *recipe.Recipe, level isaLevel) string {
 	// oneDNN is asked whatever the run's engine, because later runs take their level from its variable.
 	ofOneDNN := onednn.ISA()
+	// The levels of AVX-512 differ only in bf16, so any of them will do for another precision.
 	sameInF32 := r.Engine.Precision != "bf16" && strings.HasPrefix(ofOneDNN, "avx512") && strings.HasPrefix(level.name, "avx512")
 	if ofOneDNN != "" && ofOneDNN != level.name && !sameInF32 {
 		return ofOneDNN
 	}
+	// Expected names the engine that the recipe will get. Only gorgonia computes with OpenBLAS.
 	if Expected(r) != "gorgonia" {
 		return ""
 	}

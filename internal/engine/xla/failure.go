@@ -13,6 +13,9 @@ import (
 // On GPUs, a launch that fails reports success, and puts its error into the results. The failed GPU then skips the next collective, in
 // which the other GPUs would wait for ever. So no collective is launched with an argument that has failed. The method Failure finds
 // a failure after the launch, and works even while all other calls hang.
+//
+// A client is one device, and c.gpus are the clients of the worker's GPUs. c.ask puts a question about an object to the plugin, and
+// returns the answer in the field first: for bufferReady, a new event that happens when the buffer is computed or has failed.
 
 // exchangeWatch tracks the buffers that GPUs exchange with each other, until they have been computed.
 type exchangeWatch struct {
@@ -84,11 +87,11 @@ func (c *client) Failure() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	// A buffer that has been computed is no longer watched. Awaiting its event returns at once, with its error if it has failed.
-	x.pending = slices.DeleteFunc(x.pending, func(a deviceEvent) bool {
-		if !c.hasHappened(a.event) {
+	x.pending = slices.DeleteFunc(x.pending, func(watched deviceEvent) bool {
+		if !c.hasHappened(watched.event) {
 			return false
 		}
-		x.failure = cmp.Or(x.failure, a.await(a.event))
+		x.failure = cmp.Or(x.failure, watched.await(watched.event))
 		return true
 	})
 	return x.failure
@@ -105,8 +108,8 @@ func (c *client) noteFailure(err error) {
 // slowCall is more time than a launch takes, unless it loads kernels or waits for memory.
 const slowCall = time.Second
 
-// failedSlowly returns the error in the result of a call that has taken long. That saves time: the allocator waits ten seconds for memory
-// before it fails, and each further call would wait as long.
+// failedSlowly returns the error in the result of a call that has taken long, if that result has failed already. It does not wait.
+// The early check saves time: the allocator waits ten seconds for memory before it fails, and each further call would wait as long.
 func (c *client) failedSlowly(began time.Time, result handle) error {
 	if c.gpuName == "" || time.Since(began) < slowCall {
 		return nil
@@ -115,10 +118,11 @@ func (c *client) failedSlowly(began time.Time, result handle) error {
 	if err != nil {
 		return c.annotate(err)
 	}
-	if c.hasHappened(q.first) {
-		return c.await(q.first)
+	ready := q.first
+	if c.hasHappened(ready) {
+		return c.await(ready) // await also destroys the event.
 	}
-	c.destroy(eventDestroy, q.first)
+	c.destroy(eventDestroy, ready)
 	return nil
 }
 
@@ -150,8 +154,8 @@ func (c *client) unwatch() {
 	x := &c.exchanges
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for _, a := range x.pending {
-		c.destroy(eventDestroy, a.event)
+	for _, watched := range x.pending {
+		c.destroy(eventDestroy, watched.event)
 	}
 	x.pending = nil
 }

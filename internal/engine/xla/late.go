@@ -12,6 +12,8 @@ import (
 // lateDownloads holds what a fused step (fusion.go) downloads without keeping a device waiting. The loss and the batch statistics are
 // read once the backward pass is queued. A range check says whether a summand was too large for an exact sum. Its result is read a step
 // later, or before the weights are fetched.
+//
+// The type gradients embeds this struct, and a tape reaches it through its replica. So its fields appear below as those of g and of t.
 type lateDownloads struct {
 	resultDownloads pendingEvents // the downloads of loss and statistics
 	statistics      [][]float32   // batch statistics of each forward pass; later steps reuse the memory
@@ -28,30 +30,34 @@ type lateDownloads struct {
 	hyperparameters handle // the table of the latest update's hyperparameters
 }
 
-// downloadStatisticsLater starts the download of the statistics of a forward pass through the backbone.
+// downloadStatisticsLater starts the download of the statistics of a forward pass through the backbone. allFrozen says that no
+// layer of the backbone is trained.
 func (t *tape) downloadStatisticsLater(allFrozen bool) error {
+	// Each pass of the step gets its own vector on the host.
 	if t.countedPasses == len(t.statistics) {
 		t.statistics = append(t.statistics, make([]float32, t.blocks.Statistics.Len()))
 	}
-	p, values := t.stages[model.Backbone], t.statistics[t.countedPasses]
+	backbone := t.stages[model.Backbone]
+	values := t.statistics[t.countedPasses]
 	t.countedPasses++
 	clear(values)
 	// A pass without live batch norms counts with zeros.
-	if p.batchStatistics == nil {
+	if backbone.batchStatistics == nil {
 		return nil
 	}
-	// The backbone is not trained, so its stage is released at once. The buffer is taken from it, to live until its download has ended.
+	// A backbone that is not trained has its stage released at once. The buffer is taken from the tape, to live until its download has ended.
 	if allFrozen {
-		t.freeLater = append(t.freeLater, p.batchStatistics)
+		t.freeLater = append(t.freeLater, backbone.batchStatistics)
 		t.stages[model.Backbone].batchStatistics = nil
 	}
-	return startDownload(&t.resultDownloads, t.client, p.statistics.Of(values), p.batchStatistics)
+	return startDownload(&t.resultDownloads, t.client, backbone.statistics.Of(values), backbone.batchStatistics)
 }
 
 // addLateStatistics waits for the statistics that downloadStatisticsLater has downloaded, and adds them to the sums of a step.
 func (g *gradients) addLateStatistics(b *engine.Blocks) error {
 	err := g.resultDownloads.await()
 	for _, values := range g.statistics[:g.countedPasses] {
+		// CountForward takes the statistics of one pass from b.Sums, and adds them to the exact sums.
 		copy(b.Statistics.Of(b.Sums), values)
 		err = errors.Join(err, host.CountForward(b, g.training))
 	}
@@ -60,6 +66,7 @@ func (g *gradients) addLateStatistics(b *engine.Blocks) error {
 	return err
 }
 
+// freeCopied frees the buffers in freeLater. Their downloads must have ended.
 func (g *gradients) freeCopied() {
 	g.free(g.freeLater...)
 	g.freeLater = nil

@@ -24,26 +24,27 @@ type Layout struct {
 func (at Layout) allGPUs() int { return at.Nodes * at.Workers * at.GPUs }
 
 // placedRun is a run on a particular layout. Every estimate for GPUs comes from it. bench/model/README.md lists the inputs of the
-// estimates; none of them was measured on a GPU.
+// estimates; none of them was measured on a GPU. There are estimates for two cards, the fast H100 and the slow T4. In the methods, gbit
+// is the bandwidth between the nodes, in Gbit/s.
 type placedRun struct {
 	plan    Plan
 	recipe  recipe.Recipe
 	network *model.Network
 	at      Layout
-	loading Loading
+	loading Loading // what it costs the cores to load an image
 
 	h100, t4 gpuSpeed
 	noNCCL   string // why the steps cannot use NCCL, whatever the transport; empty if they can
 
 	// The cores of a node.
-	launchCores, loaderCores, allReduceCores int     // cores that the node needs with H100s
+	launchCores, loaderCores, allReduceCores int     // cores that the node needs with H100s: to launch kernels, to load images and to sum
 	givenCores                               float64 // cores that the node has; 0 if unknown
 }
 
 // gpuSpeed has the speed of a kind of GPU, and a run's steps on it.
 type gpuSpeed struct {
-	flops, rankingFlops float64
-	step                throughput.Work
+	flops, rankingFlops float64         // FLOP/s in the network, and in the searches of an evaluation
+	step                throughput.Work // a step that trains the backbone; its Compute and Launch are a shard's time on GPU and host
 	headOnly            throughput.Work // a step in which the backbone has no backward pass
 }
 
@@ -53,10 +54,17 @@ const startSeconds = 30
 // place puts the plan of r on a layout, whatever number of workers it was made for.
 func (d *Plan) place(r *recipe.Recipe, n *model.Network, at Layout, loading Loading) *placedRun {
 	p := &placedRun{plan: *d, recipe: *r, network: n, at: at, loading: loading, givenCores: at.Cores}
-	d, r = &p.plan, &p.recipe                            // From here on, only the copies are changed.
+	p.complete()
+	return p
+}
+
+// complete adapts the placedRun's copies of the plan and the recipe to its layout, and then derives all its other fields.
+func (p *placedRun) complete() {
+	d, r, n, at := &p.plan, &p.recipe, p.network, p.at
 	r.Workers = min(at.Nodes*at.Workers, d.Batch.Shards) // further workers are spares
 	d.Batch.Own = ceilDiv(d.Batch.Shards, r.Workers)
 
+	// run describes the work of the busiest GPU, for an estimate of its memory.
 	run := d.onGPU(r, n, at.GPUs)
 	run.Recompute = false // a worker skips the gradient cache if it has the room
 	cards := gpumemory.CommonCards()
@@ -66,14 +74,13 @@ func (d *Plan) place(r *recipe.Recipe, n *model.Network, at Layout, loading Load
 	p.at.NCCL = at.NCCL && p.noNCCL == ""
 
 	// Within gives the fastest variant of the run that fits the card. A T4 is assumed to recompute with the gradient cache or mixed images.
-	run, _ = run.Within(h100.Limit)
-	mixed, _ := mixes(r)
-	p.h100 = p.speedOn(h100Flops(r), run.Recompute)
-	p.t4 = p.speedOn(t4Flops, r.Batch.GradientCache == "on" || mixed > 0)
+	onH100, _ := run.Within(h100.Limit)
+	mixedImages, _ := mixes(r)
+	p.h100 = p.speedOn(h100Flops(r), onH100.Recompute)
+	p.t4 = p.speedOn(t4Flops, r.Batch.GradientCache == "on" || mixedImages > 0)
 	p.h100.rankingFlops = h100RankingFlops
 	p.t4.rankingFlops = t4RankingFlops
 	p.countCores()
-	return p
 }
 
 // countCores sets the cores that a node has and needs.
@@ -95,7 +102,7 @@ func (p *placedRun) countCores() {
 
 // speedOn describes the steps on GPUs that reach the given FLOP/s. recomputes says that they lack the memory to keep all activations.
 func (p *placedRun) speedOn(flops float64, recomputes bool) gpuSpeed {
-	const forward = 1 - throughput.Backward
+	const forward = 1 - throughput.Backward // the forward pass's share of a shard's time
 	w := p.plan.stepOf(&p.recipe, p.network, flops)
 	c := gpuSpeed{flops: flops, step: w, headOnly: w}
 	c.headOnly.Compute *= forward
@@ -104,9 +111,10 @@ func (p *placedRun) speedOn(flops float64, recomputes bool) gpuSpeed {
 	c.headOnly.Legs = []throughput.Leg{{Compute: 1, Launch: 1}}
 	if recomputes {
 		gpus := p.at.allGPUs()
-		passes := 1 + forward*repeatedShare(&p.recipe, ceilDiv(w.Shards, gpus))
-		c.step.Compute *= passes
-		c.step.Launch *= passes
+		// repeatedShare is the share of a GPU's forward passes that it runs a second time.
+		slowdown := 1 + forward*repeatedShare(&p.recipe, ceilDiv(w.Shards, gpus))
+		c.step.Compute *= slowdown
+		c.step.Launch *= slowdown
 	}
 	return c
 }
@@ -167,7 +175,8 @@ func (p *placedRun) seconds(c gpuSpeed, gbit int) (whole, busy float64) {
 // stageSeconds is like seconds, for the work of one run or one refit.
 func (p *placedRun) stageSeconds(c gpuSpeed, gbit int, work Stage) (whole, busy float64) {
 	d := &p.plan
-	steps := float64(work.Trained) / float64(d.Batch.Rows)
+	steps := float64(work.Trained) / float64(d.Batch.Rows) // Trained and Embedded count images.
+	// The steps of the first schedule.head_only_epochs train only the head. They are taken as a share of the planned steps.
 	headOnlySteps := steps * min(1, p.recipe.Schedule.HeadOnlyEpochs*float64(d.PerEpoch)/float64(max(1, d.Steps)))
 	fullSteps := steps - headOnlySteps
 	training := fullSteps*p.stepSeconds(c.step, gbit) + headOnlySteps*p.stepSeconds(c.headOnly, gbit)

@@ -24,6 +24,9 @@ import (
 	"github.com/metrixml/metrix/internal/storage/scratch"
 )
 
+// A Client, which serves one model, gets a file in two steps. headRequest asks for its metadata, and fetch brings it into the cache.
+// fetch goes through obtain to download, which calls receive for each connection, and then finish.
+
 // ErrAway says that a server does not deliver a file now, or not to this machine. A later attempt may succeed.
 var ErrAway = errors.New("the server is away")
 
@@ -102,14 +105,15 @@ func metadataOf(answer *http.Response) metadata {
 	// For a large file, the answer is a redirect, and the headers X-Linked-* have the hash and the size of the file itself. If the
 	// size is missing there, it is unknown, since Content-Length is that of the redirect.
 	meta.etag = answer.Header.Get("X-Linked-Etag")
-	_, err := fmt.Sscan(answer.Header.Get("X-Linked-Size"), &meta.size)
-	if err != nil && meta.etag != "" {
+	isLarge := meta.etag != ""
+	_, sizeErr := fmt.Sscan(answer.Header.Get("X-Linked-Size"), &meta.size) // Without that header, meta.size stays as it is.
+	if isLarge && sizeErr != nil {
 		meta.size = -1
 	}
-	if meta.etag == "" {
+	if !isLarge {
 		meta.etag = answer.Header.Get("ETag")
 	}
-	meta.etag = strings.Trim(strings.TrimPrefix(meta.etag, "W/"), `"`)
+	meta.etag = strings.Trim(strings.TrimPrefix(meta.etag, "W/"), `"`) // The header has the form "HASH" or W/"HASH".
 	if to, err := answer.Location(); err == nil {
 		meta.url = to.String()
 	}
@@ -124,6 +128,7 @@ func (c *Client) refusal(answer *http.Response, file string, meta metadata) erro
 		return err
 	}
 	code := answer.Header.Get("X-Error-Code")
+	// The specific error codes come before the statuses that accompany them.
 	switch status := answer.StatusCode; {
 	case status == http.StatusNotFound && (code == "EntryNotFound" || code == ""):
 		return fmt.Errorf("%s: %s: %w", c.name, file, fs.ErrNotExist)
@@ -185,8 +190,10 @@ func (c *Client) fetch(ctx context.Context, file string, meta metadata) error {
 // breaks is opened again as long as it has delivered some bytes.
 func (c *Client) download(ctx context.Context, file string, meta metadata, partial, path string) error {
 	part, err := os.OpenFile(partial, os.O_RDWR|os.O_CREATE, fileMode)
-	if errors.Is(err, fs.ErrPermission) && os.Remove(partial) == nil { // the file is left over from another user
-		part, err = os.OpenFile(partial, os.O_RDWR|os.O_CREATE, fileMode)
+	if errors.Is(err, fs.ErrPermission) { // The file is left over from another user, and is replaced if it can be removed.
+		if removeErr := os.Remove(partial); removeErr == nil {
+			part, err = os.OpenFile(partial, os.O_RDWR|os.O_CREATE, fileMode)
+		}
 	}
 	if err != nil {
 		return unwritable(err)
@@ -243,7 +250,7 @@ func (c *Client) receive(ctx context.Context, file string, meta metadata, part *
 		if err := part.Truncate(0); err != nil {
 			return err
 		}
-	case http.StatusPartialContent:
+	case http.StatusPartialContent: // The server sends the range that was asked for, which follows what part has.
 	case http.StatusRequestedRangeNotSatisfiable: // part has all bytes of the file. The caller checks the hash.
 		return nil
 	default:
@@ -252,6 +259,7 @@ func (c *Client) receive(ctx context.Context, file string, meta metadata, part *
 	if _, err := part.Seek(size, io.SeekStart); err != nil {
 		return err
 	}
+	// Each read postpones the idle timeout, and reports progress. size goes on to count the bytes of the file so far.
 	_, err = io.Copy(part, reader(func(b []byte) (int, error) {
 		n, err := answer.Body.Read(b)
 		idleTimer.Reset(c.idleTimeout)
@@ -264,7 +272,7 @@ func (c *Client) receive(ctx context.Context, file string, meta metadata, part *
 		}
 		return n, err
 	}))
-	if scratch.Full(err) {
+	if scratch.Full(err) { // A full disk is no fault of the connection.
 		return err
 	}
 	if err != nil {
@@ -306,7 +314,7 @@ func (c *Client) finish(file string, meta metadata, part *os.File, path string) 
 		return fmt.Errorf("%s of %s %w; repeat the command to fetch it again", file, c.name, errDamaged)
 	}
 	err = errors.Join(part.Sync(), part.Close())
-	if err == nil && !exists(path) { // another node may be reading its own copy
+	if err == nil && !exists(path) { // A file that another node has put there stays, since that node may be reading it.
 		err = os.Rename(part.Name(), path)
 	}
 	if err != nil {

@@ -16,7 +16,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// Order is what metrix job is asked to train. It can be sent to a pod as JSON.
+// Order is what metrix job is asked to train. It can be sent to a pod as JSON. ReadFiles first puts the local files into it, and
+// in the pod, Unpack lays them out again below a root folder, so that relative paths mean the same there.
 type Order struct {
 	// Paths has the arguments, which name recipes or images. Set and Grid have the values of --set and --grid.
 	Paths, Set, Grid     []string
@@ -51,7 +52,8 @@ func (o *Order) readChain(path string) {
 			path = filepath.Join(dir, path)
 		}
 		info, err := os.Stat(path)
-		if err != nil || !info.Mode().IsRegular() || info.Size() > maxFile || o.Files[path] != nil || job.IsImages(path) {
+		isSmallFile := err == nil && info.Mode().IsRegular() && info.Size() <= maxFile
+		if !isSmallFile || o.Files[path] != nil || job.IsImages(path) {
 			return
 		}
 		var keys struct{ Extends string }
@@ -70,7 +72,7 @@ func (o *Order) Sweeps() bool {
 // folder is the address of a folder in Out.
 func (o *Order) folder(name string) string { return strings.TrimSuffix(o.Out, "/") + "/" + name }
 
-// inputs lists the datasets and models that the command line names.
+// inputs lists the datasets and models that the command line names. A flag that is not given leaves an empty name in the list.
 func (o *Order) inputs() []string {
 	names := []string{o.Data, o.From}
 	for _, path := range o.Paths {
@@ -90,7 +92,8 @@ func (o *Order) inputs() []string {
 // unquoted returns an override's value without YAML's quotes. The override that --model makes has such quotes.
 func unquoted(value string) string {
 	value = strings.TrimSpace(value)
-	if strings.IndexAny(value, `"'`) != 0 {
+	isQuoted := strings.HasPrefix(value, `"`) || strings.HasPrefix(value, "'")
+	if !isQuoted {
 		return value
 	}
 	var text string
@@ -130,6 +133,7 @@ func (o *Order) Unpack(root string) (err error) {
 		err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o777), os.WriteFile(path, text, 0o666))
 	}
 	for i, path := range o.Paths {
+		// Only an absolute path can be a key of Files. A relative one finds its file from the new working directory.
 		if o.Files[path] != nil {
 			o.Paths[i] = filepath.Join(root, path)
 		}
@@ -140,6 +144,7 @@ func (o *Order) Unpack(root string) (err error) {
 
 // ReadsSmallStore reports whether a flag or a recipe file names something to read in the small object store.
 func (o *Order) ReadsSmallStore() bool {
+	// All values are searched as one text. SmallStore ends in a slash, which Data and From lack if they name the bucket itself.
 	text := fmt.Append(nil, o.Paths, o.Set, o.Grid, o.Data+"/", o.From+"/")
 	for _, file := range o.Files {
 		values, _ := yaml.YAMLToJSON(file) // the conversion drops the comments

@@ -9,7 +9,8 @@ import (
 )
 
 // algebra computes with matrices that are too large for loops in Go, by recursion on retrieval.Products, whose bits are the same on all
-// processors. It keeps the first error, after which its results mean nothing.
+// processors. It keeps the first error, after which its results mean nothing. A matrix is a slice of its rows, one after the other, and
+// X' is the transpose of X.
 type algebra struct {
 	ctx context.Context
 	err error
@@ -49,14 +50,20 @@ func (a *algebra) inverseFactor(s []float32, n int, shift float64) []float32 {
 		for i, v := range s {
 			wide[i] = float64(v)
 		}
+		// whitener computes this factor in float64. With a mean of zero, its head is the n x n matrix and then a bias, which is cut off.
 		return whitener(wide, make([]float64, n), 1, shift)[:n*n]
 	}
-	// With s cut into 2 x 2 blocks, first and second are the inverses of the diagonal blocks of L, and second comes from the Schur
-	// complement. The lower left block of the inverse is minus corner, where corner = second below first.
+	// The matrices are cut into 2 x 2 blocks, after the row and the column top:
+	//
+	//	L = | A      0 |      inverse of L = |  first   0      |
+	//	    | below  B |                     | -corner  second |
+	//
+	// first and second are the inverses of A and B, and corner is the product second x below x first. B is the factor of the
+	// Schur complement, which is the lower right block of s minus below x below'.
 	top := n / 2
 	bottom := n - top
 	first := a.inverseFactor(columns(s[:top*n], n, 0, top), top, shift)
-	below := a.products(columns(s[top*n:], n, 0, top), first, top) // the lower left block of L
+	below := a.products(columns(s[top*n:], n, 0, top), first, top)
 	schur := columns(s[top*n:], n, top, n)
 	subtract(schur, a.products(below, below, top))
 	second := a.inverseFactor(schur, bottom, shift)
@@ -68,7 +75,7 @@ func (a *algebra) inverseFactor(s []float32, n int, shift float64) []float32 {
 	}
 	for i := range bottom {
 		row := out[(top+i)*n:]
-		subtract(row, corner[i*top:][:top])
+		subtract(row, corner[i*top:][:top]) // The row is still zero, so this stores minus corner.
 		copy(row[top:], second[i*bottom:][:bottom])
 	}
 	return out
@@ -80,7 +87,9 @@ func (a *algebra) orthonormalise(rows []float32, width int) {
 	if n > smallMatrix {
 		first, second := rows[:n/2*width], rows[n/2*width:]
 		a.orthonormalise(first, width)
-		subtract(second, a.products(a.products(second, first, width), transpose(first, width), n/2))
+		// The rows of the second half lose their components along those of the first.
+		components := a.products(second, first, width)
+		subtract(second, a.products(components, transpose(first, width), n/2))
 		a.orthonormalise(second, width)
 		return
 	}
@@ -114,7 +123,8 @@ func (a *algebra) principalSubspace(moments []float32, n, size int) []float32 {
 	// The iteration begins with evenly spaced rows of the matrix.
 	var rows []float32
 	for i := range size {
-		rows = append(rows, moments[i*n/size*n:][:n]...)
+		row := i * n / size
+		rows = append(rows, moments[row*n:][:n]...)
 	}
 	a.orthonormalise(rows, n)
 	for range iterations {
