@@ -1,6 +1,7 @@
 package recipe
 
-// batchRequest is a batch that is to be sized for GPUs.
+// batchRequest is a batch that is to be sized for GPUs. The embedded Batch is the recipe's batch so far, which sizeBatch changes key by
+// key. base stays as it is. So q.Classes and q.Images are the present values, and q.base.Classes and q.base.Images the original ones.
 type batchRequest struct {
 	Batch
 	open               batchKeys // open has the keys that the sizing may change.
@@ -24,6 +25,8 @@ type batchData struct {
 // each class. As far as the data and the keys that are not open allow,
 //
 //	classes * images = shards * rows of a shard, and gpus divides shards, which divides classes.
+//
+// The order matters, since each key is computed from those before it.
 func sizeBatch(q batchRequest, data batchData, gpus int) Batch {
 	gpus = data.usableGPUs(gpus)
 	if q.open.classes {
@@ -61,7 +64,7 @@ func (d batchData) fills(classes, supers int) bool {
 		switch {
 		case size >= classesPerSuper:
 			filledSupers++
-		case pooledClasses+size >= classesPerSuper:
+		case pooledClasses+size >= classesPerSuper: // The small ones so far count as one super class together.
 			filledSupers++
 			pooledClasses = 0
 		default:
@@ -82,7 +85,7 @@ func (q batchRequest) shardRows() int {
 		rows = max(rows, b.Classes*b.Images/b.Shards)
 	}
 	if q.liveBatchNorm {
-		rows = max(rows, usualShard.classes*b.Images)
+		rows = max(rows, usualShard.classes*b.Images) // Its statistics need that many classes in a shard.
 	}
 	return rows
 }
@@ -102,10 +105,13 @@ func (q batchRequest) wantedClasses(gpus int) int {
 	if !q.open.images {
 		images = min(images, q.Images)
 	}
-	return q.wantedRows(gpus) / q.shardRows() * ceilDiv(q.shardRows(), images)
+	shards := q.wantedRows(gpus) / q.shardRows()
+	classesPerShard := ceilDiv(q.shardRows(), images)
+	return shards * classesPerShard
 }
 
 // roundClasses rounds up to fill the GPUs, the stated shards and the super classes equally, or down to what the data can give.
+// If no number of at least 2 classes fits, it returns the present one.
 func (q batchRequest) roundClasses(classes int, data batchData, gpus int) int {
 	statedUnit := max(1, q.SuperClasses)
 	if !q.open.shards {
@@ -116,7 +122,7 @@ func (q batchRequest) roundClasses(classes int, data batchData, gpus int) int {
 	for _, unit := range []int{lcm(statedUnit, gpus), statedUnit} {
 		rounded := roundUp(max(2, classes), unit)
 		if data.classes > 0 {
-			rounded = min(rounded, data.classes-data.classes%unit)
+			rounded = min(rounded, data.classes-data.classes%unit) // the largest multiple that the data has
 		}
 		for ; rounded >= 2; rounded -= unit {
 			if data.fills(rounded, q.SuperClasses) {
@@ -130,7 +136,7 @@ func (q batchRequest) roundClasses(classes int, data batchData, gpus int) int {
 // imagesFor returns the images per class that make up for missing classes. More images than a class has on average would only be
 // repeats.
 func (q batchRequest) imagesFor(data batchData, gpus int) int {
-	images := (q.wantedRows(gpus) + q.Classes/2) / q.Classes
+	images := (q.wantedRows(gpus) + q.Classes/2) / q.Classes // rounded to the nearest number
 	if data.classes > 0 {
 		images = min(images, data.images/data.classes)
 	}
@@ -159,7 +165,7 @@ func (q batchRequest) microFor(gpus int) int {
 // shardsFor gives each GPU one shard, or several if they are large enough. If stated values rule that out, it comes as close as it can.
 func (q batchRequest) shardsFor(gpus int) int {
 	r := q.recipe()
-	if r.microFits() {
+	if r.microFits() { // batch.micro decides the shards.
 		return r.rows() / q.Micro
 	}
 	// most is the largest number of shards that are still large enough. The loop looks for a multiple of gpus, up to most, that
@@ -168,9 +174,11 @@ func (q batchRequest) shardsFor(gpus int) int {
 	if q.liveBatchNorm {
 		most = min(most, q.Classes/usualShard.classes)
 	}
-	for shards := most - most%gpus; shards > gpus && !q.cachedFeatures; shards -= gpus {
-		if r.divides(shards) {
-			return shards
+	if !q.cachedFeatures {
+		for shards := most - most%gpus; shards > gpus; shards -= gpus {
+			if r.divides(shards) {
+				return shards
+			}
 		}
 	}
 	return r.shardsOf(gpus, 1)
@@ -180,6 +188,7 @@ func ceilDiv(a, b int) int { return (a + b - 1) / b }
 
 func roundUp(n, unit int) int { return ceilDiv(n, unit) * unit }
 
+// lcm returns the least common multiple, by Euclid's algorithm for the greatest common divisor.
 func lcm(a, b int) int {
 	divisor, rest := a, b
 	for rest != 0 {

@@ -12,12 +12,20 @@ import (
 
 // This file writes the programs of a fused step with feature mixup, whose stages fusedhead.go lists. A shard has n rows, the batch has N,
 // and a feature map has F values. Programs take and return flat vectors, in which feature maps are channels-first.
+//
+// A fusion f (fusion.go) is the step, and a comparison c is one device's copy of the batch. Each shard has three programs, which run in
+// this order: embed, mixAndCompare and backwardHead. Each of these methods first declares the arguments, through a shardLoss s, and
+// then passes runHeadProgram a function that writes the operations, through a lowering l.
+//
+// A loss may be a mean over its non-zero terms. mixAndCompare then runs twice: first only to count them (c.needsCounts), and then with
+// the counts of all shards. termKinds is the number of such counts.
 
 // newHead begins a program for a shard, with the weights and running statistics as its first arguments. Both results write into that
 // program: the lowering writes the layers of the head, and the shardLoss writes the loss and collects the arguments.
 func (f *fusion) newHead(c *comparison, shard int) (*lowering, *shardLoss) {
 	l := newLowering(f.network, f.precision, stageKey{stage: model.Head, mode: engine.Frozen, rows: f.shardRows}, len(f.blocks.Weights))
 	v := &invocation{builder: &l.builder, device: c.client, arguments: []handle{c.weights, c.buffers}}
+	// The anchors of the batch are divided evenly among the shards.
 	lo, hi := c.anchorCount*shard/c.shards, c.anchorCount*(shard+1)/c.shards
 	return l, &shardLoss{invocation: v, comparison: c, firstAnchor: lo, anchorCount: hi - lo, shard: shard}
 }
@@ -112,7 +120,8 @@ func (f *fusion) writeMixup(l *lowering, s *shardLoss, in mixupArguments) []tens
 	case s.comparison.needsCounts:
 		// The counts are padded to termKinds values for each row, so that they can be gathered as rows are.
 		counts := l.convert("f32", results[0])
-		return []tensor{l.pad(counts, l.constant(tensor{dtype: "f32"}, 0), []int{0}, []int{(f.shardRows - 1) * termKinds}, []int{0})}
+		before, after, between := []int{0}, []int{(f.shardRows - 1) * termKinds}, []int{0}
+		return []tensor{l.pad(counts, l.constant(tensor{dtype: "f32"}, 0), before, after, between)}
 	}
 	return w.appendGradients(results)
 }
@@ -153,9 +162,10 @@ func (w *mixupWriter) readMaps(in mixupArguments) {
 }
 
 // lambdas returns the lambda of each mix, [n][m]. It is one number for the step, unless it is drawn for each pair or for each row.
+// pairs only gives the shape.
 func (w *mixupWriter) lambdas(pairs tensor) tensor {
 	f, l, s := w.step, w.l, w.s
-	lambda := l.broadcast(s.stepNumber(lambdaIndex), pairs)
+	ofStep := l.broadcast(s.stepNumber(lambdaIndex), pairs)
 	switch m := pairs.dims[1]; {
 	case f.Mix.PerPair != nil:
 		return l.reshape(shardArgument(s, func(s *shardLoss) []float32 { return s.lambdasOfShard(m) }), f.shardRows, m)
@@ -163,13 +173,13 @@ func (w *mixupWriter) lambdas(pairs tensor) tensor {
 		byRow, _ := s.draws(w.firstIndex, f.shardRows)
 		return l.broadcast(byRow, pairs, 0)
 	}
-	return lambda
+	return ofStep
 }
 
 // compareMixes embeds all n x m mixes, writes their loss, and writes the backward pass to the feature maps. labels are those of the batch.
 func (w *mixupWriter) compareMixes(labels tensor) {
 	f, l, s := w.step, w.l, w.s
-	pairs := tensor{dims: []int{f.shardRows, w.partners.dims[0]}}
+	pairs := tensor{dims: []int{f.shardRows, w.partners.dims[0]}} // only a shape, [n][m], to which values are broadcast
 	firstLabels := l.dynamicSlice(labels, w.firstIndex, f.shardRows)
 	lambda := w.lambdas(pairs)
 	partnerLabels := labels
@@ -180,6 +190,7 @@ func (w *mixupWriter) compareMixes(labels tensor) {
 		partnerLabels = l.indexSelect(partnerLabels, w.ordered.positions)
 	}
 
+	// The mixes are pooled, and then go through the rest of the head. l.precision applies to the operations that are written next.
 	l.precision = w.headPrecision
 	pooling := mixpool.Of(f.network)
 	pooled, poolingBackward := l.poolMixes(pooling, w.firsts, w.partners, lambda)
@@ -204,6 +215,7 @@ func (w *mixupWriter) compareMixes(labels tensor) {
 	classes := l.slice(firstLabels, []int{0}, []int{f.shardRows}, []int{f.ClassRows})
 	s.compareWithOwnClasses(mixes, classes)
 
+	// compareWithOwnClasses has set s.dMixed, the gradient with respect to the embeddings of the mixes.
 	l.precision = w.headPrecision
 	w.dFirsts, w.dPartners = poolingBackward(headBackward(l.reshape(s.dMixed, embeddings.dims...)))
 	l.precision = highestPrecision
@@ -229,21 +241,23 @@ func (w *mixupWriter) appendGradients(results []tensor) []tensor {
 
 // addToSums adds the gradients among the results of mixAndCompare to the sums of c, and returns the other results.
 func (f *fusion) addToSums(c *comparison, out []handle) (others []handle, err error) {
-	// out has the loss, and then a gradient for each sum. The floats of the shard before are converted to exact sums only now. So the
-	// last shard's gradients stay floats, which the collective converts.
+	// out has the loss, then a gradient for each sum, and then the other results. A sum keeps the newest shard's gradient as floats
+	// (shardFloats), and accumulates it only when the next one arrives. So the last shard's stays floats, which the collective converts.
 	for i, to := range c.sums {
 		if to.shardFloats != nil {
 			err = errors.Join(err, c.accumulate(to, c.roundsSum(i)))
 		}
 		to.shardFloats = out[1+i]
 	}
-	return append(out[:1:1], out[1+len(c.sums):]...), err
+	loss, rest := out[:1:1], out[1+len(c.sums):]
+	return append(loss, rest...), err
 }
 
 // lambdasOfShard draws the lambdas of the shard's rows with their m partners, which are the whole batch or the shard.
 func (s *shardLoss) lambdasOfShard(m int) (all []float32) {
 	drawn := make([]float32, s.comparison.Batch.Size())
-	n, from := len(drawn)/s.comparison.shards, 0
+	n := len(drawn) / s.comparison.shards
+	from := 0 // the index of the first partner in the batch
 	if m < len(drawn) {
 		from = s.shard * n
 	}
@@ -259,6 +273,8 @@ func (s *shardLoss) lambdasOfShard(m int) (all []float32) {
 func (f *fusion) backwardHead(c *comparison, shard int, maps handle, mixup mixupResult, dEmbeddings, dPartners handle) (handle, error) {
 	l, s := f.newHead(c, shard)
 	size, rows := f.network.Features.Size(), f.Batch.Size()
+	// The gradient has up to three sources: the shard's clean embeddings (byEmbeddings), its own mixes (byMixes), and the mixes that
+	// take its rows as partners (byPartners). byMixes has the same entries as the results: the feature maps, and the head's parameters.
 	offset := s.scalarArgument(shard * f.shardRows)
 	x := s.argument("f32", f.shardRows*size, maps)
 	byEmbeddings := s.argument("i64", rows*f.Batch.Dim, dEmbeddings)
@@ -272,8 +288,8 @@ func (f *fusion) backwardHead(c *comparison, shard int, maps handle, mixup mixup
 	}
 	out, err := f.runHeadProgram(s, "backward", withoutCounts, func() []tensor {
 		first := l.reshape(offset)
-		// shardRows takes the shard's rows from an exact sum over the whole batch, as floats.
-		shardRows := func(sums tensor) tensor {
+		// ofShard takes the shard's rows from an exact sum over the whole batch, as floats.
+		ofShard := func(sums tensor) tensor {
 			return l.fromUnits(l.dynamicSlice(l.reshape(sums, rows, sums.size()/rows), first, f.shardRows))
 		}
 		y, back, err := l.layers(f.network.Head, l.featureMaps(x, f.shardRows))
@@ -281,13 +297,13 @@ func (f *fusion) backwardHead(c *comparison, shard int, maps handle, mixup mixup
 			s.err = err
 			return nil
 		}
-		dMaps := back(l.reshape(shardRows(byEmbeddings), y.dims...))
+		dMaps := back(l.reshape(ofShard(byEmbeddings), y.dims...))
 		results := append([]tensor{l.flatFloats(l.channelsFirst(dMaps))}, l.headGradient()...)
 		for i, r := range results {
 			results[i] = l.do("add", r, byMixes[i])
 		}
 		if f.crossesShards() {
-			results[0] = l.do("add", results[0], l.flatFloats(shardRows(byPartners)))
+			results[0] = l.do("add", results[0], l.flatFloats(ofShard(byPartners)))
 		}
 		return results
 	})
@@ -307,10 +323,11 @@ func (f *fusion) backwardHead(c *comparison, shard int, maps handle, mixup mixup
 // [n x m][1][1][channels]. Arrays of two have the side of a, and then the side of b.
 func (l *lowering) poolMixes(p *mixpool.Pooling, a, b, lambda tensor) (tensor, func(dy tensor) (da, db tensor)) {
 	n, m, channels := a.dims[0], b.dims[0], p.Channels()
-	linear, withMax := p.Parts()
+	linear, withMax := p.Parts() // The linear part commutes with mixing, so it pools each side only once.
 	pairs, sides := tensor{dims: []int{n, m, channels}}, [2]tensor{a, b}
 	weights := [2]tensor{lambda, l.do("subtract", l.constant(lambda, 1), lambda)}
-	// mix returns the mixes of x, with the dimensions of like. The two dimensions of the pairs come first.
+	// mix returns the mixes of x, with the dimensions of like. The two dimensions of the pairs come first, and rest says which
+	// dimensions of like the further ones of x become.
 	mix := func(like tensor, x [2]tensor, rest ...int) tensor {
 		for i := range x {
 			x[i] = l.do("multiply", l.broadcast(weights[i], like, 0, 1), l.broadcast(x[i], like, append([]int{i}, rest...)...))
@@ -326,7 +343,7 @@ func (l *lowering) poolMixes(p *mixpool.Pooling, a, b, lambda tensor) (tensor, f
 	}
 	y := mix(pairs, pooled, 2)
 	perPixel := tensor{dims: []int{n, m, flat[0].dims[1], channels}} // [n][m][pixels][channels]
-	var position tensor
+	var position tensor                                              // [n][m][channels]: the pixel with the maximum
 	if withMax {
 		var largest tensor
 		largest, position = l.argmax(mix(perPixel, flat, 2, 3), 2)
@@ -361,16 +378,21 @@ func (l *lowering) linearPart(linear model.PoolTokens, x tensor) (tensor, backwa
 // ordered as the floats are, and that have the position in their lowest bits.
 func (b *builder) argmax(x tensor, over int) (largest, position tensor) {
 	// The position is stored as last minus its index, so that the first of equal values has the largest key.
-	const bits, last = 24, 1<<24 - 1
+	const positionBits, last = 24, 1<<24 - 1
 	integer := func(like tensor, v int64) tensor { return b.literal(like, fmt.Sprint(v)) }
-	ordered := func(x tensor) tensor { // this mapping is its own inverse
+	// ordered turns the bits of a float into an integer of the same order: it flips all but the sign bit of a negative number. This
+	// mapping is its own inverse.
+	ordered := func(x tensor) tensor {
 		return b.do("xor", x, b.do("and", b.do("shift_right_arithmetic", x, integer(x, 31)), integer(x, math.MaxInt32)))
 	}
 	keys := b.convert("i64", ordered(b.op("bitcast_convert", "", "i32", x.dims, x)))
-	keys = b.do("or", b.do("shift_left", keys, integer(keys, bits)), b.do("subtract", integer(keys, last), b.convert("i64", b.iota(x, over))))
+	keys = b.do("or", b.do("shift_left", keys, integer(keys, positionBits)), b.do("subtract", integer(keys, last), b.convert("i64", b.iota(x, over))))
 	keys = b.reduce("maximum", keys, b.literal(tensor{dtype: "i64"}, fmt.Sprint(int64(math.MinInt64))), over)
-	largest = ordered(b.convert("i32", b.do("shift_right_arithmetic", keys, integer(keys, bits))))
-	return b.op("bitcast_convert", "", "f32", largest.dims, largest), b.convert("i32", b.do("subtract", integer(keys, last), b.do("and", keys, integer(keys, last))))
+	// The largest key is split into its float and its position again.
+	floatBits := ordered(b.convert("i32", b.do("shift_right_arithmetic", keys, integer(keys, positionBits))))
+	largest = b.op("bitcast_convert", "", "f32", floatBits.dims, floatBits)
+	position = b.convert("i32", b.do("subtract", integer(keys, last), b.do("and", keys, integer(keys, last))))
+	return largest, position
 }
 
 // gatherShardsProgram returns the program that joins the shards of all devices in the order of the batch. The shards were dealt to the
@@ -383,6 +405,7 @@ func gatherShardsProgram(size, perDevice, devices int) program {
 	}
 	x := b.concat(0, shards...)
 	if devices > 1 {
+		// The gathered shards are in the order [device][round], and the batch has them as [round][device].
 		x = b.transpose(b.reshape(b.allGather(x, devices), devices, perDevice, size), 1, 0, 2)
 	}
 	return b.program(b.reshape(x, x.size()))

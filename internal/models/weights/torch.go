@@ -14,7 +14,8 @@ type torchFile struct {
 	fill func(wanted []*storage) error // reads the data of storages
 }
 
-// readTorch reads the state dict of a file.
+// readTorch reads the state dict of a file. open runs the pickle of one of PyTorch's formats, zip or stream. A storage is a block of
+// values that tensors are views of, and only the storages of the state dict are read.
 func readTorch(open func(r *io.SectionReader) (torchFile, error), r *io.SectionReader) ([]checkpoint.Tensor, error) {
 	file, err := open(r)
 	if err != nil {
@@ -25,7 +26,7 @@ func readTorch(open func(r *io.SectionReader) (torchFile, error), r *io.SectionR
 		return nil, err
 	}
 	var wanted []*storage
-	bytesLeft := r.Size()
+	bytesLeft := r.Size() // The storages together cannot be larger than the file.
 	for _, t := range tensors {
 		if s := t.storage; !s.wanted {
 			s.wanted = true
@@ -57,7 +58,7 @@ func (s storages) persistent(id any) (any, error) {
 	if len(fields) < 5 || fields[0] != "storage" {
 		return nil, fmt.Errorf("a reference to something that is no storage")
 	}
-	name, _ := fields[1].(class)
+	name, _ := fields[1].(class) // such as torch.FloatStorage, which gives the type of the values
 	k := kinds[strings.TrimPrefix(strings.TrimPrefix(string(name), "torch."), "cuda.")]
 	if k == nil {
 		return name, nil // tensors of an unknown storage class stay unknown, too
@@ -70,13 +71,15 @@ func (s storages) persistent(id any) (any, error) {
 	if s[key] == nil {
 		s[key] = &storage{kind: k, key: key, size: size}
 	}
-	if s[key].kind != k || s[key].size != size || len(fields) > 5 && fields[5] != nil {
+	isView := len(fields) > 5 && fields[5] != nil // Early versions of PyTorch could describe a view of the storage in place of None.
+	if s[key].kind != k || s[key].size != size || isView {
 		return nil, fmt.Errorf("storage %.40q is referred to in two ways", key)
 	}
 	return s[key], nil
 }
 
 // call implements the Python classes and functions that tensors are pickled with. Calling any other only returns its name.
+// Missing arguments cause a panic here or in newDict, which unpickle turns into an error.
 func call(function any, arguments []any) (any, error) {
 	switch function {
 	case class("collections.OrderedDict"):
@@ -85,7 +88,7 @@ func call(function any, arguments []any) (any, error) {
 		return rebuildTensor(arguments)
 	case class("torch._utils._rebuild_parameter"), class("torch._utils._rebuild_parameter_with_state"),
 		class("torch.nn.parameter.Parameter"), class("torch.autograd.variable.Variable"), class("torch.Size"):
-		return arguments[0], nil
+		return arguments[0], nil // These only wrap their first argument.
 	}
 	return function, nil
 }

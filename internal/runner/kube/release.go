@@ -31,11 +31,11 @@ func (s *Submission) failed() bool {
 
 // releaseClaim deletes this command's ended Jobs on its own claim, and then the claim, unless other Jobs or unfetched runs need it.
 func (s *Submission) releaseClaim(ctx context.Context) error {
-	end, err := s.takeTurn(ctx, s.key())
+	endTurn, err := s.takeTurn(ctx, s.key()) // locks out other commands with the same claim
 	if err != nil {
 		return err
 	}
-	defer end()
+	defer endTurn()
 	defer s.dismissFetcher(ctx)
 	if s.failed() {
 		return nil
@@ -47,12 +47,14 @@ func (s *Submission) releaseClaim(ctx context.Context) error {
 	var endedJobs []string // of this command
 	var otherJobs []object // all further Jobs that mount the claim
 	for _, o := range jobs {
+		if !o.mounts(s.claim) {
+			continue
+		}
 		ended, _ := o.outcome()
-		switch {
-		case !o.mounts(s.claim):
-		case ended && slices.ContainsFunc(s.allJobs, o.writes):
+		// A Job is this command's if it writes the output of one of the command's Jobs.
+		if ended && slices.ContainsFunc(s.allJobs, o.writes) {
 			endedJobs = append(endedJobs, o.Metadata.Name)
-		default:
+		} else {
 			otherJobs = append(otherJobs, o)
 		}
 	}
@@ -94,8 +96,8 @@ func (s *Submission) dismissFetcher(ctx context.Context) {
 type objectScope int
 
 const (
-	madeSoFar objectScope = iota
-	madeOrPlanned
+	madeSoFar     objectScope = iota // those that exist in the cluster
+	madeOrPlanned                    // also those that the command has yet to make
 )
 
 // jobsLeft names the command's Jobs, and all others that keep its claim from being deleted.
@@ -137,7 +139,11 @@ func (s *Submission) Left(ctx context.Context) []event.Event {
 		sentences = append(sentences, fmt.Sprintf("%d Job(s), which Kubernetes deletes a day after their end", jobs))
 	}
 	if s.claimExists {
-		sentences = append(sentences, "the claim "+strings.TrimSuffix(s.claim+" of "+s.capacity, " of ")+", from which a repeated command continues")
+		claim := s.claim
+		if s.capacity != "" {
+			claim += " of " + s.capacity
+		}
+		sentences = append(sentences, "the claim "+claim+", from which a repeated command continues")
 	} else if s.claimKeptFiles {
 		sentences = append(sentences, "the files of the deleted claim "+s.claim+" if its storage class keeps them, since the image is too old to delete them")
 	}
@@ -151,7 +157,7 @@ func (s *Submission) Left(ctx context.Context) []event.Event {
 	if objects := s.objects(madeSoFar); len(objects) > 0 {
 		left = append(left, event.Field("to delete", deletion(ctx, s.Namespace, objects)))
 	}
-	if s.claimExists && s.capacity != "" {
+	if s.claimExists && s.capacity != "" { // The capacity is known once the claim has a volume.
 		left = append(left, event.Notice("EFS, and a class with the reclaim policy Retain, keep the files of a claim that is deleted in this way."))
 	}
 	return left

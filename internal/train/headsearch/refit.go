@@ -35,7 +35,7 @@ func (s *Search) refit(ctx context.Context, c scoring.Candidate, validation []sp
 	if err != nil {
 		return err
 	}
-	if r.Sizes, err = s.project(ctx, fits); err != nil {
+	if r.Sizes, err = s.project(ctx, fits); err != nil { // This may also shorten the heads, so it comes first.
 		return err
 	}
 	r.Tested = fits.head(0)
@@ -52,7 +52,7 @@ func (s *Search) refit(ctx context.Context, c scoring.Candidate, validation []sp
 // planRefits lists the folds of the refits.
 func (s *Search) planRefits(validation []split.Fold) *refits {
 	fits := &refits{folds: []split.Fold{s.usable(s.Plan.Test)}}
-	if s.Refits {
+	if s.Refits { // The delivered head is fitted on more images than the tested one.
 		fits.folds = append(fits.folds, s.usable(split.Fold{Train: s.Plan.Final}))
 	}
 	fits.firstValidation = len(fits.folds)
@@ -65,6 +65,7 @@ func (s *Search) planRefits(validation []split.Fold) *refits {
 	return fits
 }
 
+// hasNewClasses reports whether some queries of a fold are of classes that it does not train on.
 func hasNewClasses(f split.Fold) bool { return f.Known < len(f.Queries) }
 
 // fitHeads fits a candidate on each of fits.folds, and sets fits.heads.
@@ -73,7 +74,8 @@ func (s *Search) fitHeads(ctx context.Context, c scoring.Candidate, fits *refits
 	if c.InnerBlocks {
 		inputs = s.width()
 	}
-	fits.headWidth = s.Dim*inputs + s.Dim
+	fits.headWidth = s.Dim*inputs + s.Dim // the matrix and the bias
+	// Share divides the fits among the workers, and gives each worker all results.
 	fits.heads, err = s.Share(ctx, RefitFits, len(fits.folds), fits.headWidth, func(ctx context.Context, i int, dst []float32) error {
 		// A trained candidate gives a head at each stop, and the last one stays in dst.
 		return s.fit(ctx, c, fits.folds[i].Train, func(h Head) error {
@@ -87,6 +89,9 @@ func (s *Search) fitHeads(ctx context.Context, c scoring.Candidate, fits *refits
 	return err
 }
 
+// allThreads is the number of threads that stands for all cores, in the searches below.
+const allThreads = 0
+
 // calibrate sets the threshold for "unknown" from the queries of the validation folds, and from the impostors of the open-set folds.
 // It also collects in r.Strangers the test queries of the classes that the open-set folds hold out.
 func (s *Search) calibrate(ctx context.Context, fits *refits, r *Result) error {
@@ -98,14 +103,15 @@ func (s *Search) calibrate(ctx context.Context, fits *refits, r *Result) error {
 		if err != nil {
 			return err
 		}
-		if err := searches.Add(ctx, queries, gallery, fold.Known, 0); err != nil {
+		if err := searches.Add(ctx, queries, gallery, fold.Known, allThreads); err != nil {
 			return err
 		}
 	}
 	for i := fits.firstOpenSet; i < len(fits.folds); i++ {
 		fold, h := fits.folds[i], fits.head(i)
 		validationErr := s.addStrangers(ctx, &searches, h, fold, fold.Queries)
-		testErr := s.addStrangers(ctx, &r.Strangers, h, fold, s.Plan.Test.Queries[:s.Plan.Test.Known])
+		knownTestQueries := s.Plan.Test.Queries[:s.Plan.Test.Known]
+		testErr := s.addStrangers(ctx, &r.Strangers, h, fold, knownTestQueries)
 		if err := errors.Join(validationErr, testErr); err != nil {
 			return err
 		}
@@ -118,24 +124,25 @@ func (s *Search) calibrate(ctx context.Context, fits *refits, r *Result) error {
 
 // dropUselessThreshold removes a threshold that accepts most impostors among the test images. Test images never change a threshold's value.
 func (s *Search) dropUselessThreshold(ctx context.Context, r *Result) error {
-	strangers := r.Strangers
-	// If the test has new classes, their queries are the impostors, and r.Strangers is emptied.
+	// The impostors are those that calibrate has collected. If the test has new classes, their queries are the impostors instead,
+	// and the result does not need the collected ones.
+	impostors := r.Strangers
 	if test := s.Plan.Test; hasNewClasses(test) {
 		r.Strangers = evaluate.Searches{Rule: s.Prediction}
-		strangers = evaluate.Searches{Rule: s.Prediction}
+		impostors = evaluate.Searches{Rule: s.Prediction}
 		queries, gallery, err := s.embed(ctx, r.Tested, test)
 		if err != nil {
 			return err
 		}
 		ofNewClasses := evaluate.Part(queries, test.Known, queries.Len())
-		if err := strangers.AddStrangers(ctx, ofNewClasses, gallery, 0); err != nil {
+		if err := impostors.AddStrangers(ctx, ofNewClasses, gallery, allThreads); err != nil {
 			return err
 		}
 	}
 	if r.Threshold == nil {
 		return nil
 	}
-	accepted := strangers.Effect(r.Threshold.Threshold).Accepted
+	accepted := impostors.Effect(r.Threshold.Threshold).Accepted
 	if accepted.Share() > evaluate.MostAccepted {
 		r.Threshold = nil
 		r.NoThreshold = fmt.Sprintf("the one that validation calibrated accepts %v impostors among the test images", accepted)
@@ -143,8 +150,8 @@ func (s *Search) dropUselessThreshold(ctx context.Context, r *Result) error {
 	return nil
 }
 
-// addStrangers adds impostor searches to dst. The queries are those of images whose classes the fold holds out. The gallery is the
-// fold's training images.
+// addStrangers adds impostor searches to dst. Of the given images, the queries are those whose classes the fold holds out. The
+// gallery is the fold's training images.
 func (s *Search) addStrangers(ctx context.Context, dst *evaluate.Searches, h Head, fold split.Fold, images []int) error {
 	heldOut := map[int]bool{}
 	for _, i := range fold.Queries[fold.Known:] {
@@ -160,7 +167,7 @@ func (s *Search) addStrangers(ctx context.Context, dst *evaluate.Searches, h Hea
 	}
 	s.setPoolLabels(queries.Labels, impostors)
 	s.setPoolLabels(gallery.Labels, fold.Train)
-	return dst.AddStrangers(ctx, queries, gallery, 0)
+	return dst.AddStrangers(ctx, queries, gallery, allThreads)
 }
 
 // setPoolLabels replaces the labels of some images by their classes in the pool, since each fold numbers its classes anew. Negative

@@ -24,20 +24,20 @@ import (
 // with it.
 type Trainer struct {
 	cfg     Config
-	dim     int // dimension of an embedding
-	mode    engine.Mode
+	dim     int         // dimension of an embedding
+	mode    engine.Mode // how batch norm behaves in training: Train or Frozen
 	replica engine.Replica
-	blocks  *engine.Blocks
-	memory  *memory
+	blocks  *engine.Blocks  // the flat arrays of the weights, the statistics and the sums of gradients
+	memory  *memory         // the cross-batch memory
 	sum     *engine.LossSum // the supervised loss
 	semi    *semiSupervised // nil without unlabelled rows
 	sampled *sampledProxies // nil unless proxies are sampled
 	stores  stores
 	trained []engine.Part // the trained parts of the backbone's weights
-	average averages
+	average averages      // the moving averages of the weights (EMA), if the run keeps any
 
 	devices    []engine.Accelerator // the replica's accelerators, if it has any
-	residences map[int]residence    // by the number of own shards
+	residences map[int]residence    // what stays in device memory during a step (residence.go), by the number of own shards
 	ahead      uploadedImages       // images of the next step
 	drawn      *drawnMix            // mixup of the next step
 
@@ -45,11 +45,11 @@ type Trainer struct {
 	interleaves bool             // the replica takes its shards in any order, and can evaluate the loss of some between their forward and backward passes
 
 	// Each step reuses the following buffers, because allocating them would cost more than the work that is done with them.
-	rows      []float32 // embeddings of the global batch
-	exact     []int64   // gradient with respect to rows, summed exactly
-	grads     []float32 // gradient with respect to own rows, as floats
-	mixedRows mixedRows
-	all       allNegatives
+	rows      []float32    // embeddings of the global batch
+	exact     []int64      // gradient with respect to rows, summed exactly
+	grads     []float32    // gradient with respect to own rows, as floats
+	mixedRows mixedRows    // for the mixes of images or feature maps
+	all       allNegatives // for feature mixup with all negatives
 }
 
 // The indices, in engine.Layout.Extra, of what the step itself sums over all workers. The further terms of the loss follow, if any.
@@ -66,6 +66,7 @@ func New(cfg Config) (*Trainer, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}
+	// The two callbacks for progress are optional.
 	if cfg.Phase == nil {
 		cfg.Phase = func(string) {}
 	}
@@ -85,6 +86,7 @@ func New(cfg Config) (*Trainer, error) {
 	if cfg.GradientCache {
 		t.stores = storesIn(cfg.Scratch)
 	}
+	// The order matters: the groups need the blocks, the optimizer needs the groups, and the replica needs all of them.
 	training, err := t.training()
 	if err != nil {
 		return nil, err
@@ -134,7 +136,7 @@ func (t *Trainer) openReplica() (err error) {
 	return nil
 }
 
-// training returns how the replica trains, except for the optimizer's groups.
+// training returns how the replica trains, except for the optimizer's groups. It also creates the losses of t.
 func (t *Trainer) training() (*engine.Training, error) {
 	cfg := &t.cfg
 	loss, err := t.newLoss()
@@ -162,7 +164,7 @@ func (t *Trainer) training() (*engine.Training, error) {
 // the last group.
 func (t *Trainer) groups() []optim.Group {
 	var out []optim.Group
-	stage := model.Backbone
+	lastStage := model.Backbone
 	for _, p := range t.cfg.Network.Params {
 		decay := 0.0
 		if p.Decay {
@@ -172,12 +174,14 @@ func (t *Trainer) groups() []optim.Group {
 		if t.cfg.Rate != nil {
 			rate = t.cfg.Rate(p)
 		}
-		if n := len(out); n > 0 && out[n-1].WeightDecay == decay && out[n-1].LRScale == rate && p.Stage == stage {
-			out[n-1].Hi = p.Offset + p.Size
+		last := len(out) - 1
+		extendsLast := last >= 0 && out[last].WeightDecay == decay && out[last].LRScale == rate && p.Stage == lastStage
+		if extendsLast {
+			out[last].Hi = p.Offset + p.Size
 		} else {
 			out = append(out, optim.Group{Lo: p.Offset, Hi: p.Offset + p.Size, LRScale: rate, WeightDecay: decay})
 		}
-		stage = p.Stage
+		lastStage = p.Stage
 	}
 	if p := t.blocks.Proxies; p.Len() > 0 {
 		out = append(out, optim.Group{Lo: p.Lo, Hi: p.Hi, LRScale: t.cfg.ProxyRate, WeightDecay: t.cfg.Decay})
@@ -209,11 +213,11 @@ func (t *Trainer) Initialize() error {
 			proxies[c*t.dim+i] = float32(std * r.Norm())
 		}
 	})
-	b.Version++
-	if !t.cfg.Orthogonal && !startsOrthonormal(t.cfg.Network) {
-		return nil
+	b.Version++ // The replica must load the weights again.
+	if t.cfg.Orthogonal || startsOrthonormal(t.cfg.Network) {
+		return t.retract(b.Weights)
 	}
-	return t.retract(b.Weights)
+	return nil
 }
 
 // startsOrthonormal reports whether the embedding layer begins with orthonormal weights. It does in a transformer and where the
@@ -273,7 +277,7 @@ func (t *Trainer) State() (State, error) {
 	}, err
 }
 
-// Written must be called after State has been written to, before anything else.
+// Written makes the replica load the state again. It must be called after State has been written to, before anything else.
 func (t *Trainer) Written() { t.blocks.Version++ }
 
 // Replica returns the replica, which embeds images with the current weights.
@@ -295,6 +299,7 @@ type stores struct {
 	incoming rowstore.Store // rows of other workers on their way to the accelerators, in place of all of the above; never a file
 }
 
+// storesIn returns stores that keep their rows in files in dir.
 func storesIn(dir string) stores {
 	s := rowstore.Store{Dir: dir}
 	return stores{own: s, others: s, mapGrads: s, mixGrads: s}
