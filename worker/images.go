@@ -16,15 +16,18 @@ import (
 // All workers must have the same images, not only the same file names. They compare content hashes when they meet, and checkpoints
 // store the hashes for workers that continue a run (dataset.Files explains the method and its cost). A worker hashes its images in
 // the background, or before it joins if it continues from a checkpoint of other files.
+//
+// The type imageHashes holds each hash as two floats, so that checkpoints and collectives can carry it. The import phase is the package
+// that shows progress.
 
 // imageFiles is what a worker knows of the image files of its dataset, above all their content hashes.
 type imageFiles struct {
 	*dataset.Files
 	ctx         context.Context // ends with the worker, and when it is asked to stop
 	cancel      context.CancelFunc
-	hashPass    *hashPass    // hashPass is nil until a pass has begun.
-	hashedCount atomic.Int64 // files hashed so far; counts as progress
-	working     sync.WaitGroup
+	hashPass    *hashPass          // hashPass is nil until a pass has begun.
+	hashedCount atomic.Int64       // files hashed so far; counts as progress
+	working     sync.WaitGroup     // the goroutines in the background, for which close waits
 	show        func(phase.Status) // shows the progress of hashing while a caller waits for it
 
 	hasHashedBefore bool          // Hashing has begun before, so a later pass covers few files, or concerns this worker alone.
@@ -49,9 +52,11 @@ func (c *Config) openImages(ctx context.Context) (err error) {
 		// The plan of a head search has the files' hashes already, and the context passes them on.
 		ctx = filehash.With(ctx, c.Plan.Hashes)
 	}
-	if c.Data, err = c.Data.With(c.Recipe.Data.Delivery(c.Recipe.Seed)); err == nil {
-		c.Data, c.images.Files, err = dataset.NewFiles(phase.With(ctx, c.images.show), c.Data)
+	c.Data, err = c.Data.With(c.Recipe.Data.Delivery(c.Recipe.Seed))
+	if err != nil {
+		return err
 	}
+	c.Data, c.images.Files, err = dataset.NewFiles(phase.With(ctx, c.images.show), c.Data)
 	return err
 }
 
@@ -67,7 +72,8 @@ func (im *imageFiles) begin() *hashPass { return im.beginAfter(func() {}) }
 // beginShared is begin for a run with the given number of workers, which may let one of them hash for all. A head search has its
 // hashes already.
 func (im *imageFiles) beginShared(c *Config, workers int) {
-	if im.hasHashedBefore || workers < 2 || im.Len() < leastShared || c.Plan != nil && c.Plan.Hashes != nil {
+	planHasHashes := c.Plan != nil && c.Plan.Hashes != nil
+	if im.hasHashedBefore || workers < 2 || im.Len() < leastShared || planHasHashes {
 		im.begin()
 		return
 	}
@@ -78,14 +84,14 @@ func (im *imageFiles) beginShared(c *Config, workers int) {
 func (im *imageFiles) beginAfter(first func()) *hashPass {
 	im.hasHashedBefore = true
 	if im.hashPass == nil {
-		r := &hashPass{countAtStart: im.hashedCount.Load(), done: make(chan struct{})}
-		im.hashPass = r
+		pass := &hashPass{countAtStart: im.hashedCount.Load(), done: make(chan struct{})}
+		im.hashPass = pass
 		im.working.Go(func() {
-			defer close(r.done)
+			defer close(pass.done)
 			first()
-			sums, err := im.Sums(im.ctx, func() { im.hashedCount.Add(1) })
-			r.hashes = packHashes(sums)
-			r.err = err
+			hashes, err := im.Sums(im.ctx, func() { im.hashedCount.Add(1) })
+			pass.hashes = packHashes(hashes)
+			pass.err = err
 		})
 	}
 	return im.hashPass
@@ -93,16 +99,16 @@ func (im *imageFiles) beginAfter(first func()) *hashPass {
 
 // hashes waits until all images are hashed, and returns their hashes.
 func (im *imageFiles) hashes(ctx context.Context) (imageHashes, error) {
-	r := im.begin()
+	pass := im.begin()
 	select {
-	case <-r.done:
-		return r.hashes, r.err
+	case <-pass.done:
+		return pass.hashes, pass.err
 	default:
 	}
-	if err := im.await(ctx, r); err != nil {
+	if err := im.await(ctx, pass); err != nil {
 		return nil, err
 	}
-	return r.hashes, nil
+	return pass.hashes, nil
 }
 
 // rehash makes the next pass hash again the files that could not be read, or all files unless keepsHashes is set. No image may be in use.
@@ -117,13 +123,13 @@ func (im *imageFiles) rehash(ctx context.Context, keepsHashes bool) error {
 	return im.Refresh(ctx)
 }
 
-// digest returns a 48-bit hash of all image hashes.
-func digest(sums []float32) uint64 {
-	sum := sha256.Sum256(dtype.Bytes(sums))
+// digest returns a 48-bit hash of all image hashes, which are given as in imageHashes.
+func digest(hashes []float32) uint64 {
+	sum := sha256.Sum256(dtype.Bytes(hashes))
 	return binary.LittleEndian.Uint64(sum[:]) >> 16
 }
 
-// differences returns the indices of the images whose hashes differ between two lists.
+// differences returns the indices of the images whose hashes differ between two lists, which have two floats for each image.
 func differences(a, b []float32) (at []int) {
 	for i := range len(a) / 2 {
 		if a[2*i] != b[2*i] || a[2*i+1] != b[2*i+1] {

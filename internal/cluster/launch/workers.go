@@ -21,7 +21,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/claim"
 )
 
-// share is the part of a run's workers that this process supervises.
+// share is the part of a run's workers that this process supervises. A worker's slot is its local rank, from first to first+count-1.
 type share struct {
 	count, first int    // number of workers, and the first worker's local rank, which determines its GPU
 	shared       bool   // other processes have workers on this machine
@@ -47,15 +47,15 @@ type workers struct {
 	note      func(event.Event)
 	relayed   sync.Map // the texts that relay has seen
 
-	stop      func() // asks the workers to write a checkpoint and leave; idempotent
-	dismissed chan struct{}
-	cancel    context.CancelFunc // kills the workers
-	done      chan struct{}
+	stop      func()               // asks the workers to write a checkpoint and leave; idempotent
+	dismissed chan struct{}        // closed by stop
+	cancel    context.CancelFunc   // kills the workers
+	done      chan struct{}        // closed when supervise has ended
 	lost      atomic.Pointer[loss] // nil until a worker is lost and not replaced
 	reports   atomic.Int64         // see claim.Holder.Progress
 
 	// The following fields belong to supervise until done is closed.
-	startedCount int
+	startedCount int // workers started so far, with replacements; it numbers their names
 	restarts     int // remaining restarts
 	live         []*process
 	exits        chan *process
@@ -82,40 +82,40 @@ func (w *workers) describe(task *claim.Holder) {
 }
 
 // newWorkers prepares the workers, and begin starts them. note is called from other goroutines.
-func newWorkers(t *Run, c *Cluster, own share, note func(event.Event)) *workers {
-	threads := strconv.Itoa(cmp.Or(t.Recipe.Engine.Threads, min(max(1, t.cores()/own.count), cli.MaxThreads)))
-	engineName := t.Recipe.Engine.Name
+func newWorkers(r *Run, c *Cluster, own share, note func(event.Event)) *workers {
+	threads := strconv.Itoa(cmp.Or(r.Recipe.Engine.Threads, min(max(1, r.cores()/own.count), cli.MaxThreads)))
+	engineName := r.Recipe.Engine.Name
 	// A worker that was given GPUs gets a GPU engine by name, so that it fails rather than falls back to the CPU.
-	if len(t.Cards) > 0 && devices.OnGPU(t.Recipe) {
+	if len(r.Cards) > 0 && devices.OnGPU(r.Recipe) {
 		engineName = engine.ForGPUs(engineName)
 	}
 	w := &workers{
-		share: own, run: t, cluster: c, restarts: t.Restarts, note: note,
+		share: own, run: r, cluster: c, restarts: r.Restarts, note: note,
 		exits: make(chan *process), dismissed: make(chan struct{}), done: make(chan struct{}),
 		args: []string{
-			"worker", "--group", c.group, "--run", string(t.ID), "--data", t.Data, "--out", t.Stored.Address(t.Out),
+			"worker", "--group", c.group, "--run", string(r.ID), "--data", r.Data, "--out", r.Stored.Address(r.Out),
 			"--threads", threads, "--engine", engineName, "--address", "", // or METRIX_ENGINE and METRIX_ADDRESS would count
-			"--timeout", t.Timeout.String(), "--checkpoint-every", t.CheckpointEvery.String(),
+			"--timeout", r.Timeout.String(), "--checkpoint-every", r.CheckpointEvery.String(),
 		},
 		env: []string{"OMP_NUM_THREADS=" + threads, "METRIX_NATS=" + c.url}, // the URL may hold a token, and any user can read arguments
 	}
-	if t.Stored != nil {
-		w.args = append(w.args, "--scratch", t.Stored.Scratch())
+	if r.Stored != nil {
+		w.args = append(w.args, "--scratch", r.Stored.Scratch())
 	}
 	// A number of devices that comes only from a default (JoinsGPUs) is passed on only if the recipe trains on GPUs.
-	if t.Devices != "" && (!t.JoinsGPUs || devices.OnGPU(t.Recipe)) {
-		w.args = append(w.args, "--devices", t.Devices)
+	if r.Devices != "" && (!r.JoinsGPUs || devices.OnGPU(r.Recipe)) {
+		w.args = append(w.args, "--devices", r.Devices)
 	}
-	if t.GPUsPerWorker > 1 && os.Getenv(envWeight) == "" {
-		w.env = append(w.env, envWeight+"="+strconv.Itoa(t.GPUsPerWorker))
+	if r.GPUsPerWorker > 1 && os.Getenv(envWeight) == "" {
+		w.env = append(w.env, envWeight+"="+strconv.Itoa(r.GPUsPerWorker))
 	}
-	if t.Insecure {
+	if r.Insecure {
 		w.args = append(w.args, "--insecure")
 	}
-	if t.Transport != "" {
-		w.args = append(w.args, "--transport", string(t.Transport))
+	if r.Transport != "" {
+		w.args = append(w.args, "--transport", string(r.Transport))
 	}
-	if interfaceName := nccl.OnlyInterface(t.NCCLInterface); interfaceName != "" {
+	if interfaceName := nccl.OnlyInterface(r.NCCLInterface); interfaceName != "" {
 		w.env = append(w.env, nccl.EnvInterface+"="+interfaceName)
 	}
 	w.stop = sync.OnceFunc(func() { close(w.dismissed) })
@@ -127,16 +127,18 @@ func newWorkers(t *Run, c *Cluster, own share, note func(event.Event)) *workers 
 func (w *workers) start(slot int) error {
 	name := fmt.Sprintf("%sworker-%d", w.name, w.startedCount)
 	env := slices.Clone(w.env)
-	// The worker derives its GPU from its local rank. FirstGPUs names the GPU instead, and the placement (gpus.go) overrides both.
+	inShare := slot - w.first // the worker's index among those of this process
+	// The worker derives its GPU from its local rank. Cards, the GPUs that the run was given, take the place of the slot in that rank.
+	// FirstGPUs names the GPU instead, and the placement (gpus.go) overrides both.
 	if cards := w.run.Cards; len(cards) > 0 {
-		env = append(env, devices.LocalRank+"="+strconv.Itoa(cards[(slot-w.first)%len(cards)]))
+		env = append(env, devices.LocalRank+"="+strconv.Itoa(cards[inShare%len(cards)]))
 	} else if w.count > 1 || w.shared {
 		env = append(env, devices.LocalRank+"="+strconv.Itoa(slot))
 	}
-	if first := w.run.FirstGPUs; len(first) > 0 && os.Getenv(envDevice) == "" {
-		env = append(env, envDevice+"="+strconv.Itoa(first[(slot-w.first)%len(first)]))
+	if gpus := w.run.FirstGPUs; len(gpus) > 0 && os.Getenv(envDevice) == "" {
+		env = append(env, envDevice+"="+strconv.Itoa(gpus[inShare%len(gpus)]))
 	}
-	env = append(env, w.run.placement.env(slot-w.first, w.count)...) // the last value of a variable counts
+	env = append(env, w.run.placement.env(inShare, w.count)...) // the last value of a variable counts
 	if addr := nextAddress(os.Getenv(envHTTP), w.port(slot)); addr != "" {
 		env = append(env, envHTTP+"="+addr)
 	}
@@ -165,11 +167,14 @@ func (w *workers) relay(e event.Event) {
 		return
 	}
 	_, isRepeated := w.relayed.LoadOrStore(e.Text, true)
+	if isRepeated || slices.Contains(w.run.Shown, e.Text) {
+		return
+	}
+	adviceCodes := []event.Code{event.GPUProblem, event.WrongPeerCopy, event.WrongSum, event.FasterNetwork, event.SlowTransport}
 	// Advice, warnings and events with a topic come from every task. The remaining events describe the devices and the network, which
 	// only the leading task shows (see quiet).
 	switch {
-	case isRepeated || slices.Contains(w.run.Shown, e.Text):
-	case slices.Contains([]event.Code{event.GPUProblem, event.WrongPeerCopy, event.WrongSum, event.FasterNetwork, event.SlowTransport}, e.Code):
+	case slices.Contains(adviceCodes, e.Code):
 		w.note(event.Advice(e.Text))
 	case e.Code == event.Telemetry:
 		w.note(event.Warn(e.Text))
@@ -178,6 +183,7 @@ func (w *workers) relay(e event.Event) {
 	case e.Topic != "":
 		w.note(e)
 	case w.quiet:
+		return
 	case e.Code == event.Network, e.Code == event.Bandwidth:
 		w.note(event.About("network", e.Text))
 	default:

@@ -31,18 +31,22 @@ func (j Job) SharesCommands() bool { return j.Launcher == Slurm && j.Size > 1 &&
 // Each call keeps a request alive in a hidden folder below dir. The lowest rank runs the command, and answers each request on its own, so
 // that no later call finds an old answer. A task that sees no live lower rank runs the command too. So every task gets a result, also if
 // tasks die, have their own arguments, or do not share dir.
+//
+// The request of rank 3 is the file DIR/.metrix-once-HASH/3.RANDOM, and its answer is 3.RANDOM.answer beside it. HASH covers the job and
+// the command.
 func (j Job) Once(ctx context.Context, dir string, command []string, run func() []byte) []byte {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q", j.ID, command))
 	r := request{rank: j.Rank, folder: filepath.Join(dir, fmt.Sprintf(".metrix-once-%.8x", sum[:]))}
 	r.path = filepath.Join(r.folder, fmt.Sprintf("%d.%s", j.Rank, rand.Text()))
-	defer r.keepAlive(ctx)()
-	deadline := time.Now().Add(skew)
+	withdraw := r.keepAlive(ctx)
+	defer withdraw()
+	deadline := time.Now().Add(skew) // All other tasks should have made their requests by then.
 	if answer := r.awaitAnswer(ctx, deadline); answer != nil {
 		return answer
 	}
 	answer := run()
 	// Higher ranks may start late, so their requests are answered until all have an answer or the deadline has passed.
-	answered := map[string]bool{}
+	answered := map[string]bool{} // the requests that this call has tried to answer, and whether it has succeeded
 	poll(ctx, oncePoll, func() bool {
 		_, higher := r.others()
 		for _, path := range higher {
@@ -60,7 +64,7 @@ func (j Job) Once(ctx context.Context, dir string, command []string, run func() 
 
 const answerSuffix = ".answer"
 
-// request is the file of one call of Once. Whatever fails with it, the task runs the command itself.
+// request is the file of one call of Once. Errors with it are ignored, since a task that gets no answer runs the command itself.
 type request struct {
 	rank         int
 	folder, path string
@@ -92,8 +96,11 @@ func (r request) others() (lower, higher []string) {
 	for _, e := range entries {
 		number, _, _ := strings.Cut(e.Name(), ".")
 		rank, err := strconv.Atoi(number)
-		switch path := filepath.Join(r.folder, e.Name()); {
-		case err != nil, strings.HasSuffix(path, answerSuffix):
+		path := filepath.Join(r.folder, e.Name())
+		if err != nil || strings.HasSuffix(path, answerSuffix) { // The file is no request.
+			continue
+		}
+		switch {
 		case rank < r.rank:
 			lower = append(lower, path)
 		case rank > r.rank:
@@ -118,7 +125,7 @@ func (r request) awaitAnswer(ctx context.Context, deadline time.Time) (answer []
 			}
 		}
 		answer, _ = os.ReadFile(disk.Fresh(r.path + answerSuffix))
-		isLowestRank := r.rank == 0 || len(lower) == 0 && time.Now().After(deadline)
+		isLowestRank := r.rank == 0 || (len(lower) == 0 && time.Now().After(deadline))
 		return answer != nil || isLowestRank || time.Since(lastSignOfLife) > onceSilence
 	})
 	return answer

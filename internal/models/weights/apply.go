@@ -43,10 +43,11 @@ func (r Report) String() string {
 //
 // With nil blocks it only compares names and shapes. Otherwise it panics if a block is shorter than the network needs.
 func Apply(network *model.Network, params, buffers []float32, tensors []checkpoint.Tensor) (Report, error) {
-	switch {
-	case network == nil:
+	if network == nil {
 		return Report{}, fmt.Errorf("weights: %w", errNoNetwork)
+	}
 	// The tensors first get metrix's names, by the kind of network. A network with tokens is a vision transformer.
+	switch {
 	case network.Tokens:
 		var err error
 		tensors, err = transformer(network, tensors)
@@ -70,6 +71,7 @@ func Apply(network *model.Network, params, buffers []float32, tensors []checkpoi
 			a.ignore(t.Name)
 		}
 	}
+	// This may drop the stored embedding layer, so it precedes the question whether the network keeps its own.
 	a.matchInnerBlocks(network)
 	a.report.Kept = a.keepsEmbedding(network)
 	for _, p := range network.Params {
@@ -220,10 +222,12 @@ func (a *applier) keepsEmbedding(network *model.Network) bool {
 	if len(storedDims) == 0 {
 		return hasLayer
 	}
-	return len(storedDims) == 2 && storedDims[0] == storedDims[1] && storedDims[0] != network.Dim
+	hasWeightAndBias := len(storedDims) == 2 && storedDims[0] == storedDims[1]
+	return hasWeightAndBias && storedDims[0] != network.Dim
 }
 
-// isOptional reports whether a parameter may be missing from the tensors. It then keeps its initial values.
+// isOptional reports whether a parameter may be missing from the tensors. It then keeps its initial values. These parameters are those
+// of LoRA adapters, the exponent of GeM pooling, and those of the embedding's norm.
 func isOptional(name string) bool {
 	return strings.Contains(name, ".lora_") || name == "pool.p" || root(name) == "embedding_norm"
 }
@@ -232,8 +236,10 @@ func isOptional(name string) bool {
 func (a *applier) want(p model.Param, block []float32) {
 	t, ok := a.byName[p.Name]
 	delete(a.byName, p.Name)
+	if !ok && isOptional(p.Name) {
+		return
+	}
 	switch {
-	case !ok && isOptional(p.Name):
 	case !ok:
 		a.missing = append(a.missing, p.Name)
 	case !slices.Equal(t.Shape, p.Shape) || len(t.Data) != p.Size:

@@ -19,13 +19,15 @@ func listTar(in io.Reader, position func() int64, take func(m memberInfo, conten
 	end := int64(0)                 // the offset at which the last member's content ends
 	for {
 		h, err := headers.Next()
-		if err == io.EOF && position() >= end+tarBlock { // Without the end marker, the file was cut between two members.
+		// A whole file ends in a marker of zero blocks. An EOF before the first of them means that the file was cut between two members,
+		// and is reported as damage below.
+		if err == io.EOF && position() >= end+tarBlock {
 			return list, nil
 		}
 		if err != nil && !errors.Is(err, tar.ErrInsecurePath) { // members.add refuses such a path, and names the member.
 			return nil, damaged(err)
 		}
-		end = position()
+		end = position() // The content begins here, and the cases below add its size.
 		name := strings.TrimPrefix(withSlashes(h.Name), "./")
 		target, linked := indexOfName[path.Clean(h.Linkname)]
 		var m memberInfo
@@ -58,7 +60,8 @@ func listTar(in io.Reader, position func() int64, take func(m memberInfo, conten
 	}
 }
 
-// keepLabel puts a short label file into the list, so that it needs no read of its own.
+// keepLabel puts a short label file into the list, so that it needs no read of its own. It is a function take for listTar, which
+// gives the entry its name.
 func keepLabel(m memberInfo, content io.Reader) (memberInfo, error) {
 	if m.size > tarBlock || !slices.Contains([]string{".cls", ".json", ".txt"}, path.Ext(m.name)) {
 		return m, nil
@@ -94,37 +97,38 @@ type headerReader struct {
 	advance func(kib int)
 }
 
-func (s *headerReader) Read(p []byte) (int, error) {
-	if err := s.scan.Err(); err != nil {
+func (r *headerReader) Read(p []byte) (int, error) {
+	if err := r.scan.Err(); err != nil {
 		return 0, err
 	}
-	if len(s.unread) == 0 {
-		n, err := s.file.ReadAt(s.buffer[:], s.at)
+	if len(r.unread) == 0 {
+		n, err := r.file.ReadAt(r.buffer[:], r.at)
 		if n == 0 {
 			return 0, err
 		}
-		s.unread = s.buffer[:n]
+		r.unread = r.buffer[:n]
 	}
-	n := copy(p, s.unread)
-	s.skip(int64(n))
+	n := copy(p, r.unread)
+	r.skip(int64(n))
 	return n, nil
 }
 
 // Seek only goes forward from the current position, as package tar does.
-func (s *headerReader) Seek(offset int64, whence int) (int64, error) {
+func (r *headerReader) Seek(offset int64, whence int) (int64, error) {
 	if whence != io.SeekCurrent || offset < 0 {
 		return 0, errors.ErrUnsupported
 	}
-	s.skip(offset)
-	return s.at, nil
+	r.skip(offset)
+	return r.at, nil
 }
 
-func (s *headerReader) skip(n int64) {
-	if kib := (s.at+n)>>10 - s.at>>10; kib > 0 {
-		s.advance(int(kib))
+func (r *headerReader) skip(n int64) {
+	kibBefore, kibAfter := r.at>>10, (r.at+n)>>10
+	if kib := kibAfter - kibBefore; kib > 0 {
+		r.advance(int(kib))
 	}
-	s.at += n
-	s.unread = s.unread[min(n, int64(len(s.unread))):]
+	r.at += n
+	r.unread = r.unread[min(n, int64(len(r.unread))):]
 }
 
-func (s *headerReader) position() int64 { return s.at }
+func (r *headerReader) position() int64 { return r.at }

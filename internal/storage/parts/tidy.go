@@ -10,6 +10,9 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
+// A plan is known by its hash, which is in the names of its files. Manifest.ID is the hash of the plan that was published, and not a
+// Job.ID. A job with a Published function has temporary parts: it publishes its result elsewhere, such as in one joined file.
+
 // Tidy repeats the cleanup of a published job, whose task may have been killed before cleaning up. One task should call it.
 func (j Job) Tidy(ctx context.Context) {
 	f, err := Open(ctx, j.Address)
@@ -24,7 +27,7 @@ func (j Job) Tidy(ctx context.Context) {
 
 // publishedManifest returns the manifest that says what is garbage, or nil if it cannot be read.
 func (j Job) publishedManifest(ctx context.Context, f *Folder) *Manifest {
-	// Such a job publishes its result elsewhere and writes no manifest, so a stand-in names its plan.
+	// A job with temporary parts writes no manifest, so a stand-in names its plan.
 	if j.Published != nil {
 		return &Manifest{ID: j.hash()}
 	}
@@ -61,12 +64,15 @@ func (j Job) findGarbage(ctx context.Context, f *Folder, m *Manifest) (garbage, 
 	// If the result is published elsewhere, the job's own parts are garbage too.
 	temporary := j.Published != nil
 	for _, name := range names {
-		e, ok := parseEntry(name)
+		e, isOfAPlan := parseEntry(name) // e is zero for any other file.
+		isPartOfResult := e.hash == m.ID && e.kind == partFile && !temporary
+		if isPartOfResult {
+			continue
+		}
 		switch {
-		case e.hash == m.ID && e.kind == partFile && !temporary: // The parts of the result stay.
-		case ok && (e.hash == m.ID || slices.Contains(m.Obsolete, e.hash)): // These are other files of this plan, or of obsolete ones.
+		case isOfAPlan && (e.hash == m.ID || slices.Contains(m.Obsolete, e.hash)): // These are other files of this plan, or of obsolete ones.
 			garbage = append(garbage, name)
-		case !ok && disk.Unfinished(name), strings.HasPrefix(name, bucket.ProbePrefix): // An interrupted write or probe has left the file.
+		case !isOfAPlan && disk.Unfinished(name), strings.HasPrefix(name, bucket.ProbePrefix): // An interrupted write or probe has left the file.
 			garbage = append(garbage, name)
 		case temporary && (name == ManifestName || name == onceName): // Earlier releases have left these files.
 			garbage = append(garbage, name)
@@ -74,6 +80,7 @@ func (j Job) findGarbage(ctx context.Context, f *Folder, m *Manifest) (garbage, 
 			doubtful = append(doubtful, name)
 		}
 	}
+	// A job with temporary parts commits no manifest, so no late commit can arrive.
 	if temporary || len(garbage) == 0 {
 		return garbage, doubtful, nil
 	}
@@ -97,7 +104,8 @@ func (f *Folder) checkNoLateCommit(ctx context.Context, m *Manifest, names []str
 func (w *work) tidyRecent(ctx context.Context) {
 	var garbage []string
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(w.recentFiles))) {
-		if e, _ := parseEntry(name); e.kind == markFile || w.Published != nil || w.isObsolete(ctx, name) {
+		temporary := w.Published != nil
+		if e, _ := parseEntry(name); e.kind == markFile || temporary || w.isObsolete(ctx, name) {
 			garbage = append(garbage, name)
 		}
 	}
