@@ -13,11 +13,11 @@ import (
 // phases accumulates the time that each part of a step takes. Waiting for other workers is part of the communication phases; the
 // statistics of allreduce.Ring say which rank was waited for.
 type phases struct {
-	total   map[string]time.Duration
+	total   map[string]time.Duration // the time of each phase, by its name
 	earlier map[string]time.Duration // the totals as this generation began
-	started time.Time
-	hist    metric.Float64Histogram
-	trace   context.Context // trace context of the current step, the parent of the phases' spans
+	started time.Time                // when the current phase began
+	hist    metric.Float64Histogram  // receives each duration, for the metrics
+	trace   context.Context          // trace context of the current step, the parent of the phases' spans
 }
 
 func newPhases(hist metric.Float64Histogram) *phases {
@@ -27,7 +27,8 @@ func newPhases(hist metric.Float64Histogram) *phases {
 // start begins the clock of the next phase.
 func (p *phases) start() { p.started = time.Now() }
 
-// done adds the time since the last start or done to the phase name.
+// done adds the time since the last start or done to the named phase, and begins the next phase. If the step is traced, the
+// phase also gets a span.
 func (p *phases) done(name string) {
 	now := time.Now()
 	d := now.Sub(p.started)
@@ -40,11 +41,13 @@ func (p *phases) done(name string) {
 	p.export(name, d)
 }
 
+// export records a duration in the metrics, and not in the totals.
 func (p *phases) export(name string, d time.Duration) {
 	p.hist.Record(context.Background(), d.Seconds(), metric.WithAttributes(attribute.String("phase", name)))
 }
 
-// addBetweenSteps adds time between two steps to a phase.
+// addBetweenSteps adds time between two steps to a phase. It moves started on by as much, so that endPause does not count that
+// time again.
 func (p *phases) addBetweenSteps(name string, d time.Duration) {
 	p.started = p.started.Add(d)
 	p.total[name] += d

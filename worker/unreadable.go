@@ -38,7 +38,8 @@ type imageFailure struct {
 func (f imageFailure) Error() string { return f.text }
 func (f imageFailure) Unwrap() error { return f.error }
 
-// nameImageFirst words the error of an image so that it begins with the file, on which the user can act.
+// nameImageFirst words the error of an image so that it begins with the file, on which the user can act. err must
+// be one for which imageError is not nil.
 func (c *Config) nameImageFirst(err error) error {
 	image := imageError(err)
 	cause, doing := image.Err, "read"
@@ -58,24 +59,28 @@ func (m *member) hasTrained() bool { return m.trainer.generations > 0 }
 // readableAgain reports whether the image of an error can be used again. Once the worker has trained, the image must also have its
 // old content.
 func (m *member) readableAgain(cause error) bool {
-	f, im := imageError(cause), m.cfg.images
+	failure, images := imageError(cause), m.cfg.images
 	if m.hasTrained() {
-		for i := range im.Len() {
-			if im.File(i) == f.File {
-				err := im.Usable(i)
-				return err == nil || imageError(err) != nil && imageError(err).Broken // a broken image was broken before, and is so for all workers
+		for i := range images.Len() {
+			if images.File(i) != failure.File {
+				continue
 			}
+			err := images.Usable(i)
+			// An image that has its old content and cannot be decoded was broken before, and is so for all workers.
+			isOnlyBroken := imageError(err) != nil && imageError(err).Broken
+			return err == nil || isOnlyBroken
 		}
 	}
-	return f.Mended()
+	return failure.Mended()
 }
 
 // sitOut leaves the run until the images can be read again. over says that the run ended first.
 func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error) (over bool, err error) {
-	if m.trainer.step > m.absentAt {
+	if m.trainer.step > m.absentAt { // The worker has completed a step since its last absence.
 		m.absences = 0
 	}
-	pause := min(firstAbsence<<min(m.absences, 10), lastAbsence)
+	const mostDoublings = 10 // These exceed lastAbsence, and cannot overflow.
+	pause := min(firstAbsence<<min(m.absences, mostDoublings), lastAbsence)
 	m.absences++
 	m.absentAt = m.trainer.step
 	m.log.Error("this worker cannot read its images; it leaves the run to the others, and joins again when it can", "host", m.cfg.Host, "next try in", pause, "error", cause)
@@ -91,19 +96,21 @@ func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error)
 		select {
 		case plan, ok := <-plans:
 			switch {
-			case !ok:
+			case !ok: // The plans have ended.
 				return false, m.leave(ctx, ctx.Err())
 			case plan.Phase.Over():
 				return m.ended(plan)
-			case len(plan.Members) > 0:
+			case len(plan.Members) > 0: // Others train on, so this worker must write no checkpoint of its old state.
 				giveUp = nil
 				m.leaveOutput(plan)
 			case giveUp == nil && event.NoImages.In(plan.Reason): // the last member left for the same reason
-				giveUp = time.After(m.strand(ctx, cause))
+				patience := m.strand(ctx, cause) // strand also saves a checkpoint.
+				giveUp = time.After(patience)
 			}
 			continue
-		case <-retries.C:
+		case <-retries.C: // The images are checked below.
 		case <-giveUp:
+			// overdue returns an error once the run has waited for Config.ImageTimeout. Otherwise the images get a last check.
 			if err := m.overdue(cause); err != nil {
 				return true, errors.Join(err, m.cfg.Coordinator.Fail(ctx, m.cfg.Run, err.Error()))
 			}

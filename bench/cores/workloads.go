@@ -34,6 +34,7 @@ func withoutDownload() []string {
 	return []string{`model.pretrained=""`, "model.arch=vit_s14", "model.search=none", "data.fit=crop", "data.size=224", "data.resize=256", "batch.shards=2"}
 }
 
+// noise returns n numbers that are uniform between -2 and 2. The same stream gives the same numbers.
 func noise(n int, stream uint64) []float32 {
 	draw := random.Of(1, random.Test, stream)
 	x := make([]float32, n)
@@ -84,6 +85,7 @@ func trainingStep(ctx context.Context, r *recipe.Recipe, cores int) (*work, erro
 	if err := trainer.Initialize(); err != nil {
 		return nil, err
 	}
+	// The one worker has rank 0, and owns all shards.
 	place := step.NewPlace(ring, 0, []run.Shards{{Count: c.Shards}}, c.Rows/c.Shards)
 	size := c.Network.Input.Size()
 	pixels := make([]byte, c.Rows*size)
@@ -146,12 +148,16 @@ func headSearch(ctx context.Context, _ *recipe.Recipe, cores int) (*work, error)
 		return nil, err
 	}
 	search := &headsearch.Search{Plan: plan, Dim: dim, Inner: []int{dim, dim, dim}, OnlyInner: true, Refits: true}
+	// An image has the pooled features and those of three inner blocks. They are its class's centre plus noise of its own.
+	const featureCount = 4 * dim
+	const firstImageStream = 1000 // the lower streams are for the classes
 	for i, image := range plan.Pool.Images {
-		centre := noise(4*dim, uint64(image.Class))
-		for k, v := range noise(4*dim, uint64(1000+i)) {
+		centre := noise(featureCount, uint64(image.Class))
+		for k, v := range noise(featureCount, uint64(firstImageStream+i)) {
 			search.Features = append(search.Features, centre[k]+3*v)
 		}
 	}
+	// In a run, Share spreads the fits over the workers. Here they all run in this process.
 	search.Share = func(ctx context.Context, _ string, n, width int, fit func(context.Context, int, []float32) error) ([]float32, error) {
 		all := make([]float32, n*width)
 		return all, headsearch.EachFit(ctx, cores, n, func(ctx context.Context, i int) error { return fit(ctx, i, all[i*width:][:width]) })

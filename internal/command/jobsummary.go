@@ -19,6 +19,9 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
+// This file shows how the Kubernetes Jobs of metrix job go, and what they end with. A jobOptions embeds a kube.Submission: Order is
+// what the user has asked for, Runs are the runs that it was planned as, and Jobs are the Jobs that train them.
+
 // infoWriter takes whole lines, and sends them as events for every reader.
 type infoWriter struct{ events event.Sink }
 
@@ -49,7 +52,8 @@ func (o *jobOptions) conclude(cmd *cobra.Command, view *printer) error {
 		failure = fmt.Errorf("failed: %s", strings.Join(failed, ", "))
 	}
 	// There is nothing to print if all runs have failed. Only a sweep prints its results despite some failures.
-	if len(failed) == len(o.Runs) || failure != nil && !o.Order.Sweeps() {
+	allFailed := len(failed) == len(o.Runs)
+	if allFailed || failure != nil && !o.Order.Sweeps() {
 		return failure
 	}
 	err := o.summarize(cmd, view)
@@ -82,15 +86,19 @@ func (o *jobOptions) advise(view *printer) {
 		from = o.Order.Out
 	}
 	next := []string{"fetch", from}
+	// A folder on a volume is fetched through a pod, which needs the volume, an image and the namespace.
 	for _, v := range o.Volumes {
 		if v.Holds(from) {
 			next = append(next, "--volume", v.Claim+":"+v.Path, "--image", o.Image)
 		}
 	}
-	if o.Mounted(from) || kube.InSmallStore(from) && o.Namespace != kube.DefaultNamespace { // The default namespace is metrix only if the chart is installed there.
+	// The small store is looked for in the default namespace, so it needs the flag only in another one.
+	isStoreElsewhere := kube.InSmallStore(from) && o.Namespace != kube.DefaultNamespace
+	if o.Mounted(from) || isStoreElsewhere {
 		next = append(next, "--namespace", o.Namespace)
 	}
-	_ = view.Show(output.Line{Audience: output.Detail}, view.next(next...)) // The Jobs' own error matters more.
+	blank := output.Line{Audience: output.Detail}
+	_ = view.Show(blank, view.next(next...)) // The Jobs' own error matters more.
 }
 
 // summarize prints the results. If this machine cannot read the output, a temporary pod reads it.
@@ -107,7 +115,7 @@ func (o *jobOptions) summarize(cmd *cobra.Command, view *printer) error {
 			return nil
 		}
 	}
-	return o.Summarize(ctx, view.out)
+	return o.Summarize(ctx, view.out) // This method of the Submission starts the pod.
 }
 
 // results prints the table of the runs of a sweep, which it also writes to their folder, and the summaries of other runs.
@@ -125,19 +133,21 @@ func (p *printer) results(ctx context.Context, out string, runs []kube.Planned) 
 
 // summaries prints the summary with which metrix train ends, for each run together with its twin without mixup.
 func (p *printer) summaries(ctx context.Context, runs []kube.Planned) error {
-	var folders []string
+	var folders []string // the folders of the next summary: the twin's, if there is one, and then the run's
 	for i, r := range runs {
 		folders = append(folders, r.Out)
 		// A twin precedes its run, and its folder is inside the run's. It is summarised together with that run.
-		if i+1 < len(runs) && strings.HasPrefix(r.Out, runs[i+1].Out+"/") {
+		isTwinOfNext := i+1 < len(runs) && strings.HasPrefix(r.Out, runs[i+1].Out+"/")
+		if isTwinOfNext {
 			continue
 		}
 		ran, err := report.ReadOwn(ctx, nil, folders)
 		if err != nil {
 			return err
 		}
-		own := job.Run{Recipe: ran[len(ran)-1].Recipe, Out: r.Out, Steps: r.Outline.Steps}
 		folders = nil
+		// ran has what was read from each folder, so the run itself is its last.
+		own := job.Run{Recipe: ran[len(ran)-1].Recipe, Out: r.Out, Steps: r.Outline.Steps}
 		if own.Result, err = rundir.FetchResult(ctx, r.Out); err != nil {
 			return err
 		}
@@ -148,7 +158,7 @@ func (p *printer) summaries(ctx context.Context, runs []kube.Planned) error {
 		if err != nil {
 			return err
 		}
-		if r.Finished {
+		if r.Finished { // The run had finished before this command.
 			lines.Add(output.Line{Text: job.Earlier{}.NothingTrained(r.Out), Section: output.Scores})
 		}
 		if err := p.Show(append(lines, verdictLine(s))...); err != nil {

@@ -77,26 +77,27 @@ func (c *counter) show(s progress.Status) {
 	// An unfinished phase is drawn on a terminal, and is otherwise written as a line if one is due.
 	case c.view.console != nil:
 		c.view.live(s)
-	case !time.Now().Before(c.due):
+	case time.Now().Compare(c.due) >= 0:
 		c.due = time.Now().Add(lineInterval)
 		c.view.Send(event.Event{Code: event.Progress, Prefix: "  ", Text: s.String()})
 	}
 }
 
-// stage shows a stage of a run that this process does itself, until end is called. On a terminal that includes the phases without a
-// context, which would otherwise be logged across the live line.
+// stage shows a stage of a run that this process does itself, until end is called. Work that gets the returned context reports its
+// phases through it. Work without a context logs them instead. On a terminal, that would write across the live line, so stage also
+// replaces the default logger by one that shows them.
 func (p *printer) stage(ctx context.Context, name string) (_ context.Context, end func()) {
 	c := &counter{view: p, stage: name}
 	if p.console == nil {
 		return c.watch(ctx), func() {}
 	}
 	p.live(progress.Status{Stage: name})
-	logger, flags, writer := slog.Default(), log.Flags(), log.Writer()
+	oldLogger, oldFlags, oldWriter := slog.Default(), log.Flags(), log.Writer()
 	slog.SetDefault(slog.New(progress.Display{Handler: slog.NewTextHandler(p.out, nil), Show: c.show}))
 	return c.watch(ctx), func() {
-		slog.SetDefault(logger) // This alone would leave package log redirected.
-		log.SetFlags(flags)
-		log.SetOutput(writer)
+		slog.SetDefault(oldLogger) // This alone would leave package log redirected.
+		log.SetFlags(oldFlags)
+		log.SetOutput(oldWriter)
 		p.clear()
 	}
 }
@@ -136,7 +137,7 @@ func (d *download) Arrived(file string, done, total int64) {
 	}
 	if file != d.file {
 		d.file, d.counter = file, counter{view: d.view, what: "MB"}
-		if d.view.Shows(output.Summary) {
+		if d.view.Shows(output.Summary) { // A terminal does not get the detail below, so the count names the file.
 			d.what = "MB of " + file + " downloaded"
 		}
 		d.view.events().Detailf("fetching %s, %d MB", file, total/1e6)
@@ -150,6 +151,8 @@ func (d *download) Note(text string) {
 	e.Topic = "model"
 	d.view.Send(e)
 }
+
+// The rest of this file words the score in a run's status.
 
 // rankOf returns the label of the score in a run's status: "best", or "last" for a run that selects no model.
 func rankOf(s *api.Score) string {

@@ -91,7 +91,8 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	return &c.report, c.runAll(ctx, checks())
 }
 
-// runAll runs the given checks, and then repeats the first failed check with the remedies.
+// runAll runs the given checks, and then repeats the first failed check with the remedies. A remedy is a setting
+// that works around a fault of a GPU or its driver. The report is written before each check, so that it survives a crash.
 func (c *checker) runAll(ctx context.Context, all []check) error {
 	var failedNames []string
 	var firstFailure check
@@ -148,7 +149,7 @@ func (c *checker) run(ctx context.Context, one check) Check {
 		result.Verdict = "warning"
 	}
 	result.DriverError = c.evidence.driverError
-	if !strings.Contains(result.Detail, result.DriverError) {
+	if !strings.Contains(result.Detail, result.DriverError) { // Every text contains "", which stands for no error.
 		result.Detail += "; the driver has reported " + result.DriverError
 	}
 	return result

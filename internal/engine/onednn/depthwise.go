@@ -2,18 +2,22 @@ package onednn
 
 import "github.com/metrixml/metrix/model"
 
-// depthwiseOp convolves each channel by itself. Its weights are tables, see shim/depthwise_typed.h.
+// depthwiseOp convolves each channel by itself. A tap is one weight of a channel's window. The kernels
+// (shim/depthwise_typed.h) take the weights as a table in the layout [channel block][bias, then the taps][channel of the block].
 type depthwiseOp struct {
 	l                              *model.Depthwise
 	x, y                           *value
 	table, flippedTable, tableGrad []float32 // tables of the weights, of the flipped weights for the backward pass, and of the weight gradient
 }
 
+// depthwise adds a depthwise convolution of x to the graph.
 func (g *graph) depthwise(l *model.Depthwise, x *value) *value {
 	o := &depthwiseOp{l: l, x: x, y: g.value(x.shape)}
 	block := g.net.lib.block
-	size := (l.Channels + block - 1) / block * block * (1 + l.Kernel*l.Kernel)
+	paddedChannels := (l.Channels + block - 1) / block * block
+	size := paddedChannels * (1 + l.Kernel*l.Kernel)
 	o.table, o.flippedTable, o.tableGrad = make([]float32, size), make([]float32, size), make([]float32, size)
+	// The tables are filled before each forward pass. The flipped one has the taps in reverse order, and no bias.
 	g.before = append(g.before, func(net *network) {
 		taps, bias := net.param(l.W), net.param(l.B)
 		n := l.Kernel * l.Kernel
@@ -25,6 +29,7 @@ func (g *graph) depthwise(l *model.Depthwise, x *value) *value {
 			}
 		}
 	})
+	// The weight gradient reads x, which is therefore kept unless it can be computed again.
 	if x.recomputer == nil {
 		x.keep = true
 	}
@@ -49,14 +54,16 @@ func (o *depthwiseOp) convolve(b *builder, to, from *buffer, table []float32) {
 	kernel := b.kernel("depthwise")
 	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
 		numbers := o.numbers(b, s.rows(), 0)
-		numbers[1] = p.blocks
+		numbers[1] = p.blocks // only the channel blocks of this portion of the row
 		taps := table[o.at(b.lib.block, int(p.channel), 0):]
 		w.run(kernel, [10]uintptr{r.in(w, to, s, p), r.in(w, from, s, p), floats(taps), w.scratch.Address}, numbers)
 	})
 }
 
+// division says how threads can share one row. A part reads only its own channels, so it needs no barrier before it.
 func (o *depthwiseOp) division(b *builder) division {
-	return division{partition: partitionOf(o.y), needsNoBarrier: true, worthASection: o.y.shape.Size()*o.l.Kernel*o.l.Kernel >= b.parts*leastProducts}
+	products := o.y.shape.Size() * o.l.Kernel * o.l.Kernel
+	return division{partition: partitionOf(o.y), needsNoBarrier: true, worthASection: products >= b.parts*leastProducts}
 }
 
 func (o *depthwiseOp) forward(b *builder) {
@@ -64,28 +71,30 @@ func (o *depthwiseOp) forward(b *builder) {
 	o.convolve(b, b.write(o.y), x, o.table)
 }
 
+// backward emits the gradient of the input, which is a convolution with the flipped taps, and then that of the weights.
 func (o *depthwiseOp) backward(b *builder) {
-	g := b.takeGradient(o.y)
+	dy := b.takeGradient(o.y)
 	if !o.x.frozen {
 		dx := b.temporary(b.rowBytes(o.x))
-		o.convolve(b, dx, g, o.flippedTable)
+		o.convolve(b, dx, dy, o.flippedTable)
 		b.giveGradient(o.x, dx)
 	}
 	if !b.g.net.model.Trains(o.l.W, o.l.B) {
 		return
 	}
-	// The weight gradient sums over all rows, so its tasks, one for each channel block, run in the next section. Until then g and x
-	// must stay alive, and g is pinned so that no other gradient overwrites it.
-	at, sum, x := b.now()+1, b.kernel("depthwise_weights"), b.forwardValue(o.x)
-	g.Use(at)
-	g.pinned = max(g.pinned, at)
-	x.Use(at)
+	// The weight gradient sums over all rows, so its tasks, one for each channel block, run in the next section. Until then dy and x
+	// must stay alive, and dy is pinned so that no other gradient overwrites it.
+	next, kernel, x := b.now()+1, b.kernel("depthwise_weights"), b.forwardValue(o.x)
+	dy.Use(next)
+	dy.pinned = max(dy.pinned, next)
+	x.Use(next)
 	for i := range b.blocks(o.x) {
-		b.later(at, func(r *execution, w *worker) {
-			w.run(sum, [10]uintptr{floats(o.tableGrad), r.at(w, g, span{}), r.at(w, x, span{}), w.scratch.Address}, o.numbers(b, int64(b.n), i))
+		b.later(next, func(r *execution, w *worker) {
+			w.run(kernel, [10]uintptr{floats(o.tableGrad), r.at(w, dy, span{}), r.at(w, x, span{}), w.scratch.Address}, o.numbers(b, int64(b.n), i))
 		})
 	}
-	b.afters[at] = append(b.afters[at], func(r *execution) {
+	// Once that section has ended, the table of gradients is added to the parameters' gradients.
+	b.afters[next] = append(b.afters[next], func(r *execution) {
 		dw, db, n := r.net.grad(o.l.W), r.net.grad(o.l.B), o.l.Kernel*o.l.Kernel
 		for c := range db {
 			db[c] += o.tableGrad[o.at(b.lib.block, c, 0)]

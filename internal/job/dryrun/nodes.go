@@ -66,7 +66,7 @@ func (d *Plan) OnNodes(r *recipe.Recipe, at Layout, loading Loading, alternative
 	if err != nil {
 		return nil, err
 	}
-	run := d.place(r, n, at, loading)
+	run := d.place(r, n, at, loading) // the run on this layout, from which all estimates come
 	e := &Nodes{
 		Cores: run.advisedCores(), LaunchCores: run.launchCores, LoaderCores: run.loaderCores, AllReduceCores: run.allReduceCores,
 		GivenCores: run.givenCores, OnHost: d.onHost(r), OmitsNATS: run.omitsNATS(), usesNCCL: run.at.NCCL,
@@ -108,7 +108,7 @@ func (l *Link) consider(r Remedy) {
 // onHost names the work of a step that the GPUs leave to the host, and that the throughput model omits. It is empty if there is none.
 func (d *Plan) onHost(r *recipe.Recipe) string {
 	switch p := d.mixup(r); {
-	case p.OnHost() && p.Setting != "":
+	case p.OnHost() && p.Setting != "": // Setting is an override that moves the mixup to the GPUs.
 		return "mixup on the host; " + r.MixupSetup(d.Data.Train.Classes).Flags(p.Setting) + " avoids it, and changes the result"
 	case p.OnHost():
 		return "mixup on the host"
@@ -118,14 +118,19 @@ func (d *Plan) onHost(r *recipe.Recipe) string {
 	return ""
 }
 
-// HasNewFlaw reports whether the plan other, of the recipe with, has a flaw that this plan lacks: too few steps, work left to the host,
-// or live batch norm over shards of whole classes.
-func (d *Plan) HasNewFlaw(r *recipe.Recipe, other *Plan, with *recipe.Recipe) bool {
+// HasNewFlaw reports whether the plan other, of otherRecipe, has a flaw that this plan, of r, lacks: too few steps, work left to
+// the host, or live batch norm over shards of whole classes.
+func (d *Plan) HasNewFlaw(r *recipe.Recipe, other *Plan, otherRecipe *recipe.Recipe) bool {
 	// With batch.spread, each shard has images of many classes. Without it, a shard has a few whole classes, which skews its statistics.
-	if r.Batch.Spread == "yes" && with.Batch.Spread != "yes" && with.Model.BatchNorm == "live" && with.Batch.Shards > 1 {
+	losesSpread := r.Batch.Spread == "yes" && otherRecipe.Batch.Spread != "yes"
+	if losesSpread && otherRecipe.Model.BatchNorm == "live" && otherRecipe.Batch.Shards > 1 {
 		return true
 	}
-	return d.onHost(r) == "" && other.onHost(with) != "" || d.FewSteps(r) == nil && other.FewSteps(with) != nil
+	if d.onHost(r) == "" && other.onHost(otherRecipe) != "" {
+		return true
+	}
+	// FewSteps returns warnings, and nil if there are enough steps.
+	return d.FewSteps(r) == nil && other.FewSteps(otherRecipe) != nil
 }
 
 // Fields returns the lines for people, each as a label and a text. A nil estimate has none.
@@ -175,6 +180,7 @@ func (e *Nodes) Fields() (fields [][2]string) {
 // isSlower reports whether a step takes longer than on one node.
 func (l Link) isSlower() bool { return l.Speed < 1 }
 
+// verdict returns the end of the line on speed, which is empty unless one node is faster.
 func (l Link) verdict() string {
 	if l.isSlower() {
 		return ", so one node is faster"
@@ -182,6 +188,7 @@ func (l Link) verdict() string {
 	return ""
 }
 
+// clause returns the end of the line on busy GPUs, which is empty without a remedy.
 func (r *Remedy) clause() string {
 	if r == nil {
 		return ""

@@ -69,7 +69,8 @@ func keysThatRuleOutSpreading(a, b *recipe.Recipe) (keys []string) {
 	return keys
 }
 
-// mismatch has the confounds and the kept keys (Row.Kept) in which a row differs from the row that it is compared with.
+// mismatch has the confounds and the kept keys (Row.Kept) in which a row differs from the row that it is compared with, base.
+// names is nil if there are none.
 type mismatch struct {
 	base   *Row
 	names  []string
@@ -95,7 +96,8 @@ func mismatchOf(base, row *Row) mismatch {
 			keys = slices.Concat(keys, c.follows(a, b))
 		}
 		baseValue, rowValue := c.value(a), c.value(b)
-		if baseValue != rowValue && baseValue != "" && rowValue != "" && !slices.ContainsFunc(keys, isVaried) {
+		appliesToBoth := baseValue != "" && rowValue != ""
+		if appliesToBoth && baseValue != rowValue && !slices.ContainsFunc(keys, isVaried) {
 			m.names = append(m.names, c.name)
 			m.values = append(m.values, rowValue+" instead of "+baseValue)
 			// The confound already reports its keys, so they are not reported again as kept keys.
@@ -114,7 +116,13 @@ func differOnlyInConfounds(a, b *recipe.Recipe) bool {
 	for _, c := range confounds() {
 		ignoredKeys = append(ignoredKeys, c.keys...)
 	}
-	return !slices.ContainsFunc(recipe.Differences(a, b), func(d []string) bool { return !slices.Contains(ignoredKeys, d[0]) })
+	for _, difference := range recipe.Differences(a, b) {
+		key := difference[0] // The values of the two recipes follow it.
+		if !slices.Contains(ignoredKeys, key) {
+			return false
+		}
+	}
+	return true
 }
 
 // String returns the words that follow "differs" in a sentence.

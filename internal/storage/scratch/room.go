@@ -41,7 +41,7 @@ type Budget struct {
 	mu sync.Mutex
 	// granted is how many more bytes may be written before the free space is checked again.
 	granted int64
-	ended   bool
+	ended   bool // ended says that all further writes are refused.
 }
 
 // Take reports whether the given number of bytes may be written, and counts them.
@@ -64,9 +64,9 @@ func (b *Budget) Take(bytes int64) bool {
 func (b *Budget) End() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	was := b.ended
+	wasAllowed := !b.ended
 	b.ended = true
-	return !was
+	return wasAllowed
 }
 
 // Full reports whether an error is due to a full disk or quota.
@@ -83,11 +83,13 @@ func WithRoom(path string, write func() error) error {
 	return write()
 }
 
-// MakeRoom calls Free if the quota of a folder is full, or most of its disk's reserve is gone. It precedes writes that cannot be repeated.
+// MakeRoom empties the cache (Free) if the quota of a folder is full, or most of its disk's reserve is gone. It precedes writes that
+// cannot be repeated.
 func MakeRoom(dir string) {
 	s, known := spaceOf(dir)
+	isReserveLow := known && s.free < s.reserve()/4
 	// A quota need not show in the free space, so Probe tries a write.
-	if known && s.free < s.reserve()/4 || Full(Probe(dir)) {
+	if isReserveLow || Full(Probe(dir)) {
 		Free(dir)
 	}
 }

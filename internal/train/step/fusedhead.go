@@ -18,8 +18,11 @@ import (
 // If nothing is mined, accelerators can compute head, mixup and loss without the host (mixpool.Device). Such a step is called fused.
 // With feature mixup of all negatives, fusing changes the rounding, so only the recipe and the batch decide whether a step is fused.
 // Without mixed images or feature maps, fusing does not change the rounding.
+//
+// The first device, as a mixpool.Device, queues the work of all. A mixpool.Step tells it what to compute, and gives it functions with
+// which it exchanges rows with the other workers. A step (s) is one call of Trainer.Step, and embeds its Trainer.
 
-// setup describes the steps for batches with classRows rows of each class.
+// setup describes the steps to mixpool.Place, which decides where their mixup runs, for batches with classRows rows of each class.
 func (t *Trainer) setup(classRows int) mixpool.Setup {
 	c := &t.cfg
 	_, lossShards, _ := t.settings.LossShard(0)
@@ -56,13 +59,15 @@ func (t *Trainer) partners() int {
 
 // classRows returns k if the labels are different classes of k consecutive rows each, and otherwise 0.
 func classRows(labels []int32) int {
-	classes := slices.Compact(slices.Clone(labels))
+	classes := slices.Compact(slices.Clone(labels)) // one label for each run of equal labels
 	k := len(labels) / len(classes)
 	for i, label := range labels {
-		if i/k >= len(classes) || label != classes[i/k] || label < 0 {
+		isInPlace := i/k < len(classes) && label == classes[i/k]
+		if !isInPlace || label < 0 { // A negative label is no class.
 			return 0
 		}
 	}
+	// No class may occur in two places.
 	slices.Sort(classes)
 	if len(slices.Compact(classes))*k != len(labels) {
 		return 0
@@ -83,13 +88,15 @@ func (s *step) fusesMixup() bool {
 	return s.canFuseMixup(k, spread) && k > 0 && k < s.partners() && s.place.shardRows%k == 0
 }
 
-// fusesLoss reports whether the accelerators fuse this step, which mixes no images or feature maps.
+// fusesLoss reports whether the accelerators fuse this step, which mixes no images or feature maps. That needs the memory to
+// keep the images on them (onDevice), and to do without the gradient cache.
 func (s *step) fusesLoss() bool { return s.onDevice && !s.cache && s.lossIsFusable() }
 
 // lossIsFusable is fusesLoss for accelerators with enough memory. It is the same on all workers.
 func (s *step) lossIsFusable() bool {
 	liveHead := s.mode == engine.Train && len(s.blocks.Live[model.Head]) > 0 // the head's statistics are counted together with the backbone's
-	if len(s.trained) == 0 || liveHead {
+	isHeadOnly := len(s.trained) == 0
+	if isHeadOnly || liveHead {
 		return false
 	}
 	d, ok := s.devices[0].(mixpool.Device)
@@ -103,7 +110,7 @@ func (s *step) fuseMixup(ctx context.Context) (finish func() error, err error) {
 		Gather: s.gatherRows(ctx), Scatter: s.scatterSums(ctx),
 		ClassRows: k, WithinShards: s.cfg.Mix.WithinShards, BFloat16: s.cfg.Mix.Wire == allreduce.BFloat16,
 		Pairs: func() *metrix.MixedRows {
-			m := s.mixed
+			m := s.mixed       // pairAll chooses its partners and its lambdas.
 			_ = m.pairAll(ctx) // fusesMixup has checked that there are negatives
 			return &metrix.MixedRows{First: m.first, Second: m.second, Lambda: m.lambda}
 		},
@@ -174,7 +181,7 @@ func (s *step) scatterSums(ctx context.Context) func(what string, x []int64, wid
 
 // fuse takes the place of the stages from gather to scatter, and of the backward pass through the head.
 func (s *step) fuse(ctx context.Context, f mixpool.Step) (finish func() error, err error) {
-	defer s.cfg.Phase("loss")
+	defer s.cfg.Phase("loss") // ends the timed phase of that name
 	f.Comparison, f.Devices, f.Maps = s.comparison(ctx), s.devices, s.maps
 	// Fuse queues the work. It returns the gradients of the feature maps on the devices, and a function that reads the loss.
 	dMaps, loss, err := s.devices[0].(mixpool.Device).Fuse(f)
@@ -183,6 +190,7 @@ func (s *step) fuse(ctx context.Context, f mixpool.Step) (finish func() error, e
 	return finish, errors.Join(err, s.addReplaced())
 }
 
+// fusedMapGradient returns the gradient of the feature maps of own shard i, which fuse has left on the devices.
 func (s *step) fusedMapGradient(i int) (engine.Input, error) {
 	return engine.Input{Device: s.dMaps[i]}, nil
 }
