@@ -27,18 +27,25 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/thumbnail"
 )
 
+// copied is the number of images of which each kind of copy is made.
 const copied = 100
 
 // kind is a way to copy an image.
 type kind struct {
 	name    string
-	quality int
-	// percent is the size of the copy, and crop is what is cut off at each edge. Both are in percent.
-	percent, crop int
+	quality int // of the JPEG file
+	scale   int // size of the copy, in per cent of the cropped image
+	crop    int // what is cut off at each edge, in per cent of the width or the height
 }
 
 func main() {
-	kinds := []kind{{"JPEG quality 40", 40, 100, 0}, {"half the size", 80, 50, 0}, {"enlarged by half", 85, 150, 0}, {"cropped by 2 %", 85, 100, 1}, {"cropped by 10 %", 85, 100, 5}}
+	kinds := []kind{
+		{name: "JPEG quality 40", quality: 40, scale: 100},
+		{name: "half the size", quality: 80, scale: 50},
+		{name: "enlarged by half", quality: 85, scale: 150},
+		{name: "cropped by 2 %", quality: 85, scale: 100, crop: 1},
+		{name: "cropped by 10 %", quality: 85, scale: 100, crop: 5},
+	}
 	fmt.Print("| dataset | images | joined, % | ms per image |")
 	for _, k := range kinds {
 		fmt.Printf(" %s, %% |", k.name)
@@ -51,17 +58,19 @@ func main() {
 	}
 }
 
+// measure prints the row of one dataset.
 func measure(ctx context.Context, path string, kinds []kind) error {
 	set, err := dataset.Reading{}.Open(path)
 	if err != nil {
 		return err
 	}
 	defer set.Close()
-	sums, err := split.Hash(ctx, set)
+	hashes, err := split.Hash(ctx, set)
 	if err != nil {
 		return err
 	}
-	pool, joined := set.Pool(), map[int]bool{}
+	pool := set.Pool()
+	joined := map[int]bool{} // indices of the images that have a near-duplicate
 	began := cpuTime()
 	for _, class := range pool.ByClass() {
 		thumbnails, err := pool.Thumbnails(ctx, class, func() {})
@@ -73,7 +82,8 @@ func measure(ctx context.Context, path string, kinds []kind) error {
 			return err
 		}
 		for _, pair := range pairs {
-			if a, b := class[pair[0]], class[pair[1]]; sums[a] != sums[b] {
+			a, b := class[pair[0]], class[pair[1]]
+			if hashes[a] != hashes[b] { // Identical files do not count.
 				joined[a], joined[b] = true, true
 			}
 		}
@@ -104,21 +114,22 @@ func countFound(ctx context.Context, pool *dataset.Split, k kind) (found int, er
 		return 0, err
 	}
 	defer os.RemoveAll(folder)
-	own := &dataset.Split{Root: folder, Images: []dataset.Image{{Path: "copy.jpg"}}}
+	// A split with a single file, which each copy overwrites, gives the copies their thumbnails.
+	scratch := &dataset.Split{Root: folder, Images: []dataset.Image{{Path: "copy.jpg"}}}
 	for n := range copied {
 		i := n * len(pool.Images) / copied
 		img, err := pool.Decode(i)
 		if err != nil {
 			return 0, err
 		}
-		if err := k.write(own.File(0), img); err != nil {
+		if err := k.write(scratch.File(0), img); err != nil {
 			return 0, err
 		}
 		original, err := pool.Thumbnails(ctx, []int{i}, func() {})
 		if err != nil {
 			return 0, err
 		}
-		duplicate, err := own.Thumbnails(ctx, []int{0}, func() {})
+		duplicate, err := scratch.Thumbnails(ctx, []int{0}, func() {})
 		if err != nil {
 			return 0, err
 		}
@@ -131,10 +142,11 @@ func countFound(ctx context.Context, pool *dataset.Split, k kind) (found int, er
 	return found, nil
 }
 
+// write stores this kind of copy of an image as a JPEG file.
 func (k kind) write(file string, img *image.RGBA) error {
-	margin := img.Rect.Max.Mul(k.crop).Add(image.Pt(50, 50)).Div(100)
+	margin := img.Rect.Max.Mul(k.crop).Add(image.Pt(50, 50)).Div(100) // rounded to the nearest pixel
 	part := image.Rectangle{Min: margin, Max: img.Rect.Max.Sub(margin)}
-	out := image.NewRGBA(image.Rectangle{Max: part.Size().Mul(k.percent).Div(100)})
+	out := image.NewRGBA(image.Rectangle{Max: part.Size().Mul(k.scale).Div(100)})
 	draw.ApproxBiLinear.Scale(out, out.Rect, img, part, draw.Src, nil)
 	f, err := os.Create(file)
 	if err != nil {

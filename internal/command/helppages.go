@@ -18,6 +18,7 @@ import (
 var namedPage = regexp.MustCompile(`docs/[a-z/-]+\.md`)
 
 // addPageHelp lets the help command print the pages of the manual, by the paths with which messages name them.
+// Other arguments go to the command's earlier functions. Cobra prefers RunE to Run.
 func addPageHelp(root, help *cobra.Command) {
 	checkCommand := help.Args
 	explainCommand := help.Run
@@ -90,14 +91,17 @@ func printPage(out io.Writer, text []byte) error {
 	return err
 }
 
-// findPages returns the pages that a path, a folder or a link between pages can mean.
+// findPages returns the pages that a path, a folder or a link between pages can mean. The name may be any run of whole components of a
+// page's path, so "concepts", "../concepts/design.md#shards" and "docs/concepts/design" all find concepts/design.md. Only the whole
+// path may omit ".md".
 func findPages(name string) []string {
 	name, _, _ = strings.Cut(name, "#")
-	name = path.Clean("/" + name)
+	name = path.Clean("/" + name)             // This also drops a leading "../".
 	all, _ := fs.Glob(docs.Pages(), "*/*.md") // the pattern is valid
 	var found []string
 	for _, page := range append([]string{"README.md"}, all...) {
-		if strings.Contains("/docs/"+page+"/", name+"/") || "/docs/"+page == name+".md" {
+		whole := "/docs/" + page
+		if strings.Contains(whole+"/", name+"/") || whole == name+".md" {
 			found = append(found, page)
 		}
 	}

@@ -9,6 +9,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// The estimates of a job's time start from Job.Needs, the plan that a dry run prints, which is nil if the size of the dataset is unknown.
+// Target reports whether the workers of a recipe have GPUs. The last function of this file supplies the facts for resolving Likely.
+
 // Estimate is how long the job takes on a layout of GPUs, also if it was planned for CPUs. It is nil for cached features, and if the size
 // of the dataset is unknown. loading is the cost of the data loader.
 //
@@ -21,11 +24,11 @@ func (j *Job) Estimate(at dryrun.Layout, loading dryrun.Loading) *dryrun.Estimat
 	if !j.estimatesLikely() {
 		return j.Needs.Estimate(j.Recipe, at, loading)
 	}
-	a := j.likelyPlan(at)
-	if a == nil {
+	likely := j.likelyPlan(at)
+	if likely == nil {
 		return nil
 	}
-	return a.Plan.Estimate(a.Recipe, at, loading)
+	return likely.Plan.Estimate(likely.Recipe, at, loading)
 }
 
 // estimatesLikely reports whether GPU estimates must use the recipe Likely, because Recipe was resolved for CPUs.
@@ -51,14 +54,22 @@ func (j *Job) likelyPlan(at dryrun.Layout) *dryrun.Alternative {
 func (j *Job) Length() float64 {
 	r := j.Recipe
 	if gpus, _ := j.Target(r); gpus {
-		e := j.Estimate(dryrun.Layout{Nodes: 1, Workers: r.Workers, GPUs: 1}, j.untimedLoading())
-		return cmp.Or(e.Duration(), new(dryrun.Duration)).Seconds
+		return j.lengthOn(dryrun.Layout{Nodes: 1, Workers: r.Workers, GPUs: 1})
 	}
 	network, err := r.NewNetwork()
 	if err != nil { // Prepare has already built this network
 		return 0
 	}
 	return j.Needs.Unmeasured(r, network, j.untimedLoading())
+}
+
+// lengthOn returns the estimated seconds on a layout of GPUs, or 0 if there is no estimate.
+func (j *Job) lengthOn(at dryrun.Layout) float64 {
+	duration := j.Estimate(at, j.untimedLoading()).Duration()
+	if duration == nil {
+		return 0
+	}
+	return duration.Seconds
 }
 
 // LengthsOnGPUs returns a function like Length, for one worker with a given number of GPUs. The function returns 0 if the job
@@ -74,23 +85,23 @@ func (j *Job) LengthsOnGPUs() func(gpus int) float64 {
 	known := map[int]float64{}
 	return func(gpus int) float64 {
 		_, estimated := known[gpus]
-		if !estimated && gpus <= r.Batch.Shards {
-			e := j.Estimate(dryrun.Layout{Nodes: 1, Workers: 1, GPUs: gpus}, j.untimedLoading())
-			known[gpus] = cmp.Or(e.Duration(), new(dryrun.Duration)).Seconds
+		if !estimated && gpus <= r.Batch.Shards { // Each GPU needs a shard.
+			known[gpus] = j.lengthOn(dryrun.Layout{Nodes: 1, Workers: 1, GPUs: gpus})
 		}
 		return known[gpus]
 	}
 }
 
-// layout returns the layout of the job's tasks. Each worker has gpus GPUs, unless Planned says otherwise.
+// layout returns the layout of the job's tasks. Each worker has gpus GPUs, unless Planned, the hardware that the flags of
+// a dry run describe, says otherwise.
 func (j *Job) layout(gpus int) dryrun.Layout {
 	p := j.Planned
-	tasks := max(1, p.NodeTasks)
+	tasksPerNode := max(1, p.NodeTasks)
 	return dryrun.Layout{
-		Nodes:   max(1, (p.Tasks+tasks-1)/tasks),
-		Workers: tasks * cmp.Or(p.Workers, j.Recipe.Workers),
+		Nodes:   max(1, (p.Tasks+tasksPerNode-1)/tasksPerNode), // rounded up
+		Workers: tasksPerNode * cmp.Or(p.Workers, j.Recipe.Workers),
 		GPUs:    cmp.Or(p.GPUs, gpus, 1),
-		Cores:   float64(tasks * p.TaskCores),
+		Cores:   float64(tasksPerNode * p.TaskCores),
 		NCCL:    p.UsesNCCL(),
 		NATS:    p.UsesNATS(),
 	}
@@ -135,6 +146,7 @@ func (j *Job) TimedLoading(ctx context.Context) dryrun.Loading {
 
 // likelyFacts returns the facts of the machine on which a planned run would probably train. That machine has GPUs, and images
 // that cannot be read from here are assumed to be JPEG files. The workers' container images have libjpeg-turbo.
+// known has the facts of this machine. The purpose Submit means that the job is described here, and will run on Kubernetes.
 func (p *preparation) likelyFacts(known recipe.Facts) recipe.Facts {
 	if gpus, _ := p.Target(p.Recipe); !gpus {
 		// The recipe is resolved as on GPUs with bf16.
@@ -151,7 +163,9 @@ func (p *preparation) likelyFacts(known recipe.Facts) recipe.Facts {
 	known.Images = func(r *recipe.Recipe) (recipe.ImageFacts, error) {
 		found, err := images(r)
 		generated := found.Path == "" && r.Data.Synth.Classes > 0
-		found.JPEG = found.JPEG || !found.Readable && !generated
+		if !found.Readable && !generated {
+			found.JPEG = true
+		}
 		return found, err
 	}
 	return known

@@ -9,9 +9,14 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
-// Each further term of a sum of losses is a comparison with programs of its own. It reads the embeddings that the first term has on the
-// device, and adds its gradient to the same exact sum. A comparison's factors scale the positive and the negative part of its loss, clean
-// and mixed. The host computes them from the labels, unless they depend on a count of non-zero summands (comparison.needsCounts).
+// A recipe's loss may be a weighted sum of a first term and up to engine.MostTerms further terms (engine.LossSum). The first term has
+// the number 0 (loss.term), and only it sees the mixes. Its comparison holds those of the further terms.
+//
+// Each further term is a comparison with programs of its own. It reads the embeddings that the first term has on the device, and adds
+// its gradient to the same exact sum.
+//
+// A comparison's four factors scale the positive and the negative part of its loss, clean and mixed. The host computes them from the
+// labels, unless they depend on a count of non-zero summands (comparison.needsCounts). They are then zero until that count is known.
 
 // newComparison returns the comparison of the replica's loss, with the comparisons of its further terms.
 func newComparison(r *replica, c engine.Comparison) *comparison {
@@ -26,13 +31,14 @@ func newComparison(r *replica, c engine.Comparison) *comparison {
 	return x
 }
 
-// sizeComparison is newComparison without the factors, which the method fits does not need.
+// sizeComparison is newComparison without the factors. That is enough to ask whether the comparison fits a device (comparison.fits).
 func sizeComparison(r *replica, c engine.Comparison) *comparison {
-	sum, first := r.loss.sum, c
+	sum := r.loss.sum
+	first := c
 	first.Batch = sum.FirstBatch(c.Batch)
 	x := compareTerm(r, r.loss, first)
 	for i, l := range r.loss.furtherTerms {
-		// A term that waits for the cross-batch memory is left out until that is used.
+		// A term that waits for the cross-batch memory does not count until the memory is in use.
 		if !sum.Counts(i) {
 			continue
 		}
@@ -56,7 +62,7 @@ func (x *comparison) copyFurtherTerms() {
 	}
 }
 
-// termKey returns the key in x.uploads of a vector that differs between the terms.
+// termKey returns the key in x.uploads of a vector that differs between the terms, such as "second labels" for term 1.
 func (x *comparison) termKey(name string) string {
 	return [1 + engine.MostTerms]string{"", "second ", "third "}[x.loss.term] + name
 }
@@ -79,8 +85,8 @@ func countFurther(comparisons []*comparison) error {
 	return nil
 }
 
-// addFurtherTerms calls addShardLoss for the further terms. It returns their values by term, with nil for the first term and for terms that
-// add nothing.
+// addFurtherTerms evaluates the further terms for the anchors of a shard, and adds their gradients to the exact sums. It returns the
+// buffers with their values, by the number of the term. The first term and terms that add nothing have nil.
 func (x *comparison) addFurtherTerms(shard int) (values []handle, err error) {
 	values = make([]handle, 1+engine.MostTerms)
 	for _, term := range x.furtherTerms {
@@ -114,6 +120,7 @@ func (s shardValue) value() engine.Value {
 }
 
 // reportLosses starts the download of the values that addAllTerms or addFurtherTerms has returned for the worker's shards.
+// losses[i] has the buffers of own shard i, and they arrive in values[i].
 func (f *fusion) reportLosses(values []shardValue, losses [][]handle) (err error) {
 	for i, terms := range losses {
 		for term, value := range terms {
@@ -138,5 +145,7 @@ func (r *replica) LossOnHost() string {
 			forms = append(forms, term.Form())
 		}
 	}
-	return cmp.Or(mixpool.WhyNoProgram(sum == nil, forms...), mixpool.TooManyTerms)
+	isSemiSupervised := sum == nil // AsSum accepts every supervised loss.
+	// If every term has a program, the only remaining reason is that a shard compared too many embeddings.
+	return cmp.Or(mixpool.WhyNoProgram(isSemiSupervised, forms...), mixpool.TooManyTerms)
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
+// The functions of this file that take an address work on a disk and in an object store alike. Those that take out need a local folder.
+
 // readAt calls read with the path of a file of the output folder at an address, or with that of a temporary copy.
 func readAt(ctx context.Context, address, name string, read func(file string) error) error {
 	return vfs.With(ctx, address, func(out vfs.Folder) error { return out.Local(ctx, name, vfs.InTMPDIR, read) })
@@ -65,7 +67,7 @@ func WriteSplit(out string, text []byte) error {
 func Discard(ctx context.Context, address string) error {
 	return vfs.With(ctx, address, func(out vfs.Folder) error {
 		store := out.Store()
-		if store == nil { // A rename removes the whole folder at once.
+		if store == nil { // The folder is on a disk, where a rename removes all of it at once.
 			if err := disk.Discard(address); !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
@@ -79,7 +81,8 @@ func Discard(ctx context.Context, address string) error {
 	})
 }
 
-// Complete ends the pending stage of the run at an address, with the result of its refit, or nil if there was none.
+// Complete rewrites the result of the run at an address, so that it no longer waits for a refit (Result.Pending), and returns it.
+// refit is the result of the refit, or nil if there was none.
 func Complete(ctx context.Context, address string, refit *scoring.Result) (*scoring.Result, error) {
 	r, err := FetchResult(ctx, address)
 	if err != nil {

@@ -17,8 +17,8 @@ type Tab struct {
 	t        *testing.T
 	requests *os.File
 	answers  *bufio.Reader
-	session  string
-	sent     int
+	session  string // the page's session; "" until NewTab has attached to it, and requests then go to the browser itself
+	sent     int    // number of requests, which is also the ID of the last one
 }
 
 // NewTab starts the browser, and opens an address in it. The browser ends with the test.
@@ -30,7 +30,7 @@ func (b Browser) NewTab(t *testing.T, url string) *Tab {
 	require.NoError(t, err)
 	ctx, cancel := context.WithTimeout(context.Background(), browserTimeout)
 	cmd := b.command(ctx, t, "--remote-debugging-pipe")
-	cmd.ExtraFiles = []*os.File{browserReads, browserWrites}
+	cmd.ExtraFiles = []*os.File{browserReads, browserWrites} // The browser expects them as the descriptors 3 and 4.
 	require.NoError(t, cmd.Start())
 	browserReads.Close()
 	browserWrites.Close()
@@ -56,6 +56,7 @@ func (tab *Tab) Call(method string, params map[string]any, result any) {
 	require.NoError(tab.t, tab.call(method, params, result))
 }
 
+// call sends a request, and reads messages until its answer comes. Each message is JSON that ends with a zero byte.
 func (tab *Tab) call(method string, params map[string]any, result any) error {
 	tab.sent++
 	request, err := json.Marshal(struct {
@@ -82,7 +83,8 @@ func (tab *Tab) call(method string, params map[string]any, result any) error {
 		switch err := json.Unmarshal(message[:len(message)-1], &answer); {
 		case err != nil:
 			return err
-		case answer.ID != tab.sent: // The message is an event.
+		case answer.ID != tab.sent:
+			continue // The message is an event.
 		case answer.Error != nil:
 			return fmt.Errorf("%s: %s", method, answer.Error)
 		case result == nil:
@@ -139,6 +141,7 @@ func (tab *Tab) AwaitText(selector, text string) {
 	tab.Await(tab.textOf(selector) + ".includes(" + tab.literal(text) + ")")
 }
 
+// textOf, element and literal return JavaScript expressions: for Text, for the first element of a selector, and for a string.
 func (tab *Tab) textOf(selector string) string {
 	return "[...document.querySelectorAll(" + tab.literal(selector) + `)].filter(e => e.checkVisibility()).map(e => e.innerText + "\n").join("")`
 }
@@ -190,7 +193,7 @@ func (tab *Tab) Reload() {
 // load calls a method that replaces the document, and waits for the new one.
 func (tab *Tab) load(method string, params map[string]any) {
 	tab.t.Helper()
-	tab.Eval("window.isReplaced = true")
+	tab.Eval("window.isReplaced = true") // Only the old document has this mark.
 	tab.Call(method, params, nil)
 	tab.Await(`!window.isReplaced && document.readyState == "complete"`)
 }

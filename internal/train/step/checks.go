@@ -40,7 +40,7 @@ func (c *Config) check() error {
 	return nil
 }
 
-// checkNumbers refuses the first setting that is NaN or infinite. Only the two limits of clipping may be +Inf, which min lets pass.
+// checkNumbers refuses the first setting that is NaN or infinite. Only the two limits of clipping may be +Inf.
 func (c *Config) checkNumbers() error {
 	type number struct {
 		name  string
@@ -49,6 +49,7 @@ func (c *Config) checkNumbers() error {
 	numbers := []number{
 		{"LossWeight", c.LossWeight}, {"ProxyStd", c.ProxyStd}, {"Decay", c.Decay}, {"Average", c.Average},
 		{"Schedule.Base", c.Schedule.Base}, {"Schedule.Factor", c.Schedule.Factor}, {"Schedule.MinLR", c.Schedule.MinLR},
+		// min makes +Inf finite, and keeps NaN and -Inf.
 		{"ClipValue", min(c.ClipValue, 1)}, {"ClipNorm", min(c.ClipNorm, 1)},
 	}
 	for _, term := range c.Terms {
