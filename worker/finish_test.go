@@ -45,3 +45,20 @@ func TestTheEndWithoutCoordinators(t *testing.T) {
 	}
 	requireUndisturbed(t, r, out, all...)
 }
+
+func TestNotesAreSentAfterAWaitThatTimedOut(t *testing.T) {
+	t.Parallel()
+	n := openNotes(t.Context(), discard())
+	n.add("lost", func(ctx context.Context) error {
+		<-ctx.Done()
+		return ctx.Err()
+	})
+	n.settle(time.Millisecond)
+	later := errors.New("the note was not sent")
+	n.add("later", func(ctx context.Context) error {
+		later = ctx.Err()
+		return nil
+	})
+	n.close()
+	require.NoError(t, later)
+}

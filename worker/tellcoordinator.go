@@ -16,11 +16,12 @@ type notes struct {
 	log     *slog.Logger
 	queue   chan note
 	pending sync.WaitGroup // counts the notes that no coordinator has received yet
-	cancel  context.CancelFunc
 	done    chan struct{}
 
-	mu     sync.Mutex // a batch of writes may add a note at any time
-	closed bool
+	mu      sync.Mutex // a batch of writes may add a note at any time
+	closed  bool
+	sending context.Context // notes are sent with it; ending it gives up those in the queue
+	giveUp  context.CancelFunc
 }
 
 type note struct {
@@ -35,11 +36,12 @@ const mostNotes = 64
 const lastNotes = 5 * time.Second
 
 func openNotes(ctx context.Context, log *slog.Logger) *notes {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	n := &notes{log: log, queue: make(chan note, mostNotes), cancel: cancel, done: make(chan struct{})}
+	n := &notes{log: log, queue: make(chan note, mostNotes), done: make(chan struct{})}
+	n.renew(ctx)
 	go func() {
 		defer close(n.done)
 		for next := range n.queue {
+			ctx, _ := n.current()
 			err := next.tell(ctx)
 			// A conflict means that other workers have sent newer information.
 			if err != nil && ctx.Err() == nil && !errors.Is(err, api.ErrConflict) {
@@ -49,6 +51,19 @@ func openNotes(ctx context.Context, log *slog.Logger) *notes {
 		}
 	}()
 	return n
+}
+
+// renew makes a new context for sending, with the values of ctx.
+func (n *notes) renew(ctx context.Context) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.sending, n.giveUp = context.WithCancel(context.WithoutCancel(ctx))
+}
+
+func (n *notes) current() (sending context.Context, giveUp context.CancelFunc) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.sending, n.giveUp
 }
 
 // add queues a note. tell sends it, and what describes it in the log.
@@ -74,11 +89,15 @@ func (n *notes) add(what string, tell func(context.Context) error) {
 	}
 }
 
-// settle waits until all notes are sent, but no longer than limit.
+// settle waits until all notes are sent, but no longer than limit. It then gives up the remaining notes, but not later ones, since
+// the worker may join the run again.
 func (n *notes) settle(limit time.Duration) {
-	timer := time.AfterFunc(limit, n.cancel) // the remaining notes then fail at once
+	sending, giveUp := n.current()
+	timer := time.AfterFunc(limit, giveUp)
 	n.pending.Wait()
-	timer.Stop()
+	if !timer.Stop() {
+		n.renew(sending)
+	}
 }
 
 // close sends the remaining notes, for at most lastNotes, and stops the goroutine.
@@ -88,6 +107,7 @@ func (n *notes) close() {
 	close(n.queue)
 	n.mu.Unlock()
 	n.settle(lastNotes)
-	n.cancel()
+	_, giveUp := n.current()
+	giveUp()
 	<-n.done
 }
