@@ -75,7 +75,8 @@ func Find(ctx context.Context, text string, progress hub.Progress) (n *Network, 
 			n.namedFile = path.Base(text)
 			folder = strings.TrimSuffix(text, "/"+n.namedFile)
 		}
-		store, err := bucket.Open(ctx, folder)
+		var store *bucket.Folder
+		store, err = bucket.Open(ctx, folder)
 		if err != nil && strings.HasPrefix(text, "http") {
 			return nil, fmt.Errorf("%w; %s", err, nameForm)
 		}
