@@ -43,13 +43,14 @@ func (f *Findings) Look(ctx context.Context, plan *split.Plan, rows retrieval.Ro
 		return nil
 	}
 	f.nearPairs = f.Related.Pairs
-	// The pairs index the queries and then the gallery, and images maps those indices to the pool. A query of a known class is a twin
-	// if its near-duplicate in the gallery is a training image.
-	images, _ := plan.Test.Scored()
+	// The pairs are of rows, which list the queries and then the gallery, and poolIndex maps a row to the pool. A query of a known
+	// class is a twin if its near-duplicate in the gallery is a training image.
+	poolIndex, _ := plan.Test.Scored()
 	for _, pair := range f.Related.Pairs {
-		query, other := min(pair[0], pair[1]), images[max(pair[0], pair[1])]
-		if _, trained := slices.BinarySearch(plan.Test.Train, other); trained && query < plan.Test.Known {
-			f.Twins = append(f.Twins, images[query])
+		queryRow, otherRow := min(pair[0], pair[1]), max(pair[0], pair[1])
+		_, otherIsTrained := slices.BinarySearch(plan.Test.Train, poolIndex[otherRow])
+		if otherIsTrained && queryRow < plan.Test.Known {
+			f.Twins = append(f.Twins, poolIndex[queryRow])
 		}
 	}
 	// The gallery of a given split need not have the training images, so these are searched separately.
@@ -87,7 +88,8 @@ func Conclude(result *scoring.Result, r *recipe.Recipe, plan *split.Plan, f *Fin
 	t.Prediction = r.Eval.Prediction
 	t.Accuracy = f.Searches.Accuracy()
 	set, _ := plan.Source()
-	t.Drawn = !plan.Given || set.Halved
+	t.Drawn = !plan.Given || set.Halved // Halves count as drawn, since the dataset has no test split of its own.
+	// A head search refits within its own run. Any other refit is a second run, which is still pending.
 	t.Refitted = r.Searches() && split.HasStage(split.RefitStage, r, plan)
 	f.testThresholds(t, r, best)
 	f.addCaveats(t, plan, scores)
@@ -96,15 +98,16 @@ func Conclude(result *scoring.Result, r *recipe.Recipe, plan *split.Plan, f *Fin
 // testThresholds measures on the test images the threshold for "unknown", and the trade-off of other thresholds. best is the evaluation
 // that has selected the model.
 func (f *Findings) testThresholds(t *scoring.Tested, r *recipe.Recipe, best *scoring.Evaluation) {
+	searched := f.Scores != nil // Without scores of its own, the test has searched for no query.
 	switch {
-	case f.Scores == nil: // No query was searched for.
 	// The recipe's own threshold comes first.
-	case r.Eval.Threshold != 0:
+	case searched && r.Eval.Threshold != 0:
 		t.Threshold = f.Searches.Effect(r.Eval.Threshold)
 	// The threshold of validation is replaced if the test refutes it.
-	case best.Threshold != nil:
+	case searched && best.Threshold != nil:
 		t.Threshold = f.Searches.Effect(best.Threshold.Threshold)
 		// The best model is still that of the earlier run from which this one has started, so that run's calibration stays.
+		// Margin is set only in the evaluation that stands for such a model.
 		keepsParent := best.Step == 0 && best.Margin > 0
 		if !keepsParent {
 			f.Searches.recalibrate(t)
@@ -115,7 +118,7 @@ func (f *Findings) testThresholds(t *scoring.Tested, r *recipe.Recipe, best *sco
 	}
 	// The trade-off lists the error rates of several thresholds. Those that validation has listed are measured on the test too.
 	t.TradeOff = f.Searches.TradeOff()
-	if f.Scores == nil {
+	if !searched {
 		return
 	}
 	for _, effect := range best.TradeOff {

@@ -15,13 +15,14 @@ const (
 	mapImages  = 20 // images of each class
 )
 
-// mapOf projects images of some classes onto their first two principal components. It is empty if there are fewer
-// than two images or dimensions.
+// mapOf projects images of some classes onto their first two principal components, and scales each coordinate to the range
+// from 0 to 1. The map is empty if there are fewer than two images or dimensions.
 func mapOf(split *dataset.Split, rows retrieval.Rows) (m history.Map) {
 	byClass := split.ByClass()
-	var x []float64
-	for i := range min(mapClasses, len(byClass)) {
-		class := i * len(byClass) / min(mapClasses, len(byClass))
+	var x []float64 // x has the embedding of each dot.
+	shownClasses := min(mapClasses, len(byClass))
+	for i := range shownClasses {
+		class := i * len(byClass) / shownClasses
 		m.Classes = append(m.Classes, disk.Text(split.Classes[class]))
 		for _, image := range byClass[class][:min(mapImages, len(byClass[class]))] {
 			m.Dots = append(m.Dots, history.Dot{Class: i})

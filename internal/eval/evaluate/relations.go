@@ -19,7 +19,7 @@ func RowsOf(split *dataset.Split, dim int) retrieval.Rows {
 }
 
 // Relations say which images of a split do not find each other: those that one camera took of one class, a group of related images,
-// identical files, and a query with its copy in the gallery. The rows have only IDs and Groups.
+// identical files, and a query with its copy in the gallery. It is a retrieval.Rows of which only IDs and Groups are set.
 type Relations retrieval.Rows
 
 // RelationsOf returns the relations among the images of a split.
@@ -49,16 +49,16 @@ func (r *Relations) Hides(query, image int) bool {
 	return retrieval.Excluded(rows, rows, int32(query), int32(image))
 }
 
-// cover reports whether every query that finds image also finds one of others. The caller builds others by adding only images that were
-// not covered. So at most two of them share an ID, and at most two share a group. A query has one ID and one group, and so cannot have
-// more than four of them hidden.
+// cover reports whether every query that finds image also finds one of others. A query is hidden from the images with its ID and
+// from those with its group. The caller builds others by adding only images that were not covered. So no two of them have both the
+// same ID and the same group, at most two share an ID, and at most two share a group.
 func (r *Relations) cover(others []int, image int) bool {
 	var ofID, ofGroup int
 	for _, other := range others {
 		sameID := r.IDs[other] == r.IDs[image]
 		sameGroup := r.Groups != nil && r.Groups[other] == r.Groups[image]
 		switch {
-		case sameID && (sameGroup || r.Groups == nil):
+		case sameID && (sameGroup || r.Groups == nil): // Exactly the same queries find both.
 			return true
 		case sameID:
 			ofID++
@@ -66,6 +66,8 @@ func (r *Relations) cover(others []int, image int) bool {
 			ofGroup++
 		}
 	}
+	// A query that finds image has another ID than it. So of two others with image's ID, only its group can hide one, and it finds the
+	// second. The same holds for two with image's group. Lastly, a query's ID and its group hide at most two images each.
 	const mostHidden = 4
 	return ofID == 2 || ofGroup == 2 || len(others) == mostHidden+1
 }
@@ -78,13 +80,12 @@ func idsOf(split *dataset.Split, cameras, groups bool) []int64 {
 	ids, queries := make([]int64, n), map[dataset.Image]int{}
 	for i, im := range split.Images {
 		first, repeatsQuery := queries[im]
-		// An image of the gallery that equals an earlier query gets that query's ID.
 		switch {
 		case im.Camera > 0 && cameras:
 			ids[i] = -(int64(im.Class)<<32 | int64(im.Camera))
 		case im.Group > 0 && groups:
 			ids[i] = int64(n + im.Group)
-		case repeatsQuery:
+		case repeatsQuery: // An image that equals an earlier query gets that query's ID.
 			ids[i] = int64(first)
 		default:
 			ids[i] = int64(i)

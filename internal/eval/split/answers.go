@@ -19,6 +19,7 @@ import (
 const answersTitle = "# The near-duplicates among the images, which need not be decoded again: "
 
 // answers has the pairs of a finder, by the hash of the question. Each image index is stored as its difference from the one before.
+// So the pairs (3, 5) and (9, 10) appear in the comment as {"HASH":[3,2,4,1]}.
 type answers map[string][]int
 
 // NearDuplicates returns the plan's answers as a comment line for Opener.TakeNearDuplicates. It is empty if the draw has needed no

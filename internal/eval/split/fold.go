@@ -60,8 +60,11 @@ func (p *Plan) Split(f Fold) *dataset.Split {
 
 // markGroups gives the plan's groups to s, a selection of the given images, so that related images do not find each other.
 func (p *Plan) markGroups(s *dataset.Split, images []int) {
-	for k := 0; k < len(images) && len(p.Grouped) > 0; k++ {
-		s.Images[k].Group = 1 + int(p.Groups[images[k]])
+	if len(p.Grouped) == 0 { // No images are related.
+		return
+	}
+	for k, image := range images {
+		s.Images[k].Group = 1 + int(p.Groups[image]) // The group 0 would mean none.
 	}
 }
 
@@ -106,8 +109,10 @@ type fraction struct {
 	total    bool
 }
 
+// oneOf returns the fraction 1/parts.
 func oneOf(parts int) fraction { return fraction{held: 1, of: parts} }
 
+// inTotal returns the fraction that is closest to a share, for classes and images together.
 func inTotal(share float64) fraction {
 	const of = 720720 // 1/2 to 1/16 are exact
 	return fraction{max(1, int(math.Round(share*of))), of, true}
@@ -123,6 +128,7 @@ func (f fraction) folds() int {
 
 // holds reports whether a fold holds out the class or group that is dealt in the given turn.
 // Of every f.of consecutive turns, f.held are held out, evenly spaced. Each fold shifts that pattern by one turn.
+// With 1/4, fold 0 holds out the turns 0, 4, 8 and so on, and fold 1 the turns 1, 5, 9.
 func (f fraction) holds(turn, fold int) bool { return (turn+f.of-fold)*f.held%f.of < f.held }
 
 // The test and validation are dealt with separate streams of random numbers.
@@ -150,6 +156,7 @@ func (p *Plan) deal(images []int, protocol string, part fraction, stream uint64)
 		var held []int
 		isTrainedOn := func(group []int) bool { return !part.holds(groupTurns[p.Groups[group[0]]], fold) }
 		for c, groups := range classes {
+			// A class is held out whole, as a new class, or else gives some of its groups as queries of a known class.
 			holdsClass := protocol != recipe.ProtocolKnown && part.holds(classTurns[c], fold)
 			holdsGroups := protocol != recipe.ProtocolNew
 			// All groups of this class were dealt to the fold. The first stays for training, and the others are held out only if the fold's
@@ -262,13 +269,14 @@ func (p *Plan) groupsByClass(groups []int32, images []int) [][][]int {
 	for _, i := range images {
 		members[p.Pool.Images[i].Class] = append(members[p.Pool.Images[i].Class], i)
 	}
-	// position has each group's position in the current class, counted from 1.
+	// position has each group's position in the current class, counted from 1. It is 0 for a group that the class has not had yet.
 	byClass, position := make([][][]int, len(members)), make([]int32, len(groups))
 	for c, classImages := range members {
 		for k, i := range classImages {
 			if at := position[groups[i]]; at > 0 {
 				byClass[c][at-1] = append(byClass[c][at-1], i)
 			} else {
+				// A new group is a view of its first image. It has no spare capacity, so that a second image makes a copy.
 				byClass[c] = append(byClass[c], classImages[k:k+1:k+1])
 				position[groups[i]] = int32(len(byClass[c]))
 			}

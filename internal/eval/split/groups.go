@@ -10,12 +10,15 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/unionfind"
 )
 
+// A group is a set of related images, which a split keeps on one side. The methods whose names begin with With have a value receiver,
+// and so change a copy of the plan. They clone a slice before they append to it, since the original shares it.
+
 // groupByIndex groups the images that the index shows to be related.
 func (p *Plan) groupByIndex() {
 	images := p.Pool.Images
 	p.Groups = unionfind.New(len(images))
-	// A group is a set of related images, which a split keeps on one side. Three things relate images here: the group that the dataset
-	// declares, a common file, and a name that marks them as augmented copies of one original.
+	// Three things relate images here: the group that the dataset declares, a common file, and a name that marks them as augmented
+	// copies of one original.
 	declaredPairs := Equal(len(images), func(i int) (int, bool) { return images[i].Group, images[i].Group > 0 })
 	if joined := p.join("of the group column or pattern", declaredPairs); !joined {
 		p.dropDeclaredGroups()
@@ -57,18 +60,19 @@ func (p Plan) WithNearDuplicates(pairs [][2]int) *Plan {
 // the pairs for the user.
 func (p Plan) WithRelated(kind string, pairs [][2]int) *Plan {
 	next := p
-	if !next.join(kind, pairs) {
+	if changed := next.join(kind, pairs); !changed {
 		return &next
 	}
 	// If the draw fails with the new groups, the old plan stays, and the groups are only described in Ungrouped.
 	if err := next.draw(); err != nil {
-		p.Ungrouped = append(slices.Clone(p.Ungrouped), next.Grouped[len(next.Grouped)-1])
+		description := next.Grouped[len(next.Grouped)-1] // join has just added it.
+		p.Ungrouped = append(slices.Clone(p.Ungrouped), description)
 		return &p
 	}
 	return &next
 }
 
-// Equal pairs each of n images with the first one that has its key.
+// Equal pairs each of n images with the first one that has its key. key returns false for an image without one.
 func Equal[K comparable](n int, key func(i int) (K, bool)) (pairs [][2]int) {
 	first := map[K]int{}
 	for i := range n {
@@ -85,7 +89,8 @@ func Equal[K comparable](n int, key func(i int) (K, bool)) (pairs [][2]int) {
 	return pairs
 }
 
-// join merges the groups of pairs of images, and reports whether that changed any. It refuses if that leaves nothing to hold out.
+// join merges the groups of pairs of images, and reports whether that changed any. It describes the merge in Grouped. If the merge
+// would leave nothing to hold out, it is not made, and is described in Ungrouped.
 func (p *Plan) join(kind string, pairs [][2]int) bool {
 	if len(pairs) == 0 {
 		return false
@@ -147,8 +152,8 @@ func (p *Plan) Roles() []Role {
 	for _, i := range p.Test.Train {
 		roles[i] = Trains
 	}
-	for _, f := range p.Validation[:min(1, len(p.Validation))] {
-		for _, i := range without(p.Test.Train, f.Train) {
+	if len(p.Validation) > 0 {
+		for _, i := range without(p.Test.Train, p.Validation[0].Train) {
 			roles[i] = Validates
 		}
 	}

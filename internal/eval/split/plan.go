@@ -117,7 +117,7 @@ func Halves(r *recipe.Recipe) bool {
 // draw makes the test and the validation folds for the current groups.
 func (p *Plan) draw() error {
 	p.openSet, p.stages = nil, nil
-	if p.Unscored() {
+	if p.Unscored() { // A bare catalogue without test images has nothing to hold out.
 		p.drawCatalogue()
 		return nil
 	}
@@ -158,6 +158,10 @@ func (p *Plan) chooseTest() (ownValidation []int, err error) {
 	p.Test, ownValidation = p.givenFold(set)
 	p.Protocol = p.Test.Protocol()
 	halves := Halves(p.recipe)
+	// From here on, p.Protocol says what the given split tests, and wanted what the recipe asks for. The first case that applies decides.
+	// set.Halved says that the set has no test split of its own, and halves that the recipe asks for halves.
+	mustTestNew := halves || set.IsBenchmark() && !p.hasBegun
+	givenFits := !set.Halved && (wanted == recipe.ProtocolAuto || wanted == p.Protocol)
 	switch {
 	// Halves are asked for, and the given split tests known classes. So its classes are halved.
 	case wanted == recipe.ProtocolHalves && p.Protocol == recipe.ProtocolKnown:
@@ -166,10 +170,10 @@ func (p *Plan) chooseTest() (ownValidation []int, err error) {
 		p.Given = true
 		return nil, nil
 	// Halves and benchmarks must test only new classes.
-	case p.Protocol != recipe.ProtocolNew && (halves || set.IsBenchmark() && !p.hasBegun):
+	case p.Protocol != recipe.ProtocolNew && mustTestNew:
 		return nil, sharedClassesError(set)
 	// The given split fits the protocol.
-	case halves, !set.Halved && (wanted == recipe.ProtocolAuto || wanted == p.Protocol):
+	case halves, givenFits:
 		p.Given = true
 		return ownValidation, nil
 	}
@@ -280,11 +284,15 @@ func (p *Plan) givenFold(set *dataset.Set) (f Fold, validation []int) {
 // halve turns a fold of known classes into one of new classes. It trains on the first half of the sorted classes, and keeps the queries
 // and the gallery of the second half.
 func (p *Plan) halve(f Fold, validation []int) Fold {
+	// middle is the name of the first class of the second half. Of an odd number of classes, the first half has one more.
 	middle := slices.Sorted(slices.Values(p.Pool.Classes))[(len(p.Pool.Classes)+1)/2]
-	of := func(images []int, second bool) []int {
-		return slices.DeleteFunc(slices.Clone(images), func(i int) bool { return (p.Pool.Classes[p.Pool.Images[i].Class] >= middle) != second })
+	inFirstHalf := func(i int) bool { return p.Pool.Classes[p.Pool.Images[i].Class] < middle }
+	inSecondHalf := func(i int) bool { return !inFirstHalf(i) }
+	return Fold{
+		Train:   slices.DeleteFunc(without(f.Train, validation), inSecondHalf),
+		Queries: slices.DeleteFunc(slices.Clone(f.Queries), inFirstHalf),
+		Gallery: slices.DeleteFunc(slices.Clone(f.Gallery), inFirstHalf),
 	}
-	return Fold{Train: of(without(f.Train, validation), false), Queries: of(f.Queries, true), Gallery: of(f.Gallery, true)}
 }
 
 // sharedClassesError returns the error for a set that has classes in both of its splits.

@@ -69,10 +69,11 @@ func (o *Opener) find(ctx context.Context, f *splitfile.File, path string, r *re
 	if known, ok := o.found.Load(key); ok {
 		return known.(finding), nil
 	}
+	// err is returned only if no other reading gives a set either.
 	set, err := o.Whole(ctx, path, r)
 	found := finding{set: set}
 	switch {
-	// An error from a bucket is returned as it is.
+	// After an error from a bucket, no other reading is tried.
 	case bucket.Is(path) && err != nil:
 	// The images of a split that an earlier release has stored are looked for as that release read the dataset.
 	case earlier.Reads(f):
@@ -85,6 +86,7 @@ func (o *Opener) find(ctx context.Context, f *splitfile.File, path string, r *re
 			found.runsImages = f.Own(set)
 		}
 		// The recorded layout is tried if the run's images were not found, or if they were, but with other annotations, such as groups.
+		// Own returns the run's images in a set, or nil, and Identifies says that a set has exactly the run's index.
 		if found.runsImages == nil || f.Identifies(set) && splitfile.AnnotationsOf(set) != f.Annotations {
 			found = o.findAsDetected(ctx, f, path, r, found)
 		}
@@ -108,7 +110,7 @@ func (o *Opener) find(ctx context.Context, f *splitfile.File, path string, r *re
 func (o *Opener) findAsDetected(ctx context.Context, f *splitfile.File, path string, r *recipe.Recipe, fallback finding) finding {
 	reading := r.Data.Reading()
 	switch {
-	case reading.Layout != dataset.LayoutAuto:
+	case reading.Layout != dataset.LayoutAuto: // The recipe names the layout, so nothing was detected.
 		return fallback
 	case f.Reading.Table != "":
 		path = filepath.Join(path, filepath.FromSlash(f.Reading.Table))

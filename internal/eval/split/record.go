@@ -64,6 +64,7 @@ type recorded struct {
 	role              Role
 }
 
+// classTag returns a hash of the label of image i, which stands for its class in a Record.
 func classTag(plan *Plan, i int) uint64 {
 	return uint64(crc32.ChecksumIEEE([]byte(splitfile.Identify(plan.Pool, i).Label)))
 }
@@ -95,6 +96,7 @@ func (c *Record) SeenWith(head string) Seen {
 	}
 	var fitted []uint64
 	for _, im := range c.images {
+		// Both earlier heads were fitted on the training images, and the head from before the refit on the validation images too.
 		if im.role == Trains || im.role == Validates && head == HeadBeforeRefit {
 			fitted = append(fitted, im.sum)
 		}
@@ -103,7 +105,8 @@ func (c *Record) SeenWith(head string) Seen {
 }
 
 // Write adds the record to a checkpoint. Its tensors hold float32 values, which are exact up to 24 bits, so each number of 48 bits
-// takes two. A nil record adds nothing.
+// takes two, the high half first. The tensor "images" has four numbers for each image: its hash, its classTag, its group and its
+// role. A nil record adds nothing.
 func (c *Record) Write(m *checkpoint.Manifest, files map[string][]checkpoint.Tensor) {
 	if c == nil {
 		return
@@ -125,6 +128,7 @@ func (c *Record) Write(m *checkpoint.Manifest, files map[string][]checkpoint.Ten
 	}
 }
 
+// recordTensors returns the names of the tensors for Seen, Before and images, in that order.
 func recordTensors() []string { return []string{"seen", "seen_before", "images"} }
 
 // RecordOf returns the record of a checkpoint; nil if it has none, as those of earlier releases and published models.
@@ -145,7 +149,7 @@ func RecordOf(m checkpoint.Manifest, tensors []checkpoint.Tensor) *Record {
 	}
 	c.Seen, c.Before = numbers[0], numbers[1]
 	for n := numbers[2]; len(n) >= 4; n = n[4:] {
-		c.images = append(c.images, recorded{sum: n[0], class: n[1], group: n[2], role: min(Role(n[3]), Tests)})
+		c.images = append(c.images, recorded{sum: n[0], class: n[1], group: n[2], role: min(Role(n[3]), Tests)}) // Tests is the last role.
 	}
 	return c
 }

@@ -13,11 +13,12 @@ import (
 // mostListed limits the images that are listed only for the sake of the inventory, as every worker reads the list.
 const mostListed = 1_000_000
 
+// roleNames returns the stored name of each Role.
 func roleNames() []string {
 	return []string{Trains: splitfile.Train, Validates: splitfile.Val, Tests: splitfile.Test}
 }
 
-// drawnBy returns the settings of a recipe that its folds follow from.
+// drawnBy returns the settings of a recipe that its folds follow from, each as KEY=VALUE.
 func drawnBy(r *recipe.Recipe) []string {
 	return r.Settings("seed", "data.protocol", "data.validation", "eval.held_out", "eval.gallery", "model.search", "model.search_images")
 }
@@ -25,7 +26,12 @@ func drawnBy(r *recipe.Recipe) []string {
 // isDrawnBy reports whether a recipe has the settings that a file states. A key that the file lacks makes no difference.
 func isDrawnBy(f *splitfile.File, r *recipe.Recipe) bool {
 	own := drawnBy(r)
-	return !slices.ContainsFunc(strings.Fields(f.DrawnBy), func(setting string) bool { return !slices.Contains(own, setting) })
+	for _, setting := range strings.Fields(f.DrawnBy) {
+		if !slices.Contains(own, setting) {
+			return false
+		}
+	}
+	return true
 }
 
 // Store writes the split to the output folder of a run.
@@ -47,12 +53,15 @@ func Encode(plan *Plan) ([]byte, error) {
 		Hashes: plan.Hashes, Unlabelled: plan.unlabelled, Copy: plan.copyMark, Parent: (*splitfile.Parent)(plan.Parent),
 	}
 	// The list is needed for a drawn split, and for one that has used the files' contents. Otherwise it serves only the inventory.
-	if !plan.Given || !f.ByIndex || len(plan.Pool.Images) <= mostListed {
+	needsList := !plan.Given || !f.ByIndex
+	if needsList || len(plan.Pool.Images) <= mostListed {
 		f.Images = plan.list()
 	}
 	return f.Encode()
 }
 
+// list returns the images of the pool in their stored form. It takes their annotations from the set, since the pool may have dropped
+// the declared groups. The pool has the set's training images and then its test images.
 func (p *Plan) list() []splitfile.Image {
 	names, roles, sums := roleNames(), p.Roles(), p.KnownSums()
 	images := make([]splitfile.Image, 0, len(roles))
@@ -71,6 +80,7 @@ func (p *Plan) list() []splitfile.Image {
 	return images
 }
 
+// folds returns the folds and the decisions of the plan in their stored form. PlacesOf encodes a list of indices.
 func (p *Plan) folds() *splitfile.Folds {
 	folds := &splitfile.Folds{
 		Protocol: p.Protocol, Given: p.Given, OwnValidation: p.OwnValidation, Folded: p.Folded, Bare: p.Bare, Division: p.division,
@@ -119,6 +129,7 @@ func (p *Plan) NoteSums(divided *dataset.Set, sums []uint64) {
 	}
 	hashes := make([]uint64, len(p.Pool.Images))
 	copy(hashes, p.KnownSums())
+	// sums has the hashes of the divided set's training images and then of its test images. Place gives an image's index in the pool.
 	for _, part := range []*dataset.Split{divided.Train, divided.Test} {
 		for i, sum := range sums[:len(part.Images)] {
 			if sum != 0 && part.Images[i].Class >= 0 { // unlabelled images are not in the pool
