@@ -36,6 +36,7 @@ const (
 	tracedThreads = 8
 )
 
+// writeClasses writes the traced dataset: a folder for each class, with copies of one tiny JPEG.
 func writeClasses(folder string) error {
 	var file bytes.Buffer
 	if err := jpeg.Encode(&file, image.NewGray(image.Rect(0, 0, tracedSide, tracedSide)), nil); err != nil {
@@ -48,7 +49,8 @@ func writeClasses(folder string) error {
 	return os.CopyFS(folder, files)
 }
 
-// runPhases does with the images what a worker and metrix data pack do.
+// runPhases does with the images what a worker and metrix data pack do. It marks the beginning of each phase in the trace.
+// Each phase works on the set that the ones before have opened. The training and the test split each have half of the images.
 func runPhases(ctx context.Context, folder string) error {
 	var set *dataset.Set
 	var files *dataset.Files
@@ -63,7 +65,7 @@ func runPhases(ctx context.Context, folder string) error {
 	}
 	for _, p := range []struct {
 		name  string
-		items int
+		items int // the classes or images by which the phase's requests are divided
 		run   func() error
 	}{
 		{listing, classes, func() error { return open(folder) }},
@@ -71,7 +73,7 @@ func runPhases(ctx context.Context, folder string) error {
 			set, files, err = dataset.NewFiles(ctx, set)
 			return err
 		}},
-		{sampling, images / 2, func() error { // The sample has every second image.
+		{sampling, images / 2, func() error { // Corrections looks for WebP files in a sample, here every second image.
 			set.Corrections()
 			return nil
 		}},
@@ -131,6 +133,7 @@ func embed(ctx context.Context, split *dataset.Split) error {
 	return e.Embed(ctx, nil, split, 0, len(split.Images))
 }
 
+// idleReplica and emptyTape stand in for an engine, and compute nothing.
 type idleReplica struct{ engine.Replica }
 
 func (idleReplica) Forward(engine.Input, int, engine.Forward) (engine.Tape, error) {

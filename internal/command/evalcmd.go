@@ -19,7 +19,7 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// evalReport is what metrix eval prints.
+// evalReport is what metrix eval prints for a model and a dataset.
 type evalReport struct {
 	Checkpoint string              `json:"checkpoint"`
 	Step       int64               `json:"step"`
@@ -47,7 +47,7 @@ type evalOptions struct {
 	rerank, calibrate        bool
 	verbose                  bool
 
-	facts [][2]string // keys and values that announce has passed to the Python package
+	facts [][2]string // keys and values that the method announce has passed to the Python package
 }
 
 func newEval() *cobra.Command {
@@ -78,6 +78,7 @@ in, which must not contain the queries.`,
   metrix eval --embeddings query.safetensors --gallery gallery.safetensors --json`,
 		Args: cobra.MaximumNArgs(2),
 		RunE: cli.Interruptible(func(cmd *cobra.Command, args []string) error {
+			// The arguments stand for --checkpoint and --data. If the model is among them, it must come first.
 			if o.checkpoint == "" && o.embeddings == "" {
 				if err := networkFirst(cmd, args); err != nil {
 					return cli.Usage(err)
@@ -86,7 +87,7 @@ in, which must not contain the queries.`,
 			if err := takeArgs(cmd, args, "checkpoint", "data"); err != nil {
 				return cli.Usage(err)
 			}
-			return o.evaluateOnce(cmd)
+			return o.evaluateOnce(cmd) // It calls evaluate, in only one of a launcher's tasks.
 		}),
 	}
 	f := cmd.Flags()
@@ -115,7 +116,8 @@ in, which must not contain the queries.`,
 	return cmd
 }
 
-// check refuses combinations of flags that name nothing to evaluate, or two things.
+// check refuses values out of range, and combinations of flags that name nothing to evaluate, or two things. With --embeddings it
+// also sets the default of --recall.
 func (o *evalOptions) check(cmd *cobra.Command) error {
 	if len(o.recall) > 0 && slices.Min(o.recall) < 1 {
 		return fmt.Errorf("--recall holds %d; each K must be at least 1", slices.Min(o.recall))
@@ -126,6 +128,7 @@ func (o *evalOptions) check(cmd *cobra.Command) error {
 	if err := o.checkPredictions(); err != nil {
 		return err
 	}
+	// Each case may assume that the ones before it do not apply.
 	switch {
 	case o.embeddings != "":
 		return o.checkEmbeddings(cmd)
@@ -141,7 +144,7 @@ func (o *evalOptions) check(cmd *cobra.Command) error {
 	return nil
 }
 
-// evaluate is metrix eval, in one of its three modes.
+// evaluate is metrix eval, in one of its three modes: on stored embeddings, on images that are searched in an index, or on a dataset.
 func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	ctx := watching(cmd)
 	if err := o.check(cmd); err != nil {
@@ -196,8 +199,10 @@ func (o *evalOptions) measureDataset(ctx context.Context, cmd *cobra.Command) er
 		Note: noteText(choice.Notes), notes: choice.Notes,
 	}
 	threshold, source := o.thresholdOf(n)
-	searched := searchInput{queries: queries, gallery: gallery, all: rows, seenQueries: choice.Known, threshold: threshold, source: source, seed: r.Seed, rule: r.Eval.Prediction}
-	searched.datasetOf = choice.Dataset
+	searched := searchInput{
+		queries: queries, gallery: gallery, all: rows, seenQueries: choice.Known, datasetOf: choice.Dataset,
+		threshold: threshold, source: source, seed: r.Seed, rule: r.Eval.Prediction,
+	}
 	if report.scores, err = o.measure(ctx, searched); err != nil {
 		return err
 	}
@@ -269,28 +274,31 @@ type embeddingsReport struct {
 
 // measureEmbeddings evaluates stored embeddings, which any program may have written.
 func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command) error {
-	// notes has what was found out about the files. Its Network is the model that has made the embeddings, or nil if that is unknown.
-	queries, gallery, notes, err := evalset.Read(ctx, o.embeddings, o.gallery, o.split, o.threads)
+	// found has what was found out about the files. Its Network is the model that has made the embeddings, or nil if that is unknown.
+	queries, gallery, found, err := evalset.Read(ctx, o.embeddings, o.gallery, o.split, o.threads)
 	if err != nil {
 		return cli.Usage(err)
 	}
-	stderrEvents(cmd).Send(notes.Remarks...)
-	o.mAP = o.mAP || notes.Cameras
-	report := embeddingsReport{Embeddings: o.embeddings, Gallery: o.gallery, Rows: queries.Len(), Classes: countClasses(queries), Dim: queries.Dim, Normalised: notes.Normalised}
-	report.Note = noteText(notes.Remarks)
-	rows := searchInput{queries: queries, gallery: gallery, all: queries, seed: clusterSeed}
-	n := notes.Network
+	stderrEvents(cmd).Send(found.Remarks...)
+	o.mAP = o.mAP || found.Cameras
+	report := embeddingsReport{
+		Embeddings: o.embeddings, Gallery: o.gallery, Rows: queries.Len(), Classes: countClasses(queries), Dim: queries.Dim,
+		Normalised: found.Normalised,
+	}
+	report.Note = noteText(found.Remarks)
+	searched := searchInput{queries: queries, gallery: gallery, all: queries, seed: clusterSeed}
+	n := found.Network
 	if n != nil {
-		rows.rule = n.Recipe.Eval.Prediction
+		searched.rule = n.Recipe.Eval.Prediction
 	}
-	rows.threshold, rows.source = o.thresholdOf(n)
-	if report.scores, err = o.measure(ctx, rows); err != nil {
+	searched.threshold, searched.source = o.thresholdOf(n)
+	if report.scores, err = o.measure(ctx, searched); err != nil {
 		return err
 	}
-	if err := o.writePredictions(ctx, cmd, rows, notes.Names); err != nil {
+	if err := o.writePredictions(ctx, cmd, searched, found.Names); err != nil {
 		return err
 	}
-	report.scores.Gallery = notes.Gallery
+	report.scores.Gallery = found.Gallery
 	if o.json {
 		if err := report.finishForJSON(cmd.ErrOrStderr()); err != nil {
 			return err

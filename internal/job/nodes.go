@@ -14,17 +14,23 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// This file prepares a dry run's estimate for several nodes, which package dryrun computes. j.Planned describes the launcher's tasks,
+// and j.Needs is the dry run's plan of the job. A dryrun.Layout counts the nodes, the workers of each node and the GPUs of each worker.
+// An alternative is a recipe with a layout and a plan: the job's own, or one with other flags that the estimate may recommend.
+
 // PlannedNodes returns the estimate of Nodes for the tasks that a dry run plans. It is nil unless several tasks train on GPUs.
 func (j *Job) PlannedNodes(ctx context.Context) *dryrun.Nodes {
 	p := j.Planned
 	if gpus, _ := j.Target(j.Recipe); !gpus || p.Tasks < 2 {
 		return nil
 	}
-	tasks := max(1, p.NodeTasks)
+	tasksPerNode := max(1, p.NodeTasks)
+	givenCores := tasksPerNode * p.TaskCores // 0 if the launcher does not say
 	e := j.Nodes(j.layout(p.GPUs), j.TimedLoading(ctx))
-	if e != nil && p.TaskCores > 0 && tasks*p.TaskCores < e.Cores {
+	if e != nil && givenCores > 0 && givenCores < e.Cores {
+		neededPerTask := (e.Cores + tasksPerNode - 1) / tasksPerNode // rounded up
 		e.MoreCores = fmt.Sprintf("the tasks of this node have only %d, which leaves the GPUs less busy; in Slurm, ask for --cpus-per-task=%d, or for as many as the node has",
-			tasks*p.TaskCores, (e.Cores+tasks-1)/tasks)
+			givenCores, neededPerTask)
 	}
 	return e
 }
@@ -61,10 +67,12 @@ func (j *Job) alternatives(own dryrun.Alternative) (all []dryrun.Alternative) {
 			all = append(all, a)
 		}
 	}
-	if j.resolveWith == nil || j.Begun != nil { // a run that has begun keeps its recipe
+	// The others change the recipe, which resolveWith resolves again with further overrides. A run that has begun keeps its recipe.
+	if j.resolveWith == nil || j.Begun != nil {
 		return all
 	}
 	cards := gpumemory.CommonCards()
+	largestCard := cards[len(cards)-1]
 	for _, set := range j.speedSettings(at) {
 		r, err := j.resolveWith(set...)
 		if err != nil { // the overrides conflict with the recipe
@@ -72,7 +80,7 @@ func (j *Job) alternatives(own dryrun.Alternative) (all []dryrun.Alternative) {
 		}
 		a, err := j.alternative(r, at)
 		// Overrides are not recommended if they add a flaw to the plan, or do not fit even the largest of the common GPUs.
-		if err != nil || own.Plan.HasNewFlaw(own.Recipe, a.Plan, a.Recipe) || !own.Plan.WouldFit(r, at.GPUs, cards[len(cards)-1]) {
+		if err != nil || own.Plan.HasNewFlaw(own.Recipe, a.Plan, a.Recipe) || !own.Plan.WouldFit(r, at.GPUs, largestCard) {
 			continue
 		}
 		a.Flags, a.ChangesResult = "--set "+strings.Join(set, " --set "), true
@@ -107,19 +115,21 @@ func (j *Job) speedSettings(at dryrun.Layout) (all [][]string) {
 // batch.gpus has no effect if the user has stated the batch size, so batch.classes is tried too.
 func (j *Job) largerBatch(gpus int) []string {
 	b := j.Recipe.Batch
-	classes := fmt.Sprint("batch.classes=", 2*b.Classes)
+	twiceTheClasses := fmt.Sprint("batch.classes=", 2*b.Classes)
 	for _, set := range [][]string{
 		{fmt.Sprint("batch.gpus=", gpus)},
 		{fmt.Sprint("batch.gpus=", 2*max(gpus, b.GPUs))},
-		{classes, fmt.Sprint("batch.shards=", 2*b.Shards)},
-		{classes},
+		{twiceTheClasses, fmt.Sprint("batch.shards=", 2*b.Shards)},
+		{twiceTheClasses},
 	} {
 		r, err := j.resolveWith(set...)
 		if err != nil {
 			continue
 		}
 		// The overrides work if they enlarge the batch, or give shards to GPUs that have had none.
-		if r.Batch.Classes*r.Batch.Images > b.Classes*b.Images || b.Shards < min(gpus, r.Batch.Shards) {
+		enlarges := r.Batch.Classes*r.Batch.Images > b.Classes*b.Images
+		usesIdleGPUs := b.Shards < gpus && r.Batch.Shards > b.Shards
+		if enlarges || usesIdleGPUs {
 			return set
 		}
 	}

@@ -19,7 +19,8 @@ import (
 )
 
 // Several archives are read as the folder into which one would unpack them. The code for folders opens a merged view of them,
-// and each image then gets the path that leads through its own archive.
+// and each image then gets the path that leads through its own archive. So the file red/1.jpg in boots.zip may be boots/red/1.jpg
+// in the view, and ends up as boots.zip/red/1.jpg. An unpacking is an archive with the place of its files in the view.
 
 // readMerged reads the chosen archives below root as one folder.
 func (r Reader) readMerged(root string, files choice.Files) (*Survey, error) {
@@ -34,15 +35,16 @@ func (r Reader) readMerged(root string, files choice.Files) (*Survey, error) {
 	// each archive goes, and sets apart those that belong to no split.
 	var withoutSplit []unpacking
 	view, err := r.merge(dir, archives)
-	if err != nil || !view.holdsBenchmark(dir) {
+	isBenchmark := err == nil && view.holdsBenchmark(dir)
+	if !isBenchmark {
 		archives, withoutSplit, err = r.planUnpacking(ofArchives, archives)
 		if err != nil {
 			return nil, err
 		}
 		view, err = r.merge(dir, archives)
-	}
-	if err != nil {
-		return nil, err
+		if err != nil {
+			return nil, err
+		}
 	}
 	d, err := view.readView(dir, len(archives))
 	if err != nil {
@@ -50,10 +52,10 @@ func (r Reader) readMerged(root string, files choice.Files) (*Survey, error) {
 	}
 	d.takeRefusals(ofArchives, len(archives))
 	d.Omitted += ofArchives.Omitted
-	// amend applies the change to d now, and to the survey of all images when that is listed.
+	// For embedding, a second survey may be made later, which also has the images that are no rows of d. amend calls the function
+	// on d now, and on that survey when it is made. Only the second one gets the archives that belong to no split.
 	d.amend(func(amended *Survey) {
-		// Only the survey of all images, for embedding, gets the archives that belong to no split.
-		if amended != d {
+		if isOfAllImages := amended != d; isOfAllImages {
 			r.addArchives(amended, dir, withoutSplit)
 		}
 		amended.Notes = slices.Concat(ofArchives.Notes, amended.Notes)
@@ -82,9 +84,13 @@ func (r Reader) listArchives(dir string, shards []choice.Shard) (archives []unpa
 // readView reads the merged view of some archives in dir. r is a result of merge. It refuses a path that several archives have, if
 // the labels could not tell the copies apart.
 func (r Reader) readView(dir string, archives int) (*Survey, error) {
+	// Several archives may well have the same documentation, such as a README.
 	repeated := slices.DeleteFunc(r.Repeated(), func(name string) bool { return listing.Documentation.MatchString(path.Base(name)) })
+	// A repeated table is refused before the view is read, if the labels may come from it: the user has named a column, or has left
+	// it to the reader to find the labels.
 	table := slices.IndexFunc(repeated, choice.IsTableName)
-	if table >= 0 && (r.detects() || r.Label != "") {
+	mayReadTable := r.detects() || r.Label != ""
+	if table >= 0 && mayReadTable {
 		return nil, r.errRepeated(dir, repeated[table])
 	}
 	d, err := r.Read(dir)
@@ -104,7 +110,8 @@ func explainUnpacking(err error, archives int) error {
 
 // takeRefusals adds to the survey of a merged view what speaks against a run on its archives, which ofArchives has collected.
 func (d *Survey) takeRefusals(ofArchives *Survey, archives int) {
-	// Unknown says where labelled rows are set apart under a split name that means no part, which may explain the refusal.
+	// policy.Unknown is a text about labelled rows that are set apart because the name of their split is not known, or else "".
+	// Their absence may explain the refusal.
 	if d.Refusal != nil && ofArchives.policy.Unknown != "" {
 		d.Refusal = fmt.Errorf("%w; %s", d.Refusal, ofArchives.policy.Unknown)
 	}
@@ -143,7 +150,8 @@ func (r Reader) merge(dir string, archives []unpacking) (Reader, error) {
 	var err error
 	r.Walk(dir, func(file string) bool {
 		rel, _ := filepath.Rel(dir, file) // The file lies below dir.
-		if choice.IsTableName(file) || filepath.Dir(rel) == "." && listing.MayHoldLabels.MatchString(file) && !archive.Is(file) {
+		// Tables are shown from any depth, and other files that may hold labels only if they lie in dir itself.
+		if choice.IsTableName(file) || (filepath.Dir(rel) == "." && listing.MayHoldLabels.MatchString(file) && !archive.Is(file)) {
 			err = view.Place(file, filepath.ToSlash(rel))
 		}
 		return err == nil
@@ -179,7 +187,9 @@ func (s *Survey) leaveView(view, base listing.FS, dir string) {
 	// keep theirs.
 	if LabelsInPaths(s.Layout) {
 		slices.SortStableFunc(items, func(a, b rows.Row) int {
-			if a.Class.Name+b.Class.Name == "" && !s.Flat {
+			bothUnlabelled := a.Class.Name == "" && b.Class.Name == ""
+			hasSplits := !s.Flat
+			if bothUnlabelled && hasSplits {
 				return 0
 			}
 			return cmp.Or(a.Class.Compare(b.Class), strings.Compare(path.Base(a.Path), path.Base(b.Path)), strings.Compare(a.Path, b.Path))
@@ -189,6 +199,7 @@ func (s *Survey) leaveView(view, base listing.FS, dir string) {
 	// The paths of each split are to be relative to the deepest folder that holds its images.
 	s.bases = nil
 	s.narrowsRoot = true
+	// The paths in Unread leave the view too. Of several copies, the first is named.
 	s.Unread = slices.Clone(s.Unread)
 	for i, name := range s.Unread {
 		rel, _ := filepath.Rel(root, view.Origins(filepath.Join(s.Root, name))[0]) // Both are absolute.
@@ -200,8 +211,8 @@ func (s *Survey) leaveView(view, base listing.FS, dir string) {
 	s.Tree = base
 	s.Root = root
 
-	// Corrections names what the first release read differently. No run on archives is older than the correction for split folders,
-	// so none has recorded it.
+	// Corrections names the rules by which this dataset is read differently from the first release, and a run records them. Archives
+	// have always been read with the rule for split folders, so for them it is no correction, and no run has recorded it.
 	s.Corrections = slices.DeleteFunc(s.Corrections, func(name string) bool { return name == splitFolders })
 }
 
@@ -209,7 +220,7 @@ func (s *Survey) leaveView(view, base listing.FS, dir string) {
 func (r Reader) listArchive(dir string, s choice.Shard) (unpacking, error) {
 	a := unpacking{Shard: s}
 	file := filepath.Join(dir, s.Path)
-	_, err := r.ReadDir(file)
+	_, err := r.ReadDir(file) // Walk returns no error, so this call shows whether the archive can be read.
 	if err != nil {
 		return a, errprefix.Dataset.Errorf("%w", err)
 	}

@@ -6,11 +6,19 @@ import (
 
 // This file writes the loss of mixes, as part of the program of lossprogram.go. A mix is lambda times its first row, plus 1 - lambda times
 // its second row, which is a negative of the anchor.
+//
+// The methods of shardLoss add operations to the program for one shard's anchors. The columns are the candidates, followed by the
+// cross-batch memory. s.h has the similarities [anchors][columns] without mixup, and s.dh is their gradient. matmul(x, y, i, j) sums
+// over dimension i of x and dimension j of y. broadcast(x, like, at...) makes the dimensions of x the dimensions at of like.
+// leading(n, x, d) takes the first n elements of dimension d.
 
 // compareMixes writes the mixed loss, if there is one. labels are those of the batch.
 func (s *shardLoss) compareMixes(labels tensor) {
-	switch x := s.comparison; {
-	case x.Mix.Weight == 0: // the step has no mixup
+	x := s.comparison
+	if x.Mix.Weight == 0 { // the step has no mixup
+		return
+	}
+	switch {
 	case s.writeMixes != nil: // a fused step mixes feature maps within the program
 		s.writeMixes(labels)
 	case x.Mix.Rows != nil: // the host has the embeddings of mixed images or feature maps
@@ -30,26 +38,27 @@ type embeddingMixes struct {
 	similarities              tensor // between each anchor and its mixes
 	isFirstRow                tensor // marks the column of the mix's first row
 	beginsWithAnchor          tensor // marks the mixes whose first row is the anchor; set only if pair types differ
-	zero                      tensor
+	zero                      tensor // zeros, which also serve as the shape to broadcast to
 }
 
 // comparePairs compares the anchors with mixes of embeddings, without materialising these. For an anchor a, a first row p and a negative n,
 //
 //	s(a, mix(p, n)) = firstWeight h[a, p] + secondWeight h[a, n]
 func (s *shardLoss) comparePairs() {
-	x, m := s.comparison, s.comparison.candidateCount()
+	x := s.comparison
+	m := x.candidateCount() // the number of columns that may be second rows
 	if x.Mix.Memory {
 		m += x.paddedMemory
 	}
 	e := embeddingMixes{columns: s.leading(m, s.columns.rows, 0)}
-	firstIndices := shardArgument(s, (*shardLoss).firstRowTable) // padded with -1
-	e.firsts = s.indexSelect(e.columns, firstIndices)
+	firstTable := shardArgument(s, (*shardLoss).firstRowTable) // [anchors x first rows], the column of each, padded with -1
+	e.firsts = s.indexSelect(e.columns, firstTable)
 	// g has the similarities between the two rows of each mix.
 	g := s.reshape(s.matmul(e.firsts, e.columns, 1, 1), s.anchorCount, x.firstRowCount, m)
 	lambda := s.lambdas(g)
 	e.firstWeight, e.secondWeight = s.mixWeights(lambda, s.squaredLengths(lambda, g, e.firsts, e.columns))
 
-	firstIndices = s.broadcast(s.reshape(firstIndices, s.anchorCount, x.firstRowCount), g, 0, 1)
+	firstIndices := s.broadcast(s.reshape(firstTable, s.anchorCount, x.firstRowCount), g, 0, 1)
 	e.isFirstRow = s.compare("EQ", firstIndices, s.iota(g, 2))
 	e.zero = s.constant(g, 0)
 	hSecond := s.broadcast(s.leading(m, s.h, 1), g, 0, 2)
@@ -64,6 +73,7 @@ func (s *shardLoss) comparePairs() {
 	}
 	e.similarities = s.do("add", s.do("multiply", e.firstWeight, hFirst), s.do("multiply", e.secondWeight, hSecond))
 
+	// A mix takes part in the loss if its second row may be mixed, and its first row is no padding. Its label is its lambda.
 	mixable := s.broadcast(s.mixableNegatives(m), g, 0, 2)
 	member := s.convert("f32", s.do("and", mixable, s.compare("GE", firstIndices, s.literal(firstIndices, "0"))))
 	var dSimilarities tensor
@@ -85,9 +95,11 @@ func (s *shardLoss) backwardPairs(e embeddingMixes, dSimilarities tensor) {
 		perFirstRow := s.broadcast(s.sum(dhFirst, 2), e.zero, 0, 1)
 		dh = s.do("add", dh, s.sum(s.do("select", readsH, perFirstRow, e.zero), 1))
 	}
+	// dh has only the first m columns, so it is padded with zeros to the width of h.
 	s.dh = s.do("add", s.dh, s.pad(dh, s.constant(tensor{dtype: "f32"}, 0), []int{0, 0}, []int{0, s.h.dims[1] - m}, []int{0, 0}))
 
-	// dg is the gradient with respect to the similarities between the two rows of each mix, [anchors x first rows][m].
+	// dg is the gradient with respect to the similarities between the two rows of each mix, [anchors x first rows][m]. These enter only
+	// through the length of the mix, which gives dg = -dSimilarities x firstWeight x secondWeight x similarities.
 	dg := s.reshape(s.do("negate", s.do("multiply", s.do("multiply", dhFirst, e.secondWeight), e.similarities)), s.anchorCount*x.firstRowCount, m)
 	// The gradient of the first rows goes to their columns by a product, because a scatter has no fixed order.
 	oneHot := s.convert("f32", s.reshape(e.isFirstRow, dg.dims...))
@@ -106,17 +118,18 @@ func (s *shardLoss) firstRowTable() []int32 {
 // lambdas returns the lambda of each mixed pair, with the dimensions of g.
 func (s *shardLoss) lambdas(g tensor) tensor {
 	switch mix := s.comparison.Mix; {
-	case mix.PerPair != nil:
+	case mix.PerPair != nil: // each pair has its own lambda
 		columns := g.dims[2]
 		return s.reshape(shardArgument(s, func(s *shardLoss) []float32 { return s.comparison.lambdas(s.firstRowTable(), columns) }), g.dims...)
-	case mix.Draws != nil:
+	case mix.Draws != nil: // each anchor has one
 		return s.broadcast(perAnchor(s, func(x *comparison, row int) float32 { return x.Mix.Draws[row].Lambda }), g, 0)
 	}
-	return s.broadcast(s.stepNumber(lambdaIndex), g)
+	return s.broadcast(s.stepNumber(lambdaIndex), g) // the whole step has one
 }
 
 // squaredLengths returns the squared length of the mixes, from the similarities g of their partners. For nearly opposite rows, g gives
 // the length only roughly, which could change whether terms are above zero. So for a mean over the non-zero terms, it is computed from the rows.
+// The formula is lambda^2 |first|^2 + (1 - lambda)^2 |second|^2 + 2 lambda (1 - lambda) g. The rough path takes both lengths as 1.
 func (s *shardLoss) squaredLengths(lambda, g, firsts, columns tensor) tensor {
 	rest := s.do("subtract", s.constant(lambda, 1), lambda)
 	if s.comparison.loss.Reduction != metrix.MeanOverNonZero {
@@ -128,7 +141,7 @@ func (s *shardLoss) squaredLengths(lambda, g, firsts, columns tensor) tensor {
 	// squaredNorms broadcasts the squared length of each row along the given dimensions of g.
 	squaredNorms := func(rows tensor, at ...int) tensor {
 		x := s.sum(s.do("multiply", rows, rows), 1)
-		if len(at) > 1 {
+		if len(at) > 1 { // The first rows span two dimensions, [anchors][first rows].
 			x = s.reshape(x, g.dims[:2]...)
 		}
 		return s.broadcast(x, g64, at...)
@@ -142,8 +155,8 @@ func (s *shardLoss) squaredLengths(lambda, g, firsts, columns tensor) tensor {
 // are then 0.
 func (s *shardLoss) mixWeights(lambda, squared tensor) (first, second tensor) {
 	rest := s.do("subtract", s.constant(lambda, 1), lambda)
-	const shortest = 1e-6
-	inverse := s.do("select", s.compare("LT", squared, s.constant(squared, shortest)), s.constant(squared, 0), s.do("rsqrt", squared))
+	const leastSquared = 1e-6
+	inverse := s.do("select", s.compare("LT", squared, s.constant(squared, leastSquared)), s.constant(squared, 0), s.do("rsqrt", squared))
 	return s.do("multiply", lambda, inverse), s.do("multiply", rest, inverse)
 }
 
@@ -154,13 +167,14 @@ func (s *shardLoss) mixableNegatives(m int) tensor {
 	if s.comparison.Mix.Hardest == 0 {
 		return negative
 	}
-	// The rank of a column is the number of harder negatives. Dimension 1 is this column, and dimension 2 is the other.
+	// A column is mixed if fewer than Hardest negatives are harder. In the shape cube, dimension 1 is this column, and dimension 2 is
+	// the other.
 	h, cube := s.leading(m, s.h, 1), tensor{dims: []int{s.anchorCount, m, m}}
 	this, other := s.broadcast(h, cube, 0, 1), s.broadcast(h, cube, 0, 2)
 	earlier := s.compare("LT", s.iota(cube, 2), s.iota(cube, 1))
 	harder := s.do("or", s.compare("GT", other, this), s.do("and", s.compare("EQ", other, this), earlier))
-	rank := s.sum(s.convert("f32", s.do("and", harder, s.broadcast(negative, cube, 0, 2))), 2)
-	return s.do("and", negative, s.compare("LT", rank, s.constant(rank, float64(s.comparison.Mix.Hardest))))
+	harderCount := s.sum(s.convert("f32", s.do("and", harder, s.broadcast(negative, cube, 0, 2))), 2)
+	return s.do("and", negative, s.compare("LT", harderCount, s.constant(harderCount, float64(s.comparison.Mix.Hardest))))
 }
 
 // mixedRows are the embeddings of mixes, with a value for each mix in the other fields.
@@ -182,11 +196,11 @@ func (s *shardLoss) givenMixes() mixedRows {
 	}
 	rows := batchArgument(s, "mixed", func(x *comparison) []float32 { return x.Mix.Rows.Embeddings })
 	return mixedRows{
-		s.reshape(rows, len(s.comparison.Mix.Rows.Lambda), s.comparison.Batch.Dim),
-		batchArgument(s, "first classes", func(x *comparison) []int32 { return classes(x, x.Mix.Rows.First) }),
-		batchArgument(s, "second classes", func(x *comparison) []int32 { return classes(x, x.Mix.Rows.Second) }),
-		batchArgument(s, "firsts", func(x *comparison) []int32 { return x.Mix.Rows.First }),
-		batchArgument(s, "lambdas", func(x *comparison) []float32 { return x.Mix.Rows.Lambda }),
+		rows:        s.reshape(rows, len(s.comparison.Mix.Rows.Lambda), s.comparison.Batch.Dim),
+		firstClass:  batchArgument(s, "first classes", func(x *comparison) []int32 { return classes(x, x.Mix.Rows.First) }),
+		secondClass: batchArgument(s, "second classes", func(x *comparison) []int32 { return classes(x, x.Mix.Rows.Second) }),
+		firstIndex:  batchArgument(s, "firsts", func(x *comparison) []int32 { return x.Mix.Rows.First }),
+		lambda:      batchArgument(s, "lambdas", func(x *comparison) []float32 { return x.Mix.Rows.Lambda }),
 	}
 }
 
@@ -214,11 +228,13 @@ func (s *shardLoss) compareWithOwnClasses(m mixedRows, classes tensor) {
 		s.compareMixed(m)
 		return
 	}
+	// A copy of s, whose anchors are the proxies of the classes, writes into the same program. Its results are then copied back.
 	ofClasses := *s
 	ofClasses.anchorCount, ofClasses.anchors = classes.size(), side{s.indexSelect(s.allAnchors, classes), classes}
 	ofClasses.compareMixed(m)
-	chosen := tensor{dims: []int{ofClasses.anchorCount, s.allAnchors.dims[0]}} // the gradient goes back by a product, because a scatter has no fixed order
-	chosen = s.convert("f32", s.compare("EQ", s.broadcast(classes, chosen, 0), s.iota(chosen, 1)))
+	// The gradient goes back to all proxies by a product with a one-hot matrix, because a scatter has no fixed order.
+	shape := tensor{dims: []int{ofClasses.anchorCount, s.allAnchors.dims[0]}}
+	oneHot := s.convert("f32", s.compare("EQ", s.broadcast(classes, shape, 0), s.iota(shape, 1)))
 	s.counts, s.mixedLoss, s.dMixed = ofClasses.counts, ofClasses.mixedLoss, ofClasses.dMixed
-	s.dAllAnchors = s.matmul(chosen, ofClasses.dAnchors, 0, 0)
+	s.dAllAnchors = s.matmul(oneHot, ofClasses.dAnchors, 0, 0)
 }

@@ -8,13 +8,14 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// rows implements engine.DeviceRows. Images stay bytes, a quarter of the size of floats, until they are used.
+// rows implements engine.DeviceRows: n images, feature maps or embeddings of one shape in the memory of a device.
+// Images stay bytes, a quarter of the size of floats, until they are used.
 type rows struct {
-	on       *client
+	on       *client // the device
 	n        int
 	shape    model.Shape
-	values   handle // floats, or pixels if mirrored is not nil
-	mirrored handle
+	values   handle       // floats, or pixels if mirrored is not nil
+	mirrored handle       // for pixels, a flag for each image that is to be mirrored; nil for floats
 	source   engine.Input // the input of an upload, which reads it until the event done
 	done     handle
 	inSlot   bool // an imageSlot owns the buffers
@@ -29,7 +30,8 @@ func (x *rows) Release() {
 	*x = rows{on: x.on}
 }
 
-// floats returns the rows as floats. The caller frees temporary once the programs that read the values have been started.
+// floats returns the rows as floats. If they had to be converted from pixels, temporary is the same buffer as values, and otherwise
+// it is nil. The caller frees it once the programs that read the values have been started.
 func (x *rows) floats() (values, temporary handle, err error) {
 	switch {
 	case x.values == nil:
@@ -38,7 +40,8 @@ func (x *rows) floats() (values, temporary handle, err error) {
 		return x.values, nil, nil
 	}
 	key := programKey{"images", [4]int{x.n, x.shape.H, x.shape.W}, [2][3]float32{x.source.Mean, x.source.Deviation}}
-	values, err = x.on.runSingle(x.on.programFor(key, func() program { return imagesProgram(x.n, x.shape.H, x.shape.W, x.source.Levels()) }), x.values, x.mirrored)
+	toFloats := x.on.programFor(key, func() program { return imagesProgram(x.n, x.shape.H, x.shape.W, x.source.Levels()) })
+	values, err = x.on.runSingle(toFloats, x.values, x.mirrored)
 	return values, values, err
 }
 
@@ -50,7 +53,8 @@ func (r *replica) Accelerators() []engine.Accelerator { return []engine.Accelera
 
 // Upload implements engine.Accelerator. It starts to copy n rows of the given shape to the device. If x has fewer, it is padded.
 func (a accelerator) Upload(x engine.Input, n int, row model.Shape) (_ engine.DeviceRows, err error) {
-	x = padRows(x, n-max(len(x.Floats), len(x.Pixels))/row.Size(), row.Size())
+	givenRows := max(len(x.Floats), len(x.Pixels)) / row.Size() // x has either floats or pixels.
+	x = padRows(x, n-givenRows, row.Size())
 	if err := x.Check(n, row); err != nil {
 		return nil, err
 	}
@@ -106,6 +110,7 @@ func (a accelerator) Gather(from []engine.DeviceRows, at []int32) (engine.Device
 	if err != nil || x.on == a.client {
 		return orNil(x, err)
 	}
+	// The rows have been gathered on the device of from, and now move to this one.
 	defer x.Release()
 	moved, err := a.receive(x.on, x.values, x.n*x.shape.Size())
 	return orNil(&rows{on: a.client, n: x.n, shape: x.shape, values: moved}, err)
@@ -118,14 +123,14 @@ const termsAtOnce = 4
 // Combine implements engine.Accelerator. Row i of the result is the sum of the terms c.Terms[i], added to row i of c.Base if there is
 // a base. A term is a row of c.From times a weight.
 func (a accelerator) Combine(c engine.Combination) (engine.DeviceRows, error) {
-	most := 1
+	mostTerms := 1
 	for _, terms := range c.Terms {
-		most = max(most, len(terms))
+		mostTerms = max(mostTerms, len(terms))
 	}
 	if c.Base == nil {
-		return orNil(a.addTerms(c, 0, most))
+		return orNil(a.addTerms(c, 0, mostTerms))
 	}
-	for lo := 0; lo < most; lo += termsAtOnce {
+	for lo := 0; lo < mostTerms; lo += termsAtOnce {
 		sums, err := a.addTerms(c, lo, lo+termsAtOnce)
 		// From the second round on, the base is an intermediate result, and not the caller's.
 		if lo > 0 {
@@ -155,9 +160,9 @@ func (a accelerator) addTerms(c engine.Combination, lo, hi int) (*rows, error) {
 	}
 	shape, from := c.From.(*rows).shape, v.rowsArgument(c.From)
 	allIndices, allWeights := uploadArgument(v, indices), uploadArgument(v, weights)
-	var sum tensor
 	// roundedProduct needs the zero as an argument. It is sent here, because the function below runs only when the program is first written.
 	v.sendZero()
+	var sum tensor // Without a base, it does not exist until the first term.
 	if c.Base != nil {
 		sum = v.rowsArgument(c.Base)
 	}
@@ -172,7 +177,8 @@ func (a accelerator) addTerms(c engine.Combination, lo, hi int) (*rows, error) {
 			x = v.roundedProduct(v.broadcast(v.narrow(allWeights, 0, j*n, (j+1)*n), x, 0), x)
 			if sum.exists() {
 				sum = v.matrix(sum, shape)
-				x = v.do("select", v.broadcast(v.compare("GE", at, v.literal(at, "0")), x, 0), v.do("add", sum, x), sum)
+				hasTerm := v.broadcast(v.compare("GE", at, v.literal(at, "0")), x, 0) // A row without term j keeps its sum.
+				x = v.do("select", hasTerm, v.do("add", sum, x), sum)
 			}
 			sum = x
 		}
@@ -192,6 +198,7 @@ func (v *invocation) rowsArgument(x engine.DeviceRows) tensor {
 	return v.argument("f32", source.n*source.shape.Size(), values)
 }
 
+// matrix reshapes x to [rows][values of a row].
 func (v *invocation) matrix(x tensor, row model.Shape) tensor {
 	return v.reshape(x, x.size()/row.Size(), row.Size())
 }

@@ -16,9 +16,10 @@ func Terminal(c *console.Console) Renderer { return &terminal{console: c} }
 // terminal is the Renderer that draws on a console.
 type terminal struct {
 	console *console.Console
-	shown   sync.Map // It has the keys of the lines that are shown once.
+	shown   sync.Map // shown has the onceKey of each line that has been drawn and must not be drawn again.
 }
 
+// Shows says that a terminal shows all lines but those that are meant only for pipes and --verbose.
 func (*terminal) Shows(a Audience) bool { return a != Detail }
 
 // Terms says that a terminal uses the words of the glossary.
@@ -29,18 +30,19 @@ func (t *terminal) Show(lines ...Line) error {
 	lines = Report(lines).Only(Summary)
 	slices.SortStableFunc(lines, func(a, b Line) int { return cmp.Compare(a.Section, b.Section) })
 	for _, l := range lines {
-		switch {
-		case t.repeats(l):
-		case l.loose:
+		if t.repeats(l) {
+			continue
+		}
+		if l.loose {
 			t.drawLoose(l)
-		default:
+		} else {
 			t.draw(l)
 		}
 	}
 	return nil
 }
 
-// repeats reports whether a line that is shown once has come before.
+// repeats reports whether a line that is shown once has come before. It also records that the line has come now.
 func (t *terminal) repeats(l Line) bool {
 	if l.onceKey == "" {
 		return false
@@ -66,7 +68,8 @@ func (t *terminal) draw(l Line) {
 	}
 }
 
-// drawLoose draws each line of a text as a paragraph.
+// drawLoose draws a loose line, whose text has line ends and indentation of its own. Each line of that text becomes a paragraph,
+// without the indentation. Only the first gets the label.
 func (t *terminal) drawLoose(l Line) {
 	for text := range strings.Lines(strings.TrimSpace(cmp.Or(l.Short, l.Text))) {
 		t.draw(Line{Label: l.Label, Text: strings.Join(strings.Fields(text), " ")})
@@ -74,6 +77,7 @@ func (t *terminal) drawLoose(l Line) {
 	}
 }
 
+// drawTable draws a table, abridged if it has a short form.
 func (t *terminal) drawTable(style console.Style, label string, table *Table) {
 	rows := table.Rows
 	if table.Short != nil {
@@ -89,7 +93,8 @@ func (t *terminal) drawTable(style console.Style, label string, table *Table) {
 	}
 }
 
-// transposed turns columns into rows. A single row without a title needs no line for the titles.
+// transposed turns columns into rows. rows[0] is the header, and each other row begins with its title. If there is only one such
+// row and its title is empty, the column of titles is left out.
 func transposed(rows [][]string) [][]string {
 	columns := make([][]string, len(rows[0]))
 	for _, row := range rows {

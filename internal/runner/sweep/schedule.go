@@ -16,8 +16,11 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
-// schedule trains the runs of a queue in slots, and retires a slot whose GPUs fail. In its methods, ctx ends the work at once, and
-// waiting ends when the user asks to stop.
+// schedule trains the runs of a queue in slots, and retires a slot whose GPUs fail. A slot is known by its index in slots. The width
+// of a run is the number of slots that it takes. Under a launcher, each task has its own schedule, and all share the runs.
+//
+// The methods take two contexts. The end of ctx ends the work at once. The context waiting serves all waits, and ends earlier:
+// as soon as the user asks to stop.
 type schedule struct {
 	Grid
 	queue        *queue
@@ -64,7 +67,8 @@ func (s *schedule) trainAll(ctx, waiting context.Context, slots []launch.Setting
 	for slot := range slots {
 		d.free = append(d.free, slot)
 	}
-	for s.startNext(ctx, waiting, d) {
+	for more := true; more; {
+		more = s.startNext(ctx, waiting, d)
 	}
 	for d.running > 0 {
 		d.await()
@@ -85,8 +89,9 @@ func (s *schedule) trainAll(ctx, waiting context.Context, slots []launch.Setting
 
 // startNext starts a run, or waits for one to end, which may return to the queue. It reports false when there is no more to start.
 func (s *schedule) startNext(ctx, waiting context.Context, d *dispatch) bool {
-	var r *assignedRun
+	var r *assignedRun // stays nil if no slot is free, or if the queue has no run left
 	if len(d.free) > 0 {
+		// The queue is asked again for as long as an outage lasts, up to a limit.
 		err := s.outageWaiter.do(waiting, nil, func() (err error) {
 			r, err = s.queue.next(waiting)
 			return err
@@ -112,10 +117,12 @@ func (s *schedule) startNext(ctx, waiting context.Context, d *dispatch) bool {
 	return true
 }
 
-// take waits for the slots that a run needs; one slot is already free. It takes fewer if the others have been retired.
+// take waits for the slots that a run needs; one slot is already free. It takes fewer if the others have been retired,
+// or have GPUs of another model.
 func (s *schedule) take(d *dispatch, r *assignedRun) []int {
 	models := s.gpus.modelsOf(s.slots)
-	for width := s.widths.of(r.row); ; {
+	width := s.widths.of(r.row)
+	for {
 		if s.narrowed.Load() {
 			width = 1
 		}
@@ -126,7 +133,7 @@ func (s *schedule) take(d *dispatch, r *assignedRun) []int {
 			return slots
 		case d.running > 0:
 			d.await()
-		default:
+		default: // No run is left that could free a slot.
 			width--
 		}
 	}
@@ -157,7 +164,7 @@ func (s *schedule) trainInSlots(ctx, waiting context.Context, r *assignedRun, sl
 
 	failure := usererror.Sentence(err)
 	isInterrupted := func() bool { return errors.Is(err, cli.ErrInterrupted) || waiting.Err() != nil }
-	gpuFault := ""
+	gpuFault := "" // what is wrong with the slot's GPUs; empty if they are sound, or have not been tried
 	if len(slots) == 1 && !isInterrupted() {
 		gpuFault = s.faultOfGPUs(waiting, r, share.Cards, s.crashes[slots[0]])
 	}
@@ -222,9 +229,11 @@ func (s *schedule) faultOfGPUs(ctx context.Context, r *assignedRun, cards []int,
 			return usererror.Sentence(err)
 		}
 	}
-	isLastSlot := s.working.Load() == 1 && s.Tasks.Size <= 1
+	isLastSlot := s.working.Load() == 1 && s.Tasks.Size <= 1 // Other tasks would have further slots.
+	if isLastSlot || len(cards) == 0 {
+		return ""
+	}
 	switch {
-	case isLastSlot || len(cards) == 0:
 	case slices.ContainsFunc(cards, s.gpus.busy):
 		return "another process has taken too much GPU memory there"
 	case crashes >= 2:
