@@ -18,8 +18,11 @@ func (s *Split) MayBeOnBlack(i int) bool {
 		return false
 	}
 	data, err := s.source().read(s, i)
-	if err != nil || !codec.MayBeTransparent(data) {
-		return err != nil
+	if err != nil {
+		return true
+	}
+	if !codec.MayBeTransparent(data) {
+		return false
 	}
 	_, onBlack, _ := s.decoder.decodePart(data, s.Images[i].Box) // A broken image has no background.
 	return onBlack

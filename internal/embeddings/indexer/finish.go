@@ -10,6 +10,10 @@ import (
 	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
+// This file has the last steps of an index that is written in parts (inParts, parts.go). If target.InParts holds, the folder of parts
+// is itself the index. Otherwise the parts are joined into one file, through this task's partial file. The old index is the one that
+// is being updated.
+
 // finish checks the parts before they become the index, and joins them if the index is one file.
 // It is the Finish callback of the parts.Job, which the task that finds all parts written calls. m lists the parts.
 func (p *inParts) finish(ctx context.Context, folder *parts.Folder, m *parts.Manifest) (err error) {
@@ -20,7 +24,8 @@ func (p *inParts) finish(ctx context.Context, folder *parts.Folder, m *parts.Man
 	// or only their number if there is no old index.
 	switch {
 	case !p.target.InParts():
-		if p.hasOutdated() { // Other tasks have replaced some of the vectors that this task has kept.
+		// An earlier release may have computed some vectors of the partial file from blank images. The parts have the right ones.
+		if p.hasOutdated() {
 			p.partial.Clear()
 		}
 		p.finalTable, err = p.partial.AddParts(ctx, folder, m)
@@ -32,18 +37,21 @@ func (p *inParts) finish(ctx context.Context, folder *parts.Folder, m *parts.Man
 	if p.finalTable != nil {
 		p.rows = p.finalTable.Len()
 	}
+	// A refusal condemns the parts, and discardRefused deletes them later. After any other error, they stay.
+	var refusal error
 	switch {
 	case errors.Is(err, vectors.ErrNoRows), err == nil && p.rows == 0:
-		err = fmt.Errorf("none of the %d images can be read", p.total)
+		refusal = fmt.Errorf("none of the %d images can be read", p.total)
 	case err != nil:
 		return err
 	default:
 		// guard refuses an index in which too many images are unreadable, or from which too many old rows would vanish.
-		err = p.guard(p.finalTable, p.total-p.rows, p.total)
+		unreadable := p.total - p.rows
+		refusal = p.guard(p.finalTable, unreadable, p.total)
 	}
-	if err != nil {
+	if refusal != nil {
 		p.refusedParts = m.Parts
-		return err
+		return refusal
 	}
 	p.finished = true
 	if p.target.InParts() {
@@ -58,8 +66,8 @@ func (p *inParts) finish(ctx context.Context, folder *parts.Folder, m *parts.Man
 	return p.target.Publish(ctx, p.partial, *p.finalTable)
 }
 
-// discardRefused deletes the parts that finish has refused, once the other tasks can learn why. An index in parts is then as it was,
-// and the next command reads the images again.
+// discardRefused deletes the parts that finish has refused. It is called after parts.Job.Do has returned, when the other tasks
+// can learn the reason. An index in parts is then as it was, and the next command reads the images again.
 func (p *inParts) discardRefused(ctx context.Context) error {
 	folder, err := parts.Open(ctx, p.target.Folder)
 	if err != nil {

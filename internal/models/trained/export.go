@@ -15,7 +15,8 @@ import (
 )
 
 // Exported returns the model for other programs: with LoRA merged into the weights, and with the metadata needed to use it.
-// An export does not depend on the machine that writes it, so a network that lacks libjpeg-turbo here gets that decoder back.
+// An export must not depend on the machine that writes it. So if Go's JPEG decoder stands in for libjpeg-turbo here (lacksTurbo),
+// Exported first changes the recipe and the manifest of n itself to name libjpeg-turbo.
 func (n *Network) Exported() (m weights.Model, err error) {
 	if n.lacksTurbo {
 		n.Recipe.Data.Decoder = dataset.DecoderTurbo
@@ -84,7 +85,7 @@ func Preprocessing(d *recipe.Data) string {
 	if filter == dataset.FilterBilinear || filter == dataset.FilterExact {
 		filter = "bilinear"
 	}
-	size, resized := d.Transform().Bounds(), d.Transform().Resized()
+	size, resized := d.Transform().Bounds(), d.Transform().Resized() // the sizes after and before the crop
 	order := ""
 	if size.X != size.Y {
 		order = " (height x width)"
@@ -98,7 +99,8 @@ func Preprocessing(d *recipe.Data) string {
 		steps = append(steps, fmt.Sprintf("resize its shorter side to %d pixels and its longer side in proportion, rounded down to whole pixels", d.Resize))
 	}
 	steps[len(steps)-1] += fmt.Sprintf(" (%s, antialiased as in Pillow, rounded to 8 bits)", filter)
-	if d.Fit != dataset.FitSqueeze || d.Resize != d.Size {
+	squeezedToSize := d.Fit == dataset.FitSqueeze && d.Resize == d.Size // Nothing is then left to crop.
+	if !squeezedToSize {
 		round := "half a pixel is rounded to the even number"
 		if d.Fit == dataset.FitCropDown {
 			round = "half a pixel is rounded down"
@@ -108,6 +110,7 @@ func Preprocessing(d *recipe.Data) string {
 	return strings.Join(append(steps, "divide by 255, subtract mean, divide by std"), "; ")
 }
 
+// joinFloats writes numbers as in "0.485,0.456,0.406".
 func joinFloats(x []float64) string {
 	return strings.Trim(strings.ReplaceAll(fmt.Sprint(x), " ", ","), "[]")
 }

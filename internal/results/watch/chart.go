@@ -21,11 +21,12 @@ const (
 
 // curve is a line of a chart, in the colour of its run.
 type curve struct {
-	run  int
-	x, y []float64
+	run  int       // number of the run on the page
+	x, y []float64 // steps, and the value at each
 }
 
-// figure returns the SVG element that render writes. If that panics, a note takes its place: no page or run depends on a drawing.
+// figure returns the SVG element that render writes, and adds its closing tag. If render panics, a note takes the element's
+// place, so that a drawing cannot make a page or a run fail.
 func figure(render func(b *strings.Builder)) (svg template.HTML) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -94,7 +95,8 @@ func (a plotArea) drawCurve(b *strings.Builder, c curve) {
 	}
 }
 
-// drawMap returns the SVG element of a map, with a colour for each class.
+// drawMap returns the SVG element of a map, with a colour for each class. The coordinates of its dots, from 0 to 1, are scaled to
+// leave a margin of 5 units at each edge.
 func drawMap(m history.Map) template.HTML {
 	return figure(func(b *strings.Builder) {
 		fmt.Fprintf(b, `<svg class="map" viewBox="-5 -5 %d %d" role="img" aria-label="map of embeddings">`, chartWidth, chartHeight)

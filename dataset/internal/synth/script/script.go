@@ -30,6 +30,7 @@ const grid = 4 // points in each direction
 func New(r *random.Rand) *Character {
 	c := &Character{}
 	for range 4 + r.IntN(4) {
+		// The stroke runs from a to another point b of the grid, along one axis.
 		a := [2]int{r.IntN(grid), r.IntN(grid)}
 		b := a
 		axis := r.IntN(2)
@@ -38,7 +39,7 @@ func New(r *random.Rand) *Character {
 			b[1-axis] = r.IntN(grid)
 		}
 		s := stroke{from: place(a), to: place(b)}
-		if r.Float64() < 0.4 {
+		if r.Float64() < 0.4 { // a curved one
 			s.bend = r.Range(-0.5, 0.5)
 		}
 		c.strokes = append(c.strokes, s)
@@ -46,20 +47,20 @@ func New(r *random.Rand) *Character {
 	return c
 }
 
-// place is a point of the grid in a square from -1 to 1.
+// place returns the coordinates of a point of the grid, which fills the square from -1 to 1.
 func place(at [2]int) point {
 	const step = 2. / (grid - 1)
 	return point{float64(at[0])*step - 1, float64(at[1])*step - 1}
 }
 
-// hand is how somebody writes.
+// hand is how somebody writes. Its lengths are in coordinates that run from -1 to 1 across the image, or across the grid for miss.
 type hand struct {
 	*random.Rand
-	level, upright float64 // half width of horizontal and of vertical lines
-	bend, miss     float64 // factor of all bends, greatest distance from the grid
-	xx, xy, yx, yy float64 // linear map from the grid's square to the image
-	at             point   // position of the square's centre
-	ink, paper     [3]float64
+	level, upright float64    // half width of horizontal and of vertical lines
+	bend, miss     float64    // factor of all bends, greatest distance from the grid
+	xx, xy, yx, yy float64    // linear map from the grid's square to the image
+	at             point      // position of the square's centre
+	ink, paper     [3]float64 // RGB, from 0 to 1
 }
 
 func newHand(r *random.Rand) *hand {
@@ -68,6 +69,7 @@ func newHand(r *random.Rand) *hand {
 	h.level = h.upright * r.Range(0.35, 1.1)
 	angle, lean := r.Range(-0.12, 0.12), r.Range(-0.3, 0.3)
 	wide, high := r.Range(0.5, 0.72), r.Range(0.5, 0.72)
+	// The linear map stretches by wide and high, then shears by lean, and then rotates by angle.
 	s, c := math.Sincos(angle)
 	h.xx, h.xy = wide*c, high*(lean*c-s)
 	h.yx, h.yy = wide*s, high*(lean*s+c)
@@ -86,6 +88,7 @@ func (h *hand) write(s stroke) (line [pieces + 1]point) {
 	a, b := jitter(s.from), jitter(s.to)
 	for i := range line {
 		t := float64(i) / pieces
+		// The bulge is at right angles to the stroke. It is a parabola that is 0 at both ends.
 		bulge := 4 * t * (1 - t) * s.bend * h.bend
 		x, y := a.x+t*(b.x-a.x)-bulge*(b.y-a.y), a.y+t*(b.y-a.y)+bulge*(b.x-a.x)
 		line[i] = point{h.at.x + h.xx*x + h.xy*y, h.at.y + h.yx*x + h.yy*y}
@@ -93,10 +96,10 @@ func (h *hand) write(s stroke) (line [pieces + 1]point) {
 	return line
 }
 
-// Photograph writes the character in a hand of its own.
+// Photograph returns an image of side x side pixels, with the character in a random hand.
 func (c *Character) Photograph(side int, r *random.Rand) *image.RGBA {
 	h := newHand(r)
-	cover := make([]float64, side*side)
+	cover := make([]float64, side*side) // share of each pixel that ink covers, row by row
 	for _, s := range c.strokes {
 		line := h.write(s)
 		for i := range pieces {
@@ -122,9 +125,9 @@ func (h *hand) draw(cover []float64, side int, a, b point) {
 		return
 	}
 	halfWidth := h.level + (h.upright-h.level)*math.Abs(dy)/length
-	scale := float64(side) / 2
+	scale := float64(side) / 2 // pixels per unit of the coordinates
 	pixel := func(v float64) int { return min(max(int(math.Floor((v+1)*scale)), 0), side-1) }
-	reach := halfWidth + 1/scale
+	reach := halfWidth + 1/scale // one pixel more, for the soft edge
 	for py := pixel(min(a.y, b.y) - reach); py <= pixel(max(a.y, b.y)+reach); py++ {
 		for px := pixel(min(a.x, b.x) - reach); px <= pixel(max(a.x, b.x)+reach); px++ {
 			x, y := (float64(px)+0.5)/scale-1, (float64(py)+0.5)/scale-1
@@ -132,6 +135,7 @@ func (h *hand) draw(cover []float64, side int, a, b point) {
 			t := min(max(((x-a.x)*dx+(y-a.y)*dy)/(length*length), 0), 1)
 			distance := math.Hypot(x-a.x-t*dx, y-a.y-t*dy)
 			i := py*side + px
+			// The cover falls from 1 to 0 over the width of one pixel, and is one half at the line's edge.
 			cover[i] = max(cover[i], min(max((halfWidth-distance)*scale+0.5, 0), 1))
 		}
 	}
