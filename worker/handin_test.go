@@ -60,7 +60,8 @@ var registerSlowStore = sync.OnceFunc(func() { bucket.Register(openSlowStore) })
 
 // unheardNotes returns the notes of a worker without a coordinator.
 func unheardNotes(t *testing.T) *notes {
-	n := &notes{queue: make(chan note, mostNotes), cancel: func() {}}
+	n := &notes{queue: make(chan note, mostNotes)}
+	n.renew(t.Context())
 	t.Cleanup(func() { close(n.queue) })
 	go func() {
 		for range n.queue {
