@@ -34,20 +34,22 @@ func (q *Queries) Search(ctx context.Context, embedded retrieval.Rows, index *ve
 	if queries.rows.Len() == 0 {
 		return s, nothingToScore("no query can be read", "`metrix data verify` lists broken images")
 	}
+	// test is a split of the queries followed by the gallery. withIDs derives from it the IDs by which rows are hidden from each other.
 	test, sums := testOf(queries.all(), gallery.all(), len(classes))
 	// Files with the same contents are linked, so that a query does not find its own copy in the index.
 	test.Identical = split.IdenticalInAnyClass(sums)
 	s = Search{Known: known, Cameras: q.indexRelations != nil && test.HasCameras()}
 	s.Queries, s.Gallery = withIDs(test, queries.rows, gallery.rows)
-	if known == queries.rows.Len() { // Impostors are scored even without a match.
+	// Impostors are scored even without a match, so only a search without any must have a query that can find its class.
+	if known == queries.rows.Len() {
 		err = checkScorable(test, "search in the index")
 	}
 	// A published benchmark is scored as it is, without a warning about near-identical images.
 	if err != nil || q.published {
 		return s, err
 	}
-	near, err := nearCopies(ctx, q.Network, test, s.Queries, s.Gallery, threads)
-	q.warn(near)
+	warning, err := nearCopies(ctx, q.Network, test, s.Queries, s.Gallery, threads)
+	q.warn(warning)
 	return s, err
 }
 
@@ -97,7 +99,8 @@ func (q *Queries) readRelations(ctx context.Context, data string, index *vectors
 		return nil
 	}
 	set := q.Set
-	if q.recorded || q.Name == splitVal { // A set that is opened as a run opens it lacks the table's other columns, such as camera, so open it again.
+	// A set that was opened for training (openRecorded) lacks the table's other columns, such as camera, so it is opened again.
+	if q.recorded || q.Name == splitVal {
 		all, err := openScorable(ctx, q.reading, data)
 		if err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 // first file. Otherwise the groups of the two files become one. ids has the ID of each image; a query does not find the images
 // with its own ID. A negative ID stands for a class and a camera.
 func joinIdentical(ids []int64, test *dataset.Split) {
+	// mergedInto leads from an ID to a smaller one with which it was merged. root follows these links to their end.
 	mergedInto := map[int64]int64{}
 	root := func(id int64) int64 {
 		for next, has := mergedInto[id]; has; next, has = mergedInto[id] {
@@ -26,7 +27,10 @@ func joinIdentical(ids []int64, test *dataset.Split) {
 			mergedInto[max(a, b)] = min(a, b)
 		}
 	}
-	for i := 0; i < len(ids) && len(mergedInto) > 0; i++ {
+	if len(mergedInto) == 0 {
+		return
+	}
+	for i := range ids {
 		ids[i] = root(ids[i])
 	}
 }
@@ -79,7 +83,8 @@ func NearTraining(near, queries int) string {
 // pairsWithin pairs each query with a gallery image that has the same key and class and is not hidden from it, if there is one.
 func pairsWithin(test *dataset.Split, key func(i int) int) (pairs [][2]int) {
 	relations := RelationsOf(test)
-	members := map[[2]int][]int{}
+	members := map[[2]int][]int{} // the gallery's images, by key and class
+	// The queries are the images before test.Queries(), and the gallery is those from test.Gallery() on. The two ranges may overlap.
 	for g := test.Gallery(); g < len(test.Images); g++ {
 		k := [2]int{key(g), test.Images[g].Class}
 		// An image is skipped if every query that finds it also finds one of those kept so far. That keeps each list short.
@@ -100,8 +105,9 @@ func pairsWithin(test *dataset.Split, key func(i int) int) (pairs [][2]int) {
 func countQueries(pairs [][2]int, test *dataset.Split) int {
 	queries := map[int]bool{}
 	for _, pair := range pairs {
-		for k, q := range pair {
-			if q < test.Queries() && pair[1-k] >= test.Gallery() {
+		for k, q := range pair { // Either image of a pair may be the query.
+			other := pair[1-k]
+			if q < test.Queries() && other >= test.Gallery() {
 				queries[q] = true
 			}
 		}
@@ -114,7 +120,7 @@ func countQueries(pairs [][2]int, test *dataset.Split) int {
 func (f *Findings) copiesInTest(plan *split.Plan) []caveat {
 	test := plan.Split(plan.Test)
 	// sums has the content hashes of the test images only. Training images in the gallery keep 0, and so count as no copies.
-	images, _ := plan.Test.Scored()
+	images, _ := plan.Test.Scored() // for each image of test, its index in the pool
 	roles, poolHashes := plan.Roles(), plan.KnownSums()
 	sums := make([]uint64, len(images))
 	for k, i := range images {

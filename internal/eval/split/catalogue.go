@@ -20,7 +20,8 @@ const fewUnlabelled = 30
 func isCatalogue(set *dataset.Set, r *recipe.Recipe) bool {
 	// Only a head search takes a catalogue, and only under a protocol that keeps the set's splits, if it has any.
 	keepsSplits := slices.Contains([]string{recipe.ProtocolAuto, recipe.ProtocolKnown, recipe.ProtocolTrain}, r.Data.Protocol)
-	if !r.Searches() || !keepsSplits && !set.Halved {
+	discardsSplits := !keepsSplits && !set.Halved
+	if !r.Searches() || discardsSplits {
 		return false
 	}
 	withUnlabelled := set.WithUnlabelled()
@@ -29,9 +30,9 @@ func isCatalogue(set *dataset.Set, r *recipe.Recipe) bool {
 		return false
 	}
 	sizes := classSizes(set)
-	affordable := !exceeds(len(withUnlabelled.Train.Images)+len(withUnlabelled.Test.Images), r.Model.SearchImages)
-	// A catalogue is bare, or else fewer than half of its classes have four images and a head search can take all its images.
-	return isBare(sizes) || 2*atLeast(4, sizes) < len(sizes) && affordable
+	hasSmallClasses := 2*atLeast(4, sizes) < len(sizes) // Fewer than half of the classes have four images.
+	fitsInSearch := !exceeds(len(withUnlabelled.Train.Images)+len(withUnlabelled.Test.Images), r.Model.SearchImages)
+	return isBare(sizes) || (hasSmallClasses && fitsInSearch)
 }
 
 // takeAsCatalogue makes the unlabelled images of the set part of the plan.
@@ -80,7 +81,7 @@ func (p *Plan) TrustsGuesses() bool {
 	return !p.OwnValidation && p.Guessed >= max(fewUnlabelled, len(p.Pool.Classes))
 }
 
-// Unlabelled returns the images without a label that a set's Train has, or nil.
+// Unlabelled returns the images without a label that a set's Train has, or nil. They have a negative class, and are its last images.
 func Unlabelled(set *dataset.Set) *dataset.Split {
 	first := slices.IndexFunc(set.Train.Images, func(im dataset.Image) bool { return im.Class < 0 })
 	if first < 0 {
@@ -95,6 +96,7 @@ func (p *Plan) Unscored() bool { return p.Bare && p.set.Halved }
 // drawCatalogue trains on all images of a catalogue without splits. Its evaluations have no query with a match.
 func (p *Plan) drawCatalogue() {
 	all := span(0, len(p.Pool.Images))
+	// The queries and the gallery are the images that are alone in their class.
 	singles := union(slices.DeleteFunc(p.Pool.ByClass(), func(images []int) bool { return len(images) > 1 })...)
 	p.Test = Fold{Train: all, Queries: singles, Gallery: singles, Known: len(singles), isGiven: true}
 	p.Final = all

@@ -5,6 +5,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// In a Plan, Given says that the test split is the dataset's own, and OwnValidation says the same of the validation split. Inherited
+// says that the split is that of the run from which this one starts. Final has the images that the delivered model is trained on.
+
 // division says which images the workers of a run get.
 type division = string
 
@@ -36,6 +39,7 @@ func (p *Plan) Divide() (*dataset.Set, error) {
 		}
 		return p.withCameraRule(set), nil
 	}
+	// The division is byFold.
 	fold := p.Test
 	if p.Folded {
 		fold = p.Validation[0]
@@ -73,21 +77,15 @@ func (p *Plan) chooseDivision() error {
 	// The run validates if the recipe asks for it, if the set has a validation split, or if the split is inherited; but never with the
 	// protocol train.
 	validates := (r.AsksForValidation() || p.OwnValidation || p.Inherited) && r.Data.Protocol != recipe.ProtocolTrain
-	// The test split is given and shares no class with training, as in benchmarks. An empty case below falls to the division byFold.
+	// A run may do without a fold if its test split is given and shares no class with training, as in benchmarks.
 	if p.Given && len(p.set.ClassesInBoth()) == 0 && !p.Inherited {
-		switch {
-		// Identical files change the test, so the workers need the plan's fold instead of the set's own split.
-		case !validates && p.hasCopies():
-		case !validates:
+		if validates && p.canValidateEvenly() {
+			return p.validateEvenly()
+		}
+		// The set stays undivided, unless identical files change the test. The workers then need the plan's fold instead.
+		if !validates && !p.hasCopies() {
 			p.Validation = nil
 			return nil
-		case p.OwnValidation:
-			return p.validateEvenly()
-		case len(p.Validation) > 0 && p.Validation[0].limited: // only a drawn fold keeps the bound
-		case r.Data.Validation == 0 && len(p.set.Train.Classes) < 2*validationParts: // Even spacing would hold out less than two classes.
-		// Without groups in the index, evenly spaced classes can be held out. With them, only a drawn fold keeps each group on one side.
-		case !p.indexGroups:
-			return p.validateEvenly()
 		}
 	}
 	p.division = byFold
@@ -99,10 +97,24 @@ func (p *Plan) chooseDivision() error {
 	return nil
 }
 
+// canValidateEvenly reports whether validateEvenly can take the place of a drawn validation fold.
+func (p *Plan) canValidateEvenly() bool {
+	if p.OwnValidation {
+		return true
+	}
+	// Only a drawn fold keeps the bound of eval.held_out on the number of queries.
+	isLimited := len(p.Validation) > 0 && p.Validation[0].limited
+	// The default share, 1/validationParts, would hold out fewer than two classes.
+	hasFewClasses := p.recipe.Data.Validation == 0 && len(p.set.Train.Classes) < 2*validationParts
+	// With groups in the index, only a drawn fold keeps each group on one side.
+	return !isLimited && !hasFewClasses && !p.indexGroups
+}
+
 // ValidatesOnlyIfAsked reports whether it is up to the recipe alone whether a run with the plan has validation images.
 func (p *Plan) ValidatesOnlyIfAsked() bool { return p.Given && !p.OwnValidation && !p.Inherited }
 
 // validateEvenly holds out evenly spaced training classes for validation, so that all seeds of a benchmark have the same ones.
+// A set with its own validation split holds that out.
 func (p *Plan) validateEvenly() error {
 	share := p.recipe.Data.Validation
 	if share == 0 && !p.OwnValidation {

@@ -22,7 +22,8 @@ func ImageSums(s *dataset.Split, sums []uint64) []uint64 {
 	return sums
 }
 
-// Identical returns dataset.Split.Identical for some images, given their ImageSums.
+// Identical returns dataset.Split.Identical for some images, given their ImageSums: for each image, the index of the first identical
+// one of its class and episode. It is nil if there are no copies. The sum 0 means an unknown content, which is identical to nothing.
 func Identical(images []dataset.Image, imageSums []uint64) []int {
 	type identity struct {
 		sum            uint64
@@ -31,7 +32,9 @@ func Identical(images []dataset.Image, imageSums []uint64) []int {
 	pairs := Equal(len(images), func(i int) (identity, bool) {
 		return identity{imageSums[i], images[i].Class, images[i].Episode}, imageSums[i] != 0
 	})
-	if !slices.ContainsFunc(pairs, func(pair [2]int) bool { return images[pair[0]] != images[pair[1]] }) { // A query may be in its own gallery.
+	// One image may be listed twice, as a query and in the gallery, and is then no copy of itself.
+	isCopy := func(pair [2]int) bool { return images[pair[0]] != images[pair[1]] }
+	if !slices.ContainsFunc(pairs, isCopy) {
 		return nil
 	}
 	return firstOfPairs(len(images), pairs)
@@ -42,6 +45,7 @@ func IdenticalInAnyClass(imageSums []uint64) []int {
 	return firstOfPairs(len(imageSums), Equal(len(imageSums), func(i int) (uint64, bool) { return imageSums[i], imageSums[i] != 0 }))
 }
 
+// firstOfPairs returns, for each image, the first one that the pairs of Equal link it to, or else itself.
 func firstOfPairs(images int, pairs [][2]int) []int {
 	first := span(0, images)
 	for _, pair := range pairs {
@@ -63,10 +67,12 @@ func (e Exposure) Unseen(f Fold, sums, imageSums []uint64) Fold {
 	queries, known := f.Queries, f.Known
 	f.Queries, f.Known = nil, 0
 	for k, q := range queries {
+		image, file := imageSums[q:q+1], sums[q:q+1] // Among counts the hashes of a list, so it returns 0 or 1 for these.
 		switch {
-		case e.Images.Among(imageSums[q:q+1]) > 0:
+		case e.Images.Among(image) > 0:
 			f.Copied++
-		case e.Fitted.Among(sums[q:q+1]) > e.Files.Among(sums[q:q+1]): // The dataset's own split may divide the boxes of a file.
+		// A file of the dataset's own training split does not count here, since that split may divide the boxes of a file.
+		case e.Fitted.Among(file) > 0 && e.Files.Among(file) == 0:
 			f.Fitted++
 		default:
 			f.Queries = append(f.Queries, q)

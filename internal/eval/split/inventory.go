@@ -11,10 +11,10 @@ import (
 
 // Inventory is the identity of the data of a run. A dataset that was moved or packed has the same inventory.
 type Inventory struct {
-	digest      string // hash of the dataset's index; see dataset.Set.Digest
-	annotations string // hash of what the index says beyond digest; empty if it is unknown
-	images      []item // in the order of the pool; empty if the run did not list them
-	validates   bool
+	digest      string          // hash of the dataset's index; see dataset.Set.Digest
+	annotations string          // hash of what the index says beyond digest; empty if it is unknown
+	images      []item          // in the order of the pool; empty if the run did not list them
+	validates   bool            // some of the images are for validation
 	file        *splitfile.File // the run's split.json; nil for the inventory of a dataset
 }
 
@@ -24,7 +24,8 @@ type item struct {
 	sum uint64
 }
 
-// takeInventory lists the labelled images of a dataset. Without sums, their contents are unknown.
+// takeInventory lists the labelled images of a dataset. catalogue says that a run takes it as one, which changes its digest.
+// Without sums, their contents are unknown.
 func takeInventory(set *dataset.Set, catalogue bool, sums []uint64) *Inventory {
 	pool := set.Pool()
 	v := &Inventory{digest: splitfile.DigestOf(set, catalogue), annotations: splitfile.AnnotationsOf(set), images: make([]item, len(pool.Images))}
@@ -108,10 +109,14 @@ func (o *Opener) Compare(ctx context.Context, run *Inventory, path string, r *re
 		}
 	}
 	// The inventory of a catalogue includes its unlabelled images. If the index is unchanged, the run's own decision counts.
-	catalogue := run.file.IsCatalogue() || !run.file.Identifies(set) && isCatalogue(set, r)
+	catalogue := run.file.IsCatalogue() || (!run.file.Identifies(set) && isCatalogue(set, r))
 	now := takeInventory(set, catalogue, sums)
 	if catalogue {
-		unlabelled, err := listUnlabelled(ctx, set, sums != nil)
+		unlabelledDepth := Names
+		if sums != nil { // The labelled images were hashed, so these are too.
+			unlabelledDepth = Contents
+		}
+		unlabelled, err := listUnlabelled(ctx, set, unlabelledDepth)
 		if err != nil {
 			return Changes{}, err
 		}
@@ -139,7 +144,11 @@ func Distinguish(all []*Inventory) []int {
 	for i, v := range all {
 		first[i] = i
 		for k, other := range all[:i] {
-			if first[k] == k && (v == other || v != nil && other != nil && other.Diff(v).None()) {
+			if first[k] != k { // other has the same data as an earlier inventory, which was compared already.
+				continue
+			}
+			bothExist := v != nil && other != nil
+			if v == other || (bothExist && other.Diff(v).None()) {
 				first[i] = k
 				break
 			}

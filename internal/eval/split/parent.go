@@ -24,6 +24,7 @@ func NewParent(ctx context.Context, address string, m checkpoint.Manifest) *Pare
 	return p
 }
 
+// withoutLosses is NewParent without the field Losses, for which the step log would have to be read.
 func withoutLosses(address string, m checkpoint.Manifest) *Parent {
 	return &Parent{
 		Recipe: m.Recipe, Classes: m.Extra[checkpoint.TrainedOn], Weights: m.Files[rundir.ModelFile+".safetensors"].SHA256,
@@ -71,7 +72,9 @@ func (c *Record) Digest() string {
 // resumesAs reports whether a resume can give the run the step, the classes and the recipe of now.
 func (p *Parent) resumesAs(now *Parent) bool {
 	// Within the same folder of checkpoints, a resume leads to a later step. It never changes the classes.
-	if now.Folder == p.Folder && now.Step <= p.Step || now.Classes != p.Classes && p.Classes != "" {
+	isNotLater := now.Folder == p.Folder && now.Step <= p.Step
+	hasOtherClasses := p.Classes != "" && now.Classes != p.Classes
+	if isNotLater || hasOtherClasses {
 		return false
 	}
 	return p.MayHaveRecipe(now.Recipe)

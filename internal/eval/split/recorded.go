@@ -22,6 +22,8 @@ func Recorded(ctx context.Context, out string, set *dataset.Set, r *recipe.Recip
 	return load(stored, own, out, r)
 }
 
+// The methods of a Record find a run's split from its checkpoint alone. They return nil without an error if there is no such plan.
+
 // Plan returns the recorded split of a set, which may have changed since. It is nil if the set is another one.
 func (c *Record) Plan(ctx context.Context, set *dataset.Set, r *recipe.Recipe) (*Plan, error) {
 	return c.planIf(ctx, set, r, func(*Plan) bool { return true })
@@ -31,8 +33,11 @@ func (c *Record) Plan(ctx context.Context, set *dataset.Set, r *recipe.Recipe) (
 // test split, or if the model was refitted on those images.
 func (c *Record) HeldOut(ctx context.Context, set *dataset.Set, r *recipe.Recipe) (*Plan, error) {
 	plan, err := c.planIf(ctx, set, r, func(p *Plan) bool { return !p.Given })
-	if plan == nil || c.Seen.Among(pick(plan.Sums, plan.Test.Queries)) > 0 {
+	if plan == nil {
 		return nil, err
+	}
+	if fittedQueries := c.Seen.Among(pick(plan.Sums, plan.Test.Queries)); fittedQueries > 0 {
+		return nil, nil
 	}
 	return plan, nil
 }
@@ -50,6 +55,7 @@ func (c *Record) planIf(ctx context.Context, set *dataset.Set, r *recipe.Recipe,
 	if err != nil {
 		return nil, err
 	}
+	// Apply marks the plan as Inherited only if the recorded split fits it.
 	plan, err = c.Apply(plan.WithSums(sums), r)
 	if err != nil || !plan.Inherited {
 		return nil, nil

@@ -27,14 +27,15 @@ func Stages(r *recipe.Recipe, plan *Plan) []Stage {
 		return slices.Clone(plan.stages)
 	}
 	var stages []Stage
+	// A refit needs images that were held out for the test, so it mostly follows a test split that the dataset has not given.
 	var refits bool
 	switch {
-	case plan.Unscored():
+	case plan.Unscored(): // A catalogue has no images to score on.
 		return []Stage{SearchStage}
 	case r.Searches():
 		stages = []Stage{BaselineStage, SearchStage, TestStage}
 		refits = !plan.Given && (r.Data.Refit != "no" || r.Data.Protocol == recipe.ProtocolAll)
-	case r.DeliversLast(): // Nothing is held out.
+	case r.DeliversLast(): // The run keeps its last model, and nothing is held out.
 		return []Stage{BaselineStage, TrainingStage}
 	default:
 		stages = []Stage{BaselineStage, TrainingStage, TestStage}
@@ -54,6 +55,7 @@ func HasStage(stage Stage, r *recipe.Recipe, plan *Plan) bool {
 // RefitSteps returns the number of steps of the refit of a model that was trained for the given steps. The refit has as many epochs, of
 // more images.
 func (p *Plan) RefitSteps(steps int64) int64 {
+	// The model was trained without the test images, and if it was validated on a fold, without that fold's. The refit takes all of Final.
 	trained := p.Test.Train
 	if p.Folded {
 		trained = p.Validation[0].Train
