@@ -92,7 +92,7 @@ func (o *jobOptions) advise(view *printer) {
 			next = append(next, "--volume", v.Claim+":"+v.Path, "--image", o.Image)
 		}
 	}
-	// The small store is looked for in the default namespace, so it needs the flag only in another one.
+	// fetch finds the default namespace by itself if the chart, which has the small store, is installed there.
 	isStoreElsewhere := kube.InSmallStore(from) && o.Namespace != kube.DefaultNamespace
 	if o.Mounted(from) || isStoreElsewhere {
 		next = append(next, "--namespace", o.Namespace)

@@ -26,6 +26,9 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
+// This file reads embeddings from two kinds of file. metrix embed writes an index (.npy or .parquet), whose table has each row's path,
+// label and split. Any other program may write a safetensors file with only embeddings and labels.
+
 // unitTolerance is how far from 1 the length of a row may be, to pass as normalised in float32.
 const unitTolerance = 1e-5
 
@@ -78,36 +81,38 @@ func Read(ctx context.Context, file, galleryFile, which string, threads int) (qu
 		return queries, gallery, notes, errors.New("--gallery and --embeddings are the same file, so every query would find itself: leave out --gallery")
 	}
 	classes := classNumbers{}
-	s, err := notes.read(file, which, classes)
+	stored, err := notes.read(file, which, classes)
 	if err != nil {
 		return queries, gallery, notes, err
 	}
 	// The table is empty for a file of another program, so this concerns only files of metrix embed.
-	if s.rows.Len() < s.table.Len() {
+	if stored.rows.Len() < stored.table.Len() {
 		notes.remark(fmt.Sprintf("%d of the file's %d rows are scored; the others have no label, have yes in left_out, or are of another split than --split selects.",
-			s.rows.Len(), s.table.Len()))
+			stored.rows.Len(), stored.table.Len()))
 	}
 	search := storedSearch{name: "file " + file, skipsFitted: asksForUnseen(which), threads: threads}
 	if galleryFile == "" {
-		search.queries, search.gallery = s.divide()
+		search.queries, search.gallery = stored.divide()
+		// at has the indices of the selected rows.
 		notes.Gallery = fmt.Sprintf("the %d rows of the file's split gallery", len(search.gallery.at))
-		if len(search.gallery.at) == s.rows.Len() {
-			notes.Gallery = fmt.Sprintf("the same %d rows, which are compared with each other; --gallery searches another file instead", s.rows.Len())
+		if len(search.gallery.at) == stored.rows.Len() {
+			notes.Gallery = fmt.Sprintf("the same %d rows, which are compared with each other; --gallery searches another file instead", stored.rows.Len())
 		}
 	} else {
-		g, err := notes.read(galleryFile, which, classes)
+		storedGallery, err := notes.read(galleryFile, which, classes)
 		if err == nil {
-			err = s.checkGallery(file, g, galleryFile)
+			err = stored.checkGallery(file, storedGallery, galleryFile)
 		}
 		if err != nil {
 			return queries, gallery, notes, err
 		}
-		search.queries, search.gallery = s.all(), g.all()
+		search.queries, search.gallery = stored.all(), storedGallery.all()
 		search.name = "search of " + file + " in " + galleryFile
-		notes.Gallery = fmt.Sprintf("%d of the %d rows of %s", g.rows.Len(), max(g.rows.Len(), g.table.Len()), galleryFile)
+		notes.Gallery = fmt.Sprintf("%d of the %d rows of %s", storedGallery.rows.Len(), max(storedGallery.rows.Len(), storedGallery.table.Len()), galleryFile)
 	}
 	search.classes = len(classes)
-	notes.Network = cmp.Or(search.gallery.maker, s.maker).open(ctx)
+	notes.Network = cmp.Or(search.gallery.maker, stored.maker).open(ctx)
+	// arrange leaves out the queries that must not be scored, and keeps related images from finding each other.
 	queries, gallery, err = notes.arrange(ctx, search)
 	notes.remark(dataset.SimilarLabels(slices.Collect(maps.Keys(classes))))
 	return queries, gallery, notes, err
@@ -158,10 +163,13 @@ func normaliseRows(rows retrieval.Rows) (scaled bool, err error) {
 		}
 		scaled = scaled || math.Abs(lengths[i]-1) > unitTolerance
 	}
-	for i := 0; scaled && i < len(rows.X); i++ {
+	if !scaled {
+		return false, nil
+	}
+	for i := range rows.X {
 		rows.X[i] = float32(float64(rows.X[i]) / lengths[i/rows.Dim])
 	}
-	return scaled, nil
+	return true, nil
 }
 
 // The names of the tensors in a safetensors file of embeddings.
@@ -201,7 +209,7 @@ func readStored(path, which string, classes classNumbers) (storedRows, error) {
 	}
 	rows, err := readTensors(path, classes)
 	s := storedRows{rows: rows}
-	labels := make([]string, len(classes))
+	labels := make([]string, len(classes)) // the label of each class number
 	for label, number := range classes {
 		labels[number] = label
 	}
@@ -245,7 +253,7 @@ func chooseVectors(set *vectors.Set, which string, classes classNumbers) (s stor
 			s.sums = append(s.sums, contentSum(&set.Table, i))
 		}
 	}
-	if len(s.splits) == 0 {
+	if len(s.splits) == 0 { // No row was chosen.
 		return s, errors.New("it has no such image with a class, so nothing can be scored; embed a folder with one folder per class")
 	}
 	s.trainingSums = s.trainingSums.With(trainingSums)
@@ -291,9 +299,9 @@ func nameOf(t *vectors.Table, row int) evaluate.Name {
 // bySplit returns the row indices of a file, sorted by split: train, val, query, gallery and then the others. The file itself
 // may be in the order of the dataset's table.
 func bySplit(splits []string) []int {
-	rank := map[string]int{"train": -4, "val": -3, "query": -2, "gallery": -1} // Any other split has the rank 0.
+	order := map[string]int{"train": -4, "val": -3, "query": -2, "gallery": -1} // Any other split has 0, and comes last.
 	rows := indexRange(0, len(splits))
-	slices.SortStableFunc(rows, func(a, b int) int { return rank[splits[a]] - rank[splits[b]] })
+	slices.SortStableFunc(rows, func(a, b int) int { return order[splits[a]] - order[splits[b]] })
 	return rows
 }
 
@@ -302,9 +310,9 @@ func warnOfSeenRows(t *vectors.Table, rows []int) string {
 	if !filepath.IsAbs(t.Checkpoint) { // the name of a published model
 		return ""
 	}
-	_, m, _, err := rundir.Checkpoint(t.Checkpoint)
+	_, manifest, _, err := rundir.Checkpoint(t.Checkpoint)
 	if err != nil {
-		if _, err := os.Stat(t.Checkpoint); err == nil { // a published model
+		if _, err := os.Stat(t.Checkpoint); err == nil { // The path exists and is no checkpoint, so it is a published model.
 			return ""
 		}
 		return "The model that made these embeddings is gone; if it was trained on these images, the scores are too high."
@@ -321,7 +329,7 @@ func warnOfSeenRows(t *vectors.Table, rows []int) string {
 		return fmt.Sprintf(seenImages, record.Seen.Among(sums), len(rows))
 	}
 	// The rows of bounding boxes and of raw packs lack the hashes of their files, so the images may have been seen all the same.
-	if shared := trained.ClassesOf(m).Among(slices.Collect(maps.Keys(labels))); len(shared) > 0 {
+	if shared := trained.ClassesOf(manifest).Among(slices.Collect(maps.Keys(labels))); len(shared) > 0 {
 		return fmt.Sprintf("%d of these %d classes are named like training classes of the model; if it was trained on these images, the scores are too high.",
 			len(shared), len(labels))
 	}
@@ -331,11 +339,11 @@ func warnOfSeenRows(t *vectors.Table, rows []int) string {
 // divide returns the queries and the gallery among the rows. Both are all rows, unless the file has the splits query and gallery.
 func (s *storedRows) divide() (queries, gallery selection) {
 	// The rows are sorted by split (see bySplit), so the queries come directly before the gallery.
-	first := slices.Index(s.splits, "gallery")
-	if first < 1 || s.splits[0] != "query" {
+	galleryStart := slices.Index(s.splits, "gallery")
+	if galleryStart < 1 || s.splits[0] != "query" {
 		return s.all(), s.all()
 	}
-	return selection{s, indexRange(0, first)}, selection{s, indexRange(first, s.rows.Len())}
+	return selection{s, indexRange(0, galleryStart)}, selection{s, indexRange(galleryStart, s.rows.Len())}
 }
 
 func (s *storedRows) all() selection { return selection{s, indexRange(0, s.rows.Len())} }

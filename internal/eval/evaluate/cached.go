@@ -39,8 +39,11 @@ func (s Source) load(ctx context.Context, pixels engine.Input, i int) error {
 
 // takesBytes reports whether images go to the replica as bytes, a quarter as much to write and to upload. The results have the same bits.
 func (e *Embedder) takesBytes(from Source) bool {
+	if from.LoadBytes == nil {
+		return false
+	}
 	device, ok := e.Replica.(engine.ImageNormalizer)
-	return from.LoadBytes != nil && (len(engine.Accelerators(e.Replica)) > 0 || ok && device.NormalizesImages())
+	return len(engine.Accelerators(e.Replica)) > 0 || ok && device.NormalizesImages()
 }
 
 // Announcer announces images that will soon be read, as dataset.Split.Prefetch does.
@@ -53,9 +56,11 @@ func (a Announcer) announce(images []int) (release func()) {
 	return a(images)
 }
 
-// EmbedSource is like EmbedEach, but takes features from Cache and adds the ones that it computes. The result is bit-identical.
+// EmbedSource writes the embeddings of n images to dst. It is like EmbedEach, but takes features from e.Cache, if there is one, and adds
+// the ones that it computes. The result is bit-identical.
 func (e *Embedder) EmbedSource(ctx context.Context, dst []float32, n int, from Source) error {
 	if e.Cache == nil {
+		// The window announces the next images while the earlier ones are loaded.
 		ahead := prefetch.NewWindow(n, func(lo, hi int) func() { return from.Prefetch.announce(indexRange(lo, hi)) })
 		defer ahead.Close()
 		return e.embedEach(ctx, dst, n, e.takesBytes(from), func(ctx context.Context, pixels engine.Input, i int) error {
@@ -75,9 +80,10 @@ func (e *Embedder) EmbedSource(ctx context.Context, dst []float32, n int, from S
 			copy(dst[lo*width:], features)
 			continue
 		}
-		at := lo
+		at := lo // the first image of the block
 		for block := range slices.Chunk(features, BlockRows*width) {
-			if err := e.block(dst[at*e.Width():], engine.Input{Floats: block}, len(block)/width, engine.Forward{Mode: engine.Eval, Stages: engine.HeadOnly}); err != nil {
+			headOnly := engine.Forward{Mode: engine.Eval, Stages: engine.HeadOnly}
+			if err := e.block(dst[at*e.Width():], engine.Input{Floats: block}, len(block)/width, headOnly); err != nil {
 				return err
 			}
 			at += BlockRows
@@ -89,6 +95,7 @@ func (e *Embedder) EmbedSource(ctx context.Context, dst []float32, n int, from S
 // cachedFeatures fills dst with the features of consecutive images, beginning with image first. dst has one row of features for each
 // image. It computes the features that the cache lacks, and stores them unless the image has changed meanwhile.
 func (e *Embedder) cachedFeatures(ctx context.Context, dst []float32, first int, from Source) error {
+	// backbone is the embedder without its head: with Features set, it returns the features.
 	backbone := *e
 	backbone.Features = true
 	width := backbone.Width()
@@ -99,7 +106,7 @@ func (e *Embedder) cachedFeatures(ctx context.Context, dst []float32, first int,
 		return err
 	}
 
-	missingImages := pick(images, missing)
+	missingImages := pick(images, missing) // missing has rows of dst, and this has their images.
 	computed := make([]float32, len(missing)*width)
 	defer from.Prefetch.announce(missingImages)()
 	err = backbone.embedEach(ctx, computed, len(missing), e.takesBytes(from), func(ctx context.Context, pixels engine.Input, k int) error {
@@ -114,7 +121,7 @@ func (e *Embedder) cachedFeatures(ctx context.Context, dst []float32, first int,
 		missingHashes[k] = hashes[row]
 	}
 
-	defer from.PrefetchSums.announce(missingImages)()
+	defer from.PrefetchSums.announce(missingImages)() // saveUnchanged hashes them again.
 	e.saveUnchanged(computed, width, missingImages, missingHashes, from)
 	return nil
 }

@@ -35,14 +35,17 @@ func MeasureCrop(ctx context.Context, t *dataset.Transform, splits ...*dataset.S
 	if len(relativeRatios) == 0 {
 		return nil
 	}
+	// excess is the factor by which an image is too wide or too tall.
 	excess := func(ratio float64) float64 { return max(ratio, 1/ratio) }
 	slices.SortFunc(relativeRatios, func(a, b float64) int { return cmp.Compare(excess(a), excess(b)) })
 	median := relativeRatios[len(relativeRatios)/2]
 	if excess(median) < muchCropped {
 		return nil
 	}
-	// The crop keeps the ratio of the input to the resized image, divided by the factor by which the image is too long.
-	crop := &Crop{Side: "width", Discarded: 1 - float64(input.Y)/float64(t.Resized().Y)/excess(median)}
+	// The image is resized to a little more than the input, so the crop keeps a share even of its shorter side. Of the other side it
+	// keeps less, by the factor by which the image is too long.
+	keptOfShorter := float64(input.Y) / float64(t.Resized().Y)
+	crop := &Crop{Side: "width", Discarded: 1 - keptOfShorter/excess(median)}
 	if median < 1 {
 		crop.Side = "height"
 	}

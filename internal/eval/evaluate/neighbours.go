@@ -22,8 +22,8 @@ import (
 
 const (
 	sampleQueries = 6 // queries that are shown, evenly spread over all queries
-	worstQueries  = 4
-	nearest       = 6
+	worstQueries  = 4 // further queries that are shown, those with the worst results
+	nearest       = 6 // neighbours that are shown for each query
 	frame         = 3 // width of a tile's frame, in pixels
 	gap           = 1 // pixels outside the frame
 )
@@ -56,7 +56,7 @@ func Neighbours(ctx context.Context, split *dataset.Split, rows retrieval.Rows, 
 		found := history.Query{Class: disk.Text(split.Classes[rows.Labels[q]]), Worst: row >= len(spread)}
 		g.Go(func() error { return drawTile(sheet, side, row, 0, split, q, color.Black) })
 		for i, nb := range near[0] {
-			at := split.Gallery() + int(nb.Index)
+			at := split.Gallery() + int(nb.Index) // the neighbour's index in the split
 			same := rows.Labels[at] == rows.Labels[q]
 			found.Near = append(found.Near, history.Match{Class: disk.Text(split.Classes[rows.Labels[at]]), Same: same, Similarity: nb.Score})
 			// The frame is red for another class, and green for the query's own.
@@ -81,9 +81,12 @@ const sheetBytes = 600 << 10
 
 // compress encodes a sheet as JPEG, and lowers the quality until it fits into a message.
 func compress(sheet image.Image) ([]byte, error) {
-	for quality := 85; ; quality -= 20 {
+	const firstQuality, qualityStep = 85, 20
+	for quality := firstQuality; ; quality -= qualityStep {
 		var b bytes.Buffer
-		if err := jpeg.Encode(&b, sheet, &jpeg.Options{Quality: quality}); err != nil || b.Len() <= sheetBytes || quality < 20 {
+		err := jpeg.Encode(&b, sheet, &jpeg.Options{Quality: quality})
+		isLastTry := quality < qualityStep
+		if err != nil || b.Len() <= sheetBytes || isLastTry {
 			return b.Bytes(), err
 		}
 	}
@@ -120,6 +123,7 @@ func drawTile(sheet *image.RGBA, side, row, column int, split *dataset.Split, i 
 	inner := outer.Inset(frame)
 	draw.Draw(sheet, outer, image.NewUniform(border), image.Point{}, draw.Src)
 	draw.Draw(sheet, inner, image.White, image.Point{}, draw.Src)
+	// The image is scaled to fit inside the frame, and centred there.
 	b := img.Bounds()
 	scale := float64(inner.Dx()) / float64(max(b.Dx(), b.Dy()))
 	w, h := max(1, int(float64(b.Dx())*scale)), max(1, int(float64(b.Dy())*scale))

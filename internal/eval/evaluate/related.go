@@ -44,11 +44,12 @@ type classOfImages struct {
 }
 
 // nearLimits returns the images and the near-duplicate limit of each class of a split, or nil if no class has two unrelated images.
-// locate returns the row of an image. distanceShare is NearInFeatures or NearInEmbeddings.
+// locate returns the rows that hold an image's embedding, and its index there. distanceShare is NearInFeatures or NearInEmbeddings.
 func nearLimits(split *dataset.Split, locate func(i int32) (*retrieval.Rows, int32), distanceShare float32) []classOfImages {
-	classes, widest := make([]classOfImages, len(split.Classes)), make([]float32, len(split.Classes))
+	classes := make([]classOfImages, len(split.Classes))
+	widest := make([]float32, len(split.Classes)) // the largest distance that is measured in each class
 	for i, im := range split.Images {
-		if !IsZero(embeddingOf(locate(int32(i)))) {
+		if !IsZero(embeddingOf(locate(int32(i)))) { // A broken image has a row of zeros.
 			classes[im.Class].images = append(classes[im.Class].images, int32(i))
 		}
 	}
@@ -60,7 +61,8 @@ func nearLimits(split *dataset.Split, locate func(i int32) (*retrieval.Rows, int
 		})
 		for k, i := range images {
 			rows, row := locate(i)
-			otherRows, otherRow := locate(images[(k+len(images)/2)%len(images)])
+			opposite := images[(k+len(images)/2)%len(images)]
+			otherRows, otherRow := locate(opposite)
 			// A pair that a search would exclude, such as two images of one group, says nothing about the usual distance.
 			if retrieval.Excluded(rows, otherRows, row, otherRow) {
 				continue
@@ -100,7 +102,7 @@ func embeddingOf(rows *retrieval.Rows, i int32) []float32 {
 
 // FindNear pairs each query of a test with a near-duplicate in the gallery, if it has one. Unlike FindRelated, it searches only for queries.
 func FindNear(ctx context.Context, test *dataset.Split, queries, gallery retrieval.Rows, distanceShare float32, threads int) (pairs [][2]int, err error) {
-	galleryStart := int32(test.Gallery())
+	galleryStart := int32(test.Gallery()) // 0 if every image is both a query and in the gallery
 	locate := func(i int32) (*retrieval.Rows, int32) {
 		if i < galleryStart {
 			return &queries, i
@@ -154,18 +156,22 @@ func FindRelated(ctx context.Context, split *dataset.Split, rows retrieval.Rows,
 		for k, nearest := range found {
 			// The near-duplicates come first. The nearest image after them is the neighbour that Consecutive counts. Small classes are
 			// skipped, since most of their images are within the window anyway.
-			for ; len(nearest) > 0 && 1-nearest[0].Score < limit; nearest = nearest[1:] {
+			for len(nearest) > 0 && 1-nearest[0].Score < limit {
 				r.Pairs = append(r.Pairs, [2]int{int(images[k]), int(images[nearest[0].Index])})
+				nearest = nearest[1:]
 			}
 			if len(nearest) > 0 && len(images) > 4*window {
 				if apart := int(nearest[0].Index) - k; max(apart, -apart) <= window {
 					r.Consecutive++
 				}
-				r.Chance += float64(min(k, window)+min(len(images)-1-k, window)) / float64(len(images)-1)
+				// By chance, the neighbour would be any of the other images, of which some lie within the window before or after k.
+				before, after := min(k, window), min(len(images)-1-k, window)
+				r.Chance += float64(before+after) / float64(len(images)-1)
 				r.Of++
 			}
 		}
 	}
+	// So far both are sums over the examined images. They now become shares.
 	r.Consecutive, r.Chance = r.Consecutive/float64(max(r.Of, 1)), r.Chance/float64(max(r.Of, 1))
 	return r, nil
 }
@@ -176,6 +182,7 @@ func naturally(a, b string) int {
 	for same < min(len(a), len(b)) && a[same] == b[same] {
 		same++
 	}
+	// Where the names part, the one that goes on with more digits has the larger number.
 	digits := func(s string) int { return len(s) - len(strings.TrimLeft(s, "0123456789")) }
 	return cmp.Or(cmp.Compare(digits(a[same:]), digits(b[same:])), strings.Compare(a, b))
 }

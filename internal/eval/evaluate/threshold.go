@@ -27,10 +27,10 @@ func Known(train, test *dataset.Split) (n int) {
 
 // search is the outcome of searching for one query and predicting its class.
 type search struct {
-	scoring.Observation
-	similarity float32
-	correct    bool
-	lacksMatch bool // the gallery has no image of the query's class that the query may find
+	scoring.Observation         // the query's class and group; its method Is gives it the value 1 or 0, for a rate
+	similarity          float32 // what the threshold is compared with; -1 if the query has found no image
+	correct             bool    // the predicted class is the query's
+	lacksMatch          bool    // the gallery has no image of the query's class that the query may find
 
 	answered bool  // the query has found some image; otherwise the following fields are not set
 	chosen   int32 // the nearest image of the predicted class
@@ -165,15 +165,22 @@ func (s *Searches) Calibrate(classes int) (point *retrieval.OperatingPoint, whyN
 	case !enough:
 		return nil, fmt.Sprintf("only %d validation images were recognised correctly, too few to calibrate it", s.Accuracy().Count)
 	}
-	e, accepted := s.Effect(threshold), accepts(s.impostors, threshold)
-	if !s.HasStrangers() {
-		accepted = accepts(s.standIns, threshold)
-	}
+	// e.Lost counts the correct predictions that the threshold rejects (Count) among all correct ones (Of).
+	e, accepted := s.Effect(threshold), accepts(s.impostorsOrStandIns(), threshold)
 	if accepted.Share() > MostAccepted {
 		return nil, fmt.Sprintf("the calibrated one rejects %.0f %% of the correct matches, but accepts %.0f %% of the impostors in validation",
 			100*e.Lost.Share(), 100*accepted.Share())
 	}
-	return &retrieval.OperatingPoint{Threshold: threshold, TAR: float64(e.Lost.Of-e.Lost.Count) / float64(len(s.known)), FAR: accepted.Share()}, ""
+	correctlyAccepted := e.Lost.Of - e.Lost.Count
+	return &retrieval.OperatingPoint{Threshold: threshold, TAR: float64(correctlyAccepted) / float64(len(s.known)), FAR: accepted.Share()}, ""
+}
+
+// impostorsOrStandIns returns the real impostors, or the stand-ins if there are none.
+func (s *Searches) impostorsOrStandIns() []search {
+	if s.HasStrangers() {
+		return s.impostors
+	}
+	return s.standIns
 }
 
 // Accuracy is how often the class is predicted correctly without a threshold, among the queries whose class the gallery has.
@@ -206,11 +213,7 @@ func (s *Searches) Verify(v *retrieval.Verification) {
 			v.Genuine = append(v.Genuine, float32(math.Inf(-1)))
 		}
 	}
-	impostors := s.impostors
-	if !s.HasStrangers() {
-		impostors = s.standIns
-	}
-	for _, k := range impostors {
+	for _, k := range s.impostorsOrStandIns() {
 		v.Impostor = append(v.Impostor, k.similarity)
 	}
 }
@@ -230,7 +233,9 @@ func (s *Searches) correct() (similarities []float32, groups int) {
 
 // quantile returns the value below which at most the given share of ascending values lies.
 func quantile(sorted []float32, share float64) float64 {
-	return float64(sorted[max(0, int(share*float64(len(sorted)+1))-1)])
+	// n values divide the range into n+1 intervals, so the value of rank k, from 1, has the expected share k/(n+1) below it.
+	rank := int(share * float64(len(sorted)+1))
+	return float64(sorted[max(0, rank-1)])
 }
 
 // TradeOff measures ascending thresholds that reject up to half of the correctly recognised images. They are rounded down to four
@@ -259,6 +264,7 @@ func (s *Searches) Effect(threshold float64) *scoring.Effect {
 	return &scoring.Effect{Threshold: threshold, Rejected: scoring.NewRate(rejected), Lost: scoring.NewRate(lost), Accepted: accepts(s.impostors, threshold)}
 }
 
+// accepts returns the rate of searches whose similarity reaches a threshold.
 func accepts(searches []search, threshold float64) scoring.Rate {
 	var all []scoring.Observation
 	for _, k := range searches {

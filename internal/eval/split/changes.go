@@ -70,6 +70,7 @@ func (c Changes) String() string {
 	return "nothing has changed"
 }
 
+// clause words a tally, as in "3 images were added (such as a.jpg)".
 func (t Tally) clause(verb string) string {
 	text, example := fmt.Sprintf("%d images were %s", t.Images, verb), "such as "
 	if t.Images == 1 {
@@ -91,11 +92,13 @@ func (c Changes) Refusal(data, out, remedy string) error {
 
 // Diff returns how a later inventory differs from this one. Contents count only where both know them.
 func (v *Inventory) Diff(later *Inventory) (c Changes) {
+	// digest is the hash of a dataset's index. annotations is that of what else the index says, and is empty if it is unknown.
 	sameIndex := v.digest == later.digest
 	switch {
 	case len(v.images) == 0 || len(later.images) == 0:
 		c.unlisted = !sameIndex
-	case sameIndex && len(v.images) == len(later.images): // The positions agree, so images are compared by position. Their paths may not, as a pack puts a folder before them.
+	// The positions agree, so images are compared by position. Their paths may not, as a pack puts a folder before them.
+	case sameIndex && len(v.images) == len(later.images):
 		for i, im := range later.images {
 			c.note(v.images[i], im)
 		}
@@ -103,11 +106,12 @@ func (v *Inventory) Diff(later *Inventory) (c Changes) {
 		c = match(v.images, later.images)
 	}
 	sameAnnotations := v.annotations == later.annotations || v.annotations == "" || later.annotations == ""
-	c.Other = c.None() && !(sameIndex && sameAnnotations)
+	sameListing := sameIndex && sameAnnotations
+	c.Other = c.None() && !sameListing
 	return c
 }
 
-// note counts what has become of an image, apart from its path.
+// note counts what has become of an image, apart from its path. An item is an image with its sum, which is 0 if it is unknown.
 func (c *Changes) note(was, now item) {
 	switch {
 	case was.sum != now.sum && was.sum != 0 && now.sum != 0:
@@ -172,7 +176,7 @@ func (p properties) key(im item) (key item, usable bool) {
 
 // pair calls found for each earlier and later image that have the same key, using each image once. It returns the unpaired images.
 func pair(earlier, later []item, by properties, found func(was, now item)) (earlierLeft, laterLeft []item) {
-	waiting := map[item][]int{}
+	waiting := map[item][]int{} // the indices of the unpaired earlier images, by their key
 	for i, im := range earlier {
 		if key, usable := by.key(im); usable {
 			waiting[key] = append(waiting[key], i)

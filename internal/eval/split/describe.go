@@ -23,7 +23,8 @@ func (p *Plan) Contents(set *dataset.Set) string {
 	return usertext.Line(fmt.Sprintf("%d images of %d classes (%s), layout %s", len(p.Pool.Images), len(classes), strings.Join(names, ", "), set.Layout))
 }
 
-// String says what is tested.
+// String says what is tested, as in "200 images of 20 new classes, held out by the seed, in a gallery of 200; 800 images of 80
+// classes for training".
 func (p *Plan) String() string {
 	if p.Unscored() {
 		return fmt.Sprintf("nothing, as most classes have a single labelled image; %d unlabelled images for training", p.Guessed)
@@ -45,7 +46,7 @@ func (p *Plan) String() string {
 		from = "held out by the earlier run"
 	}
 	gallery := fmt.Sprint("a gallery of ", len(f.Gallery))
-	if len(f.Gallery) > 0 && p.Pool.Dataset(f.Gallery[0]) != "" {
+	if len(f.Gallery) > 0 && p.Pool.Dataset(f.Gallery[0]) != "" { // The pool combines several datasets.
 		gallery = fmt.Sprintf("the galleries of their datasets, of %d in all", len(f.Gallery))
 	}
 	if f.wholeGallery > len(f.Gallery) {
@@ -65,9 +66,12 @@ func (p *Plan) UseOfTrain() string {
 
 // Sampled returns a clause for each bound of the recipe that has taken effect, with the bound's key. It is empty for a small dataset.
 func (p *Plan) Sampled() (clauses []string) {
-	var held, galleries []string
-	for k, f := range slices.Concat([]Fold{p.Test}, p.Validation[:min(1, len(p.Validation))]) {
-		name := []string{"the test", "validation"}[k]
+	var held, galleries []string // the folds whose queries are limited, and those whose gallery is a sample
+	// The first validation fold, if there is one, stands for all.
+	folds := slices.Concat([]Fold{p.Test}, p.Validation[:min(1, len(p.Validation))])
+	names := []string{"the test", "validation"}
+	for k, f := range folds {
+		name := names[k]
 		if f.limited {
 			held = append(held, fmt.Sprintf("%d queries for %s", len(f.Queries), name))
 		}

@@ -21,13 +21,16 @@ func RunOf(model string) string {
 
 // halvedAsParent returns a set whose classes are in the halves that they had in the run from which a recipe starts. The first half
 // of the sorted classes is for training, and the second for the test. A class that has come or gone since would move the middle,
-// and the test would have a class that the initial model was trained on.
+// and the test would have a class that the initial model was trained on. The set is returned unchanged unless both runs use
+// the protocol of halves, and the earlier run's images are still in the dataset at the path data.
 func (o *Opener) halvedAsParent(ctx context.Context, set *dataset.Set, data string, r *recipe.Recipe) *dataset.Set {
-	if !Halves(r) || !set.Halved || set.Layout == dataset.LayoutPack || r.Model.Pretrained == "" {
+	// Halves says that the recipe asks for halves, and Halved that the set has no splits of its own.
+	canMoveClasses := Halves(r) && set.Halved && set.Layout != dataset.LayoutPack
+	if !canMoveClasses || r.Model.Pretrained == "" {
 		return set
 	}
-	_, _, parent, err := rundir.Checkpoint(r.Model.Pretrained)
-	if err != nil || !Halves(parent) { // A published model is no run.
+	_, _, parent, err := rundir.Checkpoint(r.Model.Pretrained) // parent is the recipe of the earlier run.
+	if err != nil || !Halves(parent) {                         // A published model is no run.
 		return set
 	}
 	stored, _ := storedSplit(ctx, RunOf(r.Model.Pretrained), parent) // A checkpoint may be without its run.
@@ -43,6 +46,7 @@ func (o *Opener) halvedAsParent(ctx context.Context, set *dataset.Set, data stri
 
 // withHalvesOf moves the classes of a halved set to the halves that they have in another, unless that leaves a half empty.
 func withHalvesOf(set, other *dataset.Set) *dataset.Set {
+	// trains says for each class whether it is in the training half. other comes last, so it decides for the classes that it has.
 	trains := map[string]bool{}
 	for _, halved := range []*dataset.Set{set, other} {
 		for _, half := range []*dataset.Split{halved.Train, halved.Test} {
@@ -52,7 +56,7 @@ func withHalvesOf(set, other *dataset.Set) *dataset.Set {
 		}
 	}
 	pool := set.Pool()
-	var first, second []int
+	var first, second []int // the images of the training half and of the test half
 	for i, im := range pool.Images {
 		if trains[dataset.CanonicalLabel(pool.Classes[im.Class])] {
 			first = append(first, i)
@@ -60,7 +64,8 @@ func withHalvesOf(set, other *dataset.Set) *dataset.Set {
 			second = append(second, i)
 		}
 	}
-	if first == nil || second == nil || slices.Equal(first, span(0, len(set.Train.Images))) {
+	isUnchanged := slices.Equal(first, span(0, len(set.Train.Images))) // The pool begins with the training images.
+	if first == nil || second == nil || isUnchanged {
 		return set
 	}
 	return set.WithSplits(pool.Select(first), pool.Select(second), 0)

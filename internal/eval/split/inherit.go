@@ -32,7 +32,8 @@ func Start(r *recipe.Recipe, plan *Plan, holdsOut bool) (m recipe.Model, head st
 // images. Otherwise it returns the plan unchanged. A recorded image keeps its role, even under another label. An added image goes with
 // its group, or with its class if the whole class was held out; otherwise it is trained on.
 func (c *Record) Apply(plan *Plan, r *recipe.Recipe) (*Plan, error) {
-	if c.Protocol != r.Data.Protocol || r.Data.Validation != 0 && r.Data.Validation != c.Validation {
+	asksForOtherValidation := r.Data.Validation != 0 && r.Data.Validation != c.Validation
+	if c.Protocol != r.Data.Protocol || asksForOtherValidation {
 		return plan, nil
 	}
 	records := c.find(plan)
@@ -46,24 +47,27 @@ func (c *Record) Apply(plan *Plan, r *recipe.Recipe) (*Plan, error) {
 		return plan, nil
 	}
 	// Images that were in one group in the earlier run are related here too.
-	inherited := *plan.WithRelated("as in the earlier run", Equal(len(records), func(i int) (uint64, bool) {
+	sameGroup := Equal(len(records), func(i int) (uint64, bool) {
 		if records[i] == nil {
 			return 0, false
 		}
 		return records[i].group, true
-	}))
+	})
+	inherited := *plan.WithRelated("as in the earlier run", sameGroup)
 	roles := c.roles(&inherited, records)
 	// The recorded split is of no use if none of its validation images is left, or none of the test images that it has drawn.
-	if !slices.Contains(roles, Validates) || !inherited.Given && !slices.Contains(roles, Tests) {
+	hasValidation := slices.Contains(roles, Validates)
+	hasTest := inherited.Given || slices.Contains(roles, Tests)
+	if !hasValidation || !hasTest {
 		return plan, nil
 	}
-	inherited.Settled = true
+	inherited.Settled = true // Near-duplicates no longer change the groups.
 	inherited.Inherited = true
 	inherited.SinceParent, inherited.ChangedTests = c.changes(&inherited, records, roles)
 	return inherited.WithRoles(inherited.Groups, roles)
 }
 
-// fileOfClass is a file with a label.
+// fileOfClass is a file with a label: its content hash, and the hash of the label (classTag), as a Record has them.
 type fileOfClass struct{ sum, class uint64 }
 
 // find returns the record of each image of a plan, or nil for a new one. An image is found by its contents and its label, or else by its
@@ -95,7 +99,7 @@ func (c *Record) find(plan *Plan) []*recorded {
 
 // roles returns the role of each image of a plan, given what find returns.
 func (c *Record) roles(plan *Plan, records []*recorded) []Role {
-	ofRecordedClass := map[uint64]Role{}
+	ofRecordedClass := map[uint64]Role{} // lowest role in each class of the earlier run, by its classTag
 	for _, im := range c.images {
 		keepLowest(ofRecordedClass, im.class, im.role)
 	}
@@ -148,7 +152,8 @@ func (c *Record) changes(plan *Plan, records []*recorded, roles []Role) (changes
 	}
 	present := Seen{}.With(plan.Sums)
 	for _, im := range c.images {
-		if im.sum != 0 && present.Among([]uint64{im.sum}) == 0 {
+		isGone := im.sum != 0 && present.Among([]uint64{im.sum}) == 0 // Among counts the given files that are present.
+		if isGone {
 			count(&changes.Removed, "", im.role)
 		}
 	}

@@ -38,8 +38,8 @@ type Opener struct {
 
 	mu    sync.Mutex
 	sets  map[opening]*dataset.Set
-	sums  map[*dataset.Set][]uint64
-	found sync.Map // result of each call of find, by its arguments
+	sums  map[*dataset.Set][]uint64 // content hashes of each set's files; see hash
+	found sync.Map                  // result of each call of find, by its arguments
 
 	hashes  filehash.Table // content hashes of the files of head searches
 	folders dircache.Cache
@@ -53,7 +53,7 @@ type Opener struct {
 type opening struct {
 	path       string
 	reading    dataset.Reading
-	everything bool // whether the dataset is opened with dataset.Reading.OpenImages
+	everything bool // whether all images are taken, even if no run could train on them (dataset.Reading.OpenImages)
 }
 
 // WithListings returns a context in which no folder is listed again that the opener has listed.
@@ -66,6 +66,7 @@ func (o *Opener) Whole(ctx context.Context, path string, r *recipe.Recipe) (*dat
 	return o.read(ctx, path, r.Data.Reading(), false)
 }
 
+// read opens a dataset, or returns it if it is open already. For everything, see opening.
 func (o *Opener) read(ctx context.Context, path string, reading dataset.Reading, everything bool) (*dataset.Set, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -88,8 +89,8 @@ func (o *Opener) read(ctx context.Context, path string, reading dataset.Reading,
 	return set, nil
 }
 
-// ForSampling is like AsRun, for a caller that then reads a sample of the images. A head search hashes all files anyway, so for such a
-// recipe they are hashed first, and each file is opened once for both purposes.
+// ForSampling opens a dataset as a run has read it, like AsRun, for a caller that then reads a sample of the images.
+// A head search hashes all files anyway, so for such a recipe they are hashed first, and each file is opened once for both purposes.
 func (o *Opener) ForSampling(ctx context.Context, run *Inventory, path string, r *recipe.Recipe) (*dataset.Set, error) {
 	set, err := o.AsRun(ctx, run, path, r)
 	if err == nil && r.Searches() {
@@ -122,12 +123,13 @@ func (o *Opener) Open(ctx context.Context, from Source, r *recipe.Recipe) (*data
 	return set, plan, cmp.Or(err, ctx.Err())
 }
 
-// TrainsOnUnlabelledRows reports whether a recipe takes its unlabelled images from a table, instead of hiding labels.
+// TrainsOnUnlabelledRows reports whether a recipe takes its unlabelled images from a table, instead of hiding labels. It
+// does so if its batches have unlabelled images (Semi.Unlabelled) although it keeps all labels (Semi.Labelled is 1).
 func TrainsOnUnlabelledRows(r *recipe.Recipe) bool {
 	return r.Semi.Unlabelled > 0 && r.Semi.Labelled == 1
 }
 
-// withUnlabelled adds the rows without a label to a set, if the run trains on them.
+// withUnlabelled adds the rows without a label to a set, if the run trains on them, or guesses their labels in a catalogue (Guessed).
 func (p *Plan) withUnlabelled(set *dataset.Set) *dataset.Set {
 	if TrainsOnUnlabelledRows(p.recipe) || p.Guessed > 0 {
 		return set.WithUnlabelled()
@@ -165,6 +167,7 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 	if drawsNothing && !needsExactQueries {
 		return indexPlan, nil
 	}
+	// indexPlan knows only the index. plan also knows the files' contents, and so which images are identical copies.
 	hashes, err := o.hash(o.keepingHashes(ctx, r), set)
 	if err != nil {
 		return nil, err
@@ -179,7 +182,7 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 	if err := plan.checkScorableWithGroups(); err != nil { // Copies are groups too.
 		return nil, err
 	}
-	if plan.Guessed > 0 {
+	if plan.Guessed > 0 { // A catalogue's split also lists its unlabelled images.
 		if plan.unlabelled, err = listUnlabelled(o.keepingHashes(ctx, r), set, Contents); err != nil {
 			return nil, err
 		}
@@ -190,6 +193,7 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 	if r.Data.Protocol == recipe.ProtocolAll || r.Data.Protocol == recipe.ProtocolTrain || Halves(r) {
 		inherited = nil
 	}
+	// keepTogether inherits the parent's split if it can, and keeps near-duplicates on one side.
 	if plan, err = o.keepTogether(ctx, plan, inherited, from); err != nil {
 		return nil, err
 	}
@@ -227,6 +231,7 @@ func (o *Opener) drawFromIndex(ctx context.Context, from Source, r *recipe.Recip
 // CheckDraw refuses a new run whose data may have a test split that the run would ignore: it would be scored on other images, or be
 // trained on the test images.
 func CheckDraw(set *dataset.Set, r *recipe.Recipe) error {
+	// The protocol all asks to train on every image. The protocol train is safe too, unless rows are marked for the test.
 	if r.Data.Protocol == recipe.ProtocolAll || r.Data.Protocol == recipe.ProtocolTrain && !set.MarksTestRows() {
 		return nil
 	}
@@ -249,13 +254,16 @@ func (o *Opener) keepingHashes(ctx context.Context, r *recipe.Recipe) context.Co
 	return filehash.With(ctx, &o.hashes)
 }
 
-func (o *Opener) hash(ctx context.Context, set *dataset.Set) (sums []uint64, err error) {
+// hash is Hash, but hashes each set only once. The set must be one that the opener has opened, or be derived from one.
+func (o *Opener) hash(ctx context.Context, set *dataset.Set) ([]uint64, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if sums = o.sums[set]; sums == nil {
-		if sums, err = Hash(ctx, set); err == nil {
-			o.sums[set] = sums
-		}
+	if sums := o.sums[set]; sums != nil {
+		return sums, nil
+	}
+	sums, err := Hash(ctx, set)
+	if err == nil {
+		o.sums[set] = sums
 	}
 	return sums, err
 }
