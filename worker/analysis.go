@@ -12,20 +12,27 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// isAnalysed reports whether an evaluation should be kept for the error analysis. That is the evaluation of the best model so far, or
-// the last evaluation if this worker has not scored all queries for the best model.
+// The report's error analysis looks at one evaluation, preferably that of the best model. keepScored holds it in t.scored, in place of
+// the one before, until the run ends and analyse is called.
+
+// isAnalysed reports whether an evaluation should be kept for the error analysis. That is an evaluation of all queries that finds a new
+// best model. The run's last evaluation is kept as well, unless this worker already holds that of the best model.
 func (t *trainer) isAnalysed(e *scoring.Evaluation) bool {
 	if e.Metrics.Queries == 0 { // a catalogue without test images
 		return false
 	}
-	best := t.best
-	if best.Offer(t.cfg.Recipe, e) && e.Metrics.SampledFrom == 0 {
+	selection := t.best // Offer records a new best model, so it gets a copy.
+	isNewBest := selection.Offer(t.cfg.Recipe, e)
+	hasAllQueries := e.Metrics.SampledFrom == 0
+	if isNewBest && hasAllQueries {
 		return true
 	}
-	return t.endsWith(e) && (t.scored == nil || t.scored.Step != int64(best.BestAt))
+	holdsBest := t.scored != nil && t.scored.Step == int64(selection.BestAt)
+	return t.endsWith(e) && !holdsBest
 }
 
-// keepScored keeps the embeddings and results of an evaluation for analyse. The test stage's replace any from training.
+// keepScored keeps the embeddings and results of an evaluation for analyse. images says which images were scored, such as
+// scoring.OnTest. The test stage calls it last, and so replaces any evaluation from training.
 func (t *trainer) keepScored(step run.Step, images string, of method.Embedded, results []retrieval.Result) {
 	t.scored = &analysis.Scored{Step: int64(step), Images: images, Split: of.Split, Rows: of.Rows, Results: results, Known: of.Known}
 	t.scored.Rule = t.cfg.Recipe.Eval.Prediction

@@ -27,16 +27,19 @@ type collapse struct {
 // are over. Once a collapse has been reported, it lasts until the spread exceeds recoveredSpread.
 func (c *collapse) observe(spread float64, settled bool) bool {
 	c.widestSpread = max(c.widestSpread, spread)
-	switch {
-	case spread < collapsedSpread && (settled || spread < c.widestSpread/collapseFactor):
+	hasShrunk := spread < c.widestSpread/collapseFactor
+	looksCollapsed := spread < collapsedSpread && (settled || hasShrunk)
+	wasReported := c.collapsedSteps >= collapseSteps
+	if looksCollapsed {
 		c.collapsedSteps++
-	case spread > recoveredSpread || c.collapsedSteps < collapseSteps:
+	} else if !wasReported || spread > recoveredSpread {
 		c.collapsedSteps = 0
 	}
 	return c.collapsedSteps >= collapseSteps
 }
 
-// watchCollapse logs when the embeddings collapse and when they recover.
+// watchCollapse logs when the embeddings collapse and when they recover. similarity is the step's mean cosine similarity between
+// embeddings of different classes.
 func (t *trainer) watchCollapse(similarity float64) {
 	settled := t.step > settlingSteps+run.Step(t.schedule.Warmup(t.sampler.StepsPerEpoch()))
 	collapsed := t.collapse.observe(1-similarity, settled)
@@ -51,7 +54,7 @@ func (t *trainer) watchCollapse(similarity float64) {
 	}
 }
 
-// collapseRemedy names the likeliest cause first.
+// collapseRemedy returns the advice for a run whose embeddings collapse. The remedy for the likeliest cause comes first.
 func collapseRemedy(r *recipe.Recipe) string {
 	lower := "a lower learning rate, such as " + quarterRate(r)
 	switch {
@@ -70,7 +73,9 @@ func quarterRate(r *recipe.Recipe) string {
 	if r.Schedule.MinLR > 0 {
 		set += fmt.Sprintf(" --set schedule.min_lr=%.2g", r.Schedule.MinLR/4)
 	}
-	if r.Model.Pretrained != "" && r.NewSchedule().Base > o.LR { // the scaling may have capped the backbone's rate, and would raise it to the cap again
+	// If the rate is scaled up for a large batch, the recipe may have lowered trunk_lr_scale to cap the backbone's rate. With a lower
+	// optimizer.lr it would choose a higher scale, and undo the division for the backbone. So the overrides keep the present scale.
+	if r.Model.Pretrained != "" && r.NewSchedule().Base > o.LR { // Base is optimizer.lr after the scaling.
 		set += fmt.Sprintf(" --set optimizer.trunk_lr_scale=%g", o.BackboneLRScale)
 	}
 	return set

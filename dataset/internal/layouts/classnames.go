@@ -17,6 +17,7 @@ import (
 const ClassNamesFile = "classnames.txt"
 
 // highestNumber returns the highest label of some rows as a number, or math.MaxInt if a label is not a plain number of 0 or more.
+// No ClassNamesFile has that many lines, so such labels get no names. A row without a label counts as 0.
 func highestNumber(items []rows.Row) (highest int) {
 	for _, it := range items {
 		label := cmp.Or(it.Class.Name, "0")
@@ -29,21 +30,24 @@ func highestNumber(items []rows.Row) (highest int) {
 	return highest
 }
 
-// classNames maps the numbers in .cls files to the labels in the ClassNamesFile of dir. It returns nil if the file has no line for the
-// highest number. A label keeps its number, as in "7 boot", so that the classes keep their order, and two with one name stay apart.
+// classNames maps the numbers in .cls files to the labels in the ClassNamesFile of dir. A label keeps its number, as in "7" to "7 boot",
+// so that the classes keep their order, and two with one name stay apart.
+//
+// It returns nil, and the labels stay numbers, if they are not from .cls files, or if the file cannot be read or has no line for the
+// highest number. A wrong encoding is an error, unless r.Verbatim is set.
 func (r Reader) classNames(s *Survey, dir string, highest int) (map[string]string, error) {
-	const maxFile = 64 << 20
+	const maxFileBytes = 64 << 20
 	if s.labelKey != ".cls" {
 		return nil, nil
 	}
 	file := filepath.Join(dir, ClassNamesFile)
-	data, err := s.Tree.ReadFile(file, maxFile)
-	text, invalid := textfile.Decode(file, data)
-	if err == nil && r.isMiswritten(invalid) {
-		return nil, invalid
+	data, readErr := s.Tree.ReadFile(file, maxFileBytes)
+	text, decodeErr := textfile.Decode(file, data)
+	if readErr == nil && r.isMiswritten(decodeErr) {
+		return nil, decodeErr
 	}
 	lines := strings.Split(strings.TrimSpace(text), "\n")
-	if err != nil || invalid != nil || highest >= len(lines) {
+	if readErr != nil || decodeErr != nil || highest >= len(lines) {
 		return nil, nil // notePassed then says that the file is not used.
 	}
 	names := map[string]string{}
@@ -51,11 +55,11 @@ func (r Reader) classNames(s *Survey, dir string, highest int) (map[string]strin
 		names[strconv.Itoa(number)] = strings.TrimSpace(fmt.Sprintf("%d %s", number, strings.TrimSpace(line)))
 	}
 	s.Notes.Add("the names of the classes are those of %s", listing.Absolute(file))
-	s.mention(file)
+	s.mention(file) // This keeps notePassed from listing the file as unused.
 	return names, nil
 }
 
-// nameClasses replaces the numeric labels of the rows with those of classNames.
+// nameClasses replaces the numeric labels of the rows with those of classNames. A label that classNames does not map stays.
 func (r Reader) nameClasses(s *Survey, dir string) error {
 	names, err := r.classNames(s, dir, highestNumber(s.items))
 	for i, it := range s.items {

@@ -9,6 +9,8 @@ import (
 
 // clipFactor returns the factor by which clipping by norm multiplies the active gradients, as optim.ClipNormOf does. One program
 // computes the norm from the gradients as floats, wherever they were summed, so its rounding does not depend on the number of workers.
+//
+// With clipping by norm, it leaves these floats in r.reducedGradients for the update, and returns exact.ErrRange if the norm is not finite.
 func (r *replica) clipFactor(active engine.Part) (float32, error) {
 	limit := r.training.ClipNorm
 	if limit == 0 {
@@ -24,8 +26,9 @@ func (r *replica) clipFactor(active engine.Part) (float32, error) {
 		r.reducedGradients = results[0]
 	}
 	v := newInvocation(r.client)
-	trained := trainedIn(r.training, active)
-	gradients, sum := v.argument("f32", trained.size(), r.reducedGradients), v.constant(tensor{dtype: "f64"}, 0)
+	trained := trainedIn(r.training, active) // the ranges of trained weights, which follow each other in the packed vector
+	gradients := v.argument("f32", trained.size(), r.reducedGradients)
+	sum := v.constant(tensor{dtype: "f64"}, 0) // the sum of the squares of all gradients
 	at := 0
 	for _, p := range trained {
 		x := v.convert("f64", v.narrow(gradients, 0, at, at+p.Len()))
@@ -53,6 +56,6 @@ func (b *builder) clipValue(x tensor, limit float64) tensor {
 	if limit <= 0 {
 		return x
 	}
-	limit = float64(float32(limit))
+	limit = float64(float32(limit)) // The limit is rounded to the precision of the gradients.
 	return b.do("maximum", b.do("minimum", x, b.constant(x, limit)), b.constant(x, -limit))
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/owner"
 )
 
-// BesideProgram returns the path of a name in the folder of the running program, or none if that folder is unknown.
+// BesideProgram returns the path of a name in the folder of the running program, as a list of one. The list is empty if that folder
+// is unknown, or if the file is not to be trusted (see beside).
 func BesideProgram(name string) []string {
 	program, err := os.Executable()
 	if err != nil {
@@ -20,8 +21,8 @@ func BesideProgram(name string) []string {
 	return beside(program, name)
 }
 
-// beside returns the path of a name in a program's folder. If the folder is shared, the file must exist and belong to this user or to
-// the program's owner.
+// beside returns the path of a name in a program's folder. If other users can put files there, as in /tmp, the file must exist and belong
+// to this user or to the program's owner. Otherwise beside returns nil.
 func beside(program, name string) []string {
 	path := filepath.Join(filepath.Dir(program), name)
 	if owner.Shared(filepath.Dir(program)) && !owner.Same(path, program) && !owner.Mine(path) {
@@ -40,17 +41,21 @@ func BesideMetrix(name string) []string {
 	if err != nil {
 		return nil
 	}
-	folder := filepath.Dir(command)
 	paths := beside(command, name)
-	for _, packages := range PythonPackages(filepath.Dir(folder)) { // the wheel's command is a script that starts the program there
+	// With the Python wheel, the command is a script, PREFIX/bin/metrix, which starts the program in the package's own bin folder.
+	prefix := filepath.Dir(filepath.Dir(command))
+	for _, packages := range PythonPackages(prefix) {
 		paths = append(paths, filepath.Join(packages, "metrixml", "bin", name))
 	}
 	return paths
 }
 
-// PythonPackages returns the package folders below the prefix of a Python installation. Some systems keep packages with native
-// libraries in lib64.
+// PythonPackages returns the package folders below the prefix of a Python installation. An example is
+// PREFIX/lib/python3.12/site-packages. Some systems keep packages with native libraries in lib64.
 func PythonPackages(prefix string) []string {
 	found, _ := filepath.Glob(filepath.Join(prefix, "lib*", "python3*", "*-packages")) // a malformed pattern finds nothing
-	return slices.DeleteFunc(found, func(packages string) bool { return owner.Stranger(filepath.Dir(filepath.Dir(packages))) })
+	return slices.DeleteFunc(found, func(packages string) bool {
+		lib := filepath.Dir(filepath.Dir(packages))
+		return owner.Stranger(lib) // Another user has put PREFIX/lib into a shared temporary folder.
+	})
 }

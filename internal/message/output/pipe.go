@@ -13,6 +13,7 @@ import (
 // Pipe returns the renderer for pipes, files and --verbose.
 func Pipe(out io.Writer) Renderer { return pipe{out} }
 
+// pipe is the Renderer that writes plain text. It shows all lines but those for Summary, which are for terminals only.
 type pipe struct{ out io.Writer }
 
 func (pipe) Shows(a Audience) bool { return a != Summary }
@@ -28,7 +29,8 @@ func (p pipe) Show(lines ...Line) error {
 	return err
 }
 
-// String returns the report as a pipe gets it.
+// String returns the report as a pipe gets it. Consecutive lines whose prefixes end with a tab form a block, whose texts start in one
+// column.
 func (r Report) String() string {
 	var text bytes.Buffer // Writing to it cannot fail.
 	aligned := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
@@ -37,7 +39,7 @@ func (r Report) String() string {
 			fmt.Fprintln(aligned, l.Prefix+l.Text)
 			continue
 		}
-		_ = aligned.Flush()
+		_ = aligned.Flush() // Any other line ends the block, which must reach text first.
 		if l.Table != nil {
 			writeTable(&text, l.Table.Rows)
 		} else {
@@ -51,16 +53,17 @@ func (r Report) String() string {
 // writeTable aligns the first column to the left, and the others to the right.
 func writeTable(text *bytes.Buffer, rows [][]string) {
 	w := tabwriter.NewWriter(text, 0, 0, 2, ' ', tabwriter.AlignRight)
-	width := 0
+	// The writer aligns every column to the right, so the cells of the first are padded to one width beforehand.
+	firstWidth := 0
 	for _, row := range rows {
-		width = max(width, len(usertext.Line(row[0])))
+		firstWidth = max(firstWidth, len(usertext.Line(row[0])))
 	}
 	for _, row := range rows {
 		cells := make([]string, len(row))
 		for i, cell := range row {
 			cells[i] = usertext.Line(cell)
 		}
-		fmt.Fprintf(w, "  %-*s\t%s\t\n", width, cells[0], strings.Join(cells[1:], "\t"))
+		fmt.Fprintf(w, "  %-*s\t%s\t\n", firstWidth, cells[0], strings.Join(cells[1:], "\t"))
 	}
 	_ = w.Flush()
 }

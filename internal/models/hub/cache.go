@@ -35,18 +35,18 @@ func (c *Client) lastCommit() string {
 	if c.commit != "" {
 		return c.commit
 	}
-	text, _ := os.ReadFile(disk.Fresh(c.ref())) // without this file the server must be asked
+	text, _ := os.ReadFile(disk.Fresh(c.ref())) // Without this file, the server must be asked.
 	return strings.TrimSpace(string(text))
 }
 
 // cached returns the path of a commit's file if the cache has it, and an fs.ErrNotExist if the cache knows that there is no
-// such file. Otherwise it returns "" and nil.
+// such file. Otherwise it returns "" and nil: the cache cannot tell, and the server must be asked. The commit is "" if it is unknown.
 func (c *Client) cached(commit, file string) (string, error) {
 	if commit == "" {
 		return "", nil
 	}
 	path := filepath.Join(c.folder(), "snapshots", commit, file)
-	if _, err := os.Stat(disk.Fresh(path)); err == nil {
+	if _, err := os.Stat(disk.Fresh(path)); err == nil { // Fresh shows a file that another machine has just written over NFS.
 		return path, nil
 	}
 	if _, err := os.Stat(c.absence(commit, file)); err == nil {
@@ -62,7 +62,14 @@ func remember(path, text string) {
 		return
 	}
 	temporary := privateName(path)
-	if os.MkdirAll(filepath.Dir(path), folderMode) != nil || os.WriteFile(temporary, []byte(text), fileMode) != nil || os.Rename(temporary, path) != nil {
+	err := os.MkdirAll(filepath.Dir(path), folderMode)
+	if err == nil {
+		err = os.WriteFile(temporary, []byte(text), fileMode)
+	}
+	if err == nil {
+		err = os.Rename(temporary, path)
+	}
+	if err != nil {
 		_ = os.Remove(temporary)
 	}
 }

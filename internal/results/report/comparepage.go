@@ -23,27 +23,28 @@ type comparisonPage struct {
 	Page                      *watch.Page // has the curves and the details
 }
 
-// WritePage writes the page that compares the runs of a table.
+// WritePage writes the page that compares the runs of a table: its verdict and scores, and below them the curves and details of runs.
 func (t *Table) WritePage(path string, runs []Ran) error {
-	page, err := newPage(nameKinds(runs))
+	page, err := newPage(nameKinds(runs)) // nameKinds tells apart the curves of runs that evaluate different images.
 	if err != nil {
 		return err
 	}
-	c := comparisonPage{
+	content := comparisonPage{
 		Verdict: t.Result, Heading: fmt.Sprint(usertext.Capital(t.images()), " scores"), Caption: t.Caption(),
 		Scores: watch.NewTable(t.Cells()), Notes: t.Notes(), Page: page,
 	}
-	c.Scores.Marked = slices.IndexFunc(t.Rows, func(r tableRow) bool { return r.Best })
+	content.Scores.Marked = slices.IndexFunc(t.Rows, func(r tableRow) bool { return r.Best }) // -1 marks no row.
 	parts, err := watch.Templates()
 	if err != nil {
 		return err
 	}
+	// The page is built from the templates of the dashboard. spans finds the code in a sentence, between backticks.
 	whole, err := parts.New("compare").Funcs(template.FuncMap{"spans": spans}).Parse(compareTemplate)
 	if err != nil {
 		return err
 	}
 	var b bytes.Buffer
-	if err := whole.Execute(&b, c); err != nil {
+	if err := whole.Execute(&b, content); err != nil {
 		return err
 	}
 	return disk.WriteOutputFile(path, b.Bytes())

@@ -8,20 +8,22 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// keptDifferences returns the keys, among those given, in which r differs from base, each with a text such as "no instead of
-// yes". It leaves out keys that neither recipe uses. Callers pass kept keys (Row.Kept): those in which runs that have begun
-// keep other values than a new run would get.
+// A run that has begun keeps its stored recipe, even if the defaults have changed since. A kept key (Row.Kept) is a key in which such a
+// run has another value than a new run would get. So runs that are compared may differ in kept keys without the user's intention.
+
+// keptDifferences returns those of the kept keys in which r differs from base, as names. For each, values has a text such as
+// "64 instead of 128", with the value of r first. It leaves out keys that neither recipe uses.
 func keptDifferences(keys []string, base, r *recipe.Recipe) (names, values []string) {
 	keys = slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return base.Ignores(key) && r.Ignores(key) })
 	if len(keys) == 0 {
 		return nil, nil
 	}
-	was := base.Settings(keys...)
+	baseSettings := base.Settings(keys...) // Each setting is "key=value".
 	for i, setting := range r.Settings(keys...) {
-		if setting != was[i] {
+		if setting != baseSettings[i] {
 			key, value, _ := strings.Cut(setting, "=")
 			names = append(names, key)
-			values = append(values, value+" instead of "+strings.TrimPrefix(was[i], key+"="))
+			values = append(values, value+" instead of "+strings.TrimPrefix(baseSettings[i], key+"="))
 		}
 	}
 	return names, values
@@ -40,7 +42,7 @@ func seedWarnings(row *Row) (all []string) {
 	return all
 }
 
-// Keep adds keys to Kept.
+// Keep adds keys to the row's kept keys, which stay sorted and distinct.
 func (row *Row) Keep(keys ...string) {
 	row.Kept = slices.Compact(slices.Sorted(slices.Values(slices.Concat(row.Kept, keys))))
 }

@@ -13,9 +13,10 @@ const (
 	structPrefix = "\x00struct "
 )
 
-// Nested returns the Columns that are lists, and those that are the fields of each struct.
+// Nested returns the Columns that are lists, and those that are the fields of each struct. For the columns tags (a list), box.x and
+// box.y, it returns [tags] and {box: [box.x box.y]}.
 func (t *Table) Nested() (lists []string, structs map[string][]string) {
-	if t.listed != nil {
+	if t.listed != nil { // The table comes from a Listing, and has no Parquet file.
 		return t.listed.nested()
 	}
 	for _, name := range t.Columns {
@@ -26,6 +27,7 @@ func (t *Table) Nested() (lists []string, structs map[string][]string) {
 	return lists, t.structs
 }
 
+// keepNested stores the results of Nested in the table of a Listing.
 func (l *listedTable) keepNested(lists []string, structs map[string][]string) {
 	l.cells[listsKey] = lists
 	for name, fields := range structs {
@@ -33,6 +35,7 @@ func (l *listedTable) keepNested(lists []string, structs map[string][]string) {
 	}
 }
 
+// nested returns what keepNested has stored. That always includes listsKey, so a listing without it is from an earlier release.
 func (l *listedTable) nested() (lists []string, structs map[string][]string) {
 	lists, isStored := l.cells[listsKey]
 	if !isStored {
@@ -48,7 +51,7 @@ func (l *listedTable) nested() (lists []string, structs map[string][]string) {
 }
 
 // nestedByText guesses the results of Nested for the listing of an earlier release, which has only the names and the texts of
-// the columns.
+// the columns. A column is a field if its name has a dot. It is a list if it has a JSON array, and its other cells are arrays or empty.
 func (l *listedTable) nestedByText() (lists []string, structs map[string][]string) {
 	isList := func(cell string) bool { return strings.HasPrefix(cell, "[") && json.Valid([]byte(cell)) }
 	isOther := func(cell string) bool { return cell != "" && !isList(cell) }

@@ -25,10 +25,11 @@ type Method interface {
 
 	// Heads returns the tensors that the checkpoint of a step has beside the network.
 	Heads(at run.Step) []checkpoint.Tensor
-	// Fitted returns the hashes of the images that the model is fitted on after step 0, given the hashes of all images in the order of
-	// dataset.Files.
+	// Fitted returns the hashes of the images that the run's steps fit the model on, given the hashes of all images in the order of
+	// dataset.Files. The checkpoints after step 0 record them as images that the model has seen.
 	Fitted(hashes []uint64) []uint64
-	// Used returns those of images, which are indices in the order of dataset.Files, that the run has read in the given number of steps.
+	// Used filters images, and keeps those that the run has read within its first steps. An image is given by its index in
+	// dataset.Files.
 	Used(images []int, steps run.Step) []int
 }
 
@@ -54,9 +55,10 @@ type Monitor interface {
 	WithLiveness(ctx context.Context) context.Context
 	// TimeStep calls load and then compute, and times them.
 	TimeStep(ctx context.Context, load func() error, compute func(context.Context) error) error
-	// EndPhase is called at the end of each timed part of a step, with its name. BeginPhase is not its counterpart: it is called before long
-	// work outside a step, of total units, and returns the function that counts the units that are done.
+	// EndPhase is called at the end of each timed part of a step, with its name, such as "forward".
 	EndPhase(name string)
+	// BeginPhase is called before long work outside a step, which consists of total units. The work reports the units that it has
+	// done by calling add. BeginPhase is not the counterpart of EndPhase.
 	BeginPhase(what string, total int) (add func(n int))
 }
 
@@ -64,7 +66,8 @@ type Monitor interface {
 type Checkpoints interface {
 	// HoldInitial copies the current model, to be saved as the model of step 0.
 	HoldInitial() error
-	// ReplaceInitial has the model of another run saved as the model of step 0. The tensors then belong to the callee.
+	// ReplaceInitial takes the model of another run, to be saved as the model of step 0. record is that model's record of the images
+	// that it has seen. The tensors then belong to the callee.
 	ReplaceInitial(m checkpoint.Manifest, tensors []checkpoint.Tensor, record *split.Record)
 	// Readable reports whether a rank may be able to read the best model, and so should look for it.
 	Readable(rank run.Rank) bool

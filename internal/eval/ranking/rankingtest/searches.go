@@ -18,6 +18,7 @@ func Searches() []Search {
 	const n, dim = 400, 24
 	// The last two arguments of Rows are the spread within a class and the length of a direction that all rows share.
 	plain := Rows(n, dim, 1.2, 0)
+	// changed returns a copy of plain, after calling change for each of its rows.
 	changed := func(change func(r retrieval.Rows, i int)) retrieval.Rows {
 		r := retrieval.Rows{X: slices.Clone(plain.X), Dim: dim, Labels: slices.Clone(plain.Labels), IDs: slices.Clone(plain.IDs)}
 		for i := range n {
@@ -25,6 +26,7 @@ func Searches() []Search {
 		}
 		return r
 	}
+	// whole searches all rows among themselves.
 	whole := func(name string, r retrieval.Rows) Search { return Search{name, r, r, 0, n} }
 	var sample []int32
 	for i := int32(1); i < n; i += 3 {
@@ -35,11 +37,12 @@ func Searches() []Search {
 		others.IDs[i] += n
 		others.Labels[i] *= 2
 	}
+	// A query does not find the rows that have its ID or its group.
 	// Each class has three cameras. The images of one class and camera share an ID, which is negative, as in package evaluate.
 	cameras := changed(func(r retrieval.Rows, i int) { r.IDs[i] = -(int64(r.Labels[i])<<32 | int64(i%3)) })
-	both := cameras
+	camerasAndGroups := cameras
 	for i := range n {
-		both.Groups = append(both.Groups, int64(i%5))
+		camerasAndGroups.Groups = append(camerasAndGroups.Groups, int64(i%5))
 	}
 	return []Search{
 		whole("all rows", plain),
@@ -48,8 +51,9 @@ func Searches() []Search {
 		{"sampled queries", plain.Select(sample), plain, 0, len(sample)},
 		{"a gallery of other images", others, plain, 0, n},
 		whole("cameras", cameras),
-		whole("cameras and groups", both),
+		whole("cameras and groups", camerasAndGroups),
 		whole("groups across classes", changed(func(r retrieval.Rows, i int) { r.IDs[i] = int64(i / 3) })),
+		// The rows repeat the first half, or the first fifth, so each embedding occurs two or five times.
 		whole("ties of two", changed(func(r retrieval.Rows, i int) { copy(r.X[i*dim:][:dim], plain.X[i%(n/2)*dim:]) })),
 		whole("ties of five", changed(func(r retrieval.Rows, i int) { copy(r.X[i*dim:][:dim], plain.X[i%(n/5)*dim:]) })),
 		whole("a collapsed quarter", changed(func(r retrieval.Rows, i int) {
