@@ -21,7 +21,7 @@ func NormalizeBackward(dst, grad, x []float32, dim int) {
 
 // normalizeBackward is NormalizeBackward where row i of grad belongs to row at(i) of dst and x. scales has the inverse norms of x.
 func normalizeBackward(dst, grad, x matrix, scales []float64, at func(i int) int) {
-	// The kernels take four rows at a time. The last four are filled up with copies of the last row, whose results are not used.
+	// The kernels take a quad, four rows, at a time. The last quad is filled up with copies of the last row, whose results are not used.
 	for lo := 0; lo < grad.rows; lo += len(quad{}) {
 		var rows, dy quad
 		var scale [len(rows)]float64
@@ -29,6 +29,7 @@ func normalizeBackward(dst, grad, x matrix, scales []float64, at func(i int) int
 			i := min(lo+k, grad.rows-1)
 			rows[k], dy[k], scale[k] = x.row(at(i)), grad.row(i), scales[at(i)]
 		}
+		// radials gives y . dy for each row, and tangent adds (dy - y radial) / |x| to dst.
 		radial := radials(&rows, &dy, &scale)
 		for k := range min(len(rows), grad.rows-lo) {
 			tangent(dst.row(at(lo+k)), dy[k], rows[k], scale[k], radial[k])
@@ -39,10 +40,11 @@ func normalizeBackward(dst, grad, x matrix, scales []float64, at func(i int) int
 // squaredNorms calls visit with each row of x and its squared norm, in order. visit may overwrite the row.
 func squaredNorms(x matrix, visit func(i int, row []float32, squared float64)) {
 	for lo := 0; lo < x.rows; lo += len(quad{}) {
-		var rows quad
+		var rows quad // The last quad is filled up as in normalizeBackward.
 		for k := range rows {
 			rows[k] = x.row(min(lo+k, x.rows-1))
 		}
+		// With scales of 1, radials gives the inner product of each row with itself.
 		squares := radials(&rows, &rows, &[len(rows)]float64{1, 1, 1, 1})
 		for k := range min(len(rows), x.rows-lo) {
 			visit(lo+k, rows[k], squares[k])

@@ -19,6 +19,7 @@ import (
 // basis returns everything besides the recipe that determines this worker's results bit for bit. A run's first member fixes its basis,
 // and the coordinator refuses a worker that joins with another.
 func (c *Config) basis() *api.Basis {
+	// numerics is the version of what all workers compute, and the revisions are later changes that concern only some runs.
 	parts := append([]string{fmt.Sprint("numerics ", numerics)}, c.revisions()...)
 	return &api.Basis{
 		Data: c.Data.Digest(), Engine: shorten(c.Engine.Description()), Arithmetic: arithmetic(),
@@ -53,7 +54,8 @@ func shorten(text string) string {
 	if len(text) <= api.MaxName {
 		return text
 	}
-	return fmt.Sprintf("%s... %08x", text[:api.MaxName-12], crc32.ChecksumIEEE([]byte(text)))
+	const suffixLen = len("... 01234567")
+	return fmt.Sprintf("%s... %08x", text[:api.MaxName-suffixLen], crc32.ChecksumIEEE([]byte(text)))
 }
 
 // arithmetic is a fingerprint of functions of the standard library, and of a sum of products: depending on the

@@ -17,14 +17,15 @@ const alsoCSVAndLaTeX = " (also as .csv and .tex)"
 
 // differenceLines list the keys in which the recipes of some runs differ.
 func differenceLines(runs []report.Ran) (lines output.Report) {
-	keys := report.Differences("recipe", runs)
-	if keys == nil {
+	rows := report.Differences("recipe", runs) // a header, and then a row for each key
+	if rows == nil {
 		return output.Report{{Label: "recipe", Text: "The runs have the same recipe.", Audience: output.Summary}}
 	}
-	first := slices.Clone(keys[:min(len(keys), 1+mostDifferences)])
-	first[0] = slices.Concat([]string{""}, keys[0][1:]) // The label takes the place of the first heading.
-	lines.Add(output.Line{Label: "recipe", Table: &output.Table{Rows: keys, Short: first}})
-	if more := len(keys) - len(first); more > 0 {
+	// A terminal gets only the header and the first keys.
+	short := slices.Clone(rows[:min(len(rows), 1+mostDifferences)])
+	short[0] = slices.Concat([]string{""}, rows[0][1:]) // The label takes the place of the first heading.
+	lines.Add(output.Line{Label: "recipe", Table: &output.Table{Rows: rows, Short: short}})
+	if more := len(rows) - len(short); more > 0 {
 		lines.Add(output.Line{Text: fmt.Sprintf("%d more keys differ; --verbose lists them.", more), Audience: output.Summary})
 	}
 	lines.Detailf("")
@@ -34,6 +35,7 @@ func differenceLines(runs []report.Ran) (lines output.Report) {
 // rankingLines lay out the table of metrix compare or of a sweep. A pipe gets the columns, the caption and the notes of table.md.
 // A terminal gets the main columns, and the notes that need attention.
 func rankingLines(r report.Ranking) (lines output.Report) {
+	// A terminal sorts the lines by section, and a Gap is an empty line in its section.
 	lines.Add(output.Gap(output.Files), output.Gap(output.Scores))
 	if r.Models != nil {
 		models := output.Line{Label: "models", Table: &output.Table{Rows: r.Models}, Audience: output.Summary}

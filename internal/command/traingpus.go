@@ -15,7 +15,8 @@ import (
 // themselves, and only one sum for each task goes through the host. Flags and the workers' environment variables take precedence.
 // The leading task undoes this choice if the run would not fit; see job.Job.WorkerPerGPU.
 func (o *trainOptions) joinGPUs(ctx context.Context, tasks rendezvous.Job) {
-	if o.statesGPUs() || tasks.Size < 2 && !tasks.Elastic {
+	isOnlyTask := tasks.Size < 2 && !tasks.Elastic
+	if o.statesGPUs() || isOnlyTask {
 		return
 	}
 	gpus := tasks.Devices(devices.Visible())
@@ -30,10 +31,12 @@ func (o *trainOptions) joinGPUs(ctx context.Context, tasks rendezvous.Job) {
 	}
 }
 
-// statesGPUs reports whether flags, the workers' variables or a Job's pod say how many GPUs a worker takes, and how many workers there are.
+// statesGPUs reports whether flags, the workers' variables or the pod of a Kubernetes Job say how many GPUs a worker takes,
+// or how many workers there are.
 func (o *trainOptions) statesGPUs() bool {
 	isSet := func(variable string) bool { return os.Getenv(variable) != "" }
-	flagged := o.Workers > 0 || o.devices != 0 && !o.JoinsGPUs
+	hasDevicesFlag := o.devices != 0 && !o.JoinsGPUs // With JoinsGPUs, joinGPUs has set o.devices, and not the user.
+	flagged := o.Workers > 0 || hasDevicesFlag
 	return flagged || o.inPod || slices.ContainsFunc([]string{"METRIX_DEVICE", "METRIX_DEVICES", "METRIX_WEIGHT"}, isSet)
 }
 

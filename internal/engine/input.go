@@ -23,7 +23,10 @@ type Input struct {
 
 // Check returns an error unless x holds n rows of the shape row.
 func (x Input) Check(n int, row model.Shape) error {
-	if size := n * row.Size(); n < 1 || x.Floats != nil && len(x.Floats) != size || x.Floats == nil && (len(x.Pixels) != size || len(x.Mirrored) != n) {
+	size := n * row.Size()
+	floatsFit := x.Floats != nil && len(x.Floats) == size
+	pixelsFit := x.Floats == nil && len(x.Pixels) == size && len(x.Mirrored) == n
+	if fits := floatsFit || pixelsFit; n < 1 || !fits {
 		return fmt.Errorf("%d floats or %d bytes with %d mirror flags are not %d rows of %v", len(x.Floats), len(x.Pixels), len(x.Mirrored), n, row)
 	}
 	return nil
@@ -46,12 +49,13 @@ func (x Input) Write(dst []float32, width int) {
 		copy(dst, x.Floats)
 		return
 	}
-	levels, plane := x.Levels(), len(x.Pixels)/(3*max(1, len(x.Mirrored)))
+	levels := x.Levels()
+	plane := len(x.Pixels) / (3 * max(1, len(x.Mirrored))) // pixels of one image; Mirrored has a flag for each image
 	for i, mirrored := range x.Mirrored {
 		image, planes := x.Pixels[3*plane*i:][:3*plane], dst[3*plane*i:][:3*plane]
 		r, g, b := planes[:plane], planes[plane:][:plane], planes[2*plane:]
 		for y := range plane / width {
-			at, step := width*y, 1
+			at, step := width*y, 1 // at is the next position in the planes. A mirrored line is written from its end.
 			if mirrored {
 				at, step = at+width-1, -1
 			}

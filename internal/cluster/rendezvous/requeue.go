@@ -12,21 +12,24 @@ import (
 	"github.com/metrixml/metrix/internal/storage/owner"
 )
 
-// Note remembers the output folder that a command of a Slurm job has chosen, for the time after a requeue.
+// Note remembers the output folder that a command of a Slurm job has chosen, for the time after a requeue. Its file has the
+// number of restarts at the time of writing, and the folder: "0 runs/photos".
 type Note struct {
 	dir, name string
 	restarts  int // restarts of the job so far
 }
 
-// Restarted reports whether Slurm or torchrun has started this command again. If known is false, Kubernetes may have done so.
+// Restarted reports whether Slurm or torchrun has started this command again. known is false in a Kubernetes pod outside Slurm,
+// where no variable would show that Kubernetes has done so.
 func Restarted(getenv func(string) string) (restarted, known bool) {
 	for _, name := range []string{"SLURM_RESTART_COUNT", "TORCHELASTIC_RESTART_COUNT"} {
 		if count, _ := strconv.Atoi(getenv(name)); count > 0 { // The first start may have none.
 			return true, true
 		}
 	}
-	inPod := InKubernetes(getenv) || getenv("PET_NNODES") != ""
-	return false, !inPod || getenv("SLURM_JOB_ID") != ""
+	inPod := InKubernetes(getenv) || getenv("PET_NNODES") != "" // Kubeflow sets PET_NNODES.
+	inSlurm := getenv("SLURM_JOB_ID") != ""
+	return false, !inPod || inSlurm
 }
 
 // NoteOf returns the note of a command, which is a file below dir. It is nil outside Slurm.
@@ -36,7 +39,7 @@ func NoteOf(getenv func(string) string, dir string, command []string) *Note {
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", getenv("SLURM_CLUSTER_NAME"), getenv("SLURM_JOB_ID"), getenv("SLURM_PROCID"), command))
 	restarts, _ := strconv.Atoi(getenv("SLURM_RESTART_COUNT")) // the first start has none
-	return &Note{dir, fmt.Sprintf("%.8x", sum[:]), restarts}
+	return &Note{dir: dir, name: fmt.Sprintf("%.8x", sum[:]), restarts: restarts}
 }
 
 // path returns the note's file. It is in the folder .slurm, or in a folder of this user's own if .slurm belongs to another user.
@@ -48,8 +51,8 @@ func (n *Note) path() string {
 func (n *Note) Folder() string {
 	text, _ := os.ReadFile(disk.Fresh(n.path())) // without the file, there is no folder
 	count, folder, _ := strings.Cut(string(text), " ")
-	restarts, err := strconv.Atoi(count)
-	if err != nil || restarts >= n.restarts {
+	restartsWhenKept, err := strconv.Atoi(count)
+	if err != nil || restartsWhenKept >= n.restarts {
 		return ""
 	}
 	return folder

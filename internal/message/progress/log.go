@@ -18,9 +18,11 @@ const (
 
 // Log returns a function that writes the progress of long phases to a log.
 func Log(log *slog.Logger) func(Status) {
-	var last time.Time
+	var last time.Time // when the last line was written, for any phase
 	return func(s Status) {
-		if !s.Finished() && s.Elapsed >= firstLine && time.Since(last) >= min(logEvery, s.Elapsed) {
+		isLong := !s.Finished() && s.Elapsed >= firstLine
+		// A last line from before this phase began does not delay the phase's first line.
+		if isLong && time.Since(last) >= min(logEvery, s.Elapsed) {
 			last = time.Now()
 			log.Info("working", "done", s.String(), event.Progress.QuietAttr(""))
 		}

@@ -20,10 +20,15 @@ func (f *Folder) Probe(ctx context.Context, prefix string) error {
 	limited, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
 	err := f.roundTrip(limited, name)
+	// The object is deleted even after a failure, or if ctx has ended.
 	deleting, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTime/4)
 	defer cancel()
-	if err = cmp.Or(err, f.Delete(deleting, name)); err == nil || ctx.Err() != nil {
+	err = cmp.Or(err, f.Delete(deleting, name))
+	if ctx.Err() != nil {
 		return ctx.Err()
+	}
+	if err == nil {
+		return nil
 	}
 	kind, remedy := ErrRefused, "The store must have room and accept multipart uploads, and the keys need s3:PutObject, s3:GetObject, s3:DeleteObject and s3:ListBucket"
 	if errors.Is(err, ErrAway) {
@@ -32,6 +37,8 @@ func (f *Folder) Probe(ctx context.Context, prefix string) error {
 	return &sentence{fmt.Sprintf("checkpoints cannot be stored: %v. %s", err, remedy), kind, err}
 }
 
+// roundTrip writes random bytes, and checks that they are read back. They are one byte more than the smallest part, so that the
+// upload has several parts.
 func (f *Folder) roundTrip(ctx context.Context, name string) error {
 	content := make([]byte, leastPart+1)
 	_, _ = rand.Read(content) // rand.Read never fails.

@@ -7,21 +7,26 @@ import (
 	"github.com/metrixml/metrix/internal/eval/featurecache"
 )
 
+// While the frozen backbone computes the cached features, they are also saved in the output folder (Cache.InOutput), so that a
+// preempted run need not compute them again. A block is a batch of images whose features are computed together.
+
 // leastSaved is the smallest number of images whose features are worth saving in the output folder.
 const leastSaved = 512
 
 // resumeExtraction loads the features that earlier workers have saved in the output folder, and sets features.saved to save further ones.
-// Saving is only a precaution, so its errors are only logged.
+// Saving is only a precaution, so its errors are only logged. If nothing is to be saved, features.saved is nil, and its Add does nothing.
 func (t *frozenBackbone) resumeExtraction(ctx context.Context, g *Group, x extractor, split *dataset.Split, features *featureRows) {
 	features.saved = nil
 	if t.cfg.Cache.InOutput == "" || len(features.hashes) < leastSaved {
 		return
 	}
-	sizes := make([]int, len(features.blocks))
+	sizes := make([]int, len(features.blocks)) // floats of each block
 	for b, images := range features.blocks {
 		sizes[b] = len(images) * t.width()
 	}
-	saved, err := featurecache.OpenSaved(ctx, t.cfg.Cache.InOutput, sizes, g.World, t.cacheKey(x, split != t.cfg.Data.Test), features.hashes)
+	// The key and the images' hashes make sure that only features of the same network and images are loaded.
+	frozenStatistics := split != t.cfg.Data.Test
+	saved, err := featurecache.OpenSaved(ctx, t.cfg.Cache.InOutput, sizes, g.World, t.cacheKey(x, frozenStatistics), features.hashes)
 	if err == nil {
 		err = saved.Load(t.cfg.Monitor.WithLiveness(ctx), func(block int, rows []float32) {
 			features.put(features.blocks[block], rows)
