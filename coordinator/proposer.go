@@ -46,9 +46,15 @@ func (p *proposer) propose(cmd Command) (Result, error) {
 		// Joined says that the plan only adds a member. A plan after a leave waits only if the run's last plan is very recent.
 		if result.Joined {
 			p.held.hold(id, start)
-		} else if cmd.Op != api.OpLeave || !p.held.holdLeave(id, time.Now()) {
-			p.publish(id)
+			continue
 		}
+		if cmd.Op == api.OpLeave {
+			isHeld := p.held.holdLeave(id, time.Now())
+			if isHeld {
+				continue
+			}
+		}
+		p.publish(id)
 	}
 	return result, nil
 }

@@ -16,11 +16,13 @@ type spool struct {
 	offsets []int64 // offset of each image in the file
 }
 
-// fillSpool loads all images into a spool in dir, if reading them by class would be slow.
+// fillSpool loads all images into a spool in dir, if reading them by class would be slow. It then also fills w.images with the
+// entries of the pack's index. Otherwise w.spool stays nil.
 func (w *packWriter) fillSpool(ctx context.Context, dir string) (err error) {
 	images := w.rows
-	tree, _ := w.set.Train.source().(fileTree)
-	images.batches() // Planning the pass opens the Parquet files, also those that a table only points into.
+	tree, _ := w.set.Train.source().(fileTree) // Another source, such as a pack, gives the zero tree.
+	// SlowCodec knows only the Parquet files that are open. Planning the pass opens them, also those that a table only points into.
+	images.batches()
 	if tree.SlowCodec() == "" {
 		return nil
 	}

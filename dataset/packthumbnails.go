@@ -13,7 +13,7 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/thumbnail"
 )
 
-// appendThumbnails writes the thumbnails of a part after its images.
+// appendThumbnails writes the thumbnails of a part after its images, and adds their size to the part's index x.
 func appendThumbnails(x *packfile.PartIndex, out io.Writer, all []packfile.Thumbnail) error {
 	bytes, err := packfile.WriteThumbnails(out, all)
 	x.Bytes += bytes
@@ -24,7 +24,7 @@ func appendThumbnails(x *packfile.PartIndex, out io.Writer, all []packfile.Thumb
 // A thumbnail is a tiny copy of an image, which serves to find near-duplicates. A pack in parts has them at the end of each part,
 // and any other pack in packfile.ThumbnailsFile.
 func (p *pack) readThumbnails(ctx context.Context, images pass, thumbnails []thumbnail.Thumbnail, done func()) error {
-	// The parts are read as one joined file, and partEnds has the offset at which each ends.
+	// The parts are read as one joined file. p.parts has the size of each, and partEnds the offset at which it ends.
 	partEnds := slices.Clone(p.parts)
 	for k := 1; k < len(partEnds); k++ {
 		partEnds[k] += partEnds[k-1]
@@ -34,7 +34,7 @@ func (p *pack) readThumbnails(ctx context.Context, images pass, thumbnails []thu
 	indicesByKey := make([]map[packfile.ThumbnailKey][]int, len(partEnds)+1)
 	for k, im := range images {
 		stored := p.images[im.split.originIndices[im.index]]
-		part, _ := slices.BinarySearch(partEnds, stored.Offset+1)
+		part, _ := slices.BinarySearch(partEnds, stored.Offset+1) // the first part that ends after the offset
 		if indicesByKey[part] == nil {
 			indicesByKey[part] = map[packfile.ThumbnailKey][]int{}
 		}
@@ -42,6 +42,9 @@ func (p *pack) readThumbnails(ctx context.Context, images pass, thumbnails []thu
 		indicesByKey[part][key] = append(indicesByKey[part][key], k)
 	}
 	return parallel.Each(ctx, hashers, len(indicesByKey), func(part int) (err error) {
+		if indicesByKey[part] == nil { // No image of this part is wanted.
+			return nil
+		}
 		take := func(t *packfile.Thumbnail) {
 			for _, k := range indicesByKey[part][t.Key] {
 				thumbnails[k] = t.Pixels
@@ -50,11 +53,10 @@ func (p *pack) readThumbnails(ctx context.Context, images pass, thumbnails []thu
 			delete(indicesByKey[part], t.Key)
 		}
 		dir := images[0].split.Root
-		switch {
-		case indicesByKey[part] == nil: // No image of this part is wanted.
-		case part < len(partEnds):
-			err = packfile.ReadThumbnails(io.NewSectionReader(p, partEnds[part]-p.parts[part], p.parts[part]), take)
-		default:
+		if part < len(partEnds) {
+			size := p.parts[part]
+			err = packfile.ReadThumbnails(io.NewSectionReader(p, partEnds[part]-size, size), take)
+		} else {
 			err = readThumbnailsFile(dir, take)
 		}
 		if err != nil {
@@ -64,6 +66,7 @@ func (p *pack) readThumbnails(ctx context.Context, images pass, thumbnails []thu
 	})
 }
 
+// readThumbnailsFile calls take with each thumbnail of a pack without parts. A pack that lacks the file has no thumbnails.
 func readThumbnailsFile(dir string, take func(*packfile.Thumbnail)) error {
 	src, size, err := openSource(dir, packfile.ThumbnailsFile)
 	if errors.Is(err, fs.ErrNotExist) {

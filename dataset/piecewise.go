@@ -29,25 +29,30 @@ type Pieces interface {
 type RowSummary = packfile.Summary
 
 // OpenPieces is OpenImages for the tasks of metrix embed, which each read only their pieces of a pack or of shards.
-// It returns nil for a dataset that must be opened as a whole, or about which OpenImages has more to say.
+// It returns nil and no error if the caller must use OpenImages instead: the dataset can only be opened as a whole, or it has a fault
+// that OpenImages reports.
 func (r Reading) OpenPieces(ctx context.Context, path string) (Pieces, error) {
-	if !slices.Contains(Layouts(), cmp.Or(r.Layout, LayoutAuto)) {
+	isKnownLayout := slices.Contains(Layouts(), cmp.Or(r.Layout, LayoutAuto))
+	if !isKnownLayout {
 		return nil, nil
 	}
-	var x packIndex
+	// The dataset is a pack if its header, packfile.AboutFile, can be read.
 	if info, err := os.Stat(filepath.Join(path, packfile.AboutFile)); err == nil && info.Size() > maxHeaderBytes {
 		return nil, nil
 	}
-	err := x.read(path, packfile.AboutFile)
+	var header packIndex
+	err := header.read(path, packfile.AboutFile)
 	switch {
 	case err == nil:
-		return x.openPieces(path)
+		return header.openPieces(path)
+	// The bucket has failed to answer, or the header is broken.
 	case bucket.Is(path) && !errors.Is(err, fs.ErrNotExist):
 		return nil, errprefix.Dataset.Errorf("open pack %s: %w", path, err)
 	// The user has asked for a pack, so OpenImages reports that it is none.
 	case r.Layout == LayoutPack:
 		return nil, nil
 	}
+	// The dataset is no pack, but it may consist of shards. If it does not, folder and err are both nil.
 	folder, err := r.findShards(ctx, path)
 	if folder == nil {
 		return nil, err

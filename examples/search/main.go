@@ -22,6 +22,7 @@ func main() {
 	}
 }
 
+// search prints the nearest image and its similarity, or "unknown". files[0] is the query, and the other files are the gallery.
 func search(ctx context.Context, name string, files []string) error {
 	model, err := embed.Open(ctx, name)
 	if err != nil {
@@ -44,6 +45,7 @@ func search(ctx context.Context, name string, files []string) error {
 	}
 	query := retrieval.Rows{X: vectors[0], Dim: model.Dim()}
 	gallery := retrieval.Rows{X: slices.Concat(vectors[1:]...), Dim: model.Dim()}
+	// The arguments ask for the queries from 0 up to 1, and for 1 neighbour of each.
 	found, err := retrieval.Search(ctx, query, gallery, 0, 1, 1, retrieval.Options{})
 	if err != nil {
 		return err

@@ -42,6 +42,7 @@ func widthsOf(rows [][]string) []int {
 
 // excess returns the number of characters by which columns of these widths are too wide for the terminal.
 func (c *Console) excess(widths []int) int {
+	// A line also has the margin with the label and the gaps between the columns, and leaves the terminal's last column free.
 	excess := margin + 1 + columnGap*(len(widths)-1) - c.width()
 	for _, width := range widths {
 		excess += width
@@ -68,7 +69,8 @@ func aligned(cells []string, widths []int) (line string) {
 // keepEnd shortens a text to a width by an ellipsis at its beginning.
 func keepEnd(text string, width int) string {
 	short := text
-	// TruncateLeft keeps a wide character that the cut would halve, so a second cut may be needed.
+	// TruncateLeft keeps a wide character that the cut would halve, so a second cut may be needed. The first cut is one
+	// character more than the excess, to make room for the ellipsis.
 	for cut := ansi.StringWidth(text) - width + 1; ansi.StringWidth(short) > width; cut++ {
 		short = ansi.TruncateLeft(text, cut, "…")
 	}

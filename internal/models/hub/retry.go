@@ -44,7 +44,11 @@ func (c *Client) overloaded(answer *http.Response, file string) error {
 	if answer.StatusCode < 500 && answer.StatusCode != http.StatusTooManyRequests {
 		return nil
 	}
-	e := &busy{fmt.Errorf("%s of %s is not on this machine, and %s answers %s; try again later", file, c.name, c.endpoint, answer.Status), answer.Status, -1}
+	e := &busy{
+		error:  fmt.Errorf("%s of %s is not on this machine, and %s answers %s; try again later", file, c.name, c.endpoint, answer.Status),
+		status: answer.Status,
+		wait:   -1,
+	}
 	after := answer.Header.Get("Retry-After")
 	if m := untilReset.FindStringSubmatch(answer.Header.Get("RateLimit")); m != nil && after == "" {
 		after = m[1]
@@ -60,6 +64,7 @@ func (c *Client) retry(ctx context.Context, do func() error) error {
 	attempt := func() (struct{}, error) {
 		err := do()
 		var b *busy
+		// Success, any other error and too long a wait end the attempts. Permanent returns nil for nil.
 		if !errors.As(err, &b) || b.wait > longestWait {
 			return struct{}{}, backoff.Permanent(err)
 		}

@@ -21,7 +21,7 @@ func Describe(ctx context.Context, name string, progress hub.Progress) (*recipe.
 	if err != nil {
 		return nil, err
 	}
-	if n.Published {
+	if n.Published { // The model is pretrained or exported. Any other is the checkpoint of a run.
 		return n.files.Describe(ctx)
 	}
 	if err := n.readManifest(); err != nil {
@@ -64,6 +64,7 @@ func FindInitial(name string) (*Network, error) {
 
 // Settled reports whether a name always stands for the same files: it is a path, or a name on the Hub with its commit.
 func Settled(name string) bool {
-	parsed, onHub := hub.Parse(name)
-	return !onHub || !pretrained.Shared(name) || parsed.Revision != ""
+	parsed, couldBeHubName := hub.Parse(name)
+	onHub := couldBeHubName && pretrained.Shared(name) // A local path such as runs/first also has the form of a name on the Hub.
+	return !onHub || parsed.Revision != ""
 }

@@ -28,10 +28,11 @@ func NewAxis(values []float64) Axis {
 			lo, hi = min(lo, v), max(hi, v)
 		}
 	}
-	switch size := max(-lo, hi); {
-	case size < 1/largest: // also true if there are no values
+	size := max(-lo, hi) // the largest magnitude, or -Inf if there are no values
+	switch {
+	case size < 1/largest: // All values count as zero, or there are none.
 		return Axis{min(lo, 0), 1}
-	case hi-lo < flat*size:
+	case hi-lo < flat*size: // A constant series is drawn in the middle.
 		return Axis{lo - size/10, hi + size/10}
 	}
 	return Axis{lo, hi}
@@ -49,12 +50,13 @@ func (a Axis) Ticks() (ticks []plot.Tick) {
 		if t.IsMinor() {
 			continue
 		}
-		v := math.Round(t.Value*1e6) / 1e6 * unit
+		v := math.Round(t.Value*1e6) / 1e6 * unit // Rounding keeps a tick at 0 from reading 1e-17.
 		ticks = append(ticks, plot.Tick{Value: v, Label: label(v)})
 	}
 	return ticks
 }
 
+// label writes the value of a tick with up to four significant digits, such as 0.25 or 12.5k.
 func label(v float64) string {
 	switch size := math.Abs(v); {
 	case size == 0: // also -0

@@ -5,10 +5,12 @@ import (
 	"sync"
 )
 
-// A Window announces listItems items at a time, and listsAhead lists beyond the one in use.
+// A Window announces its items in lists of listItems, and listsAhead lists beyond the one in use. It keeps as many behind that one, for
+// consumers that lag, so at most keptLists are announced and not yet released.
 const (
 	listItems  = 128
 	listsAhead = 2
+	keptLists  = 2*listsAhead + 1
 )
 
 // Window announces a long sequence of items piece by piece, ahead of consumers that go through it in about its order.
@@ -18,11 +20,12 @@ type Window struct {
 	announce func(lo, hi int) (release func())
 
 	mu       sync.Mutex
-	next     int // next is the first item that was not announced.
-	releases []func()
+	next     int      // next is the first item that was not announced.
+	releases []func() // releases has a function for each list that is kept, the oldest first.
 }
 
 // NewWindow returns a window over a number of items, which the caller must close. announce is called with consecutive index ranges.
+// It announces these items to a Pool, and returns the function that releases them.
 func NewWindow(items int, announce func(lo, hi int) (release func())) *Window {
 	return &Window{items: items, announce: announce}
 }
@@ -35,7 +38,7 @@ func (w *Window) Reach(k int) {
 		end := min(w.next+listItems, w.items)
 		w.releases = append(w.releases, w.announce(w.next, end))
 		w.next = end
-		if len(w.releases) > 2*listsAhead+1 { // listsAhead lists also stay behind k, for consumers that lag.
+		if len(w.releases) > keptLists {
 			w.releases[0]()
 			w.releases = w.releases[1:]
 		}

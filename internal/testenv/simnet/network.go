@@ -12,8 +12,8 @@ import (
 
 // Network has the open ports of all hosts.
 type Network struct {
-	ports sync.Map // maps an address to its *listener
-	last  atomic.Int64
+	ports sync.Map     // maps an address to its *listener
+	last  atomic.Int64 // counts the ports that Listen has chosen
 }
 
 type listener struct {
@@ -47,7 +47,7 @@ func (n *Network) Dial(from Host, address string) (net.Conn, error) {
 		select {
 		case l.waiting <- far:
 			return near, nil
-		default:
+		default: // The listener's backlog is full.
 		}
 	}
 	return nil, syscall.ECONNREFUSED
