@@ -15,12 +15,13 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// Stored embeddings are scored as their images are: they become a dataset.Split without files.
+// Stored embeddings are scored as their images are: they become a dataset.Split without files. An index is a file of
+// metrix embed, which a vectors.Table holds. The type storedRows has the rows of an index, or of another program's file.
 
 // relation names the camera and the group of a row. Both may be empty.
 type relation struct{ camera, group string }
 
-// sourceOf returns how the files of an index were read, also if they were packed before they were embedded.
+// sourceOf returns how the images of an index were read. If they were embedded from a pack, it describes the dataset that was packed.
 func sourceOf(t *vectors.Table) vectors.Reading {
 	source := *cmp.Or(t.Reading, new(vectors.Reading))
 	if t.Packed != nil {
@@ -73,9 +74,11 @@ func (s selection) embeddings() retrieval.Rows {
 // testOf returns the queries and their gallery as a split, and the content hash of each of its images. classes is the number of
 // classes.
 func testOf(queries, gallery selection, classes int) (*dataset.Split, []uint64) {
-	test, parts := &dataset.Split{Classes: make([]string, classes)}, []selection{queries}
+	test := &dataset.Split{Classes: make([]string, classes)}
+	parts := []selection{queries}
 	// If the queries are the gallery, the split has each row once, and QueryImages stays 0.
-	if queries.storedRows != gallery.storedRows || !slices.Equal(queries.at, gallery.at) {
+	queriesAreGallery := queries.storedRows == gallery.storedRows && slices.Equal(queries.at, gallery.at)
+	if !queriesAreGallery {
 		test.QueryImages = len(queries.at)
 		parts = append(parts, gallery)
 	}
@@ -107,8 +110,11 @@ func testOf(queries, gallery selection, classes int) (*dataset.Split, []uint64) 
 			sums = append(sums, sum)
 		}
 	}
-	// The map has the empty name and one camera. A dataset drops a camera that all its images have, so the same is done here.
-	if len(cameras) == 2 && !queries.table.Restricted && !gallery.table.Restricted {
+	// A dataset drops a camera that all its images have, so the same is done here, unless the dataset had kept its relations when
+	// it was embedded (Restricted).
+	namedCameras := len(cameras) - 1 // The map also has the empty name.
+	keptRelations := queries.table.Restricted || gallery.table.Restricted
+	if namedCameras == 1 && !keptRelations {
 		for i := range test.Images {
 			test.Images[i].Camera = 0
 		}
@@ -126,21 +132,22 @@ type storedSearch struct {
 }
 
 // arrange returns the embeddings of the queries that are scored and of their gallery. The rows have the IDs that keep related
-// images from finding each other.
+// images from finding each other. arrange also records in n the names of the rows, and remarks about the scores.
 func (n *Notes) arrange(ctx context.Context, s storedSearch) (queries, gallery retrieval.Rows, err error) {
 	q, g := s.queries, s.gallery
 	published := dataset.IsPublished(sourceOf(&q.table).Found)
 	// exposure has the images that count as seen: the training rows of the file, and the images that the model was fitted on.
-	// Queries among them are left out. A published benchmark is scored as it is, without links between identical images.
+	// Queries among them are left out.
 	exposure := split.Exposure{Images: q.trainingSums}
 	if s.skipsFitted && n.Network != nil {
 		record, err := recordOf(n.Network)
 		if err != nil {
 			return queries, gallery, err
 		}
-		exposure.Fitted = record.SeenWith("")
+		exposure.Fitted = record.SeenWith("") // The empty name stands for the model's own head.
 	}
-	kept := candidates{Fold: split.Fold{Queries: q.at}, sums: q.sums, imageSums: q.sums, published: published}.unseen(exposure)
+	all := candidates{Fold: split.Fold{Queries: q.at}, sums: q.sums, imageSums: q.sums, published: published}
+	kept := all.unseen(exposure)
 	if err := kept.check(s.name); err != nil {
 		if kept.Fitted > 0 {
 			err = fmt.Errorf("%w; `metrix eval --checkpoint RUN --data DATA` scores the images that a run has held out", err)
@@ -149,27 +156,33 @@ func (n *Notes) arrange(ctx context.Context, s storedSearch) (queries, gallery r
 	}
 	q.at = kept.Queries
 	test, sums := testOf(q, g, s.classes)
+	// Identical images must not find each other, but a published benchmark is scored as it is.
 	if !published {
 		test.Identical = split.Identical(test.Images, sums)
 	}
 	n.remark(kept.String())
-	if kept.Fitted == 0 { // Otherwise the model's record has recognised its images, and none of them is left.
+	// If the model's record has recognised some queries, no seen one is left. Otherwise the model may still have seen some.
+	if kept.Fitted == 0 {
 		n.remark(warnOfSeenRows(&q.table, pick(q.tableRows, q.at)))
 	}
 	n.remark(sentence(evaluate.CopiesIn(test, sums)))
 	n.Cameras = test.HasCameras()
 	n.Names = evaluate.Names{Queries: pick(q.names, q.at), Gallery: pick(g.names, g.at)}
 	queries, gallery = withIDs(test, q.embeddings(), g.embeddings())
-	// A file without a maker is from another program. Like a published benchmark, it is not searched for near-identical images.
-	if err := checkScorable(test, s.name); err != nil || published || q.maker == nil {
+	if err := checkScorable(test, s.name); err != nil {
 		return queries, gallery, err
+	}
+	// Neither a published benchmark nor another program's file is searched for near-identical images.
+	isFromOtherProgram := q.maker == nil
+	if published || isFromOtherProgram {
+		return queries, gallery, nil
 	}
 	near, err := nearCopies(ctx, n.Network, test, queries, gallery, s.threads)
 	n.Remarks = append(n.Remarks, event.Warn("").Each(near)...)
 	return queries, gallery, err
 }
 
-// withIDs gives the queries and the gallery of a test their IDs.
+// withIDs returns the queries and the gallery of a test with the IDs and groups that keep related images from finding each other.
 func withIDs(test *dataset.Split, queries, gallery retrieval.Rows) (_, _ retrieval.Rows) {
 	relations := evaluate.RelationsOf(test)
 	relations.Give(&queries, 0, test.Queries())

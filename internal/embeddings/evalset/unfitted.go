@@ -13,6 +13,9 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
+// This file makes the chosen images fit to be scored. It picks the model that has not seen them, leaves out the queries that the model
+// has seen, warns of near-copies, and refuses a test that gives no score. The type choice has the model, its record and the set.
+
 // asksForUnseen reports whether a value of --split stands for images that the model was not fitted on.
 func asksForUnseen(which string) bool { return which == "" || which == splitTest }
 
@@ -24,7 +27,7 @@ func (c choice) scored(ctx context.Context, which string) (Images, error) {
 	}
 	images.Network = c.network
 	images.published = c.set.IsPublished()
-	sums, exposure, err := c.hash(ctx, images)
+	sumsBefore, exposure, err := c.hash(ctx, images)
 	if err != nil {
 		return Images{}, err
 	}
@@ -32,11 +35,11 @@ func (c choice) scored(ctx context.Context, which string) (Images, error) {
 	if asksForUnseen(which) {
 		exposure.Fitted = c.record.SeenWith("")
 	}
-	sums, err = images.leaveOutSeen(exposure, sums)
+	sums, err := images.leaveOutSeen(exposure, sumsBefore)
 	if err != nil {
 		return Images{}, err
 	}
-	imageSums := split.ImageSums(images.Split, sums)
+	imageSums := split.ImageSums(images.Split, sums) // Unlike sums, these tell the boxes of one file apart.
 	if !images.published {
 		// The split is copied, since it may be the set's own.
 		images.Split = new(*images.Split)
@@ -83,7 +86,7 @@ func (c choice) withModel(ctx context.Context, which string) (choice, Images, er
 }
 
 // hash returns the content hashes of the images, and those of the training images whose copies must not be scored. It reads no
-// file twice.
+// file twice. The exposure is empty for a published benchmark, and for a split that is not the dataset's own.
 func (c choice) hash(ctx context.Context, images Images) (sums []uint64, exposure split.Exposure, err error) {
 	if images.training == nil || images.published {
 		sums, err = hashSplit(ctx, images.Split)
@@ -120,11 +123,15 @@ func (c *Images) leaveOutSeen(exposure split.Exposure, sums []uint64) ([]uint64,
 		sums: sums, imageSums: split.ImageSums(c.Split, sums), published: c.published,
 	}
 	kept := all.unseen(exposure)
-	if err := kept.check(c.describe()); err != nil || len(kept.Queries) == c.Queries() {
+	if err := kept.check(c.describe()); err != nil {
 		return sums, err
 	}
+	if len(kept.Queries) == c.Queries() {
+		return sums, nil
+	}
 	c.note(kept.String())
-	// The new split has the kept queries and then the whole gallery. If all images were queries, the kept ones now occur twice.
+	// The new split has the kept queries and then the whole gallery. c.Gallery() is the index at which the gallery starts. If it is 0,
+	// all images were both queries and gallery, and the kept queries now occur twice.
 	order := slices.Concat(kept.Queries, indexRange(c.Gallery(), len(c.Images)))
 	c.amongGallery = c.Gallery() == 0
 	c.Split = c.Select(order)
@@ -152,7 +159,7 @@ func (c *Images) NoteNearCopies(ctx context.Context, rows retrieval.Rows, thread
 	queries, gallery := evaluate.Queries(c.Split, rows)
 	text, err := nearCopies(ctx, c.Network, c.Split, queries, gallery, threads)
 	c.warn(text)
-	if err != nil || c.pool == nil {
+	if err != nil || c.pool == nil { // Only images that come from a plan have a pool, in which the training images are searched.
 		return err
 	}
 	near, err := split.NearTraining(ctx, c.pool, c.fold)
@@ -168,7 +175,7 @@ func nearCopies(ctx context.Context, n *trained.Network, test *dataset.Split, qu
 	// How near is near-identical depends on the model: training pulls the images of a class together, so the limit is much tighter
 	// for a trained model than for the features of a pretrained one.
 	limit := float32(evaluate.NearInEmbeddings)
-	if n != nil && n.HasNoRun() {
+	if n != nil && n.HasNoRun() { // The model is a pretrained one.
 		limit = evaluate.NearInFeatures
 	}
 	pairs, err := evaluate.FindNear(ctx, test, queries, gallery, limit, threads)
@@ -222,8 +229,11 @@ func indexRange(lo, hi int) []int {
 
 // pick returns the values at the given indices, or nil if values is nil.
 func pick[T any](values []T, at []int) (picked []T) {
-	for k := 0; k < len(at) && values != nil; k++ {
-		picked = append(picked, values[at[k]])
+	if values == nil {
+		return nil
+	}
+	for _, i := range at {
+		picked = append(picked, values[i])
 	}
 	return picked
 }

@@ -12,7 +12,12 @@ import (
 )
 
 // caveat is a reason to doubt the test scores. Logs have its clause and its detail, and the summary of a run its clause and its remedy.
-type caveat struct{ code, clause, detail, remedy string }
+type caveat struct {
+	code   string // code identifies the kind of caveat for programs.
+	clause string // clause states the reason, without a capital or a full stop.
+	detail string // detail continues the clause, and so begins with punctuation. It may be empty.
+	remedy string // remedy is a sentence that says what to do.
+}
 
 // caveats returns a caveat for each clause, all with the same code and remedy.
 func caveats(code, remedy string, clauses []string) (all []caveat) {
@@ -30,7 +35,8 @@ func warn(t *scoring.Tested, all ...caveat) {
 	}
 }
 
-// leaks returns caveats about leaks between training and test, because of which the scores may not hold on new images.
+// leaks returns caveats about leaks between training and test, because of which the scores may not hold on new images. f is what
+// the test stage has found, and t the result that it reports.
 func (f *Findings) leaks(plan *split.Plan, t *scoring.Tested) (all []caveat) {
 	// t.Related counts the test queries that have a related or identical training image.
 	if t.Related > 0 {
@@ -60,6 +66,7 @@ func (f *Findings) leaks(plan *split.Plan, t *scoring.Tested) (all []caveat) {
 		})
 	}
 	all = append(all, caveats("seen_queries", "Add images that it has not seen.", seenQueries(plan))...)
+	// f.Before has the files that the initial model had seen before this run.
 	return append(all, caveats("seen_before", "Score other images with `metrix eval RUN IMAGES`.", split.Leaks(f.Before, plan))...)
 }
 
@@ -94,8 +101,11 @@ func fewGroups(plan *split.Plan) []caveat {
 	for _, size := range sizes {
 		squares += size * size
 	}
-	// There is no caveat if every query is its own group, or if the effective number of groups is at least fewUnits.
-	if len(sizes) == len(queries) || len(queries)*len(queries) >= fewUnits*squares {
+	if len(sizes) == len(queries) { // Every query is its own group.
+		return nil
+	}
+	effectiveGroups := len(queries) * len(queries) / squares
+	if effectiveGroups >= fewUnits {
 		return nil
 	}
 	which := "test queries"
@@ -105,7 +115,7 @@ func fewGroups(plan *split.Plan) []caveat {
 	return []caveat{{
 		code: "few_groups",
 		clause: fmt.Sprintf("the %s are of %d groups, which weigh as much as %d of equal size, so new recordings can differ by more than two standard errors",
-			which, len(sizes), len(queries)*len(queries)/squares),
+			which, len(sizes), effectiveGroups),
 		remedy: "Add images from other recordings.",
 	}}
 }
@@ -145,27 +155,32 @@ func thresholdCaveats(e *scoring.Effect) (all []caveat) {
 	if e == nil {
 		return nil
 	}
-	if rejectsTooMany(e) {
-		all = append(all, caveat{
+	rejectsMatches, acceptsImpostors := rejectsTooMany(e), e.Accepted.Share() > MostAccepted
+	// If the threshold has both faults, no other value would do.
+	const improveModel = "Add training images, or fine-tune the model."
+	if rejectsMatches {
+		c := caveat{
 			code:   scoring.ThresholdRejects,
 			clause: fmt.Sprintf(`the threshold rejects %.0f %% of the correct matches in the test, and calls %.0f %% of the test images of seen classes "unknown"`, 100*e.Lost.Share(), 100*e.Rejected.Share()),
 			detail: "; calibrate it on such images with: " + scoring.CalibrateCommand,
 			remedy: "Calibrate it on such images: `" + scoring.CalibrateCommand + "`",
-		})
+		}
+		if acceptsImpostors {
+			c.detail, c.remedy = "", improveModel
+		}
+		all = append(all, c)
 	}
-	if e.Accepted.Share() > MostAccepted {
+	if acceptsImpostors {
 		remedy := "Pass a higher --threshold to search and serve."
-		if len(all) > 0 { // The threshold also rejects too many, so no other value would do.
-			remedy = "Add training images, or fine-tune the model."
-			all[0].remedy = remedy
-			all[0].detail = ""
+		if rejectsMatches {
+			remedy = improveModel
 		}
 		all = append(all, caveat{
 			code:   scoring.ThresholdAccepts,
 			clause: fmt.Sprintf(`the threshold accepts most impostors among the test images (%.0f %%), so do not rely on the answer "unknown"`, 100*e.Accepted.Share()),
 			remedy: remedy,
 		})
-	} else if e.Accepted.Of > 0 && e.Accepted.Classes < fewUnits {
+	} else if e.Accepted.Of > 0 && e.Accepted.Classes < fewUnits { // Of is the number of impostors.
 		all = append(all, caveat{
 			code:   scoring.FewImpostorClasses,
 			clause: fmt.Sprintf("the impostors are of only %d classes, so the threshold's rates can differ by more than two standard errors", e.Accepted.Classes),

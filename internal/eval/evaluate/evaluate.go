@@ -67,7 +67,7 @@ func (e *Embedder) Embed(ctx context.Context, dst []float32, split *dataset.Spli
 	return e.EmbedShare(ctx, dst, split, indexRange(lo, hi))
 }
 
-// EmbedShare is like Embed, for any list of images.
+// EmbedShare is like Embed, for any list of images, such as one worker's share of a split.
 func (e *Embedder) EmbedShare(ctx context.Context, dst []float32, split *dataset.Split, images []int) error {
 	return e.embedImages(ctx, dst, split, images, progress.BeginShare(ctx, "images embedded", len(images)))
 }
@@ -77,6 +77,8 @@ func (e *Embedder) EmbedImages(ctx context.Context, dst []float32, split *datase
 	return e.embedImages(ctx, dst, split, images, func(int) {})
 }
 
+// embedImages embeds the listed images of a split, through the cache if there is one. It calls loaded(1) for each image that it has
+// loaded or found in the cache.
 func (e *Embedder) embedImages(ctx context.Context, dst []float32, split *dataset.Split, images []int, loaded func(n int)) error {
 	err := e.EmbedSource(ctx, dst, len(images), Source{
 		Sum:          func(i int) (string, error) { return split.Sum(images[i]) },
@@ -93,6 +95,7 @@ func (e *Embedder) embedImages(ctx context.Context, dst []float32, split *datase
 			return dataset.Persistently(ctx, func() error { return split.EvalBytes(pixels, images[i], e.Transform) })
 		},
 	})
+	// A lost image is a broken test image, for which a white one was embedded. A row of zeros keeps it out of the scores.
 	for i, at := range images {
 		if split.Lost(at) != nil {
 			clear(dst[i*e.Width() : (i+1)*e.Width()])
@@ -132,32 +135,37 @@ func (e *Embedder) EmbedEach(ctx context.Context, dst []float32, n int, load fun
 
 // embedEach is like EmbedEach, but load writes bytes instead of floats if asBytes is set.
 func (e *Embedder) embedEach(ctx context.Context, dst []float32, n int, asBytes bool, load func(context.Context, engine.Input, int) error) error {
-	inputSize, roundRows := e.Network.Input.Size(), BlockRows*engine.Devices(e.Replica) // a block for each device
+	inputSize := e.Network.Input.Size()
+	roundRows := BlockRows * engine.Devices(e.Replica) // A round embeds a block on each device.
 	buffers, memory := e.buffers(n, roundRows, asBytes)
 	if asBytes && n >= leastLockedUses*roundRows {
 		unlock := e.lock(memory)
 		defer unlock()
 	}
-	// Each round loads into one buffer while the previous round may still compute from the other. With a single buffer, the
-	// computation must end before the next round loads; its error is returned after the loop.
+	// Each round loads into one buffer while the previous round may still compute from the other.
 	var computing errgroup.Group
 	for first := 0; first < n; first += roundRows {
-		rows, pixels := min(roundRows, n-first), buffers[first/roundRows%len(buffers)]
-		err := ctx.Err()
-		if err == nil {
+		round := first / roundRows
+		rows, pixels := min(roundRows, n-first), buffers[round%len(buffers)]
+		loadErr := ctx.Err()
+		if loadErr == nil {
 			g, gctx := errgroup.WithContext(ctx)
 			g.SetLimit(e.Threads)
 			for i := range rows {
 				g.Go(func() error { return load(gctx, pixels.Slice(i, i+1, inputSize), first+i) })
 			}
-			err = g.Wait()
+			loadErr = g.Wait()
 		}
-		if err := cmp.Or(computing.Wait(), err); err != nil {
+		// The previous round is awaited even if loading has failed, since it writes to dst.
+		if err := cmp.Or(computing.Wait(), loadErr); err != nil {
 			return err
 		}
 		e.start(&computing, dst[first*e.Width():], pixels, rows, first)
-		if len(buffers) == 1 && computing.Wait() != nil {
-			break
+		// With a single buffer, the computation must end before the next round loads.
+		if len(buffers) == 1 {
+			if err := computing.Wait(); err != nil {
+				return err
+			}
 		}
 	}
 	return computing.Wait()
@@ -175,16 +183,16 @@ func (e *Embedder) buffers(n, roundRows int, asBytes bool) (all []engine.Input, 
 	if len(engine.Accelerators(e.Replica)) > 0 && n > roundRows {
 		count = 2
 	}
-	pool := cmp.Or(e.Pixels, new([]float32))
-	*pool = slices.Grow((*pool)[:0], count*size)[:count*size]
-	for floats := range slices.Chunk(*pool, size) {
+	backing := cmp.Or(e.Pixels, new([]float32))
+	*backing = slices.Grow((*backing)[:0], count*size)[:count*size]
+	for floats := range slices.Chunk(*backing, size) {
 		x := engine.Input{Floats: floats}
 		if asBytes {
 			x = engine.Input{Pixels: dtype.Bytes(floats), Mirrored: make([]bool, rows), Mean: e.Transform.Mean, Deviation: e.Transform.Std}
 		}
 		all = append(all, x)
 	}
-	return all, dtype.Bytes(*pool)
+	return all, dtype.Bytes(*backing)
 }
 
 // leastLockedUses is how often the buffers must be filled for page-locking them to cost less than the copies that it saves.
@@ -207,10 +215,11 @@ func (e *Embedder) start(computing *errgroup.Group, dst []float32, pixels engine
 		forward.Mode = engine.Frozen
 	}
 	for lo := 0; lo < rows; lo += BlockRows {
-		hi, forward := min(lo+BlockRows, rows), forward
-		forward.Shard = lo / BlockRows
+		hi := min(lo+BlockRows, rows)
+		blockForward := forward
+		blockForward.Shard = lo / BlockRows // The number of the shard selects the device.
 		computing.Go(func() error {
-			if err := e.block(dst[lo*e.Width():], pixels.Slice(lo, hi, size), hi-lo, forward); err != nil {
+			if err := e.block(dst[lo*e.Width():], pixels.Slice(lo, hi, size), hi-lo, blockForward); err != nil {
 				return fmt.Errorf("embedding images %d to %d: %w", first+lo, first+hi, err)
 			}
 			return nil
@@ -233,9 +242,11 @@ func (e *Embedder) block(dst []float32, pixels engine.Input, rows int, forward e
 	return nil
 }
 
+// The functions below prepare embedded rows for package retrieval.
+
 // Queries returns the rows of a split that are queries and those they are compared with. They are
 // all rows twice, and no image finds itself, unless the split tells queries from a gallery. A row of zeros, which stands for
-// a broken image, gets a class of its own: it is neither scored nor a right answer.
+// a broken image, gets a negative label of its own: it is neither scored nor a right answer.
 func Queries(split *dataset.Split, rows retrieval.Rows) (queries, gallery retrieval.Rows) {
 	rows.Labels = slices.Clone(rows.Labels)
 	for i := range rows.Labels {

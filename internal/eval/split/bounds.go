@@ -18,26 +18,26 @@ const classDepth = 32
 // exceeds reports whether a number of images is above a bound. A bound of 0 means no limit.
 func exceeds(images, bound int) bool { return bound > 0 && images > bound }
 
-// holdOut returns a fold of images that holds out the images in held, or as many of them as eval.held_out allows. The others are
-// trained on. Known and new classes keep their shares.
+// holdOut divides images into a fold. It holds out those in held, or as many of them as eval.held_out allows, and trains on the others.
+// Known and new classes keep their shares. The code calls new classes novel.
 func (p *Plan) holdOut(images, held []int) Fold {
 	bound := p.recipe.Eval.HeldOut
 	if !exceeds(len(held), bound) {
 		return p.drawnFold(images, held)
 	}
-	// The bound is shared between known and new (novel) classes in the proportion that they have without it. What the new classes
-	// leave unused goes to the known ones. If no two units fit, the two smallest are held out, although they exceed the bound.
-	whole := p.fold(without(images, held), held)
-	known, novel := p.units(whole)
-	forKnown := bound * whole.Known / len(held)
-	keptNovel := fitting(novel, bound-forKnown)
-	keptKnown := fitting(known, bound-len(keptNovel))
-	held = slices.Concat(keptKnown, keptNovel)
-	if len(held) == 0 {
-		held = twoSmallest(slices.Concat(known, novel))
+	// The bound is shared between known and new classes in the proportion that they have without it. What the new classes leave
+	// unused goes to the known ones. If no two units fit, the two smallest are held out, although they exceed the bound.
+	unbounded := p.fold(without(images, held), held)
+	knownUnits, novelUnits := p.units(unbounded)
+	budgetOfKnown := bound * unbounded.Known / len(held)
+	heldNovel := fitting(novelUnits, bound-budgetOfKnown)
+	heldKnown := fitting(knownUnits, bound-len(heldNovel))
+	heldWithinBound := slices.Concat(heldKnown, heldNovel)
+	if len(heldWithinBound) == 0 {
+		heldWithinBound = twoSmallest(slices.Concat(knownUnits, novelUnits))
 	}
-	slices.Sort(held)
-	f := p.drawnFold(images, held)
+	slices.Sort(heldWithinBound)
+	f := p.drawnFold(images, heldWithinBound)
 	f.limited = true
 	return f
 }
@@ -46,12 +46,14 @@ func (p *Plan) holdOut(images, held []int) Fold {
 // classes is a group. A unit of new classes is a class with all that its groups connect it to.
 func (p *Plan) units(f Fold) (known, novel [][]int) {
 	n := len(f.Queries)
+	// Equal returns pairs that connect the queries with equal keys. It skips a query for which the second result is false.
 	sameGroup := Equal(n, func(q int) (int32, bool) { return p.Groups[f.Queries[q]], true })
 	sameNewClass := Equal(n, func(q int) (int, bool) { return p.Pool.Images[f.Queries[q]].Class, q >= f.Known })
 	connected := unionfind.New(n)
 	for _, pair := range slices.Concat(sameGroup, sameNewClass) {
 		connected.Join(pair[0], pair[1])
 	}
+	// A unit is stored at the index of its root. The other entries of members stay nil.
 	members := make([][]int, n)
 	isNew := make([]bool, n)
 	for q, image := range f.Queries {
@@ -85,12 +87,13 @@ func fitting(units [][]int, budget int) (images []int) {
 	return images
 }
 
+// twoSmallest returns the images of the two smallest units. It sorts units.
 func twoSmallest(units [][]int) []int {
 	slices.SortStableFunc(units, func(a, b []int) int { return cmp.Compare(len(a), len(b)) })
 	return slices.Concat(units[:min(2, len(units))]...)
 }
 
-// drawnFold returns a fold of images that holds out all of held. If the bounds are exceeded, it scores a sample.
+// drawnFold divides images into a fold that trains on none of held. If the bounds are exceeded, its queries and its gallery are samples.
 func (p *Plan) drawnFold(images, held []int) Fold {
 	bounds := p.recipe.Eval
 	train := without(images, held)
@@ -101,8 +104,9 @@ func (p *Plan) drawnFold(images, held []int) Fold {
 	}
 	// The gallery is too large. It ends with the queries of new classes, which all stay. Of its training images, those of the queries'
 	// classes are sampled first, evenly over the classes, and images of other classes fill the remaining room.
-	novel := f.Queries[f.Known:]
-	matches, distractors := p.ofClasses(f.Gallery[:len(f.Gallery)-len(novel)], f.Queries[:f.Known])
+	known, novel := f.Queries[:f.Known], f.Queries[f.Known:]
+	trainingImages := f.Gallery[:len(f.Gallery)-len(novel)]
+	matches, distractors := p.ofClasses(trainingImages, known)
 	room := max(bounds.Gallery-len(novel), f.Known) // every query keeps a match
 	matches = p.sample(matches, room, 1)
 	searched := union(matches, p.sample(distractors, room-len(matches), classDepth))
@@ -147,6 +151,7 @@ func (p *Plan) sample(images []int, limit, depth int) []int {
 				remaining := byClass[c]
 				at := draw.IntN(len(remaining))
 				chosen = append(chosen, remaining[at])
+				// The first image takes the place of the chosen one, and the list loses its first entry.
 				remaining[at] = remaining[0]
 				byClass[c] = remaining[1:]
 			}
@@ -171,7 +176,9 @@ func (p *Plan) skipsRefit(r *recipe.Recipe) bool {
 	if !r.Searches() && len(p.Validation) > 0 {
 		trained = p.Validation[0].Train
 	}
-	little := parts*(len(p.Final)-len(trained)) <= len(p.Final)
+	// p.Final has the images that a refit would train on.
+	heldOutLittle := parts*(len(p.Final)-len(trained)) <= len(p.Final)
 	trainsOnAll := r.Data.Protocol == recipe.ProtocolAll || r.Data.Protocol == recipe.ProtocolTrain
-	return r.Data.Refit == "auto" && !trainsOnAll && little && exceeds(len(p.Final), parts*r.Eval.HeldOut)
+	isLarge := exceeds(len(p.Final), parts*r.Eval.HeldOut)
+	return r.Data.Refit == "auto" && !trainsOnAll && heldOutLittle && isLarge
 }

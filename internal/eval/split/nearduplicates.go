@@ -15,7 +15,10 @@ import (
 // image. If it finds no near-duplicates, the split stays. Otherwise it is drawn again, which needs the thumbnails of all classes. Where
 // that would more than double the cost, the split stays too, and only the near-duplicates change sides.
 //
-// A head search finds near-duplicates by its features instead, unless it computes features only for a sample.
+// A head search finds near-duplicates by its features instead, unless it computes features only for a sample, Plan.Featured.
+//
+// The side of an image is its Role: Trains, Validates or Tests. Two kinds of group occur: Image.Group is the one that the dataset
+// declares, or 0, and Plan.Groups has all related images, each group named by its first image.
 
 const (
 	byThumbnails   = "near-duplicates" // the name of these groups in Plan.Grouped
@@ -25,10 +28,12 @@ const (
 // thumbnailsAtOnce limits the thumbnails in memory. The thumbnails of one class are always loaded together, even beyond the limit.
 const thumbnailsAtOnce = 1 << 19
 
-// finder returns the near-duplicate pairs that thumbnail.Join finds within each of the given lists of images.
+// finder returns the near-duplicate pairs that thumbnail.Join finds within each of the given lists of images. The first
+// image of a pair is the first of its set of near-duplicates.
 type finder func(classes [][]int) ([][2]int, error)
 
-// keepTogether returns the plan of a new run, in which near-duplicates are on one side. parent is nil unless its split may be inherited.
+// keepTogether returns the plan of a new run, in which near-duplicates are on one side. drawn is the split without
+// regard to them. parent is the record of the run from which this one starts, or nil unless that run's split may be inherited.
 func (o *Opener) keepTogether(ctx context.Context, drawn *Plan, parent *Record, from Source) (*Plan, error) {
 	r, plan := drawn.recipe, drawn
 	var err error
@@ -42,12 +47,14 @@ func (o *Opener) keepTogether(ctx context.Context, drawn *Plan, parent *Record, 
 		return plan, err
 	}
 	// A plan that is only estimated decodes no image, and says that near-duplicates may still change it.
-	find, results := finder(findNothing), answers{}
+	find := finder(findNothing)
+	results := answers{} // results collects the pairs that each search finds.
 	if !from.Estimated {
 		set, err := o.Whole(ctx, from.Data, r)
 		if err != nil {
 			return nil, err
 		}
+		// A search is answered from the opener's earlier results if possible. Otherwise it decodes images, up to a limit.
 		decode := plan.bounded(ctx, o.finder(ctx, set, plan.Pool), from.MostDecoded)
 		find = o.answering(results, plan, decode)
 	}
@@ -86,6 +93,7 @@ func (p *Plan) usesThumbnails() bool {
 	case r.Searches() && p.Featured == nil:
 		return false
 	}
+	// Apart from a head search, a run that delivers its last model trains on the test images too.
 	scoresDrawnTest := !p.Given && (r.Searches() || !r.DeliversLast())
 	return p.drawsValidation() || scoresDrawnTest
 }
@@ -94,28 +102,33 @@ func (p *Plan) usesThumbnails() bool {
 // that have both a held-out image and an image that the parent lacks.
 func (p *Plan) duplicatesOfAdded(find finder, parent *Record) ([][2]int, error) {
 	roles, records := p.Roles(), parent.find(p)
+	isAdded := func(i int) bool { return records[i] == nil }
 	heldClasses, _ := p.comparableClasses(func(i int) bool { return roles[i] != Trains })
-	pairs, err := find(slices.DeleteFunc(heldClasses, func(class []int) bool {
-		return !slices.ContainsFunc(class, func(i int) bool { return records[i] == nil })
-	}))
+	classesWithAdded := slices.DeleteFunc(heldClasses, func(class []int) bool { return !slices.ContainsFunc(class, isAdded) })
+	pairs, err := find(classesWithAdded)
 	return p.newPairs(pairs), err
 }
 
 // newPairs filters the pairs of a finder, and keeps those that would change the groups. As in a head search, near-duplicates stay apart
 // if the set declares the groups of them all.
 func (p *Plan) newPairs(pairs [][2]int) [][2]int {
-	undeclared := map[int]bool{} // keyed by the first image of a pair
+	// hasUndeclared says for each set of near-duplicates, by its first image, that one of its images has no declared group.
+	hasUndeclared := map[int]bool{}
 	for _, pair := range pairs {
 		if p.Pool.Images[pair[0]].Group == 0 || p.Pool.Images[pair[1]].Group == 0 {
-			undeclared[pair[0]] = true
+			hasUndeclared[pair[0]] = true
 		}
 	}
-	return slices.DeleteFunc(pairs, func(pair [2]int) bool { return !undeclared[pair[0]] || p.Groups[pair[0]] == p.Groups[pair[1]] })
+	return slices.DeleteFunc(pairs, func(pair [2]int) bool {
+		areInOneGroup := p.Groups[pair[0]] == p.Groups[pair[1]]
+		return areInOneGroup || !hasUndeclared[pair[0]]
+	})
 }
 
 func (p *Plan) drawsValidation() bool { return len(p.Validation) > 0 && !p.OwnValidation }
 
-// withThumbnails returns a plan in which no held-out image has a near-duplicate on another side. The plan must have its division.
+// withThumbnails returns a plan in which no held-out image has a near-duplicate on another side. chooseDivision must
+// have been called on p. Two cheap repairs are tried first, and if neither applies or works, the split is drawn again.
 func (p *Plan) withThumbnails(find finder) (*Plan, error) {
 	roles := p.Roles()
 	heldClasses, otherClasses := p.comparableClasses(func(i int) bool { return roles[i] != Trains })
@@ -132,7 +145,7 @@ func (p *Plan) withThumbnails(find finder) (*Plan, error) {
 		if hasChanged && joined.givesScore(joined.Validation[0]) {
 			return &joined, nil
 		}
-		p.indexGroups = true
+		p.indexGroups = true // With this, chooseDivision below lets the groups decide the validation classes.
 	// Comparing the other classes would more than double the cost, so the near-duplicates are moved instead, if that works.
 	case countAll(otherClasses) > countAll(heldClasses):
 		if moved := p.withMoved(pairs, roles); moved != nil {
@@ -161,17 +174,19 @@ func (p *Plan) withThumbnails(find finder) (*Plan, error) {
 func (p *Plan) comparableClasses(wanted func(image int) bool) (classes, others [][]int) {
 	byClass := make([][]int, len(p.Pool.Classes))
 	for _, i := range p.Final {
-		if class := p.Pool.Images[i].Class; p.Sums[i] != 0 {
+		if class := p.Pool.Images[i].Class; p.Sums[i] != 0 { // An unreadable file has no hash.
 			byClass[class] = append(byClass[class], i)
 		}
 	}
 	for _, images := range byClass {
-		switch {
 		// Thumbnails can join nothing in a class with a single image, or in one whose groups the dataset declares throughout.
-		case len(images) < 2, !slices.ContainsFunc(images, func(i int) bool { return p.Pool.Images[i].Group == 0 }):
-		case slices.ContainsFunc(images, wanted):
+		hasUndeclared := slices.ContainsFunc(images, func(i int) bool { return p.Pool.Images[i].Group == 0 })
+		if len(images) < 2 || !hasUndeclared {
+			continue
+		}
+		if slices.ContainsFunc(images, wanted) {
 			classes = append(classes, images)
-		default:
+		} else {
 			others = append(others, images)
 		}
 	}
@@ -186,12 +201,14 @@ func countAll(classes [][]int) (images int) {
 }
 
 // withMoved returns the plan in which each group that the pairs form has the role of its first image, or nil if that plan gives no score.
+// The receiver is a copy, so the caller's plan does not change.
 func (p Plan) withMoved(pairs [][2]int, roles []Role) *Plan {
-	if !p.join(byThumbnails, pairs) {
+	if hasChanged := p.join(byThumbnails, pairs); !hasChanged {
 		return nil
 	}
 	roles = p.unite(pairs, roles)
-	if protocol := p.Protocol; !p.Given {
+	if !p.Given {
+		protocol := p.Protocol // The new test must have the same kinds of queries.
 		p.Test = p.drawnFold(p.Final, having(roles, Tests, p.Final))
 		if p.Test.Protocol() != protocol || !p.givesScore(p.Test) {
 			return nil
@@ -210,6 +227,7 @@ func (p Plan) withMoved(pairs [][2]int, roles []Role) *Plan {
 	return &p
 }
 
+// givesScore reports whether a fold gives a score if the images of a group do not find each other.
 func (p *Plan) givesScore(f Fold) bool {
 	return p.scorable(f, "", func(a, b int) bool { return p.Groups[a] == p.Groups[b] }) == nil
 }
@@ -217,8 +235,8 @@ func (p *Plan) givesScore(f Fold) bool {
 // unite returns roles in which both images of each pair are on one side. The pairs must already be in the plan's groups.
 func (p *Plan) unite(pairs [][2]int, oldRoles []Role) []Role {
 	// A group with images on several sides takes the role of its first image, which is also its ID.
-	groupRoles := map[int32]Role{}
-	hasPair := map[int]bool{} // by class
+	groupRoles := map[int32]Role{} // the new role of each group that moves
+	hasPair := map[int]bool{}      // by class
 	for _, pair := range pairs {
 		hasPair[p.Pool.Images[pair[0]].Class] = true
 		if group := p.Groups[pair[0]]; oldRoles[pair[0]] != oldRoles[pair[1]] {
@@ -237,8 +255,8 @@ func (p *Plan) unite(pairs [][2]int, oldRoles []Role) []Role {
 		}
 		return oldRoles[image]
 	}
-	// As in a draw, a class that was trained on keeps a group for training, and a new class needs two groups on its side. Otherwise the
-	// class's group with the lowest role, in the order Trains, Validates, Tests, is trained on.
+	// As in a draw, a class that was trained on keeps a group for training, and a new class needs two groups on one side. So the class's
+	// group with the lowest role, in the order Trains, Validates, Tests, is trained on if the class was, or if no other group has its role.
 	for class, groups := range p.groupsByClass(p.Groups, p.Final) {
 		if !hasPair[class] {
 			continue
@@ -246,7 +264,8 @@ func (p *Plan) unite(pairs [][2]int, oldRoles []Role) []Role {
 		lowestGroup := slices.MinFunc(groups, func(a, b []int) int { return int(newRole(a[0])) - int(newRole(b[0])) })
 		image := lowestGroup[0]
 		hasMatch := slices.ContainsFunc(groups, func(group []int) bool { return group[0] != image && newRole(group[0]) == newRole(image) })
-		if !hasMatch || len(having(oldRoles, Trains, slices.Concat(groups...))) > 0 {
+		wasTrainedOn := len(having(oldRoles, Trains, slices.Concat(groups...))) > 0
+		if wasTrainedOn || !hasMatch {
 			groupRoles[p.Groups[image]] = Trains
 		}
 	}
@@ -298,6 +317,7 @@ func compareWithin(ctx context.Context, pool *dataset.Split, classes [][]int) (p
 	addProgress := progress.Begin(ctx, thumbnailPhase, countAll(classes))
 	pairs = make([][][2]int, len(classes))
 	for first := 0; first < len(classes); {
+		// One round loads the thumbnails of as many classes as fit. starts has the offset of each of these classes in images.
 		var images, starts []int
 		for _, class := range classes[first:] {
 			if len(images) >= thumbnailsAtOnce {

@@ -12,7 +12,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// storedSplit returns the split.json of the run in the output folder out, which may be "". It returns nil for a new run.
+// storedSplit returns the split.json of the run in the output folder out, which may be "". It returns nil for a new run. If the
+// folder lacks the file, package earlier may supply a substitute for a run of an earlier release.
 func storedSplit(ctx context.Context, out string, r *recipe.Recipe) (*splitfile.File, error) {
 	if out == "" {
 		return nil, nil
@@ -24,8 +25,10 @@ func storedSplit(ctx context.Context, out string, r *recipe.Recipe) (*splitfile.
 	return f, err
 }
 
-// resume returns the stored plan of a run. Images that were added to its dataset are left out, and any other change is an error.
+// resume returns the plan that f, the split.json of a run, stores. Images that were added to the run's dataset are left out, and any
+// other change is an error.
 func (o *Opener) resume(ctx context.Context, f *splitfile.File, from Source, r *recipe.Recipe) (*Plan, error) {
+	// found.set is the dataset as it is now. found.runsImages is the part that the run began with, or nil if that has changed.
 	found, err := o.find(ctx, f, from.Data, r)
 	if err != nil {
 		return nil, err
@@ -52,7 +55,7 @@ func (o *Opener) resume(ctx context.Context, f *splitfile.File, from Source, r *
 		return nil, err
 	}
 	plan.Hashes = f.Hashes
-	if f.Reading == nil {
+	if f.Reading == nil { // The file is from an earlier release, which did not store how it read the dataset.
 		plan.reading = readingOf(plan.set, from.Data)
 		plan.reading.Earlier = found.readsDifferently
 	}
@@ -76,15 +79,16 @@ func (o *Opener) refuseChanges(ctx context.Context, f *splitfile.File, set *data
 
 // load returns the plan that f, the split.json in the output folder out, describes. set has only the run's own images.
 func load(f *splitfile.File, set *dataset.Set, out string, r *recipe.Recipe) (*Plan, error) {
-	// drawing says whether the file is this run's own, drawn with its settings. Earlier releases stored no reading and no folds, so for
-	// their files it also says how that release drew the folds.
+	// drawing.Own says that the file was drawn with this run's settings. A refit, for one, has the file of the run that it refits.
+	// Earlier releases stored no reading and no folds, so for their files drawing also says how that release drew the folds.
 	drawing := earlier.Drawing{Own: isDrawnBy(f, r)}
 	if f.Reading == nil {
 		set, drawing = earlier.DrawingOf(f, set, r)
 	}
 	p := &Plan{
 		Pool: set.Pool(), set: set, recipe: r, hasBegun: true,
-		copyMark: f.Copy, Parent: (*Parent)(f.Parent), unlabelled: f.Unlabelled, Settled: drawing.Own && f.Settled, Inherited: drawing.Own && f.Inherited,
+		copyMark: f.Copy, Parent: (*Parent)(f.Parent), unlabelled: f.Unlabelled,
+		Settled: drawing.Own && f.Settled, Inherited: drawing.Own && f.Inherited,
 	}
 	if f.Reading != nil {
 		p.reading = *f.Reading
@@ -93,30 +97,37 @@ func load(f *splitfile.File, set *dataset.Set, out string, r *recipe.Recipe) (*P
 	if f.IsCatalogue() {
 		p.takeAsCatalogue()
 	}
+	damaged := fmt.Errorf("split.json in %s is damaged; delete it, and the split is drawn again", out)
 	groups, roles, valid := p.loadImages(f)
+	if !valid {
+		return nil, damaged
+	}
 	// The stored folds are used if they were drawn with this run's settings, and if nobody has edited the roles in the file.
-	if valid && f.Folds != nil && drawing.Own {
+	if f.Folds != nil && drawing.Own {
 		if f.Folds.IgnoresCopies && p.Sums != nil {
 			p.imageSums = ImageSums(p.Pool, p.Sums)
 		}
-		valid = p.loadFolds(f, groups)
-		if valid && (roles == nil || slices.Equal(roles, p.Roles())) {
+		if valid := p.loadFolds(f, groups); !valid {
+			return nil, damaged
+		}
+		rolesAreEdited := roles != nil && !slices.Equal(roles, p.Roles())
+		if !rolesAreEdited {
 			p.Stored = true
 			return p, nil
 		}
-	}
-	if !valid {
-		return nil, fmt.Errorf("split.json in %s is damaged; delete it, and the split is drawn again", out)
 	}
 	return p.complete(f, groups, roles, drawing)
 }
 
 // loadImages copies the content hashes of a stored split into the plan, and returns the stored groups and roles. These are nil if the file
-// lists no images.
+// lists no images. valid is false if the list is damaged.
 func (p *Plan) loadImages(f *splitfile.File) (groups []int32, roles []Role, valid bool) {
 	n := len(f.Images)
-	if n != len(p.Pool.Images) || n == 0 {
-		return nil, nil, n == 0
+	if n == 0 {
+		return nil, nil, true
+	}
+	if n != len(p.Pool.Images) {
+		return nil, nil, false
 	}
 	groups, roles = make([]int32, n), make([]Role, n)
 	sums, names := make([]uint64, n), roleNames()
@@ -128,13 +139,14 @@ func (p *Plan) loadImages(f *splitfile.File) (groups []int32, roles []Role, vali
 		}
 		groups[i], roles[i], sums[i] = im.Group, Role(role), im.Sum
 	}
-	// Without hashes there is nothing to copy. Those of a split that was decided by the index alone were read later, and did not
-	// form its groups, so they are kept apart from Sums.
-	switch {
-	case slices.Max(sums) == 0:
-	case f.ByIndex:
+	if slices.Max(sums) == 0 { // The file has no hashes.
+		return groups, roles, true
+	}
+	// The hashes of a split that was decided by the index alone were read later, and did not form its groups. So they are kept apart
+	// from Sums.
+	if f.ByIndex {
 		p.readHashes = sums
-	default:
+	} else {
 		p.Sums = sums
 	}
 	return groups, roles, true
@@ -156,7 +168,8 @@ func (p *Plan) loadFolds(f *splitfile.File, groups []int32) bool {
 		}
 	}
 	s := f.Folds
-	if groups == nil { // Nothing was drawn, and the digests vouch for the index.
+	// A file without images is that of a run that drew nothing. Its groups follow from the dataset's index, which is unchanged.
+	if groups == nil {
 		p.groupByIndex()
 	} else {
 		p.Groups = groups
@@ -178,13 +191,18 @@ func (p *Plan) loadFolds(f *splitfile.File, groups []int32) bool {
 	return valid && p.isConsistent()
 }
 
-// isConsistent reports whether no fold trains on its own queries or on a test image, and whether the division has its fold.
+// isConsistent reports whether no fold trains on its own queries or on a test image, and whether the plan has the validation fold
+// that its division needs. The division says which images the workers get; see divide.go.
 func (p *Plan) isConsistent() bool {
 	for _, f := range slices.Concat([]Fold{p.Test}, p.Validation, p.openSet) {
-		if f.Known < 0 || f.Known > len(f.Queries) || !slices.IsSorted(f.Train) || len(without(f.Train, p.Test.Train)) > 0 {
+		if f.Known < 0 || f.Known > len(f.Queries) || !slices.IsSorted(f.Train) {
 			return false
 		}
-		if len(without(f.Queries, f.Train)) < len(f.Queries) && !p.Unscored() {
+		if trainsOnTestImage := len(without(f.Train, p.Test.Train)) > 0; trainsOnTestImage {
+			return false
+		}
+		// Only an unscored plan, which has no test images, may train on its queries.
+		if trainsOnQuery := len(without(f.Queries, f.Train)) < len(f.Queries); trainsOnQuery && !p.Unscored() {
 			return false
 		}
 	}
@@ -192,9 +210,9 @@ func (p *Plan) isConsistent() bool {
 		return false
 	}
 	switch p.division {
-	case byClasses:
+	case byClasses: // The training images must all be of the set's training split, with which the pool begins.
 		return len(p.Validation) > 0 && slices.Max(p.Test.Train) < len(p.set.Train.Images)
-	case byFold:
+	case byFold: // Folded says that the run validates on its folds.
 		return len(p.Validation) > 0 || !p.Folded
 	}
 	return true
@@ -203,7 +221,7 @@ func (p *Plan) isConsistent() bool {
 // complete makes the folds for a stored split that lacks this run's folds, or whose roles were edited. Stored images keep their groups. If
 // the file is the run's own, they also keep their roles. The result is then stored in turn.
 func (p *Plan) complete(f *splitfile.File, groups []int32, roles []Role, drawing earlier.Drawing) (*Plan, error) {
-	p.Featured, p.fitted = nil, nil
+	p.Featured, p.fitted = nil, nil // chooseDivision draws the sample of a head search again.
 	p.groupByIndex()
 	// A file that lists its images has their groups. Otherwise the groups are those of the index, or there are none if the earlier
 	// release that began the run did not group images (drawing.Ungrouped).
@@ -211,15 +229,19 @@ func (p *Plan) complete(f *splitfile.File, groups []int32, roles []Role, drawing
 	case groups != nil:
 		p.Grouped, p.Ungrouped = f.Grouped, f.Ungrouped
 	case drawing.Ungrouped:
-		groups, p.Grouped, p.Ungrouped = unionfind.New(len(p.Groups)), nil, nil
+		groups = unionfind.New(len(p.Groups)) // Each image is its own group.
+		p.Grouped, p.Ungrouped = nil, nil
 	default:
 		groups = p.Groups
 	}
-	// The other rules of that release stay too: its number of validation folds, and with Evenly, validation on whole classes whatever
-	// their groups.
-	p.Settled = p.Settled || drawing.Ungrouped && p.recipe.Searches()
+	// The other rules of that release stay too. If it did not group images, a head search must not add groups of near-duplicates.
+	if drawing.Ungrouped && p.recipe.Searches() {
+		p.Settled = true
+	}
 	p.parts = drawing.ValidationFolds
-	p.indexGroups = p.indexGroups && !drawing.Evenly
+	if drawing.Evenly { // The release validated on whole classes, whatever their groups.
+		p.indexGroups = false
+	}
 	if !drawing.Own {
 		roles = nil
 	}
@@ -232,7 +254,8 @@ func (p *Plan) complete(f *splitfile.File, groups []int32, roles []Role, drawing
 	}
 	p.leaveOutSeenQueries()
 	// The drawn folds need not hold out the stored validation images, so a single fold with exactly these replaces them.
-	if slices.Contains(roles, Validates) && !slices.Equal(roles, p.Roles()) && len(p.Validation) > 0 {
+	differsFromStored := slices.Contains(roles, Validates) && !slices.Equal(roles, p.Roles())
+	if differsFromStored && len(p.Validation) > 0 {
 		p.validateOn(roles)
 	}
 	trainsOnStoredTest := roles != nil && len(having(roles, Tests, p.Test.Train)) > 0

@@ -10,7 +10,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// checkTest refuses a given test split that gives no score.
+// A fold gives no score if every model scores the same on it, for example because no query has a match that it may find (see Flaw).
+
+// checkTest refuses a given test split that gives no score. The test of the protocol halves is not checked.
 func (p *Plan) checkTest() error {
 	if !p.Given || Halves(p.recipe) {
 		return nil
@@ -18,18 +20,21 @@ func (p *Plan) checkTest() error {
 	return p.scorable(p.Test, "test split of "+p.set.Root, nil)
 }
 
-// checkScorableWithGroups refuses the splits of a new run that give no score, and unlike checkTest takes their groups into account. Such a validation
-// split would select the first checkpoint.
+// checkScorableWithGroups refuses a new run whose test or validation gives no score. Unlike checkTest, it takes groups into account.
+// With a validation that gives no score, the run would always select its first checkpoint.
 func (p *Plan) checkScorableWithGroups() error {
-	// A fold gives no score if every model scores the same on it (see Flaw). In a given test split, only the groups that the dataset
-	// declares hide images from each other. In validation, all groups do.
-	if err := p.checkDrawn(); err != nil || !p.Given {
+	if err := p.checkDrawn(); err != nil {
 		return err
 	}
+	if !p.Given {
+		return nil
+	}
+	// In a given test split, only the groups that the dataset declares hide images from each other. In validation, all groups do.
 	shareDeclaredGroup := func(a, b int) bool {
 		return p.Pool.Images[a].Group > 0 && p.Pool.Images[a].Group == p.Pool.Images[b].Group
 	}
-	if err := p.scorable(p.Test, "test split of "+p.set.Root, shareDeclaredGroup); err != nil && !p.Unscored() && !Halves(p.recipe) {
+	isExempt := p.Unscored() || Halves(p.recipe) // An unscored plan is that of a catalogue without test images.
+	if err := p.scorable(p.Test, "test split of "+p.set.Root, shareDeclaredGroup); err != nil && !isExempt {
 		return err
 	}
 	if p.validatesOnOwn() {
@@ -43,7 +48,7 @@ func (p *Plan) checkScorableWithGroups() error {
 		name := p.Pool.Dataset(i)
 		foldOfDataset[name] = Fold{Queries: append(foldOfDataset[name].Queries, i), Gallery: p.Test.Gallery}
 	}
-	delete(foldOfDataset, "")
+	delete(foldOfDataset, "") // Outside a combined pack, the name of the dataset is empty.
 	for _, name := range slices.Sorted(maps.Keys(foldOfDataset)) {
 		if err := p.scorable(foldOfDataset[name], "test split of "+name+" in "+p.set.Root, shareDeclaredGroup); err != nil {
 			return err
@@ -55,7 +60,8 @@ func (p *Plan) checkScorableWithGroups() error {
 // checkDrawn refuses the drawn splits of a run if cameras leave their queries no match. The draw itself takes care of groups.
 func (p *Plan) checkDrawn() error {
 	d := p.recipe.Data
-	if !p.Pool.HasCameras() || d.Protocol == recipe.ProtocolAll || d.Protocol == recipe.ProtocolTrain {
+	trainsOnAll := d.Protocol == recipe.ProtocolAll || d.Protocol == recipe.ProtocolTrain
+	if !p.Pool.HasCameras() || trainsOnAll {
 		return nil
 	}
 	var drawn []Fold
@@ -65,14 +71,15 @@ func (p *Plan) checkDrawn() error {
 	if p.recipe.AsksForValidation() && len(p.Validation) > 0 {
 		drawn = append(drawn, p.Validation[0])
 	}
-	if slices.ContainsFunc(drawn, func(f Fold) bool { return p.scorable(f, "", nil) != nil }) {
+	givesNoScore := func(f Fold) bool { return p.scorable(f, "", nil) != nil }
+	if slices.ContainsFunc(drawn, givesNoScore) {
 		return fmt.Errorf("no held-out image of %s has a match from another camera, so it gives no score; add such images, or remove the cameras", p.set.Root)
 	}
 	return nil
 }
 
-// scorable refuses a fold on which every model scores the same. related, which may be nil, says which images do not find each other, as
-// Split groups them.
+// scorable refuses a fold on which every model scores the same. name is what the error calls the fold. related, which may be nil,
+// says which images do not find each other. If the plan has imageSums, identical images do not find each other either.
 func (p *Plan) scorable(f Fold, name string, related func(a, b int) bool) error {
 	hides := func(q, g int) bool {
 		areIdentical := p.imageSums != nil && p.imageSums[q] != 0 && p.imageSums[q] == p.imageSums[g]
@@ -115,8 +122,10 @@ func Flaw(images []dataset.Image, f Fold, name string, related func(q, g int) bo
 		query := images[q]
 		for _, g := range ofClass[query.Class] {
 			inGallery = true
+			if isQueryItself := g == q || images[g] == query; isQueryItself {
+				continue
+			}
 			switch {
-			case g == q || images[g] == query:
 			case query.Camera > 0 && images[g].Camera == query.Camera:
 				hiddenByCamera = true
 			case related(q, g):
