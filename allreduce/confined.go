@@ -46,17 +46,18 @@ func (t *natsTransport) publish(subject string, frame []byte) error {
 	return t.nc.PublishMsg(&nats.Msg{Subject: subject, Data: frame, Header: nats.Header{machineHeader: {t.machine}}})
 }
 
-// admit returns the frame of a message, unless this rank may not answer its sender.
+// admit returns the frame of a message, unless this rank may not answer its sender. That is so if the transport is confined
+// (t.refused is set), the sender is on another machine, and the connection has no TLS. The transport then fails.
 func (t *natsTransport) admit(m *nats.Msg) ([]byte, error) {
-	sender := m.Header.Get(machineHeader)
+	sender := m.Header.Get(machineHeader) // empty for every frame but a hello
 	if t.refused == nil || sender == "" || sender == t.machine {
 		return m.Data, nil
 	}
 	_, err := t.nc.TLSConnectionState()
-	switch {
-	case err == nil:
+	if err == nil { // The connection has TLS.
 		return m.Data, nil
-	case errors.Is(err, nats.ErrConnectionNotTLS):
+	}
+	if errors.Is(err, nats.ErrConnectionNotTLS) {
 		err = ErrUnencrypted
 		t.refused(err)
 	}

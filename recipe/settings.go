@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// Settings writes the values of some keys as overrides.
+// Settings writes the values of some keys as overrides, such as "optimizer.lr=0.001". They come in the order of Canonical, and
+// not in that of keys.
 func (r *Recipe) Settings(keys ...string) []string {
 	return slices.DeleteFunc(settings(r, ""), func(s string) bool {
 		key, _, _ := strings.Cut(s, "=")
@@ -13,7 +14,7 @@ func (r *Recipe) Settings(keys ...string) []string {
 	})
 }
 
-// settings writes every key of a section as an override.
+// settings writes every key of a section as an override. path is the section's own path, which is "" for the whole recipe.
 func settings(s section, path string) (all []string) {
 	eachKey(s, path, func(key string, f field) { all = append(all, key+"="+encodeValue(f.value)) })
 	return all
@@ -22,6 +23,7 @@ func settings(s section, path string) (all []string) {
 // fieldAt returns the field at a path, which must exist.
 func fieldAt(s section, path string) field { return findField(s, path, section.fields) }
 
+// findField is fieldAt with a function that lists the fields of a section, so that the caller can supply lists that it has kept.
 func findField(s section, path string, fieldsOf func(section) []field) field {
 	key, rest, nested := strings.Cut(path, ".")
 	fields := fieldsOf(s)

@@ -10,12 +10,14 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
-// oneTask is the job of a run on this machine: the leader is its only task.
+// oneTask is the job of a run on this machine: the leader is its only task. It implements the interface job (follow.go), by which the
+// leader starts and ends the workers of a Run. In all methods, t is that run.
 type oneTask struct {
 	cluster *Cluster
 	workers *workers // workers of the run in progress, or nil
 }
 
+// tasks describes this process as the only task.
 func (j *oneTask) tasks(_ context.Context, t *Run) []claim.Holder {
 	host, _ := os.Hostname() // the host appears only in messages
 	me := claim.Holder{Host: host, Workers: t.Recipe.Workers, GPUs: t.GPUs, Cards: t.cards}
@@ -25,6 +27,7 @@ func (j *oneTask) tasks(_ context.Context, t *Run) []claim.Holder {
 	return []claim.Holder{me}
 }
 
+// assign starts the workers. ended is closed when none of them is left.
 func (j *oneTask) assign(ctx context.Context, t *Run, show Screen) (ended <-chan struct{}, err error) {
 	w := newWorkers(t, j.cluster, t.localShare(), show.Note)
 	if err := w.begin(ctx); err != nil {
@@ -43,32 +46,36 @@ func (t *Run) localShare() share {
 func (*oneTask) complete(*Run) bool { return false }
 
 // dismiss waits until the workers have ended, and fetches their files if the output folder is in an object store (t.Stored).
-// If the run is not complete, it tells the user how many steps are lost.
+// why is the reason for the dismissal, or nil if the run is complete. dismiss returns the run's outcome: an interruption, or else
+// the workers' error, or else why. If the run is not complete, it tells the user how many steps are lost.
 func (j *oneTask) dismiss(ctx context.Context, t *Run, why error, show Screen) error {
 	w := j.workers
 	j.workers = nil
-	if why != nil && !errors.Is(why, ErrFailed) { // those of a failed run end by themselves, and say whose fault it is
+	// The workers of a complete run end by themselves. So do those of a failed run, and they say whose fault it is.
+	endByThemselves := why == nil || errors.Is(why, ErrFailed)
+	if !endByThemselves {
 		w.stop()
 	}
 	<-w.done
+	outcome := why
 	switch {
 	case ctx.Err() != nil && t.Stored != nil: // no time for the object store
 		return interrupted(ctx)
 	case ctx.Err() != nil:
-		why = interrupted(ctx)
+		outcome = interrupted(ctx)
 	case w.err != nil:
-		why = w.err
+		outcome = w.err
 	}
-	if err := t.Stored.Pull(ctx); err != nil {
-		return errors.Join(why, err)
+	if err := t.Stored.Pull(ctx); err != nil { // Pull does nothing if Stored is nil.
+		return errors.Join(outcome, err)
 	}
 	// The run was stopped, or this machine's hardware does not fit it. Neither matters if the run already has its result.
-	isHarmlessIfFinished := errors.Is(why, ErrStopped) || w.hardwareMismatch != ""
-	if why == nil || isHarmlessIfFinished && rundir.Finished(t.Out) {
+	isHarmlessIfFinished := errors.Is(outcome, ErrStopped) || w.hardwareMismatch != ""
+	if outcome == nil || (isHarmlessIfFinished && rundir.Finished(t.Out)) {
 		return nil
 	}
 	if text := t.lostSteps(ctx, w.unsavedStep); text != "" {
 		show.Note(event.About("stopped", text))
 	}
-	return why
+	return outcome
 }

@@ -9,7 +9,7 @@ import (
 
 // pixels describes the preprocessing that turns images into a network's input, in the terms of recipe.Data.
 type pixels struct {
-	size, resize int
+	size, resize int // the side of the input, and the side to which an image is resized before the crop
 	fit, filter  string
 	mean, std    []float64
 }
@@ -23,7 +23,7 @@ var (
 )
 
 // guess returns the usual preprocessing of an architecture, and the name of that convention, such as "CLIP". side is the side
-// of the model's input, or 0.
+// of the model's input, or 0 if it is unknown. ImageNet's convention ignores it.
 func guess(arch string, side int) (p pixels, convention string) {
 	switch {
 	case isCLIP(arch):
@@ -39,21 +39,23 @@ func guess(arch string, side int) (p pixels, convention string) {
 	return p, convention
 }
 
-// normalise reads the mean and the standard deviation.
-func (p *pixels) normalise(f fields, mean, std string, fallback pixels) {
-	p.mean, p.std = f.numbers(mean, 3, fallback.mean), f.numbers(std, 3, fallback.std)
+// The functions below read f, an object of a model's configuration file. f.refuse records an error for a key, and reading goes on.
+
+// normalise sets the mean and the standard deviation from two keys of f. For a missing key it takes the value of fallback.
+func (p *pixels) normalise(f fields, meanKey, stdKey string, fallback pixels) {
+	p.mean, p.std = f.numbers(meanKey, 3, fallback.mean), f.numbers(stdKey, 3, fallback.std)
 	if slices.Min(p.std) <= 0 {
-		f.refuse(std, "it must be positive")
+		f.refuse(stdKey, "it must be positive")
 	}
 }
 
 // filterOf reads the name of a filter, or Pillow's number for it.
 func filterOf(f fields, key, fallback string) string {
-	switch show(f.get(key)) {
+	switch show(f.get(key)) { // show writes the value as JSON.
 	case "null", `"random"`: // a random filter is only for training
 		return fallback
 	case `"bilinear"`, "2":
-		return dataset.FilterExact
+		return dataset.FilterExact // bilinear, bit for bit as in Pillow
 	case `"bicubic"`, "3":
 		return dataset.FilterBicubic
 	case `"lanczos"`, "1":

@@ -9,10 +9,10 @@ import (
 
 // card shows one metric of one kind of queries, before and after training.
 type card struct {
-	Metric, Of string
-	Value      float64
-	Gain, Tone string // Tone is a CSS class
-	Bars       []bar  // the last bar is the delivered model's
+	Metric, Of string  // such as "Recall@1, new classes" and "500 queries"
+	Value      float64 // the delivered model's score, as a fraction
+	Gain, Tone string  // the change by training in points, such as "+3.2", or ""; and the CSS class that colours it
+	Bars       []bar   // the last bar is the delivered model's
 }
 
 // bar is a score with its standard error, which is 0 if unknown.
@@ -25,7 +25,7 @@ type bar struct {
 func (b bar) Below() float64 { return max(0, b.Value-b.Error) }
 func (b bar) Above() float64 { return max(0, 1-b.Value-b.Error) }
 
-// Cards are the scores with which the report opens.
+// Cards are the scores with which the report of a run opens. d.Scores has an entry for each kind of queries.
 func (d *document) Cards() (all []card) {
 	for _, c := range d.Scores {
 		all = append(all,
@@ -44,6 +44,7 @@ func (d *document) card(metric string, c summary.QueryScores, gain *scoring.Comp
 	if c.Classes != "" {
 		out.Metric += ", " + c.Classes + " classes"
 	}
+	// The card has a bar for each model that has been scored. The delivered one (c.After) always has been.
 	names := []string{d.Baseline, "without mixup", "this model"}
 	for i, score := range []*summary.Score{c.Before, c.WithoutMixup, c.After} {
 		if score != nil {
@@ -57,7 +58,7 @@ func (d *document) card(metric string, c summary.QueryScores, gain *scoring.Comp
 		return out
 	}
 	out.Gain = fmt.Sprintf("%+.1f", scoring.Points(before.Value, after.Value))
-	out.Tone = ""
+	out.Tone = "" // Without a comparison, the change gets no colour.
 	if gain != nil {
 		out.Tone = map[scoring.Verdict]string{scoring.Better: "good", scoring.Level: "soft", scoring.Worse: "bad"}[gain.Verdict]
 	}

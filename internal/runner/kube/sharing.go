@@ -8,7 +8,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
-// share makes sure that the pods of some runs can share their storage, and says where that limits them.
+// share makes sure that the pods of some runs can share their storage, and says where that limits them. It may lower the Workers
+// of a run, each of which is a pod, and it counts all pods in s.podCount.
 func (s *Submission) share(runs []Planned) error {
 	for i, r := range runs {
 		if s.SelfContained && bucket.Is(r.Out) && r.Workers > 1 {
@@ -19,8 +20,10 @@ func (s *Submission) share(runs []Planned) error {
 	}
 	for _, v := range s.Volumes {
 		// OneNode says that only one node can mount a volume at a time, and OnePod that only one pod can.
+		if s.podCount == 1 || !v.OneNode {
+			continue
+		}
 		switch {
-		case s.podCount == 1 || !v.OneNode:
 		case v.OnePod && slices.ContainsFunc(runs, func(r Planned) bool { return r.Workers > 1 }):
 			return fmt.Errorf("the claim %s is ReadWriteOncePod, so the pods of a run cannot share it; give --workers 1, or a claim with ReadWriteMany", v.Claim)
 		case v.OnePod:
@@ -32,10 +35,10 @@ func (s *Submission) share(runs []Planned) error {
 	return nil
 }
 
-// sayOneNode says that a ReadWriteOnce claim keeps the pods on one node, if there are several, and what to do.
+// sayOneNode says that a ReadWriteOnce claim keeps the pods on one node, and what to do. For a single pod it says nothing.
 func (s *Submission) sayOneNode(v Volume) {
 	remedy := "use a --volume with ReadWriteMany"
-	if v.Claim == s.claim {
+	if v.Claim == s.claim { // The command has made this claim itself.
 		remedy = "give --storage-class a class that offers ReadWriteMany, such as one of NFS, EFS, Filestore or NFS shares of Azure Files"
 	}
 	if s.podCount > 1 {
@@ -54,7 +57,7 @@ func (p *Pods) findVolumes(ctx context.Context, out string) error {
 			return fmt.Errorf("the namespace %s has no PersistentVolumeClaim %s; '%s' lists its claims, and --namespace names another", p.Namespace, v.Claim, kubectlHint(ctx, p.Namespace, "get", "pvc"))
 		}
 		has := func(mode string) bool { return slices.Contains(claim.Spec.AccessModes, mode) }
-		shared := has("ReadWriteMany") || has("ReadOnlyMany") && !v.Holds(out)
+		shared := has("ReadWriteMany") || (has("ReadOnlyMany") && !v.Holds(out))
 		p.Volumes[i].OneNode, p.Volumes[i].OnePod = !shared, has("ReadWriteOncePod")
 	}
 	return nil

@@ -8,7 +8,8 @@ import (
 	"github.com/metrixml/metrix/internal/results/report"
 )
 
-// storeTable writes the table of the runs so far to the sweep's folder. The caller holds mu.
+// storeTable writes the table of the runs so far to the sweep's folder, and uploads it if that is in an object store.
+// q.stale records whether this has failed. The caller holds mu.
 func (q *queue) storeTable(ctx context.Context) (*report.Table, error) {
 	table := q.memo.Tabulate(q.rows)
 	err := table.Save(q.out)
@@ -25,12 +26,14 @@ func (q *queue) retryTable(ctx context.Context) (stop func()) {
 	var retrying sync.WaitGroup
 	retrying.Go(func() {
 		for {
-			if clock.Sleep(ctx, lastPause) != nil {
+			if clock.Sleep(ctx, lastPause) != nil { // lastPause is the longest pause between two tries in an outage.
 				return
 			}
 			q.mu.Lock()
 			if q.stale {
-				q.readOthers(ctx, q.observe(ctx), q.tasks)
+				// The table also gets the runs that other tasks have finished meanwhile.
+				leased := q.observe(ctx)
+				q.readOthers(ctx, leased, q.tasks)
 				_, _ = q.storeTable(ctx) // the first failure has been reported
 			}
 			q.mu.Unlock()
@@ -46,6 +49,6 @@ func (q *queue) retryTable(ctx context.Context) (stop func()) {
 func (q *queue) lastTable(ctx context.Context) (*report.Table, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.readOthers(ctx, nil, len(q.waiting))
+	q.readOthers(ctx, nil, len(q.waiting)) // With this limit, it looks at every run that this task has not seen end.
 	return q.storeTable(ctx)
 }
