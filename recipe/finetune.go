@@ -16,7 +16,7 @@ func (r *Recipe) NewRate() (func(model.Param) float64, error) {
 		return nil, nil
 	}
 	// The ends are offsets in the flat vector of all parameters, which has the backbone's first.
-	backboneEnd, err := spec.Made()
+	backboneEnd, err := spec.Made() // where the pretrained parameters end
 	if err != nil {
 		return nil, err
 	}
@@ -35,17 +35,19 @@ func (r *Recipe) NewRate() (func(model.Param) float64, error) {
 		}
 		blockEnds = append(blockEnds, end)
 	}
+	// The cuts name both blocks and their stages, so some end at the same offset.
 	slices.Sort(blockEnds)
 	blockEnds = slices.Compact(blockEnds)
 	return func(p model.Param) float64 {
-		switch {
-		case p.Offset >= backboneEnd:
+		if p.Offset >= backboneEnd {
 			return 1
-		case p.Offset < frozenEnd, m.LoRA > 0 && !strings.Contains(p.Name, ".lora_"):
+		}
+		frozenByLoRA := m.LoRA > 0 && !strings.Contains(p.Name, ".lora_") // With LoRA, only the adapters of the backbone train.
+		if p.Offset < frozenEnd || frozenByLoRA {
 			return 0
 		}
-		// The rate falls by the factor LayerDecay for each block between the parameter and the head.
-		block, _ := slices.BinarySearch(blockEnds, p.Offset+1)
+		// The rate falls by the factor LayerDecay for each block from the parameter's own up to the head.
+		block, _ := slices.BinarySearch(blockEnds, p.Offset+1) // the first block that ends after the offset
 		return o.BackboneLRScale * math.Pow(o.LayerDecay, float64(len(blockEnds)-block))
 	}, nil
 }

@@ -39,12 +39,13 @@ func (o *jobOptions) preview(cmd *cobra.Command) error {
 	}
 	view.events().Infof("%s does the following without --dry-run:", command)
 	for _, step := range preview.Steps {
-		view.Send(event.Field(step[0], step[1]))
+		label, text := step[0], step[1]
+		view.Send(event.Field(label, text))
 	}
 	return nil
 }
 
-// previewReport has the plan of one run, which is nil if its dataset is out of reach.
+// previewReport returns the lines that show the plan of one run. plan is nil if the run's dataset is out of reach.
 func (o *jobOptions) previewReport(name string, r *recipe.Recipe, plan *dryrun.Plan, terms output.Terms) (lines output.Report) {
 	if plan == nil {
 		return output.Report{
@@ -65,6 +66,7 @@ func (o *jobOptions) previewReport(name string, r *recipe.Recipe, plan *dryrun.P
 	for i, line := range lines {
 		lines[i] = line.DetailIf(line.Section != output.Warnings && line.Audience == output.Everyone)
 	}
+	// The verdict replaces the lines that are meant only for a terminal.
 	lines = slices.DeleteFunc(lines, func(line output.Line) bool { return line.Audience == output.Summary })
 	lines.Add(output.Line{Label: "dry run", Text: name + ": " + plan.Verdict(dryrun.Host{}), Audience: output.Summary, Section: output.Result})
 	return lines

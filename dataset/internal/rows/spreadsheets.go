@@ -36,27 +36,28 @@ func CheckExponent(label string) error {
 // digits that it keeps.
 func NoteRounded(items []Row, table string, notes *phrase.Notes) {
 	const leastZeros = 3 // Three zeros occur by chance in one table of a thousand.
-	// longNumbers has the distinct numbers of more than keptDigits digits, and zeros counts their digits beyond those. hasExactNumber
-	// says that one of these digits is not 0, which rules out rounding.
+	// longNumbers has the distinct numbers of more than keptDigits digits, and zeros counts their digits beyond those.
 	example, lastLabel := "", ""
-	longNumbers, hasExactNumber := map[string]bool{}, false
+	longNumbers := map[string]bool{}
 	zeros := 0
 	for _, it := range items {
 		label := it.Class.Name
-		if label == lastLabel {
+		if label == lastLabel { // This only saves time.
 			continue
 		}
 		lastLabel = label
 		isLongNumber := len(label) > keptDigits && label[0] != '0' && strings.Trim(label, "0123456789") == ""
-		if !isLongNumber || hasExactNumber || longNumbers[label] {
+		if !isLongNumber || longNumbers[label] {
 			continue
 		}
-		hasExactNumber = strings.Trim(label[keptDigits:], "0") != ""
+		if strings.Trim(label[keptDigits:], "0") != "" {
+			return // A spreadsheet would have lost these digits, so none has rounded the table.
+		}
 		longNumbers[label] = true
 		zeros += len(label) - keptDigits
 		example = label
 	}
-	if !hasExactNumber && zeros >= leastZeros {
+	if zeros >= leastZeros {
 		notes.Doubt("a spreadsheet may have rounded labels in "+table+", such as "+phrase.Clip(example),
 			"; that merges classes, so edit the original table again, and import its labels as text")
 	}

@@ -8,12 +8,17 @@ import (
 	gg "gorgonia.org/gorgonia"
 )
 
-// gem adds the generalised mean of each channel. With v = max(x, eps) and m = mean v^p, y = m^(1/p) and
+// gem adds the generalised mean of each channel. Its exponent e is the trained parameter l.P. With v = max(x, eps), and means over
+// the pixels of a plane:
 //
-//	dx = dy y/m v^(p-1) / pixels where x > eps,  dp = dy y/m (mean(v^p ln v) - m ln(m)/p) / p
+//	m  = mean(v^e)
+//	y  = m^(1/e)
+//	dx = dy y/m v^(e-1) / area where x > eps, and 0 elsewhere
+//	de = dy y/m (mean(v^e ln v) - m ln(m)/e) / e, summed over the planes
 func (p assembler) gem(l *model.GeM, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	area, planes := in.H*in.W, p.n*in.C
-	means, logs := make([]float64, planes), make([]float64, planes) // means of v^p and of v^p ln v
+	means, logs := make([]float64, planes), make([]float64, planes) // means of v^e and of v^e ln v, for the backward pass
+	// slope is the common factor dy y/m of plane i.
 	slope := func(dy []float32, i int, e float64) float64 { return float64(dy[i]) * math.Pow(means[i], 1/e-1) }
 	exponent := p.net.param(l.P)
 	forward := func(y, x []float32) {
@@ -31,12 +36,12 @@ func (p assembler) gem(l *model.GeM, x *gg.Node, in model.Shape) (*gg.Node, erro
 	}
 	return p.unary("gem", x, l.Output(in), forward, func(dx, x, dy []float32) {
 		e := float64(exponent[0])
-		p.addGradient(l.P, func(dp []float32) {
+		p.addGradient(l.P, func(de []float32) {
 			var sum float64
 			for i := range planes {
 				sum += slope(dy, i, e) * (logs[i] - means[i]*math.Log(means[i])/e) / e
 			}
-			dp[0] += float32(sum)
+			de[0] += float32(sum)
 		})
 		if dx == nil {
 			return

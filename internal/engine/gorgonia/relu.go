@@ -11,11 +11,13 @@ import (
 // mispredicted half of the time.
 func positive(x float32) float32 {
 	b := math.Float32bits(x)
+	// The shift copies the sign into all bits, so all bits of a negative x are cleared.
 	return math.Float32frombits(b &^ uint32(int32(b)>>31))
 }
 
 // gate is d where y, the output of a ReLU, is above 0, and 0 elsewhere; without a branch.
 func gate(d, y float32) float32 {
+	// The bits of y are 0 or a positive integer. Negating and shifting them gives 0 for the first, and all ones for the second.
 	mask := uint32(-int32(math.Float32bits(y)) >> 31)
 	return math.Float32frombits(math.Float32bits(d) & mask)
 }

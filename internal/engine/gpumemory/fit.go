@@ -13,16 +13,20 @@ const (
 
 // Usable returns the bytes that the run may use, given the limit of XLA's allocator.
 func (r Run) Usable(limit int64) int64 {
-	return max(0, limit-int64(fragmentationShare*float64(limit))-when(r.GPUs > 1 || r.NCCL, ncclBytes))
+	forGaps := int64(fragmentationShare * float64(limit))
+	forNCCL := when(r.GPUs > 1 || r.NCCL, ncclBytes)
+	return max(0, limit-forGaps-forNCCL)
 }
 
 // Within returns the fastest variant of the run that fits an allocator's limit, or else the smallest variant. All variants
-// compute the same result.
+// compute the same result. The run first tries to keep the activations of only one shard at a time (Recompute), and then also to
+// keep its images on the host.
 func (r Run) Within(limit int64) (_ Run, fits bool) {
 	usable := r.Usable(limit)
-	if r.Bytes() > usable && r.Shards+r.MixedImages > 1 {
+	hasSeveralPasses := r.Shards+r.MixedImages > 1 // With a single forward pass, recomputing saves nothing.
+	if r.Bytes() > usable && hasSeveralPasses {
 		r.Recompute = true
-		r.ImagesOnHost = r.Bytes() > usable
+		r.ImagesOnHost = r.Bytes() > usable // Bytes now counts with Recompute.
 	}
 	return r, r.Bytes() <= usable
 }
@@ -33,7 +37,7 @@ func (r Run) FitsButForNCCL(limit int64) bool { return r.Bytes() <= Run{GPUs: 1}
 // FitsWithFabric reports whether the run fits an allocator's limit if the GPUs of all workers sum among themselves.
 func (r Run) FitsWithFabric(limit int64) bool {
 	r.ThroughHost = false
-	r.GPUs = max(2, r.GPUs)
+	r.GPUs = max(2, r.GPUs) // The GPU then needs the memory of one that sums with others in its worker.
 	return r.Bytes() <= r.Usable(limit)
 }
 
@@ -46,13 +50,15 @@ const LastResort = "use a smaller model or data.size, or train fewer weights wit
 // Micro returns the largest batch.micro below the present shard size with which the run fits, or 0 if there is none. batch.micro is
 // the recipe's number of rows in a shard. Only shard counts that divide both the classes and the unlabelled rows are tried.
 func (r Run) Micro(limit int64) int {
+	// r.Rows counts the rows of one shard, r.Shards the shards of this GPU, and allShards those of the global batch.
+	batchRows := r.size()
 	gpuRows := r.Rows * r.Shards
-	for shards := r.size()/r.Rows + 1; shards <= r.Classes; shards++ {
-		if r.Classes%shards != 0 || r.Unlabelled%shards != 0 {
+	for allShards := batchRows/r.Rows + 1; allShards <= r.Classes; allShards++ {
+		if r.Classes%allShards != 0 || r.Unlabelled%allShards != 0 {
 			continue
 		}
-		r.Rows, r.Recompute = r.size()/shards, true
-		r.Shards = (gpuRows + r.Rows - 1) / r.Rows
+		r.Rows, r.Recompute = batchRows/allShards, true
+		r.Shards = (gpuRows + r.Rows - 1) / r.Rows // The GPU keeps its rows, rounded up to whole shards.
 		if _, fits := r.Within(limit); fits {
 			return r.Rows
 		}

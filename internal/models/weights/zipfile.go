@@ -12,7 +12,8 @@ import (
 // records are the files of a zip archive by name without the leading folder.
 type records map[string]*zip.File
 
-// openZip opens the format since PyTorch 1.6: NAME/data.pkl, and NAME/data/KEY for each storage.
+// openZip opens the format since PyTorch 1.6: NAME/data.pkl, and NAME/data/KEY for each storage. A storage is the
+// array of numbers behind one or more tensors. openZip reads only the pickle, which describes the tensors.
 func openZip(r *io.SectionReader) (torchFile, error) {
 	archive, err := zip.NewReader(r, r.Size())
 	if err != nil {
@@ -47,6 +48,7 @@ func (z records) open(name string) (io.ReadCloser, error) {
 	return f.Open()
 }
 
+// fill reads the numbers of the wanted storages from their records.
 func (z records) fill(wanted []*storage) error {
 	for _, s := range wanted {
 		r, err := z.open(path.Join("data", s.key))
@@ -54,7 +56,9 @@ func (z records) fill(wanted []*storage) error {
 			return err
 		}
 		err = s.read(r)
-		if _, end := io.CopyN(io.Discard, r, 1); err == nil && end != io.EOF { // reading to the end verifies the checksum
+		// One more read must meet the end of the record, where package zip also verifies the checksum.
+		_, endErr := io.CopyN(io.Discard, r, 1)
+		if err == nil && endErr != io.EOF {
 			err = fmt.Errorf("its record is corrupt or longer than its tensors say")
 		}
 		_ = r.Close() // nothing was written

@@ -19,7 +19,8 @@ import (
 // Variable is the environment variable that names the bucket of a real server, such as s3://tests.
 const Variable = "METRIX_TEST_BUCKET"
 
-// Folder returns the address of an empty folder.
+// Folder returns the address of an empty folder, and gives the test an empty cache. Without a real server, it starts a Strict store,
+// unless the test has one already.
 func Folder(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -27,7 +28,9 @@ func Folder(t *testing.T) string {
 	if os.Getenv(Variable) == "" && os.Getenv(strictVariable) == "" {
 		StrictStore(t)
 	}
-	return cmp.Or(os.Getenv(Variable), "s3://runs") + "/" + strings.ReplaceAll(strings.Trim(filepath.ToSlash(dir), "/"), "/", "-")
+	// The path of a temporary folder is unique, and so gives a unique name.
+	name := strings.ReplaceAll(strings.Trim(filepath.ToSlash(dir), "/"), "/", "-")
+	return cmp.Or(os.Getenv(Variable), "s3://runs") + "/" + name
 }
 
 // File returns the file:// address of a local folder, which it creates if it is missing.
