@@ -7,6 +7,8 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 )
 
+// The handlers of the service each take the encoded request of a client, and return its reply.
+
 // command commits a client's command if admission control accepts it.
 func (s *service) command(data []byte) api.Reply {
 	cmd, err := api.Decode[Command](data)
@@ -16,7 +18,7 @@ func (s *service) command(data []byte) api.Reply {
 	if cmd.Op == api.OpExpire {
 		return refuse(api.Errorf(api.CodeInvalid, "only the leader ends memberships by expiry: leave instead"))
 	}
-	if reply, final := s.admission.review(cmd); final {
+	if reply, final := s.admission.review(cmd); final { // Admission answers the command itself, and it is not committed.
 		return reply
 	}
 	// A worker that leaves soon after joining makes its host wait before it may join again. That has to be decided while the worker
@@ -40,8 +42,9 @@ func (s *service) beat(data []byte) api.Reply {
 	if err != nil {
 		return refuse(err)
 	}
-	lease, member, plan, refusal := s.consensus.fsm.lookup(b, s.proposer.held.contains(b.Run))
-	if member {
+	isPlanHeld := s.proposer.held.contains(b.Run) // A plan that the leader holds back (heldplans.go) is not returned.
+	lease, isMember, plan, refusal := s.consensus.fsm.lookup(b, isPlanHeld)
+	if isMember {
 		s.admission.recordBeat(lease, b, time.Now())
 	}
 	return api.Reply{Error: refusal, Plan: plan}

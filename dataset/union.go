@@ -5,7 +5,9 @@ import (
 	"image"
 )
 
-// union is the source of a combined set. It reads each image from the set that it came from.
+// union is the source of a combined set, which is made of several datasets. It reads each image from the set that it came from.
+// rows has the original of every image, as a split of that set and an index in it. Image i of a split s of the combined set is
+// rows[s.originIndices[i]].
 type union struct{ rows pass }
 
 // original returns the row that a row of a combined set came from. For other sets, it returns r.
@@ -39,10 +41,11 @@ func (*union) header(s *Split, i int) (string, image.Point) {
 // Close does nothing, because whoever opened the sets closes them.
 func (*union) Close() error { return nil }
 
-// batchesBySource is batches for the rows of a combined set. It returns the batches of each dataset in turn.
+// batchesBySource does the work of pass.batches for the rows of a combined set: it returns the indices of p in the order in which to read
+// them, in batches that may be read at the same time. It returns the batches of each dataset in turn.
 func (p pass) batchesBySource() (all [][]int) {
-	var sources []source
-	indicesOf := map[source][]int{}
+	var sources []source            // in the order of their first rows
+	indicesOf := map[source][]int{} // the indices in p of each source's rows
 	originals := make(pass, len(p))
 	for k, row := range p {
 		originals[k] = row.original()
@@ -53,8 +56,10 @@ func (p pass) batchesBySource() (all [][]int) {
 		indicesOf[from] = append(indicesOf[from], k)
 	}
 	for _, from := range sources {
-		for _, batch := range pass(pick(originals, indicesOf[from])).batches() {
-			all = append(all, pick(indicesOf[from], batch))
+		indices := indicesOf[from]
+		ofSource := pass(pick(originals, indices))
+		for _, batch := range ofSource.batches() {
+			all = append(all, pick(indices, batch)) // batch has indices in ofSource, which become indices in p.
 		}
 	}
 	return all

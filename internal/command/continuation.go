@@ -18,8 +18,8 @@ func repeatCommand(more ...string) watch.Continuation {
 	}
 }
 
-// commandLine returns a shell command that works from any folder. It drops --nats if the URL has a password, since the embedded
-// NATS server works too.
+// commandLine returns a shell command that works from any folder. It changes to folder, unless that is "", and runs args with the flags
+// in more. It drops --nats if the URL has a password, which must not be shown, since the embedded NATS server works too.
 func commandLine(folder string, args, more []string) string {
 	flagsEnd := slices.Index(args, "--")
 	if flagsEnd < 0 {
@@ -31,13 +31,14 @@ func commandLine(folder string, args, more []string) string {
 		words = []string{"cd", usertext.Quote(folder), "&&"}
 	}
 	for i := 0; i < len(args); i++ {
-		switch {
-		case args[i] == "--nats" && i+1 < len(args) && strings.Contains(args[i+1], "@"):
+		if args[i] == "--nats" && i+1 < len(args) && strings.Contains(args[i+1], "@") {
 			i++ // The URL is dropped too.
-		case strings.HasPrefix(args[i], "--nats=") && strings.Contains(args[i], "@"):
-		default:
-			words = append(words, usertext.Quote(args[i]))
+			continue
 		}
+		if strings.HasPrefix(args[i], "--nats=") && strings.Contains(args[i], "@") {
+			continue
+		}
+		words = append(words, usertext.Quote(args[i]))
 	}
 	return strings.Join(words, " ")
 }
@@ -48,9 +49,9 @@ func (o trainOptions) continuation(more ...string) watch.Continuation {
 		return watch.Continuation{Advice: "Kubernetes starts the pod again, which continues from the last checkpoint."}
 	}
 	c := repeatCommand(more...)
-	if o.Cluster != nil {
+	if o.Cluster != nil { // This process leads the tasks of a launcher.
 		c.Advice = "Other tasks may still train the run. If all have ended, start this command as before, with your launcher or on each machine:"
-	} else if o.InJob {
+	} else if o.InJob { // A scheduler or a launcher has started this process.
 		c.Advice = "Unless the job is requeued, start this command as before, with your launcher. It continues from the last checkpoint:"
 	}
 	return c
@@ -61,7 +62,7 @@ func (o trainOptions) resuming(out string) (more []string) {
 	if !slices.ContainsFunc(os.Args, func(arg string) bool { return arg == "--out" || strings.HasPrefix(arg, "--out=") }) {
 		more = []string{"--out", out}
 	}
-	if !o.Resume && !o.OnlyOwn {
+	if !o.Resume && !o.OnlyOwn { // With OnlyOwn, the command resumes its own run without the flag.
 		more = append(more, "--resume")
 	}
 	return more

@@ -31,7 +31,8 @@ type pacer struct {
 // pace starts a pacer. The pacer does nothing if the user has set GOGC, or if the process has not lowered the GC percentage.
 func pace() *pacer {
 	p := &pacer{percent: readMetric("/gc/gogc:percent")}
-	p.stopped = os.Getenv("GOGC") != "" || p.percent < 0 || p.percent >= defaultPercent
+	isLowered := 0 <= p.percent && p.percent < defaultPercent // A collector that is off has a negative percentage.
+	p.stopped = os.Getenv("GOGC") != "" || !isLowered
 	p.adjust()
 	return p
 }
@@ -45,9 +46,13 @@ func (p *pacer) adjust() {
 	}
 	if readMetric("/gc/gogc:percent") >= 0 { // otherwise bulk.Make has paused the collector
 		used := readMetric("/gc/heap/live:bytes") + readMetric("/gc/scan/stack:bytes") + readMetric("/gc/scan/globals:bytes")
-		debug.SetGCPercent(max(p.percent, leastGarbage/(max(used, leastHeap)/100)))
+		// A collection starts when the heap has grown by the percentage of used.
+		onePercent := max(used, leastHeap) / 100
+		debug.SetGCPercent(max(p.percent, leastGarbage/onePercent))
 	}
-	runtime.AddCleanup(new(*byte), (*pacer).adjust, p) // an object with a pointer shares its memory with no other
+	// The new object is garbage at once, so the next collection runs its cleanup. It holds a pointer, because a tiny object without one
+	// may share its memory with others, which would delay the cleanup.
+	runtime.AddCleanup(new(*byte), (*pacer).adjust, p)
 }
 
 // stop restores the process's own percentage.

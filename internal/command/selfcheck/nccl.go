@@ -11,9 +11,10 @@ import (
 )
 
 // nccl trains with --transport nccl on two workers. With at least four GPUs, each worker takes two, so that XLA's NCCL communicator
-// runs beside the worker's own.
+// runs beside the worker's own. The run must end with the same parameters as one of a single worker, and its logs must show that
+// NCCL was used. The text describes the result, or with errSkipped says why the check does not apply.
 func (c *checker) nccl(ctx context.Context) (string, error) {
-	if !engine.Has(c.Engine.Name, engine.NCCL) || devices.Accelerated() && devices.Visible() < 2 {
+	if !engine.Has(c.Engine.Name, engine.NCCL) || (devices.Accelerated() && devices.Visible() < 2) {
 		return "--transport nccl needs xla on two NVIDIA GPUs", errSkipped
 	}
 	what, flags := "a run on 2 workers with --transport nccl", []string{"--workers=2", "--transport=nccl"}
@@ -29,9 +30,10 @@ func (c *checker) nccl(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	// declined is the workers' reason for using a slower transport, and bandwidth their report on NCCL. Each is "" if it was not logged.
 	declined, bandwidth := logged(logs, event.SlowTransport), logged(logs, event.Bandwidth)
 	switch {
-	case declined != "" && !devices.Accelerated():
+	case declined != "" && !devices.Accelerated(): // Without a plugin for GPUs, that is no fault.
 		return "--transport nccl needs xla on two NVIDIA GPUs", errSkipped
 	case declined != "":
 		return "", errors.New(declined)
@@ -45,7 +47,7 @@ func (c *checker) nccl(ctx context.Context) (string, error) {
 }
 
 // repeatedStep returns the first failure of NCCL within a step that a worker has logged. The workers repeat such a step, so the hash
-// does not show it.
+// of the parameters does not show it.
 func repeatedStep(log []byte) error {
 	failure := logged(log, event.BrokenSums)
 	if failure == "" {

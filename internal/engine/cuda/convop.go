@@ -22,17 +22,20 @@ func (o *convOp) shape(b *builder) convShape {
 	}
 }
 
+// emit emits one call of cuDNN, which writes one of its three operands from the other two: y in the direction forward, x in backwardData,
+// and w in backwardWeights. In the backward directions, y and the operand that is written are gradients.
 func (o *convOp) emit(b *builder, direction int, x, w, y place) {
 	c := &convCall{shape: o.shape(b), direction: direction, layer: o.l.Name, x: x, w: w, y: y}
 	b.emit(command{conv: c}, x, w, y)
 }
 
+// forward emits the convolution, and then adds the bias to its output in place.
 func (o *convOp) forward(b *builder) {
 	y := b.allocateValue(o.y)
 	o.emit(b, forward, placeOf(o.x.buf), o.weights.place, placeOf(y))
 	if o.l.B != model.None {
-		rows := int64(b.rows) * int64(o.y.area())
-		b.launch(kernelFor("bias", o.y), kernels.Each(rows*int64(o.y.channels)), y, param(b, o.l.B), rows, int32(o.y.channels))
+		pixels := int64(b.rows) * int64(o.y.area())
+		b.launch(kernelFor("bias", o.y), kernels.Each(pixels*int64(o.y.channels)), y, param(b, o.l.B), pixels, int32(o.y.channels))
 	}
 }
 
@@ -56,12 +59,13 @@ func (o *convOp) backward(b *builder) {
 	b.addGradient(o.x, dx)
 }
 
-// biasGradient adds the sums of dy over rows and pixels to a bias's gradient.
+// biasGradient adds the sums of dy over rows and pixels to a bias's gradient. One kernel sums each slice of the pixels, and
+// a second adds up these partial sums.
 func (b *builder) biasGradient(bias model.Ref, y *value, dy *buffer) {
-	rows, c := b.rows*y.area(), y.channels
-	g := columnGeometry(rows, y, 1)
+	pixels, c := b.rows*y.area(), y.channels
+	g := columnGeometry(pixels, y, 1) // The pixels of all rows count as those of one image.
 	slices := g.Slices()
 	partial := b.temporary(floatBytes * int64(slices) * int64(c))
-	b.launch(kernelFor("bias_partial", y), g, partial, dy, int32(rows), int32(c))
+	b.launch(kernelFor("bias_partial", y), g, partial, dy, int32(pixels), int32(c))
 	b.launch("bias_reduce", kernels.Channels(c), grad(b, bias), partial, int32(slices), int32(c))
 }

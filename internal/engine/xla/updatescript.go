@@ -8,18 +8,23 @@ import (
 )
 
 // The GPUs wait while the host prepares an update, so a replica writes the update's program only once, as it does for the loss (script.go).
+//
+// The type update (update.go) is one step of the optimizer. While it writes its program, it declares each argument with a request: a function
+// that gives the invocation that argument's buffer. A later update with the same outline reuses the program, and only repeats the requests.
 
 // updateScript is the program of an update, with the requests that prepare its arguments.
 type updateScript struct {
 	program
-	requests []func(u *update) // each must read the step from its parameter alone
+	requests []func(u *update) // each must read whatever changes between steps from u, and not from a captured variable
 }
 
-// updateOutline is all that the program of an update may depend on, beside the replica's configuration.
+// updateOutline is all that the program of an update may depend on, beside the replica's configuration. It is the key of a map, so it
+// has no slices.
 type updateOutline struct {
-	active                engine.Part
-	hostReduced, averages bool
-	sums                  string // three letters for each sum: whether it is the proxies', has integers, and has floats
+	active      engine.Part
+	hostReduced bool   // the gradients come from reducedGradients, so the sums do not matter
+	averages    bool   // the update also keeps an average of the weights
+	sums        string // three letters for each sum: whether it is the proxies', has integers, and has floats, as in "nyn"
 }
 
 func (u *update) outline(active engine.Part) updateOutline {
@@ -53,6 +58,7 @@ func (u *update) prepare(active engine.Part) program {
 	}
 	u.script = &updateScript{}
 	u.script.program = u.program(u.writeProgram(active)...)
+	// An argument that was declared without recordArgument would be missing in later steps.
 	if unrecorded := len(u.arguments) - u.recorded; unrecorded != 0 {
 		u.err = errors.Join(u.err, fmt.Errorf("%d arguments of the update were not recorded", unrecorded))
 	}
@@ -62,7 +68,7 @@ func (u *update) prepare(active engine.Part) program {
 	return u.script.program
 }
 
-// recordArgument makes a request, and records it if the update is written for later steps too.
+// recordArgument calls request, which declares an argument. If prepare is writing a script, it also records the request for later steps.
 func (u *update) recordArgument(request func(u *update) tensor) tensor {
 	before := len(u.arguments)
 	x := request(u)

@@ -7,12 +7,14 @@ import (
 	"github.com/metrixml/metrix/internal/results/history"
 )
 
+// The map is a scatter plot of query images. It shows at most this many classes and images.
 const (
 	mapClasses = 100
 	mapImages  = 600
 )
 
 // queriesForMap returns the queries to show on the map: up to mapImages in all, with the same limit for every class.
+// Of a class above that limit, spread takes evenly spaced queries.
 func queriesForMap(classes []class) (queries []int32) {
 	count := func(perClass int) (n int) {
 		for _, c := range classes {
@@ -37,8 +39,10 @@ func (a *analyser) project() (placed []history.Placed) {
 	if len(queries) < 2 {
 		return nil
 	}
-	perplexity := min(30, max(5, 2*len(queries)/len(classes))) // reaches beyond a class, so that similar classes lie side by side
+	// The perplexity is twice the mean size of a class. It reaches beyond a class, so that similar classes lie side by side.
+	perplexity := min(30, max(5, 2*len(queries)/len(classes)))
 	points := tsne.Project(a.Rows.Select(queries).X, a.Rows.Dim, float64(perplexity))
+	// Each axis is scaled to [0, 1].
 	for axis := range 2 {
 		lo, hi := math.Inf(1), math.Inf(-1)
 		for _, p := range points {
@@ -49,7 +53,8 @@ func (a *analyser) project() (placed []history.Placed) {
 		}
 	}
 	for i, q := range queries {
-		placed = append(placed, history.Placed{Image: a.album.add(q, smallSide), X: points[i][0], Y: points[i][1], Wrong: a.Results[q].FirstHit > 1})
+		isWrong := a.Results[q].FirstHit > 1 // The nearest neighbour is of another class.
+		placed = append(placed, history.Placed{Image: a.album.add(q, smallSide), X: points[i][0], Y: points[i][1], Wrong: isWrong})
 	}
 	return placed
 }

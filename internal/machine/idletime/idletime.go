@@ -20,6 +20,7 @@ type Clock struct {
 // Now reads the times of this process.
 func Now() Clock { return read(os.DirFS("/"), time.Now()) }
 
+// read reads the times from /proc and /sys in the file system root.
 func read(root fs.FS, now time.Time) Clock {
 	c := Clock{at: now}
 	threads, _ := fs.Glob(root, "proc/self/task/*/schedstat") // the pattern is valid
@@ -37,7 +38,8 @@ func read(root fs.FS, now time.Time) Clock {
 	return c
 }
 
-// counter returns the number behind a key in a file of a container's cgroup, or 0.
+// counter returns the number behind a key in a file of a container's cgroup, or 0. It takes the number as nanoseconds, so the
+// caller must scale any other unit.
 func counter(root fs.FS, file, key string) time.Duration {
 	text, _ := fs.ReadFile(root, file) // each version of cgroups has only one of the files
 	for line := range strings.Lines(string(text)) {
@@ -48,6 +50,7 @@ func counter(root fs.FS, file, key string) time.Duration {
 	return 0
 }
 
+// count parses a number of nanoseconds.
 func count(text string) time.Duration {
 	n, _ := strconv.ParseUint(strings.TrimSpace(text), 10, 62) // an invalid number counts as 0
 	return time.Duration(n)
@@ -56,6 +59,7 @@ func count(text string) time.Duration {
 // Since returns how long the cores that the process may use were idle since an earlier reading, on average.
 func (c Clock) Since(earlier Clock) time.Duration { return c.since(earlier, runtime.GOMAXPROCS(0)) }
 
+// since subtracts from the elapsed time how long an average core was wanted, or how long the cgroup was throttled if that is longer.
 func (c Clock) since(earlier Clock, cores int) time.Duration {
 	wanted := max(0, c.wanted-earlier.wanted) / time.Duration(cores)
 	throttled := c.throttled - earlier.throttled

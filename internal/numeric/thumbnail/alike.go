@@ -11,24 +11,29 @@ const (
 )
 
 // profile is a thumbnail with the statistics that each comparison needs.
+//
+// Brightnesses are compared in a fine unit, of which a grey level has level (16). A thumbnail stores the brightness of a cell (luma) as a
+// number of steps above its least brightness, and step returns the size of its steps in the fine unit.
 type profile struct {
 	*Thumbnail
-	mean int64 // mean is the mean brightness above the least brightness, in 1/level of a grey level.
+	mean int64 // mean is the mean brightness above the least brightness, in the fine unit.
 	// patternLimit and colourLimit bound the sums of squared differences of brightness and of chroma.
 	patternLimit, colourLimit int64
 }
 
 func profileOf(t *Thumbnail) profile {
-	m := profile{Thumbnail: t}
+	p := profile{Thumbnail: t}
+	var steps int64
 	for _, value := range t.luma() {
-		m.mean += int64(value)
+		steps += int64(value)
 	}
-	m.mean = (m.mean*t.step() + cells/2) / cells // Adding half the divisor rounds to the nearest.
+	p.mean = (steps*t.step() + cells/2) / cells // Adding half the divisor rounds to the nearest.
 	// The limits are sums of squares, so the step and the percentage are squared too.
-	m.patternLimit = t.step() * t.step() * squaredContrast(t.luma()[:], side) * contrastPercent * contrastPercent / (100 * 100)
+	p.patternLimit = t.step() * t.step() * squaredContrast(t.luma()[:], side) * contrastPercent * contrastPercent / (100 * 100)
+	// The chroma has two planes, Cb and Cr, of colourCells each.
 	colour := squaredContrast(t.chroma()[:colourCells], side/2) + squaredContrast(t.chroma()[colourCells:], side/2)
-	m.colourLimit = max(2*colourCells*colourLeeway*colourLeeway, colour*contrastPercent*contrastPercent/(100*100))
-	return m
+	p.colourLimit = max(2*colourCells*colourLeeway*colourLeeway, colour*contrastPercent*contrastPercent/(100*100))
+	return p
 }
 
 // squaredContrast returns the square of the contrast of n x n cells, times their number.
@@ -40,11 +45,12 @@ func squaredContrast(plane []uint8, n int) (sum int64) {
 			sum += across*across + down*down
 		}
 	}
+	// The mean over the 2 n (n-1) pairs of neighbours is multiplied by the n^2 cells.
 	return sum * int64(n) / int64(2*(n-1))
 }
 
-// pattern returns the brightness of a cell less the mean.
-func (m *profile) pattern(cell int) int64 { return int64(m.luma()[cell])*m.step() - m.mean }
+// pattern returns the brightness of a cell less the mean, in the fine unit.
+func (p *profile) pattern(cell int) int64 { return int64(p.luma()[cell])*p.step() - p.mean }
 
 // alike reports whether two images are near-duplicates.
 func alike(a, b *profile) bool {

@@ -11,7 +11,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// addPublished gives the rows of one recipe file what its header says. set has the user's overrides. MatchPublished must follow.
+// addPublished gives the rows of one recipe file the published scores that the comment at its top cites (header.go), and the keys in
+// which they differ from the recipe. set has the user's overrides. Whether the scores are for a row's dataset is not yet known here, so
+// MatchPublished must be called once the row's job is prepared.
 func addPublished(rows []*report.Row, path string, set []string) {
 	h := readHeader(path)
 	if h.scores != nil && h.benchmark == "" {
@@ -25,12 +27,13 @@ func addPublished(rows []*report.Row, path string, set []string) {
 	}
 }
 
-// overridden returns the keys of some overrides, except those that say where a run computes or finds its data.
+// overridden returns the keys of some overrides, except the seed and those that say where a run computes or finds its data.
 func overridden(set []string) (keys []string) {
 	for _, setting := range set {
 		key, _, _ := strings.Cut(setting, "=")
 		key = strings.TrimSpace(key)
-		if !strings.HasPrefix(key, "engine.") && !slices.Contains([]string{"workers", "seed", "data.path", "data.layout"}, key) {
+		isIgnored := strings.HasPrefix(key, "engine.") || slices.Contains([]string{"workers", "seed", "data.path", "data.layout"}, key)
+		if !isIgnored {
 			keys = append(keys, key)
 		}
 	}
@@ -53,16 +56,18 @@ func MatchPublished(row *report.Row, j *job.Job) {
 	row.Published = nil
 }
 
-// testsOnBenchmark reports whether a row's scores can stand beside those of a benchmark. A row of a built-in table gets the benefit of
-// the doubt: if its dataset is not available here, and on a copy of the benchmark with other counts, about which the row warns.
+// testsOnBenchmark reports whether a row's scores can stand beside those of a benchmark. They can if the dataset has its own split,
+// with the benchmark's counts of images and classes. A row of a built-in table (OfTable) gets the benefit of the doubt in two more cases:
+// its dataset is not available here, or it is a copy of the benchmark with other counts, about which the row warns.
 func testsOnBenchmark(row *report.Row, j *job.Job, benchmark dataset.Published) bool {
-	if j.Split == nil {
+	if j.Split == nil { // The dataset is not available here.
 		return row.OfTable
 	}
 	if !j.Split.Given { // metrix has drawn the split, and not the dataset's authors.
 		return false
 	}
 	set, _ := j.Split.Source()
-	isCopy := set.Layout == benchmark.Layout || set.Layout == dataset.LayoutPack && set.IsBenchmark()
-	return len(benchmark.Differences(set)) == 0 || row.OfTable && isCopy
+	isCopy := set.Layout == benchmark.Layout || (set.Layout == dataset.LayoutPack && set.IsBenchmark())
+	hasSameCounts := len(benchmark.Differences(set)) == 0
+	return hasSameCounts || (row.OfTable && isCopy)
 }
