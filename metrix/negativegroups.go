@@ -32,7 +32,8 @@ func (b Batch) checkGroups(f *Form) error {
 	return nil
 }
 
-// groupNegatives lists the columns of each group, once the candidates are sorted. It lists nothing for a single group.
+// groupNegatives lists the columns of each group, as runs of adjacent columns. It lists nothing for a single group.
+// The candidates must have been sorted: e.order gives the candidate in each column of the similarities.
 func (e *evaluation) groupNegatives(labels []int32) {
 	groupOf, groups := classorder.Groups(labels, e.form.GroupClasses)
 	if groups == 1 {
@@ -53,9 +54,10 @@ func (e *evaluation) groupNegatives(labels []int32) {
 	}
 }
 
-// groupedTerm is the mean of cleanTerm over the groups, each with all of the anchor's positives.
+// groupedTerm is the mean of cleanTerm over the groups, each with all of the anchor's positives. cleanTerm is the loss l of one anchor
+// without mixup, and v has the columns of that anchor's positives and negatives.
 func (e *worker) groupedTerm(v view) (value float64) {
-	// The columns of the anchor's own class are cut out of each group's runs.
+	// The columns of the anchor's own class are cut out of each group's runs. addSpan skips what is empty.
 	own := v.layoutClass
 	for _, columns := range e.groupColumns {
 		negatives := e.groupNegativeRuns[:0]
@@ -63,7 +65,7 @@ func (e *worker) groupedTerm(v view) (value float64) {
 			negatives = addSpan(negatives, run.lo, min(run.hi, own.lo))
 			negatives = addSpan(negatives, max(run.lo, own.hi), run.hi)
 		}
-		e.groupNegativeRuns = negatives
+		e.groupNegativeRuns = negatives // The buffer is kept for the next group.
 		v.negatives = negatives
 		value += e.cleanTerm(v, 1/float64(len(e.groupColumns)))
 	}

@@ -19,6 +19,7 @@ func ParseStored(file string, src []byte) (*Recipe, error) {
 	if err != nil {
 		return nil, err
 	}
+	// stack decodes the file without applying any rule. anyNames accepts the names that this program has not registered.
 	s, err := input{}.stack([]layer{{file: file, root: root, anyNames: true}})
 	if err != nil {
 		return nil, err
@@ -26,13 +27,16 @@ func ParseStored(file string, src []byte) (*Recipe, error) {
 	if !s.baseHasAllKeys {
 		return Parse(file, src, nil)
 	}
-	if err := s.migrate(false); err != nil {
+	// migrate completes the recipe of an earlier release.
+	const isRun = false // The recipe is only read.
+	if err := s.migrate(isRun); err != nil {
 		return nil, err
 	}
 	return s.Recipe, nil
 }
 
-// namesRegistered reports whether the decoder checks a key against what the program has registered. Validate checks the losses.
+// namesRegistered reports whether the value of a key names something that a program registers. For ParseStored, the decoder does not
+// check these keys. The losses are not listed, since only Validate checks their names.
 func namesRegistered(key string) bool {
 	return slices.Contains([]string{"data.layout", "model.arch", "batch.sampler", "optimizer.name"}, key)
 }

@@ -4,8 +4,8 @@ import "time"
 
 // rate measures images per second over the last steps.
 type rate struct {
-	times  []time.Time
-	images []int
+	times  []time.Time // when each step ended, the oldest first
+	images []int       // images of each step
 }
 
 // rateWindow is the number of steps a rate looks back.
@@ -35,6 +35,7 @@ func (r *rate) fasterThan(step time.Duration) bool {
 	return n == rateWindow && r.times[n-1].Sub(r.times[0]) < time.Duration(n-1)*step
 }
 
+// perSecond returns the rate, or 0 before the second step. The first step only marks the start, so its images do not count.
 func (r *rate) perSecond() float64 {
 	n := len(r.times)
 	if n < 2 {

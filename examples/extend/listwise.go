@@ -21,6 +21,9 @@ func weightedCircle() metrix.Row {
 }
 
 // circleOfAnchor returns the loss of one anchor, with scale g and margin m. That function writes the derivative into n.DS.
+// n.S has the anchor's similarities s, and n.Y their labels y: 1 for a positive, 0 for a negative, and in between for a mix.
+//
+//	loss = log(1 + SUM y asPositive(s) * SUM (1 - y) asNegative(s))
 func circleOfAnchor(g, m float64) func(metrix.Neighbors) (float64, int) {
 	asPositive := func(s float64) float64 { return math.Exp(-g * (1 + m - s) * (s - 1 + m)) }
 	asNegative := func(s float64) float64 { return math.Exp(g * max(s+m, 0) * (s - m)) }
@@ -35,6 +38,7 @@ func circleOfAnchor(g, m float64) func(metrix.Neighbors) (float64, int) {
 		}
 		for i := range n.DS {
 			s := n.S[i]
+			// The exponent of asPositive has the derivative 2g(s - 1). That of asNegative has 2gs above -m, and 0 below.
 			slope := negatives * float64(n.Y[i]) * asPositive(s) * 2 * g * (s - 1)
 			if s > -m {
 				slope += positives * float64(1-n.Y[i]) * asNegative(s) * 2 * g * s

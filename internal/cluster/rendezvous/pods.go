@@ -11,27 +11,32 @@ func InKubernetes(getenv func(string) string) bool { return getenv("KUBERNETES_S
 
 // isKubeflowPod reports whether the process has the settings that Kubeflow means for torchrun, but was started without it.
 func (e *environment) isKubeflowPod() bool {
-	return e.getenv("PET_NNODES") != "" && e.getenv("TORCHELASTIC_RUN_ID")+e.getenv("LOCAL_RANK") == ""
+	underTorchrun := e.getenv("TORCHELASTIC_RUN_ID") != "" || e.getenv("LOCAL_RANK") != ""
+	return e.getenv("PET_NNODES") != "" && !underTorchrun
 }
 
-// kubeflow makes each pod one task with all its GPUs. A PyTorchJob's WORLD_SIZE counts the processes that torchrun would start.
+// kubeflow fills in the job of a Kubeflow pod. Each pod is one task with all its GPUs, so the size is the number of nodes, PET_NNODES.
+// WORLD_SIZE would not do, since it counts the processes that torchrun would start.
 // A PyTorchJob is elastic if it has a range of nodes, or if it has no Master, so that its pods get no rank.
 func (e *environment) kubeflow(j *Job) {
 	j.Launcher = Kubeflow
 	j.Requeues = true
 	nodes := e.getenv("PET_NNODES")
-	if strings.Contains(nodes, ":") || nodes != "1" && e.getenv("PET_NODE_RANK") == "" {
+	hasRange := strings.Contains(nodes, ":")
+	lacksMaster := nodes != "1" && e.getenv("PET_NODE_RANK") == ""
+	if hasRange || lacksMaster {
 		j.ID = e.id(Kubeflow, "PET_RDZV_ID", "PET_RDZV_ENDPOINT")
 		j.Elastic = true
 		j.Least, _ = e.nodeRange()
-		j.Follows = !strings.Contains(nodes, ":") && j.Least > 1 && e.podNumber(*j) > 0
+		// A pod that Follows begins no run while it sees no other pod. With a fixed number of pods, all but the first follow.
+		j.Follows = !hasRange && j.Least > 1 && e.podNumber(*j) > 0
 		return
 	}
 	j.ID = e.id(Kubeflow, "PET_MASTER_PORT")
 	j.Size = e.number("PET_NNODES", 1)
 	j.Rank = e.number("PET_NODE_RANK", 0)
 	j.OneNode = j.Size == 1
-	j.Queued = j.Size > 1
+	j.Queued = j.Size > 1 // Some of the pods may stay pending for long.
 	j.Follows = j.Rank > 0
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // Supervisor serves the progress of a process that starts workers, at its first worker's address, whenever that worker does not run.
-// So a pod has one port, and a series also while it reads its dataset.
+// So a pod needs only one port, and Prometheus gets its metrics also while it reads its dataset.
 //
 // The Supervisor does not use the process's meter provider, because the metrics of a coordinator in this process would be mistaken
 // for the control plane's.
@@ -22,7 +22,7 @@ type Supervisor struct {
 	routes  *http.ServeMux // without probes, which are about the worker
 
 	mu     sync.Mutex
-	pauses int
+	pauses int     // number of calls of Pause that have not been resumed; Close adds one for good
 	server *Server // nil during a pause, or if the address cannot be used
 }
 
@@ -34,7 +34,7 @@ func Supervise(ctx context.Context, address, id string) (*Supervisor, error) {
 	}
 	s := &Supervisor{address: address, meters: meters, routes: http.NewServeMux()}
 	s.routes.Handle("/metrics", metrics)
-	s.addPauses(0)
+	s.addPauses(0) // There is no pause, so this starts the server.
 	return s, nil
 }
 

@@ -9,10 +9,14 @@ import (
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
-// checkTable calls Update.check, and also warns, once, if most rows are about to lose their labels.
+// checkTable refuses a new table that must not replace the old index (Update.check). It also warns, once, if most rows are about to
+// lose their labels.
 func (w *indexing) checkTable(t *vectors.Table) error {
-	if err := w.update.check(w.target.Address, t); err != nil || !w.update.hasOld() || w.warnedOfLabels {
+	if err := w.update.check(w.target.Address, t); err != nil {
 		return err
+	}
+	if !w.update.hasOld() || w.warnedOfLabels {
+		return nil
 	}
 	if text := lostLabels(w.update.Old, t); text != "" {
 		w.warnedOfLabels = true
@@ -30,8 +34,8 @@ func lostLabels(old, now *vectors.Table) string {
 		return ""
 	}
 	lost, example := 0, ""
-	holders := map[string]int{} // holders counts the lost labels that each column has.
-	for i, row := range vectors.Match(old, now) {
+	holders := map[string]int{}                   // holders counts the lost labels that each column has.
+	for i, row := range vectors.Match(old, now) { // Row i of old has become row of now, or is gone if row is -1.
 		if row < 0 || old.Labels[i] == "" || now.Labels[row] != "" {
 			continue
 		}

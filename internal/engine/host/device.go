@@ -24,17 +24,21 @@ func (d *DeviceSums) Begin(b *engine.Blocks) {
 
 // Reduce implements engine.Replica.Reduce: it sums a part of Blocks.Sums over all workers, by calling sum, which is nil for a worker
 // without peers. download copies the sums of a stage to the host, and is called at most once per stage and step.
+//
+// Blocks.Sums has, in this order, the backbone, the head, the proxies, and sums that are no gradients. A part lies either within the
+// backbone or after it. The package's function Reduce does the summing, once the host has this worker's sums of the part.
 func (d *DeviceSums) Reduce(b *engine.Blocks, t *engine.Training, part engine.Part, sum func(engine.Summands) error, download func(s model.Stage, dst []int64) error) error {
 	if part.Lo < b.Proxies.Hi { // the part has gradients, not only statistics and the caller's sums
+		// The host needs the gradients to send them to peers, to update the weights itself, or to clip them by their norm.
 		d.Alone = sum == nil && Moves(t) && t.ClipNorm == 0
 	}
-	if d.Alone {
+	if d.Alone { // The backbone and the head are left out.
 		part.Lo = max(part.Lo, b.Proxies.Lo)
 	}
 	if part.Lo >= part.Hi {
 		return nil
 	}
-	if part.Lo >= b.Backbone.Hi {
+	if part.Lo >= b.Backbone.Hi { // Blocks.Exact has the sums after the backbone, but the head's must first come from the device.
 		if part.Lo < b.Head.Hi {
 			if err := d.downloadOnce(model.Head, b.ExactOf(b.Head), download); err != nil {
 				return err

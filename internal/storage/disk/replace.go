@@ -10,6 +10,7 @@ import (
 )
 
 // passesOnPermissions reports whether there is a file at a path whose permissions its replacement should have.
+// A stranger's file passes none on: it lies in a shared folder such as /tmp, and belongs to neither this user nor root.
 func passesOnPermissions(path string) bool {
 	info, err := os.Lstat(path)
 	return err == nil && info.Mode().IsRegular() && !owner.Stranger(path)
@@ -27,7 +28,8 @@ func modeInPlaceOf(path string) fs.FileMode {
 	return 0o600 | readers | writers
 }
 
-// Replace renames a file over another, which readers may have open. Links and permissions are treated as by Write.
+// Replace renames a file over another, which readers may have open. As with Write, the new file inherits the permissions of the
+// old one. A link is replaced and not followed, and the new file is then no more readable than the link's target.
 func Replace(from, to string) error {
 	f, err := os.Open(from)
 	if err != nil {

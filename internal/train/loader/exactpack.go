@@ -64,7 +64,8 @@ func PackBytes(set *dataset.Set) (bytes int64) {
 	return bytes
 }
 
-// remedy returns the advice that is appended to the warning that GPUs wait for images.
+// remedy returns the advice that is appended to the warning that GPUs wait for images. "Fewer" refers to the cores of
+// which that warning speaks. s.Pack is nil if there is no pack to recommend.
 func (s *Source) remedy() string {
 	if s.Pack == nil {
 		return ""

@@ -19,17 +19,24 @@ func (f *fineTuning) inherits() bool { return f.Plan != nil && f.Plan.Inherited 
 func (f *fineTuning) openParent(ctx context.Context) (*trained.Network, error) {
 	r := f.Recipe
 	parent, err := trained.Open(ctx, r.Model.Pretrained, nil)
-	if err != nil || parent.Published || len(trained.Compare(r, parent.Recipe).Embedding) > 0 {
+	if err != nil {
 		return nil, err
+	}
+	if parent.Published || len(trained.Compare(r, parent.Recipe).Embedding) > 0 {
+		return nil, nil
 	}
 	return parent, nil
 }
 
 // keepParent lets step 0 stand for the model that the earlier run has delivered, if this run continues it. A later step replaces it only
 // if it leads by a standard error. The model keeps its threshold, unless that is for another prediction rule.
+//
+// keepParent is called after each evaluation e. The run may have begun from the earlier run's model before its refit, and step 0 has
+// then scored that one. The delivered model is therefore loaded separately, and replaces the initial model in the checkpoints.
 func (f *fineTuning) keepParent(ctx context.Context, g *method.Group, e *scoring.Evaluation, _ method.Embedded) (keepsThreshold bool, err error) {
-	sameImages := f.inherits() || f.FromEarlierHead
-	if g.Step > 0 || !sameImages {
+	// FromEarlierHead says that the run has taken its head from before the earlier run's refit.
+	continuesParent := f.inherits() || f.FromEarlierHead
+	if g.Step > 0 || !continuesParent {
 		return false, nil
 	}
 	parent, err := f.openParent(ctx)
@@ -40,14 +47,16 @@ func (f *fineTuning) keepParent(ctx context.Context, g *method.Group, e *scoring
 	if err != nil {
 		return false, err
 	}
+	// BeginRun loads the delivered model into copies, so the weights that train stay as they are.
 	whole := f.Whole(now)
 	params, buffers := bulk.Clone(whole.Params), slices.Clone(whole.Buffers)
 	loaded, err := trained.BeginRun(f.Recipe, f.Recipe.Model, whole.Network, params, buffers, "")
 	if err != nil {
 		return false, err
 	}
-	e.Margin = scoring.ScoresOf(e.Compared()).Margin()
-	f.Checkpoints.ReplaceInitial(loaded.From.Manifest, append(weights.Tensors(whole.Network, params, buffers), loaded.Heads...), loaded.From.Record)
+	e.Margin = scoring.ScoresOf(e.Compared()).Margin() // the lead that a later step needs
+	tensors := append(weights.Tensors(whole.Network, params, buffers), loaded.Heads...)
+	f.Checkpoints.ReplaceInitial(loaded.From.Manifest, tensors, loaded.From.Record)
 	if parent.Recipe.Eval.Prediction != f.Recipe.Eval.Prediction {
 		return false, nil
 	}
