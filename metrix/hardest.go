@@ -2,6 +2,10 @@ package metrix
 
 import "slices"
 
+// This file chooses the hardest negatives of an anchor for mixup. A set of columns is a list of runs, each a span [lo, hi). The
+// receiver worker is one goroutine's state, and its scratch has the buffers that it reuses from anchor to anchor. A view has one
+// anchor's row of similarities, h, and its negatives N(a).
+
 // hit is a negative with its similarity to the anchor.
 type hit struct {
 	similarity float32
@@ -19,9 +23,11 @@ func easier(a, b hit) bool {
 }
 
 // mixedNegatives returns the negatives that the anchor is mixed with, as runs of positions: the members of N(a) that are among
-// the anchor's partners, or the Mix.Hardest most similar of them. The choice is not differentiated.
+// the anchor's partners, or the Mix.Hardest most similar of them. The choice is not differentiated. The result lies in
+// the scratch, and is valid until the next call.
 func (e *worker) mixedNegatives(v view) []span {
-	e.mixable = common(e.mixable[:0], e.partnersOf(&e.scratch, v.layoutClass), v.negatives)
+	partners := e.partnersOf(&e.scratch, v.layoutClass)
+	e.mixable = common(e.mixable[:0], partners, v.negatives)
 	negatives := e.mixable
 	k := e.mix.Hardest
 	if k <= 0 || k >= total(negatives) {
@@ -30,17 +36,19 @@ func (e *worker) mixedNegatives(v view) []span {
 	e.hardest = e.hardest[:0]
 	for _, n := range negatives {
 		for j := n.lo; j < n.hi; j++ {
-			index := j // memory rows are numbered after the rows of the batch
+			// e.order has the index in the batch of each column. The columns of the cross-batch memory follow, and keep their numbers.
+			index := j
 			if j < len(e.order) {
 				index = e.order[j]
 			}
-			e.keep(hit{v.h[j], j, index}, k)
+			e.keep(hit{similarity: v.h[j], position: j, index: index}, k)
 		}
 	}
 	return e.hardestRuns()
 }
 
-// keep inserts x into sc.hardest, the sorted list of the k hardest negatives so far, if it belongs there. It is meant for small k.
+// keep inserts x into sc.hardest, if it belongs there. That list has the k hardest negatives so far, the hardest first. A full
+// list loses its last entry. keep is meant for small k.
 func (sc *scratch) keep(x hit, k int) {
 	at := len(sc.hardest)
 	for at > 0 && easier(sc.hardest[at-1], x) {

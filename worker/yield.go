@@ -12,6 +12,9 @@ import (
 
 // findWriter has the other ranks probe the output folder while rank 0 seeks a writer. All ranks below the first rank that can write
 // then leave, and join again behind it. Training continues until the coordinator answers, whose log may be on the same full disk.
+//
+// Every rank calls it with the votes of a boundary, by rank. Rank 0 votes seeksWriter, and a rank whose probe has succeeded votes
+// canWrite at a later boundary.
 func (t *trainer) findWriter(generationCtx context.Context, g *generation, votes []vote) {
 	isSeeking := votes[0].says(seeksWriter)
 	if g.Rank != 0 {
@@ -19,10 +22,15 @@ func (t *trainer) findWriter(generationCtx context.Context, g *generation, votes
 		return
 	}
 	successor := firstToSay(votes, canWrite)
-	if !isSeeking || successor < 0 || !t.out.box.Offer(time.Now()) {
+	if !isSeeking || successor < 0 {
+		return
+	}
+	// The outbox declines the first offer and tries to write again, since an outage of the whole store may just be over.
+	if yields := t.out.box.Offer(time.Now()); !yields {
 		return
 	}
 	reason := t.out.fault + "; another worker takes over"
+	// The requests are sent in the background. Rank 0 is taken out last, since it sends them.
 	t.out.notes.add("request for another rank 0", func(ctx context.Context) error {
 		if generationCtx.Err() != nil {
 			return nil
@@ -65,7 +73,7 @@ func (p *writeProbe) keepUp(wanted bool, interval time.Duration, write func() er
 func (p *writeProbe) running() bool   { return p.done != nil && !isClosed(p.done) }
 func (p *writeProbe) succeeded() bool { return p.wrote.Load() }
 
-// await waits for the last attempt, unless that hangs.
+// await waits for the last attempt, but no longer than handInTime, since it may hang.
 func (p *writeProbe) await() {
 	select {
 	case <-p.done:

@@ -42,24 +42,30 @@ func sinc(x float64) float64 {
 	return math.Sin(x) / x
 }
 
-// setPillow is Set with Pillow's weights for the filter f. It computes the results [lo, hi) of resizing from size to full pixels.
+// setPillow is Set with Pillow's weights for the filter f. It computes the results [lo, hi) of resizing a line from size to full
+// pixels. A result is a pixel of the resized line: result lo+i is the sum of t.N source pixels from t.First[i] on, times the weights
+// t.of(i). These are in fixed point, with WeightOne for 1.
+//
 // Here and in cubic, the conversions to float64 forbid fused multiply-add, so that all machines get the same bits.
 func (t *Taps) setPillow(f *filter, size, full, lo, hi int) {
-	scale := float64(size) / float64(max(full, 1))
-	wide := max(scale, 1)
-	support := float64(f.reach * wide)
+	scale := float64(size) / float64(max(full, 1)) // source pixels for each result
+	widening := max(scale, 1)                      // When shrinking, the filter is widened to cover all source pixels.
+	support := float64(f.reach * widening)
+	// A result outside the resized line repeats the nearest one inside.
 	inside := func(i int) int { return min(max(i, 0), full-1) }
 	t.allocate(lo, hi, func(i int) (from, to int) { return reach(size, inside(i), scale, support) })
 	clear(t.W)
 	for i := range t.First {
 		centre := float64((float64(inside(lo+i)) + 0.5) * scale)
-		from, to := reach(size, inside(lo+i), scale, support)
+		from, to := reach(size, inside(lo+i), scale, support) // the source pixels under the filter
+		// The t.N pixels must lie within the source, so near its end they begin before from, with weights of 0.
 		t.First[i] = int32(min(from, size-t.N))
 		sum, weights := 0.0, t.of(i)[from-int(t.First[i]):]
 		for x := range to - from {
-			t.exact[x] = f.weight(float64((float64(from+x) - centre + 0.5) * float64(1/wide)))
+			t.exact[x] = f.weight(float64((float64(from+x) - centre + 0.5) * float64(1/widening)))
 			sum += t.exact[x]
 		}
+		// The weights are scaled to the sum WeightOne, and rounded half away from zero.
 		for x := range to - from {
 			w := float64(float64(t.exact[x]/sum) * WeightOne)
 			weights[x] = int32(w + math.Copysign(0.5, w))

@@ -26,7 +26,8 @@ func (im setImage) isGone() bool {
 	return err != nil && !errors.Is(err, fs.ErrPermission)
 }
 
-// noteExisting records which images have files at the start. A table may also name files that do not exist.
+// noteExisting records which images have files at the start. A table may also name files that do not exist. Nothing is recorded
+// for shards and packs, whose images have no files of their own.
 func (w *indexing) noteExisting(ctx context.Context) error {
 	if w.scans != nil || w.set.Layout == dataset.LayoutPack {
 		return nil
@@ -34,9 +35,12 @@ func (w *indexing) noteExisting(ctx context.Context) error {
 	return parallel.Each(ctx, statWorkers, len(w.images), func(i int) error {
 		im := &w.images[i]
 		im.existedAtStart = !im.isGone()
-		if !im.existedAtStart && hasLabelsInPaths(w.set.Layout) { // The file was listed, so it has vanished already, unless it is a dangling link.
+		// If the labels are in the paths, the file was found by listing its folder. So it did exist and has vanished already, unless
+		// it is a dangling link, which Lstat still finds.
+		if !im.existedAtStart && hasLabelsInPaths(w.set.Layout) {
 			_, err := os.Lstat(im.split.File(im.at))
-			im.existedAtStart = err != nil
+			isDanglingLink := err == nil
+			im.existedAtStart = !isDanglingLink
 		}
 		return nil
 	})
@@ -54,7 +58,8 @@ func (w *indexing) checkVanished(i int) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	maps.Copy(w.vanished, gone)
-	// The image counts as deleted if few files have vanished, both among its neighbours and in the whole task.
+	// The image counts as deleted if few files have vanished, both among its neighbours and in the whole task. Few is a tenth
+	// of the neighbours, but from 2 to maxFaults; and a hundredth of all images, but at least maxFaults.
 	allowedNearby := max(2, min(maxFaults, len(near)/10))
 	allowedInTask := max(maxFaults, len(w.images)/100)
 	if len(gone) <= allowedNearby && len(w.vanished) <= allowedInTask {

@@ -11,13 +11,13 @@ import (
 func ValuesOf(cell string) []string {
 	const maxBytesOfOtherArrays = 256 // limit for an array that does not begin with a string
 	var elements []json.RawMessage
-	mayBeArray := strings.HasPrefix(cell, `["`) || strings.HasPrefix(cell, "[") && len(cell) <= maxBytesOfOtherArrays
+	mayBeArray := strings.HasPrefix(cell, `["`) || (strings.HasPrefix(cell, "[") && len(cell) <= maxBytesOfOtherArrays)
 	if !mayBeArray || json.Unmarshal([]byte(cell), &elements) != nil || len(elements) == 0 {
 		return nil
 	}
 	values := make([]string, len(elements))
 	for i, element := range elements {
-		if json.Unmarshal(element, &values[i]) != nil {
+		if json.Unmarshal(element, &values[i]) != nil { // An element that is not a string keeps its JSON text.
 			values[i] = string(element)
 		}
 	}
@@ -33,8 +33,8 @@ func longestValue(cell string) int {
 	return len(slices.MaxFunc(values, func(a, b string) int { return len(a) - len(b) }))
 }
 
-// MaxCell is the size in bytes of the largest cell that an index stores. Every hit carries its cells, and longer cells are usually
-// embeddings or images.
+// MaxCell is the size in bytes of the largest cell that an index stores. For a cell with several values, it limits each value.
+// Every hit of a search carries its cells, and longer cells are usually embeddings or images.
 const MaxCell = 4096
 
 // DropLongColumns removes the columns that have a cell above MaxCell, and returns their names.

@@ -7,7 +7,7 @@ import "math"
 //
 //	-2/sqrt(c) arsinh( sqrt(x) )
 //
-// In this form, single precision is accurate to its last digits.
+// In this form, single precision is accurate to its last digits. The result writes this function of the similarities t.s.
 func minusPoincareDistance(c, r float64) similarityMap {
 	root := math.Sqrt(c)
 	// q is kept below 1, where the distance would be infinite.
@@ -19,9 +19,11 @@ func minusPoincareDistance(c, r float64) similarityMap {
 		// Rows that nearly coincide get the distance 0 and no gradient, since the root has no derivative there.
 		apart := t.compare("GE", oneMinusS, t.constant(oneMinusS, coincident/2))
 		x := t.scale(t.do("select", apart, oneMinusS, one), stretch)
+		// arsinh(v) is log(v + w), which is written as log(1 + v + x/(w + 1)) to stay accurate for small x.
 		v, w := t.do("sqrt", x), t.do("sqrt", t.do("add", x, one))
 		y := t.scale(t.do("log_plus_one", t.do("add", v, t.do("divide", x, t.do("add", w, one)))), -2/root)
 		return t.do("select", apart, y, zero), func(d tensor) tensor {
+			// The derivative with respect to s is stretch / (sqrt(c) v w).
 			slope := t.do("divide", t.constant(x, stretch/root), t.do("multiply", v, w))
 			return t.do("multiply", d, t.do("select", apart, slope, zero))
 		}
@@ -32,10 +34,10 @@ func minusPoincareDistance(c, r float64) similarityMap {
 func mapSimilarities(f similarityMap, inner form) form {
 	return form{
 		formula: func(t terms, factors [2]tensor) (tensor, backwardFunc) {
-			s, toTerms := f(t)
-			t.s = s
-			y, toS := inner.formula(t, factors)
-			return y, func(d tensor) tensor { return toTerms(toS(d)) }
+			mapped, backwardOfMap := f(t)
+			t.s = mapped
+			y, backwardOfInner := inner.formula(t, factors)
+			return y, func(d tensor) tensor { return backwardOfMap(backwardOfInner(d)) }
 		},
 		nonZeroTerms: func(t terms) (positive, negative tensor) {
 			t.s, _ = f(t)

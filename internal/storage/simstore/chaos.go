@@ -15,10 +15,12 @@ func AnyService(seed uint64) Service {
 }
 
 // Disturb injects faults as clients make requests, with a probability of 1 in odds(request), until calm is called. It sets
-// Store.Delay. A client is killed, or is frozen or has another fault for up to longest. Or the whole store has that fault.
+// Store.Delay, which is called for every request, but delays none. A fault either kills the client, or freezes it, or is one of the
+// other kinds, for that client or for the whole store. Apart from a kill, it lasts for up to longest.
 func (s *Store) Disturb(trace *Trace, seed uint64, longest time.Duration, odds func(Request) int) (calm func()) {
 	var mu sync.Mutex
-	dice, calmed := random.Of(seed, 0, 1), false
+	dice := random.Of(seed, 0, 1)
+	calmed := false
 	s.Delay = func(r Request) time.Duration {
 		mu.Lock()
 		defer mu.Unlock()
@@ -28,7 +30,7 @@ func (s *Store) Disturb(trace *Trace, seed uint64, longest time.Duration, odds f
 		// Any kind of fault but Frozen is drawn here, since Frozen is the last kind.
 		fault := Fault(dice.IntN(int(Frozen)))
 		d := time.Duration(dice.Float64() * float64(longest))
-		victim, fail := r.Client, r.from.Fail
+		victim, fail := r.Client, r.from.Fail // r.Client is the name of the client r.from.
 		// Of ten faults, two kill the client, one hits the whole store, two hit only the client, and five freeze the client.
 		switch dice.IntN(10) {
 		case 0, 1:
@@ -37,7 +39,7 @@ func (s *Store) Disturb(trace *Trace, seed uint64, longest time.Duration, odds f
 			return 0
 		case 2:
 			victim, fail = "the store", s.Fail
-		case 3, 4:
+		case 3, 4: // The drawn fault hits the client, as set above.
 		default:
 			fault = Frozen
 		}

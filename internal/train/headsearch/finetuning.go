@@ -42,18 +42,19 @@ func Whiten(ctx context.Context, x []float32, labels []int32, dim int) (Head, er
 		return nil, err
 	}
 	h := spread.whitening(fixedShrinkage)
-	mean := slices.Clone(h[dim*dim:]) // the whitened mean, with the opposite sign
-	clear(h[dim*dim:])
+	matrix, bias := h[:dim*dim], h[dim*dim:] // A Head maps x to matrix x + bias. Both are views of h.
+	mean := slices.Clone(bias)               // the whitened mean, with the opposite sign
+	clear(bias)
 	squaredLength := dot(mean, mean)
 	if squaredLength == 0 {
 		return h, nil
 	}
 	// Each column of the matrix loses its component along the whitened mean.
-	columns := transpose(h[:dim*dim], dim)
+	columns := transpose(matrix, dim)
 	for j := range dim {
-		along := dot(mean, columns[j*dim:]) / squaredLength
+		along := dot(mean, columns[j*dim:]) / squaredLength // dot reads only as many values as mean has.
 		for i, m := range mean {
-			h[i*dim+j] -= float32(along * float64(m))
+			matrix[i*dim+j] -= float32(along * float64(m))
 		}
 	}
 	return h, nil
