@@ -9,6 +9,7 @@ import (
 
 // A stage is what a run is doing, such as training or evaluating. A phase, in this file and in package progress, is a piece of work
 // whose progress is counted, such as hashing images. The type phases is about something else: the timed parts of a training step.
+// Package progress is imported under the name phase.
 
 // showPhases returns a function that reports the progress of long phases to the log and to the coordinator.
 func (t *trainer) showPhases() func(phase.Status) {
@@ -17,11 +18,11 @@ func (t *trainer) showPhases() func(phase.Status) {
 		log(s)
 		t.activity.phase = s
 		switch {
-		case s.Stage != "" && s.Total == 0:
+		case s.Stage != "" && s.Total == 0: // The status counts nothing, and only announces a new stage.
 			t.enter(s.Stage)
-		case s.Finished() || s.Elapsed < time.Second:
+		case s.Finished() || s.Elapsed < time.Second: // The heartbeats carry no description of the phase.
 			t.report()
-		default:
+		default: // The heartbeats describe the phase, until the next report.
 			t.tell(s.String())
 		}
 	}
@@ -38,26 +39,30 @@ func (t *trainer) beginWriting(what string, total int) (add func(n int)) {
 	return t.beginPhaseOf(phase.Writing, what, total)
 }
 
+// beginPhaseOf is beginPhase for a phase of the given stage. An empty stage means the current one.
 func (t *trainer) beginPhaseOf(stage, what string, total int) (add func(n int)) {
 	show := t.showPhases()
-	return phase.Begin(phase.With(context.Background(), func(s phase.Status) {
+	onProgress := func(s phase.Status) {
 		s.Stage = stage
-		t.progress.done.Add(1)
+		t.progress.done.Add(1) // The watchdog reads this count.
 		if s.Elapsed >= time.Second {
 			show(s)
 		}
-	}), what, total)
+	}
+	return phase.Begin(phase.With(context.Background(), onProgress), what, total)
 }
 
-// await waits until all images are hashed, and shows how far that is.
-func (im *imageFiles) await(ctx context.Context, r *hashPass) error {
-	shownCount := im.hashedCount.Load() // the estimate of the time left uses only the speed from now on
-	addProgress := phase.Begin(phase.With(ctx, im.show), "images hashed", im.Len()-int(shownCount-r.countAtStart))
-	defer addProgress(im.Len())
+// await waits until a pass that runs in the background has hashed all of the worker's image files, and shows its progress as a phase.
+func (im *imageFiles) await(ctx context.Context, pass *hashPass) error {
+	// The phase covers only the images that are left, so that the estimate of the time left uses only the speed from now on.
+	shownCount := im.hashedCount.Load()
+	alreadyHashed := int(shownCount - pass.countAtStart)
+	addProgress := phase.Begin(phase.With(ctx, im.show), "images hashed", im.Len()-alreadyHashed)
+	defer addProgress(im.Len()) // This ends the phase, whatever its count.
 	for tick := time.Tick(time.Second); ; {
 		select {
-		case <-r.done:
-			return r.err
+		case <-pass.done:
+			return pass.err
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-tick:

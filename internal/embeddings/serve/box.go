@@ -17,6 +17,7 @@ func (b Box) String() string { return fmt.Sprintf("%d,%d,%d,%d", b[0], b[1], b[2
 // IsZero reports whether the box is the whole image.
 func (b Box) IsZero() bool { return b == Box{} }
 
+// parseBox reads a box as a request writes it, such as "10,20,110,220".
 func parseBox(text string) (b Box, err error) {
 	numbers := strings.SplitN(text, ",", len(b))
 	for i := 0; i < len(numbers) && err == nil; i++ {
@@ -28,7 +29,7 @@ func parseBox(text string) (b Box, err error) {
 	return b, nil
 }
 
-// notIndexed says that the index has no row with a path and a box.
+// notIndexed is the error for a path, or a box of that path, that the index lacks.
 type notIndexed struct{ error }
 
 // rowOf finds a row by its path and its box. box may be nil if the path has only one box, or has a row for the whole image.
@@ -40,8 +41,10 @@ func (x *Index) rowOf(path string, box *Box) (int, error) {
 	first := -1              // the first row with this path and another box
 	hasSeveralBoxes := false // the path has more than one such box
 	for row, other := range x.Paths {
+		if other != path {
+			continue
+		}
 		switch {
-		case other != path:
 		case boxOf(&x.Table, row) == wanted:
 			return row, nil
 		case first < 0:
@@ -58,7 +61,7 @@ func (x *Index) rowOf(path string, box *Box) (int, error) {
 	case hasSeveralBoxes:
 		return 0, fmt.Errorf("the image %q has several boxes in the index; name one, such as box=%v", path, boxOf(&x.Table, first))
 	}
-	return first, nil
+	return first, nil // No box was named, and the path has only one.
 }
 
 func boxOf(t *vectors.Table, row int) Box { return Box(vectors.BoxOf(t.Box(row))) }

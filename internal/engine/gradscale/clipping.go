@@ -12,7 +12,7 @@ import (
 
 // The indices of the values in engine.Blocks.Clipping.
 const (
-	clippedBy      = iota // the average of log2(unclipped norm / clipped norm), doubled as for a second moment
+	clippedBy      = iota // the average of log2((unclipped norm / clipped norm)^2); the square is that of a second moment
 	clippedUpdates        // the number of updates in that average, up to clippingWindow
 	// ClippingLen is the length of engine.Blocks.Clipping.
 	ClippingLen
@@ -23,7 +23,7 @@ const (
 	mostClipping   = 60 // upper bound of clippedBy; Adam's epsilon hides gradients that are clipped more
 )
 
-// Clipped records that an update has multiplied its gradients by a factor, from 0 to 1.
+// Clipped records that an update has multiplied its gradients by a factor, from 0 to 1. It does nothing if b keeps no average.
 func Clipped(b *engine.Blocks, factor float32) {
 	c := b.Clipping
 	if len(c) == 0 {
@@ -32,11 +32,12 @@ func Clipped(b *engine.Blocks, factor float32) {
 	squared := float64(factor) * float64(factor)
 	// The factor of sqrt(2) makes Ilogb round log2(1/squared) to the nearest integer, and not down.
 	exponent := float32(min(mostClipping, math.Ilogb(math.Sqrt2/squared)))
+	// This is the plain mean of the first clippingWindow exponents. Each later one enters with the weight 1/clippingWindow.
 	c[clippedUpdates] = min(c[clippedUpdates]+1, clippingWindow)
 	c[clippedBy] += (exponent - c[clippedBy]) / c[clippedUpdates]
 }
 
-// clippingExponent returns the exponent of the factor that turns the second moment into the second moment of unclipped gradients.
+// clippingExponent returns log2 of the factor that turns the second moment into the second moment of unclipped gradients.
 func clippingExponent(b *engine.Blocks) int {
 	if len(b.Clipping) == 0 {
 		return 0

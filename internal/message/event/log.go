@@ -9,15 +9,18 @@ import (
 	"strings"
 )
 
+// This file turns log records into events. A record is marked with the attribute of a Code, and a forwarding handler then also writes
+// it as a tagged line: the event's text with its code and subject in brackets at the end (see Event.Tagged).
+
 // codeAttr is the value of an attribute that makes a log record an event.
 type codeAttr struct {
 	Code    Code
 	Subject string
 }
 
-func (l codeAttr) String() string { return string(l.Code) }
+func (a codeAttr) String() string { return string(a.Code) }
 
-// Attr makes a log record an event with this code, for Forward.
+// Attr makes a log record an event with this code, for Forward. subject is the value that goes with the code, and may be empty.
 func (c Code) Attr(subject string) slog.Attr { return slog.Any("event", codeAttr{c, subject}) }
 
 // QuietAttr is Attr for a record whose text in the log does not show the code.
@@ -38,7 +41,7 @@ func Forward(next slog.Handler, w io.Writer) slog.Handler { return forwarder{nex
 func ForwardDefault(w io.Writer) {
 	out, flags := log.Writer(), log.Flags()
 	slog.SetDefault(slog.New(Forward(slog.Default().Handler(), w)))
-	// SetDefault has redirected package log, through which the original handler writes.
+	// SetDefault has redirected package log, through which the original handler writes. That would be a cycle, so it is undone.
 	log.SetOutput(out)
 	log.SetFlags(flags)
 }
@@ -51,16 +54,16 @@ type forwarder struct {
 // Handle writes a tagged line if the record has a code, and passes the record on.
 func (f forwarder) Handle(ctx context.Context, r slog.Record) error {
 	for a := range r.Attrs {
-		var l codeAttr
+		var marked codeAttr
 		switch value := a.Value.Any().(type) {
 		case codeAttr:
-			l = value
+			marked = value
 		case quietCodeAttr:
-			l = codeAttr(value)
+			marked = codeAttr(value)
 		default:
 			continue
 		}
-		fmt.Fprintln(f.to, Event{Code: l.Code, Subject: l.Subject, Text: strings.ReplaceAll(r.Message, "\n", " ")}.Tagged())
+		fmt.Fprintln(f.to, Event{Code: marked.Code, Subject: marked.Subject, Text: strings.ReplaceAll(r.Message, "\n", " ")}.Tagged())
 	}
 	return f.Handler.Handle(ctx, r)
 }

@@ -21,9 +21,12 @@ func Compare(r, initial *recipe.Recipe) (d Difference) {
 	for _, row := range recipe.Differences(initial, r) {
 		key, oldValue, newValue := row[0], row[1], row[2]
 		text := fmt.Sprintf("%s is %s instead of %s", key, newValue, oldValue)
+		startsAsSameFunction := key == "model.head" && canHold(r.Model.Head, initial.Model.Head)
+		isYetToBeSearched := key == "model.inner_blocks" && r.Model.InnerBlocks == "auto"
+		if startsAsSameFunction || isYetToBeSearched {
+			continue
+		}
 		switch role := recipe.RoleOf(key); {
-		case key == "model.head" && canHold(r.Model.Head, initial.Model.Head): // The new head starts as the same function.
-		case key == "model.inner_blocks" && r.Model.InnerBlocks == "auto": // The head search has yet to choose.
 		case role == recipe.RoleEmbedding:
 			d.Embedding = append(d.Embedding, text)
 		case role == recipe.RoleTraining && !r.KeepsFeatures() && !initial.KeepsFeatures():
@@ -35,19 +38,28 @@ func Compare(r, initial *recipe.Recipe) (d Difference) {
 
 // canHold reports whether a head of the kind newHead can compute any head of the kind oldHead with the same dimensions.
 func canHold(newHead, oldHead string) bool {
-	return newHead == "residual" && (oldHead == "linear" || oldHead == "none") || newHead == "linear" && oldHead == "residual"
+	switch newHead {
+	case "residual":
+		return oldHead == "linear" || oldHead == "none"
+	case "linear":
+		return oldHead == "residual"
+	}
+	return false
 }
 
-// BeginRun is Begin for the network of a recipe. If the head has as many outputs as inputs and changes between linear and
-// residual, its weights are converted so that it computes the same function.
+// BeginRun loads the initial model that m names into params and buffers, as Begin does. n is the network of the recipe r, and head may
+// name an earlier head of a head search. If the head has as many outputs as inputs and changes between linear and residual, its
+// weights are converted so that it computes the same function.
 func BeginRun(r *recipe.Recipe, m recipe.Model, n *model.Network, params, buffers []float32, head string) (Loaded, error) {
 	loaded, err := Begin(m, n, params, buffers, head)
 	if err != nil {
 		return loaded, err
 	}
 	at := slices.IndexFunc(n.Params, func(p model.Param) bool { return p.Name == "embedding.weight" })
-	loadedHeadOfRun := at >= 0 && !loaded.Report.Kept && loaded.From.Manifest.Recipe != ""
-	if !loadedHeadOfRun {
+	// Report.Kept says that the network's head has kept its initial weights, instead of getting those of the model.
+	hasLoadedHead := at >= 0 && !loaded.Report.Kept
+	isFromRun := loaded.From.Manifest.Recipe != ""
+	if !hasLoadedHead || !isFromRun {
 		return loaded, nil
 	}
 	earlierRun, err := recipe.ParseStored("recipe of the checkpoint", []byte(loaded.From.Manifest.Recipe))

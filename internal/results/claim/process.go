@@ -23,9 +23,9 @@ func thisProcess() process {
 
 // namespace identifies the range in which process ids are unique: this boot of the machine, and the PID namespace.
 func namespace() string {
-	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	pids, unknown := os.Readlink("/proc/self/ns/pid")
-	if err != nil || unknown != nil {
+	boot, bootErr := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	pids, pidsErr := os.Readlink("/proc/self/ns/pid")
+	if bootErr != nil || pidsErr != nil {
 		return ""
 	}
 	return strings.TrimSpace(string(boot)) + " " + pids
@@ -52,10 +52,13 @@ func (p process) runs() (runs, certain bool) {
 		const zombie = "Z"
 		return started == p.Started && state != zombie, true
 	}
-	other, err := os.FindProcess(p.PID) // /proc may hide the processes of other users
+	// /proc may hide the processes of other users, so signal 0 probes the PID. That can prove only that the process is gone: a process
+	// that has the PID may be a later one.
+	other, err := os.FindProcess(p.PID)
 	if err != nil {
 		return false, false
 	}
 	defer other.Release() //nolint:errcheck // it only closes a handle
-	return false, errors.Is(other.Signal(syscall.Signal(0)), os.ErrProcessDone)
+	isGone := errors.Is(other.Signal(syscall.Signal(0)), os.ErrProcessDone)
+	return false, isGone
 }

@@ -8,10 +8,16 @@ import (
 	"github.com/metrixml/metrix/internal/results/history"
 )
 
+// A Run is what a page shows of one run. Its History.Scores has the evaluations in order, and History.Kept, which may be nil, names the
+// model that the run has selected. Step 0 is the initial model.
+
 // keptScore returns the evaluation of the model that the run keeps. It is nil if that is unknown.
 func (r *Run) keptScore() *history.Score {
 	kept := r.History.Kept
-	at := slices.IndexFunc(r.History.Scores, func(s history.Score) bool { return kept != nil && s.Step == kept.Step })
+	if kept == nil {
+		return nil
+	}
+	at := slices.IndexFunc(r.History.Scores, func(s history.Score) bool { return s.Step == kept.Step })
 	if at < 0 {
 		return nil
 	}
@@ -20,8 +26,11 @@ func (r *Run) keptScore() *history.Score {
 
 // Verdict names the model that the run keeps, on every page. It is empty until a trained model has been evaluated.
 func (r *Run) Verdict() string {
-	kept, scores, score := r.History.Kept, r.History.Scores, r.keptScore()
-	if kept == nil || kept.Step == 0 && len(scores) < 2 {
+	kept, evaluations, score := r.History.Kept, r.History.Scores, r.keptScore()
+	if kept == nil {
+		return ""
+	}
+	if onlyInitialModel := kept.Step == 0 && len(evaluations) < 2; onlyInitialModel {
 		return ""
 	}
 	text := "So far, the run keeps "
@@ -29,7 +38,7 @@ func (r *Run) Verdict() string {
 		text = "The run keeps "
 	}
 	switch {
-	case score != nil && score.Head != "":
+	case score != nil && score.Head != "": // The run is a head search, whose evaluations are of candidate heads.
 		text += "the candidate “" + score.Head + "”"
 	case kept.Step == 0:
 		text += "the initial model"
@@ -40,8 +49,8 @@ func (r *Run) Verdict() string {
 		text += fmt.Sprintf(", with a Recall@1 of %.1f %% on the %s images", 100*score.RecallAt1, r.Images())
 	}
 	sentences := []string{text + "."}
-	if score != nil && scores[0].Step == 0 && scores[0].RecallAt1 > score.RecallAt1 {
-		sentences = append(sentences, fmt.Sprintf("That is below the %.1f %% before training.", 100*scores[0].RecallAt1))
+	if score != nil && evaluations[0].Step == 0 && evaluations[0].RecallAt1 > score.RecallAt1 {
+		sentences = append(sentences, fmt.Sprintf("That is below the %.1f %% before training.", 100*evaluations[0].RecallAt1))
 	}
 	if kept.SelectedOnTest {
 		sentences = append(sentences, "The test images selected it, so its score is optimistic.")

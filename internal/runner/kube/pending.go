@@ -8,8 +8,8 @@ import (
 
 const claimKind = "PersistentVolumeClaim"
 
-// obstacles returns the events of a namespace that can explain a pending pod, the most informative last. It ignores errors, which only
-// leave less to report.
+// obstacles returns the events of a namespace that can explain a pending pod, the most informative last: those of unbound claims, and
+// then all other warnings by time. It ignores errors, which only leave less to report. The type object holds any kind of Kubernetes object.
 func obstacles(ctx context.Context, namespace string) []object {
 	warnings, _ := list(ctx, namespace, "events", "--field-selector", "type=Warning")
 	warnings = slices.DeleteFunc(warnings, func(e object) bool { return e.InvolvedObject.Kind == claimKind })
@@ -27,6 +27,7 @@ func claimEvents(ctx context.Context, namespace string, claims ...object) []obje
 	if len(claims) == 0 {
 		return nil
 	}
+	// weight says how informative an event is. Events of weight 0 are dropped.
 	weight := func(e object) int {
 		if e.Type == "Warning" {
 			return 3
@@ -45,6 +46,7 @@ func claimEvents(ctx context.Context, namespace string, claims ...object) []obje
 func byTime(a, b object) int { return cmp.Compare(a.LastTimestamp, b.LastTimestamp) }
 
 // whyPending says what keeps a pod with some volumes from starting, and whether it has a node. The reason is empty if none is known.
+// obstacles returns the events of the pod's namespace, as the function of that name does, and is called only if they are needed.
 func whyPending(pod *object, volumes []Volume, obstacles func() []object) (why string, hasNode bool) {
 	if pod.Status.Phase != "Pending" {
 		return "", false
@@ -65,12 +67,12 @@ func whyPending(pod *object, volumes []Volume, obstacles func() []object) (why s
 			return e.Reason + ": " + e.Message, hasNode
 		}
 	}
-	why, unscheduled := pod.condition("PodScheduled", "False")
+	schedulerMessage, unscheduled := pod.condition("PodScheduled", "False")
 	switch {
 	case !unscheduled:
 		return "", hasNode
-	case waitsForClaim(why):
-		return "its claim has no volume yet; a cluster without a default storage class needs --storage-class, or for a --volume a claim that names one: " + why, false
+	case waitsForClaim(schedulerMessage):
+		return "its claim has no volume yet; a cluster without a default storage class needs --storage-class, or for a --volume a claim that names one: " + schedulerMessage, false
 	}
-	return "no node has room: " + why, false
+	return "no node has room: " + schedulerMessage, false
 }

@@ -11,14 +11,14 @@ import (
 	"strings"
 )
 
-// remoteFolder is a folder whose files are not on this machine.
+// remoteFolder is a folder whose files are not on this machine, but in a bucket. They are held like the members of an archive.
 type remoteFolder struct {
 	dir     string
 	members members
 }
 
-// Remote returns a tree that has only the folder dir, an absolute path, with the files that Add gives it. It reads a tar file only
-// from a listing; see Show.
+// Remote returns a tree that has only the folder dir, an absolute path, with the files that Add gives it. Of the archives among
+// them, it can index only Parquet files. For a tar file, Tree.Show must give it a listing of the members.
 func Remote(dir string) *Tree {
 	return &Tree{remote: &remoteFolder{dir: dir, members: newMembers()}}
 }
@@ -30,13 +30,13 @@ func (t *Tree) Add(name string, content io.ReaderAt, size int64) error {
 	err := t.remote.members.add(name, size, func() (io.ReadCloser, int64, error) {
 		return io.NopCloser(bufio.NewReaderSize(io.NewSectionReader(content, 0, size), int(min(size, request)))), size, nil
 	})
-	if err == nil {
+	if err == nil { // Beside the sequential reader, the member offers random access.
 		t.remote.members[path.Clean(name)].content = content
 	}
 	return err
 }
 
-// statFile is os.Stat of the tree's own files, outside of archives.
+// statFile is like os.Stat for a path that leads through no archive. A remote tree looks the path up in its folder.
 func (t *Tree) statFile(name string) (fs.FileInfo, error) {
 	if err := t.knownError("stat", name); err != nil {
 		return nil, err
@@ -45,6 +45,7 @@ func (t *Tree) statFile(name string) (fs.FileInfo, error) {
 		return os.Stat(name)
 	}
 	below, inside := strings.CutPrefix(filepath.Clean(name), t.remote.dir)
+	// Members are named relative to the folder, so "/a/b" becomes "a/b", and the folder itself ".".
 	found := t.remote.members.find(path.Clean("." + filepath.ToSlash(below)))
 	if !inside || found == nil {
 		return nil, &fs.PathError{Op: "stat", Path: name, Err: fs.ErrNotExist}
@@ -52,7 +53,7 @@ func (t *Tree) statFile(name string) (fs.FileInfo, error) {
 	return found, nil
 }
 
-// indexRemote is index for an archive of a remote tree.
+// indexRemote reads the contents of m, an archive of a remote tree. It takes the place of mount.index.
 func (m *mount) indexRemote(t *Tree) (err error) {
 	if !IsParquet(m.path) {
 		return fmt.Errorf("%s cannot be read in a bucket; copy the dataset to a disk", m.path)
