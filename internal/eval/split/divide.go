@@ -100,7 +100,7 @@ func (p *Plan) chooseDivision() error {
 // canValidateEvenly reports whether validateEvenly can take the place of a drawn validation fold.
 func (p *Plan) canValidateEvenly() bool {
 	if p.OwnValidation {
-		return true
+		return p.Validation[0].Copied == 0 // Only the plan's fold leaves out the queries with an identical training file.
 	}
 	// Only a drawn fold keeps the bound of eval.held_out on the number of queries.
 	isLimited := len(p.Validation) > 0 && p.Validation[0].limited

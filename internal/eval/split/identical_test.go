@@ -36,6 +36,17 @@ func TestARunWithoutValidationScoresNoIdenticalFile(t *testing.T) {
 	}
 }
 
+func TestAnOwnValidationSplitScoresNoIdenticalFile(t *testing.T) {
+	dir := t.TempDir()
+	photos(t, filepath.Join(dir, "train"), 3, "a", "b")
+	photos(t, filepath.Join(dir, "val"), 3, "m", "n")
+	photos(t, filepath.Join(dir, "test"), 3, "x", "y")
+	require.NoError(t, os.Link(filepath.Join(dir, "train/a/ax0x.jpg"), filepath.Join(dir, "val/m/trained.jpg")))
+	set, plan := open(t, Source{Data: dir}, asking(recipe.ProtocolAuto, 1))
+	require.True(t, plan.Folded)
+	require.Equal(t, [3]int{6, 6, 1}, [3]int{len(set.Train.Images), set.Test.Queries(), plan.Validation[0].Copied})
+}
+
 func TestOnlyTheProtocolAllTrainsOnRowsThatSayTest(t *testing.T) {
 	dir, classes := t.TempDir(), []string{"a", "b", "c", "d"}
 	photos(t, dir, 6, classes...)
