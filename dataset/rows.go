@@ -14,19 +14,20 @@ import (
 // (a split and an index in it) for each row. A set is derived if it was made from another, its parent, as by HoldOut or Divide.
 
 // withAllRows returns the set with all its rows and columns. Its Rest is not nil. It shares the files of s, and reads no image.
-// A set that was divided has only the images of its splits.
+// A set that was divided has only the images of its splits. The set and its splits are shallow copies, so s does not change.
 func (s *Set) withAllRows() (*Set, error) {
 	out, train, test := *s, *s.Train, *s.Test
 	out.Train = &train
 	out.Test = &test
-	// The rows of neither split are in Rest after OpenImages, and in asideRows after Open. The stored cells do not fit the splits of a
-	// set that was derived from a parent, and are not loaded for it.
+	// Rows that belong to neither split are in s.Rest if OpenImages has opened the set, and in s.asideRows if Open has.
 	rest := s.Rest
 	if s.parent == nil {
 		rest = cmp.Or(rest, s.asideRows)
 	} else {
+		// readCells is the function by which loadCells reads the cells on demand. These do not fit the splits of a derived set.
 		out.readCells = nil
 	}
+	// Rest always gets the decoder of Train, so that it delivers the same kind of pixels. An empty Rest also gets its source (origin).
 	empty := &Split{Root: train.Root, origin: train.origin}
 	restCopy := *cmp.Or(rest, empty)
 	restCopy.decoder = train.decoder
@@ -74,7 +75,7 @@ func element[T any](list []T, i int) (value T) {
 }
 
 // Order returns, for each row of the table or shards that OpenImages opened, the index of its image in Pool followed by Rest.
-// It is nil for other sets.
+// Pool has the images of Train and Test. Order returns nil for other sets.
 func (s *Set) Order() []int {
 	// The lines are unknown for a derived set, for one whose cells have not been loaded yet, and for one without a table or shards.
 	hasLines := func(split *Split) bool { return split.lines != nil }
@@ -93,6 +94,7 @@ func (s *Set) byLine() []int {
 		// The line 0 wraps around to the largest number, so rows without a line come last.
 		return cmp.Compare(uint(all[a].line()-1), uint(all[b].line()-1))
 	})
+	// s.datasets has the names of the combined datasets, and is nil for a single one.
 	return slices.CompactFunc(order, func(a, b int) bool {
 		return s.datasets != nil && all[a].line() == all[b].line() && all[a].image() == all[b].image()
 	})
@@ -116,14 +118,14 @@ func (s *Set) isTrainable() bool {
 			return false
 		}
 	}
-	return s.refusal == nil
+	return s.refusal == nil // refusal is the error, if any, with which Open refuses the set.
 }
 
 // keepRows returns a split of the images with the ascending indices kept. Unlike Select, it keeps their cells, lines and parts, and
 // the counts of queries and validation classes. Classes that have no image left are dropped.
 func (s *Split) keepRows(kept []int) *Split {
 	out := s.Select(kept)
-	out.poolIndices = nil
+	out.poolIndices = nil // Select records where each image lies in Set.Pool, but the result stands for itself.
 	out.cells, out.lines, out.parts = pick(s.cells, kept), pick(s.lines, kept), pick(s.parts, kept)
 	// countKeptBefore counts the kept images whose old index is less than end.
 	countKeptBefore := func(end int) int {
@@ -134,10 +136,11 @@ func (s *Split) keepRows(kept []int) *Split {
 	out.QueryImages = countKeptBefore(s.QueryImages)
 	out.unlabelledForTraining = countKeptBefore(s.unlabelledForTraining)
 	out.rowsWithoutPart = len(kept) - countKeptBefore(len(s.Images)-s.rowsWithoutPart)
-	// The validation classes are the last ones, so their number follows from the lowest that is left.
-	for k, i := range kept {
-		if s.validates(s.Images[i].Class) {
-			out.validationClasses = max(out.validationClasses, len(out.Classes)-out.Images[k].Class)
+	// The validation classes are the last ones. Select has numbered the classes anew, in the same order, so the new validation classes
+	// reach from the lowest one that is left to the end.
+	for newIndex, oldIndex := range kept {
+		if s.validates(s.Images[oldIndex].Class) {
+			out.validationClasses = max(out.validationClasses, len(out.Classes)-out.Images[newIndex].Class)
 		}
 	}
 	return out
@@ -157,14 +160,14 @@ func pick[T any](list []T, indices []int) (picked []T) {
 // folders returns the root folders of Train, Test and Rest, relative to the deepest folder that holds all three and the set's root.
 func (s *Set) folders() (relative [3]string) {
 	if s.Layout == LayoutPack {
-		return s.packedFolders
+		return s.packedFolders // A pack records the folders of the files that it was made from.
 	}
 	// CommonFolder works on the paths of images, so each folder is represented by an imaginary file in it.
 	items := []rows.Row{{Path: filepath.Join(listing.Absolute(s.Root), "x")}}
 	for _, split := range s.splits() {
 		items = append(items, rows.Row{Path: filepath.Join(listing.Absolute(split.Root), "x")})
 	}
-	// This rewrites the paths in items to be relative to their common folder.
+	// CommonFolder rewrites the paths in items to be relative to their common folder. items[0] is the set's root, which is not returned.
 	s.tree.CommonFolder(items, "/")
 	for k, it := range items[1:] {
 		relative[k] = filepath.ToSlash(filepath.Dir(it.Path))

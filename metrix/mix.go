@@ -27,7 +27,7 @@ const (
 	PositiveNegative PairType = iota
 	// AnchorNegative mixes the anchor itself with every negative: {a} x N(a).
 	AnchorNegative
-	// SameClass mixes every two rows of a class, on the chord rather than on the sphere, and the
+	// SameClass mixes every two rows of a class, without normalising the result to unit length, and the
 	// mixes join the batch as anchors and candidates of that class. It is the similarity mixup of
 	// the recall@k surrogate and of no other form.
 	SameClass
@@ -52,7 +52,7 @@ type Mix struct {
 	// Level is where the step mixes, never LevelRandom; empty means LevelEmbed. At LevelInput and LevelFeature, Rows holds
 	// the embeddings of the mixed examples.
 	Level string
-	// Weight is w in l + w lm; 0 skips mixing.
+	// Weight is the factor of the mixed loss, which is added to the clean loss; 0 skips mixing.
 	Weight float64
 	// Pairs is the type of pair of this step. Forms with proxies mix positives with negatives
 	// whatever it says: a proxy is never mixed with an example.
@@ -63,22 +63,21 @@ type Mix struct {
 	Hardest int
 	// Lambda in [0, 1] is the share of the first row of every pair, and its label.
 	Lambda float64
-	// PerPair, if not nil, replaces Lambda: it fills dst[n] with the lambda of the pair (row, n),
-	// in [0, 1], both indices in the global batch (or class numbers where the candidates are
-	// proxies; memory rows are numbered after the batch). It must be a pure function and is called from
-	// several goroutines.
+	// PerPair, if not nil, replaces Lambda: it fills dst[n] with the lambda of the pair (row, n), in [0, 1].
+	// row and n are indices in the global batch, and memory rows are numbered after the batch. Where the candidates
+	// are proxies, they are class numbers. PerPair must be a pure function, and is called from several goroutines.
 	PerPair func(dst []float32, row int)
 	// Memory also mixes with the negatives in Batch.Memory, at LevelEmbed. Positives from the
 	// memory are never mixed.
 	Memory bool
-	// Rows, if not nil, are the mixed examples; V(a) is taken from them and nothing is mixed here.
+	// Rows, if not nil, are the embeddings of examples that the caller has mixed. The loss then makes no mixes of its own.
 	Rows *MixedRows
 	// Draws, if not nil, replaces Lambda and Pairs: it has a lambda and a pair type for every row of the batch, equal
 	// among the rows of a class. An anchor is mixed with the draw of its class.
 	Draws []Draw
-	// Blocks, if above 1, divides the batch into that many equal parts of whole classes, in the order of
-	// its rows or, with Batch.ByClass, class by class. An anchor's pairs are then mixed with the negatives of its own part
-	// only, and with the memory as Memory says. Blocks applies at LevelEmbed unless proxies are mixed;
+	// Blocks, if above 1, divides the batch into that many equal parts of whole classes. An anchor's pairs then take
+	// their negatives only from its own part, and from the memory as Memory says. The parts follow the order of the rows,
+	// or go class by class with Batch.ByClass. Blocks applies at LevelEmbed unless proxies are mixed;
 	// PairChoice.Blocks does the same for the other levels.
 	Blocks int
 }
@@ -92,14 +91,16 @@ type Mix struct {
 func DrawMix(cfg MixConfig, seed uint64, step run.Step) Mix {
 	level := cfg.Level
 	if level == LevelRandom {
+		// levels lists LevelInput, LevelFeature and LevelEmbed. random.Of makes a new generator from the seed, a purpose and the step,
+		// so no draw in this function affects another.
 		level = levels()[random.Of(seed, random.MixLevel, uint64(step)).IntN(len(levels()))]
 	}
 	if level == LevelNone {
 		return Mix{Level: LevelNone}
 	}
-	c := cfg.At(level)
+	c := cfg.At(level) // A level may have settings of its own, which replace the general ones.
 	m := Mix{Level: level, Weight: c.Weight, Hardest: c.Hardest, Memory: cfg.Memory && level == LevelEmbed}
-	switch c.Pairs {
+	switch c.Pairs { // "positive_negative" is the zero value of m.Pairs.
 	case "anchor_negative":
 		m.Pairs = AnchorNegative
 	case "same_class":
@@ -115,6 +116,7 @@ func DrawMix(cfg MixConfig, seed uint64, step run.Step) Mix {
 		m.Lambda = math.NaN()
 		return m
 	}
+	// Per says how often lambda is drawn. "class" is treated like "step" here, and DrawBatchMix adds the draws of the classes.
 	if c.Per == "pair" {
 		m.PerPair = func(dst []float32, row int) {
 			r := random.Of(seed, random.Lambda, uint64(step), uint64(row))
@@ -141,18 +143,18 @@ func (m Mix) PairsOf(f Form) PairType {
 // number of rows in the batch.
 func (m Mix) Lambdas(size int, first, second []int32) []float32 {
 	out := make([]float32, len(first))
-	// drawn has the lambdas of row with every partner. Consecutive pairs with the same first row reuse it.
+	// drawn has the lambdas of drawnRow with every partner. Consecutive pairs with the same first row reuse it.
 	var drawn []float32
-	row := int32(-1)
+	drawnRow := int32(-1)
 	for i := range out {
 		if m.PerPair == nil {
-			out[i] = m.drawOf(int(first[i])).Lambda
+			out[i] = m.drawOf(int(first[i])).Lambda // This is the row's entry in m.Draws, or else m.Lambda.
 			continue
 		}
-		if drawn == nil || first[i] != row {
+		if drawn == nil || first[i] != drawnRow {
 			drawn = resize(drawn, size)
-			row = first[i]
-			m.PerPair(drawn, int(row))
+			drawnRow = first[i]
+			m.PerPair(drawn, int(drawnRow))
 		}
 		out[i] = drawn[second[i]]
 	}
@@ -160,8 +162,9 @@ func (m Mix) Lambdas(size int, first, second []int32) []float32 {
 }
 
 // CheckMix refuses settings that are unknown or out of range. It also refuses a mix that has no meaning for the form, or from which
-// the form learns nothing. images is the number of images of each class in a batch.
-func CheckMix(f Form, c MixConfig, images int) error {
+// the form learns nothing. imagesPerClass is the number of images of each class in a batch.
+func CheckMix(f Form, c MixConfig, imagesPerClass int) error {
+	// check looks at the settings alone. The loop checks them against the form, at each level at which a step may mix.
 	if err := c.check(); err != nil {
 		return err
 	}
@@ -169,10 +172,11 @@ func CheckMix(f Form, c MixConfig, images int) error {
 		if level == LevelInput && c.At(level).Hardest == 0 {
 			return errprefix.Metrix.Errorf("mix hardest is 0, all negatives, at level %s, where every pair goes through the whole network; it must be >= 1", level)
 		}
+		// validate refuses a form that cannot be evaluated at all, and checkUse refuses mixes from which it learns nothing.
 		if err := cmp.Or(f.validate(), f.checkPairs(level, c.At(level))); err != nil {
 			return err
 		}
-		if err := f.checkUse(level, c.At(level), images); err != nil {
+		if err := f.checkUse(level, c.At(level), imagesPerClass); err != nil {
 			return err
 		}
 	}
@@ -196,6 +200,7 @@ func (f Form) checkPairs(level string, c LevelConfig) error {
 	case c.Pairs == "same_class":
 		return errprefix.Metrix.Errorf("mix pairs same_class belongs to loss form recall_at_k; "+
 			"loss form %s needs positive_negative, anchor_negative or both", f.Name)
+	// A listwise loss is Soft if it has a meaning for labels between 0 and 1, which mixes have.
 	case f.Listwise != nil && !f.Listwise.Soft:
 		return errprefix.Metrix.Errorf("loss form %s weighs a positive against a negative and has no meaning for a row that is both; set mix level to none", f.Name)
 	case f.UsesProxies() && c.Pairs == "anchor_negative":

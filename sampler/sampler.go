@@ -23,13 +23,14 @@ type Config struct {
 	// SuperClasses, if not 0, is the number of super classes that the classes of a global batch come from, equally many from
 	// each. It must divide Classes.
 	SuperClasses int
-	// Supers is an []int with the super class of each class given to New. It has the type any so that Configs stay comparable.
+	// Supers is an []int with the super class of each class given to New. A super class groups similar classes, such as
+	// the products of one kind. Supers has the type any so that Configs stay comparable.
 	// Comparing two Configs panics only if both have Supers.
 	Supers any
 	// EpochByImages makes an epoch as many batches as fit into the labelled images, at least one. Its last pass is cut short.
 	EpochByImages bool
-	// FullEpochs lengthens an epoch that would have fewer rows than nine tenths of the labelled images, to as many batches as hold
-	// them all. Rounding to whole batches or passes then never drops much of the training.
+	// FullEpochs keeps the rounding to whole batches or passes from dropping much of the training. If an epoch would have fewer rows
+	// than nine tenths of the labelled images, it is lengthened until it has a row for each of them.
 	FullEpochs bool
 	// BySize, if not empty, draws classes in proportion to their size. A class is cut into groups of Images different images. With "drop"
 	// the remainder is left out, and so is a smaller class; with "pad" it is filled up with other images of the class. An epoch is one
@@ -60,17 +61,18 @@ type Item struct {
 	Use int
 }
 
-// Sampler computes global batches. It is safe for concurrent use.
+// Sampler computes global batches. It is safe for concurrent use. Inside it, a class is an index into the field classes; only
+// Item.Class has the caller's numbers.
 type Sampler struct {
 	cfg        Config
-	classes    [][]int // images of each class that is not empty
-	numbers    []int   // index that each of these classes had in the argument of New
-	unlabelled []int
+	classes    [][]int    // images of each class that is not empty
+	numbers    []int      // index that each of these classes had in the argument of New
+	unlabelled []int      // images without a label
 	supers     [][]int    // classes of each super class, if batches are balanced over super classes
 	steps      int        // steps per pass
-	passes     int        // passes per epoch
+	passes     int        // including a last pass that is cut short
 	cut        int        // steps that are left out of the last pass
-	rule       *builtRule // nil for the built-in sampling
+	rule       *builtRule // the registered Rule that chooses the classes (rule.go); nil for the built-in sampling
 
 	plans  recent[[]pick] // cached plans, by epoch; a plan has the labelled rows of all steps of its epoch
 	rounds recent[[]int]  // orders of the unlabelled images, by round
@@ -110,9 +112,9 @@ func New(cfg Config, classes [][]int, unlabelled []int) (*Sampler, error) {
 // the classes given to New. A later rule overrides an earlier one.
 func (s *Sampler) setEpochLength(images, numClasses int) error {
 	cfg := s.cfg
-	// visits counts the appearances of classes in a pass. A pass has the steps in which the shard with the most classes shows them all,
-	// and an epoch the passes that see about every image once.
-	visits := len(s.classes)
+	// A visit is one appearance of a class in a batch, with cfg.Images rows. An ordinary pass visits each class once.
+	visitsPerPass := len(s.classes)
+	// The classes are dealt to the shards. A pass lasts until the shard with the most classes has shown them all.
 	mostClassesOfShard, shownPerStep := ceilDiv(len(s.classes), cfg.Shards), cfg.Classes/cfg.Shards
 	s.steps = ceilDiv(mostClassesOfShard, shownPerStep)
 	if cfg.SuperClasses > 0 {
@@ -120,9 +122,10 @@ func (s *Sampler) setEpochLength(images, numClasses int) error {
 		if err := s.groupBySuperClass(numClasses); err != nil {
 			return err
 		}
-		visits = s.steps * cfg.Classes
+		visitsPerPass = s.steps * cfg.Classes
 	}
-	s.passes = max(1, int(math.Round(float64(images)/float64(visits*cfg.Images))))
+	// An epoch has as many passes as show about every image once.
+	s.passes = max(1, int(math.Round(float64(images)/float64(visitsPerPass*cfg.Images))))
 	if cfg.BySize != "" {
 		if err := s.setEpochBySize(); err != nil {
 			return err
@@ -140,7 +143,7 @@ func (s *Sampler) setEpochLength(images, numClasses int) error {
 	return nil
 }
 
-// setEpoch sets the length of an epoch in steps, by cutting its last pass short.
+// cutEpochTo sets the length of an epoch in steps. The epoch gets as many passes as it needs, and the last one is cut short.
 func (s *Sampler) setEpoch(steps int) {
 	s.passes = ceilDiv(steps, s.steps)
 	s.cut = s.steps*s.passes - steps
@@ -155,7 +158,7 @@ func (s *Sampler) Epoch(step run.Step) int { return int(step / run.Step(s.StepsP
 // Rows returns the number of rows of a global batch, P*K + U.
 func (s *Sampler) Rows() int { return s.labelled() + s.cfg.Unlabelled }
 
-// labelled returns P*K.
+// labelledPerBatch returns the number of labelled rows in a global batch, P*K.
 func (s *Sampler) labelled() int { return s.cfg.Classes * s.cfg.Images }
 
 // Batch returns the global batch of a step: Rows items, ordered by shard. Within a shard the labelled items come first, by
@@ -163,37 +166,40 @@ func (s *Sampler) labelled() int { return s.cfg.Classes * s.cfg.Images }
 // belongs to the caller. Any step may be asked for, in any order; a step of an epoch that is not cached costs a new plan.
 func (s *Sampler) Batch(step run.Step) []Item {
 	epoch := s.Epoch(step)
-	first := int(step%run.Step(s.StepsPerEpoch())) * s.labelled()
-	picks := s.plans.get(epoch, s.newPlan)[first:][:s.labelled()]
+	// newPlan (plan.go) lists the labelled rows of an epoch, step by step. Each is a pick: a class, the index of an image in that
+	// class, and the number of the image's earlier uses.
+	firstPick := int(step%run.Step(s.StepsPerEpoch())) * s.labelled()
+	picks := s.plans.get(epoch, s.newPlan)[firstPick:][:s.labelled()]
 	if s.cfg.Spread {
-		picks = s.spread(step, picks)
+		picks = s.spread(step, picks) // This reorders a copy, and leaves the cached plan as it is.
 	}
 	unlabelled := s.withoutLabel(step)
 	items := make([]Item, 0, s.Rows())
-	labelledRows, unlabelledRows := s.labelled()/s.cfg.Shards, len(unlabelled)/s.cfg.Shards
+	labelledPerShard, unlabelledPerShard := s.labelled()/s.cfg.Shards, len(unlabelled)/s.cfg.Shards
 	for shard := range s.cfg.Shards {
-		for _, p := range picks[shard*labelledRows : (shard+1)*labelledRows] {
+		for _, p := range picks[shard*labelledPerShard : (shard+1)*labelledPerShard] {
 			items = append(items, Item{Image: s.classes[p.class][p.index], Class: s.numbers[p.class], Epoch: epoch, Use: int(p.use)})
 		}
-		items = append(items, unlabelled[shard*unlabelledRows:(shard+1)*unlabelledRows]...)
+		items = append(items, unlabelled[shard*unlabelledPerShard:(shard+1)*unlabelledPerShard]...)
 	}
 	return items
 }
 
-// withoutLabel returns the unlabelled items of a step.
+// unlabelledItems returns the unlabelled items of a step.
 func (s *Sampler) withoutLabel(step run.Step) []Item {
 	items := make([]Item, s.cfg.Unlabelled)
 	if len(items) == 0 {
 		return nil
 	}
 	// A round is one shuffled pass over the unlabelled images. Its last step is filled up from the start of the same order.
-	steps := run.Step(ceilDiv(len(s.unlabelled), len(items)))
-	round := int(step / steps)
+	stepsPerRound := run.Step(ceilDiv(len(s.unlabelled), len(items)))
+	round := int(step / stepsPerRound)
 	order := s.rounds.get(round, func(round int) []int {
 		return random.Of(s.cfg.Seed, random.Unlabelled, uint64(round)).Perm(len(s.unlabelled))
 	})
 	for i := range items {
-		at := int(step%steps)*len(items) + i
+		// at is the position in the round. Beyond the end of the order, an image is used for the second time.
+		at := int(step%stepsPerRound)*len(items) + i
 		items[i] = Item{Image: s.unlabelled[order[at%len(order)]], Class: NoClass, Epoch: round, Use: at / len(order)}
 	}
 	return items
@@ -207,8 +213,8 @@ type recent[T any] struct {
 }
 
 type cacheEntry[T any] struct {
-	number int
-	value  *T // nil in an empty entry
+	number int // the epoch or round
+	value  *T  // nil in an empty entry
 }
 
 func (e cacheEntry[T]) has(number int) bool { return e.value != nil && e.number == number }

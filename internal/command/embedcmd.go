@@ -23,11 +23,11 @@ import (
 
 // embedOptions are the flags of metrix embed.
 type embedOptions struct {
-	encoding      // the flags that choose the model's precision, threads and devices; its method open makes the encoder
-	out           string
-	reading       dataset.Reading
-	force, update bool
-	skipBroken    bool
+	encoding                      // the flags that choose the model's precision, threads and devices; its method open makes the encoder
+	out           string          // the path or address of the index
+	reading       dataset.Reading // --layout, --pattern and --label
+	force, update bool            // see the table at newEmbed
+	skipBroken    bool            // any number of images may be unreadable
 	// guardsRebuild keeps --update --force from removing many images when another model rebuilds the index. The Python package
 	// sets it unless it is given remove=True.
 	guardsRebuild bool
@@ -63,6 +63,7 @@ Under srun, a Slurm array, torchrun, mpirun or an Indexed Job, the tasks share t
 folder of parts (docs/guides/large.md).`,
 		Example: `  metrix embed facebook/dinov2-small photos --out photos.npy
   metrix embed runs/photos photos --out photos.npy --update`,
+		// ordered adds a check that the model comes first, whose error shows the corrected command.
 		Args: ordered(cobra.ExactArgs(2)),
 		RunE: cli.Interruptible(func(cmd *cobra.Command, args []string) error { return o.embed(cmd, args[0], args[1]) }),
 	}
@@ -74,6 +75,7 @@ folder of parts (docs/guides/large.md).`,
 	f.BoolVar(&o.skipBroken, "skip-broken", false, "go on however many images cannot be read")
 	f.BoolVar(&o.guardsRebuild, "guard-rebuild", false, "")
 	f.Lookup("guard-rebuild").Hidden = true
+	// These three methods of encoding add --engine, --precision, --threads, --fit and --devices. "all" is the default in the help.
 	o.flags(f)
 	o.fitFlag(f)
 	o.devicesFlag(f, "all")
@@ -81,7 +83,7 @@ folder of parts (docs/guides/large.md).`,
 	return cmd
 }
 
-// errBegunOtherwise says that an unfinished index cannot be continued in bf16, which was chosen as a pretrained model's default.
+// errRetryInF32 says that an unfinished index cannot be continued in bf16, which was chosen as a pretrained model's default.
 var errBegunOtherwise = errors.New("it was begun with other settings")
 
 // embed writes the index. If an earlier release or another processor has begun the index in f32, it is continued in f32.
@@ -100,13 +102,16 @@ func (o *embedOptions) embed(cmd *cobra.Command, model, images string) error {
 // choseBF16 reports whether the encoder computes in bf16 only because this processor supports it: no flag, old index or training run
 // has decided the precision. settingsIndex is the old index whose settings the encoder takes over, or nil.
 func (o *embedOptions) choseBF16(e *encoder.Encoder, settingsIndex *vectors.Table) bool {
+	// Maker.Network and the index's Network are hashes of a model. e.Network is the model itself, which has no run if it is pretrained.
 	followsIndex := settingsIndex != nil && settingsIndex.Network == e.Maker.Network
 	return o.precision == "" && !followsIndex && e.Network.HasNoRun() && e.Recipe.Engine.Precision == "bf16"
 }
 
-// write opens the output, the images and the model, and embeds the images. It returns errBegunOtherwise if f32 should be tried.
+// write opens the output, the images and the model, and embeds the images. It returns errRetryInF32 if f32 should be tried.
 func (o *embedOptions) write(cmd *cobra.Command, model, images string) error {
+	// The output, the images and the model may lie in one bucket, and then share their connections.
 	ctx := bucket.ShareClients(cmd.Context())
+	// The target is the destination of the index. It knows what exists there, and which of a launcher's tasks this process is.
 	target, err := vectors.OpenTarget(ctx, o.out, rendezvous.Task(os.Getenv))
 	if err != nil {
 		return cli.Usage(err)
@@ -141,6 +146,7 @@ func (o *embedOptions) write(cmd *cobra.Command, model, images string) error {
 	if err := o.shareNode(cmd); err != nil {
 		return err
 	}
+	// Until write returns, Go's scheduler has one processor more than the threads that compute, so that it does not interrupt them.
 	defer cli.SpareProcessor(o.threads)()
 	e, err := o.open(ctx, cmd, model, settingsIndex)
 	if err != nil {
@@ -156,7 +162,8 @@ func (o *embedOptions) write(cmd *cobra.Command, model, images string) error {
 	if err != nil {
 		return cli.Usage(err)
 	}
-	view := newPrinter(cmd, false)
+	view := newPrinter(cmd, false) // false selects standard output.
+	// The counter shows the progress that is reported to the context from watch. After a signal, its method interrupted says how to resume.
 	progress := &counter{view: view}
 	if pieces != nil {
 		o.configurePieces(cmd, view, e, pieces, func() (indexer.Source, error) { return o.openSource(cmd, model, images, old) })
@@ -175,14 +182,16 @@ func (o *embedOptions) write(cmd *cobra.Command, model, images string) error {
 	if err != nil {
 		return progress.interrupted(err)
 	}
+	// The last line suggests the next command, metrix serve.
 	return view.Show(view.next("serve", model, "--index", o.out))
 }
 
 // configurePieces prepares the piecewise reading of the images. openAll is the fallback that opens all of them at once.
 func (o *embedOptions) configurePieces(cmd *cobra.Command, view *printer, e *encoder.Encoder, pieces *indexer.Pieces, openAll func() (indexer.Source, error)) {
 	pieces.SkipBroken = o.skipBroken
-	// Sample gets some of the images.
+	// Sample is called once, with the first images that this task embeds. rebuildSqueeze is the advice in the warning.
 	pieces.Sample = func(set *dataset.Set) { warnOfCrop(cmd, e.Network, rebuildSqueeze, set.Test) }
+	// Whole is called if an update, the engine or the shards turn out to rule out reading in pieces.
 	pieces.Whole = func() (indexer.Source, error) {
 		source, err := openAll()
 		if err != nil {
@@ -193,15 +202,16 @@ func (o *embedOptions) configurePieces(cmd *cobra.Command, view *printer, e *enc
 	}
 }
 
-// updateOf decides from the flags whether the old index is updated, replaced or protected. old is nil if there is none.
+// decideUpdate decides from the flags whether the old index is updated, replaced or protected. old is nil if there is none. A nil
+// Update writes a new index.
 func (o *embedOptions) updateOf(cmd *cobra.Command, e *encoder.Encoder, old *vectors.Table) (*indexer.Update, error) {
 	switch {
-	// readOldIndex has refused this case for a task that works alone. A task that shares the work leaves the refusal to the indexer, which
-	// drops it if the other tasks have just written this index.
+	// Only one of several tasks gets here, since readOldIndex refuses a task that works alone. The indexer returns Refusal, unless the
+	// existing index is the very one that this task would write, which the other tasks have just completed.
 	case old != nil && !o.update && !o.force:
 		return &indexer.Update{Old: old, Replaces: true, Refusal: o.existsError()}, nil
 	case old != nil:
-		mismatch := e.Check(o.out, old)
+		mismatch := e.Check(o.out, old) // This is an error if another model or preprocessing has made the old embeddings.
 		if mismatch != nil && !o.force {
 			return nil, fmt.Errorf("%w: --force does it", mismatch)
 		}
@@ -225,8 +235,8 @@ func (o *embedOptions) updateOf(cmd *cobra.Command, e *encoder.Encoder, old *vec
 	return nil, nil
 }
 
-// deliverSource sets up the images of a source to be decoded as the model needs them. It prints notes on images that are left out
-// or heavily cropped.
+// prepareDecoding replaces source.Set by a view that decodes the images as the model needs them. It prints notes on images that are
+// left out or heavily cropped.
 func deliverSource(cmd *cobra.Command, view *printer, e *encoder.Encoder, source *indexer.Source) error {
 	set, err := e.Deliver(source.Set)
 	if err != nil {
@@ -249,12 +259,13 @@ func (o *embedOptions) readOldIndex(ctx context.Context, target *vectors.Target)
 	case !mayChange && target.Task.Alone():
 		return nil, o.existsError()
 	}
-	read := target.Header // One of several tasks may start late, and then needs only the header.
+	// Header reads the index's settings without its rows, which is all that a task needs if it starts late. Old also reads the rows.
+	read := target.Header
 	if target.Task.Alone() {
 		read = target.Old
 	}
 	old, err := read(ctx)
-	if errors.Is(err, bucket.ErrAway) {
+	if errors.Is(err, bucket.ErrAway) { // The store cannot be reached, which says nothing about the file.
 		return nil, err
 	}
 	// Plan is the hash by which tasks recognise their common work, so an index that has one may be the work of this job's other tasks.
@@ -279,7 +290,7 @@ func (o *embedOptions) existsError() error { return fmt.Errorf("%s %w", o.out, e
 
 // shareNode limits this task to its share of the cores, and to one GPU if its node has a task for each GPU. Flags take precedence.
 func (o *embedOptions) shareNode(cmd *cobra.Command) error {
-	tasks, err := rendezvous.Detect(os.Getenv, 0)
+	tasks, err := rendezvous.Detect(os.Getenv, 0) // With 0, the number of tasks is the launcher's.
 	// LocalSize is the number of tasks on this node. A command that was typed into the shell of srun --pty only seems to have peers.
 	if err != nil || tasks.LocalSize < 2 || (tasks.Terminal && rendezvous.InShell()) {
 		return nil // This task has the node to itself.
@@ -292,6 +303,7 @@ func (o *embedOptions) shareNode(cmd *cobra.Command) error {
 		return nil
 	}
 	o.devices = 1
+	// Package devices chooses the task's GPU by this variable, which numbers the tasks of a node.
 	return os.Setenv(devices.LocalRank, strconv.Itoa(tasks.LocalRank))
 }
 
@@ -300,6 +312,7 @@ func (o *embedOptions) shareNode(cmd *cobra.Command) error {
 func (o *embedOptions) chooseReading(cmd *cobra.Command, model, images string, old *vectors.Table) (reading dataset.Reading, isRecorded bool) {
 	keepsReading := o.inheritsFrom(old, images) && old.Reading != nil && !readingIsAsked(cmd)
 	if !keepsReading {
+		// readingFor returns the flags' reading. Without such flags, the images of the model's own run are read as that run read them.
 		reading, _ = readingFor(cmd.Context(), model, images, o.reading)
 		return reading, false
 	}
@@ -322,6 +335,7 @@ func (o *embedOptions) readSource(cmd *cobra.Command, model, images string, old 
 	if !isRecorded {
 		return indexer.OpenSource(cmd.Context(), images, reading)
 	}
+	// ReopenSource also keeps the layout that was detected for the old index, even if the paths now suggest another.
 	source, err := indexer.ReopenSource(cmd.Context(), images, reading, old.Reading)
 	if r := old.Reading; err != nil && (r.Pattern != "" || r.Label != "") {
 		err = fmt.Errorf("%w; the labels were read as those of %s, and --layout auto detects them anew", err, o.out)

@@ -43,13 +43,13 @@ const (
 	typeUTF16      = 17
 )
 
-// Classes of matrices.
+// Classes of matrices. The class is a matrix's type in MATLAB, whereas the type of an element says how its bytes are stored.
 const (
 	classCell   = 1
 	classStruct = 2
 	classChar   = 4
-	classDouble = 6 // the first numeric class
-	classUint64 = 15
+	classDouble = 6  // the first numeric class
+	classUint64 = 15 // the last numeric class
 )
 
 var errDamaged = errors.New("it is damaged, or no file of MATLAB 5 to 7; unpack the whole archive again")
@@ -74,9 +74,11 @@ func Read(r io.Reader) (vars map[string]any, err error) {
 		return nil, errDamaged
 	}
 	defer func() {
-		if recover() != nil { // a length that leads out of the data, or too few parts
+		// The parser relies on Go's bounds checks: it panics at a length that leads out of the data, or at too few parts.
+		if recover() != nil {
 			vars, err = nil, errDamaged
 		}
+		// unpack also panics at the limit of bytes, which gets a more exact error.
 		if p.bytesLeft < 0 {
 			vars, err = nil, fmt.Errorf("it unpacks to more than %d bytes; this is no index", maxBytes)
 		}
@@ -104,17 +106,20 @@ type element struct {
 	data []byte
 }
 
-// split cuts data into its elements.
+// splitElements cuts data into its elements, which share its memory.
 func (p *parser) split(b []byte) (elements []element) {
 	for len(b) > 0 {
+		// A tag has two words of 4 bytes: the type and the length n. The data is b[begin:begin+n], and the next tag starts at end.
 		typ, begin, n := p.order.Uint32(b), 8, int(p.order.Uint32(b[4:]))
 		end := begin + n
-		if small := int(typ >> 16); small != 0 { // length and type share a word, and up to 4 bytes of data follow
+		// In a small element, the length is the upper half of the first word, and the second word has up to 4 bytes of data.
+		if small := int(typ >> 16); small != 0 {
 			typ &= 0xffff
 			begin, n, end = 4, small, 8
 		} else if typ != typeCompressed {
-			end = begin + (n+7)&^7 // The data is padded to 8 bytes.
+			end = begin + (n+7)&^7 // Data that is not compressed is padded to a multiple of 8 bytes.
 		}
+		// The slice expressions panic if the data of a small element is longer than its word.
 		elements = append(elements, element{typ, b[:end][begin : begin+n : end]})
 		b = b[end:]
 	}
@@ -135,7 +140,8 @@ func (p *parser) unpack(b []byte) element {
 	return p.split(data)[0]
 }
 
-// matrix reads a matrix: its flags, dimensions and name, then its content.
+// matrix reads a matrix. Its parts are the flags (0), the dimensions (1) and the name (2), and then its content. The flags have 8 bytes,
+// and the lowest byte of their first word is the class. depth is the number of cells and structs around the matrix.
 func (p *parser) matrix(e element, depth int) (name string, value any) {
 	if e.typ != typeMatrix || depth > maxDepth {
 		panic(errDamaged)
@@ -163,6 +169,7 @@ func (p *parser) matrix(e element, depth int) (name string, value any) {
 	return string(parts[2].data), value
 }
 
+// matrices returns the values of the matrices inside a cell or struct array, which has the given depth. It drops their names.
 func (p *parser) matrices(elements []element, depth int) []any {
 	values := make([]any, len(elements))
 	for i, e := range elements {
@@ -171,7 +178,8 @@ func (p *parser) matrices(elements []element, depth int) []any {
 	return values
 }
 
-// structs reads the length of field names, the names, and all fields of the first struct, of the second, and so on.
+// structs reads a struct array. content[0] has the number of bytes of each field name, and content[1] the names, padded with zeros to
+// that length. A matrix for each field follows: first for all fields of the first struct, then for those of the second, and so on.
 func (p *parser) structs(content []element, depth int) []map[string]any {
 	var fields []string
 	for name := range slices.Chunk(content[1].data, int(p.numbers(content[0])[0])) {
@@ -189,6 +197,7 @@ func (p *parser) structs(content []element, depth int) []map[string]any {
 	return list
 }
 
+// text decodes characters. Unless they are UTF-8, they are stored as numbers, each of which is a code unit of UTF-16.
 func (p *parser) text(e element) string {
 	if e.typ == typeUTF8 {
 		return string(e.data)
@@ -227,6 +236,7 @@ func (p *parser) numbers(e element) []float64 {
 	return nil
 }
 
+// decode reads data as numbers of the type T, and converts them. Bytes that are left over at the end are ignored.
 func decode[T int8 | uint8 | int16 | uint16 | int32 | uint32 | int64 | uint64 | float32 | float64](order binary.ByteOrder, data []byte) []float64 {
 	values := make([]T, len(data)/binary.Size(T(0)))
 	if _, err := binary.Decode(data, order, values); err != nil {

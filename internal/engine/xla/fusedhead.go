@@ -13,7 +13,7 @@ import (
 //
 //  1. Each shard's feature maps [n, F] pass through the head, which gives its embeddings [n, Dim].
 //  2. Every device gathers the embeddings of the batch [N, Dim]. If mixes cross shards, it also gathers the feature maps [N, F].
-//  3. If the loss is a mean over its non-zero terms, each shard counts these terms, and every device gathers the counts.
+//  3. If the loss is a mean over its non-zero summands, each shard counts them, and every device gathers the counts.
 //  4. Each shard mixes its feature maps with their partners, and computes the loss and its backward pass.
 //  5. The gradients with respect to the embeddings and the partners are summed exactly over all shards.
 //  6. Each shard's backward pass through the head gives the gradient with respect to its feature maps [n, F].
@@ -22,8 +22,11 @@ import (
 // devices round-robin, and f.comparisons has one comparison for each device. eachShard calls a function with each shard's index and its
 // device's comparison, and collects the buffers that it returns. column then picks one of these buffers for all shards.
 //
-// "Term" has two meanings. The loss may be a sum of several losses, of which only the first term sees mixes. The terms that stage 3
-// counts are the summands of one loss, such as its pairs.
+// A fusion embeds the first device's replica, and the mixpool.Step that describes the work. Count (the number of own shards), First,
+// Batch, Mix, Rows, Pairs, ClassRows and WithinShards are fields of that Step.
+//
+// The loss may be a sum of several losses, which are its terms. Only the first term sees mixes. The summands that stage 3 counts are
+// the parts of that one term, such as its pairs; termKinds is the number of kinds of summand.
 
 // mixupResult is what stage 4 gives for one shard. All buffers are on the shard's device.
 type mixupResult struct {
@@ -36,6 +39,8 @@ type mixupResult struct {
 // to each shard's feature maps. finish waits for the shards' losses, and returns them.
 func (a accelerator) fuseMixup(s mixpool.Step) (dMaps []engine.DeviceRows, finish func() ([]engine.Value, error), err error) {
 	f := a.newFusion(s)
+	// Each device gets a copy of the comparison, with exact sums for the gradients. It needs one for the partners only if mixes
+	// cross shards. end frees the buffers of the step.
 	f.copyToDevices(f.mixupComparison(), f.crossesShards())
 	defer f.end()
 	maps := make([]handle, s.Count)
@@ -46,6 +51,7 @@ func (a accelerator) fuseMixup(s mixpool.Step) (dMaps []engine.DeviceRows, finis
 	if err != nil {
 		return nil, nil, err
 	}
+	// The losses arrive here by downloads, for each shard and term. They are valid only once finish has waited for these.
 	losses := make([]shardValue, s.Count)
 	if err := f.compareFurther(losses); err != nil {
 		return nil, nil, err
@@ -71,12 +77,14 @@ func (f *fusion) embedAndGather(maps []handle) (partners []handle, err error) {
 	if err != nil {
 		return nil, err
 	}
+	// gatherEmbeddings stores the result in each device's comparison, where the loss finds it.
 	if _, err := f.gatherEmbeddings(column(embeddings, 0)); err != nil {
 		return nil, err
 	}
 	if !f.crossesShards() {
 		return make([]handle, len(f.comparisons)), nil
 	}
+	// The text names the exchange among the workers. With nil, gatherBatch allocates a vector on the host if it needs one.
 	return f.gatherBatch("feature maps", maps, f.network.Features.Size(), nil)
 }
 
@@ -98,6 +106,7 @@ func (f *fusion) mixShards(maps, partners []handle) (mixups []mixupResult, err e
 	if err != nil {
 		return nil, err
 	}
+	// mixAndCompare returns its buffers in the order of the fields of mixupResult.
 	mixups = make([]mixupResult, len(results))
 	for i, buffers := range results {
 		mixups[i] = mixupResult{loss: buffers[0], dMaps: buffers[1]}
@@ -108,12 +117,13 @@ func (f *fusion) mixShards(maps, partners []handle) (mixups []mixupResult, err e
 	return mixups, nil
 }
 
-// compareFurther launches the terms of a sum of losses that follow the first (lossterms.go), and starts to download their values.
-// These terms see no mixes.
+// launchFurtherTerms launches the terms of a sum of losses that follow the first (lossterms.go), and starts to download their values
+// into values, by shard. These terms see no mixes. Their gradients go into the same exact sums as those of the first term.
 func (f *fusion) compareFurther(values []shardValue) error {
 	if len(f.comparisons[0].furtherTerms) == 0 {
 		return nil
 	}
+	// countFurther is like stage 3, for each further term that is a mean over its non-zero summands.
 	if err := countFurther(f.comparisons); err != nil {
 		return err
 	}
@@ -127,6 +137,8 @@ func (f *fusion) compareFurther(values []shardValue) error {
 // sumRowGradients launches stage 5. It returns the gradients with respect to the embeddings [N, Dim] and to the partners [N, F]. The
 // latter is nil unless mixes cross shards.
 func (f *fusion) sumRowGradients() (dEmbeddings, dPartners *rowSums, err error) {
+	// startTotal begins to add up the entry of comparison.sums with the given index over all devices. If the sum passes through the
+	// host, it is collected in f.Rows. endTotals waits for that, adds the other workers' sums, and also sums the proxies' gradients.
 	dEmbeddings, err = f.startTotal("embedding gradients", embeddingsSum, f.Rows)
 	if err != nil {
 		return nil, nil, err
@@ -150,6 +162,7 @@ func (f *fusion) backwardHeads(maps []handle, mixups []mixupResult) ([]engine.De
 	}
 	dMaps := make([]engine.DeviceRows, f.Count)
 	_, err = f.eachShard(func(i int, c *comparison) ([]handle, error) {
+		// sumsForShard returns the sums on the shard's device. Its second result is the buffer to free, or nil if it has made none.
 		dEmbeddings, embeddingsTemporary, err := f.sumsForShard(embeddingSums, i, c)
 		if err != nil {
 			return nil, err
@@ -172,8 +185,8 @@ func (f *fusion) backwardHeads(maps []handle, mixups []mixupResult) ([]engine.De
 	return dMaps, err
 }
 
-// countTerms launches stage 3, and returns the counts of all shards [N, termKinds], by device. launchShard runs the program that only
-// counts as long as comparison.needsCounts is set, which countTerms then clears.
+// countSummands launches stage 3, and returns the counts of all shards [N, termKinds], by device. launchShard runs the program that only
+// counts as long as comparison.needsCounts is set, which countSummands then clears.
 func (f *fusion) countTerms(launchShard func(i int, c *comparison) ([]handle, error)) ([]handle, error) {
 	shardCounts, err := f.eachShard(launchShard)
 	if err != nil {
@@ -190,13 +203,16 @@ func (f *fusion) crossesShards() bool { return !f.WithinShards && f.training.Sha
 
 // mixupComparison returns the comparison for a step whose devices make the mixes themselves.
 func (f *fusion) mixupComparison() *comparison {
-	// A non-nil Mix.Rows says that the mixes are rows of their own. Their pairs are listed only if the loss's factors depend on them.
+	// A non-nil Mix.Rows tells the loss that it gets the mixes as rows, and need not mix embeddings itself. The list of their pairs stays
+	// empty, unless the loss's normalising factors depend on it (CountsMixes).
 	f.Mix.Rows = &metrix.MixedRows{}
 	if f.loss.CountsMixes(f.Mix) {
 		f.Mix.Rows = f.Pairs()
 	}
+	// f.Comparison is the engine's description of the batch and its mix, and x is this package's form of it.
 	x := newComparison(f.replica, f.Comparison)
-	// Without proxies only the equality of labels matters, so the programs can number the classes themselves.
+	// Without proxies only the equality of labels matters, so the programs can number the classes themselves, from the number
+	// of rows that each class has.
 	if !x.hasProxies() {
 		x.classRows = f.ClassRows
 	}

@@ -14,22 +14,26 @@ import (
 
 // tape is the record of a forward pass, whose intermediate values are on the device. It implements engine.Tape. A pass goes through
 // one or both stages of the network, which are the backbone and the head.
+//
+// The embedded replica has the device's client, the handles weights and buffers (the running statistics of batch norms), and blocks,
+// which are the host's vectors. Its methods run and free launch a program and free buffers. A buffer may be freed as soon as the
+// programs that read it have been launched. The type rows (rows.go) is a buffer of images or feature maps, and the field rows a number.
 type tape struct {
 	*replica
 	network  *model.Network // the replica's network, or only its head after the pooling
 	mode     engine.Mode
-	rows     int
+	rows     int          // the number of rows on the device, including any padding
 	hostMaps bool         // the pass took feature maps from the host, or returned them to it
-	stages   [2]stageTape // by model.Stage
+	stages   [2]stageTape // by model.Stage; hides replica.stages, which caches the programs
 	outputs  [2][]float32 // by model.Stage: the feature maps and the embeddings, if they were downloaded
 
-	staysFused bool   // the embeddings stay on the device
-	embeddings handle // set if staysFused is; the caller frees them
+	staysFused bool   // the pass belongs to a fused step (fusedloss.go), and downloads nothing
+	embeddings handle // set only with keepsEmbeddingsOnDevice; the caller frees them
 }
 
 // stageTape is what a forward pass through a stage has left besides its output. stage is nil if the tape holds nothing of that stage.
 type stageTape struct {
-	*stage
+	*stage // the programs, which all tapes with the same stageKey share
 	// slot says which loaded copy of the stage's programs the tape uses; see copies.go.
 	slot            int
 	batchStatistics handle            // statistics of live batch norms
@@ -48,7 +52,7 @@ func (t *tape) Release() {
 	t.release(model.Head)
 }
 
-// release frees what the tape holds of a stage, and gives its copy of the programs back for other tapes.
+// releaseStage frees what the tape holds of a stage, and gives its copy of the programs back for other tapes.
 func (t *tape) release(s model.Stage) {
 	t.free(t.stages[s].batchStatistics)
 	t.free(slices.Collect(maps.Values(t.stages[s].savedValues))...)
@@ -68,10 +72,11 @@ func (r *replica) trains(opt engine.Forward) bool {
 // program, whichever images share its call.
 const evalRowMultiple = gpumemory.EvaluatedRows
 
-// Forward implements engine.Replica.
+// Forward implements engine.Replica. x has n rows, on the host unless x.Device is set. opt.Maps asks for the feature maps on the host.
 func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tape, error) {
 	takesHostMaps := x.Device == nil && opt.Stages == engine.HeadOnly
 	t := &tape{replica: r, network: r.network, mode: opt.Mode, rows: n, hostMaps: takesHostMaps || opt.Maps}
+	// Pooled rows have already passed the global pooling with which the head begins, so they go only through the rest of the head.
 	if opt.Pooled {
 		pooling := mixpool.Of(r.network)
 		if pooling == nil {
@@ -117,6 +122,7 @@ func (t *tape) forwardFromHost(x engine.Input, opt engine.Forward) error {
 // forward starts the stages one after the other, each on the output of the stage before. opt.Still says that the backbone
 // is frozen in this step.
 func (t *tape) forward(x *rows, opt engine.Forward) error {
+	// uploadWeights does nothing if the device has the present version of the weights.
 	if err := t.uploadWeights(); err != nil {
 		return err
 	}
@@ -139,6 +145,7 @@ func (t *tape) forward(x *rows, opt engine.Forward) error {
 		}
 		t.free(temporary)
 		temporary = values
+		// If the caller takes the output on the device, here or as t.embeddings, it becomes the owner of that buffer.
 		if s == model.Backbone && opt.DeviceMaps != nil {
 			*opt.DeviceMaps = t.asRows(values)
 			temporary = nil
@@ -172,7 +179,10 @@ func (t *tape) forward(x *rows, opt engine.Forward) error {
 // forwardStage launches the forward program of a stage, and returns its output. The tape keeps the other results: the batch statistics
 // if there are any, and the values that are saved for the backward pass.
 func (t *tape) forwardStage(s model.Stage, input handle, dropFactors []handle, opt engine.Forward) (output handle, err error) {
+	// t.stage writes the programs, or finds them in the replica's cache. opt.In is the mode of this stage, which differs from
+	// opt.Mode in a frozen backbone.
 	programs, err := t.stage(stageKey{stage: s, mode: opt.In(s), rows: t.rows, fusedAttention: t.fusesAttention(), pooled: opt.Pooled})
+	// If a backward pass will follow, all programs are compiled now, in parallel, and not one by one at their first launch.
 	if err == nil && t.trains(opt) && !opt.Still {
 		err = t.compileBothPasses(programs)
 	}
@@ -205,7 +215,8 @@ func storeByName(values map[string]handle, names []string, results []handle) {
 	}
 }
 
-// uploadDropFactors uploads the stochastic depth factors of the rows (engine.Forward.Keep), if the programs take any.
+// uploadDropFactors uploads the stochastic depth factors of the rows (engine.Forward.Keep), if the programs take any. These
+// scale the residual branches, which network.Drops lists. The result has one buffer or none, so it can be appended to arguments.
 func (t *tape) uploadDropFactors(opt engine.Forward) ([]handle, error) {
 	drops := len(t.network.Drops)
 	if drops == 0 || t.mode == engine.Eval {
@@ -221,9 +232,10 @@ func (t *tape) uploadDropFactors(opt engine.Forward) ([]handle, error) {
 // addStatistics adds the statistics of live batch norms, which are those that are trained, to the sums of the step. It downloads
 // them to their place in Blocks.Sums, from where host.CountForward takes them.
 func (t *tape) addStatistics() error {
+	// Statistics and record.statistics are ranges, whose method Of cuts that range out of a vector.
 	sums := t.blocks.Statistics.Of(t.blocks.Sums)
 	clear(sums)
-	t.statisticsOnHost = true
+	t.statisticsOnHost = true // This tells the next step that the host's sums must be cleared.
 	for _, record := range t.stages {
 		if record.batchStatistics != nil {
 			if err := download(t.client, record.statistics.Of(sums), record.batchStatistics); err != nil {
@@ -234,7 +246,8 @@ func (t *tape) addStatistics() error {
 	return host.CountForward(t.blocks, t.training)
 }
 
-// Backward implements engine.Replica.
+// Backward implements engine.Replica. dOut is the gradient with respect to the output of the last stage, unless opt.DeviceOut has it on
+// the device. The result is the gradient with respect to the feature maps, or nil; see tape.backward.
 func (r *replica) Backward(x engine.Tape, dOut []float32, opt engine.Backward) ([]float32, error) {
 	t, ok := x.(*tape)
 	if !ok || t.replica != r || t.mode == engine.Eval {
@@ -328,6 +341,7 @@ func (t *tape) backwardStage(s model.Stage, dOut handle, opt engine.Backward) (d
 		return d, nil
 	}
 	err = t.endLegs(record.legs)
+	// Only now are the sums of any leg complete.
 	for _, leg := range record.legs {
 		if err == nil && opt.Ready != nil && leg.part.Len() > 0 {
 			opt.Ready(leg.part.Lo, leg.part.Hi)
@@ -372,8 +386,10 @@ const savedPerGradient = 16
 // sumsAtOnce reports whether one program adds the gradients of all legs to the exact sums, which saves launches. It does so unless other
 // devices or workers wait for the first legs, or the gradients would take much memory until then. The bits are the same either way.
 func (t *tape) sumsAtOnce(s *stage, opt engine.Backward) bool {
-	// A host that asked for the gradients in the step before will probably ask again.
+	// The legs are awaited by the worker's other devices, by the host, or by other workers over a link. A host that asked for the
+	// gradients in the step before will probably ask again.
 	awaited := opt.Ready != nil && (t.hasSeveralDevices() || t.hostAskedBefore || t.link != nil)
 	gradientsAreSmall := s.savedElements >= savedPerGradient*t.blocks.Backbone.Len()
+	// ownShards is the number of shards that this device has in the step.
 	return opt.Whole && t.ownShards > 1 && len(s.legs) > 1 && !awaited && gradientsAreSmall
 }

@@ -25,24 +25,26 @@ type Contents struct {
 
 // Batch is a set of writes: what a worker stores of its state at one time. All fields but Progress are optional.
 type Batch struct {
-	Progress
-	Files      []File
-	BestAt     int64 // the step of the state's best model; negative if there is none
-	DefersBest bool  // the run stores no best model before its end, so other commands must take its newest checkpoint
-	Best       *Contents
-	Checkpoint *Contents
-	Keep       int  // number of checkpoints to keep
-	Delivers   bool // the best model must be loadable, or the error is ErrBestLost
-	WholeLog   bool // the step log's segments must be merged into it
-	Result     *scoring.Result
+	Progress                   // the state's Step, its log Lines, and whether it is Final, which means that no step follows
+	Files      []File          // small files, each with its name and text
+	BestAt     int64           // the step of the state's best model; negative if there is none
+	DefersBest bool            // the run stores no best model before its end, so other commands must take its newest checkpoint
+	Best       *Contents       // the best model, of the step BestAt; nil if this batch does not write it
+	Checkpoint *Contents       // the checkpoint of Step; nil if this batch does not write one
+	Keep       int             // number of checkpoints to keep
+	Delivers   bool            // the best model must be loadable, or the error is ErrBestLost
+	WholeLog   bool            // the step log must become one file, without segments beside it
+	Result     *scoring.Result // the result of a finished run
 
-	// Staged, if not nil, is called before the first request to an object store. The tensors are no longer needed then.
+	// Staged, if not nil, is called before the first request to an object store. The tensors of Best and Checkpoint have been
+	// written to the local folder by then, and are no longer needed. It is not called if the output is on a disk.
 	Staged func()
 }
 
 // supersedes reports whether the best model of a step is obsolete once the batch's checkpoint is stored.
 func (b *Batch) supersedes(step int64) bool {
-	if b.DefersBest { // Such a model is left over from a finished run that has been extended.
+	// A run that defers its best model has an earlier one only if it had finished and was then extended.
+	if b.DefersBest {
 		return step < int64(b.Step)
 	}
 	return step < b.BestAt
@@ -50,26 +52,28 @@ func (b *Batch) supersedes(step int64) bool {
 
 // Receipt says which parts of a batch were stored, also after an error.
 type Receipt struct {
-	Logged     bool
-	Best       bool   // the best model is stored
+	Logged     bool   // the lines of the step log are durable
+	Best       bool   // the best model is stored, or the batch has none
 	Checkpoint string // the checkpoint's address, if it is stored
 	Ahead      int64  // the step of a later stored checkpoint, because of which the rest was skipped; 0 if none
-	Warning    error
+	Warning    error  // failures that do not stop the run
 }
 
-// Store writes a batch, and any additions that are not written yet. One goroutine at a time may call it.
+// Store writes a batch, and any additions that are not written yet. Additions are what a Writer appends in the background: log lines,
+// TensorBoard's events and the split. One goroutine at a time may call Store.
 //
 // In this file, w.remote is the object store that has the output, and is nil if the output is on a disk. Its methods noteIdle,
 // uploadLocalFiles and dropBest then do nothing. To save is to write to the local folder, and to store is to put into the output, which
 // on a disk is the same. reachDisk does nothing, except in simulations of disk faults.
 func (w *Writer) Store(b Batch) (r Receipt, err error) {
+	// The order follows the first rule above. stageModels stores nothing, and comes first to give the tensors back early.
 	stages := []func(*Batch, *Receipt) error{w.stageModels, w.storeLog, w.lookAhead, w.writeFiles, w.storeModels, w.compactLog, w.deliver}
 	for _, stage := range stages {
 		err = w.reachDisk()
 		if err == nil {
 			err = stage(&b, &r)
 		}
-		// No upload is under way between two stages.
+		// No upload is under way between two stages. noteIdle records that, so that the Writer no longer reports a transfer in progress.
 		w.remote.noteIdle()
 		if err != nil || r.Ahead > 0 {
 			break
@@ -80,6 +84,7 @@ func (w *Writer) Store(b Batch) (r Receipt, err error) {
 
 // storeLog makes the log lines of a batch durable, so that they survive the loss of this host.
 func (w *Writer) storeLog(b *Batch, r *Receipt) error {
+	// withLog holds the lock of the step log. writeAdditions merges the batch's lines into the log, and writes the other additions.
 	return w.withLog(func() error {
 		if err := w.writeAdditions(b.Progress, r); err != nil {
 			return err
@@ -102,7 +107,7 @@ func (w *Writer) compactLog(b *Batch, r *Receipt) error {
 		}
 		return nil
 	})
-	// mayHaveTruncatedLog says that an upload of the whole log may have overwritten a longer one. lookAhead repairs that.
+	// mayHaveTruncatedLog says that an upload of the whole log may have overwritten a longer one. checkForLaterCheckpoint repairs that.
 	if err == nil && w.remote != nil && w.remote.mayHaveTruncatedLog.Load() {
 		err = w.lookAhead(b, r)
 	}
@@ -113,7 +118,8 @@ func (w *Writer) compactLog(b *Batch, r *Receipt) error {
 	return err
 }
 
-// lookAhead sets r.Ahead if the output has a later checkpoint than the batch. In an object store it then repairs the step log.
+// checkForLaterCheckpoint sets r.Ahead if the output has a later checkpoint than the batch. In an object store it then repairs the step
+// log: if this writer may have overwritten the lines of that checkpoint, it restores them from the checkpoint's manifest.
 func (w *Writer) lookAhead(b *Batch, r *Receipt) (err error) {
 	r.Ahead, err = w.ahead(b.Step)
 	if err != nil || w.remote == nil {
@@ -122,7 +128,7 @@ func (w *Writer) lookAhead(b *Batch, r *Receipt) (err error) {
 	return w.repairLog(r.Ahead)
 }
 
-// writeFiles stores the small files of a batch.
+// storeSmallFiles stores b.Files. Unless the batch is final, a stored file that describes a later step is kept.
 func (w *Writer) writeFiles(b *Batch, r *Receipt) error {
 	for _, f := range b.Files {
 		err := w.writeFile(f, b.Progress)
@@ -156,8 +162,8 @@ func (w *Writer) stageModels(b *Batch, _ *Receipt) error {
 	return err
 }
 
-// saveCheckpoint writes the checkpoint to the local folder. Earlier best models are deleted only now, because a run that
-// resumes from the previous checkpoint may have to deliver one of them.
+// saveCheckpoint writes the checkpoint to the local folder, w.out, where it leaves keep checkpoints. Earlier best models are deleted
+// only now, because a run that resumes from the previous checkpoint may have to deliver one of them.
 func (w *Writer) saveCheckpoint(b *Batch, keep int) (path string, err error) {
 	m := b.Checkpoint.Manifest
 	// The manifest carries the last lines of the step log, so that a resumed run does not depend on that file.
@@ -214,6 +220,7 @@ func (w *Writer) storeCheckpoint(b *Batch) (address string, err error) {
 // deliver makes sure that the best model is stored, and writes the result. It deletes all best models but the result's.
 func (w *Writer) deliver(b *Batch, _ *Receipt) error {
 	hasBest := b.BestAt >= 0
+	// secureBest verifies the model, and restores it from the checkpoint of its step if necessary. Otherwise it returns ErrBestLost.
 	if hasBest && (b.Delivers || b.Result != nil) {
 		if err := w.secureBest(b.BestAt); err != nil {
 			return err
@@ -222,8 +229,9 @@ func (w *Writer) deliver(b *Batch, _ *Receipt) error {
 	if b.Result == nil {
 		return nil
 	}
-	others := func(step int64) bool { return hasBest && step != b.BestAt }
-	if err := errors.Join(w.remote.dropBest(others), w.dropBest(others)); err != nil {
+	// Other commands take the newest best model, so only the one that the result reports may remain, in the store and locally.
+	isOtherModel := func(step int64) bool { return hasBest && step != b.BestAt }
+	if err := errors.Join(w.remote.dropBest(isOtherModel), w.dropBest(isOtherModel)); err != nil {
 		return err
 	}
 	return w.writeResult(b.Result)

@@ -7,10 +7,13 @@ import (
 )
 
 // A Reader (reader.go) reads one large object, and its prefetcher fetches in advance what will be read. Ahead queues requests for
-// spans, advance starts them as far as there is room, serve loads the bytes of one, and take hands a span to a read.
+// spans, startRequests starts them as far as there is room, loadRequest loads the bytes of one, and take hands a span to Reader.Read.
+//
+// Reader.ahead is the prefetcher. The Reader also has the context, which Close cancels, and the cache file, a sparse copy of the
+// object on the local disk. The methods of prefetcher must be called with its lock held.
 
-// Span is a byte range of an object that will be read. Valid checks its bytes, as in Reader.Read. Any two spans must be equal or
-// disjoint.
+// Span is a byte range of an object that will be read. Valid reports whether some bytes are those of the span, such as by
+// their checksum. Any two spans must be equal or disjoint.
 type Span struct {
 	Offset, Length int64
 	Valid          func([]byte) bool
@@ -26,9 +29,9 @@ const (
 // prefetcher fetches the spans that Reader.Ahead announces, in order. It keeps each span in memory until it has been read as often
 // as it was announced.
 type prefetcher struct {
-	fetchers sync.WaitGroup
+	fetchers sync.WaitGroup // the goroutines of the requests in flight, for which Reader.Close waits
 
-	mu      sync.Mutex
+	mu      sync.Mutex            // guards the fields below, and the counters of spans and requests
 	wanted  map[int64]*wantedSpan // the announced spans, by offset
 	calls   [][]*wantedSpan       // the spans of each of the last calls of Ahead, the oldest first
 	queue   []*request            // the requests that have not started
@@ -39,22 +42,22 @@ type prefetcher struct {
 // wantedSpan is an announced span that has yet to be read.
 type wantedSpan struct {
 	Span
-	request      *request
-	pendingReads int // reads that are still expected
-	recentCalls  int // calls in prefetcher.calls that list the span
+	request      *request // the request that fetches the span; nil once the span is forgotten
+	pendingReads int      // reads that are still expected
+	recentCalls  int      // calls in prefetcher.calls that list the span
 }
 
 // request fetches adjacent spans.
 type request struct {
-	spans        []Span // in ascending order; serve overwrites them
-	offset, size int64
+	spans        []Span    // in ascending order; only loadRequest reads them, and it overwrites the slice
+	offset, size int64     // the range of the object that the spans cover
 	wantedSpans  int       // the number of its spans that are still wanted
-	held         int64     // its share of prefetcher.held
-	once         sync.Once // lets serve load data only once
+	held         int64     // its share of prefetcher.heldBytes: 0 in the queue, and size once it has started
+	once         sync.Once // lets loadRequest fill data only once
 	data         []byte    // the bytes of all spans
 }
 
-// Ahead announces spans that will be read, and starts to prefetch them. It does not wait.
+// Ahead announces spans that will be read, and starts to prefetch them. It does not wait. It sorts spans in place.
 func (r *Reader) Ahead(spans []Span) {
 	slices.SortFunc(spans, func(a, b Span) int { return cmp.Compare(a.Offset, b.Offset) })
 	p := &r.ahead
@@ -71,19 +74,19 @@ func (r *Reader) Ahead(spans []Span) {
 // enqueue expects one more read of each of some sorted spans, and returns their records. Spans that are not wanted yet join the
 // queue, adjacent ones in one request.
 func (p *prefetcher) enqueue(spans []Span) (call []*wantedSpan) {
-	var q *request // the last request that this call has queued
+	var req *request // the last request that this call has queued
 	for _, s := range spans {
 		w := p.wanted[s.Offset]
 		if w == nil {
-			extendsRequest := q != nil && q.offset+q.size == s.Offset && q.size < requestBytes
+			extendsRequest := req != nil && req.offset+req.size == s.Offset && req.size < requestBytes
 			if !extendsRequest {
-				q = &request{offset: s.Offset}
-				p.queue = append(p.queue, q)
+				req = &request{offset: s.Offset}
+				p.queue = append(p.queue, req)
 			}
-			q.spans = append(q.spans, s)
-			q.size += s.Length
-			q.wantedSpans++
-			w = &wantedSpan{Span: s, request: q}
+			req.spans = append(req.spans, s)
+			req.size += s.Length
+			req.wantedSpans++
+			w = &wantedSpan{Span: s, request: req}
 			p.wanted[s.Offset] = w
 		}
 		w.pendingReads++
@@ -104,7 +107,7 @@ func (p *prefetcher) expireOldestCall() {
 	p.calls = slices.Delete(p.calls, 0, 1)
 }
 
-// dropRead frees the lists of the calls whose spans have all been read. Their places in p.calls stay, since these count
+// freeFinishedCalls frees the lists of the calls whose spans have all been read. Their places in p.calls stay, since these count
 // the age of the other calls.
 func (p *prefetcher) dropRead() {
 	for i, call := range p.calls {
@@ -121,28 +124,28 @@ func (p *prefetcher) forget(w *wantedSpan) {
 	if w.request.wantedSpans == 0 {
 		p.held -= w.request.held
 	}
-	w.request = nil
+	w.request = nil // p.calls may still list the span, which must not keep the request's bytes alive.
 }
 
-// advance starts requests while there is room. The caller holds the lock.
+// startRequests starts requests while there is room. The caller holds the lock.
 func (r *Reader) advance() {
 	p := &r.ahead
 	for len(p.queue) > 0 && r.ctx.Err() == nil {
-		q := p.queue[0]
+		req := p.queue[0]
 		hasRoom := p.running < transfers && p.held < prefetchBytes
-		if q.wantedSpans > 0 && !hasRoom {
+		if req.wantedSpans > 0 && !hasRoom {
 			return
 		}
 		p.queue[0] = nil // The queue's array must not keep the request's bytes alive.
 		p.queue = p.queue[1:]
-		if q.wantedSpans == 0 { // Nobody wants the request any more.
+		if req.wantedSpans == 0 { // Nobody wants the request any more.
 			continue
 		}
-		q.held = q.size
-		p.held += q.size
+		req.held = req.size
+		p.held += req.size
 		p.running++
 		p.fetchers.Go(func() {
-			r.serve(q)
+			r.serve(req)
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			p.running--
@@ -151,26 +154,27 @@ func (r *Reader) advance() {
 	}
 }
 
-// serve returns the bytes of a request. The first caller loads them from the disk cache or the store. If that fails, the bytes do
-// not pass Span.Valid.
-func (r *Reader) serve(q *request) []byte {
-	q.once.Do(func() {
-		q.data = make([]byte, q.size)
+// loadRequest returns the bytes of a request. The first caller loads them from the disk cache or the store, and other callers wait
+// for it. If the loading fails, the bytes do not pass Span.Valid.
+func (r *Reader) serve(req *request) []byte {
+	req.once.Do(func() {
+		req.data = make([]byte, req.size)
 		// The cache file may lack any of the bytes. One request fetches all from the first invalid span to the last.
-		_, _ = r.cacheFile.ReadAt(q.data, q.offset)
-		missing := slices.DeleteFunc(q.spans, func(s Span) bool { return s.Valid(q.data[s.Offset-q.offset:][:s.Length]) })
+		_, _ = r.cacheFile.ReadAt(req.data, req.offset)
+		missing := slices.DeleteFunc(req.spans, func(s Span) bool { return s.Valid(req.data[s.Offset-req.offset:][:s.Length]) })
 		if len(missing) == 0 {
 			return
 		}
 		last := missing[len(missing)-1]
 		start, end := missing[0].Offset, last.Offset+last.Length
-		_ = r.fetch(q.data[start-q.offset:end-q.offset], start) // Read retries after an error.
+		// fetch reads from the store, and also fills the cache file.
+		_ = r.fetch(req.data[start-req.offset:end-req.offset], start) // Read retries after an error.
 	})
-	return q.data
+	return req.data
 }
 
 // take copies the announced span at an offset into dst. It reports false if no such span was announced. If the span's
-// request has not started yet, take serves it itself.
+// request has not started yet, take loads it itself. The bytes may be invalid, so the caller must check them.
 func (r *Reader) take(dst []byte, offset int64) bool {
 	p := &r.ahead
 	p.mu.Lock()
@@ -179,13 +183,13 @@ func (r *Reader) take(dst []byte, offset int64) bool {
 		p.mu.Unlock()
 		return false
 	}
-	q := w.request
+	req := w.request
 	w.pendingReads--
 	if w.pendingReads == 0 {
 		p.forget(w)
 		r.advance()
 	}
 	p.mu.Unlock()
-	copy(dst, r.serve(q)[offset-q.offset:])
+	copy(dst, r.serve(req)[offset-req.offset:])
 	return true
 }

@@ -29,15 +29,15 @@ type Fetch[K, V any] func(key K, fits func(bytes int64) bool) (V, error)
 
 // Pool prefetches the items of one storage in the order of their announcement. It is safe for concurrent use.
 type Pool[K comparable, V any] struct {
-	gauge      *Gauge
+	gauge      *Gauge // gauge says whether the storage is slow enough to prefetch. The pool only reads it; others feed it.
 	fetch      Fetch[K, V]
 	maxReaders int
-	fetchers   sync.WaitGroup
+	fetchers   sync.WaitGroup // Close waits here for the reads of all lists.
 
-	mu      sync.Mutex
-	lists   []*list[K, V]
+	mu      sync.Mutex          // mu guards the fields below, and those of all lists and items.
+	lists   []*list[K, V]       // lists has the lists with remaining items, the oldest first.
 	wanted  map[K][]*item[K, V] // wanted has an item for each list with the key, the oldest first.
-	running int
+	running int                 // readsInFlight is limited by maxReaders.
 	// heldBytes is the size of the items that are being read, or wait to be taken.
 	heldBytes    int64
 	averageBytes int64 // averageBytes is a moving average of the items' bytes. A read reserves that much until it knows its size.
@@ -45,24 +45,26 @@ type Pool[K comparable, V any] struct {
 
 // list has the items of one call of Announce.
 type list[K, V any] struct {
-	queue []*item[K, V] // queue is the tail of items, whose reads may not have begun.
-	items []*item[K, V]
+	queue []*item[K, V] // queue is the tail of items that beginReads has not reached yet.
+	items []*item[K, V] // items has one item for each distinct key, also after it is dropped.
 	// remaining counts the items that were neither taken nor dropped.
 	remaining int
 	// inUse says that a consumer has begun to take the items.
 	inUse    bool
-	released bool
-	fetching sync.WaitGroup
+	released bool           // released says that dropList has given the list up.
+	fetching sync.WaitGroup // The release function of Announce waits here for the reads of this list.
 }
 
+// item is one key of a list. It is dropped once the pool expects no more takes of it, and pendingTakes is then 0.
 type item[K, V any] struct {
 	key          K
 	list         *list[K, V]
-	pendingTakes int // pendingTakes is the number of calls of Take that are still expected.
-	bytes        int64
+	pendingTakes int      // pendingTakes is the number of calls of Take that are still expected.
+	bytes        int64    // bytes is what the item has added to Pool.heldBytes.
 	read         *read[V] // read is nil before the read begins, and after the item is dropped.
 }
 
+// read is one call of Fetch. Its value and err are valid once done is closed.
 type read[V any] struct {
 	done  chan struct{}
 	value V
@@ -85,6 +87,7 @@ func (p *Pool[K, V]) Announce(keys []K) (release func()) {
 	l := new(list[K, V])
 	for _, key := range keys {
 		itemsOfKey := p.wanted[key]
+		// A key that this list repeats gets one more take, and no second item.
 		if len(itemsOfKey) > 0 && itemsOfKey[len(itemsOfKey)-1].list == l {
 			itemsOfKey[len(itemsOfKey)-1].pendingTakes++
 			continue
@@ -110,7 +113,7 @@ func (p *Pool[K, V]) Announce(keys []K) (release func()) {
 }
 
 // Take returns an item if it was prefetched, and waits for a read in flight. Callers that take the same item share its value.
-// A nil Pool has nothing.
+// A failed read counts as not found, so the caller reads the item itself and meets the error there. A nil Pool has nothing.
 func (p *Pool[K, V]) Take(key K) (value V, found bool) {
 	if p == nil {
 		return value, false
@@ -132,7 +135,8 @@ func (p *Pool[K, V]) claim(key K) *read[V] {
 	}
 	it := p.wanted[key][0]
 	it.list.inUse = true
-	if it.read == nil && it.pendingTakes > 1 && p.gauge.Slow() { // One read serves the later takes too.
+	// An item with further takes is read now, even if all readers are busy, since that one read serves these takes too.
+	if it.read == nil && it.pendingTakes > 1 && p.gauge.Slow() {
 		p.begin(it)
 	}
 	r := it.read
@@ -159,7 +163,7 @@ func (p *Pool[K, V]) Close() {
 	p.fetchers.Wait()
 }
 
-// advance begins reads while there is room. Its caller holds the lock, as do the callers of begin, drop and dropList.
+// beginReads begins reads while there is room. Its caller holds the lock, as do the callers of beginRead, drop and dropList.
 func (p *Pool[K, V]) advance() {
 	// Slow is false while reads come from memory, where prefetching gains nothing.
 	if !p.gauge.Slow() {
@@ -173,6 +177,7 @@ func (p *Pool[K, V]) advance() {
 		for len(l.queue) > 0 && p.running < p.maxReaders && p.heldBytes+p.averageBytes <= limit {
 			it := l.queue[0]
 			l.queue = l.queue[1:]
+			// The item may have been dropped meanwhile, or claim may have begun its read.
 			if it.pendingTakes > 0 && it.read == nil {
 				p.begin(it)
 			}
@@ -180,7 +185,7 @@ func (p *Pool[K, V]) advance() {
 	}
 }
 
-// begin starts the read of an item, and reserves the average size for it.
+// beginRead starts the read of an item, and reserves the average size for it.
 func (p *Pool[K, V]) begin(it *item[K, V]) {
 	r := &read[V]{done: make(chan struct{})}
 	it.read = r
@@ -203,10 +208,10 @@ func (p *Pool[K, V]) begin(it *item[K, V]) {
 func (p *Pool[K, V]) reserve(it *item[K, V], bytes int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	// The new size has the weight 1/8 in the moving average.
+	// The new size has the weight 1/8 in the moving average. It is capped, since no read could begin if the average exceeded the limit.
 	p.averageBytes += (min(bytes, waitingBytes) - p.averageBytes) / 8
-	// An item without takes was dropped while it was read. Only a consumer that waits for it still needs it, and would allocate
-	// it anyway. Once its list is released, the read is refused.
+	// The item was dropped during its read, and no longer counts in heldBytes. If its list is released, nobody needs it. Otherwise
+	// its last consumer waits for it, and would allocate the bytes anyway, so any size is allowed.
 	if it.pendingTakes == 0 {
 		return !it.list.released
 	}
@@ -235,6 +240,7 @@ func (p *Pool[K, V]) drop(it *item[K, V]) {
 	}
 }
 
+// dropList drops the remaining items of a list. Their reads in flight fail if they have yet to reserve their size.
 func (p *Pool[K, V]) dropList(l *list[K, V]) {
 	l.released = true
 	for _, it := range l.items {
