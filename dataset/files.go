@@ -28,7 +28,8 @@ import (
 //   - Sums returns a hash of the contents of each file. The hashes are equal for copies, and for the pack of the files. Every file
 //     is read once, which takes 25 s for 3 GB from a disk that gives 1 Gbit/s. A pack stores its hashes.
 //
-// A split of the set that NewFiles returns refuses a file that has changed since, unless its content hash is still the same.
+// Files also watches the images. Reading one through the set that NewFiles returns fails if its file has changed since the last
+// Refresh, unless its content hash is still the same.
 type Files struct {
 	splits [2]*splitFiles // files of the training and the test split
 }
@@ -36,9 +37,9 @@ type Files struct {
 // splitFiles has the metadata and the content hashes of the files of one split. A mark is the metadata of a file: its size, its
 // times of modification and change, and its inode.
 type splitFiles struct {
-	split  *Split
+	split  *Split          // its field files points back to this struct
 	marks  []listing.Mark  // metadata of each file at the last Refresh; nil for a pack
-	hashes []atomic.Uint64 // content hash of each file; 0 until it is known
+	hashes []atomic.Uint64 // content hash of each file, as shortHash returns it; 0 until it is known
 }
 
 const (
@@ -49,39 +50,41 @@ const (
 )
 
 // NewFiles records the metadata of all image files. It also returns a copy of the set, which refuses files that change later.
+// The copy shares the open files of set.
 func NewFiles(ctx context.Context, set *Set) (*Set, *Files, error) {
 	if set == nil {
 		return nil, nil, errNoSet
 	}
 	// The copy gets its own two splits. Each points to its splitFiles, and asks it whether a file has changed (check).
-	out, train, test := *set, *set.Train, *set.Test
-	out.Train, out.Test = &train, &test
+	watched, train, test := *set, *set.Train, *set.Test
+	watched.Train, watched.Test = &train, &test
 	f := &Files{splits: [2]*splitFiles{{split: &train}, {split: &test}}}
 	for _, files := range f.splits {
 		files.split.files = files
 		// Plain files and archives can change during a run, and are watched. A pack has checksums of its own.
-		tree, mutable := files.split.source().(fileTree)
+		tree, isFileTree := files.split.source().(fileTree)
 		// If ctx has a table of known file hashes, the files are looked up in it, so that they need not be read again.
-		if hashes := filehash.From(ctx); mutable && hashes != nil {
+		if table := filehash.From(ctx); isFileTree && table != nil {
 			tree.hashes = cmp.Or(tree.hashes, new(atomic.Pointer[filehash.Table]))
-			tree.hashes.Store(hashes)
+			tree.hashes.Store(table)
 			files.split.origin = tree // tree is a copy of the split's source, and now replaces it.
 		}
 	}
-	return &out, f, f.Refresh(ctx)
+	return &watched, f, f.Refresh(ctx)
 }
 
-// Refresh records the current metadata of the files, and forgets their content hashes. No image may be in use.
+// Refresh records the current metadata of the files, and forgets their content hashes. No image may be read meanwhile, since Refresh
+// replaces the slices without a lock. A missing file gets the zero mark.
 func (f *Files) Refresh(ctx context.Context) error {
 	for _, files := range f.splits {
 		files.hashes = make([]atomic.Uint64, len(files.split.Images))
-		if _, mutable := files.split.source().(fileTree); !mutable {
+		if _, isFileTree := files.split.source().(fileTree); !isFileTree {
 			continue
 		}
 		files.marks = make([]listing.Mark, len(files.split.Images))
-		found := progress.Begin(ctx, "files found", len(files.marks))
+		countFound := progress.Begin(ctx, "files found", len(files.marks))
 		err := parallel.Each(ctx, statWorkers, len(files.marks), func(i int) error {
-			defer found(1)
+			defer countFound(1)
 			files.marks[i] = listing.MarkAt(files.split.File(i))
 			return nil
 		})
@@ -118,13 +121,14 @@ func (f *Files) Sums(ctx context.Context, countDone func()) ([]uint64, error) {
 	for range f.Len() - len(unhashed) {
 		countDone()
 	}
+	// readEach visits the images in parallel and prefetches them. With wantHash, a file is not read if the table of hashes knows it.
 	err := unhashed.readEach(ctx, hashers, wantHash, func(k int) error {
 		defer countDone()
 		files, i := unhashed[k].split.files, unhashed[k].index
-		// The hash stays 0 if the file cannot be read after all retries.
+		// Persistently retries faults of the disk or the network. The hash stays 0 if the file cannot be read after all retries.
 		_ = Persistently(ctx, func() error {
 			sum, err := files.contentHash(i)
-			files.hashes[i].CompareAndSwap(0, sum)
+			files.hashes[i].CompareAndSwap(0, sum) // compareContents may have recorded a hash meanwhile, which stays.
 			return err
 		})
 		return ctx.Err()
@@ -144,7 +148,7 @@ func (f *Files) Sums(ctx context.Context, countDone func()) ([]uint64, error) {
 // Len is the number of images.
 func (f *Files) Len() int { return len(f.splits[0].split.Images) + len(f.splits[1].split.Images) }
 
-// Adopt takes over the result of Sums from another process that has read the same files.
+// Adopt takes over the result of Sums from another process that has read the same files. sums must have Len entries.
 func (f *Files) Adopt(sums []uint64) {
 	for _, files := range f.splits {
 		for i := range files.hashes {
@@ -171,7 +175,7 @@ func (f *Files) File(i int) string {
 // Usable returns an error if an image cannot be used on this machine. i is its index in the result of Sums.
 func (f *Files) Usable(i int) error {
 	files, i := f.at(i)
-	_, _, err := files.split.decodeFile(i, nil)
+	_, _, err := files.split.decodeFile(i, nil) // It needs no reusable buffers, and never replaces a broken image.
 	return err
 }
 
@@ -179,7 +183,7 @@ func (f *Files) Usable(i int) error {
 func (files *splitFiles) contentHash(i int) (_ uint64, err error) {
 	var sum [sha256.Size]byte
 	var mark listing.Mark
-	if tree, isFile := files.split.source().(fileTree); isFile {
+	if tree, isFileTree := files.split.source().(fileTree); isFileTree {
 		sum, mark, err = tree.hash(files.split, i)
 	} else {
 		sum, err = files.split.source().sum(files.split, i)
@@ -208,7 +212,8 @@ func (files *splitFiles) check(i int, data []byte, mark listing.Mark) error {
 	return files.compare(i, data, mark)
 }
 
-// checkBroken is check for data that cannot be decoded, and trusts no earlier mark.
+// checkBroken is like check, for data that cannot be decoded. It tells a changed file from one that was always broken. It compares
+// the contents even if the mark is unchanged.
 func (files *splitFiles) checkBroken(i int, data []byte) error {
 	if files == nil || files.marks == nil {
 		return nil
@@ -216,8 +221,8 @@ func (files *splitFiles) checkBroken(i int, data []byte) error {
 	return files.compare(i, data, listing.MarkAt(files.split.File(i)))
 }
 
-// compare returns errChanged if data does not have the content hash of image i. If no hash is known yet and the file was not written
-// to, it records the hash of data.
+// compareContents returns errChanged if data does not have the content hash of image i. If no hash is known yet and the file was not
+// written to, it records the hash of data. A file that was written to before it was ever hashed counts as changed.
 func (files *splitFiles) compare(i int, data []byte, mark listing.Mark) error {
 	hash := sha256.Sum256(data)
 	if files.hashes[i].Load() == 0 && files.marks[i].Unwritten(mark) {
@@ -239,11 +244,13 @@ func (e *FileError) Mended() bool {
 	if name := filepath.Base(e.File); name == packfile.ImagesFile || name == packfile.AboutFile {
 		return bucket.Is(e.File) || fileTree{}.IsFile(e.File)
 	}
+	// A split of this one image decodes it as a plain file.
 	_, err := (&Split{Images: []Image{{Path: e.File}}}).Decode(0)
 	return err == nil
 }
 
 // Sum identifies the pixels of image i without decoding them: by the hash of its file, and by the Delivery that Set.With applies.
+// It is unrelated to the short hashes of Files.Sums.
 // Files and their pack give the same text. It begins with the SHA-256 of the file, in hexadecimal.
 func (s *Split) Sum(i int) (string, error) {
 	sum, err := s.Stamp(i)
@@ -262,9 +269,9 @@ func (s *Split) Stamp(i int) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	stamp, d := hex.EncodeToString(sum[:]), s.decoder.delivery
+	stamp, delivery := hex.EncodeToString(sum[:]), s.decoder.delivery
 	if box := s.Images[i].Box; !box.Empty() {
-		stamp += box.String()
+		stamp += box.String() // The image is this crop of its file.
 	}
 	// Version 0 of the pack format decoded lossy WebP files with too little contrast. The suffixes keep features that were cached
 	// for those pixels apart from the features of correctly decoded images.
@@ -275,5 +282,5 @@ func (s *Split) Stamp(i int) (string, error) {
 	case codec.IsWebP(s.Images[i].Path):
 		stamp += " WebP" // Caches may hold the features of a pack of version 0 under the plain hash.
 	}
-	return fmt.Sprintf("%s %d %t %t", stamp, d.Store, d.Decoder == DecoderTurbo, d.ExifRotation == RotationOn), nil
+	return fmt.Sprintf("%s %d %t %t", stamp, delivery.Store, delivery.Decoder == DecoderTurbo, delivery.ExifRotation == RotationOn), nil
 }

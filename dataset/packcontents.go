@@ -16,15 +16,18 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// packContents is what the index of a pack says: the rows of a set, and where each is stored.
+// packContents is what the index of a pack says: the rows of a set, and where each is stored. Its methods write that index,
+// after the images have been written. The rows are always in the order Train, Test, Rest, as Set.rows lists them. A row is unusable if
+// its image is missing or corrupt.
 type packContents struct {
+	// PackOptions provides Encoded, SkipBroken, the Delivery with its withDefaults, and tell, which passes a note to the user.
 	PackOptions
-	set         *Set              // result of Set.withAllRows
+	set         *Set              // the set with all its rows and columns (Set.withAllRows), so Rest is not nil
 	images      []packfile.Stored // stored image of each row; zero for an unusable row
-	corrections []string          // see Set.Corrections
+	corrections []string          // what is read differently from the first release; see Set.Corrections
 
 	parts []int64 // bytes of the images in each file of a pack in parts; nil for other packs
-	// source identifies the data and the options of a pack in parts, so that a repeated command recognises its own pack.
+	// sourceHash identifies the data and the options of a pack in parts, so that a repeated command recognises its own pack.
 	source string
 }
 
@@ -36,7 +39,7 @@ func (s *Set) exceedsSplits() bool {
 // mayOmit reports whether the pack may leave out an unusable image of s. By default, it may not leave out an image that a run
 // would use, because a run on the pack would then differ from a run on the files.
 func (c packContents) mayOmit(s *Split) bool {
-	// Rows of neither split may always be left out, and so may any row of a set that training refuses anyway.
+	// Rows of neither split may always be left out, and so may any row of a set that cannot be trained on (refusal says why).
 	return s == c.set.Rest || c.set.refusal != nil || c.SkipBroken
 }
 
@@ -53,6 +56,7 @@ func (c packContents) usable() (packContents, error) {
 	withoutUnusable := func(s *Split) *Split {
 		images := remaining[:len(s.Images)]
 		remaining = remaining[len(images):]
+		// kept has the indices of the usable rows; span counts from 0.
 		kept := slices.DeleteFunc(span(len(images)), func(i int) bool { return isUnusable(images[i]) })
 		if len(kept) == len(images) {
 			return s
@@ -63,11 +67,11 @@ func (c packContents) usable() (packContents, error) {
 	set.Train = withoutUnusable(set.Train)
 	set.Test = withoutUnusable(set.Test)
 	set.Rest = withoutUnusable(set.Rest)
-	allRows := len(c.images)
+	rowsBefore := len(c.images)
 	c.set = &set
 	c.images = slices.DeleteFunc(slices.Clone(c.images), isUnusable)
-	note := packfile.NoteUnusable(allRows-len(c.images), example.image().Path)
-	set.warnings = append(slices.Clip(set.warnings), note)
+	note := packfile.NoteUnusable(rowsBefore-len(c.images), example.image().Path)
+	set.warnings = append(slices.Clip(set.warnings), note) // The pack stores the note too, in its header.
 	c.tell(note)
 	if len(c.images) == 0 {
 		return c, fmt.Errorf("none of its images can be read, such as %s", example.split.File(example.index))
@@ -76,7 +80,7 @@ func (c packContents) usable() (packContents, error) {
 }
 
 // writeIndex writes the files of the index, in the lowest format version that suffices, so that earlier releases can read the pack.
-// The pack is complete once the last file is written.
+// put creates one file of the pack. The pack is complete once the last file is written.
 func (c packContents) writeIndex(put packfile.PutFile) error {
 	c, err := c.usable()
 	if err != nil {
@@ -93,6 +97,7 @@ func (c packContents) writeIndex(put packfile.PutFile) error {
 	c.tell(copiesNote)
 	header := c.header()
 	header.Copies = copiesNote
+	// The columns must be written first, since that records their hash in the header.
 	if set.exceedsSplits() || header.Version == packfile.RecordsVersion {
 		if err := c.addFoldersAndColumns(put, &header); err != nil {
 			return err
@@ -105,6 +110,7 @@ func (c packContents) writeIndex(put packfile.PutFile) error {
 func (c packContents) summarize() (summary RowSummary, copiesNote string, err error) {
 	rows := c.set.rows()
 	var copies packfile.CopyCounter
+	// byLine gives the indices of the rows in the order of their lines. An image that a combined set lists twice on a line counts once.
 	for _, k := range c.set.byLine() {
 		packfile.Summarize(&summary, packfile.Image(rows[k].image()), rows[k].cells())
 		copies.Add(c.images[k], rows[k].image().Box, rows[k].label())
@@ -113,10 +119,11 @@ func (c packContents) summarize() (summary RowSummary, copiesNote string, err er
 	return summary, copiesNote, err
 }
 
-// addFoldersAndColumns records the folders of the splits in the header. If any row has a line number or other cells, it writes those.
+// addFoldersAndColumns records the root folders of the splits in the header. If any row has a line number in its table, or cells of
+// other columns, it also writes the file of columns.
 func (c packContents) addFoldersAndColumns(put packfile.PutFile, header *packfile.Header) error {
 	for k, folder := range c.set.folders() {
-		header.Folders[k] = disk.Text(folder)
+		header.Folders[k] = disk.Text(folder) // Text escapes bytes that are not UTF-8.
 	}
 	rows := c.set.rows()
 	if !slices.ContainsFunc(rows, func(row imageRef) bool { return row.line() > 0 || row.cells() != nil }) {
@@ -146,6 +153,7 @@ func (c packContents) writeImageLists(put packfile.PutFile, header packfile.Head
 		}
 	}
 	if header.Version == packfile.RecordsVersion || len(c.images) >= leastRecordRows {
+		// The rows are written twice: split by split, and in the order of their images in the pack, with their split's folder in the path.
 		if err := header.WriteRecords(put, c.splitRows(), summary, c.byOffset(header.Prefixes())); err != nil {
 			return err
 		}
@@ -160,9 +168,11 @@ const (
 )
 
 // header returns the index without the images. It starts from the version of an encoded pack, lowers it for a raw pack, and raises
-// it to RecordsVersion for contents that the older formats cannot describe.
+// it to RecordsVersion for contents that the older formats cannot describe. packfile.Header explains each field.
 func (c packContents) header() packfile.Header {
 	set := c.set
+	// StoreVersion and Rules are the versions of the resizing and of the listing of rows. Halved, Untrainable, Undrawable and TestRows
+	// record how the files could be split and trained on, so that the pack is treated alike.
 	h := packfile.Header{
 		Version: packfile.EncodedVersion, Name: set.Name, Digest: set.Digest(), Layout: cmp.Or(set.packedLayout, set.Layout),
 		Resampling: packfile.StoreVersion, Corrections: c.corrections, Halved: set.Halved, Untrainable: !set.isTrainable(),
@@ -198,13 +208,13 @@ func (c packContents) writeJSON(out io.Writer, header packfile.Header) error {
 	return w.err
 }
 
-// writeSplitJSON writes a split as a packSplit. stored begins with the split's images.
+// writeSplitJSON writes a split as a packSplit. w keeps the first error. stored begins with the split's images.
 func (c packContents) writeSplitJSON(w *indexWriter, s *Split, stored []packfile.Stored) {
 	w.openObject(packSplit{Classes: s.Classes, Validation: s.validationClasses, QueryImages: s.QueryImages, Count: len(s.Images)})
 	w.text(`,"Images":[`)
 	for i, im := range stored[:len(s.Images)] {
 		entry := imageEntry{Image: s.Images[i], Width: int(im.Width), Height: int(im.Height), CRC: im.CRC, SHA256: hex.EncodeToString(im.SHA256[:])}
-		if c.Encoded {
+		if c.Encoded { // The JSON of a raw pack has no offsets or lengths.
 			entry.Offset, entry.Bytes = im.Offset, im.Length
 		}
 		if i > 0 {
@@ -218,7 +228,7 @@ func (c packContents) writeSplitJSON(w *indexWriter, s *Split, stored []packfile
 // inText returns a copy of the split whose class names and paths are valid UTF-8, as JSON requires.
 func (s *Split) inText() *Split {
 	out := *s
-	out.Classes = inText(s.Classes)
+	out.Classes = inText(s.Classes) // This function, like disk.Text below, escapes the invalid bytes.
 	if !slices.ContainsFunc(s.Images, func(im Image) bool { return !utf8.ValidString(im.Path) }) {
 		return &out
 	}

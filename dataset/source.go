@@ -34,21 +34,25 @@ type source interface {
 
 // pixelSource is a source whose images are decoded already, so that their Delivery cannot be changed. A raw pack is one.
 type pixelSource interface {
+	// view passes the stored pixels of image i to use.
 	view(s *Split, i int, use func(raster.Pixels)) error
 }
 
-// source returns where the images of a split are stored. Without an origin, they are plain files on a disk.
+// source returns where the images of a split are stored. That is s.origin, or plain files on a disk if s.origin is nil.
 func (s *Split) source() source { return cmp.Or[source](s.origin, fileTree{}) }
 
 // fileTree finds images by their paths, which may lead into archives. Unlike a pack, it has no checksums: Files watches it for changes.
 type fileTree struct {
+	// FS does the I/O. It provides Open, ReadIfFits, and Gauge, which measures how slow the storage is.
 	listing.FS
-	// hashes points to the table of file hashes, and is shared by the copies of a set. It may be nil, and so may the table. The table
-	// records every file that is read, and answers in place of the disk if it can.
+	// hashTable points to the table of file hashes, and is shared by the copies of a set. It may be nil, and so may the table, which
+	// NewFiles stores. The table records the hash of every file that is read, and may keep its contents. Its keys are made of a file's
+	// path and mark (its size, times and inode), so a changed file is not found in it.
 	hashes *atomic.Pointer[filehash.Table]
-	ahead  *prefetcher // reads files ahead; may be nil
+	ahead  *prefetcher // calls fetch in the background for the images of Split.Prefetch; may be nil
 }
 
+// newFileTree returns a tree that can prefetch, and has no table of hashes yet. The zero fileTree works too, without prefetching.
 func newFileTree(files listing.FS) fileTree {
 	t := fileTree{FS: files, hashes: new(atomic.Pointer[filehash.Table])}
 	t.ahead = prefetch.NewPool(files.Gauge(), archive.Readers(), t.fetch)
@@ -73,26 +77,26 @@ func (t fileTree) sum(s *Split, i int) ([sha256.Size]byte, error) {
 	return sum, err
 }
 
-// hash is like sum, but also returns the mark of the file: its size, times and inode, which show whether it has changed.
+// sumAndMark is like sum, but also returns the mark of the file: its size, times and inode, which show whether it has changed.
 func (t fileTree) hash(s *Split, i int) ([sha256.Size]byte, listing.Mark, error) {
 	file, err := t.load(readRequest{imageRef{s, i}, wantHash})
-	// Without a table of hashes, load returns only the contents.
+	// The entry is the record of the file in the table of hashes. Without one, the result has only the contents.
 	if file.entry != nil {
 		return file.entry.Hash, file.mark, nil
 	}
 	return sha256.Sum256(file.data), file.mark, err
 }
 
-// load returns a file as it was prefetched, or else fetches it. It adds the file to the table of hashes. A request wants the
-// file's bytes, unless its goal is wantHash.
-func (t fileTree) load(w readRequest) (file readResult, err error) {
-	file, found := t.ahead.Take(w)
-	if !found && w.goal == wantHash {
+// takeOrFetch returns a file as it was prefetched, or else fetches it. It adds the file to the table of hashes. A request names an
+// image by its split and index, and wants the file's bytes. If its goal is wantHash, the result may have an entry in place of data.
+func (t fileTree) load(request readRequest) (file readResult, err error) {
+	file, found := t.ahead.Take(request)
+	if !found && request.goal == wantHash {
 		// A file that was prefetched whole gives its hash too.
-		file, found = t.ahead.Take(readRequest{imageRef: w.imageRef})
+		file, found = t.ahead.Take(readRequest{imageRef: request.imageRef})
 	}
 	if !found {
-		file, err = t.fetch(w, alwaysFits)
+		file, err = t.fetch(request, alwaysFits)
 	}
 	// fetch sets the key only for a file that it has read from the disk while there is a table. The table gets its hash, and may
 	// keep its contents.
@@ -105,14 +109,14 @@ func (t fileTree) load(w readRequest) (file readResult, err error) {
 }
 
 // fetch does all the I/O that an image needs. It leaves hashing and decoding to its consumer. fits reports whether there is memory
-// for that many bytes, which limits prefetching.
-func (t fileTree) fetch(w readRequest, fits func(bytes int64) bool) (readResult, error) {
-	name := w.split.File(w.index)
+// for that many bytes, which limits prefetching. If there is none, the read fails.
+func (t fileTree) fetch(request readRequest, fits func(bytes int64) bool) (readResult, error) {
+	name := request.split.File(request.index)
 	table, key, mark := t.tableOf(name)
 	if table != nil {
 		entry, known := table.Get(key)
 		// The table can answer in two ways: with the hash alone, or with contents that it has kept.
-		if known && w.goal == wantHash && fits(0) {
+		if known && request.goal == wantHash && fits(0) {
 			return readResult{entry: &entry, mark: mark}, nil
 		}
 		data := table.Contents(key)
@@ -120,6 +124,7 @@ func (t fileTree) fetch(w readRequest, fits func(bytes int64) bool) (readResult,
 			return readResult{data: data, mark: mark}, nil
 		}
 	}
+	// maxBytes is the largest size of an image file. A damaged archive counts as broken, since no retry would help.
 	data, info, err := t.ReadIfFits(name, maxBytes, fits)
 	if err != nil {
 		return readResult{}, &FileError{File: name, Broken: errors.Is(err, archive.ErrDamaged), Err: err}
@@ -127,7 +132,7 @@ func (t fileTree) fetch(w readRequest, fits func(bytes int64) bool) (readResult,
 	// A member of an archive has no info of its own. Its mark costs a further request, made only if Files watches the split.
 	if info != nil {
 		mark = listing.MarkOf(info)
-	} else if w.split.files != nil {
+	} else if request.split.files != nil {
 		mark = listing.MarkAt(name)
 	}
 	return readResult{data: data, mark: mark, key: key}, nil
@@ -146,7 +151,7 @@ func entryOf(data []byte) filehash.Entry {
 	return filehash.Entry{Hash: sha256.Sum256(data), WebP: err == nil && kind.Name == "WebP"}
 }
 
-// known returns the entry of a file in t.hashes, if it has one.
+// knownEntry returns the entry of a file in the table of hashes, if it has one.
 func (t fileTree) known(file string) (filehash.Entry, bool) {
 	table, key, _ := t.tableOf(file)
 	if table == nil {
@@ -158,16 +163,16 @@ func (t fileTree) known(file string) (filehash.Entry, bool) {
 // tableOf returns the table of file hashes, the key of a file in it, and the file's mark. All three are zero if there is no table,
 // or if the file is missing.
 func (t fileTree) tableOf(file string) (*filehash.Table, filehash.Key, listing.Mark) {
-	var m listing.Mark
+	var mark listing.Mark
 	if t.hashes != nil && t.hashes.Load() != nil {
-		// The gauge measures how slow the storage is. It is told the time of this request, which reads 0 bytes.
+		// The gauge is told how long the request for the mark takes. That request reads 0 bytes.
 		defer t.Gauge().Observe(time.Now(), 0)
-		m = listing.MarkAt(file)
+		mark = listing.MarkAt(file)
 	}
-	if m == (listing.Mark{}) {
-		return nil, filehash.Key{}, m
+	if mark == (listing.Mark{}) {
+		return nil, filehash.Key{}, mark
 	}
-	return t.hashes.Load(), filehash.KeyOf(file, m.Size, m.Modified, m.Changed, m.Inode), m
+	return t.hashes.Load(), filehash.KeyOf(file, mark.Size, mark.Modified, mark.Changed, mark.Inode), mark
 }
 
 // readMarked returns the stored bytes of image i, and the mark that its file had then. The mark is zero for a pack.
@@ -180,6 +185,7 @@ func (s *Split) readMarked(i int) ([]byte, listing.Mark, error) {
 	return data, listing.Mark{}, err
 }
 
+// header reads only the beginning of the file, and nothing if the table of hashes has kept its contents.
 func (t fileTree) header(s *Split, i int) (format string, size image.Point) {
 	if table, key, _ := t.tableOf(s.File(i)); table != nil {
 		if data := table.Contents(key); data != nil {

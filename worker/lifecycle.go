@@ -24,6 +24,7 @@ import (
 // This file has the bookkeeping of the trainer, which takes a run from step to step (trainer.go): what follows a step and an evaluation,
 // what the heartbeats and the step log say of them, and the run's result. t.step is the number of steps that are done, and t.times is the
 // timetable. t.out.box has the writes that are due, and t.out.notes the messages that go to the coordinator in the background.
+// t.instruments has the exported metrics, and t.phases the time spent in each phase of the steps. A generation g has this worker's rank.
 
 // logEvery is the least time between two steps that a worker logs.
 const logEvery = 30 * time.Second
@@ -31,9 +32,10 @@ const logEvery = 30 * time.Second
 // evaluationDue reports whether the state at hand is to be evaluated before the next step.
 func (t *trainer) evaluationDue() bool { return !t.evaluated && t.times.evaluates(t.step) }
 
-// evaluation evaluates, adds the outcome to the state, and has rank 0 store and report it.
+// evaluateAndRecord runs an evaluation on all ranks, adds the outcome to the state, and has rank 0 store and report it.
 func (t *trainer) evaluation(ctx context.Context, g *generation) error {
-	e, queries, sample, err := t.evaluate(ctx, g)
+	// Only rank 0 gets sampleNeighbours: a few queries with their nearest images, for people to see.
+	e, queryScores, sampleNeighbours, err := t.evaluate(ctx, g)
 	if err != nil {
 		return err
 	}
@@ -43,12 +45,14 @@ func (t *trainer) evaluation(ctx context.Context, g *generation) error {
 		"standard error", round3(e.Metrics.StandardError()), "seconds", e.Seconds)
 	isBest := t.best.Offer(t.cfg.Recipe, e) // also records e if it is the best so far
 	rec := t.record(g, nil, e)
-	if err := errors.Join(t.addLine(rec), t.addEvaluatedQueries(queries, e, isBest)); err != nil {
+	// The line of the step log and the scores of each query join the state, from which any rank 0 can write them.
+	if err := errors.Join(t.addLine(rec), t.addEvaluatedQueries(queryScores, e, isBest)); err != nil {
 		return err
 	}
-	t.show(g, rec, sample)
+	t.show(g, rec, sampleNeighbours) // It updates the dashboard and TensorBoard.
 	t.evaluated = true
-	// A run that delivers its last model keeps no copy of the earlier ones (defersBest).
+	// holdBest copies the network, and every rank keeps the copy until it is written. A run that delivers its last model needs no copy
+	// before the last evaluation (defersBest).
 	if isBest && !t.defersBest() {
 		if err := t.holdBest(e); err != nil {
 			return err
@@ -94,20 +98,21 @@ func loggedLoss(v engine.Value, terms int) scoring.Loss {
 }
 
 // afterStep is the bookkeeping between two steps.
-func (t *trainer) afterStep(ctx context.Context, g *generation, out step.Outcome) error {
+func (t *trainer) afterStep(ctx context.Context, g *generation, outcome step.Outcome) error {
 	t.step++
-	t.restored, t.evaluated = false, false
-	t.lastLoss = loggedLoss(out.Loss, len(t.cfg.Recipe.Loss.Terms()))
+	t.restored, t.evaluated = false, false // The new state is neither fresh from a checkpoint nor evaluated.
+	t.lastLoss = loggedLoss(outcome.Loss, len(t.cfg.Recipe.Loss.Terms()))
 	t.trained++ // Unlike t.step, this counts only the steps of this process.
 
-	// The step is measured and reported.
-	t.activity.stepped(t.step)
-	t.watchCollapse(out.Similarity)
+	// The step is measured and reported. The two watch calls warn if the embeddings collapse to one point, and if the host computes the
+	// loss instead of the GPUs.
+	t.activity.stepped(t.step) // The run's status describes this activity.
+	t.watchCollapse(outcome.Similarity)
 	t.watchLossPlace()
 	t.trainTime = t.phases.sum()
-	t.rate.add(time.Now(), g.rows())
+	t.rate.add(time.Now(), g.rows()) // g.rows counts this worker's images of the batch.
 	t.instruments.Steps.Add(ctx, 1)
-	phase.Advance()
+	phase.Advance() // It records that this process has made progress.
 	t.instruments.Images.Add(ctx, int64(g.rows()))
 	t.instruments.loss.Record(ctx, t.lastLoss.Total)
 	t.report()
@@ -119,8 +124,8 @@ func (t *trainer) afterStep(ctx context.Context, g *generation, out step.Outcome
 		t.cfg.OnStep(t.step, t.lastLoss)
 	}
 
-	// The step gets its line in the step log.
-	t.last = t.record(g, &out, nil)
+	// The step gets its line in the step log, which the dashboard and TensorBoard show too.
+	t.last = t.record(g, &outcome, nil)
 	if err := t.addLine(t.last); err != nil {
 		return err
 	}
@@ -132,6 +137,7 @@ func (t *trainer) afterStep(ctx context.Context, g *generation, out step.Outcome
 	if asked || t.times.saves(t.step) {
 		t.out.box.Add(outbox.Checkpoint)
 	}
+	// watchNetwork warns once if the workers spend much of a step waiting for the network.
 	if err := t.watchNetwork(ctx, g); err != nil {
 		return err
 	}
@@ -160,7 +166,10 @@ func (t *trainer) recordOutputFault(ctx context.Context) {
 // report updates the progress that this worker's heartbeats carry to the coordinator.
 func (t *trainer) report() { t.tell("") }
 
-// tell is like report, and adds a description of long work other than steps. The description lasts until the next report.
+// reportDoing is like report, and adds a description of long work other than steps. The description lasts until the next report.
+//
+// Fault and Warning each get the first of several messages that is not empty. The faults are that the output folder cannot be written,
+// and that this worker's state has differed from the others'. t.hostLoss is the warning that the host computes the loss.
 func (t *trainer) tell(doing string) {
 	t.onProgress(api.Progress{
 		Step: t.step, Loss: api.Real(t.lastLoss.Total), ImagesPerSecond: t.rate.perSecond(), Phases: t.phases.ofGeneration(),
@@ -170,28 +179,31 @@ func (t *trainer) tell(doing string) {
 	})
 }
 
-// record returns the line of the step log for a step (out) or for an evaluation (e); the other one is nil. It must be called once for each
-// line, since a line counts the bytes sent since the previous one, and only a generation's first line says why that generation began.
-// It also updates t.lateShare.
-func (t *trainer) record(g *generation, out *step.Outcome, e *scoring.Evaluation) scoring.StepRecord {
+// nextLogRecord returns the line of the step log for a step (outcome) or for an evaluation (e); the other one is nil. It must be called
+// once for each line, since a line counts the bytes sent since the previous one, and only a generation's first line says why that
+// generation began. It also updates t.lateShare.
+func (t *trainer) record(g *generation, outcome *step.Outcome, e *scoring.Evaluation) scoring.StepRecord {
 	rec := scoring.StepRecord{
 		Step: t.step, Epoch: t.sampler.Epoch(max(t.step-1, 0)), Generation: uint64(g.number), Workers: g.World,
 		Reason: g.reason, Evaluation: e,
 	}
 	g.reason = ""
-	if out != nil {
-		loss := t.lastLoss // a copy, because the next step overwrites lastLoss
-		rec.Loss, rec.Replaced = &loss, out.Replaced
+	if outcome != nil {
+		loss := t.lastLoss                               // a copy, because the next step overwrites lastLoss
+		rec.Loss, rec.Replaced = &loss, outcome.Replaced // Replaced counts the images that stood in for broken ones.
+		// The step that has just ended has the index t.step-1.
 		rec.LearningRate = t.schedule.LR(int64(t.step-1), t.sampler.StepsPerEpoch())
 		// The rate is measured on this worker's rows, and is scaled to the global batch.
 		rec.ImagesPerSecond = round3(t.rate.perSecond() * float64(t.sampler.Rows()) / float64(max(g.rows(), 1)))
-		rec.Lambda = round3(out.Mix.Lambda)
-		if out.Mix.Weight > 0 {
-			rec.MixLevel, rec.MixPairs = out.Mix.Level, out.Mix.PairsOf(t.form).String()
+		// Mix is the mixup that the step has drawn: Lambda is its interpolation factor, and Weight the weight of the mixed loss. The
+		// type of the mixed pairs also depends on t.form, the form of the loss.
+		rec.Lambda = round3(outcome.Mix.Lambda)
+		if outcome.Mix.Weight > 0 {
+			rec.MixLevel, rec.MixPairs = outcome.Mix.Level, outcome.Mix.PairsOf(t.form).String()
 		}
 		// If each class has drawn its own pair type, the step has no single one. The record then names the recipe's setting.
-		if out.Mix.Draws != nil && !t.form.UsesProxies() {
-			rec.MixPairs = t.cfg.Recipe.Mix.Config().At(out.Mix.Level).Pairs
+		if outcome.Mix.Draws != nil && !t.form.UsesProxies() {
+			rec.MixPairs = t.cfg.Recipe.Mix.Config().At(outcome.Mix.Level).Pairs
 		}
 	}
 	stats := g.ring.Stats()
@@ -206,6 +218,7 @@ func (t *trainer) record(g *generation, out *step.Outcome, e *scoring.Evaluation
 	return rec
 }
 
+// round3 rounds x to three decimal places.
 func round3(x float64) float64 {
 	r, _ := strconv.ParseFloat(strconv.FormatFloat(x, 'f', 3, 64), 64)
 	return r
@@ -236,9 +249,11 @@ func (t *trainer) result() *scoring.Result {
 	if !t.defersBest() {
 		bestAddress = t.cfg.folder.Address(rundir.Best(t.cfg.Out))
 	}
+	// The result needs only the notable lines of the step log, such as the evaluations and the last step.
 	records := t.wholeLog().Notable()
-	hasBest := t.best.Best >= 0 // Best is the best model's Recall@1, or -1.
+	hasBest := t.best.Best >= 0 // Best is the best model's Recall@1, or -1, and BestAt is its step.
 	isBest := func(e *scoring.Evaluation) bool { return hasBest && e.Step == t.best.BestAt }
+	// TakeEvaluations fills r with the evaluations, including r.Best, and with the count of broken images.
 	scoring.TakeEvaluations(r, bestAddress, records, isBest)
 	for _, rec := range records { // a run that resumed after its last step has computed no loss
 		if rec.Step == t.step && rec.Loss != nil {
@@ -246,13 +261,14 @@ func (t *trainer) result() *scoring.Result {
 		}
 	}
 	// The step log lacks the best model's evaluation if the checkpoint is from an earlier release, and that line of the log is damaged.
-	isTested := t.findings != nil
+	isTested := t.findings != nil // The findings are those of the test stage.
 	if r.Best == nil && hasBest && isTested {
 		r.Best = t.storedBest()
 		if r.Best != nil {
 			r.BestCheckpoint = bestAddress
 		}
 	}
+	// Conclude adds the test scores, and the stage that is still pending after the test.
 	evaluate.Conclude(r, t.cfg.Recipe, t.training.Plan, t.findings)
 	return r
 }
@@ -263,9 +279,9 @@ func (t *trainer) storedBest() *scoring.Evaluation {
 	if err != nil {
 		return nil
 	}
-	m, err := checkpoint.Verify(path)
-	e := &scoring.Evaluation{Step: t.best.BestAt, Threshold: trained.ThresholdOf(m), Prediction: t.cfg.Recipe.Eval.Prediction}
-	if err != nil || json.Unmarshal(m.Metrics, &e.Metrics) != nil {
+	manifest, err := checkpoint.Verify(path)
+	e := &scoring.Evaluation{Step: t.best.BestAt, Threshold: trained.ThresholdOf(manifest), Prediction: t.cfg.Recipe.Eval.Prediction}
+	if err != nil || json.Unmarshal(manifest.Metrics, &e.Metrics) != nil {
 		return nil
 	}
 	return e

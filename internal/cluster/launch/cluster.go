@@ -25,17 +25,19 @@ import (
 
 // Cluster is what a run needs beside its workers: a NATS server, unless one is given, a coordinator, and the claim on the output folder.
 // Each Cluster has its own coordinator group, so that runs which share a NATS server do not interfere.
+//
+// Start makes the Cluster of a run on this machine. In a job of several tasks, the elected leader makes one, and some fields stay nil.
 type Cluster struct {
-	url    string        // the URL of the NATS server
-	group  string        // the name of the coordinator group, which also identifies this cluster in claims
-	server *natsd.Server // nil if the server was given
-	nc     *nats.Conn
-	node   *coordinator.Node
-	Client *api.Client
+	url    string            // the URL of the NATS server
+	group  string            // the name of the coordinator group, which also identifies this cluster in claims
+	server *natsd.Server     // nil if the server was given
+	nc     *nats.Conn        // shared by the coordinator and Client
+	node   *coordinator.Node // the coordinator, which runs in this process
+	Client *api.Client       // talks to that coordinator
 
-	claim          *claim.Claim // nil if the leader was elected, since each task then has its own
+	claim          *claim.Claim // keeps other runs out of the output folder; nil for an elected leader, whose task has it
 	publishedIn    string       // the output folder, once the cluster's address is published there
-	undo           *rundir.Undo // nil if the leader was elected, since the type leadership then has it
+	undo           *rundir.Undo // restores the folder after a refused resume; nil for a new run, or an elected leader
 	job            job          // the tasks that supervise the workers
 	inventoryShown bool         // the inventory of tasks and GPUs has been shown
 
@@ -46,7 +48,7 @@ type Cluster struct {
 type Options struct {
 	NATS        string        // URL of a server; empty for an embedded one, whose token only the user can read
 	NATSOptions []nats.Option // options of the connection to that server
-	Out         string
+	Out         string        // the output folder
 	// Stored links Out to an output folder in an object store, of which Out is the local copy. It is nil for an ordinary folder.
 	Stored *rundir.Mirror
 	// Volatile keeps the coordinator's state in memory instead of in the output folder. State in the folder needs a file lock, and a
@@ -57,10 +59,10 @@ type Options struct {
 // command is the name of this command in claims and on NATS connections.
 const command = "metrix train"
 
-// Start starts a cluster on this machine.
+// Start starts a cluster on this machine, and claims the output folder. The caller must call Close or End.
 func Start(ctx context.Context, o Options) (_ *Cluster, err error) {
 	c := &Cluster{url: o.NATS, group: fmt.Sprintf("local-%d-%d", os.Getpid(), time.Now().UnixNano())}
-	c.job = &oneTask{cluster: c}
+	c.job = &oneTask{cluster: c} // This process supervises all workers itself.
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, c.Close())
@@ -71,8 +73,8 @@ func Start(ctx context.Context, o Options) (_ *Cluster, err error) {
 		if c.server, err = natsd.Start(natsd.Options{Token: rand.Text()}); err != nil {
 			return nil, err
 		}
-		c.url = c.server.URL()
-		options = []nats.Option{nats.Timeout(time.Minute)} // The server runs, however busy the machine is.
+		c.url = c.server.URL()                             // The URL includes the token.
+		options = []nats.Option{nats.Timeout(time.Minute)} // The server is known to run, but a busy machine may delay it.
 	}
 	if c.nc, err = cli.ConnectNATS(c.url, command, options...); err != nil {
 		return nil, err
@@ -80,22 +82,26 @@ func Start(ctx context.Context, o Options) (_ *Cluster, err error) {
 	if err := rundir.Make(o.Out); err != nil {
 		return nil, err
 	}
+	// Owner identifies the run in the claim. Other holders may use the folder only if they belong to this coordinator group.
 	me := claim.Holder{Owner: c.group, Command: command, Group: c.group}
 	mayShareFolder := func(h claim.Holder) bool { return h.Group == c.group }
-	// Without an object store, o.Stored is nil, and its methods then refer to o.Out itself.
+	// Claims says where the claims are stored, and Address names the folder in messages. Without an object store, o.Stored is nil, and
+	// both then refer to o.Out itself.
 	if c.claim, err = rundir.Claim(ctx, o.Stored.Claims(o.Out), o.Stored.Address(o.Out), me, mayShareFolder); err != nil {
 		return nil, err
 	}
+	// NewUndo remembers the folder's state, so it must precede the coordinator and Publish, which write there.
 	c.undo = rundir.NewUndo(o.Out, o.Stored)
 	if err := c.coordinate(ctx, o.Out, o.Volatile || !disk.Lockable(o.Out)); err != nil {
 		return nil, err
 	}
+	// Publish writes the address into the folder, where commands such as metrix status find it. End withdraws it.
 	c.publishedIn = o.Out
 	return c, rundir.Cluster{NATS: c.url, Group: c.group}.Publish(o.Out)
 }
 
-// coordinate starts the coordinator. Its log is not essential: without it, a run continues from its checkpoints. With volatile,
-// the state is kept in memory, and any log in the output folder is dropped.
+// startCoordinator starts the coordinator and sets c.Client. The coordinator's Raft log is not essential: without it, a run continues
+// from its checkpoints. With volatile, the state is kept in memory, and any log in the output folder is dropped.
 func (c *Cluster) coordinate(ctx context.Context, out string, volatile bool) (err error) {
 	cfg := coordinator.Config{ID: "local", Group: c.group, DataDir: rundir.Coordinator(out), NATS: c.nc}
 	if volatile {
@@ -105,7 +111,7 @@ func (c *Cluster) coordinate(ctx context.Context, out string, volatile bool) (er
 		cfg.DataDir = ""
 	}
 	c.node, err = coordinator.Start(ctx, cfg)
-	if errors.Is(err, coordinator.ErrInUse) { // held by an earlier release, which claims no folders
+	if errors.Is(err, coordinator.ErrInUse) { // The log is locked by a run of an earlier release, which claims no folders.
 		return cli.Usage(fmt.Errorf("a run is active in %s; metrix status %s shows it", out, usertext.Quote(out)))
 	}
 	// If no system call has failed, the disk works, and the log is damaged beyond repair. The coordinator then starts without it.
@@ -141,6 +147,7 @@ func (c *Cluster) End(ctx context.Context, cause error) error {
 		errs = append(errs, c.server.Close())
 	}
 	// After a refusal, or a failure of a run that had already finished, undo restores the files that this command has changed.
+	// The coordinator must have stopped by then, and the claim must still be held. A nil undo does nothing.
 	if !errors.Is(cause, cli.ErrInterrupted) {
 		cause = c.undo.After(ctx, cause)
 	}
@@ -154,6 +161,7 @@ func (c *Cluster) End(ctx context.Context, cause error) error {
 func (c *Cluster) subjectChanged() string { return c.group + ".rendezvous" }
 
 // announce tells the other tasks that the rendezvous folder has changed. A lost message only delays them until their next read.
+// c may be nil.
 func (c *Cluster) announce() {
 	if c == nil || c.nc == nil || !c.nc.IsConnected() {
 		return

@@ -26,7 +26,7 @@ import (
 // shortestElection is the minimum of --election-timeout. It keeps the heartbeat timeout above the pauses of a busy machine.
 const shortestElection = 200 * time.Millisecond
 
-// options are the flags of the coordinator.
+// options are the flags of the coordinator, which New describes. nats is a URL, tls a folder of certificates, and http an address.
 type options struct {
 	id, raftAddr, nats, tls, group, dataDir, http, token string
 
@@ -70,11 +70,12 @@ Every flag can also be set by an environment variable: --raft-addr is METRIX_RAF
 	f.StringVar(&o.http, "http", "", "address for the dashboard, and for /healthz, /readyz and /metrics (default: none)")
 	f.StringVar(&o.token, "token", "", "password with which other users and machines may open the dashboard")
 	f.DurationVar(&o.electionTimeout, "election-timeout", api.ElectionTimeout, "time for the votes of an election; raise it on all nodes if they report slow disks")
+	// The help lists these flags under headings.
 	cli.GroupFlags(cmd,
 		cli.FlagGroup{Title: "Common flags", Flags: "id peers raft-addr nats data-dir"},
 		cli.FlagGroup{Title: "Security", Flags: "tls insecure token"})
 	cmd.RunE = cli.Interruptible(func(cmd *cobra.Command, _ []string) error {
-		cli.OutliveReader(cmd)
+		cli.OutliveReader(cmd) // The node goes on if its pipe or its terminal is closed.
 		if err := cli.FromEnvironment(cmd); err != nil {
 			return err
 		}
@@ -83,7 +84,8 @@ Every flag can also be set by an environment variable: --raft-addr is METRIX_RAF
 	return cmd
 }
 
-// config checks the flags, and returns the node's configuration and its certificates.
+// config checks the flags, and returns the node's configuration and its certificates. Without --tls, certs is nil, which its
+// methods allow. The caller adds the NATS connection and the logger to cfg.
 func (o *options) config() (cfg coordinator.Config, certs *credentials.Credentials, err error) {
 	if o.id == "" {
 		return cfg, nil, errors.New("give this node a name with --id")
@@ -91,9 +93,11 @@ func (o *options) config() (cfg coordinator.Config, certs *credentials.Credentia
 	if o.electionTimeout < shortestElection {
 		return cfg, nil, fmt.Errorf("--election-timeout %v is too short: give at least %v", o.electionTimeout, shortestElection)
 	}
+	// The folder must not be a URL of object storage.
 	if err := cli.LocalPath("--data-dir", o.dataDir); err != nil {
 		return cfg, nil, err
 	}
+	// Coordinator is the role that this node's certificate must have. In With below, it is the role that the peers must have.
 	certs, err = credentials.Load(o.tls, credentials.Coordinator)
 	if err != nil {
 		return cfg, nil, err
@@ -105,37 +109,41 @@ func (o *options) config() (cfg coordinator.Config, certs *credentials.Credentia
 	return cfg, certs, cfg.Validate()
 }
 
-// run connects to NATS, and runs the node until ctx ends.
+// run connects to NATS, and runs the node until ctx ends. cli.Usage marks the errors that the user must fix.
 func (o *options) run(ctx context.Context) error {
 	cfg, certs, err := o.config()
 	if err != nil {
 		return cli.Usage(err)
 	}
-	page, err := newDashboard(o.http, o.token)
+	// access says where the dashboard is served, and who may see it.
+	access, err := newDashboard(o.http, o.token)
 	if err != nil {
 		return cli.Usage(err)
 	}
 	log := hclog.New(&hclog.LoggerOptions{Output: os.Stderr, Level: hclog.Info})
 	tel := telemetry.Install(ctx, "coordinator", o.id, func(text string) { log.Warn(text) })
 	defer tel.Shutdown()
-	unwatch, err := certs.Watch(log.Warn)
+	// A certificate that expires soon is reported in the log and the metrics (Watch), and in the node's status (Warning).
+	stopWatchingExpiry, err := certs.Watch(log.Warn)
 	if err != nil {
 		return err
 	}
-	defer unwatch()
+	defer stopWatchingExpiry()
 	cfg.Warning = certs.Warning
+	// The node may start before the NATS server, so AwaitNATS retries until ctx ends.
 	nc, err := cli.AwaitNATS(ctx, log.Info, o.nats, "coordinator "+o.id, certs.NATS()...)
 	if err != nil {
 		return err
 	}
 	defer nc.Close()
+	// From here on, ctx also ends if the server closes the connection for good. Its cause is then cli.ErrClosed.
 	ctx, cancel := cli.WhileOpen(ctx, nc)
 	defer cancel()
 	cfg.NATS, cfg.Logger = nc, log
 	// A node ends with ErrRescue if most nodes of its group have lost their data. It then starts again as a group of its own, with the
 	// state that it has, and lets the others in.
 	for {
-		err := serve(ctx, cfg, page, tel)
+		err := serve(ctx, cfg, access, tel)
 		if !errors.Is(err, coordinator.ErrRescue) {
 			return err
 		}
@@ -144,28 +152,30 @@ func (o *options) run(ctx context.Context) error {
 	}
 }
 
-// serve runs a node until ctx ends or the node cannot go on.
-func serve(ctx context.Context, cfg coordinator.Config, page dashboard, tel *telemetry.Telemetry) (err error) {
+// serve runs a node until ctx ends or the node cannot go on. With --http, it also serves the probes, the metrics and the dashboard.
+func serve(ctx context.Context, cfg coordinator.Config, access dashboard, tel *telemetry.Telemetry) (err error) {
 	node, err := coordinator.Start(ctx, cfg)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, node.Close()) }()
-	if page.address != "" {
+	if access.address != "" {
+		// The board is the dashboard's page. It follows the group's runs over NATS, as a client.
 		board := new(watch.Board)
 		unfollow, err := board.Follow(api.Dial(cfg.NATS, cfg.Group))
 		if err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, unfollow()) }()
+		// Alive answers /healthz, and must be set before Serve. Ready answers /readyz. Only the dashboard is guarded.
 		tel.Alive = node.Alive
-		server, err := tel.Serve(page.address, node.Ready, page.guard(board))
+		server, err := tel.Serve(access.address, node.Ready, access.guard(board))
 		if err != nil {
 			return cli.Usage(err)
 		}
 		defer server.Close()
-		if page.generated {
-			cfg.Logger.Info("the dashboard needs a generated token, since this system cannot tell which user calls", "url", page.url(server.Addr))
+		if access.generated {
+			cfg.Logger.Info("the dashboard needs a generated token, since this system cannot tell which user calls", "url", access.url(server.Addr))
 		}
 	}
 	cfg.Logger.Info("coordinator "+cfg.ID+" has started", "group", cfg.Group, "peers", len(cfg.Peers))
@@ -174,8 +184,8 @@ func serve(ctx context.Context, cfg coordinator.Config, page dashboard, tel *tel
 		if err := context.Cause(ctx); errors.Is(err, cli.ErrClosed) {
 			return err
 		}
-		return nil
-	case err := <-node.Failed():
+		return nil // A signal is the normal end.
+	case err := <-node.Failed(): // The node was removed from its group, for example, or must rescue it.
 		return cli.Usage(err)
 	}
 }

@@ -12,12 +12,12 @@ import (
 	"time"
 )
 
-// These limits keep slow and greedy clients from starving the others.
+// These limits keep slow and greedy clients from starving the others. MaxBody (request.go) limits the body of a single request.
 const (
-	maxInFlight  = 256 << 20 // bytes of all requests and responses in progress
-	largeBytes   = 8 << 20   // a larger request must leave a quarter of maxInFlight to the smaller ones
-	requestBytes = 64 << 10  // bytes that a request counts as without its bodies; also the limit of its headers
-	stallTime    = 10 * time.Second
+	maxInFlight  = 256 << 20        // bytes of all requests and responses in progress
+	largeBytes   = 8 << 20          // a larger request must leave a quarter of maxInFlight to the smaller ones
+	requestBytes = 64 << 10         // bytes that a request counts as without its bodies; also the limit of its headers
+	stallTime    = 10 * time.Second // the longest pause in a transfer
 	minimumRate  = 16 << 10         // bytes a second, on average, after the first stallTime of a transfer
 	idleTime     = 11 * time.Minute // Load balancers keep an idle connection for up to ten minutes, and must close it first.
 )
@@ -29,21 +29,21 @@ var (
 )
 
 // exchange wraps a request's body and its response. It counts the bytes of both as in flight until the request ends, and sets
-// deadlines for both transfers.
+// deadlines for both transfers. A handler gets it twice: as its ResponseWriter, and as the Body of its request.
 type exchange struct {
 	http.ResponseWriter
-	control   *http.ResponseController
-	body      io.ReadCloser
-	inFlight  *atomic.Int64 // bytes in flight in the whole server
-	heldBytes int64         // this exchange's share of inFlight
+	control   *http.ResponseController // sets the connection's deadlines
+	body      io.ReadCloser            // the request's body, which fails after MaxBody bytes
+	inFlight  *atomic.Int64            // bytes in flight in the whole server
+	heldBytes int64                    // this exchange's share of inFlight
 
-	upload, download transfer
+	upload, download transfer // the request's body, and the response's
 }
 
 // transfer is a body in progress.
 type transfer struct {
 	began time.Time
-	bytes int64
+	bytes int64 // bytes transferred so far
 }
 
 // deadline is when the next bytes must have been transferred. The first call starts the transfer's clock.
@@ -52,10 +52,10 @@ func (t *transfer) deadline() time.Time {
 	if t.began.IsZero() {
 		t.began = now
 	}
-	// earned is the moment up to which the bytes so far have paid at minimumRate. A transfer that lags behind it loses that much of
-	// stallTime, and one that is ahead gains nothing.
-	earned := t.began.Add(time.Duration(t.bytes) * time.Second / minimumRate)
-	return now.Add(stallTime + min(0, earned.Sub(now)))
+	// dueAtMinimumRate is when a transfer at minimumRate would have come this far. If that is in the past, this transfer lags, and the
+	// lag is taken off stallTime. A transfer that is ahead gains nothing.
+	dueAtMinimumRate := t.began.Add(time.Duration(t.bytes) * time.Second / minimumRate)
+	return now.Add(stallTime + min(0, dueAtMinimumRate.Sub(now)))
 }
 
 // limit wraps each request in an exchange. Errors of setting deadlines are ignored: they occur only on connections that have
@@ -64,17 +64,18 @@ func (s *Server) limit(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		x := &exchange{ResponseWriter: w, control: http.NewResponseController(w), body: http.MaxBytesReader(w, r.Body, MaxBody), inFlight: &s.inFlight}
 		defer func() { x.inFlight.Add(-x.heldBytes) }()
-		if r.ContentLength != 0 { // This also covers a body that only the HTTP server reads, to discard it.
+		if r.ContentLength != 0 { // The deadline must also hold if no handler reads the body, and net/http discards it.
 			_ = x.control.SetReadDeadline(x.upload.deadline())
 		}
 		limited := *r // Copy the request, since the HTTP server inspects the body of the original.
 		limited.Body = x
 		switch {
-		case isProbe(r): // a busy server is alive
+		case isProbe(r): // A liveness or readiness probe is never refused here, since a busy server is still healthy.
 			next.ServeHTTP(x, &limited)
 		case r.ContentLength > MaxBody:
 			fail(x, errTooLarge)
 		// A declared length that cannot fit is refused at once. It is not reserved: Read counts the bytes as they arrive.
+		// An unknown length is -1.
 		case !fits(r.ContentLength, s.inFlight.Load()+r.ContentLength):
 			fail(x, errBusy)
 		default:
@@ -129,10 +130,10 @@ func (x *exchange) Read(p []byte) (int, error) {
 // Close closes the body of the request.
 func (x *exchange) Close() error { return x.body.Close() }
 
-// Unwrap returns the response below the exchange.
+// Unwrap returns the response below the exchange, as http.ResponseController requires.
 func (x *exchange) Unwrap() http.ResponseWriter { return x.ResponseWriter }
 
-// Write writes to the body of the response.
+// Write writes to the body of the response. It does not count the bytes as in flight; send does that beforehand.
 func (x *exchange) Write(p []byte) (written int, err error) {
 	for written < len(p) && err == nil {
 		_ = x.control.SetWriteDeadline(x.download.deadline())
@@ -145,7 +146,8 @@ func (x *exchange) Write(p []byte) (written int, err error) {
 	return written, err
 }
 
-// send responds with a complete body, so that a slow client holds only those bytes and no other resource.
+// send responds with a complete body, so that a slow client holds only those bytes and no other resource. If w is an exchange and
+// the body does not fit among the bytes in flight, the response is errBusy instead.
 func send(w http.ResponseWriter, contentType string, body []byte) {
 	if x, ok := w.(*exchange); ok && !x.reserve(len(body)) {
 		fail(w, errBusy)
@@ -159,18 +161,19 @@ func send(w http.ResponseWriter, contentType string, body []byte) {
 // statusClientGone is nginx's status for a request that its client has given up, which is no failure of the server.
 const statusClientGone = 499
 
-// fail responds with an error and its status.
+// fail chooses the HTTP status of an error, and has refuse write both as JSON. Handlers wrap the client's mistakes in badRequest or
+// notFound. Any unknown error is the server's.
 func fail(w http.ResponseWriter, err error) {
 	statusOfLimit := map[error]int{
 		errBusy: http.StatusServiceUnavailable, errTooLarge: http.StatusRequestEntityTooLarge, errTooSlow: http.StatusRequestTimeout,
 	}
-	for limit, status := range statusOfLimit {
-		if errors.Is(err, limit) {
-			if limit == errBusy {
+	for limitErr, status := range statusOfLimit {
+		if errors.Is(err, limitErr) {
+			if limitErr == errBusy {
 				w.Header().Set("Retry-After", "1")
 			}
-			w.Header().Set("Connection", "close") // without waiting for the rest of the request
-			refuse(w, status, limit)
+			w.Header().Set("Connection", "close") // The server then need not wait for the rest of the request.
+			refuse(w, status, limitErr)
 			return
 		}
 	}

@@ -10,11 +10,15 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// This file estimates sizes in bytes. floatBytes is the size of a float32 (4), sumBytes that of an exact gradient, which is an integer
+// (8), and withGradientBytes that of both. Of a network n, Input is the shape of an image, Features that of its feature map, and Dim
+// the length of its embedding. The receiver d is the plan so far, whose Batch and counts of parameters are already set.
+
 // sizes has the estimated memory, disk space and network traffic of a worker.
 type sizes struct {
-	MemoryBytes int64    `json:"memory_bytes"` // a worker's peak memory
-	Memory      []Bytes  `json:"memory"`
-	GPUFit      []string `json:"gpu_fit,omitempty"`   // a sentence for each kind of GPU
+	MemoryBytes int64    `json:"memory_bytes"`        // a worker's peak memory
+	Memory      []Bytes  `json:"memory"`              // the parts of MemoryBytes
+	GPUFit      []string `json:"gpu_fit,omitempty"`   // for each kind of GPU, a sentence on whether the run fits it
 	Files       int64    `json:"file_bytes"`          // the most bytes of files that a worker writes during a step
 	Sent        []Bytes  `json:"bytes_sent_per_step"` // bytes that a worker sends; empty for a single worker
 	Checkpoint  int64    `json:"checkpoint_bytes"`
@@ -28,12 +32,14 @@ type Bytes struct {
 }
 
 // estimateSizes estimates the sizes for n, the network that the steps train. With cached features, n is only the head.
+// form is the form of the loss. The sizes are those of a run on CPUs.
 func (d *Plan) estimateSizes(r *recipe.Recipe, n *model.Network, form metrix.Form) sizes {
 	const noGPUs, noNCCL = 0, 0
 	s := sizes{Sent: d.traffic(r, n, notFused, noNCCL), Memory: d.memory(r, n, form, noGPUs)}
 	s.MemoryBytes = Total(s.Memory)
 
-	// A model has the weights, the proxies and the buffers, such as batch norm's statistics. d.Parameters includes a frozen backbone.
+	// A model has the weights, the proxies and the buffers, such as batch norm's statistics. d.Parameters includes a frozen backbone,
+	// and d.Proxies counts the parameters of the proxies.
 	modelBytes := floatBytes * int64(d.Parameters+d.Proxies+n.NumBuffers())
 	optimizerBytes := momentBytes(r) * int64(d.trainableParams+d.Proxies)
 	crossBatchMemoryBytes := floatBytes * int64(r.Memory.Size) * int64(n.Dim)
@@ -56,7 +62,7 @@ func moments(r *recipe.Recipe) int64 {
 // momentBytes is the memory of the optimizer for one weight.
 func momentBytes(r *recipe.Recipe) int64 { return floatBytes * moments(r) }
 
-// mixedBytes is the memory that mixup needs for a row: its partners, the mixes and their gradients.
+// mixupRowBytes is the memory that mixup needs for a row: its partners, the mixes and their gradients.
 func mixedBytes(r *recipe.Recipe, n *model.Network) int64 {
 	// These are the numbers of images, or of feature maps and their gradients, that a worker holds for one mix.
 	const imagesPerMix, mapsPerMix = 2, 5
@@ -64,9 +70,10 @@ func mixedBytes(r *recipe.Recipe, n *model.Network) int64 {
 	return floatBytes * max(imagesPerMix*images*int64(n.Input.Size()), mapsPerMix*maps*int64(n.Features.Size()))
 }
 
-// mixedInMemory is mixedBytes, or 0 if the gradient cache keeps that data in files.
+// mixupRowBytesInMemory is mixupRowBytes, or 0 if the gradient cache keeps that data in files.
 func mixedInMemory(r *recipe.Recipe, n *model.Network) int64 {
 	_, maps := mixes(r)
+	// With mix.images fetch, workers send each other the images of partners. Otherwise each loads them itself.
 	exchangesPartners := maps > 0 || r.Mix.Images == "fetch"
 	if r.Batch.GradientCache == "on" && exchangesPartners {
 		return 0
@@ -74,8 +81,8 @@ func mixedInMemory(r *recipe.Recipe, n *model.Network) int64 {
 	return mixedBytes(r, n)
 }
 
-// mixes returns the numbers of mixed images and of mixed feature maps for each row of the batch. Hardest is the number of the
-// hardest negatives that a row is mixed with. For 0, which means all negatives, see allNegatives.
+// hardestMixes returns the numbers of mixed images and of mixed feature maps for each row of the batch. Hardest is the number of the
+// hardest negatives that a row is mixed with. Its value 0 means all negatives, whose mixes only allNegatives counts.
 func mixes(r *recipe.Recipe) (images, maps int64) {
 	if mixesImages(r) {
 		images = int64(r.Mix.Input.Hardest)
@@ -100,7 +107,7 @@ func mixesMaps(r *recipe.Recipe) bool {
 // mixes for each row of the batch. packed is the number of values in a packed feature map: the form in which package mixpool keeps a map
 // for pooling its mixes, and which workers gather instead of the whole map.
 func allNegatives(r *recipe.Recipe, n *model.Network) (mixesPerRow, packed int64) {
-	pooling := mixpool.Of(n)
+	pooling := mixpool.Of(n) // It is nil if the head cannot pool a mix without building the mixed map.
 	if !mixesMaps(r) || r.Mix.Feature.Hardest > 0 || pooling == nil {
 		return 0, 0
 	}
@@ -112,10 +119,10 @@ func allNegatives(r *recipe.Recipe, n *model.Network) (mixesPerRow, packed int64
 	return int64((classes - 1) * r.Batch.Images), int64(pooling.Width())
 }
 
-// mixBytes is the memory for one value of a mix's embedding, with the copies and the gradients that a step makes of it.
+// embeddingValueBytes is the memory for one value of a mix's embedding, with the copies and the gradients that a step makes of it.
 const mixBytes = 2 * withGradientBytes
 
-// allNegativesBytes is the host memory of mixup with all negatives.
+// allNegativesBytes is the host memory of mixup with all negatives. gpus is 0 on CPUs.
 func (d *Plan) allNegativesBytes(r *recipe.Recipe, n *model.Network, gpus int) int64 {
 	mixesPerRow, packedSize := allNegatives(r, n)
 	if mixesPerRow == 0 {
@@ -130,6 +137,7 @@ func (d *Plan) allNegativesBytes(r *recipe.Recipe, n *model.Network, gpus int) i
 	if gpus > 0 && d.mixup(r).Fused { // The embeddings stay on the GPUs, and the host holds at most the list of the pairs.
 		bytesPerMix = mixBytes
 	}
+	// A worker holds the packed maps of all possible partners, and the whole maps of the rows whose activations are in memory (heldRows).
 	packedMaps := withGradientBytes * partnerRows * packedSize
 	ownMaps := withGradientBytes * d.heldRows(r) * int64(n.Features.Size())
 	return packedMaps + ownMaps + rows*mixesPerRow*bytesPerMix
@@ -148,23 +156,23 @@ func (d *Plan) traffic(r *recipe.Recipe, n *model.Network, fused bool, ncclRanks
 	if workers == 1 {
 		return nil
 	}
-	// sent gives the bytes that a worker sends to exchange some data. Through the hosts, that is all but its own part. With NCCL, sent
-	// and gradients are replaced below.
+	// sentFor gives the bytes that a worker sends to exchange some data. Through the hosts, that is all but its own part. With NCCL,
+	// sentFor and gradients are replaced below.
 	throughHosts := func(bytes int64) int64 { return bytes * (workers - 1) / workers }
-	sent := throughHosts
+	sentFor := throughHosts
 	gradients := throughHosts(d.gradientBytes(r, n))
 	if ncclRanks > 0 {
 		// Every exchange is an all-reduce in one ring of all GPUs. Only batch norm's statistics still pass through the hosts.
-		sent = func(bytes int64) int64 { return 2 * bytes * (ncclRanks - 1) / ncclRanks }
+		sentFor = func(bytes int64) int64 { return 2 * bytes * (ncclRanks - 1) / ncclRanks }
 		statistics := throughHosts(exactWireBytes * int64(n.NumBuffers()))
-		gradients = sent(sumBytes*(int64(d.trainableParams)+d.sampledProxyParams)) + statistics
+		gradients = sentFor(sumBytes*(int64(d.trainableParams)+d.sampledProxyParams)) + statistics
 	}
 	// Each row has its own embedding and those of its mixes.
 	embeddings := rows * (1 + gatheredMixes(r, n, fused))
 	return []Bytes{
 		{"gradients", gradients},
-		{"embeddings", sent(exactWireBytes * embeddings * int64(n.Dim))},
-		{partnersSent, sent(partnerBytes(r, n, fused) * rows / workers)},
+		{"embeddings", sentFor(exactWireBytes * embeddings * int64(n.Dim))},
+		{partnersSent, sentFor(partnerBytes(r, n, fused) * rows / workers)},
 	}
 }
 
@@ -186,9 +194,10 @@ func partnerBytes(r *recipe.Recipe, n *model.Network, fused bool) int64 {
 	if r.Mix.Partners == "shard" {
 		return 0
 	}
-	valueBytes := int64(floatBytes) // of a feature map
+	// mix.wire is the format in which feature maps are sent. A fused step ignores it.
+	mapValueBytes := int64(floatBytes)
 	if r.Mix.Wire == "bfloat16" && !fused {
-		valueBytes = bf16Bytes
+		mapValueBytes = bf16Bytes
 	}
 	// With all negatives, every worker gathers the maps of all rows: packed, or whole in a fused step.
 	_, gatheredSize := allNegatives(r, n)
@@ -200,9 +209,9 @@ func partnerBytes(r *recipe.Recipe, n *model.Network, fused bool) int64 {
 	if r.Mix.Images == "fetch" {
 		fetchedImages = floatBytes * images * int64(n.Input.Size())
 	}
-	hardestMaps := 2 * valueBytes * maps * int64(n.Features.Size()) // Each map's gradient comes back in the same format.
+	hardestMaps := 2 * mapValueBytes * maps * int64(n.Features.Size()) // Each map's gradient comes back in the same format.
 	// A gathered map goes to every worker, and its gradient comes back as an exact sum.
-	gatheredMaps := (valueBytes + sumBytes) * gatheredSize * int64(r.Workers)
+	gatheredMaps := (mapValueBytes + sumBytes) * gatheredSize * int64(r.Workers)
 	// A step mixes at one level, so the largest of the three counts.
 	return max(fetchedImages, hardestMaps, gatheredMaps)
 }
@@ -215,7 +224,7 @@ const (
 )
 
 // gradientBytes is the size of the gradients' all-reduce. It omits frozen weights. The proxies' gradients are never scaled to a byte,
-// and batch norm statistics always use the exact format.
+// and batch norm statistics always use the exact format. Only the proxies that one step uses (sampledProxyParams) are exchanged.
 func (d *Plan) gradientBytes(r *recipe.Recipe, n *model.Network) int64 {
 	perWeight := int64(exactWireBytes)
 	switch r.Train.Wire {
