@@ -1,5 +1,13 @@
 package recipe
 
+// This file has the arithmetic of batch.gpus, which enlarges a batch so that it divides equally among that many GPUs. The rules that
+// use it are in gpurules.go, and gpusearch.go compares several such batches.
+//
+// A batch has Classes classes with Images images each, and is cut into Shards shards. Micro, if not 0, is the rows of a shard.
+// SuperClasses, if not 0, is the number of super classes (groups of classes) from which a batch draws equally many classes.
+// A Recipe's rows counts the rows of its batch, with the unlabelled ones. Its divides(n) reports whether n divides both the classes
+// and the unlabelled rows, so that the batch can be cut into n shards.
+
 // batchRequest is a batch that is to be sized for GPUs. The embedded Batch is the recipe's batch so far, which sizeBatch changes key by
 // key. base stays as it is. So q.Classes and q.Images are the present values, and q.base.Classes and q.base.Images the original ones.
 type batchRequest struct {
@@ -17,7 +25,7 @@ type batchKeys struct{ classes, images, micro, shards bool }
 
 // batchData counts the training data. What is unknown is zero.
 type batchData struct {
-	classes, images int
+	classes, images int   // Both are totals: images is not counted per class.
 	supers          []int // the number of classes of each super class
 }
 
@@ -80,12 +88,12 @@ func (q batchRequest) shardRows() int {
 	if b.Micro > 0 {
 		return b.Micro
 	}
-	rows := gpuShardRows
+	rows := gpuShardRows // With fewer rows, launching the kernels takes longer than running them.
 	if b.Shards > 0 {
 		rows = max(rows, b.Classes*b.Images/b.Shards)
 	}
 	if q.liveBatchNorm {
-		rows = max(rows, usualShard.classes*b.Images) // Its statistics need that many classes in a shard.
+		rows = max(rows, usualShard.classes*b.Images) // usualShard has the least that batch norm's statistics need.
 	}
 	return rows
 }
@@ -113,6 +121,7 @@ func (q batchRequest) wantedClasses(gpus int) int {
 // roundClasses rounds up to fill the GPUs, the stated shards and the super classes equally, or down to what the data can give.
 // If no number of at least 2 classes fits, it returns the present one.
 func (q batchRequest) roundClasses(classes int, data batchData, gpus int) int {
+	// The classes must divide among the super classes, and among the shards if those may not change.
 	statedUnit := max(1, q.SuperClasses)
 	if !q.open.shards {
 		statedUnit = lcm(statedUnit, q.Shards)
@@ -134,13 +143,13 @@ func (q batchRequest) roundClasses(classes int, data batchData, gpus int) int {
 }
 
 // imagesFor returns the images per class that make up for missing classes. More images than a class has on average would only be
-// repeats.
+// repeats. The result is never below the images of the base.
 func (q batchRequest) imagesFor(data batchData, gpus int) int {
 	images := (q.wantedRows(gpus) + q.Classes/2) / q.Classes // rounded to the nearest number
 	if data.classes > 0 {
 		images = min(images, data.images/data.classes)
 	}
-	if q.Micro > 0 { // a batch has at least one class for each shard
+	if q.Micro > 0 { // A shard holds at least one class, so a class must fit into a micro-batch.
 		images = min(images, q.Micro)
 	}
 	return max(images, q.base.Images)
@@ -151,7 +160,8 @@ func (q batchRequest) recipe() *Recipe {
 	return &Recipe{Batch: q.Batch, Semi: Semi{Unlabelled: q.unlabelled}}
 }
 
-// microFor is the largest micro-batch, up to the present one, of which all GPUs get equally many.
+// microFor is the largest micro-batch, up to the present one, of which all GPUs get equally many. If there is none, it is the
+// present one.
 func (q batchRequest) microFor(gpus int) int {
 	r := q.recipe()
 	for shards := gpus; shards <= q.Classes; shards += gpus {
@@ -165,23 +175,23 @@ func (q batchRequest) microFor(gpus int) int {
 // shardsFor gives each GPU one shard, or several if they are large enough. If stated values rule that out, it comes as close as it can.
 func (q batchRequest) shardsFor(gpus int) int {
 	r := q.recipe()
-	if r.microFits() { // batch.micro decides the shards.
+	if r.microFits() { // batch.micro is set and cuts the batch into equal shards, so it decides their number.
 		return r.rows() / q.Micro
 	}
-	// most is the largest number of shards that are still large enough. The loop looks for a multiple of gpus, up to most, that
-	// divides the batch. Failing that, the result is the largest number up to gpus that does.
-	most := min(q.Classes, r.rows()/q.shardRows())
+	// mostShards is the largest number of shards that are still large enough. The loop looks for a multiple of gpus, up to that,
+	// which divides the batch. Failing that, the result is the largest number up to gpus that does.
+	mostShards := min(q.Classes, r.rows()/q.shardRows())
 	if q.liveBatchNorm {
-		most = min(most, q.Classes/usualShard.classes)
+		mostShards = min(mostShards, q.Classes/usualShard.classes)
 	}
-	if !q.cachedFeatures {
-		for shards := most - most%gpus; shards > gpus; shards -= gpus {
+	if !q.cachedFeatures { // Steps on cached features take at most one shard for each GPU.
+		for shards := mostShards - mostShards%gpus; shards > gpus; shards -= gpus {
 			if r.divides(shards) {
 				return shards
 			}
 		}
 	}
-	return r.shardsOf(gpus, 1)
+	return r.shardsOf(gpus, 1) // The 1 is the least number of rows of a shard.
 }
 
 func ceilDiv(a, b int) int { return (a + b - 1) / b }

@@ -22,10 +22,14 @@ import (
 )
 
 // Merging is a planned merge of the runs of all shards. It has the description of each run, in the order of the shards.
+// A run is the sorted rows of one shard, which that shard's part stores.
+//
+// The embedded Plan says how the shards become one dataset. It provides Assignment, which gives a row its role and its label, PartOf,
+// which names a row's split, and Names, Sharing, Flat, Root and Notes. Notes collects the remarks on the dataset for the user.
 type Merging struct {
 	*layouts.Plan
 	folder   *ShardFolder
-	finished FinishedParts
+	finished FinishedParts // the parts that have been written, one for each shard
 	runs     []shardRun
 	// Labels with the same canonical form (rows.Canonical) are spellings of one class. spellings lists them by that form, for the labels
 	// that are trained on or scored. It has only the forms of which some spelling is not canonical.
@@ -35,7 +39,7 @@ type Merging struct {
 
 // shardRun describes the run of one shard, and says how to read its rows.
 type shardRun struct {
-	runAbout
+	runAbout                                   // the stored description, with Shard (the summary of the rows) and Bytes (the size of the images)
 	part       int                             // number of the shard's part
 	rowsBefore int                             // rowsBefore counts the rows of the earlier shards.
 	renumber   func(camera, super, group *int) // converts the shard's numbers to those of the whole dataset
@@ -44,7 +48,8 @@ type shardRun struct {
 	schema     *schema.Schema                  // schema for reading the listing; nil means the shard's own
 }
 
-// Prepare reads the descriptions of the parts' rows, and plans the merge.
+// Prepare reads the descriptions of the parts' rows, and plans the merge. purpose says whether the rows are for a pack or for an
+// index of embeddings. If the result has a WhyNotMerged, the shards cannot be merged, and nothing else in it may be used.
 func (f *ShardFolder) Prepare(ctx context.Context, finished FinishedParts, purpose layouts.Purpose) (*Merging, error) {
 	m := &Merging{folder: f, finished: finished, runs: make([]shardRun, len(f.Shards))}
 	summaries := make([]*layouts.Summary, len(f.Shards))
@@ -63,6 +68,7 @@ func (f *ShardFolder) Prepare(ctx context.Context, finished FinishedParts, purpo
 		lastClassNames.Store(&summaries[k].Classes)
 		return nil
 	}
+	// The parts are read concurrently. Each call of countDescribed advances the progress display.
 	countDescribed := progress.Begin(ctx, "parts described", len(summaries))
 	err := parallel.Each(ctx, min(16, runtime.GOMAXPROCS(0)), len(summaries), func(k int) error {
 		defer countDescribed(1)
@@ -75,7 +81,7 @@ func (f *ShardFolder) Prepare(ctx context.Context, finished FinishedParts, purpo
 	if err != nil {
 		return nil, err
 	}
-	files := f.Files
+	files := f.Files // Plan gets its own list of shards, so that f stays as it is.
 	files.Shards = slices.Clone(files.Shards)
 	// Plan calls this function for each shard that must be read again with the schema of all shards.
 	m.Plan, err = f.Reader.Plan(f.Dir, files, summaries, purpose, func(s schema.Schema, k int) error {
@@ -87,6 +93,7 @@ func (f *ShardFolder) Prepare(ctx context.Context, finished FinishedParts, purpo
 		return m, err
 	}
 	// Each shard has numbered its own lines, cameras, super classes and groups. These are converted to numbers of the whole dataset.
+	// A shard's Outline lists its cameras, super classes and groups. Continued adds these to numbers, and returns the conversion.
 	var numbers schema.Numbers
 	rowsBefore := 0
 	for k, s := range summaries {
@@ -115,11 +122,12 @@ func (m *Merging) findSpellings(ctx context.Context) error {
 			role, label := m.Assignment.Of(row.Part, row.Label)
 			canonical := rows.Canonical(label)
 			earlier, isTracked := m.spellings[canonical]
+			// The roles from Unlabelled on do not use their labels.
 			if !isTracked || role >= roles.Unlabelled || slices.Contains(earlier, label) {
 				continue
 			}
 			m.spellings[canonical] = append(earlier, label)
-			// A class with only one spelling keeps it, so the first spelling enters alike only when another follows.
+			// A class with only one spelling keeps it, so the first spelling enters canonicalOf only when another follows.
 			if len(earlier) > 0 {
 				m.alike[earlier[0]] = canonical
 				m.alike[label] = canonical
@@ -128,13 +136,14 @@ func (m *Merging) findSpellings(ctx context.Context) error {
 	})
 }
 
-// roleOf returns the role of a row before any halving, and the name of its class.
+// roleOf returns the role of a row before any halving, and the name of its class. If the row is trained on or scored, and
+// its class has several spellings, that name is the canonical form.
 func (m *Merging) roleOf(row *sortedRow) (roles.Role, string) {
-	r, label := m.Assignment.Of(row.Part, row.Label)
-	if r < roles.Unlabelled {
+	role, label := m.Assignment.Of(row.Part, row.Label)
+	if role < roles.Unlabelled {
 		label = cmp.Or(m.alike[label], label)
 	}
-	return r, label
+	return role, label
 }
 
 // shardOf returns the shard that has a line. Lines count the rows of all shards from 1.
@@ -145,27 +154,28 @@ func (m *Merging) shardOf(line int) int {
 // runOf returns the run of a shard, with lines, parts (the names of splits), labels and numbers that are valid in the whole dataset.
 // It may reuse the memory of the rows in spare.
 func (m *Merging) runOf(ctx context.Context, shard int, spare []*sortedRow) (*sortedRun, error) {
-	r := &m.runs[shard]
-	run, err := m.load(ctx, r, spare)
+	described := &m.runs[shard]
+	run, err := m.load(ctx, described, spare)
 	if err != nil {
 		return nil, err
 	}
 	for _, row := range run.sorted {
-		r.renumber(&row.Camera, &row.Super, &row.Group)
-		row.Line += r.rowsBefore
+		described.renumber(&row.Camera, &row.Super, &row.Group)
+		row.Line += described.rowsBefore
 		row.Part = m.PartOf(shard, row.Path, row.Part)
 		// Names maps numeric labels to class names. Of clears the label of a row whose part has no real labels.
 		_, row.Label = m.Assignment.Of(row.Part, cmp.Or(m.Names[row.Label], row.Label))
 	}
-	if len(m.Assignment.Hidden) > 0 { // Rows may have lost their labels.
+	if len(m.Assignment.Hidden) > 0 { // The rows of hidden splits have lost their labels, by which the run is sorted.
 		slices.SortFunc(run.sorted, compareRows)
 	}
 	return run, nil
 }
 
-// eachRun passes the runs to use, which must not keep their rows.
+// eachRun passes the runs to use, in the order of the shards. use must not keep their rows, since the next run reuses the memory.
+// what names the work in the progress display.
 func (m *Merging) eachRun(ctx context.Context, what string, use func(shard int, run *sortedRun)) error {
-	done := progress.Begin(ctx, what, len(m.runs))
+	countDone := progress.Begin(ctx, what, len(m.runs))
 	var spare []*sortedRow
 	for k := range m.runs {
 		run, err := m.runOf(ctx, k, spare)
@@ -174,7 +184,7 @@ func (m *Merging) eachRun(ctx context.Context, what string, use func(shard int, 
 		}
 		use(k, run)
 		spare = run.sorted
-		done(1)
+		countDone(1)
 	}
 	return nil
 }
@@ -183,20 +193,23 @@ func (m *Merging) eachRun(ctx context.Context, what string, use func(shard int, 
 // from 1, and 0 stands for an unknown camera.
 type cameraSet map[int]bool
 
-// addCamera adds the camera of a row with the role r to a set, if the row trains or tests.
+// addCamera adds the camera of a row with the role r to a set, if the row trains or tests. It adds none in a dataset without
+// splits (Flat).
 func (m *Merging) addCamera(to cameraSet, r roles.Role, camera int) {
 	if r < roles.Unlabelled && !m.Flat && len(to) < 2 {
 		to[camera] = true
 	}
 }
 
-// newTextSpill returns a list of texts, which is sorted unless compare is nil.
+// newTextSpill returns an empty list of texts in a temporary file, which is sorted unless compare is nil.
 func newTextSpill(compare func(a, b string) int) *record.Spill[string] {
 	decode := func(r *record.Reader, _ string) string { return r.Text() }
 	return &record.Spill[string]{Encode: (*record.Writer).Text, Decode: decode, Compare: compare}
 }
 
-// noteRows adds the notes that follow from all rows. similar has the rows.SimilarEntries of their labels.
+// noteRows adds the notes that follow from all rows to m.Notes. They concern classes that shards of different datasets share, labels with
+// several spellings, a single camera, and labels that look similar but stay different classes. similar has the sorted
+// rows.SimilarEntries of all labels, by which the last are found.
 func (m *Merging) noteRows(cameras cameraSet, similar iter.Seq[string]) {
 	m.Sharing.Note(m.Root, &m.Notes)
 	rows.NoteAlike(m.spellings, &m.Notes)
@@ -207,7 +220,7 @@ func (m *Merging) noteRows(cameras cameraSet, similar iter.Seq[string]) {
 	m.Notes.Add("%s", rows.NoteSimilar(similar))
 }
 
-// PartBytes returns the number of bytes of images in each part, which precede its streams.
+// PartBytes returns the number of bytes of images in each part, by the number of the part. The images come first in a part.
 func (m *Merging) PartBytes() []int64 {
 	sizes := make([]int64, len(m.runs))
 	for _, r := range m.runs {
@@ -217,8 +230,10 @@ func (m *Merging) PartBytes() []int64 {
 }
 
 // describe returns the description of a shard's run. The run has its rows only if they had to be read again.
+// It also sets r.isStale and r.lacksRun, of which load needs the first.
 func (m *Merging) describe(ctx context.Context, r *shardRun) (*sortedRun, error) {
 	run := &sortedRun{}
+	// open passes the sections of the part to decodeAbout, which fills in the description alone.
 	if err := m.finished.open(ctx, r.part, run.decodeAbout); err != nil {
 		return nil, err
 	}
@@ -237,11 +252,12 @@ func (m *Merging) load(ctx context.Context, r *shardRun, spare []*sortedRow) (*s
 		run := &sortedRun{runAbout: r.runAbout, sorted: spare[:0]}
 		return run, m.finished.open(ctx, r.part, run.decodeRows)
 	}
-	index, err := m.finished.read(ctx, r.part)
+	// The stored run is stale, so the rows are parsed and sorted anew from the listing that the part also stores.
+	partIndex, err := m.finished.read(ctx, r.part)
 	if err != nil {
 		return nil, err
 	}
-	return newRun(m.folder.Reader, r.schema, m.folder.Dir, m.folder.Shards[r.part].Name, index)
+	return newRun(m.folder.Reader, r.schema, m.folder.Dir, m.folder.Shards[r.part].Name, partIndex)
 }
 
 // CountRows returns the number of rows of all shards.

@@ -16,6 +16,8 @@ import (
 // The test stage after training fills Tested. If Tested.Validated is set, the evaluations were of validation images, and TestTable shows
 // the test scores. Otherwise the evaluations were of the test images already. terms has the words for seen and unseen classes, which
 // differ between pages and piped output.
+//
+// The functions that take runs need at least one. The last is the run that the report is about, and one before it is its twin.
 
 // ScoreTable is the scores of some models, or of some kinds of queries.
 type ScoreTable struct {
@@ -41,12 +43,14 @@ func (t ScoreTable) Cells() [][]string {
 	return cells
 }
 
-// Telling is Cells without the recalls, such as R@1000 of a small set, that round to 100% in every row. Recall@1 always stays.
+// Telling returns the cells of the informative columns.
+// It is Cells without the recalls, such as R@1000 of a small set, that round to 100% in every row. Recall@1 always stays.
 func (t ScoreTable) Telling() [][]string {
 	cells := t.Cells()
 	if slices.ContainsFunc(cells, func(row []string) bool { return len(row) != len(cells[0]) }) { // Some rows were measured with other K.
 		return cells
 	}
+	// The columns are deleted from right to left, so that the indices of the others stay valid.
 	for i, recall := range slices.Backward(t.Columns.Recall) {
 		isBelowFull := func(row ScoreRow) bool {
 			return i >= len(row.Metrics.Recall) || row.Metrics.Recall[i].Value < fullRecall
@@ -68,6 +72,7 @@ const fullRecall = 0.9995
 // ResultTable returns the scores of the runs in percent, below those of the untrained network. A run has a row for its
 // delivered model and, if that is of an earlier step, a row for its last model.
 func ResultTable(runs []Ran, terms output.Terms) (table ScoreTable) {
+	// add appends the rows of an evaluation, unless it is nil. The first evaluation decides the columns.
 	add := func(title string, e *scoring.Evaluation) {
 		if e == nil {
 			return
@@ -77,14 +82,16 @@ func ResultTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 		}
 		table.Rows = append(table.Rows, Rows(title, e, terms)...)
 	}
+	// The first row is the model of step 0. It is marked if the last run has found no better one.
 	initialTitle := runs[0].initial()
 	if best := runs[len(runs)-1].result.Best; best != nil && best.Step == 0 {
 		initialTitle += " (best)"
 	}
 	add(initialTitle, runs[0].result.Untrained)
 	for _, r := range runs {
+		// delivered is the evaluation of the best model, or of the last one if the recipe delivers that or there is no best one.
 		switch delivered, last := r.source().Delivered(), r.result.Final; {
-		// A head search has one row, for the chosen head.
+		// Only the evaluation of a head search has a chosen head, which gets the one row.
 		case last != nil && last.Chosen() != nil:
 			add("chosen: "+last.Chosen().String(), last)
 		// The last model is the delivered one, or there is no evaluation yet, for which add adds nothing.
@@ -101,7 +108,7 @@ func ResultTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 	return table
 }
 
-// initial names the model of step 0.
+// initialModelName names the model of step 0: "untrained", "pretrained" or "earlier run".
 func (r Ran) initial() string { return summary.Baseline(r.Recipe, r.result) }
 
 // TestTable is the test scores of the best models of the runs whose evaluations were for validation. It may have no rows.
@@ -127,15 +134,14 @@ func TestTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 	return table
 }
 
-// AllScores returns ResultTable and TestTable as one table, and sentences that say which images were scored. The last
-// run is the one that the report is about; any other is its twin.
+// AllScores returns ResultTable and TestTable as one table, and sentences that say which images were scored.
 func AllScores(runs []Ran, terms output.Terms) (table ScoreTable, sentences []string) {
-	own := runs[len(runs)-1]
+	reported := runs[len(runs)-1]
 	table, test := ResultTable(runs, terms), TestTable(runs, terms)
-	tested := own.result.Tested
-	// Without a test stage, or without held-out images, there are only the evaluations during training.
-	if tested == nil || own.Recipe.Data.Protocol == recipe.ProtocolAll {
-		return table, []string{own.describeEvaluations()}
+	tested := reported.result.Tested
+	// Without a test stage, or if all images were trained on (ProtocolAll), there are only the evaluations during training.
+	if tested == nil || reported.Recipe.Data.Protocol == recipe.ProtocolAll {
+		return table, []string{reported.describeEvaluations()}
 	}
 	prefix := "test: " // the prefix of ResultTable's rows
 	if tested.Validated {
@@ -151,8 +157,8 @@ func AllScores(runs []Ran, terms output.Terms) (table ScoreTable, sentences []st
 		table.Rows = append(table.Rows, ScoreRow{"test: " + row.Title, row.Metrics})
 	}
 	sentences = append([]string{"Tested: " + tested.Description + "."}, tested.Sentences()...)
-	// With WarnsOfSelection, tested has this warning already.
-	if own.result.SelectedOnTest(own.Recipe) && !own.result.WarnsOfSelection() {
+	// Test scores are optimistic if the test images have chosen the model. With WarnsOfSelection, tested.Sentences says so already.
+	if reported.result.SelectedOnTest(reported.Recipe) && !reported.result.WarnsOfSelection() {
 		sentences = append(sentences, "Warning: "+scoring.SelectedOnTestClause+".")
 	}
 	return table, sentences
@@ -163,9 +169,9 @@ func (r Ran) describeEvaluations() string {
 	switch {
 	case r.Recipe.Data.Protocol == recipe.ProtocolAll:
 		return "These are scores of images that were trained on."
-	case r.Recipe.Searches():
+	case r.Recipe.Searches(): // a head search
 		return "These are scores of test images, which had no part in choosing the head."
-	case r.kind() == onValidation:
+	case r.kind() == onValidation: // kind names the evaluated images: test, validation or training.
 		return "These are scores of the validation images, with which the run chose its best checkpoint, so they are optimistic."
 	case !r.result.SelectedOnTest(r.Recipe):
 		return "These are scores of " + r.kind() + " images, which had no part in choosing the model."
@@ -188,13 +194,13 @@ func Rows(title string, e *scoring.Evaluation, terms output.Terms) []ScoreRow {
 	return rows
 }
 
-// Header names the columns of scores.
+// Header names the columns of the rows that Scores returns. The first column is for the title, and SE is a standard error.
 func Header(m retrieval.Metrics) []string {
 	row := []string{""}
 	for _, r := range m.Recall {
 		row = append(row, fmt.Sprintf("R@%d", r.K))
 	}
-	if m.MAP > 0 {
+	if m.MAP > 0 { // MAP is 0 unless it was measured.
 		row = append(row, "mAP")
 	}
 	return append(row, "MAP@R", "R-prec.", "queries", "SE(R@1)", "SE(MAP@R)")
@@ -222,60 +228,62 @@ func Scores(title string, m retrieval.Metrics) []string {
 }
 
 // CandidateTable returns the validation scores of candidate heads, for seen and for unseen classes if those have queries.
-func CandidateTable(all []scoring.Candidate, terms output.Terms) [][]string {
+// The first row is the header, and an asterisk marks the chosen head.
+func CandidateTable(candidates []scoring.Candidate, terms output.Terms) [][]string {
 	rows := [][]string{{""}}
-	for _, c := range all {
+	for _, c := range candidates {
 		title := "  "
 		if c.Chosen {
 			title = "* "
 		}
 		row := []string{title + c.String()}
-		for i, t := range []scoring.Tally{c.Known, c.New} {
-			if t.Queries == 0 {
+		for i, tally := range []scoring.Tally{c.Known, c.New} {
+			if tally.Queries == 0 {
 				continue
 			}
 			if len(rows) == 1 { // The first candidate also fills the header.
 				kind := []string{terms.Seen, terms.Unseen}[i]
 				rows[0] = append(rows[0], kind+" R@1", kind+" MAP@R")
 			}
-			row = append(row, Percent(t.RecallAt1), Percent(t.MAPAtR))
+			row = append(row, Percent(tally.RecallAt1), Percent(tally.MAPAtR))
 		}
 		rows = append(rows, row)
 	}
 	return rows
 }
 
-// SizeTable returns the scores of a run's last model with fewer dimensions, and a caption. rows is nil if there are no such scores.
-func SizeTable(r *scoring.Result, terms output.Terms) (caption string, rows [][]string) {
-	if r.Final == nil || len(r.Final.Sizes) == 0 {
+// SizeTable returns the scores of a run's last model with fewer dimensions, and a caption. The first row is the header, and each
+// other row is one number of dimensions. rows is nil if there are no such scores.
+func SizeTable(result *scoring.Result, terms output.Terms) (caption string, rows [][]string) {
+	if result.Final == nil || len(result.Final.Sizes) == 0 {
 		return "", nil
 	}
 	rows = [][]string{{"dimensions"}}
-	for _, size := range r.Final.Sizes {
+	for _, size := range result.Final.Sizes {
 		row := []string{strconv.Itoa(size.Dim)}
-		both := size.Known.Queries > 0 && size.New.Queries > 0
-		for i, t := range []scoring.Tally{size.Known, size.New} {
-			if t.Queries == 0 {
+		hasSeenAndUnseen := size.Known.Queries > 0 && size.New.Queries > 0
+		for i, tally := range []scoring.Tally{size.Known, size.New} {
+			if tally.Queries == 0 {
 				continue
 			}
 			kind := ""
-			if both {
+			if hasSeenAndUnseen {
 				kind = []string{terms.Seen, terms.Unseen}[i] + " "
 			}
 			if len(rows) == 1 { // The first size also fills the header.
 				rows[0] = append(rows[0], kind+"R@1", kind+"MAP@R")
 			}
-			row = append(row, Percent(t.RecallAt1), Percent(t.MAPAtR))
+			row = append(row, Percent(tally.RecallAt1), Percent(tally.MAPAtR))
 		}
 		rows = append(rows, row)
 	}
 	// The sizes are scored on the images of the run's evaluations, but those of a head search on its validation images.
-	isHeadSearch := r.Final.Chosen() != nil
-	scores := "Test scores"
-	if r.Final.Images == onTraining {
-		scores = "Training scores"
-	} else if isHeadSearch || (r.Tested != nil && r.Tested.Validated) {
-		scores = "Validation scores"
+	isHeadSearch := result.Final.Chosen() != nil
+	subject := "Test scores"
+	if result.Final.Images == onTraining {
+		subject = "Training scores"
+	} else if isHeadSearch || (result.Tested != nil && result.Tested.Validated) {
+		subject = "Validation scores"
 	}
-	return scores + " of the last model with fewer dimensions (PCA). A new run with --set model.dim=N delivers that size.", rows
+	return subject + " of the last model with fewer dimensions (PCA). A new run with --set model.dim=N delivers that size.", rows
 }

@@ -13,11 +13,12 @@ import (
 // This file turns the Rows of a sweep, which hold its runs, into a Table of figures, with a tableRow for each Row and a tableRun for each
 // Run. A row has two sets of scores: those of its runs' last evaluations (Recall, MAPAtR), and those of the models that they deliver
 // (Delivered). A view (kind.go) says which of a run's evaluations count for the first set.
+// The "first row", with which others are compared, is the one that referenceRow returns.
 
 // Table has the results of a sweep so far, and is the object that sweep --json prints. Its other outputs show the Delivered
 // scores of its rows.
 type Table struct {
-	Seeds int `json:"seeds"`
+	Seeds int `json:"seeds"` // the number of runs of a row
 	// ScoresOf names the images on which the rows' Recall and MAPAtR were measured: test, validation or training. DeliveredScoresOf
 	// does the same for their Delivered scores. Both are empty until a run has finished.
 	ScoresOf          string `json:"scores_of,omitempty"`
@@ -40,10 +41,10 @@ type Table struct {
 // the test scores of the best models instead.
 type tableRow struct {
 	Name            string            `json:"name"`
-	Recipe          string            `json:"recipe"`
-	Settings        map[string]string `json:"settings,omitempty"`
+	Recipe          string            `json:"recipe"`             // the recipe's file
+	Settings        map[string]string `json:"settings,omitempty"` // the row's point of the grid
 	Steps           int64             `json:"steps"`
-	Finished        int               `json:"finished"`
+	Finished        int               `json:"finished"` // Finished and Failed count runs.
 	Failed          int               `json:"failed"`
 	Recall          []recallFigure    `json:"recall,omitempty"`
 	MAPAtR          *figure           `json:"map_at_r,omitempty"`
@@ -60,11 +61,13 @@ type tableRow struct {
 	// Difference compares the row's last evaluations with the first row's. TestDifference does so for TestRecallAt1.
 	Difference     *scoring.Difference `json:"difference,omitempty"`
 	TestDifference *scoring.Difference `json:"test_difference,omitempty"`
-	Published      []publishedRecall   `json:"published,omitempty"`
-	Method         *method             `json:"method,omitempty"`
-	Gain           *gain               `json:"gain,omitempty"`
-	Warnings       []string            `json:"warnings,omitempty"`
-	Runs           []tableRun          `json:"runs"`
+	// Published pairs the recalls in the recipe's source paper with the measured ones, and Method describes the model for that
+	// comparison. Gain is what mixup adds to the Recall@1 of the row's baseline.
+	Published []publishedRecall `json:"published,omitempty"`
+	Method    *method           `json:"method,omitempty"`
+	Gain      *gain             `json:"gain,omitempty"`
+	Warnings  []string          `json:"warnings,omitempty"`
+	Runs      []tableRun        `json:"runs"`
 
 	ofPaper    bool // The row has a baseline, or is the baseline of another row.
 	unfinished bool // Delivered includes the scores so far of an unfinished run.
@@ -80,12 +83,13 @@ type figure struct {
 	Deviation *float64 `json:"deviation,omitempty"`
 }
 
+// recallFigure is the figure of Recall@K.
 type recallFigure struct {
 	K int `json:"k"`
 	figure
 }
 
-// tableRun is one run.
+// tableRun is one run of a tableRow. Only a finished run has the fields from ParameterHash on.
 type tableRun struct {
 	Seed            uint64             `json:"seed"`
 	Folder          string             `json:"folder"`
@@ -93,8 +97,8 @@ type tableRun struct {
 	Error           string             `json:"error,omitempty"`
 	RecipeHash      string             `json:"recipe_hash"`
 	ParameterHash   string             `json:"parameter_hash,omitempty"` // hash of the last checkpoint
-	Final           *retrieval.Metrics `json:"final,omitempty"`
-	Test            *retrieval.Metrics `json:"test,omitempty"` // test scores of the best model
+	Final           *retrieval.Metrics `json:"final,omitempty"`          // scores of the last evaluation
+	Test            *retrieval.Metrics `json:"test,omitempty"`           // test scores of the best model
 	BestRecallAt1   *float64           `json:"best_recall_at_1,omitempty"`
 	ImagesPerSecond float64            `json:"images_per_second,omitempty"`
 }
@@ -104,20 +108,24 @@ func Tabulate(rows []*Row) *Table { return new(Memo).Tabulate(rows) }
 
 // Tabulate is the function Tabulate, with cached comparisons. The finished runs of the rows must not change between calls.
 func (m *Memo) Tabulate(rows []*Row) *Table {
+	// The delivered scores are those of the test images if any row has such scores, or else of the validation or the training images.
 	t := &Table{sources: rows, DeliveredScoresOf: deliveredImages(rows...)}
 	// The runs evaluate test, validation or training images while they train. If they differ in that, only test scores can be compared.
-	viewed := ownEvaluations
+	chosenView := ownEvaluations
 	switch imageKinds := kinds(rows); {
 	case len(imageKinds) == 1:
 		t.ScoresOf = imageKinds[0]
 	case len(imageKinds) > 1:
 		t.ScoresOf = onTest
-		viewed = onlyTest
+		chosenView = onlyTest
 	}
 	for _, row := range rows {
-		out := tabulateRow(row, viewed)
+		out := tabulateRow(row, chosenView)
+		// A run counts for the delivered scores only if it was scored on the same kind of images as the table.
 		out.addDelivered(scoredOn(t.DeliveredScoresOf, row.Runs))
-		m.addDifferences(&out, row, rows, viewed)
+		m.addDifferences(&out, row, rows, chosenView)
+		// The warnings say why a comparison may mislead. The row may differ from the first in more than was intended (mismatches), lack
+		// final scores on the table's images (scoreWarnings), or have runs that began with different defaults (seedWarnings).
 		out.mismatches = mismatchWarnings(row, firstOf(rows))
 		out.Warnings = slices.Concat(out.Warnings, scoreWarnings(row, t.DeliveredScoresOf), out.mismatches, seedWarnings(row))
 		t.SelectedOnTest = t.SelectedOnTest || out.SelectedOnTest
@@ -125,6 +133,7 @@ func (m *Memo) Tabulate(rows []*Row) *Table {
 		t.Rows = append(t.Rows, out)
 	}
 	// These need all rows. They mark the rows of the paper, describe the models with published scores, and choose the best row.
+	// conclude also sets Comparison, BestBy and Result.
 	t.markPapersRows()
 	t.addMethods()
 	t.conclude(m)
@@ -140,30 +149,30 @@ func (out *tableRow) addDelivered(scoredRuns []*Run) {
 
 // addDifferences compares a row with others of rows, and stores the results in out. Gain and Comparison are against the row's
 // baseline, and the differences always against the first row.
-func (m *Memo) addDifferences(out *tableRow, row *Row, rows []*Row, viewed view) {
+func (m *Memo) addDifferences(out *tableRow, row *Row, rows []*Row, chosenView view) {
 	out.Gain = m.gainOf(row)
-	var c contest // the comparisons of Recall@1 and MAP@R; both stay nil for a row that is its own base
+	var againstBase contest // the comparisons of Recall@1 and MAP@R; both stay nil for a row that is its own base
 	if base := baseOf(row, rows); base != row {
-		c = m.compare(base, row)
+		againstBase = m.compare(base, row)
 	}
-	out.Comparison = c.recallAt1
+	out.Comparison = againstBase.recallAt1
 	if out.Delivered != nil {
-		out.Delivered.MAPAtRComparison = c.mapAtR
+		out.Delivered.MAPAtRComparison = againstBase.mapAtR
 	}
 	first := firstOf(rows)
 	if row == first {
 		return
 	}
-	out.Difference = m.difference(first, row, viewed)
+	out.Difference = m.difference(first, row, chosenView)
 	if out.TestRecallAt1 != nil {
-		out.TestDifference = m.difference(first, row, bestOnTest)
+		out.TestDifference = m.difference(first, row, bestOnTest) // That view has the test scores of the best models.
 	}
 }
 
 // baseOf returns the row with which a row is compared: its baseline in the paper, or the first.
 func baseOf(row *Row, rows []*Row) *Row { return cmp.Or(row.Baseline, firstOf(rows)) }
 
-// firstOf returns the row that counts as the first. Rows whose runs have all failed are passed over, unless there are no others.
+// referenceRow returns the row that counts as the first. Rows whose runs have all failed are passed over, unless there are no others.
 func firstOf(rows []*Row) (first *Row) {
 	for _, row := range rows {
 		if slices.ContainsFunc(row.Runs, func(r *Run) bool { return r.State != Failed }) {
@@ -175,16 +184,16 @@ func firstOf(rows []*Row) (first *Row) {
 }
 
 // tabulateRow lists the runs of a row, and averages the evaluations that the view chooses from the finished ones.
-func tabulateRow(row *Row, viewed view) tableRow {
+func tabulateRow(row *Row, chosenView view) tableRow {
 	out := tableRow{
 		Name: row.Name, Recipe: row.File, Steps: row.Steps,
 		Published: besidePublished(row), Warnings: slices.Clone(row.Warnings),
 	}
-	for _, s := range row.Point {
+	for _, setting := range row.Point {
 		if out.Settings == nil {
 			out.Settings = map[string]string{}
 		}
-		out.Settings[s.Key] = s.Value
+		out.Settings[setting.Key] = setting.Value
 	}
 	var lastScores, bestScores, testScores []retrieval.Metrics
 	var speeds []float64
@@ -198,26 +207,28 @@ func tabulateRow(row *Row, viewed view) tableRow {
 		}
 		out.Finished++
 		speeds = append(speeds, r.Result.ImagesPerSecond)
+		// A run that evaluates validation images while it trains has separate test scores, those of its best model.
 		if r.Result.Test != nil && r.kind() == onValidation {
 			testScores = append(testScores, *r.Result.Test)
 		}
-		s := viewed.of(r) // the run's last and best evaluation in this view; either may be nil
-		if s.last != nil {
-			lastScores = append(lastScores, s.last.Metrics)
+		evaluations := chosenView.of(r) // the run's last and best evaluation in this view; either may be nil
+		if evaluations.last != nil {
+			lastScores = append(lastScores, evaluations.last.Metrics)
 		}
-		if s.best != nil {
-			bestScores = append(bestScores, s.best.Metrics)
+		if evaluations.best != nil {
+			bestScores = append(bestScores, evaluations.best.Metrics)
 		}
 	}
 	out.averaged = lastScores
+	// The first run's recipe says for which K there are recalls. Every row has at least one run.
 	for _, k := range row.Runs[0].Recipe.Eval.Recall {
 		if f := figureOf(recalls(lastScores, k)); f != nil {
 			out.Recall = append(out.Recall, recallFigure{k, *f})
 		}
 	}
 	var mapsAtR []float64
-	for _, m := range lastScores {
-		mapsAtR = append(mapsAtR, m.MAPAtR)
+	for _, metrics := range lastScores {
+		mapsAtR = append(mapsAtR, metrics.MAPAtR)
 	}
 	out.MAPAtR = figureOf(mapsAtR)
 	out.BestRecallAt1 = figureOf(recalls(bestScores, 1))
@@ -228,6 +239,7 @@ func tabulateRow(row *Row, viewed view) tableRow {
 
 // newTableRun describes a run, with its scores if it is finished.
 func newTableRun(r *Run) tableRun {
+	// Place is the run's address if Out is only a local copy of it, and empty otherwise.
 	out := tableRun{Seed: r.Seed, Folder: cmp.Or(r.Place, r.Out), State: r.State, Error: r.Failure, RecipeHash: r.Recipe.Hash()}
 	if r.State != Finished {
 		return out

@@ -30,7 +30,8 @@ const (
 	SplitFormat      = 1
 )
 
-// readable returns an error for a file that a newer release has written. Nothing is lost as long as nobody writes to its folder.
+// checkFormat returns an error for a file that a newer release has written, whose format is above newest. The error keeps this
+// release from continuing such a run, and so from damaging its files.
 func readable(path string, format, newest int) error {
 	if format <= newest {
 		return nil
@@ -39,6 +40,7 @@ func readable(path string, format, newest int) error {
 }
 
 // eachLine calls do for each line of a step log. rec is nil for a damaged line. A last line that a crash has cut off is skipped.
+// text includes the newline, and do may keep both arguments. path only names the log in errors.
 func eachLine(log io.Reader, path string, do func(text []byte, rec *scoring.StepRecord)) error {
 	r := bufio.NewReader(log)
 	for {
@@ -75,16 +77,18 @@ func ReadJournal(out string) (records []scoring.StepRecord, err error) {
 }
 
 // eachRecord calls do for each record that ReadJournal would return, and holds only the segments in memory. Segments
-// are small files with lines that the step log lacks so far (segments.go). A line's position orders it by its step.
+// are small files with lines that the step log lacks so far (segments.go). A line's position is its sort key: the line of a step comes
+// first, and then the line of that step's evaluation.
 func eachRecord(out string, do func(*scoring.StepRecord)) error {
+	// segments has the intact lines of all segments, sorted by position. The number of damaged lines is not needed.
 	text, readErr := readSegments(context.Background(), segmentsIn(out), os.ReadFile)
 	segments, _, parseErr := parseLog(text, filepath.Join(out, segmentsName))
 	if err := cmp.Or(readErr, parseErr); err != nil {
 		return fmt.Errorf("worker: step log: %w", err)
 	}
-	// passSegments hands on the segments' lines that come before a position, so that all records are in order. It drops a
+	// emitSegmentsBefore calls do for the segments' lines that come before a position, so that all records are in order. It drops a
 	// segment's line at that position, since the log's line wins.
-	passSegments := func(before int64) {
+	emitSegmentsBefore := func(before int64) {
 		for len(segments) > 0 && segments[0].position <= before {
 			if segments[0].position < before {
 				rec := segments[:1].Records()[0] // the first line, decoded
@@ -93,6 +97,7 @@ func eachRecord(out string, do func(*scoring.StepRecord)) error {
 			segments = segments[1:]
 		}
 	}
+	// currentLog finds the log even if a writer that is replacing it has moved it aside.
 	f, err := os.Open(currentLog(JournalFile(out)))
 	if err != nil {
 		return fmt.Errorf("worker: step log: %w", err)
@@ -105,7 +110,7 @@ func eachRecord(out string, do func(*scoring.StepRecord)) error {
 			return
 		}
 		intactLines++
-		passSegments(position(rec.Step, rec.Evaluation != nil))
+		emitSegmentsBefore(position(rec.Step, rec.Evaluation != nil))
 		do(rec)
 	})
 	if err == nil && damagedLines > 0 && intactLines == 0 {
@@ -114,7 +119,7 @@ func eachRecord(out string, do func(*scoring.StepRecord)) error {
 	if err != nil {
 		return fmt.Errorf("worker: %w", err)
 	}
-	passSegments(math.MaxInt64)
+	emitSegmentsBefore(math.MaxInt64) // The remaining lines are later than the whole log.
 	return nil
 }
 
@@ -132,6 +137,7 @@ func checkLog(out string) error {
 	if err != nil {
 		return err
 	}
+	// eachLine checks the format of every line, so the callback has nothing to do. A first line that is cut off only counts as damaged.
 	const tail = 1 << 20
 	from := max(0, info.Size()-tail)
 	return eachLine(io.NewSectionReader(f, from, tail), f.Name(), func([]byte, *scoring.StepRecord) {})
@@ -139,13 +145,13 @@ func checkLog(out string) error {
 
 // ReadHistory returns the history of the run in an output folder, from its step log.
 func ReadHistory(out string) (*history.Run, error) {
-	c := &history.Run{Folder: out}
-	return c, eachRecord(out, func(rec *scoring.StepRecord) { AddTo(c, rec) })
+	curves := &history.Run{Folder: out}
+	return curves, eachRecord(out, func(rec *scoring.StepRecord) { AddTo(curves, rec) })
 }
 
 // readObject decodes a file that holds one JSON object. what names the file in errors, and newest is the newest readable format.
 func readObject(path, what string, newest int, into any) error {
-	b, err := os.ReadFile(disk.Fresh(path))
+	b, err := os.ReadFile(disk.Fresh(path)) // Fresh bypasses NFS caches, since another node may have written the file.
 	if err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
@@ -164,7 +170,7 @@ func readObject(path, what string, newest int, into any) error {
 	return nil
 }
 
-// writeObject writes a file durably. what names the file in errors.
+// writeObject writes a file with the JSON in text, whole or not at all, and flushes it to the disk. what names the file in errors.
 func writeObject(path, what string, text []byte) error {
 	if err := disk.WriteDurably(path, text); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
@@ -181,7 +187,7 @@ func ReadResult(out string) (*scoring.Result, error) {
 	return r, nil
 }
 
-// Finished reports whether the workers of the run in an output folder have done their part, see Result.Ended.
+// Finished reports whether the workers of the run in an output folder have ended their training. A refit may still be pending.
 func Finished(out string) bool {
 	r, err := ReadResult(out)
 	return err == nil && r.Ended()
@@ -196,6 +202,8 @@ func ResultSoFar(out string) (*scoring.Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The recipe says how the best model is selected. Begun reads it from recipe.yaml, and StoredRecipe from a checkpoint.
+	// If neither can, the default rule is used.
 	runRecipe, _ := Begun(out)
 	if runRecipe == nil { // on a cluster only the checkpoints have the recipe
 		runRecipe, _ = StoredRecipe(out)
@@ -204,10 +212,11 @@ func ResultSoFar(out string) (*scoring.Result, error) {
 	// The selection of the best model is replayed over the logged evaluations. Best -1 says that there is none yet.
 	selection := scoring.Selection{Best: -1}
 	r := new(scoring.Result)
+	// TakeEvaluations sets Untrained, Final and Best. Best(out) is the folder of the best model, and Offer says whether e is the best so far.
 	scoring.TakeEvaluations(r, Best(out), records, func(e *scoring.Evaluation) bool { return selection.Offer(runRecipe, e) })
 	if n := len(records); n > 0 {
 		last := records[n-1]
-		r.Steps, r.Epochs, r.World = last.Step, last.Epoch+1, last.Workers
+		r.Steps, r.Epochs, r.World = last.Step, last.Epoch+1, last.Workers // World is the number of workers.
 	}
 	for _, rec := range records {
 		r.ImagesPerSecond = cmp.Or(rec.ImagesPerSecond, r.ImagesPerSecond) // keeps the last speed; the records of evaluations have none
@@ -222,6 +231,7 @@ type neighboursJSON struct {
 }
 
 // ReadNeighbours reads the sample neighbours of the last evaluation of the run in an output folder.
+// These are a few queries with their nearest images.
 func ReadNeighbours(out string) (*history.Neighbours, error) {
 	n := neighboursJSON{Neighbours: new(history.Neighbours)}
 	if err := readObject(filepath.Join(out, neighboursName), "sample neighbours", neighboursFormat, &n); err != nil {
@@ -230,22 +240,23 @@ func ReadNeighbours(out string) (*history.Neighbours, error) {
 	return n.Neighbours, nil
 }
 
-// AddTo adds a record to a history.
-func AddTo(c *history.Run, rec *scoring.StepRecord) {
+// AddTo adds a record of the step log to a history, which has the curves of a run. The methods Change, Step and Score of the history
+// add the start of a generation, a point of the loss curve and an evaluation.
+func AddTo(curves *history.Run, rec *scoring.StepRecord) {
 	if rec.Reason != "" { // The record begins a generation, and says why.
-		c.Change(history.Change{Step: int64(rec.Step), Generation: rec.Generation, Workers: rec.Workers, Reason: rec.Reason})
+		curves.Change(history.Change{Step: int64(rec.Step), Generation: rec.Generation, Workers: rec.Workers, Reason: rec.Reason})
 	}
 	if l := rec.Loss; l != nil {
-		c.Step(history.Point{Step: int64(rec.Step), Loss: l.Total, LearningRate: rec.LearningRate, ImagesPerSecond: rec.ImagesPerSecond})
+		curves.Step(history.Point{Step: int64(rec.Step), Loss: l.Total, LearningRate: rec.LearningRate, ImagesPerSecond: rec.ImagesPerSecond})
 	}
 	if e := rec.Evaluation; e != nil {
-		c.Images = e.Images
+		curves.Images = e.Images   // the kind of images that the run evaluates
 		if e.Metrics.Queries > 0 { // a catalogue without test images has no queries
 			score := history.Score{Step: int64(rec.Step), RecallAt1: e.RecallAt1(), MAPAtR: e.Metrics.MAPAtR}
-			if chosen := e.Chosen(); chosen != nil {
+			if chosen := e.Chosen(); chosen != nil { // the head that a head search has chosen
 				score.Head = chosen.String()
 			}
-			c.Score(score)
+			curves.Score(score)
 		}
 	}
 }

@@ -20,7 +20,8 @@ import (
 // Recipes has the recipe text of each run that has begun, by the run's folder below --out.
 type Recipes map[string]string
 
-// Folders returns the folders of the order's runs, without twins. It opens no dataset.
+// Folders returns the folders of the order's runs, relative to Out. It leaves out twins, the runs without mixup that are trained in a
+// subfolder for comparison. It opens no dataset.
 func (o *Order) Folders(ctx context.Context) (folders []string) {
 	q := job.Request{Set: o.Set, Data: o.Data, From: o.From}
 	if o.Sweeps() {
@@ -38,7 +39,9 @@ func (o *Order) Folders(ctx context.Context) (folders []string) {
 
 // grid returns the sweep that the order describes. The sweep's stored recipes come from Begun, since their folders may be out of reach.
 func (o *Order) grid(q job.Request) sweep.Grid {
+	// Devices is the number of devices of each run. A flag that was not given is 0 in the order, and counts as 1.
 	grid := sweep.Grid{Request: q, Seeds: max(1, o.Seeds), Values: o.Grid, Devices: max(1, o.Workers) * max(1, o.GPUs)}
+	// The Jobs write the output, not this process. So the grid takes the address as OutOfJobs, and the stored recipes as Elsewhere.
 	grid.OutOfJobs = o.Out
 	grid.Elsewhere = map[string]*recipe.Recipe{}
 	for folder := range o.Begun {
@@ -53,7 +56,8 @@ func (all Recipes) parse(folder string) *recipe.Recipe {
 	return r
 }
 
-// FindRecipes reads the stored recipes of the runs in some folders. It stops at the first folder that this process cannot reach.
+// FindRecipes reads the stored recipes of the runs in some folders below Out. A folder without a run gets no entry.
+// It stops at the first folder that this process cannot read within recallTimeout.
 func (o *Order) FindRecipes(ctx context.Context, folders []string) Recipes {
 	found := Recipes{}
 	// A bucket is tried only if something shows that this process can reach it. ReachesBucket says so, and so does an input in a bucket.
@@ -63,16 +67,16 @@ func (o *Order) FindRecipes(ctx context.Context, folders []string) Recipes {
 			return found
 		}
 	}
-	ctx = bucket.ShareClients(ctx)
+	ctx = bucket.ShareClients(ctx) // All folders are read with the same client.
 	for _, folder := range folders {
-		reaching, cancel := context.WithTimeout(ctx, recallTimeout)
-		r, err := rundir.FindRecipe(reaching, o.folder(folder))
+		limitedCtx, cancel := context.WithTimeout(ctx, recallTimeout)
+		stored, err := rundir.FindRecipe(limitedCtx, o.folder(folder))
 		cancel()
 		if err != nil {
 			break
 		}
-		if r != nil {
-			found[folder] = string(r.Canonical())
+		if stored != nil {
+			found[folder] = string(stored.Canonical()) // the recipe as YAML, with all keys
 		}
 	}
 	return found
@@ -86,12 +90,13 @@ func (o *Order) learn(found Recipes) {
 	o.Begun = all
 }
 
-// unknown returns the folders for which Begun has no recipe yet.
+// withoutRecipes returns the folders for which Begun has no recipe yet.
 func (o *Order) unknown(folders []string) []string {
 	return slices.DeleteFunc(slices.Clone(folders), func(folder string) bool { return o.Begun[folder] != "" })
 }
 
 // asBegun returns the request with the run's stored recipe as Begun, if that differs from the recipe of a new run.
+// Otherwise, and for a run that has not begun, the request is to be planned like a new run.
 func (o *Order) asBegun(ctx context.Context, q job.Request) (job.Request, error) {
 	name := q.Stated(ctx).Name
 	stored := o.Begun.parse(name)
@@ -99,8 +104,9 @@ func (o *Order) asBegun(ctx context.Context, q job.Request) (job.Request, error)
 		return q, nil
 	}
 	silent := q
-	silent.Events = nil // Prepare resolves it again.
-	// CheckOmitted refuses a command that omits a setting with which the user began the run.
+	silent.Events = nil // job.Prepare resolves the recipe again later, and would repeat the remarks.
+	// ResolveStored resolves the command against the stored recipe. CheckOmitted refuses a command that omits a setting with which
+	// the user began the run. The nil arguments say that there are no default overrides, and no local copy of the output folder.
 	resolved, err := job.ResolveStored(ctx, silent, nil, stored, o.folder(name))
 	if err == nil {
 		err = job.CheckOmitted(ctx, silent, nil, resolved, o.folder(name), nil)
@@ -110,16 +116,17 @@ func (o *Order) asBegun(ctx context.Context, q job.Request) (job.Request, error)
 	}
 	resolved.Events = q.Events
 	resolved.SayKept(o.folder(name)) // This tells the user which stored values the run keeps.
-	q.Begun = resolved.Begun
+	q.Begun = resolved.Begun         // It is nil if the run needs no stored values.
 	return q, nil
 }
 
 // findBegun looks for stored recipes where the planning process cannot: in existing Jobs, on this machine, on a volume, and on the
-// command's own claim. pod mounts the user's volumes, and is nil if no volume has to be read.
+// command's own claim. pod mounts the user's volumes, and is nil if no volume has to be read. It adds them to s.Order.Begun.
 func (s *Submission) findBegun(ctx context.Context, pod *Temporary) error {
 	o := &s.Order
 	folders := o.Folders(ctx)
-	if s.plannedInPod { // the names may follow from files on a volume
+	// If a pod plans the runs, their names may follow from files on a volume. So that pod is asked for the folders.
+	if s.plannedInPod {
 		answer, err := pod.Ask(ctx, Question{Order: *o, Names: true})
 		// An error in the answer itself says what is wrong with the order, which the plan reports later.
 		if err != nil && answer.Error == "" {
@@ -132,7 +139,7 @@ func (s *Submission) findBegun(ctx context.Context, pod *Temporary) error {
 		return nil
 	}
 	switch {
-	// The output is on this machine, but runs that have not been fetched are still on the claim.
+	// The output folder is on this machine. Runs that have been fetched, or copied from the claim, are there, and the others on the claim.
 	case s.fetches:
 		o.learn(o.FindRecipes(ctx, o.unknown(folders)))
 		return s.findOnClaim(ctx, folders)
@@ -143,16 +150,19 @@ func (s *Submission) findBegun(ctx context.Context, pod *Temporary) error {
 	return nil
 }
 
-// recipesOfJobs returns the recipes of the Jobs that have not ended. Their runs may have written nothing yet.
+// recipesOfJobs returns the recipes of the Jobs that write to one of the folders and have not ended.
+// Their runs may have written nothing yet.
 func (s *Submission) recipesOfJobs(ctx context.Context, folders []string) Recipes {
 	found := Recipes{}
 	jobs, _ := list(ctx, s.Namespace, "jobs") // applying the Jobs reports any error
 	for _, folder := range folders {
 		out := s.Order.folder(folder)
-		// own stands for the Job that this command would make. It has only the fields that identify its output.
+		// own stands for the Job that this command would make. It has only the fields by which writes compares outputs: Out is
+		// the path as the user gave it, and Output is a name for it that does not depend on the working directory or the mount point.
 		own := &Job{Planned: Planned{Out: out}, Output: s.outputOf(out)}
 		for _, existing := range jobs {
 			ended, _ := existing.outcome()
+			// A Job carries the text of its resolved recipe, which existing.recipe returns.
 			if !ended && existing.writes(own) && existing.recipe() != "" {
 				found[folder] = existing.recipe()
 			}
@@ -166,34 +176,37 @@ func (s *Submission) findOnClaim(ctx context.Context, folders []string) error {
 	if len(s.Order.unknown(folders)) == 0 {
 		return nil
 	}
+	// The claim is named after the output folder, so a repeated command finds the same one.
 	name := claimName(s.claimedOutput(folders))
 	claim, err := getClaim(ctx, s.Namespace, name)
+	// Only a claim that has a volume (bound) and is not being deleted can have runs.
 	if err != nil || claim == nil || !claim.bound() || claim.Metadata.DeletionTimestamp != "" {
-		return nil // addClaim reports the error
+		return nil // addClaim looks for the claim again later, and reports any error.
 	}
-	// Commands on this machine that use the same claim take turns.
-	end, err := s.takeTurn(ctx, keyOf(name))
+	// Commands on this machine that use the same claim take turns, by a lock whose key is a hash of the claim's name.
+	endTurn, err := s.takeTurn(ctx, keyOf(name))
 	if err != nil {
 		return err
 	}
-	defer end()
+	defer endTurn()
 	// If the claim has gone during the wait, the command whose turn it was has fetched the runs to this machine.
 	if current, _ := getClaim(ctx, s.Namespace, name); current == nil {
 		s.Order.learn(s.Order.FindRecipes(ctx, folders))
 		return nil
 	}
 	// The pod mounts only the claim, which has no files of other users. So Kubernetes may change their group (fsGroup).
-	pods := s.Pods
+	pods := s.Pods // a copy of the settings for temporary pods
 	pods.Volumes = []Volume{{Claim: name, Path: ownMount, OneNode: !slices.Contains(claim.Spec.AccessModes, "ReadWriteMany")}}
 	pods.AllowsFSGroup = true
+	// visit starts the pod, and deletes it afterwards. The claim is mounted writable at ownMount, and has the runs below ownRuns.
 	return pods.visit(ctx, keyOf(name), Visit{Writes: ownMount}, func(pod *Temporary) error {
 		return s.askForRecipes(ctx, pod, ownRuns, folders)
 	})
 }
 
-// askForRecipes has a pod look for runs below a folder that it mounts.
+// askForRecipes has a pod look for runs below out, a folder that it mounts. It adds their recipes to s.Order.Begun.
 func (s *Submission) askForRecipes(ctx context.Context, pod *Temporary, out string, folders []string) error {
-	a, err := pod.Ask(ctx, Question{Order: Order{Out: out}, Begun: folders})
-	s.Order.learn(a.Begun)
+	answer, err := pod.Ask(ctx, Question{Order: Order{Out: out}, Begun: folders})
+	s.Order.learn(answer.Begun)
 	return err
 }

@@ -15,14 +15,19 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 )
 
-// page is a Parquet page of a chunk, which is the image column of one row group. A damaged page can make its methods panic; see
-// asDamage.
+// This file decodes the pages of a Parquet file's image column. A data page has one value, an image or null, for each of its rows. With
+// dictionary encoding, it has indices into the chunk's dictionary page instead, whose "rows" are the images. A page holds many images,
+// but training reads them one at a time. So the first decoding of a page records where its values lie, and chunk (parquetchunk.go)
+// then reads a value alone if the codec allows that.
+
+// page is a Parquet page of a chunk, which is the image column of one row group. Its methods do not check lengths that the file
+// states, so a damaged page can make them panic. Their callers defer asDamage, which turns the panic into an error.
 type page struct {
 	chunk    *chunk
-	kind     format.PageType
+	kind     format.PageType // kind is DataPage (version 1), DataPageV2 or DictionaryPage.
 	codec    format.CompressionCodec
 	encoding format.Encoding
-	crc      uint32
+	crc      uint32 // crc is the checksum of the stored page, or 0 if it has none.
 
 	firstRow int // firstRow counts from the beginning of the file.
 	rows     int
@@ -30,13 +35,13 @@ type page struct {
 
 	offset         int64 // offset is where the compressed part begins in the file.
 	compressedSize int64
-	size           int64 // size is the number of bytes to which that part expands.
+	size           int64 // expandedSize is the number of bytes to which that part expands.
 	levelBytes     int64 // levelBytes is the number of bytes before that part: the definition levels of a version 2 page.
 
 	mu       sync.Mutex // mu guards the first decoding, which sets the following fields.
 	spans    []span     // spans has the position of each row's value.
 	verbatim bool       // verbatim says that the spans are also offsets in the decompressed page, so a value can be read alone.
-	// restarts are the points at which a Snappy page can be decoded in pieces.
+	// restarts are the points in a Snappy page at which decompression can begin, so that a value needs only a piece of the page.
 	restarts []restart
 }
 
@@ -61,10 +66,10 @@ func (p *page) isIndexed() bool {
 	return p.encoding == format.RLEDictionary || p.encoding == format.PlainDictionary
 }
 
-// limit returns the bytes to which a page may expand. Images hardly compress, so a large page is as large on disk.
+// maxExpandedSize returns the bytes to which a page may expand. Images hardly compress, so a large page is as large on disk.
 func (p *page) limit() int64 { return max(MaxBytes, 2*p.compressedSize) }
 
-// memory returns the bytes that decoding a page needs.
+// memoryToDecode returns the bytes that decoding a page needs.
 func (p *page) memory() int64 {
 	if p.codec == format.Uncompressed {
 		return p.compressedSize
@@ -78,13 +83,14 @@ func (p *page) memoryToRead() int64 {
 	p.mu.Lock()
 	readsAlone := p.verbatim && (p.codec == format.Uncompressed || p.codec == format.Snappy)
 	p.mu.Unlock()
+	// A page in the cache of decoded pages (tree.pages) needs no further memory.
 	if readsAlone || p.chunk.tree.pages.holds(p) {
 		return 0
 	}
 	return p.memory()
 }
 
-// locate returns where value n of a page lies. The first call decodes the page, and keeps the positions of all its values.
+// locate returns where value n of a page lies, counted from 0. The first call decodes the page, and keeps the positions of all its values.
 func (p *page) locate(n int) (span, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -101,6 +107,7 @@ func (p *page) locate(n int) (span, error) {
 		return p.spans[n], nil
 	}
 	// pages is the tree's cache of decoded pages. It decodes p unless it has it, and lends it to the function.
+	// The spans may be kept, since decode allocates them anew each time. The buffers of d may not.
 	err := p.chunk.tree.pages.use(p, func(d *decoded) {
 		p.spans = d.spans
 		p.verbatim = d.verbatim
@@ -114,7 +121,7 @@ func (p *page) locate(n int) (span, error) {
 	return p.spans[n], nil
 }
 
-// decode reads a page into d, and finds its values.
+// decode reads a page into d, and finds its values. It reuses the buffers of d, and does not change p.
 func (p *page) decode(d *decoded) error {
 	data, err := p.decompress(d)
 	if err != nil {
@@ -130,6 +137,7 @@ func (p *page) decode(d *decoded) error {
 		levels = data[at.lo:at.hi]
 		start = int(at.hi)
 	}
+	// The levels are run-length encoded. Decoded, they are one byte for each row.
 	levels, err = (&rle.Encoding{BitWidth: bits.Len(uint(p.chunk.presentLevel))}).DecodeLevels(nil, levels)
 	if err != nil {
 		return err
@@ -138,6 +146,7 @@ func (p *page) decode(d *decoded) error {
 	if err != nil {
 		return err
 	}
+	// A null has no entry in present, so the rows that are not null take its entries in order.
 	spans := make([]span, p.rows)
 	for i := range spans {
 		if isNull := len(levels) > 0 && int(levels[i]) < p.chunk.presentLevel; isNull {
@@ -159,16 +168,18 @@ func (p *page) decompress(d *decoded) ([]byte, error) {
 		return nil, err
 	}
 	data := d.stored[p.levelBytes:]
-	// Snappy data begins with its decoded size. A checksum of 0 means that the page has none.
+	// Snappy data begins with its decoded size, which must be the one that the header states.
 	snappySize, _ := binary.Uvarint(data)
 	wrongSize := p.codec == format.Snappy && snappySize != uint64(p.size)
 	if wrongSize || p.crc != 0 && p.crc != crc32.ChecksumIEEE(d.stored) {
 		return nil, errors.New("a page has the wrong size or checksum")
 	}
 	if p.codec != format.Uncompressed {
+		// The spare byte lets a streaming decoder reach the end of its input without growing the buffer.
 		d.buffer = resized(d.buffer, p.size+1)
 		data, err = parquet.LookupCompressionCodec(p.codec).Decode(d.buffer[:0], data)
 	}
+	// Without spare capacity, a damaged length causes a panic, and cannot reach the old bytes of a reused buffer.
 	return slices.Clip(data), err
 }
 
@@ -190,9 +201,9 @@ func (p *page) findValues(d *decoded, data []byte, start int) (present []span, e
 	case start == len(data):
 		return nil, nil
 	case p.isIndexed():
-		numbers, err := new(rle.DictionaryEncoding).DecodeInt32(nil, data[start:])
-		for _, n := range numbers {
-			present = append(present, span{lo: n})
+		indices, err := new(rle.DictionaryEncoding).DecodeInt32(nil, data[start:])
+		for _, index := range indices {
+			present = append(present, span{lo: index})
 		}
 		return present, err
 	case p.encoding == format.Plain:
@@ -218,18 +229,20 @@ func (p *page) findWithLibrary(d *decoded, data []byte, start int) (present []sp
 		return nil, err
 	}
 	shift := int32(len(data) - len(values)) // where the values begin in d.values
+	// Values that the encoding has changed exist only in the decoder's output, so the spans must point into that.
 	if !bytes.HasSuffix(data, values) {
 		d.values = slices.Clip(values)
 		d.verbatim = false
 		shift = 0
 	}
+	// Value i-1 lies between offsets[i-1] and offsets[i] in values.
 	for i := 1; i < len(offsets); i++ {
 		present = append(present, span{shift + int32(offsets[i-1]), shift + int32(offsets[i])})
 	}
 	return present, nil
 }
 
-// lengthPrefixed returns the span of the value whose length is stored at data[at].
+// lengthPrefixed returns the span of the value whose length is stored in the 4 bytes at data[at]. It panics if data is too short.
 func lengthPrefixed(data []byte, at int) span {
 	value := data[at+4:][:binary.LittleEndian.Uint32(data[at:])]
 	return span{int32(at + 4), int32(at + 4 + len(value))}

@@ -9,19 +9,24 @@ import (
 )
 
 // pool holds rows in device memory, identified by ids that are the same on all workers. Each accelerator has the rows of its own shards,
-// followed by copies of the other rows that it needs.
+// followed by copies of the other rows that it needs. A row is an image, a feature map, or the gradient of a mixed feature map.
+//
+// Mixup uses a pool in this order: fill stores the own rows, addCopies adds the partners, indexOnDevice locates a row for a mix, and
+// release frees all device memory. A device's Gather(arrays, indices) returns a new array on that device, which the caller must release.
+// It concatenates the arrays, and takes the rows with the indices, or all rows if indices is nil. eachDevice runs a function
+// concurrently for all devices that have own shards.
 type pool struct {
 	step      *step
-	shape     model.Shape
+	shape     model.Shape         // shape of one row
 	first     int                 // id of the first own row
 	shardRows int                 // number of rows of each shard
 	rows      []engine.DeviceRows // the rows of each device
 	copies    []map[int32]int32   // for each device, the index of each row that it has copied from another device or worker
-	uploads   []engine.DeviceRows // kept to the end, because releasing an upload waits for its copy
+	uploads   []engine.DeviceRows // other workers' rows, for each device; kept to the end, because a release waits for the upload
 }
 
 // fill begins the pool anew with the rows of own shards, whose ids count from first. Shard i is on device i modulo the number of
-// devices, where Gather concatenates the shards.
+// devices, where Gather concatenates the shards. The pool has copies, so the caller still owns shards.
 func (p *pool) fill(s *step, shards []engine.DeviceRows, first, shardRows int, shape model.Shape) error {
 	p.release()
 	devices := min(len(s.devices), len(shards))
@@ -41,11 +46,13 @@ func (p *pool) fill(s *step, shards []engine.DeviceRows, first, shardRows int, s
 	})
 }
 
+// release frees the device memory of the pool. The pool may be empty.
 func (p *pool) release() { release(p.rows, p.uploads) }
 
 // home returns the device that owns a row, and the row's index there. For other workers' rows, the device is one past the last.
 func (p *pool) home(id int32) (device int, at int32) {
 	row, devices := int(id)-p.first, len(p.rows)
+	// place.Own.Count is the number of this worker's shards.
 	if row < 0 || row >= p.shardRows*p.step.place.Own.Count {
 		return devices, 0
 	}
@@ -54,7 +61,7 @@ func (p *pool) home(id int32) (device int, at int32) {
 	return shard % devices, int32(shardsBefore*p.shardRows + inShard)
 }
 
-// find returns the index of a row on device d, which must have the row or a copy of it.
+// indexOnDevice returns the index of a row on device d, which must have the row or a copy of it.
 func (p *pool) find(d int, id int32) int32 {
 	if device, at := p.home(id); device == d {
 		return at
@@ -73,7 +80,8 @@ func (p *pool) byHome(ids []int32) [][]int32 {
 	return out
 }
 
-// gather copies rows from device from to device to, padded to n rows.
+// copyRows returns a new array on device to with the rows ids, which device from must own. It is padded to n rows with copies of
+// that device's first row. The caller releases it.
 func (p *pool) gather(to, from int, ids []int32, n int) (engine.DeviceRows, error) {
 	at := make([]int32, n)
 	for i, id := range ids {
@@ -92,8 +100,8 @@ func paddedRows(n int) int {
 // foreignRows returns rows of other workers by their ids. It may pad them to the size that paddedRows gives.
 type foreignRows func(ids []int32) (engine.Input, error)
 
-// complete gives each device the rows that needs lists for it. Rows of other devices are copied from there, and rows of other workers
-// are uploaded.
+// addCopies gives each device d the rows whose ids are in needs[d]. Rows of other devices are copied from there, and rows of other
+// workers come from foreign and are uploaded. It is called once after each fill.
 func (p *pool) complete(needs [][]int32, foreign foreignRows) error {
 	devices := len(p.rows)
 	// sources[d][from] lists the rows that device d needs from the device from. Its last list has the rows of other workers.
@@ -112,10 +120,10 @@ func (p *pool) complete(needs [][]int32, foreign foreignRows) error {
 		extended[d], err = p.extend(d, sources[d], longest, foreign)
 		return err
 	})
-	for d, x := range extended {
-		if x != nil {
+	for d, array := range extended {
+		if array != nil {
 			p.rows[d].Release()
-			p.rows[d] = x
+			p.rows[d] = array
 		}
 	}
 	return err
@@ -125,8 +133,8 @@ func (p *pool) complete(needs [][]int32, foreign foreignRows) error {
 // copied. All copies between devices are padded to one size, which is enough for longest rows.
 func (p *pool) extend(d int, sources [][]int32, longest int, foreign foreignRows) (engine.DeviceRows, error) {
 	devices := len(p.rows)
-	ownShards := (p.step.place.Own.Count - d + devices - 1) / devices
-	end := ownShards * p.shardRows // the number of rows of the new array so far
+	ownShards := (p.step.place.Own.Count - d + devices - 1) / devices // the shards d, d+devices and so on
+	end := ownShards * p.shardRows                                    // the number of rows of the new array so far
 	p.copies[d] = map[int32]int32{}
 	// reserve records that the next padded rows of the new array begin with the copies of ids.
 	reserve := func(ids []int32, padded int) {
@@ -136,6 +144,7 @@ func (p *pool) extend(d int, sources [][]int32, longest int, foreign foreignRows
 		end += padded
 	}
 
+	// Every other device contributes an array of the same size, even if none of its rows are needed. So few programs are compiled.
 	fromDevices := make([]engine.DeviceRows, 0, devices)
 	defer func() { release(fromDevices) }()
 	for from, ids := range sources[:devices] {
@@ -152,6 +161,7 @@ func (p *pool) extend(d int, sources [][]int32, longest int, foreign foreignRows
 	}
 	parts := slices.Concat(p.rows[d:d+1], fromDevices)
 
+	// The rows of other workers come last.
 	if ids := sources[devices]; len(ids) > 0 {
 		x, err := foreign(ids)
 		if err != nil {
@@ -164,31 +174,33 @@ func (p *pool) extend(d int, sources [][]int32, longest int, foreign foreignRows
 		}
 		parts = append(parts, p.uploads[d])
 	}
-	if len(parts) == 1 {
+	if len(parts) == 1 { // There are only the own rows.
 		return nil, nil
 	}
 	return p.step.devices[d].Gather(parts, nil)
 }
 
-// download copies own rows to the host, and returns a reader that reads one row by its id.
+// download copies own rows to the host, and returns a reader that copies one of them to dst, by its id.
+// The reader is valid only if there is no error, and only for these ids.
 func (p *pool) download(ids []int32) (reader, error) {
-	lists, values, width := p.byHome(ids), make([][]float32, len(p.rows)), p.shape.Size()
+	idsByDevice, values, width := p.byHome(ids), make([][]float32, len(p.rows)), p.shape.Size()
 	err := p.step.eachDevice(func(d int) error {
-		if len(lists[d]) == 0 {
+		if len(idsByDevice[d]) == 0 {
 			return nil
 		}
-		n := paddedRows(len(lists[d]))
-		x, err := p.gather(d, d, lists[d], n)
+		// The rows are first collected in one array on their own device.
+		n := paddedRows(len(idsByDevice[d]))
+		collected, err := p.gather(d, d, idsByDevice[d], n)
 		if err != nil {
 			return err
 		}
-		defer x.Release()
+		defer collected.Release()
 		values[d] = make([]float32, n*width)
-		return p.step.devices[d].Download(values[d], x)
+		return p.step.devices[d].Download(values[d], collected)
 	})
 	return func(dst []float32, id int) error {
 		d, _ := p.home(int32(id))
-		at, _ := slices.BinarySearch(lists[d], int32(id))
+		at, _ := slices.BinarySearch(idsByDevice[d], int32(id)) // byHome has sorted the ids.
 		copy(dst, values[d][at*width:][:width])
 		return nil
 	}, err
