@@ -25,27 +25,28 @@ type AllRows struct {
 	hasPath      map[string]bool     // paths of Rows
 	folderLabels map[string][]string // up to two labels of the dataset's own rows in each folder; two show that the rows disagree
 	classes      map[string]bool     // labels of the dataset's own rows
-	// nested says that the labels are paths of folders, as in the layout Nested.
+	// labelsArePaths says that the labels are paths of folders, such as shoes/boots, as in the layout Nested.
 	nested bool
 }
 
-// ListAll returns the rows of the dataset at a path, and then its other images with the names of their folders as labels. It skips only
-// archives that repeat the dataset's shards.
+// ListAll returns the rows of the dataset at the path name, and then its other images, whose labels are guessed from their folders.
+// It searches all archives, except those that repeat the dataset's shards.
 func (r Reader) ListAll(name string) (*AllRows, error) {
+	// The rows are to keep their further columns, and the split names that mean no part. r is a copy, so the caller's stays as it is.
 	r.KeepsCells = true
 	r.keepsSplitNames = true
 	all := &AllRows{reader: r, hasPath: map[string]bool{}, classes: map[string]bool{}, folderLabels: map[string][]string{}}
 	root := listing.Absolute(name)
-	d, err := r.Read(root)
+	survey, err := r.Read(root)
 	isTable := r.IsTable(root) // A Parquet file counts as a table too.
 	// The dataset's own rows come first, if it can be read. A table that cannot be read is an error, and so is text with a wrong
 	// encoding or rounded labels (isMiswritten). Any other folder is still listed, by its files alone.
 	switch {
 	case err == nil:
-		all.nested = d.Layout == Nested
-		refusal := d.Check()
-		all.addSurvey(d, refusal != nil)
-		all.Notes.Join(d.rowNotes...)
+		all.nested = survey.Layout == Nested
+		refusal := survey.Check()
+		all.addSurvey(survey, refusal != nil)
+		all.Notes.Join(survey.rowNotes...) // Only these notes hold for every use of the rows.
 		if refusal != nil {
 			all.Notes.Add("a run would refuse these images as they are, so check the labels and the splits: %v", refusal)
 		}
@@ -54,58 +55,60 @@ func (r Reader) ListAll(name string) (*AllRows, error) {
 	default:
 		all.Notes.Add("the layout was not understood, so check the labels and add the splits: %v", err)
 	}
-	if isTable {
+	if isTable { // A table has no folder to search for further images.
 		return all, nil
 	}
 	if err := all.addImages(root, "."); err != nil {
 		return nil, err
 	}
-	files, _ := r.Choose(root) // Read has reported any error.
+	// Choose finds the shards, and the archives that only repeat them (Copies). Read has reported any error.
+	chosen, _ := r.Choose(root)
 	r.Walk(root, func(file string) bool {
-		if !slices.Contains(files.Copies, relative(root, file)) {
+		if !slices.Contains(chosen.Copies, relative(root, file)) {
 			all.addArchive(root, file)
 		}
-		return true
+		return true // The walk goes on.
 	})
 	return all, nil
 }
 
-func (all *AllRows) add(it rows.Row, leftOut bool) {
-	all.Rows = append(all.Rows, it)
+func (all *AllRows) add(row rows.Row, leftOut bool) {
+	all.Rows = append(all.Rows, row)
 	all.LeftOut = append(all.LeftOut, leftOut)
-	all.hasPath[it.Path] = true
+	all.hasPath[row.Path] = true
 }
 
 // hasOwnRows reports whether the dataset's layout has listed any rows. A run then uses only those, so all other images are marked as
 // left out. Otherwise none is marked.
 func (all *AllRows) hasOwnRows() bool { return len(all.folderLabels) > 0 }
 
-// addSurvey adds the rows of the dataset. refused says that a run would refuse the whole dataset.
-func (all *AllRows) addSurvey(d *Survey, refused bool) {
-	a := d.assignment()
-	root := listing.Absolute(d.Root)
-	for _, it := range d.items {
-		role, _ := a.OfRow(it)
-		it.Path = path.Join(root, it.Path)
-		// A split name that means no part is given back as the dataset wrote it. So is that of a benchmark whose splits are merged (Halves).
-		if it.Part == rows.PartOther || d.policy.Halves {
-			it.Part = d.splitNames[it.Line]
+// addSurvey adds the dataset's own rows, and records their labels for labelOf. refused says that a run would refuse the whole dataset.
+func (all *AllRows) addSurvey(survey *Survey, refused bool) {
+	assignment := survey.assignment() // gives each row the role that it would have in a run
+	root := listing.Absolute(survey.Root)
+	for _, row := range survey.items {
+		role, _ := assignment.OfRow(row)
+		row.Path = path.Join(root, row.Path)
+		// splitNames has, by line, the unknown split names as the dataset wrote them. They replace PartOther. They also replace the
+		// parts of a benchmark whose splits a run merges (Halves), which leaves "" where there is no such name.
+		if row.Part == rows.PartOther || survey.policy.Halves {
+			row.Part = survey.splitNames[row.Line]
 		}
 		// Aside is the role of the rows that a run does not use. If the whole dataset is refused, that role marks no row.
 		setAside := role == roles.Aside && !refused
-		all.add(it, it.LeftOut || setAside)
-		all.classes[it.Class.Name] = true
-		folder := path.Dir(it.Path)
-		if labels := all.folderLabels[folder]; len(labels) < 2 && !slices.Contains(labels, it.Class.Name) {
-			all.folderLabels[folder] = append(labels, it.Class.Name)
+		all.add(row, row.LeftOut || setAside)
+		all.classes[row.Class.Name] = true
+		folder := path.Dir(row.Path)
+		if labels := all.folderLabels[folder]; len(labels) < 2 && !slices.Contains(labels, row.Class.Name) {
+			all.folderLabels[folder] = append(labels, row.Class.Name)
 		}
 	}
 }
 
-// addImages adds the images of a folder or an archive below root that are not listed yet.
+// addImages adds the images that are not listed yet, at and below folder. That is a folder or an archive, relative to root.
 func (all *AllRows) addImages(root, folder string) error {
-	files := listing.Lister{Tree: all.reader.FS, Root: root}
-	images, err := files.ListImages(root, folder)
+	lister := listing.Lister{Tree: all.reader.FS, Root: root}
+	images, err := lister.ListImages(root, folder)
 	leftOut := all.hasOwnRows()
 	for _, image := range images {
 		file := path.Join(root, image)
@@ -113,12 +116,15 @@ func (all *AllRows) addImages(root, folder string) error {
 			all.add(rows.Row{Path: file, Class: rows.Class{Name: all.labelOf(root, image)}}, leftOut)
 		}
 	}
-	all.Notes.Tally(len(files.Unread), UnreadImage, UnreadImages, " ("+phrase.FirstOf(files.Unread)+")")
-	all.Notes.Tally(len(files.Denied), "folder may not be read", "folders may not be read", " ("+phrase.FirstOf(files.Denied)+")")
+	// The lister has passed over images in unsupported formats (Unread) and forbidden folders (Denied). Tally adds their number to
+	// a note, given its singular, its plural and its ending.
+	all.Notes.Tally(len(lister.Unread), UnreadImage, UnreadImages, " ("+phrase.FirstOf(lister.Unread)+")")
+	all.Notes.Tally(len(lister.Denied), "folder may not be read", "folders may not be read", " ("+phrase.FirstOf(lister.Denied)+")")
 	return err
 }
 
-// labelOf guesses the label of an image below root that is not a row. It takes the label of the rows in the same folder if they agree,
+// labelOf guesses the label of an image that is not a row, from its path relative to root.
+// It takes the label of the rows in the same folder if they agree,
 // and the name of the folder if it has no rows.
 func (all *AllRows) labelOf(root, image string) string {
 	folder := path.Dir(image)
@@ -135,7 +141,8 @@ func (all *AllRows) labelOf(root, image string) string {
 	return name
 }
 
-// nestedLabel returns the longest end of a folder's path that is a label already, and otherwise the whole path.
+// nestedLabel returns the longest end of a folder's path that is a label already, and otherwise the whole path. If shoes/boots is
+// a label, extra/shoes/boots gets it.
 func (all *AllRows) nestedLabel(folder string) string {
 	for end := folder; end != ""; _, end, _ = strings.Cut(end, "/") {
 		if all.classes[end] {
@@ -149,7 +156,7 @@ func (all *AllRows) nestedLabel(folder string) string {
 // file may be any file; one that is not an archive adds no image.
 func (all *AllRows) addArchive(root, file string) {
 	r, name := all.reader, relative(root, file)
-	if listing.IsForeignArchive(file) {
+	if listing.IsForeignArchive(file) { // Its format is not supported, such as 7z or rar.
 		all.Notes.Add("%s is not opened; unpack it first", name)
 	}
 	// A Parquet file counts as an archive, but it may be a table that has only the paths of images.
@@ -159,17 +166,18 @@ func (all *AllRows) addArchive(root, file string) {
 		return
 	}
 	leftOut := all.hasOwnRows()
-	d, err := r.Read(file)
-	// A table or label files may have given labels. Other images of the archive get theirs from their folders below.
-	if err == nil && d.hasListing {
-		for _, it := range d.items {
-			row := rows.Row{Path: path.Join(listing.Absolute(d.Root), it.Path), Class: it.Class, Box: it.Box, Cells: it.Cells}
+	survey, err := r.Read(file)
+	// With hasListing, a table or label files in the archive give labels. addImages then labels the remaining images by their folders.
+	if err == nil && survey.hasListing {
+		for _, listed := range survey.items {
+			row := rows.Row{Path: path.Join(listing.Absolute(survey.Root), listed.Path),
+				Class: listed.Class, Box: listed.Box, Cells: listed.Cells}
 			if !all.hasPath[row.Path] {
 				all.add(row, leftOut)
 			}
 		}
 	}
-	// Other archives than Parquet files can be listed by their folders, so it does not matter if Read has failed on them.
+	// A Parquet file has no folders, so only Read can list it. For any other archive, the outcome of addImages replaces Read's error.
 	if !archive.IsParquet(file) {
 		err = all.addImages(root, name)
 	}

@@ -18,25 +18,28 @@ import (
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
+// ptx has the compiled kernels of package kernels, in NVIDIA's portable assembly language. The driver translates it for the GPU.
+//
 //go:embed kernels/kernels.ptx
 var ptx string
 
 // device is a GPU with what all its replicas share: the driver's context, the stream, the kernels and the handle of cuDNN.
 // A goroutine must call enter before it uses the device, so only one uses it at a time.
 type device struct {
-	mu        sync.Mutex
+	mu        sync.Mutex // held from enter to leave
 	gpu       cu.Device
 	context   cu.CUContext
 	name      string // the GPU's name in messages, with its number
 	model     string // NVIDIA's name of the product
 	version   string // the newest CUDA version that the driver supports
 	stream    cu.Stream
-	module    cu.Module
-	functions map[string]uintptr
-	// launchKernel is the address of cuLaunchKernel. The wrapper in gorgonia.org/cu copies only eight bytes of each parameter.
+	module    cu.Module          // ptx, as the driver has loaded it
+	functions map[string]uintptr // the kernels of module that have been looked up, by name
+	// launchKernel is the address of cuLaunchKernel. It is called directly, because the wrapper in gorgonia.org/cu copies only eight
+	// bytes of each parameter.
 	launchKernel uintptr
-	dnn          *dnn
-	scratch      scratch
+	dnn          *dnn    // the handle of cuDNN; nil until equip has opened it
+	scratch      scratch // host memory for the arguments of the kernel that is being launched
 	closed       bool
 }
 
@@ -52,12 +55,14 @@ func (d *device) enter() error {
 	return nil
 }
 
+// leave undoes the locks of enter.
 func (d *device) leave() {
 	runtime.UnlockOSThread()
 	d.mu.Unlock()
 }
 
-// check turns an error of gorgonia.org/cu into an Error.
+// check turns an error of gorgonia.org/cu into an Error, and returns nil for nil. operation is a format for args, and says what was
+// being done. translate writes the sentence for the driver's code.
 func (d *device) check(err error, operation string, args ...any) error {
 	if err == nil {
 		return nil
@@ -73,7 +78,7 @@ func resultOf(err error) int {
 	return -1
 }
 
-// call calls a C function. Pointers among args stay alive until it returns, and no longer.
+// call calls the C function at an address, and returns its result. Pointers among args stay alive until it returns, and no longer.
 //
 //go:uintptrescapes
 func call(function uintptr, args ...uintptr) uintptr {
@@ -84,24 +89,25 @@ func call(function uintptr, args ...uintptr) uintptr {
 // streamHandle returns the driver's raw handle of a stream.
 func streamHandle(s cu.Stream) uintptr { return uintptr(unsafe.Pointer(s.C())) }
 
-// openDevice retains the primary context of a GPU, and prepares the GPU for use.
-func openDevice(precision engine.Precision, number int, m *probe.Machine) (*device, error) {
-	d := &device{launchKernel: m.Driver.Function("cuLaunchKernel"), functions: map[string]uintptr{}, version: m.CUDA}
-	if err := d.identify(number, m.Devices); err != nil {
+// openDevice prepares the GPU with a given number for use. It retains the GPU's primary context, the one that the driver shares
+// within a process, until close. machine has the driver, the libraries and the GPUs that were found on this host.
+func openDevice(precision engine.Precision, number int, machine *probe.Machine) (*device, error) {
+	d := &device{launchKernel: machine.Driver.Function("cuLaunchKernel"), functions: map[string]uintptr{}, version: machine.CUDA}
+	if err := d.identify(number, machine.Devices); err != nil {
 		return nil, err
 	}
 	var err error
 	if d.context, err = d.gpu.RetainPrimaryCtx(); err != nil {
 		return nil, d.check(err, "taking hold of it")
 	}
-	if err := d.equip(precision, m); err != nil {
+	if err := d.equip(precision, machine); err != nil {
 		d.close()
 		return nil, err
 	}
 	return d, nil
 }
 
-// identify finds the GPU with a given number, and refuses it if it cannot run the kernels.
+// identify sets gpu, name and model for the GPU all[number], and refuses it if it cannot run the kernels.
 func (d *device) identify(number int, all []probe.Device) (err error) {
 	if number < 0 || number >= len(all) {
 		return &Error{Unavailable, fmt.Sprintf("there is no GPU %d among the %d that this process sees: choose another, or look at CUDA_VISIBLE_DEVICES", number, len(all))}
@@ -115,15 +121,16 @@ func (d *device) identify(number int, all []probe.Device) (err error) {
 	if err != nil {
 		return d.check(err, "asking for its compute capability")
 	}
-	const ampere = 8
+	const ampere = 8 // the oldest major compute capability that is supported
 	if major < ampere {
+		// The error is the one for kernels that the driver cannot load on this GPU.
 		return translate(resultNoBinary, "", d.name)
 	}
 	return nil
 }
 
 // equip creates the stream, loads the kernels and opens cuDNN. After an error, close frees what it has made.
-func (d *device) equip(precision engine.Precision, m *probe.Machine) (err error) {
+func (d *device) equip(precision engine.Precision, machine *probe.Machine) (err error) {
 	if err := d.enter(); err != nil {
 		return err
 	}
@@ -134,7 +141,7 @@ func (d *device) equip(precision engine.Precision, m *probe.Machine) (err error)
 	if d.module, err = cu.LoadData(ptx); err != nil {
 		return d.check(err, "loading the kernels")
 	}
-	d.dnn, err = openDNN(d, precision, m.CuDNN)
+	d.dnn, err = openDNN(d, precision, machine.CuDNN)
 	return err
 }
 
@@ -154,7 +161,7 @@ func (d *device) close() {
 
 // unequip frees what equip has made. The caller must have entered the device.
 func (d *device) unequip() {
-	d.dnn.close()
+	d.dnn.close() // It accepts a nil handle.
 	if d.module != (cu.Module{}) {
 		_ = d.module.Unload()
 	}
@@ -163,7 +170,7 @@ func (d *device) unequip() {
 	}
 }
 
-// alloc allocates GPU memory.
+// alloc allocates GPU memory, and returns its address on the GPU. The caller must have entered the device.
 func (d *device) alloc(bytes int64) (uintptr, error) {
 	p, err := cu.MemAlloc(bytes)
 	if err == nil {
@@ -173,11 +180,12 @@ func (d *device) alloc(bytes int64) (uintptr, error) {
 	return 0, d.check(err, "asking for %s, with %s of %s free", usertext.Bytes(bytes), usertext.Bytes(free), usertext.Bytes(total))
 }
 
+// free releases memory from alloc. The caller must have entered the device.
 func (d *device) free(address uintptr) error {
 	return d.check(cu.MemFree(cu.DevicePtr(address)), "giving memory back")
 }
 
-// function returns the handle of a kernel.
+// kernelHandle returns the driver's handle of a kernel, for launchKernel. The caller must have entered the device.
 func (d *device) function(name string) (uintptr, error) {
 	if f, ok := d.functions[name]; ok {
 		return f, nil

@@ -5,12 +5,16 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// This file has the ops without parameters. In their closures, r.at is the address of a buffer for the rows of the span s, and floats
-// that of a slice. Kernels take their output first.
+// This file has the ops without parameters. A method of graph adds an op, whose methods forward and backward later emit its steps.
+//
+// A value is an activation, and a buffer is memory for one. b.read returns the buffer of an input, b.write makes that of an output,
+// and b.temporary makes one that is not kept, given the bytes of a row. b.kernel returns the address of the C kernel with a name.
+// In a step's closure, r.at is the address of a buffer for the rows of the span s, which begin at s.lo, and floats that of a slice.
+// w.run calls a kernel with its addresses, of which the output comes first, and its integers. Unused entries are 0.
 //
 // An op with a method division can divide a row among threads (parts.go). It emits its forward pass with stepOver, whose closure
 // computes one portion p of the row, at the addresses that r.in gives. g.add(op, y, nil, x) adds an op that computes y from x and
-// learns nothing.
+// learns nothing. b.elementwise is the division of an op whose portions do not depend on each other.
 
 // importOp brings the caller's rows into the stage's precision and layout.
 type importOp struct {
@@ -20,6 +24,7 @@ type importOp struct {
 }
 
 // kernel returns the name of the kernel that writes the layout of x, and a function that gives its integer arguments.
+// patches_last also serves images without patches, whose pixels it takes as patches of side 1.
 func (o *importOp) kernel() (name string, numbers func(rows int64) [8]int64) {
 	channels, height, width := int64(o.from.C), int64(o.from.H), int64(o.from.W)
 	switch {
@@ -34,6 +39,7 @@ func (o *importOp) kernel() (name string, numbers func(rows int64) [8]int64) {
 	return "pack", func(rows int64) [8]int64 { return [8]int64{rows, int64(o.x.shape.C), pixels(o.x)} }
 }
 
+// forward converts r.x, the caller's rows.
 func (o *importOp) forward(b *builder) {
 	x, size := b.write(o.x), o.from.Size()
 	name, numbers := o.kernel()
@@ -55,7 +61,7 @@ func (o *importOp) backward(b *builder) {
 	})
 }
 
-// exportOp hands the stage's output out as plain floats.
+// exportOp hands the stage's output out as plain floats, in r.out.
 type exportOp struct{ y *value }
 
 func (o *exportOp) forward(b *builder) {
@@ -66,6 +72,7 @@ func (o *exportOp) forward(b *builder) {
 	})
 }
 
+// backward brings r.dOut, the caller's gradient of the output, into the blocked layout. The backward pass begins with it.
 func (o *exportOp) backward(b *builder) {
 	d, pack := b.temporary(b.rowBytes(o.y)), b.kernel("pack")
 	size, channels, area := o.y.shape.Size(), int64(o.y.shape.C), pixels(o.y)
@@ -80,7 +87,7 @@ type reluOp struct{ x, y *value }
 
 // relu adds a ReLU. Its backward pass reads its own output, which is therefore kept.
 func (g *graph) relu(x *value) *value {
-	y := g.like(x)
+	y := g.like(x) // a new value with the shape and the layout of x
 	y.keep, y.readByProducer = true, true
 	return g.add(&reluOp{x, y}, y, nil, x)
 }
@@ -97,12 +104,12 @@ func (o *reluOp) forward(b *builder) {
 // backward takes the gradient as one or two summands. One kernel adds them, and clears the sum wherever the output is not above 0.
 func (o *reluOp) backward(b *builder) {
 	g0, g1 := b.takeGradients(o.y)
-	d := b.gradientTarget(g0, g1)
-	b.join(d, g0, g1, o.y.buf, o.y)
+	d := b.gradientTarget(g0, g1)   // one of the summands if it may be overwritten, or else a new buffer
+	b.join(d, g0, g1, o.y.buf, o.y) // The kept output is the mask, and o.y gives the shape.
 	b.giveGradient(o.x, d)
 }
 
-// joinOp adds two values.
+// joinOp adds two values: y = a + b.
 type joinOp struct {
 	a, b, y *value
 	relu    bool // A ReLU is fused into the sum. Such an op has no backward pass.
@@ -132,8 +139,9 @@ type dropOp struct {
 	x, other, y *value
 }
 
-// keep returns the factors of stochastic depth: for each branch and row, one channel block filled with the factor. A block of zeros
-// for each row follows. The factors come from engine.Forward.Keep, and are 1 without it. They have nothing to do with kept values.
+// dropFactors returns the factors of stochastic depth for one call, which its tape stores as tape.keep. For each branch and row, one
+// channel block is filled with the factor. A block of zeros for each row follows. The factors come from engine.Forward.Keep by way
+// of net.mem.Keep, and are 1 without it. The name Keep has nothing to do with kept values.
 func (net *network) keep(p *program) []float32 {
 	drops, block := len(net.model.Drops), net.lib.block
 	if drops == 0 || p.mode == engine.Eval {
@@ -150,16 +158,18 @@ func (net *network) keep(p *program) []float32 {
 }
 
 // numbers returns the kernels' integer arguments. They treat a row as one channel block, since all its values have the same factor.
+// The integers are the rows, the blocks of a row, the pixels of a block, and the floats from one row's factors to the next row's.
 func (o *dropOp) numbers(b *builder, s span) [8]int64 {
 	return [8]int64{s.rows(), 1, b.blocks(o.x) * pixels(o.x), int64(b.lib.block)}
 }
 
-// factors returns the address of a span's factors for the branch at. The index after the last branch gives the zeros, which the
+// factors returns the address of a span's factors for a branch. The index after the last branch gives the zeros, which the
 // kernel affine takes as its shift.
-func (o *dropOp) factors(r *execution, at int, s span) uintptr {
-	return floats(r.tape.keep[(at*r.n+s.lo)*r.net.lib.block:])
+func (o *dropOp) factors(r *execution, branch int, s span) uintptr {
+	return floats(r.tape.keep[(branch*r.n+s.lo)*r.net.lib.block:])
 }
 
+// forward uses the kernel affine, which computes y = scale * x + shift + other.
 func (o *dropOp) forward(b *builder) {
 	x, other, y, affine := b.read(o.x), b.read(o.other), b.write(o.y), b.kernel("affine")
 	b.step(func(r *execution, w *worker, s span) {
@@ -170,15 +180,16 @@ func (o *dropOp) forward(b *builder) {
 }
 
 func (o *dropOp) backward(b *builder) {
-	g, slope := b.takeGradient(o.y), b.kernel("slope")
-	// The kernel slope computes dx = factor * g. g itself passes to the other branch, and must not be overwritten.
-	g.shared = true
-	dx := b.temporary(g.row)
+	dy, slope := b.takeGradient(o.y), b.kernel("slope")
+	// With the address 0 in place of x, the kernel slope computes dx = factor * dy. dy itself passes to the other branch, and must not
+	// be overwritten.
+	dy.shared = true
+	dx := b.temporary(dy.row)
 	b.step(func(r *execution, w *worker, s span) {
-		w.run(slope, [10]uintptr{r.at(w, dx, s), r.at(w, g, s), 0, o.factors(r, o.at, s)}, o.numbers(b, s))
+		w.run(slope, [10]uintptr{r.at(w, dx, s), r.at(w, dy, s), 0, o.factors(r, o.at, s)}, o.numbers(b, s))
 	})
 	b.giveGradient(o.x, dx)
-	b.giveGradient(o.other, g)
+	b.giveGradient(o.other, dy)
 }
 
 // kernelOp is an op without parameters that is one kernel in each direction, such as a pooling or an L2 normalisation. Its notes are
@@ -186,14 +197,14 @@ func (o *dropOp) backward(b *builder) {
 type kernelOp struct {
 	x, y       *value
 	readsInput bool  // the backward pass reads x
-	anyLayout  bool  // one kernel serves both layouts
-	scratch    int64 // bytes that a worker needs
+	anyLayout  bool  // one backward kernel serves both the blocked layout and channels last
+	scratch    int64 // bytes of scratch memory that each worker needs for the kernels
 	// table has constants that both kernels read, such as the cosines and sines of a rotary embedding.
 	table                []float32
 	notes                *buffer                               // set by forward, for backward
 	recomputesInBackward bool                                  // the backward kernel can also recompute y, with the same bits
 	recomputed           *buffer                               // the buffer into which the backward kernel recomputes y
-	bytes                func(b *builder) int64                // size of a row's notes
+	bytes                func(b *builder) int64                // bytes of a row's notes
 	kernel               string                                // name of the forward kernel; the backward kernel's has the suffix _back
 	numbers              func(b *builder, rows int64) [8]int64 // integer arguments of both kernels
 }
@@ -219,7 +230,7 @@ func (g *graph) maxOfWindows(l *model.MaxPool, x *value, out model.Shape) *value
 	in, y := x.shape, g.value(out)
 	return g.add(&maxPoolOp{&kernelOp{
 		x: x, y: y,
-		// The notes are one byte for each output: the index of the maximum in its window.
+		// The notes are one byte for each output: the index of the maximum in its window. b.size is the bytes of one activation.
 		bytes:  func(b *builder) int64 { return b.rowBytes(y) / b.size },
 		kernel: "maxpool",
 		numbers: func(b *builder, rows int64) [8]int64 {
@@ -237,6 +248,7 @@ func (o *maxPoolOp) division(b *builder) division { return b.elementwise(o.x) }
 func (o *maxPoolOp) forward(b *builder) {
 	x, y, kernel := b.read(o.x), b.write(o.y), b.kernel(o.kernel)
 	o.notes = b.keepFor(o.y, o.bytes(b))
+	// p is a portion of the output. The input's portions have the same channels but more pixels, and w.part selects among them.
 	inputs := b.portions(o.x, b.section().partition)
 	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
 		numbers := o.numbers(b, s.rows())
@@ -272,7 +284,7 @@ func (g *graph) l2(x *value) *value {
 func (g *graph) addKernelOp(o *kernelOp) *value { return g.add(o, o.y, nil, o.x) }
 
 // forward passes the same addresses to all kernels, each of which reads only those that it needs. The two zeros are the places in
-// which backward passes y and x.
+// which backward passes y and x. l2Eps is the epsilon of the L2 normalisation. keepFor puts the notes on the tape, unless y is frozen.
 func (o *kernelOp) forward(b *builder) {
 	x, y := b.read(o.x), b.write(o.y)
 	o.notes = b.keepFor(o.y, o.bytes(b))
@@ -285,7 +297,8 @@ func (o *kernelOp) forward(b *builder) {
 	})
 }
 
-// kernelOf is the address of a kernel of an op, which has the op's name and a suffix.
+// kernelOf returns the address of the kernel that has the name of the op's kernel and a suffix. Unless one kernel serves both layouts,
+// it is the variant for the layout of the op's input.
 func (b *builder) kernelOf(o *kernelOp, suffix string) uintptr {
 	if o.anyLayout {
 		return b.kernel(o.kernel + suffix)
@@ -293,7 +306,8 @@ func (b *builder) kernelOf(o *kernelOp, suffix string) uintptr {
 	return b.kernelFor(o.kernel+suffix, o.x)
 }
 
-// recomputeInto recomputes y. It leaves that to the op's backward kernel if the kernel can do it and runs next.
+// recomputeInto restores the output in the buffer y during the backward pass, if it was not kept. It leaves that to the op's backward
+// kernel if the kernel can do it and runs next, which it does if only one op reads the output.
 func (o *kernelOp) recomputeInto(b *builder, y *buffer) {
 	if o.recomputesInBackward && o.y.readers == 1 {
 		o.recomputed = y

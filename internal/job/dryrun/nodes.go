@@ -8,14 +8,15 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Nodes is an estimate for a run on several nodes with H100s, by package throughput.
+// Nodes is an estimate for a run on several nodes with H100s, by package throughput. The bandwidth between the nodes is
+// unknown, so it has one Link for each of several bandwidths. Fields turns it into text, of which some fields are finished pieces.
 type Nodes struct {
-	Cores          int     `json:"cores"` // cores that a node needs: the sum of the next three fields
-	LaunchCores    int     `json:"launch_cores"`
-	LoaderCores    int     `json:"loader_cores"`
+	Cores          int     `json:"cores"`                   // cores that a node needs: the sum of the next three fields
+	LaunchCores    int     `json:"launch_cores"`            // cores that launch kernels
+	LoaderCores    int     `json:"loader_cores"`            // cores that load images
 	AllReduceCores int     `json:"all_reduce_cores"`        // cores for the all-reduce on the fastest link
-	FasterLoader   string  `json:"faster_loader,omitempty"` // a clause, if the loader needs many cores
-	MoreCores      string  `json:"more_cores,omitempty"`    // a sentence, if the launcher gives too few
+	FasterLoader   string  `json:"faster_loader,omitempty"` // how to load faster, as a clause, if LoaderCores exceeds LaunchCores
+	MoreCores      string  `json:"more_cores,omitempty"`    // advice that package job adds if the launcher gives too few cores
 	OnHost         string  `json:"on_host,omitempty"`       // what makes the GPUs wait for the host beyond the estimate, as a clause
 	GivenCores     float64 `json:"given_cores,omitempty"`   // cores of a node that Links assume; 0 if they assume Cores
 	Links          []Link  `json:"links"`
@@ -23,7 +24,7 @@ type Nodes struct {
 	Fabrics []Fabric `json:"fabrics,omitempty"` // empty if the run cannot use NCCL
 	NoNCCL  string   `json:"no_nccl,omitempty"` // why the run cannot use NCCL, as a clause, if the command asks for it
 
-	OmitsNATS bool `json:"omits_nats,omitempty"` // see Estimate
+	OmitsNATS bool `json:"omits_nats,omitempty"` // the run has --transport nats, but the estimates are for direct connections
 
 	usesNCCL bool // Links are estimated for NCCL
 }
@@ -44,7 +45,7 @@ type Remedy struct {
 	ChangesResult bool   `json:"changes_result"`
 }
 
-// Alternative is the run with other flags.
+// Alternative is the run as it would be with the flags of a remedy. OnNodes computes the remedy's Busy for each link.
 type Alternative struct {
 	Remedy
 	Plan   *Plan
@@ -60,41 +61,44 @@ const (
 // linkSpeeds are common network bandwidths in Gbit/s, fastest first. A dry run cannot know the cluster's bandwidth.
 var linkSpeeds = [...]int{100, 25, 10}
 
-// OnNodes estimates the plan of r for each link, and names the alternative that helps most.
-func (d *Plan) OnNodes(r *recipe.Recipe, at Layout, loading Loading, alternatives []Alternative) (*Nodes, error) {
-	n, err := r.NewNetwork()
+// OnNodes estimates this plan, which was made from the recipe r, on a layout. For each link, it names the alternative that helps most.
+// loading is what an image costs the data loader.
+func (plan *Plan) OnNodes(r *recipe.Recipe, layout Layout, loading Loading, alternatives []Alternative) (*Nodes, error) {
+	network, err := r.NewNetwork()
 	if err != nil {
 		return nil, err
 	}
-	run := d.place(r, n, at, loading) // the run on this layout, from which all estimates come
-	e := &Nodes{
+	run := plan.place(r, network, layout, loading) // the run on this layout, from which all estimates come
+	estimate := &Nodes{
 		Cores: run.advisedCores(), LaunchCores: run.launchCores, LoaderCores: run.loaderCores, AllReduceCores: run.allReduceCores,
-		GivenCores: run.givenCores, OnHost: d.onHost(r), OmitsNATS: run.omitsNATS(), usesNCCL: run.at.NCCL,
+		GivenCores: run.givenCores, OnHost: plan.onHost(r), OmitsNATS: run.omitsNATS(), usesNCCL: run.at.NCCL,
 	}
-	if e.LoaderCores > e.LaunchCores {
-		e.FasterLoader = loading.faster()
+	if estimate.LoaderCores > estimate.LaunchCores {
+		estimate.FasterLoader = loading.faster()
 	}
 	// Fabrics compare the default transport with NCCL on InfiniBand or RoCE.
-	e.Fabrics = run.fabrics()
-	if at.NCCL {
-		e.NoNCCL = run.noNCCL
+	estimate.Fabrics = run.fabrics()
+	if layout.NCCL {
+		estimate.NoNCCL = run.noNCCL
 	}
 	oneNode := run.onOneNode()
-	speeds, _ := run.links()
-	for _, gbit := range speeds {
-		seconds, _ := run.seconds(run.h100, gbit)
-		speed := oneNode.stepSeconds(oneNode.h100.step, gbit) / run.stepSeconds(run.h100.step, gbit)
+	// links returns linkSpeeds or, with NCCL, the speeds of fabrics. run.h100 has the speed of an H100, and its step the work of a step.
+	bandwidths, _ := run.links()
+	for _, gbit := range bandwidths {
+		seconds, _ := run.seconds(run.h100, gbit) // the time of the whole command
+		speedUp := oneNode.stepSeconds(oneNode.h100.step, gbit) / run.stepSeconds(run.h100.step, gbit)
 		// The speed is rounded to two decimals, but not to 0, which stands for an unknown speed.
-		e.Links = append(e.Links, Link{Gbit: gbit, Busy: run.busyInSteps(gbit), Speed: max(0.01, math.Round(100*speed)/100), Hours: seconds / secondsPerHour})
+		estimate.Links = append(estimate.Links, Link{Gbit: gbit, Busy: run.busyInSteps(gbit),
+			Speed: max(0.01, math.Round(100*speedUp)/100), Hours: seconds / secondsPerHour})
 	}
-	for _, a := range alternatives {
-		other := a.Plan.place(a.Recipe, n, a.Layout, loading)
-		for i := range e.Links {
-			a.Busy = other.busyInSteps(e.Links[i].Gbit)
-			e.Links[i].consider(a.Remedy)
+	for _, alternative := range alternatives {
+		other := alternative.Plan.place(alternative.Recipe, network, alternative.Layout, loading)
+		for i := range estimate.Links {
+			alternative.Busy = other.busyInSteps(estimate.Links[i].Gbit)
+			estimate.Links[i].consider(alternative.Remedy)
 		}
 	}
-	return e, nil
+	return estimate, nil
 }
 
 // consider adopts a remedy if the GPUs wait, and if it helps more than the earlier remedies.
@@ -105,14 +109,16 @@ func (l *Link) consider(r Remedy) {
 	}
 }
 
-// onHost names the work of a step that the GPUs leave to the host, and that the throughput model omits. It is empty if there is none.
-func (d *Plan) onHost(r *recipe.Recipe) string {
-	switch p := d.mixup(r); {
-	case p.OnHost() && p.Setting != "": // Setting is an override that moves the mixup to the GPUs.
-		return "mixup on the host; " + r.MixupSetup(d.Data.Train.Classes).Flags(p.Setting) + " avoids it, and changes the result"
-	case p.OnHost():
+// workOnHost names the work of a step that the GPUs leave to the host, and that the throughput model omits. It is empty if there is none.
+func (plan *Plan) onHost(r *recipe.Recipe) string {
+	// MixupSetup has the recipe's settings that decide where the mixup and the loss are computed.
+	switch placement := plan.mixup(r); {
+	case placement.OnHost() && placement.Setting != "": // Setting moves the mixup to the GPUs, and Flags spells it for the command line.
+		return "mixup on the host; " + r.MixupSetup(plan.Data.Train.Classes).Flags(placement.Setting) + " avoids it, and changes the result"
+	case placement.OnHost():
 		return "mixup on the host"
-	case !engine.HasOnGPUs(r.Engine.Name, engine.DeviceLoss), r.MixupSetup(d.Data.Train.Classes).LossOnHost() != "":
+	// Either the engine has no loss on GPUs, or LossOnHost gives a reason why this recipe cannot use it.
+	case !engine.HasOnGPUs(r.Engine.Name, engine.DeviceLoss), r.MixupSetup(plan.Data.Train.Classes).LossOnHost() != "":
 		return "the loss on the host"
 	}
 	return ""
@@ -120,17 +126,17 @@ func (d *Plan) onHost(r *recipe.Recipe) string {
 
 // HasNewFlaw reports whether the plan other, of otherRecipe, has a flaw that this plan, of r, lacks: too few steps, work left to
 // the host, or live batch norm over shards of whole classes.
-func (d *Plan) HasNewFlaw(r *recipe.Recipe, other *Plan, otherRecipe *recipe.Recipe) bool {
+func (plan *Plan) HasNewFlaw(r *recipe.Recipe, other *Plan, otherRecipe *recipe.Recipe) bool {
 	// With batch.spread, each shard has images of many classes. Without it, a shard has a few whole classes, which skews its statistics.
 	losesSpread := r.Batch.Spread == "yes" && otherRecipe.Batch.Spread != "yes"
 	if losesSpread && otherRecipe.Model.BatchNorm == "live" && otherRecipe.Batch.Shards > 1 {
 		return true
 	}
-	if d.onHost(r) == "" && other.onHost(otherRecipe) != "" {
+	if plan.onHost(r) == "" && other.onHost(otherRecipe) != "" {
 		return true
 	}
 	// FewSteps returns warnings, and nil if there are enough steps.
-	return d.FewSteps(r) == nil && other.FewSteps(otherRecipe) != nil
+	return plan.FewSteps(r) == nil && other.FewSteps(otherRecipe) != nil
 }
 
 // Fields returns the lines for people, each as a label and a text. A nil estimate has none.
@@ -161,7 +167,7 @@ func (e *Nodes) Fields() (fields [][2]string) {
 		add("GPU busy", "less than that, since the GPUs also wait for %s", e.OnHost)
 	}
 	for _, l := range e.Links {
-		if l.Speed > 0 { // the container image that has planned a Job may be too old to report the speed
+		if l.Speed > 0 { // A Kubernetes Job is planned in its container image, whose release may be too old to report the speed.
 			add("speed", "an estimated %.2f times that of one node at %d Gbit/s%s", l.Speed, l.Gbit, l.verdict())
 		}
 	}

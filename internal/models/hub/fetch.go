@@ -25,7 +25,13 @@ import (
 )
 
 // A Client, which serves one model, gets a file in two steps. headRequest asks for its metadata, and fetch brings it into the cache.
-// fetch goes through obtain to download, which calls receive for each connection, and then finish.
+// The calls of the second step are:
+//
+//	fetch          locks the blob, and links it into the commit's snapshot
+//	  obtain       skips a blob that exists, and starts from another machine's partial file if that is longer (partial.go)
+//	    download   reconnects until the partial file is complete
+//	      receive  reads from one connection
+//	      finish   checks the hash, and renames the partial file to the blob
 
 // ErrAway says that a server does not deliver a file now, or not to this machine. A later attempt may succeed.
 var ErrAway = errors.New("the server is away")
@@ -39,20 +45,20 @@ func (e *unreachable) Unwrap() error { return e.error }
 
 // metadata is what a server says about a file.
 type metadata struct {
-	commit string
+	commit string // the commit that the requested revision stands for
 	etag   string // SHA-256 of a large file, git's blob hash of a small one
 	size   int64  // negative if unknown
 	url    string // where the contents can be downloaded
 	absent bool   // the server says expressly that the commit has no such file
 }
 
-// address returns the URL of a file at the client's commit or, until that is known, at its branch or tag.
+// fileURL returns the URL of a file at the client's commit or, until that is known, at its branch or tag.
 func (c *Client) address(file string) string {
 	revision := cmp.Or(c.commit, c.name.Revision, "main")
 	return c.endpoint + "/" + c.name.Repo + "/resolve/" + url.PathEscape(revision) + "/" + file
 }
 
-// request makes a request, with the token only if it goes to the endpoint itself.
+// newRequest prepares a request. It has the user's token only if it goes to the endpoint, the Hub server that HF_ENDPOINT names.
 func (c *Client) request(ctx context.Context, method, address string) (*http.Request, error) {
 	r, err := http.NewRequestWithContext(ctx, method, address, nil)
 	if err != nil {
@@ -85,10 +91,11 @@ func (c *Client) headRequest(ctx context.Context, file string) (meta metadata, e
 	r.Header.Set("Accept-Encoding", "identity") // so that Content-Length is the file's size
 	answer, err := client.Do(r)
 	if err != nil {
-		if ctx.Err() != nil {
+		if ctx.Err() != nil { // The caller has given up. If only timed has ended, the server counts as unreachable.
 			return meta, ctx.Err()
 		}
 		err = &unreachable{fmt.Errorf("%s is not on this machine, and %s cannot be reached: %w", c.name, c.endpoint, err)}
+		// MarkAbout attaches the error's code, with the model as its subject.
 		return meta, event.ModelUnreachable.MarkAbout(c.name.String(), err)
 	}
 	_ = answer.Body.Close()
@@ -120,9 +127,11 @@ func metadataOf(answer *http.Response) metadata {
 	return meta
 }
 
+// hashForm matches a usable etag: a SHA-1 or a SHA-256 in hexadecimal.
 var hashForm = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
 
-// refusal returns an error that explains why an answer is unusable, or nil if it is usable.
+// refusal returns an error that explains why an answer is unusable, or nil if it is usable. For the statuses 429 and 5xx,
+// overloaded returns an error after which the request is worth repeating. A missing file is an fs.ErrNotExist.
 func (c *Client) refusal(answer *http.Response, file string, meta metadata) error {
 	if err := c.overloaded(answer, file); err != nil {
 		return err
@@ -145,7 +154,8 @@ func (c *Client) refusal(answer *http.Response, file string, meta metadata) erro
 	return nil
 }
 
-// fetch brings a file into the cache.
+// fetch brings a file into the cache: its contents as a blob, and a link to that in the snapshot of c.commit, which must be known.
+// c.folder is the model's folder in the cache.
 func (c *Client) fetch(ctx context.Context, file string, meta metadata) error {
 	blob := filepath.Join(c.folder(), "blobs", meta.etag)
 	link := filepath.Join(c.folder(), "snapshots", c.commit, file)
@@ -154,13 +164,14 @@ func (c *Client) fetch(ctx context.Context, file string, meta metadata) error {
 			return unwritable(err)
 		}
 	}
+	// lock waits for other processes that write this blob. release is nil if locking is impossible.
 	release, err := lock(ctx, filepath.Join(c.cache, ".locks", filepath.Base(c.folder()), meta.etag+".lock"))
 	if err != nil {
 		return err
 	}
 	// The download goes into a partial file, which a later attempt on this machine resumes.
 	partial := partialOfHost(blob)
-	if release == nil { // without a lock, other processes may be downloading the same file
+	if release == nil { // Other processes may be downloading the same blob, so this one takes a name of its own, which is not resumed.
 		partial = privateName(blob)
 		release = func() { _ = os.Remove(partial) }
 	}
@@ -180,38 +191,38 @@ func (c *Client) fetch(ctx context.Context, file string, meta metadata) error {
 	if err := os.Symlink(to, link); err == nil || errors.Is(err, os.ErrExist) {
 		return nil
 	}
-	if err := os.Rename(blob, link); err != nil { // as Hugging Face's libraries do where there are no links
+	if err := os.Rename(blob, link); err != nil { // Without links, the blob itself moves, as in Hugging Face's libraries.
 		return unwritable(err)
 	}
 	return nil
 }
 
-// download writes the contents of a file to path, resuming from what is already in the file partial. A connection that
+// download writes the contents of a file to blob, resuming from what is already in the file at partialPath. A connection that
 // breaks is opened again as long as it has delivered some bytes.
-func (c *Client) download(ctx context.Context, file string, meta metadata, partial, path string) error {
-	part, err := os.OpenFile(partial, os.O_RDWR|os.O_CREATE, fileMode)
+func (c *Client) download(ctx context.Context, file string, meta metadata, partialPath, blob string) error {
+	partialFile, err := os.OpenFile(partialPath, os.O_RDWR|os.O_CREATE, fileMode)
 	if errors.Is(err, fs.ErrPermission) { // The file is left over from another user, and is replaced if it can be removed.
-		if removeErr := os.Remove(partial); removeErr == nil {
-			part, err = os.OpenFile(partial, os.O_RDWR|os.O_CREATE, fileMode)
+		if removeErr := os.Remove(partialPath); removeErr == nil {
+			partialFile, err = os.OpenFile(partialPath, os.O_RDWR|os.O_CREATE, fileMode)
 		}
 	}
 	if err != nil {
 		return unwritable(err)
 	}
-	defer part.Close() //nolint:errcheck // checked below where it counts
+	defer partialFile.Close() //nolint:errcheck // finish closes a complete file, and checks that
 	for {
-		sizeBefore, err := part.Seek(0, io.SeekEnd)
+		sizeBefore, err := partialFile.Seek(0, io.SeekEnd)
 		if err != nil {
 			return err
 		}
 		if meta.size >= 0 && sizeBefore >= meta.size {
 			break
 		}
-		interruption := c.receive(ctx, file, meta, part, sizeBefore)
+		interruption := c.receive(ctx, file, meta, partialFile, sizeBefore)
 		if interruption == nil {
 			break
 		}
-		sizeAfter, err := part.Seek(0, io.SeekEnd)
+		sizeAfter, err := partialFile.Seek(0, io.SeekEnd)
 		if err != nil {
 			return err
 		}
@@ -219,11 +230,11 @@ func (c *Client) download(ctx context.Context, file string, meta metadata, parti
 			return interruption
 		}
 	}
-	return c.finish(file, meta, part, path)
+	return c.finish(file, meta, partialFile, blob)
 }
 
-// receive appends the missing bytes of a file to part, which already has size bytes.
-func (c *Client) receive(ctx context.Context, file string, meta metadata, part *os.File, size int64) error {
+// receive appends the missing bytes of a file to partialFile, which already has size bytes. It makes one request.
+func (c *Client) receive(ctx context.Context, file string, meta metadata, partialFile *os.File, size int64) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	idleTimer := time.AfterFunc(c.idleTimeout, func() { cancel(fmt.Errorf("nothing arrived for %v", c.idleTimeout)) })
@@ -247,24 +258,24 @@ func (c *Client) receive(ctx context.Context, file string, meta metadata, part *
 	switch answer.StatusCode {
 	case http.StatusOK: // the server sends the file from its beginning
 		size = 0
-		if err := part.Truncate(0); err != nil {
+		if err := partialFile.Truncate(0); err != nil {
 			return err
 		}
-	case http.StatusPartialContent: // The server sends the range that was asked for, which follows what part has.
-	case http.StatusRequestedRangeNotSatisfiable: // part has all bytes of the file. The caller checks the hash.
+	case http.StatusPartialContent: // The server sends the range that was asked for, which follows what partialFile has.
+	case http.StatusRequestedRangeNotSatisfiable: // partialFile has all bytes of the file. The caller checks the hash.
 		return nil
 	default:
 		return &unreachable{fmt.Errorf("%s of %s cannot be fetched: the server answers %s", file, c.name, answer.Status)}
 	}
-	if _, err := part.Seek(size, io.SeekStart); err != nil {
+	if _, err := partialFile.Seek(size, io.SeekStart); err != nil {
 		return err
 	}
 	// Each read postpones the idle timeout, and reports progress. size goes on to count the bytes of the file so far.
-	_, err = io.Copy(part, reader(func(b []byte) (int, error) {
+	_, err = io.Copy(partialFile, reader(func(b []byte) (int, error) {
 		n, err := answer.Body.Read(b)
 		idleTimer.Reset(c.idleTimeout)
 		if n > 0 {
-			progress.Advance()
+			progress.Advance() // This records that the process is not stalled, whereas c.progress follows this download.
 		}
 		size += int64(n)
 		if c.progress != nil {
@@ -281,7 +292,7 @@ func (c *Client) receive(ctx context.Context, file string, meta metadata, part *
 	return nil
 }
 
-// broken returns the error of a download whose connection has failed or has been idle for too long.
+// connectionError returns the error of a download whose connection has failed or has been idle for too long.
 func (c *Client) broken(ctx context.Context, file string, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		err = cause
@@ -289,14 +300,15 @@ func (c *Client) broken(ctx context.Context, file string, err error) error {
 	return &unreachable{fmt.Errorf("fetching %s of %s: %w; repeat the command to continue", file, c.name, err)}
 }
 
-// reader makes an io.Reader of a function.
+// readerFunc makes an io.Reader of a function.
 type reader func(b []byte) (int, error)
 
 func (r reader) Read(b []byte) (int, error) { return r(b) }
 
-// finish renames a downloaded file to path, if its hash is the one that the server has announced.
-func (c *Client) finish(file string, meta metadata, part *os.File, path string) error {
-	size, err := part.Seek(0, io.SeekEnd)
+// finish closes partialFile and renames it to blob, if its hash is the one that the server has announced. Otherwise it removes the
+// file, and returns an errDamaged.
+func (c *Client) finish(file string, meta metadata, partialFile *os.File, blob string) error {
+	size, err := partialFile.Seek(0, io.SeekEnd)
 	if err != nil {
 		return err
 	}
@@ -306,16 +318,16 @@ func (c *Client) finish(file string, meta metadata, part *os.File, path string) 
 		sum = sha1.New() //nolint:gosec // see above
 		fmt.Fprintf(sum, "blob %d\x00", size)
 	}
-	if _, err := io.Copy(sum, io.NewSectionReader(part, 0, size)); err != nil {
+	if _, err := io.Copy(sum, io.NewSectionReader(partialFile, 0, size)); err != nil {
 		return err
 	}
 	if hex.EncodeToString(sum.Sum(nil)) != meta.etag {
-		_ = os.Remove(part.Name())
+		_ = os.Remove(partialFile.Name())
 		return fmt.Errorf("%s of %s %w; repeat the command to fetch it again", file, c.name, errDamaged)
 	}
-	err = errors.Join(part.Sync(), part.Close())
-	if err == nil && !exists(path) { // A file that another node has put there stays, since that node may be reading it.
-		err = os.Rename(part.Name(), path)
+	err = errors.Join(partialFile.Sync(), partialFile.Close())
+	if err == nil && !exists(blob) { // A file that another node has put there stays, since that node may be reading it.
+		err = os.Rename(partialFile.Name(), blob)
 	}
 	if err != nil {
 		return unwritable(err)

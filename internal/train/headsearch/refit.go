@@ -11,10 +11,14 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
+// This file has the last stage of a search. The chosen candidate is fitted again, which gives the heads of the Result. The threshold
+// for "unknown" is then calibrated: a query that is less similar to the gallery than this is rejected as an impostor.
+
 // refits are the heads of the chosen candidate, one for each fold on which it is fitted again.
 type refits struct {
-	// folds has, in this order: the test, the final fit if there is one, the validation folds, and the open-set folds. An open-set fold
-	// holds classes out. These folds are added only if no validation fold has new classes that could stand for impostors.
+	// folds has, in this order: the test fold, the fold of the delivered head if it has its own, the validation folds, and the open-set
+	// folds. An open-set fold holds some training classes out, whose images then serve as impostors. Open-set folds are added only
+	// if no validation fold has new classes.
 	folds                         []split.Fold
 	firstValidation, firstOpenSet int // indices in folds
 
@@ -25,31 +29,33 @@ type refits struct {
 // head returns a view of the head of fold i.
 func (f *refits) head(i int) Head { return f.heads[i*f.headWidth:][:f.headWidth] }
 
-// validates reports whether fold i is a validation fold.
+// isValidationFold reports whether fold i is a validation fold.
 func (f *refits) validates(i int) bool { return i >= f.firstValidation && i < f.firstOpenSet }
 
-// refit completes r with the heads of the chosen candidate, its scores at other embedding sizes, and the threshold for "unknown".
-func (s *Search) refit(ctx context.Context, c scoring.Candidate, validation []split.Fold, r *Result) error {
+// refit completes result with the heads of the chosen candidate, its scores at other embedding sizes, and the threshold for "unknown".
+func (s *Search) refit(ctx context.Context, chosen scoring.Candidate, validation []split.Fold, result *Result) error {
 	fits := s.planRefits(validation)
-	err := s.fitHeads(ctx, c, fits)
+	err := s.fitHeads(ctx, chosen, fits)
 	if err != nil {
 		return err
 	}
-	if r.Sizes, err = s.project(ctx, fits); err != nil { // This may also shorten the heads, so it comes first.
+	// project scores the embedding sizes. If Search.Size asks for it, project also shortens the heads in place, so it comes first.
+	if result.Sizes, err = s.project(ctx, fits); err != nil {
 		return err
 	}
-	r.Tested = fits.head(0)
-	r.Final = fits.head(fits.firstValidation - 1) // without a final fit, this is the tested head
+	result.Tested = fits.head(0)
+	result.Final = fits.head(fits.firstValidation - 1) // This is the tested head again, unless Search.Refits has added a fold.
 	if len(validation) > 0 {
-		r.Validated = fits.head(fits.firstValidation)
+		result.Validated = fits.head(fits.firstValidation)
 	}
-	if err := s.calibrate(ctx, fits, r); err != nil {
+	if err := s.calibrate(ctx, fits, result); err != nil {
 		return err
 	}
-	return s.dropUselessThreshold(ctx, r)
+	return s.dropUselessThreshold(ctx, result)
 }
 
-// planRefits lists the folds of the refits.
+// planRefits lists the folds of the refits. usable drops the training images that are broken or outside the search's sample.
+// affordable does so too, and keeps only as many folds as the search needs and can afford.
 func (s *Search) planRefits(validation []split.Fold) *refits {
 	fits := &refits{folds: []split.Fold{s.usable(s.Plan.Test)}}
 	if s.Refits { // The delivered head is fitted on more images than the tested one.
@@ -71,15 +77,15 @@ func hasNewClasses(f split.Fold) bool { return f.Known < len(f.Queries) }
 // fitHeads fits a candidate on each of fits.folds, and sets fits.heads.
 func (s *Search) fitHeads(ctx context.Context, c scoring.Candidate, fits *refits) (err error) {
 	inputs := s.Dim
-	if c.InnerBlocks {
+	if c.InnerBlocks { // The head reads the features of inner blocks besides the pooled ones.
 		inputs = s.width()
 	}
 	fits.headWidth = s.Dim*inputs + s.Dim // the matrix and the bias
 	// Share divides the fits among the workers, and gives each worker all results.
 	fits.heads, err = s.Share(ctx, RefitFits, len(fits.folds), fits.headWidth, func(ctx context.Context, i int, dst []float32) error {
-		// A trained candidate gives a head at each stop, and the last one stays in dst.
+		// A trained candidate gives a head after each of Search.Stops that it reaches, and the last one stays in dst.
 		return s.fit(ctx, c, fits.folds[i].Train, func(h Head) error {
-			if h == nil {
+			if h == nil { // A nil head leaves the features as they are, but dst needs its values.
 				h = identity(s.Dim)
 			}
 			copy(dst, h)
@@ -93,44 +99,47 @@ func (s *Search) fitHeads(ctx context.Context, c scoring.Candidate, fits *refits
 const allThreads = 0
 
 // calibrate sets the threshold for "unknown" from the queries of the validation folds, and from the impostors of the open-set folds.
-// It also collects in r.Strangers the test queries of the classes that the open-set folds hold out.
-func (s *Search) calibrate(ctx context.Context, fits *refits, r *Result) error {
-	searches := evaluate.Searches{Rule: s.Prediction}
-	r.Strangers.Rule = s.Prediction
+// It also collects in result.Strangers the test queries of the classes that the open-set folds hold out.
+func (s *Search) calibrate(ctx context.Context, fits *refits, result *Result) error {
+	// A Searches records the outcomes of queries in a gallery. Its Rule says how a class is predicted from the neighbours.
+	calibration := evaluate.Searches{Rule: s.Prediction}
+	result.Strangers.Rule = s.Prediction
 	for i := fits.firstValidation; i < fits.firstOpenSet; i++ {
 		fold := fits.folds[i]
 		queries, gallery, err := s.embed(ctx, fits.head(i), fold)
 		if err != nil {
 			return err
 		}
-		if err := searches.Add(ctx, queries, gallery, fold.Known, allThreads); err != nil {
+		if err := calibration.Add(ctx, queries, gallery, fold.Known, allThreads); err != nil {
 			return err
 		}
 	}
 	for i := fits.firstOpenSet; i < len(fits.folds); i++ {
 		fold, h := fits.folds[i], fits.head(i)
-		validationErr := s.addStrangers(ctx, &searches, h, fold, fold.Queries)
+		validationErr := s.addStrangers(ctx, &calibration, h, fold, fold.Queries)
+		// A held-out class is new to this fold's head, so its test images can serve as impostors too.
 		knownTestQueries := s.Plan.Test.Queries[:s.Plan.Test.Known]
-		testErr := s.addStrangers(ctx, &r.Strangers, h, fold, knownTestQueries)
+		testErr := s.addStrangers(ctx, &result.Strangers, h, fold, knownTestQueries)
 		if err := errors.Join(validationErr, testErr); err != nil {
 			return err
 		}
 	}
 	trainingClasses := len(s.Plan.Pool.Select(s.Plan.Test.Train).Classes)
-	r.Threshold, r.NoThreshold = searches.Calibrate(trainingClasses)
-	r.TradeOff = searches.TradeOff()
+	result.Threshold, result.NoThreshold = calibration.Calibrate(trainingClasses)
+	result.TradeOff = calibration.TradeOff()
 	return nil
 }
 
 // dropUselessThreshold removes a threshold that accepts most impostors among the test images. Test images never change a threshold's value.
-func (s *Search) dropUselessThreshold(ctx context.Context, r *Result) error {
+// If the test has new classes, it also empties result.Strangers, with or without a threshold.
+func (s *Search) dropUselessThreshold(ctx context.Context, result *Result) error {
 	// The impostors are those that calibrate has collected. If the test has new classes, their queries are the impostors instead,
 	// and the result does not need the collected ones.
-	impostors := r.Strangers
+	impostors := result.Strangers
 	if test := s.Plan.Test; hasNewClasses(test) {
-		r.Strangers = evaluate.Searches{Rule: s.Prediction}
+		result.Strangers = evaluate.Searches{Rule: s.Prediction}
 		impostors = evaluate.Searches{Rule: s.Prediction}
-		queries, gallery, err := s.embed(ctx, r.Tested, test)
+		queries, gallery, err := s.embed(ctx, result.Tested, test)
 		if err != nil {
 			return err
 		}
@@ -139,13 +148,13 @@ func (s *Search) dropUselessThreshold(ctx context.Context, r *Result) error {
 			return err
 		}
 	}
-	if r.Threshold == nil {
+	if result.Threshold == nil {
 		return nil
 	}
-	accepted := impostors.Effect(r.Threshold.Threshold).Accepted
+	accepted := impostors.Effect(result.Threshold.Threshold).Accepted // the impostors that the threshold lets through
 	if accepted.Share() > evaluate.MostAccepted {
-		r.Threshold = nil
-		r.NoThreshold = fmt.Sprintf("the one that validation calibrated accepts %v impostors among the test images", accepted)
+		result.Threshold = nil
+		result.NoThreshold = fmt.Sprintf("the one that validation calibrated accepts %v impostors among the test images", accepted)
 	}
 	return nil
 }
@@ -170,8 +179,8 @@ func (s *Search) addStrangers(ctx context.Context, dst *evaluate.Searches, h Hea
 	return dst.AddStrangers(ctx, queries, gallery, allThreads)
 }
 
-// setPoolLabels replaces the labels of some images by their classes in the pool, since each fold numbers its classes anew. Negative
-// labels stay.
+// setPoolLabels sets labels[k] to the class that images[k] has in the pool. embed numbers the classes of each fold anew, but one
+// Searches collects several folds. Negative labels stay.
 func (s *Search) setPoolLabels(labels []int32, images []int) {
 	for k, i := range images {
 		if labels[k] >= 0 {
