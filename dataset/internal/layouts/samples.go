@@ -24,17 +24,19 @@ import (
 // A sample is an image with the files of the same name beside it, as in WebDataset: 17.jpg, with its label in 17.cls, and perhaps further
 // columns in 17.json and 17.txt. Reader.Label names another extension or a JSON key for the label, and is empty by default.
 
-// readSamplesOf passes the samples of name, an archive or a folder below root, to the request. It describes their paths in summary.
-func (r Reader) readSamplesOf(to *formats.Request, root, name string, summary *Summary) error {
-	files := listing.Lister{Tree: r.FS, Root: root}
-	images, err := files.ListImages(root, name)
+// readSamplesOf reads the samples of name, an archive or a folder below root, and yields a record for each to the request. It
+// describes their paths in summary, and also the files that have not become records.
+func (r Reader) readSamplesOf(request *formats.Request, root, name string, summary *Summary) error {
+	lister := listing.Lister{Tree: r.FS, Root: root}
+	images, err := lister.ListImages(root, name)
 	if err != nil {
 		return err
 	}
 	labelExtension := "." + cmp.Or(r.Label, "cls")
 	knownExtensions := []string{labelExtension, ".json", ".txt"} // Files with these extensions are read as the label and the columns.
-	// Passed has the files that are no images. One of each unused extension is kept, for the note on labels that are not used.
-	for _, file := range files.Passed {
+	// ListImages has left the files that are no images in lister.Passed. One of each unused extension is kept, for the note on labels
+	// that are not used.
+	for _, file := range lister.Passed {
 		if !slices.Contains(knownExtensions, filepath.Ext(file)) {
 			knownExtensions = append(knownExtensions, filepath.Ext(file))
 			summary.Passed = append(summary.Passed, relative(root, file))
@@ -44,13 +46,13 @@ func (r Reader) readSamplesOf(to *formats.Request, root, name string, summary *S
 	if strings.HasSuffix(labelExtension, ".json") {
 		labelExtension = ""
 	}
-	summary.Unread = files.Unread
+	summary.Unread = lister.Unread // These are the images in unsupported formats.
 	for _, image := range images {
 		summary.addPath(rows.PathFrom(name, image))
 	}
-	photographs := formats.Photographs(to, root, images, labelExtension) // the images without masks and the like
-	summary.Omitted = len(images) - len(photographs) + len(files.Unread)
-	return formats.ReadSamples(to, root, photographs, labelExtension)
+	photographs := formats.Photographs(request, root, images, labelExtension) // the images without masks and the like
+	summary.Omitted = len(images) - len(photographs) + len(lister.Unread)
+	return formats.ReadSamples(request, root, photographs, labelExtension)
 }
 
 // addPath records whether the path of an image may have a label: whether it has a folder, and a name that begins with a class.
@@ -78,54 +80,61 @@ func (s *Summary) addNameClass(name string) {
 	}
 }
 
-// noteSamples says which files have given the labels, the splits and so on.
-func (d *Survey) noteSamples(summaries []*Summary) {
+// noteSamples records, for the notes to the user, which files have given the labels, the splits and so on. summaries has one Summary
+// for each shard or folder of samples.
+func (s *Survey) noteSamples(summaries []*Summary) {
 	extension := ".json"
-	if schema.IsField(d.labelKey) { // The key is an extension such as .cls, and not a key of the JSON files.
-		extension = d.labelKey
+	if schema.IsField(s.labelKey) { // The key is an extension such as .cls, and not a key of the JSON files.
+		extension = s.labelKey
 	}
-	d.ambiguity = fmt.Sprintf("the classes are those of the *%s files beside the images", extension)
-	d.labelFiles = []string{"*" + extension}
+	// The paths might give other classes, so this is the note on a second way to read them. offerLayoutOf may extend it.
+	s.ambiguity = fmt.Sprintf("the classes are those of the *%s files beside the images", extension)
+	s.labelFiles = []string{"*" + extension}
 	var fromJSON []string
 	for _, column := range []struct{ name, plural string }{
 		{columns.Split, "splits"}, {columns.Camera, "cameras"}, {columns.Group, "groups"}, {columns.Super, "super classes"},
 	} {
-		if slices.ContainsFunc(summaries, func(s *Summary) bool { return s.Has(column.name) }) {
+		if slices.ContainsFunc(summaries, func(summary *Summary) bool { return summary.Has(column.name) }) {
 			fromJSON = append(fromJSON, column.plural)
 		}
 	}
 	if len(fromJSON) > 0 {
-		d.Notes.Add("the *.json files give the %s", strings.Join(fromJSON, ", "))
-		d.mention("*.json")
+		s.Notes.Add("the *.json files give the %s", strings.Join(fromJSON, ", "))
+		s.mention("*.json") // The note on unused files then leaves them out.
 	}
 }
 
-// readLabelFiles returns the samples of a folder, or nil if none has a label.
+// readLabelFiles returns the survey of a folder's samples, or nil if none has a label. If only the naming or the check of the classes
+// fails, it returns the survey together with the error.
 func (r Reader) readLabelFiles(root string) (*Survey, error) {
-	d := r.newSurvey(listing.Absolute(root), Table)
-	folder := []choice.Shard{{Path: "."}} // The folder is read like a dataset of one shard.
-	lists, summaries, err := r.readFiles(d, folder, schema.Schema{Naming: r.Naming}, Reader.readFile)
+	survey := r.newSurvey(listing.Absolute(root), Table) // Label files count as the layout "table".
+	folder := []choice.Shard{{Path: "."}}                // The folder is read like a dataset of one shard.
+	// The schema has only the user's names of columns. readFiles finds the other keys, and readFile ends in readSamplesOf.
+	rowLists, summaries, err := r.readFiles(survey, folder, schema.Schema{Naming: r.Naming}, Reader.readFile)
 	if err != nil {
 		return nil, err
 	}
 	summary := summaries[0]
 	if !summary.hasLabels() {
-		if summary.Fault != "" { // A faulty file may be the reason.
+		if summary.Fault != "" { // A JSON file that cannot be read may be the reason.
 			return nil, summary.faultError(root)
 		}
 		return nil, nil
 	}
-	d.items = r.withParts(d, folder, lists, summaries)
-	d.Samples = true
-	d.sortsRows = true
-	d.Ordered = false
-	d.noteSamples(summaries)
-	d.mention(summary.FaultFile)
-	return d, cmp.Or(r.nameClasses(d, root), d.checkClasses())
+	survey.items = r.withParts(survey, folder, rowLists, summaries) // Each row gets its part: train, test and so on.
+	// Unlike the lines of a table, samples have no order that the user knows, so a View sorts them like those of shards.
+	survey.Samples = true
+	survey.sortsRows = true
+	survey.Ordered = false
+	survey.noteSamples(summaries)
+	survey.mention(summary.FaultFile)
+	// nameClasses replaces numeric labels with class names, if the folder has any.
+	return survey, cmp.Or(r.nameClasses(survey, root), survey.checkClasses())
 }
 
-// CellsBeside returns the cells of those files that are samples in tar files, for rows whose labels come from elsewhere. A sample's cells
-// are the values in its .json and .txt files. The result has them by the image's path, and is nil if there are none.
+// CellsBeside serves rows whose labels come from elsewhere. For those of the image files that lie in tar files, it returns the cells,
+// which are the values in the .json and .txt files beside each image. The result has them by the image's path, and is nil if there are
+// none.
 func (r Reader) CellsBeside(files iter.Seq[string]) (map[string]*rows.Cells, error) {
 	hasCells := map[string]bool{} // whether each archive has files with cells
 	var samples []string
@@ -145,6 +154,8 @@ func (r Reader) CellsBeside(files iter.Seq[string]) (map[string]*rows.Cells, err
 	if samples == nil {
 		return nil, nil
 	}
+	// The empty strings stand for the root, the file's name and the extension of label files: the paths are complete, and no label is
+	// read. OnlyCells keeps the JSON keys from being taken for a label or a split. Apply turns the records into rows.
 	read := func(to *formats.Request, _ string) error { return formats.ReadSamples(to, "", samples, "") }
 	items, _, err := schema.Schema{Naming: r.Naming}.OnlyCells().Apply(formats.Request{Tree: r.FS, KeepsCells: true}, "", "", read)
 	cells := map[string]*rows.Cells{}
@@ -161,8 +172,9 @@ func (r Reader) hasCellFiles(dir string) bool {
 	return !visitedAll
 }
 
-// orLabelFiles returns the survey of the label files in a folder, unless the paths give labels that are as good. s is the survey of the
-// paths, and pathsErr its error.
+// orLabelFiles chooses between two sources of a folder's labels. The receiver is the survey with the labels of the paths, and pathsErr
+// is its error. The result is the survey of the label files, unless the paths give labels that are as good. In that case it is the
+// receiver, with any annotations of the label files.
 func (s *Survey) orLabelFiles(r Reader, pathsErr error) (*Survey, error) {
 	isLabelFile := func(file string) bool { return path.Ext(file) == ".cls" || path.Ext(file) == ".json" }
 	if r.Label == "" && !slices.ContainsFunc(s.Passed, isLabelFile) { // Passed has the files that are no images.
@@ -173,9 +185,11 @@ func (s *Survey) orLabelFiles(r Reader, pathsErr error) (*Survey, error) {
 		err = errprefix.Dataset.Errorf("the label %q names a column, and %s is not a table, nor has it label files with this extension or key; give the CSV file", r.Label, s.Root)
 	}
 	pathsWillNotDo := pathsErr != nil || r.Label != ""
-	marksLeftOut := byFiles != nil && byFiles.countLeftOut() > 0 // With the labels of the paths, these left-out images would be used.
+	// The label files may mark images as left out of every split. With the labels of the paths, those images would be used.
+	marksLeftOut := byFiles != nil && byFiles.countLeftOut() > 0
 	if err != nil {
-		// Label files that cannot be used are an error if the paths must not replace them, and otherwise get a note.
+		// Label files that cannot be used are an error if the paths must not replace them, and otherwise get a note. isMiswritten
+		// recognises a wrong encoding or rounded labels, which the user must correct.
 		if pathsWillNotDo || marksLeftOut || r.isMiswritten(err) {
 			if byFiles != nil {
 				err = phrase.WithRemarks(err, byFiles.Notes.Doubts())
@@ -183,7 +197,7 @@ func (s *Survey) orLabelFiles(r Reader, pathsErr error) (*Survey, error) {
 			return nil, err
 		}
 		s.Notes.Add("the classes are those of the paths, because the label files cannot be used: %v", err)
-		s.mention(formats.FaultyFile(err))
+		s.mention(formats.FaultyFile(err)) // The note on unused files then leaves out the faulty one.
 	} else if byFiles != nil { // Some file has a label.
 		if pathsWillNotDo {
 			return byFiles, nil
@@ -193,13 +207,14 @@ func (s *Survey) orLabelFiles(r Reader, pathsErr error) (*Survey, error) {
 			return byFiles, nil
 		}
 	}
-	// The paths win, but the label files can still add annotations.
+	// The paths win, but the label files can still add boxes, groups, cameras and test marks. byFiles may be nil.
 	s.applyListing(r, byFiles, "the listing in the label files")
 	return s, pathsErr
 }
 
-// labelFilesTellMore reports whether label files give more classes than the paths (any other classes, for .cls files), or add splits for
-// all images. If they add splits for only some, covers leaves a warning.
+// labelFilesTellMore reports whether the label files are to replace the labels of the paths. They are if they give more classes, or if
+// they add splits and have all labelled images. For .cls files, relabels also counts a mixing of the paths' classes. If the files add
+// splits but lack some images, covers leaves a warning.
 func (r Reader) labelFilesTellMore(byFiles, byPaths *Survey) bool {
 	anyDifference := byFiles.labelKey == ".cls"
 	if byFiles.relabels(byPaths, anyDifference) {
@@ -208,8 +223,8 @@ func (r Reader) labelFilesTellMore(byFiles, byPaths *Survey) bool {
 	return r.addsSplits(byFiles, byPaths) && r.covers(byFiles, byPaths, "the label files")
 }
 
-// relabels reports whether s has most images of another survey, and divides them into more classes. If anyDifference is set, any different
-// division into classes counts.
+// relabels reports whether s has more than half as many labelled images as another survey, and divides its images into more classes
+// than the other does. If anyDifference is set, it also suffices that a class of s mixes several classes of the other.
 func (s *Survey) relabels(other *Survey, anyDifference bool) bool {
 	labelOf, classes := s.labels()
 	otherLabelOf, _ := other.labels()

@@ -19,7 +19,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
-// A pack in parts has files of package parts in place of ImagesFile. Each is made of a shard or of a range of rows:
+// A pack in parts has several files, its parts, in place of the one ImagesFile. Package parts lets several processes write them.
+// A part is made of a shard or of a range of rows. It has these sections, in this order:
 //
 //	the stored images, with nothing between them, and their thumbnails (thumbnails.go)
 //	a record stream: where each image lies, or why it is unusable; the listing of the shard, if it is one
@@ -33,49 +34,51 @@ import (
 // PartExt ends the name of a part.
 const PartExt = ".pack"
 
-// PartIndex is the record stream of a part.
+// PartIndex describes the images of one part, and is stored as the part's record stream. It is not the index of the whole pack.
 type PartIndex struct {
-	Images  []Stored
-	Faults  map[int]string   // Faults says why an image is unusable, if that is known.
-	Listing *archive.Listing // Listing is nil unless the part is made of a shard.
+	Images  []Stored         // Images have offsets from the start of the part, until ReadAll shifts them.
+	Faults  map[int]string   // Faults says why an image is unusable, if that is known. Its keys are indices in Images.
+	Listing *archive.Listing // Listing describes the members of the shard. It is nil unless the part is made of a shard.
 	Bytes   int64            // Bytes is the total size of the part's images and their thumbnails.
 	run     *sortedRun       // run has the shard's sorted rows, or is nil. WritePart writes it, but decodePart does not read it.
 }
 
-// WritePart writes a part to f. fill writes the images, and returns their index.
+// WritePart writes a part to f. fill writes the images, and returns their index, whose Bytes must be all that fill has written.
 func WritePart(f *os.File, fill func(out io.Writer) (*PartIndex, error)) error {
 	out := bufio.NewWriterSize(f, 1<<20)
-	x, err := fill(out)
+	index, err := fill(out)
 	if err != nil {
 		return err
 	}
-	written := &CountingWriter{x.Bytes} // the offset in the file, up to the end of the rows
+	// written follows the offset in the file. No offset is needed after the start of about, so the rest goes to out directly.
+	written := &CountingWriter{index.Bytes}
 	counted := io.MultiWriter(out, written)
-	w := record.NewWriter(counted)
-	w.Int(len(x.Images))
-	for i, im := range x.Images {
-		im.encode(w)
-		w.Text(x.Faults[i])
+	stream := record.NewWriter(counted)
+	stream.Int(len(index.Images))
+	for i, image := range index.Images {
+		image.encode(stream)
+		stream.Text(index.Faults[i])
 	}
-	w.Bool(x.Listing != nil)
-	if x.Listing != nil {
-		x.Listing.Encode(w)
+	stream.Bool(index.Listing != nil)
+	if index.Listing != nil {
+		index.Listing.Encode(stream)
 	}
-	err = w.Close()
-	if x.run != nil {
+	err = stream.Close()
+	if index.run != nil {
 		rowsStart := written.Bytes
-		err = errors.Join(err, x.run.encodeRows(counted))
+		err = errors.Join(err, index.run.encodeRows(counted))
 		aboutStart := written.Bytes
 		tail := []int64{rowsStart, aboutStart, runMark}
-		err = errors.Join(err, x.run.encodeAbout(out), binary.Write(out, binary.LittleEndian, tail))
+		err = errors.Join(err, index.run.encodeAbout(out), binary.Write(out, binary.LittleEndian, tail))
 	}
-	return errors.Join(err, binary.Write(out, binary.LittleEndian, x.Bytes), out.Flush())
+	return errors.Join(err, binary.Write(out, binary.LittleEndian, index.Bytes), out.Flush())
 }
 
-// runMark precedes the last number of a part that has sorted rows.
+// runMark precedes the last number of a part that has sorted rows. Its value is arbitrary.
 const runMark = 0x31_73776f72_78746d
 
-// sections are the sections of a part that follow its images. rows and about are nil if the part has no sorted rows.
+// sections are the sections of a part that follow its images. index is the record stream. rows and about are nil if the part has no
+// sorted rows. The three read from the part's file, and are valid only while that is open.
 type sections struct {
 	imageBytes         int64
 	index, rows, about *io.SectionReader
@@ -83,6 +86,7 @@ type sections struct {
 
 // sectionsOf finds the sections of a part from the numbers at its end.
 func sectionsOf(file io.ReaderAt, size int64) (sections, error) {
+	// Rows and About are the offsets of those sections, and Images is the bytes of the images.
 	var tail struct{ Rows, About, Mark, Images int64 }
 	const numberBytes = 8
 	const tailBytes = 4 * numberBytes
@@ -103,43 +107,43 @@ func sectionsOf(file io.ReaderAt, size int64) (sections, error) {
 	return sections{}, errors.New("its end is missing")
 }
 
-// buffered reads a section with few requests.
+// buffered reads a section in pieces of up to 8 MiB, since each read of a part in a bucket is a request.
 func buffered(s *io.SectionReader) io.Reader {
 	return bufio.NewReaderSize(s, int(min(s.Size(), 8<<20)))
 }
 
 // decodePart reads the record stream of a part.
 func decodePart(s sections) (*PartIndex, error) {
-	x := &PartIndex{Faults: map[int]string{}, Bytes: s.imageBytes}
-	r := record.NewReader(buffered(s.index))
+	index := &PartIndex{Faults: map[int]string{}, Bytes: s.imageBytes}
+	stream := record.NewReader(buffered(s.index))
 	// Memory is reserved for at most this many images, since a damaged count must not cause a huge allocation.
 	const maxReserved = 1 << 16
-	count := r.UpTo(MaxImages)
-	x.Images = make([]Stored, 0, min(count, maxReserved))
-	for left := count; left > 0 && r.OK(); left-- {
-		im := DecodeStored(r)
-		if im.Offset < 0 || im.Bytes() > x.Bytes-im.Offset {
-			r.Fail(errors.New("an image lies outside of it"))
+	count := stream.UpTo(MaxImages) // A count above MaxImages is an error. The stream keeps its first error for Close.
+	index.Images = make([]Stored, 0, min(count, maxReserved))
+	for left := count; left > 0 && stream.OK(); left-- {
+		image := DecodeStored(stream)
+		if image.Offset < 0 || image.Bytes() > index.Bytes-image.Offset {
+			stream.Fail(errors.New("an image lies outside of it"))
 		}
-		if fault := r.Text(); fault != "" {
-			x.Faults[len(x.Images)] = fault
+		if fault := stream.Text(); fault != "" {
+			index.Faults[len(index.Images)] = fault
 		}
-		x.Images = append(x.Images, im)
+		index.Images = append(index.Images, image)
 	}
-	if r.Bool() {
-		x.Listing = archive.DecodeListing(r)
+	if stream.Bool() { // The flag says that a listing follows.
+		index.Listing = archive.DecodeListing(stream)
 	}
-	return x, r.Close()
+	return index, stream.Close()
 }
 
-// FinishedParts are all parts of a pack.
+// FinishedParts gives access to the parts of a pack, once all are written.
 type FinishedParts struct {
 	Folder *parts.Folder
-	Names  []string
-	Source string // Source becomes Header.Source.
+	Names  []string // Names are the parts' files in Folder, in the order of the pack.
+	Source string   // Source is a hash of the data and the options, and becomes Header.Source.
 }
 
-// open calls use with the sections of a part.
+// withSections opens the part with the given index in Names, calls use with its sections, and closes it again.
 func (p FinishedParts) open(ctx context.Context, part int, use func(sections) error) error {
 	file, err := p.Folder.Read(ctx, p.Names[part])
 	if err != nil {
@@ -156,7 +160,7 @@ func (p FinishedParts) open(ctx context.Context, part int, use func(sections) er
 	return ctx.Err()
 }
 
-// read returns the stream of a part.
+// readPartIndex returns the PartIndex of a part, with offsets from the start of that part.
 func (p FinishedParts) read(ctx context.Context, part int) (x *PartIndex, err error) {
 	err = p.open(ctx, part, func(s sections) (err error) {
 		x, err = decodePart(s)
@@ -165,12 +169,13 @@ func (p FinishedParts) read(ctx context.Context, part int) (x *PartIndex, err er
 	return x, err
 }
 
-// ReadAll returns the streams of all parts, with the offsets of the whole pack, and the bytes of each part's images.
+// ReadAll returns the PartIndex of each part, and the bytes of each part's images. The offsets are those of the whole pack, as if the
+// images of all parts were one file.
 func (p FinishedParts) ReadAll(ctx context.Context) ([]*PartIndex, []int64, error) {
 	all := make([]*PartIndex, len(p.Names))
-	listed := progress.Begin(ctx, "parts indexed", len(all))
+	countDone := progress.Begin(ctx, "parts indexed", len(all))
 	err := parallel.Each(ctx, min(16, 2*runtime.GOMAXPROCS(0)), len(all), func(i int) (err error) {
-		defer listed(1)
+		defer countDone(1)
 		all[i], err = p.read(ctx, i)
 		return err
 	})
@@ -179,17 +184,17 @@ func (p FinishedParts) ReadAll(ctx context.Context) ([]*PartIndex, []int64, erro
 	}
 	var sizes []int64
 	start := int64(0)
-	for _, x := range all {
-		for i := range x.Images {
-			x.Images[i].Offset += start
+	for _, index := range all {
+		for i := range index.Images {
+			index.Images[i].Offset += start
 		}
-		sizes = append(sizes, x.Bytes)
-		start += x.Bytes
+		sizes = append(sizes, index.Bytes)
+		start += index.Bytes
 	}
 	return all, sizes, nil
 }
 
-// Put returns a function that writes files beside the parts.
+// Put returns a function that writes the pack's other files, such as its index, beside the parts. Each is written whole or not at all.
 func (p FinishedParts) Put(ctx context.Context) PutFile {
 	return func(name string, write func(io.Writer) error) error {
 		return p.Folder.Write(ctx, name, func(f *os.File) error {

@@ -11,18 +11,24 @@ import (
 	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
-// The devices of a worker sum their gradients among themselves. Of a sum of n gradients, each of the D devices keeps a share of n/D, and
-// all keep the remainder, which has fewer than D. Each device downloads its share to the host, or uploads it from there, over its own
-// connection. For the update, the devices then gather each other's shares.
+// In this file, the devices of a worker sum their gradients among themselves. Package multidevice calls Join once, Total while the
+// backward pass goes on, and Spread before the update.
 //
-// The receiver g is the first device. Each device has an exactSum (sums.go) for each leg of the backward pass. A shard's gradients begin
-// as floats, and are converted to integers before they are added. If short is set, they are rounded first (engine.Training.Short).
+// The receiver g is the first device, and g.allDevices has all devices, the first included. Each device has an exactSum (sums.go) for
+// each leg of the backward pass, at the same index of its sums. A shard's gradients begin as floats (shardFloats), and are converted
+// to integers before they are added. If short is set, they are rounded first (engine.Training.Short); g.rounds decides that for each
+// sum. g.blocks are the first device's arrays in the host's memory, and blocks.Sums has the gradients there.
 //
-// If a run has a single worker, its devices instead sum all gradients in one all-reduce after the backward pass. A device runs its
-// programs in order, so a collective overlaps with nothing, and each collective costs a launch.
+// There are two ways to sum:
 //
-// So there are two ways. If the host needs the gradients, Total reduce-scatters each sum and downloads the shares, and Spread delivers the
-// sums of all workers. Otherwise (staysOnDevice), Spread all-reduces the sums, and all-gathers those that were split into shares.
+//
+// If the host needs the gradients, Total reduce-scatters each sum. Of n gradients, each of the D devices keeps a share of n/D, and all
+// keep the remainder, which has fewer than D. Each device downloads its share over its own connection. Spread then delivers the sums
+// of all workers: each device uploads its share, and the devices gather each other's.
+//
+// Otherwise (staysOnDevice), as with a single worker, Spread sums all gradients in one all-reduce after the backward pass. It also
+// all-gathers any sums that were split into shares. Several collectives would gain nothing: a device runs its programs in order, so a
+// collective overlaps with nothing, and each costs a launch.
 
 // Join implements multidevice.Joint. It checks that the devices sum correctly (joincheck.go), and then marks them as joined.
 func (g *gradients) Join(all []engine.Replica) error {
@@ -33,6 +39,7 @@ func (g *gradients) Join(all []engine.Replica) error {
 	if err := g.checkJoint(); err != nil {
 		return err
 	}
+	// Each device needs a share of at least one gradient of each sum.
 	for _, x := range g.sums {
 		if x.size() < len(all) {
 			return errprefix.XLA.Errorf("%d gradients cannot be shared by %d devices", x.size(), len(all))
@@ -44,14 +51,15 @@ func (g *gradients) Join(all []engine.Replica) error {
 	return nil
 }
 
-// runCollective runs a program on all devices at the same time.
+// runCollective starts a program on all devices at the same time. The arguments and the results have a list of buffers for each
+// device. The caller frees both. The lock gives all devices their collectives in the same order.
 func (g *gradients) runCollective(p program, arguments [][]handle) ([][]handle, error) {
 	g.collectives.Lock()
 	defer g.collectives.Unlock()
-	return g.jointClient().execute(p, nil, arguments...)
+	return g.jointClient().execute(p, nil, arguments...) // nil stands for all devices that p is compiled for.
 }
 
-// jointClient returns the first client with the options of programs that run on all devices together.
+// jointClient returns a copy of the first device's client, which compiles programs to run on all devices together.
 func (c *client) jointClient() *client {
 	joint := *c
 	joint.options = c.jointOptions
@@ -66,9 +74,10 @@ func (g *gradients) Shares() bool {
 	return g.link == nil && (g.hostAsked || g.hostAskedBefore)
 }
 
-// Total implements multidevice.Joint. It adds up the sums that are complete on all devices. The order does not matter for integers.
+// Total implements multidevice.Joint. It reduce-scatters the sums that have become complete on all devices, and starts the downloads
+// of the shares if the host has asked for them. Repeated calls do neither twice.
 func (g *gradients) Total() (err error) {
-	defer nameStage(&err, "summing gradients")
+	defer nameStage(&err, "summing gradients") // This prefixes an error with the engine and the text.
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for i := range g.sums {
@@ -113,12 +122,13 @@ func (g *gradients) isComplete(i int) bool {
 // reduceScatterSum reduce-scatters a sum: each device's own sum is replaced by its share of the sum over all devices. Gradients that are still
 // floats are rounded if short is set.
 func (g *gradients) reduceScatterSum(sums []*exactSum, short bool) error {
-	buffers, s, err := g.summandBuffers(sums, short)
+	buffers, description, err := g.summandBuffers(sums, short)
 	if err != nil {
 		return err
 	}
-	key := programKey{"scatter", [4]int{len(sums)}, fmt.Sprint(s)}
-	results, err := g.runCollective(g.programFor(key, func() program { return reduceScatterProgram(s, len(sums)) }), buffers)
+	// The key has all that the program's text depends on, and programFor writes the program only for a new key.
+	key := programKey{"scatter", [4]int{len(sums)}, fmt.Sprint(description)}
+	results, err := g.runCollective(g.programFor(key, func() program { return reduceScatterProgram(description, len(sums)) }), buffers)
 	if err != nil {
 		return err
 	}
@@ -144,6 +154,7 @@ func (g *gradients) summandBuffers(sums []*exactSum, short bool) (buffers [][]ha
 		return buffers, sums[0].floatSummand(short), nil
 	}
 	for d, x := range sums {
+		// accumulate adds the last shard's floats to the integers. ensureIntegers gives zeros to a device that has had no shard.
 		if x.shardFloats != nil {
 			err = g.allDevices[d].accumulate(x, short)
 		} else {
@@ -157,7 +168,8 @@ func (g *gradients) summandBuffers(sums []*exactSum, short bool) (buffers [][]ha
 	return buffers, summand{n: sums[0].size()}, nil
 }
 
-// zeroSummandProgram returns the program that makes what a device without a shard adds to a sum of n gradients.
+// zeroSummandProgram returns the program that makes what a device without a shard adds to a sum of n gradients: n zeros as its
+// integers, and a zero as its largestBits.
 func zeroSummandProgram(n int) program {
 	b := &builder{function: &function{}}
 	return b.program(b.literal(tensor{dtype: "i64", dims: []int{n}}, "0"), b.literal(tensor{dtype: "i32"}, "0"))
@@ -167,6 +179,7 @@ func zeroSummandProgram(n int) program {
 // among all summands, and the remainder if there is one.
 func reduceScatterProgram(s summand, devices int) program {
 	b := &builder{function: &function{}}
+	// x is the device's summand as a vector of integers. b.part takes its range [Lo, Hi).
 	x, largest := b.summandInput(s)
 	n := x.size()
 	share := n / devices
@@ -201,21 +214,22 @@ func allReduceProgram(devices int, summands ...summand) program {
 	return b.program(append(results, b.allReduce("maximum", largest, devices))...)
 }
 
-// sumEverywhere all-reduces, in one collective, the sums that are complete and have not been added up yet.
+// allReduceCompleteSums all-reduces, in one collective, the sums that are complete and have not been split into shares. Each device then
+// has the whole of each such sum in its integers.
 func (g *gradients) sumEverywhere() error {
-	var indices []int
+	var indices []int // the index in g.sums of each summand
 	var summands []summand
 	arguments := make([][]handle, len(g.allDevices))
 	for i, x := range g.sums {
 		if x.isShare || !g.isComplete(i) {
 			continue
 		}
-		buffers, s, err := g.summandBuffers(g.sumOnEachDevice(i), g.rounds(x.part))
+		buffers, description, err := g.summandBuffers(g.sumOnEachDevice(i), g.rounds(x.part))
 		if err != nil {
 			return err
 		}
 		indices = append(indices, i)
-		summands = append(summands, s)
+		summands = append(summands, description)
 		for d := range buffers {
 			arguments[d] = append(arguments[d], buffers[d]...)
 		}
@@ -240,15 +254,18 @@ func (g *gradients) sumEverywhere() error {
 	return nil
 }
 
+// allReduce writes a collective that combines x of all devices, element by element. operation is "add" or "maximum".
 func (b *builder) allReduce(operation string, x tensor, devices int) tensor {
 	return b.op("all_reduce", region(operation, x.dtype)+fmt.Sprintf(" {%s}", allDevicesGroup(devices)), x.dtype, x.dims, x)
 }
 
+// reduceScatter writes a collective that adds the vectors x of all devices, and leaves device d the dth of equal pieces.
 func (b *builder) reduceScatter(x tensor, devices int) tensor {
 	attributes := region("add", x.dtype) + fmt.Sprintf(" {scatter_dimension = 0 : i64, %s}", allDevicesGroup(devices))
 	return b.op("reduce_scatter", attributes, x.dtype, []int{x.size() / devices}, x)
 }
 
+// allGather writes a collective that concatenates the vectors x of all devices, in their order.
 func (b *builder) allGather(x tensor, devices int) tensor {
 	return b.op("all_gather", fmt.Sprintf("{all_gather_dim = 0 : i64, %s}", allDevicesGroup(devices)), x.dtype, []int{x.size() * devices}, x)
 }
@@ -262,15 +279,17 @@ func allDevicesGroup(devices int) string {
 	return fmt.Sprintf("replica_groups = dense<[[%s]]> : tensor<1x%dxi64>", strings.Join(group, ", "), devices)
 }
 
-// Spread implements multidevice.Joint. It gives all devices the gradients of the step.
+// Spread implements multidevice.Joint. It gives all devices the gradients of the step. headOnly says that the update leaves the
+// backbone as it is.
 func (g *gradients) Spread(headOnly bool) (err error) {
 	defer nameStage(&err, "sending gradients")
-	b, t := g.blocks, g.training
-	active := host.Active(b, headOnly)
-	// If the host updates the weights, each device's replica needs the gradients only in its blocks.
-	if hostUpdates := !host.Moves(t); hostUpdates {
+	blocks, training := g.blocks, g.training
+	active := host.Active(blocks, headOnly) // the range of the weights that the update changes
+	// host.Moves reports whether the devices can update the weights. If not, the host does so, and each device's replica needs the
+	// gradients only in its blocks.
+	if hostUpdates := !host.Moves(training); hostUpdates {
 		for _, peer := range g.allDevices[1:] {
-			copy(active.Of(peer.blocks.Sums), active.Of(b.Sums))
+			copy(active.Of(peer.blocks.Sums), active.Of(blocks.Sums))
 		}
 		return nil
 	}
@@ -279,6 +298,7 @@ func (g *gradients) Spread(headOnly bool) (err error) {
 		return g.deliverRest(active)
 	}
 	// Otherwise the gradients have stayed on the devices, which now sum them, unless a link has done so already.
+	// checkAllRanges fails if a summand was out of range. Its arguments would be further vectors to check.
 	if g.link == nil {
 		if err := errors.Join(g.sumEverywhere(), g.checkAllRanges(nil, nil)); err != nil {
 			return err
@@ -287,14 +307,15 @@ func (g *gradients) Spread(headOnly bool) (err error) {
 	for _, peer := range g.allDevices {
 		peer.staysOnDevice = true
 		// If the devices do not have the proxies' gradients, the host's are copied to each device's blocks.
-		if g.deviceGradientsEnd() < b.Proxies.Hi {
-			copy(b.Proxies.Of(peer.blocks.Sums), b.Proxies.Of(b.Sums))
+		if g.deviceGradientsEnd() < blocks.Proxies.Hi {
+			copy(blocks.Proxies.Of(peer.blocks.Sums), blocks.Proxies.Of(blocks.Sums))
 		}
 	}
 	return g.gatherShares()
 }
 
-// gatherShares gives every device the whole of each sum that has been split into shares, as that of the proxies is in any step.
+// gatherShares gives every device the whole of each sum that has been split into shares. Even a step whose gradients stay on the
+// devices can have one, since the proxies' sum is reduce-scattered by the loss.
 func (g *gradients) gatherShares() error {
 	var indices, sizes []int
 	shares := make([][]handle, len(g.allDevices))
@@ -333,26 +354,26 @@ func (x *exactSum) shareBuffers() []handle {
 	return []handle{x.integers, x.remainder}
 }
 
-// allGatherProgram returns the program that all-gathers vectors of the given sizes. Each device starts with its share and the remainder
-// of each vector.
-func allGatherProgram(kind string, devices int, sizes ...int) program {
+// allGatherProgram returns the program that all-gathers vectors of the given sizes, whose elements have the MLIR type dtype. Each
+// device starts with its share and the remainder of each vector.
+func allGatherProgram(dtype string, devices int, sizes ...int) program {
 	b := &builder{function: &function{}}
 	all := make([]tensor, len(sizes))
 	for i, n := range sizes {
-		all[i] = b.allGatherInput(kind, n, devices)
+		all[i] = b.allGatherInput(dtype, n, devices)
 	}
 	return b.program(all...)
 }
 
 // allGatherInput declares a device's share and the remainder of a vector of n numbers as inputs, unless they are empty. It returns the
 // whole vector.
-func (b *builder) allGatherInput(kind string, n, devices int) tensor {
+func (b *builder) allGatherInput(dtype string, n, devices int) tensor {
 	if devices == 1 || n < devices {
-		return b.input(kind, n)
+		return b.input(dtype, n)
 	}
-	x := b.allGather(b.input(kind, n/devices), devices)
+	x := b.allGather(b.input(dtype, n/devices), devices)
 	if n%devices > 0 {
-		x = b.concat(0, x, b.input(kind, n%devices))
+		x = b.concat(0, x, b.input(dtype, n%devices)) // The remainder follows the shares, along dimension 0.
 	}
 	return x
 }

@@ -17,6 +17,7 @@ type handle = unsafe.Pointer
 // pjrt_c_api.h, whose first function, PJRT_Error_Destroy, has the index 0.
 type entry int
 
+// These are the entries that this package calls. A program is what PJRT calls a loaded executable: one that is on the devices.
 const (
 	errorDestroy      entry = 0
 	errorMessage      entry = 1
@@ -34,24 +35,24 @@ const (
 	deviceID          entry = 23
 	deviceKind        entry = 26
 	deviceDescription entry = 29
-	deviceOrdinal     entry = 31
-	deviceMemory      entry = 34
+	deviceOrdinal     entry = 31 // the device's number on this host
+	deviceMemory      entry = 34 // statistics of the device's memory
 	executableDestroy entry = 40
-	executableBytes   entry = 49
+	executableBytes   entry = 49 // serialises an executable
 	programDestroy    entry = 50
-	programExecutable entry = 51
+	programExecutable entry = 51 // the executable of a program
 	programExecute    entry = 55
-	programLoad       entry = 56
+	programLoad       entry = 56 // makes a program from the bytes of executableBytes
 	bufferDestroy     entry = 58
 	bufferDevice      entry = 65
-	bufferToDevice    entry = 69
+	bufferToDevice    entry = 69 // copies a buffer to another device
 	bufferToHost      entry = 70
-	bufferReady       entry = 72
+	bufferReady       entry = 72 // a new event that happens when the buffer is computed or has failed
 	bufferHold        entry = 74 // keeps a buffer's address valid
 	bufferUnhold      entry = 75
 	bufferAddress     entry = 76
-	bufferView        entry = 93
-	lockMemory        entry = 110 // exists from version lockingMinor on
+	bufferView        entry = 93  // makes a buffer of existing device memory (views.go)
+	lockMemory        entry = 110 // page-locks memory of the host; exists from version lockingMinor on
 	unlockMemory      entry = 111
 )
 
@@ -62,13 +63,14 @@ const lockingMinor = 67
 // which it also leaves its results, and returns an error or nil.
 type plugin struct {
 	path      string
-	minor     int32 // minor version of the PJRT interface
-	functions []uintptr
+	minor     int32     // minor version of the PJRT interface
+	functions []uintptr // addresses of the C functions, by entry; entries after bufferReady may be absent
 
-	extensions *extension // head of the list of extensions
+	extensions *extension // head of the linked list of the plugin's optional interfaces (views.go)
 }
 
-// table has the memory layout of the beginning of PJRT_Api. The blank fields stand for those that are not read.
+// table has the memory layout of the beginning of PJRT_Api. The blank fields are not read: they are the size of the struct, and the
+// header of its version.
 type table struct {
 	_            uintptr
 	extensions   *extension
@@ -84,7 +86,7 @@ const oldestMinor = 54
 // envLogLevel names the variable with the least severity of what XLA logs.
 const envLogLevel = "TF_CPP_MIN_LOG_LEVEL"
 
-// load opens the library at path.
+// load opens the library at path, checks its version, and initialises it. The library stays loaded until the process ends.
 func load(path string) (*plugin, error) {
 	if _, set := os.LookupEnv(envLogLevel); !set {
 		_ = os.Setenv(envLogLevel, "1") // warnings and errors, as JAX has it
@@ -97,21 +99,22 @@ func load(path string) (*plugin, error) {
 	if err != nil {
 		return nil, errprefix.XLA.Errorf("%s is not a PJRT plugin: %w", path, err)
 	}
-	var get func() *table
-	purego.RegisterFunc(&get, address)
-	t := get()
-	if t.major != 0 || t.minor < oldestMinor {
-		return nil, errprefix.XLA.Errorf("%s has interface %d.%d of PJRT, but this program needs 0.%d or newer: update the package", path, t.major, t.minor, oldestMinor)
+	var getAPI func() *table
+	purego.RegisterFunc(&getAPI, address) // getAPI now calls the C function.
+	api := getAPI()
+	if api.major != 0 || api.minor < oldestMinor {
+		return nil, errprefix.XLA.Errorf("%s has interface %d.%d of PJRT, but this program needs 0.%d or newer: update the package", path, api.major, api.minor, oldestMinor)
 	}
-	// An older plugin's table is shorter than the type table, so only the entries up to bufferReady are taken from it.
-	p := &plugin{path, t.minor, t.functions[:bufferReady+1], t.extensions}
-	if t.minor >= lockingMinor {
-		p.functions = t.functions[:]
+	// An older plugin's table may end before unlockMemory, so only the entries up to bufferReady are taken from it.
+	p := &plugin{path, api.minor, api.functions[:bufferReady+1], api.extensions}
+	if api.minor >= lockingMinor {
+		p.functions = api.functions[:]
 	}
-	return p, call(p, pluginInitialize, &question{})
+	return p, call(p, pluginInitialize, &question{}) // The function reads only the header.
 }
 
-// header begins every structure of arguments.
+// header begins every structure of arguments. callRaw sets size to the bytes of the whole structure. extension is the address of a
+// list of optional arguments, or 0.
 type header struct{ size, extension uintptr }
 
 func (h *header) setSize(n uintptr) { h.size = n }
@@ -119,7 +122,8 @@ func (h *header) setSize(n uintptr) { h.size = n }
 // room pads the end of every structure of arguments with zeros. Newer plugins read further fields there, for which zero means unset.
 type room [12]uintptr
 
-// question is the arguments of the functions that ask for one or two things about an object.
+// question is the structure of arguments of all functions that take one object and have at most two results. The plugin writes the
+// results into it, so first may hold a number although it has the type of a pointer.
 type question struct {
 	header
 	object handle
@@ -128,14 +132,15 @@ type question struct {
 	_      room
 }
 
-// text returns the answer of a function that answers with a string.
+// text returns the answer of a function that answers with a string. It is a copy, which outlives the plugin's object.
 func (q *question) text() string { return strings.Clone(unsafe.String((*byte)(q.first), q.second)) }
 
 // arguments is implemented by the structure of arguments of each function.
 type arguments interface{ setSize(uintptr) }
 
-// callRaw calls a function, and returns its result as it is. Its arguments, and what they point to, stay where they are until it returns.
-// A is a structure that embeds header, and P a pointer to it. Both are type parameters, so that the structure's size is known here.
+// callRaw calls the plugin's function f, and returns the address of its error object, or 0. args, and the memory that it points to,
+// are neither moved nor freed until the call returns. A is a structure that embeds header, and P a pointer to it. Both are type
+// parameters, so that the structure's size is known here.
 func callRaw[A any, P interface {
 	*A
 	arguments
@@ -145,7 +150,7 @@ func callRaw[A any, P interface {
 	return result
 }
 
-// call calls a function that returns an error or nil.
+// call is callRaw with the result as a Go error. The function leaves its other results in args.
 func call[A any, P interface {
 	*A
 	arguments
@@ -158,7 +163,8 @@ func (p *plugin) errorOf(result uintptr) error {
 	if result == 0 {
 		return nil
 	}
-	// result is the address of the error object, in C's memory. errorMessage answers with its text.
+	// result is the address of the error object, in C's memory. It is reinterpreted, since go vet rejects a conversion from uintptr.
+	// errorMessage answers with the object's text, which is copied before the deferred call destroys it.
 	failure := question{object: *(*handle)(unsafe.Pointer(&result))}
 	callRaw(p, errorMessage, &failure)
 	defer callRaw(p, errorDestroy, &question{object: failure.object})
@@ -171,7 +177,7 @@ type Error struct{ Message string }
 // Error implements error.
 func (e *Error) Error() string { return e.Message }
 
-// ask calls a function that asks for something about an object.
+// ask calls the function f for an object, and returns the question with the results filled in.
 func (p *plugin) ask(f entry, object handle) (*question, error) {
 	q := &question{object: object}
 	return q, call(p, f, q)

@@ -9,41 +9,43 @@ import (
 )
 
 // This file writes the texts below a table: its caption and its notes. t.Rows are the rows as they are shown, and t.sources are the
-// rows of the sweep from which they were made, in the same order. A form is a set of outputs, such as inText.
+// rows of the sweep from which they were made, in the same order. A form is a set of outputs, such as inText, which stands
+// for table.md, the page and piped output. A row's Delivered has the scores of its runs' final models, and is nil if it has none on
+// the table's images. t.images names those images: test, validation or training. A clause is a text without a capital or a full stop.
 
-// Caption explains the columns of Cells.
+// Caption explains the columns of the table as Table.Cells returns it.
 func (t *Table) Caption() string { return strings.Join(t.captionOf(inText), " ") }
 
-// captionOf returns the sentences that explain the columns of an output.
-func (t *Table) captionOf(in form) []string {
-	scores := usertext.Capital(t.images()) + " scores of the runs' final models"
+// captionSentences returns the sentences that explain the columns of an output.
+func (t *Table) captionOf(output form) []string {
+	subject := usertext.Capital(t.images()) + " scores of the runs' final models"
 	if t.anyRun(refitted) {
-		scores += " before their refit"
+		subject += " before their refit"
 	}
-	all := []string{scores + ", in percent."}
-	switch seeds := t.commonSeeds(); {
+	sentences := []string{subject + ", in percent."}
+	switch seeds := t.commonSeeds(); { // seeds is 0 if the rows differ in their numbers of runs.
 	case seeds > 1:
-		all = append(all, fmt.Sprintf("Mean ± standard deviation over %d seeds.", seeds))
+		sentences = append(sentences, fmt.Sprintf("Mean ± standard deviation over %d seeds.", seeds))
 	case t.hasDeviations():
-		all = append(all, "Mean ± standard deviation over seeds.")
+		sentences = append(sentences, "Mean ± standard deviation over seeds.")
 	}
 	if t.anyRow(func(r *tableRow) bool { return r.unfinished }) {
-		all = append(all, "Unfinished runs have their scores so far.")
+		sentences = append(sentences, "Unfinished runs have their scores so far.")
 	}
-	if t.hasSingleRuns() && in == inText {
-		all = append(all, "SE(R@1) is the standard error over the queries.")
+	if t.hasSingleRuns() && output == inText { // Some row has only one scored run.
+		sentences = append(sentences, "SE(R@1) is the standard error over the queries.")
 	}
 	switch t.images() {
 	case onTraining:
-		all = append(all, "These images were trained on.")
+		sentences = append(sentences, "These images were trained on.")
 	case onValidation:
-		all = append(all, "No run has test scores, and these images chose the models, so the scores are optimistic.")
+		sentences = append(sentences, "No run has test scores, and these images chose the models, so the scores are optimistic.")
 	}
-	return append(all, t.differenceCaption(in)...)
+	return append(sentences, t.differenceCaption(output)...)
 }
 
 // differenceCaption returns the sentences that explain the columns of differences, or nil if the table shows none.
-func (t *Table) differenceCaption(in form) (all []string) {
+func (t *Table) differenceCaption(output form) (sentences []string) {
 	if !t.anyRow(func(r *tableRow) bool { return r.shownComparison() != nil }) {
 		return nil
 	}
@@ -52,6 +54,8 @@ func (t *Table) differenceCaption(in form) (all []string) {
 	if firstOf(t.sources) != t.sources[0] {
 		first += " that has not failed"
 	}
+	// A row of the paper with mixup is compared with its baseline, and that difference is its gain. Any row that is neither such a row
+	// nor a baseline (ofPaper) is compared with the first.
 	base := first
 	if t.hasGains() {
 		base = "the baseline with the same loss and without mixup"
@@ -63,22 +67,26 @@ func (t *Table) differenceCaption(in form) (all []string) {
 	if t.anyRow((*tableRow).isUnpaired) {
 		standardError = "paired where the runs allow it"
 	}
-	all = append(all, fmt.Sprintf("Δ is the difference from %s. Its standard error (SE) is %s.", base, standardError))
-	if in == inText && t.anyRow(hasLastGain) {
-		all = append(all, "The column “last ΔR@1” is of the last step, which the test images did not select.")
+	sentences = append(sentences, fmt.Sprintf("Δ is the difference from %s. Its standard error (SE) is %s.", base, standardError))
+	// That column exists if the test images have selected the checkpoints of a row with a gain.
+	if output == inText && t.anyRow(hasLastGain) {
+		sentences = append(sentences, "The column “last ΔR@1” is of the last step, which the test images did not select.")
 	}
-	return all
+	return sentences
 }
 
+// isUnpaired reports whether the table shows a difference for the row that is not taken query by query.
 func (r *tableRow) isUnpaired() bool {
 	c := r.shownComparison()
 	return c != nil && !c.Paired
 }
 
+// hasDeviations reports whether some row has scores of several runs, and so standard deviations.
 func (t *Table) hasDeviations() bool {
 	return t.anyRow(func(r *tableRow) bool { return r.scores().Runs > 1 })
 }
 
+// anyRun reports whether a condition holds for some run of any row.
 func (t *Table) anyRun(is func(*Run) bool) bool {
 	return slices.ContainsFunc(t.sources, func(row *Row) bool { return slices.ContainsFunc(row.Runs, is) })
 }
@@ -101,10 +109,12 @@ type Note struct {
 // notes returns all notes of the table. Those that hold for all rows come first.
 func (t *Table) notes() (all []Note) {
 	common := t.commonWarnings()
+	// saveWarnings are about the files that Save has not written.
 	for _, clause := range slices.Concat(t.saveWarnings, common) {
 		all = append(all, Note{Text: "Warning: " + clause, Warning: clause})
 	}
-	// A mismatch is a warning that a row differs from another in more than the user has varied. These clauses sum up all mismatches.
+	// A mismatch is a warning that a row differs from another in more than the user has varied. Confounds sums up all mismatches for
+	// the terminal. Other outputs have them in the notes of each row.
 	for _, clause := range Confounds(t.sources) {
 		all = append(all, Note{Warning: clause})
 	}
@@ -122,7 +132,7 @@ func (t *Table) rowNotes(i int, common []string) (all []Note) {
 			continue
 		}
 		note := Note{Text: row.Name + ": " + clause}
-		if !slices.Contains(row.mismatches, clause) {
+		if !slices.Contains(row.mismatches, clause) { // A terminal gets the mismatches from Confounds instead.
 			note.Warning = "in " + row.Name + ", " + clause
 		}
 		all = append(all, note)
@@ -185,11 +195,11 @@ func (t *Table) commonWarnings() []string {
 	})
 }
 
-// scoreWarnings are clauses about a row whose runs are not finished, or lack scores on the images of the table. images names
-// those, as Table.images does.
+// scoreWarnings returns clauses about those runs of a row that have a result, but have not ended their training, or lack scores on the
+// images of the table. images names those, as Table.images does.
 func scoreWarnings(row *Row, images string) (all []string) {
 	for _, r := range row.Runs {
-		if r.State != Finished {
+		if r.State != Finished { // Finished only means that the run has a result.
 			continue
 		}
 		if !r.Result.Ended() {

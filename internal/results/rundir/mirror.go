@@ -20,25 +20,28 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// Mirror is an output folder in an object store, or a folder of several such, together with a local folder in which a process
-// has copies of some of its files. A nil *Mirror stands for a local output folder, and has nothing to copy.
-// The methods take local paths: out is a run's folder, which is local or lies below it. bucket.Name turns such a path into the name of
-// an object in the store.
+// Mirror is an output folder in an object store, or a folder of several such, together with a local folder in which a process has
+// copies of some of its files. A nil *Mirror stands for an output folder on a disk, and has nothing to copy. All methods of this file
+// except Scratch accept it.
+//
+// The methods take paths on the disk. Their parameter out is a run's folder, which is m.local or lies below it. bucket.Name turns such
+// a path into the name of an object in the store.
 type Mirror struct {
-	*bucket.Folder
-	local string
-	temp  *scratch.Folder // the temporary folder that contains local; nil unless OpenMirror has made it
+	*bucket.Folder                 // the folder in the store, which has the methods List, Get, Put, Delete and Of
+	local          string          // the folder with the copies
+	temp           *scratch.Folder // the temporary folder that contains local; nil unless OpenMirror has made it
 }
 
 var (
-	// workersFiles are the files that only workers write, so Push skips them.
+	// workersFiles are the files that only workers write: the step log, the files of evaluations, and the result. Push skips them, so
+	// that an old copy never replaces what a worker has stored since.
 	workersFiles = []string{logName, neighboursName, analysisName, EvaluatedQueries, TestedQueries, InitialQueries, resultName}
 	// runFiles are all files that describe how a run went.
 	runFiles = append([]string{recipeName, splitName}, workersFiles...)
 )
 
-// OpenMirror returns a mirror if *out is in an object store, and then sets *out to the mirror's local folder. Otherwise it
-// returns nil.
+// OpenMirror returns a mirror if *out is in an object store. It then sets *out to the mirror's local folder, and pulls the files into
+// it. Otherwise it returns nil. The caller must close the mirror.
 func OpenMirror(ctx context.Context, out *string) (*Mirror, error) {
 	if !bucket.Is(*out) {
 		return nil, nil
@@ -59,10 +62,11 @@ func OpenMirror(ctx context.Context, out *string) (*Mirror, error) {
 	return m, nil
 }
 
-// Scratch returns a temporary folder for the workers of this machine.
+// Scratch returns a temporary folder for the workers of this machine. It is that of OpenMirror, so Close deletes it.
 func (m *Mirror) Scratch() string { return filepath.Dir(m.local) }
 
-// Close uploads what is left to the store. If that succeeds, it deletes the local folder.
+// Close pushes the local files, even if ctx has ended. If that succeeds, it deletes the local folder, and otherwise leaves it for the
+// user. The mirror must come from OpenMirror.
 func (m *Mirror) Close(ctx context.Context) error {
 	if m == nil {
 		return nil
@@ -79,7 +83,7 @@ func (m *Mirror) Pull(ctx context.Context) error {
 	if m == nil {
 		return nil
 	}
-	files, err := m.List(ctx, "")
+	files, err := m.List(ctx, "") // The empty prefix lists all objects.
 	if err == nil {
 		err = m.pullSegments(ctx, files)
 	}
@@ -106,6 +110,7 @@ func (m *Mirror) Push(ctx context.Context) error {
 	if m == nil {
 		return nil
 	}
+	// The coordinators' state and address stay on this machine, and the segments of the step log are the workers'.
 	skippedNames := append([]string{coordinatorName, clusterName, segmentsName}, workersFiles...)
 	return filepath.WalkDir(m.local, func(file string, d fs.DirEntry, err error) error {
 		switch {
@@ -130,8 +135,8 @@ func (m *Mirror) After(ctx context.Context, out string, step int64) (address str
 	return checkpoint.Newest(ctx, m.Folder, bucket.Name(Checkpoints(out), m.local), step)
 }
 
-// ResumeFrom returns the newest checkpoint that can be used, or "" if there is none, and the newer ones that it has skipped.
-// Resuming from an older checkpoint leads to the same result.
+// ResumeFrom returns the address of the newest checkpoint that can be used, or "" if the run has no checkpoint. skipped has the newer
+// ones, which are damaged. Resuming from an older checkpoint leads to the same result. It is an error if all are unusable.
 func (m *Mirror) ResumeFrom(ctx context.Context, out string) (address string, skipped []checkpoint.Skipped, err error) {
 	// With a mirror, the local folder has no checkpoints. The newest in the store counts instead, and is not verified here.
 	address, skipped, err = checkpoint.Find(Checkpoints(out))
@@ -141,7 +146,7 @@ func (m *Mirror) ResumeFrom(ctx context.Context, out string) (address string, sk
 	switch {
 	case err == nil, errors.Is(err, checkpoint.ErrNone):
 		return address, skipped, nil
-	case errors.Is(err, checkpoint.ErrNewer):
+	case errors.Is(err, checkpoint.ErrNewer): // A newer release has continued the run.
 		return "", nil, fmt.Errorf("%w to continue this run; this version can restart it in another folder, with --out", err)
 	}
 	return "", nil, fmt.Errorf("%w; start from the beginning in another folder, with --out", err)
@@ -159,9 +164,10 @@ func (m *Mirror) RemoveOutdatedResult(ctx context.Context, out string, newestChe
 	if err != nil { // Callers meet the same error when they read the result.
 		return nil
 	}
-	reached := newestCheckpoint
-	_ = eachRecord(out, func(rec *scoring.StepRecord) { reached = max(reached, int64(rec.Step)) }) // Without the log, the checkpoint decides.
-	if reached <= int64(result.Steps) {
+	lastStep := newestCheckpoint
+	// eachRecord goes through the step log. If that cannot be read, the checkpoint decides.
+	_ = eachRecord(out, func(rec *scoring.StepRecord) { lastStep = max(lastStep, int64(rec.Step)) })
+	if lastStep <= int64(result.Steps) {
 		return nil
 	}
 	return m.RemoveResult(ctx, out)
@@ -179,7 +185,7 @@ func (m *Mirror) remove(ctx context.Context, file string) error {
 	return m.Delete(ctx, bucket.Name(file, m.local))
 }
 
-// Claims returns the claim.Folder of an output folder.
+// Claims returns the place of an output folder's claims, which are the leases that keep two runs out of it.
 func (m *Mirror) Claims(out string) *claim.Folder {
 	if m == nil {
 		return claim.OnDisk(out)
@@ -187,7 +193,7 @@ func (m *Mirror) Claims(out string) *claim.Folder {
 	return claim.InStore(m.Folder, bucket.Name(out, m.local))
 }
 
-// Address returns where other processes find a file or folder of the output.
+// Address returns where other processes find a local file or folder of the output: at its URL in the store, or at the same path.
 func (m *Mirror) Address(file string) string {
 	if m == nil {
 		return file
@@ -207,7 +213,7 @@ func Fetch(ctx context.Context, address string) (local string, err error) {
 	if store == nil {
 		return address, nil
 	}
-	m := &Mirror{Folder: store, local: store.Copies()}
+	m := &Mirror{Folder: store, local: store.Copies()} // Copies is the store's folder in this machine's cache.
 	// The local folder is kept between calls. Old copies are deleted first, because their files may be gone from the store.
 	for _, name := range append([]string{NotesName}, runFiles...) {
 		if err := os.RemoveAll(filepath.Join(m.local, name)); err != nil {
@@ -217,12 +223,12 @@ func Fetch(ctx context.Context, address string) (local string, err error) {
 	return m.local, m.Pull(ctx)
 }
 
-// fetchTries is how often Copy starts over. An active run deletes old checkpoints, so a listed file can be gone before it is copied.
+// copyTries is how often Copy tries at most. An active run deletes old checkpoints, so a listed file can be gone before it is copied.
 const fetchTries = 5
 
-// Copy copies all that is in a folder of an object store, except claims, as it was when it was listed. If a listed file is gone, it
-// deletes the folder to and starts over.
-func Copy(ctx context.Context, from *bucket.Folder, to string) error {
+// Copy downloads all that is in a folder of an object store, except claims, to a local folder. If a listed file is gone by then, it
+// deletes the whole destination and starts over, so the copy always matches one listing.
+func Copy(ctx context.Context, from *bucket.Folder, destination string) error {
 	var err error
 	for range fetchTries {
 		var names []string
@@ -230,18 +236,18 @@ func Copy(ctx context.Context, from *bucket.Folder, to string) error {
 			return err
 		}
 		names = slices.DeleteFunc(names, func(name string) bool { return path.Base(path.Dir(name)) == claim.Dir })
-		g, ctx := errgroup.WithContext(ctx)
-		g.SetLimit(4)
+		downloads, ctx := errgroup.WithContext(ctx)
+		downloads.SetLimit(4)
 		for _, name := range names {
-			if !filepath.IsLocal(filepath.FromSlash(name)) {
-				return errors.Join(fmt.Errorf("%s cannot be a file below a folder; delete or rename it", from.Address(name)), g.Wait())
+			if !filepath.IsLocal(filepath.FromSlash(name)) { // A name with .. could leave the destination.
+				return errors.Join(fmt.Errorf("%s cannot be a file below a folder; delete or rename it", from.Address(name)), downloads.Wait())
 			}
-			g.Go(func() error { return from.Get(ctx, name, filepath.Join(to, filepath.FromSlash(name))) })
+			downloads.Go(func() error { return from.Get(ctx, name, filepath.Join(destination, filepath.FromSlash(name))) })
 		}
-		if err = g.Wait(); !errors.Is(err, fs.ErrNotExist) {
+		if err = downloads.Wait(); !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		if err := os.RemoveAll(to); err != nil {
+		if err := os.RemoveAll(destination); err != nil {
 			return err
 		}
 	}

@@ -14,17 +14,18 @@ import (
 )
 
 const (
-	folderPrefix = "metrix-tmp-"
+	folderPrefix = "metrix-tmp-" // folderPrefix begins the name of every Folder.
 	// markName is the name of a Folder's mark: a file with the host's name and boot ID. The Folder's process keeps it locked.
 	markName = ".in-use"
 )
 
-// Folder is a private temporary folder. If its process is killed, a later process on the same host removes it.
+// Folder is a private temporary folder. If its process is killed, a later process on the same host removes it. That process knows a
+// dead one by the Folder's mark: the system releases the lock of that file when its process ends.
 type Folder struct {
 	Path string
 
 	mark     *os.File // mark is nil on a file system without locks, where nothing proves the end of a process.
-	inTMPDIR bool
+	inTMPDIR bool     // inTMPDIR says that the parent is the user's private folder in TMPDIR, which goes with its last Folder.
 }
 
 // NewFolder makes a Folder in a parent, or in TMPDIR if that is "". It first removes the Folders of dead processes there. Remove or
@@ -37,6 +38,7 @@ func NewFolder(parent string) (*Folder, error) {
 		tidy(parent)
 	}
 	name := folderPrefix + strings.ToLower(rand.Text()[:12])
+	// If the disk is full, WithRoom empties the cache there and tries again.
 	err := WithRoom(cmp.Or(parent, os.TempDir()), func() (err error) {
 		if f.inTMPDIR {
 			f.Path, err = makePrivate(name) // This makes it inside the user's own folder in TMPDIR.
@@ -55,7 +57,8 @@ func NewFolder(parent string) (*Folder, error) {
 	return f, nil
 }
 
-// newMark creates and locks a mark, or returns nil. The mark gets its text only once it is locked, and an empty mark is ignored.
+// newMark creates and locks a mark, or returns nil. The mark gets its text only once it is locked, and other processes ignore an empty
+// mark. So none takes the Folder for abandoned in between.
 func newMark(path string) *os.File {
 	mark, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -80,7 +83,8 @@ func bootID() string {
 	return strings.TrimSpace(string(id))
 }
 
-// Keep leaves the folder for the user, because it has the only copy of something.
+// Keep leaves the folder for the user, because it has the only copy of something. It removes the mark, so no later process deletes the
+// folder.
 func (f *Folder) Keep() {
 	if f.mark != nil {
 		_ = f.mark.Truncate(0) // Either this or the removal below is enough.
@@ -92,7 +96,7 @@ func (f *Folder) Keep() {
 // Remove deletes the folder with all that it has.
 func (f *Folder) Remove() error {
 	if f.mark != nil {
-		_ = f.mark.Close() // NFS would keep an open file
+		_ = f.mark.Close() // NFS cannot delete a folder with an open file.
 	}
 	err := os.RemoveAll(f.Path)
 	if f.inTMPDIR {
@@ -111,6 +115,8 @@ func Tidy() {
 	}
 }
 
+// tidyTMPDIR removes the Folders of dead processes from the user's private folders in TMPDIR, and then a private folder that this has
+// emptied.
 func tidyTMPDIR() {
 	for _, dir := range privateFolders() {
 		if tidy(dir) {
@@ -130,7 +136,8 @@ func tidy(parent string) (found bool) {
 	return found
 }
 
-// removeMarkLast deletes a Folder so that a later start finishes the work if this one is killed.
+// removeMarkLast deletes a Folder. The mark goes last, so a later process still recognises the Folder, and finishes the work, if this
+// one is killed.
 func removeMarkLast(dir string) {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
@@ -143,6 +150,7 @@ func removeMarkLast(dir string) {
 	}
 }
 
+// foldersIn returns the paths of the Folders directly in a parent, whether their processes live or not.
 func foldersIn(parent string) (dirs []string) {
 	entries, _ := os.ReadDir(parent) // A folder that cannot be read counts as empty.
 	for _, e := range entries {
@@ -153,7 +161,8 @@ func foldersIn(parent string) (dirs []string) {
 	return dirs
 }
 
-// abandoned reports whether the process of a Folder is certainly dead, and no other process works in a Folder inside it.
+// abandoned reports whether a Folder may be removed: it is this user's, its process is certainly dead, and no other process works in a
+// Folder directly inside it.
 func abandoned(dir string) bool {
 	mark := filepath.Join(dir, markName)
 	processIsDead := markedHere(mark) && owner.Mine(dir) && unlocked(mark)
@@ -169,8 +178,8 @@ func abandoned(dir string) bool {
 	return true
 }
 
-// markedHere reports whether this host has written a mark, and so would see its lock. Two hosts can have the same name, so a mark
-// with another boot ID counts only on a disk that no other host has mounted.
+// markedByThisHost reports whether this host has written the mark at a path, and so would see its lock. Another boot ID means an
+// earlier boot of this host, or another host of the same name. So such a mark counts only on a disk that no other host has mounted.
 func markedHere(mark string) bool {
 	text, _ := os.ReadFile(mark) // a missing mark is an empty one
 	// A whole mark is "HOST\nBOOT ID\n", which splits into two lines and an empty rest.
