@@ -14,20 +14,24 @@ import (
 // and paths get the name of their dataset as a prefix, and the numbers of cameras, groups and super classes continue from one
 // dataset to the next. Each dataset is an episode, so a query is compared only with the gallery of its own dataset.
 // In this file, a part is always the role of a row, such as train or query, and never a file of a pack.
+//
+// A group is a set of related images, such as the frames of a video. A row's line is its position in the table that lists it, from 1.
+// An imageRef names an image by its split and its index there, and a pass is a list of these.
 
 // Dataset returns the name of the dataset that image i came from, in a pack of several datasets (Reading.Pack).
-// It returns "" for other sets.
+// It returns "" for other sets, and for an image without a class.
 func (s *Split) Dataset(i int) string {
 	if p := s.pack(); p == nil || !p.combined || s.Images[i].Class == noClass {
 		return ""
 	}
+	// addRows has named each class "dataset/label".
 	name, _, _ := strings.Cut(s.Classes[s.Images[i].Class], "/")
 	return name
 }
 
 // combination collects the rows of several sets.
 type combination struct {
-	set *Set
+	set *Set // the combined set, which has no splits until buildSplits
 	// byPart has the rows of each part, such as "train" or "query". The rows of Rest are under partUnlabelled and partRest.
 	byPart map[string][]rows.Row
 	// originals has the original image of each row in byPart, under the same key and index.
@@ -50,19 +54,22 @@ func (n *rowNumbers) raiseTo(row rows.Row) {
 	n.line = max(n.line, row.Line)
 }
 
-// The keys under which a combination keeps the rows of neither split.
+// The keys under which a combination keeps the rows of Rest: the unlabelled images that a run may train on, and all others.
 const (
 	partUnlabelled = "unlabelled"
 	partRest       = "rest"
 )
 
-// combine merges sets that Set.withAllRows has returned into one. The result reads their files, so they must stay open. names has the
-// name of each set, and note receives remarks for the user. The result is Halved, that is without given splits, only if all sets are.
+// combine merges sets into one. They must come from Set.withAllRows, which loads all their columns and gives each a Rest. The result
+// reads their files, so they must stay open. names has the name of each set, and note receives remarks for the user. The result is
+// Halved, that is without given splits, only if all sets are.
 func combine(names []string, sets []*Set, note func(format string, args ...any)) (*Set, error) {
 	c := &combination{byPart: map[string][]rows.Row{}, originals: map[string]pass{}}
 	c.set = &Set{Name: strings.Join(names, "+"), Layout: LayoutTable, Halved: true, datasets: names}
+	// A first loop finds what holds for the whole combination, because addRows depends on it.
 	for _, s := range sets {
 		c.set.Halved = c.set.Halved && s.Halved
+		// drawRefusal is the error for a run that would draw a test split, from a set that may have one under an unknown name.
 		c.set.drawRefusal = cmp.Or(c.set.drawRefusal, s.drawRefusal)
 		c.hasGallery = c.hasGallery || s.Test.QueryImages > 0
 		c.hasSupers = c.hasSupers || slices.ContainsFunc(s.Train.Images, func(im Image) bool { return im.Super > 0 })
@@ -81,6 +88,7 @@ func combine(names []string, sets []*Set, note func(format string, args ...any))
 		case c.hasGallery && s.Test.QueryImages == 0 && s.testsKnownClasses():
 			return nil, fmt.Errorf("the test images of %s are searched among its training images, and another dataset has a gallery of its own; give %[1]s a query and a gallery split too", names[k])
 		}
+		// The published results of a benchmark use the pixels as they are stored, without the EXIF rotation.
 		if s.IsBenchmark() {
 			note("the images of %s are turned as their EXIF data say, unlike in published results; data.exif_rotation=off keeps all images as they are stored", names[k])
 		}
@@ -101,13 +109,15 @@ func (c *combination) buildSplits() {
 	c.set.Test.QueryImages = len(c.byPart[rows.PartQuery])
 	c.set.Rest = c.split(origin, partUnlabelled, partRest)
 	c.set.Rest.unlabelledForTraining = len(c.byPart[partUnlabelled])
-	for _, it := range slices.Concat(c.byPart[partUnlabelled], c.byPart[partRest]) {
-		c.set.Rest.parts = append(c.set.Rest.parts, it.Part)
+	// Rest records the part that each row had in its own dataset, since its position does not tell that.
+	for _, row := range slices.Concat(c.byPart[partUnlabelled], c.byPart[partRest]) {
+		c.set.Rest.parts = append(c.set.Rest.parts, row.Part)
 	}
 }
 
 // testsKnownClasses reports whether a class of Test is also one of Train.
 func (s *Set) testsKnownClasses() bool {
+	// Names are compared in their canonical form, which ignores the encoding of accents, extra blanks and invisible characters.
 	trained := map[string]bool{}
 	for _, name := range s.Train.Classes {
 		trained[rows.Canonical(name)] = true
@@ -117,7 +127,7 @@ func (s *Set) testsKnownClasses() bool {
 
 // addRows adds the rows of the set s, which is dataset k and has the given name.
 func (c *combination) addRows(k int, name string, s *Set) {
-	offset := c.highest
+	offset := c.highest // This copy keeps the numbers of the earlier datasets, while c.highest rises with each row.
 	folders := s.pathFolders()
 	// The rows of a dataset keep the order of their lines. Rows without a line are numbered after the last line.
 	lastLine := 0
@@ -126,7 +136,7 @@ func (c *combination) addRows(k int, name string, s *Set) {
 	}
 	for i, original := range s.rows() {
 		im := original.image()
-		// For episodes and super classes, 0 is a number like any other, so a dataset's begin 1 above the highest so far.
+		// For episodes and super classes, 0 is a number like any other, so a dataset's numbers begin 1 above the highest so far.
 		row := rows.Row{
 			Path:    path.Join(name, folders[original.split], im.Path),
 			Box:     im.Box,
@@ -142,6 +152,7 @@ func (c *combination) addRows(k int, name string, s *Set) {
 		}
 		parts := c.partsOf(s, original, row.Part)
 		if original.label() != "" {
+			// A row has two parts only as a query and a gallery image, so its first part tells whether it validates.
 			isValidation, isTest := parts[0] == rows.PartVal, original.split == s.Test
 			row.Class = rows.Class{Name: name + "/" + original.label(), Number: classSortKey(k, isValidation, isTest, im.Class)}
 		}
@@ -159,6 +170,7 @@ func offsetUnlessZero(number, offset int) int { return min(number, 1) * (offset 
 // pathFolders returns, for each split, the folder that goes between the dataset's name and the paths of its images.
 func (s *Set) pathFolders() map[*Split]string {
 	// An older pack records no folders, and its splits can have the same paths. These folders keep them apart.
+	// The three entries are for Train, Test and Rest, in the order of s.folders and s.splits.
 	fallbacks := [3]string{rows.PartTrain, rows.PartTest, ""}
 	folders := map[*Split]string{}
 	for i, folder := range s.folders() {
@@ -167,7 +179,8 @@ func (s *Set) pathFolders() map[*Split]string {
 	return folders
 }
 
-// addNotes adds the warnings and the corrections (see Set.Corrections) of the set s, which has the given name.
+// addNotes adds the warnings and the corrections of the set s, which has the given name. A correction names something that is read
+// differently than in the first release (see Set.Corrections).
 func (c *combination) addNotes(name string, s *Set) {
 	for _, text := range s.warnings {
 		c.set.warnings = append(c.set.warnings, name+": "+text)
@@ -211,7 +224,7 @@ func (c *combination) partsOf(s *Set, row imageRef, part string) []string {
 	return []string{part}
 }
 
-// split builds a split from the rows of the given parts, and adds their original images to origin.
+// buildSplit builds a split from the rows of the given parts, and adds their original images to origin.
 func (c *combination) split(origin *union, parts ...string) *Split {
 	var items []rows.Row
 	first := len(origin.rows)
@@ -219,14 +232,14 @@ func (c *combination) split(origin *union, parts ...string) *Split {
 		items = append(items, c.byPart[part]...)
 		origin.rows = append(origin.rows, c.originals[part]...)
 	}
-	s := newSplit("", items)
+	s := newSplit("", items) // The split has no root folder, since it reads its images through origin.
 	s.origin = origin
 	s.originIndices = span(len(origin.rows))[first:] // These are the indices of the rows that were just added to origin.
 	return s
 }
 
-// twinParts returns the part of each test image of a combined set, or nil for other sets. A twin is an image that is listed both
-// as a query and in the gallery (see partsOf); its part is "test".
+// twinParts returns the part of each test image of a combined set, or nil for other sets. An image that partsOf has listed both
+// as a query and in the gallery is a twin, and both its entries get back the part "test".
 func (s *Set) twinParts() []string {
 	if s.datasets == nil {
 		return nil
@@ -235,8 +248,8 @@ func (s *Set) twinParts() []string {
 	lastIndex := map[Image]int{}
 	for i, im := range s.Test.Images {
 		parts[i] = s.Part(s.Test, i)
-		if twin, isRepeated := lastIndex[im]; isRepeated {
-			parts[twin] = rows.PartTest
+		if earlier, isRepeated := lastIndex[im]; isRepeated {
+			parts[earlier] = rows.PartTest
 			parts[i] = rows.PartTest
 		}
 		lastIndex[im] = i

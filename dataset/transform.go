@@ -13,8 +13,8 @@ import (
 )
 
 // Transform turns a decoded image into the network's input: 3 x Size x Width float32, channel by
-// channel (R, G, B), row by row, each (v/255 - Mean) / Std. It is read only while in use and safe
-// for concurrent use.
+// channel (R, G, B), row by row, each (v/255 - Mean) / Std. A plane is one such channel. The methods
+// do not change a Transform, and are safe for concurrent use.
 //
 // Sizes, crops and fall-backs follow torchvision's RandomResizedCrop, Resize and CenterCrop, with
 // the antialiased bilinear (tent) filter of Pillow, so that published recipes mean the same here;
@@ -22,8 +22,8 @@ import (
 type Transform struct {
 	Size  int // height of the result, pixels
 	Width int // width of the result; 0 means Size
-	// Resize is the height that Eval resizes an image to cover before the centre crop. The width to cover is in the proportion of the
-	// result. 0 means Size.
+	// Before the centre crop, Eval resizes an image until it just covers a rectangle in the proportions of the result. Resize is the
+	// height of that rectangle; 0 means Size.
 	Resize int
 	Scale  [2]float64 // Train: range of the crop's share of the area, in (0, 1]
 	Ratio  [2]float64 // Train: range of the crop's width/height, drawn uniformly in its logarithm
@@ -68,7 +68,7 @@ func (t *Transform) Resized() image.Point {
 	return image.Pt(width, height)
 }
 
-// area is the number of pixels of the result.
+// pixelCount is the number of pixels of the result.
 func (t *Transform) area() int { return t.Bounds().X * t.Size }
 
 // Train writes a randomly cropped, flipped and coloured version of img to dst, which has
@@ -80,20 +80,21 @@ func (t *Transform) Train(dst []float32, img *image.RGBA, r *random.Rand) {
 // Eval writes the centre crop of img to dst, which has 3*Size*Width floats.
 func (t *Transform) Eval(dst []float32, img *image.RGBA) { t.eval(dst, raster.Of(img)) }
 
-// train is Train for pixels from any source. The order in which it draws from r is part of the result. A tint is the random
+// train is Train for pixels from any source. Reordering its draws from r would change every run. A tint is the random
 // scaling of brightness, contrast and saturation; PlainTint changes nothing.
 func (t *Transform) train(dst []float32, src raster.Pixels, r *random.Rand) {
-	v := t.trainingView(src.W, src.H, r)
+	v := t.trainingView(src.W, src.H, r) // This draws the crop: with randomCrop, unless FixedCrop is set.
 	v.flip = r.Float64() < t.Flip
 	tint := augment.DrawTint(r, t.Color)
-	levels := t.levels(tint)
+	table := t.levels(tint)
 	if t.Operations > 0 {
-		// RandAugment works on values of 0..255, and applies the levels afterwards.
+		// RandAugment works on values of 0..255, so the resize leaves them as they are. RandAugment applies the table at its end.
 		t.resize(dst, src, v, &asBytes)
-		augment.RandAugment(dst, t.Bounds(), r, t.Operations, t.Magnitude, levels)
+		augment.RandAugment(dst, t.Bounds(), r, t.Operations, t.Magnitude, table)
 	} else {
-		t.resize(dst, src, v, &levels)
+		t.resize(dst, src, v, &table)
 	}
+	// The table has applied only the tint's brightness. Recolour changes the contrast and the saturation, and then normalises.
 	if tint != augment.PlainTint {
 		tint.Recolour(dst[:3*t.area()], t.Mean, t.Std)
 	}
@@ -102,9 +103,10 @@ func (t *Transform) train(dst []float32, src raster.Pixels, r *random.Rand) {
 	}
 }
 
+// eval is Eval for pixels from any source.
 func (t *Transform) eval(dst []float32, src raster.Pixels) {
-	levels := t.levels(augment.PlainTint)
-	t.resize(dst, src, t.centreView(src.W, src.H), &levels)
+	table := t.levels(augment.PlainTint)
+	t.resize(dst, src, t.centreView(src.W, src.H), &table)
 }
 
 // centreView is the part of a w x h image that Eval sees.
@@ -130,13 +132,13 @@ type view struct {
 // levels is a lookup table from the 256 values of each channel to the floats that are written to its plane.
 type levels [3][256]float32
 
-// levels returns the lookup table that normalises samples for the network. For any tint but PlainTint, the table applies only
+// levelsFor returns the lookup table that normalises samples for the network. For any tint but PlainTint, the table applies only
 // the tint's brightness, and Recolour normalises later.
 func (t *Transform) levels(tint augment.Tint) (l levels) {
 	for c := range l {
 		mean, scale := t.Mean[c], 1/t.Std[c]
 		for v := range l[c] {
-			level := pixel.Level(v)
+			level := pixel.Level(v) // v on a scale of 0..1
 			if tint == augment.PlainTint {
 				level = pixel.Normal(level, mean, scale)
 			} else {
@@ -148,12 +150,12 @@ func (t *Transform) levels(tint augment.Tint) (l levels) {
 	return l
 }
 
-// resize writes a view of src to the planes of dst, which are its three channels. l converts the resized values to floats.
-func (t *Transform) resize(dst []float32, src raster.Pixels, v view, l *levels) {
-	stride, plane := t.Bounds().X, t.area()
+// resize writes a view of src to the three planes of dst. table converts the resized values to floats.
+func (t *Transform) resize(dst []float32, src raster.Pixels, v view, table *levels) {
+	stride, planeSize := t.Bounds().X, t.area()
 	// With FixedCrop, the window may cover only some of the result, or none. The remainder is black padding.
 	if t.isPadded(v) {
-		l.blacken(dst, plane)
+		table.blacken(dst, planeSize)
 	}
 	if v.window.Empty() {
 		return
@@ -162,17 +164,17 @@ func (t *Transform) resize(dst []float32, src raster.Pixels, v view, l *levels) 
 	if v.flip {
 		left = stride - left - width
 	}
-	rows := t.rows(src, v)
-	defer rows.Release()
+	resampler := t.rows(src, v)
+	defer resampler.Release()
 	for y := range v.window.Dy() {
 		at := (v.place.Y+y)*stride + left
-		l.lookUp(dst[at:][:width], dst[plane+at:], dst[2*plane+at:], rows.At(y), v.flip)
+		table.lookUp(dst[at:][:width], dst[planeSize+at:], dst[2*planeSize+at:], resampler.At(y), v.flip)
 	}
 }
 
 // lookUp writes the levels of a resized row to one row of each plane. line has 4 bytes for each pixel, of which the last is unused.
 func (l *levels) lookUp(r, g, b []float32, line []byte, flip bool) {
-	g, b = g[:len(r)], b[:len(r)]
+	g, b = g[:len(r)], b[:len(r)] // Equal lengths spare the loop its bounds checks on the planes.
 	at, step := 0, 4
 	if flip {
 		at, step = len(line)-4, -4
@@ -184,49 +186,51 @@ func (l *levels) lookUp(r, g, b []float32, line []byte, flip bool) {
 	}
 }
 
-// rows begins to resize a view. The result must be released.
+// startResampler takes a resampler from the pool, and prepares it for a view. Its method At then computes the rows of the window, from
+// the top down, each valid until the next call. The caller must release it.
 func (t *Transform) rows(src raster.Pixels, v view) *raster.Resampler {
 	rs := raster.Resamplers.Get().(*raster.Resampler)
+	// For FilterBilinear and "", the map gives nil, which selects the default bilinear filter.
 	rs.Start(raster.Filters[t.Filter], src, v.area, v.full, v.window)
 	return rs
 }
 
-// crop draws the part of a w x h image to keep. It tries ten times to draw a share of the area and an aspect ratio that fit the
-// image, and then falls back to the largest centred crop of an allowed ratio.
+// randomCrop draws the part of a w x h image to keep. It tries ten times to draw a share of the area and an aspect ratio that fit
+// the image, and then falls back to the largest centred crop of an allowed ratio.
 func (t *Transform) crop(w, h int, r *random.Rand) image.Rectangle {
 	area := float64(w) * float64(h)
-	lo, hi := math.Log(t.Ratio[0]), math.Log(t.Ratio[1])
+	logMinRatio, logMaxRatio := math.Log(t.Ratio[0]), math.Log(t.Ratio[1])
 	for range 10 {
-		target := area * r.Range(t.Scale[0], t.Scale[1])
-		ratio := math.Exp(r.Range(lo, hi))
-		cw := int(math.RoundToEven(math.Sqrt(target * ratio)))
-		ch := int(math.RoundToEven(math.Sqrt(target / ratio)))
-		if cw > 0 && ch > 0 && cw <= w && ch <= h {
-			y := r.IntN(h - ch + 1)
-			x := r.IntN(w - cw + 1)
-			return image.Rect(x, y, x+cw, y+ch)
+		cropArea := area * r.Range(t.Scale[0], t.Scale[1])
+		ratio := math.Exp(r.Range(logMinRatio, logMaxRatio))
+		cropWidth := int(math.RoundToEven(math.Sqrt(cropArea * ratio)))
+		cropHeight := int(math.RoundToEven(math.Sqrt(cropArea / ratio)))
+		if cropWidth > 0 && cropHeight > 0 && cropWidth <= w && cropHeight <= h {
+			y := r.IntN(h - cropHeight + 1)
+			x := r.IntN(w - cropWidth + 1)
+			return image.Rect(x, y, x+cropWidth, y+cropHeight)
 		}
 	}
-	cw, ch := w, h
+	cropWidth, cropHeight := w, h
 	switch ratio := float64(w) / float64(h); {
 	case ratio < t.Ratio[0]:
-		ch = max(1, int(math.RoundToEven(float64(w)/t.Ratio[0])))
+		cropHeight = max(1, int(math.RoundToEven(float64(w)/t.Ratio[0])))
 	case ratio > t.Ratio[1]:
-		cw = max(1, int(math.RoundToEven(float64(h)*t.Ratio[1])))
+		cropWidth = max(1, int(math.RoundToEven(float64(h)*t.Ratio[1])))
 	}
-	x, y := (w-cw)/2, (h-ch)/2
-	return image.Rect(x, y, x+cw, y+ch)
+	x, y := (w-cropWidth)/2, (h-cropHeight)/2
+	return image.Rect(x, y, x+cropWidth, y+cropHeight)
 }
 
 // maxAspect is the largest ratio of the long to the short side that Eval keeps of an image, for a square result.
 const maxAspect = 8
 
 // trimLongSide cuts the ends, which the centre crop never shows, off an extremely long image: a
-// 1 x 1000000 image resized by its short side would otherwise need gigabytes.
-func trimLongSide(r image.Rectangle, result image.Point) image.Rectangle {
-	// A result that is itself long keeps that many times more in its direction.
-	maxWidth := maxAspect * r.Dy() * max(1, result.X/result.Y)
-	maxHeight := maxAspect * r.Dx() * max(1, result.Y/result.X)
+// 1 x 1000000 image resized by its short side would otherwise need gigabytes. resultSize is the size of the network's input.
+func trimLongSide(r image.Rectangle, resultSize image.Point) image.Rectangle {
+	// If the result is n times as wide as high, n times as much of the width is kept, and likewise for the height.
+	maxWidth := maxAspect * r.Dy() * max(1, resultSize.X/resultSize.Y)
+	maxHeight := maxAspect * r.Dx() * max(1, resultSize.Y/resultSize.X)
 	if cut := r.Dx() - maxWidth; cut > 0 {
 		r.Min.X += cut / 2
 		r.Max.X = r.Min.X + maxWidth
@@ -267,7 +271,7 @@ func cover(w, h int, target image.Point) image.Point {
 }
 
 // fit returns img with its shorter side resized to side. It returns img itself if side is 0, or if the image is no larger.
-// Packs and files are both delivered through it.
+// This is the first resize of a Delivery, for packs and files alike. It has nothing to do with Transform.Fit.
 func fit(img *image.RGBA, side int) *image.RGBA {
 	src := raster.Of(img)
 	if side == 0 || min(src.W, src.H) <= side {
@@ -290,7 +294,7 @@ func fit(img *image.RGBA, side int) *image.RGBA {
 	return out
 }
 
-// asBytes is the identity table, which leaves samples at 0..255.
+// identityLevels is the identity table, which leaves samples at 0..255.
 var asBytes = func() (l levels) {
 	for c := range l {
 		for v := range l[c] {

@@ -10,6 +10,7 @@ import (
 //
 // sizeBatch (gpubatch.go) knows only arithmetic. Its batch can still have a flaw, such as shards that are too small for batch norm.
 // The search then gives up, in this order, images of each class, a few classes, and GPUs. gpulaws_test.go has the laws that the result obeys.
+// A batch without a flaw is sound. The usable GPUs are those of batch.gpus, but at most one for each class of the data.
 //
 // A key of the batch is stated if the user has set it, and open if the search may choose it. One law is that stating a value which the
 // search has chosen changes nothing: a run's recipe.yaml states them all. But search alone takes another path for a stated key than for
@@ -22,11 +23,15 @@ import (
 // batchSearch looks for the batch of batch.gpus. Its batchRequest has the batch so far, the keys that are open, and the base batch,
 // whose shard size each GPU is to get. For a stated key, the batch so far has the stated value.
 //
+// So z.Classes, z.Images, z.Micro and z.Shards are the batch so far, z.open has the open keys, and z.base is the base batch.
+// z.unlabelled counts the unlabelled rows of a batch. z.classesWereLowered says that the user has stated more classes than the data has;
+// they are then open, but only to be rounded. z.recipe() wraps the batch so far in a Recipe, whose methods test how it can be divided.
+//
 // The methods have value receivers, so an assignment to z changes only the method's own copy, to try other values.
 type batchSearch struct {
 	batchRequest
-	data batchData
-	gpus int
+	data batchData // data counts the classes and images of the training data. What is unknown is zero.
+	gpus int       // gpus is the value of batch.gpus.
 	// exceeded returns, as a clause, the limit of the model or of mixup that a batch exceeds, or is empty.
 	exceeded func(b Batch) string
 }
@@ -42,8 +47,8 @@ type sizing struct {
 // fewerClassesTries is how often the search takes classes away before it gives up a GPU.
 const fewerClassesTries = 8
 
-// find returns the batch. If that differs from a stated value, such as shards that do not divide the classes, it returns what the user
-// would get by stating the corrected value.
+// find is the entry of the search, and returns the batch. If that differs from a stated value, such as shards that do not divide the classes,
+// it returns what the user would get by stating the corrected value.
 func (z batchSearch) find() sizing {
 	found := z.withFewestStated()
 	// Classes that were lowered to fit the data have been replaced too.
@@ -67,8 +72,8 @@ func (z batchSearch) find() sizing {
 	return found
 }
 
-// withFewestStated tries the subsets of the stated keys, beginning with the empty one, and opens the other keys. It returns the first
-// result in which those opened keys have their stated values anyway.
+// withFewestStated searches as if some stated keys were open too, beginning with all of them. It returns the first result in which
+// these keys have come out with their stated values anyway. If there is none, it searches with the keys as they are.
 func (z batchSearch) withFewestStated() sizing {
 	for _, open := range keySets() {
 		opensMore := open.covers(z.open) && open != z.open
@@ -105,8 +110,9 @@ func (k batchKeys) covers(other batchKeys) bool {
 	return (k.classes || !other.classes) && (k.images || !other.images) && (k.micro || !other.micro) && (k.shards || !other.shards)
 }
 
-// opening returns the search with a larger set of open keys, as if those keys had not been stated.
+// withOpenKeys returns the search with a larger set of open keys, as if those keys had not been stated.
 func (z batchSearch) opening(open batchKeys) batchSearch {
+	// An open Micro is the upper limit of the micro-batch, so the stated value must give way to that of the base batch.
 	if open.micro && !z.open.micro {
 		z.Micro = z.base.Micro
 	}
@@ -114,7 +120,7 @@ func (z batchSearch) opening(open batchKeys) batchSearch {
 	return z
 }
 
-// replaced returns the stated keys for which a batch has another value.
+// replacedKeys returns the stated keys for which a batch has another value.
 func (q batchRequest) replaced(b Batch) batchKeys {
 	return batchKeys{
 		classes: !q.open.classes && b.Classes != q.Classes, images: !q.open.images && b.Images != q.Images,
@@ -122,7 +128,7 @@ func (q batchRequest) replaced(b Batch) batchKeys {
 	}
 }
 
-// agrees reports whether a batch has all stated values.
+// keepsStatedValues reports whether a batch has all stated values.
 func (q batchRequest) agrees(b Batch) bool { return q.replaced(b) == batchKeys{} }
 
 // search returns the batch without a flaw that keeps the most GPUs busy. If the stated values allow none, it returns the batch
@@ -162,7 +168,8 @@ func (z batchSearch) arithmeticBatch() (b Batch, usableGPUs int) {
 
 // flaw says what is wrong with a batch for the given number of GPUs. It is empty for a sound batch.
 func (z batchSearch) flaw(b Batch, gpus int) string {
-	// Shards within one class of the size of batch.micro cannot be larger, so they do not count as too small.
+	// z.Micro is the largest micro-batch allowed, and z.base.Images the rows of a class. If one more class would exceed that limit, the
+	// shards cannot be larger, so they do not count as too small.
 	fillsMicro := b.Micro > 0 && b.Micro+z.base.Images > z.Micro
 	if limit := z.exceeded(b); limit != "" {
 		return limit
@@ -177,18 +184,19 @@ func (z batchSearch) flaw(b Batch, gpus int) string {
 // candidates yields batches for the given number of GPUs, beginning with the batch of sizeBatch.
 func (z batchSearch) candidates(gpus int) iter.Seq[Batch] {
 	return func(yield func(Batch) bool) {
-		q := z.batchRequest
-		q.open.classes = false // sizeBatch must keep the number of classes that the loop gives it.
+		request := z.batchRequest
+		request.open.classes = false // sizeBatch must keep the number of classes that the loop gives it.
 		// For each number of classes, the images of a class are lowered one by one, but not below those of the base batch.
 		for _, classes := range z.classCounts(gpus) {
-			q.Classes = classes
-			for b := sizeBatch(q, z.data, gpus); ; b.Images-- {
+			request.Classes = classes
+			for b := sizeBatch(request, z.data, gpus); ; b.Images-- {
 				b = z.cut(b, gpus)
 				if !yield(b) {
 					return
 				}
-				lacksClasses := b.Micro == 0 && b.Shards == b.Classes // Smaller shards would only hide the lack of classes.
-				mayLowerImages := q.open.images && b.Images > q.base.Images
+				// Each shard has a single class. Fewer images would only make the shards smaller, and not cure the lack of classes.
+				lacksClasses := b.Micro == 0 && b.Shards == b.Classes
+				mayLowerImages := request.open.images && b.Images > request.base.Images
 				if !mayLowerImages || lacksClasses {
 					break
 				}
@@ -197,18 +205,19 @@ func (z batchSearch) candidates(gpus int) iter.Seq[Batch] {
 	}
 }
 
-// classCounts returns the number of classes that sizeBatch chooses, and some lower numbers, down to half, that divide equally too.
+// classCounts returns the number of classes that sizeBatch chooses, and some lower numbers, down to half, that divide equally too:
+// among the GPUs, the stated shards and the super classes (see roundClasses).
 func (z batchSearch) classCounts(gpus int) []int {
 	counts := []int{sizeBatch(z.batchRequest, z.data, gpus).Classes}
 	if !z.open.classes {
 		return counts
 	}
 	// The next lower number is found by rounding as if the data had one class fewer than the last number.
-	fewer := z.data
+	smallerData := z.data
 	for range fewerClassesTries {
-		fewer.classes = counts[len(counts)-1] - 1
-		next := z.roundClasses(fewer.classes, fewer, gpus)
-		if next > fewer.classes || 2*next < counts[0] { // No lower number divides equally, or it is below half.
+		smallerData.classes = counts[len(counts)-1] - 1
+		next := z.roundClasses(smallerData.classes, smallerData, gpus)
+		if next > smallerData.classes || 2*next < counts[0] { // No lower number divides equally, or it is below half.
 			break
 		}
 		counts = append(counts, next)
@@ -216,10 +225,12 @@ func (z batchSearch) classCounts(gpus int) []int {
 	return counts
 }
 
-// cut divides the classes and images of a batch into shards. Like the rules, it replaces stated values that do not divide them.
+// cutIntoShards returns a batch with the classes and images of b, and chooses its Micro and Shards for the given number of GPUs.
+// It keeps stated values, unless they do not divide the batch; the rules of resolution would replace those too.
 func (q batchRequest) cut(b Batch, gpus int) Batch {
 	q.Classes, q.Images = b.Classes, b.Images
 	if q.Micro > 0 && (q.open.micro || !q.recipe().microFits()) {
+		// microFor(n) returns the largest micro-batch, up to q.Micro, of which n GPUs get equally many, or else q.Micro itself.
 		// The first call finds the largest micro-batch that divides the batch at all. It stays if none suits the GPUs.
 		q.Micro = q.microFor(1)
 		q.Micro = q.microFor(gpus)
@@ -231,7 +242,7 @@ func (q batchRequest) cut(b Batch, gpus int) Batch {
 	return q.Batch
 }
 
-// explain returns the sizing of a batch that was sized for gpus GPUs, with the limit that keeps it from using all of batch.gpus
+// sizingOf returns the sizing of a batch that was sized for gpus GPUs, with the limit that keeps it from using all of batch.gpus
 // equally.
 func (z batchSearch) explain(b Batch, gpus int) sizing {
 	if b.Shards%z.gpus == 0 {

@@ -23,25 +23,32 @@ import (
 
 // This file lays out the report of a run that has ended (runOutcome) for a terminal, where a default run must fit 100 columns and
 // 30 lines. The layout for pipes is in traindetails.go.
+//
+// A runOutcome embeds the run's summary.Run, which has Warnings, Scores, Model and SelectedOnTest. Scores has an entry for each kind of
+// queries: those of seen and of unseen classes. In an entry, Before scores the initial model and WithoutMixup the twin, and both may be
+// nil. After scores the trained model, and is never nil. Baseline is the word for the initial model, such as "pretrained", and ScoresOf
+// the word for the scored images, such as "test". A Verbatim line is never wrapped.
 
-// introduction names the data and the model of a job. It sums up the details that job.Prepare has sent.
+// introduction names the data and the model of a job. Only a terminal shows it, since a pipe has already got the
+// details from job.Prepare.
 func introduction(j *job.Job) output.Report {
-	r, plan := j.Recipe, j.Split
-	data := fmt.Sprintf("%d images of %d classes", len(plan.Pool.Images), len(plan.Pool.Classes))
+	r, split := j.Recipe, j.Split
+	data := fmt.Sprintf("%d images of %d classes", len(split.Pool.Images), len(split.Pool.Classes))
 	// Pool has the labelled images. Guessed counts the unlabelled images of a catalogue, whose labels the run guesses. An unscored run
-	// has such a catalogue and no test images, and the protocol "all" holds no images out.
+	// has such a catalogue and no test images, and the protocol "all" holds no images out. Test.Train has all images that the tested
+	// model may learn from, and UseOfTrain says "training" or "training and validation".
 	switch {
-	case plan.Unscored():
-		data += fmt.Sprintf(", and %d unlabelled ones", plan.Guessed)
-	case plan.Guessed > 0:
-		data += fmt.Sprintf(": %d for training, %d test queries; and %d unlabelled ones", len(plan.Test.Train), len(plan.Test.Queries), plan.Guessed)
+	case split.Unscored():
+		data += fmt.Sprintf(", and %d unlabelled ones", split.Guessed)
+	case split.Guessed > 0:
+		data += fmt.Sprintf(": %d for training, %d test queries; and %d unlabelled ones", len(split.Test.Train), len(split.Test.Queries), split.Guessed)
 	case r.Data.Protocol != recipe.ProtocolAll:
-		data += fmt.Sprintf(": %d for %s, %d test queries", len(plan.Test.Train), plan.UseOfTrain(), len(plan.Test.Queries))
+		data += fmt.Sprintf(": %d for %s, %d test queries", len(split.Test.Train), split.UseOfTrain(), len(split.Test.Queries))
 	}
 
-	start, _, _ := strings.Cut(r.Model.Pretrained, "@") // drops the commit from the model's name
-	model := fmt.Sprintf("%s, %s px, %d dimensions; %s", cmp.Or(j.From, relative(start), r.Model.Arch), j.ImageSize(), r.Model.Dim, summary.Method(r))
-	if !r.Searches() {
+	pretrained, _, _ := strings.Cut(r.Model.Pretrained, "@") // drops the commit from the model's name
+	model := fmt.Sprintf("%s, %s px, %d dimensions; %s", cmp.Or(j.From, relative(pretrained), r.Model.Arch), j.ImageSize(), r.Model.Dim, summary.Method(r))
+	if !r.Searches() { // A head search has no number of steps to name. Needs is the plan that a dry run prints.
 		model += fmt.Sprintf(" for %d steps", j.Needs.Steps)
 	}
 	if r.Workers > 1 {
@@ -50,7 +57,8 @@ func introduction(j *job.Job) output.Report {
 	return output.Report{{Label: "data", Text: data}, {Label: "model", Text: model}}.Only(output.Summary)
 }
 
-// runReport has the warnings, the scores and the models of a run. runs has what was read of its twin, if any, and last of itself.
+// runReport has the warnings, the scores and the models of a run. Its lines are the details for a pipe and the digest for a
+// terminal. own is the run of the job's recipe. runs has the stored results of its twin, if any, and then its own; s is their summary.
 func runReport(own job.Run, plan job.Outline, runs []report.Ran, s *summary.Run) (output.Report, error) {
 	o, err := newRunOutcome(own, plan, runs, s)
 	if err != nil {
@@ -62,7 +70,7 @@ func runReport(own job.Run, plan job.Outline, runs []report.Ran, s *summary.Run)
 // digest is what a terminal shows in place of the details.
 func (o *runOutcome) digest() (lines output.Report) {
 	if len(o.Warnings) > 0 {
-		lines.Add(output.Gap(output.Warnings))
+		lines.Add(output.Gap(output.Warnings)) // A gap is the empty line that begins a section.
 	}
 	for _, w := range o.Warnings {
 		lines.Add(output.FromEvent(event.Event{Kind: event.Warning, Text: w.Text, Remedy: w.Remedy}))
@@ -76,6 +84,7 @@ func (o *runOutcome) digest() (lines output.Report) {
 		lines.Add(output.Line{Label: label, Text: row, Section: output.Scores, Verbatim: true})
 		label = ""
 	}
+	// If the run's data combines several datasets, each gets a line with its own test scores.
 	if test := o.result.TestScores(); test != nil {
 		for _, d := range test.Datasets {
 			recall, _ := d.Metrics.RecallAt(1)
@@ -85,7 +94,7 @@ func (o *runOutcome) digest() (lines output.Report) {
 	return lines.Only(output.Summary)
 }
 
-// verdictLine ends the report of a run. Its label is green if training has improved every score.
+// verdictLine ends the report of a run. Its label is green if training has improved the Recall@1 of every kind of queries.
 func verdictLine(s *summary.Run) output.Line {
 	line := output.Conclusion(s.Verdict)
 	if !slices.ContainsFunc(s.Scores, lacksGain) {
@@ -94,19 +103,21 @@ func verdictLine(s *summary.Run) output.Line {
 	return line
 }
 
+// lacksGain reports whether the trained model was not compared with the initial one, or was not found to be better.
 func lacksGain(q summary.QueryScores) bool {
 	return q.TrainingGain == nil || q.TrainingGain.Verdict != scoring.Better
 }
 
-// nextSteps names the report page, unless that is empty, and what one would do with the model now. own is the run of the job's recipe,
+// nextSteps names the report page, unless page is empty, and suggests commands that use the model. own is the run of the job's recipe,
 // as opposed to its twin.
 func (p *printer) nextSteps(ctx context.Context, j *job.Job, own job.Run, page string) (lines output.Report) {
 	lines.Add(output.Gap(output.Files))
 	if page != "" {
 		lines.Add(output.Field("report", page).In(output.Files))
 	}
+	// Address turns the local copy of an output folder in a bucket into its address. If Stored is nil, it returns the folder itself.
 	out, images := j.Stored.Address(own.Out), relative(j.Data)
-	lines.Detailf("")
+	lines.Detailf("") // A pipe gets its own empty line, since it does not show gaps.
 	lines.Add(p.next("embed", out, images, "--out", job.RunName(images)+".npy").In(output.Files))
 	// Fine-tuning all layers is suggested only after a run on cached features, and not for a dataset in a bucket or for a catalogue,
 	// whose run guesses the labels of unlabelled images.
@@ -131,9 +142,10 @@ func (p *printer) nextSteps(ctx context.Context, j *job.Job, own job.Run, page s
 	return lines
 }
 
-// timeFineTuning estimates how long it takes to fine-tune all layers of a run's model.
+// timeFineTuning estimates how long it takes to fine-tune all layers of a run's model, or returns nil if it cannot. That
+// needs a short measurement, during which a terminal shows a line of progress.
 func (p *printer) timeFineTuning(ctx context.Context, j *job.Job, own job.Run) *dryrun.Duration {
-	if p.console == nil {
+	if p.console == nil { // The output is no terminal.
 		return j.FineTuning(ctx, own.Out)
 	}
 	ctx, end := p.stage(ctx, estimating)
@@ -141,7 +153,7 @@ func (p *printer) timeFineTuning(ctx context.Context, j *job.Job, own job.Run) *
 	return j.FineTuning(ctx, own.Out)
 }
 
-// selection describes the model that the scores belong to, and how it was selected. o.Model names that model: by its head after a head
+// selectionText describes the model that the scores belong to, and how it was selected. o.Model names that model: by its head after a head
 // search, and otherwise by its step, as in "step 300". The result is empty if there is nothing to say.
 func (o *runOutcome) selection() string {
 	switch {
@@ -154,11 +166,12 @@ func (o *runOutcome) selection() string {
 	case o.choice == headUnvalidated, o.Model == "":
 		return ""
 	}
+	// The remaining choices are those of a run that trains step by step. The text begins like "step 300 of 500".
 	text := fmt.Sprintf("%s of %d", o.Model, o.result.Steps)
 	switch {
 	case o.SelectedOnTest:
 		text += " on the test images"
-	case o.choice == lastUnselected:
+	case o.choice == lastUnselected: // The evaluations were not used to select a checkpoint.
 		text += ", since it is the last"
 	}
 	if o.stoppedEarly {
@@ -177,11 +190,11 @@ func scoreTable(s *summary.Run) []string {
 	}
 	rows := [][]string{{s.ScoresOf + " images, in %", s.Baseline, "without mixup", "trained", "standard error"}}
 	for _, q := range s.Scores {
-		rows = append(rows, metricRow("Recall@1", q, func(s *summary.Score) float64 { return s.RecallAt1 }, q.After.RecallError))
+		rows = append(rows, metricRow("Recall@1", q, func(m *summary.Score) float64 { return m.RecallAt1 }, q.After.RecallError))
 		if q.After.MAP > 0 { // Only re-identification has mAP, which takes the place of MAP@R and has no standard error.
-			rows = append(rows, metricRow("mAP", q, func(s *summary.Score) float64 { return s.MAP }, 0))
+			rows = append(rows, metricRow("mAP", q, func(m *summary.Score) float64 { return m.MAP }, 0))
 		} else {
-			rows = append(rows, metricRow("MAP@R", q, func(s *summary.Score) float64 { return s.MAPAtR }, q.After.MAPAtRError))
+			rows = append(rows, metricRow("MAP@R", q, func(m *summary.Score) float64 { return m.MAPAtR }, q.After.MAPAtRError))
 		}
 	}
 	return align(rows)
@@ -209,6 +222,7 @@ func metricRow(name string, q summary.QueryScores, metric func(*summary.Score) f
 // align formats rows as lines, with numbers right-aligned under their headings. The first row has the headings. It leaves out empty columns.
 func align(rows [][]string) []string {
 	var text bytes.Buffer
+	// The tabwriter adds no padding, and only aligns the first column. Each other cell is padded to the width of its heading.
 	w := tabwriter.NewWriter(&text, 0, 0, 0, ' ', 0)
 	for _, row := range rows {
 		fmt.Fprint(w, row[0], "\t")

@@ -9,6 +9,10 @@ import (
 	"slices"
 )
 
+// This file reads and adds single rows of a Table, which describes the images of an index but does not hold their vectors. A Table
+// stores its rows column by column. Paths, Labels and Splits always have an entry for each row. Contents and Boxes have one for each
+// row, or are empty. Columns has the further columns of the dataset's own table, by name. The other fields are the header.
+
 // Box is the region of an image file that a row stands for: left, top, right and bottom, in pixels of the upright image. The zero
 // Box is the whole image.
 type Box [4]int
@@ -38,30 +42,31 @@ func (t *Table) Box(i int) image.Rectangle {
 	return image.Rect(b[0], b[1], b[2], b[3])
 }
 
-// Place is the absolute path of image i as text, which stays the same when the root of a table moves up or down.
+// Place is the absolute path of image i. Unlike Paths[i], it does not depend on which of the image's parent folders is the Root.
 func (t *Table) Place(i int) string { return filepath.Join(t.Root, filepath.FromSlash(t.Paths[i])) }
 
 // RowID identifies a row by its absolute path and its box, so that rows of different tables can be matched.
 type RowID struct {
-	Place string
-	Box   image.Rectangle
+	Place string          // the absolute path of the file
+	Box   image.Rectangle // empty for the whole image
 }
 
 // ID identifies row i.
 func (t *Table) ID(i int) RowID { return RowID{t.Place(i), t.Box(i)} }
 
-// ColumnNames lists the keys of Columns in order.
+// ColumnNames returns the sorted names of the further columns.
 func (t *Table) ColumnNames() []string { return slices.Sorted(maps.Keys(t.Columns)) }
 
 // Row is what a Table says of one image.
 type Row struct {
+	// Path is relative to the table's Root. Label is "" if the class is unknown. Split is train, test, query or gallery.
 	Path, Label, Split string
-	Content            Key
+	Content            Key // the hash of the image's contents; zero if it is unknown
 	Box                Box
-	Columns            map[string]string
+	Columns            map[string]string // the row's cell in each further column, by the column's name
 }
 
-// Row returns row i.
+// Row returns a copy of row i.
 func (t *Table) Row(i int) Row {
 	r := Row{Path: t.Paths[i], Label: t.Labels[i], Split: t.Splits[i], Content: t.content(i), Box: BoxOf(t.Box(i))}
 	if len(t.Columns) > 0 {
@@ -73,7 +78,7 @@ func (t *Table) Row(i int) Row {
 	return r
 }
 
-// content is the key of row i, or zero if the table has no keys.
+// content is the content hash of row i, or zero if the table has no hashes.
 func (t *Table) content(i int) Key {
 	if len(t.Contents) == 0 {
 		return Key{}
@@ -81,20 +86,22 @@ func (t *Table) content(i int) Key {
 	return t.Contents[i]
 }
 
-// Append adds a row. If the new row or the earlier rows lack a column, their cells in it are empty. A column that is named like a
-// fixed column of the file gets the suffix _1.
+// Append adds a row. If the new row or the earlier rows lack a column, their cells in it are empty. Columns may be renamed (see
+// storedColumnName). The earlier rows must have their entries in Contents, since Append does not fill these in.
 func (t *Table) Append(r Row) {
 	index := t.Len()
 	t.Paths = append(t.Paths, r.Path)
 	t.Labels = append(t.Labels, r.Label)
 	t.Splits = append(t.Splits, r.Split)
 	t.Contents = append(t.Contents, r.Content)
+	// Boxes stays nil until the first row that has a box. The earlier rows then get the zero Box.
 	if t.Boxes == nil && r.Box != (Box{}) {
 		t.Boxes = make([]Box, index, index+1)
 	}
 	if t.Boxes != nil {
 		t.Boxes = append(t.Boxes, r.Box)
 	}
+	// Each existing column first gets an empty cell, which the next loop overwrites if the row has a value for it.
 	for name, cells := range t.Columns {
 		t.Columns[name] = append(cells, "")
 	}
@@ -111,6 +118,7 @@ func (t *Table) Append(r Row) {
 }
 
 // Conform gives a table exactly the named columns and, if boxes is set, a box for each row. New cells and boxes are empty.
+// Boxes that the table already has are kept in any case.
 func (t *Table) Conform(columns []string, boxes bool) {
 	oldColumns := t.Columns
 	t.Columns = map[string][]string{}
@@ -125,7 +133,7 @@ func (t *Table) Conform(columns []string, boxes bool) {
 	}
 }
 
-// Grow makes room for n more rows.
+// Grow reserves memory for n more rows, except in Boxes and Columns.
 func (t *Table) Grow(n int) {
 	t.Paths = slices.Grow(t.Paths, n)
 	t.Labels = slices.Grow(t.Labels, n)
@@ -133,12 +141,12 @@ func (t *Table) Grow(n int) {
 	t.Contents = slices.Grow(t.Contents, n)
 }
 
-// freeName returns the name under which a column is stored. A name that clashes with a fixed column gets the suffix _1, repeatedly
-// if another column in all has that name.
-func freeName(name string, all map[string]string) string {
+// storedColumnName returns the name under which a further column is stored. A Parquet index has fixed columns for the path, label,
+// split, embedding, content hash and box. The name of one of these gets the suffix _1, repeatedly while rowCells has such a column.
+func freeName(name string, rowCells map[string]string) string {
 	for clashes := isFixedColumn(name); clashes; {
 		name += "_1"
-		_, clashes = all[name]
+		_, clashes = rowCells[name]
 	}
 	return name
 }
@@ -154,7 +162,8 @@ func (t Table) withoutRows() Table {
 	return t
 }
 
-// check fails unless the table names its network and each of its columns has n rows, with n above 0.
+// check fails unless the table suits an index of n embeddings: n is above 0, the header identifies the model (Network), and each
+// column has n entries. The "it" of its errors is the index.
 func (t *Table) check(n int) error {
 	if n < 1 || t.Network == "" {
 		return fmt.Errorf("it has %d embeddings, of model %q", n, t.Network)

@@ -26,17 +26,20 @@ func (at Layout) allGPUs() int { return at.Nodes * at.Workers * at.GPUs }
 // placedRun is a run on a particular layout. Every estimate for GPUs comes from it. bench/model/README.md lists the inputs of the
 // estimates; none of them was measured on a GPU. There are estimates for two cards, the fast H100 and the slow T4. In the methods, gbit
 // is the bandwidth between the nodes, in Gbit/s.
+//
+// throughput.Measured() is the model of a step's time, with the costs that were measured for this release. It takes the step as a
+// throughput.Work, and the nodes as a throughput.Cluster.
 type placedRun struct {
-	plan    Plan
-	recipe  recipe.Recipe
+	plan    Plan          // a shallow copy, whose Batch.Own is adapted to the layout
+	recipe  recipe.Recipe // a shallow copy, whose Workers counts the workers of all nodes
 	network *model.Network
-	at      Layout
+	at      Layout  // its NCCL is cleared if the steps cannot use NCCL
 	loading Loading // what it costs the cores to load an image
 
 	h100, t4 gpuSpeed
 	noNCCL   string // why the steps cannot use NCCL, whatever the transport; empty if they can
 
-	// The cores of a node.
+	// These fields count the cores of one node.
 	launchCores, loaderCores, allReduceCores int     // cores that the node needs with H100s: to launch kernels, to load images and to sum
 	givenCores                               float64 // cores that the node has; 0 if unknown
 }
@@ -44,7 +47,7 @@ type placedRun struct {
 // gpuSpeed has the speed of a kind of GPU, and a run's steps on it.
 type gpuSpeed struct {
 	flops, rankingFlops float64         // FLOP/s in the network, and in the searches of an evaluation
-	step                throughput.Work // a step that trains the backbone; its Compute and Launch are a shard's time on GPU and host
+	step                throughput.Work // a step that trains the backbone; Compute and Launch are a shard's seconds on GPU and host
 	headOnly            throughput.Work // a step in which the backbone has no backward pass
 }
 
@@ -60,22 +63,23 @@ func (d *Plan) place(r *recipe.Recipe, n *model.Network, at Layout, loading Load
 
 // complete adapts the placedRun's copies of the plan and the recipe to its layout, and then derives all its other fields.
 func (p *placedRun) complete() {
-	d, r, n, at := &p.plan, &p.recipe, p.network, p.at
-	r.Workers = min(at.Nodes*at.Workers, d.Batch.Shards) // further workers are spares
-	d.Batch.Own = ceilDiv(d.Batch.Shards, r.Workers)
+	plan, r, n, at := &p.plan, &p.recipe, p.network, p.at
+	r.Workers = min(at.Nodes*at.Workers, plan.Batch.Shards) // further workers are spares
+	plan.Batch.Own = ceilDiv(plan.Batch.Shards, r.Workers)  // the shards of the busiest worker
 
-	// run describes the work of the busiest GPU, for an estimate of its memory.
-	run := d.onGPU(r, n, at.GPUs)
-	run.Recompute = false // a worker skips the gradient cache if it has the room
+	// gpuWork describes the work of the busiest GPU, for an estimate of its memory.
+	gpuWork := plan.onGPU(r, n, at.GPUs)
+	gpuWork.Recompute = false // a worker skips the gradient cache if it has the room
 	cards := gpumemory.CommonCards()
 	h100 := cards[len(cards)-1]
 	// Whether the steps can use NCCL and must recompute activations is decided for an H100, the largest of the common cards.
-	p.noNCCL = d.whyNoNCCLOnCard(r, n, run, h100)
+	p.noNCCL = plan.whyNoNCCLOnCard(r, n, gpuWork, h100)
 	p.at.NCCL = at.NCCL && p.noNCCL == ""
 
-	// Within gives the fastest variant of the run that fits the card. A T4 is assumed to recompute with the gradient cache or mixed images.
-	onH100, _ := run.Within(h100.Limit)
-	mixedImages, _ := mixes(r)
+	// Within gives the fastest variant of the work that fits the card's memory, and so tells whether an H100 repeats forward passes.
+	// A T4 is simply assumed to repeat them if the recipe has the gradient cache or mixes images.
+	onH100, _ := gpuWork.Within(h100.Limit)
+	mixedImages, _ := mixes(r) // the number of mixed images for each row
 	p.h100 = p.speedOn(h100Flops(r), onH100.Recompute)
 	p.t4 = p.speedOn(t4Flops, r.Batch.GradientCache == "on" || mixedImages > 0)
 	p.h100.rankingFlops = h100RankingFlops
@@ -86,13 +90,14 @@ func (p *placedRun) complete() {
 // countCores sets the cores that a node has and needs.
 func (p *placedRun) countCores() {
 	r, at := &p.recipe, p.at
-	// engine.threads can limit a node to fewer cores than it has.
+	// engine.threads can limit a node to fewer cores than it has. It counts the threads of a worker, and 0 sets no limit.
 	if threads := float64(at.Workers * r.Engine.Threads); threads > 0 {
 		p.givenCores = min(cmp.Or(at.Cores, threads), threads)
 	}
-	// Each GPU that has a shard needs one core to launch its kernels. The all-reduce's cores are sized for the fastest link.
+	// Each GPU that has a shard needs one core to launch its kernels. The all-reduce's cores are sized for the fastest link,
+	// linkSpeeds[0]: they are the fewest with which a step is about as fast as with any number.
 	p.launchCores = min(at.Workers*at.GPUs, p.plan.Batch.Shards)
-	p.loaderCores = p.loading.cores(r, p.network, p.launchCores)
+	p.loaderCores = p.loading.cores(r, p.network, p.launchCores) // The last argument is the number of busy GPUs.
 	if at.Nodes*at.Workers > 1 {
 		cluster := p.cluster(linkSpeeds[0])
 		cluster.OtherCores = float64(p.launchCores + p.loaderCores)
@@ -101,25 +106,27 @@ func (p *placedRun) countCores() {
 }
 
 // speedOn describes the steps on GPUs that reach the given FLOP/s. recomputes says that they lack the memory to keep all activations.
+// The caller sets rankingFlops.
 func (p *placedRun) speedOn(flops float64, recomputes bool) gpuSpeed {
-	const forward = 1 - throughput.Backward // the forward pass's share of a shard's time
-	w := p.plan.stepOf(&p.recipe, p.network, flops)
-	c := gpuSpeed{flops: flops, step: w, headOnly: w}
-	c.headOnly.Compute *= forward
-	c.headOnly.Launch *= forward
-	// Such a step has one leg of the backward pass (see throughput.Leg), without any gradients of the backbone.
-	c.headOnly.Legs = []throughput.Leg{{Compute: 1, Launch: 1}}
+	const forwardShare = 1 - throughput.Backward // the forward pass's share of a shard's time
+	fullStep := p.plan.stepOf(&p.recipe, p.network, flops)
+	speed := gpuSpeed{flops: flops, step: fullStep, headOnly: fullStep}
+	speed.headOnly.Compute *= forwardShare
+	speed.headOnly.Launch *= forwardShare
+	// A leg is a part of the backbone's backward pass, with its shares of that pass's time. A head-only step has a single leg, whose
+	// shares are therefore 1, and which yields no gradients.
+	speed.headOnly.Legs = []throughput.Leg{{Compute: 1, Launch: 1}}
 	if recomputes {
 		gpus := p.at.allGPUs()
 		// repeatedShare is the share of a GPU's forward passes that it runs a second time.
-		slowdown := 1 + forward*repeatedShare(&p.recipe, ceilDiv(w.Shards, gpus))
-		c.step.Compute *= slowdown
-		c.step.Launch *= slowdown
+		slowdown := 1 + forwardShare*repeatedShare(&p.recipe, ceilDiv(fullStep.Shards, gpus))
+		speed.step.Compute *= slowdown
+		speed.step.Launch *= slowdown
 	}
-	return c
+	return speed
 }
 
-// omitsNATS reports whether gradients pass through NATS, which the throughput model does not cover.
+// hasUnmodelledNATS reports whether gradients pass through NATS, which the throughput model does not cover.
 func (p *placedRun) omitsNATS() bool { return p.at.NATS && p.recipe.Workers > 1 }
 
 // onOneNode places the same batch on one of the nodes, with the same cores. If the engine allows it, one worker gets all the node's GPUs,
@@ -129,8 +136,8 @@ func (p *placedRun) onOneNode() *placedRun {
 	at := Layout{Nodes: 1, Workers: p.at.Workers, GPUs: p.at.GPUs, Cores: p.cores()}
 	if engine.HasOnGPUs(r.Engine.Name, engine.SeveralDevices) {
 		at.Workers, at.GPUs = 1, at.Workers*at.GPUs
-		r.Train.Wire = "exact"
-		r.Engine.Threads = 0 // at.Cores already counts the threads of all workers
+		r.Train.Wire = "exact" // the uncompressed format
+		r.Engine.Threads = 0   // at.Cores already counts the threads of all workers
 	}
 	return p.plan.place(&r, p.network, at, p.loading)
 }
@@ -138,53 +145,57 @@ func (p *placedRun) onOneNode() *placedRun {
 // advisedCores is the number of cores that a node needs.
 func (p *placedRun) advisedCores() int { return p.launchCores + p.loaderCores + p.allReduceCores }
 
-// cores is the number of cores per node that the estimates assume.
+// assumedCores is the number of cores per node that the estimates assume: those that it has if known, or else those that it needs.
 func (p *placedRun) cores() float64 { return cmp.Or(p.givenCores, float64(p.advisedCores())) }
 
+// cluster describes the layout for the throughput model.
 func (p *placedRun) cluster(gbit int) throughput.Cluster {
 	return throughput.Cluster{Nodes: p.at.Nodes, Workers: p.at.Workers, GPUs: p.at.GPUs, Cores: p.cores(), Gbit: float64(gbit), NCCL: p.at.NCCL}
 }
 
-// stepSeconds is the time of a step, in which the data loader shares the cores.
+// stepSeconds is the time of a step, in which the data loader competes with the all-reduce for the cores.
 func (p *placedRun) stepSeconds(w throughput.Work, gbit int) float64 {
-	loading := float64(p.plan.Batch.Rows) * p.loading.seconds(&p.recipe)
-	return throughput.Measured().Loaded(w, p.cluster(gbit), loading)
+	loadingCoreSeconds := float64(p.plan.Batch.Rows) * p.loading.seconds(&p.recipe) // for the whole batch, on all nodes together
+	return throughput.Measured().Loaded(w, p.cluster(gbit), loadingCoreSeconds)
 }
 
-// computing is the mean time for which a GPU computes in a step.
+// gpuBusySeconds is the mean time for which a GPU computes in a step.
 func (p *placedRun) computing(w throughput.Work) float64 {
 	return float64(w.Shards) * w.Compute / float64(p.at.allGPUs())
 }
 
-// busyInSteps is the percentage of a step in which the H100s compute.
+// busyPercentInSteps is the percentage of a step in which the H100s compute.
 func (p *placedRun) busyInSteps(gbit int) int {
 	return percent(p.computing(p.h100.step) / p.stepSeconds(p.h100.step, gbit))
 }
 
 func percent(share float64) int { return int(math.Round(100 * share)) }
 
-// seconds is the time of all runs of the plan and of its refit, and the mean time for which a GPU computes in them.
-func (p *placedRun) seconds(c gpuSpeed, gbit int) (whole, busy float64) {
-	run, refit := p.plan.work()
+// totalSeconds is the time of all runs of the plan and of its refit, and the mean time for which a GPU computes in them. A plan
+// has two runs if the recipe has a twin. Both count as the same work, and only one is refitted.
+func (p *placedRun) seconds(speed gpuSpeed, gbit int) (whole, busy float64) {
+	runWork, refitWork := p.plan.work()
 	runs := float64(max(1, len(p.plan.Runs)))
-	runWhole, runBusy := p.stageSeconds(c, gbit, run)
-	refitWhole, refitBusy := p.stageSeconds(c, gbit, refit)
+	runWhole, runBusy := p.stageSeconds(speed, gbit, runWork)
+	refitWhole, refitBusy := p.stageSeconds(speed, gbit, refitWork)
 	return runs*runWhole + refitWhole, runs*runBusy + refitBusy
 }
 
-// stageSeconds is like seconds, for the work of one run or one refit.
-func (p *placedRun) stageSeconds(c gpuSpeed, gbit int, work Stage) (whole, busy float64) {
-	d := &p.plan
-	steps := float64(work.Trained) / float64(d.Batch.Rows) // Trained and Embedded count images.
+// stageSeconds is like totalSeconds, for the work of one run or one refit.
+func (p *placedRun) stageSeconds(speed gpuSpeed, gbit int, work Stage) (whole, busy float64) {
+	plan := &p.plan
+	steps := float64(work.Trained) / float64(plan.Batch.Rows) // Trained and Embedded count images.
 	// The steps of the first schedule.head_only_epochs train only the head. They are taken as a share of the planned steps.
-	headOnlySteps := steps * min(1, p.recipe.Schedule.HeadOnlyEpochs*float64(d.PerEpoch)/float64(max(1, d.Steps)))
+	// PerEpoch is the number of steps in an epoch.
+	headOnlySteps := steps * min(1, p.recipe.Schedule.HeadOnlyEpochs*float64(plan.PerEpoch)/float64(max(1, plan.Steps)))
 	fullSteps := steps - headOnlySteps
-	training := fullSteps*p.stepSeconds(c.step, gbit) + headOnlySteps*p.stepSeconds(c.headOnly, gbit)
-	busyTraining := fullSteps*p.computing(c.step) + headOnlySteps*p.computing(c.headOnly)
-	embedding, busyEmbedding := p.embedding(c, work.Embedded)
-	ranking, busyRanking := p.ranking(c, work)
+	training := fullSteps*p.stepSeconds(speed.step, gbit) + headOnlySteps*p.stepSeconds(speed.headOnly, gbit)
+	busyTraining := fullSteps*p.computing(speed.step) + headOnlySteps*p.computing(speed.headOnly)
+	// Outside the steps, a run embeds images and ranks the gallery for each query, as in its evaluations.
+	embedding, busyEmbedding := p.embedding(speed, work.Embedded)
+	ranking, busyRanking := p.ranking(speed, work)
 	whole = training + embedding + ranking
-	if work.Trained > 0 {
+	if work.Trained > 0 { // A plan without a refit has empty work for it, which must cost nothing.
 		whole += startSeconds
 	}
 	return whole, busyTraining + busyEmbedding + busyRanking

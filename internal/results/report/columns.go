@@ -12,8 +12,12 @@ import (
 // This file defines the columns of a table, and formats each number once. The terminal, the page and the files only choose
 // among the columns. A tableRow's Delivered has the scores of its runs' delivered models on the images of the table, and is nil if
 // it has none. A figure is a mean over seeds, with its deviation.
+//
+// The images of the table are those on which all Delivered scores were measured: onTest, onValidation or the training images. A row's
+// Runs lists all its runs, whereas Delivered.Runs counts those that have scores. Published has the recalls in the paper that a row's
+// recipe comes from. Gain is nil except in the Metrix paper's rows with mixup, and hasGains reports whether the table has such a row.
 
-// form is a set of outputs.
+// form is a set of outputs, with one bit for each.
 type form int
 
 const (
@@ -43,7 +47,8 @@ type column struct {
 	in       form   // the outputs that show the column
 	isText   bool   // The cells are words, not numbers.
 	isMean   bool   // The cells can have deviations.
-	// ranks names the kind of images (test, validation or training) if the column has a Recall@1 that can choose the best row.
+	// rankingImages names the images (test, validation or training) of a column with a Recall@1 that can choose the best row. If they
+	// have chosen it, LaTeX sets that row's cell in bold. It is empty for other columns.
 	ranks  string
 	always bool                   // The column is shown even if all cells are empty.
 	of     func(r *tableRow) cell // returns the cell of a row
@@ -74,11 +79,12 @@ func (t *Table) cells(columns []column) [][]string {
 // Cells is the table as text, its header first.
 func (t *Table) Cells() [][]string { return t.cells(t.columns(inText)) }
 
-func (t *Table) anyRow(is func(r *tableRow) bool) bool {
-	return slices.ContainsFunc(t.Rows, func(r tableRow) bool { return is(&r) })
+// anyRow reports whether at least one row meets a condition.
+func (t *Table) anyRow(meets func(r *tableRow) bool) bool {
+	return slices.ContainsFunc(t.Rows, func(r tableRow) bool { return meets(&r) })
 }
 
-// images names the images that the scores are measured on, or will be once a run has finished.
+// scoredImages names the images that the scores are measured on, or will be once a run has finished.
 func (t *Table) images() string { return cmp.Or(t.DeliveredScoresOf, onTest) }
 
 // nameColumns returns the columns of a row's name, and of its number of runs.
@@ -89,6 +95,7 @@ func (t *Table) nameColumns() []column {
 	if t.commonSeeds() == 0 {
 		seeds.in |= inLaTeX
 	}
+	// The heading above the names is the table's corner, and so says what the numbers are.
 	name := column{
 		title: t.images() + " images, in %", csv: "name", in: everywhere, isText: true, always: true,
 		of: func(r *tableRow) cell { return cell{value: r.Name} },
@@ -110,9 +117,10 @@ func (t *Table) commonSeeds() (seeds int) {
 // scores returns Delivered, or empty scores if that is nil.
 func (r *tableRow) scores() *delivered { return cmp.Or(r.Delivered, new(delivered)) }
 
-// scoreColumn returns a column of a score's means over seeds, on the images of the table.
-func (t *Table) scoreColumn(title string, in form, of func(*delivered) *figure) column {
-	return column{title: title, csv: t.images() + " " + title, in: in, isMean: true, of: func(r *tableRow) cell { return of(r.scores()).cell() }}
+// scoreColumn returns a column of a score's means over seeds, on the images of the table. pick selects the score, and may
+// return nil.
+func (t *Table) scoreColumn(title string, in form, pick func(*delivered) *figure) column {
+	return column{title: title, csv: t.images() + " " + title, in: in, isMean: true, of: func(r *tableRow) cell { return pick(r.scores()).cell() }}
 }
 
 // scoreColumns returns the columns of the recalls, mAP, MAP@R and the validation score.
@@ -125,7 +133,7 @@ func (t *Table) scoreColumns() []column {
 	all := t.recallAt1Columns(withRoom)
 	for _, k := range t.laterKs() {
 		in := inFiles
-		if t.saturated(k) {
+		if t.saturated(k) { // Such a column says nothing, so only table.csv keeps it.
 			in = inCSV
 		}
 		all = append(all, t.recallColumns(k, in)...)
@@ -144,15 +152,15 @@ func (t *Table) scoreColumns() []column {
 }
 
 // recallAt1Columns returns the columns of Recall@1, its standard error, the published score and the difference from that.
-// errorForms has the outputs with room for the standard error.
-func (t *Table) recallAt1Columns(errorForms form) []column {
+// errorOutputs has the outputs with room for the standard error.
+func (t *Table) recallAt1Columns(errorOutputs form) []column {
 	both := t.recallColumns(1, everywhere)
-	own, published := both[0], both[1]
-	own.always = true
-	own.ranks = t.images()
-	own.terminal = "Recall@1"
+	measured, published := both[0], both[1]
+	measured.always = true
+	measured.ranks = t.images()
+	measured.terminal = "Recall@1"
 	published.terminal = "paper"
-	standardError := column{title: "SE(R@1)", terminal: "SE", csv: own.csv + " SE", in: inCSV, of: func(r *tableRow) cell {
+	standardError := column{title: "SE(R@1)", terminal: "SE", csv: measured.csv + " SE", in: inCSV, of: func(r *tableRow) cell {
 		if r.Delivered == nil {
 			return cell{}
 		}
@@ -160,18 +168,20 @@ func (t *Table) recallAt1Columns(errorForms form) []column {
 	}}
 	// A row with several runs shows its deviation instead, so without single runs only table.csv has the standard error.
 	if t.hasSingleRuns() {
-		standardError.in = errorForms &^ inLaTeX
+		standardError.in = errorOutputs &^ inLaTeX
 	}
 	gap := column{title: "R@1 − published", csv: "R@1 minus published", in: inText | inCSV, of: func(r *tableRow) cell {
-		p := r.published(1)
-		if p == nil || r.Delivered == nil || t.images() != onTest {
+		paper := r.published(1)
+		// A published recall is a test score, so it is compared only with one. Points subtracts the first score from the second.
+		if paper == nil || r.Delivered == nil || t.images() != onTest {
 			return cell{}
 		}
-		return cell{value: signed(scoring.Points(p.Value, r.Delivered.recallAt1().Mean))}
+		return cell{value: signed(scoring.Points(paper.Value, r.Delivered.recallAt1().Mean))}
 	}}
-	return []column{own, standardError, published, gap}
+	return []column{measured, standardError, published, gap}
 }
 
+// hasSingleRuns reports whether any row has the scores of exactly one run.
 func (t *Table) hasSingleRuns() bool {
 	return t.anyRow(func(r *tableRow) bool { return r.scores().Runs == 1 })
 }
@@ -207,11 +217,12 @@ func (t *Table) saturated(k int) bool {
 			values = append(values, Percent(f.Mean))
 		}
 	}
+	// The printed values are compared, so a recall that is rounded to 100.0 counts. Without any value, the result is false.
 	return slices.Equal(slices.Compact(values), []string{Percent(1)})
 }
 
-// shownComparison returns the row's Comparison if the table shows it. A row of the paper without a gain is a baseline, and is
-// compared with nothing.
+// shownComparison returns the row's Comparison if the table shows it. That compares its Recall@1 with its baseline's, or else with
+// the first row's. A row of the paper without a gain is itself a baseline, and is compared with nothing.
 func (r *tableRow) shownComparison() *scoring.Comparison {
 	isBaseline := r.ofPaper && r.Gain == nil
 	if r.Delivered == nil || isBaseline {
@@ -223,9 +234,9 @@ func (r *tableRow) shownComparison() *scoring.Comparison {
 // differenceColumns returns the columns of each row's difference from its baseline, or else from the first row.
 func (t *Table) differenceColumns() []column {
 	// pair returns two columns for a metric: the difference, and its standard error.
-	pair := func(metric string, in form, of func(*tableRow) *scoring.Comparison) []column {
+	pair := func(metric string, in form, comparisonOf func(*tableRow) *scoring.Comparison) []column {
 		cells := func(r *tableRow) (difference, standardError cell) {
-			if c := of(r); c != nil && r.shownComparison() != nil {
+			if c := comparisonOf(r); c != nil && r.shownComparison() != nil {
 				return cell{value: signed(c.Points())}, cell{value: Percent(c.StandardError)}
 			}
 			return cell{}, cell{}
@@ -240,10 +251,12 @@ func (t *Table) differenceColumns() []column {
 		difference.terminal = "gain"
 		standardError.terminal = "SE"
 	}
+	// This column of table.csv names the row from which the difference is taken.
 	base := column{title: "delta from", in: inCSV, isText: true, of: func(r *tableRow) cell {
 		return cell{value: cmp.Or(r.shownComparison(), new(scoring.Comparison)).Baseline.Name}
 	}}
 	mapAtR := pair("MAP@R", inText|inCSV, func(r *tableRow) *scoring.Comparison { return r.scores().MAPAtRComparison })
+	// gainColumns has the gain that the paper has published, and the gain that was measured after the last step.
 	return slices.Concat(recall, gainColumns(), mapAtR, []column{base})
 }
 
@@ -264,26 +277,26 @@ func differencePair(title, csv string, in form, cells func(*tableRow) (differenc
 // selectionColumns returns the columns of table.csv that say how a row's checkpoint was selected, and which row is the best. The other
 // outputs say that in their verdict.
 func (t *Table) selectionColumns() []column {
-	model := func(r *tableRow) cell {
+	checkpointCell := func(r *tableRow) cell {
 		switch {
 		case r.Delivered == nil:
 			return cell{}
-		case r.unfinished:
+		case r.unfinished: // Delivered includes the scores that a run has reached so far.
 			return cell{value: "of an unfinished run"}
 		case r.SelectedOnTest:
 			return cell{value: "selected on the test images"}
-		case r.Delivered.ValidationRecallAt1 != nil:
+		case r.Delivered.ValidationRecallAt1 != nil: // All runs of the row validate.
 			return cell{value: "selected on the validation images"}
 		}
 		return cell{value: "last"}
 	}
-	best := func(r *tableRow) cell {
+	bestCell := func(r *tableRow) cell {
 		if r.Best {
 			return cell{value: "1"}
 		}
 		return cell{value: "0"}
 	}
-	return []column{{title: "checkpoint", in: inCSV, isText: true, always: true, of: model}, {title: "best row", in: inCSV, of: best}}
+	return []column{{title: "checkpoint", in: inCSV, isText: true, always: true, of: checkpointCell}, {title: "best row", in: inCSV, of: bestCell}}
 }
 
 // cell writes a figure in percent. f may be nil.
@@ -297,7 +310,7 @@ func (f *figure) cell() (c cell) {
 	return c
 }
 
-// signed writes a difference in percentage points.
+// signed writes a difference in percentage points, with its sign. A difference that is rounded to zero is always +0.0.
 func signed(points float64) string {
 	text := fmt.Sprintf("%+.1f", points)
 	if text == "-0.0" {
