@@ -14,12 +14,15 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
+// The watchdog ends a generation in which this worker hangs, or in which frames were lost. A frame is one message of the ring.
+// member.follow (worker.go) calls checkProgress on a ticker, while another goroutine trains.
+//
 // A worker may be slow: the others wait for it as long as it makes progress. Progress is an image loaded, a frame received from
 // another worker, and every time that a computation checks its context, as it does for each shard and each block of an evaluation.
 // So is a part of a checkpoint written, or of the proxies initialised. While the workers poll each other about unfinished NCCL
 // all-reduces, frames do not count as progress, and the state of the all-reduces says which worker waits.
 
-// patience has a worker's timeouts.
+// patience has a worker's timeouts. The watchdog uses the first three.
 type patience struct {
 	hangs       time.Duration // time without own progress, after which the worker leaves the run until it continues
 	stuck       time.Duration // further wait for a call that ignores its context; then Run returns, so that the process can be replaced
@@ -27,7 +30,7 @@ type patience struct {
 	writes      time.Duration // time in which rank 0 cannot write the output folder; then a worker that can write replaces it
 	otherReader time.Duration // wait for a worker that can read the images that this one cannot; then the run fails
 	finishReply time.Duration // wait for a coordinator's answer, once the result is written
-	sums        time.Duration // wait for an NCCL all-reduce that has all its inputs; zero leaves it to package fabric
+	sums        time.Duration // wait for an NCCL all-reduce that has all its inputs; zero means package fabric's default
 	result      time.Duration // interval between checks for the written result, while no coordinator announces it
 }
 
@@ -41,7 +44,7 @@ func (p patience) orDefault() patience {
 	}
 }
 
-// every returns the interval between the watchdog's checks.
+// watchdogInterval returns the interval between the watchdog's checks.
 func (p patience) every() time.Duration { return min(p.hangs, p.lost) / 10 }
 
 var (
@@ -65,29 +68,30 @@ func (c progressContext) Err() error {
 type progress struct {
 	done      atomic.Int64                   // pieces of work, such as images loaded and checks of the context
 	ring      atomic.Pointer[allreduce.Ring] // ring of the latest generation
-	fabric    atomic.Pointer[fabric.Ring]    // fabric of the latest generation that had one
+	fabric    atomic.Pointer[fabric.Ring]    // NCCL connection of the latest generation that had one
 	hangCount int                            // how often the worker has left because it hung
 }
 
 // watch is the watchdog's state during one generation of a member.
 type watch struct {
-	progress *progress
-	images   *imageFiles
+	progress *progress   // the trainer's counters, unlike member.progress, which is the report in the heartbeats
+	images   *imageFiles // counts the image files that were hashed in the background
 	// allCount is the count of all progress at the last check.
 	allCount     int64
 	allChangedAt time.Time // when allCount last changed
 	ownCount     int64     // the part of allCount that does not come from frames
 	ownChangedAt time.Time // when ownCount last changed, or this worker last waited for an all-reduce
 	left         bool      // this worker has left the run, because it hangs or was asked to stop
-	leftAt       time.Time
+	leftAt       time.Time // when left was set
 }
 
 // measure returns for how long there was no progress, frames included, and whether this worker waits for others in the ring.
+// It must be called at every check, since it notes when the count has changed.
 func (w *watch) measure(now time.Time) (silence time.Duration, waits bool) {
 	count := w.work()
 	if ring := w.progress.ring.Load(); ring != nil {
 		count += ring.Stats().FramesReceived
-		waits = ring.Busy()
+		waits = ring.Busy() // A collective is running.
 	}
 	if w.allChangedAt.IsZero() || count != w.allCount {
 		w.allCount, w.allChangedAt = count, now
@@ -95,30 +99,31 @@ func (w *watch) measure(now time.Time) (silence time.Duration, waits bool) {
 	return now.Sub(w.allChangedAt), waits
 }
 
-// work counts all progress but frames.
+// workCount counts all progress but frames.
 func (w *watch) work() int64 { return w.progress.done.Load() + w.images.hashedCount.Load() }
 
 // discountNCCLPolls corrects the results of measure while the workers poll each other about NCCL all-reduces. The frames of those polls
 // are no progress.
 func (w *watch) discountNCCLPolls(now time.Time, silence time.Duration, waits bool) (time.Duration, bool) {
-	var isPolling, waitsForSum bool
-	if f := w.progress.fabric.Load(); f != nil {
-		isPolling, waitsForSum = f.Watched()
+	var isPolling, waitsForOthers bool
+	if nccl := w.progress.fabric.Load(); nccl != nil {
+		isPolling, waitsForOthers = nccl.Watched() // The second result says that this worker has done its part.
 	}
 	count := w.work()
 	// The time without own progress runs only while the workers poll, and this one waits for no all-reduce.
-	mayHang := isPolling && !waitsForSum
+	mayHang := isPolling && !waitsForOthers
 	if w.ownChangedAt.IsZero() || count != w.ownCount || !mayHang {
 		w.ownCount, w.ownChangedAt = count, now
 	}
 	if !isPolling {
 		return silence, waits
 	}
-	return now.Sub(w.ownChangedAt), waitsForSum
+	return now.Sub(w.ownChangedAt), waitsForOthers
 }
 
 // checkProgress is one check of the watchdog. It ends a generation in which frames were lost, or in which this worker hangs; in that case
-// the worker also leaves the run. stuck says that the generation has still not ended after patience.stuck.
+// the worker also leaves the run. end cancels the generation. stuck says that the worker has left, and that its generation has still not
+// ended after patience.stuck without progress.
 func (m *member) checkProgress(ctx context.Context, w *watch, now time.Time, plan api.Plan, rank run.Rank, end context.CancelCauseFunc) (stuck bool) {
 	// Lost frames show in the ring's view, for which any frame is progress. unanswered is how long this worker has waited without one.
 	ringSilence, waitsInRing := w.measure(now)
@@ -129,12 +134,14 @@ func (m *member) checkProgress(ctx context.Context, w *watch, now time.Time, pla
 	}
 	// A hang of this worker shows only if the frames of the polls about NCCL do not count.
 	silence, waits := w.discountNCCLPolls(now, ringSilence, waitsInRing)
-	limit := m.cfg.patience
-	// The limit grows with generations that broke without a step, since a link may be so slow that a frame takes longer.
+	// limits is a copy, whose timeouts are doubled below for this check only.
+	limits := m.cfg.patience
+	// The limit for lost frames grows with the generations in a row that broke without a step,
+	// since a link may be so slow that a frame takes longer.
 	const mostLostDoublings, mostHangDoublings = 3, 10
-	limit.lost <<= min(m.failedGenerations, mostLostDoublings)
-	if plan.World() == 1 { // no other worker can take over the step, so a very long step must succeed in the end
-		limit.hangs <<= min(w.progress.hangCount, mostHangDoublings)
+	limits.lost <<= min(m.failedGenerations, mostLostDoublings)
+	if plan.World() == 1 { // No other worker can take over, so each hang doubles the limit until a very long step succeeds.
+		limits.hangs <<= min(w.progress.hangCount, mostHangDoublings)
 	}
 	// A worker that has left already only waits for the generation to end.
 	if !w.left {
@@ -143,23 +150,25 @@ func (m *member) checkProgress(ctx context.Context, w *watch, now time.Time, pla
 			w.left = true
 			w.leftAt = now
 		// It neither makes progress nor waits for others, so it hangs itself.
-		case !waits && silence >= limit.hangs:
+		case !waits && silence >= limits.hangs:
 			w.left = true
 			w.leftAt = now
 			w.progress.hangCount++
 			m.log.Error("this worker makes no progress: its GPU, a disk or a network share may hang; it leaves the run and joins again when it continues", "for", silence)
-			m.stepAside(ctx, fmt.Sprintf("it made no progress for %v; its GPU or a disk may hang", limit.hangs))
+			// stepAside tells the coordinator, which makes a plan without this worker.
+			m.stepAside(ctx, fmt.Sprintf("it made no progress for %v; its GPU or a disk may hang", limits.hangs))
 			end(errHangs)
 		// Only rank 0 asks the coordinator whether all ranks wait, and then ends the generation.
-		case plan.World() > 1 && rank == 0 && unanswered >= limit.lost && m.allWait(ctx, plan, limit.lost):
+		case plan.World() > 1 && rank == 0 && unanswered >= limits.lost && m.allWait(ctx, plan, limits.lost):
 			end(errLost)
 		}
 	}
 	silentSinceLeaving := min(silence, now.Sub(w.leftAt))
-	return w.left && !waits && silentSinceLeaving >= limit.stuck
+	return w.left && !waits && silentSinceLeaving >= limits.stuck
 }
 
-// reportWaiting has the heartbeats tell the coordinator for how long this worker has waited, and for whom, if a rank has sent nothing yet.
+// reportWaiting has the heartbeats tell the coordinator for how long this worker has waited in the ring. If a rank has yet to
+// send its first chunk of the collective, they name its worker too.
 func (m *member) reportWaiting(w *watch, plan api.Plan, silence time.Duration, waits bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -168,30 +177,32 @@ func (m *member) reportWaiting(w *watch, plan api.Plan, silence time.Duration, w
 		return
 	}
 	m.progress.Waiting = silence.Seconds()
+	// The ring is not nil, since measure sets waits only if there is one.
 	if rank, sentNothing := w.progress.ring.Load().Awaits(); sentNothing && int(rank) < plan.World() {
 		m.progress.Awaits = plan.Members[rank].Worker
 	}
 }
 
-// allWait reports whether every rank of a plan has been waiting for others for the time lost. It asks the coordinator, which has
+// allWait reports whether every rank of a plan has been waiting for others for the time atLeast. It asks the coordinator, which has
 // the waiting times from the heartbeats. If that fails, the answer is false.
-func (m *member) allWait(ctx context.Context, plan api.Plan, lost time.Duration) bool {
+func (m *member) allWait(ctx context.Context, plan api.Plan, atLeast time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	s, err := m.cfg.Coordinator.Status(ctx)
+	status, err := m.cfg.Coordinator.Status(ctx)
 	if err != nil {
 		return false
 	}
-	for _, r := range s.Runs {
-		if r.Run != plan.Run {
+	for _, runStatus := range status.Runs {
+		if runStatus.Run != plan.Run {
 			continue
 		}
-		for _, other := range r.Members {
-			if _, hasRank := plan.Rank(other.Worker); hasRank && other.Progress.Waiting < lost.Seconds() {
+		// Spares have no rank, and do not count. Waiting is in seconds.
+		for _, other := range runStatus.Members {
+			if _, hasRank := plan.Rank(other.Worker); hasRank && other.Progress.Waiting < atLeast.Seconds() {
 				return false
 			}
 		}
-		return r.Generation >= plan.Generation // a newer generation may be waiting for the end of this step
+		return runStatus.Generation >= plan.Generation // a newer generation may be waiting for the end of this step
 	}
 	return false
 }

@@ -23,7 +23,8 @@ import (
 // workload prepares some work for a number of cores. Its memory is kept until the program ends.
 type workload func(ctx context.Context, r *recipe.Recipe, cores int) (*work, error)
 
-// work is a prepared workload. call runs it once, and may be repeated. result returns what the calls have computed.
+// work is a prepared workload. call runs it once, and may be repeated. result returns what the calls have computed, and
+// needs at least one call before it.
 type work struct {
 	call   func() error
 	result func() ([]float32, error)
@@ -36,7 +37,7 @@ func withoutDownload() []string {
 
 // noise returns n numbers that are uniform between -2 and 2. The same stream gives the same numbers.
 func noise(n int, stream uint64) []float32 {
-	draw := random.Of(1, random.Test, stream)
+	draw := random.Of(1, random.Test, stream) // The arguments are the seed, the purpose and a counter.
 	x := make([]float32, n)
 	for i := range x {
 		x[i] = float32(draw.Range(-2, 2))
@@ -58,7 +59,7 @@ func syntheticSplit() *dataset.Split {
 
 // trainingStep prepares a training step of one worker, on images that are already in memory.
 func trainingStep(ctx context.Context, r *recipe.Recipe, cores int) (*work, error) {
-	cpu, err := onednn.Find(engine.F32)
+	cpuEngine, err := onednn.Find(engine.F32)
 	if err != nil {
 		return nil, err
 	}
@@ -66,32 +67,35 @@ func trainingStep(ctx context.Context, r *recipe.Recipe, cores int) (*work, erro
 	if err != nil {
 		return nil, err
 	}
-	c, err := method.StepConfig(method.Config{Recipe: r, Engine: cpu, Threads: cores}, syntheticSplit(), batches)
+	stepConfig, err := method.StepConfig(method.Config{Recipe: r, Engine: cpuEngine, Threads: cores}, syntheticSplit(), batches)
 	if err != nil {
 		return nil, err
 	}
-	alone := allreduce.DefaultConfig()
-	alone.Run = "cores"
-	alone.Generation = 1
-	alone.World = 1
-	ring, err := allreduce.New(alone, nil)
+	// A step always needs a ring. This one has a single rank, and so needs no transport (nil). Its run and generation are arbitrary.
+	ringConfig := allreduce.DefaultConfig()
+	ringConfig.Run = "cores"
+	ringConfig.Generation = 1
+	ringConfig.World = 1
+	ring, err := allreduce.New(ringConfig, nil)
 	if err != nil {
 		return nil, err
 	}
-	trainer, err := step.New(c)
+	trainer, err := step.New(stepConfig)
 	if err != nil {
 		return nil, err
 	}
 	if err := trainer.Initialize(); err != nil {
 		return nil, err
 	}
-	// The one worker has rank 0, and owns all shards.
-	place := step.NewPlace(ring, 0, []run.Shards{{Count: c.Shards}}, c.Rows/c.Shards)
-	size := c.Network.Input.Size()
-	pixels := make([]byte, c.Rows*size)
+	// The one worker has rank 0, and owns all shards. The last argument is the number of rows of a shard.
+	place := step.NewPlace(ring, 0, []run.Shards{{Count: stepConfig.Shards}}, stepConfig.Rows/stepConfig.Shards)
+	size := stepConfig.Network.Input.Size() // the values of one image
+	pixels := make([]byte, stepConfig.Rows*size)
 	for i, v := range noise(len(pixels), 0) {
-		pixels[i] = byte(128 + 60*v)
+		pixels[i] = byte(128 + 60*v) // The values lie between 8 and 248.
 	}
+	// Every call trains on the items of step 0. No image replaces a broken one. Images returns the rows from lo to hi as bytes, none
+	// of them mirrored, and the engine normalises them.
 	batch := &step.Batch{Items: batches.Batch(0), Replaced: func() int { return 0 }}
 	batch.Images = func(lo, hi int) (engine.Input, error) {
 		t := r.Data.Transform()
@@ -111,9 +115,10 @@ func trainingStep(ctx context.Context, r *recipe.Recipe, cores int) (*work, erro
 	}}, nil
 }
 
-// embedding is the forward pass of one block of images on all cores.
+// embedding prepares the forward pass of one block of images on all cores. A block is the evaluate.BlockRows images that an
+// evaluation embeds at once.
 func embedding(_ context.Context, r *recipe.Recipe, cores int) (*work, error) {
-	cpu, err := onednn.Find(engine.F32)
+	cpuEngine, err := onednn.Find(engine.F32)
 	if err != nil {
 		return nil, err
 	}
@@ -121,32 +126,36 @@ func embedding(_ context.Context, r *recipe.Recipe, cores int) (*work, error) {
 	if err != nil {
 		return nil, err
 	}
-	blocks := engine.NewBlocks(network, 0)
-	network.Init(blocks.Weights, blocks.Buffers, r.Seed)
-	replica, err := cpu.Open(engine.Config{Network: network, Blocks: blocks, Threads: cores})
+	weights := engine.NewBlocks(network, 0) // These are the arrays of weights and statistics, with room for 0 proxies.
+	network.Init(weights.Weights, weights.Buffers, r.Seed)
+	replica, err := cpuEngine.Open(engine.Config{Network: network, Blocks: weights, Threads: cores})
 	if err != nil {
 		return nil, err
 	}
 	images := engine.Input{Floats: noise(evaluate.BlockRows*network.Input.Size(), 0)}
-	rows := make([]float32, evaluate.BlockRows*network.Dim)
+	embeddings := make([]float32, evaluate.BlockRows*network.Dim)
 	call := func() error {
+		// The tape is the record of a forward pass. Its embeddings are copied before it is released.
 		tape, err := replica.Forward(images, evaluate.BlockRows, engine.Forward{Mode: engine.Eval})
 		if err == nil {
-			copy(rows, tape.Embeddings())
+			copy(embeddings, tape.Embeddings())
 			tape.Release()
 		}
 		return err
 	}
-	return &work{call, func() ([]float32, error) { return rows, nil }}, nil
+	return &work{call, func() ([]float32, error) { return embeddings, nil }}, nil
 }
 
 // headSearch prepares the head search among whitenings, on generated features of DINOv2's size. Only four of its fits can run at a time.
 func headSearch(ctx context.Context, _ *recipe.Recipe, cores int) (*work, error) {
 	const dim = 384
+	// The set has no test split of its own (Halved), so the default recipe decides which images train, validate and test.
 	plan, err := split.New(&dataset.Set{Train: syntheticSplit(), Test: &dataset.Split{}, Halved: true}, recipe.Default())
 	if err != nil {
 		return nil, err
 	}
+	// Inner has the widths of three inner blocks, and only heads that use them can be chosen. Refits fits the final head on the
+	// plan's final images. Without Stops, no head is trained by gradient descent.
 	search := &headsearch.Search{Plan: plan, Dim: dim, Inner: []int{dim, dim, dim}, OnlyInner: true, Refits: true}
 	// An image has the pooled features and those of three inner blocks. They are its class's centre plus noise of its own.
 	const featureCount = 4 * dim
@@ -157,7 +166,7 @@ func headSearch(ctx context.Context, _ *recipe.Recipe, cores int) (*work, error)
 			search.Features = append(search.Features, centre[k]+3*v)
 		}
 	}
-	// In a run, Share spreads the fits over the workers. Here they all run in this process.
+	// In a run, Share spreads the fits over the workers. Here they all run in this process. Each of the n fits fills width values.
 	search.Share = func(ctx context.Context, _ string, n, width int, fit func(context.Context, int, []float32) error) ([]float32, error) {
 		all := make([]float32, n*width)
 		return all, headsearch.EachFit(ctx, cores, n, func(ctx context.Context, i int) error { return fit(ctx, i, all[i*width:][:width]) })
@@ -167,5 +176,5 @@ func headSearch(ctx context.Context, _ *recipe.Recipe, cores int) (*work, error)
 		found, err = search.Run(headsearch.WithThreads(ctx, cores))
 		return err
 	}
-	return &work{call, func() ([]float32, error) { return found.Final, nil }}, nil
+	return &work{call, func() ([]float32, error) { return found.Final, nil }}, nil // Final has the weights of the chosen head.
 }

@@ -36,7 +36,7 @@ const HubReadme = "README.md"
 type hubConfig struct {
 	Name    string    `yaml:"config_name"`
 	Default bool      `yaml:"default"`
-	Dir     string    `yaml:"data_dir"`
+	Dir     string    `yaml:"data_dir"` // the folder to which the patterns are relative
 	Files   hubSplits `yaml:"data_files"`
 }
 
@@ -45,6 +45,7 @@ func (c hubConfig) isDefault() bool { return c.Default || c.Name == "default" }
 // hubSplits are the splits of a configuration. If it lists only patterns, the paths of the files name the splits.
 type hubSplits []hubSplit
 
+// hubSplit is a split with the patterns of its files. Name is empty if the configuration lists only patterns.
 type hubSplit struct {
 	Name     string   `yaml:"split"`
 	Patterns patterns `yaml:"path"`
@@ -53,6 +54,7 @@ type hubSplit struct {
 // patterns is a list of glob patterns, which YAML may give as a single one.
 type patterns []string
 
+// UnmarshalYAML accepts one pattern or a list of them.
 func (p *patterns) UnmarshalYAML(node *yaml.Node) error {
 	if node.Kind == yaml.ScalarNode {
 		*p = patterns{node.Value}
@@ -61,6 +63,8 @@ func (p *patterns) UnmarshalYAML(node *yaml.Node) error {
 	return node.Decode((*[]string)(p))
 }
 
+// UnmarshalYAML accepts bare patterns, which become one unnamed split, or a list of splits. The conversion to a plain slice keeps
+// Decode from calling this method again.
 func (s *hubSplits) UnmarshalYAML(node *yaml.Node) error {
 	var unnamed patterns
 	if node.Decode(&unnamed) == nil {
@@ -71,6 +75,7 @@ func (s *hubSplits) UnmarshalYAML(node *yaml.Node) error {
 }
 
 var (
+	// yamlHeader captures the text between the two lines of dashes. configsKey finds the key configs in it.
 	yamlHeader = regexp.MustCompile(`(?s)^\x{feff}?\s*---[ \t]*[\r\n](.*?)[\r\n]---`)
 	configsKey = regexp.MustCompile(`(^|[\r\n])configs:`)
 )
@@ -78,6 +83,7 @@ var (
 // parseHubConfigs returns the configurations that a README declares, if any.
 func parseHubConfigs(readme []byte) ([]hubConfig, error) {
 	found := yamlHeader.FindSubmatch(readme)
+	// A header without that key is not parsed, so its errors do not matter.
 	if found == nil || !configsKey.Match(found[1]) {
 		return nil, nil
 	}
@@ -96,7 +102,8 @@ func parseHubConfigs(readme []byte) ([]hubConfig, error) {
 	return configs, err
 }
 
-// choose returns the shards of a configuration, with the splits that it declares.
+// listedShards returns those of the shards that the configuration lists. Each has only its Path, and the Split that the configuration
+// declares, which is empty for bare patterns.
 func (c hubConfig) choose(shards []Shard) []Shard {
 	splits := c.Files
 	if len(splits) == 0 {
@@ -112,8 +119,8 @@ func (c hubConfig) choose(shards []Shard) []Shard {
 			}
 		}
 		if len(names) > 0 {
-			// A file can also be listed in a split such as all, which must not take it away from train or test. So the first name that
-			// means a part wins, or else the first of all.
+			// A file can also be listed in a split named "all", which must not take it away from train or test. So the first name that
+			// means a part (train, val, test, query or gallery) wins. If none does, IndexFunc gives -1, and the first name is taken.
 			firstWithPart := slices.IndexFunc(names, func(name string) bool { return rows.PartOfFolder(name) != "" })
 			chosen = append(chosen, Shard{Path: s.Path, Split: names[max(0, firstWithPart)]})
 		}
@@ -142,7 +149,8 @@ func matchGlob(pattern, name string) bool {
 }
 
 // applyHubConfigs returns the shards of one configuration of the README: the only one that was downloaded, or else the
-// default. It returns all shards if no configuration lists any.
+// default. It returns all shards if no configuration lists any. The README is the one in s.Dir, the folder of the dataset, and s.Tree
+// reads it. A note in s.result tells the user what is left out.
 func (s *Chooser) applyHubConfigs(shards []Shard) ([]Shard, error) {
 	const maxReadme = 16 << 20
 	file := filepath.Join(s.Dir, HubReadme)
@@ -162,9 +170,9 @@ func (s *Chooser) applyHubConfigs(shards []Shard) ([]Shard, error) {
 	if len(configs) == 0 {
 		return shards, nil
 	}
-	var downloaded []string
+	var downloadedNames []string
 	for _, c := range configs {
-		downloaded = append(downloaded, c.Name)
+		downloadedNames = append(downloadedNames, c.Name)
 	}
 	// Of several configurations, exactly one must be the default.
 	if len(configs) > 1 {
@@ -172,17 +180,17 @@ func (s *Chooser) applyHubConfigs(shards []Shard) ([]Shard, error) {
 	}
 	if len(configs) != 1 {
 		return nil, errprefix.Dataset.Errorf("%s has several configurations (%s); give the folder of one, or mark one in %s with `default: true`",
-			s.Dir, phrase.FirstOf(downloaded), HubReadme)
+			s.Dir, phrase.FirstOf(downloadedNames), HubReadme)
 	}
 	chosen := configs[0].choose(shards)
-	others := len(shards) - len(chosen)
+	unlisted := len(shards) - len(chosen)
 	switch {
-	case len(downloaded) > 1:
+	case len(downloadedNames) > 1:
 		s.result.Notes.Add("of the configurations in %s (%s), %s is read; for another, give its folder",
-			HubReadme, phrase.FirstOf(downloaded), configs[0].Name)
-	case others > 0:
+			HubReadme, phrase.FirstOf(downloadedNames), configs[0].Name)
+	case unlisted > 0:
 		s.result.Notes.Add("%s left out, which the configuration %s in %s does not list",
-			phrase.Count(others, "file is", "files are"), configs[0].Name, HubReadme)
+			phrase.Count(unlisted, "file is", "files are"), configs[0].Name, HubReadme)
 	}
 	return chosen, nil
 }

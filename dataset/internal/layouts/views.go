@@ -23,6 +23,7 @@ const Alike = "equal labels"
 //	Test   Queries, the gallery and other test rows, then Partless
 //	Rest   Trainable rows without a label, then the rows that are set aside
 type View struct {
+	// Survey provides Root, Notes and the flags, such as hasListing. Its rows are in the groups.
 	*Survey
 	Train, Test, Rest Group
 	// Halved says that the dataset has no test split, so that Train and Test are merely the halves of its classes.
@@ -36,7 +37,7 @@ type View struct {
 	Trainable      int // number of rows that begin Rest, and that a run may train on without a label
 
 	Unlabelled int          // Unlabelled counts the rows of Rest without a label, except those that a note in Aside covers.
-	Aside      phrase.Notes // Aside says which parts are left out.
+	Aside      phrase.Notes // Aside has the notes on the parts that a run leaves out.
 }
 
 // Group is a list of rows whose paths are relative to the folder Root.
@@ -45,9 +46,11 @@ type Group struct {
 	Rows []rows.Row
 }
 
-// ForTraining returns the rows as a run uses them. Call it only if Check returns nil.
+// ForTraining returns the rows as a run uses them. Call it only if Check returns nil. d.policy has the exceptions that this
+// dataset makes to the rules for roles.
 func (d *Survey) ForTraining() *View {
 	v := d.divide(d.policy)
+	// Rest gets an absolute root of its own: the deepest folder that holds its images.
 	v.Rest = Group{listing.Absolute(v.Rest.Root), v.Rest.Rows}.narrowed()
 	return v
 }
@@ -57,12 +60,13 @@ func (d *Survey) ForEmbedding() (*View, error) {
 	// unlikeRun collects notes on how the embedded rows differ from those that a run would use.
 	var unlikeRun phrase.Notes
 	if d.hasListing {
+		// The census counts the rows by their parts, and Assign derives the roles from it.
 		counts := roles.CensusOf(d.items)
-		ofRun := roles.Assign(counts, d.policy)
-		ofRun.ExplainIndex(counts, &unlikeRun)
+		rolesInRun := roles.Assign(counts, d.policy)
+		rolesInRun.ExplainIndex(counts, &unlikeRun)
 		noteLeftOut(counts, ", but embed indexes such rows", &unlikeRun)
 	}
-	unlikeRun.Join(d.rowNotes...)
+	unlikeRun.Join(d.rowNotes...) // These notes hold for every use of the rows, so they must outlive a change of d.
 	// A folder may have images that are no rows. They are embedded too, so the survey of all images replaces d.
 	if d.listAllImages != nil {
 		all, err := d.listAllImages(d)
@@ -71,6 +75,7 @@ func (d *Survey) ForEmbedding() (*View, error) {
 		}
 		d = all
 	}
+	// narrowed also rewrites the paths of d.items, in place.
 	if d.narrowsRoot {
 		d.Root = Group{d.Root, d.items}.narrowed().Root
 	}
@@ -79,23 +84,23 @@ func (d *Survey) ForEmbedding() (*View, error) {
 		d.Notes.Join(unlikeRun...)
 		return &View{Survey: d, Embeds: true, Train: Group{Root: d.Root}, Test: Group{d.Root, d.items}}, nil
 	}
-	d.Notes.Join(d.indexNotes...)
+	d.Notes.Join(d.indexNotes...) // These notes matter only when a table is embedded.
 	d.Notes.Join(unlikeRun...)
 	d.narrowsRoot = false // All paths of an index are relative to one folder, so divide must not narrow the root again.
 	// Unlike a run, an index of a listing keeps the rows without labels, and that of a single table keeps the name of its only split.
-	p := d.policy
-	p.EveryRow = d.hasListing
-	p.KeepsLoneSplit = d.OneTable
-	v := d.divide(p)
+	indexPolicy := d.policy
+	indexPolicy.EveryRow = d.hasListing
+	indexPolicy.KeepsLoneSplit = d.OneTable
+	v := d.divide(indexPolicy)
 	v.Embeds = true
-	v.Aside = nil
+	v.Aside = nil // An index leaves nothing out.
 	v.arrangeRestForIndex()
 	return v, nil
 }
 
 // arrangeRestForIndex puts the rows of neither split where an index of embeddings has them.
 func (v *View) arrangeRestForIndex() {
-	// A lone test split counts as no split, so left-out rows must not keep its name.
+	// If there are only test rows, the index names no split. Rows marked in the column left_out must then lose their part too.
 	hasLoneTestSplit := len(v.Train.Rows) == 0 && v.Queries == 0
 	for i, it := range v.Rest.Rows {
 		if it.LeftOut && hasLoneTestSplit {
@@ -109,29 +114,30 @@ func (v *View) arrangeRestForIndex() {
 		v.Test.Rows = slices.Concat(v.Test.Rows, v.Rest.Rows)
 		v.Rest.Rows = nil
 	}
+	// Rows with sortsRows keep the order that orderRows has given them. The others are sorted by path.
 	if !v.sortsRows {
 		slices.SortStableFunc(v.Rest.Rows, func(a, b rows.Row) int { return strings.Compare(a.Path, b.Path) })
 	}
 	v.Trainable = 0
 }
 
-// divide sorts the rows by their roles under the policy p, and cuts them into Train, Test and Rest. The survey loses its rows.
-func (d *Survey) divide(p roles.Policy) *View {
+// divide sorts the rows by their roles under a policy, and cuts them into Train, Test and Rest. The survey loses its rows.
+func (d *Survey) divide(policy roles.Policy) *View {
 	counts := roles.CensusOf(d.items)
-	a := roles.Assign(counts, p)
-	// a.Halved says that the rows are divided by halving their classes. With p.Halves, that is a benchmark's own split, and so does not
-	// count as a missing test split in View.Halved.
-	v := &View{Survey: d, Halved: a.Halved && !p.Halves, Undrawable: d.undrawable(a)}
-	a.Explain(counts, d.partSources, &v.Aside)
-	sizes, unlabelled := d.orderRows(&a)
+	assigned := roles.Assign(counts, policy)
+	// assigned.Halved says that the rows are divided by halving their classes. With policy.Halves, that is a benchmark's own split, and
+	// so does not count as a missing test split in View.Halved.
+	v := &View{Survey: d, Halved: assigned.Halved && !policy.Halves, Undrawable: d.undrawable(assigned)}
+	assigned.Explain(counts, d.partSources, &v.Aside) // partSources names the file or folder of each part.
+	rowsOfRole, unlabelled := d.orderRows(&assigned)
 	v.Unlabelled = unlabelled
 	// Unlabelled and Aside are the last roles, so their rows end the sorted list. used has all others, which become Train and Test.
-	restRows := sizes[roles.Unlabelled] + sizes[roles.Aside]
+	restRows := rowsOfRole[roles.Unlabelled] + rowsOfRole[roles.Aside]
 	used := Group{d.Root, d.items[:len(d.items)-restRows]}
 	v.Rest = Group{d.Root, d.items[len(used.Rows):]}
 	d.items = nil
 	d.listAllImages = nil
-	if !p.EveryRow {
+	if !policy.EveryRow { // With EveryRow, the rows are for embedding, and none is left out.
 		noteLeftOut(counts, "", &d.Notes)
 	}
 	if d.hasListing {
@@ -141,42 +147,43 @@ func (d *Survey) divide(p roles.Policy) *View {
 		used = used.narrowed()
 		d.Root = used.Root
 	}
-	trainingRows := sizes[roles.Train] + sizes[roles.Val]
-	if a.Halved {
+	trainingRows := rowsOfRole[roles.Train] + rowsOfRole[roles.Val]
+	if assigned.Halved {
 		trainingRows = halve(used.Rows)
 	}
+	// d.bases are the folders, such as train, that may become the root of a split.
 	v.Train = Group{used.Root, used.Rows[:trainingRows]}.within(d.bases)
 	v.Test = Group{used.Root, used.Rows[trainingRows:]}.within(d.bases)
-	v.ValidationRows = sizes[roles.Val]
-	v.Queries = sizes[roles.Query]
-	v.Trainable = sizes[roles.Unlabelled]
+	v.ValidationRows = rowsOfRole[roles.Val]
+	v.Queries = rowsOfRole[roles.Query]
+	v.Trainable = rowsOfRole[roles.Unlabelled]
 	return v
 }
 
 // orderRows gives the rows their final labels and parts, and sorts them by role. It returns the number of rows of each role, and
 // the number for View.Unlabelled.
-func (d *Survey) orderRows(a *roles.Assignment) (sizes [roles.Count]int, unlabelled int) {
+func (d *Survey) orderRows(assigned *roles.Assignment) (sizes [roles.Count]int, unlabelled int) {
 	// OfRow returns a row's role and its final label. The rows of a held-out part without real labels lose theirs.
 	for i, it := range d.items {
-		_, d.items[i].Class.Name = a.OfRow(it)
+		_, d.items[i].Class.Name = assigned.OfRow(it)
 	}
-	// Rows of shards are sorted by class and file name. Those from paths are sorted by class if they are to be halved. The rows of
-	// a table keep their order.
+	// With sortsRows, as for shards, the rows are sorted by class and file name. Rows with labels from their paths are sorted by class if
+	// they are to be halved. The rows of a listing keep their order.
 	if d.sortsRows {
 		slices.SortStableFunc(d.items, func(x, y rows.Row) int { return rows.CompareSamples(x.Class, y.Class, x.Path, y.Path) })
-	} else if a.Halved && !d.hasListing {
+	} else if assigned.Halved && !d.hasListing {
 		slices.SortStableFunc(d.items, func(x, y rows.Row) int { return x.Class.Compare(y.Class) })
 	}
 	roleOf := make([]roles.Role, len(d.items))
 	for i := range d.items {
 		it := &d.items[i]
-		roleOf[i], _ = a.OfRow(*it)
+		roleOf[i], _ = assigned.OfRow(*it)
 		sizes[roleOf[i]]++
-		// Hidden parts and left-out rows have notes of their own.
-		if it.Class.Name == "" && !a.Hidden[it.Part] && !it.LeftOut {
+		// A hidden part is a held-out one without real labels. Its rows and the left-out rows have notes of their own.
+		if it.Class.Name == "" && !assigned.Hidden[it.Part] && !it.LeftOut {
 			unlabelled++
 		}
-		if it.Part == rows.PartOther {
+		if it.Part == rows.PartOther { // A split with an unknown name counts as none, now that the role is decided.
 			it.Part = ""
 		}
 	}
@@ -197,7 +204,7 @@ func describeLeftOut(n int) string {
 
 // sortByRole is a stable counting sort that makes no copy of the rows. roleOf has the role of each row, and sizes counts each role.
 func sortByRole(items []rows.Row, roleOf []roles.Role, sizes [roles.Count]int) {
-	var next [roles.Count]int
+	var next [roles.Count]int // the next free position for each role
 	for r := 1; r < len(next); r++ {
 		next[r] = next[r-1] + sizes[r-1]
 	}
@@ -217,7 +224,7 @@ func sortByRole(items []rows.Row, roleOf []roles.Role, sizes [roles.Count]int) {
 
 // halve puts the rows of the first half of the classes first, and returns their number.
 func halve(items []rows.Row) int {
-	classes := rows.ClassesOf(items)
+	classes := rows.ClassesOf(items) // They are distinct and sorted.
 	roleOf := make([]roles.Role, len(items))
 	var sizes [roles.Count]int
 	for i, it := range items {
@@ -236,6 +243,7 @@ const OneCamera = "the cameras are not used, because all images have the same on
 
 // normaliseRows unifies the spellings of labels, and drops a camera that all rows have.
 func (d *Survey) normaliseRows(items []rows.Row) {
+	// Unify reports whether it has merged labels. That is recorded, so that a run which began without the merge does not resume with it.
 	if rows.Unify(items, &d.Notes) {
 		d.Corrections = append(d.Corrections, Alike)
 	}

@@ -16,10 +16,10 @@ const (
 	Torchrun = "torchrun"
 	MPI      = "mpirun"
 	Kubeflow = "Kubeflow"
-	Pods     = "Kubernetes"
+	Pods     = "Kubernetes" // the pods of metrix job
 )
 
-// Job is what a launcher tells one of its tasks.
+// Job is what a launcher tells one of its tasks. A task is one process of the command, and a node is a machine.
 type Job struct {
 	Launcher string // empty for commands that a user starts one by one
 	ID       string // the same in all tasks, and usable as a file name
@@ -32,8 +32,8 @@ type Job struct {
 	NodeGPUs             int  // GPUs of all tasks of this node; 0 if the launcher does not say
 	Terminal             bool // this is task 0 of srun --pty; see InShell
 
-	// Beside names a launcher that has started this task, if --tasks has put the task into another job than the launcher's. The task
-	// still shares its node with the launcher's other tasks.
+	// Beside is set if a launcher has started this task, but --tasks has replaced the launcher's job. It names that launcher, with
+	// whose other tasks this one still shares its node.
 	Beside string
 
 	Queued   bool // the tasks are pods, of which some may stay pending for long
@@ -58,17 +58,18 @@ func Detect(getenv func(string) string, tasks int) (Job, error) {
 	j := Job{Size: 1, Rank: -1, LocalSize: 1, Requeues: inSlurmJob}
 	srunTasks := getenv("SLURM_STEP_NUM_TASKS")
 	worldSize := getenv("WORLD_SIZE")
-	// Hooks of containers only copy srun's variables to RANK and WORLD_SIZE, so these mean torchrun only if the size differs from the
-	// step's, or torchrun's own run id is set.
+	// RANK and WORLD_SIZE are torchrun's variables, but a container's hooks may copy srun's values to them. So they mean torchrun only
+	// if the size differs from srun's number of tasks, or if torchrun's own run id is set.
 	underTorchrun := getenv("RANK") != "" && worldSize != "" && (worldSize != srunTasks || getenv("TORCHELASTIC_RUN_ID") != "")
 	// srun may have started torchrun or mpirun, so they are tested before it.
 	switch {
-	// A pod of Kubeflow with a node rank may have RANK and WORLD_SIZE without torchrun, so it is tested first. One without comes last.
+	// A Kubeflow pod with a node rank may have RANK and WORLD_SIZE without torchrun, so it is tested first. A pod without a node rank
+	// is the last case. kubeflow (pods.go) makes each pod one task with all its GPUs.
 	case srunTasks == "" && e.isKubeflowPod() && getenv("PET_NODE_RANK") != "":
 		e.kubeflow(&j)
 	case underTorchrun:
 		e.torchrun(&j)
-	case e.number("OMPI_COMM_WORLD_SIZE", 1) > 1:
+	case e.number("OMPI_COMM_WORLD_SIZE", 1) > 1: // Open MPI; the argument 1 is the least valid value, and not a default
 		e.mpirun(&j, "OMPI_COMM_WORLD_SIZE", "OMPI_COMM_WORLD_RANK", "OMPI_COMM_WORLD_LOCAL_SIZE", "OMPI_COMM_WORLD_LOCAL_RANK")
 	case getenv("MPI_LOCALNRANKS") != "" && e.number("PMI_SIZE", 1) > 1: // MPICH and Intel MPI
 		e.mpirun(&j, "PMI_SIZE", "PMI_RANK", "MPI_LOCALNRANKS", "MPI_LOCALRANKID")
@@ -92,7 +93,8 @@ func Detect(getenv func(string) string, tasks int) (Job, error) {
 	return j, nil
 }
 
-// InCluster reports whether a launcher or a scheduler has started the task.
+// InCluster reports whether a launcher or a scheduler has started the task. A batch script without srun has no Launcher, but
+// Requeues is set for it.
 func (j Job) InCluster() bool { return j.Launcher != "" || j.Requeues }
 
 // Alone is the job of a task that trains by itself, and has the node to itself.
@@ -100,16 +102,16 @@ func (j Job) Alone() Job {
 	return Job{ID: fmt.Sprintf("tasks-%d", os.Getuid()), Size: 1, Rank: -1, LocalSize: 1, CPUs: j.CPUs, Requeues: j.Requeues}
 }
 
-// byHand returns a job of the given number of separately started commands, which are not the tasks of the launcher's job. Each
-// command keeps the share of its node that it has in the launcher's job.
+// startedSeparately returns a job of the given number of separately started commands, which are not the tasks of the launcher's job.
+// Each command keeps the share of its node that it has in the launcher's job.
 func (e *environment) byHand(launched Job, tasks int) Job {
 	j := launched.Alone()
 	j.Size = tasks
 	j.Requeues = j.Requeues || tasks > 1
 	j.Queued = tasks > 1 && InKubernetes(e.getenv)
-	j.Follows = j.Queued && e.podNumber(launched) > 0
+	j.Follows = j.Queued && e.podNumber(launched) > 0         // podNumber is the pod's rank, or its index in an Indexed Job.
 	sharesNode := launched.LocalSize > 1 || launched.GPUs > 0 // The launcher has given this task only a part of its node.
-	if e.err != nil || !sharesNode {
+	if e.err != nil || !sharesNode {                          // Invalid variables say nothing about the node.
 		return j
 	}
 	if launched.Terminal && InShell() { // A command typed into the shell of srun --pty has the whole node.
@@ -154,12 +156,12 @@ func (e *environment) id(launcher string, names ...string) string {
 	return fmt.Sprintf("%s-%d-%.6x", strings.ToLower(launcher), os.Getuid(), sum.Sum(nil))
 }
 
-// ranks reads a task's ranks and the job's sizes from the named variables. If the number of tasks on the node is missing, each task
-// has one GPU, as is the custom, and the node is taken to have just enough tasks for this task's local rank.
-func (e *environment) ranks(j *Job, size, rank, localSize, localRank string) {
-	j.Size, j.Rank = e.number(size, 1), e.number(rank, 0)
-	j.LocalSize, j.LocalRank = e.number(localSize, 1), e.number(localRank, 0)
-	if j.LocalSize == 0 && j.Size > 1 && e.getenv(localRank) != "" {
+// readRanks reads a task's ranks and the job's sizes from the named variables. If the number of tasks on the node is missing, each
+// task has one GPU, as is the custom, and the node is taken to have just enough tasks for this task's local rank.
+func (e *environment) ranks(j *Job, sizeVar, rankVar, localSizeVar, localRankVar string) {
+	j.Size, j.Rank = e.number(sizeVar, 1), e.number(rankVar, 0)
+	j.LocalSize, j.LocalRank = e.number(localSizeVar, 1), e.number(localRankVar, 0)
+	if j.LocalSize == 0 && j.Size > 1 && e.getenv(localRankVar) != "" {
 		j.GPUs = 1
 	}
 	j.LocalSize = cmp.Or(j.LocalSize, j.LocalRank+1)
@@ -168,9 +170,9 @@ func (e *environment) ranks(j *Job, size, rank, localSize, localRank string) {
 }
 
 // mpirun fills j from the variables of mpirun, whose names depend on the implementation of MPI.
-func (e *environment) mpirun(j *Job, size, rank, localSize, localRank string) {
+func (e *environment) mpirun(j *Job, sizeVar, rankVar, localSizeVar, localRankVar string) {
 	j.Launcher, j.ID = MPI, e.id(MPI, "SLURM_JOB_ID", "PMIX_NAMESPACE")
-	e.ranks(j, size, rank, localSize, localRank)
+	e.ranks(j, sizeVar, rankVar, localSizeVar, localRankVar)
 }
 
 // torchrun fills j from the variables of torchrun.
@@ -191,17 +193,19 @@ func (e *environment) srun(j *Job) {
 	j.LocalSize = cmp.Or(tasksOnNode(e.getenv("SLURM_STEP_TASKS_PER_NODE"), e.number("SLURM_NODEID", 0)), j.LocalRank+1)
 	j.OneNode = e.getenv("SLURM_STEP_NUM_NODES") == "1"
 	j.CPUs = e.number("SLURM_CPUS_PER_TASK", 1)
+	// Without a number of CPUs per task, the tasks share those of the node equally.
 	if n := e.number("SLURM_CPUS_ON_NODE", 1); j.CPUs == 0 && n > 0 {
 		j.CPUs = max(1, n/j.LocalSize)
 	}
 	j.Terminal = j.Rank == 0 && e.getenv("SLURM_PTY_PORT") != ""
 	j.NodeGPUs, _ = strconv.Atoi(e.getenv("SLURM_GPUS_ON_NODE"))
-	list := e.getenv("SLURM_TRES_PER_TASK") // since Slurm 23.11
-	if !gpusPerTask.MatchString(list) {
-		list = "gpu:" + e.getenv("SLURM_GPUS_PER_TASK")
+	// Slurm 23.11 and later list a task's resources. If that list has no GPUs, the older variable is brought into the same form.
+	resources := e.getenv("SLURM_TRES_PER_TASK")
+	if !gpusPerTask.MatchString(resources) {
+		resources = "gpu:" + e.getenv("SLURM_GPUS_PER_TASK")
 	}
 	const mostTypes = 8 // The list has an entry for each type of GPU.
-	for _, m := range gpusPerTask.FindAllStringSubmatch(list, mostTypes) {
+	for _, m := range gpusPerTask.FindAllStringSubmatch(resources, mostTypes) {
 		n, _ := strconv.Atoi(m[1])
 		j.GPUs += n
 	}
@@ -210,8 +214,9 @@ func (e *environment) srun(j *Job) {
 // gpusPerTask matches the GPUs in a list of resources, with or without their type: gres/gpu=2, gres/gpu:a100=2, gres:gpu:2.
 var gpusPerTask = regexp.MustCompile(`\bgpu(?::[^,:=]+)?[:=](\d{1,4})\b`)
 
-// InShell reports whether a Terminal task was typed into the shell of srun --pty, whose other tasks have ended. srun started from that shell
-// passes its variables on, but gives its tasks no terminal.
+// InShell reports whether a task with Job.Terminal set was typed into the shell of srun --pty, whose other tasks have ended. Such a
+// command has a terminal, and is not the process that srun has started (SLURM_TASK_PID). The variables alone do not tell, since a second
+// srun from that shell passes them on. Its tasks have no terminal, however.
 func InShell() bool {
 	tty, err := os.Open("/dev/tty")
 	return err == nil && tty.Close() == nil && os.Getenv("SLURM_TASK_PID") != strconv.Itoa(os.Getpid())

@@ -16,8 +16,12 @@ import (
 
 // replica is a network on a device with its weights, statistics and optimizer. The host computes those losses and updates for
 // which the device has no program.
+//
+// The caller owns the state on the host, engine.Blocks, and increments its Version after writing to it. uploadWeights then copies it
+// to the device. Updates happen on the device, and Blocks is stale until Fetch copies them back.
 type replica struct {
-	// gradients has the device's client, the caller's blocks, and the sums of the step (sums.go).
+	// gradients (sums.go) provides client, blocks, training (nil if the replica only embeds), sums, isFollower, lockedVectors,
+	// imageSlots and lateDownloads. Its client provides free and memoryFigure.
 	*gradients
 	precision engine.Precision
 	network   *model.Network
@@ -27,36 +31,37 @@ type replica struct {
 	stages        map[stageKey]*stage
 	scripts       map[outline]*script
 	updates       map[updateOutline]*updateScript
-	recentBatches []lockedVector // the images of recent batches; see LockImages
+	recentBatches []lockedVector // the page-locked images of recent batches; see LockImages
 
 	leader *engine.Blocks // if not nil, the moments are uploaded from these blocks and not from the replica's own
 
-	weights, buffers handle   // the weights and the running statistics, as of uploadedVersion
-	trainedParts     packing  // packing of moments, averages and groups; empty if the host updates the weights
+	weights, buffers handle   // the device's weights and batch norm statistics, uploaded from uploadedVersion
+	trainedParts     packing  // ranges of the weights that moments, averages and groups cover; empty if the host updates
 	moments          []handle // the optimizer's moments
 	averages         handle   // the EMA of the weights; see engine.Blocks
 	// groups finds each weight's group of the optimizer (groups.go), and xbm is the device's copy of the cross-batch memory.
 	groups          groupIndex
 	xbm             storedMemory
-	uploadedVersion uint64
-	deviceIsNewer   bool  // the device has newer weights than Blocks
-	proxiesFetched  bool  // despite deviceIsNewer, Blocks has the present proxies and their moments
-	lostErr         error // a failed update has destroyed the state on the device; only a new Blocks.Version replaces it
+	uploadedVersion uint64 // Blocks.Version at the last upload
+	deviceIsNewer   bool   // the device has newer weights than Blocks
+	proxiesFetched  bool   // despite deviceIsNewer, Blocks has the present proxies and their moments
+	lostErr         error  // a failed update has destroyed the state on the device; only a new Blocks.Version replaces it
 	closed          bool
 	lossRanOnHost   bool // the host has computed the loss of some step
 }
 
-// Extensions implements engine.Extended.
+// Extensions implements engine.Extended. It lists the optional behaviours of this replica, which engine.Capability explains.
 func (r *replica) Extensions() engine.Capability {
 	return engine.ScalesGradients | engine.NestsReduce | engine.Interleaves
 }
 
-// Open implements engine.Engine.
+// Open implements engine.Engine. It uploads nothing yet; see uploadWeights.
 func (d *device) Open(c engine.Config) (engine.Replica, error) {
 	if err := c.Check(); err != nil {
 		return nil, err
 	}
-	for _, s := range []model.Stage{model.Backbone, model.Head} { // refuses unknown layers
+	// The programs of both stages are written once, for one row, and dropped. That refuses unknown layers before any step.
+	for _, s := range []model.Stage{model.Backbone, model.Head} {
 		if _, err := newStage(c.Network, d.precision, stageKey{stage: s, mode: engine.Eval, rows: 1}, len(c.Blocks.Weights)); err != nil {
 			return nil, errprefix.XLA.Errorf("opening %s: %w", c.Network.Name, err)
 		}
@@ -70,22 +75,25 @@ func (d *device) Open(c engine.Config) (engine.Replica, error) {
 		return r, nil
 	}
 	var err error
+	// Each program of the backward pass that has trained weights gets an exact sum for their gradients.
 	if r.sums, err = sumsOf(c.Network, d.precision, c.Training, len(c.Blocks.Weights)); err != nil {
 		return nil, err
 	}
+	// Moves says that the device can do the update. It cannot with a custom optimizer, or with a constraint on the weights.
 	if host.Moves(c.Training) {
 		r.trainedParts = trainedIn(c.Training, engine.Part{Hi: len(c.Blocks.Weights)})
 	}
 	return r, nil
 }
 
-// Follow implements multidevice.Follower.
+// Follow implements multidevice.Follower. The replica then takes the optimizer's moments from the blocks of the leading device.
 func (r *replica) Follow(leader *engine.Blocks) {
 	r.leader = leader
 	r.isFollower = true
 }
 
-// uploadWeights uploads what the caller has written to Blocks, unless the device already has that version.
+// uploadWeights uploads what the caller has written to Blocks, unless the device already has that version. It then returns
+// lostErr, if an update has failed since.
 func (r *replica) uploadWeights() (err error) {
 	b := r.blocks
 	if r.closed {
@@ -95,18 +103,18 @@ func (r *replica) uploadWeights() (err error) {
 		return r.lostErr
 	}
 	r.freeWeights()
-	state := cmp.Or(r.leader, b)
-	if r.training != nil { // the weights go back and forth throughout a run
+	momentsFrom := cmp.Or(r.leader, b)
+	if r.training != nil { // The weights go back and forth throughout a run, so they are page-locked.
 		keepLocked(r.gradients, "weights", b.Weights)
 	}
-	// If the trained weights are contiguous, moments and averages are copied in place, and so are page-locked too. Otherwise packed
-	// copies are transferred instead.
+	// If the trained weights are one range, moments and averages are transferred straight from their arrays, which are therefore
+	// page-locked too. With several ranges, packed copies are transferred instead.
 	if len(r.trainedParts) == 1 {
-		keepLocked(r.gradients, "moments", host.Moments(state))
+		keepLocked(r.gradients, "moments", host.Moments(momentsFrom))
 		keepLocked(r.gradients, "averages", b.Averages)
 	}
-	// send does nothing after the first error, which stays in err.
-	send := func(p packing, x []float32) (sent handle) {
+	// sendPacked uploads the parts p of x. It does nothing after the first error, which stays in err.
+	sendPacked := func(p packing, x []float32) (sent handle) {
 		if err == nil {
 			sent, err = uploadPacked(r.client, p, x)
 		}
@@ -114,14 +122,15 @@ func (r *replica) uploadWeights() (err error) {
 	}
 	r.buffers, err = upload(r.client, b.Buffers)
 	if len(r.trainedParts) > 0 {
-		for moment := range slices.Chunk(host.Moments(state), len(b.Weights)) {
-			r.moments = append(r.moments, send(r.trainedParts, moment))
+		// The host has the moments one after the other, each as long as the weights.
+		for moment := range slices.Chunk(host.Moments(momentsFrom), len(b.Weights)) {
+			r.moments = append(r.moments, sendPacked(r.trainedParts, moment))
 		}
 		if len(b.Averages) > 0 {
-			r.averages = send(r.trainedParts, b.Averages)
+			r.averages = sendPacked(r.trainedParts, b.Averages)
 		}
 	}
-	r.weights = send(packing{{Hi: len(b.Weights)}}, b.Weights) // all weights, the frozen ones too
+	r.weights = sendPacked(packing{{Hi: len(b.Weights)}}, b.Weights) // all weights, the frozen ones too
 	r.uploadedVersion, r.deviceIsNewer, r.lostErr = b.Version, false, nil
 	return err
 }
@@ -133,10 +142,11 @@ func (r *replica) freeWeights() {
 	r.weights, r.buffers, r.averages, r.moments = nil, nil, nil, nil
 }
 
-// Fetch implements engine.Replica.
+// Fetch implements engine.Replica. It brings the weights, the moments and the averages in Blocks up to date.
 func (r *replica) Fetch() (err error) {
 	defer nameStage(&err, "fetching weights")
 	b := r.blocks
+	// endStep adds the pending range checks of the present step to those that checkEarlier reads.
 	r.endStep()
 	// Weights are not handed out after a failed update, or if checkEarlier finds that a step's gradients were out of range.
 	if r.lostErr != nil && r.uploadedVersion == b.Version {
@@ -161,19 +171,21 @@ func (r *replica) Fetch() (err error) {
 	return err
 }
 
-// Close implements engine.Replica.
+// Close implements engine.Replica. It frees the memory on the device and unlocks that of the host. It fetches nothing.
 func (r *replica) Close() error {
+	// A replica that has trained logs its peak memory. The last attribute makes that an event, which programs can recognise.
 	if peak := r.memoryFigure(peakBytes); peak > 0 && r.training != nil {
 		slog.Info("GPU memory", "peak_bytes", peak, event.PeakGPUMemory.QuietAttr(fmt.Sprint(peak)))
 	}
 	r.freeWeights()
-	r.freeStep()
-	_ = r.checkEarlier() // this waits for the pending downloads
+	r.freeStep()         // It frees the sums of the gradients.
+	_ = r.checkEarlier() // This waits for the pending downloads. Their result no longer matters.
 	for _, x := range r.lockedVectors {
 		x.unlock()
 	}
-	r.keepBatches(0)
+	r.keepBatches(0) // It unlocks all of recentBatches.
 	r.freeImageSlots()
+	// These are the small buffers: the table of groups, the latest range check, and the latest update's hyperparameters.
 	r.free(r.groups.table, r.latestLargest, r.hyperparameters)
 	r.lateDownloads = lateDownloads{}
 	r.groups, r.closed = groupIndex{}, true

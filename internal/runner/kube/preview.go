@@ -16,6 +16,8 @@ import (
 
 // A Submission (submission.go) is one metrix job command. With --dry-run it ends in this file, which describes what it would do.
 // The claim is the PersistentVolumeClaim that the command makes for files of this machine, and a Row is a row of a sweep.
+// s.claim is its name, or empty if none is needed. s.inputs are the local datasets and models to be copied. s.Jobs are the Jobs that
+// would run, and s.allJobs also has those of finished runs. A job.Request says what package job, as for metrix train, is to prepare.
 
 // Preview is what a dry run shows.
 type Preview struct {
@@ -30,7 +32,8 @@ type RunPlan struct {
 	Plan   *dryrun.Plan // nil if the size of the dataset is unknown
 }
 
-// Request completes the request with which this machine plans the runs.
+// Request completes the request with which this machine plans the runs. For a dry run, it asks for detailed plans (Previews) on
+// the pods' GPUs, and tells which paths cannot be read here. Otherwise it changes nothing.
 func (s *Submission) Request(q job.Request) job.Request {
 	if s.DryRun {
 		q.Previews = true
@@ -48,6 +51,7 @@ func (s *Submission) isUnread(path string) bool {
 
 // sayUnread names the inputs that a dry run must plan without.
 func (s *Submission) sayUnread() {
+	// These are the dataset and the model that the command line names, and its arguments, which name recipes or images.
 	for _, path := range slices.Concat(s.Order.inputs(), s.Order.Paths) {
 		if s.isUnread(path) {
 			s.Events.Noticef("a dry run starts no pod, so it cannot read %s, and plans without it.", path)
@@ -70,32 +74,34 @@ func (s *Submission) Preview(ctx context.Context, q job.Request) (p Preview, err
 	return p, err
 }
 
-// plans prepares the runs again, now that their pods are known.
+// previewRuns prepares the runs again, now that their pods are known, and returns their plans.
 func (s *Submission) plans(ctx context.Context, q job.Request) (all []RunPlan, err error) {
-	q = s.Order.request(q)
+	q = s.Order.request(q) // It adds the user's settings, and Datasets, which holds the datasets open.
 	defer q.Datasets.Close()
-	err = s.Order.eachRun(ctx, q, func(j *job.Job, r job.Run, row *Row) error {
-		// row is nil outside a sweep. A run's plan includes its twin, and all seeds have the same plan.
-		isTwin := r.Out == rundir.Twin(j.Out)
+	err = s.Order.eachRun(ctx, q, func(prepared *job.Job, run job.Run, row *Row) error {
+		// row is nil outside a sweep. A run's plan includes its twin (the same run without mixup), and all seeds have the same plan.
+		isTwin := run.Out == rundir.Twin(prepared.Out)
 		isFurtherSeed := row != nil && row.Seed > 1
 		if isTwin || isFurtherSeed {
 			return nil
 		}
-		// j is the training that package job has prepared, and kubeJob the Kubernetes Job that would run it.
-		kubeJob := s.allJobs[slices.IndexFunc(s.allJobs, func(own *Job) bool { return own.Folder == r.Out })]
+		// prepared is the training as package job sees it, and kubeJob the Kubernetes Job that would run it. Here run.Out is relative to
+		// the output folder, as Folder is, so every run finds the Job that Prepare has built for it.
+		kubeJob := s.allJobs[slices.IndexFunc(s.allJobs, func(own *Job) bool { return own.Folder == run.Out })]
 		timeHere := row == nil // A pod without GPUs is timed on this machine, unless it is for a row of a sweep.
-		plan, err := j.PlanForPods(ctx, kubeJob.Workers, amount(kubeJob.CPU), timeHere)
-		name := r.Recipe.Name
+		// Each worker is a pod, and amount converts a quantity such as 500m to cores.
+		plan, err := prepared.PlanForPods(ctx, kubeJob.Workers, amount(kubeJob.CPU), timeHere)
+		name := run.Recipe.Name
 		if row != nil {
 			name = row.Name
 		}
-		all = append(all, RunPlan{name, r.Recipe, plan})
+		all = append(all, RunPlan{name, run.Recipe, plan})
 		return err
 	})
 	return all, err
 }
 
-// steps lists what the command would create, copy and delete.
+// previewSteps lists what the command would create, copy and delete.
 func (s *Submission) steps(ctx context.Context) (steps [][2]string, err error) {
 	add := func(label, format string, args ...any) {
 		steps = append(steps, [2]string{label, fmt.Sprintf(format, args...)})
@@ -108,6 +114,7 @@ func (s *Submission) steps(ctx context.Context) (steps [][2]string, err error) {
 	if s.readsVolumes {
 		add("creates", "a temporary pod that reads the volumes")
 	}
+	// Nothing is copied if the command would only follow Jobs that exist.
 	if !allExist || len(stale) > 0 {
 		copies, err := s.copySteps(ctx)
 		if err != nil {
@@ -141,7 +148,7 @@ func (s *Submission) steps(ctx context.Context) (steps [][2]string, err error) {
 	return steps, nil
 }
 
-// copySteps are the steps of copyIn, which makes the claim and copies the inputs to it.
+// copySteps describes what copyIn would do: make the claim or reuse it, and copy the inputs.
 func (s *Submission) copySteps(ctx context.Context) (steps [][2]string, err error) {
 	var total int64
 	for _, in := range s.inputs {
@@ -152,6 +159,7 @@ func (s *Submission) copySteps(ctx context.Context) (steps [][2]string, err erro
 		total += bytes
 		steps = append(steps, [2]string{"copies", fmt.Sprintf("%s, about %s, to %s through a temporary pod, unless it is there", in.source, usertext.Bytes(bytes), s.inputFolder())})
 	}
+	// The claim is listed first, but its size needs the inputs' total. sizeFor adds room for what the runs write.
 	switch {
 	case s.claimExists:
 		steps = slices.Insert(steps, 0, [2]string{"uses", fmt.Sprintf("the claim %s of an earlier command; its runs continue with their own recipes", s.claim)})
