@@ -18,23 +18,26 @@ import (
 type consensus struct {
 	cfg    Config
 	log    hclog.Logger
-	life   *lifecycle
-	fsm    *fsm
-	writes *diskwatch.Watch
+	life   *lifecycle       // ends the node's goroutines
+	fsm    *fsm             // the replicated State, to which raft applies the log
+	writes *diskwatch.Watch // times the store's writes, which shows a slow or stalled disk
 
+	// start sets the following fields. After its failure, some of them are nil.
 	raft      *raft.Raft
-	store     *store
-	transport *followers         // nil for a single node
-	stream    *stream            // nil for a single node
+	store     *store             // raft's log, votes and snapshots, on a disk or in memory
+	transport *followers         // raft's transport, which also notes the nodes that do not answer; nil without Config.Peers
+	stream    *stream            // the listener and dialler beneath the transport; nil without Config.Peers
 	address   raft.ServerAddress // where the others reach this node
 
 	serving atomic.Bool // this node leads and has applied all entries of earlier terms; set by leadership
 }
 
-// start opens the store and the transport, and starts raft. The transport rejects connections while admitted is false.
+// start opens the store and the transport, and starts raft. The transport rejects connections while admitted is false,
+// which is until membership has found that this node belongs to the group or is joining it.
 // After an error the caller still has to call shutdown and close.
 func (c *consensus) start(admitted *atomic.Bool) error {
 	var err error
+	// Peers includes this node. If the store is damaged, a node with other nodes starts empty and catches up from them.
 	hasOtherNodes := len(c.cfg.Peers) > 1
 	c.store, err = openStore(c.cfg.DataDir, hasOtherNodes, c.writes, c.log)
 	if err != nil {
@@ -64,25 +67,26 @@ func (c *consensus) start(admitted *atomic.Bool) error {
 	return nil
 }
 
-// openTransport returns raft's network. A single node needs none.
+// openTransport returns raft's network, and sets c.address. A node without peers gets a transport in memory, and opens no port.
 func (c *consensus) openTransport(admitted *atomic.Bool) (raft.Transport, error) {
 	if len(c.cfg.Peers) == 0 {
 		addr, memory := raft.NewInmemTransport(raft.ServerAddress(c.cfg.ID))
 		c.address = addr
 		return memory, nil
 	}
-	s, err := listen(c.cfg, admitted)
+	peerStream, err := listen(c.cfg, admitted)
 	if err != nil {
 		return nil, err
 	}
+	// The stream also gives raft the address of a node for its id.
 	network := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		ServerAddressProvider: s, Stream: s, MaxPool: pooledConnections, Logger: raftLogger(c.log),
+		ServerAddressProvider: peerStream, Stream: peerStream, MaxPool: pooledConnections, Logger: raftLogger(c.log),
 		Timeout: max(time.Second, c.cfg.electionTimeout()), MsgpackUseNewTimeFormat: true,
 		MaxRPCsInFlight: 1, // with more, Shutdown of raft 1.8 can wait for ever after an election
 	})
 	c.transport = &followers{NetworkTransport: network, life: c.life, heartbeat: c.cfg.Heartbeat, log: c.log}
-	c.stream = s
-	c.address = raft.ServerAddress(s.advertised)
+	c.stream = peerStream
+	c.address = raft.ServerAddress(peerStream.advertised)
 	return c.transport, nil
 }
 
@@ -94,7 +98,10 @@ func (c *consensus) raftConfig() *raft.Config {
 	config.HeartbeatTimeout = c.cfg.Heartbeat
 	config.ElectionTimeout = c.cfg.electionTimeout()
 	config.LeaderLeaseTimeout = c.cfg.Heartbeat
+	// Followers learn of a commit within CommitTimeout, even if no further entry follows.
 	config.CommitTimeout = 20 * time.Millisecond
+	// Raft checks at each interval whether the log has grown by the threshold of entries, and then takes a snapshot. It keeps the
+	// trailing entries, so that a follower that is a little behind needs no snapshot.
 	config.SnapshotThreshold = 2048
 	config.SnapshotInterval = 30 * time.Second
 	config.TrailingLogs = 1024
@@ -108,7 +115,7 @@ func (c *consensus) raftConfig() *raft.Config {
 func (c *consensus) campaign() error {
 	usual := c.raft.ReloadableConfig()
 	longer := usual
-	longer.HeartbeatTimeout++
+	longer.HeartbeatTimeout++ // One nanosecond more makes the return to the usual timeout a shortening.
 	return errors.Join(c.raft.ReloadConfig(longer), c.raft.ReloadConfig(usual))
 }
 
@@ -121,6 +128,7 @@ func (c *consensus) leading() bool {
 func (c *consensus) notLeader() api.Reply {
 	_, leader := c.raft.LeaderWithID()
 	reply := refuse(api.Errorf(api.CodeNotLeader, "coordinator %s does not lead group %s", c.cfg.ID, c.cfg.Group))
+	// Raft may name this node although it does not serve, and a client must not be redirected to where it has just asked.
 	if string(leader) != c.cfg.ID {
 		reply.Leader = string(leader)
 	}
@@ -156,7 +164,8 @@ func (c *consensus) transferLeadership() {
 
 // shutdown stops raft, which fails all pending calls to it.
 func (c *consensus) shutdown() error {
-	// A write of the term is retried until it succeeds or ending is set, and raft would wait for it.
+	// The store retries a failed write of raft's term until it succeeds, and raft would wait for it. Setting ending stops these
+	// retries. disk is nil for a store in memory.
 	if c.store != nil && c.store.disk != nil {
 		c.store.disk.ending.Store(true)
 	}
@@ -165,11 +174,11 @@ func (c *consensus) shutdown() error {
 	}
 	stopped := c.raft.Shutdown()
 	if c.transport == nil {
-		return stopped.Error()
+		return stopped.Error() // Error waits until raft has stopped.
 	}
 	// Raft waits for its calls to other nodes, whose disks may hang. Closing the transport fails those calls.
-	closing := c.transport.Close()
-	return errors.Join(closing, stopped.Error())
+	closeErr := c.transport.Close()
+	return errors.Join(closeErr, stopped.Error())
 }
 
 // close releases the store, and the transport if raft never started. It follows shutdown, once no goroutine uses them.

@@ -29,24 +29,26 @@ const (
 type service struct {
 	cfg        Config
 	log        hclog.Logger
-	life       *lifecycle
-	consensus  *consensus
-	membership *membership
-	proposer   *proposer
-	admission  *admission
+	life       *lifecycle  // its ctx ends with the node, which then waits for the goroutines of life.running
+	consensus  *consensus  // says whether this node leads
+	membership *membership // answers find
+	proposer   *proposer   // commits commands; used by the handlers
+	admission  *admission  // tracks the workers' leases; used by the handlers
 
-	inbox    chan *nats.Msg // find, echo and beat: answered from memory
-	work     chan *nats.Msg // command and query: may wait for a commit
-	changes  chan *nats.Msg // requests to add or remove a node; read by leadership
-	subs     []*nats.Subscription
-	lastEcho atomic.Pointer[time.Time] // when a message to itself last returned from NATS
+	inbox   chan *nats.Msg // find, echo and beat: answered from memory
+	work    chan *nats.Msg // command and query: may wait for a commit
+	changes chan *nats.Msg // admit: read by the loop in leadership.go, which also empties it at the end
+	subs    []*nats.Subscription
+	// lastEcho is when an echo last returned from NATS. The node sets it at its start, so it is never nil. The leader judges the leases
+	// at this time, so that a worker does not lose its lease for beats that this node has not received or handled.
+	lastEcho atomic.Pointer[time.Time]
 }
 
-// start subscribes to the node's subjects. Discovery requests and beats have their own goroutine, which never blocks. Commands and
-// queries are answered concurrently, so that a request that waits for a commit delays no other.
+// start subscribes to the node's subjects. Discovery requests (find) and beats have their own goroutine, which never blocks.
+// Commands and queries are answered concurrently, so that a request that waits for a commit delays no other.
 func (s *service) start() error {
 	group, id := s.cfg.Group, s.cfg.ID
-	for subject, to := range map[string]chan *nats.Msg{
+	for subject, channel := range map[string]chan *nats.Msg{
 		api.SubjectFind(group):            s.inbox,
 		api.Subject(group, id, "echo"):    s.inbox, // queued behind the beats that arrived earlier
 		api.Subject(group, id, "beat"):    s.inbox,
@@ -54,7 +56,7 @@ func (s *service) start() error {
 		api.Subject(group, id, "command"): s.work,
 		api.Subject(group, id, "query"):   s.work,
 	} {
-		sub, err := s.cfg.NATS.ChanSubscribe(subject, to)
+		sub, err := s.cfg.NATS.ChanSubscribe(subject, channel)
 		if err != nil {
 			return fmt.Errorf("coordinator %s: subscribe to %s: %w", id, subject, err)
 		}
@@ -77,6 +79,7 @@ func (s *service) stop() error {
 			errs = append(errs, err)
 		}
 	}
+	// Drain does not wait. The flush is a round trip to the server, whose answer follows the last messages.
 	if s.cfg.NATS.IsConnected() && len(s.subs) > 0 {
 		if err := s.cfg.NATS.FlushTimeout(drainPatience); err != nil {
 			s.log.Debug("last messages not fetched; their senders will ask again", "error", err)
@@ -107,7 +110,7 @@ func (s *service) serveInbox() {
 }
 
 // serveWork answers each command or query on a goroutine of its own. It takes a slot before it takes a message, so that at most
-// maxWorking are in progress and the others stay in the channel.
+// maxConcurrentRequests are in progress and the others stay in the channel.
 func (s *service) serveWork() {
 	slots := make(chan struct{}, maxWorking)
 	for {
@@ -134,7 +137,7 @@ func (s *service) serveWork() {
 	}
 }
 
-// drain redirects the requests that are still queued when the node ends. Discovery requests get no answer.
+// redirectQueued redirects the requests that are still queued when the node ends. Discovery requests get no answer.
 func (s *service) drain(messages chan *nats.Msg) {
 	for {
 		select {
@@ -148,7 +151,7 @@ func (s *service) drain(messages chan *nats.Msg) {
 	}
 }
 
-// serve answers a message if this node leads, and redirects its sender otherwise.
+// answerIfLeading answers a message if this node leads, and redirects its sender otherwise.
 func (s *service) serve(m *nats.Msg, answer func(data []byte) api.Reply) {
 	if s.consensus.leading() {
 		s.respond(m, answer(m.Data))
@@ -157,10 +160,11 @@ func (s *service) serve(m *nats.Msg, answer func(data []byte) api.Reply) {
 	}
 }
 
-// respond answers a message. If the answer cannot be sent, the client times out and retries.
+// respond answers a message with v, an api.Reply or an api.Hello. If the answer cannot be sent, the client times out and retries.
 func (s *service) respond(m *nats.Msg, v any) {
 	payload, err := api.Encode(v)
 	if err != nil {
+		// refuse wraps the error in a reply, so that the client learns why it gets no answer.
 		payload, _ = api.Encode(refuse(api.Errorf(api.CodeInvalid, "the answer cannot be sent: %v", err)))
 	}
 	if err := m.Respond(payload); err != nil {

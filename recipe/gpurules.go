@@ -8,12 +8,15 @@ import (
 	"github.com/metrixml/metrix/dataset"
 )
 
-// This file has the rules of batch.gpus, each of which takes the value of its key from sizedBatch. Their targets follow from the
-// recipe's own batch and the data alone, so stating one of the resulting values changes no other.
+// This file has the rules of batch.gpus, each of which takes the value of its key from sizedBatch. The sizes that they aim at
+// depend only on the recipe's own batch and on the data. So a user who states one of the resulting values changes none of the others.
 //
 // The rules (batchtable.go) run in the order sizeClasses, sizeImages, sizeMicro, sizeShards. The condition of each is followsGPUs, or
-// sizesImages or sizesMicro, which narrow it. In a batchKeys, "open" means that the sizing may change a key, even if a layer has stated it.
-// The methods at the end of the file count the data for these rules.
+// imagesFollowGPUs or microFollowsGPUs, which narrow it. A batchKeys has a flag for each of these four keys. There, "open" means that the
+// sizing may change the key, even if a layer has stated it; s.isOpen, in contrast, says that no layer has.
+//
+// s.Batch is the recipe's batch as decided so far, and s.remarks has the notes for the user, by key. s.facts supplies what the recipe
+// cannot know, such as the data. The methods at the end of the file count the data for these rules.
 
 // maxGPUs is the largest batch.gpus: the number of default shards that fill the largest batch.
 const maxGPUs = maxShards / gpuShardRows
@@ -24,8 +27,9 @@ const (
 	sized     = "sized for batch.gpus"
 )
 
-// followsGPUs reports whether batch.gpus decides a key. It does if the key is open, was chosen for another number of GPUs, or was
-// already replaced by a rule. With batch.by_size drop, batch.images stays, since more images of each class would drop more classes.
+// followsGPUs reports whether batch.gpus decides a key. It does if no layer has stated the key, or if a rule has already replaced
+// its value. It also does if the value comes from the first file or a built-in recipe, and batch.gpus has changed since.
+// With batch.by_size drop, batch.images stays, since more images of each class would drop more classes.
 func (s *resolution) followsGPUs(key string) bool {
 	if key == "batch.images" && s.Batch.BySize == "drop" {
 		return false
@@ -33,13 +37,14 @@ func (s *resolution) followsGPUs(key string) bool {
 	return s.Batch.GPUs > 0 && (s.isOpen(key) || s.isForOtherGPUs(key) || s.isReplaced(key))
 }
 
-// sizesImages is the condition for batch.images. A run on cached features keeps the size of its batch.
+// imagesFollowGPUs is the condition for batch.images. A run on cached features keeps the size of its batch.
 func (s *resolution) sizesImages(key string) bool { return !s.KeepsFeatures() && s.followsGPUs(key) }
 
-// sizesMicro is the condition for batch.micro, where 0 means that the batch is not given by micro-batches.
+// microFollowsGPUs is the condition for batch.micro, where 0 means that the batch is not given by micro-batches.
 func (s *resolution) sizesMicro(key string) bool { return s.Batch.Micro > 0 && s.followsGPUs(key) }
 
-// batchRequest describes the batch as the rules have decided it so far.
+// batchRequest describes the batch as the rules have decided it so far. Its base is the batch that batch.gpus enlarges: that of the
+// built-in recipe, or else of the first file.
 func (s *resolution) batchRequest(open batchKeys) batchRequest {
 	return batchRequest{
 		Batch: s.Batch, open: open, base: s.batchToSize(), unlabelled: s.Semi.Unlabelled,
@@ -47,6 +52,7 @@ func (s *resolution) batchRequest(open batchKeys) batchRequest {
 	}
 }
 
+// batchData returns the counts of the training data, which are 0 where they are unknown.
 func (s *resolution) batchData() batchData {
 	return batchData{classes: s.knownClasses(), images: s.knownImages(), supers: s.knownSupers()}
 }
@@ -60,15 +66,16 @@ func (s *resolution) hasLoweredClasses() bool {
 
 // sizedBatch returns the batch in which the keys in open are sized for batch.gpus. The batch comes from the arithmetic of sizeBatch,
 // or from a search that also avoids flaws, such as shards that are too small for batch norm (gpusearch.go). Where a search is used,
-// the first call decides all keys.
+// the first call decides all keys. searchesBatch says whether it is: not with cached features, and not in the fallback plainSizing.
 func (s *resolution) sizedBatch(open batchKeys) Batch {
-	q := s.batchRequest(open)
-	q.classesWereLowered = s.hasLoweredClasses()
+	request := s.batchRequest(open)
+	request.classesWereLowered = s.hasLoweredClasses()
 	begun := s.facts.Begun // the recipe of the run that is resumed, or nil
 	isResumed := begun != nil
+	// A run may be resumed with a smaller micro-batch than it began with, and must not simply get its old batch back then.
 	resumesWithLowerMicro := isResumed && open.micro && s.Batch.Micro < begun.Batch.Micro
 	if !s.searchesBatch() || resumesWithLowerMicro {
-		return sizeBatch(q, s.batchData(), s.Batch.GPUs)
+		return sizeBatch(request, s.batchData(), s.Batch.GPUs)
 	}
 	// Any other resumed run keeps its batch, so its data is not counted again.
 	if isResumed {
@@ -76,23 +83,24 @@ func (s *resolution) sizedBatch(open batchKeys) Batch {
 	}
 	// A new run searches once, and s.sizing keeps the result.
 	if s.sizing == nil {
-		s.searchBatch(q)
+		s.searchBatch(request)
 	}
 	return s.sizing.Batch
 }
 
-// searchBatch searches for all keys that follow batch.gpus at once, whichever q has open, and keeps the result in s.sizing. If some GPUs
-// get less work, it adds a remark with the reason, which the search calls its limit.
-func (s *resolution) searchBatch(q batchRequest) {
-	q.open = batchKeys{
+// searchBatch searches for all keys that follow batch.gpus at once, and so replaces request.open. It keeps the result in s.sizing.
+// If some GPUs get less work, it adds a remark with the reason, which the search calls its limit.
+func (s *resolution) searchBatch(request batchRequest) {
+	request.open = batchKeys{
 		classes: s.followsGPUs("batch.classes"), images: s.followsGPUs("batch.images"),
 		micro: s.followsGPUs("batch.micro"), shards: s.followsGPUs("batch.shards"),
 	}
 	// A micro-batch that was chosen for other GPUs may also have been lowered for another batch, so the search starts from the base's.
 	if s.isForOtherGPUs("batch.micro") {
-		q.Micro = q.base.Micro
+		request.Micro = request.base.Micro
 	}
-	found := batchSearch{q, s.batchData(), s.Batch.GPUs, s.limits()}.find()
+	// s.limits returns the check that tells the search which limit, if any, a candidate batch exceeds.
+	found := batchSearch{request, s.batchData(), s.Batch.GPUs, s.limits()}.find()
 	s.sizing = &found
 	if found.limit == "" { // All GPUs get equally many shards.
 		return
@@ -105,6 +113,7 @@ func (s *resolution) searchBatch(q batchRequest) {
 	}
 }
 
+// remarkOnGPUs tells the user that the batch suits only some of the GPUs. limit is the reason, as a clause.
 func (s *resolution) remarkOnGPUs(usable int, limit string) {
 	s.remarks["batch.gpus"] = fmt.Sprintf("the batch is sized for %d of the %d GPUs, since %s", usable, s.Batch.GPUs, limit)
 }
@@ -120,15 +129,17 @@ func (s *resolution) sizeClasses(key string) {
 	switch {
 	case s.hasLoweredClasses():
 		s.remarks[key] = fmt.Sprintf("batch.classes is %d, since %s, which batch.gpus divides into equal shards", s.Batch.Classes, s.whyFewerClasses())
-	case data.classes == 0 && s.imagesAreElsewhere():
+	case data.classes == 0 && s.imagesAreElsewhere(): // This machine cannot read the recipe's images.
 		s.remarks[key] = fmt.Sprintf("the classes cannot be counted from here, so batch.gpus takes %d for a batch; if there are fewer, set batch.classes", s.Batch.Classes)
 	}
-	// At most one GPU is usable for each class, so with fewer classes than GPUs, gpus is also their number. A search makes its own remark.
+	// Each GPU needs a class. If there are too few, the number of usable GPUs is therefore also that of the classes, as the remark says.
+	// A search makes its own remark.
 	if gpus := data.usableGPUs(s.Batch.GPUs); gpus < s.Batch.GPUs && !s.searchesBatch() {
 		s.remarkOnGPUs(gpus, fmt.Sprintf("there are only %d classes to train on", gpus))
 	}
 }
 
+// sizeImages sets batch.images.
 func (s *resolution) sizeImages(string) {
 	s.Batch.Images = s.sizedBatch(batchKeys{images: true}).Images
 }
@@ -145,12 +156,14 @@ func (s *resolution) sizeMicro(key string) {
 	}
 }
 
+// sizeShards sets batch.shards, and drops the remark of an earlier rule, which is about the replaced value.
 func (s *resolution) sizeShards(key string) {
 	s.Batch.Shards = s.sizedBatch(batchKeys{shards: true}).Shards
 	delete(s.remarks, key)
 }
 
-// classesForGPUs rounds a number of classes to one that the GPUs can share equally.
+// classesForGPUs rounds a number of classes to one that the GPUs can share equally. It serves the advice in gpu.go, and changes
+// nothing.
 func (s *resolution) classesForGPUs(classes int) int {
 	data := s.batchData()
 	return s.batchRequest(batchKeys{shards: s.followsGPUs("batch.shards")}).roundClasses(classes, data, data.usableGPUs(s.Batch.GPUs))
@@ -162,7 +175,7 @@ func (s *resolution) lacksDataset() bool { return s.trainingClasses() == 0 && s.
 // expectedData returns the counts of classes and images with which a run without a dataset is planned. They are those of the
 // generated images. If none are generated and the batch is searched for, they are those of the benchmark that data.layout names.
 func (s *resolution) expectedData() dataset.Count {
-	synth := s.Data.Synth
+	synth := s.Data.Synth // This describes the generated images. Its Images is the number in each class.
 	published, err := dataset.PublishedCounts(s.Data.Layout)
 	if synth.Classes == 0 && err == nil && s.searchesBatch() {
 		return published.Train
@@ -195,14 +208,14 @@ func (s *resolution) knownSupers() (sizes []int) {
 	if s.Batch.SuperClasses == 0 || s.trainingClasses() == 0 || s.facts.Supers == nil {
 		return nil
 	}
-	classes, err := s.facts.Supers(s.Recipe)
-	s.fail(err)
-	// classes is a map from each super class to its count. If all classes are under the key 0, the data has no super classes.
-	if len(classes) == 1 && classes[0] > 0 {
+	classesBySuper, err := s.facts.Supers(s.Recipe)
+	s.fail(err) // This records an error, if there is one, for the end of the resolution.
+	// The map has the number of classes of each super class. If all classes are under the key 0, the data has no super classes.
+	if len(classesBySuper) == 1 && classesBySuper[0] > 0 {
 		return nil
 	}
-	for _, super := range slices.Sorted(maps.Keys(classes)) {
-		sizes = append(sizes, classes[super])
+	for _, super := range slices.Sorted(maps.Keys(classesBySuper)) {
+		sizes = append(sizes, classesBySuper[super])
 	}
 	return sizes
 }

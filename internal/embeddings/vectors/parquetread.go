@@ -16,7 +16,10 @@ import (
 )
 
 // readParquet reads a Parquet index column by column, whatever types another program has given the columns. rows is the number
-// of vectors that it has read. They go to visit if that is not nil, and otherwise into the Set.
+// of vectors that it has read. They go to visit if that is not nil, and otherwise into the Set. size is that of the file in bytes.
+//
+// A Set (vectors.go) embeds a Table, which has the header and the rows of an index, and adds the vectors: X has Dim values for each
+// row. A visitor gets the vectors in order, some at a time, and must not keep the slices.
 func readParquet(f io.ReaderAt, size int64, visit visitor) (s *Set, rows int, err error) {
 	defer func() { // The Parquet module panics on some damaged files.
 		if cause := recover(); cause != nil {
@@ -27,19 +30,21 @@ func readParquet(f io.ReaderAt, size int64, visit visitor) (s *Set, rows int, er
 	if err != nil {
 		return nil, 0, err
 	}
-	about, ok := file.Lookup(parquetKey)
+	// The metadata has the header of the Table, as JSON.
+	headerJSON, ok := file.Lookup(parquetKey)
 	if !ok {
 		return nil, 0, fmt.Errorf("its metadata has no key %q, which says what model made it; pyarrow keeps that key, but pandas and Polars drop it", parquetKey)
 	}
 	s = &Set{}
 	// A newer format is not read any further. readChecked refuses it by its number.
-	if err := json.Unmarshal([]byte(about), &s.Table); err != nil || s.Format > Format {
+	if err := json.Unmarshal([]byte(headerJSON), &s.Table); err != nil || s.Format > Format {
 		return s, 0, err
 	}
 	s.Table = s.withoutRows() // The rows come from the columns alone, whatever the metadata has.
 	if err := s.readColumns(file); err != nil {
 		return nil, 0, err
 	}
+	// check demands that the header names a network, and that every column has as many rows as there are paths.
 	if err := s.check(s.Len()); err != nil {
 		return nil, 0, err
 	}
@@ -47,7 +52,7 @@ func readParquet(f io.ReaderAt, size int64, visit visitor) (s *Set, rows int, er
 	return s, rows, err
 }
 
-// eachValue gives the values of a column to use, some at a time.
+// eachValue calls use with the values of a column, some at a time. leaf is a column without children, since only these hold values.
 func eachValue(file *parquet.File, leaf *parquet.Column, use func([]parquet.Value) error) error {
 	values := make([]parquet.Value, 4096)
 	for _, group := range file.RowGroups() {
@@ -76,7 +81,8 @@ func (t *Table) readColumns(file *parquet.File) error {
 	fixedColumns := map[string][]string{}
 	for _, column := range file.Root().Columns() {
 		name := column.Name()
-		// pandas stores the index of a data frame in columns with this prefix.
+		// Nested columns and lists, such as the embeddings, are skipped. So is the index of a data frame, which pandas stores in columns
+		// with this prefix.
 		if !column.Leaf() || column.Repeated() || strings.HasPrefix(name, "__index_level_") {
 			continue
 		}
@@ -104,6 +110,7 @@ func (t *Table) readColumns(file *parquet.File) error {
 		return fmt.Errorf("it has no rows, or no column %q", columnPath)
 	}
 	t.fillIn() // Missing labels and splits become empty ones.
+	// This column has each image's Key, the hash of its contents, in hexadecimal. A file may lack it.
 	for _, cell := range fixedColumns[columnContent] {
 		var key Key
 		if err := key.UnmarshalText([]byte(cell)); err != nil {
@@ -114,7 +121,8 @@ func (t *Table) readColumns(file *parquet.File) error {
 	return t.parseBoxes(fixedColumns)
 }
 
-// cellOf is a value as text. pandas stores whole numbers as floats if some are missing.
+// cellOf returns a value as text. pandas stores whole numbers as floats if some are missing, and the missing ones as NaN. So NaN
+// gives an empty text, and a whole float is written without a point or an exponent.
 func cellOf(v parquet.Value) string {
 	switch {
 	case v.IsNull(), v.Kind() == parquet.Double && math.IsNaN(v.Double()):
@@ -127,27 +135,28 @@ func cellOf(v parquet.Value) string {
 
 // parseBoxes sets Boxes from the cells of the box columns, if there are any. An empty cell counts as 0.
 func (t *Table) parseBoxes(columns map[string][]string) (err error) {
-	names := BoxColumns()
+	names := BoxColumns() // These are x_1, y_1, x_2 and y_2, in the order of the numbers of a Box.
 	if columns[names[0]] == nil {
 		return nil
 	}
 	t.Boxes = make([]Box, t.Len())
-	for k, name := range names {
+	for coordinate, name := range names {
 		if len(columns[name]) != t.Len() {
 			return fmt.Errorf("its column %q has %d of %d rows", name, len(columns[name]), t.Len())
 		}
-		for i, cell := range columns[name] {
-			t.Boxes[i][k], err = strconv.Atoi(cmp.Or(cell, "0"))
+		for row, cell := range columns[name] {
+			t.Boxes[row][coordinate], err = strconv.Atoi(cmp.Or(cell, "0"))
 			if err != nil {
-				return fmt.Errorf("%s of %s is %.40q, and no whole number", name, t.Paths[i], cell)
+				return fmt.Errorf("%s of %s is %.40q, and no whole number", name, t.Paths[row], cell)
 			}
 		}
 	}
 	return nil
 }
 
-// readEmbeddings reads the vectors, and returns their number. They go to visit if it is not nil, and otherwise into s.X.
-func (s *Set) readEmbeddings(file *parquet.File, size int64, visit visitor) (rows int, err error) {
+// readEmbeddings reads the vectors, and returns their number. They go to visit if it is not nil, and otherwise into s.X. The table's
+// columns must have been read, since they say how many rows there are.
+func (s *Set) readEmbeddings(file *parquet.File, fileBytes int64, visit visitor) (rows int, err error) {
 	leaf := file.Root().Column(columnEmbedding)
 	for leaf != nil && len(leaf.Columns()) == 1 { // Descend into the list type.
 		leaf = leaf.Columns()[0]
@@ -159,7 +168,7 @@ func (s *Set) readEmbeddings(file *parquet.File, size int64, visit visitor) (row
 	if err != nil {
 		return 0, err
 	}
-	r := embeddingReader{set: s, fileSize: size, visit: visit}
+	r := embeddingReader{set: s, fileSize: fileBytes, visit: visit}
 	err = eachValue(file, leaf, func(values []parquet.Value) error {
 		for _, v := range values {
 			// The values of all lists come as one stream, in which the repetition level 0 begins a new row.
@@ -179,14 +188,14 @@ func (s *Set) readEmbeddings(file *parquet.File, size int64, visit visitor) (row
 	if err != nil {
 		return 0, err
 	}
-	err = r.endRow()
+	err = r.endRow() // No further value follows to end the last row.
 	return r.rows, err
 }
 
 // embeddingReader divides the values that are appended to set.X into rows. With a visitor, set.X is only a buffer.
 type embeddingReader struct {
 	set      *Set
-	fileSize int64
+	fileSize int64   // in bytes; limits the memory that is reserved for set.X
 	visit    visitor // may be nil
 
 	rowLength   int // values of the current row so far
@@ -217,13 +226,14 @@ func (r *embeddingReader) endRow() error {
 	if len(s.Contents) > 0 {
 		keys = s.Contents[r.visitedRows:r.rows]
 	}
-	x := s.X
+	buffered := s.X
 	s.X = s.X[:0]
 	r.visitedRows = r.rows
-	return r.visit(keys, x)
+	return r.visit(keys, buffered)
 }
 
-// reserve makes room for all vectors, as far as a file of this size can have them without compression.
+// reserve makes room in s.X for all vectors, and keeps the values that it has. The room is limited to what a file of this size can
+// hold without compression, so that a damaged file cannot cause a huge allocation.
 func (s *Set) reserve(fileSize int64) {
 	const leastValueBytes = 2 // as float16
 	s.X = append(make([]float32, 0, min(int64(s.Len())*int64(s.Dim), fileSize/leastValueBytes)), s.X...)
@@ -236,7 +246,7 @@ func floatOf(t parquet.Type) (func(parquet.Value) float32, error) {
 		return parquet.Value.Float, nil
 	case t.Kind() == parquet.Double:
 		return func(v parquet.Value) float32 { return float32(v.Double()) }, nil
-	case t.Kind() == parquet.FixedLenByteArray && t.Length() == 2:
+	case t.Kind() == parquet.FixedLenByteArray && t.Length() == 2: // This is how Parquet stores float16.
 		_, decode := dtype.Of("F16")
 		return func(v parquet.Value) float32 { return decode(v.ByteArray()) }, nil
 	}

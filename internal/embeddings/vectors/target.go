@@ -17,6 +17,14 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
+// An index is written in one of three ways:
+//
+//   - One task writes a file on a disk. It collects the vectors in a Partial (partial.go), and Target.Folder is empty.
+//   - Tasks write temporary parts, which are joined into one file. That is so for any file that is in a bucket or has several tasks.
+//   - Tasks write a folder of parts, which is itself the index (Target.InParts). Only a Parquet index has this form.
+//
+// vfs.WorkName gives the address beside the index at which unfinished work is kept.
+
 // stagedSuffix ends the name of the folder in which the parts of one file wait until they are joined.
 const stagedSuffix = ".parts"
 
@@ -27,7 +35,7 @@ const scansSuffix = ".shards"
 // Target is the destination of an index that a command writes. It remembers what was there when it was opened, so that it notices
 // if another command writes the index meanwhile. Several processes, called tasks, may share the work; Task says which one this is.
 type Target struct {
-	Address string
+	Address string // the path of the index, or its address in a bucket
 	Task    parts.Task
 	Exists  bool // a complete index, or some other file, is there
 	// Folder is where parts are written. It is Address for an index in parts, another folder for parts that are joined into one file,
@@ -40,13 +48,13 @@ type Target struct {
 	release func()     // ends the claim that keeps other commands from writing the file; nil without a claim
 	parent  vfs.Folder // the folder that holds the file, on a disk or in a bucket
 	name    string     // name of the file in parent
-	version string     // version of the file that OpenTarget found; empty if there was none
+	version string     // what fileVersion returned in OpenTarget; empty if there was no file
 }
 
 // OpenTarget finds what is at a path or an address. A task that works alone keeps other commands from writing that path, until Close.
 func OpenTarget(ctx context.Context, address string, task parts.Task) (t *Target, err error) {
 	t = &Target{Address: Clean(address), Task: task}
-	if _, err := formatOf(t.Address); err != nil {
+	if _, err := formatOf(t.Address); err != nil { // The extension must be .npy or .parquet.
 		return nil, err
 	}
 	t.parent, t.name, err = vfs.OpenParent(ctx, t.Address)
@@ -63,6 +71,7 @@ func OpenTarget(ctx context.Context, address string, task parts.Task) (t *Target
 	return t, nil
 }
 
+// onDisk reports whether the index is on a disk, and not in a bucket.
 func (t *Target) onDisk() bool { return t.parent.Store() == nil }
 
 // survey finds what exists at Address, and chooses Folder. An existing index keeps its form. A new index is in parts if it is
@@ -76,6 +85,7 @@ func (t *Target) survey(ctx context.Context) (err error) {
 	if !t.onDisk() || !t.Task.Alone() { // The work is done in parts. Unless Folder is changed below, they are joined into one file.
 		t.Folder = vfs.WorkName(t.Address, stagedSuffix)
 	}
+	// Only a .parquet address (PartExtension) without a file can be a folder of parts.
 	if t.Exists || path.Ext(t.Address) != PartExtension {
 		return nil
 	}
@@ -131,7 +141,7 @@ func (t *Target) Published(ctx context.Context, plan string) (bool, error) {
 	if changed {
 		current.Manifest = nil // The new index is a file.
 	} else if err == nil && t.InParts() {
-		current.Manifest, err = currentAt(ctx, t.Address)
+		current.Manifest, err = currentAt(ctx, t.Address) // The manifest is nil if the folder has none yet.
 		changed = !current.Manifest.Same(t.Manifest)
 	}
 	if !changed || err != nil {
@@ -148,7 +158,7 @@ func (t *Target) Published(ctx context.Context, plan string) (bool, error) {
 // no later job uses their names.
 func (t *Target) Version() string {
 	if t.Manifest != nil {
-		return t.Manifest.ID + t.Manifest.Commit
+		return t.Manifest.ID + t.Manifest.Commit // Commit is random, and tells two manifests with the same ID apart.
 	}
 	return t.version
 }
@@ -159,7 +169,8 @@ func (t *Target) Scans() string { return vfs.WorkName(t.Address, scansSuffix) }
 // HasScans reports whether the folder Scans exists on this disk.
 func (t *Target) HasScans() bool { return isDir(t.Scans()) }
 
-// Scratch returns an empty Partial in an unlinked file, of which nothing outlasts the process.
+// Scratch returns an empty Partial in an unlinked file, of which nothing outlasts the process. m identifies the model, and dim is the
+// length of a vector. The file lies beside the index, or in the local cache if the index is in a bucket.
 func (t *Target) Scratch(m Maker, dim int) (*Partial, error) {
 	dir := filepath.Dir(t.Address)
 	if !t.onDisk() {
@@ -168,17 +179,17 @@ func (t *Target) Scratch(m Maker, dim int) (*Partial, error) {
 			return nil, err
 		}
 	}
-	scratch.MakeRoom(dir)
+	scratch.MakeRoom(dir) // This empties metrix's cache if the disk or the quota is nearly full.
 	file, err := os.CreateTemp(dir, ".new-*.tmp")
 	if err != nil {
 		return nil, fmt.Errorf("%w; choose another file with --out", err)
 	}
-	p, err := newPartial(t.Address, m, dim, "")
+	p, err := newPartial(t.Address, m, dim, "") // The precision only identifies a file that can be resumed, so it is left empty.
 	err = errors.Join(err, os.Remove(file.Name()))
 	if err == nil {
 		p.file = file
 		p.nameless = true
-		err = p.loadKeys()
+		err = p.loadKeys() // In an empty file, this only writes the header.
 	}
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
@@ -191,6 +202,7 @@ func (t *Target) Scratch(m Maker, dim int) (*Partial, error) {
 func (t *Target) Publish(ctx context.Context, p *Partial, table Table) error {
 	// fill writes the new file under a temporary name. Its check comes last, directly before the file is put in place.
 	fill := func(f *os.File) error {
+		// copyTo leaves out the rows for which p has no vector. Their paths, which it returns, are not needed here.
 		if _, err := p.copyTo(f, table); err != nil {
 			return err
 		}
@@ -203,7 +215,7 @@ func (t *Target) Publish(ctx context.Context, p *Partial, table Table) error {
 	}
 	switch {
 	case !t.onDisk():
-		// t.version is the object's size, a space and the store's own version (see fileVersion).
+		// t.foundFileVersion is the object's size, a space and the store's own version. UploadIf fails if the object no longer has that.
 		_, version, _ := strings.Cut(t.version, " ")
 		return vfs.UploadIf(ctx, t.parent.Store(), t.name, version, fill)
 	case t.InParts():
@@ -212,7 +224,8 @@ func (t *Target) Publish(ctx context.Context, p *Partial, table Table) error {
 	return disk.WriteOutput(t.Address, fill)
 }
 
-// claimFor syncs the new file, and keeps other tasks from publishing their files until Close.
+// syncAndClaim syncs the new file, and keeps other tasks from publishing their files until Close. A task that works alone has had
+// that claim since OpenTarget.
 func (t *Target) claimFor(f *os.File) error {
 	err := f.Sync()
 	if err == nil && t.release == nil {
@@ -247,6 +260,8 @@ func (t *Target) replaceFolder(ctx context.Context, fill func(*os.File) error) e
 	if err := disk.Discard(aside); err != nil && !errors.Is(err, fs.ErrNotExist) && isDir(aside) {
 		return err
 	}
+	// WriteLike fills a temporary file, which gets the permissions of the manifest, and renames it to folder. The callback moves the
+	// parts out of the way just before that.
 	err = disk.WriteLike(folder, filepath.Join(folder, parts.ManifestName), func(f *os.File) error {
 		if err := fill(f); err != nil {
 			return err
@@ -267,7 +282,7 @@ func checkOnlyParts(ctx context.Context, address string) error {
 		return err
 	}
 	defer folder.Close()
-	name, err := folder.Foreign(ctx)
+	name, err := folder.Foreign(ctx) // This names a file that does not belong to the parts, or is empty.
 	if name != "" {
 		return fmt.Errorf("it also has %q, which is no part of the index", name)
 	}

@@ -15,20 +15,22 @@ import (
 // gradients holds the gradients of a step. This file sums them exactly on the device, tohost.go downloads them, and devicesums.go sums
 // them among the devices of a worker. Each replica, which is one device, embeds its own gradients.
 //
-// A step calls Begin, and then addGradients for each leg of each backward pass. When a shard is whole, endShard converts its floats to
-// integers. blocks.Exact is the host's array of such integers. Gradients are short if they are rounded to fewer bits first.
+// A step calls Begin, and then addGradients for each leg of each backward pass. When a shard is whole, addShardToSums converts its
+// floats to integers. blocks.Exact is the host's array of such integers. Gradients are short if they are rounded to fewer bits first.
+// An engine.Part is a range of the flat vector of weights, in which the backbone comes first. The proxies are a loss's learned
+// rows, one or more for each class.
 type gradients struct {
-	*client
-	blocks   *engine.Blocks
+	*client                   // launches programs (run, runSingle) and frees buffers
+	blocks   *engine.Blocks   // the host's vectors of weights and sums, and the range of each section in them
 	training *engine.Training // nil for a replica that only embeds
 
-	mu               sync.Mutex // Reduce may be called while a Backward goes on
-	sums             []exactSum
-	ownShards        int     // number of shards that this device has in the step
-	hostAsked        bool    // the host has asked for the gradients of this step
-	hostAskedBefore  bool    // the host asked for the gradients of the step before
-	staysOnDevice    bool    // the host does not need the gradients, which stay on the device
-	hostBackboneSums []int64 // the host's copy of the backbone's sums
+	mu               sync.Mutex // guards the sums, since Reduce may be called while a Backward goes on
+	sums             []exactSum // one for each leg with trained weights (sumsOf), and perhaps one for the proxies
+	ownShards        int        // number of shards that this device has in the step
+	hostAsked        bool       // the host has asked for the gradients of this step
+	hostAskedBefore  bool       // the host asked for the gradients of the step before
+	staysOnDevice    bool       // the host does not need the gradients, which stay on the device
+	hostBackboneSums []int64    // the host's copy of the backbone's sums
 
 	proxiesOnHost    bool // the sums of the proxies' gradients have been written to Blocks.Exact in this step
 	staleProxies     bool // Blocks.Exact still has the proxies' sums of an earlier step
@@ -46,26 +48,26 @@ type gradients struct {
 
 	link *link // if not nil, the devices of all workers sum among themselves in this step
 
-	delivery
-	lateDownloads
+	delivery      // the summed gradients on their way to the update (delivery.go)
+	lateDownloads // the downloads that a fused step reads later (late.go)
 }
 
 // exactSum is the exact sum, over the shards of a step, of gradients that become complete at the same time, such as those of one leg. The
 // floats of a shard collect in shardFloats. When the shard is complete, they are converted and added to integers.
 type exactSum struct {
-	part         engine.Part
-	trainedParts packing // packing of part; nil if nothing in it is frozen
-	shardFloats  handle  // float gradients of the shard in progress, or of the only shard; nil at a shard's beginning
-	integers     handle  // packed sum of the finished shards, in units of exact.Unit; nil before the first
-	largestBits  handle  // bits of the largest magnitude among the summands of integers
-	shardsLeft   int     // number of this device's shards that are still to come
-	isShare      bool    // integers is this device's share of the sum over all devices
-	remainder    handle  // the remainder of that sum after the equal shares, if there is one
+	part         engine.Part // the weights that the gradients belong to
+	trainedParts packing     // the trained ranges within part; nil if nothing in it is frozen
+	shardFloats  handle      // float gradients of the shard in progress, or of the only shard; nil at a shard's beginning
+	integers     handle      // packed sum of the finished shards, in units of exact.Unit; nil before the first
+	largestBits  handle      // the largest magnitude among the summands of integers, as the bits of a float32
+	shardsLeft   int         // number of this device's shards that are still to come
+	isShare      bool        // integers is this device's share of the sum over all devices
+	remainder    handle      // the remainder of that sum after the equal shares, if there is one
 
-	downloadBegun bool // the download has begun
-	downloads     pendingEvents
-	hostLargest   []int32 // the host's copy of largestBits
-	afterDownload func()  // if not nil, is called after the downloads
+	downloadBegun bool          // the sum is on its way to the host, or has arrived
+	downloads     pendingEvents // the copies to the host that are still running
+	hostLargest   []int32       // the host's copy of largestBits
+	afterDownload func()        // if not nil, is called after the downloads
 }
 
 // size is the length of the packed sum.
@@ -79,7 +81,7 @@ func (x *exactSum) size() int {
 // summand describes what a device adds to a sum.
 type summand struct {
 	n       int     // length of the vector that is passed in; floats are not packed yet
-	trained packing // see exactSum
+	trained packing // as exactSum.trainedParts
 	floats  bool    // the summand is the float gradients of one shard, and not yet integers
 	short   bool    // floats are rounded first
 }
@@ -93,9 +95,11 @@ func (x *exactSum) floatSummand(short bool) summand {
 const noRounding = false
 
 // sumsOf returns a sum for each leg of a network that has trained weights, in the order in which the sums become complete.
-func sumsOf(m *model.Network, p engine.Precision, t *engine.Training, weights int) (sums []exactSum, err error) {
+// numWeights is the length of the vector of all weights.
+func sumsOf(m *model.Network, p engine.Precision, t *engine.Training, numWeights int) (sums []exactSum, err error) {
 	for _, s := range []model.Stage{model.Head, model.Backbone} {
-		programs, err := newStage(m, p, stageKey{stage: s, mode: engine.Frozen, rows: 1}, weights)
+		// Only the ranges of the legs are needed. These depend on the network alone, so any training mode and a single row will do.
+		programs, err := newStage(m, p, stageKey{stage: s, mode: engine.Frozen, rows: 1}, numWeights)
 		if err != nil {
 			return nil, err
 		}
@@ -114,17 +118,17 @@ func sumsOf(m *model.Network, p engine.Precision, t *engine.Training, weights in
 }
 
 // Begin implements engine.Replica. It resets the sums for a step in which this device has the given number of shards.
-func (g *gradients) Begin(own int) error {
+func (g *gradients) Begin(numShards int) error {
 	g.freeStep()
 	// The permanent buffers for images (copies.go) belong to the device's shards, whose number has changed.
-	if own != g.ownShards {
+	if numShards != g.ownShards {
 		g.freeImageSlots()
 	}
 	g.hostAskedBefore = g.hostAsked
-	g.ownShards, g.hostAsked, g.staysOnDevice = own, false, false
+	g.ownShards, g.hostAsked, g.staysOnDevice = numShards, false, false
 	g.link = nil
 	for i := range g.sums {
-		g.sums[i].shardsLeft = own
+		g.sums[i].shardsLeft = numShards
 	}
 	// The host's sums after the proxies are cleared: the batch statistics, the count of forward passes and the caller's own sums.
 	// A follower skips that unless it has written to them. The head's sums are not cleared, since they are overwritten if they are needed.
@@ -133,6 +137,7 @@ func (g *gradients) Begin(own int) error {
 		clear(b.ExactOf(engine.Part{Lo: b.Proxies.Hi, Hi: b.Extra.Hi}))
 	}
 	g.statisticsOnHost = false
+	// The proxies' sums that the last step has left on the host are now stale; see clearStaleProxies.
 	g.staleProxies = g.staleProxies || g.proxiesOnHost
 	g.proxiesOnHost = false
 	return nil
@@ -151,15 +156,16 @@ func (g *gradients) clearStaleProxies() {
 
 // freeStep frees the sums of a step.
 func (g *gradients) freeStep() {
-	g.endStep()
+	g.endStep() // This waits for the late downloads of a fused step.
 	g.releaseSums()
-	// The proxies' sum exists only for one step (adoptProxies). The uploads that are still running must end before their memory is reused.
+	// The proxies' sum exists only for one step (adoptProxies).
 	g.sums = slices.DeleteFunc(g.sums, func(x exactSum) bool { return x.part == g.blocks.Proxies })
-	for _, copied := range g.pendingUploads {
-		_ = copied.await(copied.event)
+	// The uploads that are still running must end before their memory is reused.
+	for _, pending := range g.pendingUploads {
+		_ = pending.await(pending.event)
 	}
 	g.pendingUploads = nil
-	g.forgetDelivery()
+	g.forgetDelivery() // This frees the summed gradients that have reached the device for the update.
 }
 
 // releaseSums frees all sums, and leaves them empty.
@@ -169,7 +175,7 @@ func (g *gradients) releaseSums() {
 		g.releaseSum(x)
 		g.sums[i] = exactSum{part: x.part, trainedParts: x.trainedParts}
 	}
-	g.endLeases()
+	g.endLeases() // This frees the buffers that were kept alive for views of them, once these views have ended (views.go).
 }
 
 // releaseSum frees the buffers of a sum on the devices.
@@ -179,28 +185,29 @@ func (g *gradients) releaseSum(x *exactSum) {
 }
 
 // addGradients adds the gradients of a backward pass to the gradients of the shard in progress. whole says that they complete the shard.
-func (r *replica) addGradients(part engine.Part, gradients handle, whole bool) error {
+// It takes over the buffer floats, which has the gradients of part.
+func (r *replica) addGradients(part engine.Part, floats handle, whole bool) error {
 	g := r.gradients
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	x := g.sumOf(part)
 	// All weights of the part are frozen.
 	if x == nil {
-		g.free(gradients)
+		g.free(floats)
 		return nil
 	}
 	if x.shardFloats != nil { // An earlier backward pass of the same shard has left gradients.
-		both := []handle{gradients, x.shardFloats}
+		both := []handle{floats, x.shardFloats}
 		x.shardFloats = nil
 		var err error
 		add := g.programFor(programKey{name: "plus", sizes: [4]int{part.Len()}}, func() program { return addProgram(part.Len()) })
-		gradients, err = g.runSingle(add, both...)
+		floats, err = g.runSingle(add, both...)
 		g.free(both...)
 		if err != nil {
 			return err
 		}
 	}
-	x.shardFloats = gradients
+	x.shardFloats = floats
 	if !whole {
 		return nil
 	}
@@ -223,10 +230,12 @@ func (r *replica) endLegs(legs []leg) error {
 	return r.endShard(all...)
 }
 
-// endShard adds the gradients of a whole shard to some sums of one stage.
+// addShardToSums adds the gradients of a whole shard, which are in shardFloats, to some sums of one stage. The caller holds the lock.
+// The first sum's part stands for all of them where the stage matters.
 func (r *replica) endShard(all ...*exactSum) error {
 	g, part := r.gradients, all[0].part
 	for _, x := range all {
+		// If gradient scaling is on, scaleShard rounds x.shardFloats to its quantisation steps (scaled.go). Otherwise it does nothing.
 		if err := r.scaleShard(x); err != nil {
 			return err
 		}
@@ -236,6 +245,7 @@ func (r *replica) endShard(all ...*exactSum) error {
 	collectiveConverts := g.joined && g.ownShards == 1 && g.link == nil
 	hostOrUpdateConverts := g.hasSingleShard() && part.Lo < g.blocks.Backbone.Hi
 	if !collectiveConverts && !hostOrUpdateConverts {
+		// rounds reports whether the gradients are short: the recipe asks for that, and scaleShard has not rounded them already.
 		if err := g.accumulateAll(all, g.rounds(part)); err != nil {
 			return err
 		}
@@ -286,6 +296,7 @@ func (g *gradients) accumulateAll(all []*exactSum, short bool) error {
 		x.shardFloats, x.integers, x.largestBits = nil, nil, nil
 	}
 	defer g.free(arguments...)
+	// The key of the cached program has all that its text depends on.
 	p := g.programFor(programKey{name: "total", more: fmt.Sprint(summands, addsToEarlier)}, func() program { return accumulateProgram(addsToEarlier, summands...) })
 	results, err := g.run(p, arguments...)
 	if err != nil {
@@ -309,15 +320,15 @@ func roundAndPackProgram(s summand) program {
 	return b.program(b.roundAndPack(s, b.input("f32", s.n)))
 }
 
-// largestProgram returns the program that finds the bits of the largest magnitude. Its arguments are float vectors of the given sizes, and then
-// magnitudes that were found before. known is their number.
-func largestProgram(sizes []int, known int) program {
+// largestProgram returns the program that finds the bits of the largest magnitude. Its arguments are float vectors of the given sizes,
+// and then numKnown magnitudes that were found before.
+func largestProgram(sizes []int, numKnown int) program {
 	b := &builder{function: &function{}}
 	largest := b.intConstant(tensor{dtype: "i32"}, 0)
 	for _, n := range sizes {
 		largest = b.do("maximum", largest, b.maxMagnitudeBits(b.input("f32", n), 0))
 	}
-	for range known {
+	for range numKnown {
 		largest = b.do("maximum", largest, b.input("i32"))
 	}
 	return b.program(largest)
@@ -333,13 +344,14 @@ func accumulateProgram(addsToEarlier bool, summands ...summand) program {
 		units, largest := b.summandInput(s)
 		if addsToEarlier {
 			earlier := b.input("i64", units.size())
-			b.donate(earlier, len(results))
+			b.donate(earlier, len(results)) // The new sum, which is the next result, overwrites the earlier one.
 			units = b.do("add", units, earlier)
 			largest = b.do("maximum", largest, b.input("i32"))
 		}
 		results = append(results, units, largest)
 	}
 	p := b.program(results...)
+	// A shared program is compiled without CUDA graphs, which do not pay if the buffers' addresses change between launches.
 	p.shared = len(summands) > 1
 	return p
 }
@@ -365,7 +377,7 @@ func (b *builder) roundAndPack(s summand, x tensor) tensor {
 	return x
 }
 
-// toUnits returns gradients as exact summands.
+// toUnits returns gradients as exact summands, which are whole numbers of exact.Unit.
 func (b *builder) toUnits(x tensor) tensor {
 	return b.convert("i64", b.scale(b.convert("f64", x), 1/exact.Unit))
 }
@@ -375,7 +387,8 @@ func (b *builder) fromUnits(x tensor) tensor {
 	return b.convert("f32", b.scale(b.convert("f64", x), exact.Unit))
 }
 
-// maxMagnitudeBits returns the bits of the largest magnitudes over a dimension.
+// maxMagnitudeBits returns the bits of the largest magnitudes of float32 values, as integers. It reduces the dimension with the
+// index over.
 func (b *builder) maxMagnitudeBits(x tensor, over int) tensor {
 	bits := b.op("bitcast_convert", "", "i32", x.dims, x)
 	magnitudes := b.do("and", bits, b.literal(bits, fmt.Sprint(math.MaxInt32))) // The mask clears the sign bit.
@@ -387,13 +400,16 @@ func (b *builder) maxMagnitudeBits(x tensor, over int) tensor {
 func (b *builder) roundBlocks(x tensor) tensor {
 	n := x.size()
 	blocks := (n + exact.Block - 1) / exact.Block
-	full := b.pad(x, b.constant(tensor{dtype: "f32"}, 0), []int{0}, []int{blocks*exact.Block - n}, []int{0})
-	full = b.reshape(full, blocks, exact.Block)
-	largest := b.maxMagnitudeBits(full, 1)
+	// x gets zeros at its end, up to whole blocks, and becomes a matrix with one block in each row.
+	padded := b.pad(x, b.constant(tensor{dtype: "f32"}, 0), []int{0}, []int{blocks*exact.Block - n}, []int{0})
+	padded = b.reshape(padded, blocks, exact.Block)
+	largest := b.maxMagnitudeBits(padded, 1)
 	number := func(bits int) tensor { return b.literal(largest, fmt.Sprint(bits)) }
 	const exponentBits, timesTwoToTheNinth, andAHalf = 0x7f800000, 9 << 23, 1 << 22 // in the bits of a float32
-	large := b.do("or", b.do("add", b.do("and", largest, number(exponentBits)), number(timesTwoToTheNinth)), number(andAHalf))
-	large = b.broadcast(b.op("bitcast_convert", "", "f32", large.dims, large), full, 0)
-	full = b.do("subtract", b.do("add", full, large), large)
-	return b.leading(n, b.reshape(full, full.size()), 0)
+	// The number is built in bits: the exponent of the block's largest value, raised by 9, with the highest bit of the mantissa set.
+	rounder := b.do("or", b.do("add", b.do("and", largest, number(exponentBits)), number(timesTwoToTheNinth)), number(andAHalf))
+	rounder = b.broadcast(b.op("bitcast_convert", "", "f32", rounder.dims, rounder), padded, 0)
+	padded = b.do("subtract", b.do("add", padded, rounder), rounder)
+	// The padding is cut off again.
+	return b.leading(n, b.reshape(padded, padded.size()), 0)
 }

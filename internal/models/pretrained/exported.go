@@ -14,12 +14,14 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// metrix export writes either a folder for timm, with a config.json, or a single file of weights. This file reads both back.
+
 // These constants name what metrix export adds to a folder for timm. timm has one linear classifier where metrix may have a
 // projection and a residual head, so those tensors are converted. The unconverted tensors, the "originals", are stored too, so
 // that metrix loads the same weights as before the export.
 const (
 	ExportKey    = "metrix" // the key of the Export in config.json
-	ExportFormat = 2
+	ExportFormat = 2        // the Export.Format that this release writes, and the highest that it reads
 
 	// OriginalsFile is in a subfolder, since timm before 1.0.29 fails on a folder with two safetensors files.
 	OriginalsFile = "metrix/originals.safetensors"
@@ -37,15 +39,15 @@ func OriginalsFiles() []string { return []string{OriginalsFile, FlatOriginalsFil
 // Export is the description of a model that every export of metrix carries: in config.json of a folder, or in the metadata of a file.
 type Export struct {
 	Format    int     `json:"format"`
-	Recipe    string  `json:"recipe"` // has the architecture, the head and the preprocessing
-	Threshold float64 `json:"threshold,omitempty"`
+	Recipe    string  `json:"recipe"`              // the run's recipe as text, with the architecture, the head and the preprocessing
+	Threshold float64 `json:"threshold,omitempty"` // the similarity below which a search answers "unknown"
 	// Classes has the classes that the model was trained on, encoded as in a checkpoint's manifest; nil if they are unknown.
 	Classes *string `json:"class_hashes,omitempty"`
 	// Origin is nil in the exports of earlier releases.
 	Origin *Origin `json:"origin,omitempty"`
 
-	// Exact says that the model is computed with the preprocessing, the precision and the kernels of its recipe, and so gives the bits
-	// of its run. An export without it is computed in f32, and if it is a folder, with Pillow's preprocessing.
+	// Exact says that metrix computes the model with the preprocessing, the precision and the kernels of its recipe. Its embeddings
+	// then equal those of its run, bit for bit. Otherwise metrix computes in f32, and for a folder it preprocesses as Pillow does.
 	Exact bool `json:"exact,omitempty"`
 	// Unmerged says that the export has the tensors with UnmergedPrefix.
 	Unmerged bool `json:"unmerged,omitempty"`
@@ -56,7 +58,8 @@ type Export struct {
 	Weights   string `json:"weights_sha256"`
 	Originals string `json:"originals_sha256"`
 
-	// Diagonal is set only in an exported file. It has the bits of float32 values: see FoldIdentity.
+	// Diagonal is set only in an exported file, where FoldIdentity has added the identity to the matrix of a residual head. It has
+	// the matrix's former diagonal, as the bits of float32 values, so that the addition can be undone exactly.
 	Diagonal []uint32 `json:"residual_diagonal,omitempty"`
 
 	recipe *recipe.Recipe // Recipe after parsing, with model.lora set to 0
@@ -70,7 +73,7 @@ type Origin struct {
 	Seal    string `json:"seal"`    // a hash of the exported tensors; the origin holds only while they match it
 }
 
-// parseExport returns nil for a config.json that metrix has not written.
+// parseExport returns the Export in the text of a config.json, or nil if metrix has not written that file.
 func parseExport(config []byte) (*Export, error) {
 	var keys map[string]json.RawMessage
 	if json.Unmarshal(config, &keys) != nil || keys[ExportKey] == nil {
@@ -83,6 +86,7 @@ func parseExport(config []byte) (*Export, error) {
 func decodeExport(text []byte, place string) (*Export, error) {
 	e := new(Export)
 	err := json.Unmarshal(text, e)
+	// The format is checked before the error, since a newer format may be the reason why the text cannot be decoded.
 	if e.Format > ExportFormat {
 		return nil, fmt.Errorf("a newer metrix has exported it: it has format %d, and this version reads up to %d", e.Format, ExportFormat)
 	}
@@ -102,10 +106,11 @@ func decodeExport(text []byte, place string) (*Export, error) {
 	return e, nil
 }
 
-// Export returns the description that metrix export has given the network, or nil. It is known as soon as Exported is.
+// Export returns the description that metrix export has given the network, or nil. It is known once Describe, Recipe or Tensors
+// has succeeded.
 func (n *Network) Export() *Export { return n.export }
 
-// Exported returns the recipe of the run that metrix has exported as this network, or nil. It is known once Describe, Recipe or Tensors has succeeded.
+// Exported returns the recipe of the run that metrix has exported as this network, or nil. It is known as soon as Export is.
 func (n *Network) Exported() *recipe.Recipe {
 	if n.export == nil {
 		return nil
@@ -119,14 +124,16 @@ func (n *Network) findOriginals(ctx context.Context) (path string, err error) {
 	if n.export.Format < 2 {
 		name = FlatOriginalsFile
 	}
+	// n.file returns the local path of one of the model's files, which it downloads if necessary.
 	path, err = n.file(ctx, name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
+	// fetch brings the weights to this machine, and sets n.SHA256 to their hash.
 	if err := n.fetch(ctx); err != nil {
 		return "", err
 	}
-	// An export without originals has an empty hash for them, and so has a missing file.
+	// hash returns "" for a missing file. That matches an export without originals, whose recorded hash is empty too.
 	if sum, _ := hash(path); n.SHA256 != n.export.Weights || sum != n.export.Originals {
 		return "", fmt.Errorf("the weights in %s have changed since metrix exported them, or %s is missing; export the run again, "+
 			"or remove the key %s from config.json to load the backbone without its head", n.Name, name, ExportKey)
@@ -134,7 +141,8 @@ func (n *Network) findOriginals(ctx context.Context) (path string, err error) {
 	return path, nil
 }
 
-// restore undoes what an export has converted for other programs.
+// restore undoes what an export has converted for other programs. It restores the diagonal of a residual head, drops the converted
+// tensors, and adds the originals from n.originals, the path that findOriginals has returned. It overwrites the slice tensors.
 func (n *Network) restore(e *Export, tensors []checkpoint.Tensor) ([]checkpoint.Tensor, error) {
 	if err := e.unfoldIdentity(tensors); err != nil {
 		return nil, fmt.Errorf("%s: %w", n.Name, err)
@@ -150,19 +158,22 @@ func (n *Network) restore(e *Export, tensors []checkpoint.Tensor) ([]checkpoint.
 
 // exportedRecipe returns the recipe of an exported model, with its head.
 func (n *Network) exportedRecipe() (*recipe.Recipe, error) {
-	run := n.export.recipe
-	settings := run.Settings(embeddingKeys()...)
-	if n.export.Exact { // Cached features take other kernels, and features may be rounded at the cut.
-		settings = append(settings, run.Settings("model.features", "model.cut", "engine.precision", "engine.layout", "engine.kernels", "engine.attention")...)
+	runRecipe := n.export.recipe
+	// Settings returns the run's values of some keys as overrides, "key=value". recipeOf makes a recipe of the network from these.
+	settings := runRecipe.Settings(embeddingKeys()...)
+	// These keys change the last bits of an embedding. model.features counts since cached features take other kernels, and model.cut
+	// since the features may be rounded between the backbone and the head.
+	if n.export.Exact {
+		settings = append(settings, runRecipe.Settings("model.features", "model.cut", "engine.precision", "engine.layout", "engine.kernels", "engine.attention")...)
 	}
 	if n.export.rank > 0 {
 		settings = append(settings, fmt.Sprint("model.lora=", n.export.rank))
 	}
-	// Pillow's preprocessing has no first resize to data.store, and its bilinear filter is the one called exact. Package trained
-	// chooses the decoder, which depends on the machine.
+	// Without the run's own preprocessing, Pillow's is imitated. It has no first resize to data.store, and its bilinear filter is the
+	// one that metrix calls exact. Package trained may replace the decoder, whose choice depends on the machine.
 	if !n.HasRunPixels() {
 		settings = append(settings, "data.store=0", "data.decoder="+dataset.DecoderGo)
-		if run.Data.Filter == dataset.FilterBilinear {
+		if runRecipe.Data.Filter == dataset.FilterBilinear {
 			settings = append(settings, "data.filter="+dataset.FilterExact)
 		}
 	}

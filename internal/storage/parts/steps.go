@@ -16,11 +16,17 @@ import (
 // This file has what one task does while it runs a job. Its receiver w is that task's state, and embeds the Job. A state s is what one
 // listing of the folder (w.look) says: which parts are finished, and which marks there are. The steps 0 to Parts-1 are the parts, and
 // the step Parts is the finish.
+//
+// Parts, Ext, Address and the callbacks Write, Finish, Published and Progress are fields of the Job. w.turn (turn.go) knows the task's
+// rank, and chooses its next step. w.plan makes the names of the files. w.base is the manifest that the job replaces, or nil.
+// A mark holds a random text (newBeat), and w.beat renews it at intervals, so that other tasks see that its task is alive. w.giveUp
+// leaves a step to the other tasks. A job is overtaken if another job has published its result first.
 
-// complete is the main loop of a task: it does steps, or waits for other tasks. It returns nil once this task has published the
+// runSteps is the main loop of a task: it does steps, or waits for other tasks. It returns nil once this task has published the
 // job.
 func (w *work) complete(ctx context.Context) error {
-	s := w.initial
+	s := w.initial // This is the listing from when the task began.
+	// checkFiles refuses a folder that holds the user's unrelated files.
 	if err := w.checkFiles(s); err != nil {
 		return err
 	}
@@ -28,9 +34,11 @@ func (w *work) complete(ctx context.Context) error {
 		if w.Progress != nil {
 			w.Progress(w.Parts-s.missing, w.Parts)
 		}
+		// checkOthers refuses, or warns of, the parts of other jobs in the folder.
 		if err := w.checkOthers(s); err != nil {
 			return err
 		}
+		// A task whose finish has failed leaves its error in its mark. All tasks end with that error, instead of repeating the finish.
 		if err := w.failureOfFinish(ctx, s); err != nil {
 			return err
 		}
@@ -60,7 +68,8 @@ func (w *work) complete(ctx context.Context) error {
 	}
 }
 
-// lookAgain is like look, but fails if finished parts are gone, so that the task does not write them for ever.
+// lookAgain lists the folder as look does, but fails if parts that were finished before are gone. The task would otherwise write
+// them again for ever.
 func (w *work) lookAgain(ctx context.Context, before *state) (*state, error) {
 	s, err := w.look(ctx)
 	if err != nil {
@@ -71,17 +80,19 @@ func (w *work) lookAgain(ctx context.Context, before *state) (*state, error) {
 		if !isNoLongerListed {
 			continue
 		}
-		if !exists(ctx, w.folder.files, w.plan.part(part, w.Ext)) { // A network file system may list from its cache.
+		// A network file system may list from its cache, so the part itself is looked up. If it is there, it stays finished.
+		if !exists(ctx, w.folder.files, w.plan.part(part, w.Ext)) {
 			deleted := fmt.Errorf("another task or command has deleted parts of %s; repeat this one when no other writes there", w.Address)
-			return nil, cmp.Or(w.failureOfFinish(ctx, s), deleted) // A task deletes the parts that its finish has refused.
+			// A task deletes the parts that its finish has refused. The error of that finish is then the better explanation.
+			return nil, cmp.Or(w.failureOfFinish(ctx, s), deleted)
 		}
 		s.finish(part)
 	}
 	return s, nil
 }
 
-// write writes a part, and marks it first if needsMark is true. It returns nil once the part is there, whichever task has written
-// it.
+// writePart writes a part, and marks it first if needsMark is true. It returns nil once the part is there, whichever task has
+// written it.
 func (w *work) write(ctx context.Context, part int, needsMark bool) error {
 	err := ctx.Err()
 	if err == nil && needsMark {
@@ -94,7 +105,7 @@ func (w *work) write(ctx context.Context, part int, needsMark bool) error {
 	start := time.Now()
 	// This task must tidy the file itself if another task publishes the job meanwhile.
 	w.recentFiles = append(w.recentFiles, name)
-	writing, cancel := context.WithCancel(ctx)
+	writeCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// With each heartbeat, the task gives up if another one has delivered the part, or if the job is published or overtaken.
 	stopBeats := w.beat(ctx, part, func(ctx context.Context) {
@@ -102,8 +113,9 @@ func (w *work) write(ctx context.Context, part int, needsMark bool) error {
 			cancel()
 		}
 	})
-	err = w.folder.protocol.create(writing, name, w.plan.newDraft(), func(f *os.File) error {
-		if err := w.Write(writing, part, f); err != nil {
+	// create makes the part appear whole, and fails if it exists. On a disk, it first fills a file with the name from newDraft.
+	err = w.folder.protocol.create(writeCtx, name, w.plan.newDraft(), func(f *os.File) error {
+		if err := w.Write(writeCtx, part, f); err != nil {
 			return err
 		}
 		w.outcome.Written++
@@ -120,7 +132,7 @@ func (w *work) write(ctx context.Context, part int, needsMark bool) error {
 	return nil
 }
 
-// finish publishes the job, and then tidies.
+// finishJob publishes the job, and then deletes the files that are no longer needed (tidy.go). It fails if a new listing lacks a part.
 func (w *work) finish(ctx context.Context) error {
 	s, err := w.look(ctx)
 	if err != nil {
@@ -129,11 +141,12 @@ func (w *work) finish(ctx context.Context) error {
 	if s.missing > 0 {
 		return w.folder.unfinished(s)
 	}
-	m := w.outcome.Manifest
+	m := w.outcome.Manifest // This manifest names the job's parts, and is completed here.
 	// The other plans that have files now can no longer be published once this one is, so tidy may delete them.
 	m.Obsolete = slices.Sorted(maps.Keys(s.otherPlans))
-	othersHaveMarks := slices.ContainsFunc(s.marks, func(k mark) bool { return k.rank != w.turn.Rank })
+	othersHaveMarks := slices.ContainsFunc(s.marks, func(marked mark) bool { return marked.rank != w.turn.Rank })
 	m.Unshared = !othersHaveMarks // Unshared says that this task finishes the job, and has seen no sign of another.
+	// The finish has a mark too. Its heartbeat checks nothing, so nothing cancels the finish.
 	stopBeats := w.beat(ctx, w.Parts, func(context.Context) {})
 	err = w.publish(ctx, m)
 	stopBeats()
@@ -151,9 +164,9 @@ func (w *work) publish(ctx context.Context, m *Manifest) (err error) {
 	switch {
 	// The job was published before, and has only rewritten parts that somebody removed. Finish is not repeated.
 	case w.onlyRepairs():
-		m.About = w.base.About
+		m.About = w.base.About // About is the description of the result, which Finish has put there.
 	case w.Finish != nil:
-		// The guard refuses the files that Finish writes once the job is published or overtaken.
+		// Finish gets a copy of the folder that refuses its writes once checkOpen fails, which is when the job is published or overtaken.
 		guarded := *w.folder
 		guarded.guard = w.checkOpen
 		err = w.Finish(ctx, &guarded, m)
@@ -167,5 +180,5 @@ func (w *work) publish(ctx context.Context, m *Manifest) (err error) {
 	if w.base != nil {
 		m.Commit = rand.Text()
 	}
-	return w.folder.commit(ctx, w.base, m)
+	return w.folder.commit(ctx, w.base, m) // This fails with ErrOvertaken if w.base is no longer the folder's manifest.
 }
