@@ -21,11 +21,16 @@ import (
 //	branch element  offset of the key 4, size of the key 4, child page 8
 //	leaf element    flags 4, offset of the key 4, size of the key 4, size of the value 4
 //	bucket          root page 8, sequence 8, then its only page if the root is 0
+//
+// The file begins with two meta pages. A branch page links to child pages, and a leaf page has keys with their values. The offset of a key
+// counts from its element, and a leaf's value follows its key. A page that is too long continues in further (overflow) pages.
+// The free list is a page with the ids of the unused pages, 8 bytes each.
 const (
 	metaPages   = 2
 	headerSize  = 16 // bytes in the header of a page, and of a bucket
 	elementSize = 16
 
+	// The first three constants are types of pages. bucketFlag marks a leaf element whose value is a bucket.
 	branchPage   = 0x01
 	leafPage     = 0x02
 	freeListPage = 0x10
@@ -47,6 +52,7 @@ const (
 
 // checkPages finds the damage on which bbolt would hang or panic, now or at a later write.
 func checkPages(path string) error {
+	// Opening takes the file's lock, for which it waits up to lockPatience. The mode 0 is unused, since no file is created.
 	db, err := bbolt.Open(path, 0, &bbolt.Options{Timeout: lockPatience, ReadOnly: true})
 	if err != nil {
 		return err
@@ -56,35 +62,38 @@ func checkPages(path string) error {
 	if err != nil {
 		return err
 	}
-	return db.View(func(tx *bbolt.Tx) (first error) {
+	return db.View(func(tx *bbolt.Tx) (firstErr error) {
+		// tx.Size is the size of the database according to its meta page. A shorter file has been cut off.
 		if tx.Size() > int64(len(file)) {
 			return fmt.Errorf("it has %d of its %d bytes", len(file), tx.Size())
 		}
 		p := pages{file: file[:tx.Size()], size: uint64(db.Info().PageSize), visited: map[uint64]bool{}}
-		// bbolt writes the two meta pages in turn.
+		// bbolt writes the two meta pages in turn, so the transaction's number says which is current.
 		meta := file[uint64(tx.ID()%metaPages)*p.size+headerSize:] // bbolt has verified its checksum
 		if err := cmp.Or(p.checkTree(uint64At(meta, metaRootAt), 0), p.checkFreeList(uint64At(meta, metaFreeListAt))); err != nil {
 			return err
 		}
+		// Now bbolt's own check is safe. It sends its errors on a channel, which must be read to the end.
 		for err := range tx.Check() {
-			first = cmp.Or(first, err)
+			firstErr = cmp.Or(firstErr, err)
 		}
-		return first
+		return firstErr
 	})
 }
 
 // pages is a bbolt file, of which each page may be visited once.
 type pages struct {
 	file    []byte
-	size    uint64 // bytes per page
-	visited map[uint64]bool
+	size    uint64          // bytes per page
+	visited map[uint64]bool // by page id; a second link to a page is damage, such as a cycle
 }
 
+// These functions read a number at a byte offset. All return uint64, so that sums of offsets and sizes cannot overflow.
 func uint16At(b []byte, at uint64) uint64 { return uint64(binary.NativeEndian.Uint16(b[at:])) }
 func uint32At(b []byte, at uint64) uint64 { return uint64(binary.NativeEndian.Uint32(b[at:])) }
 func uint64At(b []byte, at uint64) uint64 { return binary.NativeEndian.Uint64(b[at:]) }
 
-// has reports whether the file has a page with this id, other than a meta page.
+// hasPage reports whether the file has a page with this id, other than a meta page.
 func (p pages) has(id uint64) bool { return id >= metaPages && id < uint64(len(p.file))/p.size }
 
 // visit marks a page as visited, and returns it together with its overflow pages.
@@ -95,6 +104,7 @@ func (p pages) visit(id uint64) ([]byte, error) {
 	p.visited[id] = true
 	page := p.file[id*p.size:]
 	overflowPages := uint32At(page, pageOverflowAt)
+	// A page begins with its own id.
 	if uint64At(page, 0) != id || !p.has(id+overflowPages) {
 		return nil, fmt.Errorf("the header of page %d is wrong", id)
 	}
@@ -115,9 +125,10 @@ var errPage = errors.New("a page has a wrong type or size")
 // checkNode checks a branch or a leaf, and all that is below it.
 func (p pages) checkNode(page []byte, depth int) error {
 	kind, count := uint16At(page, pageTypeAt), uint16At(page, pageCountAt)
-	check := p.checkLeafElement
+	// Only a leaf may be empty.
+	checkElement := p.checkLeafElement
 	if kind == branchPage && count > 0 {
-		check = p.checkBranchElement
+		checkElement = p.checkBranchElement
 	} else if kind != leafPage {
 		return errPage
 	}
@@ -125,14 +136,14 @@ func (p pages) checkNode(page []byte, depth int) error {
 		return errPage
 	}
 	for i := range count {
-		if err := check(page[headerSize+i*elementSize:], depth+1); err != nil {
+		if err := checkElement(page[headerSize+i*elementSize:], depth+1); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// checkBranchElement takes an element with the rest of its page, as does checkLeafElement.
+// checkBranchElement checks that a key lies within its page, and then checks the child. element extends to the end of the page.
 func (p pages) checkBranchElement(element []byte, depth int) error {
 	offset, keySize := uint32At(element, 0), uint32At(element, 4)
 	if keySize == 0 || offset+keySize > uint64(len(element)) {
@@ -141,6 +152,8 @@ func (p pages) checkBranchElement(element []byte, depth int) error {
 	return p.checkTree(uint64At(element, branchChildAt), depth)
 }
 
+// checkLeafElement checks that a key and its value lie within their page. If the value is a bucket, it checks that too.
+// element extends to the end of the page.
 func (p pages) checkLeafElement(element []byte, depth int) error {
 	flags, offset := uint32At(element, 0), uint32At(element, 4)
 	keySize, valueSize := uint32At(element, 8), uint32At(element, 12)

@@ -7,26 +7,31 @@ import (
 	"image/color"
 )
 
+// This file decodes a JPEG file at an eighth of its size. JPEG stores each block of 8 x 8 samples as 64 frequency coefficients. The first,
+// the DC coefficient, gives the block's mean, and the other 63, the AC coefficients, are skipped. A file is a list of segments, each with
+// a marker. A frame header gives the size and the colour components, and a scan has the coded blocks. The blocks are coded in minimum
+// coded units (MCUs), each of which has the blocks of all components for one rectangle of the image.
+
 // BlockSide is the side of a block of a JPEG file, in pixels.
 const BlockSide = 8
 
 // The markers of a JPEG file (ITU-T T.81, table B.1).
 const (
-	markBaseline    = 0xc0
+	markBaseline    = 0xc0 // This marker and the next two begin a frame header.
 	markExtended    = 0xc1
 	markProgressive = 0xc2
 	markHuffman     = 0xc4
 	markRestart     = 0xd0 // The next seven are restart markers too.
 	markScan        = 0xda
-	markQuantizers  = 0xdb
-	markInterval    = 0xdd
+	markQuantizers  = 0xdb // quantisation tables
+	markInterval    = 0xdd // the restart interval
 	markApplication = 0xe0
 	markAdobe       = 0xee
 )
 
 // component is a colour component of a JPEG file.
 type component struct {
-	id, quantizer uint8
+	id, quantizer uint8    // the ID by which a scan names the component, and the number of its quantisation table
 	across, down  int      // numbers of the component's blocks in a minimum coded unit (MCU)
 	dc, ac        *huffman // the Huffman tables of the DC and of the AC coefficients
 	means         []uint8  // means has a value for each block, row by row.
@@ -40,7 +45,7 @@ type frame struct {
 	components  []component
 	quantizers  [4]int         // step of the DC coefficient in each quantisation table
 	tables      [2][4]*huffman // by kind (0 for DC and 1 for AC coefficients), and by number
-	interval    int            // interval counts the MCUs between two restart markers, or is 0.
+	interval    int            // restartInterval counts the MCUs between two restart markers, or is 0.
 }
 
 // DecodeBlockMeans decodes a JPEG file to one pixel for each block, from the DC coefficients alone, and returns the file's own size too.
@@ -48,7 +53,7 @@ type frame struct {
 // leastSide, and for most damage.
 func DecodeBlockMeans(data []byte, leastSide int) (*image.RGBA, image.Point) {
 	var f frame
-	data, isJPEG := bytes.CutPrefix(data, []byte("\xff\xd8"))
+	data, isJPEG := bytes.CutPrefix(data, []byte("\xff\xd8")) // the marker "start of image"
 	// A segment has 0xff, its marker, and two bytes with its length, which counts these two and the content.
 	for isJPEG && len(data) >= 4 && data[0] == 0xff {
 		marker, end := data[1], 2+int(binary.BigEndian.Uint16(data[2:]))
@@ -79,7 +84,7 @@ func (f *frame) readSegment(marker byte, segment []byte) bool {
 	switch marker {
 	case markBaseline, markExtended, markProgressive:
 		f.progressive = marker == markProgressive
-		return f.components == nil && f.readComponents(segment)
+		return f.components == nil && f.readComponents(segment) // A second frame is refused.
 	case markHuffman:
 		return f.readTables(segment)
 	case markQuantizers:
@@ -110,6 +115,7 @@ func (f *frame) readComponents(segment []byte) bool {
 		return false
 	}
 	f.size = image.Pt(int(binary.BigEndian.Uint16(segment[3:])), int(binary.BigEndian.Uint16(segment[1:])))
+	// A component's bytes are its ID, its horizontal and vertical sampling factors in 4 bits each, and its quantisation table.
 	for rest := segment[6:]; len(rest) > 0; rest = rest[3:] {
 		c := component{id: rest[0], across: int(rest[1] >> 4), down: int(rest[1] & 15), quantizer: rest[2]}
 		if min(c.across, c.down) < 1 || max(c.across, c.down) > 2 || c.quantizer > 3 {
@@ -132,6 +138,7 @@ func (f *frame) readComponents(segment []byte) bool {
 // readTables reads a segment of Huffman tables. Kind 0 is for DC coefficients, and kind 1 for AC coefficients.
 func (f *frame) readTables(segment []byte) bool {
 	for len(segment) > 0 {
+		// A table begins with a byte that has its kind and its number. readHuffman returns nil for an invalid table.
 		kind, number := segment[0]>>4, segment[0]&15
 		table, rest := readHuffman(segment[1:])
 		if table == nil || kind > 1 || number > 3 {
@@ -143,7 +150,7 @@ func (f *frame) readTables(segment []byte) bool {
 	return true
 }
 
-// unit returns the blocks of an MCU in each direction.
+// blocksPerUnit returns the size of an MCU in each direction, in blocks of the component with the finest sampling.
 func (f *frame) unit() (across, down int) {
 	for _, c := range f.components {
 		across = max(across, c.across)
@@ -152,7 +159,8 @@ func (f *frame) unit() (across, down int) {
 	return across, down
 }
 
-// scan decodes the first scan, which must have all components. In a progressive file, it has only the high bits of the DC coefficients.
+// decodeFirstScan decodes the first scan, which must have all components, and reports whether it has succeeded. coded is the rest of
+// the file. In a progressive file, the scan has only the high bits of the DC coefficients.
 func (f *frame) scan(header, coded []byte) bool {
 	// The header has the number of components, an ID and the table numbers for each, the first and the last coefficient of the scan,
 	// and the number of low bits that it leaves out.
@@ -161,6 +169,7 @@ func (f *frame) scan(header, coded []byte) bool {
 		return false
 	}
 	firstCoefficient, lowBits := header[1+2*n], header[3+2*n]
+	// The scan must begin with the DC coefficient. If it lacks more than 3 bits, the means would be too coarse.
 	if firstCoefficient != 0 || lowBits > 3 {
 		return false
 	}
@@ -173,6 +182,7 @@ func (f *frame) scan(header, coded []byte) bool {
 	for k := range f.components {
 		c := &f.components[k]
 		id, tables := header[1+2*k], header[2+2*k]
+		// The high 4 bits of tables have the number of the DC table, and the low ones that of the AC table.
 		c.dc = f.tables[0][tables>>4&3]
 		c.ac = f.tables[1][tables&3]
 		// The first scan of a progressive file has no AC coefficients.
@@ -186,13 +196,14 @@ func (f *frame) scan(header, coded []byte) bool {
 	return f.decodeUnits(newBits(coded), columns, rows, lowBits)
 }
 
-// decodeUnits fills the means of all components. lowBits is the number of bits that the coefficients lack.
+// decodeUnits fills the means of all components. lowBits is the number of bits that the coefficients lack. in is the scan's
+// coded data, without restart markers, and columns and rows count MCUs. It returns false if the data is invalid or too short.
 func (f *frame) decodeUnits(in *bits, columns, rows int, lowBits uint8) bool {
 	// lastDC has the previous DC coefficient of each component, since the file codes differences. A restart marker resets it.
 	var lastDC [3]int64
 	for unit := range columns * rows {
 		if f.interval > 0 && unit%f.interval == 0 {
-			in.align()
+			in.align() // The data before a restart marker is padded to a whole byte.
 			lastDC = [3]int64{}
 		}
 		column, row := unit%columns, unit/columns
@@ -213,7 +224,7 @@ func (f *frame) decodeUnits(in *bits, columns, rows int, lowBits uint8) bool {
 				}
 			}
 		}
-		if in.failed() {
+		if in.failed() { // The reads above return no errors, so they are checked once for each MCU.
 			return false
 		}
 	}
@@ -227,14 +238,14 @@ func (f *frame) pixels() *image.RGBA {
 	out := img.Pix
 	for y := range img.Rect.Dy() {
 		for x := range img.Rect.Dx() {
-			values := [3]uint8{0, 128, 128} // A grey file keeps these neutral values of Cb and Cr.
+			yCbCr := [3]uint8{0, 128, 128} // A grey file keeps these neutral values of Cb and Cr.
 			for k := range f.components {
 				c := &f.components[k]
 				// across and down are 1 or 2, so the shifts divide by them.
 				row, column := (y*c.down)>>(down-1), (x*c.across)>>(across-1)
-				values[k] = c.means[row*c.stride+column]
+				yCbCr[k] = c.means[row*c.stride+column]
 			}
-			out[0], out[1], out[2] = color.YCbCrToRGB(values[0], values[1], values[2])
+			out[0], out[1], out[2] = color.YCbCrToRGB(yCbCr[0], yCbCr[1], yCbCr[2])
 			out[3] = 0xff
 			out = out[4:]
 		}

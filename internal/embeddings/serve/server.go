@@ -24,36 +24,40 @@ type Config struct {
 	Hosts       []string // host names that are accepted, besides localhost and IP addresses
 	Origins     []string // origins of other sites whose pages may call the server
 	PathPrefix  string   // prefix below which all routes are served a second time
-	Threads     int
+	Threads     int      // number of threads of a search
 
 	Metrics http.Handler // answers /metrics; nil for no such route
 	Log     *slog.Logger // log of refused requests
 }
 
 // Server answers requests over HTTP with one network and, if it has one, the index of its vectors.
+//
+// A caller makes it with NewServer, serves its Handler at once, and calls Compute when the model is loaded. Handlers report an error with
+// fail, which chooses the status from the type of the error, and then calls refuse.
 type Server struct {
 	config     Config
 	loaded     chan struct{} // closed once there is a shelf
-	shelf      *Shelf
+	shelf      *Shelf        // the live model and index; may be read only once loaded is closed
 	mismatched chan struct{} // closed if the server has had to wait for a matching model and index
 
 	draining atomic.Bool  // the server has been told to stop
-	inFlight atomic.Int64 // bytes in flight; see exchange
+	inFlight atomic.Int64 // bytes of the bodies of all requests and responses in progress, which are limited
 	queries  activity     // queries in progress, which thumbnails wait for
 
-	searches    *queue[search, Found]
+	searches    *queue[search, Found] // collects the searches of requests into batches, which Compute answers
 	thumbnails  *thumbnails
-	instruments instruments
-	refusals    *boundedLog
+	instruments instruments // the metrics
+	refusals    *boundedLog // Config.Log, with a limit so that clients cannot flood it
 }
 
-// NewServer returns a server whose probes answer at once. Other requests wait for Compute.
+// NewServer returns a server whose probes answer at once. Probes are the health checks /healthz and /readyz.
+// Other requests wait for Compute.
 func NewServer(c Config) (*Server, error) {
 	if err := c.normalize(); err != nil {
 		return nil, err
 	}
 	s := &Server{config: c, loaded: make(chan struct{}), mismatched: make(chan struct{}), thumbnails: newThumbnails(thumbnailBytes), refusals: &boundedLog{to: c.Log}}
-	s.searches = newQueue[search, Found](evaluate.BlockRows)
+	s.searches = newQueue[search, Found](evaluate.BlockRows) // the most searches of one batch
 	return s, s.instruments.register(s)
 }
 
@@ -77,6 +81,7 @@ func (s *Server) isLoaded() bool {
 // find answers a batch of searches. Around a reload, the batch may have searches in two indexes.
 func (s *Server) find(ctx context.Context, all []search) (answers []Found, err error) {
 	for len(all) > 0 {
+		// The first n searches are in the same index, and are answered together.
 		n := 1
 		for n < len(all) && all[n].index == all[0].index {
 			n++
@@ -94,6 +99,8 @@ func (s *Server) find(ctx context.Context, all []search) (answers []Found, err e
 // Handler returns the handler of all the server's routes.
 func (s *Server) Handler() http.Handler {
 	mux := http.NewServeMux()
+	// The first argument of jsonHandler lists the parameters that a route accepts. The routes "/{$}" (the root alone) and /page serve
+	// the search page for browsers.
 	for pattern, handler := range map[string]http.HandlerFunc{
 		"POST /v1/embeddings":    jsonHandler(embeddingParameters, s.embeddings),
 		"GET /v1/models":         jsonHandler(nil, s.models),
@@ -111,6 +118,8 @@ func (s *Server) Handler() http.Handler {
 		mux.Handle("GET /metrics", s.config.Metrics)
 	}
 	// A request passes these handlers from the outermost one inwards. So refusals are recorded, and have the CORS headers.
+	// observe measures requests by their route in mux, and logs refusals. shareWithOrigins adds the CORS headers. limit counts the bytes
+	// in flight and sets deadlines. guard answers the probes, and refuses callers who may not be answered.
 	handler := s.stripPrefix(s.observe(mux, s.shareWithOrigins(s.limit(s.guard(mux)))))
 	if s.config.TokenInPath {
 		return access.TokenInPath(s.config.Token, handler)
@@ -122,6 +131,7 @@ func (s *Server) Handler() http.Handler {
 // proxies that strip it.
 func (s *Server) stripPrefix(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// With the added slashes, the prefix matches only whole elements of the path, and also the path that is just the prefix.
 		rest, found := strings.CutPrefix(r.URL.Path+"/", s.config.PathPrefix+"/")
 		if found && s.config.PathPrefix != "" {
 			stripped := *r
@@ -151,10 +161,10 @@ func (s *Server) onceLoaded(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// withIndex refuses the requests of a route if the server has no index.
+// withIndex refuses the requests of a route if the server has no index. It reads the shelf, so it must be inside onceLoaded.
 func (s *Server) withIndex(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if s.shelf.origin.Index == "" {
+		if s.shelf.origin.Index == "" { // No index file was given.
 			fail(w, notFound{errors.New("this server has no index, and answers only /v1/embeddings and /v1/models; start it with --index")})
 			return
 		}
@@ -168,6 +178,7 @@ const (
 	readinessPath = "/readyz"
 )
 
+// isProbe reports whether a request is a health check. guard passes those to probe.
 func isProbe(r *http.Request) bool {
 	return (r.URL.Path == livenessPath || r.URL.Path == readinessPath) && (r.Method == http.MethodGet || r.Method == http.MethodHead)
 }
@@ -183,6 +194,7 @@ func (s *Server) probe(w http.ResponseWriter, r *http.Request) {
 }
 
 // jsonHandler returns a handler that parses the route's parameters, calls answer, and writes its result as JSON.
+// A question is the parsed parameters of a request.
 func jsonHandler(routeParameters []string, answer func(*http.Request, *question) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		q, err := readQuestion(r, routeParameters)
@@ -190,14 +202,16 @@ func jsonHandler(routeParameters []string, answer func(*http.Request, *question)
 			fail(w, err)
 			return
 		}
+		// Parameters that were ignored are named in a header, and also in the answer if that is a map.
 		q.nameIgnored(w)
-		v, err := answer(r, q)
-		if object, ok := v.(map[string]any); ok && q.ignored != nil {
+		result, err := answer(r, q)
+		if object, ok := result.(map[string]any); ok && q.ignored != nil {
 			object["ignored_parameters"] = q.ignored
 		}
+		// The whole body is encoded first, so that an error can still set the status.
 		var body bytes.Buffer
 		if err == nil {
-			err = json.NewEncoder(&body).Encode(v)
+			err = json.NewEncoder(&body).Encode(result)
 		}
 		if err != nil {
 			fail(w, err)
@@ -213,11 +227,11 @@ func refuse(w http.ResponseWriter, status int, err error) {
 	if status >= http.StatusInternalServerError {
 		kind = "server_error"
 	}
-	noteReason(w, err)
+	noteReason(w, err) // observe writes the reason to the log.
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	described := map[string]any{"message": err.Error(), "type": kind}
-	if errors.As(err, new(notIndexed)) {
+	if errors.As(err, new(notIndexed)) { // The request names an image that the index lacks.
 		described["code"] = "image_not_found"
 	}
 	_ = json.NewEncoder(w).Encode(map[string]any{"error": described})

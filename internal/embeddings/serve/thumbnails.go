@@ -23,29 +23,33 @@ const (
 	entryBytes     = 256      // overhead of a cached thumbnail, besides its JPEG file
 	// thumbnailPatience is how long a thumbnail waits for a moment without queries. A server that is never idle must still show its page.
 	thumbnailPatience = 2 * time.Second
-	// waitingThumbnails is how many thumbnails may wait for their turn. More would use up the bytes in flight that queries need.
+	// maxWaitingThumbnails is how many thumbnails may wait for their turn. The server limits the bytes of all requests in progress,
+	// and more thumbnails would leave none for queries.
 	waitingThumbnails = 512
 )
 
 // image responds with a scaled copy of an image of the index: a thumbnail or, with large=1, one that fills a screen.
+// It serves GET /images/{number}. A query is a request that embeds or searches, and takes precedence over thumbnails.
 func (s *Server) image(w http.ResponseWriter, r *http.Request) {
-	q, err := readQuestion(r, imageParameters)
+	q, err := readQuestion(r, imageParameters) // q has the parsed parameters, such as large, path and box.
 	if err != nil {
 		fail(w, err)
 		return
 	}
-	q.nameIgnored(w)                  // This tells the client which of its parameters the route does not accept.
-	p := s.shelf.current(r.Context()) // the live pair of a model and an index
-	row, err := p.index.rowOfImage(r.PathValue("number"), q)
+	q.nameIgnored(w)                     // This tells the client which of its parameters the route does not accept.
+	live := s.shelf.current(r.Context()) // the live pair of a model and an index
+	row, err := live.index.rowOfImage(r.PathValue("number"), q)
 	if err != nil {
 		fail(w, notFound{err})
 		return
 	}
-	side := 2 * imageSide // for screens with two pixels per CSS pixel
+	// side is the most pixels of the longer side. A page shows a thumbnail at imageSide, and screens may have two pixels per CSS pixel.
+	side := 2 * imageSide
 	if q.large {
 		side = screenSide
 	}
-	tag := fmt.Sprintf(`"%x-%d"`, p.keyOf(row), side)
+	// The tag is both the ETag and the key in the cache.
+	tag := fmt.Sprintf(`"%x-%d"`, live.keyOf(row), side)
 	setCacheHeaders := func() { // A row number may come to mean another image, so browsers must revalidate.
 		w.Header().Set("ETag", tag)
 		w.Header().Set("Cache-Control", "private, no-cache")
@@ -56,13 +60,13 @@ func (s *Server) image(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	file, err := s.thumbnails.get(r.Context(), tag, &s.queries, func() ([]byte, error) {
-		img, err := p.index.images.Image(row)
+		img, err := live.index.images.Image(row)
 		if err != nil {
 			return nil, notFound{fmt.Errorf("image %d cannot be read any more: %w", row, err)}
 		}
-		var b bytes.Buffer
-		err = jpeg.Encode(&b, shrink(img, side), &jpeg.Options{Quality: 85})
-		return bytes.Clone(b.Bytes()), err
+		var encoded bytes.Buffer
+		err = jpeg.Encode(&encoded, shrink(img, side), &jpeg.Options{Quality: 85})
+		return bytes.Clone(encoded.Bytes()), err // The copy drops the buffer's spare capacity, which the cache would not count.
 	})
 	if err != nil {
 		fail(w, err)
@@ -73,7 +77,8 @@ func (s *Server) image(w http.ResponseWriter, r *http.Request) {
 }
 
 // rowOfImage finds the row that a request names by its number. Numbers can change when images are added. If the request also gives
-// a path and a box, these find the image all the same.
+// a path and a box, these find the image all the same. A box is the part of an image file that a row has embedded, so several rows can
+// have one path.
 func (x *Index) rowOfImage(number string, q *question) (int, error) {
 	row, err := strconv.Atoi(number)
 	exists := err == nil && row >= 0 && row < x.Len()
@@ -95,11 +100,12 @@ func (x *Index) rowOfImage(number string, q *question) (int, error) {
 // keyOf identifies a row's image by its content hash and its box, so that its thumbnails outlast a reload. If the index has no
 // hashes, it uses the index's version and the row.
 func (p *pair) keyOf(row int) vectors.Key {
-	r := p.index.Row(row)
-	if r.Content == (vectors.Key{}) {
+	entry := p.index.Row(row)
+	// Content is the hash of the image file. KeyOf hashes its argument.
+	if entry.Content == (vectors.Key{}) {
 		return vectors.KeyOf(fmt.Append(nil, p.from.index, row))
 	}
-	return vectors.KeyOf(fmt.Append(r.Content[:], r.Box))
+	return vectors.KeyOf(fmt.Append(entry.Content[:], entry.Box))
 }
 
 // thumbnails is an LRU cache of thumbnails. It renders one at a time, between queries.
@@ -108,21 +114,24 @@ type thumbnails struct {
 	waiting atomic.Int64        // number of requests that render or wait for their turn
 
 	mu        sync.Mutex
-	freeBytes int
+	freeBytes int       // the size of the cache, minus what its entries take
 	recent    list.List // thumbnail values, the most recently used first
 	byTag     map[string]*list.Element
 }
 
+// thumbnail is an entry of the cache: a JPEG file with its tag.
 type thumbnail struct {
 	tag  string
 	file []byte
 }
 
-func newThumbnails(bytes int) *thumbnails {
-	return &thumbnails{turn: semaphore.NewWeighted(1), freeBytes: bytes, byTag: map[string]*list.Element{}}
+// newThumbnails returns an empty cache of the given size.
+func newThumbnails(capacityBytes int) *thumbnails {
+	return &thumbnails{turn: semaphore.NewWeighted(1), freeBytes: capacityBytes, byTag: map[string]*list.Element{}}
 }
 
 // get returns a thumbnail from the cache, or from render. Rendering waits up to thumbnailPatience for a moment without queries.
+// The error is errBusy if too many thumbnails wait already. The result is shared, and must not be changed.
 func (t *thumbnails) get(ctx context.Context, tag string, queries *activity, render func() ([]byte, error)) ([]byte, error) {
 	if file := t.cached(tag); file != nil {
 		return file, nil
@@ -141,7 +150,7 @@ func (t *thumbnails) get(ctx context.Context, tag string, queries *activity, ren
 	if file := t.cached(tag); file != nil { // another request has made it meanwhile
 		return file, nil
 	}
-	queries.wait(patience)
+	queries.wait(patience) // It returns once no query is in progress, or the patience has ended.
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -164,7 +173,7 @@ func (t *thumbnails) cached(tag string) []byte {
 	return e.Value.(thumbnail).file
 }
 
-// add stores a thumbnail, and evicts the least recently used ones until the cache fits its size.
+// add stores a thumbnail, and evicts the least recently used ones until the cache fits its size. The tag must be new.
 func (t *thumbnails) add(entry thumbnail) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 )
 
 // command describes one piece of work for the GPU as plain data: a kernel launch or a call of cuDNN, with its operands.
-// Programs are built from commands without a GPU. Commands run in order on one stream.
+// Programs are built from commands without a GPU. Commands run in order on one stream. Exactly one of the fields is set.
 type command struct {
 	launch *launch
 	conv   *convCall
@@ -21,7 +21,7 @@ type command struct {
 // launch describes one launch of a kernel.
 type launch struct {
 	kernel   string
-	geometry kernels.Geometry
+	geometry kernels.Geometry // the numbers of blocks and threads
 	args     []argument
 }
 
@@ -42,18 +42,18 @@ const (
 // backwardWeights.
 type convCall struct {
 	shape     convShape
-	direction int
-	layer     string
-	x, w, y   place
+	direction int    // forward, backwardData or backwardWeights
+	layer     string // the name of the layer
+	x, w, y   place  // the input, the weights and the output; in a backward direction, y and the written operand are gradients
 }
 
 // convShape has all that the cost and the algorithm of a convolution depend on. n is the number of rows, and c and k
 // are the input and output channels as they lie in memory. The other numbers are in pixels.
 type convShape struct {
 	bf16                bool
-	n, c, h, w          int
-	k, kernel           int
-	stride, pad, oh, ow int
+	n, c, h, w          int // h and w are the height and the width of the input.
+	k, kernel           int // kernel is the side of the filter.
+	stride, pad, oh, ow int // oh and ow are the height and the width of the output.
 }
 
 // pass is the forward or the backward pass of a program.
@@ -62,11 +62,13 @@ type pass struct {
 	in, out        *buffer // the caller's input and output; either may be nil
 	mirrored       *buffer // says which images are mirrored, if the input is bytes
 	slabBytes      int64   // bytes that the commands need on the slab
-	hasAlgorithms  bool    // every convolution has its algorithm
+	hasAlgorithms  bool    // cuDNN has chosen an algorithm for every convolution
 	workspaceBytes int64   // bytes that the most demanding of these algorithms needs
 }
 
-// builder turns a graph into commands for n rows.
+// builder turns a graph into the commands of one pass over a fixed number of rows. It allocates no GPU memory. Its buffers only have a size
+// and a lower.Span: an offset (At), and the first and the last command that use them. emit extends that range, and finish assigns the
+// offsets on the slab. A value is a tensor between two ops of the graph.
 type builder struct {
 	graph     *graph
 	rows      int
@@ -115,7 +117,7 @@ func placeOf(b *buffer) place {
 	return place{space: b.space, buf: b}
 }
 
-// param returns the place of a parameter.
+// param returns the place of a parameter. r is its index among the model's parameters, whose offsets count floats.
 func param(b *builder, r model.Ref) place {
 	return place{space: ofParams, offset: floatBytes * int64(b.graph.layout.model.Params[r].Offset)}
 }
@@ -125,7 +127,8 @@ func grad(b *builder, r model.Ref) place {
 	return place{space: ofGrads, offset: floatBytes * int64(b.graph.layout.model.Params[r].Offset)}
 }
 
-// statistic returns the place of a batch norm's mean or variance in s, which is ofBuffers or ofStatistics.
+// statistic returns the place of a batch norm's mean or variance in s, which is ofBuffers for the running statistics, or
+// ofStatistics for those of the batch.
 func statistic(b *builder, s space, r model.Ref) place {
 	return place{space: s, offset: floatBytes * int64(b.graph.layout.model.Buffers[r].Offset)}
 }
@@ -133,7 +136,7 @@ func statistic(b *builder, s space, r model.Ref) place {
 // emit appends a command, and marks the buffers of its operands as in use.
 func (b *builder) emit(c command, places ...place) {
 	for _, p := range places {
-		p.buf.use(b.nextCommand())
+		p.buf.use(b.nextCommand()) // It does nothing for a place without a buffer, such as a parameter.
 	}
 	b.commands = append(b.commands, c)
 }
@@ -150,13 +153,14 @@ func (b *builder) launch(kernel string, g kernels.Geometry, args ...any) {
 		case place:
 			l.args = append(l.args, argument{place: a})
 		default:
-			text, err := binary.Append(nil, binary.LittleEndian, a)
+			encoded, err := binary.Append(nil, binary.LittleEndian, a)
 			if err != nil {
 				panic("cuda: an argument of " + kernel + " has no fixed size")
 			}
-			l.args = append(l.args, argument{value: text})
+			l.args = append(l.args, argument{value: encoded})
 			continue
 		}
+		// Only buffers and places get here, since a value uses no memory of the GPU.
 		places = append(places, l.args[len(l.args)-1].place)
 	}
 	b.emit(command{launch: l}, places...)
@@ -170,7 +174,8 @@ func kernelFor(kernel string, v *value) string {
 	return kernel + "_f32"
 }
 
-// columnGeometry returns the launch geometry of a reduction over area pixels of each image. Channels are read in vectors of 16 bytes.
+// columnGeometry returns the launch geometry of a reduction over area pixels of each image, for each channel of v.
+// Channels are read in vectors of 16 bytes.
 func columnGeometry(area int, v *value, images int) kernels.Geometry {
 	return kernels.Columns(area, v.channels, int(16/elementSize(v.bf16)), images)
 }
@@ -184,7 +189,7 @@ func (b *builder) addGradient(v *value, d *buffer) {
 	}
 	if other := v.gradient; other != nil {
 		sum, n := b.temporary(v.bytes(b.rows)), v.size(b.rows)
-		b.launch(kernelFor("add", v), kernels.Each(n), sum, d, other, n)
+		b.launch(kernelFor("add", v), kernels.Each(n), sum, d, other, n) // sum = d + other, for n elements
 		d = sum
 	}
 	v.gradient = d
@@ -200,7 +205,8 @@ func (b *builder) takeGradient(v *value) *buffer {
 // finish assigns the buffers their offsets on the slab, and returns the finished pass.
 func (b *builder) finish() *pass {
 	// The caller writes the inputs before the first command and reads the output after the last, so no other buffer may have their
-	// memory at those times.
+	// memory at those times. use does nothing for a nil buffer. lower.Plan lets buffers share memory if their ranges of commands do not
+	// overlap, and returns the size of the slab.
 	b.in.use(0)
 	b.mirrored.use(0)
 	b.out.use(b.nextCommand())

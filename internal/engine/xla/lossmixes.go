@@ -10,9 +10,17 @@ import (
 // The methods of shardLoss add operations to the program for one shard's anchors. The columns are the candidates, followed by the
 // cross-batch memory. s.h has the similarities [anchors][columns] without mixup, and s.dh is their gradient. matmul(x, y, i, j) sums
 // over dimension i of x and dimension j of y. broadcast(x, like, at...) makes the dimensions of x the dimensions at of like.
-// leading(n, x, d) takes the first n elements of dimension d.
+// leading(n, x, d) takes the first n elements of dimension d. sum(x, d) sums over dimension d, and iota(like, d) has each element's
+// index along it. constant(like, v) and literal(like, text) have the shape and the type of like. A tensor{} literal only gives a shape or
+// a type. do("select", mask, x, y) takes x where mask is set, and y elsewhere. indexSelect(x, indices) takes rows of x.
+//
+// A program serves all steps, so shardArgument, batchArgument and perAnchor take functions that compute an argument for each step.
+// evaluate applies the loss to terms, and returns its value and the gradient of the similarities. In terms, s has the similarities, member
+// is 1 for the mixes that count for an anchor, and label says to which degree each is a positive. A mix's first row is the anchor itself
+// or one of its positives, according to the pair type. mixesAnchors says that it is always the anchor, and pairTypesDiffer that this
+// depends on the class.
 
-// compareMixes writes the mixed loss, if there is one. labels are those of the batch.
+// compareMixes writes the mixed loss, if there is one. labels are those of the batch. It sets s.mixedLoss, and adds to the gradients in s.
 func (s *shardLoss) compareMixes(labels tensor) {
 	x := s.comparison
 	if x.Mix.Weight == 0 { // the step has no mixup
@@ -31,8 +39,8 @@ func (s *shardLoss) compareMixes(labels tensor) {
 // embeddingMixes is what the backward pass through the mixes of embeddings needs. Each anchor has comparison.firstRowCount first rows,
 // and each of these is mixed with m columns. Tensors are [anchors][first rows][m], unless noted.
 type embeddingMixes struct {
-	columns tensor // [m][Dim]
-	firsts  tensor // [anchors x first rows][Dim]
+	columns tensor // [m][Dim], the rows that may be second rows
+	firsts  tensor // [anchors x first rows][Dim], the first rows
 
 	firstWeight, secondWeight tensor // lambda / |mix| and (1 - lambda) / |mix|
 	similarities              tensor // between each anchor and its mixes
@@ -41,13 +49,14 @@ type embeddingMixes struct {
 	zero                      tensor // zeros, which also serve as the shape to broadcast to
 }
 
-// comparePairs compares the anchors with mixes of embeddings, without materialising these. For an anchor a, a first row p and a negative n,
+// compareEmbeddingMixes compares the anchors with mixes of embeddings, without materialising these. For an anchor a, a first row p
+// and a negative n,
 //
 //	s(a, mix(p, n)) = firstWeight h[a, p] + secondWeight h[a, n]
 func (s *shardLoss) comparePairs() {
 	x := s.comparison
 	m := x.candidateCount() // the number of columns that may be second rows
-	if x.Mix.Memory {
+	if x.Mix.Memory {       // The negatives in the cross-batch memory are mixed too.
 		m += x.paddedMemory
 	}
 	e := embeddingMixes{columns: s.leading(m, s.columns.rows, 0)}
@@ -58,6 +67,7 @@ func (s *shardLoss) comparePairs() {
 	lambda := s.lambdas(g)
 	e.firstWeight, e.secondWeight = s.mixWeights(lambda, s.squaredLengths(lambda, g, e.firsts, e.columns))
 
+	// firstIndices has the column of each mix's first row. hFirst and hSecond will have h[a, p] and h[a, n] for each mix.
 	firstIndices := s.broadcast(s.reshape(firstTable, s.anchorCount, x.firstRowCount), g, 0, 1)
 	e.isFirstRow = s.compare("EQ", firstIndices, s.iota(g, 2))
 	e.zero = s.constant(g, 0)
@@ -67,6 +77,7 @@ func (s *shardLoss) comparePairs() {
 	if !x.mixesAnchors() {
 		hFirst = s.broadcast(s.sum(s.do("select", e.isFirstRow, hSecond, e.zero), 2), g, 0, 1)
 	}
+	// If only some anchors are their own first rows, those get the constant afterwards.
 	if x.pairTypesDiffer() {
 		e.beginsWithAnchor = s.compare("EQ", firstIndices, s.broadcast(s.anchorIndices, g, 0))
 		hFirst = s.do("select", e.beginsWithAnchor, s.constant(g, 1), hFirst)
@@ -81,11 +92,13 @@ func (s *shardLoss) comparePairs() {
 	s.backwardPairs(e, dSimilarities)
 }
 
-// backwardPairs is the backward pass of comparePairs. The gradient goes to h directly, and to the candidates through the lengths of the mixes.
+// backwardEmbeddingMixes is the backward pass of compareEmbeddingMixes. The gradient goes to h directly, and to the
+// candidates through the lengths of the mixes.
 func (s *shardLoss) backwardPairs(e embeddingMixes, dSimilarities tensor) {
 	x, m := s.comparison, e.columns.dims[0]
 	dhFirst := s.do("multiply", dSimilarities, e.firstWeight)
 	dhSecond := s.do("multiply", dSimilarities, e.secondWeight)
+	// h[a, n] takes part in one mix for each first row, and h[a, p] in one mix for each column. Their gradients are these sums.
 	dh := s.sum(dhSecond, 1)
 	if !x.mixesAnchors() {
 		readsH := e.isFirstRow // the constant h[a, a] gets no gradient
@@ -95,7 +108,8 @@ func (s *shardLoss) backwardPairs(e embeddingMixes, dSimilarities tensor) {
 		perFirstRow := s.broadcast(s.sum(dhFirst, 2), e.zero, 0, 1)
 		dh = s.do("add", dh, s.sum(s.do("select", readsH, perFirstRow, e.zero), 1))
 	}
-	// dh has only the first m columns, so it is padded with zeros to the width of h.
+	// dh has only the first m columns, so it is padded with zeros to the width of h. The three lists give the padding of each dimension
+	// before, after and between the elements.
 	s.dh = s.do("add", s.dh, s.pad(dh, s.constant(tensor{dtype: "f32"}, 0), []int{0, 0}, []int{0, s.h.dims[1] - m}, []int{0, 0}))
 
 	// dg is the gradient with respect to the similarities between the two rows of each mix, [anchors x first rows][m]. These enter only
@@ -105,6 +119,7 @@ func (s *shardLoss) backwardPairs(e embeddingMixes, dSimilarities tensor) {
 	oneHot := s.convert("f32", s.reshape(e.isFirstRow, dg.dims...))
 	dSeconds := s.matmul(dg, e.firsts, 0, 0)
 	dFirsts := s.matmul(oneHot, s.matmul(dg, e.columns, 1, 0), 0, 0)
+	// The columns of the cross-batch memory get no gradient, so they are cut off.
 	for _, d := range []tensor{dSeconds, dFirsts} {
 		s.dCandidates = s.do("add", s.dCandidates, s.leading(x.candidateCount(), d, 0))
 	}
@@ -115,7 +130,7 @@ func (s *shardLoss) firstRowTable() []int32 {
 	return s.comparison.firstRowTable(s.firstAnchor, s.firstAnchor+s.anchorCount)
 }
 
-// lambdas returns the lambda of each mixed pair, with the dimensions of g.
+// lambdas returns the lambda of each mixed pair, with the dimensions of g: [anchors][first rows][columns].
 func (s *shardLoss) lambdas(g tensor) tensor {
 	switch mix := s.comparison.Mix; {
 	case mix.PerPair != nil: // each pair has its own lambda
@@ -163,6 +178,7 @@ func (s *shardLoss) mixWeights(lambda, squared tensor) (first, second tensor) {
 // mixableNegatives says which of the first m columns are mixed for an anchor: all its negatives, or only the hardest ones.
 // Of equally similar negatives, the first wins.
 func (s *shardLoss) mixableNegatives(m int) tensor {
+	// If the batch is mixed in blocks, amongPartners keeps only the negatives in the anchor's block and in the memory.
 	negative := s.amongPartners(s.leading(m, s.negativeMask, 1))
 	if s.comparison.Mix.Hardest == 0 {
 		return negative
@@ -204,12 +220,13 @@ func (s *shardLoss) givenMixes() mixedRows {
 	}
 }
 
-// compareMixed compares anchors with the embeddings of mixed images or feature maps. An anchor is compared with the mixes whose first row
-// is of its class.
+// compareMixedRows compares anchors with the embeddings of mixed images or feature maps. An anchor is compared with the mixes whose
+// first row is of its class. It sets s.mixedLoss, s.dAnchors and s.dMixed.
 func (s *shardLoss) compareMixed(m mixedRows) {
-	similar := s.matmul(s.anchors.rows, m.rows, 1, 1)
-	class, other := s.broadcast(m.firstClass, similar, 1), s.broadcast(m.secondClass, similar, 1)
-	used := s.do("and", s.compare("EQ", s.broadcast(s.anchors.labels, similar, 0), class), s.compare("NE", class, other))
+	similar := s.matmul(s.anchors.rows, m.rows, 1, 1)                                                  // [anchors][mixes], like all masks below
+	ofFirst, ofSecond := s.broadcast(m.firstClass, similar, 1), s.broadcast(m.secondClass, similar, 1) // the classes of a mix's two rows
+	// A mix counts for an anchor if its first row is of the anchor's class, and its second row is not.
+	used := s.do("and", s.compare("EQ", s.broadcast(s.anchors.labels, similar, 0), ofFirst), s.compare("NE", ofFirst, ofSecond))
 	// If the anchors are rows and not proxies, the pair type says whether a mix must begin with the anchor or with one of its positives.
 	if s.comparison.loss.Anchors == metrix.Example {
 		used = s.do("and", used, s.suitsPairType(m.firstIndex, similar))
@@ -221,14 +238,15 @@ func (s *shardLoss) compareMixed(m mixedRows) {
 	s.dMixed = s.matmul(dSimilar, s.anchors.rows, 0, 0)
 }
 
-// compareWithOwnClasses is compareMixed for the mixes whose first rows are of the given classes. If proxies are the anchors, it uses the
-// proxies of these classes, whichever shard computes their clean loss.
+// compareWithOwnClasses is compareMixedRows for the mixes whose first rows are of the given classes. If proxies are the anchors, it
+// uses the proxies of these classes, whichever shard computes their clean loss.
 func (s *shardLoss) compareWithOwnClasses(m mixedRows, classes tensor) {
-	if s.comparison.loss.Anchors == metrix.Example {
+	if s.comparison.loss.Anchors == metrix.Example { // The anchors are rows of the batch.
 		s.compareMixed(m)
 		return
 	}
 	// A copy of s, whose anchors are the proxies of the classes, writes into the same program. Its results are then copied back.
+	// allAnchors has all proxies, and a side is rows with their classes. counts is set only in a program that counts the non-zero terms.
 	ofClasses := *s
 	ofClasses.anchorCount, ofClasses.anchors = classes.size(), side{s.indexSelect(s.allAnchors, classes), classes}
 	ofClasses.compareMixed(m)

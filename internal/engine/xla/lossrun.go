@@ -16,6 +16,11 @@ import (
 //
 // "Term" has two meanings here. The training loss is a sum of a first term and further terms, each of which is a loss of its own. Within
 // one such loss, the non-zero terms are its summands above zero, of which there are termKinds kinds: positive and negative, clean and mixed.
+//
+// In the methods of comparison, x is the comparison of the step, and comparisons has its copy for each device (copyToDevices). Only the
+// copies have uploads and sums. A comparison embeds its device's replica, which provides blocks (the host's weights and sums), client,
+// free and the methods that sum gradients. x.joined says that several devices sum among themselves. This worker's shards are the x.Count
+// shards from x.First on.
 
 // loss is one term of the training loss, for which there is a program.
 type loss struct {
@@ -32,11 +37,11 @@ type loss struct {
 
 // newLoss returns the first term of the training loss, or nil if the host must compute the loss.
 func newLoss(t *engine.Training) *loss {
-	if t == nil {
+	if t == nil { // The replica does not train.
 		return nil
 	}
 	sum := engine.AsSum(t.Loss)
-	if sum == nil {
+	if sum == nil { // The loss is not a supervised one.
 		return nil
 	}
 	first := newTerm(sum.First, sum.Weight, 0)
@@ -50,14 +55,16 @@ func newLoss(t *engine.Training) *loss {
 	return first
 }
 
+// newTerm returns the term with the given index in the sum. Its formula is nil if no program can compute it.
 func newTerm(l engine.Supervised, weight float64, term int) *loss {
 	return &loss{Form: l.Form(), form: formOf(l.Form()), host: l.Loss, weight: weight, term: term}
 }
 
 // Compare implements engine.Replica. The devices evaluate the loss if it has a program and fits them, and otherwise the host does.
+// It returns the value of each own shard, and adds the gradients to c.Rows, c.Mixed and the proxies' sum.
 func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 	b := r.blocks
-	c.Batch.Proxies = b.Proxies.Of(b.Weights)
+	c.Batch.Proxies = b.Proxies.Of(b.Weights) // The proxies are a range of the host's weights.
 	if r.loss != nil {
 		if err := r.uploadWeights(); err != nil {
 			return nil, err
@@ -87,20 +94,23 @@ func (r *replica) checkOwnRows(c engine.Comparison) error {
 // compareOnHost evaluates the loss on the host, with the device's proxies if these are newer.
 func (r *replica) compareOnHost(c engine.Comparison) ([]engine.Value, error) {
 	b := r.blocks
-	r.lossRanOnHost = true
+	r.lossRanOnHost = true // LossOnHost tells the user about it.
 	if r.deviceIsNewer && b.Proxies.Len() > 0 {
+		// The first block is that of the weights. The others are the optimizer's moments, which the loss does not need.
 		if err := r.downloadProxies(r.proxyBlocks()[0]); err != nil {
 			return nil, errprefix.XLA.Errorf("reading the proxies: %w", err)
 		}
 	}
+	// The host is about to add to its sums of the proxies' gradients, so those of an earlier step are cleared first. proxiesOnHost records
+	// that this step has written them.
 	r.clearStaleProxies()
 	r.proxiesOnHost = true
-	return host.Compare(b, r.training, c, nil)
+	return host.Compare(b, r.training, c, nil) // With nil, the shards are evaluated with training.Loss.
 }
 
 // evaluate has each device evaluate the loss of its own shards. The devices sum the gradients.
 func (x *comparison) evaluate() ([]engine.Value, error) {
-	// These vectors are copied to or from the devices in every step, so they stay page-locked.
+	// These vectors are copied to or from the devices in every step, so they stay page-locked. The names identify them across steps.
 	keepLocked(x.replica.gradients, "rows", x.Batch.Embeddings)
 	keepLocked(x.replica.gradients, "gradients", x.Rows)
 	comparisons := x.copyToDevices()
@@ -123,11 +133,14 @@ func (x *comparison) evaluate() ([]engine.Value, error) {
 	}
 	values := make([]engine.Value, x.Count)
 	err := eachDevice(comparisons, func(d int, c *comparison) error { return c.evaluateDeviceShards(values, d, len(comparisons)) })
+	// Each sum is added up over the devices, and its download begins.
 	for i, onHost := range x.hostGradientSums() {
 		if err == nil {
 			err = x.finishSum(comparisons, i, onHost)
 		}
 	}
+	// The first device's sums track the downloads of all devices. These must end even after an error, since they write to the caller's
+	// memory. checkRange reports gradients that were too large for an exact sum.
 	for _, s := range comparisons[0].sums {
 		err = errors.Join(err, s.awaitDownloads(), x.checkRange(s))
 	}
@@ -140,7 +153,7 @@ func (x *comparison) finishSum(comparisons []*comparison, i int, onHost []int64)
 	for d, c := range comparisons {
 		sums[d] = c.sums[i]
 	}
-	if x.joined {
+	if x.joined { // Afterwards, each device has its share of the total.
 		if err := x.reduceScatterSum(sums, noRounding); err != nil {
 			return err
 		}
@@ -151,13 +164,15 @@ func (x *comparison) finishSum(comparisons []*comparison, i int, onHost []int64)
 	if !x.isProxiesSum(i) {
 		return x.downloadShares(onHost, sums)
 	}
+	// The proxies are weights, so their sum joins those of the network's gradients, and is reduced with them.
 	for d, c := range comparisons {
 		err = errors.Join(err, c.adoptProxies(sums[d]))
 	}
 	return err
 }
 
-// copyToDevices gives each device its copy of the comparison.
+// copyToDevices gives each device its copy of the comparison, with no uploads and with empty sums. It sends nothing to the devices.
+// If the devices are not joined, only the replica's own device gets a copy.
 func (x *comparison) copyToDevices() (comparisons []*comparison) {
 	devices := x.allDevices
 	if !x.joined {
@@ -166,8 +181,9 @@ func (x *comparison) copyToDevices() (comparisons []*comparison) {
 	for _, peer := range devices {
 		c := *x
 		c.replica, c.uploads = peer, map[string]vector{}
-		for _, to := range x.hostGradientSums() {
-			c.sums = append(c.sums, &exactSum{part: engine.Part{Hi: len(to)}})
+		// Each sum is as long as the host's vector for it.
+		for _, onHost := range x.hostGradientSums() {
+			c.sums = append(c.sums, &exactSum{part: engine.Part{Hi: len(onHost)}})
 		}
 		c.copyFurtherTerms()
 		comparisons = append(comparisons, &c)
@@ -194,13 +210,13 @@ func (x *comparison) uploadEmbeddings(comparisons []*comparison) error {
 			return err
 		}
 		for d, c := range comparisons {
-			c.uploads[name] = vector{all[d][0], len(floats)}
+			c.uploads[name] = vector{all[d][0], len(floats)} // all[d][0] is device d's buffer with the whole vector.
 		}
 	}
 	return nil
 }
 
-// eachDevice calls do concurrently for all devices, once each has the present weights.
+// onEachDevice calls do concurrently for all devices, once each has the present weights.
 func eachDevice(comparisons []*comparison, do func(device int, c *comparison) error) error {
 	errs := make([]error, len(comparisons))
 	runDevice := func(d int) {
@@ -228,27 +244,28 @@ func (x *comparison) countNonZeroTerms(comparisons []*comparison) error {
 		}
 		return err
 	})
+	// The loss is otherwise a mean over the anchors, so each factor replaces their number by that of the terms.
 	var factors [termKinds]float64
-	for i := range factors {
+	for kind := range factors {
 		var n int64
-		for _, c := range counts {
-			n += c[i]
+		for _, ofDevice := range counts {
+			n += ofDevice[kind]
 		}
 		if n > 0 {
-			factors[i] = float64(x.anchorCount) / float64(n)
+			factors[kind] = float64(x.anchorCount) / float64(n)
 		}
 	}
 	for _, c := range comparisons {
-		c.needsCounts = false
+		c.needsCounts = false // From now on, launchShard starts the program of the loss, and not the counting one.
 		c.setFactors(factors)
-		// The vector with the old factors is dropped, so that the next program uploads the new one.
+		// The vector with the old factors is dropped, so that the next program uploads the new one. termKey gives its key for this term.
 		x.free(c.uploads[c.termKey("numbers")].at)
 		delete(c.uploads, c.termKey("numbers"))
 	}
 	return err
 }
 
-// addShardCounts runs the counting program of a shard, and adds its numbers of non-zero terms to dst.
+// addShardCounts runs the counting program of a shard, and adds its numbers of non-zero terms to dst. x.needsCounts must be set.
 func (x *comparison) addShardCounts(dst *[termKinds]int64, shard int) error {
 	results, err := x.launchShard(shard)
 	if err != nil || results == nil {
@@ -268,31 +285,31 @@ func (x *comparison) addShardCounts(dst *[termKinds]int64, shard int) error {
 // hostGradientSums returns the host's vector for each of comparison.sums: for the gradients with respect to the embeddings, to the proxies
 // if there are any, and to the mixed rows if there are any.
 func (x *comparison) hostGradientSums() [][]int64 {
-	to := [][]int64{x.Rows}
+	vectors := [][]int64{x.Rows}
 	if x.hasProxies() {
-		to = append(to, x.blocks.ExactOf(x.blocks.Proxies))
+		vectors = append(vectors, x.blocks.ExactOf(x.blocks.Proxies))
 	}
 	if x.Mix.Rows != nil {
-		to = append(to, x.Mixed)
+		vectors = append(vectors, x.Mixed)
 	}
-	return to
+	return vectors
 }
 
 // evaluateDeviceShards evaluates this device's shards: the worker's shards first, first+devices, and so on. It starts all programs
-// before it waits for the values.
+// before it waits for the values. It sets values[i] for these shards i, which count from the worker's first shard.
 func (x *comparison) evaluateDeviceShards(values []engine.Value, first, devices int) error {
 	// onDevice has, for each shard and each term of the loss, the buffer with its value, or nil if the term has none.
 	onDevice := make([][]handle, len(values))
 	defer func() { x.free(slices.Concat(onDevice...)...) }()
 	for i := first; i < len(values); i += devices {
 		var err error
-		onDevice[i], err = x.addAllTerms(x.First + i)
+		onDevice[i], err = x.addAllTerms(x.First + i) // This calls addShardLoss for each term.
 		if err != nil {
 			return errprefix.XLA.Errorf("loss of shard %d: %w", x.First+i, err)
 		}
 	}
 	for i := first; i < len(values); i += devices {
-		var value shardValue
+		var value shardValue // the clean and the mixed loss of each term
 		for term, buffer := range onDevice[i] {
 			if buffer == nil {
 				continue
@@ -302,7 +319,7 @@ func (x *comparison) evaluateDeviceShards(values []engine.Value, first, devices 
 			}
 			x.reportProgress()
 		}
-		values[i] = value.value()
+		values[i] = value.value() // the same numbers as an engine.Value
 	}
 	return nil
 }
@@ -316,20 +333,22 @@ func (x *comparison) reportProgress() {
 }
 
 // addShardLoss adds the gradients of a shard's loss to the sums and returns its value, or nil if it has no anchors.
+// The value is a buffer on the device, which the caller frees.
 func (x *comparison) addShardLoss(shard int) (value handle, err error) {
 	results, err := x.launchShard(shard)
 	if err != nil || results == nil {
 		return nil, err
 	}
-	// The program's first result is the value, and a gradient for each sum follows.
-	for i, to := range x.sums {
-		to.shardFloats = results[i+1]
-		err = errors.Join(err, x.accumulate(to, x.roundsSum(i)))
+	// The program's first result is the value, and a gradient for each sum follows. accumulate converts that to integers and adds it.
+	for i, sum := range x.sums {
+		sum.shardFloats = results[i+1]
+		err = errors.Join(err, x.accumulate(sum, x.roundsSum(i)))
 	}
 	return results[0], err
 }
 
-// launchShard starts the program of a shard, if it has anchors. Otherwise it returns nil.
+// launchShard starts the program of a shard, if it has anchors. Otherwise it returns nil. The results belong to the caller.
+// While x.needsCounts is set, the program only counts the non-zero terms.
 func (x *comparison) launchShard(shard int) ([]handle, error) {
 	// The anchors are cut into equal parts, usually one for each shard. With loss.shards, several shards share a part, and only the first
 	// of them evaluates it.
@@ -345,6 +364,7 @@ func (x *comparison) launchShard(shard int) ([]handle, error) {
 	}
 	x.reportProgress()
 	s := &shardLoss{invocation: newInvocation(x.client), comparison: x, firstAnchor: lo, anchorCount: hi - lo, shard: shard}
+	// runScript calls s.write to write the program only the first time. The nil says that this program adds nothing to the loss.
 	return s.runScript(nil, s.write)
 }
 
@@ -360,10 +380,11 @@ func (x *comparison) release() {
 
 // margins returns the margin of each class that takes part in the step.
 func (x *comparison) margins() []float32 {
+	// Batch.Classes counts the proxies, of which each class has Centers.
 	all := make([]float32, x.Batch.Classes()/x.loss.Centers)
 	for i := range all {
 		class := int32(i)
-		if x.Batch.Sampled != nil {
+		if x.Batch.Sampled != nil { // The step uses a sample of the classes (Partial FC).
 			class = x.Batch.Sampled[i]
 		}
 		all[i] = float32(x.loss.Margin(class))

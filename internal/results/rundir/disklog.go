@@ -23,7 +23,8 @@ import (
 // or has lost its draft.
 //
 // A merge (journal.go) calls read and then write. The error errChanged says that another writer was faster, and the merge is then repeated.
-// Segments are made only in an object store. If the folder has some, their lines are merged into the log.
+// Segments are small files with further lines, which are made only in an object store. If the folder has some, their lines are merged
+// into the log.
 type diskLog struct {
 	path     string
 	isCached bool        // the last read or write has succeeded, so read may skip a file that still matches lastStat
@@ -39,7 +40,8 @@ const (
 	asideMark = ".old-"
 )
 
-// statShared describes a file that another node may have replaced or appended to.
+// statShared describes a file that another node may have replaced or appended to. It opens the file, since only then does an NFS
+// client ask the server for its size.
 func statShared(path string) (fs.FileInfo, error) {
 	f, err := os.Open(disk.Fresh(path))
 	if err != nil {
@@ -52,19 +54,21 @@ func statShared(path string) (fs.FileInfo, error) {
 // isUnchanged reports whether the file at path is the one of the last read or write, and has not grown since. If there was no
 // file then, it reports whether there is still none.
 func (d *diskLog) isUnchanged(path string) bool {
-	now, err := statShared(path)
+	currentStat, err := statShared(path)
 	if d.lastStat == nil {
 		return errors.Is(err, fs.ErrNotExist)
 	}
-	return err == nil && os.SameFile(now, d.lastStat) && now.Size() == d.lastStat.Size()
+	return err == nil && os.SameFile(currentStat, d.lastStat) && currentStat.Size() == d.lastStat.Size()
 }
 
-// read implements logFile. It returns nil if the file is still as this writer last saw it. It ignores the argument whole.
+// read implements logFile. It returns the text of the log and of its segments, or nil if the file is still as this writer last saw it.
+// A missing log counts as empty. The argument, which asks to look for new segments, is ignored.
 func (d *diskLog) read(bool) (text *logText, err error) {
 	if d.isCached && d.lastStat != nil && d.isUnchanged(d.path) {
 		return nil, nil
 	}
-	_ = d.close() // the next merge checks the lines of the closed file
+	// The log may now be another writer's file, so this writer gives up its own. If closing loses lines, the merge finds them missing.
+	_ = d.close()
 	d.isCached = false
 	d.segments = segmentsIn(filepath.Dir(d.path))
 	text = new(logText)
@@ -73,6 +77,7 @@ func (d *diskLog) read(bool) (text *logText, err error) {
 		return nil, err
 	}
 	path := currentLog(d.path)
+	// The file is described before it is read, so that any lines which arrive in between make it count as changed.
 	d.lastStat, err = statShared(path)
 	if err == nil {
 		text.log, err = os.ReadFile(path)
@@ -87,6 +92,7 @@ func (d *diskLog) read(bool) (text *logText, err error) {
 
 // write implements logFile. The first storedCount lines of all are in the file already. If that is 0 and the file is not empty, the
 // file is rewritten. The other lines are appended only if this writer has created the file, and there are no segments.
+// The last argument, which asks to leave no segment, is ignored, since no write leaves one.
 func (d *diskLog) write(all Lines, storedCount int, _ bool) (err error) {
 	keepsStoredLines := d.lastStat != nil && (storedCount > 0 || d.lastStat.Size() == 0)
 	// inPlace says that the file that was read needs at most further lines. Segments have to be merged into a new file.
@@ -123,7 +129,7 @@ func (d *diskLog) append(text []byte) (err error) {
 	return err
 }
 
-// sync implements logFile.
+// sync implements logFile. It flushes the log to the disk. After a failure of its own file, the next read does not trust the cache.
 func (d *diskLog) sync() error {
 	if d.ownFile != nil { // only this descriptor reports its failed writes
 		err := d.ownFile.Sync()
@@ -150,7 +156,7 @@ func (d *diskLog) replace(text []byte) error {
 	if err != nil {
 		return err
 	}
-	owner.Inherit(draft, currentLog(d.path))
+	owner.Inherit(draft, currentLog(d.path)) // The draft gets the permissions and, if possible, the owner of the old log.
 	_, err = draft.Write(text)
 	err = errors.Join(err, draft.Sync())
 	if err == nil {
@@ -185,6 +191,7 @@ func (d *diskLog) removeSegments() {
 // It never renames over the log, which an earlier writer or a reader may hold open. On an SMB share, Linux before 6.17 then fails
 // and deletes the target. The log is moved aside first, where currentLog finds it if this process dies between the two renames.
 func (d *diskLog) swap(draft string) error {
+	// The other drafts are deleted before the log is checked, so that no writer who has passed that check can still rename its draft.
 	for _, other := range besideLog(d.path, draftMark) {
 		if other == draft {
 			continue
@@ -197,8 +204,8 @@ func (d *diskLog) swap(draft string) error {
 	if !d.isUnchanged(current) {
 		return errChanged
 	}
-	outdated := besideLog(d.path, asideMark)
-	if d.lastStat != nil {
+	outdated := besideLog(d.path, asideMark) // the old logs, which are deleted once the draft is the log
+	if d.lastStat != nil {                   // There is a log to move aside.
 		// The name is new each time: on SMB, the name of a deleted file stays taken while somebody has the file open.
 		aside := fmt.Sprintf("%s%s%020d-%s.tmp", d.path, asideMark, time.Now().UnixNano(), rand.Text())
 		if err := os.Rename(current, aside); err != nil {
@@ -218,6 +225,7 @@ func (d *diskLog) swap(draft string) error {
 	return nil
 }
 
+// close implements logFile. It closes this writer's file, if there is one. The diskLog stays usable.
 func (d *diskLog) close() error {
 	ownFile := d.ownFile
 	d.ownFile = nil

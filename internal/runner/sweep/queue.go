@@ -17,14 +17,18 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
-// queue hands out the runs that are left, and keeps the table.
+// queue hands out the runs that are left, and keeps the table of scores. Each slot calls next for a run, and then end, giveBack or
+// leaveToOther. A pending is an unfinished run. It embeds a pointer to the report.Run in rows, so setting its State changes the table.
 //
 // The tasks of a launcher each have a queue of all runs, and divide them by leases in the sweep's folder. A task trains a run only while it
 // has its lease. It stays until every run has ended, so it takes over the run of a task that was lost once that lease has expired. The
 // lease of a failed run is kept and says why, so that no other task repeats the failure.
 //
 // A lease is a claim of package claim, whose Holder.Worker is the name of the run's folder. A process that trains a run also has a
-// claim on that folder itself, which isActive looks for.
+// claim on that folder itself, which isTrainedElsewhere looks for. Claims are renewed at an interval, their folder's Renewal, which is also
+// how often a waiting task looks again. A claim.Observer lists the claims that have not expired.
+//
+// The methods observe, acquire, drop, markIfFinished, isTrainedElsewhere and readOthers need mu to be held.
 type queue struct {
 	out    string // the sweep's folder
 	rows   []*report.Row
@@ -52,6 +56,7 @@ type assignedRun struct {
 	lease *claim.Claim // nil if this process trains alone
 }
 
+// newQueue returns the queue of the unfinished runs of rows. It uses leases only if the launcher's job has several tasks.
 func (o Grid) newQueue(rows []*report.Row, stored *rundir.Mirror) *queue {
 	q := &queue{out: o.Out, rows: rows, stored: stored, waiting: o.left(rows), trainedElsewhere: map[string]*claim.Observer{}}
 	if o.Tasks.Size > 1 {
@@ -79,7 +84,7 @@ func (q *queue) next(ctx context.Context) (*assignedRun, error) {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.waiting) == 0 { // the signal came after the last run had begun
+	if len(q.waiting) == 0 { // The context has ended only after the last run had begun.
 		return nil, nil
 	}
 	return nil, ctx.Err()
@@ -106,7 +111,7 @@ func (q *queue) take(ctx context.Context) (_ *assignedRun, left int, err error) 
 			return nil, 0, fmt.Errorf("the tasks cannot divide the runs in %s: %w", q.stored.Address(q.out), err)
 		}
 		q.drop(r)
-		// acquire may have found that another task has finished the run.
+		// acquire may have found that another task has finished the run. Its lease is then released, and the search goes on.
 		if r.State != report.Finished {
 			return assigned, len(q.waiting), nil
 		}
@@ -128,7 +133,7 @@ func (q *queue) acquire(ctx context.Context, r pending) (*claim.Claim, error) {
 	if err != nil {
 		return nil, err
 	}
-	q.ownLeases[lease.Name()] = lease
+	q.ownLeases[lease.Name()] = lease // observe must know that this lease is no leftover.
 	if err := q.readResult(ctx, r.Run); err != nil {
 		lease.Release()
 		return nil, err
@@ -144,6 +149,7 @@ func (q *queue) observe(ctx context.Context) map[string]bool {
 	}
 	leased := map[string]bool{}
 	all, _ := q.observer.All(ctx) // acquire reports the error
+	// all has the contents of the lease files of all tasks. own is this task's handle of such a lease, if it has ever had it.
 	for _, lease := range all {
 		own := q.ownLeases[lease.Name]
 		// This task has given up the lease, or has failed to get it, but the file is left.
@@ -153,7 +159,7 @@ func (q *queue) observe(ctx context.Context) map[string]bool {
 		}
 		leased[lease.Worker] = true
 		i := slices.IndexFunc(q.waiting, func(r pending) bool { return filepath.Base(r.Out) == lease.Worker })
-		// A live lease with a Fault belongs to a task in which the run has failed.
+		// A lease with a Fault belongs to a task in which the run has failed. It counts only if that task is known to be alive.
 		if i >= 0 && lease.Fault != "" && lease.Alive {
 			q.waiting[i].State, q.waiting[i].Failure = report.Failed, lease.Fault
 			q.drop(q.waiting[i])
@@ -167,7 +173,8 @@ func (q *queue) drop(r pending) {
 	q.waiting = slices.DeleteFunc(q.waiting, func(other pending) bool { return other.Run == r.Run })
 }
 
-// readResult makes a run finished if its folder says so.
+// markIfFinished sets the state and the result of a run if its folder says that it has finished. PullScores first downloads the
+// result if the folder is in a bucket. Only its error is returned, since a run without a readable result is simply not finished.
 func (q *queue) readResult(ctx context.Context, r *report.Run) error {
 	if err := q.stored.PullScores(ctx, r.Out); err != nil {
 		return err
@@ -199,12 +206,14 @@ func (q *queue) end(ctx context.Context, assigned *assignedRun, result *scoring.
 	} else {
 		assigned.State, assigned.Failure = report.Failed, failure
 	}
+	// The lease of a failed run is kept until close, and tells the other tasks why it has failed.
 	if failure != "" && assigned.lease != nil {
 		assigned.lease.Update(func(h *claim.Holder) { h.Fault = failure })
 		q.failedLeases = append(q.failedLeases, assigned.lease)
 	} else {
 		assigned.release()
 	}
+	// The table also gets the runs that other tasks have finished meanwhile.
 	q.readOthers(ctx, leased, q.tasks)
 	_, err := q.storeTable(ctx)
 	return err
@@ -227,7 +236,7 @@ func (q *queue) leaveToOther(assigned *assignedRun) {
 	q.giveBack(assigned)
 }
 
-// isActive reports whether a run that was left to another process still has a claim on its folder.
+// isTrainedElsewhere reports whether a run that was left to another process still has a claim on its folder.
 func (q *queue) isActive(ctx context.Context, r pending) bool {
 	observer := q.trainedElsewhere[r.Out]
 	if observer == nil {
@@ -241,17 +250,17 @@ func (q *queue) isActive(ctx context.Context, r pending) bool {
 // when this one exits. It returns how many runs are left.
 func (q *queue) awaitOthers(ctx context.Context) (left int) {
 	const maxIdleRenewals = 8 // renewal periods to wait while no task holds a lease, as between two runs
-	for idle := 0; ; idle++ {
+	for idleRenewals := 0; ; idleRenewals++ {
 		q.mu.Lock()
 		leased := q.observe(ctx)
 		q.readOthers(ctx, leased, q.tasks)
 		isBeingTrained := func(r pending) bool { return leased[filepath.Base(r.Out)] || q.isActive(ctx, r) }
 		if slices.ContainsFunc(q.waiting, isBeingTrained) {
-			idle = 0
+			idleRenewals = 0
 		}
 		left = len(q.waiting)
 		q.mu.Unlock()
-		if left == 0 || q.leases == nil || idle == maxIdleRenewals {
+		if left == 0 || q.leases == nil || idleRenewals == maxIdleRenewals {
 			return left
 		}
 		if clock.Sleep(ctx, q.leases.Renewal) != nil {
@@ -262,6 +271,7 @@ func (q *queue) awaitOthers(ctx context.Context) (left int) {
 
 // readOthers reads the results that other tasks have written, and drops those runs. Each task begins at its rank, and then takes the runs in
 // their order. So the search can end early: it stops once it has passed mostUnstarted runs that are neither finished nor leased.
+// leased is the result of observe.
 func (q *queue) readOthers(ctx context.Context, leased map[string]bool, mostUnstarted int) {
 	if q.leases == nil {
 		return
@@ -281,6 +291,7 @@ func (q *queue) readOthers(ctx context.Context, leased map[string]bool, mostUnst
 	q.waiting = slices.DeleteFunc(q.waiting, func(r pending) bool { return r.State == report.Finished })
 }
 
+// release gives up the lease of the run, if it has one.
 func (a *assignedRun) release() {
 	if a.lease != nil {
 		a.lease.Release()
