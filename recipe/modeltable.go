@@ -10,13 +10,22 @@ import (
 
 // This file has the rows of the table of rules (rules.go) that concern the model and the images.
 //
-// A row calls set for each of its keys if applies holds; value and when say the same in words, for the reference. A row changes
-// only open keys, unless replaces also allows stated values (anyValue). change and because then tell the user what has happened,
-// and source names where a default comes from. Of several rows for one key, the last that applies wins.
+// The field key of a row may list several keys, with spaces between them. The row calls set for each of them if applies holds, or if
+// it has no applies. value and when say the same in words, for docs/reference/recipe.md, so they are the best description of the two
+// functions, and must be changed with them. source tells the user where a default comes from. Of several rows for one key, the last
+// that applies wins.
 //
-// A raw pack is a dataset in one file whose images are already decoded.
+// A row changes only open keys, which the user has not stated, unless it has replaces: anyValue. change and because then tell the user
+// what has happened to the stated value, and why.
+//
+// These functions recur: setTo gives a key a constant, and takeFromModel the initial model's value. modelHas says that the initial
+// model has a value for the key. backboneHas also needs the same model.arch as that model, and inputHas the same data.size. s.Data and
+// s.Model are the sections of the recipe, as the earlier rows have left them.
+//
+// The parent run is the one that --from names. A raw pack is a dataset in one file whose images are already decoded.
 
-// initialModelRules find the model from which the run starts. Most later rules ask about it.
+// initialModelRules find the model from which the run starts. Most later rules ask about it, so findModel also stores what is known of
+// it in s.initialModel.
 func (s *resolution) initialModelRules() []rule {
 	return []rule{
 		{
@@ -94,6 +103,7 @@ func (s *resolution) backboneRules() []rule {
 			applies: s.backboneHas, set: s.takeFromModel, source: s.modelOrigin,
 		},
 		{
+			// Without antialiasing, a smaller grid of patches would skip most of a transformer's position embeddings.
 			key: "model.positions", value: "`antialiased`", when: "`data.size` is below that of the initial model",
 			applies: s.shrinksGrid, set: s.setTo("antialiased"),
 		},
@@ -135,6 +145,7 @@ func (s *resolution) backboneRules() []rule {
 			applies: func(string) bool { return s.pretrained() && s.Model.Norm == "batch" }, set: s.setTo("frozen"),
 		},
 		{
+			// KeepsFeatures says that the backbone is frozen, and its features are cached.
 			key: "model.batchnorm model.lora model.drop_path", value: "the initial model's",
 			when:    "`model.arch` is that model's, and the backbone is trained",
 			applies: func(key string) bool { return s.backboneHas(key) && !s.KeepsFeatures() },
@@ -142,6 +153,7 @@ func (s *resolution) backboneRules() []rule {
 			source:  s.modelOrigin,
 		},
 		{
+			// Only a vision transformer has a patch size.
 			key: "model.pool", value: "`class` in place of `max`",
 			when:     "a built-in recipe states it, and the backbone is a vision transformer",
 			applies:  func(key string) bool { return s.isOfBuiltIn(key) && s.Model.Pool == "max" && s.arch().Patch > 0 },
@@ -185,20 +197,22 @@ func (s *resolution) headRules() []rule {
 	}
 }
 
+// These functions return the lists of inheritedKeys, which are computed only once.
 var (
 	inheritedDataKeys  = sync.OnceValue(func() string { return inheritedKeys("data") })
 	inheritedModelKeys = sync.OnceValue(func() string { return inheritedKeys("model") })
 )
 
-// inheritedKeys lists the keys of the named section that describe a model and have no rule of their own.
-func inheritedKeys(name string) string {
-	own := strings.Fields(`data.store data.decoder data.exif_rotation data.width data.resize data.augment.ratio
+// inheritedKeys lists, with spaces between them, the keys of a section that backboneRules simply takes from the initial model. Those
+// are all keys that describe a model, except the ones in excluded, whose own rows decide when they are inherited.
+func inheritedKeys(sectionName string) string {
+	excluded := strings.Fields(`data.store data.decoder data.exif_rotation data.width data.resize data.augment.ratio
 		model.arch model.inner_blocks model.head model.dim model.batchnorm model.lora model.drop_path`)
 	var keys []string
-	r := new(Recipe)
-	eachKey(fieldAt(r, name).value.(section), name, func(key string, _ field) {
+	r := new(Recipe) // An empty recipe serves to list the section's keys.
+	eachKey(fieldAt(r, sectionName).value.(section), sectionName, func(key string, _ field) {
 		// A key with RoleRun belongs to one run, as data.path does, and says nothing about the model.
-		if RoleOf(key) != RoleRun && !slices.Contains(own, key) {
+		if RoleOf(key) != RoleRun && !slices.Contains(excluded, key) {
 			keys = append(keys, key)
 		}
 	})

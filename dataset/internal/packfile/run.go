@@ -21,6 +21,7 @@ import (
 
 // sortedRun has the rows of a shard, sorted in the order of a pack. The task that writes the shard's part parses and sorts them.
 // The part stores the run in two sections, so that its description can be read alone: about has runAbout as JSON, and rows has the rows.
+// A row's cells are its further columns. Their names are stored once for each distinct list, a header.
 type sortedRun struct {
 	runAbout
 	sorted []*sortedRow
@@ -28,9 +29,9 @@ type sortedRun struct {
 
 // runAbout describes a run.
 type runAbout struct {
-	Reading string           // Reading identifies how the labels were read.
+	Reading string           // Reading is from readingOf. A run with another value is not used.
 	Shard   *layouts.Summary // Shard has the number of rows, and the lists of cameras, groups and super classes that they refer to.
-	Bytes   int64            // Bytes is PartIndex.Bytes.
+	Bytes   int64            // Bytes is the total size of the part's images and thumbnails, as in PartIndex.
 	Headers [][]string       // Headers has the distinct lists of the names of the rows' cells; see sortedRow.header.
 	// Usable summarises the rows whose images could be decoded.
 	Usable Summary
@@ -39,43 +40,46 @@ type runAbout struct {
 // sortedRow is a row in an external sort. In a stored run, its line and its camera, group and super class numbers are local to its shard.
 type sortedRow struct {
 	Row
-	header int    // number of the list of its cells' names, from 1; 0 without cells
+	header int    // header is the number of its cells' names in runAbout.Headers, from 1, or 0 without cells.
 	fault  string // fault says why the image is unusable, or is empty.
 	// webP says that the image's contents are WebP, whatever its name.
 	webP bool
 }
 
-// newRun reads the rows of the shard root/name from the listing in its part, and sorts them. If s is nil, it uses the shard's own schema.
-func newRun(r layouts.Reader, s *schema.Schema, root, name string, x *PartIndex) (*sortedRun, error) {
+// newRun reads the rows of the shard root/name from the listing in its part, and sorts them. index describes that part. If given is
+// nil, the schema is the one that the shard alone suggests. An unusable image is no error: its row gets a fault.
+func newRun(reader layouts.Reader, given *schema.Schema, root, name string, index *PartIndex) (*sortedRun, error) {
 	// The shard itself is not at hand. The reader gets a tree with an empty file in its place, whose contents come from the listing.
-	r.FS = listing.FS{Tree: archive.Remote(root)}
-	if err := cmp.Or(r.Add(name, strings.NewReader(""), 0), r.Show(filepath.Join(root, name), x.Listing)); err != nil {
+	// Add makes the empty file, and Show puts the listing in its place.
+	reader.FS = listing.FS{Tree: archive.Remote(root)}
+	if err := cmp.Or(reader.Add(name, strings.NewReader(""), 0), reader.Show(filepath.Join(root, name), index.Listing)); err != nil {
 		return nil, err
 	}
-	items, summary, err := r.ReadAlone(s, root, name)
+	items, summary, err := reader.ReadAlone(given, root, name)
 	if err != nil {
 		return nil, err
 	}
-	run := &sortedRun{runAbout: runAbout{Reading: readingOf(r), Shard: summary, Bytes: x.Bytes}}
+	run := &sortedRun{runAbout: runAbout{Reading: readingOf(reader), Shard: summary, Bytes: index.Bytes}}
 	var headers headerList
 	all := make([]*sortedRow, len(items))
-	for i, it := range items {
+	for i, item := range items {
 		row := &sortedRow{Row: Row{
-			Image: ImageOf(it, 0), // The class has no number yet, only its Label.
-			Label: it.Class.Name, Part: it.Part, Line: i + 1,
+			Image: ImageOf(item, 0), // The class has no number yet, only its Label.
+			Label: item.Class.Name, Part: item.Part, Line: i + 1,
 			Place: run.Usable.Rows, // the number of usable rows before this one
-			Cells: EncodeCells(it.Cells),
+			Cells: EncodeCells(item.Cells),
 		}}
 		row.header = headers.number(row.Cells.names)
 		// In the listing, each image is a short reference to its entry in the part. It begins with the image's first bytes (scan.go).
-		reference, err := r.ReadFile(filepath.Join(root, it.Path), archive.MaxBytes)
+		reference, err := reader.ReadFile(filepath.Join(root, item.Path), archive.MaxBytes)
 		if err == nil {
-			row.Stored, err = FollowReference(reference, it.Box, func(int) *PartIndex { return x })
+			// A reference names its part by a number. In a shard's own listing, that is always this part.
+			row.Stored, err = FollowReference(reference, item.Box, func(int) *PartIndex { return index })
 		}
 		if err != nil {
 			row.fault = err.Error()
 		} else {
-			Summarize(&run.Usable, row.Image, it.Cells)
+			Summarize(&run.Usable, row.Image, item.Cells) // This also increments Usable.Rows.
 		}
 		format := codec.Sniff(reference)
 		row.webP = format != nil && format.Name == "WebP"
@@ -98,11 +102,11 @@ func compareRows(a, b *sortedRow) int {
 	return cmp.Or(rows.CompareSamples(rows.Class{Name: a.Label}, rows.Class{Name: b.Label}, a.Path, b.Path), a.Line-b.Line)
 }
 
-// headerList numbers lists of names from 1.
+// headerList numbers the distinct headers, which are lists of names, from 1. Its zero value is empty.
 type headerList struct {
-	names   [][]string
-	numbers rows.Numbering
-	last    int // last result of number; most rows have the names of the row before
+	names   [][]string     // the headers, by their number minus 1
+	numbers rows.Numbering // the number of each header, by its quoted names
+	last    int            // last result of number; most rows have the names of the row before
 }
 
 // number returns the number of a list of names, which is new if the list is. It is 0 for nil.
@@ -113,13 +117,13 @@ func (h *headerList) number(names []string) int {
 	if h.last == 0 || !slices.Equal(names, h.names[h.last-1]) {
 		h.last = h.numbers.Of(fmt.Sprintf("%q", names))
 	}
-	if h.last > len(h.names) {
+	if h.last > len(h.names) { // Of has just given out a new number.
 		h.names = append(h.names, names)
 	}
 	return h.last
 }
 
-// at is the inverse of number.
+// namesOf returns the list of names that has a number, or nil for 0.
 func (h *headerList) at(number int) []string {
 	if number == 0 {
 		return nil
@@ -127,6 +131,7 @@ func (h *headerList) at(number int) []string {
 	return h.names[number-1]
 }
 
+// encodeAbout writes the section about: a light stream with one text, the JSON of runAbout.
 func (run *sortedRun) encodeAbout(out io.Writer) error {
 	text, err := json.Marshal(run.runAbout)
 	w := record.NewLightWriter(out)
@@ -140,6 +145,7 @@ func (run *sortedRun) decodeAbout(s sections) error {
 		return nil
 	}
 	r := record.NewLightReader(buffered(s.about))
+	// JSON without these fields leaves them empty. Only an explicit null makes them nil, which is refused below.
 	run.Shard = &layouts.Summary{Outline: &schema.Outline{}}
 	text := r.Text()
 	if err := cmp.Or(r.Close(), json.Unmarshal([]byte(text), &run.runAbout)); err != nil {
@@ -151,6 +157,7 @@ func (run *sortedRun) decodeAbout(s sections) error {
 	return nil
 }
 
+// encodeRows writes the section rows: a light stream of the rows, whose number only the description has.
 func (run *sortedRun) encodeRows(out io.Writer) error {
 	w := record.NewLightWriter(out)
 	for _, row := range run.sorted {
@@ -159,9 +166,10 @@ func (run *sortedRun) encodeRows(out io.Writer) error {
 	return w.Close()
 }
 
-// decodeRows reads the rows of a run. It reuses the rows that lie in the spare capacity of run.sorted.
+// decodeRows reads the rows of a run into run.sorted, which must have the length 0. The description must have been read before. It
+// reuses the rows that lie in the spare capacity of run.sorted. Their cells get no names, but only the number of a header.
 func (run *sortedRun) decodeRows(s sections) error {
-	if s.rows == nil {
+	if s.rows == nil { // The part had sorted rows when its description was read.
 		return errors.New("it was replaced while it was read")
 	}
 	r, shard := record.NewLightReader(buffered(s.rows)), run.Shard
@@ -182,6 +190,7 @@ func (run *sortedRun) decodeRows(s sections) error {
 	return r.Close()
 }
 
+// encodeSorted writes a row. decodeSorted must read the same fields in the same order, and a change needs a new runVersion.
 func encodeSorted(w *record.Writer, row *sortedRow) {
 	encodeImage(w, row.Image)
 	w.Text(row.Label)

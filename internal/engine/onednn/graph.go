@@ -7,10 +7,11 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// value is an activation that flows between ops: rows of one shape.
+// value is an activation that flows between ops: rows of one shape. It only describes them, and the builder later gives it memory. Its
+// layout is the blocked one (doc.go), unless plain or channelsLast is set.
 type value struct {
 	shape          model.Shape
-	buf            *buffer
+	buf            *buffer    // the value's memory, once a builder has assigned it
 	plain          bool       // the layout is the caller's C x H x W, for a first convolution of few channels
 	channelsLast   bool       // the layout is channels last instead of blocked
 	reordered      *value     // a copy in the other layout, once one is needed
@@ -25,8 +26,8 @@ type value struct {
 // recomputer is an op that can recompute its output from a value that is kept.
 type recomputer interface{ recomputeInto(b *builder, y *buffer) }
 
-// op is one step of a stage. Both methods emit steps to the builder; backward is called in reverse
-// order of forward.
+// op is one operation of a stage. It computes nothing itself: both methods emit steps to the builder, which run later. backward is
+// called in reverse order of forward.
 type op interface {
 	forward(b *builder)
 	backward(b *builder)
@@ -41,18 +42,19 @@ type node struct {
 	learned []model.Ref
 }
 
-// graph is a stage as a list of ops.
+// graph is a stage, which is the backbone or the head, as a list of ops in the order of the forward pass. Its methods that are named
+// after a layer, such as conv, relu and gem, lie in other files. Each adds that layer's ops, and returns its output.
 type graph struct {
 	net     *network
 	stage   model.Stage
 	mode    engine.Mode
 	ops     []node
-	values  []*value
-	norms   []*norm
-	convs   []*convolution
+	values  []*value             // all values that newValue has made
+	norms   []*norm              // the stage's norms, which measure adds
+	convs   []*convolution       // the stage's convolutions
 	before  []func(net *network) // run at the start of each forward pass, to prepare weights
-	in, out *value
-	image   *value // equals in if its only reader is a first convolution of few channels; otherwise nil
+	in, out *value               // the stage's input and output
+	image   *value               // equals in if its only reader is a first convolution of few channels; otherwise nil
 }
 
 // newGraph translates the layers of a stage into ops. With classTokenOnly, it takes the layers of classTokenLayers, which compute
@@ -64,11 +66,13 @@ func (net *network) newGraph(stage model.Stage, mode engine.Mode, classTokenOnly
 	if classTokenOnly {
 		layers = net.classTokenLayers[stage]
 		if stage == model.Head {
-			in = model.Shape{C: in.C, H: 1, W: 1}
+			in = model.Shape{C: in.C, H: 1, W: 1} // The head then gets only the class token.
 		}
 	}
 	g.in = g.value(in)
-	g.in.frozen = stage == model.Backbone
+	g.in.frozen = stage == model.Backbone // The images need no gradient.
+	// An importOp converts the caller's rows, of the shape in, to the stage's precision and layout. An exportOp converts the output
+	// back to plain floats. Neither has an output value or parameters in the graph.
 	load := &importOp{x: g.in, from: in}
 	// A first convolution of the images reads them as patches if its windows do not overlap, and otherwise in the caller's layout.
 	if c, ok := first(layers).(*model.Conv); ok && g.in.frozen && c.In <= fewChannels {
@@ -88,7 +92,7 @@ func (net *network) newGraph(stage model.Stage, mode engine.Mode, classTokenOnly
 	g.out = g.inLayout(out, false) // false asks for the blocked layout, and true for channels last.
 	g.add(&exportOp{g.out}, nil, nil, g.out)
 	if mode == engine.Eval {
-		g.fuse()
+		g.fuse() // This merges further ops into convolutions with channels last (fuse.go).
 	}
 	g.markFrozen()
 	return g, nil
@@ -98,17 +102,17 @@ func (net *network) newGraph(stage model.Stage, mode engine.Mode, classTokenOnly
 // value only if an op with a gradient reads it. Such a value is never recomputed, since the ops before it have no backward pass.
 func (g *graph) markFrozen() {
 	readForGradient := map[*value]bool{} // whether an op whose output is not frozen reads the value
-	for _, o := range g.ops {
-		if o.y == nil {
+	for _, node := range g.ops {
+		if node.y == nil {
 			continue
 		}
 		// An output is frozen if the op trains no parameter, and all its inputs are frozen.
-		o.y.frozen = !g.net.model.Trains(o.learned...)
-		for _, x := range o.from {
-			o.y.frozen = o.y.frozen && x.frozen
+		node.y.frozen = !g.net.model.Trains(node.learned...)
+		for _, x := range node.from {
+			node.y.frozen = node.y.frozen && x.frozen
 		}
-		for _, x := range o.from {
-			readForGradient[x] = readForGradient[x] || !o.y.frozen
+		for _, x := range node.from {
+			readForGradient[x] = readForGradient[x] || !node.y.frozen
 		}
 	}
 	for _, v := range g.values {
@@ -118,19 +122,21 @@ func (g *graph) markFrozen() {
 	}
 }
 
-// patches rewrites a first convolution over non-overlapping patches as a 1 x 1 convolution, whose input channels
-// are the values of a patch. oneDNN has no fast kernel for such windows.
+// patches rewrites a first convolution over non-overlapping patches as a 1 x 1 convolution, whose input channels are the values of a
+// patch. oneDNN has no fast kernel for such windows. It gives g.in the shape of the patches, and returns the new convolution followed
+// by the other layers.
 func (g *graph) patches(c *model.Conv, rest []model.Layer) []model.Layer {
 	g.in.shape = c.Output(g.in.shape)
 	g.in.shape.C = c.In * c.Kernel * c.Kernel
-	pixel := *c
-	pixel.In, pixel.Kernel, pixel.Stride = g.in.shape.C, 1, 1
-	return append([]model.Layer{&pixel}, rest...)
+	pointwise := *c
+	pointwise.In, pointwise.Kernel, pointwise.Stride = g.in.shape.C, 1, 1
+	return append([]model.Layer{&pointwise}, rest...)
 }
 
 // fewChannels is the most input channels with which a first convolution reads images in the plain layout.
 const fewChannels = 3
 
+// firstLayer returns the first of some layers, or nil if there is none.
 func first(layers []model.Layer) model.Layer {
 	if len(layers) == 0 {
 		return nil
@@ -138,13 +144,14 @@ func first(layers []model.Layer) model.Layer {
 	return layers[0]
 }
 
+// newValue adds a value in the blocked layout to the graph.
 func (g *graph) value(s model.Shape) *value {
 	v := &value{shape: s}
 	g.values = append(g.values, v)
 	return v
 }
 
-// add adds an op that computes y from the values from. y may be nil.
+// add adds an op that computes y from the values from, with the parameters learned. It returns y, which may be nil.
 func (g *graph) add(o op, y *value, learned []model.Ref, from ...*value) *value {
 	for _, x := range from {
 		x.readers++
@@ -153,23 +160,24 @@ func (g *graph) add(o op, y *value, learned []model.Ref, from ...*value) *value 
 	return y
 }
 
-// layers adds a list of layers with the input x, and returns their output. A ReLU is fused into the layer before it where that layer
+// addLayers adds a list of layers with the input x, and returns their output. A ReLU is fused into the layer before it where that layer
 // supports it. A norm becomes two ops: measure adds the one that collects its statistics, and normalise the one that applies them.
 func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 	for i := 0; i < len(layers); i++ {
-		_, relu := first(layers[i+1:]).(*model.ReLU)
+		_, reluFollows := first(layers[i+1:]).(*model.ReLU)
 		// used counts the layers that this turn consumes: layers[i], and those that are fused into it.
 		used := 1
 		if !g.acceptsChannelsLast(layers[i], x) {
-			x = g.inLayout(x, false)
+			x = g.inLayout(x, false) // The layer needs the blocked layout.
 		}
 		switch l := layers[i].(type) {
 		case *model.Conv:
-			y, n, err := g.conv(l, layers[i+1:], x)
+			// In Eval mode, a convolution may absorb the batch norm and the ReLU that follow it.
+			y, absorbed, err := g.conv(l, layers[i+1:], x)
 			if err != nil {
 				return nil, err
 			}
-			x, used = y, 1+n
+			x, used = y, 1+absorbed
 		case *model.Linear:
 			y, err := g.linear(l, x)
 			if err != nil {
@@ -178,15 +186,15 @@ func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 			x = y
 		case *model.BatchNorm, *model.GroupNorm, *model.Scale:
 			n := g.measure(l, x)
-			x = g.normalise(n, nil, relu)
-			used += asInt(relu)
+			x = g.normalise(n, nil, reluFollows) // nil says that no shortcut is added.
+			used += asInt(reluFollows)
 		case *model.Residual:
-			y, err := g.residual(l, x, relu)
+			y, err := g.residual(l, x, reluFollows)
 			if err != nil {
 				return nil, err
 			}
 			x = y
-			used += asInt(relu)
+			used += asInt(reluFollows)
 		case *model.ReLU:
 			x = g.relu(x)
 		case *model.MaxPool:
@@ -210,7 +218,7 @@ func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 		case *model.AttentionPool:
 			x = g.attentionPool(l, x)
 		case *model.Attention:
-			x = g.attention(l, first(layers[i+1:]), x)
+			x = g.attention(l, first(layers[i+1:]), x) // The next layer may need only the class token.
 		case *model.PoolTokens:
 			x = g.poolTokens(l, x)
 		case *model.Pad:
@@ -233,14 +241,14 @@ func asInt(b bool) int {
 	return 0
 }
 
-// residual adds both branches and their sum, and with relu the ReLU that follows.
-// If the main branch ends in a norm, the sum and the ReLU are fused into that norm.
+// residual adds the main branch, the shortcut and their sum, and with relu the ReLU that follows. It returns the last output. If the
+// main branch ends in a norm, the sum and the ReLU are usually fused into that norm.
 func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error) {
-	dropped := l.Drop > 0 && g.mode != engine.Eval // stochastic depth: rows can skip the main branch
+	canDrop := l.Drop > 0 && g.mode != engine.Eval // stochastic depth: rows can skip the main branch
 	// The branch's last norm is split off, so that it can add the shortcut, unless rows can skip the branch or a convolution absorbs it.
 	main := l.Main
 	var lastNorm model.Layer
-	if endsInNorm(main) && !dropped && !g.folds(main) {
+	if endsInNorm(main) && !canDrop && !g.folds(main) {
 		lastNorm = main[len(main)-1]
 		main = main[:len(main)-1]
 	}
@@ -248,25 +256,28 @@ func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error)
 	if err != nil {
 		return nil, err
 	}
-	var n *norm
+	// The op that measures a norm must directly follow the one that computes its input, so it precedes the shortcut.
+	var measuredNorm *norm
 	if lastNorm != nil {
-		n = g.measure(lastNorm, y)
+		measuredNorm = g.measure(lastNorm, y)
 	}
 	shortcut, err := g.layers(l.Shortcut, x)
 	if err != nil {
 		return nil, err
 	}
-	shortcut = g.inLayout(shortcut, y.channelsLast)
-	if n != nil {
-		return g.normalise(n, shortcut, relu), nil
+	shortcut = g.inLayout(shortcut, y.channelsLast) // Both summands need the same layout.
+	if measuredNorm != nil {
+		return g.normalise(measuredNorm, shortcut, relu), nil
 	}
-	sum := g.like(y)
-	fusesReLU := relu && g.mode == engine.Eval && !y.channelsLast // With channels last, fuse merges the sum and the ReLU into a convolution.
-	var add op = &joinOp{a: y, b: shortcut, y: sum, relu: fusesReLU}
-	if dropped {
-		add = &dropOp{at: l.DropAt, x: y, other: shortcut, y: sum}
+	sum := g.like(y) // a new value with the shape and the layout of y
+	// A sum with a fused ReLU has no backward pass, so it is only for Eval mode. With channels last the two stay separate ops, since
+	// fuse merges both into a convolution.
+	fusesReLU := relu && g.mode == engine.Eval && !y.channelsLast
+	var sumOp op = &joinOp{a: y, b: shortcut, y: sum, relu: fusesReLU}
+	if canDrop {
+		sumOp = &dropOp{at: l.DropAt, x: y, other: shortcut, y: sum} // It scales each row of y by its factor before it adds.
 	}
-	g.add(add, sum, nil, y, shortcut)
+	g.add(sumOp, sum, nil, y, shortcut)
 	if relu && !fusesReLU {
 		return g.relu(sum), nil
 	}
@@ -285,7 +296,7 @@ func endsInNorm(layers []model.Layer) bool {
 	return false
 }
 
-// folds says whether the last norm of a branch will be folded into a convolution.
+// foldsLastNorm says whether a branch ends in a convolution and a batch norm that conv will fold into its weights.
 func (g *graph) folds(layers []model.Layer) bool {
 	if g.mode != engine.Eval || len(layers) < 2 {
 		return false

@@ -19,14 +19,19 @@ import (
 // The receiver g holds the gradients of a step on one device, and an exactSum those that become complete together (sums.go). A part is
 // a range of the host's vector Blocks.Sums, which begins with the gradients of the backbone, the head and the proxies, in this order.
 // The statistics and the caller's sums follow them. Training.Short rounds each shard's gradients to about 15 bits.
+//
+// An exactSum has the gradients of the shard in progress as floats (shardFloats), and those of finished shards as integers. A device
+// with a single shard may never make integers. If some weights are frozen, the device's vector is packed: it has only trainedParts.
+// A summand is in range if it is finite, and small enough that the integers cannot overflow.
 
-// Reduce implements engine.Replica. A worker without peers (sum is nil) leaves its gradients on the device, if the device updates the
-// weights and the gradients are not scaled. Otherwise the part is downloaded, and package host reduces it.
+// Reduce implements engine.Replica. sum is the all-reduce over the workers, and is nil for a worker without peers. Such a worker
+// leaves its gradients on the device, if the device updates the weights and the gradients are not scaled (package gradscale).
+// Otherwise the part is downloaded, and package host reduces it into Blocks.Sums.
 func (g *gradients) Reduce(part engine.Part, sum func(engine.Summands) error) error {
-	b, t := g.blocks, g.training
-	if hasGradients := part.Lo < b.Proxies.Hi; hasGradients {
-		deviceUpdates := host.Moves(t)
-		g.staysOnDevice = sum == nil && deviceUpdates && !t.Scaled
+	blocks, training := g.blocks, g.training
+	if hasGradients := part.Lo < blocks.Proxies.Hi; hasGradients {
+		deviceUpdates := host.Moves(training) // This is false for updates that only the host implements.
+		g.staysOnDevice = sum == nil && deviceUpdates && !training.Scaled
 	}
 	if g.staysOnDevice { // Only what follows the device's gradients is left to reduce.
 		part.Lo = max(part.Lo, g.deviceGradientsEnd())
@@ -34,28 +39,30 @@ func (g *gradients) Reduce(part engine.Part, sum func(engine.Summands) error) er
 	if part.Lo >= part.Hi {
 		return nil
 	}
+	// The device has summed the gradients before this offset. The host already has all that follows.
 	if part.Lo < g.deviceGradientsEnd() {
 		if err := g.fetchSums(part); err != nil {
 			return err
 		}
 	}
 	// The host's sums of the proxies may be left over from an earlier step.
-	if part.Lo < b.Proxies.Hi && part.Hi > b.Proxies.Lo {
+	if part.Lo < blocks.Proxies.Hi && part.Hi > blocks.Proxies.Lo {
 		g.clearStaleProxies()
 	}
 	// What follows the backbone has its exact sums in Blocks.Exact. The backbone's gradients have arrived as floats in Blocks.Sums if the
-	// worker has a single shard, and otherwise as exact sums in hostBackboneSums.
+	// worker has a single shard, and otherwise as exact sums in hostBackboneSums. host.Reduce takes exact sums and
+	// then floats, of which either may be nil.
 	switch {
-	case part.Lo >= b.Backbone.Hi:
-		return host.Reduce(b, t, part, b.ExactOf(part), nil, sum)
+	case part.Lo >= blocks.Backbone.Hi:
+		return host.Reduce(blocks, training, part, blocks.ExactOf(part), nil, sum)
 	case g.hasSingleShard():
 		return g.reduceFloats(part, sum)
 	}
-	return host.Reduce(b, t, part, g.hostBackboneSums[part.Lo:part.Hi], nil, sum)
+	return host.Reduce(blocks, training, part, g.hostBackboneSums[part.Lo:part.Hi], nil, sum)
 }
 
-// reduceFloats is Reduce for the floats of a single shard. The device has rounded them, so the host must not round again: its blocks for
-// rounding begin at other offsets than a leg's.
+// reduceFloats is Reduce for the floats of a single shard. With Training.Short, the device has rounded them, and the host must not
+// round again: gradients are rounded in groups, and the host's groups begin at other offsets than those of a leg.
 func (g *gradients) reduceFloats(part engine.Part, sum func(engine.Summands) error) error {
 	b, unrounded := g.blocks, *g.training
 	unrounded.Short = false
@@ -63,27 +70,30 @@ func (g *gradients) reduceFloats(part engine.Part, sum func(engine.Summands) err
 		return host.Reduce(b, &unrounded, part, nil, part.Of(b.Sums), sum)
 	}
 	return host.Reduce(b, &unrounded, part, nil, part.Of(b.Sums), func(own engine.Summands) error {
-		return sum(struct{ engine.Summands }{own}) // the wrapper makes the summands travel as integers, which take fewer bytes
+		// The wrapper has only the methods of engine.Summands, and so hides that own is floats. The summands then travel as integers,
+		// which take fewer bytes once they are rounded.
+		return sum(struct{ engine.Summands }{own})
 	})
 }
 
-// fetchSums waits until the sums of the network's gradients in a part have reached the host.
+// fetchSums downloads the sums of the gradients in a part, and waits until they have reached the host. They must be complete. It
+// returns exact.ErrRange if a summand was out of range.
 func (g *gradients) fetchSums(part engine.Part) (err error) {
 	defer nameStage(&err, "fetching gradients")
-	// Joined devices first add up their sums among themselves.
+	// Joined devices first add up their sums among themselves (devicesums.go), unless a link sums for all workers.
 	if g.joined && g.link == nil {
 		err = g.Total()
 	}
 	var needed []*exactSum
 	g.mu.Lock()
-	g.hostAsked = true
+	g.hostAsked = true // From now on, the other sums of the step are downloaded as soon as they are complete.
 	keepLocked(g, "sums", g.blocks.Sums)
 	keepLocked(g, "exact sums", g.blocks.Exact)
 	// The sums with trained weights in the part are waited for. The download of any other sum starts too, if that sum is complete.
 	for i := range g.sums {
 		x := &g.sums[i]
-		common := engine.Part{Lo: max(x.part.Lo, part.Lo), Hi: min(x.part.Hi, part.Hi)}
-		isNeeded := len(trainedIn(g.training, common)) > 0 // a leg that has only frozen weights in the part may not be complete yet
+		overlap := engine.Part{Lo: max(x.part.Lo, part.Lo), Hi: min(x.part.Hi, part.Hi)}
+		isNeeded := len(trainedIn(g.training, overlap)) > 0 // a leg that has only frozen weights in the part may not be complete yet
 		if isNeeded {
 			needed = append(needed, x)
 		}
@@ -94,7 +104,7 @@ func (g *gradients) fetchSums(part engine.Part) (err error) {
 	g.mu.Unlock()
 	for _, x := range needed {
 		err = errors.Join(err, x.awaitDownloads(), g.checkRange(x))
-		if x.shardsLeft == 0 && x.integers == nil { // the floats of a single shard
+		if x.shardsLeft == 0 && x.integers == nil { // The floats of a single shard are on the host now.
 			g.free(x.shardFloats)
 			x.shardFloats = nil
 		}
@@ -103,6 +113,7 @@ func (g *gradients) fetchSums(part engine.Part) (err error) {
 }
 
 // hasAllSummands reports whether a sum is complete: it has all shards of this device, and those of the others if devices are joined.
+// It has those once it has become a share of the sum over all devices.
 func (g *gradients) hasAllSummands(x *exactSum) bool {
 	awaitsOtherDevices := g.joined && !x.isShare
 	return x.shardsLeft <= 0 && !awaitsOtherDevices
@@ -114,7 +125,7 @@ func (g *gradients) downloadSum(x *exactSum) (err error) {
 		return nil
 	}
 	x.downloadBegun = true
-	if x.integers == nil {
+	if x.integers == nil { // The device has had a single shard, or none.
 		return g.downloadFloats(x)
 	}
 	shares := []*exactSum{x}
@@ -140,9 +151,10 @@ func (g *gradients) downloadFloats(x *exactSum) error {
 	if x.shardFloats == nil {
 		return nil
 	}
-	s := x.floatSummand(g.rounds(x.part))
-	if needsRounding, needsPacking := s.short, s.trained != nil; needsRounding || needsPacking {
-		floats, err := g.runSingle(g.programFor(programKey{name: "floats", more: fmt.Sprint(s)}, func() program { return roundAndPackProgram(s) }), x.shardFloats)
+	// The summand describes the floats, and is the key of their program. g.rounds says whether Training.Short applies to the part.
+	summand := x.floatSummand(g.rounds(x.part))
+	if needsRounding, needsPacking := summand.short, summand.trained != nil; needsRounding || needsPacking {
+		floats, err := g.runSingle(g.programFor(programKey{name: "floats", more: fmt.Sprint(summand)}, func() program { return roundAndPackProgram(summand) }), x.shardFloats)
 		if err != nil {
 			return err
 		}
@@ -153,27 +165,30 @@ func (g *gradients) downloadFloats(x *exactSum) error {
 	if x.trainedParts == nil {
 		return startDownload(&x.downloads, g.client, dst, x.shardFloats)
 	}
+	// A packed vector is spread out when it has arrived, as in downloadSum.
 	values := make([]float32, x.size())
 	x.afterDownload = func() { unpack(x.trainedParts, dst, values) }
 	return startDownload(&x.downloads, g.client, values, x.shardFloats)
 }
 
-// downloadShares starts the download of the devices' shares of a sum. The sum shares[0] tracks the copies of all devices. It also gets
-// the largest magnitude among the summands, in hostLargest, for checkRange.
+// downloadShares starts the download of a sum. shares has each device's equal share of it, or else the whole sum alone. The remainder
+// of the division comes last. The sum shares[0] tracks the copies of all devices. It also gets the largest magnitude among the
+// summands, in hostLargest, for checkRange.
 func (g *gradients) downloadShares(to []int64, shares []*exactSum) error {
-	x, n := shares[0], len(to)/len(shares)
+	x, shareLen := shares[0], len(to)/len(shares)
 	x.hostLargest = make([]int32, 1)
 	err := startDownload(&x.downloads, g.client, x.hostLargest, x.largestBits)
-	for d, part := range shares {
-		err = errors.Join(err, startDownload(&x.downloads, g.client, to[n*d:][:n], part.integers))
+	for d, share := range shares {
+		err = errors.Join(err, startDownload(&x.downloads, g.client, to[shareLen*d:][:shareLen], share.integers))
 	}
 	if x.remainder != nil {
-		err = errors.Join(err, startDownload(&x.downloads, g.client, to[n*len(shares):], x.remainder))
+		err = errors.Join(err, startDownload(&x.downloads, g.client, to[shareLen*len(shares):], x.remainder))
 	}
 	return err
 }
 
-// hostSums returns the host's memory for the sums of a part.
+// hostSums returns the host's memory into which the exact sums of a part are about to be downloaded. For the proxies, it records that
+// download, so that clearStaleProxies leaves them alone.
 func (g *gradients) hostSums(part engine.Part) []int64 {
 	if part.Lo >= g.blocks.Backbone.Hi {
 		g.proxiesOnHost = g.proxiesOnHost || part == g.blocks.Proxies
@@ -186,7 +201,8 @@ func (g *gradients) hostSums(part engine.Part) []int64 {
 	return g.hostBackboneSums[part.Lo:part.Hi]
 }
 
-// startDownload starts to copy a buffer to the host, and adds the end of that copy to events.
+// startDownload starts to copy a buffer to the host, and adds the end of that copy to events. c may be the client of any of the
+// worker's devices. to must not be used until the events have been awaited.
 func startDownload[E element](events *pendingEvents, c *client, to []E, from handle) error {
 	c = c.ownerOf(from)
 	event, err := beginDownload(c, to, from)
@@ -205,8 +221,8 @@ type pendingEvents []deviceEvent
 
 // await waits for all events, and empties the list. It returns the first error.
 func (p *pendingEvents) await() (err error) {
-	for _, a := range *p {
-		err = cmp.Or(err, a.await(a.event))
+	for _, pending := range *p {
+		err = cmp.Or(err, pending.await(pending.event)) // This await is the embedded client's.
 	}
 	*p = nil
 	return err
@@ -222,7 +238,9 @@ func (x *exactSum) awaitDownloads() error {
 	return err
 }
 
-// checkRange returns exact.ErrRange if a downloaded sum had summands out of range.
+// checkRange returns exact.ErrRange if a downloaded sum had summands out of range. hostLargest has the bits of their largest
+// magnitude, and exact.Max is the limit for that many shards. A NaN fails the comparison too. A download of floats has no hostLargest,
+// and is checked when the host converts it.
 func (g *gradients) checkRange(x *exactSum) error {
 	if x.hostLargest == nil || math.Float32frombits(uint32(x.hostLargest[0])) <= float32(exact.Max(g.training.Shards)) {
 		return nil
@@ -230,8 +248,8 @@ func (g *gradients) checkRange(x *exactSum) error {
 	return exact.ErrRange
 }
 
-// checkOnDevice checks the range of the sums in a step that leaves them on the device. The gradients of a single shard remain floats,
-// which the update converts.
+// checkOnDevice checks, before the update, the range of the sums that stay on a single device. Joined and linked devices are checked
+// when they sum. The gradients of a single shard remain floats, which the update converts.
 func (g *gradients) checkOnDevice() error {
 	if !g.staysOnDevice || g.joined || g.link != nil {
 		return nil
@@ -257,25 +275,25 @@ func (g *gradients) checkOnDevice() error {
 }
 
 // checkAllRanges returns exact.ErrRange if the step's sums, or the given float vectors, have summands out of range. sizes are
-// the lengths of those vectors. With checksLater, it only starts the check (late.go).
+// the lengths of those vectors. With checksLater, it only starts the check, and a later step reports the error (late.go).
 func (g *gradients) checkAllRanges(floats []handle, sizes []int) error {
-	all := slices.Clone(floats)
+	inputs := slices.Clone(floats)
 	for _, x := range g.sums {
 		if x.largestBits != nil {
-			all = append(all, x.largestBits)
+			inputs = append(inputs, x.largestBits)
 		}
 	}
-	if len(all) == 0 {
+	if len(inputs) == 0 {
 		return nil
 	}
-	largest := all[0]
+	largest := inputs[0]
 	// One program reduces several magnitudes to one, since each download would take as long as a launch.
-	known := len(all) - len(floats) // the number of sums, whose largest magnitudes the device has found already
-	if known > 1 || len(floats) > 0 {
+	sumCount := len(inputs) - len(floats) // the number of sums, whose largest magnitudes the device has found already
+	if sumCount > 1 || len(floats) > 0 {
 		var err error
-		g.free(g.latestLargest)
-		p := g.programFor(programKey{name: "largest", more: fmt.Sprint(sizes, known)}, func() program { return largestProgram(sizes, known) })
-		g.latestLargest, err = g.runSingle(p, all...)
+		g.free(g.latestLargest) // The result of the last check has been kept until now.
+		p := g.programFor(programKey{name: "largest", more: fmt.Sprint(sizes, sumCount)}, func() program { return largestProgram(sizes, sumCount) })
+		g.latestLargest, err = g.runSingle(p, inputs...)
 		if err != nil {
 			return err
 		}
@@ -284,6 +302,7 @@ func (g *gradients) checkAllRanges(floats []handle, sizes []int) error {
 	if g.checksLater {
 		return g.checkLater(largest)
 	}
+	// This sum only carries the magnitude to checkRange.
 	x := &exactSum{hostLargest: make([]int32, 1)}
 	return errors.Join(download(g.client, x.hostLargest, largest), g.checkRange(x))
 }
@@ -296,25 +315,28 @@ type lockedVector struct {
 	unlock func()
 }
 
-// keepLocked page-locks a vector that callers use again in every step. It unlocks the vector that had the same name before.
+// keepLocked page-locks a vector that callers use again in every step. The name is only a key in g.lockedVectors. If another vector
+// had that name before, it is unlocked.
 func keepLocked[E element](g *gradients, name string, x []E) {
-	was, at := g.lockedVectors[name], unsafe.SliceData(x)
-	if was.at == at {
+	previous, at := g.lockedVectors[name], unsafe.SliceData(x)
+	if previous.at == at {
 		return
 	}
-	if was.unlock != nil {
-		was.unlock()
+	if previous.unlock != nil {
+		previous.unlock()
 	}
 	g.lockedVectors[name] = lockedVector{at, lock(g.client, x)}
 }
 
-// pendingUpload is an upload that may still be running, and the values that it reads.
+// pendingUpload is an upload that may still be running. It refers to the values that it reads, so that the garbage collector keeps
+// them.
 type pendingUpload struct {
 	deviceEvent
 	values any
 }
 
-// uploadForStep starts to upload values to a device, and does not wait. The values must not change until the next step.
+// uploadForStep starts to upload values to a device, and does not wait. It returns the buffer, which the caller frees. The values must
+// not change until the next step begins, which waits for the upload.
 func uploadForStep[E element](g *gradients, to *client, values []E) (handle, error) {
 	sent, done, err := startUpload(to, values)
 	g.pendingUploads = append(g.pendingUploads, pendingUpload{deviceEvent{to, done}, values})

@@ -13,7 +13,7 @@ import (
 
 // timmNames maps other tensor names of vision transformers to timm's, which metrix uses. It knows the names of Hugging Face's
 // transformers, before version 5 and since, and those of the original DINOv2 and DINOv3. Where several patterns match, the
-// first wins.
+// first wins. The misspelling pre_layrnorm is Hugging Face's.
 var timmNames = strings.NewReplacer(
 	"vision_model.", "",
 	"embeddings.patch_embeddings.projection.", "patch_embed.proj.",
@@ -68,6 +68,7 @@ var timmNames = strings.NewReplacer(
 // It drops the text encoder of CLIP and SigLIP.
 func imageEncoder(tensors []checkpoint.Tensor) []checkpoint.Tensor {
 	out := make([]checkpoint.Tensor, 0, len(tensors))
+	// openCLIPTower first picks the image encoder out of an OpenCLIP model. It leaves the tensors of other models as they are.
 	for _, t := range renamed(openCLIPTower(tensors), timmNames.Replace) {
 		if strings.Contains(t.Name, "text_model.") {
 			continue
@@ -83,8 +84,9 @@ func imageEncoder(tensors []checkpoint.Tensor) []checkpoint.Tensor {
 	return out
 }
 
-// transformer gives tensors of a vision transformer the names and shapes of the network: queries, keys and values
-// become one tensor, and positions are resized to the network's patches.
+// adaptTransformer gives tensors of a vision transformer the names and shapes of the network: queries, keys and values become one
+// tensor, and positions are resized to the network's patches. The names may keep a wrapper's prefix, so they are matched by their ends
+// or middles. The tensors of other kinds pass unchecked.
 func transformer(network *model.Network, tensors []checkpoint.Tensor) ([]checkpoint.Tensor, error) {
 	params := map[string]model.Param{}
 	for _, p := range network.Params {
@@ -116,10 +118,12 @@ func transformer(network *model.Network, tensors []checkpoint.Tensor) ([]checkpo
 		// joinQKV takes the keys and the values.
 		case strings.Contains(t.Name, ".attn.k.") || strings.Contains(t.Name, ".attn.v."):
 			continue
+		// SigLIP's attention pooling has one tensor where the network has two.
 		case strings.Contains(t.Name, "head.attention.in_proj_"):
 			out = append(out, poolingQuery(t)...)
 			continue
-		// timm stores CLIP's projection as a classifier with a bias of 0.
+		// timm stores CLIP's projection as a classifier, with a bias of 0. A classifier that has the projection's shape is taken for
+		// it.
 		case strings.HasSuffix(t.Name, "head.weight") && slices.Equal(t.Shape, params["proj.weight"].Shape):
 			t.Name = strings.TrimSuffix(t.Name, "head.weight") + "proj.weight"
 		case strings.HasSuffix(t.Name, "pos_embed"):
@@ -153,24 +157,26 @@ func joinQKV(queries checkpoint.Tensor, byName map[string]checkpoint.Tensor) (ch
 // qkvBias matches the biases of queries, keys and values, which DINOv3 has published as zeros.
 var qkvBias = regexp.MustCompile(`\.attn\.((q|k|v|qkv)\.bias|[qv]_bias|qkv\.bias_mask)$`)
 
-// poolingQuery splits the joint query, key and value projection of SigLIP's attention pooling into timm's tensors q and kv.
+// splitPoolingProjection splits the joint query, key and value projection of SigLIP's attention pooling into timm's tensors q and kv.
+// A tensor that cannot be cut into thirds is returned unchanged.
 func poolingQuery(t checkpoint.Tensor) []checkpoint.Tensor {
-	before, kind, _ := strings.Cut(t.Name, "head.attention.in_proj_")
+	prefix, weightOrBias, _ := strings.Cut(t.Name, "head.attention.in_proj_")
 	if len(t.Shape) == 0 || t.Shape[0]%3 != 0 {
 		return []checkpoint.Tensor{t}
 	}
 	// The first third of the rows projects the query, and the other two the keys and the values.
 	third, rest := t.Shape[0]/3, t.Shape[1:]
-	at := len(t.Data) / 3
+	queryEnd := len(t.Data) / 3
 	return []checkpoint.Tensor{
-		{Name: before + "attn_pool.q." + kind, Shape: append([]int{third}, rest...), Data: t.Data[:at]},
-		{Name: before + "attn_pool.kv." + kind, Shape: append([]int{2 * third}, rest...), Data: t.Data[at:]},
+		{Name: prefix + "attn_pool.q." + weightOrBias, Shape: append([]int{third}, rest...), Data: t.Data[:queryEnd]},
+		{Name: prefix + "attn_pool.kv." + weightOrBias, Shape: append([]int{2 * third}, rest...), Data: t.Data[queryEnd:]},
 	}
 }
 
-// resizePositions resizes position embeddings to shape: one for the class token if the network has one, followed by those of
-// the grid of patches, which is interpolated from the file's square grid. If the file has none for the class token, as in timm's
-// networks with registers, that one is 0. A tensor whose shape makes no sense is returned unchanged.
+// resizePositions resizes position embeddings to shape, which is the network's. The result has one embedding for the class token if
+// the network has one, followed by those of the grid of patches, which is interpolated from the file's square grid. If the file has
+// none for the class token, as in timm's networks with registers, that one is 0. A tensor whose shape makes no sense is returned
+// unchanged.
 func resizePositions(t checkpoint.Tensor, shape []int, hasClassToken bool, grid model.Shape) checkpoint.Tensor {
 	// Both shapes must be 1 x positions x channels, with the same channels.
 	if len(shape) != 3 || len(t.Shape) != 3 || t.Shape[0] != 1 || t.Shape[2] != shape[2] || t.Shape[1] < 1 || len(t.Data) != t.Shape[1]*t.Shape[2] {
@@ -196,7 +202,7 @@ func resizePositions(t checkpoint.Tensor, shape []int, hasClassToken bool, grid 
 	return checkpoint.Tensor{Name: t.Name, Shape: shape, Data: slices.Concat(classPosition, data)}
 }
 
-// patchGrid returns the shape of the feature map from which a vision transformer makes its tokens.
+// patchGrid returns the shape of the feature map from which a vision transformer makes its tokens. H and W count the patches.
 func patchGrid(network *model.Network) model.Shape {
 	shape := network.Input
 	for _, l := range slices.Concat(network.Backbone, network.Head) {
@@ -208,7 +214,7 @@ func patchGrid(network *model.Network) model.Shape {
 	return shape
 }
 
-// side is the square root of n, or 0 if that is no whole number.
+// squareSide is the square root of n, or 0 if that is no whole number.
 func side(n int) int {
 	s := int(math.Round(math.Sqrt(float64(n))))
 	if s*s != n {
@@ -218,20 +224,22 @@ func side(n int) int {
 }
 
 // PlainPositions resizes position embeddings to a network's patches as Hugging Face's Dinov2Model does: bicubically from the
-// nearest 4 x 4 positions, without antialiasing even when the grid shrinks. Apply on its own resizes them as timm does.
+// nearest 4 x 4 positions, without antialiasing even when the grid shrinks. Apply on its own resizes them as timm does, and
+// leaves those alone that PlainPositions has resized before. The returned tensors have timm's names.
 func PlainPositions(network *model.Network, tensors []checkpoint.Tensor) []checkpoint.Tensor {
 	tensors = imageEncoder(tensors)
-	at := slices.IndexFunc(network.Params, func(p model.Param) bool { return p.Name == "pos_embed" })
-	if at < 0 {
+	paramIndex := slices.IndexFunc(network.Params, func(p model.Param) bool { return p.Name == "pos_embed" })
+	if paramIndex < 0 {
 		return tensors
 	}
-	shape := network.Params[at].Shape // 1 x positions x channels
+	shape := network.Params[paramIndex].Shape // 1 x positions x channels
 	channels, grid := shape[2], patchGrid(network)
 	classTokens := 0
 	if slices.ContainsFunc(network.Params, func(p model.Param) bool { return p.Name == "cls_token" }) {
 		classTokens = 1
 	}
 	for i, t := range tensors {
+		// Only well-formed position embeddings on a square grid of another size are changed. Apply deals with the others.
 		if !strings.HasSuffix(t.Name, "pos_embed") || len(t.Shape) != 3 || t.Shape[2] != channels || len(t.Data) != t.Shape[1]*channels {
 			continue
 		}
@@ -253,11 +261,11 @@ func plainBicubic(from, to int) [][]float64 {
 	filter := make([][]float64, to)
 	for i := range filter {
 		filter[i] = make([]float64, from)
-		// at is the centre of target i among the sources. It takes the two sources on each side, from left-1 to left+2.
-		at := (float64(i)+0.5)*float64(from)/float64(to) - 0.5
-		left := math.Floor(at)
+		// centre is the position of target i among the sources. It takes the two sources on each side, from left-1 to left+2.
+		centre := (float64(i)+0.5)*float64(from)/float64(to) - 0.5
+		left := math.Floor(centre)
 		for k := -1.0; k <= 2; k++ {
-			x := math.Abs(at - left - k) // the distance to the source
+			x := math.Abs(centre - left - k) // the distance to the source
 			var w float64
 			if x <= 1 {
 				w = ((a+2)*x-(a+3))*x*x + 1
@@ -270,7 +278,8 @@ func plainBicubic(from, to int) [][]float64 {
 	return filter
 }
 
-// antialiased returns the weights of timm's antialiased bicubic filter, indexed by target and source position.
+// antialiasedBicubic returns the weights of timm's antialiased bicubic filter, indexed by target and source position. from and to are
+// the numbers of source and of target positions. The weights of each target sum to 1.
 func antialiased(from, to int) [][]float64 {
 	filter := make([][]float64, to)
 	scale := float64(from) / float64(to)
@@ -292,13 +301,13 @@ func antialiased(from, to int) [][]float64 {
 // resizeGrid resizes x, a square grid of side x side x channels values, to height x width x channels. down has the filter weights
 // for the vertical direction, height x side, and across those for the horizontal one, width x side.
 func resizeGrid(x []float32, channels int, down, across [][]float64) []float32 {
-	from, height, width := len(down[0]), len(down), len(across)
+	sourceSide, height, width := len(down[0]), len(down), len(across)
 	y, sum := make([]float32, 0, height*width*channels), make([]float64, channels)
 	// i is a position in the result, and j one in x. Both count row by row.
 	for i := range height * width {
 		clear(sum)
-		for j := range from * from {
-			w := down[i/width][j/from] * across[i%width][j%from]
+		for j := range sourceSide * sourceSide {
+			w := down[i/width][j/sourceSide] * across[i%width][j%sourceSide]
 			if w == 0 {
 				continue
 			}

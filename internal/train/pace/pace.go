@@ -1,4 +1,7 @@
 // Package pace measures how fast this machine computes a network, on a few rows.
+//
+// A row is one image of a pass. A shard is the part of a step's batch that goes through the network in one pass, and a replica is an
+// engine's copy of the network (package engine).
 package pace
 
 import (
@@ -19,8 +22,8 @@ type Probe struct {
 	Network *model.Network // its frozen parameters are not trained
 	Mode    engine.Mode    // the mode of training; Eval measures only embedding
 	Threads int
-	Rows    int // most rows of a pass
-	Shards  int // shards of a step; several are summed exactly
+	Rows    int // the rows of the largest pass that is timed
+	Shards  int // the shards of a step; only the first is computed, but with several its gradients go into exact sums
 }
 
 // Pace holds the measured times, in seconds.
@@ -35,19 +38,20 @@ type Pace struct {
 type prober struct {
 	Probe
 	replica engine.Replica
-	blocks  *engine.Blocks
-	pixels  []float32
+	blocks  *engine.Blocks // the replica's weights, statistics and sums
+	pixels  []float32      // the images: Rows of them, and at least two
 }
 
-// Measure runs each kind of work twice, and times the second run, when kernels are compiled and memory is allocated.
+// Measure opens a replica of its own. It runs each kind of work twice, and times the second run, when kernels are compiled and memory
+// is allocated. In the mode Eval, only Pace.Embedded is set.
 func (p Probe) Measure() (pace Pace, err error) {
 	x, err := p.open()
 	if err != nil {
 		return pace, err
 	}
 	defer func() { err = errors.Join(err, x.replica.Close()) }()
-	embedding, err := secondRun(x.embed)
-	pace.Embedded = embedding / float64(p.Rows)
+	embedSeconds, err := secondRun(x.embed)
+	pace.Embedded = embedSeconds / float64(p.Rows)
 	if p.Mode == engine.Eval || err != nil {
 		return pace, err
 	}
@@ -69,35 +73,38 @@ func secondRun(work func() error) (seconds float64, err error) {
 }
 
 // timeTraining returns Pace.Trained and Pace.Shard. The times for few rows and for all rows give a line: its slope is the time of an
-// image, and the rest is a shard's overhead. The slope is noisy, so it is raised to at least embedded, the time of a forward pass.
-func (x *prober) timeTraining(embedded float64) (perImage, perShard float64, err error) {
-	few := max(2, x.Rows/8) // live batch norm needs two rows
-	small, err := secondRun(func() error { return x.train(few) })
-	if x.Rows <= few || err != nil {
-		return small / float64(few), 0, err
+// image, and the rest is a shard's overhead. The slope is noisy, so it is raised to at least forwardSeconds, the time of one image's
+// forward pass.
+func (x *prober) timeTraining(forwardSeconds float64) (perImage, perShard float64, err error) {
+	fewRows := max(2, x.Rows/8) // live batch norm needs two rows
+	fewSeconds, err := secondRun(func() error { return x.train(fewRows) })
+	if x.Rows <= fewRows || err != nil { // One point gives no line, so all time counts for the images.
+		return fewSeconds / float64(fewRows), 0, err
 	}
-	large, err := secondRun(func() error { return x.train(x.Rows) })
-	perImage = max(embedded, (large-small)/float64(x.Rows-few))
-	perShard = max(0, large-perImage*float64(x.Rows))
+	allSeconds, err := secondRun(func() error { return x.train(x.Rows) })
+	perImage = max(forwardSeconds, (allSeconds-fewSeconds)/float64(x.Rows-fewRows))
+	perShard = max(0, allSeconds-perImage*float64(x.Rows))
 	return perImage, perShard, err
 }
 
+// open returns a prober whose replica is ready for the mode. The caller closes the replica.
 func (p Probe) open() (*prober, error) {
+	// The 0 says that the loss has no proxies.
 	x := &prober{Probe: p, blocks: engine.NewBlocks(p.Network, 0), pixels: make([]float32, max(2, p.Rows)*p.Network.Input.Size())}
 	// The weights and the images are arbitrary, so the seed is simply 1.
 	withUniformInit(p.Network).Init(x.blocks.Weights, x.blocks.Buffers, 1)
-	r := random.Of(1, random.Test)
+	r := random.Of(1, random.Test) // random.Test names the purpose of the numbers, which no run shares.
 	for i := range x.pixels {
 		x.pixels[i] = float32(r.Float64() - 0.5)
 	}
-	c := engine.Config{Network: p.Network, Blocks: x.blocks, Threads: p.Threads}
+	config := engine.Config{Network: p.Network, Blocks: x.blocks, Threads: p.Threads}
 	var err error
 	if p.Mode != engine.Eval {
-		if c.Training, err = x.training(); err != nil {
+		if config.Training, err = x.training(); err != nil {
 			return nil, err
 		}
 	}
-	x.replica, err = p.Engine.Open(c)
+	x.replica, err = p.Engine.Open(config)
 	return x, err
 }
 
@@ -106,14 +113,15 @@ func withUniformInit(n *model.Network) *model.Network {
 	cheap := *n
 	cheap.Params = slices.Clone(n.Params)
 	for i, p := range n.Params {
-		if p.Start == model.Kaiming || p.Start == model.Small {
+		if p.Start == model.Kaiming || p.Start == model.Small { // These two initialisations draw from normal distributions.
 			cheap.Params[i].Start = model.Uniform
 		}
 	}
 	return &cheap
 }
 
-// training gives the blocks an optimizer. The loss is never evaluated.
+// newTraining returns the engine's settings for training, and gives the blocks an optimizer and sums. An engine requires a loss, but
+// it is never evaluated, so any will do.
 func (x *prober) training() (*engine.Training, error) {
 	form, err := metrix.NewForm("supcon", nil)
 	if err != nil {
@@ -125,25 +133,28 @@ func (x *prober) training() (*engine.Training, error) {
 	}
 	t := &engine.Training{Shards: x.Shards, Loss: engine.Supervised{Loss: loss}, Optimizer: optim.DefaultConfig(), Threads: x.Threads}
 	t.Optimizer.Threads = x.Threads
-	for _, p := range x.Network.Params {
-		g := optim.Group{Lo: p.Offset, Hi: p.Offset + p.Size}
-		if !p.Frozen {
-			g.LRScale = 1
+	// Each parameter is a group of the optimizer. A frozen one keeps LRScale 0, and so is not updated.
+	for _, param := range x.Network.Params {
+		group := optim.Group{Lo: param.Offset, Hi: param.Offset + param.Size}
+		if !param.Frozen {
+			group.LRScale = 1
 		}
-		t.Groups = append(t.Groups, g)
+		t.Groups = append(t.Groups, group)
 	}
-	o, err := optim.New(t.Optimizer, len(x.blocks.Weights), t.Groups)
+	optimizer, err := optim.New(t.Optimizer, len(x.blocks.Weights), t.Groups)
 	if err == nil {
 		// Train allocates the sums. 0 says that there are none beside gradients and statistics.
-		x.blocks.Train(o, 0)
+		x.blocks.Train(optimizer, 0)
 	}
 	return t, err
 }
 
+// forward runs the forward pass on the first images. The caller releases the tape, which has the activations.
 func (x *prober) forward(rows int, mode engine.Mode) (engine.Tape, error) {
 	return x.replica.Forward(engine.Input{Floats: x.pixels[:rows*x.Network.Input.Size()]}, rows, engine.Forward{Mode: mode})
 }
 
+// embed embeds all rows as an evaluation does.
 func (x *prober) embed() error {
 	tape, err := x.forward(x.Rows, engine.Eval)
 	if err == nil {
@@ -152,7 +163,7 @@ func (x *prober) embed() error {
 	return err
 }
 
-// train computes the first shard of a step.
+// trainShard begins a step in which this worker owns all shards, and runs the forward and backward pass of the first.
 func (x *prober) train(rows int) error {
 	if err := x.replica.Begin(x.Shards); err != nil {
 		return err
@@ -162,10 +173,13 @@ func (x *prober) train(rows int) error {
 		return err
 	}
 	defer tape.Release()
+	// Small arbitrary values stand in for the gradient of the loss with respect to the embeddings.
 	gradient := make([]float32, rows*x.Network.Dim)
 	for i := range gradient {
 		gradient[i] = 1e-4 * x.pixels[i%len(x.pixels)]
 	}
+	// Whole says that the pass completes its shard. Ready is set only for a worker's last shard, and so marks it. The engine reports
+	// finished gradients to it, which nothing needs here.
 	opt := engine.Backward{Whole: true}
 	if x.Shards == 1 { // the first shard is also the last
 		opt.Ready = func(int, int) {}
@@ -174,7 +188,8 @@ func (x *prober) train(rows int) error {
 	return err
 }
 
-// update ends the step.
+// update ends the step that trainShard has begun. It reduces the backbone's sums and the rest without other workers (nil), and updates
+// the weights with a tiny learning rate. The false says that the backbone is updated too, and not only the head.
 func (x *prober) update() error {
 	return errors.Join(x.replica.Reduce(x.blocks.Backbone, nil), x.replica.Reduce(x.blocks.Rest(), nil), x.replica.Update(1e-6, false))
 }

@@ -34,6 +34,10 @@ import (
 // has training images, queries and a gallery. A catalogue is a dataset with few labelled images of each class, and Plan.Guessed
 // further images without a label. The result has the chosen head in three versions: Validated is fitted on the first validation
 // fold, Tested on the training images of the test fold, and Final is delivered. A nil head leaves the features as they are.
+//
+// The pooled features are the backbone's output. Inner blocks are the means of earlier layers, which a head may take as further inputs.
+// search.Dim is the number of pooled features, and search.Size the dimension of the embeddings, which may be smaller. Plan, Recipe,
+// Data, Engine, Threads and Monitor come from the embedded Training, and so do all exported methods that this file does not declare.
 type linearProbe struct {
 	*method.Training
 	search  headsearch.Search
@@ -49,18 +53,19 @@ func New(cfg method.Config) (_ method.Method, t *method.Training, err error) {
 			return nil, nil, err
 		}
 	}
-	t, err = method.NewTraining(cfg, func(c *step.Config) { c.Average = 0 }) // the candidates have averages of their own
+	// The steps keep no moving average of the weights, since the candidates have averages of their own.
+	t, err = method.NewTraining(cfg, func(c *step.Config) { c.Average = 0 })
 	if err != nil {
 		return nil, nil, err
 	}
-	t.EvaluatesPlan = true
-	if r.Data.Protocol != recipe.ProtocolAll { // the search does its own validation
+	t.EvaluatesPlan = true                     // Evaluations are of the plan's folds, and not of Data.Test.
+	if r.Data.Protocol != recipe.ProtocolAll { // The search does its own validation, so the run's evaluations are of the test images.
 		t.Evaluated = scoring.OnTest
 	}
-	// dim counts the pooled features alone, without inner blocks.
-	plain := *r
-	plain.Model.InnerBlocks = "no"
-	dim := headsearch.FullSize(&plain).Model.Dim
+	// dim counts the pooled features alone. It is the dimension of a full-size head in the recipe without inner blocks.
+	pooledOnly := *r
+	pooledOnly.Model.InnerBlocks = "no"
+	dim := headsearch.FullSize(&pooledOnly).Model.Dim
 	p := &linearProbe{Training: t}
 	p.search = headsearch.Search{
 		Plan:      t.Plan,
@@ -71,7 +76,7 @@ func New(cfg method.Config) (_ method.Method, t *method.Training, err error) {
 		Stops:     stops(r, t.Sampler.StepsPerEpoch()),
 		Refits:    split.HasStage(split.RefitStage, r, t.Plan),
 	}
-	// The trainer gives the search its way to train candidates, each on one thread.
+	// Attach gives the search its way to train candidates. The trainer calls configure for the steps of each, which get one thread.
 	configure := func(r *recipe.Recipe, train *dataset.Split, batches *sampler.Sampler) (step.Config, error) {
 		return method.StepConfig(method.Config{Recipe: r, Engine: cfg.Engine, Threads: 1}, train, batches)
 	}
@@ -80,22 +85,24 @@ func New(cfg method.Config) (_ method.Method, t *method.Training, err error) {
 	return p, t, nil
 }
 
-// stops returns the steps after which a trained head is a candidate, which are the steps at which the recipe would evaluate it.
-func stops(r *recipe.Recipe, epoch int) (steps []int64) {
+// candidateSteps returns the steps after which a trained head is a candidate, which are the steps at which the recipe would evaluate
+// it. It returns nil if the search only tries whitening, and so trains no head.
+func stops(r *recipe.Recipe, stepsPerEpoch int) (steps []int64) {
 	if r.Model.Search == "whitening" {
 		return nil
 	}
 	schedule := r.NewSchedule()
-	total := run.Step(schedule.Total(epoch))
+	total := run.Step(schedule.Total(stepsPerEpoch))
 	for at := run.Step(1); at <= total; at++ {
-		if method.IsEvaluated(r.Train, at, run.Step(epoch), total) {
+		if method.IsEvaluated(r.Train, at, run.Step(stepsPerEpoch), total) {
 			steps = append(steps, int64(at))
 		}
 	}
 	return steps
 }
 
-// Start gives every rank the result of the search.
+// Start implements method.Method. It gives every rank the features and the result of the search. All ranks must call it, and all
+// search again if one lacks the result.
 func (p *linearProbe) Start(ctx context.Context, g *method.Group) (method.Stepper, error) {
 	if err := p.GatherFeatures(ctx, g); err != nil {
 		return nil, err
@@ -125,37 +132,41 @@ func (p *linearProbe) Start(ctx context.Context, g *method.Group) (method.Steppe
 	return p, nil
 }
 
-// share implements headsearch.Search.Share with the ranks of a group. The function that it returns divides n fits among the ranks,
-// runs this rank's, and gathers the results of all, which are width values for each fit.
+// shareFits returns the function for headsearch.Search.Share, which works with the ranks of a group. That function divides n fits
+// among the ranks, runs this rank's, and gathers the results of all, which are width values for each fit. name says which stage of the
+// search the fits belong to.
 func (p *linearProbe) share(g *method.Group) func(context.Context, string, int, int, func(context.Context, int, []float32) error) ([]float32, error) {
 	threads := p.Threads
 	if engine.Has(p.Engine.Name(), engine.GPU) { // one replica at a time has the device
 		threads = 1
 	}
 	return func(ctx context.Context, name string, n, width int, fit func(context.Context, int, []float32) error) ([]float32, error) {
-		all := make([]float32, n*width)
-		parts := g.Deal(n)
+		results := make([]float32, n*width)
+		parts := g.Deal(n) // a range of the fits for each rank, in proportion to its speed
 		own := parts[g.Rank]
 		if name == headsearch.RefitFits {
 			progress.Enter(p.Monitor.WithProgress(ctx), progress.Refit)
 		}
-		done := progress.BeginShare(p.Monitor.WithProgress(ctx), "fits for choosing the head ("+name+")", own.Len())
+		countDone := progress.BeginShare(p.Monitor.WithProgress(ctx), "fits for choosing the head ("+name+")", own.Len())
 		err := headsearch.EachFit(ctx, threads, own.Len(), func(ctx context.Context, i int) error {
-			defer done(1)
-			return fit(p.Monitor.WithLiveness(ctx), own.Lo+i, all[(own.Lo+i)*width:][:width])
+			defer countDone(1)
+			// With this context, each check for cancellation tells the worker that the fit does not hang.
+			return fit(p.Monitor.WithLiveness(ctx), own.Lo+i, results[(own.Lo+i)*width:][:width])
 		})
 		if err != nil {
 			return nil, err
 		}
-		return all, g.AllGather(ctx, 0, name, all, method.Lengths(parts, width))
+		// The collective has the step 0, since the search precedes the only step.
+		return results, g.AllGather(ctx, 0, name, results, method.Lengths(parts, width))
 	}
 }
 
-// Advance gives the model the chosen head.
+// Advance implements method.Stepper. The only step gives the model the chosen head, and has no loss to report.
 func (p *linearProbe) Advance(context.Context, *method.Group) (step.Outcome, error) {
 	return step.Outcome{}, p.SetHead(p.result.Final.Parameters(p.search.Size, p.search.Dim))
 }
 
+// Close implements method.Stepper. There is nothing to free.
 func (*linearProbe) Close() {}
 
 // embedTest embeds the test images: at step 0 with the pretrained model, and after it with the head that was fitted without them.
@@ -165,6 +176,7 @@ func (p *linearProbe) embedTest(ctx context.Context, at run.Step) (method.Embedd
 		head = p.result.Tested
 	}
 	rows, err := p.search.Embed(ctx, head, p.Plan.Test)
+	// A head has Dim outputs. A shorter embedding is the first Size of them, normalised again.
 	if err == nil && at > 0 && p.search.Size < p.search.Dim {
 		rows = headsearch.Truncated(rows, p.search.Size)
 	}
@@ -181,7 +193,8 @@ func (p *linearProbe) Evaluate(ctx context.Context, g *method.Group, score func(
 	if err != nil {
 		return nil, err
 	}
-	if g.Step == 0 && headsearch.IsShort(p.Recipe) { // The head ends in a projection to fewer dimensions, which is not fitted yet.
+	// A short head ends in a projection to fewer dimensions. That is not fitted yet, so step 0 gets no geometry.
+	if g.Step == 0 && headsearch.IsShort(p.Recipe) {
 		return e, nil
 	}
 	if g.Step > 0 {
@@ -194,10 +207,12 @@ func (p *linearProbe) Evaluate(ctx context.Context, g *method.Group, score func(
 	return e, p.addGeometry(ctx, g, e, test)
 }
 
-// addGeometry is AddGeometry, also where the steps' network cannot embed the training images: for a head on inner blocks, for a search
-// on a sample of the images (Plan.Featured), and for a catalogue, which has unlabelled images (Plan.Guessed).
+// addProbeGeometry adds the geometry of the embeddings (alignment, uniformity and utilisation) to an evaluation, if the recipe asks
+// for it. That needs embeddings of the training images. Training.AddGeometry computes them with the network of the steps, which is
+// impossible for a head on inner blocks, for a search on a sample of the images (Plan.Featured), and for a catalogue, which has
+// unlabelled images (Plan.Guessed). In those cases, the search embeds them.
 func (p *linearProbe) addGeometry(ctx context.Context, g *method.Group, e *scoring.Evaluation, test method.Embedded) error {
-	if p.Plan.Bare { // classes of one image have no spread
+	if p.Plan.Bare { // Nearly all classes have a single image, and so no spread.
 		return nil
 	}
 	stepsCanEmbed := !p.ChoseInnerBlocks() && p.Plan.Featured == nil && p.Plan.Guessed == 0
@@ -208,16 +223,19 @@ func (p *linearProbe) addGeometry(ctx context.Context, g *method.Group, e *scori
 	if g.Step > 0 {
 		head = p.result.Final
 	}
+	// These are the final head's training images, as far as the search has fitted on them. Embed takes images only as a fold.
 	fitted := p.Plan.Fitted(p.Plan.Final)
-	train, err := p.search.Embed(ctx, head, split.Fold{Queries: fitted, Gallery: fitted})
+	trainRows, err := p.search.Embed(ctx, head, split.Fold{Queries: fitted, Gallery: fitted})
 	if err != nil {
 		return err
 	}
-	return p.AddGeometryWith(ctx, e, test, headsearch.Truncated(train, p.search.Size))
+	return p.AddGeometryWith(ctx, e, test, headsearch.Truncated(trainRows, p.search.Size))
 }
 
 // Test implements method.Method. It needs no selection of a best model, since the search has chosen the head.
 func (p *linearProbe) Test(ctx context.Context, g *method.Group, _ scoring.Selection, score func(*evaluate.Findings, method.Embedded) error) (*evaluate.Findings, error) {
+	// Strangers are searches for test images in a gallery without their class, whose right answer is "unknown". score completes the
+	// findings.
 	f := &evaluate.Findings{Searches: p.result.Strangers}
 	test, err := p.embedTest(ctx, g.Step)
 	if err == nil {
@@ -227,8 +245,9 @@ func (p *linearProbe) Test(ctx context.Context, g *method.Group, _ scoring.Selec
 	return f, err
 }
 
-// Heads implements method.Method. It returns the versions of the chosen head that have not seen the test images, and not the validation
-// images either. A later run that continues this one begins with them.
+// Heads implements method.Method. It returns further versions of the chosen head, for the checkpoint of step 1: Tested if the final
+// head was refitted, and Validated if there is one. The first has not seen the test images, and the second not the validation images
+// either. A later run that continues this one begins with them.
 func (p *linearProbe) Heads(at run.Step) (all []checkpoint.Tensor) {
 	if p.result == nil || at == 0 {
 		return nil
@@ -246,8 +265,8 @@ func (p *linearProbe) Heads(at run.Step) (all []checkpoint.Tensor) {
 	return all
 }
 
-// Fitted implements method.Method. A refitted head has seen all images. Any other has seen the training images of the test fold, and
-// a catalogue's unlabelled images.
+// Fitted implements method.Method. Given the hashes of all images, training split first, it returns those that the head has seen. A
+// refitted head has seen all images. Any other has seen the training images of the test fold, and a catalogue's unlabelled images.
 func (p *linearProbe) Fitted(hashes []uint64) (fitted []uint64) {
 	// Unscored is a catalogue without test images.
 	if p.search.Refits || p.Plan.Unscored() {
