@@ -200,7 +200,8 @@ func (o *output) close() {
 		o.state.cfg.folder.Close() // This cancels the upload, so the flight is done soon.
 		<-f.done
 	}
-	// A cancelled or failed upload may have left the step log in an object store unchecked. That is made up for, within handInTime.
+	// An upload may have truncated the step log in an object store. If an error or Close has prevented the repair, it is made now,
+	// within handInTime.
 	if err := o.state.cfg.folder.RepairLog(handInTime); err != nil {
 		o.state.log.Warn("the last upload of the step log could not be checked", "error", err)
 	}

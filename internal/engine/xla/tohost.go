@@ -248,8 +248,8 @@ func (g *gradients) checkRange(x *exactSum) error {
 	return exact.ErrRange
 }
 
-// checkOnDevice checks, before the update, the range of the sums that stay on a single device. Joined and linked devices are checked
-// when they sum. The gradients of a single shard remain floats, which the update converts.
+// checkOnDevice checks, before the update, the range of the sums that stay on a single device. It does nothing for joined devices,
+// which Spread checks, or with a link. The gradients of a single shard remain floats, which the update converts.
 func (g *gradients) checkOnDevice() error {
 	if !g.staysOnDevice || g.joined || g.link != nil {
 		return nil
