@@ -33,6 +33,10 @@ import (
 	"github.com/metrixml/metrix/internal/storage/prefetch"
 )
 
+// This file opens a pack and reads its images. A packIndex is the pack's header (packfile.Header), with a packSplit for each of Train,
+// Test and Rest. Rest has the images of neither split. The index is turned into a Set, whose splits all read from one source: a pack or
+// a rawPack. An image is found through Split.originIndices, which has its position in pack.images.
+
 // isPack reports whether a folder has files of a pack, also of an old or incomplete one.
 func isPack(tree listing.FS, dir string) bool {
 	entries, _ := tree.Folders().ReadDir(dir) // A folder that cannot be listed may still have an index.
@@ -43,20 +47,21 @@ func isPack(tree listing.FS, dir string) bool {
 }
 
 // pack is the source of an encoded pack, which stores the original image files. Package packfile describes the format.
-// The embedded packFile has the bytes of all images. A part is here one of the files in which a large pack stores them.
+// The embedded packFile reads the bytes of all images as if they were one file. A large pack stores them in several files, its parts.
 type pack struct {
 	packFile
 	images   []packfile.Stored // where each image is stored, training images first
 	combined bool              // whether the pack combines several datasets
 	parts    []int64           // bytes of the images and thumbnails of each part; see packfile.Header.Parts
-	// gauge measures how long reads take, from which ahead decides whether prefetching is worth while.
+	// ahead reads the images that Split.Prefetch announces. gauge measures how long reads take, from which ahead decides whether that
+	// is worth while.
 	gauge prefetch.Gauge
 	ahead *prefetcher
 }
 
 func newPack(file packFile) *pack {
 	p := &pack{packFile: file}
-	p.ahead = prefetch.NewPool(&p.gauge, archive.Readers(), p.fetch)
+	p.ahead = prefetch.NewPool(&p.gauge, archive.Readers(), p.fetch) // Readers is the most reads that may be in flight.
 	return p
 }
 
@@ -69,25 +74,24 @@ func (p *pack) Close() error {
 // rawPack is the source of a raw pack, which stores decoded pixels.
 type rawPack struct {
 	*pack
-	isVersion0 bool      // whether the pack has version 0
+	isVersion0 bool      // whether the pack has the first format version; see completeVersion0
 	buffers    sync.Pool // pool of *[]byte, each for the pixels of one image
 
 	allOnWhite bool // whether all transparency was laid over white; see packfile.Header.BlackGrounds
 }
 
-// OpenPack opens the set that Pack has written to the folder path. Its layout is LayoutPack, the
-// images of a raw pack are delivered as they were packed (see Set.With), and their paths are those of the files
-// they came from, which are not needed any more. The index is read and checked; pixels are read
-// when they are used. Close releases the files.
+// OpenPack opens the set that Pack has written to the folder path. Its layout is LayoutPack. The images keep the paths of the
+// original files, which are not needed any more. Those of a raw pack are delivered as they were packed (see Set.With).
+// The index is read and checked at once, and pixels are read when they are used. Close releases the files.
 func OpenPack(path string) (*Set, error) { return openPack(path, trainingView) }
 
-// openPack is OpenPack for any use: v completes the set for training, embedding or packing, or refuses it.
-func openPack(path string, v viewer) (*Set, error) {
+// openPack is OpenPack for any use: purpose completes the set for training, embedding or packing, or refuses it.
+func openPack(path string, purpose viewer) (*Set, error) {
 	set, err := openPackFiles(path)
 	if err != nil {
 		return nil, err
 	}
-	if err := v.ofSet(set); err != nil {
+	if err := purpose.ofSet(set); err != nil {
 		return nil, errors.Join(err, set.Close())
 	}
 	return set, nil
@@ -95,24 +99,25 @@ func openPack(path string, v viewer) (*Set, error) {
 
 // openPackFiles reads the index of a pack, and opens the files of its images. Its errors say how to repair the pack.
 func openPackFiles(path string) (*Set, error) {
+	// CheckFolder looks at the disk, so its error does not count for an address in a bucket.
 	if err := choice.CheckFolder(path); err != nil && !bucket.Is(path) {
 		return nil, err
 	}
-	// A clone without Git LFS has pointers in place of the files, for which CheckPlain has the error.
+	// A clone without Git LFS has pointers in place of the files. Head returns a file's first bytes, and CheckPlain explains a pointer.
 	for _, name := range []string{packfile.AboutFile, packfile.ImagesFile, packfile.ListFile, packfile.RecordsFile} {
 		if file := filepath.Join(path, name); disk.IsLFSPointer(disk.Head(file)) {
 			return nil, errprefix.Dataset.Errorf("%w", disk.CheckPlain(file))
 		}
 	}
-	x, err := readPackIndex(path)
-	var src packFile // the bytes of all images
+	index, err := readPackIndex(path)
+	var imageFile packFile // the bytes of all images
 	var size int64
 	if err == nil {
-		src, size, err = x.openImages(path)
+		imageFile, size, err = index.openImages(path)
 	} else if errors.Is(err, fs.ErrNotExist) {
 		err = whyNoPack(path, err)
 	}
-	// From here on, err is that of the index or of the images. These first two errors say themselves what to do.
+	// From here on, err is that of the index or of the images. These first two errors include their remedy, and are passed on as they are.
 	if errors.Is(err, parts.ErrUnfinished) || errors.Is(err, errShardsInBucket) {
 		return nil, errprefix.Dataset.Errorf("%w", err)
 	}
@@ -122,20 +127,21 @@ func openPackFiles(path string) (*Set, error) {
 	if err != nil {
 		return nil, errprefix.Dataset.Errorf("open pack %s: %w", path, err)
 	}
-	set, err := x.open(path, src, size)
+	set, err := index.open(path, imageFile, size)
 	if err != nil {
-		return nil, errors.Join(errprefix.Dataset.Errorf("open pack %s: %w; copy it again, or pack the files again", path, err), src.Close())
+		return nil, errors.Join(errprefix.Dataset.Errorf("open pack %s: %w; copy it again, or pack the files again", path, err),
+			imageFile.Close())
 	}
 	return set, nil
 }
 
 var errShardsInBucket = errors.New("holds shards, which this command cannot read in a bucket")
 
-// whyNoPack explains why path has no index of a pack, if the pack is unfinished or path holds shards in a bucket. For other
-// folders it returns the error missing.
+// whyNoPack improves on missing, the error that path has no index of a pack. It does so if a pack in parts is unfinished, or if path
+// is a bucket folder with shards, which are a dataset's tar or Parquet files. Otherwise it returns missing.
 func whyNoPack(path string, missing error) error {
 	ctx := context.Background()
-	_, err := manifestOf(ctx, path)
+	_, err := manifestOf(ctx, path) // For an unfinished pack, its error names the missing parts.
 	if errors.Is(err, parts.ErrUnfinished) {
 		return err
 	}
@@ -150,9 +156,9 @@ func whyNoPack(path string, missing error) error {
 	return fmt.Errorf("%s %w; run `metrix data pack %s PACK`", path, errShardsInBucket, usertext.Quote(path))
 }
 
-// open builds the set that the index describes. The images of the index must fill the size bytes of src.
+// buildSet builds the set that the index describes. The images of the index must fill the size bytes of src.
 func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
-	for _, folder := range x.Folders {
+	for _, folder := range x.Folders { // These are the root folders of each split's original files.
 		if folder != "" && !filepath.IsLocal(folder) {
 			return nil, fmt.Errorf("the folder %q leads out of the dataset", phrase.Clip(folder))
 		}
@@ -164,6 +170,7 @@ func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
 	set := x.newSet(path)
 	set.Train, set.Test = splits[0], splits[1]
 	// The images must end where the file ends, unless the pack is in parts, which also hold thumbnails.
+	// The digest is a hash of the images' order and classes, which the header recorded when the pack was written.
 	hasExtraBytes := imagesEnd != size && x.Parts == nil
 	if hasExtraBytes || set.Digest() != x.Digest {
 		return nil, errors.New("it is damaged")
@@ -207,7 +214,7 @@ func (x *packIndex) newSet(path string) *Set {
 	if x.Columns != "" {
 		set.readCells = packedCells{path, x.Columns}.read
 	}
-	for _, text := range x.Warnings {
+	for _, text := range x.Warnings { // These notes on the original files were stored as text, from which CodeOf recovers their codes.
 		set.notes.AddWith(storedtext.CodeOf(text), "when it was packed: %s", text)
 	}
 	// Copies is the note on identical images, which was worked out when the pack was written.
@@ -231,12 +238,12 @@ func (x *packIndex) openSplits(path string, src packFile, size int64) (splits [3
 		}
 		s.Root = path
 		s.origin = origin
-		s.decoder.delivery = x.delivery()
+		s.decoder.delivery = x.delivery() // the decoding and resizing that the header records
 		for i, im := range inIndex.stored {
 			// Before version 3, all packs were raw, and the index has no offsets: each image follows the one before.
 			if x.Version < packfile.EncodedVersion {
 				im.Offset = imagesEnd
-				im.Length = 0
+				im.Length = 0 // Without a length, Bytes follows from the width and the height.
 			}
 			if im.Offset < 0 || im.Bytes() > size-im.Offset {
 				return splits, 0, fmt.Errorf("%s has %d bytes, too few for its images", packfile.ImagesFile, size)
@@ -261,12 +268,13 @@ func (x *packIndex) source(p *pack) source {
 // checkPackedPath is rows.CheckPath, except that it treats a backslash as part of a file name.
 func checkPackedPath(name string) error { return rows.CheckPath(strings.ReplaceAll(name, `\`, "_")) }
 
-// open checks a split of an index and converts it to a Split. It allocates Split.originIndices, which the caller fills.
+// toSplit checks a split of an index and converts it to a Split. It allocates Split.originIndices, which the caller fills.
 func (x *packSplit) open(mayBeEmpty bool) (*Split, error) {
 	s := &Split{
 		Images: x.images, Classes: x.Classes, validationClasses: x.Validation, QueryImages: x.QueryImages, rowsWithoutPart: x.rowsWithoutPart,
 		parts: x.parts, unlabelledForTraining: x.unlabelledForTraining, originIndices: make([]int, len(x.images)),
 	}
+	// The first QueryImages images are queries, and the others are their gallery. A split without separate queries has 0.
 	n := len(s.Images)
 	hasNoGallery := s.QueryImages == n // That includes a split without images.
 	if s.QueryImages < 0 || s.QueryImages > n || (hasNoGallery && !mayBeEmpty) {
@@ -283,9 +291,10 @@ func (x *packSplit) open(mayBeEmpty bool) (*Split, error) {
 	return s, nil
 }
 
-// takeRest gives a pack its rows of neither split, and counts those without a label.
+// takeRest gives the set of a pack its rows of neither split. It counts those without a label, and adds a note on the others.
 func (s *Set) takeRest(rest *Split) {
 	s.asideRows = rest
+	// If the original labels were in the paths, the unlabelled images came from a folder, and not from the rows of a table.
 	s.unlabelled = unlabelledRows{forTraining: rest.unlabelledForTraining, inFolder: layouts.LabelsInPaths(s.packedLayout)}
 	for _, im := range rest.Images {
 		if rest.Classes[im.Class] == "" {
@@ -295,15 +304,16 @@ func (s *Set) takeRest(rest *Split) {
 	// The remaining rows have a label. They were left out because they have no split, or because their table marks them so.
 	if n := len(rest.Images) - s.unlabelled.count; n > 0 {
 		reason := "without a split"
-		if slices.ContainsFunc(s.warnings, storedtext.NamesLeftOutColumn) {
+		if slices.ContainsFunc(s.warnings, storedtext.NamesLeftOutColumn) { // Only the stored notes tell that the table had that column.
 			reason = "by the column " + columns.LeftOut + ", or without a split"
 		}
 		s.note("%s left out %s", phrase.Count(n, "image is", "images are"), reason)
 	}
 }
 
-// completeVersion0 derives the validation classes of a pack of version 0 from its paths, and warns of its WebP images. That version
-// did not record how many classes validate, which only their folder val shows, and it decoded lossy WebP with too little contrast.
+// completeVersion0 makes up for two flaws of a pack of version 0. That version did not record how many classes validate, so their
+// number is derived from the paths in the folder val. It also decoded lossy WebP with too little contrast, which gets a note.
+// layout is that of the original files.
 func (s *Set) completeVersion0(layout string) {
 	train := s.Train.Images
 	topFolder := func(i int) string { return strings.Split(train[i].Path, "/")[0] }
@@ -343,13 +353,14 @@ func (p *rawPack) view(s *Split, i int, use func(raster.Pixels)) error {
 		}
 		stored.data = *buf
 	}
+	// The stored pixels are RGB, with 3 bytes each and no padding between rows.
 	use(raster.Pixels{Pix: stored.data, Stride: 3 * int(im.Width), Step: 3, W: int(im.Width), H: int(im.Height)})
 	return nil
 }
 
 var errDamaged = errors.New("its pixels are damaged; copy the pack again, or pack the files again")
 
-// fill reads the bytes of an image and compares them with their checksum.
+// readVerified reads the bytes of image i into dst, which must have their length, and compares them with their checksum.
 func (p *pack) fill(dst []byte, s *Split, i int) (err error) {
 	defer p.gauge.Observe(time.Now(), len(dst))
 	im := p.images[s.originIndices[i]]
@@ -368,6 +379,7 @@ func (p *pack) fill(dst []byte, s *Split, i int) (err error) {
 	return nil
 }
 
+// size returns the number of stored bytes of image i.
 func (p *pack) size(s *Split, i int) int64 { return p.images[s.originIndices[i]].Bytes() }
 
 // read returns the stored bytes of image i, from the prefetcher if that has them.
@@ -394,7 +406,7 @@ func (p *pack) fetch(request readRequest, fits func(bytes int64) bool) (readResu
 // sum returns the SHA-256 that the index has for the original file of image i.
 func (p *pack) sum(s *Split, i int) (sum [sha256.Size]byte, err error) {
 	sum = p.images[s.originIndices[i]].SHA256
-	if sum == [sha256.Size]byte{} {
+	if sum == [sha256.Size]byte{} { // The index has no hash.
 		err = errDamaged
 	}
 	return sum, err

@@ -17,6 +17,13 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// This file has metrix data and its subcommands synth, verify and info. They share these helpers:
+//
+//   - cli.Interruptible lets a signal cancel the command's context, and watching returns that context with progress on standard error.
+//   - readingFlags adds --layout, --pattern and --label.
+//   - show prints a report as JSON or as its own text, and quote writes an argument as a shell takes it.
+
+// newData builds metrix data, which only groups its subcommands.
 func newData() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "data",
@@ -44,7 +51,7 @@ folder of the download. The layout is detected. docs/reference/datasets.md says 
 
 // onlyCommands sets up a command that only groups subcommands: it prints its help, and refuses unknown subcommands.
 func onlyCommands(cmd *cobra.Command) *cobra.Command {
-	cmd.SuggestionsMinimumDistance = 2
+	cmd.SuggestionsMinimumDistance = 2 // A subcommand is suggested if it is within two edits of the unknown word.
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return cmd.Help()
@@ -58,6 +65,7 @@ func onlyCommands(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
+// newDataSynth builds metrix data synth.
 func newDataSynth() *cobra.Command {
 	cfg := dataset.SynthConfig{Classes: 120, Images: 8, Side: 64, Seed: 1}
 	cmd := &cobra.Command{
@@ -74,20 +82,21 @@ func newDataSynth() *cobra.Command {
 			return nil
 		}),
 	}
-	f := cmd.Flags()
-	f.IntVar(&cfg.Classes, "classes", cfg.Classes, "training classes")
-	f.IntVar(&cfg.TestClasses, "test-classes", 0, "test classes (default: as many as --classes)")
-	f.IntVar(&cfg.Images, "images", cfg.Images, "maximum number of images per class")
-	f.IntVar(&cfg.Side, "side", cfg.Side, "width and height in pixels")
-	f.Uint64Var(&cfg.Seed, "seed", cfg.Seed, "seed of the generated images")
-	f.StringVar(&cfg.Kind, "kind", dataset.SynthProducts, "what the images show: products or characters")
-	f.StringVar(&cfg.Layout, "layout", dataset.LayoutSOP, "layout of the files: folder, sop, cub, cars or inshop")
+	flags := cmd.Flags()
+	flags.IntVar(&cfg.Classes, "classes", cfg.Classes, "training classes")
+	flags.IntVar(&cfg.TestClasses, "test-classes", 0, "test classes (default: as many as --classes)")
+	flags.IntVar(&cfg.Images, "images", cfg.Images, "maximum number of images per class")
+	flags.IntVar(&cfg.Side, "side", cfg.Side, "width and height in pixels")
+	flags.Uint64Var(&cfg.Seed, "seed", cfg.Seed, "seed of the generated images")
+	flags.StringVar(&cfg.Kind, "kind", dataset.SynthProducts, "what the images show: products or characters")
+	flags.StringVar(&cfg.Layout, "layout", dataset.LayoutSOP, "layout of the files: folder, sop, cub, cars or inshop")
 	return cmd
 }
 
+// newDataVerify builds metrix data verify; see verify.
 func newDataVerify() *cobra.Command {
 	var reading dataset.Reading
-	var as, out string
+	var benchmark, tableFile string
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "verify DIR", SuggestFor: []string{"check", "validate", "test"},
@@ -101,24 +110,24 @@ missing and corrupt files then leave the exit code at 0, since the table omits t
 		Args: cobra.ExactArgs(1),
 	}
 	readingFlags(cmd.Flags(), &reading)
-	cmd.Flags().StringVar(&as, "as", "", "compare with the published counts of sop, cub, cars, inshop or market")
-	cmd.Flags().StringVar(&out, "out", "", "table to write, `FILE.csv`, without missing and corrupt images")
+	cmd.Flags().StringVar(&benchmark, "as", "", "compare with the published counts of sop, cub, cars, inshop or market")
+	cmd.Flags().StringVar(&tableFile, "out", "", "table to write, `FILE.csv`, without missing and corrupt images")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object")
 	cmd.RunE = cli.Interruptible(func(cmd *cobra.Command, args []string) error {
-		return verify(cmd, args[0], reading, as, out, asJSON)
+		return verify(cmd, args[0], reading, benchmark, tableFile, asJSON)
 	})
 	return cmd
 }
 
-// verify is metrix data verify. as names the benchmark whose published counts are compared, and out the table of usable images.
-// Either may be empty.
-func verify(cmd *cobra.Command, dir string, reading dataset.Reading, as, out string, asJSON bool) error {
-	if as != "" {
-		if _, err := dataset.PublishedCounts(as); err != nil {
+// verify is metrix data verify. benchmark (--as) names the dataset whose published counts are compared, and tableFile (--out) the
+// table of usable images to write. Either may be empty. A dataset without labels is verified too, and is refused only at the end.
+func verify(cmd *cobra.Command, dir string, reading dataset.Reading, benchmark, tableFile string, asJSON bool) error {
+	if benchmark != "" {
+		if _, err := dataset.PublishedCounts(benchmark); err != nil { // An unknown name is refused before any image is read.
 			return cli.Usage(err)
 		}
 		if reading.Layout == dataset.LayoutAuto {
-			reading.Layout = as
+			reading.Layout = benchmark // A benchmark's name is also that of its layout.
 		}
 	}
 	set, refusal, err := openEvenUnlabelled(cmd.Context(), reading, dir)
@@ -126,15 +135,15 @@ func verify(cmd *cobra.Command, dir string, reading dataset.Reading, as, out str
 		return cli.Usage(err)
 	}
 	defer set.Close()
-	report, err := dataset.Verify(watching(cmd), set, as)
+	report, err := dataset.Verify(watching(cmd), set, benchmark)
 	if err != nil {
 		return err
 	}
 	if err := show(cmd, asJSON, report); err != nil {
 		return err
 	}
-	if out != "" {
-		if err := writeClean(cmd, set, report, out); err != nil {
+	if tableFile != "" {
+		if err := writeClean(cmd, set, report, tableFile); err != nil {
 			return cli.Usage(err)
 		}
 		// The written table omits broken images, so only a leak still fails: a benchmark that has classes in both splits.
@@ -152,19 +161,22 @@ func verify(cmd *cobra.Command, dir string, reading dataset.Reading, as, out str
 	return nil
 }
 
-// openEvenUnlabelled opens a dataset for training. If that fails for a pack or for files without labels, it opens all their images
-// instead. For files without labels, refusal says why they cannot be trained on.
+// openEvenUnlabelled opens a dataset for training or, if that fails, tries to open its images for embedding. It has three outcomes:
+//
+//   - A set alone: the dataset can be trained on, or it is a pack, which may be good only for embedding.
+//   - A set and a refusal: the files have no labels, and refusal says why they cannot be trained on.
+//   - An error alone: any other failure to open the dataset for training.
+//
+// The caller closes the set.
 func openEvenUnlabelled(ctx context.Context, reading dataset.Reading, path string) (set *dataset.Set, refusal, err error) {
 	set, trainingErr := reading.OpenContext(ctx, path)
 	if trainingErr == nil {
 		return set, nil, nil
 	}
-	if bucket.Is(path) { // Shards in a bucket are not copied for this, so only a pack is tried.
+	if bucket.Is(path) { // Opening a bucket's tar or Parquet files would copy them, so only a pack is tried.
 		reading.Layout = dataset.LayoutPack
 	}
 	set, err = reading.OpenImagesContext(ctx, path)
-	// If the images open now, a pack is accepted as it is, and files without any label come with the refusal. In all other cases,
-	// trainingErr is the error.
 	switch {
 	case err != nil:
 		return nil, nil, trainingErr
@@ -173,13 +185,15 @@ func openEvenUnlabelled(ctx context.Context, reading dataset.Reading, path strin
 	case hasNoLabels(set):
 		return set, trainingErr, nil
 	}
+	// The files have labels, so the reason against training is a real fault of the dataset.
 	return nil, nil, errors.Join(trainingErr, set.Close())
 }
 
-// hasNoLabels reports whether no image of a set has a label. Its only class then has an empty name.
+// hasNoLabels reports whether no image of a set has a label. Its only class then has an empty name. Pool joins the splits.
 func hasNoLabels(set *dataset.Set) bool { return slices.Equal(set.Pool().Classes, []string{""}) }
 
-// writeClean writes a table of the usable images of a dataset.
+// writeUsableTable writes a table of a set's images, without those that the report calls missing or unreadable. It refuses an existing
+// file. Its closing hint goes to standard error (the true of newPrinter), since standard output may hold the report as JSON.
 func writeClean(cmd *cobra.Command, set *dataset.Set, report *dataset.Report, file string) error {
 	err := writeNewTable(file, func() ([]byte, error) { return set.Table(report) })
 	if err != nil {
@@ -191,12 +205,14 @@ func writeClean(cmd *cobra.Command, set *dataset.Set, report *dataset.Report, fi
 	}
 	args := quote(file)
 	if dataset.IsBenchmark(set.Layout) {
-		args = "RECIPE --data " + args + " --set data.exif_rotation=off" // auto means off for a benchmark's files, but not for a table.
+		// By default, a benchmark's images are not rotated by their EXIF orientation, but a table's are. The hint keeps them as they were.
+		args = "RECIPE --data " + args + " --set data.exif_rotation=off"
 	}
 	newPrinter(cmd, true).events().Detailf("%s lists the images that can be used: metrix train %s", file, args)
 	return nil
 }
 
+// newDataInfo builds metrix data info.
 func newDataInfo() *cobra.Command {
 	var reading dataset.Reading
 	var asJSON bool
@@ -233,12 +249,13 @@ type dataInfo struct {
 
 func (i dataInfo) String() string { return i.Info.String() + "metrix train " + i.Protocol + "\n" }
 
-// defaultSplit describes how metrix train DIR would split the dataset. A run may move a few images, if it finds duplicates in the files.
+// describeDefaultSplit says how metrix train DIR would split the dataset, in words that follow "metrix train". A run may move a few
+// images, if it finds duplicates in the files.
 func defaultSplit(set *dataset.Set) string {
 	if len(set.Train.Images) == 0 || len(set.Test.Images) == 0 || slices.Contains(slices.Concat(set.Train.Classes, set.Test.Classes), "") {
 		return "refuses it: it lacks labels or a split, so it can only be embedded"
 	}
-	if set.CheckDraw() != nil {
+	if set.CheckDraw() != nil { // The dataset may have a test split that was not recognised.
 		return "refuses it, since no test split can be drawn; --protocol all needs none"
 	}
 	plan, err := split.New(set, recipe.Default())

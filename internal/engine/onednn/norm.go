@@ -7,9 +7,15 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// A norm becomes two ops. A measureOp collects the statistics of each plane, from which the coefficients a and b are computed. The norm
-// itself then applies them. In the backward pass, the kernel reduce sums the gradient over each plane, differentiate or
-// differentiateGroups makes coefficients of these sums, and the kernel slope computes the gradient with respect to x.
+// A norm becomes two ops. A measureOp collects the statistics of each plane, which is one channel of one row. From them, the
+// coefficients of y = a x + b are computed, which the norm itself then applies.
+//
+// The backward pass has three stages. The kernel reduce sums the gradient over each plane. differentiate or differentiateGroups
+// makes coefficients of these sums. The kernel slope then computes the gradient with respect to x.
+//
+// b.step emits a closure that runs for each span of rows, and b.after one that runs once, when all spans of the section are done.
+// b.now is the index of the current section. r.n is the number of rows of the call. r.net.param and r.net.grad return a parameter's
+// values and its gradient, and r.net.buffer returns a running statistic, which has nothing to do with the type buffer.
 
 // The kinds of norm, by the source of their statistics.
 const (
@@ -34,10 +40,10 @@ type norm struct {
 	scale        *model.Scale
 	groups       int
 	kind         int       // ofRunning, ofBatch or ofGroups; a layer scale counts as ofRunning
-	w, b         model.Ref // the layer's weight and bias; this b is not the coefficient in the formula
+	w, b         model.Ref // the layer's weight and bias; the bias is model.None for a layer scale
 	x, y         *value    // input and output
 	other        *value    // the value that is added to the output, or nil
-	relu         bool
+	relu         bool      // whether a ReLU follows the sum
 	index        int
 	statsSection int // section that collects the statistics
 	channels     int // padded to whole blocks
@@ -45,7 +51,8 @@ type norm struct {
 	blocks       int64 // blocks of channels in a row
 }
 
-// affine is what a norm's forward pass saves for the backward pass: floats for each channel, or for each row and channel.
+// affine has the coefficients of y = a x + b, and the statistics behind them. A norm's forward pass saves it in tape.norms for the
+// backward pass. It has floats for each channel or, in a group norm, for each row and channel.
 type affine struct {
 	a, b, mean []float32
 	inverse    []float64 // 1 / standard deviation
@@ -62,7 +69,7 @@ func (g *graph) newNorm(l model.Layer, x *value) *norm {
 	switch l := l.(type) {
 	case *model.BatchNorm:
 		n.bn, n.w, n.b = l, l.W, l.B
-		if g.mode == engine.Train && g.net.model.Live(l) {
+		if g.mode == engine.Train && g.net.model.Live(l) { // Otherwise kind keeps its zero value, ofRunning.
 			n.kind = ofBatch
 		}
 	case *model.GroupNorm:
@@ -77,24 +84,24 @@ func (g *graph) newNorm(l model.Layer, x *value) *norm {
 func (g *graph) measure(l model.Layer, x *value) *norm {
 	n := g.newNorm(l, x)
 	g.norms = append(g.norms, n)
-	x.keep = true
-	g.add(measureOp{n}, nil, nil)
+	x.keep = true                 // The backward pass reads x.
+	g.add(measureOp{n}, nil, nil) // The op has no output and learns nothing.
 	return n
 }
 
 // normalise adds the second half of a norm. It also adds other to the output, unless other is nil, and applies a ReLU if relu is set.
 func (g *graph) normalise(n *norm, other *value, relu bool) *value {
 	n.other, n.relu = other, relu
-	n.y = g.like(n.x)
-	from := []*value{n.x}
+	n.y = g.like(n.x) // a new value with the shape and the layout of x
+	inputs := []*value{n.x}
 	// Without other, the backward pass can recompute y from x. With it, y is kept if the mask of the ReLU must be read from it.
 	if other == nil {
 		n.y.recomputer = n
 	} else {
-		from = append(from, other)
+		inputs = append(inputs, other)
 		n.y.keep, n.y.readByProducer = relu, relu
 	}
-	return g.add(n, n.y, []model.Ref{n.w, n.b}, from...)
+	return g.add(n, n.y, []model.Ref{n.w, n.b}, inputs...)
 }
 
 // stride is the number of coefficients from row to row. It is 0 if all rows share theirs.
@@ -105,7 +112,7 @@ func (n *norm) stride() int64 {
 	return 0
 }
 
-// floatsFor returns the number of coefficients for the given number of rows.
+// coefficientCount returns the number of coefficients for the given number of rows.
 func (n *norm) floatsFor(rows int) int {
 	if n.kind == ofGroups {
 		return rows * n.channels
@@ -113,7 +120,7 @@ func (n *norm) floatsFor(rows int) int {
 	return n.channels
 }
 
-// running computes scale and shift of a batch norm with running statistics.
+// runningCoefficients computes a and b of y = a x + b, for a batch norm with running statistics.
 func (net *network) running(l *model.BatchNorm) (a, b []float64) {
 	w, shift := net.param(l.W), net.param(l.B)
 	mean, variance := net.buffer(l.Mean), net.buffer(l.Var)
@@ -125,7 +132,8 @@ func (net *network) running(l *model.BatchNorm) (a, b []float64) {
 	return a, b
 }
 
-// begin sets the coefficients that do not depend on the rows: those of a norm with running statistics, or of a layer scale.
+// setFixedCoefficients sets the coefficients that do not depend on the rows: those of a norm with running statistics, or of a layer
+// scale. The network calls it before a forward pass.
 func (n *norm) begin(r *execution) {
 	if n.kind != ofRunning {
 		return
@@ -148,6 +156,8 @@ func (n *norm) begin(r *execution) {
 // measureOp is the first part of a norm: its statistics.
 type measureOp struct{ *norm }
 
+// forward sets the norm's sizes, and emits the statistics of each plane, into sums.s1 and sums.s2. A group norm combines them within
+// each span, and a batch norm after all spans.
 func (o measureOp) forward(b *builder) {
 	n := o.norm
 	n.blocks, n.area = b.blocks(n.x), pixels(n.x)
@@ -159,8 +169,9 @@ func (o measureOp) forward(b *builder) {
 	n.statsSection = b.now()
 	b.step(func(r *execution, w *worker, s span) {
 		work := &r.p.sums[n.index]
-		from := s.lo * n.channels
-		w.run(stats, [10]uintptr{r.at(w, x, s), floats(work.s1[from:]), floats(work.s2[from:])}, [8]int64{s.rows() * n.blocks, n.area, n.blocks})
+		firstPlane := s.lo * n.channels
+		w.run(stats, [10]uintptr{r.at(w, x, s), floats(work.s1[firstPlane:]), floats(work.s2[firstPlane:])},
+			[8]int64{s.rows() * n.blocks, n.area, n.blocks})
 		if n.kind == ofGroups {
 			n.combineGroups(r, s)
 		}
@@ -177,16 +188,16 @@ func (o measureOp) backward(*builder) {}
 
 // combine merges the statistics of the planes that are normalised together: count planes, at the indices first, first+step and so on.
 // It returns their mean, and the sum of squared distances from it: a variance is the mean of the variances plus the variance of the means.
-func (n *norm) combine(work *sums, first, step, count int) (mean, m2 float64) {
+func (n *norm) combine(work *sums, first, step, count int) (mean, squares float64) {
 	for k := range count {
 		mean += float64(work.s1[first+k*step])
 	}
 	mean /= float64(count)
 	for k := range count {
-		d := float64(work.s1[first+k*step]) - mean
-		m2 += float64(work.s2[first+k*step]) + d*d*float64(n.area)
+		distance := float64(work.s1[first+k*step]) - mean
+		squares += float64(work.s2[first+k*step]) + distance*distance*float64(n.area)
 	}
-	return mean, m2
+	return mean, squares
 }
 
 // combineBatch computes the statistics and the coefficients of each channel over all rows.
@@ -194,34 +205,35 @@ func (n *norm) combineBatch(r *execution) {
 	work, saved := &r.p.sums[n.index], &r.tape.norms[n.index]
 	w, shift := r.net.param(n.w), r.net.param(n.b)
 	meanSum, varSum := r.net.bufferSum(n.bn.Mean), r.net.bufferSum(n.bn.Var)
-	m := float64(r.n) * float64(n.area) // values of a channel in all r.n rows
+	valueCount := float64(r.n) * float64(n.area) // values of a channel in all r.n rows
 	for c := range n.bn.Channels {
-		mean, m2 := n.combine(work, c, n.channels, r.n)
-		saved.set(c, mean, m2/m, w[c], shift[c])
-		// These sums later update the running statistics, which take the unbiased variance.
+		mean, squares := n.combine(work, c, n.channels, r.n)
+		saved.set(c, mean, squares/valueCount, w[c], shift[c])
+		// The sums of bufferSum later update the running statistics, which take the unbiased variance.
 		meanSum[c] += float32(mean)
-		varSum[c] += float32(m2 / (m - 1))
+		varSum[c] += float32(squares / (valueCount - 1))
 	}
 }
 
 // set computes the coefficients at index i, from the statistics and the layer's weight and bias.
-func (s *affine) set(i int, mean, variance float64, w, shift float32) {
-	s.inverse[i] = 1 / math.Sqrt(variance+model.NormEps)
-	a := float64(w) * s.inverse[i]
-	s.a[i], s.b[i], s.mean[i] = float32(a), float32(float64(shift)-mean*a), float32(mean)
+func (saved *affine) set(i int, mean, variance float64, w, shift float32) {
+	saved.inverse[i] = 1 / math.Sqrt(variance+model.NormEps)
+	a := float64(w) * saved.inverse[i]
+	saved.a[i], saved.b[i], saved.mean[i] = float32(a), float32(float64(shift)-mean*a), float32(mean)
 }
 
 // combineGroups computes the statistics and the coefficients of each group of each row.
 func (n *norm) combineGroups(r *execution, rows span) {
-	work, s := &r.p.sums[n.index], &r.tape.norms[n.index]
+	work, saved := &r.p.sums[n.index], &r.tape.norms[n.index]
 	w, shift := r.net.param(n.w), r.net.param(n.b)
 	groupChannels := len(w) / n.groups
-	for i := rows.lo; i < rows.hi; i++ {
-		for g := range n.groups {
-			lo := i*n.channels + g*groupChannels
-			mean, m2 := n.combine(work, lo, 1, groupChannels)
+	for row := rows.lo; row < rows.hi; row++ {
+		for group := range n.groups {
+			lo := row*n.channels + group*groupChannels
+			mean, squares := n.combine(work, lo, 1, groupChannels)
 			for c := range groupChannels {
-				s.set(lo+c, mean, m2/(float64(groupChannels)*float64(n.area)), w[g*groupChannels+c], shift[g*groupChannels+c])
+				saved.set(lo+c, mean, squares/(float64(groupChannels)*float64(n.area)),
+					w[group*groupChannels+c], shift[group*groupChannels+c])
 			}
 		}
 	}
@@ -242,7 +254,7 @@ func (n *norm) forward(b *builder) {
 	n.apply(b, b.write(n.y), x, other)
 }
 
-// apply emits y = relu(a x + b + other).
+// apply emits y = relu(a x + b + other). other may be nil. Threads may divide a row into portions, whose addresses r.in gives.
 func (n *norm) apply(b *builder, y, x, other *buffer) {
 	affine, relu := b.kernelFor("affine", n.x), int64(asInt(n.relu))
 	b.stepOver(n.y, func(r *execution, w *worker, s span, p portion) {
@@ -265,14 +277,16 @@ func (b *builder) forwardValue(v *value) *buffer {
 	return y
 }
 
+// recomputeInto emits the norm again in the backward pass, with the saved coefficients. Only a norm without other is recomputed.
 func (n *norm) recomputeInto(b *builder, y *buffer) { n.apply(b, y, n.x.buf, nil) }
 
-// coefficients are the addresses of scale and shift for a span.
+// coefficients returns the addresses of the saved a and b for a span.
 func (n *norm) coefficients(r *execution, s span) (a, b uintptr) {
 	saved, i := &r.tape.norms[n.index], s.lo*int(n.stride())
 	return floats(saved.a[i:]), floats(saved.b[i:])
 }
 
+// backward emits the gradients of the weight, the bias, x and other. g is the gradient before the ReLU, which other gets as it is.
 func (n *norm) backward(b *builder) {
 	g := n.reduce(b)
 	// With batch statistics, dx needs sums over all rows, so it is computed in a new section. Running statistics have no gradient,
@@ -294,6 +308,7 @@ func (n *norm) backward(b *builder) {
 		return
 	}
 	dx := n.inputGradBuffer(b, g)
+	// Use extends a buffer's life in the slab to this section, which may be a new one.
 	g.Use(b.now())
 	dx.Use(b.now())
 	x, slope := n.x.buf, b.kernelFor("slope", n.x)
@@ -301,41 +316,41 @@ func (n *norm) backward(b *builder) {
 		a, _ := n.coefficients(r, s)
 		// These are the places of the kernel's addresses after dx and g. Without x, it computes dx = a g.
 		const atX, atA, atB, atMean, atC = 2, 3, 4, 5, 6
-		p := [10]uintptr{r.at(w, dx, s), r.at(w, g, s), atA: a}
+		addresses := [10]uintptr{r.at(w, dx, s), r.at(w, g, s), atA: a}
 		if n.kind != ofRunning {
 			work, i := &r.p.sums[n.index], s.lo*int(n.stride())
-			p[atX], p[atB], p[atC] = r.at(w, x, s), floats(work.b[i:]), floats(work.c[i:])
-			p[atMean] = floats(r.tape.norms[n.index].mean[i:])
+			addresses[atX], addresses[atB], addresses[atC] = r.at(w, x, s), floats(work.b[i:]), floats(work.c[i:])
+			addresses[atMean] = floats(r.tape.norms[n.index].mean[i:])
 		}
-		w.run(slope, p, [8]int64{s.rows(), n.blocks, n.area, n.stride()})
+		w.run(slope, addresses, [8]int64{s.rows(), n.blocks, n.area, n.stride()})
 	})
 	b.giveGradient(n.x, dx)
 }
 
-// reduce emits the gradient with respect to y, masked by the ReLU, and its sums over pixels. It returns the masked
-// gradient.
+// reduce emits the gradient with respect to y, masked by the ReLU, and its sums over each plane, into sums.s1 and
+// sums.s2. It returns the buffer of the masked gradient.
 func (n *norm) reduce(b *builder) *buffer {
 	g0, g1 := b.takeGradients(n.y) // the gradient is g0 + g1, and g1 may be nil
 	g, maskKind := g0, int64(noMask)
 	// dst receives the sum of both gradients, masked by the ReLU. It is nil if g0 is that already.
 	var dst, y *buffer
 	if n.relu || g1 != nil {
-		dst = b.gradientTarget(g0, g1)
+		dst = b.gradientTarget(g0, g1) // one of the two if it may be overwritten, or else a new buffer
 		g = dst
 	}
 	if n.relu {
 		maskKind = maskByInput
-		if n.other != nil {
+		if n.other != nil { // The sign of the sum does not follow from x alone, so y was kept.
 			maskKind, y = maskByOutput, n.y.buf
 		}
 	}
 	x, reduce := n.x.buf, b.kernelFor("reduce", n.x)
 	b.step(func(r *execution, w *worker, s span) {
-		work, from := &r.p.sums[n.index], s.lo*n.channels
+		work, firstPlane := &r.p.sums[n.index], s.lo*n.channels
 		a, shift := n.coefficients(r, s)
 		w.run(reduce, [10]uintptr{
 			r.at(w, dst, s), r.at(w, g0, s), r.at(w, g1, s), r.at(w, x, s), r.at(w, y, s), a, shift,
-			floats(r.tape.norms[n.index].mean[s.lo*int(n.stride()):]), floats(work.s1[from:]), floats(work.s2[from:]),
+			floats(r.tape.norms[n.index].mean[s.lo*int(n.stride()):]), floats(work.s1[firstPlane:]), floats(work.s2[firstPlane:]),
 		}, [8]int64{s.rows(), n.blocks, n.area, n.stride(), maskKind})
 	})
 	return g
@@ -354,7 +369,7 @@ func (n *norm) inputGradBuffer(b *builder, g *buffer) *buffer {
 	return b.temporary(b.rowBytes(n.x))
 }
 
-// total returns the sums of channel c over all rows.
+// channelTotals returns the sums of channel c over all rows.
 func (n *norm) total(work *sums, rows, c int) (s1, s2 float64) {
 	for i := c; i < rows*n.channels; i += n.channels {
 		s1 += float64(work.s1[i])
@@ -364,48 +379,48 @@ func (n *norm) total(work *sums, rows, c int) (s1, s2 float64) {
 }
 
 // differentiate adds the gradients with respect to weight and bias. If the statistics are those of the batch, it also
-// computes the coefficients of the gradient that goes through them.
+// computes the coefficients sums.b and sums.c of the input gradient. report then tells the caller that the gradients are complete.
 func (n *norm) differentiate(r *execution) {
 	work, saved := &r.p.sums[n.index], &r.tape.norms[n.index]
-	m := float64(r.n) * float64(n.area)
+	valueCount := float64(r.n) * float64(n.area)
 	for c := range r.net.param(n.w) {
 		s1, s2 := n.total(work, r.n, c)
 		if n.kind == ofBatch {
 			a := float64(saved.a[c])
-			work.b[c] = float32(-a * saved.inverse[c] * saved.inverse[c] * s2 / m)
-			work.c[c] = float32(-a * s1 / m)
+			work.b[c] = float32(-a * saved.inverse[c] * saved.inverse[c] * s2 / valueCount)
+			work.c[c] = float32(-a * s1 / valueCount)
 		}
 		r.addNormGradient(n, c, s1, s2*saved.inverse[c])
 	}
 	r.report(n.w, n.b)
 }
 
-// addNormGradient adds shift to the gradient of channel c's bias, and scale to that of its weight.
-func (r *execution) addNormGradient(n *norm, c int, shift, scale float64) {
-	r.net.grad(n.w)[c] += float32(scale)
+// addNormGradient adds to the gradients of channel c's bias, if the layer has one, and of its weight.
+func (r *execution) addNormGradient(n *norm, c int, dBias, dWeight float64) {
+	r.net.grad(n.w)[c] += float32(dWeight)
 	if n.b != model.None {
-		r.net.grad(n.b)[c] += float32(shift)
+		r.net.grad(n.b)[c] += float32(dBias)
 	}
 }
 
 // differentiateGroups computes the coefficients sums.b and sums.c of the input gradient, for each row of a span.
 func (n *norm) differentiateGroups(r *execution, _ *worker, rows span) {
-	work, s := &r.p.sums[n.index], &r.tape.norms[n.index]
+	work, saved := &r.p.sums[n.index], &r.tape.norms[n.index]
 	w := r.net.param(n.w)
 	groupChannels := len(w) / n.groups
-	m := float64(groupChannels) * float64(n.area)
-	for i := rows.lo; i < rows.hi; i++ {
-		for g := range n.groups {
-			lo := i*n.channels + g*groupChannels
-			var g1, g2 float64 // s1 and s2, times each channel's weight, summed over the group
+	valueCount := float64(groupChannels) * float64(n.area)
+	for row := rows.lo; row < rows.hi; row++ {
+		for group := range n.groups {
+			lo := row*n.channels + group*groupChannels
+			var weighted1, weighted2 float64 // s1 and s2, times each channel's weight, summed over the group
 			for c := range groupChannels {
-				g1 += float64(w[g*groupChannels+c]) * float64(work.s1[lo+c])
-				g2 += float64(w[g*groupChannels+c]) * float64(work.s2[lo+c])
+				weighted1 += float64(w[group*groupChannels+c]) * float64(work.s1[lo+c])
+				weighted2 += float64(w[group*groupChannels+c]) * float64(work.s2[lo+c])
 			}
-			inverse := s.inverse[lo]
+			inverse := saved.inverse[lo]
 			for c := lo; c < lo+groupChannels; c++ {
-				work.b[c] = float32(-inverse * inverse * inverse * g2 / m)
-				work.c[c] = float32(-inverse * g1 / m)
+				work.b[c] = float32(-inverse * inverse * inverse * weighted2 / valueCount)
+				work.c[c] = float32(-inverse * weighted1 / valueCount)
 			}
 		}
 	}
@@ -415,12 +430,12 @@ func (n *norm) differentiateGroups(r *execution, _ *worker, rows span) {
 func (n *norm) addGroupGradients(r *execution) {
 	work, saved := &r.p.sums[n.index], &r.tape.norms[n.index]
 	for c := range r.net.param(n.w) {
-		var shift, scale float64
+		var dBias, dWeight float64
 		for i := c; i < r.n*n.channels; i += n.channels {
-			shift += float64(work.s1[i])
-			scale += float64(work.s2[i]) * saved.inverse[i]
+			dBias += float64(work.s1[i])
+			dWeight += float64(work.s2[i]) * saved.inverse[i]
 		}
-		r.addNormGradient(n, c, shift, scale)
+		r.addNormGradient(n, c, dBias, dWeight)
 	}
 	r.report(n.w, n.b)
 }

@@ -11,6 +11,10 @@ import (
 
 // The cost of evaluation does not grow with the dataset: eval.held_out bounds what a drawn fold holds out, and eval.gallery the images
 // among which its queries are searched. A fold within both bounds, and a split that the dataset gives, stay as they are.
+//
+// Lists of images hold positions in the pool. Plan.fold(train, held) makes a fold without bounds. Its queries are the held images: first
+// those of classes that train has (Fold.Known of them), and then those of new classes, which the code calls novel. Its gallery has
+// training images, if any query is known, and then the queries of new classes.
 
 // classDepth is how many images a sample takes of a class before it goes on to the next.
 const classDepth = 32
@@ -19,14 +23,15 @@ const classDepth = 32
 func exceeds(images, bound int) bool { return bound > 0 && images > bound }
 
 // holdOut divides images into a fold. It holds out those in held, or as many of them as eval.held_out allows, and trains on the others.
-// Known and new classes keep their shares. The code calls new classes novel.
+// Known and new classes keep their shares. held must be in ascending order.
 func (p *Plan) holdOut(images, held []int) Fold {
 	bound := p.recipe.Eval.HeldOut
 	if !exceeds(len(held), bound) {
 		return p.drawnFold(images, held)
 	}
 	// The bound is shared between known and new classes in the proportion that they have without it. What the new classes leave
-	// unused goes to the known ones. If no two units fit, the two smallest are held out, although they exceed the bound.
+	// unused goes to the known ones. Images are held out in whole units; see Plan.units.
+	// If no two units fit, the two smallest are held out, although they exceed the bound.
 	unbounded := p.fold(without(images, held), held)
 	knownUnits, novelUnits := p.units(unbounded)
 	budgetOfKnown := bound * unbounded.Known / len(held)
@@ -38,12 +43,13 @@ func (p *Plan) holdOut(images, held []int) Fold {
 	}
 	slices.Sort(heldWithinBound)
 	f := p.drawnFold(images, heldWithinBound)
-	f.limited = true
+	f.limited = true // This records that eval.held_out has lowered the number of queries.
 	return f
 }
 
 // units divides the queries of a fold into the smallest sets that can be held out independently, in a seeded order. A unit of known
-// classes is a group. A unit of new classes is a class with all that its groups connect it to.
+// classes is a group of related images (Plan.Groups), which must not be divided. A unit of new classes is a whole class, with every
+// query that shares a group with it, and so on for the new classes of those queries.
 func (p *Plan) units(f Fold) (known, novel [][]int) {
 	n := len(f.Queries)
 	// Equal returns pairs that connect the queries with equal keys. It skips a query for which the second result is false.
@@ -59,7 +65,7 @@ func (p *Plan) units(f Fold) (known, novel [][]int) {
 	for q, image := range f.Queries {
 		root := connected.Root(q)
 		members[root] = append(members[root], image)
-		isNew[root] = q >= f.Known // the queries of new classes come last
+		isNew[root] = q >= f.Known // Queries of new classes come last, so any one of them leaves its unit marked as new.
 	}
 	for _, root := range random.Of(p.recipe.Seed, random.HeldOutSample).Perm(n) {
 		if isNew[root] {
@@ -71,8 +77,8 @@ func (p *Plan) units(f Fold) (known, novel [][]int) {
 	return known, novel
 }
 
-// fitting returns the images of the first units that fit into a budget. No unit may take more than half of it. The result is nil if
-// fewer than two units fit, since a single unit gives no score.
+// imagesWithinBudget takes units in their order, skips those that do not fit into a budget of images, and returns the images of the
+// others. No unit may take more than half of the budget. The result is nil if fewer than two units fit, since one gives no score.
 func fitting(units [][]int, budget int) (images []int) {
 	unitCount := 0
 	for _, unit := range units {
@@ -97,9 +103,10 @@ func twoSmallest(units [][]int) []int {
 func (p *Plan) drawnFold(images, held []int) Fold {
 	bounds := p.recipe.Eval
 	train := without(images, held)
+	// Held images that the sample leaves out are neither queries nor trained on. Without a bound, the sample takes all.
 	f := p.fold(train, p.sample(held, cmp.Or(bounds.HeldOut, len(held)), classDepth))
 	f.limited = len(f.Queries) < len(held)
-	if f.Known == 0 || !exceeds(len(f.Gallery), bounds.Gallery) {
+	if f.Known == 0 || !exceeds(len(f.Gallery), bounds.Gallery) { // Without known queries, the gallery is just the queries.
 		return f
 	}
 	// The gallery is too large. It ends with the queries of new classes, which all stay. Of its training images, those of the queries'
@@ -108,7 +115,7 @@ func (p *Plan) drawnFold(images, held []int) Fold {
 	trainingImages := f.Gallery[:len(f.Gallery)-len(novel)]
 	matches, distractors := p.ofClasses(trainingImages, known)
 	room := max(bounds.Gallery-len(novel), f.Known) // every query keeps a match
-	matches = p.sample(matches, room, 1)
+	matches = p.sample(matches, room, 1)            // The depth 1 takes one image of each class in turn.
 	searched := union(matches, p.sample(distractors, room-len(matches), classDepth))
 	f.wholeGallery = len(f.Gallery)
 	f.Gallery = append(searched, novel...)
@@ -116,22 +123,23 @@ func (p *Plan) drawnFold(images, held []int) Fold {
 }
 
 // ofClasses divides images into those that have the class of a query, and the others.
-func (p *Plan) ofClasses(images, queries []int) (same, others []int) {
-	asked := make([]bool, len(p.Pool.Classes))
+func (p *Plan) ofClasses(images, queries []int) (matching, others []int) {
+	isQueryClass := make([]bool, len(p.Pool.Classes))
 	for _, q := range queries {
-		asked[p.Pool.Images[q].Class] = true
+		isQueryClass[p.Pool.Images[q].Class] = true
 	}
 	for _, i := range images {
-		if asked[p.Pool.Images[i].Class] {
-			same = append(same, i)
+		if isQueryClass[p.Pool.Images[i].Class] {
+			matching = append(matching, i)
 		} else {
 			others = append(others, i)
 		}
 	}
-	return same, others
+	return matching, others
 }
 
-// sample returns up to limit of the images, in ascending order. In each round, it takes depth images from each class in turn.
+// sample returns up to limit of the images. If all fit, it returns images itself, and otherwise a sample in ascending order.
+// In each round, it takes depth random images from each class in turn.
 // It does not depend on the seed, so a run that inherits a split has the same gallery.
 func (p *Plan) sample(images []int, limit, depth int) []int {
 	if len(images) <= limit {
@@ -141,7 +149,7 @@ func (p *Plan) sample(images []int, limit, depth int) []int {
 	for _, i := range images {
 		byClass[p.Pool.Images[i].Class] = append(byClass[p.Pool.Images[i].Class], i)
 	}
-	draw := random.Of(0, random.GallerySample)
+	draw := random.Of(0, random.GallerySample) // The 0 takes the place of the run's seed.
 	classes := draw.Perm(len(byClass))
 	chosen := make([]int, 0, limit)
 	for len(chosen) < limit {
@@ -179,6 +187,6 @@ func (p *Plan) skipsRefit(r *recipe.Recipe) bool {
 	// p.Final has the images that a refit would train on.
 	heldOutLittle := parts*(len(p.Final)-len(trained)) <= len(p.Final)
 	trainsOnAll := r.Data.Protocol == recipe.ProtocolAll || r.Data.Protocol == recipe.ProtocolTrain
-	isLarge := exceeds(len(p.Final), parts*r.Eval.HeldOut)
+	isLarge := exceeds(len(p.Final), parts*r.Eval.HeldOut) // An eighth of the images would exceed eval.held_out.
 	return r.Data.Refit == "auto" && !trainsOnAll && heldOutLittle && isLarge
 }

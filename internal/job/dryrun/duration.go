@@ -13,15 +13,17 @@ import (
 
 // Duration is the expected time of a command on this machine's CPU, or on GPUs.
 type Duration struct {
-	Seconds      float64   `json:"seconds,omitempty"`
+	Seconds      float64   `json:"seconds,omitempty"`                   // time of all runs; on a CPU, without the refit
 	RefitSeconds float64   `json:"most_seconds_of_the_refit,omitempty"` // upper bound for the refit, which trains as long as the best model did
 	OnGPUs       *Estimate `json:"on_gpus,omitempty"`                   // not nil if Seconds is for H100s; Seconds then includes the refit
 
-	cached bool // most of Seconds is saved if the features are already cached
-	remedy string
+	cached bool   // the run trains on cached features, so most of Seconds is saved if the cache has them already
+	remedy string // how to shorten the run, as a clause
 }
 
-// Speed is what has been measured on this machine's CPU.
+// Speed is what has been measured on this machine's CPU. Pace has the engine's times in seconds: Embedded for the forward pass of an
+// image, Trained for both its passes, Shard for the overhead of a shard, and Update for an update of the weights. The loader's times
+// are for one core, and are divided by Cores.
 type Speed struct {
 	pace.Pace
 	Cores   int
@@ -42,7 +44,7 @@ func (d *Plan) ProbeRows(r *recipe.Recipe, n *model.Network) int {
 		rowsWithCachedFeatures = 32
 		runPerProbe            = 200 // The run is at least so many times as long as its probe.
 	)
-	flopsPerImage := trainingPasses * forwardFlops(n)
+	flopsPerImage := trainingPasses * forwardFlops(n) // Training costs trainingPasses times as much as the forward pass.
 	runImages, mostRows := float64(d.Steps)*float64(d.Batch.Rows), d.Batch.shardRows()
 	if r.KeepsFeatures() {
 		// An image whose features are cached has only a forward pass.
@@ -51,7 +53,8 @@ func (d *Plan) ProbeRows(r *recipe.Recipe, n *model.Network) int {
 	return max(leastRows, int(min(float64(mostRows), probeFlops/flopsPerImage, runImages/runPerProbe)))
 }
 
-// headSearchSeconds is a core's time for the heads of a head search. It is scaled from one measured search.
+// headSearchSeconds is a core's time for the heads of a head search. It is scaled from one measured search, with the square of
+// the number of features and with the images of all steps.
 func (d *Plan) headSearchSeconds(n *model.Network) float64 {
 	const measuredSeconds, measuredFeatures, measuredSteps, measuredRows = 15, 384, 300, 64
 	return measuredSeconds * math.Pow(float64(n.Dim)/measuredFeatures, 2) * float64(d.Steps) * float64(d.Batch.Rows) / (measuredSteps * measuredRows)
@@ -63,9 +66,11 @@ func (d *Plan) OnCPU(r *recipe.Recipe, n *model.Network, s Speed) *Duration {
 	if r.KeepsFeatures() {
 		const mostSearchCores = 6 // The search is assumed to gain nothing from more cores.
 		extraction := float64(d.Data.imagesWithFeatures()) * secondsPerEmbedding
+		// The head search fits heads, and ranks the galleries of their validation. d.Search is the cost of that ranking.
 		search := (d.headSearchSeconds(n) + d.Search.CoreSeconds) / float64(min(s.Cores, mostSearchCores))
 		return &Duration{Seconds: extraction + search, cached: true, remedy: remedy(r)}
 	}
+	// seconds is the time of some work: its training steps, the images that it embeds outside them, and its ranking of galleries.
 	seconds := func(work Stage) float64 {
 		steps := float64(work.Trained) / float64(d.Batch.Rows)
 		return steps*d.stepSeconds(r, n, s) + float64(work.Embedded)*secondsPerEmbedding + d.searchSeconds(work.Pairs, n.Dim)/float64(s.Cores)
@@ -78,25 +83,27 @@ func (d *Plan) OnCPU(r *recipe.Recipe, n *model.Network, s Speed) *Duration {
 // stepSeconds is the mean time of a step.
 func (d *Plan) stepSeconds(r *recipe.Recipe, n *model.Network, s Speed) float64 {
 	rows := float64(d.Batch.Rows)
-	// The gradient cache adds a forward pass for the share of the rows that it must repeat.
+	// The gradient cache adds a forward pass for the share of the rows that it must repeat. Batch.Own is a worker's number of shards.
 	rowSeconds := s.Trained
 	if r.Batch.GradientCache == "on" {
 		rowSeconds += s.Embedded * repeatedShare(r, d.Batch.Own)
 	}
-	// Each mixed image passes through the network like a row.
+	// mixedImages is the number of mixed images for each row. Each passes through the network like a row.
 	mixedImages, _ := mixes(r)
 	passesPerRow := float64(1 + mixedImages)
 	fullStep := (rows*rowSeconds+float64(d.Batch.Shards)*s.Shard)*passesPerRow + s.Update
 	// In the steps that train only the head, the backbone has no backward pass.
 	headOnlyShare := min(1, r.Schedule.HeadOnlyEpochs*float64(d.PerEpoch)/float64(d.Steps))
 	inEngine := (1-headOnlyShare)*fullStep + headOnlyShare*rows*s.Embedded*passesPerRow
+	// Loading and the loss run outside the engine, and their time is shared among the cores.
 	return inEngine + (rows*s.Loaded+d.lossFlops(r, n)/hostFlops)/float64(s.Cores)
 }
 
-// lossFlops is the work of a step's loss, with the mixes that the host pools.
+// lossFlops is the work of a step's loss in both passes. It includes pooling the mixed feature maps, which the host does.
 func (d *Plan) lossFlops(r *recipe.Recipe, n *model.Network) float64 {
 	rows, dim := float64(d.Batch.Rows), float64(n.Dim)
 	// The loss compares each row with its candidates: the proxies or the batch, the cross-batch memory, and those of further terms.
+	// sampledProxyParams/dim is the number of proxies in a step, which is 0 for a loss without proxies.
 	candidates := cmp.Or(float64(d.sampledProxyParams)/dim, rows) + float64(r.Memory.Size)
 	for _, t := range r.Loss.Terms() {
 		candidates += rows
@@ -105,7 +112,8 @@ func (d *Plan) lossFlops(r *recipe.Recipe, n *model.Network) float64 {
 		}
 	}
 	flops := trainingPasses * flopsPerMultiplication * rows * candidates * dim
-	// In feature mixup with all negatives, each mix is pooled and passed through the head.
+	// In feature mixup with all negatives, each mix is pooled and passed through the head. packedSize is the number of values that
+	// the host keeps of a feature map for that.
 	if mixesPerRow, packedSize := allNegatives(r, n); mixesPerRow > 0 {
 		const flopsPerPooledValue = 4
 		flops += rows * float64(mixesPerRow) * (flopsPerPooledValue*float64(packedSize) + trainingPasses*multiplications(n.Head, n.Features))
@@ -113,32 +121,34 @@ func (d *Plan) lossFlops(r *recipe.Recipe, n *model.Network) float64 {
 	return flops
 }
 
-// Unmeasured is a time for the plan's runs on a typical core. It is only good for comparing plans, but the same on every machine.
+// Unmeasured returns the seconds of the plan's runs on one typical core. They are only good for comparing plans, but are the same on
+// every machine.
 func (d *Plan) Unmeasured(r *recipe.Recipe, n *model.Network, l Loading) float64 {
 	forward := forwardFlops(n) / hostFlops
-	loading := l.seconds(r)
+	loading := l.seconds(r) // a core's time to load an image
 	t := d.OnCPU(r, n, Speed{Pace: pace.Pace{Trained: trainingPasses * forward, Embedded: forward}, Cores: 1, Decoded: loading, Loaded: loading})
 	return t.Seconds + t.RefitSeconds
 }
 
-// remedy names what shortens a run on a CPU.
+// cpuRemedy names what shortens a run on a CPU.
 func remedy(r *recipe.Recipe) string {
 	ways := []string{"a GPU"}
 	// Half the size is suggested only if it is a multiple of a usual patch size of transformers.
 	const leastSize = 64
 	half := r.Data.Size / 2
 	fitsPatches := half%14 == 0 || half%16 == 0
-	if r.Data.Width == 0 && half >= leastSize && fitsPatches {
+	if r.Data.Width == 0 && half >= leastSize && fitsPatches { // A width of 0 means a square input.
 		smaller := fmt.Sprint("--set data.size=", half)
-		// data.resize is halved too, unless it is likely to follow data.size by default. With cached features, it usually follows the
-		// initial model's proportion.
+		// data.resize is the side to which an image is resized before its centre is cropped to data.size. It must shrink too, so the
+		// advice sets it, unless it looks like a default that follows data.size. Such a default is UsualResize or, with cached
+		// features, comes from the initial model's proportion of the two.
 		followsSize := r.Data.Resize != r.Data.Size && (r.KeepsFeatures() || r.Data.Resize == recipe.UsualResize(r.Data.Size))
 		if !followsSize {
 			smaller += fmt.Sprint(" --set data.resize=", r.Data.Resize/2)
 		}
 		ways = append(ways, smaller+" (about 4 times as fast)")
 	}
-	if !r.KeepsFeatures() && r.Train.Steps == 0 && r.Train.Epochs > 1 {
+	if !r.KeepsFeatures() && r.Train.Steps == 0 && r.Train.Epochs > 1 { // The epochs set the length of the run.
 		ways = append(ways, fmt.Sprint("--set train.epochs=", r.Train.Epochs/2))
 	}
 	return "to shorten it, use " + strings.Join(ways, ", or ")
@@ -155,6 +165,7 @@ func (t *Duration) String() string {
 	return t.onCPU()
 }
 
+// textForCPU says how long the command takes on this machine, without the remedy.
 func (t *Duration) onCPU() string {
 	text := timeText(t.Seconds) + " on this machine"
 	switch {

@@ -14,25 +14,26 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Plan is what a run will do and about what it needs: the object that train --dry-run --json prints.
+// Plan is what a run will do and about what it needs: the object that train --dry-run --json prints. Of computes it for CPUs.
+// Time, Nodes, Origins and all that concerns GPUs are added afterwards.
 type Plan struct {
-	Recipe      string          `json:"recipe"`
+	Recipe      string          `json:"recipe"`   // the recipe's name
 	Settings    string          `json:"settings"` // the whole recipe, as YAML
 	Hash        string          `json:"recipe_hash"`
 	Runs        []string        `json:"runs"` // titles of the runs; two if the recipe compares with its twin without mixup
 	Data        Data            `json:"data"`
-	Network     string          `json:"network"`
-	Parameters  int             `json:"parameters"`
-	Proxies     int             `json:"proxy_parameters"`
+	Network     string          `json:"network"`          // the network's name
+	Parameters  int             `json:"parameters"`       // number of the network's parameters
+	Proxies     int             `json:"proxy_parameters"` // number of values in all proxies
 	Batch       Batch           `json:"batch"`
 	Loss        string          `json:"loss,omitempty"`  // the loss's terms if it is a sum, and why the host computes it in a run on GPUs
 	Mixup       string          `json:"mixup,omitempty"` // where a run on GPUs mixes
 	PerEpoch    int             `json:"steps_per_epoch"`
 	Steps       int64           `json:"steps"`
 	Rates       Rates           `json:"learning_rates"`
-	Evaluations int64           `json:"evaluations"`
-	Search      Search          `json:"search"`
-	Stages      []Stage         `json:"stages"`
+	Evaluations int64           `json:"evaluations"` // evaluations of one run
+	Search      Search          `json:"search"`      // the cost of ranking in evaluations; not a head search
+	Stages      []Stage         `json:"stages"`      // the work of each stage of a run, from which times follow
 	Time        *Duration       `json:"expected_time,omitempty"`
 	Nodes       *Nodes          `json:"nodes,omitempty"`   // if GPUs of several nodes train
 	Advice      []string        `json:"advice,omitempty"`  // settings with which the run is worse than it could be
@@ -40,7 +41,7 @@ type Plan struct {
 	sizes                       // a worker's memory, disk space and network traffic
 	Selection                   // which model the run will deliver
 
-	// Warnings are the items of Advice that concern the run's result. A run that trains tells them too.
+	// Warnings are the items of Advice that concern the run's result, as events. A real run reports them too.
 	Warnings []event.Event `json:"-"`
 	// BeginsTogether says that the run waits for all its workers, and continues only as long as it fits the remaining workers.
 	BeginsTogether bool `json:"-"`
@@ -55,32 +56,32 @@ type Plan struct {
 	trainableParams    int     // number of trainable parameters
 	elastic            bool    // further workers may join at any time
 	searches           bool    // the run is a head search
-	usesNCCL           bool    // the traffic in Sent goes from GPU to GPU
+	usesNCCL           bool    // the traffic in sizes.Sent goes from GPU to GPU
 	mixesSent          int64   // mixed embeddings that workers gather for each row
 	gpuMemory          []Bytes // memory of each GPU; none on CPUs
 
-	cards []cardFit // the source of GPUFit, from the smallest GPU to the largest
+	cards []cardFit // whether the run fits each kind of GPU, from the smallest to the largest; sizes.GPUFit is made from it
 
-	firstEvaluation string // the clause on the evaluation before the first step; empty if there is none
+	firstEvaluation string // text that follows the number of evaluations if one precedes the first step
 }
 
 // Data describes the dataset of a plan: the counts of its images and classes, and how it is split.
 type Data struct {
 	Folder   string        `json:"folder,omitempty"`
 	Assumed  string        `json:"assumed,omitempty"`  // why the counts are assumed, and not read from a dataset
-	Contents string        `json:"contents,omitempty"` // text for people, like Protocol and Notes
-	Protocol string        `json:"protocol,omitempty"`
+	Contents string        `json:"contents,omitempty"` // what the dataset holds, as text for people
+	Protocol string        `json:"protocol,omitempty"` // how it is split, as text for people
 	Notes    []string      `json:"notes,omitempty"`
 	Sampled  []string      `json:"sampled,omitempty"` // what the size limits of evaluation change
 	Train    dataset.Count `json:"train"`
-	Test     dataset.Count `json:"test"`
+	Test     dataset.Count `json:"test"` // what the evaluations embed, which can include training images as the gallery
 
-	// Test counts what the evaluations embed, which can include training images as the gallery. The next fields count the parts of the split.
+	// These fields count the parts of the split, for String.
 	crossValidation dataset.Count // the images on which a head search cross-validates
 	validation      dataset.Count // the images that are held out for validation
 	heldOutTest     dataset.Count // the images that are held out for the test
 
-	plan              *split.Plan // the split; nil if the counts are assumed, and once Of has used it
+	plan              *split.Plan // the split; nil if the counts are assumed, and after Of, which drops it
 	gallery           int         // gallery images of a head search, whose Test has only the queries
 	queries           int         // number of queries among the test images, if the rest are the gallery
 	decodedImageBytes int64       // mean bytes of a training image in the loader's cache; 0 for a raw pack, which needs no cache
@@ -95,7 +96,8 @@ type Data struct {
 	duplicateImages int // the number of images in Test that occur a second time, and are not embedded again
 }
 
-// Batch is the shape of the global batch. Own is the largest number of shards that one worker owns.
+// Batch is the shape of the global batch. Images is the number of images of each class, and Rows that of the whole batch. Own is the
+// largest number of shards that one worker owns.
 type Batch struct {
 	Classes int `json:"classes"`
 	Images  int `json:"images_of_a_class"`
@@ -115,7 +117,7 @@ func ceilDiv(a, b int) int { return (a + b - 1) / b }
 // Of plans the runs of the recipe r on the given data, for CPUs. titles names the runs, and train has the training images.
 // The methods that it calls read the fields of the plan that are set before them, so their order matters.
 func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Plan, error) {
-	form, err := r.Loss.NewForm()
+	form, err := r.Loss.NewForm() // A form is a loss.
 	if err != nil {
 		return nil, err
 	}
@@ -123,30 +125,30 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 	if err != nil {
 		return nil, err
 	}
-	batches, err := r.NewSampler(train)
+	batchSampler, err := r.NewSampler(train)
 	if err != nil {
 		return nil, err
 	}
-	d := &Plan{
+	plan := &Plan{
 		Recipe: r.Name, Settings: string(r.Canonical()), Hash: r.Hash(), Runs: titles, Data: data,
-		Network: network.Name, Parameters: network.NumParams(), PerEpoch: batches.StepsPerEpoch(),
+		Network: network.Name, Parameters: network.NumParams(), PerEpoch: batchSampler.StepsPerEpoch(),
 		Batch: Batch{
-			Classes: r.Batch.Classes, Images: r.Batch.Images, Rows: batches.Rows(), Shards: r.Batch.Shards,
+			Classes: r.Batch.Classes, Images: r.Batch.Images, Rows: batchSampler.Rows(), Shards: r.Batch.Shards,
 			Own: ceilDiv(r.Batch.Shards, r.Workers),
 		},
 	}
-	d.Proxies = form.NumProxies(len(train.Classes)) * network.Dim
-	d.sampledProxyParams = int64(form.NumProxies(r.SampledClasses(len(train.Classes))) * network.Dim)
-	d.Loss = sumText(r)
-	d.Selection = selectionOf(r, data)
-	d.Steps = r.Steps(d.PerEpoch)
-	d.Rates = d.rates(r)
+	plan.Proxies = form.NumProxies(len(train.Classes)) * network.Dim
+	plan.sampledProxyParams = int64(form.NumProxies(r.SampledClasses(len(train.Classes))) * network.Dim)
+	plan.Loss = sumText(r) // the formula, if the loss is a sum of terms
+	plan.Selection = selectionOf(r, data)
+	plan.Steps = r.Steps(plan.PerEpoch)
+	plan.Rates = plan.rates(r)
 	// Both samples are embedded outside the steps: one to fit a whitening, and one to start the proxies at the means of their classes.
-	d.whiteningImages = len(headsearch.WhiteningSample(train.ByClass()))
+	plan.whiteningImages = len(headsearch.WhiteningSample(train.ByClass()))
 	if headsearch.StartsAtClassMeans(r) {
-		d.classMeanImages = len(slices.Concat(headsearch.MeanSample(train.ByClass())...))
+		plan.classMeanImages = len(slices.Concat(headsearch.MeanSample(train.ByClass())...))
 	}
-	d.countEvaluations(r)
+	plan.countEvaluations(r)
 	trainable, err := countTrainable(r, network)
 	if err != nil {
 		return nil, err
@@ -159,22 +161,24 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 			return nil, err
 		}
 	}
-	d.trainableParams = min(trainable, inSteps.NumParams())
-	d.searches = r.Searches()
-	d.sizes = d.estimateSizes(r, inSteps, form)
-	d.mixesSent = gatheredMixes(r, inSteps, notFused)
-	d.Search = d.search(r)
-	d.Stages = d.stages(r)
-	d.Data.plan = nil      // A sweep keeps a Plan for each row, and a split has the size of the dataset.
-	run, refit := d.work() // the sums of the stages, without the refit and of the refit alone
-	d.Search.CoreSeconds = d.searchSeconds(run.Pairs+refit.Pairs, inSteps.Dim)
-	d.Search.forGPUs = run.pairsForGPUs > 0 && engine.Has(r.Engine.Name, engine.DeviceRanking)
-	d.Warnings = d.warnings(r, train)
-	for _, e := range d.Warnings {
-		d.Advice = append(d.Advice, e.Text)
+	plan.trainableParams = min(trainable, inSteps.NumParams()) // trainable was counted over the whole network.
+	plan.searches = r.Searches()
+	plan.sizes = plan.estimateSizes(r, inSteps, form)
+	plan.mixesSent = gatheredMixes(r, inSteps, notFused) // A step on CPUs is never fused.
+	plan.Search = plan.search(r)
+	plan.Stages = plan.stages(r)
+	// The split is dropped, since it is as large as the dataset's index, and a sweep keeps a Plan for each of its variants.
+	plan.Data.plan = nil
+	// run is the work of all stages but the refit, and refit that of the refit. Pairs counts comparisons of a query with a gallery image.
+	run, refit := plan.work()
+	plan.Search.CoreSeconds = plan.searchSeconds(run.Pairs+refit.Pairs, inSteps.Dim)
+	plan.Search.forGPUs = run.pairsForGPUs > 0 && engine.Has(r.Engine.Name, engine.DeviceRanking)
+	plan.Warnings = plan.warnings(r, train)
+	for _, e := range plan.Warnings {
+		plan.Advice = append(plan.Advice, e.Text)
 	}
-	d.Advice = append(d.Advice, d.costlyLoss(r, form, inSteps.Dim)...)
-	return d, nil
+	plan.Advice = append(plan.Advice, plan.costlyLoss(r, form, inSteps.Dim)...) // This advice is about cost, so it is no warning.
+	return plan, nil
 }
 
 // countEvaluations sets the number of evaluations of a run.
@@ -186,11 +190,12 @@ func (d *Plan) countEvaluations(r *recipe.Recipe) {
 		d.firstEvaluation = ", including one before the first step"
 	}
 	if _, whitensAfter := r.Whitening(); whitensAfter && !r.DeliversLast() {
-		d.Evaluations++ // the trained head is evaluated before the whitening
+		d.Evaluations++ // The head is whitened in the last step, and is evaluated before that too.
 	}
 }
 
-// warnings computes Plan.Warnings.
+// warnings computes Plan.Warnings: the recipe's own advice, warnings about the number of steps, and advice on settings that do not suit
+// the sizes of the classes. A head search gets none of the last kind.
 func (d *Plan) warnings(r *recipe.Recipe, train *dataset.Split) []event.Event {
 	advice, warning := event.Advice(""), event.Warn("") // templates, of which Each makes an event for each text
 	ofSteps := slices.Concat(d.FewSteps(r), d.UnreachedPhases(r), d.LongWarmup(r))
@@ -203,7 +208,7 @@ func (d *Plan) warnings(r *recipe.Recipe, train *dataset.Split) []event.Event {
 
 // countTrainable counts the parameters whose learning rate is not 0. A recipe without a rate for each parameter trains them all.
 func countTrainable(r *recipe.Recipe, n *model.Network) (count int, err error) {
-	rate, err := r.NewRate()
+	rate, err := r.NewRate() // the learning rate of a parameter, as a factor; nil if all have the same
 	for _, p := range n.Params {
 		if rate == nil || rate(p) != 0 {
 			count += p.Size
@@ -224,6 +229,7 @@ func (d Data) String() string {
 	} else if d.validation.Images > 0 {
 		text += ", " + part(d.validation, "validation")
 	}
+	// Without held-out test images, Test gives the counts.
 	text += ", " + part(cmp.Or(d.heldOutTest, d.Test), "testing")
 	if d.Assumed != "" {
 		return text + " (" + d.Assumed + ")"

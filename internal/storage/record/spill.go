@@ -11,8 +11,8 @@ import (
 	"slices"
 )
 
-// A merge reads up to fanIn sorted runs at a time, each through a buffer of runBytes. Runs are not compressed, since compressing
-// them would take longer than writing them.
+// A merge reads up to fanIn sorted runs at a time, each through a buffer of runBufferBytes. Unlike other streams of this
+// package, runs are not compressed, since that would take longer than writing them.
 const (
 	fanIn    = 256
 	runBytes = 16 << 10
@@ -20,25 +20,31 @@ const (
 
 // Spill is a list that outgrows memory, in an unnamed temporary file. With Compare, it is a stable external merge sort.
 // After its first error, it drops what is added and ends every iteration, so callers must check Err.
+//
+// The caller sets the exported fields, adds values, iterates with All, and ends with Close. The file holds runs, which are sequences of
+// values. With Compare, each full buffer is sorted and written as a run, and All merges the runs. Without Compare, values go straight
+// into an open run, and All reads the runs in turn. A Spill is not safe for concurrent use.
 type Spill[T any] struct {
-	Encode func(*Writer, T)
-	// Decode may reuse the memory of used, which is a value that All has yielded before, or else the zero value.
+	Encode func(*Writer, T) // Encode writes one value.
+	// Decode reads what Encode has written. It may reuse the memory of used, which is the previous value of the same run, or else the
+	// zero value. If it does, a value that All yields is valid only until the next one.
 	Decode  func(r *Reader, used T) T
 	Compare func(a, b T) int // Compare is nil to keep the order in which values were added.
 	Buffer  int              // Buffer is the number of values that are sorted in memory.
 
-	file     *os.File
-	size     int64   // size is the end of the last complete run in the file.
-	runs     []run   // runs are the complete runs, in the order of their values' arrival.
-	buffered []T     // buffered has the values that are not written yet. It stays empty without Compare.
-	openRun  *Writer // openRun writes the run that has not ended yet, or is nil.
+	file     *os.File // file is nil until the first run begins.
+	size     int64    // size is the end of the last complete run in the file.
+	runs     []run    // runs are the complete runs, in the order of their values' arrival.
+	buffered []T      // buffered has the values that are not written yet. It stays empty without Compare.
+	openRun  *Writer  // openRun writes the run that has not ended yet, or is nil.
 	err      error
 }
 
 // run is the byte range of a sorted sequence of values in the file. A Bool precedes each value (true), and ends the run (false).
 type run struct{ start, end int64 }
 
-// Add appends a value. It must not be called during an iteration. Only a list with Compare keeps the value's memory.
+// Add appends a value. It must not be called during an iteration. With Compare, the list holds on to the value, so the caller must
+// not reuse its memory. Without Compare, the value is encoded at once.
 func (s *Spill[T]) Add(value T) {
 	if s.Compare == nil {
 		s.encode(value)
@@ -50,7 +56,7 @@ func (s *Spill[T]) Add(value T) {
 	}
 }
 
-// AddSorted appends values that are already sorted.
+// AddSorted appends values that are already sorted, as a run of their own. It encodes each at once.
 func (s *Spill[T]) AddSorted(values iter.Seq[T]) {
 	s.flush()
 	s.runs = append(s.runs, s.write(values))
@@ -74,7 +80,7 @@ func (s *Spill[T]) sorted() iter.Seq[T] {
 	return slices.Values(s.buffered)
 }
 
-// write writes values as a run of their own, which the caller adds to a list. No run may be open.
+// writeRun writes values as a run of their own, and returns its range without adding it to s.runs. No run may be open.
 func (s *Spill[T]) write(values iter.Seq[T]) run {
 	for value := range values {
 		s.encode(value)
@@ -82,7 +88,7 @@ func (s *Spill[T]) write(values iter.Seq[T]) run {
 	return s.endRun()
 }
 
-// beginRun opens a run unless one is open, and reports whether it can be written.
+// beginRun opens a run unless one is open, and reports whether it can be written. The first call creates the file.
 func (s *Spill[T]) beginRun() bool {
 	if s.file == nil && s.err == nil {
 		s.file, s.err = os.CreateTemp("", "metrix-spill-")
@@ -96,10 +102,10 @@ func (s *Spill[T]) beginRun() bool {
 	return s.err == nil
 }
 
-// encode appends a value to the open run, which it begins if necessary.
+// appendToRun appends a value to the open run, which it begins if necessary.
 func (s *Spill[T]) encode(value T) {
 	if s.beginRun() {
-		s.openRun.Bool(true)
+		s.openRun.Bool(true) // A value follows.
 		s.Encode(s.openRun, value)
 	}
 }
@@ -109,7 +115,7 @@ func (s *Spill[T]) endRun() run {
 	if !s.beginRun() {
 		return run{}
 	}
-	s.openRun.Bool(false)
+	s.openRun.Bool(false) // No more values follow.
 	s.fail(s.openRun.out.Flush())
 	s.openRun = nil
 	end, err := s.file.Seek(0, io.SeekCurrent)
@@ -119,7 +125,8 @@ func (s *Spill[T]) endRun() run {
 	return written
 }
 
-// All iterates over the values in their order. It may be called more than once.
+// All iterates over the values in their order. It may be called more than once. If ctx ends while the file is read, the
+// iteration stops, and the list keeps that error like any other.
 func (s *Spill[T]) All(ctx context.Context) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		// Nothing has been written to the file, so all values are in memory.
@@ -128,7 +135,7 @@ func (s *Spill[T]) All(ctx context.Context) iter.Seq[T] {
 			return
 		}
 		s.flush()
-		s.buffered = nil
+		s.buffered = nil // This frees the buffer's memory for the merge.
 		// Too many runs are merged into longer ones, which are appended to the file, until one merge can read them all.
 		for s.Compare != nil && len(s.runs) > fanIn {
 			var longer []run
@@ -152,11 +159,11 @@ func (s *Spill[T]) All(ctx context.Context) iter.Seq[T] {
 	}
 }
 
-// cursor is the next value of a run.
+// cursor reads one run in a merge.
 type cursor[T any] struct {
 	*Reader
-	run   int
-	value T
+	run   int // position of the run in the merge, which breaks ties
+	value T   // the next value of the run
 }
 
 // merge iterates over the values of several runs in sorted order. Of equal values, that of the earlier run comes first. Its queue
@@ -165,7 +172,8 @@ func (s *Spill[T]) merge(ctx context.Context, runs []run) iter.Seq[T] {
 	descending := func(a, b *cursor[T]) int { return cmp.Or(s.Compare(b.value, a.value), b.run-a.run) }
 	return func(yield func(T) bool) {
 		var queue []*cursor[T]
-		// advance reads the next value of a cursor and puts the cursor into the queue. At the end of its run, it closes the cursor.
+		// advance reads the next value of a cursor and puts the cursor into the queue. At the end of its run, or after an error,
+		// it closes the cursor instead. Close returns the reader's error, and fails if bytes are left over.
 		advance := func(c *cursor[T]) {
 			more := c.Bool()
 			if more {
@@ -194,9 +202,10 @@ func (s *Spill[T]) merge(ctx context.Context, runs []run) iter.Seq[T] {
 	}
 }
 
+// fail records err, unless it is nil or there is an earlier error.
 func (s *Spill[T]) fail(err error) { s.err = cmp.Or(s.err, err) }
 
-// Err returns the first error.
+// Err returns the first error. Any error but a cancellation is reported as one of the temporary file.
 func (s *Spill[T]) Err() error {
 	if s.err == nil || s.err == context.Canceled {
 		return s.err

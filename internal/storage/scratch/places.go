@@ -20,35 +20,42 @@ import (
 	"github.com/metrixml/metrix/internal/storage/owner"
 )
 
+// The cache is in the first of these places that can be used, shown here as on Linux:
+//
+//	~/.cache/metrix                       usualCache
+//	/tmp/metrix-user-1000/cache/metrix    below Fallback, in the user's private folder
+//
+// If something else has taken the name metrix-user-1000, the private folder gets a random suffix.
+
 // These are the folders of the cache whose files can be fetched or computed again.
 const (
-	Features = "features"
-	Objects  = "objects"
-	Programs = "xla"
+	Features = "features" // features of images
+	Objects  = "objects"  // copies of objects in buckets
+	Programs = "xla"      // programs that XLA has compiled
 )
 
 // fallbackName is the folder of the cache in the user's private folder.
 const fallbackName = "cache"
 
 // Cache returns the folder for data that can be computed or downloaded again. It is the folder metrix in the user's cache, or in
-// Fallback if the usual folder cannot be written or belongs to another user.
+// Fallback if the usual folder cannot be written or belongs to another user. Cache creates the folder.
 func Cache() string {
 	dir := usualCache()
 	if dir != "" && makeCache(dir) == nil && restrictCache(dir) && owner.CanWrite(dir) {
 		return dir
 	}
 	dir = filepath.Join(Fallback(), "metrix")
-	_ = os.Mkdir(dir, 0o700) // The next write there meets the same error.
+	_ = os.Mkdir(dir, 0o700) // If this fails, the first write into the cache reports the error.
 	return dir
 }
 
-// Cached returns the path of a file in Cache. If the user's usual cache has the file, it returns that path even if the cache is
-// read-only, as on some compute nodes.
+// Cached returns the path of a file in Cache, given the elements of its relative path. The file need not exist.
+// If the user's usual cache has the file, Cached returns that path even if the cache is read-only, as on some compute nodes.
 func Cached(name ...string) string {
 	if dir := usualCache(); dir != "" {
 		path := filepath.Join(dir, filepath.Join(name...))
 		if _, err := os.Stat(path); err == nil {
-			restrictCache(dir)
+			restrictCache(dir) // The cache is closed to others if possible, but the file is used either way.
 			return path
 		}
 	}
@@ -60,7 +67,7 @@ func makeCache(dir string) error {
 	if err := os.MkdirAll(filepath.Dir(dir), 0o777); err != nil {
 		return err
 	}
-	if isTeamFolder(dir) {
+	if isTeamFolder(dir) { // The umask decides what the team may do.
 		return os.MkdirAll(dir, 0o777)
 	}
 	return os.MkdirAll(dir, 0o700)
@@ -96,7 +103,7 @@ func isTeamFolder(dir string) bool {
 	})
 }
 
-// usualCache is metrix's folder in the user's cache, or "" without a home.
+// usualCache returns the path of metrix's folder in the user's cache, or "" if the user has no home. It creates nothing.
 func usualCache() string {
 	dir, err := os.UserCacheDir()
 	if err != nil {
@@ -116,8 +123,8 @@ func caches() (dirs []string) {
 	return dirs
 }
 
-// Fallback returns the folder that takes the place of ~/.cache. If TMPDIR cannot be written, it returns a path that does not exist
-// and that nobody can guess.
+// Fallback returns the folder that takes the place of ~/.cache, and creates it. If that fails, as when TMPDIR cannot be written, it
+// returns a path that does not exist. Nobody can guess that path, so no other user can have prepared files there.
 func Fallback() string {
 	dir, err := makePrivate(fallbackName)
 	if err != nil {
@@ -126,17 +133,18 @@ func Fallback() string {
 	return dir
 }
 
-// privateName returns the usual path of the user's private folder, such as /tmp/metrix-user-1000.
+// usualPrivatePath returns the usual path of the user's private folder, such as /tmp/metrix-user-1000.
 func privateName() string {
 	name := filepath.Join(os.TempDir(), fmt.Sprint("metrix-user-", os.Geteuid()))
-	if whole, err := filepath.Abs(name); err == nil {
-		return whole
+	if absolute, err := filepath.Abs(name); err == nil {
+		return absolute
 	}
 	return name
 }
 
-// privateFolders returns the user's private folders in TMPDIR, without creating any. That is the folder with the usual name or, if
-// something else has taken that name, those with a random suffix. A folder is private if it is this user's and closed to others.
+// existingPrivateFolders returns the user's private folders in TMPDIR. That is the folder with the usual name or, if something else
+// has taken that name, those with a random suffix. A folder is private (owner.Private) if it is this user's, is no link, and is closed
+// to others. Where it is safe, that check also closes a folder of this user that has been opened.
 func privateFolders() []string {
 	usual := privateName()
 	if _, err := os.Lstat(usual); err != nil {
@@ -146,14 +154,14 @@ func privateFolders() []string {
 		return []string{usual}
 	}
 	parent := filepath.Dir(usual)
-	others, _ := fs.Glob(os.DirFS(parent), filepath.Base(usual)+"-*") // the pattern is valid
-	for i, name := range others {
-		others[i] = filepath.Join(parent, name)
+	suffixed, _ := fs.Glob(os.DirFS(parent), filepath.Base(usual)+"-*") // the pattern is valid
+	for i, name := range suffixed {
+		suffixed[i] = filepath.Join(parent, name)
 	}
-	return slices.DeleteFunc(others, func(dir string) bool { return !owner.Private(dir) })
+	return slices.DeleteFunc(suffixed, func(dir string) bool { return !owner.Private(dir) })
 }
 
-// makePrivate makes a folder in the user's private folder, unless it exists, and returns its path.
+// makePrivateSubfolder makes a folder in the user's private folder, unless it exists, and returns its path.
 //
 // The private folder is removed when it becomes empty, and another user could then take its name. So its owner is checked again
 // once it has the new folder.
@@ -180,7 +188,7 @@ func makePrivate(name string) (path string, err error) {
 	return "", fmt.Errorf("%s does not stay a private folder of this user", path)
 }
 
-// privateFolder returns the user's private folder in TMPDIR, and makes it if there is none. If something else has the usual
+// ensurePrivateFolder returns the user's private folder in TMPDIR, and makes it if there is none. If something else has the usual
 // name, it uses or makes one with a random suffix.
 func privateFolder() (string, error) {
 	usual := privateName()
@@ -194,8 +202,10 @@ func privateFolder() (string, error) {
 	if found := privateFolders(); len(found) > 0 {
 		return found[0], nil
 	}
-	if _, err := os.Lstat(usual); err != nil || owner.Private(usual) { // Another process of the user has just removed or made the folder.
+	// Another process of the user may just have removed the folder, or made it anew. If it is gone, the caller fails to use it and retries.
+	if _, err := os.Lstat(usual); err != nil || owner.Private(usual) {
 		return usual, nil
 	}
+	// Something else has the usual name, and there is no folder with a suffix yet.
 	return os.MkdirTemp(filepath.Dir(usual), filepath.Base(usual)+"-")
 }
