@@ -24,16 +24,17 @@ import (
 // details, or that for terminals, with a summary.
 type printer struct {
 	output.Renderer
-	out     io.Writer
+	out     io.Writer        // out is what the renderer writes to: the console, if there is one.
 	console *console.Console // console is nil unless out is a terminal, where progress is drawn in place.
 	program string           // program is the name of a program that extends metrix, or empty.
 
-	tagged bool          // tagged ends the lines of events with their codes, for metrix job.
+	tagged bool          // tagged ends the lines of events with their codes, which metrix job reads in a pod's log.
 	notes  *rundir.Notes // notes keeps the events for the run's report; it may be nil.
 	noLive bool          // noLive suppresses the live line, because several runs share the terminal.
 }
 
-// newPrinter writes to standard output, or to standard error where standard output is kept for data, such as a JSON object.
+// newPrinter returns a printer to standard output. With toStderr it writes to standard error, so that standard output is kept for
+// data, such as a JSON object. It shows all details until fitToScreen is called.
 func newPrinter(cmd *cobra.Command, toStderr bool) *printer {
 	out := cmd.OutOrStdout()
 	if toStderr {
@@ -44,21 +45,23 @@ func newPrinter(cmd *cobra.Command, toStderr bool) *printer {
 	return p
 }
 
-// printerTo writes all details, and also draws a live line if out is a terminal.
+// printerTo returns a printer that writes all details, and also draws a live line if out is a terminal.
 func printerTo(out io.Writer) *printer {
-	screen := console.Open(out)
+	screen := console.Open(out) // This is nil unless out is a terminal.
 	if screen == nil {
 		return logPrinter(out)
 	}
+	// The lines go through the console, which keeps them apart from the live line.
 	p := logPrinter(screen)
 	p.console = screen
 	return p
 }
 
-// logPrinter writes all details, and no live line.
+// logPrinter returns a printer that writes all details, and no live line.
 func logPrinter(out io.Writer) *printer { return &printer{Renderer: output.Pipe(out), out: out} }
 
-// fitToScreen selects the renderer for terminals if the printer writes to one, unless the user has asked for all details.
+// fitToScreen selects the renderer for terminals if the printer writes to one, unless the user has asked for all details. It
+// changes p, and returns it.
 func (p *printer) fitToScreen(verbose bool) *printer {
 	if p.console != nil && !verbose {
 		p.Renderer = output.Terminal(p.console)
@@ -71,6 +74,7 @@ func (p *printer) Send(e event.Event) {
 	p.notes.Add(e)
 	line := output.FromEvent(e)
 	if p.tagged {
+		// InPod gives a code to a remark or a warning that has none, and Tagged returns the event's line with its code at the end.
 		line = output.Line{Text: e.InPod().Tagged()}
 	}
 	_ = p.Show(line) // The work goes on if nobody reads about it.
@@ -82,7 +86,8 @@ func (p *printer) events() event.Sink { return p.Send }
 // Progress returns the display of one run's progress, and a function that removes its live line. It implements local.Screen.
 func (p *printer) Progress() (_ launch.Screen, end func()) { return p.progress(), p.clear }
 
-// live sets the live line of a terminal, which is the line of progress that is redrawn in place.
+// live sets the live line of a terminal, which is the line of progress that is redrawn in place. The figures follow the progress
+// bar, as far as they fit.
 func (p *printer) live(s progress.Status, figures ...string) {
 	if p.console != nil && !p.noLive {
 		p.console.Live(s, figures...)
@@ -96,7 +101,7 @@ func (p *printer) clear() {
 	}
 }
 
-// next returns the line with the command that most people want after this one.
+// next returns the line with the command that most people want after this one. args are its arguments, without the program's name.
 func (p *printer) next(args ...string) output.Line {
 	line := output.Field("next", p.command(args...))
 	line.Verbatim = true
@@ -150,16 +155,16 @@ func show(cmd *cobra.Command, asJSON bool, report fmt.Stringer) error {
 	return err
 }
 
-// beside returns a printer for one of several goroutines, which writes whole lines behind a prefix. screen is the lock that they share.
-// If p has the renderer for terminals, beside returns p itself: that renderer leaves out the details that a prefix would tell apart.
-func (p *printer) beside(screen *sync.Mutex, prefix string) *printer {
+// forGoroutine returns a printer for one of several goroutines, which writes whole lines behind a prefix. They all share outputLock.
+// If p has the renderer for terminals, the result is p itself: that renderer leaves out the details that a prefix would tell apart.
+func (p *printer) beside(outputLock *sync.Mutex, prefix string) *printer {
 	if !p.Shows(output.Detail) {
 		return p
 	}
-	return logPrinter(&prefixed{to: p.out, screen: screen, prefix: prefix})
+	return logPrinter(&prefixed{to: p.out, screen: outputLock, prefix: prefix})
 }
 
-// prefixed writes whole lines behind a prefix, under a lock that all writers of the output share. rest is the unfinished last line.
+// prefixed writes whole lines behind a prefix, under a lock that all writers of the output share. It keeps back an unfinished line.
 type prefixed struct {
 	to           io.Writer
 	screen       *sync.Mutex

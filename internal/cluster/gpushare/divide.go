@@ -13,6 +13,8 @@ import (
 
 // The GPUs of a task are its claim.Cards. UUIDs lists those that the task sees, and Takes has indices into that list, worker by
 // worker. Takes is only a plan until the task is Settled. A task is Flexible if it may change how many GPUs it takes.
+// A Joined task gives all its GPUs to one worker. In the claim itself, Workers is the number of the task's workers, and Devices
+// the number of GPUs of each. A task's rivals are the tasks that see some of its GPUs, including the task itself.
 
 // Known reports whether the claims of all tasks list their GPUs. A task that cannot read the UUIDs lists none.
 func Known(tasks []claim.Holder) bool {
@@ -30,15 +32,16 @@ func indicesFit(takes []int, c *claim.Cards) bool {
 }
 
 // Divide returns the GPUs that each task takes, as indices into its UUIDs, by the name of its claim. The list is empty for a task
-// that keeps the plan that it would have alone. The result is nil unless Known(tasks) is true.
+// that keeps its Takes, since it is settled or has no reason to change them. The result is nil unless Known(tasks) is true.
 //
 // Each worker gets the GPUs with the fewest workers so far, and among these the ones that it would take anyway. Tasks that see few GPUs
-// choose first. A task may get more GPUs than it planned only if complete says that all tasks have arrived, since others could need them.
-func Divide(tasks []claim.Holder, complete bool) map[string][]int {
+// choose first. A task may get more GPUs than it planned only once all tasks have arrived (allArrived), since others could need them.
+func Divide(tasks []claim.Holder, allArrived bool) map[string][]int {
 	if !Known(tasks) {
 		return nil
 	}
 	tasks = slices.Clone(tasks)
+	// Every task computes the division by itself, so the order must not depend on that in which it has read the claims.
 	slices.SortFunc(tasks, func(a, b claim.Holder) int {
 		return cmp.Or(cmp.Compare(len(a.Cards.UUIDs), len(b.Cards.UUIDs)), cmp.Compare(a.Cards.Rank, b.Cards.Rank), cmp.Compare(a.Name, b.Name))
 	})
@@ -57,10 +60,9 @@ func Divide(tasks []claim.Holder, complete bool) map[string][]int {
 		if t.Cards.Settled {
 			continue
 		}
-		// The rivals are the tasks that see some of this task's GPUs, including the task itself.
 		rivals := slices.DeleteFunc(slices.Clone(tasks), func(other claim.Holder) bool { return commonGPUs(t.Cards, other.Cards) == 0 })
 		count := len(t.Cards.Takes)
-		if complete {
+		if allArrived {
 			count = fairCount(t, rivals)
 		}
 		count = min(count, countBesideRunning(t, rivals, load))
@@ -87,9 +89,9 @@ func mayShareEqually(a, b *claim.Cards) bool {
 	return a.Flexible && b.Flexible && len(a.UUIDs) == len(b.UUIDs) && commonGPUs(a, b) == len(a.UUIDs)
 }
 
-// countBesideRunning bounds the number of GPUs for a task whose rivals are already training, as when it is restarted after a kill. Rivals are
-// tasks that see some of the same GPUs. The task gets no more GPUs than the largest such rival has, and no more than are free.
-// Without such a rival or without a free GPU, there is no bound.
+// countBesideRunning bounds the number of GPUs for a task whose rivals are already training, as when it is restarted after a kill.
+// Only settled rivals count with which the task may share equally. The task gets no more GPUs than the largest of them has, and no
+// more than are free. Without such a rival or without a free GPU, there is no bound, and the result is math.MaxInt.
 func countBesideRunning(t claim.Holder, rivals []claim.Holder, load map[string]int) int {
 	largest, free := 0, 0
 	for _, r := range rivals {
@@ -108,10 +110,9 @@ func countBesideRunning(t claim.Holder, rivals []claim.Holder, load map[string]i
 	return min(largest, free)
 }
 
-// fairCount returns the number of GPUs for a task. rivals are the tasks that see some of its GPUs, including the task itself.
-// Rivals that all see the same GPUs, and may all change their number, get equal parts. The first of them get one GPU each of the
-// remainder, unless all have already planned the equal part. So three tasks that have planned all of 8 GPUs get 3, 3 and 2.
-// In any other case the task keeps the number that it planned.
+// fairCount returns the number of GPUs for a task. The task keeps the number that it planned, unless all its rivals see the same
+// GPUs, are flexible and have not settled. They then get equal parts. The GPUs that are left over go to the first rivals, one each:
+// three tasks that have each planned all of 8 GPUs get 3, 3 and 2. But if each has planned just the equal part, none gets more.
 func fairCount(t claim.Holder, rivals []claim.Holder) int {
 	plannedCount, visible := len(t.Cards.Takes), len(t.Cards.UUIDs)
 	equalCount := max(1, visible/len(rivals))
@@ -131,18 +132,18 @@ func fairCount(t claim.Holder, rivals []claim.Holder) int {
 	return equalCount
 }
 
-// chooseGPUs returns count GPUs for a task, and adds them to load, the number of workers on each GPU.
+// chooseGPUs returns count GPUs for a task, as indices into its UUIDs, and adds them to load, the number of workers on each GPU.
 func chooseGPUs(t claim.Holder, count int, load map[string]int) (takes []int) {
 	c := t.Cards
 	// Among GPUs of equal load, the first in preferred wins: the planned ones, then the others. A task that takes a single GPU
-	// passes over those that another process has filled (Busy).
+	// passes over those of the others that another process has filled (Busy). A GPU may be listed twice, which does no harm.
 	preferred := slices.Clone(c.Takes)
 	for gpu := range c.UUIDs {
 		if count > 1 || !slices.Contains(c.Busy, gpu) {
 			preferred = append(preferred, gpu)
 		}
 	}
-	// A Joined task gives all its GPUs to one worker.
+	// perWorker is the number of GPUs of one worker. These must all differ, so it cannot exceed the number that the task sees.
 	perWorker := max(1, t.Devices)
 	if c.Joined {
 		perWorker = count
@@ -160,7 +161,8 @@ func chooseGPUs(t claim.Holder, count int, load map[string]int) (takes []int) {
 	return takes
 }
 
-// Settle records in a task's claim that it takes the GPUs that Divide has returned for it. A second call changes nothing.
+// Settle records in a task's claim that it takes the GPUs that Divide has returned for it. If takes is empty or invalid, the
+// task settles on its plan. A second call changes nothing.
 func Settle(t *claim.Holder, takes []int) {
 	if !valid(t.Cards) || t.Cards.Settled {
 		return

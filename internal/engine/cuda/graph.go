@@ -12,23 +12,25 @@ import (
 
 // value is a tensor that flows between two ops. Its rows all have one shape, and its layout in memory is NHWC.
 type value struct {
-	shape    model.Shape
-	channels int  // channels in memory: shape.C, or more if an image is padded
-	bf16     bool // the elements are bfloat16 and not float32
-	isImage  bool // the value is the backbone's input, which has no gradient
-	isSaved  bool // the backward pass reads the value
-	buf      *buffer
-	gradient *buffer // the gradient so far, while the backward pass is being built
+	shape    model.Shape // the shape of one row, which is one image's part of the tensor
+	channels int         // channels in memory: shape.C, or more if an image is padded
+	bf16     bool        // the elements are bfloat16 and not float32
+	isImage  bool        // the value is the backbone's input, which has no gradient
+	isSaved  bool        // the backward pass reads the value, so its buffer lies on the tape
+	buf      *buffer     // the value's memory, which a builder assigns when it makes a program; nil in a new graph
+	gradient *buffer     // the gradient so far, while the backward pass is being built
 }
 
+// area is the number of pixels of a row.
 func (v *value) area() int { return v.shape.H * v.shape.W }
 
-// size is the number of elements of n rows.
+// numElements is the number of elements of n rows, including the padding of the channels.
 func (v *value) size(n int) int64 { return int64(n) * int64(v.area()) * int64(v.channels) }
 
 // bytes is the size of n rows in bytes.
 func (v *value) bytes(n int) int64 { return v.size(n) * elementSize(v.bf16) }
 
+// elementSize is the size in bytes of a bfloat16, or else of a float32.
 func elementSize(bf16 bool) int64 {
 	if bf16 {
 		return 2
@@ -47,13 +49,13 @@ type op interface {
 type graph struct {
 	// layout has the network, the precision, and the places of the copies of the weights that convolutions read.
 	layout *layout
-	mode   engine.Mode
-	bf16   bool // the stage's input is converted to bfloat16
+	mode   engine.Mode // decides whether batch norms use the rows' statistics or their running ones
+	bf16   bool        // the stage's input is converted to bfloat16
 	// pixels says how an input of bytes is normalised. It is zero if the input is floats.
 	pixels pixelNorm
-	ops    []op
-	values []*value
-	in     *value // the stage's input
+	ops    []op     // in the order of the forward pass
+	values []*value // all values of the ops
+	in     *value   // the stage's input
 }
 
 // newGraph builds the graph of a stage. A head without convolutions has little work, and so computes in single
@@ -63,6 +65,7 @@ func newGraph(l *layout, stage model.Stage, mode engine.Mode) (*graph, error) {
 	g := &graph{layout: l, mode: mode, bf16: l.precision == engine.BF16 && (stage == model.Backbone || convolves(layers))}
 	g.in = g.newValue(l.model.StageInput(stage), g.bf16)
 	g.in.isImage = stage == model.Backbone
+	// Only a convolution reads an image with padded channels.
 	if c, ok := first(layers).(*model.Conv); ok && g.in.isImage {
 		g.in.channels = paddedChannels(c.In, g.bf16)
 	}
@@ -99,7 +102,7 @@ func paddedChannels(c int, bf16 bool) int {
 	return c
 }
 
-// first returns the first layer, or nil if there is none.
+// firstLayer returns the first layer, or nil if there is none.
 func first(layers []model.Layer) model.Layer {
 	if len(layers) == 0 {
 		return nil
@@ -107,13 +110,15 @@ func first(layers []model.Layer) model.Layer {
 	return layers[0]
 }
 
+// newValue adds a value without padded channels to the graph.
 func (g *graph) newValue(s model.Shape, bf16 bool) *value {
 	v := &value{shape: s, channels: s.C, bf16: bf16}
 	g.values = append(g.values, v)
 	return v
 }
 
-// layers adds a list of layers with the input x, and returns their output. A ReLU that follows a norm or a residual block is fused with it.
+// addLayers adds a list of layers with the input x, and returns their output. A ReLU that follows a norm or a residual block is fused
+// with it. The methods below likewise append ops to g.ops, and return the output.
 func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 	for i := 0; i < len(layers); i++ {
 		_, reluFollows := first(layers[i+1:]).(*model.ReLU)
@@ -122,7 +127,7 @@ func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 		switch l := layers[i].(type) {
 		case *model.BatchNorm, *model.GroupNorm:
 			fusesReLU = reluFollows
-			x = g.norm(l, x, nil, fusesReLU)
+			x = g.norm(l, x, nil, fusesReLU) // nil says that no shortcut is added.
 		case *model.Residual:
 			fusesReLU = reluFollows
 			x, err = g.residual(l, x, fusesReLU)
@@ -139,7 +144,7 @@ func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 	return x, nil
 }
 
-// layer adds a layer that is not fused with another. The global pooling and the L2 normalisation always give float32.
+// addLayer adds a layer that is not fused with another. The global pooling and the L2 normalisation always give float32.
 func (g *graph) layer(l model.Layer, x *value) (y *value) {
 	var o op
 	switch l := l.(type) {
@@ -168,6 +173,7 @@ func (g *graph) layer(l model.Layer, x *value) (y *value) {
 	return y
 }
 
+// addConv adds a convolution. It reads a copy of its weights in the type and the channels of x, which weightsOf reserves.
 func (g *graph) conv(l *model.Conv, x *value) *value {
 	y := g.newValue(l.Output(x.shape), x.bf16)
 	// The gradient with respect to the weights needs the input.
@@ -176,7 +182,7 @@ func (g *graph) conv(l *model.Conv, x *value) *value {
 	return y
 }
 
-// flatten returns x flattened to plain rows in single precision.
+// flatten returns x as plain rows in single precision, each a single pixel. It adds an op only if x is not such a value already.
 func (g *graph) flatten(x *value) *value {
 	if !x.bf16 && x.area() == 1 {
 		return x
@@ -186,7 +192,7 @@ func (g *graph) flatten(x *value) *value {
 	return rows
 }
 
-// norm adds a norm. The norm also adds shortcut to its output, unless that is nil, and then applies a ReLU if relu is set.
+// addNorm adds a norm. The norm also adds shortcut to its output, unless that is nil, and then applies a ReLU if relu is set.
 func (g *graph) norm(l model.Layer, x, shortcut *value, relu bool) *value {
 	y := g.newValue(x.shape, x.bf16)
 	// The backward pass needs x, and takes the mask of the ReLU from y.
@@ -195,7 +201,7 @@ func (g *graph) norm(l model.Layer, x, shortcut *value, relu bool) *value {
 	return y
 }
 
-// residual adds both branches of a block. If the main branch ends in a norm, the sum and the ReLU are fused with that norm.
+// addResidual adds both branches of a block. If the main branch ends in a norm, the sum and the ReLU are fused with that norm.
 func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error) {
 	main := l.Main
 	var finalNorm model.Layer // nil unless the main branch ends in a norm
@@ -209,10 +215,11 @@ func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error)
 	if err != nil {
 		return nil, err
 	}
-	shortcut, err := g.layers(l.Shortcut, x)
+	shortcut, err := g.layers(l.Shortcut, x) // An empty shortcut gives x itself.
 	if err != nil {
 		return nil, err
 	}
+	// The sum needs two values of the same type and layout. In bf16 a branch may have become float32, as after a linear layer.
 	if y.bf16 != shortcut.bf16 || y.channels != shortcut.channels {
 		return nil, fmt.Errorf("layer %s adds branches of different types: this engine computes it in f32 only", l.Name)
 	}
@@ -227,6 +234,7 @@ func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error)
 	return sum, nil
 }
 
+// addReLU adds a ReLU that is not fused. Its backward pass takes the mask from the output, which is therefore saved.
 func (g *graph) relu(x *value) *value {
 	y := g.newValue(x.shape, x.bf16)
 	y.isSaved = true

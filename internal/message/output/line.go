@@ -20,9 +20,9 @@ type Audience int
 
 // The audiences.
 const (
-	Everyone Audience = iota
-	Detail            // A terminal shows the line only with --verbose.
-	Summary           // Only a terminal shows the line, in place of the details that it sums up.
+	Everyone Audience = iota // Both pipes and terminals show the line.
+	Detail                   // A terminal shows the line only with --verbose.
+	Summary                  // Only a terminal shows the line, in place of the details that it sums up.
 )
 
 // Section is the place of a line on a terminal.
@@ -30,11 +30,11 @@ type Section int
 
 // The sections, from top to bottom.
 const (
-	Facts Section = iota
+	Facts Section = iota // Facts is the section of a line that names no other.
 	Warnings
 	Files
 	Scores
-	Result
+	Result // Result has the conclusion.
 )
 
 // Line is a text or a table of a report. The zero value is an empty line.
@@ -48,8 +48,8 @@ type Line struct {
 	Prefix string
 
 	// These fields concern terminals only.
-	Label    string // Label stands in the margin.
-	Short    string // Short abridges Text, unless it is empty.
+	Label    string // Label stands in the margin, to the left of the text.
+	Short    string // Short is shown in place of Text, unless it is empty.
 	Section  Section
 	Style    console.Style // Style is the look of the label; the default is console.Plain.
 	Verbatim bool          // Verbatim keeps the text from being wrapped, so that a command can be copied.
@@ -63,7 +63,7 @@ type Table struct {
 	Rows [][]string
 
 	// These fields concern terminals only.
-	Short      [][]string // Short abridges Rows, unless it is nil.
+	Short      [][]string // Short is shown in place of Rows, unless it is nil.
 	Transposed bool       // Transposed gives each column a line, since a table of scores is too wide otherwise.
 	Wrapped    bool       // Wrapped continues a wide cell on further lines; otherwise it loses its beginning.
 	Minor      []string   // Minor names the columns that a wrapped table leaves out if it must, the least important first.
@@ -79,24 +79,29 @@ func Aligned(label, format string, args ...any) Line {
 	return Line{Label: label, Prefix: label + "\t", Text: fmt.Sprintf(format, args...)}
 }
 
-// Warning returns a clause that needs attention. A terminal makes a sentence of it, and shows it once.
+// Warning returns the line of a clause that needs attention. A pipe shows the clause after prefix. A terminal makes a sentence of it,
+// and shows it once.
 func Warning(prefix, clause string) Line {
 	sentence := usertext.Sentence(clause)
 	return Line{Label: "warning", Style: console.Warning, Section: Warnings, Prefix: prefix, Text: clause, Short: sentence, onceKey: sentence}
 }
 
-// Conclusion returns the last line of a report.
+// Conclusion returns the last line of a report. Control characters in the text are escaped, so that it stays one line.
 func Conclusion(text string) Line { return Field("result", usertext.Line(text)).In(Result) }
 
 // Gap returns the empty line with which a terminal begins a section.
 func Gap(s Section) Line { return Line{Audience: Summary, Section: s} }
 
-// FromEvent returns the line of an event. A terminal shows a warning or an event with a topic once, although the final report may
-// repeat it, and so may the twin (the same run without mixup) and the refit (the run on all images).
+// FromEvent returns the line of an event. A terminal shows warnings, events with a Topic, which becomes the label, and events that
+// are marked Always. Any other event is a detail.
+//
+// Unless an event is marked Always, a terminal shows its text only once. The final report may repeat that text, and so may the twin
+// (the same run without mixup) and the refit (the run on all images).
 func FromEvent(e event.Event) Line {
 	l := Line{Label: e.Topic, Prefix: e.Prefix, Text: e.Text}
 	switch {
 	case e.Kind == event.Warning:
+		// A terminal also gets the event's remedy, which e.Sentence appends to the text.
 		l = Warning(e.Prefix, e.Text).Abridged(usertext.Capital(e.Sentence()))
 	case e.Topic == event.NoteTopic:
 		l.Short = usertext.Capital(e.Text)
@@ -105,7 +110,7 @@ func FromEvent(e event.Event) Line {
 	}
 	l.loose = e.Always
 	if !e.Always {
-		l.onceKey = usertext.Sentence(e.Text)
+		l.onceKey = usertext.Sentence(e.Text) // This is the key that Warning makes, so a report's warning counts as a repetition.
 	}
 	return l
 }
@@ -164,7 +169,8 @@ func (r *Report) DetailTable(rows [][]string) {
 	r.Add(Line{Table: &Table{Rows: rows}, Audience: Detail})
 }
 
-// Only returns the lines that an audience sees, and hides them from the other.
+// Only returns the lines that the audience a sees, Detail or Summary, and restricts each of them to a. With Everyone, it returns the
+// report unchanged.
 func (r Report) Only(a Audience) Report {
 	if a == Everyone {
 		return r

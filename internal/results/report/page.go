@@ -19,7 +19,7 @@ import (
 
 // Ran is a run in an output folder, finished or not.
 type Ran struct {
-	Name   string
+	Name   string // what tables and pages call the run
 	out    string // the output folder on this machine, which for a run in an object store is a copy
 	Recipe *recipe.Recipe
 	result *scoring.Result // the result so far, with the model's current threshold
@@ -46,6 +46,7 @@ func (r Ran) Folder() string { return r.out }
 func (r Ran) Result() *scoring.Result { return r.result }
 
 // HideCalibrationPaths reduces the paths of a calibration's queries and index to their base names, for a text that is published.
+// A calibration has set the model's threshold after training. The result is changed in place, for all copies of r.
 func (r Ran) HideCalibrationPaths() {
 	if s := r.result.ThresholdSource; s != nil && s.Calibration != nil {
 		c := s.Calibration
@@ -67,17 +68,18 @@ var errNoStep = errors.New("has not done a step yet")
 // Read reads the recipe and the result so far from a run's output folder.
 func Read(ctx context.Context, name, out string) (Ran, error) { return read(ctx, name, out, nil) }
 
-// read is Read for a folder that may be the local copy of one in an object store. Such a copy has no checkpoints, so those are
-// read at stored.Address(out). For any other folder, stored is nil, and its Address returns out unchanged.
-func read(ctx context.Context, name, out string, stored *rundir.Mirror) (r Ran, err error) {
+// read is Read for a folder that may be the local copy of one in an object store, which mirror keeps. Such a copy has no checkpoints,
+// so those are read in the store, at mirror.Address(out). For any other folder, mirror is nil, and Address returns out unchanged.
+func read(ctx context.Context, name, out string, mirror *rundir.Mirror) (r Ran, err error) {
 	r = Ran{Name: name}
+	// If out is an address in an object store, Fetch downloads the run's small files. A folder on a disk is returned as it is.
 	r.out, err = rundir.Fetch(ctx, out)
 	if err != nil {
 		return r, err
 	}
 	r.Recipe, err = rundir.ReadRecipe(r.out)
 	if errors.Is(err, fs.ErrNotExist) { // on a cluster only the checkpoints have the recipe
-		if r.Recipe, err = rundir.StoredRecipe(stored.Address(out)); err != nil {
+		if r.Recipe, err = rundir.StoredRecipe(mirror.Address(out)); err != nil {
 			err = fmt.Errorf("%s is not the output folder of a run: it has neither a recipe nor a checkpoint", out)
 		}
 	}
@@ -92,9 +94,10 @@ func read(ctx context.Context, name, out string, stored *rundir.Mirror) (r Ran, 
 		return r, err
 	}
 	// An amendment has the threshold and other settings that the model was given after its checkpoint was written.
-	amendment := rundir.DeliveredAmendment(ctx, stored.Address(out))
+	amendment := rundir.DeliveredAmendment(ctx, mirror.Address(out))
 	statedThreshold := r.Recipe.Eval.Threshold
-	if amendment == nil && statedThreshold != 0 { // the recipe's threshold also applies to a run without a test
+	// Without an amendment, as in a run without a test, the recipe's threshold applies. OfRun is the one that the run has asked for.
+	if amendment == nil && statedThreshold != 0 {
 		amendment = &scoring.Amendment{Threshold: &statedThreshold, OfRun: &statedThreshold}
 	}
 	r.result = scoring.Amended(r.result, amendment)
@@ -103,6 +106,7 @@ func read(ctx context.Context, name, out string, stored *rundir.Mirror) (r Ran, 
 
 // newPage returns a page with the curves and the details of runs.
 func newPage(runs []Ran) (*watch.Page, error) {
+	// Keys is the table of the recipe keys in which the runs differ, and "key" heads its first column.
 	p := &watch.Page{Note: "Written " + time.Now().Format("2 January 2006, 15:04") + ".", Keys: Differences("key", runs)}
 	for _, r := range runs {
 		shown, err := r.show()
@@ -114,25 +118,27 @@ func newPage(runs []Ran) (*watch.Page, error) {
 	return p, nil
 }
 
-// show returns the run in the form that a page shows.
+// forPage returns the run in the form that a page shows.
 func (r *Ran) show() (*watch.Run, error) {
 	curves, err := rundir.ReadHistory(r.out)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a run can fail before it has a step log
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // A run can fail before it has a step log, and curves is then empty.
 		return nil, err
 	}
-	curves.Images = r.kind() // which images the run evaluates while it trains
-	curves.Kept = r.keptModel()
+	curves.Images = r.kind()    // which images the run evaluates while it trains
+	curves.Kept = r.keptModel() // the model that the run delivers so far
 	shown := &watch.Run{
 		Name:     r.Name,
-		Finished: r.result.Ended(),
+		Finished: r.result.Ended(), // also if a refit is still pending
 		History:  *curves,
 		Phases:   r.result.PhaseSeconds,
 		Recipe:   string(r.Recipe.Canonical()),
 	}
+	// The first table has the scores with fewer dimensions, in the words of the glossary. The second has the error rates of thresholds.
 	shown.SizesCaption, shown.Sizes = SizeTable(r.result, output.GlossaryTerms)
 	shown.TradeOffCaption, shown.TradeOff = TradeOff(r.result)
 	// The table of thresholds starts expanded if its caption warns that validation and the test disagree.
 	shown.TradeOffIsOpen = rateGap(r.result) != ""
+	// The neighbours are the nearest images of some queries, which the page shows as examples.
 	switch n, err := rundir.ReadNeighbours(r.out); {
 	case err == nil:
 		shown.Neighbours = []watch.Sample{{Neighbours: n}}
@@ -149,10 +155,11 @@ func (r *Ran) show() (*watch.Run, error) {
 // facts returns the lines of a page that say where the run began, how far it has come, and which checkpoint it has ended with.
 func (r *Ran) facts() (facts []string) {
 	result := r.result
+	// Pretrained names the initial model, and Parent is its hash.
 	if m := r.Recipe.Model; m.Parent != "" {
 		facts = append(facts, fmt.Sprintf("Began from %s (checkpoint %.12s)", m.Pretrained, m.Parent))
 	}
-	if result.Pending != "" {
+	if result.Pending != "" { // Training has ended, but a later stage, the refit, has not.
 		return append(facts, fmt.Sprintf("Not finished: the %s is pending.", result.Pending))
 	}
 	if refit := result.Refit; refit != nil {
@@ -178,7 +185,7 @@ func Title(r *recipe.Recipe) string {
 		return "head chosen by validation"
 	}
 	loss := r.Loss.Form
-	for _, t := range r.Loss.Terms() {
+	for _, t := range r.Loss.Terms() { // These are the further losses that are added to the first.
 		loss += " + " + t.Form
 	}
 	if r.Mix.Level == "none" {

@@ -31,12 +31,12 @@ const (
 
 // Request describes one try of a client.
 type Request struct {
-	Client string
+	Client string // Client is the name of the client that makes the request.
 	Verb   Verb
 	Name   string // Name is the object's name, or the prefix of a listing.
 	Bytes  int64  // Bytes is the number of bytes that are sent or asked for.
 
-	from *Client
+	from *Client // from is that client. Client.do fills in both fields.
 }
 
 // Changes reports whether the request writes or deletes an object.
@@ -48,11 +48,11 @@ type Client struct {
 
 	store  *Store
 	name   string
-	faults faults // store.mu guards faults.
+	faults faults // faults has the time at which each of this client's own faults ends. store.mu guards it.
 	killed atomic.Bool
 }
 
-// Client returns a new client.
+// Client returns a new client. name identifies it in its requests.
 func (s *Store) Client(name string) *Client { return &Client{store: s, name: name} }
 
 func (c *Client) String() string { return c.name }
@@ -60,7 +60,7 @@ func (c *Client) String() string { return c.name }
 // Context returns a context with which bucket.Open uses this client.
 func (c *Client) Context(ctx context.Context) context.Context { return bucket.WithClient(ctx, c) }
 
-// Fail gives this client a fault from now on, for the duration d.
+// Fail gives this client a fault from now on, for the duration d. A fault of that kind that lasts longer is not shortened.
 func (c *Client) Fail(kind Fault, d time.Duration) {
 	c.store.mu.Lock()
 	defer c.store.mu.Unlock()
@@ -72,7 +72,7 @@ func (c *Client) Kill() { c.killed.Store(true) }
 
 var errKilled = errors.New("the process was killed")
 
-// faultLeft returns how much longer a fault lasts for this client.
+// faultLeft returns how much longer a fault lasts for this client, whether it is its own or one of the whole store.
 func (c *Client) faultLeft(kind Fault) time.Duration {
 	c.store.mu.Lock()
 	defer c.store.mu.Unlock()
@@ -87,22 +87,24 @@ type refusal struct {
 
 func (r *refusal) HTTPStatusCode() int { return r.status }
 
-// do makes a request, with retries. effect runs under the store's lock, and returns the status.
+// do makes a request, with retries. effect is what the request does in the store. It runs under the store's lock, and returns the
+// HTTP status. It may run in several tries, if their answers are lost.
 func (c *Client) do(ctx context.Context, r Request, effect func() int) error {
 	r.Client = c.name
 	r.from = c
-	for try := 1; ; try++ {
+	for attempt := 1; ; attempt++ {
 		status, err := c.try(ctx, r, effect)
 		if err == nil && status != http.StatusOK {
 			err = &refusal{smithy.GenericAPIError{Code: http.StatusText(status)}, status}
 		}
 		throttled := status == http.StatusTooManyRequests
 		retryable := throttled || status == http.StatusServiceUnavailable || errors.Is(err, os.ErrDeadlineExceeded)
-		if !retryable || try == bucket.Tries || r.Verb == Complete { // Package bucket repeats a completion itself.
+		// bucket.Tries is the number of tries that a real client makes. Package bucket repeats a completion itself.
+		if !retryable || attempt == bucket.Tries || r.Verb == Complete {
 			return err
 		}
 		// As in Amazon's client, the pause is random, and its bound doubles with each try.
-		pause := c.store.upTo(time.Second << try)
+		pause := c.store.upTo(time.Second << attempt) // upTo draws a duration from 0 to its argument.
 		if throttled {
 			pause = max(pause, time.Second)
 		}
@@ -113,10 +115,12 @@ func (c *Client) do(ctx context.Context, r Request, effect func() int) error {
 }
 
 // try makes one attempt at a request, under the faults that last at that moment. Frozen holds the request back, Silent loses
-// it, and Unavailable answers 503 without effect. Unanswered lets it take effect, and loses the answer.
+// it, and Unavailable answers 503 without effect. Unanswered lets it take effect, and loses the answer. The status is 0
+// if no answer comes.
 func (c *Client) try(ctx context.Context, r Request, effect func() int) (status int, err error) {
 	s := c.store
 	err = clock.Sleep(ctx, c.timeToArrive(r))
+	// The fault may be extended during the sleep, so it is checked again.
 	for err == nil && c.faultLeft(Frozen) > 0 {
 		err = clock.Sleep(ctx, c.faultLeft(Frozen))
 	}
@@ -132,16 +136,19 @@ func (c *Client) try(ctx context.Context, r Request, effect func() int) (status 
 	default:
 		status = s.serve(r, effect)
 	}
+	// Served is a test's hook, which sees every request that has reached the store, even if its answer is then lost.
 	if s.Served != nil {
 		s.Served(r, status)
 	}
 	if c.faultLeft(Unanswered) > 0 {
 		return 0, timeOut(ctx)
 	}
+	// The answer takes half of the average latency. timeToArrive has drawn a time whose mean is the other half.
 	return status, clock.Sleep(ctx, s.Latency/2)
 }
 
-// timeToArrive is the time until a request takes effect.
+// timeToArrive draws the time until a request takes effect. It adds a random latency, the transfer of the bytes, the delay that a
+// test's hook asks for, and up to 3 s under the fault Slow.
 func (c *Client) timeToArrive(r Request) time.Duration {
 	s := c.store
 	d := s.upTo(s.Latency)
@@ -162,11 +169,12 @@ func (s *Store) serve(r Request, effect func() int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.admits(r) {
-		return s.Throttled
+		return s.Throttled // This is the status with which the simulated service refuses, 429 or 503.
 	}
 	return effect()
 }
 
+// timeOut waits for as long as a real client waits on a silent connection, and returns that client's error.
 func timeOut(ctx context.Context) error {
 	if err := clock.Sleep(ctx, bucket.Silence); err != nil {
 		return err
