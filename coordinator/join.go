@@ -24,13 +24,16 @@ import (
 //
 // The type membership keeps this node in its group. Two of its flags record the progress: admitted is set in step 2, and opens the
 // raft port; accepted is set once the leader has committed step 3.
+//
+// The mark of step 2 is the key joiningAs in raft's stable store (consensus.store.stable), a small store of keys on the disk. Its value is
+// this node's id, and empty after step 3. m.life.ctx ends when the node is closed.
 
 const (
 	joinPause   = 100 * time.Millisecond // between attempts to join
 	joinTimeout = 3 * time.Second        // of one request, unless the election timeout is longer
 )
 
-// join retries until this node is a member and has the log.
+// join retries until this node is a member and has the log, or until it is closed.
 func (m *membership) join() {
 	leaderIndex, ok := m.joinUntilAccepted()
 	if !ok {
@@ -45,11 +48,12 @@ func (m *membership) join() {
 	}
 	m.log.Info("this coordinator is in the group", "group", m.cfg.Group)
 	if m.wasJoining() {
-		_ = m.consensus.store.stable.Set([]byte(joiningAs), []byte{}) // otherwise the next start repeats step 3
+		_ = m.consensus.store.stable.Set([]byte(joiningAs), []byte{}) // If the mark stays, the next start only repeats step 3.
 	}
 }
 
-// joinUntilAccepted repeats tryJoin, and logs each new reason why it fails. ok is false if the node ends first.
+// joinUntilAccepted repeats tryJoin, and logs each new reason why it fails. It returns the index that tryJoin has
+// returned. ok is false if the node ends first.
 func (m *membership) joinUntilAccepted() (leaderIndex uint64, ok bool) {
 	var loggedReason string
 	for {
@@ -80,8 +84,9 @@ func (m *membership) caughtUp(index uint64) bool {
 }
 
 // tryJoin asks the leader for admission, or creates the group. It returns the index of the last entry that the leader had
-// applied before the request. This node has caught up once its log reaches that index.
+// applied before the request. This node has caught up once its log reaches that index. It is 0 if this node leads.
 func (m *membership) tryJoin() (leaderIndex uint64, err error) {
+	// Each node of the group is asked over NATS, and answers with a Hello. Instance identifies a node's process.
 	answers, err := m.discoverLeader()
 	if err != nil {
 		return 0, err
@@ -94,6 +99,7 @@ func (m *membership) tryJoin() (leaderIndex uint64, err error) {
 			return hello.Index, m.requestJoin(id)
 		}
 	}
+	// No leader has answered, so the group may not exist yet.
 	if err := m.mayBootstrap(answers); err != nil {
 		return 0, err
 	}
@@ -103,11 +109,12 @@ func (m *membership) tryJoin() (leaderIndex uint64, err error) {
 // mayBootstrap says why this node must not create the group, or nil. Only the first peer by id creates it, and only once all peers
 // have answered that they have no log, so that no second group arises beside an existing one. answers is keyed by node id.
 func (m *membership) mayBootstrap(answers map[string]api.Hello) error {
-	var missing, holding []string // the peers that have not answered, and those that hold a log
-	ids := slices.Sorted(maps.Keys(m.cfg.Peers))
+	var missing, holding []string                // the peers that have not answered, and those that hold a log
+	ids := slices.Sorted(maps.Keys(m.cfg.Peers)) // The peers include this node.
 	for _, id := range ids {
 		hello, answered := answers[id]
-		// Last is the index of the peer's last log entry. Version 1 does not send it, and says only whether the peer is empty.
+		// Last is the index of the peer's last log entry. A peer with version 1 of the protocol does not send it, and says only
+		// whether it is empty.
 		holdsLog := hello.Last > 0 || hello.Version < 2 && !hello.Empty
 		switch {
 		case !answered:
@@ -142,10 +149,10 @@ func (m *membership) bootstrap() error {
 	m.admitted.Store(true)
 	m.accepted.Store(true)
 	m.log.Info("created the group", "group", m.cfg.Group)
-	return c.campaign()
+	return c.campaign() // The only node stands for election at once, instead of waiting for a timeout.
 }
 
-// requestJoin takes the steps of joining, listed at the top of this file, that are still to do.
+// requestJoin takes the steps of joining, listed at the top of this file, that are still to do. leader is a node id.
 func (m *membership) requestJoin(leader string) error {
 	// admitted opens the raft port. A request without Open is step 1, and a request with Open is step 3.
 	if !m.admitted.Load() {
@@ -160,7 +167,8 @@ func (m *membership) requestJoin(leader string) error {
 	return m.askLeader(leader, api.Admission{Node: m.cfg.ID, Open: true})
 }
 
-// askLeader returns nil once the leader has committed a change, or has found it unnecessary.
+// askLeader sends a request for admission to the leader, over NATS. It returns nil once the leader has committed the change, or has found
+// it unnecessary.
 func (m *membership) askLeader(leader string, request api.Admission) error {
 	payload, err := api.Encode(request)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
-// Loss evaluates one form. It keeps its workspace, O(B^2) floats (or O(C B) with C proxies),
+// Loss evaluates one form. It keeps its workspace, O(B^2) floats for a batch of B rows (or O(C B) with C proxies),
 // between calls and is used by one goroutine at a time.
 type Loss struct {
 	form Form
@@ -17,7 +17,7 @@ type Loss struct {
 	rows rows       // the normalised proxies, and the anchors and candidates in the order of the classes
 	// virtual is the workspace of forms whose mixes join the batch as rows (Form.Virtual).
 	virtual virtual
-	softmax *softmax32 // nil unless the form is evaluated in float32
+	softmax *softmax32 // the fast path for a softmax over proxies; nil unless the form is evaluated in float32
 }
 
 // New returns a Loss that computes on up to threads goroutines, threads >= 1.
@@ -35,7 +35,8 @@ func (l *Loss) Form() Form { return l.form }
 //
 //	E = mean over all anchors of [ l(a) + w lm(a) ],
 //
-// and adds the share's gradient to grad. Shares and gradients of ranges that cover [0, NumAnchors)
+// where l is the clean loss, lm the mixed loss and w is mix.Weight. It adds the share's gradient to grad.
+// Shares and gradients of ranges that cover [0, NumAnchors)
 // sum to those of the whole; a range costs the similarities of its own classes only. The gradient
 // takes rows as unit vectors: only its part tangential to a row has meaning, which is what
 // NormalizeBackward passes on.
@@ -60,7 +61,7 @@ func (l *Loss) Evaluate(grad Gradient, b Batch, mix Mix, lo, hi int) (Value, err
 // Prepare and the returned function poll ctx between small pieces of work, and return its error once it has ended. grad is
 // then undefined.
 func (l *Loss) Prepare(ctx context.Context, b Batch, mix Mix) (func(grad Gradient, lo, hi int) (Value, error), error) {
-	l.team.ctx = ctx
+	l.team.ctx = ctx // The threads poll it between their tasks.
 	if err := b.checkShape(); err != nil {
 		return nil, err
 	}
@@ -72,6 +73,7 @@ func (l *Loss) Prepare(ctx context.Context, b Batch, mix Mix) (func(grad Gradien
 		return nil, err
 	}
 	return func(grad Gradient, lo, hi int) (Value, error) {
+		// checkShare refuses a range outside the anchors, and buffers in grad that are too short.
 		if err := checkShare(&l.form, grad, b, mix, lo, hi); err != nil {
 			return Value{}, err
 		}
@@ -101,7 +103,7 @@ func (l *Loss) prepare(ctx context.Context, b Batch, mix Mix) (func(grad Gradien
 
 // prepareGeneral is Prepare for any form, after the rows have been checked.
 func (l *Loss) prepareGeneral(ctx context.Context, b Batch, mix Mix) (func(grad Gradient, lo, hi int) (Value, error), error) {
-	l.normalizeProxies(b)
+	l.normalizeProxies(b) // This fills l.rows.scales, and leaves b as it is.
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -113,7 +115,7 @@ func (l *Loss) prepareGeneral(ctx context.Context, b Batch, mix Mix) (func(grad 
 		if lo == hi {
 			return Value{}, ctx.Err()
 		}
-		if mix.Weight > 0 && l.form.Virtual {
+		if mix.Weight > 0 && l.form.Virtual { // The mixes join the batch as further rows.
 			v = l.evaluateVirtual(grad, b, mix, lo, hi)
 		} else {
 			v = l.evaluate(grad, b, mix, lo, hi)
@@ -139,6 +141,7 @@ func (l *Loss) checkRows(b Batch, mix Mix) error {
 	if err := checkUnit("embedding", b.Embeddings, b.Dim); err != nil {
 		return err
 	}
+	// These refuse a mix that the form cannot compute, a class whose rows are mixed differently, and groups of negatives with a memory.
 	if err := cmp.Or(mix.check(&l.form, b), mix.checkClasses(b), b.checkGroups(&l.form)); err != nil {
 		return err
 	}
@@ -147,6 +150,7 @@ func (l *Loss) checkRows(b Batch, mix Mix) error {
 			return err
 		}
 	}
+	// b.Classes counts the proxies, of which each class has Centers. Sampled lists the classes of a step with Partial FC.
 	if n := l.form.Centers; n > 1 && b.Classes()%n != 0 {
 		return errprefix.Metrix.Errorf("form %q has %d proxies for each class, and %d in all; see Form.NumProxies", l.form.Name, n, b.Classes())
 	}
@@ -163,11 +167,12 @@ func (l *Loss) evaluate(grad Gradient, b Batch, mix Mix, lo, hi int) Value {
 	e := &l.e
 	e.form, e.mix, e.lo, e.hi = &l.form, mix, lo, hi
 	e.differentiate = grad.Embeddings != nil || grad.Proxies != nil || grad.Mixed != nil
-	l.arrange(b)
-	e.groupNegatives(b.Labels)
+	l.arrange(b)                  // sorts the batch by class, and fills l.rows and the layout of e, such as order, anchors and rangeClasses
+	e.groupNegatives(b.Labels)    // lists the columns of each group, if the form divides the classes into groups
 	e.network.arrange(l, grad, b) // sorts the mixes that have gone through the network (Mix.Rows), if there are any
 	l.compare()
 	l.reduce() // sets the factors of the reduction
+	// rangeClasses are the classes of the anchors of the range. A worker is the scratch memory of one thread.
 	l.team.each(len(e.rangeClasses), func(thread, i int) { e.workers[thread].evaluateClass(e.rangeClasses[i]) })
 	if e.differentiate {
 		l.backward(grad, b)
@@ -191,6 +196,8 @@ func (l *Loss) compare() {
 	// e.rangeRows candidates in the classes of the range's anchors.
 	if e.anchorsAreCandidates || mixesEmbeddings {
 		e.g = claim(&e.gStore, e.rangeRows, columns)
+		// gram fills the candidates' columns with the products of the first rangeRows candidates with all. similarities(dst, a, b) writes
+		// a b^T, here to the memory's columns.
 		l.team.gram(e.g, r.candidates)
 		l.team.similarities(e.g.columns(len(e.order), columns), r.candidates.head(e.rangeRows), r.memory.all())
 		e.dg = e.gradientOf(&e.dgStore, e.rangeRows, columns)
@@ -204,20 +211,21 @@ func (l *Loss) compare() {
 		e.dh = e.gradientOf(&e.dhStore, len(e.anchors), columns)
 	}
 	e.cleanTerms, e.mixedTerms = resize(e.cleanTerms, len(e.anchors)), resize(e.mixedTerms, len(e.anchors))
-	e.sizeWorkers(l.team.threads(), max(columns, e.network.widest))
+	e.sizeWorkers(l.team.threads(), max(columns, e.network.widest)) // A worker also holds the similarities to the mixes of Mix.Rows.
 	if mixesEmbeddings {
 		e.claimMixes()
+		// prepareMixes fills these matrices for the rows of one class.
 		l.team.each(len(e.rangeClasses), func(thread, i int) { l.prepareMixes(&e.workers[thread].scratch, e.rangeClasses[i]) })
 	}
 }
 
-// claim returns a dense matrix backed by *store, which it grows if necessary. The contents are unspecified.
+// reuseMatrix returns a dense matrix backed by *store, which it grows if necessary. The contents are unspecified.
 func claim(store *[]float32, rows, columns int) matrix {
 	*store = resize(*store, rows*columns)
 	return dense(*store, rows, columns)
 }
 
-// gradientOf is like claim but zeroes the matrix. It returns an empty matrix if no gradient is wanted.
+// zeroedGradient is like reuseMatrix but zeroes the matrix. It returns an empty matrix if no gradient is wanted.
 func (e *evaluation) gradientOf(store *[]float32, rows, columns int) matrix {
 	if !e.differentiate {
 		return matrix{}
@@ -227,7 +235,7 @@ func (e *evaluation) gradientOf(store *[]float32, rows, columns int) matrix {
 	return m
 }
 
-// claimMixes sizes the matrices first and second, which have the coefficients of each mixed pair's two partners, and lambda. Unless
+// sizeMixMatrices sizes the matrices first and second, which have the coefficients of each mixed pair's two partners, and lambda. Unless
 // lambda differs among the pairs (Mix.PerPair, Mix.Draws), it needs a single row, which is filled here.
 func (e *evaluation) claimMixes() {
 	e.first = claim(&e.firstStore, e.rangeRows, e.mixableColumns)

@@ -31,13 +31,13 @@ type indexing struct {
 	show    Progress
 	encoder *encoder.Encoder
 	set     *dataset.Set
-	target  *vectors.Target
-	update  *Update // may be nil
+	target  *vectors.Target // where the index is written
+	update  *Update         // may be nil
 	images  []setImage
 	table   vectors.Table    // rows of the index; a key is zero if the image has not been read yet, or cannot be read
 	partial *vectors.Partial // the vectors that are known so far, by key
 	threads int
-	remote  bool // the images are in a bucket
+	remote  bool // the images are in a pack in a bucket
 	raw     bool // the images are in a raw pack, so reading a key reads the pixels
 	ordered bool // the images are the rows of a table or of shards, so a user may join the embeddings to them by position
 
@@ -51,7 +51,7 @@ type indexing struct {
 
 	warnedOfLabels bool // checkTable has warned of lost labels
 
-	skipBroken     bool     // any number of images may be unreadable
+	skipBroken     bool     // the flag --skip-broken: any number of images may be unreadable
 	unsupported    []string // files that get no row because of their format
 	keptUnreadable int      // number of rows of an update that cannot be read now, and keep their vectors
 
@@ -79,11 +79,13 @@ func Write(ctx context.Context, e *encoder.Encoder, show Progress, source Source
 	return w.write(ctx, source)
 }
 
+// newIndexing returns the state of a task without images. useSource adds those.
 func newIndexing(e *encoder.Encoder, show Progress, target *vectors.Target, update *Update) *indexing {
 	return &indexing{show: show, encoder: e, target: target, update: update, threads: e.Embedders[0].Threads, start: time.Now(), faint: map[string]faintImages{}}
 }
 
-// useSource replaces w's images and table by those of a source. The table keeps its plan.
+// useSource replaces w's images and table by those of a source. The table keeps its plan, the hash by which tasks
+// recognise that they work on the same index.
 func (w *indexing) useSource(source Source) (err error) {
 	plan := w.table.Plan
 	w.images, w.table, err = listImages(w.encoder, source)
@@ -115,6 +117,7 @@ func (w *indexing) write(ctx context.Context, source Source) error {
 	// Unread has the files in unsupported formats. One that has a converted copy, such as a.jpg for a.heic, does not count.
 	w.unsupported = withoutConverted(source.Unread, w.table.Paths)
 	// No image has been read yet, so this refuses only a source with too many unsupported files.
+	// The arguments are the number of unreadable rows, and that of all rows.
 	if err := w.checkReadable(0, w.table.Len()); err != nil {
 		return err
 	}
@@ -133,6 +136,7 @@ func (w *indexing) write(ctx context.Context, source Source) error {
 	if err != nil {
 		return err
 	}
+	// Order is nil unless the rows have an order that the user knows. That matters only if rows are missing.
 	w.ordered = len(w.missing) > 0 && source.Order() != nil
 	w.reportLeftOut()
 	return nil
@@ -158,6 +162,7 @@ func (w *indexing) reportLeftOut() {
 // writeFile writes the index as one file on a disk. If the command is interrupted, the partial file stays beside it for a resume.
 func (w *indexing) writeFile(ctx context.Context) (err error) {
 	w.table.Plan = "" // Only tasks that share an index need its plan.
+	// Begin creates the partial file, or resumes one of the same network (Maker), dimension and precision.
 	w.partial, err = vectors.Begin(w.target.Address, w.encoder.Maker, w.encoder.Dim, w.encoder.Recipe.Engine.Precision)
 	if err != nil {
 		return usererror.Mark(err)
@@ -165,6 +170,7 @@ func (w *indexing) writeFile(ctx context.Context) (err error) {
 	if err := w.embedAll(ctx); err != nil {
 		return errors.Join(err, w.partial.Close())
 	}
+	// Finish writes the index, and closes and removes the partial file. It returns the paths of the images without a vector.
 	w.missing, err = w.partial.Finish(w.table)
 	if err != nil {
 		return err
@@ -179,7 +185,7 @@ func (w *indexing) reportWritten(rows int, table *vectors.Table) {
 	if u := w.update; u.hasOld() && u.Replaces && rows < u.Old.Len() {
 		w.show.Line("That is %d fewer than the index had before.", u.Old.Len()-rows)
 	}
-	w.update.tell(w.show, table)
+	w.update.tell(w.show, table) // This reports how the table differs from the old one.
 }
 
 // rate is the number of images that this task has embedded per second.
@@ -207,10 +213,10 @@ func (w *indexing) embedAll(ctx context.Context) error {
 	if err := w.forgetOutdated(ctx, todo); err != nil {
 		return err
 	}
-	readable := len(todo)
+	readableCount := len(todo)
 	todo = slices.DeleteFunc(todo, w.hasVector)
-	if len(todo) < readable && w.scans == nil {
-		w.show.Line("%d of %d images are embedded already.", readable-len(todo), len(w.images))
+	if len(todo) < readableCount && w.scans == nil {
+		w.show.Line("%d of %d images are embedded already.", readableCount-len(todo), len(w.images))
 	}
 	if err := w.embedRows(ctx, todo, progress.Begin(ctx, "images embedded", len(todo))); err != nil {
 		return err
@@ -220,15 +226,19 @@ func (w *indexing) embedAll(ctx context.Context) error {
 	return w.guardKeys()
 }
 
+// lacksKey and hasVector test a row by its key, which table.Contents has.
 func (w *indexing) lacksKey(row int) bool  { return w.table.Contents[row] == vectors.Key{} }
 func (w *indexing) hasVector(row int) bool { return w.partial.Has(w.table.Contents[row]) }
 
-// checkUpdate completes the table, whose keys were read, with the rows that an update keeps. It refuses one that looks like an accident.
+// completeAndCheckUpdate completes the table, whose keys were read, with the rows that an update keeps. These are the images that exist
+// but cannot be read now, which get their old keys. It refuses an update that looks like an accident.
 func (w *indexing) checkUpdate() error {
 	w.keptUnreadable = w.update.keep(&w.table, w.unreadableNow, w.set)
 	if w.keptUnreadable > 0 {
 		w.show.Line("%d images cannot be read now and keep their embeddings.", w.keptUnreadable)
-		w.table.BlackGrounds = w.update.Old.BlackGrounds // The next update checks these images for transparency.
+		// BlackGrounds says that no vector stems from a transparent image that was read as blank. The kept vectors could not be checked, so
+		// the old value stays, and the next update checks them.
+		w.table.BlackGrounds = w.update.Old.BlackGrounds
 	}
 	return w.guardKeys()
 }

@@ -27,11 +27,12 @@ type Origin struct {
 // left to the garbage collector, which also closes the file of its pack.
 type collection struct {
 	*Index
-	images *Images
-	fields func() []field // columns that the page offers
-	digest func() []byte  // see Index.rowsDigest
+	images *Images        // reads the image files, for thumbnails
+	fields func() []field // the columns that the search page offers; computed at the first call
+	digest func() []byte  // a hash of the rows, which a copy of the file shares; computed at the first call
 }
 
+// newCollection makes a set of vectors searchable, and opens its images. The encoder's recipe says how a search predicts a label.
 func newCollection(set *vectors.Set, e *encoder.Encoder) (*collection, error) {
 	images, err := OpenImages(&set.Table)
 	if err != nil {
@@ -41,12 +42,12 @@ func newCollection(set *vectors.Set, e *encoder.Encoder) (*collection, error) {
 	return &collection{index, images, sync.OnceValue(index.pageFields), sync.OnceValue(index.rowsDigest)}, nil
 }
 
-// versions holds the version of a model and the version of an index.
+// versions holds the version of a model and the version of an index. A version is a string that changes when the files are replaced.
 type versions struct{ model, index version }
 
 // pair is a model with an index that it has made. It never changes, and a request uses only one, so no answer mixes two models.
 type pair struct {
-	model *model
+	model *model      // an encoder, with the goroutines that run it and a count of its users
 	index *collection // nil if only embeddings are served
 	from  versions    // the versions of the files that model and index were read from
 }
@@ -66,7 +67,7 @@ type Shelf struct {
 	// lastAttempt has the versions of the last attempt to load, whether or not it succeeded.
 	lastAttempt  versions
 	retry        time.Time // when to load the versions of lastAttempt again; zero for never
-	smallVersion version   // version of the small index that a request has last read
+	smallVersion version   // version of the index that reloadSmallIndex has last read
 }
 
 // OpenShelf loads a model and its index. Close must be called.
@@ -76,7 +77,8 @@ func OpenShelf(ctx context.Context, origin Origin, threads int) (*Shelf, error) 
 	if err != nil {
 		return nil, usererror.Mark(err)
 	}
-	var set *vectors.Set
+	// usererror.Mark marks an error as the user's to fix.
+	var set *vectors.Set // the index: its rows (Table) and their vectors; nil without an index
 	if origin.Index != "" {
 		set, err = vectors.Fetch(ctx, origin.Index)
 	}
@@ -87,6 +89,7 @@ func OpenShelf(ctx context.Context, origin Origin, threads int) (*Shelf, error) 
 		if set == nil {
 			return nil
 		}
+		// Check refuses an index that this model has not made. mismatch tells the caller that reading the same files again cannot help.
 		if err := e.Check(origin.Index, &set.Table); err != nil {
 			return usererror.Mark(mismatch{err})
 		}
@@ -102,7 +105,7 @@ func OpenShelf(ctx context.Context, origin Origin, threads int) (*Shelf, error) 
 	return s, nil
 }
 
-// openModel opens the origin's model for an index, which may be nil, unless check refuses it.
+// openModel opens the origin's model for an index, which may be nil, unless check refuses it. The caller must close the model.
 func (s *Shelf) openModel(ctx context.Context, set *vectors.Set, check func(*encoder.Encoder) error) (*model, error) {
 	var table *vectors.Table
 	if set != nil {
@@ -115,6 +118,8 @@ func (s *Shelf) openModel(ctx context.Context, set *vectors.Set, check func(*enc
 	m := startModel(e, s.threads)
 	err = check(e)
 	if err == nil && !s.origin.Pinned {
+		// checkUnchanged refuses a checkpoint that was replaced while it was read. warmUp runs a forward pass, so that no request waits
+		// for a compiler.
 		err = errors.Join(m.checkUnchanged(), m.warmUp(ctx))
 	}
 	if err != nil {
@@ -123,7 +128,8 @@ func (s *Shelf) openModel(ctx context.Context, set *vectors.Set, check func(*enc
 	return m, nil
 }
 
-// put makes a model and an index, which may be nil, the live pair. A replaced model is freed once its requests have ended.
+// makeLive makes a model and an index, which may be nil, the live pair. from has the versions of their files. m may be the live model.
+// A replaced model is freed once its requests have ended. After an error, the live pair is unchanged.
 func (s *Shelf) put(m *model, set *vectors.Set, from versions) (err error) {
 	next := &pair{model: m, from: from}
 	if set != nil {
@@ -157,7 +163,8 @@ func (p *pair) rows() int {
 	return p.index.Len()
 }
 
-// current returns the pair for a request that embeds nothing.
+// current returns the pair for a request that embeds nothing. Its model may be freed at any time, but its index stays valid.
+// Like borrow, it first reloads a small local index that has changed, so that a request sees the change at once.
 func (s *Shelf) current(ctx context.Context) *pair {
 	s.reloadSmallIndex(ctx)
 	return s.now.Load()
@@ -173,7 +180,7 @@ func (s *Shelf) borrow(ctx context.Context) (p *pair, done func()) {
 	return p, p.model.users.Done
 }
 
-// Serving returns the live encoder, and the live index or nil.
+// Serving returns the live encoder, and the live index or nil. A reload may free that encoder.
 func (s *Shelf) Serving() (*encoder.Encoder, *Index) {
 	p := s.now.Load()
 	if p.index == nil {

@@ -8,6 +8,9 @@ import (
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
+// This file compares two inventories. An Inventory lists its images as items, or lists none if its run did not. An item has a Path, a
+// Label, a Box (the part of the file that is the image), and a sum, which is the content hash of the file, or 0 if that is unknown.
+
 // Changes say how a dataset differs from an earlier one. The zero value says that it is the same.
 type Changes struct {
 	Added, Removed Tally
@@ -27,6 +30,7 @@ type Tally struct {
 	First  string // path of the first such image, if it is known
 }
 
+// add counts the image with a path.
 func (t *Tally) add(path string) {
 	if t.Images == 0 {
 		t.First = path
@@ -41,6 +45,7 @@ func (c Changes) None() bool { return c == Changes{} }
 func (c Changes) OnlyAdded() bool { return c == Changes{Added: c.Added} }
 
 // AllGone reports whether the changes leave none of the inventory's images, so that they describe another dataset.
+// c must be the result of v.Diff.
 func (v *Inventory) AllGone(c Changes) bool {
 	return len(v.images) > 0 && c.Removed.Images+c.Replaced.Images == len(v.images)
 }
@@ -61,7 +66,7 @@ func (c Changes) String() string {
 	}
 	switch {
 	case len(clauses) > 0:
-		return usertext.Line(strings.Join(clauses, ", "))
+		return usertext.Line(strings.Join(clauses, ", ")) // Line makes the paths safe to print on one line.
 	case c.unlisted:
 		return "its images, their order or their labels differ"
 	case c.Other:
@@ -72,27 +77,29 @@ func (c Changes) String() string {
 
 // clause words a tally, as in "3 images were added (such as a.jpg)".
 func (t Tally) clause(verb string) string {
-	text, example := fmt.Sprintf("%d images were %s", t.Images, verb), "such as "
+	text, examplePrefix := fmt.Sprintf("%d images were %s", t.Images, verb), "such as "
 	if t.Images == 1 {
-		text, example = "1 image was "+verb, ""
+		text, examplePrefix = "1 image was "+verb, ""
 	}
 	if t.First == "" {
 		return text
 	}
-	return fmt.Sprintf("%s (%s%s)", text, example, t.First)
+	return fmt.Sprintf("%s (%s%s)", text, examplePrefix, t.First)
 }
 
 // RestoreOrRestart is the remedy for a run that cannot be resumed with a dataset.
 const RestoreOrRestart = "restore it, or start a new run in another folder, with --out and perhaps --from"
 
-// Refusal is the error of a command that cannot use the run in a folder with a dataset. It ends with a remedy.
+// Refusal is the error of a command that cannot use the run in a folder with a dataset. data names the dataset, and out the
+// folder. The error ends with a remedy, and is marked with event.OtherRun, by which callers recognise it.
 func (c Changes) Refusal(data, out, remedy string) error {
 	return event.OtherRun.Mark(fmt.Errorf("the dataset %s is not the one with which the run in %s began: %v; %s", data, out, c, remedy))
 }
 
 // Diff returns how a later inventory differs from this one. Contents count only where both know them.
 func (v *Inventory) Diff(later *Inventory) (c Changes) {
-	// digest is the hash of a dataset's index. annotations is that of what else the index says, and is empty if it is unknown.
+	// digest is the hash of a dataset's index. annotations is that of what the index says beyond it, and is empty if it
+	// is unknown.
 	sameIndex := v.digest == later.digest
 	switch {
 	case len(v.images) == 0 || len(later.images) == 0:
@@ -111,7 +118,7 @@ func (v *Inventory) Diff(later *Inventory) (c Changes) {
 	return c
 }
 
-// note counts what has become of an image, apart from its path. An item is an image with its sum, which is 0 if it is unknown.
+// countChange counts an image as replaced or as relabelled, if it is either. It ignores the path.
 func (c *Changes) note(was, now item) {
 	switch {
 	case was.sum != now.sum && was.sum != 0 && now.sum != 0:
@@ -134,11 +141,13 @@ func match(earlier, later []item) (c Changes) {
 	} {
 		earlier, later = pair(earlier, later, by, func(was, now item) {
 			c.note(was, now)
+			// An image with both a new path and a new label counts only as relabelled.
 			if was.Label == now.Label && !samePath(was.Path, now.Path) {
 				c.Renamed.add(now.Path)
 			}
 		})
 	}
+	// The images that are left have no counterpart.
 	for _, im := range earlier {
 		c.Removed.add(im.Path)
 	}
@@ -185,14 +194,14 @@ func pair(earlier, later []item, by properties, found func(was, now item)) (earl
 	paired := make([]bool, len(earlier))
 	for _, im := range later {
 		key, _ := by.key(im) // no image waits under an unusable key
-		places := waiting[key]
-		if len(places) == 0 {
+		candidates := waiting[key]
+		if len(candidates) == 0 {
 			laterLeft = append(laterLeft, im)
 			continue
 		}
-		waiting[key] = places[1:]
-		paired[places[0]] = true
-		found(earlier[places[0]], im)
+		waiting[key] = candidates[1:]
+		paired[candidates[0]] = true
+		found(earlier[candidates[0]], im)
 	}
 	for i, im := range earlier {
 		if !paired[i] {

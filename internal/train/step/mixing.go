@@ -40,7 +40,7 @@ func (s *step) choosePath() {
 		}
 		return
 	}
-	s.mixed = &mixing{step: s, mixedRows: &s.mixedRows, k: s.mix.Hardest}
+	s.mixed = &mixing{step: s, mixedRows: &s.mixedRows, k: s.mix.Hardest} // The buffers are the Trainer's.
 	// Hardest is the number of negatives with which each row is mixed. 0 stands for all of them.
 	withAllNegatives := s.mixes(metrix.LevelFeature) && s.mix.Hardest == 0
 	p, m := &s.path, s.mixed
@@ -50,15 +50,16 @@ func (s *step) choosePath() {
 	// Unless it is fused, mixup with all negatives pools the feature maps on the host.
 	case withAllNegatives:
 		s.onDevice, p.deviceMaps = false, false
+		// pairAll lists the pairs, and sets k. gatherPacked collects the partners' feature maps, and embedAll embeds the own mixes.
 		p.mix = []stage{m.pairAll, m.gatherPacked, m.embedAll, m.gatherMixes}
 		p.heads = []stage{m.backwardHeadsOfAll}
 		p.mapGradient = m.mapGradientOfAll
-	case s.onDevice: // The hardest negatives are mixed on the accelerators.
+	case s.onDevice: // The hardest negatives are mixed on the accelerators. shareRows copies the partners there.
 		p.mix = []stage{m.pairHardest, m.shareRows, m.embedMixes, m.gatherMixes}
 		p.input = m.mixOnDevice
 		p.heads = []stage{m.backwardHeadsOnDevice}
 		p.mapGradient = m.mapGradientOnDevice
-	default: // The hardest negatives are mixed on the host.
+	default: // The hardest negatives are mixed on the host. findPartners fetches or loads the partners.
 		p.mix = []stage{m.pairHardest, m.findPartners, m.embedMixes, m.gatherMixes}
 		p.input = m.mixOnHost
 		p.heads = []stage{m.backwardHeads}
@@ -73,6 +74,10 @@ func (s *step) choosePath() {
 // mixing is what one step mixes before or within the network. Mixed row v is lambda x first +
 // (1 - lambda) x second. Mixed rows are in the order of their first rows, k for each row of the
 // batch. So the first rows of a shard's mixes are in that shard, and only second may be in another shard or on another worker.
+//
+// A mixing embeds its step, and so the Trainer. The fields of mixedRows hide those of the Trainer with the same names: m.rows, m.exact and
+// m.grads belong to the mixes, and m.step.rows and so on to the clean rows. m.mix is the mixup that was drawn for the step, and m.cfg.Mix
+// its configuration. m.place says that this worker owns the rows [lo, hi), in shards of shardRows.
 type mixing struct {
 	*step
 	k             int                               // number of mixes for each row of the batch
@@ -101,10 +106,11 @@ func (m *mixing) shardMixes(i int) (first, n int) {
 	return m.place.lo*m.k + i*n, n
 }
 
-// gatherMixes collects the embeddings of all mixes, and clears their gradient.
+// gatherMixes collects the embeddings of all mixes, and clears their gradient. It is a collective, which all workers must call.
 func (m *mixing) gatherMixes(ctx context.Context) error {
 	m.exact = resized(m.exact, len(m.rows))
 	inBlocks(m.cfg.Threads, m.exact, func(block []int64) { clear(block) })
+	// batchParts gives the size of each rank's part, from the number of values for each row of the batch.
 	return m.place.Ring.AllGather(ctx, m.batch.Step, "mixed embeddings", m.rows, m.place.batchParts(m.k*m.dim))
 }
 
@@ -125,15 +131,18 @@ func (m *mixing) embedMixes(ctx context.Context) error {
 		}
 		return nil
 	}
+	// forward runs for one shard on each device at the same time. collect then runs for each of these shards in order.
 	return m.eachShardThen(ctx, forward, collect)
 }
 
 // pairHardest mines the hardest negatives. Each worker mines those of its own rows, and all gather the result.
+// It sets m.first, m.second and m.lambda.
 func (m *mixing) pairHardest(ctx context.Context) error {
 	choice := metrix.PairChoice{Hardest: m.k, Threads: m.cfg.Threads}
-	if m.cfg.Mix.WithinShards {
+	if m.cfg.Mix.WithinShards { // A row's negatives are chosen only from its own shard.
 		choice.Blocks = m.cfg.Shards
 	}
+	// own has k indices of negatives for each own row. AllGather takes floats, so they are converted for the all-gather and back.
 	own, err := metrix.ChooseNegatives(m.lossBatch(), choice, m.place.lo, m.place.hi)
 	if err != nil {
 		return err
@@ -160,13 +169,13 @@ func (m *mixing) forward(i int, repeat bool) (engine.Tape, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer release([]engine.DeviceRows{x.Device})
+	defer release([]engine.DeviceRows{x.Device}) // x.Device is nil if the mixes are on the host.
 	firstMix, n := m.shardMixes(i)
 	// Still says that the backbone is frozen, and StillLive that its batch norms nevertheless stay in Mode.
 	opt := engine.Forward{Shard: i, Mode: m.mode, Repeat: repeat, Still: m.headOnly, StillLive: m.blocks.StillLive}
 	// For the factors of stochastic depth, the mixes are numbered after the rows of the batch.
 	opt.Keep = m.keepFactors(m.cfg.Rows+firstMix, n)
-	if m.mixes(metrix.LevelFeature) {
+	if m.mixes(metrix.LevelFeature) { // Mixed feature maps have passed the backbone already.
 		opt.Stages = engine.HeadOnly
 	}
 	return m.replica.Forward(x, n, opt)
@@ -174,7 +183,7 @@ func (m *mixing) forward(i int, repeat bool) (engine.Tape, error) {
 
 // mixOnHost makes the mixed images or feature maps of own shard i, k for each of its rows.
 func (m *mixing) mixOnHost(i int) (engine.Input, error) {
-	p, err := m.partners(i)
+	sources, err := m.partners(i)
 	if err != nil {
 		return engine.Input{}, err
 	}
@@ -182,15 +191,16 @@ func (m *mixing) mixOnHost(i int) (engine.Input, error) {
 	width := m.width()
 	out := make([]float32, n*width)
 	// Each mix is made from a copy of its two rows, so the operator needs no indices of the batch.
-	pair, mix := make([]float32, 2*width), metrix.Operator{{I: 0, J: 1}}
+	pair, operator := make([]float32, 2*width), metrix.Operator{{I: 0, J: 1}}
 	for at := range n {
 		v := firstMix + at
-		if err := errors.Join(p.row(pair[:width], m.first[v]), p.row(pair[width:], m.second[v])); err != nil {
+		// row copies the image or the feature map of a row of the batch.
+		if err := errors.Join(sources.row(pair[:width], m.first[v]), sources.row(pair[width:], m.second[v])); err != nil {
 			return engine.Input{}, err
 		}
 		m.round(pair)
-		mix[0].Lambda = m.lambda[v]
-		mix.Apply(out[at*width:][:width], pair, width)
+		operator[0].Lambda = m.lambda[v]
+		operator.Apply(out[at*width:][:width], pair, width)
 	}
 	return engine.Input{Floats: out}, nil
 }

@@ -63,6 +63,7 @@ func (t *Trainer) Step(ctx context.Context, place *Place, b *Batch) (Outcome, er
 // update takes the optimizer's step, stores the sampled proxies, and updates the moving averages.
 func (s *step) update() error {
 	defer s.cfg.Phase("update")
+	// A replica with accelerators updates the average of the weights within Update, at AverageRate. updateAverages does the rest.
 	decay := s.averageDecay(s.batch.Step)
 	s.blocks.AverageRate = float32(1 - decay)
 	rate := s.cfg.Schedule.LR(int64(s.batch.Step), s.cfg.PerEpoch)
@@ -84,6 +85,10 @@ func diverged(err error) error {
 }
 
 // step is one step in progress. The package comment lists its stages.
+//
+// The embedded Trainer provides the replica, its blocks (the flat arrays of weights and sums), the loss (sum) and three buffers. rows has
+// the embeddings of the global batch, dim values each. exact has the gradient with respect to them as exact sums, and grads has that of
+// the own rows as floats. cfg.Phase(name) marks the end of a phase, for the timings.
 type step struct {
 	*Trainer
 	residence                      // says whether the gradient cache is in effect (cache), and whether images stay on the accelerators (onDevice)
@@ -92,9 +97,9 @@ type step struct {
 	own        uploadedImages      // own images, if they are on accelerators
 	maps       []engine.DeviceRows // the feature maps of own shards, if they are kept on accelerators
 	dMaps      []engine.DeviceRows // gradients with respect to maps, as far as the heads give them
-	place      *Place
+	place      *Place              // the ring, and this worker's shards (Own) and rows [lo, hi)
 	batch      *Batch
-	mix        metrix.Mix
+	mix        metrix.Mix     // the mixup that was drawn for this step; its Weight is 0 if there is none
 	headOnly   bool           // the backbone is frozen in this step, and has no backward pass
 	early      int            // number of own shards, the first ones, whose loss and backward pass follow their forward pass at once
 	clean      []engine.Tape  // tapes of the clean rows, by own shard; already released if they are recomputed
@@ -128,9 +133,10 @@ func (t *Trainer) newStep(place *Place, b *Batch) *step {
 // gradient leaves in Blocks.Sums the gradient of the global loss with respect to all weights, each clipped
 // to the recipe's value, on every worker.
 func (s *step) gradient(ctx context.Context) (out Outcome, err error) {
-	if err := s.replica.Begin(s.place.Own.Count); err != nil {
+	if err := s.replica.Begin(s.place.Own.Count); err != nil { // Begin clears the sums.
 		return out, err
 	}
+	// joinFabric sets s.reduction.fabric if the GPUs of all workers sum this step directly. Such a step takes another path.
 	if err := s.joinFabric(ctx); err != nil {
 		return out, err
 	}
@@ -141,7 +147,8 @@ func (s *step) gradient(ctx context.Context) (out Outcome, err error) {
 	if err != nil {
 		return out, err
 	}
-	w := hostWork{
+	// The host does this work while the devices run the backward pass. backward calls each function as soon as it can.
+	work := hostWork{
 		readLoss: sync.OnceValue(func() error { return inStage("loss", finish()) }),
 		prepare:  sync.OnceValue(func() error { return inStage("uploading the next batch", s.prepareNext()) }),
 		computed: sync.OnceFunc(func() { s.cfg.Phase("backward") }), // the wait for the all-reduce belongs to the next phase
@@ -149,19 +156,19 @@ func (s *step) gradient(ctx context.Context) (out Outcome, err error) {
 	// A device queues an upload behind the work that was started before it. Without other workers, the device has no pause after the
 	// backward pass in which to upload, and the host is ahead of it. So the next batch is uploaded first.
 	if s.place.World == 1 {
-		if err := w.prepare(); err != nil {
+		if err := work.prepare(); err != nil {
 			return out, err
 		}
 	}
-	if err := s.backward(ctx, w); err != nil {
+	if err := s.backward(ctx, work); err != nil {
 		return out, err
 	}
 	// backward may have called these functions already, and each acts only once.
-	if err := cmp.Or(w.readLoss(), w.prepare()); err != nil {
+	if err := cmp.Or(work.readLoss(), work.prepare()); err != nil {
 		return out, err
 	}
-	w.computed()
-	err = s.reduction.reduceRest(ctx)
+	work.computed()
+	err = s.reduction.reduceRest(ctx) // This sums over the workers whatever backward has not summed yet.
 	s.cfg.Phase("reduce")
 	if err != nil {
 		return out, err
@@ -189,6 +196,7 @@ func inStage(stage string, err error) error {
 // lossGradient is path.loss for a step that is not fused. It runs in stages, each of which ends on the host, so its finish
 // has nothing left to do.
 func (s *step) lossGradient(ctx context.Context) (finish func() error, err error) {
+	// batchParts gives the size of each rank's part of s.rows. The string names the collective.
 	if err := s.place.Ring.AllGather(ctx, s.batch.Step, "embeddings", s.rows, s.place.batchParts(s.dim)); err != nil {
 		return nil, err
 	}
@@ -224,7 +232,7 @@ func (s *step) checkRows() error {
 	return nil
 }
 
-// measureRows measures the similarity of the batch's embeddings.
+// measureRows sets s.similarity from the batch's embeddings.
 func (s *step) measureRows() { s.similarity = meanSimilarity(s.rows, s.batch.Labels, s.dim) }
 
 // outcome reads the figures of the step, summed over all workers. They lie in the part Blocks.Extra of the sums, at indices such as
@@ -232,7 +240,7 @@ func (s *step) measureRows() { s.similarity = meanSimilarity(s.rows, s.batch.Lab
 func (s *step) outcome() (Outcome, error) {
 	sums := s.blocks.Extra.Of(s.blocks.Sums)
 	v := engine.Value{Clean: float64(sums[extraClean]), Mixed: float64(sums[extraMixed]), Mined: float64(sums[extraMined])}
-	for i := range s.sum.Terms {
+	for i := range s.sum.Terms { // the further terms of the loss, after the first
 		v.Terms[i] = float64(sums[extraTerms+i])
 	}
 	if total := v.Total(); math.IsNaN(total) || math.IsInf(total, 0) {
@@ -241,6 +249,7 @@ func (s *step) outcome() (Outcome, error) {
 	return Outcome{Loss: v, Mix: s.mix, Replaced: int(sums[extraReplaced]), Similarity: s.similarity}, nil
 }
 
+// allFinite reports whether x has neither a NaN nor an infinity.
 func allFinite(threads int, x []float32) bool {
 	var broken atomic.Bool
 	inBlocks(threads, x, func(block []float32) {
@@ -269,10 +278,10 @@ func (s *step) release() {
 		tapes = append(tapes, s.mixed.tapes...)
 		s.mixed.pool.release()
 	}
-	release(s.own.shards, s.maps, s.dMaps)
-	for _, t := range tapes {
-		if t != nil {
-			t.Release()
+	release(s.own.shards, s.maps, s.dMaps) // the package's function for device rows, not this method
+	for _, tape := range tapes {
+		if tape != nil {
+			tape.Release()
 		}
 	}
 }
@@ -290,8 +299,8 @@ func (s *step) ownImages(i int) (engine.Input, error) {
 // place in s.rows. Live batch norm therefore normalises over one shard, whoever owns it. With the gradient
 // cache only the last tapes are kept: backward makes the others again.
 func (s *step) embed(ctx context.Context) error {
-	n := s.place.shardRows
-	if err := s.takeImages(); err != nil {
+	shardRows := s.place.shardRows
+	if err := s.takeImages(); err != nil { // On accelerators, this uploads the images unless the previous step has.
 		return err
 	}
 	s.clean, s.maps = make([]engine.Tape, s.place.Own.Count), make([]engine.DeviceRows, s.place.Own.Count)
@@ -306,16 +315,17 @@ func (s *step) embed(ctx context.Context) error {
 			return err
 		}
 		opt := s.cleanForward(i)
+		// Feature maps are needed again if they are mixed or cached (keepsMaps), or if a fused head follows. They then stay in s.maps.
 		if s.path.deviceMaps && (s.keepsMaps() || s.path.isFused()) {
 			opt.DeviceMaps = &s.maps[i]
 		}
-		s.clean[i], err = s.replica.Forward(images[i], n, opt)
+		s.clean[i], err = s.replica.Forward(images[i], shardRows, opt)
 		return err
 	}
 	collect := func(i int) error {
-		copy(s.rows[(s.place.lo+i*n)*s.dim:], s.clean[i].Embeddings())
+		copy(s.rows[(s.place.lo+i*shardRows)*s.dim:], s.clean[i].Embeddings())
 		err := s.keepMixable(i, images[i], s.clean[i]) // stores the images or feature maps that are needed again
-		if s.recomputes(i) {
+		if s.recomputes(i) {                           // The backward pass will repeat this forward pass, so the tape is not kept.
 			s.clean[i].Release()
 		}
 		// When the last shard of an early turn is embedded, the turn's loss and backward pass follow at once.
@@ -328,7 +338,8 @@ func (s *step) embed(ctx context.Context) error {
 	return s.eachShardThen(ctx, forward, collect)
 }
 
-// cleanForward describes the forward pass of own shard i. Still freezes the backbone, and Keep has the factors of stochastic depth.
+// cleanForward describes the forward pass of own shard i. Still freezes the backbone, and StillLive keeps its batch norms in
+// Mode nevertheless. Maps asks for the feature maps on the host, and Keep has the factors of stochastic depth.
 func (s *step) cleanForward(i int) engine.Forward {
 	return engine.Forward{
 		Shard: i, Stages: s.path.stages, Mode: s.mode, Maps: s.keepsMaps() && !s.path.deviceMaps,
@@ -336,14 +347,15 @@ func (s *step) cleanForward(i int) engine.Forward {
 	}
 }
 
-// lossBatch is the global batch as the loss sees it.
+// lossBatch is the global batch as the loss sees it. ByClass makes the loss divide its anchors among the shards in the order of the classes.
 func (s *step) lossBatch() metrix.Batch {
 	b := metrix.Batch{Embeddings: s.rows, Labels: s.batch.Labels, Dim: s.dim, Proxies: s.blocks.Proxies.Of(s.blocks.Weights), ByClass: true}
 	b.Memory, b.MemoryLabels = s.memory.read(s.batch.Step)
 	return b
 }
 
-// comparison is the loss of own shards, without mixed images or feature maps.
+// comparison is the input for the loss of own shards, without mixed images or feature maps. With sampled proxies, relabel numbers the
+// classes by their positions in the sample. Enqueued lets a replica copy only the new rows of the cross-batch memory.
 func (s *step) comparison(ctx context.Context) engine.Comparison {
 	return engine.Comparison{
 		Context: ctx, Batch: s.sampled.relabel(s.lossBatch()), Mix: s.mix, First: int(s.place.Own.First), Count: s.place.Own.Count, Rows: s.exact,
@@ -355,13 +367,14 @@ func (s *step) comparison(ctx context.Context) engine.Comparison {
 // in s.exact, and that with respect to the mixed rows in s.mixed.exact.
 func (s *step) compare(ctx context.Context, first, n int) ([]engine.Value, error) {
 	if s.semi != nil {
+		// Semi-supervised training first mines its triplets, for which it needs all embeddings.
 		if err := s.semi.begin(s.rows, s.batch.Labels, s.dim); err != nil {
 			return nil, err
 		}
 	}
 	inBlocks(s.cfg.Threads, s.exact, func(block []int64) { clear(block) })
 	c := s.comparison(ctx)
-	c.First += first
+	c.First += first // The comparison is narrowed from all own shards to the given ones.
 	c.Count = n
 	if m := s.mixed; m != nil {
 		c.Mix.Rows = &metrix.MixedRows{Embeddings: m.rows, First: m.first, Second: m.second, Lambda: m.lambda}
@@ -390,9 +403,10 @@ func (s *step) addReplaced() error {
 	return s.add(extraReplaced, float64(s.batch.Replaced()))
 }
 
-// add adds a summand to the figure with the index i in Blocks.Extra. It fails if the summand is out of the range of an exact sum.
+// addFigure adds a summand to the figure with the index i in Blocks.Extra, which is summed over the workers with the gradients.
+// It fails if the summand is out of the range of an exact sum.
 func (s *step) add(i int, v float64) error {
-	x, err := exact.Of(v, s.cfg.Shards)
+	x, err := exact.Of(v, s.cfg.Shards) // v in fixed point, as one of at most Shards summands
 	s.blocks.ExactOf(s.blocks.Extra)[i] += x
 	return err
 }
@@ -408,7 +422,7 @@ func (s *step) scatter(ctx context.Context) (err error) {
 }
 
 // scatterRows sums gradients with respect to all rows, width values for each row of the batch, and returns
-// the gradients of own rows, in the memory of grads if that is large enough.
+// the gradients of own rows, in the memory of grads if that is large enough. phase names the collective.
 func (s *step) scatterRows(ctx context.Context, phase string, grads []float32, sums []int64, width int) ([]float32, error) {
 	if s.place.World > 1 {
 		if err := s.place.Ring.ReduceScatterInt64(ctx, s.batch.Step, phase, sums, s.place.batchParts(width)); err != nil {
@@ -417,7 +431,7 @@ func (s *step) scatterRows(ctx context.Context, phase string, grads []float32, s
 	}
 	own := sums[s.place.lo*width : s.place.hi*width]
 	grads = resized(grads, len(own))
-	exact.Float32(grads, own)
+	exact.Float32(grads, own) // This converts the fixed-point sums to floats.
 	return grads, nil
 }
 
