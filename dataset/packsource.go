@@ -14,16 +14,19 @@ import (
 )
 
 // This file has what packs need for object stores: first for reading one, and from packToStore on for uploading one.
+//
+// A packWriter (packwrite.go) writes a pack. w.rows has the split and the index of each image, and w.images its offset and checksum in
+// packfile.ImagesFile, the one file with all images. w.order lists the rows by offset, and w.size is the length of that file.
 
 // packFile reads one file of a pack: a local file, or an object in a store, of which this machine caches parts.
 type packFile = vfs.LargeFile
 
-// openSource opens the file with a name in the pack at dir, which is on a disk or in a bucket.
+// openPackFile opens one file of the pack at dir, which is on a disk or in a bucket.
 func openSource(dir, name string) (src packFile, size int64, err error) {
 	return vfs.OpenLarge(context.Background(), dir, name)
 }
 
-// remote returns the reader of the split's pack if the pack is in an object store, and nil otherwise.
+// bucketReader returns the reader of the split's pack if the pack is in an object store, and nil otherwise.
 func (s *Split) remote() (r *bucket.Reader) {
 	if p := s.pack(); p != nil {
 		r, _ = p.packFile.(*bucket.Reader)
@@ -41,6 +44,7 @@ func (s *Split) pack() *pack {
 }
 
 // LimitCache limits the bytes that this machine caches of a pack in an object store. Call it before any image is read.
+// It does nothing for other sets.
 func (s *Set) LimitCache(bytes int64) {
 	if r := s.Train.remote(); r != nil {
 		r.Limit(bytes)
@@ -48,7 +52,8 @@ func (s *Set) LimitCache(bytes int64) {
 }
 
 // packToStore writes a pack to a folder of an object store, which must be empty. A store must know the size of an object
-// first, so the images are read again for the upload, and only the index and any spool are written to this machine.
+// before its upload. So a first pass only lays the images out, and they are read again for the upload. Only the index and any spool are
+// written to this machine.
 // A spool is a temporary file of the stored images, for a source that is slow to read in the order of the pack.
 func packToStore(ctx context.Context, address string, w *packWriter) (err error) {
 	store, err := bucket.Open(ctx, address)
@@ -66,27 +71,29 @@ func packToStore(ctx context.Context, address string, w *packWriter) (err error)
 	if err := checkEmpty(); err != nil {
 		return err
 	}
-	folder, err := scratch.NewFolder(scratch.Cache())
+	scratchFolder, err := scratch.NewFolder(scratch.Cache())
 	if err != nil {
 		return err
 	}
-	temp := folder.Path
-	defer folder.Remove()                   //nolint:errcheck // it is in nobody's way
+	indexFolder := scratchFolder.Path
+	defer scratchFolder.Remove()            //nolint:errcheck // it is in nobody's way
 	defer func() { _ = w.spool.remove() }() // The spool's folder is removed in any case.
-	// This first pass discards the images. It gives their offsets and total size, and writes the index to temp.
-	if err := w.write(ctx, io.Discard, temp); err != nil {
+	// This first pass discards the images. It gives their offsets and total size, and writes the index to indexFolder.
+	if err := w.write(ctx, io.Discard, indexFolder); err != nil {
 		return err
 	}
 	if err := checkEmpty(); err != nil { // another command may have been faster
 		return err
 	}
-	// This releases all prefetches that the upload leaves behind.
+	// Keeping 0 prefetches releases all that the upload leaves behind.
 	defer w.keepNewestPrefetches(0)
+	// The store reads the w.size bytes of the images through w.ReadAt.
 	if err := store.PutFrom(ctx, packfile.ImagesFile, w, w.size); err != nil {
 		return err
 	}
+	// The index follows in the order in which it was written, since its last file marks the pack as complete.
 	for _, name := range w.indexFiles {
-		if err := store.Put(ctx, name, filepath.Join(temp, name)); err != nil {
+		if err := store.Put(ctx, name, filepath.Join(indexFolder, name)); err != nil {
 			return err
 		}
 	}
@@ -104,7 +111,7 @@ func (w *packWriter) ReadAt(dst []byte, offset int64) (n int, err error) {
 		// w.order lists the images by ascending offset, so this finds the one that holds the byte at: the last that does not begin after it.
 		position := sort.Search(len(w.order), func(k int) bool { return w.images[w.order[k]].Offset > at }) - 1
 		row := w.order[position]
-		if at == w.images[row].Offset {
+		if at == w.images[row].Offset { // The stream has reached a new image.
 			w.prefetchAfter(position)
 		}
 		data, err := w.reload(row)
@@ -125,6 +132,7 @@ func (w *packWriter) prefetchAfter(position int) {
 		return
 	}
 	nextRows := w.order[position+1 : min(position+1+imagesAhead, len(w.order))]
+	// pick selects these rows, and a pass is a list of images to be read. release gives up the prefetch and its memory.
 	release := pass(pick(w.rows, nextRows)).prefetch(wantBytes)
 	w.keepNewestPrefetches(maxPrefetches, release)
 }
@@ -141,6 +149,7 @@ func (w *packWriter) keepNewestPrefetches(n int, added ...func()) {
 }
 
 // reload returns the stored bytes of an image. It keeps the last few, since each stream of an upload reads an image piece by piece.
+// They are in w.recent, a ring whose position is w.reloads.
 func (w *packWriter) reload(row int) (data []byte, err error) {
 	for k := range w.recent {
 		if r := w.recent[k].Load(); r != nil && r.row == row {
@@ -160,7 +169,7 @@ func (w *packWriter) reload(row int) (data []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if !w.images[row].Matches(data) {
+	if !w.images[row].Matches(data) { // The index has the checksum from the first pass.
 		return nil, errprefix.Dataset.Errorf("%s has changed while it was packed; repeat the command", s.File(i))
 	}
 	slot := w.reloads.Add(1) % uint32(len(w.recent))

@@ -30,7 +30,13 @@ import (
 // Env is the environment variable that tells a worker the Folder of its job.
 const Env = "METRIX_RENDEZVOUS"
 
-// The names in a Folder.
+// The names in a Folder, which is OUT/.claims/JOB-ID:
+//
+//	term-N/leader.json  the Leader of term N
+//	task-NAME           an empty file for each task that has arrived
+//	outcome-NAME        the Outcome with which a task has ended the job
+//
+// A claim is a file in OUT/.claims that a task renews as a sign of life, and that keeps other runs out (package claim).
 const (
 	termPrefix    = "term-"
 	outcomePrefix = "outcome-"
@@ -46,12 +52,12 @@ func In(out string, j Job) Folder { return Folder(filepath.Join(out, claim.Dir, 
 
 // Leader is what the leader of a term tells the other tasks.
 type Leader struct {
-	Claim        string      `json:"claim"`   // name of the leader's claim, which shows whether it is alive
-	Address      string      `json:"address"` // host:port of the leader's NATS server
-	Group        string      `json:"group"`
-	Certificates string      `json:"certificates"`       // name of the certificates' folder inside the Folder
-	Training     bool        `json:"training,omitempty"` // all tasks have arrived, in this term or an earlier one
-	Assignment   *Assignment `json:"assignment,omitempty"`
+	Claim        string      `json:"claim"`                // name of the leader's claim, which shows whether it is alive
+	Address      string      `json:"address"`              // host:port of the leader's NATS server
+	Group        string      `json:"group"`                // name of the coordinator group, by which workers address it on NATS
+	Certificates string      `json:"certificates"`         // name of the certificates' folder inside the Folder
+	Training     bool        `json:"training,omitempty"`   // all tasks have arrived, in this term or an earlier one
+	Assignment   *Assignment `json:"assignment,omitempty"` // nil until the leader has assigned a run
 }
 
 // Assignment is the run for which all tasks start workers. A job can have several, one after the other.
@@ -74,21 +80,22 @@ type Outcome struct {
 
 // State is what a Folder says at one time.
 type State struct {
-	Term     int      // 0 before the first election
+	Term     int      // the highest term; 0 before the first election
 	Leader   *Leader  // nil until the winner of the term has published it
-	Outcomes []string // names for Folder.Outcome
+	Outcomes []string // names of the outcome files, which Folder.Outcome reads
 	Tasks    []string // names of the tasks that have arrived, including any that have left
 }
 
 // Read returns the state of the folder, or the zero State and an error.
 func (f Folder) Read() (s State, err error) {
+	// Fresh returns its path unchanged, after making an NFS client forget what it has cached, so that other nodes' writes are seen.
 	entries, err := os.ReadDir(disk.Fresh(string(f)))
 	if err != nil {
 		return State{}, err
 	}
 	for _, e := range entries {
 		if number, ok := strings.CutPrefix(e.Name(), termPrefix); ok {
-			term, _ := strconv.Atoi(number)
+			term, _ := strconv.Atoi(number) // A name without a number counts as term 0.
 			s.Term = max(s.Term, term)
 		} else if strings.HasPrefix(e.Name(), outcomePrefix) {
 			s.Outcomes = append(s.Outcomes, e.Name())
@@ -96,6 +103,7 @@ func (f Folder) Read() (s State, err error) {
 			s.Tasks = append(s.Tasks, name)
 		}
 	}
+	// The file is missing until the winner has published it. The text is then empty, and Leader stays nil.
 	text, err := os.ReadFile(disk.Fresh(filepath.Join(f.term(s.Term), leaderName)))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return State{}, err
@@ -113,6 +121,7 @@ func parseLeader(text []byte) *Leader {
 	return &l
 }
 
+// termFolder returns the path of the folder of term n.
 func (f Folder) term(n int) string { return f.Path(termPrefix + strconv.Itoa(n)) }
 
 // Path returns the path of a name in the folder.
@@ -136,12 +145,12 @@ func (f Folder) Elect(term int) (won bool, err error) {
 	return err == nil, err
 }
 
-// Publish tells the other tasks who leads in a term.
+// Publish tells the other tasks who leads in a term, which this task must have won. A later call replaces the Leader.
 func (f Folder) Publish(term int, l Leader) error {
 	return write(filepath.Join(f.term(term), leaderName), l)
 }
 
-// End tells all tasks to end.
+// End tells all tasks to end. task is the name of the caller, and becomes part of the name of the file.
 func (f Folder) End(task string, o Outcome) error { return write(f.Path(outcomePrefix+task), o) }
 
 // Outcome reads one of the outcomes that State.Outcomes names.
@@ -153,6 +162,7 @@ func (f Folder) Outcome(name string) (o Outcome, err error) {
 	return o, err
 }
 
+// writePrivateJSON writes v to a file that only the user can read. The file appears whole or not at all.
 func write(path string, v any) error {
 	if err := disk.WritePrivate(path, func(file *os.File) error { return json.NewEncoder(file).Encode(v) }); err != nil {
 		return fmt.Errorf("the other tasks cannot be reached through the output folder: %w", err)
@@ -163,10 +173,10 @@ func write(path string, v any) error {
 // Remove deletes the folder with the job's certificates. What cannot be deleted is left to RemoveOthers of a later job.
 func (f Folder) Remove() {
 	_ = os.RemoveAll(string(f))
-	_ = os.Remove(filepath.Dir(string(f)))
+	_ = os.Remove(filepath.Dir(string(f))) // The folder of the claims goes too, but only if it is empty.
 }
 
-// RemoveOthers deletes what killed jobs have left. The caller's job must have the claim on the output folder.
+// RemoveOthers deletes the Folders beside f, which killed jobs have left. The caller's job must have the claim on the output folder.
 func (f Folder) RemoveOthers() {
 	entries, _ := os.ReadDir(filepath.Dir(string(f)))
 	for _, e := range entries {

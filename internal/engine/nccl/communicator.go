@@ -30,16 +30,16 @@ const (
 
 // config is the beginning of ncclConfig_t, as of version 2.17. NCCL fills in what later versions have added.
 type config struct {
-	size           uintptr
-	magic, version uint32
-	blocking       int32
-	blocks         [3]int32
-	network        uintptr
+	size           uintptr  // bytes of this struct
+	magic, version uint32   // show NCCL that the struct is initialised, and for which version
+	blocking       int32    // 0 makes calls return before they are carried out
+	blocks         [3]int32 // cgaClusterSize, minCTAs and maxCTAs, which shape the kernels' thread blocks
+	network        uintptr  // netName, a C string
 }
 
 // nonBlocking returns NCCL_CONFIG_INITIALIZER of version 2.17, with calls that return at once, so that they can be aborted.
 func nonBlocking() *config {
-	const undefined = math.MinInt32
+	const undefined = math.MinInt32 // NCCL_CONFIG_UNDEF_INT, which leaves a setting to NCCL
 	return &config{
 		size: unsafe.Sizeof(config{}), magic: 0xcafebeef, version: 21700,
 		blocking: 0,
@@ -55,7 +55,7 @@ type Options struct {
 
 	// AbortLimit is how long an abort may take. After that, Stuck is called from another goroutine.
 	AbortLimit time.Duration
-	Stuck      func(error)
+	Stuck      func(error) // must not be nil
 }
 
 // Communicator holds the ranks that one process has in an NCCL communicator. A rank is one GPU, and d is its index among the local
@@ -64,16 +64,16 @@ type Options struct {
 // A kernel waits for ever for a rank that is lost, and so does all that waits for the kernel's result. A goroutine therefore polls for
 // errors, and aborts the kernels. Their results are then arbitrary, and so may be the results in other processes that see no error.
 type Communicator struct {
-	library *Library
+	library *Library // NCCL's functions; check turns their result codes into errors
 	options Options
 
-	failed     context.Context // cancelled with the first error as its cause
-	fail       context.CancelCauseFunc
-	abortEnded chan struct{} // closed when the abort has returned, or is stuck
-	stuckErr   error
+	failed     context.Context         // a latch for the first error: it is cancelled with that error as its cause
+	fail       context.CancelCauseFunc // sets that latch, which starts the abort; later errors are dropped
+	abortEnded chan struct{}           // closed when the abort has returned, or is stuck
+	stuckErr   error                   // set before abortEnded is closed, if the abort is stuck
 
 	mu    sync.Mutex // NCCL allows one call at a time, and none after the abort
-	ranks []uintptr
+	ranks []uintptr  // the ncclComm_t of each local rank; 0 before Connect and after the abort
 }
 
 // Open returns a communicator that is not connected yet. Its Close must be called.
@@ -81,34 +81,36 @@ func (l *Library) Open(o Options) *Communicator {
 	c := &Communicator{library: l, options: o, abortEnded: make(chan struct{}), ranks: make([]uintptr, len(o.Streams))}
 	c.failed, c.fail = context.WithCancelCause(context.Background())
 	// One goroutine polls until something fails, and then aborts. That abort can hang, so another goroutine times it from the failure on.
-	aborted := make(chan struct{})
+	ranksFreed := make(chan struct{})
 	go func() {
-		defer close(aborted)
+		defer close(ranksFreed)
 		c.watch()
 		c.abort()
 	}()
-	context.AfterFunc(c.failed, func() { c.awaitAbort(aborted) })
+	context.AfterFunc(c.failed, func() { c.awaitAbort(ranksFreed) })
 	return c
 }
 
-// Connect numbers this process's ranks from first on, and waits for all other ranks. ranks is the total number.
-func (c *Communicator) Connect(id ID, first, ranks int) error {
+// Connect numbers this process's ranks from first on, and waits for all other ranks. totalRanks counts those of all
+// processes, each of which must pass the same id.
+func (c *Communicator) Connect(id ID, first, totalRanks int) error {
 	return c.group("ncclCommInitRankScalable", func(d int) int32 {
 		// The 1 is the number of IDs.
-		return c.library.initRank(&c.ranks[d], int32(ranks), int32(first+d), 1, &id, nonBlocking())
+		return c.library.initRank(&c.ranks[d], int32(totalRanks), int32(first+d), 1, &id, nonBlocking())
 	})
 }
 
 // AllReduce queues the sum of n integers over all ranks. The sum overwrites the summands at the address of each local rank.
 // AllReduce returns when the kernels are in their streams. All processes must make the same calls.
 func (c *Communicator) AllReduce(addresses []uintptr, n int, kind Kind) error {
-	const sum = 0
+	const sum = 0 // ncclSum, a value of ncclRedOp_t
 	return c.group("ncclAllReduce", func(d int) int32 {
 		return c.library.allReduce(addresses[d], addresses[d], uintptr(n), kind, sum, c.ranks[d], c.options.Streams[d])
 	})
 }
 
-// group makes a call for each local rank, as one NCCL group, and waits until NCCL has carried the calls out.
+// callAsGroup makes a call for each local rank, as one NCCL group, and waits until NCCL has carried the calls out. call returns NCCL's
+// result code, and name is for errors. The result is the communicator's first error, or nil.
 func (c *Communicator) group(name string, call func(d int) int32) error {
 	c.issue(name, call)
 	for began := time.Now(); c.poll(); {
@@ -137,7 +139,7 @@ func (c *Communicator) issue(name string, call func(d int) int32) {
 		return
 	}
 	for d := 0; d < len(c.ranks) && err == nil; d++ {
-		err = c.options.Contexts.enter(d)
+		err = c.options.Contexts.enter(d) // It makes the rank's CUDA context current on this thread.
 		if err == nil {
 			err = l.check(name, call(d))
 		}
@@ -161,6 +163,7 @@ func (c *Communicator) poll() (busy bool) {
 		if rank == 0 || c.failed.Err() != nil {
 			continue
 		}
+		// code is the result of the query itself, and state that of the rank's asynchronous work. check takes inProgress for no error.
 		var state int32
 		code := c.library.state(rank, &state)
 		if err := c.library.check("NCCL", cmp.Or(code, state)); err != nil {
@@ -187,7 +190,7 @@ func (c *Communicator) Close() error {
 	return c.stuckErr
 }
 
-// watch returns once the communicator has failed.
+// pollUntilFailure polls for errors, and returns once the communicator has failed, was aborted or was closed.
 func (c *Communicator) watch() {
 	ticker := time.NewTicker(watchEvery)
 	defer ticker.Stop()
@@ -201,7 +204,8 @@ func (c *Communicator) watch() {
 	}
 }
 
-// abort frees all local ranks. It frees them one after the other, because they share the thread that carries out their last group.
+// freeRanks aborts and frees all local ranks, and releases their CUDA contexts. It frees them one after the other, because they share
+// the thread that carries out their last group.
 func (c *Communicator) abort() {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -218,10 +222,11 @@ func (c *Communicator) abort() {
 	c.options.Contexts.close()
 }
 
-func (c *Communicator) awaitAbort(aborted <-chan struct{}) {
+// awaitAbort waits for freeRanks, and calls Options.Stuck if that exceeds AbortLimit. It then lets Close return.
+func (c *Communicator) awaitAbort(ranksFreed <-chan struct{}) {
 	defer close(c.abortEnded)
 	select {
-	case <-aborted:
+	case <-ranksFreed:
 	case <-time.After(c.options.AbortLimit):
 		c.stuckErr = fmt.Errorf("NCCL has not stopped within %v, so this worker must end; if that repeats, leave out --transport nccl", c.options.AbortLimit)
 		c.options.Stuck(c.stuckErr)

@@ -11,6 +11,11 @@ import (
 // This file has the layers of transformers. A token counts as a pixel, so pixels(x) is the number of tokens of a row. The notes of an
 // op are what its forward kernel saves for its backward kernel. A method division says how threads can share a single row in Eval
 // mode (parts.go); the zero division leaves rows whole.
+//
+// A method of graph adds a layer: g.value and g.like make its output, and g.add takes the op, its output, its parameters and its inputs.
+// An op's methods forward and backward only emit closures. b.step emits one for each span s of rows, and b.stepOver one that may get
+// just a portion p of a row. b.after runs once, when the current section is done. r.at is the address of a buffer's rows for a span,
+// r.in that of a portion, and floats that of a slice. w.run calls a C kernel with addresses and integers; see the shim for their order.
 
 // noNotes is kernelOp.bytes for an op that saves no notes.
 func noNotes(*builder) int64 { return 0 }
@@ -23,6 +28,7 @@ type geluOp struct {
 
 func (o *geluOp) division(b *builder) division { return b.elementwise(o.y) }
 
+// forward takes the two coefficients from o.numbers, and replaces the number of values by that of the portion.
 func (o *geluOp) forward(b *builder) {
 	x, y, kernel, numbers := b.read(o.x), b.write(o.y), b.kernel(o.kernel), o.numbers(b, 1)
 	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
@@ -34,13 +40,14 @@ func (o *geluOp) forward(b *builder) {
 func (g *graph) gelu(l *model.GELU, x *value) *value {
 	// A kernel's numbers are integers, so the coefficients of the approximation are passed as their bits. Slope is 0 for the exact GELU.
 	slope, cube := int64(math.Float32bits(float32(l.Slope))), int64(math.Float32bits(float32(l.Cube)))
+	// The first number is the count of values: b.size is the bytes of one.
 	o := &kernelOp{
 		x: x, y: g.like(x), readsInput: true, anyLayout: true,
 		recomputesInBackward: l.Slope == 0, // the backward kernel would round the approximation differently
 		kernel:               "gelu",
 		numbers:              func(b *builder, rows int64) [8]int64 { return [8]int64{rows * b.rowBytes(x) / b.size, slope, cube} },
 	}
-	x.keep, o.y.recomputer = true, o
+	x.keep, o.y.recomputer = true, o // The input stays on the tape, and the op recomputes its output from it.
 	return g.add(&geluOp{o, l.Slope == 0}, o.y, nil, x)
 }
 
@@ -58,12 +65,13 @@ func (o *attentionOp) division(b *builder) division {
 	}
 	// Each pair of tokens costs two products for each channel: one for its score, and one for the weighted sum of the values.
 	products := 2 * width * pixels(o.y) * pixels(o.y)
+	// Each part gets some of the heads. Dividing is worth a section of its own if each part has at least leastProducts.
 	return division{partition: partition{byHeads, o.heads}, worthASection: products >= int64(b.parts)*leastProducts}
 }
 
 func (o *attentionOp) forward(b *builder) {
-	x, y, kernel, parts := b.read(o.x), b.write(o.y), b.kernelOf(o.kernelOp, ""), b.section().parts
-	b.scratch = max(b.scratch, o.scratch)
+	x, y, kernel, parts := b.read(o.x), b.write(o.y), b.kernelOf(o.kernelOp, ""), b.section().parts // "" selects the forward kernel.
+	b.scratch = max(b.scratch, o.scratch)                                                           // Each worker's scratch memory must suffice for every op.
 	b.step(func(r *execution, w *worker, s span) {
 		numbers := o.numbers(b, s.rows())
 		// The numbers 5 and 6 are the range of heads that this part computes.
@@ -79,6 +87,7 @@ func (g *graph) attention(l *model.Attention, next model.Layer, x *value) *value
 	if pool, ok := next.(*model.PoolTokens); ok && !pool.Mean {
 		queries = 1
 	}
+	// The numbers 5 and 6 are left to forward. Number 7 is 1 if the products are in bfloat16.
 	numbers := func(rows int64) [8]int64 {
 		return [8]int64{rows, int64(out.C), pixels(x), int64(l.Heads), queries, 7: g.paired()}
 	}
@@ -95,17 +104,17 @@ func (g *graph) attention(l *model.Attention, next model.Layer, x *value) *value
 
 // rotary adds a rotary position embedding, which rotates queries and keys by a table of cosines and sines.
 func (g *graph) rotary(l *model.Rotary, x *value) *value {
-	// The input has queries, keys and values side by side, so size is the number of channels of one head.
-	block, size := g.net.lib.block, x.shape.C/3/l.Heads
-	angles := l.Angles(int(pixels(x)), size)
-	// The table has all cosines and then all sines, each as [block of angles][token][angle]. sines is the index of the first sine.
-	paddedAngles := (size/2 + block - 1) / block * block // a token has one angle for two channels, padded to whole blocks
-	sines := paddedAngles * len(angles)
-	table := make([]float32, 2*sines)
-	for p, ofToken := range angles {
+	// The input has queries, keys and values side by side, which explains the 3. block is the number of channels in a block.
+	block, headWidth := g.net.lib.block, x.shape.C/3/l.Heads
+	angles := l.Angles(int(pixels(x)), headWidth) // There is a list of angles for each patch; the first Skip tokens are not rotated.
+	// The table has all cosines and then all sines, each as [block of angles][token][angle]. firstSine is the index of the first sine.
+	paddedAngles := (headWidth/2 + block - 1) / block * block // a token has one angle for two channels, padded to whole blocks
+	firstSine := paddedAngles * len(angles)
+	table := make([]float32, 2*firstSine)
+	for token, ofToken := range angles {
 		for k, angle := range ofToken {
-			at := (k/block*len(angles)+p)*block + k%block
-			table[at], table[sines+at] = float32(math.Cos(angle)), float32(math.Sin(angle))
+			at := (k/block*len(angles)+token)*block + k%block
+			table[at], table[firstSine+at] = float32(math.Cos(angle)), float32(math.Sin(angle))
 		}
 	}
 	return g.addKernelOp(&kernelOp{
@@ -117,7 +126,8 @@ func (g *graph) rotary(l *model.Rotary, x *value) *value {
 	})
 }
 
-// poolTokens adds the pooling of a row's tokens into one vector.
+// poolTokens adds the pooling of a row's tokens into one vector. It takes the class token (Class), the mean of the tokens after
+// the first Skip (Mean), or both.
 func (g *graph) poolTokens(l *model.PoolTokens, x *value) *value {
 	return g.addKernelOp(&kernelOp{
 		x: x, y: g.value(l.Output(x.shape)), bytes: noNotes,
@@ -136,13 +146,14 @@ type tokensOp struct {
 	table []float32 // [channel block][token][channel]; the backward pass reuses it for gradients
 }
 
+// tokens adds a tokensOp.
 func (g *graph) tokens(l *model.Tokens, x *value) *value {
 	o := &tokensOp{l: l, x: x, y: g.value(l.Output(x.shape))}
 	return g.add(o, o.y, []model.Ref{l.Class, l.Register, l.Position}, x)
 }
 
-// each calls do for every learned value, together with its entry in the table. block is the number of channels in a block, and view
-// returns either the weights or the gradients of a parameter.
+// eachLearnedValue calls do for every learned value, together with its entry in the table. block is the number of channels in a block,
+// and view returns either the weights or the gradients of a parameter.
 func (o *tokensOp) each(block int, view func(model.Ref) []float32, do func(learned, table *float32)) {
 	// skip counts the tokens before the patches: class tokens, and then registers. Registers have no position embedding.
 	channels, tokens, skip := o.l.Channels, o.y.shape.H, o.l.Before()
@@ -168,10 +179,12 @@ func (o *tokensOp) each(block int, view func(model.Ref) []float32, do func(learn
 	visit(o.l.Position, classTokens, classTokens+int(pixels(o.x)), skip)
 }
 
+// numbers returns the integers of the kernels tokens and tokens_back: rows, channel blocks, patches, and tokens before the patches.
 func (o *tokensOp) numbers(b *builder, rows int64) [8]int64 {
 	return [8]int64{rows, b.blocks(o.x), pixels(o.x), int64(o.l.Before())}
 }
 
+// forward sums the parameters into the table. The kernel copies the patches behind the other tokens, and adds the table to each row.
 func (o *tokensOp) forward(b *builder) {
 	block := b.lib.block
 	o.table = make([]float32, b.blocks(o.y)*int64(block)*pixels(o.y))
@@ -193,44 +206,49 @@ func (o *tokensOp) forward(b *builder) {
 	})
 }
 
+// backward passes the patches' gradient on to x. It sums the gradient over the rows into the table, and from there into the parameters.
 func (o *tokensOp) backward(b *builder) {
-	g, sum := b.takeGradient(o.y), b.kernel("tokens_sum")
+	dy, sumKernel := b.takeGradient(o.y), b.kernel("tokens_sum")
 	if !o.x.frozen {
-		dx, back := b.temporary(b.rowBytes(o.x)), b.kernel("tokens_back")
+		dx, backKernel := b.temporary(b.rowBytes(o.x)), b.kernel("tokens_back")
 		b.step(func(r *execution, w *worker, s span) {
-			w.run(back, [10]uintptr{r.at(w, dx, s), r.at(w, g, s)}, o.numbers(b, s.rows()))
+			w.run(backKernel, [10]uintptr{r.at(w, dx, s), r.at(w, dy, s)}, o.numbers(b, s.rows()))
 		})
 		b.giveGradient(o.x, dx)
 	}
-	// The gradient of the table sums over all rows, so its tasks run in the next section. g is pinned against being overwritten until then.
-	at, rows := b.now()+1, int64(b.n)
-	g.Use(at)
-	g.pinned = max(g.pinned, at)
-	for i := range b.blocks(o.y) {
-		b.later(at, func(r *execution, w *worker) {
-			w.run(sum, [10]uintptr{floats(o.table), r.at(w, g, span{})}, [8]int64{rows, b.blocks(o.y), pixels(o.y), i, i + 1})
+	// The gradient of the table sums over all rows, so its tasks run in the next section. Until then, dy must stay allocated
+	// (Use) and must not be overwritten (pinned). Each task sums one channel block, and span{} addresses all rows, of which there are b.n.
+	nextSection, rows := b.now()+1, int64(b.n)
+	dy.Use(nextSection)
+	dy.pinned = max(dy.pinned, nextSection)
+	for channelBlock := range b.blocks(o.y) {
+		b.later(nextSection, func(r *execution, w *worker) {
+			w.run(sumKernel, [10]uintptr{floats(o.table), r.at(w, dy, span{})},
+				[8]int64{rows, b.blocks(o.y), pixels(o.y), channelBlock, channelBlock + 1})
 		})
 	}
-	b.afters[at] = append(b.afters[at], func(r *execution) {
+	// When those tasks are done, the table is added to the parameters' gradients, and report tells the caller that these are complete.
+	b.afters[nextSection] = append(b.afters[nextSection], func(r *execution) {
 		o.each(b.lib.block, r.net.grad, func(learned, table *float32) { *learned += *table })
 		r.report(o.l.Class, o.l.Register, o.l.Position)
 	})
 }
 
-// layerNormNoteBytes is the size of a layer norm's notes for one pixel: two float32, for its mean and its deviation.
+// layerNormNoteBytes is the size of a layer norm's notes for one pixel: two float32, for its mean and its inverse deviation.
 const layerNormNoteBytes = 2 * 4
 
 // layerNormOp normalises the channels of each pixel. Means and deviations are kept, its output is not.
 type layerNormOp struct {
 	l      *model.LayerNorm
 	x, y   *value
-	notes  *buffer
-	eps    []float32
+	notes  *buffer   // set by forward, for backward
+	eps    []float32 // one value that is added to the variances; a slice, since the kernel takes its address
 	dw, db []float32 // each row's gradients of scale and shift, padded to whole blocks
 
 	ones, zeros []float32 // scale and shift of a plain norm, which has no parameters
 }
 
+// layerNorm adds a layerNormOp. Its input is kept, and the backward pass recomputes its output.
 func (g *graph) layerNorm(l *model.LayerNorm, x *value) *value {
 	o := &layerNormOp{l: l, x: x, y: g.like(x), eps: []float32{float32(l.Eps)}}
 	if l.Plain {
@@ -242,6 +260,7 @@ func (g *graph) layerNorm(l *model.LayerNorm, x *value) *value {
 	return g.add(o, o.y, []model.Ref{l.W, l.B}, x)
 }
 
+// scaleShift returns the layer's weights and biases, or ones and zeros for a plain norm.
 func (o *layerNormOp) scaleShift(net *network) (scale, shift []float32) {
 	if o.l.Plain {
 		return o.ones, o.zeros
@@ -249,10 +268,12 @@ func (o *layerNormOp) scaleShift(net *network) (scale, shift []float32) {
 	return net.param(o.l.W), net.param(o.l.B)
 }
 
+// numbers returns the integers of the backward kernel: rows, channels and pixels.
 func (o *layerNormOp) numbers(s span) [8]int64 {
 	return [8]int64{s.rows(), int64(o.x.shape.C), pixels(o.x)}
 }
 
+// division divides a row only with channels last, where a portion has all channels of its pixels.
 func (o *layerNormOp) division(b *builder) division {
 	if !o.y.channelsLast {
 		return division{}
@@ -261,9 +282,9 @@ func (o *layerNormOp) division(b *builder) division {
 }
 
 func (o *layerNormOp) forward(b *builder) {
-	b.read(o.x)
+	b.read(o.x) // This keeps the input's buffer alive in this section; recomputeInto uses it as o.x.buf.
 	y := b.write(o.y)
-	o.notes = b.keepFor(o.y, layerNormNoteBytes*pixels(o.x))
+	o.notes = b.keepFor(o.y, layerNormNoteBytes*pixels(o.x)) // The notes stay on the tape, unless y needs no gradient.
 	o.recomputeInto(b, y)
 }
 
@@ -271,6 +292,7 @@ func (o *layerNormOp) forward(b *builder) {
 func (o *layerNormOp) recomputeInto(b *builder, y *buffer) {
 	normalise := b.kernelFor("layernorm", o.x)
 	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
+		// p.pixel is the portion's first pixel, and p.area its number of pixels.
 		notes := r.at(w, o.notes, s) + uintptr(layerNormNoteBytes*p.pixel)
 		scale, shift := o.scaleShift(r.net)
 		w.run(normalise, [10]uintptr{
@@ -281,26 +303,27 @@ func (o *layerNormOp) recomputeInto(b *builder, y *buffer) {
 
 // backward also adds, in the same pass, the gradient that has reached x through a residual connection.
 func (o *layerNormOp) backward(b *builder) {
-	g, back := b.takeGradient(o.y), b.kernelFor("layernorm_back", o.x)
+	dy, back := b.takeGradient(o.y), b.kernelFor("layernorm_back", o.x)
 	var residual *buffer // stays nil unless exactly one gradient has reached x so far
 	if len(o.x.gradient) == 1 {
 		residual = b.takeGradient(o.x)
 	}
-	dx := b.gradientTarget(g, nil)
-	channels := int(b.blocks(o.x)) * b.lib.block
-	o.dw, o.db = make([]float32, b.n*channels), make([]float32, b.n*channels)
+	dx := b.gradientTarget(dy, nil) // It is dy's own buffer if that may be overwritten.
+	paddedChannels := int(b.blocks(o.x)) * b.lib.block
+	// Each of the b.n rows has its own gradients of scale and shift. addRows sums them in a fixed order, whatever the threads.
+	o.dw, o.db = make([]float32, b.n*paddedChannels), make([]float32, b.n*paddedChannels)
 	b.step(func(r *execution, w *worker, s span) {
-		from := s.lo * channels
+		from := s.lo * paddedChannels
 		scale, _ := o.scaleShift(r.net)
 		w.run(back, [10]uintptr{
-			r.at(w, dx, s), r.at(w, g, s), r.at(w, residual, s), r.at(w, o.x.buf, s), floats(scale), r.at(w, o.notes, s),
+			r.at(w, dx, s), r.at(w, dy, s), r.at(w, residual, s), r.at(w, o.x.buf, s), floats(scale), r.at(w, o.notes, s),
 			floats(o.dw[from:]), floats(o.db[from:]),
 		}, o.numbers(s))
 	})
 	if !o.l.Plain {
 		b.after(func(r *execution) {
-			addRows(r.net.grad(o.l.W), o.dw, channels)
-			addRows(r.net.grad(o.l.B), o.db, channels)
+			addRows(r.net.grad(o.l.W), o.dw, paddedChannels)
+			addRows(r.net.grad(o.l.B), o.db, paddedChannels)
 			r.report(o.l.W, o.l.B)
 		})
 	}

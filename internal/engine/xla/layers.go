@@ -8,6 +8,20 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
+// The methods of builder (mlir.go) that this file uses, with their less obvious arguments:
+//
+//	do(name, operands...)             an element-wise operation of StableHLO
+//	constant(like, v)                 v with the type and shape of like; a tensor without dims is a scalar
+//	sum(x, dims...), reduceMax        a reduction over these dimensions
+//	broadcast(x, like, at...)         x in the shape of like; dimension i of x becomes dimension at[i]
+//	matmul(x, y, i, j)                a product that sums over dimension i of x and j of y
+//	dot(dtype, batchDims, x, y, i, j) the same with a result type, and with leading dimensions that x and y share
+//	slice(x, low, high, stride)       every stride-th element from low to high, in each dimension
+//	pad(x, value, low, high, between) value before, after and between the elements; a negative count crops
+//
+// A backward pass may be written into another program than its forward pass. A tensor of the forward pass that it uses is then saved
+// for it, or computed again if the tensor has a function recompute.
+
 // lowering turns the layers of a stage into programs. Values between layers are channels-last, [rows][height][width][channels], as
 // cuDNN and cuBLAS take them. The input and the output of a stage are channels-first. The type has many methods, one for each kind
 // of layer. Each writes the layer's forward pass, and returns a function that writes its backward pass.
@@ -17,8 +31,8 @@ import (
 type lowering struct {
 	builder
 	network            *model.Network
-	weightCount        int // length of params
-	mode               engine.Mode
+	weightCount        int                  // length of params
+	mode               engine.Mode          // such as engine.Eval
 	dtype              string               // element type of the values between layers
 	usesFusedAttention bool                 // attention uses cuDNN's fused kernels
 	allFrozen          bool                 // nothing is trained up to here, so no gradients are needed
@@ -36,11 +50,11 @@ type lowering struct {
 type backwardFunc func(dy tensor) tensor
 
 // view returns one parameter or buffer from its flat vector, in single precision.
-func (l *lowering) view(p model.Param, block tensor) tensor {
-	return l.reshape(l.part(block, engine.Part{Lo: p.Offset, Hi: p.Offset + p.Size}), p.Shape...)
+func (l *lowering) view(p model.Param, vector tensor) tensor {
+	return l.reshape(l.part(vector, engine.Part{Lo: p.Offset, Hi: p.Offset + p.Size}), p.Shape...)
 }
 
-// param returns a parameter of the layer that is being added, and updates allFrozen and paramsEnd.
+// param returns a parameter of the layer that is being written, and updates allFrozen and paramsEnd. Layers call it, and not weight.
 func (l *lowering) param(r model.Ref) tensor {
 	p := l.network.Params[r]
 	l.allFrozen = l.allFrozen && !l.network.Trains(r)
@@ -48,8 +62,9 @@ func (l *lowering) param(r model.Ref) tensor {
 	return l.weight(p)
 }
 
-// weight reads a parameter. A leg finds its own parameters by an offset that is an argument, so that equal blocks share one program.
-// With static slices, XLA would also move the type conversion before them, and each leg would convert all weights of the network.
+// weight reads a parameter, without the bookkeeping of param. A leg (one program of the backward pass) finds its own parameters by an
+// offset that is an argument, so that equal blocks share one program. Any other parameter is a static slice of params.
+// If a leg had only static slices, XLA would also move the type conversion before them, and the leg would convert all weights.
 func (l *lowering) weight(p model.Param) (x tensor) {
 	if l.legPart.Lo <= p.Offset && p.Offset+p.Size <= l.legPart.Hi {
 		at := l.do("add", l.legOffset, l.intConstant(l.legOffset, p.Offset-l.legPart.Lo))
@@ -64,13 +79,14 @@ func (l *lowering) weight(p model.Param) (x tensor) {
 }
 
 // setGradient records the gradient with respect to a parameter, if that parameter is trained.
-func (l *lowering) setGradient(r model.Ref, d tensor) {
+func (l *lowering) setGradient(r model.Ref, gradient tensor) {
 	if l.network.Trains(r) {
-		l.gradients[r] = l.convert("f32", l.reshape(d, d.size()))
+		l.gradients[r] = l.convert("f32", l.reshape(gradient, gradient.size()))
 	}
 }
 
-// zeroFrozen puts zeros into values for each frozen view that include selects. A view is one parameter or buffer of a flat vector.
+// zeroFrozen puts zeros into values for each frozen view that include selects. views are the network's parameters or its buffers, and
+// values has their gradients or statistics, by their index in views.
 func (l *lowering) zeroFrozen(views []model.Param, values map[model.Ref]tensor, include func(p model.Param) bool) {
 	for i, p := range views {
 		if p.Frozen && include(p) {
@@ -81,7 +97,7 @@ func (l *lowering) zeroFrozen(views []model.Param, values map[model.Ref]tensor, 
 
 // layers writes a list of layers. Its backward pass leaves out the leading layers up to which nothing is trained (allFrozen).
 func (l *lowering) layers(layers []model.Layer, x tensor) (tensor, backwardFunc, error) {
-	var backs []backwardFunc
+	var backwards []backwardFunc
 	for _, layer := range layers {
 		y, backward, err := l.layer(layer, x)
 		if err != nil {
@@ -90,11 +106,11 @@ func (l *lowering) layers(layers []model.Layer, x tensor) (tensor, backwardFunc,
 		if l.allFrozen {
 			backward = nil
 		}
-		backs = append(backs, backward)
+		backwards = append(backwards, backward)
 		x = y
 	}
 	return x, func(dy tensor) tensor {
-		for _, backward := range slices.Backward(backs) {
+		for _, backward := range slices.Backward(backwards) {
 			if backward == nil {
 				return tensor{}
 			}
@@ -187,7 +203,7 @@ func (l *lowering) withBias(y tensor, r model.Ref) tensor {
 // conv writes a convolution. In the orders of dimensions, b is the batch, f the features, o and i the weights' output and input channels,
 // and 0 and 1 the height and the width.
 func (l *lowering) conv(layer *model.Conv, x tensor) (tensor, backwardFunc) {
-	const images = "[b, 0, 1, f]"
+	const imageOrder = "[b, 0, 1, f]"
 	in := shapeOf(x)
 	out := layer.Output(in)
 	k := layer.Kernel
@@ -195,22 +211,26 @@ func (l *lowering) conv(layer *model.Conv, x tensor) (tensor, backwardFunc) {
 		return l.patchEmbedding(layer, x)
 	}
 	weight := l.convert(x.dtype, l.param(layer.W))
-	// missed returns the pixels at the end of an image that no window reaches. It is negative if the windows reach into the padding.
-	missed := func(n, windows int) int { return n - (windows-1)*layer.Stride - layer.Kernel + layer.Pad }
-	missedH, missedW := missed(in.H, out.H), missed(in.W, out.W)
-	y := l.convolve(x, weight, images+"x[o, i, 0, 1]->"+images, plainWindow(layer.Stride, layer.Pad), x.dims[0], out.H, out.W, out.C)
+	// unreached returns the pixels at the end of a side of n that no window reaches. It is negative if the windows reach into the padding.
+	unreached := func(n, windows int) int { return n - (windows-1)*layer.Stride - layer.Kernel + layer.Pad }
+	unreachedH, unreachedW := unreached(in.H, out.H), unreached(in.W, out.W)
+	// convolve takes the order as INPUTxKERNEL->RESULT, then the window, and then the dimensions of the result.
+	y := l.convolve(x, weight, imageOrder+"x[o, i, 0, 1]->"+imageOrder, plainWindow(layer.Stride, layer.Pad),
+		x.dims[0], out.H, out.W, out.C)
 	return l.withBias(y, layer.B), func(dy tensor) tensor {
 		if layer.B != model.None {
 			l.setGradient(layer.B, l.sum(l.convert("f32", dy), 0, 1, 2))
 		}
 		// The weights' gradient convolves x by dy, with the roles of rows and channels swapped, and the stride as the dilation of dy.
-		window := convWindow{stride: 1, padBefore: layer.Pad, padAfterH: -missedH, padAfterW: -missedW, imageDilation: 1, kernelDilation: layer.Stride}
+		window := convWindow{stride: 1, padBefore: layer.Pad, padAfterH: -unreachedH, padAfterW: -unreachedW,
+			imageDilation: 1, kernelDilation: layer.Stride}
 		l.setGradient(layer.W, l.convolve(x, dy, "[f, 0, 1, b]x[i, 0, 1, o]->[f, b, 0, 1]", window, l.network.Params[layer.W].Shape...))
-		// The input's gradient convolves dy, dilated by the stride, by the reversed weights.
+		// The input's gradient convolves dy, dilated by the stride, by the weights reversed in height and width.
 		reversed := l.op("reverse", "{dimensions = array<i64: 2, 3>}", x.dtype, l.network.Params[layer.W].Shape, weight)
-		end := layer.Kernel - 1
-		window = convWindow{stride: 1, padBefore: end - layer.Pad, padAfterH: end + missedH, padAfterW: end + missedW, imageDilation: layer.Stride, kernelDilation: 1}
-		return l.convolve(dy, reversed, images+"x[i, o, 0, 1]->"+images, window, x.dims...)
+		lastTap := layer.Kernel - 1
+		window = convWindow{stride: 1, padBefore: lastTap - layer.Pad, padAfterH: lastTap + unreachedH, padAfterW: lastTap + unreachedW,
+			imageDilation: layer.Stride, kernelDilation: 1}
+		return l.convolve(dy, reversed, imageOrder+"x[i, o, 0, 1]->"+imageOrder, window, x.dims...)
 	}
 }
 
@@ -223,6 +243,7 @@ func (l *lowering) patchEmbedding(layer *model.Conv, x tensor) (tensor, backward
 	perPatch := &model.Linear{In: layer.In * k * k, Out: layer.Out, Each: true, W: layer.W, B: layer.B}
 	y, backward := l.linear(perPatch, l.reshape(patches, n, out.H, out.W, perPatch.In))
 	return y, func(dy tensor) tensor {
+		// This transposition undoes the one above.
 		return l.reshape(l.transpose(l.reshape(backward(dy), patches.dims...), 0, 1, 4, 2, 5, 3), x.dims...)
 	}
 }
@@ -233,7 +254,7 @@ func (l *lowering) linear(layer *model.Linear, in tensor) (tensor, backwardFunc)
 	if !layer.Each {
 		x = l.channelsFirst(in) // The weights expect the values of a row in this order.
 	}
-	// The last two arguments of matmul and dot are the dimensions of the two operands over which they sum.
+	// pixels is [pixel][In], weight is [Out][In], and y is [pixel][Out].
 	pixels := l.reshape(x, x.size()/layer.In, layer.In)
 	weight := l.convert(x.dtype, l.reshape(l.param(layer.W), layer.Out, layer.In))
 	y := l.withBias(l.matmul(pixels, weight, 1, 1), layer.B)
@@ -242,7 +263,7 @@ func (l *lowering) linear(layer *model.Linear, in tensor) (tensor, backwardFunc)
 		if layer.B != model.None {
 			l.setGradient(layer.B, l.sum(l.convert("f32", dy), 0))
 		}
-		if l.network.Trains(layer.W) { // otherwise the input is not saved
+		if l.network.Trains(layer.W) { // For frozen weights, the backward pass must not use pixels, or they would be saved.
 			l.setGradient(layer.W, l.dot("f32", 0, dy, pixels, 0, 0))
 		}
 		dx := l.reshape(l.matmul(dy, weight, 1, 0), x.dims...)
@@ -275,8 +296,9 @@ func (l *lowering) residual(layer *model.Residual, x tensor) (tensor, backwardFu
 	if err != nil {
 		return x, nil, err
 	}
-	l.allFrozen = l.allFrozen && mainFrozen
-	// Stochastic depth multiplies each row of the main branch, and so its gradient, by a factor. DropAt numbers the blocks that have it.
+	l.allFrozen = l.allFrozen && mainFrozen // The sum needs no gradient only if neither branch does.
+	// Stochastic depth multiplies each row of the main branch, and so its gradient, by a factor. DropAt numbers the blocks that have it,
+	// and dropFactors has n factors for each of them.
 	withDropPath := func(v tensor) tensor { return v }
 	if layer.Drop > 0 && l.mode != engine.Eval {
 		n := x.dims[0]
@@ -299,17 +321,17 @@ func (l *lowering) residual(layer *model.Residual, x tensor) (tensor, backwardFu
 // maxPool takes the maximum over the offsets within a window. The backward pass finds the first offset with the maximum by
 // comparisons, because a scatter would add in no fixed order.
 func (l *lowering) maxPool(layer *model.MaxPool, x tensor) (tensor, backwardFunc) {
-	k, s := layer.Kernel, layer.Stride
+	k, stride := layer.Kernel, layer.Stride
 	out := layer.Output(shapeOf(x))
 	// reachH and reachW are the extent of the pixels that all windows have at one offset.
-	reachH, reachW := (out.H-1)*s+1, (out.W-1)*s+1
-	around := []int{0, layer.Pad, layer.Pad, 0}
-	// eachOffset calls do for each offset (i, j) within a window, with the pixels of all windows at that offset.
-	eachOffset := func(do func(v tensor, i, j int)) {
-		padded := l.pad(x, l.minusInfinity(tensor{dtype: x.dtype}), around, around, make([]int, 4))
+	reachH, reachW := (out.H-1)*stride+1, (out.W-1)*stride+1
+	padding := []int{0, layer.Pad, layer.Pad, 0}
+	// eachOffset calls visit for each offset (i, j) within a window, with the pixels of all windows at that offset.
+	eachOffset := func(visit func(v tensor, i, j int)) {
+		padded := l.pad(x, l.minusInfinity(tensor{dtype: x.dtype}), padding, padding, make([]int, 4))
 		for i := range k {
 			for j := range k {
-				do(l.slice(padded, []int{0, i, j, 0}, []int{x.dims[0], i + reachH, j + reachW, out.C}, []int{1, s, s, 1}), i, j)
+				visit(l.slice(padded, []int{0, i, j, 0}, []int{x.dims[0], i + reachH, j + reachW, out.C}, []int{1, stride, stride, 1}), i, j)
 			}
 		}
 	}
@@ -327,7 +349,8 @@ func (l *lowering) maxPool(layer *model.MaxPool, x tensor) (tensor, backwardFunc
 		eachOffset(func(v tensor, i, j int) {
 			isFirstOffset := i == 0 && j == 0
 			isFirstMax := l.compare("EQ", v, y)
-			// low and high, with s - 1 zeros between the pixels, put the gradients of all windows back at their places in the input.
+			// low and high, with stride - 1 zeros between the pixels, put the gradients of all windows back at their places in the input.
+			// A negative count drops what fell on the padding.
 			low, high := []int{0, i - layer.Pad, j - layer.Pad, 0}, []int{0, 0, 0, 0}
 			high[1], high[2] = x.dims[1]-low[1]-reachH, x.dims[2]-low[2]-reachW
 			if isFirstOffset {
@@ -336,7 +359,8 @@ func (l *lowering) maxPool(layer *model.MaxPool, x tensor) (tensor, backwardFunc
 				isFirstMax = l.do("and", isFirstMax, l.do("not", maxFound))
 				maxFound = l.do("or", maxFound, isFirstMax)
 			}
-			part := l.pad(l.do("select", isFirstMax, dy, zero), l.constant(tensor{dtype: dy.dtype}, 0), low, high, []int{0, s - 1, s - 1, 0})
+			part := l.pad(l.do("select", isFirstMax, dy, zero), l.constant(tensor{dtype: dy.dtype}, 0), low, high,
+				[]int{0, stride - 1, stride - 1, 0})
 			if isFirstOffset {
 				dx = part
 			} else {
@@ -354,8 +378,8 @@ func (l *lowering) avgMaxPool(x tensor) (tensor, backwardFunc) {
 	y := l.do("add", l.scale(l.sum(flat, 2), 1/float64(area)), l.reduceMax(flat, 2))
 	return l.reshape(y, n, channels, 1, 1), func(dy tensor) tensor {
 		dy = l.broadcast(l.reshape(dy, n, channels), flat, 0, 1)
-		top := l.do("select", l.firstMaxMask(flat), dy, l.constant(dy, 0))
-		return l.reshape(l.do("add", l.scale(dy, 1/float64(area)), top), x.dims...)
+		dMax := l.do("select", l.firstMaxMask(flat), dy, l.constant(dy, 0))
+		return l.reshape(l.do("add", l.scale(dy, 1/float64(area)), dMax), x.dims...)
 	}
 }
 
@@ -369,7 +393,8 @@ func (l *lowering) globalMaxPool(x tensor) (tensor, backwardFunc) {
 	}
 }
 
-// l2Norm divides each row by its length. A row that is shorter than model.L2Eps is divided by that instead, and gets no gradient.
+// l2Norm divides each row by its length, which is taken over the dimensions 1 to 3.
+// A row that is shorter than model.L2Eps is divided by that instead, and gets no gradient.
 func (b *builder) l2Norm(x tensor) (tensor, backwardFunc) {
 	length := b.do("sqrt", b.sum(b.do("multiply", x, x), 1, 2, 3))
 	y := b.do("divide", x, b.broadcast(b.do("maximum", length, b.constant(length, model.L2Eps)), x, 0))

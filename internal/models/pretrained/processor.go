@@ -9,13 +9,19 @@ import (
 	"github.com/metrixml/metrix/dataset"
 )
 
-// An image processor is the class that prepares images in Hugging Face's transformers. This file turns its settings into pixels.
-// The methods of fields do not stop at a setting that metrix cannot honour: they note the first refusal, which fields.err returns.
+// An image processor is the class that prepares images in Hugging Face's transformers. This file turns its settings into the type
+// pixels, metrix's description of the preprocessing: an image is resized to the side resize, and the network's input has the side size.
+//
+// The type fields is a JSON object of such a file. Its getters, such as flag and integer, take a key and the default for a missing key.
+// expect refuses a value other than those given, and expectUnset any value but false, 0 or an empty one. unread lists the keys that
+// nothing has asked for. A refusal does not stop the reading: the first one is kept, and fields.err returns it.
 
 // readProcessor reads the settings of transformers' image processor, if there are any. Version 5 of transformers saves them
 // inside processor_config.json, which is therefore tried first. If that file cannot be fetched, preprocessor_config.json may replace it.
+// The result goes into the description that n embeds.
 func (n *Network) readProcessor(ctx context.Context) error {
-	// The text of a file that does not exist is nil, without an error.
+	// n.file opens the model's files. The text of a file that does not exist is nil, without an error. An unavailable file may exist,
+	// but cannot be fetched.
 	text, newerErr := n.read(ctx, n.file, "processor_config.json")
 	if newerErr != nil && !unavailable(newerErr) {
 		return newerErr
@@ -25,7 +31,8 @@ func (n *Network) readProcessor(ctx context.Context) error {
 	}
 	const file = "preprocessor_config.json"
 	text, err := n.read(ctx, n.file, file)
-	if text == nil && err == nil && n.client != nil { // ask the server again before anything is guessed
+	// For a model on the Hub, the cache may wrongly say that there is no such file. The server is asked before anything is guessed.
+	if text == nil && err == nil && n.client != nil {
 		text, err = n.read(ctx, n.client.Recheck, file)
 	}
 	if text == nil {
@@ -36,7 +43,7 @@ func (n *Network) readProcessor(ctx context.Context) error {
 }
 
 // describeProcessor takes the preprocessing from processor_config.json or preprocessor_config.json, and reports whether the
-// file says anything about it.
+// file says anything about it. It sets d.pixels, and d.pixelsRefusal if the file is invalid or metrix cannot honour it.
 func (d *description) describeProcessor(file string, text []byte) bool {
 	f, err := parseFields(file, text)
 	if err != nil {
@@ -56,14 +63,16 @@ func (d *description) describeProcessor(file string, text []byte) bool {
 
 // processorClass has the defaults of a class of image processors.
 type processorClass struct {
-	pixels      // resize is the default of the file's size, and size is the default of its crop_size
+	// The names differ from the file's: pixels.resize is the default of the key size, and pixels.size that of the key crop_size.
+	pixels
 	square bool // a single number as size means both sides
 	crops  bool // the centre is cropped
 }
 
 // classOf returns the defaults of a processor class by its lower-case name, without a suffix such as ImageProcessor.
-func classOf(name string) (c processorClass, ok bool) {
-	// Each case changes only what differs from SigLIP's defaults. An unknown class gets those of ViT, and ok is false.
+// siglipPixels and clipPixels are the preprocessing of those models, and FilterExact is Pillow's bilinear filter.
+func classOf(name string) (c processorClass, isKnown bool) {
+	// Each case changes only what differs from SigLIP's defaults. An unknown class gets those of ViT, and isKnown is false.
 	c = processorClass{pixels: siglipPixels, square: true}
 	switch name {
 	case "siglip":
@@ -96,9 +105,10 @@ func processorPixels(f fields, modelType string, inputSide int) *pixels {
 	if !class.crops {
 		class.resize = cmp.Or(inputSide, class.resize)
 	}
+	// FitCropDown is a centre crop whose margin is rounded down, as in transformers.
 	p := &pixels{fit: dataset.FitCropDown, filter: filterOf(f, "resample", class.filter)}
 	p.readResizeAndCrop(f, class, name == "convnext")
-	p.mean, p.std = []float64{0, 0, 0}, []float64{1, 1, 1}
+	p.mean, p.std = []float64{0, 0, 0}, []float64{1, 1, 1} // These values leave the image as it is.
 	if f.flag("do_normalize", true) {
 		p.normalise(f, "image_mean", "image_std", class.pixels)
 	}
@@ -108,7 +118,9 @@ func processorPixels(f fields, modelType string, inputSide int) *pixels {
 		f.refuse("rescale_factor", "metrix computes with 1/255")
 	}
 	f.expectUnset("pad_size")
-	if !isKnownClass { // neither the class's defaults nor its other fields are known
+	// Of an unknown class, neither the defaults nor the other keys are known. So any key that was not read above must be unset or
+	// harmless, and the keys whose defaults matter must be given. This must come last, since it depends on what has been read.
+	if !isKnownClass {
 		harmless := []string{
 			"processor_class", "_valid_processor_keys", "do_convert_rgb", "crop_size", "image_mean", "image_std",
 			"data_format", "image_seq_length",
@@ -133,8 +145,8 @@ func processorName(f fields, modelType string) string {
 	return cmp.Or(strings.ToLower(name), usualClasses[family], "vit")
 }
 
-// readResizeAndCrop sets the sizes and the fit. Images are first resized to the file's size. That gives the network's input, unless
-// a crop follows.
+// readResizeAndCrop sets p.resize, p.size and p.fit. Images are first resized as the key size says. That gives the network's input,
+// unless a crop follows. A square size squeezes the image, whatever its proportions.
 func (p *pixels) readResizeAndCrop(f fields, class processorClass, isConvNeXt bool) {
 	const convNeXtUncroppedSide = 384 // From this side on, ConvNeXt's processor squeezes images instead of cropping them.
 	numberIsSquare := f.flag("default_to_square", class.square) && !isConvNeXt
@@ -146,7 +158,7 @@ func (p *pixels) readResizeAndCrop(f fields, class processorClass, isConvNeXt bo
 	switch {
 	case followsConvNeXt && side >= convNeXtUncroppedSide:
 		square = true
-	case followsConvNeXt: // Here the file's size is that of the crop.
+	case followsConvNeXt: // Here the key size gives the crop, and crop_pct the share of the resized side that it keeps.
 		p.resize = int(float64(side) / cropShare(f))
 	case crops:
 		p.size, _ = processorSize(f, "crop_size", class.size, true)
@@ -168,11 +180,11 @@ func processorSize(f fields, key string, fallback int, numberIsSquare bool) (sid
 	case map[string]any:
 		size := f.object(key)
 		side, square = size.integer("height", 0), !size.has("shortest_edge")
-		size.expectOr("width", 0, side)
+		size.expectOr("width", 0, side) // The width must equal the height. A missing one counts as 0.
 		if !square {
 			side = size.integer("shortest_edge", 0)
 		}
-		size.expectUnset(size.unread()...)
+		size.expectUnset(size.unread()...) // Other keys, such as longest_edge, are refused.
 	case []any:
 		side, square = f.side(key, fallback), true
 	default:
