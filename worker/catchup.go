@@ -21,10 +21,13 @@ import (
 //
 // The state is what all workers hold alike (state.go), and the trainer embeds it. An empty state has no weights yet, and counts as being
 // at noStep, which is -1. A state at step 0 has the initial weights, and is not trained yet.
+//
+// A checkpoint is fetched in the background, as a download (download.go). The state has at most one, which outlives a generation.
+// dropDownload ends it and deletes its files, and closeDownloads also waits for that. t.out is the worker's output (output.go).
 
 // start prepares the state of a worker that has not joined yet. If the run has a checkpoint, the state stays empty until the workers meet.
 func (s *state) start(ctx context.Context) error {
-	// Describe reads the newest checkpoint's manifest and two small files, but no weights.
+	// Describe reads the newest checkpoint's manifest, the hashes of its images and its record of the images seen, but no weights.
 	address, description, err := s.cfg.folder.Describe(rundir.ImagesFile, split.RecordFile)
 	if err != nil { // There is no checkpoint, or it cannot be read. restore skips damaged checkpoints, and reports other errors.
 		defer s.closeDownloads()
@@ -33,7 +36,7 @@ func (s *state) start(ctx context.Context) error {
 	if err := s.initialize(); err != nil {
 		return err
 	}
-	return s.takeDescription(address, description)
+	return s.takeDescription(address, description) // This is what workers do not hand over with the weights.
 }
 
 // restore sets the state to the newest checkpoint of this run, or to the beginning of the run.
@@ -51,26 +54,28 @@ func (s *state) restore(ctx context.Context) error {
 	return err
 }
 
-// loadAfter loads the newest checkpoint of a later step than the given one. The error is checkpoint.ErrNone if there is none.
+// loadAfter loads the newest checkpoint of a later step than the given one. The error is checkpoint.ErrNone if there is none. If ctx
+// ends first, the download goes on, and a later call can use it.
 func (s *state) loadAfter(ctx context.Context, step run.Step) error {
-	d := s.downloadAfter(ctx, step)
+	fetching := s.downloadAfter(ctx, step)
 	select {
-	case <-d.done:
+	case <-fetching.done:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	defer s.dropDownload()
-	for _, p := range d.fetched.Skipped {
-		s.log.Warn("skipping a checkpoint that cannot be used", "reason", p.Reason)
+	for _, skipped := range fetching.fetched.Skipped {
+		s.log.Warn("skipping a checkpoint that cannot be used", "reason", skipped.Reason)
 	}
-	if d.err != nil {
-		return d.err
+	if fetching.err != nil {
+		return fetching.err
 	}
-	return s.load(d.fetched.Folder, d.fetched.Address)
+	return s.load(fetching.fetched.Folder, fetching.fetched.Address)
 }
 
-// catchUp has rank 0 load a checkpoint that is ahead of all ranks, and the others if rank 0 cannot. greetings has each rank's greeting: its
-// step, which is noStep for an empty state, and a checksum of its state. catchUp returns the new greetings.
+// catchUp has rank 0 load a checkpoint that is ahead of all ranks, and the others if rank 0 cannot. All ranks must call it, since it
+// has collectives. greetings has each rank's greeting: its step, which is noStep for an empty state, and a checksum of its state.
+// catchUp returns the greetings after the loading. It does not pass the loaded state on to the other ranks.
 func (t *trainer) catchUp(ctx context.Context, g *generation, greetings []greeting) ([]greeting, error) {
 	// A rank knows of a checkpoint from the plan, or because one of its writes found a later one in the folder.
 	knownHere := max(g.committedStep, t.out.takeLaterStep())
@@ -78,8 +83,8 @@ func (t *trainer) catchUp(ctx context.Context, g *generation, greetings []greeti
 	if err != nil {
 		return nil, err
 	}
-	newest := run.Step(slices.Max(checkpointSteps))
-	if newest > t.newestCheckpointStep { // a download from before that checkpoint is outdated
+	newest := run.Step(slices.Max(checkpointSteps)) // This is 0 if no rank knows a checkpoint. An empty state is behind that too, and so gets restored.
+	if newest > t.newestCheckpointStep {            // A download from before that checkpoint is outdated.
 		t.dropDownload()
 	}
 	t.newestCheckpointStep = newest
@@ -117,7 +122,7 @@ func (t *trainer) catchUp(ctx context.Context, g *generation, greetings []greeti
 	// No rank has a state, yet this one has not failed. The ranks that have failed leave and never enter the barrier, so this rank waits
 	// there until a new generation begins without them.
 	if reachedStep == noStep {
-		return nil, g.ring.Barrier(ctx, 0, "workers that cannot load leave")
+		return nil, g.ring.Barrier(ctx, 0, "workers that cannot load leave") // The step 0 and the text only name the collective.
 	}
 	if loadErr != nil {
 		t.log.Warn("the checkpoints cannot be read; continuing from the state in memory", "step", reachedStep, "error", loadErr)
@@ -130,9 +135,10 @@ const (
 	reloadPause = 2 * time.Second // pause between retries while the store is unreachable
 )
 
-// loadPatiently loads a checkpoint after the step that the workers have reached. If they have not trained yet, it retries while the
-// store is unreachable.
+// loadPatiently loads a checkpoint after the step that the workers have reached. If none has a state, it may also begin the run. If
+// they have not trained yet, it retries while the store is unreachable, for as long as a worker may make no progress (patience.hangs).
 func (t *trainer) loadPatiently(ctx context.Context, reachedStep run.Step) (err error) {
+	// Loading shows no progress of its own. busyFor begins at once, and its result, which ends it, is deferred.
 	defer t.progress.busyFor(longestLoad, t.cfg.patience.every())()
 	deadline := time.Now().Add(t.cfg.patience.hangs)
 	for {
@@ -167,7 +173,7 @@ func (p *progress) busyFor(limit, interval time.Duration) (end func()) {
 			case <-ctx.Done():
 			case <-ticks:
 			}
-			p.done.Add(1)
+			p.done.Add(1) // The watchdog takes any change of this counter for progress.
 		}
 	})
 	return func() {

@@ -28,6 +28,8 @@ import (
 
 // This file reads embeddings from two kinds of file. metrix embed writes an index (.npy or .parquet), whose table has each row's path,
 // label and split. Any other program may write a safetensors file with only embeddings and labels.
+//
+// The parameter which is the value of --split: train, val, test, all, or empty for the default. A sum is the content hash of an image.
 
 // unitTolerance is how far from 1 the length of a row may be, to pass as normalised in float32.
 const unitTolerance = 1e-5
@@ -42,7 +44,7 @@ type Notes struct {
 	// Network is the model that made the embeddings. It is nil if the model is unknown, is not on this machine, or has changed.
 	Network *trained.Network
 
-	Names evaluate.Names // names of the rows; the path of a tensor's row is its number
+	Names evaluate.Names // names of the rows; for a safetensors file, a row's number serves as its path
 }
 
 // remark adds a remark, unless it is empty.
@@ -54,11 +56,12 @@ func (n *Notes) remark(text string) {
 
 // origin identifies the model with which metrix embed made a file.
 type origin struct {
-	vectors.Maker
-	checkpoint string
+	vectors.Maker        // the hashes of the model's network and of its preprocessing
+	checkpoint    string // the path or address of the model, or the name of a published one
 }
 
-// open opens the model for Notes.Network, or returns nil. o may be nil.
+// open opens the model for Notes.Network. It returns nil if o is nil, or if the model is a published one, cannot be opened, or has
+// other weights than it had.
 func (o *origin) open(ctx context.Context) *trained.Network {
 	// A checkpoint that is neither an absolute path nor in a bucket is the name of a published model.
 	if o == nil || !vfs.IsAbs(o.checkpoint) {
@@ -80,7 +83,7 @@ func Read(ctx context.Context, file, galleryFile, which string, threads int) (qu
 	if file == galleryFile {
 		return queries, gallery, notes, errors.New("--gallery and --embeddings are the same file, so every query would find itself: leave out --gallery")
 	}
-	classes := classNumbers{}
+	classes := classNumbers{} // Both files share these numbers, so that equal labels match.
 	stored, err := notes.read(file, which, classes)
 	if err != nil {
 		return queries, gallery, notes, err
@@ -90,6 +93,7 @@ func Read(ctx context.Context, file, galleryFile, which string, threads int) (qu
 		notes.remark(fmt.Sprintf("%d of the file's %d rows are scored; the others have no label, have yes in left_out, or are of another split than --split selects.",
 			stored.rows.Len(), stored.table.Len()))
 	}
+	// For the test split, which is the default, rows that the model was fitted on are no queries (skipsFitted). name is for errors.
 	search := storedSearch{name: "file " + file, skipsFitted: asksForUnseen(which), threads: threads}
 	if galleryFile == "" {
 		search.queries, search.gallery = stored.divide()
@@ -114,11 +118,11 @@ func Read(ctx context.Context, file, galleryFile, which string, threads int) (qu
 	notes.Network = cmp.Or(search.gallery.maker, stored.maker).open(ctx)
 	// arrange leaves out the queries that must not be scored, and keeps related images from finding each other.
 	queries, gallery, err = notes.arrange(ctx, search)
-	notes.remark(dataset.SimilarLabels(slices.Collect(maps.Keys(classes))))
+	notes.remark(dataset.SimilarLabels(slices.Collect(maps.Keys(classes)))) // This names labels that may be typing errors.
 	return queries, gallery, notes, err
 }
 
-// read calls readStored, and normalises the rows to unit length.
+// readNormalised calls readStored, and normalises the rows to unit length. If that changes them, it notes the file in n.
 func (n *Notes) read(path, which string, classes classNumbers) (*storedRows, error) {
 	s, err := readStored(path, which, classes)
 	if err != nil {
@@ -152,7 +156,7 @@ func normaliseRows(rows retrieval.Rows) (scaled bool, err error) {
 	lengths := make([]float64, rows.Len())
 	for i := range lengths {
 		for _, v := range rows.X[i*rows.Dim : (i+1)*rows.Dim] {
-			lengths[i] += float64(float64(v) * float64(v))
+			lengths[i] += float64(float64(v) * float64(v)) // The outer conversion prevents a fused multiply-add.
 		}
 		lengths[i] = math.Sqrt(lengths[i])
 		switch {
@@ -178,19 +182,20 @@ const (
 	labelsTensor     = "labels"     // N whole numbers
 )
 
-// storedRows are embeddings from a file, which metrix embed or another program has written.
+// storedRows are the embeddings of a file that --split selects, with their class numbers. metrix embed or another program has written
+// the file. All slices, except in table and trainingSums, have an element for each selected row.
 type storedRows struct {
 	rows  retrieval.Rows
 	names []evaluate.Name // name of each row
 
 	// The following fields are set only for a file of metrix embed.
-	table        vectors.Table
-	tableRows    []int      // index of each row in table
-	splits       []string   // split of each row, such as query or gallery
-	maker        *origin    // model that made the embeddings
-	sums         []uint64   // content hash of each row's image
-	relations    []relation // camera and group of each row
-	trainingSums split.Seen // hashes of the file's training images, if other rows are scored
+	table        vectors.Table // the whole table, also the rows that are not selected
+	tableRows    []int         // index of each row in table
+	splits       []string      // split of each row, such as query or gallery
+	maker        *origin       // model that made the embeddings
+	sums         []uint64      // content hash of each row's image; nil if the file has none
+	relations    []relation    // camera and group of each row; nil if no row has either
+	trainingSums split.Seen    // hashes of the file's training images, if other rows are scored
 }
 
 // readStored reads a file of embeddings. which, the value of --split, selects rows of a file of metrix embed. classes numbers
@@ -222,19 +227,19 @@ func readStored(path, which string, classes classNumbers) (storedRows, error) {
 // chooseVectors returns the vectors of the split that --split names. The default is the test images, or all images if there are
 // no test images. Images without a class cannot be scored and are left out, as are those marked in the column left_out.
 func chooseVectors(set *vectors.Set, which string, classes classNumbers) (s storedRows, err error) {
-	rows := withoutLeftOut(&set.Table, bySplit(set.Splits))
+	candidates := withoutLeftOut(&set.Table, bySplit(set.Splits))
 	if err := checkSplit(which); err != nil {
 		return s, err
 	}
-	if which == "" && slices.ContainsFunc(rows, func(i int) bool { return selects(splitTest, set.Splits[i]) }) {
+	if which == "" && slices.ContainsFunc(candidates, func(i int) bool { return selects(splitTest, set.Splits[i]) }) {
 		which = splitTest
 	}
 	s.rows.Dim, s.table = set.Dim, set.Table
 	s.maker = &origin{set.Maker, cmp.Or(set.CheckpointAddress, set.Checkpoint)}
 	var trainingSums []uint64
-	for _, i := range rows {
-		name := set.Labels[i]
-		if name == "" {
+	for _, i := range candidates {
+		label := set.Labels[i]
+		if label == "" {
 			continue
 		}
 		if !selects(which, set.Splits[i]) {
@@ -246,7 +251,7 @@ func chooseVectors(set *vectors.Set, which string, classes classNumbers) (s stor
 		}
 		s.tableRows = append(s.tableRows, i)
 		s.rows.X = append(s.rows.X, set.X[i*set.Dim:(i+1)*set.Dim]...)
-		s.rows.Labels = append(s.rows.Labels, classes.of(name))
+		s.rows.Labels = append(s.rows.Labels, classes.of(label))
 		s.splits = append(s.splits, set.Splits[i])
 		s.names = append(s.names, nameOf(&set.Table, i))
 		if len(set.Contents) > 0 {
@@ -292,12 +297,13 @@ func withoutLeftOut(t *vectors.Table, rows []int) []int {
 	return rows
 }
 
+// nameOf returns what reports call a row of a table.
 func nameOf(t *vectors.Table, row int) evaluate.Name {
 	return evaluate.Name{Path: t.Paths[row], Label: t.Labels[row], Box: t.Box(row)}
 }
 
-// bySplit returns the row indices of a file, sorted by split: train, val, query, gallery and then the others. The file itself
-// may be in the order of the dataset's table.
+// rowsSortedBySplit returns the row indices of a file, sorted by split: train, val, query, gallery and then the others. The file
+// itself may be in the order of the dataset's table.
 func bySplit(splits []string) []int {
 	order := map[string]int{"train": -4, "val": -3, "query": -2, "gallery": -1} // Any other split has 0, and comes last.
 	rows := indexRange(0, len(splits))
@@ -305,9 +311,10 @@ func bySplit(splits []string) []int {
 	return rows
 }
 
-// warnOfSeenRows returns a warning if the model that made a file was trained on some of the given rows, or may have been.
+// seenRowsWarning returns a warning if the model that made a file was trained on some of the given rows of its table, or may have
+// been. Otherwise it returns "".
 func warnOfSeenRows(t *vectors.Table, rows []int) string {
-	if !filepath.IsAbs(t.Checkpoint) { // the name of a published model
+	if !filepath.IsAbs(t.Checkpoint) { // This is the name of a published model.
 		return ""
 	}
 	_, manifest, _, err := rundir.Checkpoint(t.Checkpoint)
@@ -325,6 +332,7 @@ func warnOfSeenRows(t *vectors.Table, rows []int) string {
 			sums = append(sums, contentSum(t, i))
 		}
 	}
+	// A checkpoint's record has the hashes of the images that its model has seen, and Among counts the matches.
 	if record, _ := split.ReadRecord(t.Checkpoint); record != nil && record.Seen.Among(sums) > 0 {
 		return fmt.Sprintf(seenImages, record.Seen.Among(sums), len(rows))
 	}
@@ -336,9 +344,10 @@ func warnOfSeenRows(t *vectors.Table, rows []int) string {
 	return ""
 }
 
-// divide returns the queries and the gallery among the rows. Both are all rows, unless the file has the splits query and gallery.
+// divide returns the queries and the gallery among the rows. Both are all rows, unless the selected rows begin with the split query,
+// and also have the split gallery.
 func (s *storedRows) divide() (queries, gallery selection) {
-	// The rows are sorted by split (see bySplit), so the queries come directly before the gallery.
+	// The rows are sorted by split (see rowsSortedBySplit), so the queries come directly before the gallery.
 	galleryStart := slices.Index(s.splits, "gallery")
 	if galleryStart < 1 || s.splits[0] != "query" {
 		return s.all(), s.all()
@@ -346,6 +355,7 @@ func (s *storedRows) divide() (queries, gallery selection) {
 	return selection{s, indexRange(0, galleryStart)}, selection{s, indexRange(galleryStart, s.rows.Len())}
 }
 
+// all returns the selection of all rows.
 func (s *storedRows) all() selection { return selection{s, indexRange(0, s.rows.Len())} }
 
 // readTensors reads the embeddings and labels of a safetensors file.
@@ -370,6 +380,7 @@ func readTensors(path string, classes classNumbers) (rows retrieval.Rows, err er
 			labelsTensor, labels.Shape, x.Shape[0], embeddingsTensor)
 	}
 	rows = retrieval.Rows{X: x.Data, Dim: x.Shape[1]}
+	// The labels are read again as integers, since a Tensor has them as float32, which would round large ones.
 	numbers, err := checkpoint.ReadIntegers(path, labelsTensor)
 	for _, n := range numbers {
 		rows.Labels = append(rows.Labels, classes.of(strconv.FormatInt(n, 10)))
@@ -392,6 +403,7 @@ func pickTensor(tensors []checkpoint.Tensor, name string) (checkpoint.Tensor, er
 // classNumbers numbers classes by their canonical labels, in the order of their first appearance.
 type classNumbers map[string]int32
 
+// of returns the number of a label, and gives a new label the next one.
 func (c classNumbers) of(name string) int32 {
 	name = dataset.CanonicalLabel(name)
 	n, ok := c[name]
@@ -415,4 +427,5 @@ func TrainedOn(t *vectors.Table) bool {
 // contentSum returns the content hash of a row's image, in the form that dataset.Files.Sums has: the first 48 bits of its key.
 func contentSum(t *vectors.Table, row int) uint64 { return sumOfKey(t.Contents[row]) }
 
+// sumOfKey returns the first 48 bits of a key, which is an index's hash of an image.
 func sumOfKey(key vectors.Key) uint64 { return binary.BigEndian.Uint64(key[:]) >> 16 }

@@ -16,19 +16,23 @@ import (
 )
 
 // In the table of an index, Data is the dataset as the user has named it, and Root is the folder from which the paths start.
-// Contents has the rows' keys, and Reading.Found is the layout in which the labels were read.
+// Contents has the rows' keys, and Reading.Found is the layout in which the labels were read. A key is the hash of an
+// image's contents. Table.Place is a row's absolute path, and Table.ID that with its box, by which rows of two tables are matched.
+// In this file, t is the table of the new index. usererror.Mark marks an error as one that the user must correct, and passes nil.
 
 // Update describes how an existing index is brought up to date, or replaced.
 type Update struct {
 	// Old is the table of the existing index. It has no rows until loadOld reads them. It is nil if a file without a table is
 	// replaced.
-	Old   *vectors.Table
-	Force bool // any number of images may be relabelled, and unfinished parts of another index be deleted
-	// Removes says that any number of images may be removed. It turns off all of check, also the check of the labels.
+	Old *vectors.Table
+	// Force says that any number of images may be relabelled, and that unfinished parts of another index may be deleted.
+	Force bool
+	// Removes says that any number of images may be removed. The method check then refuses nothing, not even changed labels.
 	Removes bool
 	// ToRemove is the advice in the error that refuses a rebuild because it would remove many images.
 	ToRemove string
-	// Refusal, if not nil, is the error for a task whose index exists, unless it is the very index which the task would write.
+	// Refusal is set if the user has not asked to replace the existing index. It is the task's error, unless that is the very index
+	// which the task would write.
 	Refusal error
 	// Rereads says that the user has said how the labels are read, so they may differ from the labels of the old index.
 	Rereads bool
@@ -52,7 +56,8 @@ func (u *Update) mustKeepOtherLayout(detected string) bool {
 	return hasLabelsInPaths(old) && old != detected
 }
 
-// loadOld reads the rows of the old index.
+// loadOld replaces Update.Old, which has only its header at first, with the table that has the rows. If vectors are kept, it checks
+// that they are of the encoder's model.
 func (w *indexing) loadOld(ctx context.Context) (err error) {
 	u := w.update
 	if !u.hasOld() || u.Old.Len() > 0 { // There are no rows to read, or they have been read already.
@@ -88,13 +93,14 @@ func (u *Update) keepPaths(t *vectors.Table) {
 		}
 		paths[i] = filepath.ToSlash(rel)
 	}
-	if slices.ContainsFunc(paths, filepath.IsLocal) { // Otherwise all images have moved.
+	if slices.ContainsFunc(paths, filepath.IsLocal) { // If no image is below the old root any more, all have moved, and the new root stays.
 		t.Root = u.Old.Root
 		t.Paths = paths
 	}
 }
 
-// tell reports what has changed. For an index that is replaced, it reports only relabelled images, which a user may not expect.
+// reportChanges tells the user how t differs from the old index. For an index that is replaced, it reports only relabelled images,
+// which a user may not expect.
 func (u *Update) tell(show Progress, t *vectors.Table) {
 	if !u.hasOld() {
 		return
@@ -114,8 +120,9 @@ func (u *Update) tell(show Progress, t *vectors.Table) {
 	}
 }
 
-// keep gives the images that exist but cannot be read now their old keys, and so their old embeddings, and returns their number.
-// These images are the rows of t in unreadableNow, and the old rows in folders that the set could not list, which are appended to t.
+// keepUnreadable gives the images that exist but cannot be read now their old keys, and so their old embeddings, and returns their
+// number. These images are the rows of t in unreadableNow, and the old rows in folders that the set could not list, which are appended
+// to t.
 func (u *Update) keep(t *vectors.Table, unreadableNow []int, set *dataset.Set) (kept int) {
 	if !u.keepsVectors() || len(unreadableNow)+len(set.Denied) == 0 {
 		return 0
@@ -124,17 +131,18 @@ func (u *Update) keep(t *vectors.Table, unreadableNow []int, set *dataset.Set) (
 	for _, row := range unreadableNow {
 		unreadableRows[t.ID(row)] = row
 	}
-	for i, key := range u.Old.Contents {
-		place := u.Old.Place(i)
-		if row, ok := unreadableRows[u.Old.ID(i)]; ok {
+	for oldRow, key := range u.Old.Contents {
+		absolutePath := u.Old.Place(oldRow)
+		if row, ok := unreadableRows[u.Old.ID(oldRow)]; ok {
 			t.Contents[row] = key
 			kept++
 		}
 		// set.Denied has the folders that the user may not read, relative to the root.
 		for _, folder := range set.Denied {
+			// disk.Text spells a name that is not UTF-8 as the table does.
 			prefix := filepath.ToSlash(filepath.Join(t.Root, disk.Text(folder))) + "/"
-			if below, isInside := strings.CutPrefix(filepath.ToSlash(place), prefix); isInside {
-				row := u.Old.Row(i)
+			if below, isInside := strings.CutPrefix(filepath.ToSlash(absolutePath), prefix); isInside {
+				row := u.Old.Row(oldRow)
 				row.Path = disk.Text(folder) + "/" + below
 				t.Append(row)
 				kept++
@@ -144,7 +152,8 @@ func (u *Update) keep(t *vectors.Table, unreadableNow []int, set *dataset.Set) (
 	return kept
 }
 
-// check refuses a table for which too many images would be removed from the file, or whose labels are read in another way by accident.
+// check refuses a new table that looks like an accident: too many images would be removed from the index, or its labels are read in
+// another way without the user's asking. file is the index's address, for the error.
 func (u *Update) check(file string, t *vectors.Table) error {
 	switch {
 	case !u.hasOld() || u.Removes:
@@ -163,28 +172,28 @@ func (u *Update) check(file string, t *vectors.Table) error {
 
 // checkReading refuses to change the label of an image that has not moved, if the cause is the layout and not a corrected label.
 func (u *Update) checkReading(file string, t *vectors.Table) error {
-	old, found := u.Old.Reading, t.Reading.Found
-	// In these cases, a changed label is a correction. old is nil in the indexes of earlier releases.
+	oldReading, layout := u.Old.Reading, t.Reading.Found
+	// In these cases, a changed label is a correction. oldReading is nil in the indexes of earlier releases.
 	switch {
-	case old == nil && !hasLabelsInPaths(found): // The labels are stated, such as in a table, and not guessed from paths.
+	case oldReading == nil && !hasLabelsInPaths(layout): // The labels are stated, such as in a table, and not guessed from paths.
 		return nil
-	case old != nil && old.Found == found: // The layout is unchanged.
+	case oldReading != nil && oldReading.Found == layout: // The layout is unchanged.
 		return nil
-	case u.Old.Data != t.Data && !hasLabelsInPaths(found): // The user has given other data that states its labels.
+	case u.Old.Data != t.Data && !hasLabelsInPaths(layout): // The user has given other data that states its labels.
 		return nil
 	}
 	why := "it does not record how its labels were read"
-	if old != nil {
-		why = "its labels were read in the layout " + old.Found
+	if oldReading != nil {
+		why = "its labels were read in the layout " + oldReading.Found
 	}
-	labels := map[vectors.RowID]string{}
+	oldLabels := map[vectors.RowID]string{}
 	for i, label := range u.Old.Labels {
-		labels[u.Old.ID(i)] = label
+		oldLabels[u.Old.ID(i)] = label
 	}
 	for i, label := range t.Labels {
-		if before := labels[t.ID(i)]; before != "" && !dataset.SameLabel(before, label) {
+		if before := oldLabels[t.ID(i)]; before != "" && !dataset.SameLabel(before, label) {
 			return fmt.Errorf("the update would relabel images of %s, such as %s from %q to %q: %s, and now the layout %s is detected; "+
-				"say how to read them with --layout, --pattern or --label, or add --force to relabel them", file, t.Paths[i], before, label, why, found)
+				"say how to read them with --layout, --pattern or --label, or add --force to relabel them", file, t.Paths[i], before, label, why, layout)
 		}
 	}
 	return nil

@@ -18,12 +18,15 @@ import (
 //     writer has passed without evaluating, and the lines after the end of a run that was shortened.
 //   - A writer that is behind the newest checkpoint replaces and removes nothing.
 //   - A merge is stored only if the log is still the one that was read.
+//
+// Lines (lines.go) are sorted by position, which is twice a line's step, plus one for an evaluation. a.With(b) is their union, in which
+// b wins at equal positions. In an object store, the newest lines may lie in segments, which are small objects beside the log.
 
 // Progress is how far a run has come in a worker's state.
 type Progress struct {
 	Step  run.Step
-	Lines Lines
-	Final bool // no step follows
+	Lines Lines // the state's step log, as far as this worker knows it
+	Final bool  // no step follows
 }
 
 // lastPosition returns the position of the state's last line: that of its step's evaluation if it has one, or else of its step.
@@ -42,6 +45,7 @@ type logFile interface {
 	write(all Lines, storedCount int, whole bool) error
 	// sync makes what was written durable, so that it survives the loss of this host.
 	sync() error
+	// needsCompaction reports whether the segments are due to be merged into the log.
 	needsCompaction() bool
 	close() error
 }
@@ -49,32 +53,34 @@ type logFile interface {
 // logText is the text of a step log, and that of its segments.
 type logText struct{ log, segments []byte }
 
-// parse returns the lines of the log and its segments, and the number of damaged lines.
+// parse returns the lines of the log and its segments, and the number of damaged lines. Where both have a line, the log's wins. name
+// is what errors call the log.
 func (t *logText) parse(name string) (_ Lines, damaged int, err error) {
 	lines, damaged, err := parseLog(t.log, name)
 	if err != nil || len(t.segments) == 0 {
 		return lines, damaged, err
 	}
-	later, more, err := parseLog(t.segments, name)
-	return later.With(lines), damaged + more, err
+	ofSegments, damagedInSegments, err := parseLog(t.segments, name)
+	return ofSegments.With(lines), damaged + damagedInSegments, err
 }
 
+// errChanged says that a write was refused, because the log is no longer the one that was read.
 var errChanged = errors.New("another worker has written it meanwhile")
 
 // writeTries bounds how often a write is repeated because another writer was faster.
 const writeTries = 5
 
-// journal merges lines into a logFile. One goroutine at a time calls write. A line's position is twice its step, plus one for
-// an evaluation. Its values are its loss and learning rate, or its scores.
+// journal merges lines into a logFile. One goroutine at a time calls write, while others may read stored and damaged. A line's values
+// are its loss and learning rate, or its scores.
 type journal struct {
 	file logFile
-	name string
-	// behind reports whether the output has a later checkpoint than a step.
+	name string // what errors call the log
+	// hasLaterCheckpoint reports whether the output has a later checkpoint than a step. The writer is then behind.
 	behind func(run.Step) (bool, error)
 
 	stored     atomic.Pointer[Lines] // the lines as last read or written; nil before that
 	parseError error                 // why the text that was last read must not be replaced
-	lastMerged Lines                 // the writer's lines that were last merged into stored
+	lastMerged Lines                 // the writer's lines that were last merged into stored; nil once another writer has changed the log
 	damaged    atomic.Int64          // lines that could not be read
 }
 
@@ -84,6 +90,7 @@ func (j *journal) write(p Progress) error { return j.mergeUntilStored(p, false) 
 // writeWhole is like write, but leaves no segments.
 func (j *journal) writeWhole(p Progress) error { return j.mergeUntilStored(p, true) }
 
+// mergeUntilStored repeats merge while other writers are faster, at most writeTries times. With whole, it leaves no segments.
 func (j *journal) mergeUntilStored(p Progress, whole bool) (err error) {
 	for range writeTries {
 		err = j.merge(p, whole)
@@ -103,19 +110,21 @@ func (j *journal) merge(p Progress, whole bool) error {
 	if err != nil {
 		return err
 	}
+	// Only the lines since the last merge need to be compared.
 	recentLines := p.Lines.since(j.lastMerged)
 	newLines, hasConflicts := stored.lacking(recentLines)
 	skippedEvaluations := stored.skippedBy(recentLines)
-	goesPastEnd := p.Final && len(stored.UpTo(p.Step)) < len(stored)
+	goesPastEnd := p.Final && len(stored.UpTo(p.Step)) < len(stored) // The stored log has lines after the run's last step.
 	// all becomes the new log, whose first storedCount lines are stored already.
 	all, storedCount := stored, len(stored)
 	switch {
 	// The stored log has a lost history, or lines after the run's end.
 	case hasConflicts || len(skippedEvaluations) > 0 || goesPastEnd:
 		isBehind, err := j.behind(p.Step)
-		if isBehind || err != nil {
+		if isBehind || err != nil { // A writer that is behind leaves the log as it is, which is no error.
 			return err
 		}
+		// The lines after the writer's last line go, and newLines replace those that differ. The log is rewritten.
 		all = stored[:stored.indexFrom(p.lastPosition()+1)].With(newLines)
 		all = slices.DeleteFunc(all, func(l line) bool { return slices.Contains(skippedEvaluations, l.position) })
 		storedCount = 0
@@ -123,6 +132,7 @@ func (j *journal) merge(p Progress, whole bool) error {
 	case len(newLines) > 0 && stored.indexFrom(newLines[0].position) < len(stored):
 		all = stored.With(newLines)
 		storedCount = 0
+	// The new lines, if any, follow the stored ones, and are appended.
 	default:
 		all = append(all, newLines...)
 	}
@@ -134,7 +144,8 @@ func (j *journal) merge(p Progress, whole bool) error {
 	return nil
 }
 
-// refresh returns the stored lines.
+// refresh returns the stored lines. It parses them again if the log has changed since it was last read or written. As long as that
+// text cannot be parsed, refresh returns the error, so that no merge overwrites it.
 func (j *journal) refresh(whole bool) (Lines, error) {
 	text, err := j.file.read(whole)
 	if err != nil {
@@ -150,7 +161,8 @@ func (j *journal) refresh(whole bool) (Lines, error) {
 	return *j.stored.Load(), j.parseError
 }
 
-// lacking returns the lines of others that l lacks or has with other values. hasConflicts says whether any has other values.
+// lacking returns the lines of others that l lacks or has with other values, and those that add to l's line why a generation began.
+// hasConflicts says whether any has other values.
 func (l Lines) lacking(others Lines) (newLines Lines, hasConflicts bool) {
 	for _, other := range others {
 		i, found := l.find(other.position)
@@ -173,12 +185,12 @@ func (l Lines) Merged(own Lines) Lines {
 func (l Lines) skippedBy(others Lines) (positions []int64) {
 	for i := 1; i < len(others); i++ {
 		// An evaluation's position lies between those of its step and the next. Only two adjacent steps show that it was skipped.
-		between := others[i].position - 1
-		if others[i].isEvaluation() || others[i-1].position != between-1 {
+		evaluationAt := others[i].position - 1
+		if others[i].isEvaluation() || others[i-1].position != evaluationAt-1 {
 			continue
 		}
-		if _, found := l.find(between); found {
-			positions = append(positions, between)
+		if _, found := l.find(evaluationAt); found {
+			positions = append(positions, evaluationAt)
 		}
 	}
 	return positions

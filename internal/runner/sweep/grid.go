@@ -24,11 +24,14 @@ import (
 
 // Grid describes a sweep: a request, and the values and seeds by which its recipes are multiplied. Out is the folder of all runs.
 // The receiver of its methods, o, is a copy, so what a method sets in it holds only for the calls that this method makes.
+//
+// The embedded Request has what the command line gives all runs, such as Set, Data, Workers and Events. Its Purpose says whether the
+// runs train here (job.Train), or are submitted to a cluster (job.Submit). The parameters paths are the recipes that the user has named.
 type Grid struct {
 	job.Request
-	Seeds    int
+	Seeds    int      // each row has a run for each of the seeds 1 to Seeds
 	Parallel int      // number of runs that train at the same time
-	Values   []string // each "key=a,b,c"
+	Values   []string // the arguments of --grid, each "key=a,b,c"
 
 	Tasks rendezvous.Job // the launcher's job; if it has several tasks, they share the runs
 
@@ -49,8 +52,8 @@ type Grid struct {
 	RunEvents event.Sink
 }
 
-// Rows lists what the command line asks for, with every recipe checked. No two runs share a folder. stored mirrors an Out in an
-// object store, and is nil for a local folder.
+// Rows returns the rows of the sweep, with the recipe of every run resolved and checked. No two runs share a folder. stored has the
+// runs that have begun if Out is in an object store, and is nil for a local folder.
 func (o Grid) Rows(ctx context.Context, paths []string, stored *rundir.Mirror) ([]*report.Row, error) {
 	if err := o.CheckSize(paths); err != nil {
 		return nil, err
@@ -62,12 +65,13 @@ func (o Grid) Rows(ctx context.Context, paths []string, stored *rundir.Mirror) (
 	if err := o.refuseIgnored(points[0]); err != nil { // All points have the same keys, and there is at least one.
 		return nil, err
 	}
-	paths, ofTable, err := o.expand(paths)
+	paths, ofTable, err := o.expand(paths) // The name of a built-in table becomes its recipes.
 	if err != nil {
 		return nil, err
 	}
 	rows, err := o.rowsOfFiles(ctx, paths, points, ofTable, stored)
-	// If a stored row has kept f32, all rows are resolved again so that the new ones take f32 too.
+	// A row that has begun may keep the precision f32, although a new run would not take it. All rows are then resolved again, so that
+	// the new ones take f32 too and stay comparable. Their events have been sent already.
 	if err == nil && hasBegunInF32(rows) {
 		o.keepsF32 = true
 		rows, err = o.silent().rowsOfFiles(ctx, paths, points, ofTable, stored)
@@ -78,12 +82,13 @@ func (o Grid) Rows(ctx context.Context, paths []string, stored *rundir.Mirror) (
 	if err := checkFolders(rows); err != nil {
 		return nil, err
 	}
+	// These two concern only the tables of the Metrix paper (paper.go). warnOfSampler needs the baselines.
 	addBaselines(rows)
 	warnOfSampler(rows)
 	return rows, nil
 }
 
-// silent returns the grid without its notes.
+// silent returns a copy of the grid that sends no events.
 func (o Grid) silent() Grid {
 	o.Events = nil
 	return o
@@ -102,17 +107,17 @@ func (o Grid) rowsOfFiles(
 	ctx context.Context, paths []string, points [][]report.Setting, ofTable map[string]bool, stored *rundir.Mirror,
 ) (rows []*report.Row, err error) {
 	for _, path := range paths {
-		own, err := o.rowsOf(ctx, path, points, ofTable[path], stored)
+		ofFile, err := o.rowsOf(ctx, path, points, ofTable[path], stored)
 		if err != nil {
 			return nil, err
 		}
-		rows = append(rows, own...)
+		rows = append(rows, ofFile...)
 	}
 	return rows, nil
 }
 
-// rowsOf returns the rows of a recipe file. ofTable says that a built-in table has named the file. The grid then adds the defaults that
-// fit the recipe to the user's model, and that prepare and batch the images as the recipe's authors did.
+// rowsOfOneFile returns the rows of a recipe file, one for each point. ofTable says that a built-in table has named the file. The grid
+// then adds the defaults that fit the recipe to the user's model, and that prepare and batch the images as the recipe's authors did.
 func (o Grid) rowsOf(
 	ctx context.Context, path string, points [][]report.Setting, ofTable bool, stored *rundir.Mirror,
 ) (rows []*report.Row, err error) {
@@ -127,12 +132,12 @@ func (o Grid) rowsOf(
 		if err != nil {
 			return nil, err
 		}
-		row.Warn(modelWarning, pixelWarning)
+		row.Warn(modelWarning, pixelWarning) // Empty warnings are ignored.
 		row.OfTable = ofTable
-		row.Chosen = o.requestAt(path, point).Chosen(ctx)
+		row.Chosen = o.requestAt(path, point).Chosen(ctx) // These are the values that the user has stated, by key.
 		rows = append(rows, row)
 	}
-	addPublished(rows, path, o.Set)
+	addPublished(rows, path, o.Set) // These are the scores of the recipe's paper, which the comment at its top cites.
 	return rows, nil
 }
 
@@ -163,7 +168,7 @@ func (o Grid) refuseIgnored(point []report.Setting) error {
 		switch {
 		case s.Key == "workers" && o.Workers != 0:
 			return errors.New("--grid workers: --workers would override it in every row; leave out --workers")
-		case s.Key == "compare":
+		case s.Key == "compare": // That key would train each run's twin, the same recipe without mixup.
 			return errors.New("--grid compare: a sweep trains no twins; compare rows with --grid mix.level=none,embed")
 		}
 	}
@@ -182,10 +187,11 @@ func refuseLowered(point []report.Setting, r *recipe.Recipe) error {
 	return nil
 }
 
-// row loads a recipe at a point of the grid once for every seed.
+// rowAt returns the row of a recipe file at a point of the grid. It has a waiting run for every seed, with its resolved recipe and
+// folder.
 func (o Grid) row(ctx context.Context, path string, point []report.Setting, stored *rundir.Mirror) (*report.Row, error) {
 	row := &report.Row{File: path, Point: point}
-	set := settingsOf(point)
+	settings := settingsOf(point)
 	runs, err := o.resolveSeeds(ctx, path, point, stored)
 	if err != nil {
 		return nil, err
@@ -201,9 +207,11 @@ func (o Grid) row(ctx context.Context, path string, point []report.Setting, stor
 			return nil, err
 		}
 		row.Data = q.Data
-		row.Keep(q.Kept...)
-		row.Name = strings.Join(append([]string{r.Name}, set...), " ")
-		out := filepath.Join(o.Out, folderName(r.Name, set, q.seed))
+		row.Keep(q.Kept...) // These are the keys in which a stored run keeps another value than a new one would get.
+		row.Name = strings.Join(append([]string{r.Name}, settings...), " ")
+		out := filepath.Join(o.Out, folderName(r.Name, settings, q.seed))
+		// Out is the run's local folder, and Place its address for other processes. The last three fields matter only for a dry run or
+		// a cluster, and Prepare passes them back to package job.
 		row.Runs = append(row.Runs, &report.Run{
 			Seed: q.seed, Recipe: r, Out: out, Place: stored.Address(out), State: report.Waiting,
 			OwnKeys: q.OwnKeys, LeavesDecoder: q.LeavesDecoder, Likely: q.Likely,
@@ -212,15 +220,15 @@ func (o Grid) row(ctx context.Context, path string, point []report.Setting, stor
 	return row, nil
 }
 
-// Prepare prepares one run of a row, which is resumed if it has begun.
+// Prepare returns the job of the run r of a row. The run is resumed if it has begun.
 func (o Grid) Prepare(ctx context.Context, row *report.Row, r *report.Run) (*job.Job, error) {
 	// The request in this copy of the grid becomes that of the run. r.Place is the address of its folder, perhaps in an object store.
 	o.Recipe, o.Data, o.Out = r.Recipe, row.Data, r.Place
 	o.OwnKeys = r.OwnKeys
 	o.LeavesDecoder = r.LeavesDecoder
 	o.Likely = r.Likely
-	o.NamedModel = job.ModelIn(row.Chosen)
-	// A run that trains resumes whatever its folder holds. prepareNew passes a run without a folder.
+	o.NamedModel = job.ModelIn(row.Chosen) // This is the initial model as the user has named it.
+	// Repeated makes a run that trains resume whatever its folder holds. Place is empty if prepareNew (check.go) only checks the row.
 	o.Repeated = o.Purpose == job.Train && r.Place != ""
 	isNew := func(run *report.Run) bool { return !job.HasBegun(run.Out) }
 	// If all runs of the row have begun, the recipe is passed as a stored one, so that the initial model is no longer needed.
@@ -258,8 +266,8 @@ func folderName(name string, settings []string, seed uint64) string {
 	parts := append([]string{name}, settings...)
 	parts = append(parts, "s"+strconv.FormatUint(seed, 10))
 	return strings.Map(func(r rune) rune {
-		letter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
-		if letter || strings.ContainsRune("-_=+.,", r) {
+		isAlphanumeric := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
+		if isAlphanumeric || strings.ContainsRune("-_=+.,", r) {
 			return r
 		}
 		return '_'
@@ -287,6 +295,7 @@ func gridPoints(grid []string) ([][]report.Setting, error) {
 		var next [][]report.Setting
 		for _, p := range points {
 			for _, v := range values {
+				// Clip makes append copy p, which the new points would otherwise share.
 				next = append(next, append(slices.Clip(p), report.Setting{Key: key, Value: v}))
 			}
 		}

@@ -26,10 +26,10 @@ const (
 	abandonedAfter = time.Minute
 )
 
-// Save writes a checkpoint to dir/step-%08d, creating dir if needed, and returns that folder. files
-// has the tensors by group; group "model" becomes model.safetensors. Save keeps this checkpoint and
-// the newest keep-1 older ones, and deletes the other older ones. It leaves later steps alone, which
-// a run that was started over may find.
+// Save writes the checkpoint that m describes to dir/step-%08d, creating dir if needed, and returns that folder. It fills in the
+// manifest's Format and Files. files has the tensors by group; group "model" becomes model.safetensors. Save keeps this checkpoint and
+// the newest keep-1 older ones, and deletes the other older ones. It leaves later steps alone, which a run that was started over may
+// find.
 //
 // After an error without a path, nothing of this checkpoint is left and the others are unchanged. An
 // error with a path says that the checkpoint was saved, but an old one could not be deleted. If dir
@@ -56,14 +56,14 @@ type file interface {
 	Close() error
 }
 
-// creator makes the files of a checkpoint; tests replace it.
+// creator creates one new file of a checkpoint. The stages of saving are its methods, so that tests can pass one whose files fail.
 type creator func(path string) (file, error)
 
 func createFile(path string) (file, error) {
 	return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 }
 
-// save is one attempt of Save.
+// save is one attempt of Save. It fills a temporary folder, renames that to the checkpoint's name, and then deletes old checkpoints.
 func (create creator) save(dir string, m Manifest, files map[string][]Tensor, keep int) (string, error) {
 	if m.Step < 0 {
 		return "", errors.New("steps start at 0")
@@ -72,25 +72,25 @@ func (create creator) save(dir string, m Manifest, files map[string][]Tensor, ke
 		return "", err
 	}
 	removeLeftovers(dir)
-	final := filepath.Join(dir, folderName(m.Step))
-	exists, err := alreadyThere(final, m)
+	finalPath := filepath.Join(dir, folderName(m.Step))
+	exists, err := alreadyThere(finalPath, m)
 	if err != nil {
 		return "", err
 	}
 	if exists {
-		return final, nil
+		return finalPath, nil
 	}
-	temp, err := disk.MkdirTemp(dir, temporaryPrefix+folderName(m.Step)+"-")
+	tempPath, err := disk.MkdirTemp(dir, temporaryPrefix+folderName(m.Step)+"-")
 	if err != nil {
 		return "", err
 	}
-	if err := create.fill(temp, m, files); err != nil {
-		return "", errors.Join(err, os.RemoveAll(temp))
+	if err := create.fill(tempPath, m, files); err != nil {
+		return "", errors.Join(err, os.RemoveAll(tempPath))
 	}
-	if err := publish(dir, temp, final); err != nil {
-		return "", errors.Join(err, os.RemoveAll(temp))
+	if err := publish(dir, tempPath, finalPath); err != nil {
+		return "", errors.Join(err, os.RemoveAll(tempPath))
 	}
-	return final, prune(dir, m.Step, keep)
+	return finalPath, prune(dir, m.Step, keep)
 }
 
 // makeFolder makes dir and, where it was missing, syncs its name to the disk.
@@ -104,14 +104,15 @@ func makeFolder(dir string) error {
 	return disk.Sync(filepath.Dir(filepath.Clean(dir)))
 }
 
-// alreadyThere reports whether the folder holds this checkpoint. A damaged one is deleted.
+// alreadyThere reports whether the folder final holds the checkpoint that m describes. A damaged one, or one whose manifest has
+// another step, is deleted. It is an error if the folder has a checkpoint that must stay but is another one.
 func alreadyThere(final string, m Manifest) (bool, error) {
 	if _, err := os.Lstat(final); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	} else if err != nil {
 		return false, err
 	}
-	old, err := Verify(final)
+	old, err := Verify(final)     // This reads all files, and checks their hashes.
 	if errors.Is(err, ErrNewer) { // A checkpoint of a newer release is not damaged, and must stay.
 		return false, err
 	}
@@ -119,13 +120,15 @@ func alreadyThere(final string, m Manifest) (bool, error) {
 		return false, disk.Discard(final)
 	}
 	isSameRecipe := old.RecipeHash == m.RecipeHash && old.Seed == m.Seed
+	// m.Continues accepts another recipe that leads to the same state at this step.
 	if isSameRecipe || m.Continues != nil && m.Continues(old.Recipe) {
 		return true, nil
 	}
 	return false, fmt.Errorf("it holds this step of another recipe (run %s); choose another folder or delete that one", old.Run)
 }
 
-// fill writes the checkpoint into the folder and syncs it to the disk.
+// fillFolder writes a file for each group of tensors and then the manifest into the folder, and syncs it to the disk. m.Progress, if
+// it is set, gets a copy of the tensors' bytes.
 func (create creator) fill(folder string, m Manifest, files map[string][]Tensor) error {
 	m.Format = Format
 	m.Files = make(map[string]File, len(files))
@@ -153,7 +156,7 @@ func (create creator) fill(folder string, m Manifest, files map[string][]Tensor)
 	return disk.Sync(folder)
 }
 
-// write creates one file, syncs it to the disk and returns its size and hash.
+// writeAndHash creates one file with what content writes, syncs it to the disk and returns its size and hash.
 func (create creator) write(path string, content func(io.Writer) error) (File, error) {
 	f, err := create(path)
 	if err != nil {
@@ -174,7 +177,8 @@ func (create creator) write(path string, content func(io.Writer) error) (File, e
 	return File{SHA256: hex.EncodeToString(hash.Sum(nil)), Bytes: info.Size()}, nil
 }
 
-// publish makes the filled folder visible under its name.
+// publish renames the filled folder temp to final, and syncs their parent dir. If that fails, the rename might not survive a power
+// cut, so the checkpoint is deleted again.
 func publish(dir, temp, final string) error {
 	if err := os.Rename(temp, final); err != nil {
 		return err
@@ -188,27 +192,26 @@ func publish(dir, temp, final string) error {
 // prune deletes the checkpoints older than step, except the newest keep-1 that look whole. With the
 // checkpoint of step, keep of them remain. Damaged folders among the newest do not count.
 func prune(dir string, step int64, keep int) error {
-	found, err := list(dir)
+	newestFirst, err := list(dir)
 	if err != nil {
 		return err
 	}
 	toKeep := keep - 1
-	for _, s := range found {
-		if s.step >= step {
+	for _, folder := range newestFirst {
+		if folder.step >= step {
 			continue
 		}
-		// found is sorted newest first. Everything stays until keep-1 whole checkpoints were seen. Of the older ones, only those
-		// of a newer release stay.
+		// Everything stays until keep-1 whole checkpoints were seen. Of the older ones, only those of a newer release stay.
 		if toKeep > 0 {
-			if complete(s) {
+			if complete(folder) { // This checks the manifest and the sizes of the files, but reads no data.
 				toKeep--
 			}
 			continue
 		}
-		if _, err := readManifest(s.path); errors.Is(err, ErrNewer) {
+		if _, err := readManifest(folder.path); errors.Is(err, ErrNewer) {
 			continue
 		}
-		if err := disk.Discard(s.path); err != nil {
+		if err := disk.Discard(folder.path); err != nil {
 			return fmt.Errorf("saved, but an old checkpoint could not be deleted: %w", err)
 		}
 	}
@@ -223,6 +226,7 @@ func removeLeftovers(dir string) {
 		return
 	}
 	for _, e := range entries {
+		// A discarded folder can always go. A temporary one that was written recently may belong to a save that still runs.
 		isLeftover := isDraftOfStep(e.Name(), discardedPrefix)
 		if isDraftOfStep(e.Name(), temporaryPrefix) {
 			isLeftover = time.Since(lastWrite(filepath.Join(dir, e.Name()))) > abandonedAfter
@@ -240,6 +244,7 @@ func isDraftOfStep(name, prefix string) bool {
 	return found && draftOfStep.MatchString(rest)
 }
 
+// draftOfStep matches what follows the prefix in such a name.
 var draftOfStep = regexp.MustCompile(`^step-[0-9]{8,18}(-[0-9A-Z]+)?$`)
 
 // lastWrite returns when a folder or a file in it was last modified, or the current time if that is unknown.

@@ -34,10 +34,15 @@ const enoughQueries = 3000
 // RefitFits is the name under which Search.Share gets the fits of the chosen head.
 const RefitFits = "refit"
 
-// Search is one search for a head.
+// Search is one search for a head. The caller sets all exported fields; Trainer.Attach sets Mixing and Train. It then calls Settle
+// and Run, on every worker.
+//
+// A scoring.Candidate describes a head, and has its scores once it is validated. Shrinkage is 0 without whitening, and Steps is 0
+// without training. Mixed says that the training uses Metrix. InnerBlocks and Guessed say that the whitening takes the features of
+// inner blocks, or images with guessed labels.
 type Search struct {
-	Plan     *split.Plan
-	Features []float32 // the pooled and the inner features of each image, by Plan.FeatureRow; zeros for a broken image
+	Plan     *split.Plan // the pool of images and its folds; Settle may replace it
+	Features []float32   // the pooled and the inner features of each image, by Plan.FeatureRow; zeros for a broken image
 	// Dim is the number of pooled features, and of the outputs of every head.
 	Dim       int
 	Inner     []int // the widths of the means of inner blocks, which follow the pooled features; nil if they are not tried
@@ -51,15 +56,16 @@ type Search struct {
 
 	// Stops are the steps after which a trained head is validated, in ascending order; without any, no head is trained.
 	Stops []int64
-	// Mixing lists whether heads are trained without Metrix, with it, or both.
+	// Mixing has the values of Candidate.Mixed that are tried: false, true, or both. The first is the recipe's own.
 	Mixing []bool
 	// Train trains a residual head for the given number of steps, on the rows x of the given images. After each of Stops up to that number,
 	// it calls stop with the head's parameters. Several goroutines call Train.
 	Train func(ctx context.Context, x []float32, images []int, mixed bool, steps int64, stop func(params []float32) error) error
-	// Share runs n fits, each of which fills dst with width values, on any workers, and returns the values of all fits.
+	// Share runs n fits, each of which fills dst with width values, on any workers, and returns the values of all fits, in their
+	// order. It is a collective, with the given name: all workers must call it alike.
 	Share func(ctx context.Context, name string, n, width int, fit func(ctx context.Context, i int, dst []float32) error) ([]float32, error)
 
-	fits *innerFits // state for the fits on inner blocks; nil outside Run
+	fits *innerFits // the cached whitenings of inner blocks; nil outside Run
 }
 
 // Result is what a search has found.
@@ -93,17 +99,18 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	// best and choose return the index of the best of some candidates. choose considers only those that the run can deliver.
+	// s.best and s.choose return the index of the best of some candidates. One that is clearly worse than base ranks last. choose
+	// considers only those that the run can deliver (OnlyInner).
 	base, byShrinkage := closedForm[0], closedForm[1:]
 	plain := byShrinkage[s.best(byShrinkage, base)] // the best whitening without inner blocks
-	r := &Result{Candidates: []scoring.Candidate{base, plain}}
+	result := &Result{Candidates: []scoring.Candidate{base, plain}}
 	whitenings := []scoring.Candidate{plain} // the whitenings on which heads are trained
 	if len(s.Inner) > 0 {
 		inner, err := s.validateInnerBlocks(ctx, folds, base)
 		if err != nil {
 			return nil, err
 		}
-		r.Candidates = append(r.Candidates, inner)
+		result.Candidates = append(result.Candidates, inner)
 		// Heads are trained on inner blocks only if their whitening is chosen over the plain one.
 		if innerWins := s.choose([]scoring.Candidate{plain, inner}, base) == 1; innerWins {
 			whitenings = append(whitenings, inner)
@@ -114,21 +121,23 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.Candidates = append(r.Candidates, trained...)
+		result.Candidates = append(result.Candidates, trained...)
 	}
-	best := s.choose(r.Candidates, base)
+	best := s.choose(result.Candidates, base)
 	if s.Plan.Guessed > 0 { // A whitening with guessed labels is one more candidate, and may become the best.
-		best, err = s.addGuesses(ctx, r, best, folds)
+		best, err = s.addGuesses(ctx, result, best, folds)
 		if err != nil {
 			return nil, err
 		}
 	}
-	chosen := &r.Candidates[best]
+	chosen := &result.Candidates[best]
 	chosen.Chosen = true
-	return r, s.refit(ctx, *chosen, folds, r)
+	// refit fills in the rest of the result: the heads, the scores at other sizes, and the threshold.
+	return result, s.refit(ctx, *chosen, folds, result)
 }
 
-// affordable returns the folds on which the search validates: as many of all as it needs and can afford, without unusable images.
+// validationFolds returns the folds on which the search validates, without unusable training images. The function affordable (cost.go)
+// takes as many of all as give enough queries, or as the search can afford.
 func (s *Search) affordable(all []split.Fold) []split.Fold {
 	folds := affordable(all, s.Dim)
 	for i, f := range folds {
@@ -143,12 +152,12 @@ func (s *Search) usable(f split.Fold) split.Fold {
 	return f
 }
 
-// row returns the first width features of an image. With s.Dim, these are its pooled features.
+// featuresOf returns the first width features of an image, without copying them. With s.Dim, these are its pooled features.
 func (s *Search) row(image, width int) []float32 {
 	return s.Features[s.Plan.FeatureRow(image)*s.width():][:width]
 }
 
-// rows returns the first width features of some images.
+// featuresOfAll returns a copy of the first width features of some images, one image after the other.
 func (s *Search) rows(images []int, width int) []float32 {
 	x := make([]float32, 0, len(images)*width)
 	for _, i := range images {
@@ -157,6 +166,7 @@ func (s *Search) rows(images []int, width int) []float32 {
 	return x
 }
 
+// labels returns the class of each of some images.
 func (s *Search) labels(images []int) []int32 {
 	labels := make([]int32, len(images))
 	for k, i := range images {
@@ -165,7 +175,7 @@ func (s *Search) labels(images []int) []int32 {
 	return labels
 }
 
-// scatter returns the mean and the within-class covariance of the pooled features of some images, from which whitenings are made.
+// scatterOf returns the mean and the within-class covariance of the pooled features of some images, from which whitenings are made.
 func (s *Search) scatter(ctx context.Context, images []int) (*scatter, error) {
 	return newScatter(ctx, s.rows(images, s.Dim), s.labels(images), s.Dim)
 }
@@ -178,14 +188,14 @@ func (s *Search) validateWhitening(ctx context.Context, folds []split.Fold) ([]s
 	}
 	// A fit scores all candidates on one fold. A score is sumWidth sums over the fold's queries, from which tally gives each candidate
 	// its means over all folds.
-	sums, err := s.Share(ctx, "whitening", len(folds), len(all)*sumWidth, func(ctx context.Context, f int, dst []float32) error {
-		statistics, err := s.scatter(ctx, folds[f].Train)
+	sums, err := s.Share(ctx, "whitening", len(folds), len(all)*sumWidth, func(ctx context.Context, fold int, dst []float32) error {
+		statistics, err := s.scatter(ctx, folds[fold].Train)
 		for k := 0; k < len(all) && err == nil; k++ {
 			var h Head // nil is the identity
 			if k > 0 {
 				h = statistics.whitening(all[k].Shrinkage)
 			}
-			err = s.score(ctx, dst[k*sumWidth:], h, s.Dim, folds[f])
+			err = s.score(ctx, dst[k*sumWidth:], h, s.Dim, folds[fold])
 		}
 		return err
 	})
@@ -193,7 +203,8 @@ func (s *Search) validateWhitening(ctx context.Context, folds []split.Fold) ([]s
 	return all, err
 }
 
-// validateTraining returns, for each way to train a head, the candidate of its best step. Metrix is tried on whitened features.
+// validateTraining returns, for each way to train a head, the candidate of its best step. Heads are trained on the plain features, and
+// after each of whitenings. Only those after a whitening are tried with every value of Mixing. base is the pretrained model.
 func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, whitenings []scoring.Candidate, base scoring.Candidate) (found []scoring.Candidate, err error) {
 	// The first kind is a head on the features without whitening, which mixes only if the recipe does.
 	kinds := []scoring.Candidate{{Mixed: s.Mixing[0]}}
@@ -206,11 +217,11 @@ func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, white
 	// A fit trains one kind on one fold up to the last stop, and writes a score at each stop. The scores thus lie by fold, then by kind,
 	// then by stop. tally expects that order for the candidates in all.
 	sums, err := s.Share(ctx, "heads", len(kinds)*len(folds), width, func(ctx context.Context, i int, dst []float32) error {
-		c, f := kinds[i%len(kinds)], folds[i/len(kinds)]
+		c, fold := kinds[i%len(kinds)], folds[i/len(kinds)]
 		c.Steps = s.Stops[len(s.Stops)-1]
-		return s.fit(ctx, c, f.Train, func(h Head) error {
-			err := s.score(ctx, dst, h, s.Dim, f)
-			dst = dst[sumWidth:]
+		return s.fit(ctx, c, fold.Train, func(h Head) error {
+			err := s.score(ctx, dst, h, s.Dim, fold)
+			dst = dst[sumWidth:] // The next stop's score follows this one.
 			return err
 		})
 	})
@@ -228,7 +239,8 @@ func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, white
 	return found, err
 }
 
-// whitening returns the head that a candidate begins with, fitted on the given images. It is nil for a candidate without whitening.
+// initialWhitening returns the head that a candidate begins with, fitted on the given images. It is nil, the identity, for a candidate
+// without whitening.
 func (s *Search) whitening(ctx context.Context, c scoring.Candidate, images []int) (Head, error) {
 	if c.Guessed > 0 {
 		return s.guessedWhitening(ctx, c, images)
@@ -256,6 +268,7 @@ func (s *Search) fit(ctx context.Context, c scoring.Candidate, images []int, use
 	if c.Steps == 0 {
 		return use(whitening)
 	}
+	// The head is trained on the whitened features. A whitening of inner blocks has more inputs than Dim.
 	x, err := whitening.Apply(ctx, s.rows(images, whitening.Inputs(s.Dim)), s.Dim)
 	if err != nil {
 		return err
@@ -269,8 +282,9 @@ func (s *Search) fit(ctx context.Context, c scoring.Candidate, images []int, use
 	})
 }
 
-// Settle finds near-duplicates in the features and groups them in the plan, unless the plan is already settled. It returns the relations
-// between images that remain. A search on a sample keeps its split, since another split would need other features.
+// Settle finds near-duplicates in the features, and replaces s.Plan with one in which they are related, so that they stay together. It
+// leaves a plan that is settled already. A search on a sample keeps its split too, since another split would need other features. The
+// result has the near-duplicates among the images of the final plan.
 func (s *Search) Settle(ctx context.Context, threads int) (related evaluate.Related, err error) {
 	// Plan.Featured is the sample of images that have features, or nil if all have. Each image is compared with all, without a head.
 	images := s.Plan.Featured
@@ -292,5 +306,6 @@ func (s *Search) Settle(ctx context.Context, threads int) (related evaluate.Rela
 	if len(related.Pairs) == 0 {
 		return related, nil
 	}
-	return s.Settle(ctx, threads) // recurses once: a run that is resumed with the settled plan must get the same result
+	// The new plan is settled, so this recurses once. The result is then the same as for a run that is resumed with that plan.
+	return s.Settle(ctx, threads)
 }

@@ -25,11 +25,15 @@ type hostWork struct {
 //
 // In engine.Backward, Whole marks the pass that completes a shard's gradients. ready, if not nil, is told each range of the backbone's
 // gradients that is complete for this worker.
+//
+// i always counts own shards. s.grads and m.grads have the loss's gradients with respect to the embeddings of own clean rows and of own
+// mixes, of which each row has m.k. s.cache says that the gradient cache is in effect: tapes are then released after the forward pass,
+// and s.recomputes says which shards repeat it.
 
-// backward propagates the gradients of own shards' embeddings, clean and mixed. While only the head is
-// trained the backbone is left out. The backbone's gradients are summed over all workers as the last backward
-// completes them. The functions of w are called in between, unless the backbone is left out.
-func (s *step) backward(ctx context.Context, w hostWork) error {
+// backward propagates the gradients of own shards' embeddings, clean and mixed. While only the head is trained, the backbone is left
+// out. Otherwise its gradients are summed over all workers while the last shards complete them, and the functions of work are called
+// before backward waits for that sum. If backward does not call them, its caller must.
+func (s *step) backward(ctx context.Context, work hostWork) error {
 	// With mixed feature maps, the heads of all shards come first, because a map's gradient also comes from the mixes of other shards.
 	for _, stage := range s.path.heads {
 		if err := stage(ctx); err != nil {
@@ -52,20 +56,21 @@ func (s *step) backward(ctx context.Context, w hostWork) error {
 	if s.cache && !s.recomputes(lastShard) {
 		slices.Reverse(turns)
 	}
-	for at, shards := range turns {
+	for turn, shards := range turns {
 		if err := ctx.Err(); err != nil {
 			return inStage("backward", err)
 		}
 		// Only the last turn completes the backbone's gradients, so only that turn overlaps with their all-reduce.
-		if s.headOnly || at < len(turns)-1 {
+		if s.headOnly || turn < len(turns)-1 {
 			if err := concurrently(shards, func(i int) error { return propagate(i, nil) }); err != nil {
 				return inStage("backward", err)
 			}
 			continue
 		}
-		o := s.reduction.startOverlap(ctx)
-		backwardErr := concurrently(shards, func(i int) error { return propagate(i, o.announce) })
-		if err := o.finish(inStage("backward", backwardErr), w); err != nil {
+		// A goroutine all-reduces the ranges that announce reports. finish waits for it, and must be called even after an error.
+		summing := s.reduction.startOverlap(ctx)
+		backwardErr := concurrently(shards, func(i int) error { return propagate(i, summing.announce) })
+		if err := summing.finish(inStage("backward", backwardErr), work); err != nil {
 			return err
 		}
 	}
@@ -83,28 +88,29 @@ func (s *step) backwardShard(i int, ready func(lo, hi int)) error {
 			return err
 		}
 	}
-	t, err := s.tapeOf(i)
+	tape, err := s.tapeOf(i)
 	if err != nil {
 		return err
 	}
-	defer t.Release()
-	_, err = s.replica.Backward(t, s.shardGrads(i), engine.Backward{Stages: stages, Whole: true, Ready: ready})
+	defer tape.Release()
+	_, err = s.replica.Backward(tape, s.shardGrads(i), engine.Backward{Stages: stages, Whole: true, Ready: ready})
 	return err
 }
 
-// backward propagates the gradient with respect to own shard i's mixed embeddings. With the gradient cache, it first
-// repeats their forward pass.
+// backwardMixes propagates the gradient with respect to own shard i's mixed embeddings. With the gradient cache, it first
+// repeats their forward pass. If opt asks for the head only, dMaps is the gradient with respect to the mixed feature maps, and is valid
+// until the next backward pass.
 func (m *mixing) backward(i int, opt engine.Backward) (dMaps []float32, err error) {
-	t := m.tapes[i]
+	tape := m.tapes[i]
 	if m.cache {
 		const repeat = true
-		if t, err = m.forward(i, repeat); err != nil {
+		if tape, err = m.forward(i, repeat); err != nil {
 			return nil, err
 		}
-		defer t.Release()
+		defer tape.Release()
 	}
-	n := m.place.shardRows * m.k * m.dim
-	return m.replica.Backward(t, m.grads[i*n:][:n], opt)
+	shardFloats := m.place.shardRows * m.k * m.dim
+	return m.replica.Backward(tape, m.grads[i*shardFloats:][:shardFloats], opt)
 }
 
 // backwardHeads propagates gradients through the heads of own shards down to their feature maps, clean and
@@ -112,6 +118,7 @@ func (m *mixing) backward(i int, opt engine.Backward) (dMaps []float32, err erro
 func (m *mixing) backwardHeads(ctx context.Context) error {
 	ownRows, width := m.place.hi-m.place.lo, m.width() // width is the number of floats of a feature map
 	ex := m.gradientExchange()                         // this also sets m.returned, the mixes of other workers whose second row is an own row
+	// mapGrads gets a row for each own feature map. mixGrads gets one for each own mix, and then those that the exchange brings.
 	m.stores.mapGrads.Reset(width, ownRows)
 	m.stores.mixGrads.Reset(width, ownRows*m.k+len(m.returned))
 	if err := m.eachShard(ctx, m.backwardHead); err != nil {
@@ -134,6 +141,7 @@ func (m *mixing) backwardHead(i int) error {
 	if err := m.put(&m.stores.mapGrads, i*m.place.shardRows, dClean); err != nil {
 		return err
 	}
+	// This is the shard's last pass through the head, so it is Whole for the head's gradients.
 	dMixed, err := m.backward(i, engine.Backward{Stages: engine.HeadOnly, Whole: true})
 	if err != nil {
 		return err
@@ -141,15 +149,15 @@ func (m *mixing) backwardHead(i int) error {
 	return m.put(&m.stores.mixGrads, i*m.place.shardRows*m.k, dMixed)
 }
 
-// put stores rows of a shard under a lock, since other shards may be storing theirs.
+// putLocked stores rows of a shard, from the row index at on, under a lock, since other shards may be storing theirs.
 func (m *mixing) put(to *rowstore.Store, at int, rows []float32) error {
 	m.loading.Lock()
 	defer m.loading.Unlock()
 	return to.Put(at, rows)
 }
 
-// headTapeOf returns the tape of own shard i for the head. That is the tape that was kept or, with the
-// gradient cache, a new forward pass from the stored feature maps.
+// headTapeOf returns the tape of own shard i for the head. That is the tape that was kept, which may also have the backbone. With the
+// gradient cache, it is a new forward pass from the stored feature maps, which lie on an accelerator or in stores.own.
 func (s *step) headTapeOf(i int) (engine.Tape, error) {
 	if !s.recomputes(i) {
 		return s.clean[i], nil
@@ -161,30 +169,33 @@ func (s *step) headTapeOf(i int) (engine.Tape, error) {
 			return nil, err
 		}
 	}
+	// Repeat keeps the batch statistics from being counted twice, and Keep has the same factors of stochastic depth as the first pass.
 	return s.replica.Forward(maps, n, engine.Forward{Shard: i, Stages: engine.HeadOnly, Mode: s.mode, Repeat: true, Keep: s.keepShard(i)})
 }
 
-// backwardBackbone propagates the gradient with respect to the feature maps of own shard i.
+// backwardBackbone propagates the gradient with respect to the feature maps of own shard i through the backbone. That gradient is on
+// the host (Floats) or on an accelerator (Device).
 func (s *step) backwardBackbone(i int, ready func(lo, hi int)) error {
-	d, err := s.path.mapGradient(i)
+	dMaps, err := s.path.mapGradient(i)
 	if err != nil {
 		return err
 	}
-	defer release([]engine.DeviceRows{d.Device})
-	t, err := s.tapeOf(i)
+	defer release([]engine.DeviceRows{dMaps.Device})
+	tape, err := s.tapeOf(i)
 	if err != nil {
 		return err
 	}
-	defer t.Release()
-	_, err = s.replica.Backward(t, d.Floats, engine.Backward{Stages: engine.BackboneOnly, Whole: true, Ready: ready, DeviceOut: d.Device})
+	defer tape.Release()
+	_, err = s.replica.Backward(tape, dMaps.Floats, engine.Backward{Stages: engine.BackboneOnly, Whole: true, Ready: ready, DeviceOut: dMaps.Device})
 	return err
 }
 
-// mapGradient returns the gradient with respect to the feature maps of own shard i: the gradient of the clean rows, plus
-// the contributions of all mixes with these maps, on any worker, added in the order of the mixes.
+// mapGradient is path.mapGradient on the host, and needs the stores that backwardHeads has filled. It returns the gradient with
+// respect to the feature maps of own shard i: the gradient of the clean rows, plus the contributions of all mixes with these maps, on
+// any worker, added in the order of the mixes.
 func (m *mixing) mapGradient(i int) (engine.Input, error) {
 	n, width := m.place.shardRows, m.width()
-	lo := m.place.lo + i*n
+	lo := m.place.lo + i*n // the shard's first row in the global batch
 	// out has the shard's n rows, and a spare row that takes the gradients of all other shards' maps.
 	out, spare := make([]float32, (n+1)*width), int32(n)
 	rowInOut := func(row int32) int32 {
@@ -196,9 +207,9 @@ func (m *mixing) mapGradient(i int) (engine.Input, error) {
 	if err := m.stores.mapGrads.Get(out[:n*width], i*n); err != nil {
 		return engine.Input{}, err
 	}
-	d := make([]float32, width) // the gradient with respect to one mix
-	pair := make(metrix.Operator, 1)
-	for v := range m.first {
+	d := make([]float32, width)      // the gradient with respect to one mix
+	pair := make(metrix.Operator, 1) // An Operator is a list of mixes. This one has one mix at a time.
+	for v := range m.first {         // all mixes of the global batch
 		pair[0] = metrix.Pair{I: rowInOut(m.first[v]), J: rowInOut(m.second[v]), Lambda: m.lambda[v]}
 		if pair[0].I == spare && pair[0].J == spare {
 			continue
