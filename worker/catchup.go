@@ -83,8 +83,9 @@ func (t *trainer) catchUp(ctx context.Context, g *generation, greetings []greeti
 	if err != nil {
 		return nil, err
 	}
-	newest := run.Step(slices.Max(checkpointSteps)) // This is 0 if no rank knows a checkpoint. An empty state is behind that too, and so gets restored.
-	if newest > t.newestCheckpointStep {            // A download from before that checkpoint is outdated.
+	// newest is 0 if no rank knows a checkpoint. An empty state is behind that too, and so gets restored.
+	newest := run.Step(slices.Max(checkpointSteps))
+	if newest > t.newestCheckpointStep { // A download from before that checkpoint is outdated.
 		t.dropDownload()
 	}
 	t.newestCheckpointStep = newest

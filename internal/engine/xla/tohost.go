@@ -154,7 +154,8 @@ func (g *gradients) downloadFloats(x *exactSum) error {
 	// The summand describes the floats, and is the key of their program. g.rounds says whether Training.Short applies to the part.
 	summand := x.floatSummand(g.rounds(x.part))
 	if needsRounding, needsPacking := summand.short, summand.trained != nil; needsRounding || needsPacking {
-		floats, err := g.runSingle(g.programFor(programKey{name: "floats", more: fmt.Sprint(summand)}, func() program { return roundAndPackProgram(summand) }), x.shardFloats)
+		floats, err := g.runSingle(g.programFor(programKey{name: "floats", more: fmt.Sprint(summand)},
+			func() program { return roundAndPackProgram(summand) }), x.shardFloats)
 		if err != nil {
 			return err
 		}
@@ -292,7 +293,8 @@ func (g *gradients) checkAllRanges(floats []handle, sizes []int) error {
 	if sumCount > 1 || len(floats) > 0 {
 		var err error
 		g.free(g.latestLargest) // The result of the last check has been kept until now.
-		p := g.programFor(programKey{name: "largest", more: fmt.Sprint(sizes, sumCount)}, func() program { return largestProgram(sizes, sumCount) })
+		p := g.programFor(programKey{name: "largest", more: fmt.Sprint(sizes, sumCount)},
+			func() program { return largestProgram(sizes, sumCount) })
 		g.latestLargest, err = g.runSingle(p, inputs...)
 		if err != nil {
 			return err

@@ -186,7 +186,8 @@ func (s *step) backwardBackbone(i int, ready func(lo, hi int)) error {
 		return err
 	}
 	defer tape.Release()
-	_, err = s.replica.Backward(tape, dMaps.Floats, engine.Backward{Stages: engine.BackboneOnly, Whole: true, Ready: ready, DeviceOut: dMaps.Device})
+	_, err = s.replica.Backward(tape, dMaps.Floats,
+		engine.Backward{Stages: engine.BackboneOnly, Whole: true, Ready: ready, DeviceOut: dMaps.Device})
 	return err
 }
 

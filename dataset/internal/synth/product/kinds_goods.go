@@ -31,10 +31,12 @@ func bag(d *design) {
 		d.add(z, 0.03, d.plain(trim, 0), stroke(arc(0, 0.9-2*halfHeight, span, rise, math.Pi, 2*math.Pi), strap, strap))
 	}
 	upperEdge := 0.9 - 2*halfHeight
-	d.add(0.18, 0.36, d.printed(body, accent, 0.25), polygon(-top, upperEdge, top, upperEdge, bottom, 0.85, bottom-0.1, 0.95, -bottom+0.1, 0.95, -bottom, 0.85))
+	d.add(0.18, 0.36, d.printed(body, accent, 0.25),
+		polygon(-top, upperEdge, top, upperEdge, bottom, 0.85, bottom-0.1, 0.95, -bottom+0.1, 0.95, -bottom, 0.85))
 	switch d.IntN(3) {
 	case 0: // flap
-		d.add(0.2, 0.02, d.plain(accent, 0), polygon(-top, upperEdge, top, upperEdge, top*d.Range(0.5, 1), upperEdge+halfHeight*d.Range(0.5, 1), -top*d.Range(0.5, 1), upperEdge+halfHeight*0.8))
+		d.add(0.2, 0.02, d.plain(accent, 0), polygon(-top, upperEdge, top, upperEdge,
+			top*d.Range(0.5, 1), upperEdge+halfHeight*d.Range(0.5, 1), -top*d.Range(0.5, 1), upperEdge+halfHeight*0.8))
 		d.add(0.22, 0, d.plain(trim, 0), ellipse(0, upperEdge+halfHeight*0.75, 0.1, 0.1)) // clasp
 	case 1: // pocket
 		pocketHalfWidth := bottom * d.Range(0.4, 0.75)
@@ -109,7 +111,8 @@ func car(d *design) {
 	case 0: // roof rack
 		d.add(0.1, 0.3, d.plain(trim, 0), box(-back*0.6, roof-0.14, front*0.2, roof-0.02, 0.04))
 	case 1: // spoiler
-		d.add(0.1, 0.3, d.plain(trim, 0), polygon(-halfLength, boot, -halfLength-0.1, boot-0.3, -halfLength+0.2, boot-0.25, -halfLength+0.25, boot))
+		d.add(0.1, 0.3, d.plain(trim, 0),
+			polygon(-halfLength, boot, -halfLength-0.1, boot-0.3, -halfLength+0.2, boot-0.25, -halfLength+0.25, boot))
 	case 2:
 		d.emblem(0, 0.15, d.Range(0.14, 0.22), 0.33, trim)
 	}
@@ -157,7 +160,8 @@ func bottle(d *design) {
 	neck, bodyRadius := d.Range(0.1, 0.22), d.Range(0.28, 0.55)
 	shoulder, foot := d.Range(-0.5, 0), d.Range(0.7, 1.05)
 	d.add(0.1, 0.2, d.plain(body, 0.9), turned(point{neck, -1}, point{neck, shoulder - 0.3},
-		point{bodyRadius, shoulder + 0.1}, point{bodyRadius * d.Range(0.75, 1.05), 0.45}, point{bodyRadius * foot, 0.95}, point{bodyRadius * foot, 1}))
+		point{bodyRadius, shoulder + 0.1}, point{bodyRadius * d.Range(0.75, 1.05), 0.45},
+		point{bodyRadius * foot, 0.95}, point{bodyRadius * foot, 1}))
 	capHeight := d.Range(0.12, 0.35)
 	d.add(0.12, 0.2, d.plain(trim, 0.5), box(-neck-0.04, -1.02-capHeight*0.3, neck+0.04, -1+capHeight, d.Range(0, 0.08)))
 	labelTop, labelBottom := shoulder+d.Range(0.12, 0.3), d.Range(0.55, 0.85)
@@ -168,7 +172,8 @@ func bottle(d *design) {
 	case 1:
 		d.add(0.15, 0, d.printed(accent, dark, 0.4), ellipse(0, (labelTop+labelBottom)/2, bodyRadius*0.85, (labelBottom-labelTop)/2))
 	default:
-		d.add(0.15, 0, d.printed(accent, trim, 0.4), polygon(0, labelTop-0.1, bodyRadius*0.9, (labelTop+labelBottom)/2, 0, labelBottom+0.1, -bodyRadius*0.9, (labelTop+labelBottom)/2))
+		d.add(0.15, 0, d.printed(accent, trim, 0.4), polygon(0, labelTop-0.1, bodyRadius*0.9, (labelTop+labelBottom)/2,
+			0, labelBottom+0.1, -bodyRadius*0.9, (labelTop+labelBottom)/2))
 	}
 	d.emblem(0, (labelTop+labelBottom)/2, d.Range(0.15, 0.25), 0.16, dark)
 	switch d.IntN(4) {
