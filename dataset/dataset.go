@@ -49,7 +49,8 @@ type Image struct {
 	Box image.Rectangle `json:",omitzero"`
 }
 
-// Split is the training or the test half of a set. It is not changed after Open and is safe for concurrent use.
+// Split is a list of images with their classes, usually the training or the test half of a set. Set.Rest, Set.Pool and the result of
+// Select are splits too. A Split is not changed after Open and is safe for concurrent use.
 type Split struct {
 	Root    string   // folder that image paths start from
 	Images  []Image  // images in the order of the index or, for folders, sorted by class and path
@@ -61,10 +62,11 @@ type Split struct {
 	// Identical, if not nil, has for each image the index of the first image of its class with the same contents.
 	// Identical images do not count as matches of each other.
 	Identical []int
-	// CamerasAlone says that for an image with a camera, only the camera excludes matches, and its group does not.
+	// CamerasAlone says that for an image with a camera, only the camera hides gallery images from it as a query. Its group, which
+	// would otherwise hide them too, does not.
 	CamerasAlone bool
 
-	// validationClasses is the number of classes that choose the best network. They are the last Classes.
+	// validationClasses is the number of classes that are held out to choose the best network. They are the last Classes.
 	validationClasses int
 	// rowsWithoutPart is the number of images that have no split, in a table whose other rows have one. They are the last Images.
 	rowsWithoutPart int
@@ -72,11 +74,13 @@ type Split struct {
 	cells []*rows.Cells // other table cells of each image, see Columns; nil if no image has any
 	lines []int         // line of each image in its table or shards, from 1; nil if not recorded
 
-	// The next two fields are for the split that holds the rows outside Train and Test.
-	parts                 []string // part of each image; see Set.Part
-	unlabelledForTraining int      // number of images at the start that Set.WithUnlabelled adds to Train
+	// parts has the part of each image, such as "query", where its position does not tell that (see Set.Part). Otherwise it is nil.
+	parts []string
+	// unlabelledForTraining is for the split of the rows outside Train and Test. Set.WithUnlabelled adds that many of its first
+	// images to Train.
+	unlabelledForTraining int
 
-	poolIndices []int // index of each image in Set.Pool, if the split comes from Select
+	poolIndices []int // index of each image in Set.Pool, which joins Train and Test; set if the split comes from Select
 
 	origin        source      // source of the images; nil means plain files
 	originIndices []int       // index of each image in origin, if origin addresses images by index
@@ -86,6 +90,9 @@ type Split struct {
 }
 
 // Set is an opened dataset. The package comment defines its terms, such as row, part and note.
+//
+// Open returns a set for training, and refuses one that cannot be trained on. OpenImages returns a set for uses that need no classes,
+// such as embedding, and accepts almost any images.
 type Set struct {
 	Name   string // base name of its root folder
 	Root   string // folder that was found to hold the set
@@ -96,17 +103,18 @@ type Set struct {
 	// TableFile is the table that lists the images, if there is a single one.
 	TableFile string
 
-	// Halved says that the set has no splits: nothing but the order of their names divides its classes into Train and Test.
+	// Halved says that the dataset's files give no splits. The first half of its sorted class names is then Train, and the other Test.
 	Halved bool
 
 	// HeldOut says that Test is a validation split: it selects a model, which is then tested on other images.
 	HeldOut bool
 
-	// Rest has the images of a folder or a pack that belong to neither split, or is nil if there are none. Only OpenImages sets it.
+	// Rest has the images of a folder or a pack that belong to neither split, or is nil if there are none. Open leaves it nil, and
+	// keeps such images in asideRows.
 	Rest *Split
 
 	// Unread are the images in formats that are not read (HEIC, say), which are in neither split. They are
-	// known where classes are folders. Paths are relative to Root.
+	// listed only where classes are folders. Paths are relative to Root.
 	Unread []string
 
 	// Denied are the folders that the user may not read, relative to Root. Only OpenImages goes on without them.
@@ -115,9 +123,9 @@ type Set struct {
 	tree         fileTree     // file tree in which the set was found
 	packedLayout string       // for a pack, the layout of the files that it was made from
 	pattern      string       // pattern that took the classes from the file names; see Origin
-	corrections  []string     // see Corrections
+	corrections  []string     // what is read differently than in the first release; see Corrections
 	notes        phrase.Notes // remarks for the user; see Notes
-	warnings     []string     // the notes that a pack of the set stores
+	warnings     []string     // those of the notes that a pack of the set stores, and repeats when it is opened
 
 	// asideRows has the rows that a run neither trains on with a label nor scores. It may be nil. OpenImages shows them as Rest.
 	asideRows *Split
@@ -125,13 +133,14 @@ type Set struct {
 	unlabelled unlabelledRows
 	// refusal is the error with which Open refuses the set. It is nil if the set can be trained on.
 	refusal error
-	// drawRefusal says why no test split should be drawn from the set, or is nil; see CheckDraw.
+	// drawRefusal says why no test split should be drawn from the set, or is nil. The set may already have one under a name
+	// that was not recognised; see CheckDraw.
 	drawRefusal error
 	// census counts the images that were found when the set was opened, for the note on those left out.
 	census       census
 	forEmbedding bool // whether OpenImages has returned the set
 	oneTable     bool // whether a single table lists all rows
-	// readCells loads the other cells and the line order of the splits on demand. It is nil once they are loaded.
+	// readCells fills in the cells and lines of the splits on demand. It is nil once they are loaded.
 	readCells func(splits []*Split) error
 
 	datasets []string // names of the datasets that the set combines; nil for a single dataset
@@ -141,7 +150,7 @@ type Set struct {
 	packedPrefixes [3]string // folders that precede the images' paths in an index of embeddings; see packfile.Header.Prefixes
 
 	parent       *Set // set that this one was derived from and shares its files with; see HoldOut and Divide
-	hasPoolPaths bool // whether the image paths are those of parent.Pool()
+	hasPoolPaths bool // whether the image paths are those of parent.Pool(), and not those of the parent's own splits
 }
 
 // ByClass returns, for each dense class, the indices into s.Images of its images, ascending.
@@ -155,7 +164,7 @@ func (s *Split) ByClass() [][]int {
 	return out
 }
 
-// Labels returns the dense class of every image.
+// Labels returns the dense class of every image, or -1 (noClass) for an image without a label.
 func (s *Split) Labels() []int32 {
 	out := make([]int32, len(s.Images))
 	for i, im := range s.Images {
@@ -195,11 +204,12 @@ func (s *Split) File(i int) string {
 // batches. It reads no image. Files and their pack have the same digest.
 func (s *Set) Digest() string {
 	// The paths of a divided set are relative to the pool of its original set, so the digest includes that of the original.
-	pool := ""
+	// splitRows lists a split's rows as a pack stores them, and nil leaves out the stored images.
+	parentDigest := ""
 	if s.hasPoolPaths {
-		pool = s.parent.Digest()
+		parentDigest = s.parent.Digest()
 	}
-	return packfile.DigestOf(pool, s.Train.splitRows(nil), s.Test.splitRows(nil))
+	return packfile.DigestOf(parentDigest, s.Train.splitRows(nil), s.Test.splitRows(nil))
 }
 
 // ClassDigest returns a hash of the split's class names. A checkpoint stores the digest of the classes that its network was
@@ -216,7 +226,7 @@ func (s *Split) ClassDigest() string {
 // if the image has no part. The first case that applies decides.
 func (s *Set) Part(split *Split, i int) string {
 	switch {
-	// A split of rows that were set aside records the part of each. For other splits, the part follows from the image's position.
+	// Some splits, such as Rest, record the part of each image. For other splits, the part follows from the image's position.
 	case split.parts != nil:
 		return split.parts[i]
 	// The last images of the split may be rows to which their table gives no split.
@@ -237,7 +247,7 @@ func (s *Set) Part(split *Split, i int) string {
 	return ""
 }
 
-// validates reports whether a class is for validation.
+// validates reports whether a dense class of the split is one of its last, which are for validation.
 func (s *Split) validates(class int) bool { return class >= len(s.Classes)-s.validationClasses }
 
 // Validates reports whether a set has classes for validation.

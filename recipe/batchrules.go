@@ -10,6 +10,10 @@ import (
 //
 // In a resolution, s.Batch is the batch as the rules have left it so far. s.base is the recipe after the first file, and baseBatch is
 // its batch with the defaults filled in. Batch.Micro and Batch.Shards are 0 while they are not set.
+//
+// batchtable.go lists these rules in their order. A condition or an action takes its rule's key, often as an unnamed string.
+// s.trainingClasses() is the number of classes that a batch can draw from, or 0 if that is unknown. Batch.SuperClasses, if not 0, is the
+// number of super classes in a batch, and must divide Batch.Classes. KeepsFeatures means a run on cached features.
 
 // rows is the number of rows of the global batch.
 func (r *Recipe) rows() int { return r.Batch.Classes*r.Batch.Images + r.Semi.Unlabelled }
@@ -91,7 +95,7 @@ func (s *resolution) baseRows() int {
 }
 
 // baseIsTooLarge reports whether the data has too few classes for the batch of the first file, and a key still has that file's
-// value.
+// value. It is the condition of fitBase.
 func (s *resolution) baseIsTooLarge(key string) bool {
 	return s.fittedBase().Classes < s.baseBatch().Classes && s.value(key) == s.base.value(key)
 }
@@ -104,12 +108,13 @@ func (s *resolution) fitBase(key string) {
 		s.Batch.Micro = b.Micro
 	case "batch.shards":
 		s.Batch.Shards = b.Shards
-	default:
+	default: // The key is batch.classes.
 		s.remarkIfStated(key, s.smallerThan(s.Batch.Classes))
 		s.Batch.Classes = b.Classes
 	}
 }
 
+// tooFewClasses is the condition of takeAllClasses: the data is known to have fewer classes than the batch so far.
 func (s *resolution) tooFewClasses(string) bool {
 	return s.trainingClasses() > 0 && s.trainingClasses() < s.Batch.Classes
 }
@@ -131,18 +136,19 @@ func (s *resolution) whyFewerClasses() string {
 	return fmt.Sprintf("there are %d classes to train on", s.trainingClasses())
 }
 
-// smallerThan is the remark for a batch that has fewer classes than the given, stated number.
-func (s *resolution) smallerThan(classes int) string {
-	return fmt.Sprintf("%s, so batches are smaller than those of the recipe (%d classes)", s.whyFewerClasses(), classes)
+// fewerClassesRemark is the remark for a batch that has fewer classes than the given, stated number.
+func (s *resolution) smallerThan(statedClasses int) string {
+	return fmt.Sprintf("%s, so batches are smaller than those of the recipe (%d classes)", s.whyFewerClasses(), statedClasses)
 }
 
-// otherBatch reports whether the shards may have been chosen for another batch than the run has. If not, shards that do not divide
-// the batch are an error.
+// batchMayHaveChanged reports whether the shards may have been chosen for another batch than the run has. The rules then make them
+// fit. Otherwise shards that do not divide the batch are the user's mistake, and validation refuses them.
 func (s *resolution) otherBatch() bool {
 	b, base := s.Batch, s.base.Batch
 	// If the batch takes about all classes of the data, the data may have set its size.
 	takesAllClasses := s.trainingClasses() > 0 && b.Classes+max(1, b.SuperClasses) > s.trainingClasses()
-	// A rule may also have chosen the batch by the classes of the data.
+	// The rules for a head search on many classes, and for fine-tuning on small classes, also choose the batch by the data.
+	// noKey asks their conditions without leaving a remark.
 	followsData := s.searchesManyClasses(noKey) || s.tunesOnSmallClasses(noKey)
 	return b.Classes != base.Classes || b.Images != base.Images || takesAllClasses || followsData
 }
@@ -187,18 +193,20 @@ func (s *resolution) shardsDoNotFit(string) bool {
 // fitShards lowers batch.shards to the next number that divides the batch, however few rows a shard then has.
 func (s *resolution) fitShards(string) { s.Batch.Shards = s.shardsOf(s.Batch.Shards, 1) }
 
+// whyDivide is the reason, as a clause, why batch.micro or batch.shards was lowered.
 func (s *resolution) whyDivide() string {
 	return fmt.Sprintf("it must divide the batch of %d classes x %d images", s.Batch.Classes, s.Batch.Images)
 }
 
-// limitWorkers lowers workers to the number of shards, and leaves a note that says what would allow more workers.
+// limitWorkers lowers workers to the number of shards, and leaves a remark that says what would allow more workers. askedWorkers
+// keeps the number from before.
 func (s *resolution) limitWorkers(key string) {
 	s.askedWorkers = s.Workers
 	s.Workers = s.Batch.Shards
 	s.remarks[key] = fmt.Sprintf("%d workers are started, not %d: each needs one of batch.shards. %s", s.Workers, s.askedWorkers, s.moreShards(s.askedWorkers))
 }
 
-// moreShards says what to set so that each of the given number of workers has a shard.
+// moreShards says what to set so that each of the given number of workers has a shard. The advice is a sentence without a full stop.
 func (s *resolution) moreShards(workers int) string {
 	switch {
 	// Begun is the recipe of the run that is being resumed.
@@ -234,6 +242,7 @@ const (
 	manyParameters   = 4_000_000 // With fewer parameters, a shard's fixed cost is small on CPUs.
 )
 
+// defaultShards returns the default of batch.shards for the batch so far.
 func (s *resolution) defaultShards() int {
 	shards, _ := s.usualShards()
 	return shards
@@ -244,7 +253,7 @@ func (s *resolution) defaultShardsOf(b Batch) int {
 	other := *s
 	other.Recipe = new(*s.Recipe) // a copy, so that s keeps its batch
 	other.Batch = b
-	other.Batch.GradientCache = s.Batch.GradientCache
+	other.Batch.GradientCache = s.Batch.GradientCache // The default depends on this key, for which the run's own value counts.
 	return other.defaultShards()
 }
 
@@ -254,13 +263,13 @@ func (s *resolution) shardsOrigin(string) string {
 	return "default: " + why
 }
 
-// usualShards returns the default of batch.shards, and the reason for it.
+// defaultShardsAndReason returns the default of batch.shards, and the reason for it.
 func (s *resolution) usualShards() (shards int, why string) {
 	if s.KeepsFeatures() && !s.microFits() {
 		return s.shardsOf(cachedShards, 1), "a few, for cached features"
 	}
-	if shards, why := s.shardsForHardware(); why != "" {
-		return shards, why
+	if forHardware, reason := s.shardsForHardware(); reason != "" {
+		return forHardware, reason
 	}
 	if rows := s.cpuShardRows(); rows > 0 {
 		return s.shardsOf(s.Batch.Classes, rows), fmt.Sprintf("at least %d images each, for a large model on CPUs", rows)
@@ -277,14 +286,15 @@ func (s *resolution) shardsForHardware() (shards int, why string) {
 	case b.Micro > 0 && s.rows()%b.Micro == 0:
 		return s.rows() / b.Micro, "the batch size divided by batch.micro"
 	case s.hasLiveBatchNorm():
-		// From one shard for each class, the number is lowered until each has the classes and images of usualShard.
+		// From one shard for each class, the number is lowered until it divides the classes, and each shard has the 8 classes and
+		// 32 images of usualShard. normalisesLess is false for a single shard, so the loop ends there at the latest.
 		trial := *s.Recipe
 		trial.Batch.Shards = b.Classes
 		for trial.normalisesLess(usualShard) {
 			trial.Batch.Shards--
 		}
 		return trial.Batch.Shards, "at least 8 classes and 32 images each, for live batch norm"
-	case b.GradientCache == "on" || b.Micro > 0:
+	case b.GradientCache == "on" || b.Micro > 0: // A micro-batch that does not divide the batch still asks for small shards.
 		return b.Classes, "one for each class, for the gradient cache"
 	case s.onGPUs():
 		return s.shardsOf(b.Classes, gpuShardRows), "at least 64 images each, for GPUs"
@@ -292,9 +302,9 @@ func (s *resolution) shardsForHardware() (shards int, why string) {
 	return b.Classes, ""
 }
 
-// cpuShardRows is the least number of images of a shard on CPUs, or 0 if small shards will do.
+// leastShardRowsOnCPU is the least number of images of a shard on CPUs, or 0 if small shards will do.
 func (s *resolution) cpuShardRows() int {
-	if s.KeepsFeatures() || s.Mix.Partners == "shard" { // larger shards would change what is mixed
+	if s.KeepsFeatures() || s.Mix.Partners == "shard" { // With partners from the same shard, larger shards would change what is mixed.
 		return 0
 	}
 	network, err := s.NewNetwork() // validation reports the error
@@ -307,10 +317,10 @@ func (s *resolution) cpuShardRows() int {
 	return cpuShardRows
 }
 
-// shardsOf is the largest number of shards, up to most, that divides the batch into shards of at least images rows, or else 1.
-func (r *Recipe) shardsOf(most, images int) int {
-	shards := most
-	for shards > 1 && (!r.divides(shards) || r.rows()/shards < images) {
+// shardsOf is the largest number of shards, up to mostShards, that divides the batch into shards of at least leastRows rows, or else 1.
+func (r *Recipe) shardsOf(mostShards, leastRows int) int {
+	shards := mostShards
+	for shards > 1 && (!r.divides(shards) || r.rows()/shards < leastRows) {
 		shards--
 	}
 	return shards

@@ -31,7 +31,7 @@ type Maker struct {
 	Preprocessing string `json:"preprocessing"` // hash of everything that decides the pixels that the network sees
 }
 
-// Check says why vectors of m cannot be compared with those in a file of another maker; nil if they can.
+// Check returns an error if the vectors of m cannot be compared with those of other, which is the maker of the named file.
 func (m Maker) Check(file string, other Maker) error {
 	switch {
 	case m.Network != other.Network:
@@ -50,14 +50,18 @@ const Format = 1
 
 // Table describes the vectors of an index: a header says where they come from, and each column has an entry for each image.
 type Table struct {
-	Format int `json:"format"`
+	Format int `json:"format"` // the version of the file; see the constant Format
 	Maker
-	Checkpoint string   `json:"checkpoint"`           // folder of the checkpoint when the vectors were made
-	Data       string   `json:"data"`                 // path or address that the images were opened from
-	Root       string   `json:"root"`                 // folder that paths start from
-	Restricted bool     `json:"restricted,omitempty"` // cameras, episodes or the groups of a pattern in a pack restrict what a query is compared with
-	Reading    *Reading `json:"reading,omitempty"`    // nil in the files of earlier releases
-	// Packed has the layout and the pattern of the files of a pack. It is nil for other data, and in the files of earlier releases.
+	Checkpoint string `json:"checkpoint"` // folder of the checkpoint when the vectors were made
+	Data       string `json:"data"`       // path or address that the images were opened from
+	Root       string `json:"root"`       // folder that paths start from
+	// Restricted says that the dataset compares a query with only some of the gallery, for a reason that the index may not record:
+	// its cameras, its few-shot episodes, or the groups that a pattern of file names gave the images of a pack.
+	Restricted bool `json:"restricted,omitempty"`
+	// Reading says how the labels were found: by a layout, a pattern of file names, or a column. The files of earlier releases lack it.
+	Reading *Reading `json:"reading,omitempty"`
+	// Packed is for a pack, which is a dataset stored in large files. It has the layout and the pattern of the pack's original files.
+	// It is nil for other data, and in the files of earlier releases.
 	Packed *Reading `json:"packed,omitempty"`
 	// CheckpointAddress is the address of the checkpoint if it is in a bucket. Checkpoint is then a local copy.
 	CheckpointAddress string `json:"checkpoint_address,omitempty"`
@@ -71,12 +75,14 @@ type Table struct {
 	// Plan is a hash of the model and the images of an index that several processes (tasks) have written. A task that starts after
 	// the others have finished knows by it that its work is done.
 	Plan string `json:"plan,omitempty"`
-	// Update extends Plan by the contents of the images, if an update has written the index.
+	// Update is like Plan, but its hash also covers the contents of the images. It is set if an update of an existing index has
+	// written this one.
 	Update string `json:"update,omitempty"`
-	// Order names the column of a part that has each row's position in the whole index. It is empty in a table that was read.
+	// Order is for the file of a part. It names the entry of Columns that has each row's position in the whole index. Reading removes
+	// that column, and empties Order.
 	Order string `json:"order,omitempty"`
 
-	Paths    []string `json:"paths,omitempty"`    // paths relative to Root, as disk.Text writes them
+	Paths    []string `json:"paths,omitempty"`    // paths relative to Root; bytes that are not UTF-8 are percent-encoded (disk.Text)
 	Labels   []string `json:"labels,omitempty"`   // "" where the class is not known
 	Splits   []string `json:"splits,omitempty"`   // train, test, query or gallery
 	Contents []Key    `json:"contents,omitempty"` // content hashes, from format 1 on, unless another program has dropped them
@@ -88,19 +94,19 @@ type Table struct {
 // Set is a table with its vectors.
 type Set struct {
 	Table
-	Dim int
-	X   []float32 // N x Dim, rows of unit length
+	Dim int       // the number of dimensions of a vector
+	X   []float32 // Len() x Dim, row by row; each row has unit length
 }
 
 // Len is the number of images.
 func (t *Table) Len() int { return len(t.Paths) }
 
-// File is the path of image i on this machine.
+// File is the path of image i on this machine. Unlike Place, it undoes the percent-encoding of a name, if that finds the file.
 func (t *Table) File(i int) string {
 	return disk.Find(t.Place(i))
 }
 
-// fillIn gives empty labels and splits to a table that another program has saved without them.
+// fillMissingColumns gives empty labels and splits to a table that another program has saved without them.
 func (t *Table) fillIn() {
 	if t.Labels == nil {
 		t.Labels = make([]string, t.Len())
@@ -110,20 +116,21 @@ func (t *Table) fillIn() {
 	}
 }
 
-// format writes and reads one kind of file.
+// format writes and reads one kind of file, NumPy or Parquet. It has nothing to do with the version number Format.
 type format struct {
+	// create begins the file of a table whose vectors have dim dimensions.
 	create func(f *os.File, t *Table, dim int) (sink, error)
-	// read leaves Set.X empty if there is a visitor.
+	// read reads a file of size bytes, and counts its vectors in rows. If visit is not nil, it gets the vectors, and Set.X stays empty.
 	read func(f io.ReaderAt, size int64, visit visitor) (s *Set, rows int, err error)
 }
 
-// visitor is given the vectors of a file in order, some at a time, with their keys if the format has any. The slices are valid only
-// during the call.
+// visitor is given the vectors of a file in order, some at a time, with their content hashes if the file has any. The slices are
+// valid only during the call.
 type visitor func(keys []Key, x []float32) error
 
 // sink takes the rows of a file in order.
 type sink interface {
-	// write appends rows whose entries in the table begin at first.
+	// write appends the vectors x, which belong to the table's rows from the index first on.
 	write(x []float32, first int) error
 	// close ends the file.
 	close() error
@@ -135,6 +142,7 @@ var formats = map[string]format{
 	".parquet": {createParquet, readParquet},
 }
 
+// formatOf returns the kind of file that a path's extension stands for.
 func formatOf(path string) (format, error) {
 	f, ok := formats[filepath.Ext(path)]
 	if !ok {
@@ -147,15 +155,17 @@ func formatOf(path string) (format, error) {
 func Read(address string) (*Set, error) { return Fetch(context.Background(), address) }
 
 // Fetch is Read with a context for the download.
-func Fetch(ctx context.Context, address string) (*Set, error) { return readAt(ctx, address, nil) }
+func Fetch(ctx context.Context, address string) (*Set, error) { return readAt(ctx, address, nil) } // nil keeps the vectors
 
 // ReadTable is like Read, but skips the vectors and so does not need their memory.
 func ReadTable(address string) (*Table, error) {
 	return tableOf(readAt(context.Background(), address, skipVectors))
 }
 
+// skipVectors is the visitor that discards all vectors.
 func skipVectors([]Key, []float32) error { return nil }
 
+// tableOf reduces the results of a read to the table.
 func tableOf(s *Set, err error) (*Table, error) {
 	if err != nil {
 		return nil, err
@@ -163,7 +173,7 @@ func tableOf(s *Set, err error) (*Table, error) {
 	return &s.Table, nil
 }
 
-// read reads the file at path. name is what errors call the file.
+// read reads the file at path. name is what errors call the file. visit may be nil.
 func read(path, name string, visit visitor) (*Set, error) {
 	kind, err := formatOf(path)
 	if err != nil {
@@ -176,9 +186,12 @@ func read(path, name string, visit visitor) (*Set, error) {
 	defer f.Close()
 	s, err := kind.readChecked(f, size, name, visit)
 	if err != nil {
+		// If the file is really an archive or a Git LFS pointer, CheckPlain says so, which helps more than the parser's error.
 		return nil, cmp.Or(disk.CheckPlain(path), err)
 	}
-	if s.Order != "" { // The file is a single part, or another program has joined the parts.
+	// A file with Order is a single part, or another program has joined the parts. Its column of positions is dropped, and so are the
+	// hashes by which a task would take the file for its finished index.
+	if s.Order != "" {
 		s.takeOrder()
 		s.Plan = ""
 		s.Update = ""
@@ -189,6 +202,7 @@ func read(path, name string, visit visitor) (*Set, error) {
 // readChecked reads a file, and refuses one of a newer format or with columns of different lengths.
 func (kind format) readChecked(f io.ReaderAt, size int64, name string, visit visitor) (*Set, error) {
 	s, rows, err := kind.read(f, size, visit)
+	// The version is checked before err, since a newer format may be the cause of that error.
 	if s != nil && s.Format > Format {
 		return nil, fmt.Errorf("%s was written by a newer version of metrix (its format is %d, and this version reads up to %d); "+
 			"use that version: the file is whole", name, s.Format, Format)

@@ -11,7 +11,10 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// caveat is a reason to doubt the test scores. Logs have its clause and its detail, and the summary of a run its clause and its remedy.
+// This file words the caveats of a run's test. The type scoring.Tested is the test result that is stored. A plan's Test and each of its
+// Validation folds list their Queries as indices in the pool. Messages say "seen" for known classes, and "unseen" for new ones.
+
+// caveat is a reason to doubt the test scores. Logs show its clause and its detail. The summary of a run shows its clause and its remedy.
 type caveat struct {
 	code   string // code identifies the kind of caveat for programs.
 	clause string // clause states the reason, without a capital or a full stop.
@@ -19,7 +22,7 @@ type caveat struct {
 	remedy string // remedy is a sentence that says what to do.
 }
 
-// caveats returns a caveat for each clause, all with the same code and remedy.
+// caveatsOfClauses returns a caveat for each clause, all with the same code and remedy.
 func caveats(code, remedy string, clauses []string) (all []caveat) {
 	for _, clause := range clauses {
 		all = append(all, caveat{code: code, clause: clause, remedy: remedy})
@@ -27,22 +30,22 @@ func caveats(code, remedy string, clauses []string) (all []caveat) {
 	return all
 }
 
-// warn adds caveats to the warnings and the advice of a test result.
-func warn(t *scoring.Tested, all ...caveat) {
+// warn adds caveats to a test result in two forms: to Warnings for the logs, and to Advice for the summary.
+func warn(result *scoring.Tested, all ...caveat) {
 	for _, c := range all {
-		t.Warnings = append(t.Warnings, c.clause+c.detail)
-		t.Advice = append(t.Advice, scoring.Warning{Code: c.code, Text: usertext.Sentence(c.clause), Remedy: c.remedy})
+		result.Warnings = append(result.Warnings, c.clause+c.detail)
+		result.Advice = append(result.Advice, scoring.Warning{Code: c.code, Text: usertext.Sentence(c.clause), Remedy: c.remedy})
 	}
 }
 
 // leaks returns caveats about leaks between training and test, because of which the scores may not hold on new images. f is what
-// the test stage has found, and t the result that it reports.
-func (f *Findings) leaks(plan *split.Plan, t *scoring.Tested) (all []caveat) {
-	// t.Related counts the test queries that have a related or identical training image.
-	if t.Related > 0 {
+// the test stage has found, and result is what it reports.
+func (f *Findings) leaks(plan *split.Plan, result *scoring.Tested) (all []caveat) {
+	// result.Related counts the test queries that have a related or identical training image.
+	if result.Related > 0 {
 		all = append(all, caveat{
 			code:   "related_images",
-			clause: NearTraining(t.Related, len(plan.Test.Queries)),
+			clause: NearTraining(result.Related, len(plan.Test.Queries)),
 			remedy: "Find them with `metrix audit`, and keep them in one split.",
 		})
 	}
@@ -55,56 +58,60 @@ func (f *Findings) leaks(plan *split.Plan, t *scoring.Tested) (all []caveat) {
 		})
 	}
 	// Files that look like consecutive frames matter only if the run has drawn the split, and may have put them on both sides.
-	if r := f.Related; r.Sequences() && !plan.Given {
+	// Consecutive is the share of images whose nearest neighbour in their class is at most two places away in the order of file names.
+	// Chance is that share for a random order, and Sequences judges by the two.
+	if related := f.Related; related.Sequences() && !plan.Given {
 		const how = "the recording in a column `group`, or with --pattern '^(?P<label>[^/]+)/(?P<group>REGEXP)'"
 		all = append(all, caveat{
 			code:   "sequences",
 			clause: "files with consecutive names are alike, as frames of one recording are",
 			detail: fmt.Sprintf(": %.0f %% of the images have their nearest match within two places, against %.0f %% by chance. "+
-				"The scores and the threshold will not hold on new recordings; name %s", 100*r.Consecutive, 100*r.Chance, how),
+				"The scores and the threshold will not hold on new recordings; name %s", 100*related.Consecutive, 100*related.Chance, how),
 			remedy: "For scores that hold on new recordings, name " + how,
 		})
 	}
 	all = append(all, caveats("seen_queries", "Add images that it has not seen.", seenQueries(plan))...)
-	// f.Before has the files that the initial model had seen before this run.
+	// f.Before has the files that the initial model had seen before this run. split.Leaks returns clauses if validation or test
+	// images are among them. It covers drawn splits and benchmarks; in a user's own split, such queries are not scored (seenQueries).
 	return append(all, caveats("seen_before", "Score other images with `metrix eval RUN IMAGES`.", split.Leaks(f.Before, plan))...)
 }
 
 // seenQueries returns clauses that count the queries which are not scored because the initial model was fitted on them.
 func seenQueries(plan *split.Plan) (clauses []string) {
-	count := func(f split.Fold, name string) {
+	// Queries lacks the Fitted queries, and the Copied ones, which have an identical training file. The total adds both back.
+	addClause := func(f split.Fold, name string) {
 		if f.Fitted > 0 {
 			clauses = append(clauses, fmt.Sprintf("the initial model was fitted on %d of the %d %s queries, and these are not scored",
 				f.Fitted, len(f.Queries)+f.Copied+f.Fitted, name))
 		}
 	}
-	count(plan.Test, "test")
+	addClause(plan.Test, "test")
 	for _, f := range plan.Validation {
-		count(f, "validation")
+		addClause(f, "validation")
 	}
 	return clauses
 }
 
-// fewUnits is the number of held-out classes or groups below which their spread, and so the standard error, is poorly known.
+// fewClassesOrGroups is the number of held-out classes or groups below which their spread, and so the standard error, is poorly known.
 const fewUnits = 10
 
 // fewGroups returns a caveat if the queries are of few groups, or if a few large groups outweigh the others (Kish's effective number).
 func fewGroups(plan *split.Plan) []caveat {
-	// Only the queries of known classes count, if there are any. They come first.
+	// Only the queries of known classes count, if there are any. They come first, and Known is their number.
 	queries := plan.Test.Queries[:cmp.Or(plan.Test.Known, len(plan.Test.Queries))]
 	sizes := map[int32]int{} // number of queries of each group
 	for _, q := range queries {
-		sizes[plan.Groups[q]]++
+		sizes[plan.Groups[q]]++ // Groups names each image's group by the group's first image.
 	}
 	// The effective number of groups is the squared number of queries, divided by the sum of the squared sizes.
-	squares := 0
+	sumOfSquares := 0
 	for _, size := range sizes {
-		squares += size * size
+		sumOfSquares += size * size
 	}
 	if len(sizes) == len(queries) { // Every query is its own group.
 		return nil
 	}
-	effectiveGroups := len(queries) * len(queries) / squares
+	effectiveGroups := len(queries) * len(queries) / sumOfSquares
 	if effectiveGroups >= fewUnits {
 		return nil
 	}
@@ -120,17 +127,19 @@ func fewGroups(plan *split.Plan) []caveat {
 	}}
 }
 
-// imbalance returns caveats if the scores stand for only a few classes.
-func imbalance(plan *split.Plan, e *scoring.Evaluation) (all []caveat) {
-	kinds := map[string]*retrieval.Metrics{recipe.ProtocolKnown: e.Known, recipe.ProtocolNew: e.New}
-	terms := map[string]string{recipe.ProtocolKnown: "seen", recipe.ProtocolNew: "unseen"}
+// imbalance returns caveats if the scores stand for only a few classes: because large classes outweigh the others, or because
+// few unseen classes were held out.
+func imbalance(plan *split.Plan, scores *scoring.Evaluation) (all []caveat) {
+	metricsByKind := map[string]*retrieval.Metrics{recipe.ProtocolKnown: scores.Known, recipe.ProtocolNew: scores.New}
+	wordByKind := map[string]string{recipe.ProtocolKnown: "seen", recipe.ProtocolNew: "unseen"}
 	// The scores are divided into Known and New only if there are queries of both kinds. Otherwise the protocol names their kind.
-	if e.Known == nil {
-		kinds[plan.Protocol] = &e.Metrics
+	if scores.Known == nil {
+		metricsByKind[plan.Protocol] = &scores.Metrics
 	}
 	for _, kind := range []string{recipe.ProtocolKnown, recipe.ProtocolNew} {
-		m := kinds[kind]
-		if clause := scoring.Imbalance(m, "queries of "+terms[kind]+" classes"); clause != "" {
+		m := metricsByKind[kind] // nil if the test has no such queries
+		// Imbalance is empty for nil. Otherwise its clause gives the mean over classes of Recall@1, to which the remedy refers.
+		if clause := scoring.Imbalance(m, "queries of "+wordByKind[kind]+" classes"); clause != "" {
 			all = append(all, caveat{
 				code:   "imbalance",
 				clause: clause,
@@ -155,6 +164,7 @@ func thresholdCaveats(e *scoring.Effect) (all []caveat) {
 	if e == nil {
 		return nil
 	}
+	// The first fault counts only beyond two standard errors. MostAccepted is the share above which a threshold is useless.
 	rejectsMatches, acceptsImpostors := rejectsTooMany(e), e.Accepted.Share() > MostAccepted
 	// If the threshold has both faults, no other value would do.
 	const improveModel = "Add training images, or fine-tune the model."

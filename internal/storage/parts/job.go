@@ -46,11 +46,18 @@ var (
 
 // Outcome says what one task has done for a complete result.
 type Outcome struct {
-	Manifest *Manifest
-	Written  int // parts that this task has written
+	Manifest *Manifest // names the parts of the result
+	Written  int       // parts that this task has written
 }
 
-// work is the state of one task while it runs a job.
+// work is the state of one task while it runs a job. Three identifiers occur in this file:
+//
+//   - The job's hash (Job.hash) covers Job.ID and Ext. A manifest stores it as Job.
+//   - The plan's hash is in the names of the files. It is the job's hash, combined with the base if there is one. A manifest stores it as ID.
+//   - A manifest's Commit is random, and is set if the manifest has replaced another. Manifest.Same compares ID and Commit.
+//
+// A state is what one listing of the folder shows. missing counts this plan's unfinished parts, and otherPlans the finished parts of
+// every other plan, by its hash. unrelated names the files that belong to no plan.
 type work struct {
 	Job
 	turn    *turn // turn chooses which step this task does next.
@@ -60,7 +67,7 @@ type work struct {
 	initial *state    // initial is the state of the folder when the task began.
 	outcome Outcome
 
-	recentFiles []string // the files that the task has written since it last found the job unpublished
+	recentFiles []string // the files that the task has written since it last found the job unpublished; see leave
 	warned      bool     // warned says that the user was warned of a running job with another ID.
 }
 
@@ -73,7 +80,8 @@ func (j Job) note(format string, args ...any) {
 	}
 }
 
-// Do writes parts until the result is published, also if the other tasks have died, start later or write elsewhere.
+// Do writes parts until the result is published. If the other tasks have died, start later or write to another folder, it writes their
+// parts too.
 func (j Job) Do(ctx context.Context, t Task) (Outcome, error) {
 	w := &work{Job: j, plan: plan{j.hash(), j.Parts}, turn: newTurn(t, cmp.Or(j.Patience, defaultPatience), time.Now())}
 	// If the name of a part cannot be parsed back, Parts or Ext is invalid.
@@ -96,11 +104,12 @@ func (j Job) Do(ctx context.Context, t Task) (Outcome, error) {
 	if err == nil {
 		wasComplete := w.onlyRepairs() && w.initial.missing == 0
 		if !wasComplete {
-			err = w.complete(ctx)
+			err = w.complete(ctx) // This is the main loop, which writes parts and then publishes the result.
 		} else if t.Rank == 0 {
 			j.Tidy(ctx) // Only the cleanup may be left, which task 0 repeats.
 		}
 	}
+	// The error may be errPublished, which leave turns into success.
 	if err != nil {
 		err = w.leave(ctx, err)
 	}
@@ -110,7 +119,7 @@ func (j Job) Do(ctx context.Context, t Task) (Outcome, error) {
 // choosePlan decides the base, and with it the names of the parts, which it lists in the outcome's manifest. Without a base, the plan
 // keeps the job's hash.
 func (w *work) choosePlan(ctx context.Context) (err error) {
-	if w.Published == nil {
+	if w.Published == nil { // With Published, the folder has no manifest, and so no base.
 		w.base, err = w.folder.Current(ctx)
 		if err != nil {
 			return err
@@ -141,8 +150,8 @@ func (w *work) adaptPlanToBase() error {
 	if !mayReplaceBase {
 		return fmt.Errorf("%s %w", w.Address, ErrOvertaken)
 	}
-	// An earlier release's manifest has no Job, and that release named the parts of an update by the job's hash alone. If such a
-	// base is of another job, the hash stays as it is, so that this job continues an update that the release has begun.
+	// A base without Job was written by an earlier release, which named the parts of an update by the job's hash alone. This job may
+	// have to continue such an update, so it keeps that hash. The exception is a base that has this very hash, and is written anew.
 	keepsJobHash := w.base.Job == "" && w.base.ID != w.plan.hash
 	if !keepsJobHash {
 		w.plan.hash = hashOf(w.plan.hash + w.base.ID + w.base.Commit)
@@ -156,7 +165,7 @@ func (w *work) onlyRepairs() bool { return w.base != nil && w.base.plan() == w.p
 // errPublished ends the work of a task once another has published the job.
 var errPublished = errors.New("another task has published the result")
 
-// checkOpen returns nil while the job can be published, errPublished once it is, and an ErrOvertaken if another job has won.
+// checkPublishable returns nil while the job can be published, errPublished once it is, and an ErrOvertaken if another job has won.
 func (w *work) checkOpen(ctx context.Context) error {
 	if w.Published != nil {
 		published, err := w.Published(ctx)
@@ -165,7 +174,7 @@ func (w *work) checkOpen(ctx context.Context) error {
 		}
 		return err
 	}
-	m, err := w.folder.reread(ctx, w.base)
+	m, err := w.folder.reread(ctx, w.base) // m is the present manifest, or nil. It is downloaded only if it has changed.
 	switch {
 	case err != nil:
 		return err
@@ -177,28 +186,29 @@ func (w *work) checkOpen(ctx context.Context) error {
 	return fmt.Errorf("%s %w", w.Address, ErrOvertaken)
 }
 
-// isClosed reports whether an error says that this task can no longer publish the job.
+// isPublishedOrOvertaken reports whether an error says that this task can no longer publish the job.
 func isClosed(err error) bool { return errors.Is(err, errPublished) || errors.Is(err, ErrOvertaken) }
 
 // leave cleans up after a task that has not published the job itself, and returns its error. Whatever has failed, the error is nil
 // if another task has published the job.
 func (w *work) leave(ctx context.Context, failure error) error {
-	closedErr := failure
+	status := failure
 	if !errors.Is(failure, errPublished) {
-		closedErr = w.checkOpen(ctx)
+		status = w.checkOpen(ctx)
 	}
-	if !isClosed(closedErr) {
+	if !isClosed(status) {
 		return failure
 	}
+	// The task that has published may have cleaned up before this task's recentFiles appeared, so this task deletes the obsolete ones.
 	w.tidyRecent(ctx)
-	if errors.Is(closedErr, errPublished) {
+	if errors.Is(status, errPublished) {
 		return nil
 	}
-	return closedErr
+	return status
 }
 
-// look lists the folder of a job that can still be published. checkOpen runs after the listing, so a listing that passes shows
-// nothing of a cleanup, nor of any job that replaces this one.
+// look lists the folder of a job that can still be published. checkPublishable runs after the listing. If it passes, nothing had
+// been published when the listing was made, so the listing shows neither a cleanup nor a later job that replaces this one.
 func (w *work) look(ctx context.Context) (*state, error) {
 	start := time.Now()
 	files, err := w.folder.files.List(ctx, "")
@@ -208,8 +218,9 @@ func (w *work) look(ctx context.Context) (*state, error) {
 	if err := w.checkOpen(ctx); err != nil {
 		return nil, err
 	}
-	w.recentFiles = nil
+	w.recentFiles = nil // Whoever publishes from now on will see these files, and clean them up.
 	s := w.plan.stateOf(files)
+	// The sizes and versions of the marks are completed, and turn learns from their changes which tasks are alive.
 	if err := w.readMarks(ctx, s); err != nil {
 		return nil, err
 	}
@@ -231,15 +242,15 @@ func (w *work) checkFiles(s *state) error {
 	return nil
 }
 
-// checkOthers refuses a folder with the parts of other jobs, or warns if their number grows. It refuses only if the folder has no
-// result yet, this job still lacks parts, and Supersede is not set.
+// checkOthers refuses a folder with the parts of other jobs, or warns if their number grows, which shows that such a job is running.
+// It refuses only if the folder has no result yet, this job still lacks parts, and Supersede is not set.
 func (w *work) checkOthers(s *state) error {
 	refusesOthers := !w.Supersede && w.base == nil && s.missing > 0
-	for hash, parts := range s.otherPlans {
+	for hash, finishedParts := range s.otherPlans {
 		switch {
-		case parts > 0 && refusesOthers:
+		case finishedParts > 0 && refusesOthers:
 			return fmt.Errorf("%s %w", w.Address, ErrOther)
-		case parts > w.initial.otherPlans[hash] && !w.warned:
+		case finishedParts > w.initial.otherPlans[hash] && !w.warned:
 			w.warned = true
 			w.note("Warning: another task or command writes %s with another model, other options or other data. The first to finish wins.", w.Address)
 		}

@@ -34,37 +34,41 @@ func (e *BrokenError) Error() string { return fmt.Sprintf("%v: %v", ErrBroken, e
 
 func (e *BrokenError) Unwrap() []error { return []error{ErrBroken, e.cause} }
 
-// Config describes a worker's part.
+// Config describes one worker's part in a fabric, and has the callbacks by which the worker learns what happens to it.
 type Config struct {
 	Rank  run.Rank
-	World int
+	World int // the number of workers
 	// Obstacle, if not empty, says why this worker must use the ring instead of the fabric.
 	Obstacle string
 	// Measures asks for a measurement of the bandwidth, which is made only if all workers ask for it.
 	Measures bool
 	// Connected is called once the fabric works, with what each rank has found in the trial (its library, network and bandwidth), by rank.
-	// Declined is called with the reason, as a clause, why a step uses the ring.
 	Connected func([]gpulink.Trial)
-	Declined  func(reason string)
+	// Declined is called with the reason, as a clause, why a step uses the ring.
+	Declined func(reason string)
 
-	// Checks say how a faulty fabric is noticed. Failed is called if a link fails while it connects, before Declined is. Hangs is called,
-	// on any goroutine, if a sum hangs.
+	// Checks say how a faulty fabric is noticed: which further sums the trial has, and how long a sum may last.
 	Checks *Checks
+	// Failed is called if a link fails while it connects, before Declined is.
 	Failed func(reason string)
-	Hangs  func(error)
+	// Hangs is called, on any goroutine, if a sum hangs.
+	Hangs func(error)
 }
 
 // Ring is the ring of a generation whose workers all ask for a fabric. They connect it in the first step that can use it.
 //
 // A step calls Begin. If that returns true, it calls Start as gradients become ready, then Commit, and End even after an error.
+//
+// From Begin to Commit, status rounds run in the background, and own the embedded ring (see Lend). r.watch starts them. r.join ends them
+// once all workers have called it, and tells whether any has diverged: its loss is not finite, or its gradients are out of range.
 type Ring struct {
 	*allreduce.Ring
 	cfg   Config
-	peers peers
+	peers peers // the other workers, as this one reaches them over the ring
 
 	decided bool         // the workers have tried to connect, which they do once in a generation
 	link    gpulink.Link // nil unless all workers have a link
-	unwatch func() bool  // stops aborting the link when the step's context ends
+	unwatch func() bool  // undoes Begin's arrangement that the end of the step's context aborts the link
 
 	rounds  *statusRounds               // nil unless status rounds are going on, see watch.go
 	series  atomic.Pointer[roundSeries] // the latest status rounds, for the worker's watchdog
@@ -86,12 +90,16 @@ func New(ring *allreduce.Ring, cfg Config) *Ring {
 // Decline reports that a step uses the ring, for a reason that holds for all workers.
 func (r *Ring) Decline(reason string) { r.cfg.Declined(reason) }
 
-// Begin reports whether a step uses the fabric, which all workers then do. It follows engine.Replica.Begin. obstacle returns
-// a reason against the fabric that only this worker may have, and that holds for the generation. If Begin returns true, End must be called.
-func (r *Ring) Begin(ctx context.Context, at run.Step, devices []engine.Accelerator, obstacle func() string) (bool, error) {
+// Begin reports whether a step uses the fabric, which all workers then do. It must be called after engine.Replica.Begin. If it
+// returns true, End must be called.
+//
+// Only the first call of a generation connects, and uses devices and obstacle. obstacle returns this worker's reason against the fabric,
+// or is empty. The reason need not hold for other workers, but must hold for the whole generation.
+func (r *Ring) Begin(ctx context.Context, step run.Step, devices []engine.Accelerator, obstacle func() string) (bool, error) {
 	if !r.decided {
 		r.decided = true
-		if err := r.connect(ctx, at, devices, obstacle()); err != nil {
+		// If any worker cannot use the fabric, connect leaves r.link nil on all. It fails only if the ring fails or the devices hang.
+		if err := r.connect(ctx, step, devices, obstacle()); err != nil {
 			return false, err
 		}
 	}
@@ -99,18 +107,19 @@ func (r *Ring) Begin(ctx context.Context, at run.Step, devices []engine.Accelera
 		return false, nil
 	}
 	link := r.link
+	// The waits for sums take no context, so they end only if the link is aborted.
 	r.unwatch = context.AfterFunc(ctx, func() { link.Abort(externalCause{context.Cause(ctx)}) })
 	link.Begin()
-	r.watch(ctx, at)
+	r.watch(ctx, step)
 	return true, nil
 }
 
-// Start queues the sums of the gradients of all weights from the index from on. Their backward passes must have been launched.
-func (r *Ring) Start(from int) error { return r.link.Start(from) }
+// Start queues the sums of the gradients of all weights from the index firstWeight on. Their backward passes must have been launched.
+func (r *Ring) Start(firstWeight int) error { return r.link.Start(firstWeight) }
 
 // Lend lets a step use the ring between Begin and Commit, by pausing the status rounds. All workers call it at the same point, and
 // use must not wait for a device: while the rounds are paused, none of them can detect a sum that hangs.
-func (r *Ring) Lend(ctx context.Context, at run.Step, use func() error) error {
+func (r *Ring) Lend(ctx context.Context, step run.Step, use func() error) error {
 	// Wait for the last status round. false says that this worker reports no divergence, which is left to Commit.
 	if _, err := r.join(false); err != nil {
 		return err
@@ -118,7 +127,7 @@ func (r *Ring) Lend(ctx context.Context, at run.Step, use func() error) error {
 	if err := use(); err != nil {
 		return err
 	}
-	r.watch(ctx, at)
+	r.watch(ctx, step)
 	return nil
 }
 
@@ -130,17 +139,17 @@ func (r *Ring) Total() gpulink.Tally {
 	return r.link.Total()
 }
 
-// Commit waits for the sums of a step, and until all workers have confirmed theirs. finite says whether this worker's loss
-// is finite. computed is called when the devices have finished the backward pass, which may be before the sums end. The error is
-// exact.ErrRange on all workers if anything was out of range on one.
-func (r *Ring) Commit(finite bool, computed func()) error {
-	err := r.link.Wait(computed)
+// Commit waits for the sums of a step, and until all workers have confirmed theirs. lossIsFinite says whether this worker's
+// loss is finite. onComputed is called when the devices have finished the backward pass, which may be before the sums end.
+// The error is exact.ErrRange on all workers if anything was out of range on one.
+func (r *Ring) Commit(lossIsFinite bool, onComputed func()) error {
+	err := r.link.Wait(onComputed)
 	outOfRange := errors.Is(err, exact.ErrRange)
 	if err != nil && !outOfRange {
 		return err
 	}
 	// The last status rounds wait for all workers, and tell each of them whether any has diverged.
-	anyDiverged, err := r.join(outOfRange || !finite)
+	anyDiverged, err := r.join(outOfRange || !lossIsFinite)
 	if anyDiverged {
 		return exact.ErrRange
 	}
@@ -161,7 +170,8 @@ func (r *Ring) End(err error) error {
 	if linkErr == nil {
 		return err
 	}
-	// An abort because the step's context has ended does not count against the fabric (History.Ended).
+	// An abort because the step's context has ended is not the fabric's fault. History.Ended reads r.failure, to decide whether later
+	// generations give the fabric up.
 	if !errors.As(linkErr, new(externalCause)) {
 		r.failure = linkErr
 	}
