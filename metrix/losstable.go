@@ -5,12 +5,18 @@ package metrix
 //
 // A PairLoss has one sum over the positives and one over the negatives. A PairSum literal is the term, its slope and shift, the aggregate,
 // and its scale. So PairSum{TermExp, -b, m, AggregateLog1p, 1 / b} is (1/b) log(1 + SUM e^{-b(s-m)}).
+// Fields that a literal leaves out mean the linear term slope (s - shift), a plain sum, and the scale 1. [x]+ is max(x, 0).
+//
+// In a Row, Constants has the defaults of NewForm. Preferred has the values that recipes get instead. Reductions lists how the terms may
+// be averaged, the default first, and Averaged has the defaults that differ with a reduction other than MeanOverAnchors.
+// "The paper" is the one on Metrix that the package comment cites.
 
-// table lists the built-in losses, except laterRows. The first seven are those of the paper (Table 1 of arXiv 2106.04990). Constants are
-// the published ones for contrastive, multi-similarity and proxy anchor. The paper names none for
-// the other losses, so their defaults come from the papers that proposed them, or are 1. Triplet, NT-Xent,
-// SupCon, recall@k and Smooth-AP are not of the paper's form (Listwise); their defaults come from pytorch-metric-learning, and from
-// the recall@k surrogate's paper.
+// table lists the built-in losses, except laterRows. The first seven are those of the paper (Table 1 of arXiv 2106.04990). It publishes
+// the constants of contrastive, multi-similarity and proxy anchor. The defaults of the other four come from the papers that proposed
+// them, or are 1.
+//
+// Triplet, NT-Xent, SupCon, recall@k and Smooth-AP do not have the paper's form, so each is a Listwise. Their defaults come from
+// pytorch-metric-learning, and from the recall@k surrogate's paper.
 func table() []Row {
 	return []Row{
 		contrastive(), multiSimilarity(), binomialDeviance(), liftedStructure(), nca(), proxyAnchor(), proxyNCA(), cosFace(), arcFace(),
@@ -19,21 +25,21 @@ func table() []Row {
 	}
 }
 
-// laterRows are the built-in losses that a registered loss of the same name replaces, since a program may have taken the name first.
-// Every new built-in loss belongs here.
+// laterRows are built-in losses that give way to a registered loss of the same name, whereas the names in table are reserved.
+// Every new built-in loss belongs here, since a user's program may have registered its name already.
 func laterRows() []Row { return []Row{supAP()} }
 
-// positive declares a constant that is a slope or a temperature. Below 1e-6, a float32 similarity carries no information.
+// positiveConstant declares a constant that is a slope or a temperature. Below 1e-6, a float32 similarity carries no information.
 // A Constant literal is the name, the default, and the least and greatest value.
 func positive(name string, value float64) Constant { return Constant{name, value, 1e-6, 1e6} }
 
-// shift declares a constant that is a margin or an offset of similarities, and flag one that is 0 (the default) or 1.
+// shiftConstant declares a constant that is a margin or an offset of similarities, and flagConstant one that is 0 (the default) or 1.
 func shift(name string, value float64) Constant { return Constant{name, value, -10, 10} }
 func flag(name string) Constant                 { return Constant{name, 0, 0, 1} }
 
-// contrastive has rho+ = m+ - s with the positive margin m+ = 0, and rho- = [s-m]+. It sums over pairs, and averages over anchors.
-// Averaged over terms, it is the other common variant: rho+ = [m+ - s]+ with m+ = 1, each part averaged
-// over its strictly positive terms or over all of them.
+// contrastive has rho+ = m+ - s and rho- = [s-m]+, with m+ = positive_margin and m = margin. hinge = 1 makes rho+ = [m+ - s]+.
+// By default, m+ = 0, and the loss sums over pairs and averages over anchors. The other reductions give the other common variant: the
+// hinge with m+ = 1, and each part averaged over its strictly positive terms or over all of them.
 func contrastive() Row {
 	return Row{
 		Name:       "contrastive",
@@ -59,6 +65,7 @@ func contrastiveEuclidean() Row {
 		Constants:  []Constant{shift("margin", 0.5)},
 		Reductions: []Reduction{MeanOverNonZero, MeanOverAnchors, MeanOverTerms},
 		Build: func(f *Form, c map[string]float64) {
+			// TermDistanceHinge is [slope (d - shift)]+, on the distance d in place of the similarity.
 			f.SetPairLoss(PairLoss{
 				Positive: PairSum{Term: TermDistanceHinge, Slope: 1}, Negative: PairSum{Term: TermDistanceHinge, Slope: -1, Shift: c["margin"]},
 			})
@@ -66,9 +73,9 @@ func contrastiveEuclidean() Row {
 	}
 }
 
-// multiSimilarity is (1/b) log(1 + SUM e^{-b(s-m)}) + (1/g) log(1 + SUM e^{g(s-m)}), over mined
-// pairs with miner = 1. The paper's constants suit its own experiments, so recipes get by default the constants with which
-// the loss was first published.
+// multiSimilarity is (1/b) log(1 + SUM e^{-b(s-m)}) + (1/g) log(1 + SUM e^{g(s-m)}), with b = beta, g = gamma and m = margin.
+// miner = 1 keeps only the hard pairs, with the tolerance epsilon. The paper's constants suit its own experiments, so recipes get by
+// default the constants with which the loss was first published.
 func multiSimilarity() Row {
 	return Row{
 		Name:      "multi_similarity",
@@ -98,7 +105,7 @@ func binomialDeviance() Row {
 	}
 }
 
-// liftedStructure is [ log SUM e^{-s} + log SUM e^{s-m} ]+.
+// liftedStructure is [ log SUM e^{-s} + log SUM e^{s-m} ]+. OuterHinge is the hinge around both sums.
 func liftedStructure() Row {
 	return Row{
 		Name:      "lifted_structure",
@@ -111,8 +118,8 @@ func liftedStructure() Row {
 	}
 }
 
-// nca is -log SUM e^{s/T} + log SUM e^{s/T}. The table's second sum runs over the negatives; all =
-// 1 makes it run over every candidate, as neighbourhood component analysis first had it.
+// nca is -log SUM e^{s/T} + log SUM e^{s/T}, with the temperature T. The first sum runs over the positives. The second runs over the
+// negatives, as in the paper, or with all = 1 over every candidate, as neighbourhood component analysis first had it.
 func nca() Row {
 	return Row{
 		Name:      "nca",
@@ -136,19 +143,19 @@ func proxyAnchor() Row {
 			a, d := c["alpha"], c["delta"]
 			f.Anchors = Proxy
 			f.SetPairLoss(PairLoss{Positive: PairSum{TermExp, -a, d, AggregateLog1p, 1}, Negative: PairSum{TermExp, a, -d, AggregateLog1p, 1}})
-			f.MeanOverPresent = true
+			f.MeanOverPresent = true // The positive part is averaged only over the proxies that have a positive.
 		},
 	}
 }
 
-// proxyNCA is nca with examples as anchors and proxies as positives and negatives; T = 1/18 and all
-// = 1 give ProxyNCA++, whose denominator holds every proxy. (Its authors divide the squared distance 2 - 2s by 1/9.)
+// proxyNCA is nca with examples as anchors and proxies as positives and negatives. With T = 1/18 and all = 1, it is ProxyNCA++,
+// whose denominator holds every proxy. Its authors divide the squared distance 2 - 2s by 1/9, which amounts to dividing s by 1/18.
 func proxyNCA() Row {
 	return Row{
 		Name:      "proxy_nca",
 		Constants: []Constant{positive("temperature", 1.0/9), flag("all")},
 		Preferred: map[string]float64{"temperature": 1.0 / 18},
-		ProxyRate: 1,
+		ProxyRate: 1, // The proxies learn at the network's rate, and not at 100 times that rate.
 		Build: func(f *Form, c map[string]float64) {
 			nca().Build(f, c)
 			f.Candidates = Proxy
@@ -167,7 +174,7 @@ func triplet() Row {
 		Build: func(f *Form, c map[string]float64) {
 			distance, miner := Scalar(euclidean), everyTriplet()
 			if c["cosine"] != 0 {
-				distance = Line(-1, 0)
+				distance = Line(-1, 0) // Line(slope, shift) is slope (s - shift), so this is -s.
 			}
 			if c["hard"] != 0 {
 				miner = hardestTriplet()
@@ -179,7 +186,8 @@ func triplet() Row {
 	}
 }
 
-// ntXent is the softmax of every positive among itself and the negatives.
+// ntXent is minus the log of the softmax of every positive among itself and the negatives. Line(1, 0) leaves the positives'
+// similarities as they are, where other losses subtract a margin.
 func ntXent() Row {
 	return Row{
 		Name:       "nt_xent",
@@ -189,7 +197,7 @@ func ntXent() Row {
 	}
 }
 
-// supCon is the mean over positives of their softmax among all candidates.
+// supCon is the mean over the positives of minus the log of their softmax among all candidates.
 func supCon() Row {
 	return Row{
 		Name:       "supcon",
@@ -197,7 +205,8 @@ func supCon() Row {
 		Reductions: []Reduction{MeanOverNonZero, MeanOverAnchors},
 		Build: func(f *Form, c map[string]float64) {
 			f.Listwise = supervisedContrast(c["temperature"])
-			if f.Reduction == MeanOverNonZero { // which anchors have a loss above zero is known from the labels
+			// The anchors with a loss above zero are those with a positive, which the labels show. MeanOverPresent divides by their number.
+			if f.Reduction == MeanOverNonZero {
 				f.Reduction, f.MeanOverPresent = MeanOverAnchors, true
 			}
 		},
@@ -212,7 +221,7 @@ func recallAtK() Row {
 		Constants: []Constant{positive("rank_temperature", 1), flag("by_k"), positive("temperature", 0.01), flag("count_query")},
 		Build: func(f *Form, c map[string]float64) {
 			f.Listwise = smoothRecall(c["rank_temperature"], c["by_k"] != 0, c["temperature"], c["count_query"] != 0)
-			f.Virtual = true
+			f.Virtual = true // Mixes within a class join the batch as further rows, which is this loss's only mixup.
 		},
 	}
 }

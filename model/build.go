@@ -9,6 +9,9 @@ import (
 	"github.com/metrixml/metrix/internal/registry"
 )
 
+// This file turns a Spec into a Network. The architecture gives the layers up to the pooling. Spec.headLayers adds the pooling, the
+// embedding and the L2 norm. Build then divides all these layers into the backbone and the head, at Spec.Cut.
+
 // Architecture is a kind of network that recipes can name.
 type Architecture struct {
 	// Name is what a recipe calls it.
@@ -30,13 +33,14 @@ type Architecture struct {
 	Pool func(s Spec, channels int) []Layer
 }
 
+// registered has the architectures that Register has added. knownArchitectures returns them together with the built-in ones.
 var registered registry.List[Architecture]
 
 // Register adds an architecture that recipes can name. Call it at the start of main. It panics
 // if the name is taken.
 func Register(a Architecture) {
 	a.Norm, a.Width = cmp.Or(a.Norm, "batch"), cmp.Or(a.Width, 64)
-	registered.Add("architecture", a.Name, Architectures(), a)
+	registered.Add("architecture", a.Name, Architectures(), a) // Architectures gives the names that are taken.
 }
 
 // Architectures lists the names that Spec.Arch can have.
@@ -90,8 +94,8 @@ type Spec struct {
 	InnerBlocks bool
 	// Head is what follows the pooling: one of Heads, the first by default.
 	Head string
-	// Cut is the layer or stage after which features are mixed, one of Cuts: the backbone ends there, with
-	// the norm, the activation and the pooling that follow, and what comes after belongs to the head.
+	// Cut is the layer or stage after which features are mixed, one of Cuts. The backbone ends there, but keeps any norm, activation
+	// and local pooling that follow directly. All later layers belong to the head.
 	// It changes neither parameters nor embeddings. The default cut is just before the pooling; AfterPooling is just after it.
 	Cut string
 }
@@ -111,7 +115,7 @@ func (s Spec) withDefaults() Spec {
 	return s
 }
 
-// input is the shape of an image.
+// input is the shape of an image: 3 channels, its height and its width.
 func (s Spec) input() Shape { return Shape{3, s.Side, cmp.Or(s.ImageWidth, s.Side)} }
 
 // Validate reports the first setting of s that is unknown, out of range, or not supported by the architecture.
@@ -121,7 +125,7 @@ func (s Spec) Validate() error {
 	if !ok {
 		return errprefix.Model.Errorf("the architecture %q is unknown: use one of %s", s.Arch, strings.Join(Architectures(), ", "))
 	}
-	if err := s.checkRanges(a); err != nil {
+	if err := s.checkRanges(a); err != nil { // It comes first, since later checks make layers from these numbers.
 		return err
 	}
 	for _, side := range []int{s.Side, s.input().W} {
@@ -150,7 +154,7 @@ func (s Spec) checkSupported(a Architecture) error {
 		return errprefix.Model.Errorf("%s has no class token: use the pooling \"class\", which is its own, or \"mean\"", s.Arch)
 	case isTransformer && (s.Pool == "gem" || s.Pool == "max"):
 		return errprefix.Model.Errorf("%s has tokens, and the pooling %q is for feature maps: use class, mean or both", s.Arch, s.Pool)
-	case s.InnerBlocks && s.innerMeans() == nil:
+	case s.InnerBlocks && s.innerMeans() == nil: // innerMeans lists the vectors that InnerBlocks would append.
 		return errprefix.Model.Errorf("%s has no inner blocks to pool: they are for vision transformers and ResNets", s.Arch)
 	case s.InnerBlocks && s.Cut != "" && s.Cut != AfterPooling:
 		return errprefix.Model.Errorf("a trunk whose inner blocks are pooled can be cut only after the pooling, not after %q", s.Cut)
@@ -171,7 +175,7 @@ func (s Spec) Cuts() []string {
 	backbone, _ := s.layers()
 	var cuts []string
 	for _, l := range backbone {
-		name := label(l)
+		name := label(l) // the layer's Name
 		if !startsBlock(l) || name == "" {
 			continue
 		}
@@ -190,7 +194,8 @@ func (s Spec) Cuts() []string {
 	return cuts
 }
 
-// End returns the offset in the flat block at which the parameters before a cut end. cut is one of Cuts, AfterPooling or "".
+// End returns the offset in the flat block at which the parameters before a cut end. cut is one of Cuts, AfterPooling or "",
+// which is the default cut before the pooling. End builds the network to find out, and fails if Build does.
 func (s Spec) End(cut string) (int, error) {
 	// With inner blocks, a backbone always ends after the pooling. Up to any other cut, its parameters are those of the plain backbone,
 	// which is built in its place.
@@ -208,8 +213,8 @@ func (s Spec) End(cut string) (int, error) {
 	return end, nil
 }
 
-// Made returns the offset in the flat block at which the pretrained parameters end. These are the parameters of the backbone, and of
-// the pooling if it is the architecture's own.
+// Made returns the offset in the flat block at which the pretrained parameters end. These are the parameters of the architecture's
+// layers, and those of the pooling if Architecture.Pool makes it or if there are inner blocks.
 func (s Spec) Made() (int, error) {
 	if s.usesPublishedPool() || s.InnerBlocks {
 		return s.End(AfterPooling)
@@ -226,7 +231,7 @@ func startsBlock(l Layer) bool {
 	return false
 }
 
-// cut splits the layers after the last one that has the given name, or belongs to the stage of that name. Layers up to the start of
+// splitAtCut splits the layers after the last one that has the given name, or belongs to the stage of that name. Layers up to the start of
 // the next block stay in the backbone.
 func cut(layers []Layer, name string) (backbone, rest []Layer) {
 	end := len(layers)
@@ -240,7 +245,7 @@ func cut(layers []Layer, name string) (backbone, rest []Layer) {
 			end++
 		}
 	}
-	return layers[:end:end], layers[end:]
+	return layers[:end:end], layers[end:] // The capacity keeps an append to backbone from overwriting rest.
 }
 
 // Build makes the network of a spec. It fails if Validate does.
@@ -264,8 +269,10 @@ func Build(spec Spec) (*Network, error) {
 		backbone, afterCut = cut(layers, spec.Cut)
 		head = append(afterCut, head...)
 	}
+	// Assemble checks the shapes, and lays the parameters out.
 	n, err := Assemble(spec.Arch, spec.input(), backbone, head)
 	if err == nil {
+		// The embedding layer starts with orthonormal weights in vision transformers (Tokens), and in other networks with layer norm.
 		n.Orthonormal = n.Tokens || spec.Norm == "layer"
 	}
 	return n, err
@@ -278,12 +285,13 @@ func BuildHead(spec Spec) (*Network, error) {
 	if err != nil {
 		return nil, err
 	}
-	n, err := Assemble(whole.Name, whole.Features, nil, whole.Head)
+	n, err := Assemble(whole.Name, whole.Features, nil, whole.Head) // It has no backbone.
 	if err != nil {
 		return nil, err
 	}
 	n.Tokens = whole.Tokens
 	n.Orthonormal = whole.Orthonormal
+	// Initial values are drawn by a parameter's number, so the numbers continue from those of the omitted backbone.
 	n.First = len(whole.Params) - len(n.Params)
 	return n, nil
 }
@@ -318,7 +326,7 @@ func (s Spec) Pooled() int {
 	return s.pooledWithoutInnerBlocks()
 }
 
-// pooledWithoutInnerBlocks is Pooled without inner blocks.
+// pooledWithoutInnerBlocks is the number of features that the pooling layers alone give. It passes a map of one pixel through them.
 func (s Spec) pooledWithoutInnerBlocks() int {
 	_, channels := s.layers()
 	out := Shape{channels, 1, 1}
@@ -328,7 +336,7 @@ func (s Spec) pooledWithoutInnerBlocks() int {
 	return out.C
 }
 
-// pool returns the layers that make a vector of the last layer's features.
+// poolingLayers returns the layers that make a vector of the last layer's features.
 func (s Spec) pool() []Layer {
 	a, _ := Find(s.Arch)
 	switch {
@@ -338,7 +346,7 @@ func (s Spec) pool() []Layer {
 	case a.Patch > 0: // A vision transformer takes its class token, the mean of its patches, or both. The other cases pool a feature map.
 		return []Layer{&PoolTokens{Skip: s.prefixTokens(), Class: s.Pool != "mean", Mean: s.Pool == "mean" || s.Pool == "both"}}
 	case s.Pool == "mean":
-		return []Layer{&PoolTokens{Mean: true}}
+		return []Layer{&PoolTokens{Mean: true}} // Each pixel counts as a token, so this is global average pooling.
 	case s.Pool == "gem":
 		return []Layer{&GeM{}}
 	case s.Pool == "max":
@@ -353,7 +361,8 @@ func (s Spec) usesPublishedPool() bool {
 	return a.Pool != nil && (s.Pool == "" || s.Pool == "class")
 }
 
-// prefixTokens is the number of tokens before the patches.
+// prefixTokens is the number of tokens before the patches: the class token, if there is one, and the registers. A backbone without a
+// Tokens layer is assumed to have a class token.
 func (s Spec) prefixTokens() int {
 	backbone, _ := s.layers()
 	for _, l := range backbone {
@@ -364,7 +373,7 @@ func (s Spec) prefixTokens() int {
 	return 1 + s.Registers
 }
 
-// head returns the layers that follow the last layer of the architecture: the pooling, those that Spec.Head names, and the L2 norm.
+// headLayers returns the layers that follow the architecture's last: the pooling, those that Spec.Head names, and the L2 norm.
 func (s Spec) head() []Layer {
 	pooled := s.Pooled()
 	plainNorm := &LayerNorm{Name: "embedding_norm", Channels: pooled, Eps: NormEps, Plain: true} // with PyTorch's epsilon
@@ -380,6 +389,8 @@ func (s Spec) head() []Layer {
 	case "norm_linear":
 		middle = []Layer{&LayerNorm{Name: "embedding_norm", Channels: pooled}, linear}
 	case "residual":
+		// Zero starts the weights at 0. Each applies the layer to every pixel separately, of which pooled features have one. A Residual
+		// without a Shortcut adds its input.
 		correction := &Linear{Name: "embedding", In: pooled, Out: pooled, Bias: true, Each: true, Zero: true}
 		middle = []Layer{&Residual{Main: []Layer{correction}}}
 	default: // "linear" or ""
@@ -393,7 +404,8 @@ func embeddingLayer(features, dim int) Layer {
 	return &Linear{Name: "embedding", In: features, Out: dim, Bias: true}
 }
 
-// layers returns the layers from the image to the pooling, and the output channels of the last layer.
+// architectureLayers returns the layers from the image to the pooling, and the output channels of the last layer. Each call makes new
+// layers. An unknown architecture has none.
 func (s Spec) layers() (backbone []Layer, channels int) {
 	a, ok := Find(s.Arch)
 	if !ok {

@@ -21,8 +21,11 @@ import (
 //	stored  the recipe in the run's output folder
 //	fresh   what the command gives for a new run
 //	kept    what the command gives with the stored values in place of the defaults
+//
+// q is the command's Request. q.Set has the user's overrides, and q.Begun, if set, is a stored recipe whose values replace the defaults.
+// Resolving sends remarks to q.Events. The purpose Submit is that of metrix job, whose run trains later in the pods of a cluster.
 
-// Resolved is a request with its Recipe. Its Begun is nil unless a stored run has decided that recipe.
+// Resolved is a request whose field Recipe has been set. Its field Begun is nil unless a stored run has decided that recipe.
 type Resolved struct {
 	Request
 	Kept    []string // the keys in which the stored run makes Recipe differ from that of a new run
@@ -40,9 +43,10 @@ func ResolveStored(ctx context.Context, q Request, defaults []string, stored *re
 	hasFresh := freshErr == nil
 
 	// The fresh recipe is used if it is the stored one anyway. It is also used if the command names another initial model than the
-	// run's, which a resume would ignore, so that the check of the output folder refuses the command.
+	// run's. The kept recipe would silently ignore that model, whereas the fresh one makes the check of the output folder refuse.
 	namesOtherModel := false
 	if name := q.namedModel(ctx); name != "" {
+		// keepsModel also accepts a name that stands for a later state of the run's initial model.
 		isRunsModel := (hasFresh && fresh.mayBeginLike(stored)) || q.keepsModel(ctx, name, stored, out)
 		namesOtherModel = !isRunsModel
 	}
@@ -51,6 +55,7 @@ func ResolveStored(ctx context.Context, q Request, defaults []string, stored *re
 		return fresh, freshErr
 	}
 
+	// The kept recipe comes from a request that resumes a copy of the stored recipe.
 	resumed, sendKeptEvents := q.holdingEvents()
 	resumed.Begun = new(*stored)
 	resumed.Begun.Engine.ISA = "auto" // Each run fixes its own instruction set, and records its engine.
@@ -59,13 +64,13 @@ func ResolveStored(ctx context.Context, q Request, defaults []string, stored *re
 	if hasFresh && stored.Model.Parent != "" && stored.Model.Parent == fresh.Recipe.Model.Parent {
 		resumed.Begun.Model.Pretrained = fresh.Recipe.Model.Pretrained
 	}
-	kept, err := resolveOwn(ctx, resumed, nil)
-	if err != nil { // The command describes another run, which the check of the output folder refuses.
+	kept, err := resolveOwn(ctx, resumed, nil) // The stored values take the place of the command's defaults too.
+	if err != nil {                            // The command describes another run, which the check of the output folder refuses.
 		sendFreshEvents()
 		return fresh, cmp.Or(freshErr, ctx.Err())
 	}
 	sendKeptEvents()
-	kept.Events = q.Events
+	kept.Events = q.Events // Later events are no longer held back.
 	if hasFresh {
 		kept.Kept = DifferingKeys(kept.Recipe, fresh.Recipe)
 	}
@@ -83,18 +88,20 @@ func resolveFresh(ctx context.Context, q Request, defaults []string, stored *rec
 		quiet, sendEvents = q.holdingEvents()
 		fresh, err = resolveOwn(ctx, quiet, defaults)
 	}
+	// The result gets back the caller's values of the fields that were changed above.
 	fresh.OnlyChecks = q.OnlyChecks
 	fresh.Events = q.Events
 	return fresh, sendEvents, err
 }
 
-// resolveOwn resolves a request on top of some default overrides, and lists the keys that the user has stated in OwnKeys.
+// resolveWithDefaults resolves a request on top of some default overrides. It sets Request.OwnKeys to the recipe's comment line that
+// lists the keys which the user has stated. The defaults are not listed there, although they are overrides too.
 func resolveOwn(ctx context.Context, q Request, defaults []string) (Resolved, error) {
 	stated := keysOf(q.Set)
 	q.Set = slices.Concat(defaults, q.Set)
 	p := newPreparation(q)
-	err := p.resolve(ctx)
-	p.File = ""
+	err := p.resolve(ctx) // This sets p.Recipe, and p.origins, which says where each key's value came from.
+	p.File = ""           // The resolved recipe replaces the file.
 	isDefault := func(o recipe.Origin) bool {
 		return slices.Contains(keysOf(defaults), o.Key) && !slices.Contains(stated, o.Key)
 	}
@@ -119,16 +126,18 @@ func (q Request) holdingEvents() (held Request, release func()) {
 	return held, func() { q.Events.Send(events...) }
 }
 
-// mayBeginLike reports whether a stored run may have begun from the initial model of r. Not every run has stored its model's hash.
+// mayShareInitialModel reports whether a stored run may have begun from the initial model of r. Model.Parent is that model's hash.
+// A run that has an initial model but has not stored its hash may have begun from any.
 func (r Resolved) mayBeginLike(stored *recipe.Recipe) bool {
-	was := stored.Model
-	return was.Pretrained != "" && (was.Parent == "" || was.Parent == r.Recipe.Model.Parent)
+	storedModel := stored.Model
+	return storedModel.Pretrained != "" && (storedModel.Parent == "" || storedModel.Parent == r.Recipe.Model.Parent)
 }
 
-// isThatOf reports whether r, resolved as a new run, has the stored recipe. Keys that a Kubernetes Job leaves to its pods do not count.
+// equalsStored reports whether r, resolved as a new run, has the stored recipe. Keys that a Kubernetes Job leaves to its pods do not count.
 func (r Resolved) isThatOf(stored *recipe.Recipe) bool {
 	adapted := *stored
-	// adapted takes r's value for each key that does not count.
+	// adapted takes r's value for each key that does not count. Pods with GPUs choose the engine and its precision. Pods may also choose
+	// the precision on a CPU, and the image decoder. Target reports whether the workers have GPUs.
 	if gpus, _ := r.Target(r.Recipe); gpus && r.Purpose == Submit {
 		adapted.Engine.Name = r.Recipe.Engine.Name
 		adapted.Engine.Precision = r.Recipe.Engine.Precision
@@ -148,12 +157,12 @@ func (r Resolved) isThatOf(stored *recipe.Recipe) bool {
 
 // DifferingKeys returns the keys by which two recipes give other models or scores.
 func DifferingKeys(a, b *recipe.Recipe) (keys []string) {
-	for _, change := range a.Changes(b) {
+	for _, change := range a.Changes(b) { // A change is a text that begins with its key.
 		keys = append(keys, keyOf(change))
 	}
 	// These keys are not in a recipe's hash, so Changes does not report them.
 	outsideHash := []string{"data.layout", "data.pattern", "data.label", "data.refit", "eval.threshold", "eval.prediction"}
-	others := b.Settings(outsideHash...)
+	others := b.Settings(outsideHash...) // Settings writes keys as overrides, key=value.
 	differing := slices.DeleteFunc(a.Settings(outsideHash...), func(setting string) bool { return slices.Contains(others, setting) })
 	return append(keys, keysOf(differing)...)
 }
@@ -167,7 +176,8 @@ func (r Resolved) SayKept(out string) {
 }
 
 // CheckOmitted refuses a request that omits a setting with which the user began the run in out. It takes the arguments and the result
-// of ResolveStored. Defaults of the run's release, and values that followed from its machine or its images, do not count as such settings.
+// of ResolveStored. mirror is the output folder in an object store, or nil for one on a disk.
+// Defaults of the run's release, and values that followed from its machine or its images, do not count as such settings.
 //
 // For a Kubernetes Job, only a finished run is checked, since its result would pass for the Job's. An unfinished run is always continued,
 // as the pods would do if only they could see it.
@@ -175,10 +185,10 @@ func CheckOmitted(ctx context.Context, q Request, defaults []string, kept Resolv
 	if !kept.Differs {
 		return nil
 	}
-	notStated := keysOf(defaults)
+	notStated := keysOf(defaults) // keys whose stored values the user need not have stated
 	if q.Purpose == Submit {
 		result, err := rundir.FetchResult(ctx, out)
-		if err != nil || !result.Finished {
+		if err != nil || !result.Finished { // Here and below, ctx.Err() accepts the request unless the command was interrupted.
 			return ctx.Err()
 		}
 		notStated = append(notStated, "engine.name", "engine.precision", "data.decoder") // The Job's pods have decided these keys.
@@ -187,14 +197,14 @@ func CheckOmitted(ctx context.Context, q Request, defaults []string, kept Resolv
 	// It differs from the kept recipe where the user has omitted a setting, or where the machine or the images have changed.
 	// differenceFrom rules out the latter.
 	q.Set = slices.Concat(kept.Begun.Settings(notStated...), q.Set)
-	p := q.withLayers(ctx)
-	if p == nil { // The recipe cannot be read again, as from a pipe.
+	p := q.withLayers(ctx) // a silent preparation that reads the recipe's file again
+	if p == nil {          // The recipe cannot be read again, as from a pipe.
 		return ctx.Err()
 	}
 	p.Purpose = q.Purpose
 	p.Stored = mirror
 	known := p.facts(ctx)
-	known.Earlier = kept.Begun
+	known.Earlier = kept.Begun // This selects the defaults of the run's release.
 	asked, _, _, err := recipe.Resolve(p.File, p.settings(), known)
 	if err != nil { // Only the stored run can tell what the command means.
 		return ctx.Err()
@@ -206,8 +216,8 @@ func CheckOmitted(ctx context.Context, q Request, defaults []string, kept Resolv
 	// Hindrances are the changes that prevent a resume. Any other concerns the run's length, which does not depend on the machine.
 	mayFollowFromMachine := len(asked.Hindrances(kept.Recipe)) == len(changes)
 	if mayFollowFromMachine {
-		difference, err := p.differenceFrom(ctx, out, kept.Begun)
-		if difference == "" { // The command could have begun this run.
+		difference, err := p.differenceFrom(ctx, out, kept.Begun) // why the command could not have begun the run
+		if difference == "" {                                     // The command could have begun this run.
 			return err
 		}
 	}

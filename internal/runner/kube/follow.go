@@ -15,13 +15,15 @@ import (
 	"github.com/metrixml/metrix/internal/message/event"
 )
 
-// Follower makes Jobs with kubectl, polls their state and reports what becomes of them. One poll is called a look.
+// Follower makes Jobs with kubectl, polls their state and reports what becomes of them. One poll is called a look. A look lists the
+// Jobs and pods, as values of the type object, derives a jobState for each Job, and writes what is new to Out. A Job's pods are its
+// workers. A routine state is one that needs no attention, and a terminal shows it only in a live line, which is overwritten.
 type Follower struct {
 	Namespace string
 	Every     time.Duration // time between two looks
 	Timeout   time.Duration // how long to wait while no Job has a running worker; 0 for no limit
 	Out       io.Writer
-	Shown     []string // the notes on the runs that the command has shown, and that are left out if pods tell them
+	Shown     []string // notes on the runs that the command has shown already; the same notes from pods are left out
 	// Live, if not nil, receives the routine states instead of Out. Each text replaces the previous one; the last is empty.
 	Live func(text string)
 	// PodNotes, if not nil, receives the pods' notes and warnings instead of Out, so that a terminal can label them.
@@ -30,22 +32,24 @@ type Follower struct {
 	lastStates   map[string]string    // the last reported state of each Job, by its name
 	lastFigures  map[string]string    // the last written training figures of each Job
 	writtenAt    map[string]time.Time // when the last line about each Job was written
-	writtenNotes map[string]bool      // the lines that once has already written
+	writtenNotes map[string]bool      // the lines that writeOnce has already written
 	// For each self-contained Job, logStates has what its logs have shown, and rolls has which of its pods have joined the run.
 	logStates map[*Job]logState
 	rolls     map[*Job]*roll
 
-	unreachable error // why the last look has failed
+	unreachable error // why the last look could not list the objects; nil if it could
 
-	// These functions query the cluster at most once per look.
+	// Each look renews these functions, which query the cluster only on their first call. runs asks the coordinators for their runs,
+	// and obstacles lists the Kubernetes events that can explain a pending pod.
 	runs      func() ([]api.RunStatus, error)
 	obstacles func() []object
 }
 
-// Follow returns when all Jobs are over. Those that have failed then have a Failure.
+// Follow returns when all Jobs are over. Those that have failed then have a Failure, which is no error of Follow. Its errors are an
+// interruption and the end of Timeout, after both of which the Jobs remain.
 func (f *Follower) Follow(ctx context.Context, jobs []*Job) error {
 	f.reset()
-	defer f.showLive(nil)
+	defer f.showLive(nil) // This clears the live line.
 	tick := time.NewTicker(f.Every)
 	defer tick.Stop()
 	// lastActivity is when a worker was last seen to run, or a Job to end. Timeout counts from then.
@@ -93,37 +97,36 @@ func (f *Follower) reset() {
 func (f *Follower) look(ctx context.Context, jobs []*Job) (left []*Job, running bool) {
 	objects, err := f.list(ctx, "jobs,pods", "worker")
 	f.unreachable = err
-	// runs asks the coordinators for their runs, and obstacles lists the events that can explain a pending pod.
 	f.runs = sync.OnceValues(func() ([]api.RunStatus, error) { return f.ask(ctx) })
 	f.obstacles = sync.OnceValue(func() []object { return obstacles(ctx, f.Namespace) })
-	var live []string
+	var live []string // the states for the live line
 	for _, job := range jobs {
-		s := jobState{text: fmt.Sprint("not known: ", err)}
+		current := jobState{text: fmt.Sprint("not known: ", err)}
 		if err == nil {
-			s = f.state(ctx, job, objects)
+			current = f.state(ctx, job, objects)
 		}
-		if ctx.Err() != nil { // the cancellation has also ended kubectl
+		if ctx.Err() != nil { // The cancellation has also ended kubectl, so the state is worthless. true keeps Follow from timing out.
 			return jobs, true
 		}
-		if !s.over {
-			f.notePods(job, objects, s.running)
+		if !current.over {
+			f.notePods(job, objects, current.running)
 			left = append(left, job)
 		}
-		f.tell(job.Name, s)
-		job.Failure = s.failure
-		running = running || s.running
-		if s.figures != "" {
+		f.tell(job.Name, current)
+		job.Failure = current.failure
+		running = running || current.running
+		if current.figures != "" {
 			// A Job that trains goes first, since the live line shows only one.
-			live = slices.Insert(live, 0, job.Name+": "+s.text+s.figures)
-		} else if !s.over {
-			live = append(live, job.Name+": "+s.text)
+			live = slices.Insert(live, 0, job.Name+": "+current.text+current.figures)
+		} else if !current.over {
+			live = append(live, job.Name+": "+current.text)
 		}
 	}
 	f.showLive(live)
 	return left, running
 }
 
-// showLive shows the first of the states of all Jobs that are not over, and their number.
+// showLive writes the live line, given the states of the Jobs that are not over. It shows the first state, and the number of Jobs.
 func (f *Follower) showLive(states []string) {
 	if f.Live == nil {
 		return
@@ -140,8 +143,8 @@ func (f *Follower) showLive(states []string) {
 
 // jobState is the state of a Job. While a Job trains, only figures (its step, loss and speed) changes.
 type jobState struct {
-	text, figures string
-	running, over bool
+	text, figures string // A line shows figures directly after text.
+	running, over bool   // A worker is running; the Job has ended, with or without success.
 	faulty        bool   // A worker reports a fault.
 	failure       string // why the Job has failed; empty if it has not
 }
@@ -153,7 +156,7 @@ func (s jobState) isRoutine() bool {
 	return s.text == starting || runsWell || s.text == trainingOver || succeeded
 }
 
-// tell writes a line when the state is new, and new figures now and then. It leaves routine states to Live, if that is set.
+// writeState writes a line when the state is new, and new figures now and then. It leaves routine states to Live, if that is set.
 func (f *Follower) tell(name string, s jobState) {
 	if f.Live != nil && s.isRoutine() {
 		f.lastStates[name] = s.text
@@ -171,7 +174,7 @@ func (f *Follower) tell(name string, s jobState) {
 	fmt.Fprintf(f.Out, "%s: %s%s\n", name, s.text, s.figures)
 }
 
-// once writes a line, unless it has already been written.
+// writeOnce writes a line, unless it has already been written.
 func (f *Follower) once(prefix, text string) {
 	if !f.writtenNotes[prefix+text] {
 		f.writtenNotes[prefix+text] = true
@@ -179,39 +182,40 @@ func (f *Follower) once(prefix, text string) {
 	}
 }
 
-// notePods says what the state of a Job would hide: that a worker has died, that one is pending while others run, or that Kueue will not
-// wait for it.
+// notePods says what the state of a Job would hide: that a worker has died, that one is pending while others run, or that Kueue, which
+// admits queued Jobs, will not wait for it. running says that some worker of the Job runs.
 func (f *Follower) notePods(job *Job, objects []object, running bool) {
 	prefix := job.Name + ": "
-	for _, o := range objects {
-		if !o.podOf(job.Name) {
+	for _, pod := range objects {
+		if !pod.podOf(job.Name) {
 			continue
 		}
-		if _, unscheduled := o.condition("PodScheduled", "False"); unscheduled && job.Queue != "" {
+		if _, unscheduled := pod.condition("PodScheduled", "False"); unscheduled && job.Queue != "" {
 			f.once(prefix, "Kueue suspends the whole Job if a worker finds no node for long (waitForPodsReady); repeat the command with fewer --workers")
 		}
-		if why, _ := whyPending(&o, job.Volumes, f.obstacles); why != "" && running {
+		if why, _ := whyPending(&pod, job.Volumes, f.obstacles); why != "" && running {
 			f.once(prefix, "a worker is pending: "+why)
 		}
-		if o.wasStopped() {
-			f.once(prefix, "the worker "+o.Metadata.Name+" was stopped")
+		if pod.wasStopped() { // It has ended on a signal, as after a preemption, which is no failure.
+			f.once(prefix, "the worker "+pod.Metadata.Name+" was stopped")
 			continue
 		}
-		for _, c := range o.Status.ContainerStatuses {
-			if end := c.State.Terminated; o.Status.Phase == "Failed" && end.ExitCode != 0 {
-				text := fmt.Sprintf("the worker %s has ended with exit code %d (%s)", o.Metadata.Name, end.ExitCode, cmp.Or(o.Status.Reason, end.Reason))
+		for _, container := range pod.Status.ContainerStatuses {
+			if end := container.State.Terminated; pod.Status.Phase == "Failed" && end.ExitCode != 0 {
+				text := fmt.Sprintf("the worker %s has ended with exit code %d (%s)",
+					pod.Metadata.Name, end.ExitCode, cmp.Or(pod.Status.Reason, end.Reason))
 				f.once(prefix, strings.TrimSuffix(text+": "+errorLine(end.Message), ": "))
 			}
 		}
 	}
 }
 
-// list returns the objects of some kinds that belong to a component.
+// listComponent returns the objects of some kinds, such as "jobs,pods", that have the label of a component, such as "worker".
 func (f *Follower) list(ctx context.Context, kinds, component string) ([]object, error) {
 	return list(ctx, f.Namespace, kinds, "-l", "app.kubernetes.io/component="+component)
 }
 
-// state finds out the state of a Job from the listed objects.
+// stateOfJob finds out the state of a Job from the listed objects.
 func (f *Follower) state(ctx context.Context, job *Job, objects []object) jobState {
 	i := slices.IndexFunc(objects, func(o object) bool { return o.Kind == "Job" && o.Metadata.Name == job.Name })
 	if i < 0 {
@@ -222,10 +226,10 @@ func (f *Follower) state(ctx context.Context, job *Job, objects []object) jobSta
 	switch {
 	case failure != "":
 		failure = f.failureMessage(ctx, job.Name, objects, failure)
-		return jobState{text: "failed: " + event.Parse(failure).Text, over: true, failure: failure}
+		return jobState{text: "failed: " + event.Parse(failure).Text, over: true, failure: failure} // Parse removes the line's error code.
 	case ended:
 		return jobState{text: "complete", over: true}
-	case suspended:
+	case suspended: // Kueue has not admitted the Job, and queued describes its wait.
 		return jobState{text: f.queued(ctx, &objects[i])}
 	}
 	return f.stateOfPods(ctx, job, slices.DeleteFunc(slices.Clone(objects), func(o object) bool { return !o.podOf(job.Name) }))
@@ -233,17 +237,18 @@ func (f *Follower) state(ctx context.Context, job *Job, objects []object) jobSta
 
 // stateOfPods returns the state of an active Job, with the reason if it does not train.
 func (f *Follower) stateOfPods(ctx context.Context, job *Job, pods []object) jobState {
+	// phases counts the pods in each phase. Stopped pods are left out, although Kubernetes calls them Failed.
 	pendingReason, phases := "", map[string]int{}
 	var started time.Time // start time of the earliest running worker
-	for _, o := range pods {
-		if !o.wasStopped() {
-			phases[o.Status.Phase]++
+	for _, pod := range pods {
+		if !pod.wasStopped() {
+			phases[pod.Status.Phase]++
 		}
-		if o.Status.Phase == "Running" && (started.IsZero() || o.Status.StartTime.Before(started)) {
-			started = o.Status.StartTime
+		if pod.Status.Phase == "Running" && (started.IsZero() || pod.Status.StartTime.Before(started)) {
+			started = pod.Status.StartTime
 		}
 		// The first reason is kept, but that of a pod which already has a node replaces it, since it is more informative.
-		why, hasNode := whyPending(&o, job.Volumes, f.obstacles)
+		why, hasNode := whyPending(&pod, job.Volumes, f.obstacles)
 		if why != "" && (hasNode || pendingReason == "") {
 			pendingReason = why
 		}
@@ -252,7 +257,7 @@ func (f *Follower) stateOfPods(ctx context.Context, job *Job, pods []object) job
 	// its logs, and that of any other Job from the coordinators.
 	switch {
 	case phases["Running"] > 0 && job.SelfContained:
-		return f.stateFromLogs(ctx, job, slices.DeleteFunc(pods, func(o object) bool { return o.Status.Phase != "Running" }))
+		return f.stateFromLogs(ctx, job, slices.DeleteFunc(pods, func(pod object) bool { return pod.Status.Phase != "Running" }))
 	case phases["Running"] > 0:
 		return f.progress(ctx, job, started)
 	case phases["Succeeded"] > 0:
@@ -269,30 +274,32 @@ func (f *Follower) stateOfPods(ctx context.Context, job *Job, pods []object) job
 	if err != nil || why == "" {
 		why = starting
 	}
-	return jobState{text: withoutPodName(why)}
+	return jobState{text: withoutPodName(why)} // The pod's name changes with each attempt, and would make the state look new.
 }
 
+// starting is the state of a Job that has no running worker yet, and no known obstacle.
 const starting = "workers are being started"
 
-// failureMessage returns the last log line of the newest failed worker, or else why, the reason that Kubernetes gives.
-func (f *Follower) failureMessage(ctx context.Context, name string, objects []object, why string) string {
+// failureMessage returns the last log line of the newest failed worker of the Job name whose log ends in an error. If there is none,
+// it returns fallback.
+func (f *Follower) failureMessage(ctx context.Context, name string, objects []object, fallback string) string {
 	var failed []object
-	for _, o := range objects {
-		if o.podOf(name) && o.Status.Phase == "Failed" && !o.wasStopped() {
-			failed = append(failed, o)
+	for _, pod := range objects {
+		if pod.podOf(name) && pod.Status.Phase == "Failed" && !pod.wasStopped() {
+			failed = append(failed, pod)
 		}
 	}
 	slices.SortStableFunc(failed, func(a, b object) int { return b.Status.StartTime.Compare(a.Status.StartTime) })
-	for _, o := range failed {
-		line, err := query(ctx, f.Namespace, "logs", o.Metadata.Name, "--tail=1")
+	for _, pod := range failed {
+		line, err := query(ctx, f.Namespace, "logs", pod.Metadata.Name, "--tail=1")
 		if err == nil && errorLine(line) != "" && !isMissingLog(line) {
 			return strings.TrimSpace(line)
 		}
 	}
-	return why
+	return fallback
 }
 
-// errorLine returns the last line of a worker's log, or "" if that line only reports progress.
+// errorLine returns the text of the last line of a worker's log, or "" if that line only reports progress or information.
 func errorLine(log string) string {
 	log = strings.TrimSpace(log)
 	last := event.Parse(log[strings.LastIndexByte(log, '\n')+1:])
@@ -302,7 +309,7 @@ func errorLine(log string) string {
 	return last.Text
 }
 
-// trainingOver is said until Kubernetes notices that the workers have ended.
+// trainingOver is the state of a Job from the end of its training until Kubernetes marks it complete.
 const trainingOver = "training is over"
 
 // kubectl runs kubectl in the follower's namespace, with in as its standard input.

@@ -14,12 +14,15 @@ import (
 // the step. So while a step lasts, a goroutine asks the other workers over the ring how far their sums are. Each of these status rounds
 // is an all-gather. The last round is the first in which no rank is pending, so all ranks make the same number of rounds.
 //
-// Ring.watch starts the rounds. The host then calls either Ring.join, when it has done its part, or Ring.abandon, when the step has
-// failed. Until then its rank is pending. The host uses the rounds through Ring.rounds, and other goroutines see only Ring.series.
+// Ring.watch starts the rounds. The host, which is the goroutine that runs the step, then calls either Ring.join, when it has done
+// its part, or Ring.abandon, when the step has failed. Until then its rank is pending.
+//
+// Two types describe the same rounds. statusRounds (Ring.rounds) runs them, and only the host uses that field. roundSeries (Ring.series)
+// is a snapshot for the worker's watchdog, the goroutine that ends a worker which makes no progress.
 
 // Checks say how workers notice a fabric that only half works. All workers of a generation must use the same Checks.
 type Checks struct {
-	// LongSums are the lengths of the further sums that are checked while connecting.
+	// LongSums are the lengths of the long trial sums, which the workers check while they connect.
 	LongSums []int
 	// HangLimit is how long a sum may last once all devices have computed their summands.
 	HangLimit time.Duration
@@ -30,24 +33,27 @@ func UsualChecks() *Checks {
 	return &Checks{LongSums: gpulink.LongSums(), HangLimit: gpulink.HangLimit}
 }
 
-// askEvery returns the time between two rounds of a step. It is well below the silence after which a worker assumes that frames are lost.
+// roundInterval returns the time between two rounds of a step. It is well below the time for which the ring may be silent before a
+// worker assumes that messages are lost.
 func (c *Checks) askEvery() time.Duration { return min(time.Second/2, c.HangLimit/4) }
 
 // sumCounts say how far the sums of a rank are. Offered counts the sums whose summands all of its devices have computed, and Ended those
 // that have ended on all of them. All ranks run their sums in the same order.
 type sumCounts struct{ Offered, Ended int64 }
 
+// countsOf takes the counts from a link's tally. The tally also has Queued, the number of sums that the host has queued.
 func countsOf(t gpulink.Tally) sumCounts { return sumCounts{t.Offered, t.Ended} }
 
 // stall detects a sum that hangs. It adds up the pauses between rounds and reads no clock. So all ranks detect a hang in the same round,
 // and a job that was suspended does not mistake that for a hang.
 type stall struct {
-	// number identifies, from 1, the open sum for which all ranks had their summands in the last round. It is 0 if there was none.
+	// sumNumber identifies, from 1, the open sum for which all ranks had their summands in the last round. It is 0 if there was none.
 	number int64
-	lasted time.Duration
+	lasted time.Duration // for how long that sum has been found in this state
 }
 
-// observe records a round that followed a pause, and returns for how long the oldest open sum has had all its summands.
+// observe records a round, given the counts of all ranks and the nominal pause since the previous round. It returns for how long the
+// oldest open sum has had all its summands.
 func (s *stall) observe(all []sumCounts, pause time.Duration) time.Duration {
 	slowest := all[0]
 	for _, rank := range all {
@@ -73,6 +79,7 @@ func (r *Ring) checkForHang(all []sumCounts, pause time.Duration) error {
 	if r.stall.observe(all, pause) < limit {
 		return nil
 	}
+	// r.hang keeps the error, so that History can later tell a hang from other failures.
 	r.hang = fmt.Errorf("a sum has not ended within %v, although all GPUs had computed their summands", limit)
 	r.cfg.Hangs(r.hang) // the caller's hook for this failure
 	r.link.Abort(r.hang)
@@ -86,16 +93,16 @@ type roundSeries struct {
 	done bool // the host has finished its part, and waits for the last round
 }
 
-// Watched reports whether status rounds are going on. Traffic on the ring is then no sign of progress or of waiting. waits says
-// that this worker has done its part, and waits for others. Any goroutine may call Watched.
+// Watched is for the worker's watchdog, and any goroutine may call it. watched says that status rounds are going on, whose traffic on
+// the ring is no sign of progress or of waiting. waits says that this worker has done its part, and waits for others.
 func (r *Ring) Watched() (watched, waits bool) {
 	series := r.series.Load()
 	if series == nil || series.ctx.Err() != nil {
 		return false, false
 	}
-	t := series.link.Tally()
+	tally := series.link.Tally()
 	// The worker waits if a sum with its summands is open, or if the host is done and all the sums that it has queued have ended.
-	return true, t.Offered > t.Ended || series.done && t.Ended == t.Queued
+	return true, tally.Offered > tally.Ended || series.done && tally.Ended == tally.Queued
 }
 
 // roundStatus is what a rank sends in a status round. A rank is Pending until it calls join. Diverged says that its loss or its
@@ -107,18 +114,19 @@ type roundStatus struct {
 
 // statusRounds runs the status rounds during a part of a step.
 type statusRounds struct {
-	*Ring
-	at     run.Step
-	ctx    context.Context
+	*Ring                  // has cfg, link, peers and stall
+	at     run.Step        // the step, which labels the rounds' messages
+	ctx    context.Context // ends with the rounds
 	cancel context.CancelFunc
 	stop   chan struct{} // closed to end askUntilStopped after its current round
 	result chan error    // receives the result of askUntilStopped
 }
 
-// watch starts the status rounds, which own the ring until join or abandon.
+// watch starts the status rounds of a step. The host must not use the ring for anything else until it has called join or abandon.
 func (r *Ring) watch(ctx context.Context, at run.Step) {
 	w := &statusRounds{Ring: r, at: at, stop: make(chan struct{}), result: make(chan error, 1)}
-	w.ctx, w.cancel = context.WithCancel(ctx) // this also hides the rounds from a parent context that counts its uses as progress
+	// The caller's context may count each of its uses as progress. Rounds are no progress, and a derived context hides them from it.
+	w.ctx, w.cancel = context.WithCancel(ctx)
 	r.rounds = w
 	r.series.Store(&roundSeries{ctx: w.ctx, link: r.link})
 	go func() { w.result <- w.askUntilStopped() }()
@@ -133,17 +141,18 @@ func (w *statusRounds) askUntilStopped() error {
 		case <-time.After(w.cfg.Checks.askEvery()):
 		}
 		if _, err := w.ask(roundStatus{Pending: true}); err != nil {
-			w.link.Abort(externalCause{err})
+			w.link.Abort(externalCause{err}) // externalCause marks an abort that is not the link's own failure.
 			w.cancel()
 			return err
 		}
 	}
 }
 
-// ask makes one round, and returns the status of all ranks. It fills in the counts of own. A sum that hangs is an error.
+// makeRound sends this rank's status, own, and returns the status of all ranks. It fills in the counts of own. It returns only when
+// every rank has made the same round. A sum that hangs is an error.
 func (w *statusRounds) ask(own roundStatus) ([]roundStatus, error) {
 	own.sumCounts = countsOf(w.link.Tally())
-	all, err := gather(w.ctx, w.peers, w.at, "sums", own)
+	all, err := gather(w.ctx, w.peers, w.at, "sums", own) // an all-gather over the ring; "sums" names its phase
 	if err != nil || !anyPending(all) {
 		return all, err
 	}
@@ -158,12 +167,14 @@ func anyPending(all []roundStatus) bool {
 	return slices.ContainsFunc(all, func(s roundStatus) bool { return s.Pending })
 }
 
-// join waits until all workers have called it, and reports whether any has diverged.
+// join waits until all workers have called it, and reports whether any has diverged. diverged says that this rank's loss or summands
+// were out of range. watch must have been called before.
 func (r *Ring) join(diverged bool) (bool, error) {
 	w := r.rounds
 	r.rounds = nil
 	defer w.cancel()
 	r.series.Store(&roundSeries{ctx: w.ctx, link: r.link, done: true})
+	// The goroutine finishes its current round, so that this rank stays in step with the others.
 	close(w.stop)
 	if err := <-w.result; err != nil {
 		return false, err
@@ -178,14 +189,14 @@ func (r *Ring) join(diverged bool) (bool, error) {
 		if !anyPending(all) {
 			return slices.ContainsFunc(all, func(s roundStatus) bool { return s.Diverged }), nil
 		}
-		// The other workers may know nothing of an error of this link, while they wait for a sum.
+		// If this link has failed, the other workers may know nothing of it and wait for a sum, so this rank must not wait for them.
 		if err := r.link.Err(); err != nil {
 			return false, err
 		}
 	}
 }
 
-// abandon ends the rounds of a step that has failed.
+// abandon ends the rounds of a step that has failed, also in the middle of a round. It does nothing if no rounds are going on.
 func (r *Ring) abandon() {
 	w := r.rounds
 	if w == nil {

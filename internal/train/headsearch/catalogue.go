@@ -16,28 +16,36 @@ import (
 // A catalogue has few labelled images of each class, so it hardly shows how a class varies. Its head is a within-class whitening with
 // guessed labels (pseudo-labels) for the images of Search.Unlabelled. Each round guesses with the head of the previous round, and keeps
 // the more confident half of each class.
+//
+// Features are flat rows of s.width() values: the s.Dim pooled ones, and then those of inner blocks. Embeddings have s.Dim values.
 
 const (
 	guessRounds      = 3
-	guessTemperature = 0.07
-	balancingSteps   = 2   // steps of Sinkhorn's algorithm; more would hurt where the images show only some classes
-	guessBlock       = 256 // unlabelled images whose similarities to all classes are in memory at a time
+	guessTemperature = 0.07 // temperature of the softmax over an image's similarities to the centroids of the classes
+	balancingSteps   = 2    // steps of Sinkhorn's algorithm; more would hurt where the images show only some classes
+	guessBlock       = 256  // unlabelled images whose similarities to all classes are in memory at a time
 )
 
-// guess is the class of an unlabelled image, and its probability.
+// guess is the class of an unlabelled image, and its probability. image is the index of its row in Search.Unlabelled. class is numbered
+// among the labelled images of the fit.
 type guess struct {
 	image, class int
 	confidence   float64
 }
 
-// validateGuesses scores the pretrained model and the whitenings with guessed labels, and returns them in that order. The first
-// whitening has fixedShrinkage, and is the only one if there are no folds. Another has the given shrinkage, which suits the labelled
-// images, if that is lower. A last one adds the inner blocks, if they are optional. Broken images are removed from s.Unlabelled.
+// validateGuesses scores these candidates on the folds, and returns them in this order:
+//
+//  1. the pretrained model;
+//  2. a whitening with guessed labels and fixedShrinkage, the shrinkage that needs no validation;
+//  3. the same with the given shrinkage, which suits the labelled images, if that is lower;
+//  4. the previous one with inner blocks, if they are optional.
+//
+// Without folds, it returns the first two unscored. It also removes the broken images from s.Unlabelled.
 func (s *Search) validateGuesses(ctx context.Context, folds []split.Fold, shrinkage float64) ([]scoring.Candidate, error) {
 	// A broken image has a row of zeros, and is dropped.
 	rows := slices.Collect(slices.Chunk(s.Unlabelled, s.width()))
 	s.Unlabelled = slices.Concat(slices.DeleteFunc(rows, evaluate.IsZero)...)
-	// A candidate is appended by value, so each further one is the one before with one change.
+	// A candidate is appended by value, so each further one is the one before with one change. Guessed counts the unlabelled images.
 	whitening := scoring.Candidate{InnerBlocks: s.OnlyInner, Shrinkage: fixedShrinkage, Guessed: len(s.Unlabelled) / s.width()}
 	all := []scoring.Candidate{{}, whitening} // the zero candidate is the pretrained model
 	if len(folds) == 0 {
@@ -51,7 +59,8 @@ func (s *Search) validateGuesses(ctx context.Context, folds []split.Fold, shrink
 		whitening.InnerBlocks = true
 		all = append(all, whitening)
 	}
-	// Share spreads one fit for each fold and candidate over the workers. tally turns their sums into the candidates' scores.
+	// Share spreads one fit for each fold and candidate over the workers. Each fit writes sumWidth sums of scores to dst.
+	// tally turns the sums of all folds into the candidates' scores.
 	n := len(all)
 	sums, err := s.Share(ctx, "guessed labels", n*len(folds), sumWidth, func(ctx context.Context, i int, dst []float32) error {
 		candidate, fold := all[i%n], folds[i/n]
@@ -62,11 +71,11 @@ func (s *Search) validateGuesses(ctx context.Context, folds []split.Fold, shrink
 }
 
 // addGuesses adds the best whitening with guessed labels to the candidates of a search, and returns the index of the chosen candidate.
-// best is the index of the best other candidate. If the plan trusts the guesses, they are chosen unless they validate worse by more
-// than chance.
-func (s *Search) addGuesses(ctx context.Context, r *Result, best int, folds []split.Fold) (chosen int, err error) {
-	// r.Candidates begins with the pretrained model and the best plain whitening, whose shrinkage is also tried with guesses.
-	base, plainWhitening := r.Candidates[0], r.Candidates[1]
+// best is the index of the best other candidate. The plan trusts the guesses if there are enough unlabelled images. They are then chosen
+// unless they validate worse by more than chance.
+func (s *Search) addGuesses(ctx context.Context, result *Result, best int, folds []split.Fold) (chosen int, err error) {
+	// result.Candidates begins with the pretrained model and the best plain whitening, whose shrinkage is also tried with guesses.
+	base, plainWhitening := result.Candidates[0], result.Candidates[1]
 	all, err := s.validateGuesses(ctx, folds, plainWhitening.Shrinkage)
 	if err != nil {
 		return 0, err
@@ -74,14 +83,15 @@ func (s *Search) addGuesses(ctx context.Context, r *Result, best int, folds []sp
 	// choose returns the index of the best candidate, given the pretrained model as the base.
 	whitenings := all[1:]
 	guessed := whitenings[s.choose(whitenings, base)]
-	r.Candidates = append(r.Candidates, guessed)
-	// Merit is the score by which heads are selected, here without the penalty for a trained head. Margin is a standard error.
+	result.Candidates = append(result.Candidates, guessed)
+	// Merit is the score by which heads are selected, here without the penalty for a trained head. base.Jobs has the pretrained
+	// model's scores. Margin is a standard error.
 	const trained = false
-	behind := r.Candidates[best].Merit(trained, base.Jobs) - guessed.Merit(trained, base.Jobs)
+	behind := result.Candidates[best].Merit(trained, base.Jobs) - guessed.Merit(trained, base.Jobs)
 	if s.Plan.TrustsGuesses() && behind <= guessed.Margin() {
-		return len(r.Candidates) - 1, nil
+		return len(result.Candidates) - 1, nil
 	}
-	return s.choose(r.Candidates, base), nil
+	return s.choose(result.Candidates, base), nil
 }
 
 // searchCatalogue is Run for a catalogue with about one labelled image per class (split.Plan.Bare). Without validation images, nothing
@@ -91,23 +101,24 @@ func (s *Search) searchCatalogue(ctx context.Context, folds []split.Fold) (*Resu
 	if err != nil {
 		return nil, err
 	}
-	r := &Result{Candidates: all}
+	result := &Result{Candidates: all}
 	chosen := &all[1] // the first whitening, which follows the pretrained model
 	if len(folds) > 0 {
 		chosen = &all[s.choose(all, all[0])]
 	}
 	chosen.Chosen = true
-	err = s.refit(ctx, *chosen, folds, r)
+	err = s.refit(ctx, *chosen, folds, result) // This fits the delivered heads, and calibrates the threshold for "unknown".
 	if len(folds) == 0 {
-		r.NoThreshold = "a catalogue has no labelled validation images"
+		result.NoThreshold = "a catalogue has no labelled validation images"
 	}
-	return r, err
+	return result, err
 }
 
 // guessedWhitening fits a candidate's whitening on the given labelled images and on the unlabelled images, with guessed labels.
+// Each of the guessRounds guesses anew and fits anew, and the last head is returned.
 func (s *Search) guessedWhitening(ctx context.Context, c scoring.Candidate, images []int) (h Head, err error) {
 	width := s.width()
-	labelled := s.Plan.Pool.Select(images)
+	labelled := s.Plan.Pool.Select(images) // a split of these images, whose classes are numbered from 0
 	features := s.rows(images, width)
 	var kept []guess
 	// In the first round h is nil, which leaves the features as they are.
@@ -115,7 +126,8 @@ func (s *Search) guessedWhitening(ctx context.Context, c scoring.Candidate, imag
 		if kept, err = s.guessLabels(ctx, h, features, labelled, kept); err != nil {
 			return nil, err
 		}
-		// extended is a search whose pool has the labelled images and then the kept guesses, so that the ordinary whitening can be fitted on it.
+		// extended is a search whose pool has the labelled images and then the kept guesses, so that the ordinary whitening can be
+		// fitted on all of them. It gets its own cache of fits, since its image indices mean other images than those of s.
 		pool := &dataset.Split{Images: slices.Clone(labelled.Images)}
 		extended := Search{Plan: &split.Plan{Pool: pool}, Features: slices.Clone(features), Dim: s.Dim, Inner: s.Inner, fits: newInnerFits()}
 		for _, g := range kept {
@@ -147,10 +159,11 @@ func (s *Search) guessLabels(ctx context.Context, h Head, features []float32, la
 	if err != nil {
 		return nil, err
 	}
-	var trueLabels []guess
+	var trueLabels []guess // The known labels take the form of guesses, with indices in labelledRows, so that centroids accepts them.
 	for i, im := range labelled.Images {
 		trueLabels = append(trueLabels, guess{image: i, class: im.Class})
 	}
+	// The two unit means of a class are added, so its labelled images weigh as much as all its guesses.
 	centroids := s.centroids(labelledRows, trueLabels, len(labelled.Classes))
 	for k, v := range s.centroids(unlabelledRows, earlier, len(labelled.Classes)) {
 		centroids[k] += v
@@ -178,10 +191,10 @@ func confidentHalf(guesses []guess, classes int) (kept []guess) {
 	return kept
 }
 
-// centredEmbeddings returns embeddings that are centred on their own mean and then normalised. Centring removes what all studio images or all
-// photographs have in common.
+// centredEmbeddings applies h to the pooled features, centres the embeddings on their own mean, and normalises them. The labelled and
+// the unlabelled images are centred separately, which removes what each kind has in common, such as a studio's background.
 func (s *Search) centredEmbeddings(ctx context.Context, h Head, features []float32) ([]float32, error) {
-	pooled := columns(features, s.width(), 0, s.Dim)
+	pooled := columns(features, s.width(), 0, s.Dim) // the first Dim values of each row
 	x, err := h.Apply(ctx, pooled, s.Dim)
 	mean := make([]float64, s.Dim)
 	for i, v := range x {
@@ -193,13 +206,14 @@ func (s *Search) centredEmbeddings(ctx context.Context, h Head, features []float
 	return unitRows(x, s.Dim), err
 }
 
+// unitRows returns a copy of x whose rows of dim values have unit length. A row of zeros stays zero.
 func unitRows(x []float32, dim int) []float32 {
 	unit := make([]float32, len(x))
 	metrix.Normalize(unit, x, dim)
 	return unit
 }
 
-// centroids returns the unit mean of each class's rows of x, or zeros if it has none.
+// centroids returns the unit mean of each class's rows of x, or zeros if it has none. members says which rows a class has.
 func (s *Search) centroids(x []float32, members []guess, classes int) []float32 {
 	sums := make([]float32, classes*s.Dim)
 	for _, g := range members {
@@ -210,13 +224,13 @@ func (s *Search) centroids(x []float32, members []guess, classes int) []float32 
 	return unitRows(sums, s.Dim)
 }
 
-// assign guesses the class of each row of x. A few steps of Sinkhorn's algorithm divide each class's probabilities by their total over all
-// rows, so that no class attracts most images.
+// assignClasses guesses the class of each row of x. A few steps of Sinkhorn's algorithm divide each class's probabilities by their total
+// over all rows, so that no class attracts most images.
 func (s *Search) assign(ctx context.Context, x, centroids []float32) (guesses []guess, err error) {
-	weights := slices.Repeat([]float64{1}, len(centroids)/s.Dim)
+	priors := slices.Repeat([]float64{1}, len(centroids)/s.Dim)
 	for range balancingSteps {
-		totals := make([]float64, len(weights))
-		err := s.softmax(ctx, x, centroids, weights, func(p []float64) {
+		totals := make([]float64, len(priors))
+		err := s.softmax(ctx, x, centroids, priors, func(p []float64) {
 			for class, v := range p {
 				totals[class] += v
 			}
@@ -225,10 +239,10 @@ func (s *Search) assign(ctx context.Context, x, centroids []float32) (guesses []
 			return nil, err
 		}
 		for class, total := range totals {
-			weights[class] /= total
+			priors[class] /= total
 		}
 	}
-	err = s.softmax(ctx, x, centroids, weights, func(p []float64) {
+	err = s.softmax(ctx, x, centroids, priors, func(p []float64) {
 		confidence := slices.Max(p)
 		class := max(0, slices.Index(p, confidence)) // Index does not find a NaN.
 		guesses = append(guesses, guess{image: len(guesses), class: class, confidence: confidence})
@@ -236,19 +250,20 @@ func (s *Search) assign(ctx context.Context, x, centroids []float32) (guesses []
 	return guesses, err
 }
 
-// softmax calls visit with the class probabilities of each row of x, in turn. weights are the classes' priors.
-func (s *Search) softmax(ctx context.Context, x, centroids []float32, weights []float64, visit func(p []float64)) error {
+// visitProbabilities calls visit with the class probabilities of each row of x, in turn. They are the softmax of the row's similarities
+// to the centroids, weighted by the classes' priors. p is valid only during the call.
+func (s *Search) softmax(ctx context.Context, x, centroids []float32, priors []float64, visit func(p []float64)) error {
 	a := &algebra{ctx: ctx}
 	p := make([]float64, len(centroids)/s.Dim)
 	for block := range slices.Chunk(x, guessBlock*s.Dim) {
-		all := a.products(block, centroids, s.Dim)
+		blockSimilarities := a.products(block, centroids, s.Dim) // [rows of the block, classes]; an error is left in a.err
 		if a.err != nil {
 			return a.err
 		}
-		for similarities := range slices.Chunk(all, len(p)) {
+		for similarities := range slices.Chunk(blockSimilarities, len(p)) {
 			sum := 0.0
 			for class, v := range similarities {
-				p[class] = float64(weights[class] * math.Exp(float64(v)/guessTemperature))
+				p[class] = float64(priors[class] * math.Exp(float64(v)/guessTemperature))
 				sum += p[class]
 			}
 			for class := range p {
