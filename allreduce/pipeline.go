@@ -9,10 +9,10 @@ import (
 
 // Bucket is a part of a vector that is summed as a whole. Its first four fields are the arguments of AllReduce.
 type Bucket struct {
-	Summands Integers
-	Sums     []float32
-	Parts    []int
-	Wire     Wire
+	Summands Integers  // Summands are this rank's integers. Their Finish must write to Sums.
+	Sums     []float32 // Sums receives the result.
+	Parts    []int     // Parts has the length of the segment that each rank sums.
+	Wire     Wire      // Wire is the format in which the sums travel.
 
 	// Summed, if not nil, is called as soon as Sums has the sums of all ranks. It must not block, and may run on any goroutine.
 	Summed func()
@@ -47,11 +47,13 @@ func (r *Ring) AllReduceBuckets(ctx context.Context, step run.Step, phase string
 			return err
 		})
 	}
-	// This call only wraps the buckets, each of which has calls of its own.
+	// A call describes one collective: its segments, its chunks and its format. This one only wraps the buckets, each of which has calls of
+	// its own. do refuses a second collective meanwhile, and ends the ring after an error.
 	c := r.call(opAllReduce, step, phase, integerBytes)
 	c.pipelined = true
 	return r.do(ctx, c, func(ctx context.Context, l *peerLinks, _ *call) error {
 		p := &pipeline{tasks: newTasks(ctx)}
+		// fail records an error, unless it is nil, and stops the tasks. wait returns the first error once they all have ended.
 		p.fail(eachBucket(p.ctx, buckets, func(b Bucket) error { return p.add(r.newFlight(step, phase, b), b.reportSummed) }))
 		return p.wait()
 	})
@@ -78,14 +80,14 @@ func eachBucket(ctx context.Context, buckets <-chan Bucket, do func(Bucket) erro
 }
 
 const (
-	stages = 4
+	stages = 4 // the number of stages of a bucket
 	// mostFlights bounds the buckets in a pipeline: one whose sums return, one whose summands leave, and one that is ready to follow.
 	mostFlights = 3
 )
 
 // pipeline is the buckets that AllReduceBuckets has started.
 type pipeline struct {
-	*tasks
+	*tasks                           // the goroutines of all stages; provides ctx, start, fail and wait
 	stageDone  [stages]chan struct{} // closed when the latest bucket is through a stage
 	bucketDone []chan struct{}       // a channel for each bucket, closed when the bucket is through all stages
 }
@@ -118,6 +120,7 @@ func (p *pipeline) add(f *flight, summed func()) error {
 				return err
 			}
 		}
+		// The sums have been sent to all peers, so their buffers return to the pool.
 		for _, chunk := range f.own {
 			f.pool.keep(chunk.packed)
 		}
@@ -148,7 +151,7 @@ func (p *pipeline) startStage(stage func(context.Context) error, previous chan s
 
 // flight is a bucket in a pipeline.
 type flight struct {
-	*peerLinks
+	*peerLinks                     // the ring's connections; provides cfg, pool, direct, begin, end and the methods that send
 	summands, sums *call           // the reduce-scatter and the all-gather, which have the same chunks
 	own            []summedChunk   // the summed chunks of this rank's segment
 	sent           []chan struct{} // for each rank, a value for each chunk of summands that has been sent to it, and may now be overwritten by its sums
@@ -162,25 +165,27 @@ type summedChunk struct {
 
 // newFlight prepares the two calls of a bucket. If the bucket's arguments are wrong, summands.argsErr says why.
 func (r *Ring) newFlight(step run.Step, phase string, b Bucket) *flight {
-	c := r.call(opAllReduce, step, phase, integerBytes, b.Wire, b.Parts, r.cfg.Apart)
-	c.window = r.links.pairWindow
-	c.setSegments(b.Parts, r.cfg.World, len(b.Sums))
+	// The arguments after the size of an element are hashed into the frames, so that ranks which disagree on them get an error.
+	summandsCall := r.call(opAllReduce, step, phase, integerBytes, b.Wire, b.Parts, r.cfg.Apart)
+	summandsCall.window = r.links.pairWindow // the smaller window, since all ranks send to each peer at once
+	summandsCall.setSegments(b.Parts, r.cfg.World, len(b.Sums))
 	// The call for the returning sums is a copy, taken before the summands are set, so it has the same chunks but carries floats.
-	back := *c
-	back.values, back.wire, back.elementBytes = b.Sums, b.Wire, b.Wire.size()
-	back.stream = formReturned
-	back.checksums = new(sync.Map)
-	c.setSummands(b.Summands)
-	f := &flight{peerLinks: r.links, summands: c, sums: &back}
-	if c.argsErr != nil {
+	sumsCall := *summandsCall
+	sumsCall.values, sumsCall.wire, sumsCall.elementBytes = b.Sums, b.Wire, b.Wire.size()
+	sumsCall.stream = formReturned     // The sums have their own stream with its own credits, so they never wait behind summands.
+	sumsCall.checksums = new(sync.Map) // All peers get the same chunks, so each checksum is computed once.
+	summandsCall.setSummands(b.Summands)
+	f := &flight{peerLinks: r.links, summands: summandsCall, sums: &sumsCall}
+	if summandsCall.argsErr != nil {
 		return f
 	}
-	f.own = make([]summedChunk, c.chunks(int(r.cfg.Rank)))
+	f.own = make([]summedChunk, summandsCall.chunks(int(r.cfg.Rank)))
 	for k := range f.own {
 		f.own[k].ready = make(chan struct{})
 	}
+	// Each channel has room for all chunks of its rank's segment, so that sending summands never blocks on it.
 	for rank := range r.cfg.World {
-		f.sent = append(f.sent, make(chan struct{}, c.chunks(rank)))
+		f.sent = append(f.sent, make(chan struct{}, summandsCall.chunks(rank)))
 	}
 	return f
 }
@@ -196,10 +201,12 @@ func (f *flight) stages(t *tasks) [stages]func(context.Context) error {
 }
 
 // pack encodes chunk k of this rank's sums, the elements x. It does so once for all peers, while the chunk is still in the cache.
+// receiveSummands calls it when the chunk is summed.
 func (f *flight) pack(k int, x span) {
 	c, chunk := f.sums, &f.own[k]
 	if c.wire != Float32 {
 		chunk.packed = f.pool.take(f.pool.size)[:c.elementBytes*x.len()]
+		// This rank's own sums are rounded too, so that all ranks have the same bits.
 		c.wire.packAndRound(chunk.packed, c.values[x.lo:x.hi])
 	}
 	close(chunk.ready)
@@ -229,5 +236,5 @@ func (f *flight) sendPacked(ctx context.Context, to *peer, x span, packed []byte
 	if err := f.awaitCredit(ctx, to, f.sums); err != nil {
 		return err
 	}
-	return f.sendBody(ctx, to, f.sums, x, packed, 0)
+	return f.sendBody(ctx, to, f.sums, x, packed, 0) // The 0 sets no further flags in the frame.
 }

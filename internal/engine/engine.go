@@ -69,8 +69,8 @@ const (
 // Config is what a replica works on.
 type Config struct {
 	Network *model.Network
-	Blocks  *Blocks
-	Threads int // cores of the host that the replica may use, >= 1
+	Blocks  *Blocks // the weights, statistics and sums as flat arrays on the host; the caller owns them, and shares them with the replica
+	Threads int     // cores of the host that the replica may use, >= 1
 	// Training is nil for a replica that only embeds, which is only asked for Forward in the mode Eval.
 	Training *Training
 }
@@ -109,7 +109,7 @@ type Loss interface {
 // Supervised is the loss of labelled rows.
 type Supervised struct{ *metrix.Loss }
 
-// Share implements Loss.
+// Share implements Loss. It divides the anchors evenly among the shards. Mixed includes the weight of mixup.
 func (l Supervised) Share(grad metrix.Gradient, b metrix.Batch, mix metrix.Mix, shard, shards int) (Value, error) {
 	anchors := metrix.NumAnchors(l.Form(), b)
 	v, err := l.Evaluate(grad, b, mix, anchors*shard/shards, anchors*(shard+1)/shards)
@@ -120,7 +120,7 @@ func (l Supervised) Share(grad metrix.Gradient, b metrix.Batch, mix metrix.Mix, 
 type Value struct {
 	// Clean is the loss of the unmixed rows, Mixed is the loss of mixup, and Mined is the loss of the triplets with unlabelled images.
 	Clean, Mixed, Mined float64
-	Terms               [MostTerms]float64 // the further terms of a LossSum
+	Terms               [MostTerms]float64 // the terms after the first, if the loss is a weighted sum of several (LossSum)
 }
 
 // Total is the sum of the parts. It relies on MostTerms being 2.
@@ -174,7 +174,7 @@ func (s Stages) List() []model.Stage {
 type Replica interface {
 	// Begin sets all sums to zero for a new step. own is the number of shards that this worker owns in that step.
 	Begin(own int) error
-	// Forward embeds n rows.
+	// Forward embeds the n rows of x. The caller must pass the tape to Backward, or release it.
 	Forward(x Input, n int, opt Forward) (Tape, error)
 	// Compare evaluates the loss of this worker's shards and sums its gradients. It returns a value for each shard.
 	Compare(c Comparison) ([]Value, error)
@@ -182,7 +182,7 @@ type Replica interface {
 	// tape's part for these stages. With HeadOnly it returns the gradient with respect to the feature maps that
 	// the forward pass took or returned, which is valid until the next call.
 	Backward(t Tape, dOut []float32, opt Backward) (dMaps []float32, err error)
-	// Reduce all-reduces a part of Blocks.Sums. It hands the sums over this worker's shards to sum, which adds the other
+	// Reduce all-reduces a range of Blocks.Sums. It hands the sums over this worker's shards to the function sum, which adds the other
 	// workers' sums and leaves the result in Blocks.Sums on every worker. A worker without peers passes nil. Another goroutine
 	// may call Reduce while a Backward is in progress, for ranges that the Backward has reported as
 	// ready, and then for the head, too.
@@ -224,7 +224,8 @@ type Forward struct {
 	// Pooled, with HeadOnly, says that the rows are pooled features: they skip the global pooling with which the head begins, and
 	// Backward returns the gradient with respect to them. Only feature mixup with all negatives needs it; an engine may refuse it.
 	Pooled bool
-	// DeviceMaps, if not nil, receives the feature maps in the memory of the Accelerator; the caller releases them.
+	// DeviceMaps, if not nil, receives the feature maps in the memory of the Accelerator, which is a device on which a step keeps
+	// rows (accelerator.go). The caller releases them.
 	DeviceMaps *DeviceRows
 	// Repeat says that the same rows have already had a forward pass in this step, so their statistics are not counted again.
 	// The statistics of a forward pass through the head alone are never counted.
@@ -240,7 +241,7 @@ type Forward struct {
 	Keep []float32
 }
 
-// In returns the mode in which the call goes through a stage.
+// In returns the mode in which the call goes through a stage. It is Mode, except that a frozen backbone takes Frozen in place of Train.
 func (f Forward) In(s model.Stage) Mode {
 	if f.Still && !f.StillLive && s == model.Backbone && f.Mode == Train {
 		return Frozen
@@ -260,7 +261,7 @@ type Tape interface {
 
 // Backward holds the options of a backward pass.
 type Backward struct {
-	Stages Stages
+	Stages Stages // the stages that this call goes through; a tape of Both may be consumed by one call for each stage
 	// Whole says that this pass completes a shard. The gradients of these stages, accumulated since the last Backward with Whole,
 	// are rounded once and added to the sums.
 	Whole bool
@@ -276,10 +277,10 @@ type Backward struct {
 // Comparison is the input of Replica.Compare: the batch, and the shards whose loss this worker evaluates.
 type Comparison struct {
 	Batch        metrix.Batch // if the replica's own weights have newer proxies than Batch.Proxies, it uses those
-	Mix          metrix.Mix
-	First, Count int     // this worker's shards are [First, First+Count) among those of the global batch
-	Rows         []int64 // the caller passes zeros, and Compare adds the gradient with respect to Batch.Embeddings, as exact sums
-	Mixed        []int64 // likewise for Mix.Rows.Embeddings, if there are any
+	Mix          metrix.Mix   // the mixup of the step; Mix.Rows has the embeddings of mixed images or feature maps, if there are any
+	First, Count int          // this worker's shards are [First, First+Count) among those of the global batch
+	Rows         []int64      // the caller passes zeros, and Compare adds the gradient with respect to Batch.Embeddings, as exact sums
+	Mixed        []int64      // likewise for Mix.Rows.Embeddings, if there are any
 	// Enqueued, if not 0, is how many rows have entered Batch.Memory in the whole run; row n is in slot n modulo the number of slots.
 	// A replica that keeps a copy of the memory then takes only the new rows, until Blocks.Version is raised.
 	Enqueued int64
@@ -288,7 +289,7 @@ type Comparison struct {
 }
 
 // Summands are one worker's contribution to a sum of integers, see allreduce.Integers. Indices count from the beginning of the part
-// that is reduced.
+// that is reduced. Load and Add serve the ranges that other workers complete, and Finish the range that this worker completes.
 type Summands interface {
 	// Load writes the worker's summands from the index lo on to dst.
 	Load(dst []int64, lo int) error

@@ -12,7 +12,7 @@ import (
 const (
 	weightBits = 32 - 8 - 2 // a sum has 32 bits: 8 for the pixel, and 2 for the sign and for weights that overshoot
 	coarseBits = 13
-	WeightOne  = 1 << weightBits
+	WeightOne  = 1 << weightBits // the weight 1 in fixed point
 )
 
 // Resampler resizes images with an antialiased filter, which widens by the scale when shrinking, so that every source pixel counts.
@@ -25,12 +25,15 @@ const (
 //
 // Cost: (source rows x width + width x height) x taps multiplications per channel; the bilinear filter has 2 taps when enlarging
 // and about 2 x scale when shrinking. Buffers grow to the largest use and are kept.
+//
+// A caller takes a Resampler from Resamplers, calls Start for an image and At for each row, and then Release. A tap is one source pixel
+// that contributes to a result.
 type Resampler struct {
-	src   Pixels
+	src   Pixels // the area that is resized; its Step is the bytes of a pixel, 3 or 4, and its Stride those of a row
 	x, y  Taps
 	width int      // width of the result
 	line  []byte   // the current result row, padded to a multiple of 8 pixels
-	ring  []byte   // y.N rows as long as line, row s at s mod y.N
+	ring  []byte   // y.N source rows that are resized along x, each as long as line; row s is at s mod y.N
 	next  int      // first source row that is not in the ring yet
 	rows  [][]byte // rows of the ring, in the order of the current weights
 	last  []byte   // padded copy of the source row that ends its buffer, since convolveX may read a byte more
@@ -52,7 +55,7 @@ func (r *Resampler) Start(f *filter, src Pixels, area image.Rectangle, full imag
 	r.src.Pix = src.Pix[area.Min.Y*src.Stride+area.Min.X*src.Step:]
 	r.src.W, r.src.H = area.Dx(), area.Dy()
 	r.width, r.next = window.Dx(), 0
-	paddedWidth := (r.width + 7) &^ 7 // the next multiple of 8 pixels
+	paddedWidth := (r.width + 7) &^ 7 // the next multiple of 8 pixels, which the vector code needs
 	r.x.Set(f, r.src.W, full.X, window.Min.X, window.Min.X+paddedWidth)
 	r.y.Set(f, r.src.H, full.Y, window.Min.Y, window.Max.Y)
 	r.line = Grow(r.line, 4*len(r.x.First))
@@ -60,7 +63,8 @@ func (r *Resampler) Start(f *filter, src Pixels, area image.Rectangle, full imag
 	r.rows = Grow(r.rows, r.y.N)
 }
 
-// At returns row y of the window, in ascending order of y, as R, G, B, 0 for each pixel. The row is overwritten by the next call.
+// At returns row y of the window, counted from its top, as R, G, B, 0 for each pixel. The calls must come in ascending order of y. The
+// row is overwritten by the next call.
 func (r *Resampler) At(y int) []byte {
 	for k := range r.rows {
 		srcY := int(r.y.First[y]) + k
@@ -74,19 +78,19 @@ func (r *Resampler) At(y int) []byte {
 			r.last = append(append(r.last[:0], row...), 0)
 			row = r.last
 		}
-		convolveX(r.rows[k], row, r.src.Step, &r.x)
+		convolveX(r.rows[k], row, r.src.Step, &r.x) // This resizes the source row along x, into the ring.
 		r.next = srcY + 1
 	}
-	convolveY(r.line, r.rows, r.y.of(y))
+	convolveY(r.line, r.rows, r.y.of(y)) // This writes the weighted sum of the rows to line.
 	return r.line[:4*r.width]
 }
 
 // Taps are the weights of one direction: result i is the sum over k < N of W[i*N+k] times source
 // First[i]+k. First never descends, First[i]+N is at most the source's size.
 type Taps struct {
-	N     int
-	First []int32
-	W     []int32
+	N     int       // taps of each result; one that needs fewer has zero weights
+	First []int32   // the first source pixel of each result
+	W     []int32   // the weights, in units of 1/WeightOne
 	exact []float64 // weights of one result before they are rounded
 	// interleaved is W in the layout of the vector code, built on first use: by groups of 4 results, then by tap, result and channel.
 	interleaved []int32
@@ -95,7 +99,7 @@ type Taps struct {
 // of returns the N weights of result i.
 func (t *Taps) of(i int) []int32 { return t.W[i*t.N:][:t.N] }
 
-// allocate makes room for the results [lo, hi), given the source pixels of each.
+// allocate makes room for the results [lo, hi), given the source pixels of each. Result lo gets the index 0.
 func (t *Taps) allocate(lo, hi int, sources func(i int) (from, to int)) {
 	t.N = 1
 	for i := lo; i < hi; i++ {
@@ -109,7 +113,8 @@ func (t *Taps) allocate(lo, hi int, sources func(i int) (from, to int)) {
 }
 
 // Set computes the weights of the results [lo, hi) for resizing from size to full pixels. Every product is rounded separately
-// (the conversions forbid fused multiply-add), so the weights are the same on all machines.
+// (the conversions forbid fused multiply-add), so the weights are the same on all machines. f is nil for the default
+// filter. Any other is computed as Pillow does it.
 func (t *Taps) Set(f *filter, size, full, lo, hi int) {
 	if f != nil {
 		t.setPillow(f, size, full, lo, hi)
@@ -127,7 +132,8 @@ func (t *Taps) Set(f *filter, size, full, lo, hi int) {
 	}
 }
 
-// reach returns the source pixels [from, to) under the filter of result i, at least one.
+// reach returns the source pixels [from, to) under the filter of result i, at least one. The source has size pixels. scale is
+// the source pixels for each result, and support is the half width of the filter.
 func reach(size, i int, scale, support float64) (from, to int) {
 	centre := float64((float64(i) + 0.5) * scale)
 	from = min(max(int(centre-support+0.5), 0), size-1)

@@ -23,7 +23,7 @@ import (
 
 // follower is the part of every task that runs workers for the leader, which may be the task itself. Task embeds it, so the
 // methods of Task below use its fields. A "group" is the leader's group of coordinators, and a rendezvous.State is what the rendezvous
-// said when it was last read.
+// said when it was last read. t.folder is the rendezvous, and t.claim is this task's claim, in which the leader reads its reports.
 type follower struct {
 	leader           rendezvous.Leader // the leader that was reached last
 	cluster          *Cluster          // has only the connection and the client; nil before connecting
@@ -31,16 +31,17 @@ type follower struct {
 	lastConnected    time.Time         // when this task was last connected
 	connectErr       error             // why this task is not connected
 
-	announcements chan *nats.Msg // a task has written to the rendezvous
+	announcements chan *nats.Msg // gets a message whenever a task has written to the rendezvous
 
 	data         string          // the folder of images that Task.Prepare returned
 	workers      *workers        // nil before the first assignment
 	workersDone  <-chan struct{} // workers.done; nil once the task has handled their end
 	reportedLoss *loss           // the loss of workers that was last reported in the claim
-	reports      int64           // the count of progress reports last written to the claim
+	reports      int64           // the count of the workers' progress reports that was last written to the claim
 	retired      bool            // the workers died too often, and are not replaced
 }
 
+// connected reports whether the NATS connection to a leader is up at this moment.
 func (f *follower) connected() bool { return f.cluster != nil && f.cluster.nc.IsConnected() }
 
 // supervising reports whether this task has workers whose end it has not handled yet.
@@ -76,7 +77,7 @@ func (t *Task) follow(ctx, waiting context.Context, s rendezvous.State) error {
 	return t.start(ctx, waiting, a)
 }
 
-// overdue returns an error if the task has had no leader for Timeout.
+// checkLeaderTimeout returns an error if the task has reached no leader for Timeout. A Timeout of 0 is no limit.
 func (t *Task) overdue(s rendezvous.State) error {
 	if t.Timeout == 0 || time.Since(t.lastConnected) < t.Timeout {
 		return nil
@@ -92,23 +93,24 @@ func (t *Task) overdue(s rendezvous.State) error {
 		s.Leader.Address, t.Timeout, why)
 }
 
-// connect makes a connection that follows the leadership from one task to the next.
+// connect makes a connection that follows the leadership from one task to the next. If it succeeds, it replaces the old connection.
 func (t *Task) connect(l rendezvous.Leader) error {
 	certs, err := credentials.Load(t.certificates(l, credentials.Worker), credentials.Worker)
 	if err != nil {
 		return err
 	}
 	c := &Cluster{url: "nats://" + l.Address, group: l.Group}
-	quiet := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}) // overdue reports the last error
+	quiet := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}) // checkLeaderTimeout reports the last error
+	// The rendezvous is the dialer. It connects to whichever task leads, so a reconnection finds a new leader.
 	if c.nc, err = cli.ConnectNATS(c.url, t.name(), append(certs.NATS(), nats.SetCustomDialer(t.folder), quiet)...); err != nil {
-		return errors.Unwrap(err)
+		return errors.Unwrap(err) // The wrapper advises on --nats, which does not apply here.
 	}
 	if _, err := c.nc.ChanSubscribe(c.subjectChanged(), t.announcements); err != nil {
 		c.nc.Close()
 		return err
 	}
 	t.disconnect()
-	c.Client = api.Dial(c.nc, c.group)
+	c.Client = api.Dial(c.nc, c.group) // the client of the leader's coordinators
 	t.cluster = c
 	t.leader = l
 	t.hasReachedLeader = true
@@ -132,12 +134,13 @@ func (f *follower) disconnect() {
 	f.workers, f.workersDone, f.cluster = nil, nil, nil
 }
 
-// start starts the workers of an assignment.
+// start starts the workers of an assignment. waiting is as in follow, and limits only Prepare.
 func (t *Task) start(ctx, waiting context.Context, a rendezvous.Assignment) error {
 	r, err := recipe.Parse("the leader's recipe", []byte(a.Recipe), nil)
 	if err != nil {
 		return cli.Usage(fmt.Errorf("%w; all tasks must run the same version of metrix", err))
 	}
+	// Prepare checks that this task was given the leader's recipe, and finds its images. It runs only for the first assignment.
 	if t.data == "" {
 		if t.data, err = t.Prepare(waiting, r); err != nil {
 			return err
@@ -150,8 +153,8 @@ func (t *Task) start(ctx, waiting context.Context, a rendezvous.Assignment) erro
 		t.splitGPUs()
 	}
 	own := t.share()
-	own.id = t.claim.Name()
-	own.ports = t.ports()
+	own.id = t.claim.Name()      // This prefix keeps the workers' names in the run apart from those of other tasks.
+	own.ports = t.ports()        // the offset of each worker's HTTP port
 	own.quiet = t.leading == nil // Only the leader says what the workers compute with.
 	// Without a rank from the launcher, the host and the process id keep the names of the workers' logs apart.
 	if t.Job.Rank < 0 {
@@ -159,10 +162,12 @@ func (t *Task) start(ctx, waiting context.Context, a rendezvous.Assignment) erro
 		own.name = fmt.Sprintf("%.64s-%d-", filepath.Base(host), os.Getpid())
 	}
 	run := &Run{Settings: t.Settings, ID: a.Run, Recipe: r, Data: t.data, Out: filepath.Join(t.Out, a.Out)}
+	// The workers' messages go to the user with this task's name before them.
 	w := newWorkers(run, t.cluster, own, func(e event.Event) {
 		e.Prefix = t.name() + ": " + e.Prefix
 		t.Note(e)
 	})
+	// The worker processes get the cluster's certificates, and the rendezvous, in which they look up the leader when they reconnect.
 	w.args = append(w.args, "--tls", t.certificates(t.leader, credentials.Worker))
 	w.env = append(w.env, rendezvous.Env+"="+string(t.folder))
 	if err := w.begin(ctx); err != nil {
@@ -194,6 +199,7 @@ func (t *Task) report() {
 		t.reports = w.reports.Load()
 		t.reportedLoss = w.lost.Load()
 		t.claim.Update(func(h *claim.Holder) {
+			// The claim is reset to all workers alive, and describe then enters the progress and any loss.
 			h.Workers, h.Fault = t.Workers, ""
 			w.describe(h)
 		})
@@ -205,7 +211,7 @@ func (t *Task) report() {
 func (t *Task) handleWorkersEnd(ctx context.Context) {
 	w := t.workers
 	t.workersDone = nil
-	// A worker has stopped without being able to write its checkpoint.
+	// A worker has stopped without being able to write its checkpoint. lostSteps says how many steps that costs, or is "" for none.
 	if w.unsavedStep > 0 {
 		if text := w.run.lostSteps(ctx, w.unsavedStep); text != "" {
 			t.Note(event.About("stopped", "unless other tasks continue, "+text))
@@ -218,14 +224,15 @@ func (t *Task) handleWorkersEnd(ctx context.Context) {
 		w.lost.Store(nil) // the next assignment starts new workers
 	// In an elastic job, whose pods come and go, unfit hardware ends only this task.
 	case t.Job.Elastic && w.hardwareMismatch != "":
+		// Misplaced is an error after which a replacement on another machine may be admitted.
 		t.end(runspec.Misplaced(w.hardwareMismatch, t.cluster.status(ctx, w.run.ID)))
-		t.leading.abort()
+		t.leading.abort() // It does nothing unless this task leads.
 	// The user has to correct an error.
 	case usererror.Is(w.err):
-		t.fail(ctx, w.err)
+		t.fail(ctx, w.err) // Unlike end, this may end the whole job.
 	// The workers have died too often.
 	case w.err != nil:
 		t.retired = true
-		w.lost.Store(&loss{left: 0, err: w.err})
+		w.lost.Store(&loss{left: 0, err: w.err}) // report tells the leader that no worker is left, and why.
 	}
 }

@@ -22,6 +22,8 @@ import (
 //
 //   - Before the image is read, its key is not known yet. readKeys, embedBlock or load reads it.
 //   - After that, the file cannot be used. leaveOut has reported it and cleared its key, and the image gets no vector.
+//
+// An element of w.images is a setImage: the image with the index at in its split. The partial file, w.partial, collects the vectors by key.
 
 // maxFaults is how many files a disk may fail to deliver. Beyond that, the disk is at fault and the command fails.
 const maxFaults = 20
@@ -31,6 +33,7 @@ func (w *indexing) readKeys(ctx context.Context, rows []int) error {
 	if len(rows) == 0 {
 		return ctx.Err()
 	}
+	// The second argument is how often each image will be read. It is 0 in a pack whose index has the keys, and the same for all rows.
 	ahead := w.lookahead(rows, w.readsForKey(rows[0]))
 	defer ahead.close()
 	countHashed := progress.Begin(ctx, "images hashed", len(rows))
@@ -56,6 +59,7 @@ func (w *indexing) embedRows(ctx context.Context, rows []int, embedded func(n in
 	ahead := w.lookahead(rows, 1+hashReads)
 	defer ahead.close()
 	w.embedded += len(rows)
+	// Blocks cuts the rows into blocks [lo, hi), and gives each to one of the encoder's embedders. These may run concurrently.
 	return w.encoder.Blocks(ctx, len(rows), func(ctx context.Context, e *evaluate.Embedder, lo, hi int) error {
 		defer embedded(hi - lo)
 		defer ahead.finish(lo, hi)
@@ -79,10 +83,10 @@ func (w *indexing) embedBlock(ctx context.Context, e *evaluate.Embedder, rows []
 		}
 	}
 	dim := w.encoder.Dim
-	x := make([]float32, len(rows)*dim)
+	embeddings := make([]float32, len(rows)*dim)
 	// Sum is the hash that names an image in the feature cache, and Intact says whether its vector may be stored there. An image without
 	// a key is unusable, and has no place in the cache.
-	err := e.EmbedSource(ctx, x, len(rows), evaluate.Source{
+	err := e.EmbedSource(ctx, embeddings, len(rows), evaluate.Source{
 		Sum: func(k int) (string, error) {
 			if w.lacksKey(rows[k]) {
 				return "", nil
@@ -102,11 +106,11 @@ func (w *indexing) embedBlock(ctx context.Context, e *evaluate.Embedder, rows []
 	}
 	// All images have been read, so one without a key is unusable. The vectors of the others are compacted in place.
 	var keys []vectors.Key
-	usable := x[:0]
+	usable := embeddings[:0]
 	for k, row := range rows {
 		if !w.lacksKey(row) {
 			keys = append(keys, w.table.Contents[row])
-			usable = append(usable, x[k*dim:(k+1)*dim]...)
+			usable = append(usable, embeddings[k*dim:(k+1)*dim]...)
 		}
 	}
 	return w.partial.Add(keys, usable)
@@ -128,7 +132,7 @@ func (w *indexing) load(ctx context.Context, pixels []float32, i int, t *dataset
 		if err != nil {
 			return err
 		}
-		t.Eval(pixels, img)
+		t.Eval(pixels, img) // This preprocesses the image as for an evaluation, and writes the network's input to pixels.
 		// A faint image is nearly black, because its 16-bit file uses only the low bits. It is embedded, and counted for a warning.
 		if why := im.split.Faint(im.at, img); why != "" {
 			w.countFaint(why, w.table.Paths[i])
@@ -158,7 +162,7 @@ func (w *indexing) readKey(ctx context.Context, i int) error {
 }
 
 // read calls use, which reads image i, and retries it if a disk fails. An image whose file cannot be used is reported and loses
-// its key.
+// its key. That is no error: the result is nil unless the command must fail.
 func (w *indexing) read(ctx context.Context, i int, use func(setImage) error) error {
 	// Waiting does not help against a denied permission. So that error is set aside, and Persistently sees nothing to retry.
 	var permissionErr error
@@ -170,6 +174,7 @@ func (w *indexing) read(ctx context.Context, i int, use func(setImage) error) er
 		}
 		return err
 	})
+	// A FileError concerns this one file. If the file existed at the start and is now out of reach, it is tried once more.
 	var fileErr *dataset.FileError
 	isOutOfReach := errors.As(err, &fileErr) && !fileErr.Broken // A broken file was read whole, but is no valid image.
 	if isOutOfReach && w.images[i].existedAtStart {
@@ -198,7 +203,7 @@ func (w *indexing) leaveOut(i int, err error, isDenied bool) error {
 	defer w.mu.Unlock()
 	// While a shard is scanned, it is not yet known whether the image is a row of the dataset, so its error is only recorded.
 	if isScanning := w.broken != nil; isScanning {
-		w.broken[i] = cmp.Or(errors.Unwrap(err), err)
+		w.broken[i] = cmp.Or(errors.Unwrap(err), err) // the cause alone, if the error wraps one
 		return nil
 	}
 	w.show.Line("  skipped: %v", err)

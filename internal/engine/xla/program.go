@@ -18,23 +18,28 @@ import (
 	"github.com/metrixml/metrix/internal/storage/scratch"
 )
 
+// This file compiles programs and launches them. A program is its text with some options, and is comparable, so it serves as the key
+// of the compiled code. A client is the connection to the plugin for one device. call(plugin, function, &args) calls a function of PJRT,
+// which takes its arguments from the structure args and writes its results there. A CUDA graph is a recorded sequence of kernels,
+// which is launched as one. It is tied to the addresses of its buffers, so a program may be loaded in several copies (program.copy).
+
 // executable is a program that has been compiled, or is being compiled.
 type executable struct {
-	mu     sync.Mutex
-	loaded handle
+	mu     sync.Mutex // held while the program is compiled, so that other callers wait for the result
+	loaded handle     // nil until then
 }
 
 // compile compiles a program once in the life of the client. Other programs may be compiled and run meanwhile. Compiled programs are
-// also kept in the user's cache, under a hash of all that they depend on.
+// also kept in the user's cache, under a hash of all that they depend on. The client owns the result.
 func (c *client) compile(p program) (handle, error) {
 	if c.gpuName == "" { // only GPUs have CUDA graphs, and so need copies
 		p.copy = 0
 	}
-	x := c.executableOf(p)
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.loaded != nil {
-		return x.loaded, nil
+	entry := c.executableOf(p)
+	entry.mu.Lock()
+	defer entry.mu.Unlock()
+	if entry.loaded != nil {
+		return entry.loaded, nil
 	}
 	// A further copy of a program (copies.go) is loaded from the code of copy 0, which is therefore compiled first.
 	var original handle
@@ -47,19 +52,19 @@ func (c *client) compile(p program) (handle, error) {
 			return nil, err
 		}
 	}
-	// Compiling must not overlap with a collective; see firstRuns.
-	end, err := c.beginCompiling()
-	defer end()
+	// Compiling must not overlap with a collective; see firstRuns. endCompiling must be called even after an error.
+	endCompiling, err := c.beginCompiling()
+	defer endCompiling()
 	if err != nil {
 		return nil, err
 	}
-	// NVIDIA's run-time compiler damages the signal handlers of the process; see signals_linux.go.
+	// NVIDIA's run-time compiler damages the signal handlers of the process; see signals_linux.go. keep saves them.
 	restoreHandlers := c.handlers.keep()
 	defer restoreHandlers()
-	if original != nil {
+	if original != nil { // duplicate loads the code of copy 0 once more.
 		loaded, err := c.duplicate(original)
 		if err == nil { // a plugin that cannot serialize compiles again
-			x.loaded = loaded
+			entry.loaded = loaded
 			return loaded, nil
 		}
 	}
@@ -67,7 +72,7 @@ func (c *client) compile(p program) (handle, error) {
 	if err != nil {
 		return nil, err
 	}
-	x.loaded = loaded
+	entry.loaded = loaded
 	return loaded, nil
 }
 
@@ -116,6 +121,7 @@ type source struct {
 	_            room
 }
 
+// newSource returns the source of a program. It points into text, without a copy.
 func newSource(text string) *source {
 	const format = "mlir" // MLIR as text, here in the dialect StableHLO
 	s := &source{text: unsafe.StringData(text), length: uintptr(len(text)), format: unsafe.StringData(format), formatLength: uintptr(len(format))}
@@ -145,6 +151,7 @@ func (c *client) cachePath(text string) string {
 	if file, err := os.Stat(c.path); err == nil {
 		fmt.Fprintln(h, c.path, file.Size(), file.ModTime().UnixNano())
 	}
+	// The instruction set is the first line "flags" of cpuinfo. It is empty if there is no such line.
 	processor, _ := os.ReadFile("/proc/cpuinfo")
 	_, instructions, _ := bytes.Cut(processor, []byte("flags"))
 	instructions, _, _ = bytes.Cut(instructions, []byte("\n"))
@@ -182,7 +189,7 @@ func (c *client) save(path string, loaded handle) error {
 
 // withCode serializes a compiled program. The bytes live until use returns.
 func (c *client) withCode(loaded handle, use func(code []byte) error) error {
-	answer, err := c.ask(programExecutable, loaded)
+	answer, err := c.ask(programExecutable, loaded) // ask calls a function that takes one object, and first is its first result.
 	if err != nil {
 		return err
 	}
@@ -205,7 +212,7 @@ func (c *client) withCode(loaded handle, use func(code []byte) error) error {
 	return use(unsafe.Slice(args.code, args.length))
 }
 
-// run starts a program. Its results can be used at once; the device computes them in the meantime.
+// run starts a program. Its results can be used at once; the device computes them in the meantime. The caller frees them.
 func (c *client) run(p program, arguments ...handle) ([]handle, error) {
 	// With one device, programs are compiled for it, and the launch names none.
 	var device handle
@@ -227,6 +234,7 @@ func (c *client) execute(p program, device handle, arguments ...[]handle) ([][]h
 		return nil, err
 	}
 	// Several lists of arguments make the launch a collective, which belongs to no single device.
+	// l identifies the program on its device, for the records of which programs have run before.
 	l := launch{program: loaded}
 	if len(arguments) == 1 {
 		l.device = c.device
@@ -237,6 +245,7 @@ func (c *client) execute(p program, device handle, arguments ...[]handle) ([][]h
 		restoreHandlers := c.handlers.keep()
 		defer restoreHandlers()
 	}
+	// launchGuarded keeps a program's first run apart from collectives, and otherwise only calls the function.
 	return c.launchGuarded(l, func() ([][]handle, error) {
 		if len(arguments) > 1 {
 			return c.launchCollective(loaded, p.results, arguments)
@@ -247,11 +256,11 @@ func (c *client) execute(p program, device handle, arguments ...[]handle) ([][]h
 			// A launch that has taken long may have failed for lack of memory, which only its result shows.
 			err = c.failedSlowly(began, results[0][0])
 		}
-		return results, c.annotate(err)
+		return results, c.annotate(err) // This adds the GPU's name to an error, and advice if memory was short.
 	})
 }
 
-// launchCollective is launch on all devices, unless one of them has failed.
+// launchCollective is launch on all devices, unless one of them has failed. n is the number of results on each device.
 func (c *client) launchCollective(loaded handle, n int, arguments [][]handle) ([][]handle, error) {
 	// On GPUs a failure shows only in the results, so watchBuffers tracks the arguments and the results for Failure (failure.go).
 	if err := c.watchBuffers(arguments...); err != nil {
@@ -259,6 +268,8 @@ func (c *client) launchCollective(loaded handle, n int, arguments [][]handle) ([
 	}
 	results, err := c.launch(loaded, n, nil, arguments)
 	if err != nil {
+		// An earlier failure is the likelier cause. advise explains a failed allocation, from the figures of the GPU's memory and from what
+		// other processes hold.
 		return nil, cmp.Or(c.Failure(), advise(err, c.memoryFigure, c.budget.Held))
 	}
 	return results, c.watchBuffers(results...)
@@ -267,11 +278,13 @@ func (c *client) launchCollective(loaded handle, n int, arguments [][]handle) ([
 // launch calls the plugin to start a compiled program with n results, without the checks of execute.
 func (c *client) launch(loaded handle, n int, device handle, arguments [][]handle) ([][]handle, error) {
 	results := make([][]handle, len(arguments))
+	// The plugin takes C arrays, so in and out point to the first argument and the first result of each device. It fills in the results.
 	in, out := make([]*handle, len(arguments)), make([]*handle, len(arguments))
 	for i := range arguments {
 		results[i] = make([]handle, n)
 		in[i], out[i] = unsafe.SliceData(arguments[i]), unsafe.SliceData(results[i])
 	}
+	// All options of the launch stay zero, but the plugin needs the structure with its size.
 	options := struct {
 		header
 		callbacks [4]uintptr
@@ -285,9 +298,9 @@ func (c *client) launch(loaded handle, n int, device handle, arguments [][]handl
 		options   handle
 		arguments **handle // an array of arguments for each device
 		devices   uintptr
-		count     uintptr
+		count     uintptr  // the number of arguments of each device
 		results   **handle // an array of results for each device
-		events    *handle
+		events    *handle  // nil, since no events are wanted
 		device    handle
 		_         room
 	}{

@@ -19,6 +19,11 @@ import (
 //
 // The side of an image is its Role: Trains, Validates or Tests. Two kinds of group occur: Image.Group is the one that the dataset
 // declares, or 0, and Plan.Groups has all related images, each group named by its first image.
+//
+// An image is an index into Plan.Pool.Images, and a class is here often a list of such images. Plan.Final lists the images that the run
+// divides. A held-out image is one that validates or tests. Given and OwnValidation say that the test and the validation split are the
+// dataset's own, so that the run does not draw them. chooseDivision decides on what a new run validates, and records that in
+// Plan.division. join adds pairs to the groups and leaves the sides as they are, whereas WithRelated also draws the split again.
 
 const (
 	byThumbnails   = "near-duplicates" // the name of these groups in Plan.Grouped
@@ -38,7 +43,7 @@ func (o *Opener) keepTogether(ctx context.Context, drawn *Plan, parent *Record, 
 	r, plan := drawn.recipe, drawn
 	var err error
 	if parent != nil {
-		plan, err = parent.Apply(drawn, r)
+		plan, err = parent.Apply(drawn, r) // The result has the parent's split, and is Inherited, if that split fits.
 	}
 	if err == nil {
 		err = plan.chooseDivision()
@@ -48,22 +53,23 @@ func (o *Opener) keepTogether(ctx context.Context, drawn *Plan, parent *Record, 
 	}
 	// A plan that is only estimated decodes no image, and says that near-duplicates may still change it.
 	find := finder(findNothing)
-	results := answers{} // results collects the pairs that each search finds.
+	foundPairs := answers{} // the pairs that each search has found
 	if !from.Estimated {
-		set, err := o.Whole(ctx, from.Data, r)
+		set, err := o.Whole(ctx, from.Data, r) // the open dataset, which the opener closes
 		if err != nil {
 			return nil, err
 		}
 		// A search is answered from the opener's earlier results if possible. Otherwise it decodes images, up to a limit.
 		decode := plan.bounded(ctx, o.finder(ctx, set, plan.Pool), from.MostDecoded)
-		find = o.answering(results, plan, decode)
+		find = o.answering(foundPairs, plan, decode)
 	}
+	// measuring records the largest search, which says how many images the draw needs to decode.
 	var largest workload
 	plan, err = plan.groupedBy(measuring(&largest, find), drawn, parent)
 	if err != nil {
 		return nil, err
 	}
-	plan.answers, plan.drawWorkload, plan.BeforeGrouping = results, largest, from.Estimated
+	plan.answers, plan.drawWorkload, plan.BeforeGrouping = foundPairs, largest, from.Estimated
 	return plan, nil
 }
 
@@ -76,6 +82,7 @@ func (p *Plan) groupedBy(find finder, drawn *Plan, parent *Record) (*Plan, error
 	if err != nil || len(pairs) == 0 {
 		return p, err
 	}
+	// The split is inherited once more, now with the new groups, so that an added image goes to the side of its near-duplicate.
 	return parent.Apply(drawn.WithRelated(byThumbnails, pairs), drawn.recipe)
 }
 
@@ -101,7 +108,7 @@ func (p *Plan) usesThumbnails() bool {
 // duplicatesOfAdded returns the near-duplicate pairs that added images may have brought into an inherited plan. It searches the classes
 // that have both a held-out image and an image that the parent lacks.
 func (p *Plan) duplicatesOfAdded(find finder, parent *Record) ([][2]int, error) {
-	roles, records := p.Roles(), parent.find(p)
+	roles, records := p.Roles(), parent.find(p) // records has the parent's entry for each image, or nil.
 	isAdded := func(i int) bool { return records[i] == nil }
 	heldClasses, _ := p.comparableClasses(func(i int) bool { return roles[i] != Trains })
 	classesWithAdded := slices.DeleteFunc(heldClasses, func(class []int) bool { return !slices.ContainsFunc(class, isAdded) })
@@ -125,6 +132,7 @@ func (p *Plan) newPairs(pairs [][2]int) [][2]int {
 	})
 }
 
+// drawsValidation reports whether the plan validates on images that the run has chosen.
 func (p *Plan) drawsValidation() bool { return len(p.Validation) > 0 && !p.OwnValidation }
 
 // withThumbnails returns a plan in which no held-out image has a near-duplicate on another side. chooseDivision must
@@ -193,6 +201,7 @@ func (p *Plan) comparableClasses(wanted func(image int) bool) (classes, others [
 	return classes, others
 }
 
+// countAll returns the number of images in the classes.
 func countAll(classes [][]int) (images int) {
 	for _, class := range classes {
 		images += len(class)
@@ -209,17 +218,19 @@ func (p Plan) withMoved(pairs [][2]int, roles []Role) *Plan {
 	roles = p.unite(pairs, roles)
 	if !p.Given {
 		protocol := p.Protocol // The new test must have the same kinds of queries.
+		// The test fold is rebuilt so that it holds out the images that now have the role Tests.
 		p.Test = p.drawnFold(p.Final, having(roles, Tests, p.Final))
 		if p.Test.Protocol() != protocol || !p.givesScore(p.Test) {
 			return nil
 		}
 	}
 	if p.drawsValidation() {
-		p.validateOn(roles)
+		p.validateOn(roles) // This rebuilds the validation as one fold, of the images that now have the role Validates.
 		if len(p.Validation) == 0 || !p.givesScore(p.Validation[0]) {
 			return nil
 		}
 	}
+	// The sample of a head search belongs to the old roles, and is drawn again.
 	if p.Featured != nil {
 		p.Featured, p.fitted = nil, nil
 		p.sampleForSearch()
@@ -227,7 +238,8 @@ func (p Plan) withMoved(pairs [][2]int, roles []Role) *Plan {
 	return &p
 }
 
-// givesScore reports whether a fold gives a score if the images of a group do not find each other.
+// givesScore reports whether a fold gives a score if the images of a group do not find each other. A fold gives none if every
+// model would score the same on it. The empty string is the name for an error, which is not shown.
 func (p *Plan) givesScore(f Fold) bool {
 	return p.scorable(f, "", func(a, b int) bool { return p.Groups[a] == p.Groups[b] }) == nil
 }
@@ -257,7 +269,7 @@ func (p *Plan) unite(pairs [][2]int, oldRoles []Role) []Role {
 	}
 	// As in a draw, a class that was trained on keeps a group for training, and a new class needs two groups on one side. So the class's
 	// group with the lowest role, in the order Trains, Validates, Tests, is trained on if the class was, or if no other group has its role.
-	for class, groups := range p.groupsByClass(p.Groups, p.Final) {
+	for class, groups := range p.groupsByClass(p.Groups, p.Final) { // Each of groups lists the images of one group in the class.
 		if !hasPair[class] {
 			continue
 		}
@@ -276,7 +288,7 @@ func (p *Plan) unite(pairs [][2]int, oldRoles []Role) []Role {
 	return roles
 }
 
-// comparison identifies the images of a class of an open dataset that were compared.
+// comparedClass identifies the images of a class of an open dataset that were compared: by the first of them, and their number.
 type comparison struct {
 	set          *dataset.Set
 	first, count int
@@ -332,6 +344,7 @@ func compareWithin(ctx context.Context, pool *dataset.Split, classes [][]int) (p
 		}
 		err = parallel.Each(ctx, runtime.GOMAXPROCS(0), len(starts), func(k int) error {
 			class := classes[first+k]
+			// Join returns pairs of positions within the class, which are converted to images of the pool.
 			found, err := thumbnail.Join(ctx, thumbnails[starts[k]:][:len(class)])
 			for _, pair := range found {
 				pairs[first+k] = append(pairs[first+k], [2]int{class[pair[0]], class[pair[1]]})

@@ -27,20 +27,20 @@ type Network struct {
 	Name   string // the model's name in recipes, with the commit if it has one
 	SHA256 string // hash of the weights; known at the latest when Recipe has succeeded
 
-	file      opener      // opens the model's files, wherever they are
-	client    *hub.Client // nil unless the model is on the Hub
-	namedFile string      // the file of weights, if the user has named one
-	shards    []string    // local paths of the weights files
-	fetchErr  error       // why a better file of weights, if there is one, was not taken
-	progress  hub.Progress
+	file      opener       // opens the model's files, wherever they are
+	client    *hub.Client  // nil unless the model is on the Hub
+	namedFile string       // the file of weights, if the user has named one
+	shards    []string     // local paths of the weights files, of which a large model has several; set by fetch
+	fetchErr  error        // why a better file of weights, if there is one, was not taken
+	progress  hub.Progress // reports downloads; may be nil
 
 	// loadConfig sets the following fields.
 	configLoaded bool
 	err          error   // the error of loadConfig
 	export       *Export // nil unless metrix has exported the model
 	hasHead      bool    // the weights have an embedding layer, and no configuration describes them
-	originals    string  // local path of the export's OriginalsFile
-	description
+	originals    string  // local path of the export's OriginalsFile, which has the tensors from before their conversion for timm
+	description          // the architecture and the preprocessing, or why metrix refuses them (modelRefusal, pixelsRefusal)
 }
 
 // opener returns the local path of one of a model's files. The error is an fs.ErrNotExist if there is no file of that name.
@@ -77,7 +77,7 @@ func Find(ctx context.Context, text string, progress hub.Progress) (n *Network, 
 		}
 		var store *bucket.Folder
 		store, err = bucket.Open(ctx, folder)
-		if err != nil && strings.HasPrefix(text, "http") {
+		if err != nil && strings.HasPrefix(text, "http") { // The user may have given the address of a model's web page.
 			return nil, fmt.Errorf("%w; %s", err, nameForm)
 		}
 		if err != nil {
@@ -95,7 +95,7 @@ func Find(ctx context.Context, text string, progress hub.Progress) (n *Network, 
 	switch err := n.fetch(ctx); {
 	case errors.Is(err, errNoWeights) && n.namedFile != "":
 		return nil, missing(text)
-	// A folder with neither weights nor a configuration is no pretrained model. cacheFolder then returns nil, unless it has advice.
+	// A folder with neither weights nor a configuration is no pretrained model. cacheFolderError is then nil, unless it has advice.
 	case errors.Is(err, errNoWeights) && !n.has(ctx, "config.json") && !n.has(ctx, "open_clip_config.json"):
 		return nil, cacheFolder(text)
 	case err != nil:
@@ -119,7 +119,8 @@ func parseHubName(text string) (name hub.Name, ok bool) {
 	return name, !looksLikePath
 }
 
-// open gets a model from the Hub. Weights are large, so for a model whose configuration is refused they are fetched only on demand.
+// openOnHub gets a model from the Hub. Weights are large, so for a model whose configuration is refused they are fetched only on demand.
+// Such a refusal is no error here.
 func (n *Network) open(ctx context.Context, name hub.Name) error {
 	n.client = hub.New(name, n.progress)
 	n.Name, n.file = name.String(), n.client.File
@@ -133,6 +134,7 @@ func (n *Network) open(ctx context.Context, name hub.Name) error {
 	return n.fetch(ctx)
 }
 
+// nameForm is the advice for a text that may have been meant as a name on the Hub.
 const nameForm = "a pretrained model on huggingface.co is named OWNER/NAME, such as facebook/dinov2-small"
 
 // missing says that text names nothing, and what may have been meant.
@@ -150,7 +152,7 @@ func missing(text string) error {
 	return fmt.Errorf("%s is missing: %w", text, fs.ErrNotExist)
 }
 
-// cacheFolder returns an error if text, a folder without weights, is a model's folder in Hugging Face's cache.
+// cacheFolderError returns an error if text, a folder without weights, is a model's folder in Hugging Face's cache.
 func cacheFolder(text string) error {
 	if repo, ok := strings.CutPrefix(filepath.Base(text), "models--"); ok && isFolder(filepath.Join(text, "snapshots")) {
 		return fmt.Errorf("%s is a folder of Hugging Face's cache; give the name %s, or a folder in its snapshots", text, strings.Replace(repo, "--", "/", 1))
@@ -158,6 +160,7 @@ func cacheFolder(text string) error {
 	return nil
 }
 
+// has reports whether the model has a file of that name. It downloads the file if that is remote, and any error counts as no.
 func (n *Network) has(ctx context.Context, name string) bool {
 	_, err := n.file(ctx, name)
 	return err == nil
@@ -178,7 +181,7 @@ func isWeightsFile(name string) bool {
 	case ".safetensors", ".bin", ".pth", ".pt":
 		return true
 	}
-	return strings.HasSuffix(name, indexEnding)
+	return strings.HasSuffix(name, indexEnding) // an index, which lists the files of a model in several shards
 }
 
 func isFolder(path string) bool {
@@ -195,6 +198,7 @@ func local(folder string) opener {
 	}
 }
 
+// maxConfigBytes limits a file that read loads into memory.
 const maxConfigBytes = 16 << 20
 
 // read returns the contents of a small file, or nil if the file does not exist.
@@ -217,7 +221,8 @@ func (n *Network) read(ctx context.Context, open opener, name string) ([]byte, e
 	return io.ReadAll(f)
 }
 
-// short returns the model's name without folders, commit and extension, for use as the name of a run.
+// shortName returns the model's name without folders, commit and extension, for use as the name of a run. Characters other than ASCII
+// letters, digits and underscores become hyphens, and the result has at most 64 characters.
 func (n *Network) short() string {
 	name, _, _ := strings.Cut(path.Base(filepath.ToSlash(n.Name)), "@")
 	name = strings.TrimSuffix(name, indexEnding) // model.safetensors.index.json becomes model.safetensors.
