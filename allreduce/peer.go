@@ -9,16 +9,19 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
+// A frame is a chunk of data, a credit, a hello of the handshake, or an abort. The receiver l is this rank's peerLinks (links.go), which
+// has the Transport and all peers. A call is one collective.
+
 // peer is the state of this rank's communication with another rank. Several goroutines of a collective may wait for frames of
 // the same peer: for the chunks and for the credits of each stream. The goroutine that holds the reading token reads from the
 // transport, and puts each frame into the queue for its kind and stream.
 type peer struct {
 	rank    run.Rank
-	reading chan struct{} // the reading token: a lock that is full while a goroutine reads
+	reading chan struct{} // the reading token: a lock that is full while a goroutine reads from the transport
 	hellos  chan message  // the frames of the handshake
 	heard   bool          // a hello has arrived; guarded by reading
 
-	main     stream
+	main     stream // all other chunks
 	returned stream // the sums of a pipelined all-reduce, which travel beside the summands of later chunks
 
 	handshaking  chan struct{} // a lock that is full during the handshake
@@ -28,27 +31,28 @@ type peer struct {
 
 // stream is the chunks between this rank and a peer that share sequence numbers and a window, in both directions.
 type stream struct {
-	data, credits chan message
+	data, credits chan message // the frames that have arrived, and wait for their receiver
 
 	// awaited says that a collective waits for its first chunk on this stream, or was waiting for it when the ring died.
 	awaited atomic.Bool
 
-	// Flow control: the sender waits while sentInWindow - acked fills its window. The receiver opens the window again with a credit
-	// frame. That carries the receiver's consumed, which becomes the sender's acked. The frames of a creditFree call do not count.
+	// Flow control: all counters are running totals, so creditedSent - acked chunks are in flight. The sender waits while these fill its
+	// window. The receiver opens the window again with a credit frame, which carries its consumed. That becomes the sender's acked.
+	// The frames of recursive doubling (call.creditFree) have sequence numbers, but do not count against the window.
 
 	// Only the goroutine that sends to the peer uses these fields.
 	sent         uint64 // data frames sent, which is the next sequence number
-	sentInWindow uint64 // sent frames that count against the window
+	sentInWindow uint64 // all frames sent so far that need credit
 	acked        uint64 // those of them that the peer has reported as consumed
 
 	// Only the goroutine that receives from the peer uses these fields.
 	received uint64 // data frames received, which is the next sequence number
-	consumed uint64 // received frames that count against the peer's window
+	consumed uint64 // all frames consumed so far that needed credit
 	reported uint64 // the value of consumed in the last credit frame
-	lastCall *call  // the last collective in which a data frame came
+	lastCall *call  // the last collective whose first chunk was awaited and came; see receiveChunk
 }
 
-// stream returns the stream to which a frame belongs, by the flags in its header (its form).
+// stream returns the stream to which a frame belongs, by the flag formReturned in its header.
 func (p *peer) stream(f form) *stream {
 	if f&formReturned != 0 {
 		return &p.returned
@@ -73,6 +77,8 @@ type message struct {
 	frame []byte // owned by whoever holds the message; the payload is frame[headerBytes:]
 }
 
+// newPeer returns the state for a rank with which nothing has been exchanged yet. peerQueue exceeds what credits allow the peer to
+// send, so a full queue is its fault.
 func newPeer(rank run.Rank) *peer {
 	p := &peer{rank: rank, reading: make(chan struct{}, 1), handshaking: make(chan struct{}, 1)}
 	p.hellos = make(chan message, 4) // hellos are repeated, so surplus ones can be dropped
@@ -117,7 +123,7 @@ func (l *peerLinks) receive(ctx context.Context, p *peer, queue chan message) (m
 	}
 }
 
-// read puts the next frame of p into its queue. The caller holds the reading token.
+// readOneFrame waits for the next frame of p, and puts it into its queue. It drops a stale frame. The caller holds the reading token.
 func (l *peerLinks) read(ctx context.Context, p *peer) error {
 	frame, err := l.transport.Receive(ctx, p.rank)
 	if err != nil {
@@ -134,7 +140,7 @@ func (l *peerLinks) read(ctx context.Context, p *peer) error {
 	}
 	p.heard = p.heard || m.Kind == kindHello
 	if stale {
-		l.recycle(p, frame)
+		l.recycle(p, frame) // The frame's buffer returns to the pool, or to shared memory.
 		return nil
 	}
 	select {
@@ -158,12 +164,13 @@ func (l *peerLinks) validate(p *peer, frame []byte) (m message, stale bool, err 
 	switch {
 	case err != nil:
 		return message{}, false, err
-	case h.Run != l.run:
+	case h.Run != l.run: // Both are hashes of the run id.
 		return message{}, false, fmt.Errorf("frame belongs to another run than %s", l.cfg.Run)
 	case h.Generation < l.cfg.Generation:
 		return message{}, true, nil
 	case h.Generation > l.cfg.Generation:
 		return message{}, false, fmt.Errorf("frame is of generation %d, this ring of generation %d is over", h.Generation, l.cfg.Generation)
+	// A frame that is flagged as lying in shared memory has no checksum of its payload, so the flag itself must be true.
 	case h.inSharedMemory() && !l.direct.holds(p.rank, frame):
 		return message{}, false, errors.New("frame has no checksum of its payload, and does not lie in shared memory")
 	case h.Sender != uint32(p.rank):

@@ -21,8 +21,8 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// This file explains mistakes in a command line: first unknown flags, and from oneRecipe on misplaced arguments. "Network" in a name
-// means the model that a command takes.
+// This file explains mistakes in a command line: first unknown flags, and from oneRecipe on misplaced arguments. quote writes a
+// word as a shell takes it. job.IsImages tells images from a recipe, and job.ExampleNetwork is the model that messages suggest.
 
 // suggestFlags makes a command and its subcommands answer an unknown flag with a suggestion. That is a recipe key if other
 // tools have such a flag, or else a flag with a similar name.
@@ -31,8 +31,10 @@ func suggestFlags(cmd *cobra.Command) {
 		hint := ""
 		var unknown *pflag.NotExistError
 		if errors.As(err, &unknown) {
+			// pflag's error lacks the flag's value, so that is taken from os.Args.
 			hint = meantFlag(c, unknown.GetSpecifiedName(), typedValue(os.Args, unknown.GetSpecifiedName()))
 		}
+		// An invalid value of --resume is taken for a path, as in --resume=runs/a.
 		var invalid *pflag.InvalidValueError
 		if errors.As(err, &invalid) && invalid.GetFlag().Name == "resume" {
 			return cli.Usage(resumeWithPath(invalid.GetValue()))
@@ -58,8 +60,9 @@ func typedValue(args []string, name string) string {
 	return ""
 }
 
-// withValue puts the user's value into the recipe settings that correspond to a flag of other tools. A switch, such as --amp,
-// has no value. settings has the form key=example, and is returned as it is if the value does not suit the first key.
+// withValue puts the user's value into the recipe settings that correspond to a flag of other tools, so that --lr 0.1 gives
+// optimizer.lr=0.1. Each setting has the form key=example. They are returned as they are if the value does not suit the first key, or
+// if there is none, as for the switch --amp.
 func withValue(settings []string, value string) []string {
 	key, example, _ := strings.Cut(settings[0], "=")
 	switch {
@@ -92,7 +95,7 @@ func batchSettings(size int) []string {
 	return []string{fmt.Sprint("batch.classes=", size/images), fmt.Sprint("batch.images=", images)}
 }
 
-// meantFlag returns the hint that is appended to the error for an unknown flag.
+// flagHint returns the hint that is appended to the error for an unknown flag, or "". name has no dashes in front.
 func meantFlag(c *cobra.Command, name, value string) string {
 	settings := recipe.Elsewhere(name) // the recipe's settings for what other tools call by that name, if any
 	if c.Flags().Lookup("set") != nil && len(settings) > 0 {
@@ -109,8 +112,8 @@ func oneRecipe(c *cobra.Command, args []string) error {
 		return cobra.ExactArgs(1)(c, args)
 	}
 	hasResume, hasData := c.Flags().Changed("resume"), c.Flags().Changed("data")
-	// --resume takes a value only after "=", so a word that follows it arrives here as a second argument. That word is "auto", or
-	// else is taken for a path if it belongs to a run, or if --data has already named the images.
+	// --resume takes a value only after "=", so a word that follows it arrives here as a second argument. That word may be "auto". It is
+	// taken for a path to resume from if it belongs to a run, or if it cannot be the images because --data names those.
 	if hasResume && slices.Contains(args, resumeAuto) {
 		return errors.New("write --resume=auto with the equals sign")
 	}
@@ -136,7 +139,7 @@ func runOf(path string) string {
 		return ""
 	}
 	for range 4 { // The deepest such path has four components: RUN/checkpoints/STEP/FILE.
-		if rundir.Holds(path) {
+		if rundir.Holds(path) { // The folder holds a run.
 			return path
 		}
 		path = filepath.Dir(filepath.Clean(path))
@@ -147,7 +150,7 @@ func runOf(path string) string {
 	return ""
 }
 
-// networkFirst checks the order of the arguments: the model comes first, then the images. Its error shows the corrected command.
+// checkModelFirst checks the order of the arguments: the model comes first, then the images. Its error shows the corrected command.
 func networkFirst(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -157,28 +160,29 @@ func networkFirst(c *cobra.Command, args []string) error {
 		flags = []string{"--out", out.Value.String()}
 	}
 	takesIndex := c.Flag("index") != nil
+	// Clean drops the slash with which a shell completes the name of an index that is a folder of parts.
 	switch extension := filepath.Ext(vectors.Clean(args[0])); {
-	// An index stands in place of the model.
+	// An index stands in place of the model. If it can be read, it names the model that has made it.
 	case extension == ".npy" || extension == ".parquet":
-		network := job.ExampleNetwork
+		model := job.ExampleNetwork
 		if index, err := vectors.ReadTable(args[0]); err == nil {
-			network = index.Checkpoint
+			model = index.Checkpoint
 		}
 		if takesIndex {
 			flags = append(flags, "--index", args[0])
 		}
-		return wrongOrder(c, args[0]+" holds embeddings", append([]string{network}, args[1:]...), flags)
+		return wrongOrder(c, args[0]+" holds embeddings", append([]string{model}, args[1:]...), flags)
 	// There are images but no model. That is not judged for a command with --index, such as serve, which may take no images.
 	case len(args) == 1 && !takesIndex && job.IsImages(args[0]) && !holdsNetwork(args[0]):
 		return wrongOrder(c, "which model should embed "+args[0]+"?", []string{job.ExampleNetwork, args[0]}, flags)
-	// The images precede the model. holdsNetwork(args[1]) comes last, because in a correct call it would list the folder of the images.
+	// The images precede the model. holdsModel(args[1]) comes last, because in a correct call it would list the folder of the images.
 	case len(args) == 2 && job.IsImages(args[0]) && !holdsNetwork(args[0]) && holdsNetwork(args[1]):
 		return wrongOrder(c, args[1]+" holds a model and no images", []string{args[1], args[0]}, flags)
 	}
 	return nil
 }
 
-// wrongOrder is the error of networkFirst. args and flags make up the corrected command.
+// wrongOrder is the error of checkModelFirst. args and flags make up the corrected command.
 func wrongOrder(c *cobra.Command, problem string, args, flags []string) error {
 	words := slices.Concat(args, flags)
 	for i, word := range words {
@@ -187,17 +191,17 @@ func wrongOrder(c *cobra.Command, problem string, args, flags []string) error {
 	return fmt.Errorf("%s; the model comes first: %s %s", problem, c.CommandPath(), strings.Join(words, " "))
 }
 
-// holdsNetwork reports whether a folder has a checkpoint or the files of a pretrained model.
+// holdsModel reports whether a folder has a checkpoint or the files of a pretrained model. It does not look into an object store.
 func holdsNetwork(folder string) bool {
 	if bucket.Is(folder) {
 		return false
 	}
-	files, _ := filepath.Glob(filepath.Join(folder, "*.safetensors")) // the pattern is right
+	files, _ := filepath.Glob(filepath.Join(folder, "*.safetensors")) // A malformed pattern finds no files.
 	_, err := rundir.FindCheckpoint(folder)
 	return err == nil || len(files) > 0
 }
 
-// ordered puts networkFirst before the other checks of a command's arguments.
+// ordered returns a check of a command's arguments that runs checkModelFirst, and then check.
 func ordered(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if err := networkFirst(c, args); err != nil {
@@ -208,6 +212,7 @@ func ordered(check cobra.PositionalArgs) cobra.PositionalArgs {
 }
 
 // takeArgs sets the named flags from the positional arguments, in order. It refuses an argument whose flag is given too.
+// There must be no more arguments than flags.
 func takeArgs(cmd *cobra.Command, args []string, flags ...string) error {
 	for i, arg := range args {
 		if cmd.Flags().Changed(flags[i]) {

@@ -21,18 +21,24 @@ import (
 //
 // The roles are, in order, Train, Val, Query, Gallery, Test, Unlabelled and Aside. A pack has three splits: the first two roles make
 // its training split, the next three its test split, and the last two the rest. A row is usable unless its image has a fault.
+//
+// A spill is a list in a temporary file. One with a comparison merges the sorted batches that AddSorted gives it, and All iterates in
+// order. A spill keeps its first error to itself, so the caller must check merger.err.
 type merger struct {
-	*Merging            // the plan of the merge, with all that was settled for the whole dataset, such as Assignment and Flat
-	header   Header     // the pack's header, which the merger completes
-	headers  headerList // the distinct lists of column names that rows have
-	// usable summarises the rows whose images could be decoded.
+	// Merging has what was settled for the whole dataset. It provides Assignment, Flat, Partless, Refusal, Sharing, spellings, roleOf,
+	// SplitName and noteRows.
+	*Merging
+	header  Header     // the pack's header, which the merger completes
+	headers headerList // the distinct lists of column names that rows have
+	// usableSummary summarises the rows whose images could be decoded.
 	usable Summary
 	copies CopyCounter // counts identical images
 
+	// byClass has all rows in the order of the pack, and byOffset the usable ones in the order of their images.
 	byClass, byOffset *record.Spill[*sortedRow]
-	labels            *record.Spill[string] // labels of each run, if the set is halved
-	lastTrainingClass string                // last class of the first half, if the set is halved
-	byRole            [roles.Count]roleRows
+	labels            *record.Spill[string]   // labels of each run, if the set is halved
+	lastTrainingClass string                  // last class of the first half, if the set is halved
+	byRole            [roles.Count]roleRows   // filled by divide
 	classes           [roles.Count]*classList // classes of each role; the roles of a split share a list, except for validation
 
 	roots   [3]string             // folder that the paths of each split are relative to
@@ -49,28 +55,28 @@ type merger struct {
 
 // roleRows are the rows of a role.
 type roleRows struct {
-	spill       *record.Spill[*sortedRow]
-	cells       *record.Spill[Row] // lines and cells of the rows, kept apart since only ColumnsFile needs them
-	allCount    int                // number of all rows of the role
-	usableCount int                // number of rows without a fault, which are the ones in spill
-	firstFault  *sortedRow
-	webP        []int // indices, among all rows of the role, of those that are WebP by their contents, but not by name
+	spill       *record.Spill[*sortedRow] // the usable rows, without their labels and cells
+	cells       *record.Spill[Row]        // lines and cells of the rows, kept apart since only ColumnsFile needs them
+	allCount    int                       // number of all rows of the role
+	usableCount int                       // number of rows without a fault, which are the ones in spill
+	firstFault  *sortedRow                // a copy of the first row with a fault; nil if there is none
+	webP        []int                     // indices, among all rows of the role, of those that are WebP by their contents, but not by name
 }
 
 // newMerger returns a merger without rows. The caller must close it.
-func newMerger(runs *Merging, header Header) *merger {
-	m := &merger{Merging: runs, header: header, cameras: cameraSet{}}
+func newMerger(plan *Merging, header Header) *merger {
+	m := &merger{Merging: plan, header: header, cameras: cameraSet{}}
 	m.byClass = m.spillRows(compareRows)
-	m.byOffset = m.spillRows(nil)
+	m.byOffset = m.spillRows(nil) // The shards come in the order of their offsets, so no merging is needed.
 	m.labels = m.spillTexts(strings.Compare)
 	m.similar = m.spillTexts(strings.Compare)
-	for r := range roles.Count {
-		m.byRole[r].spill = m.spillRows(nil)
-		m.byRole[r].cells = m.spillCells()
-		m.classes[r] = &classList{names: m.spillTexts(nil)}
+	for role := range roles.Count {
+		m.byRole[role].spill = m.spillRows(nil)
+		m.byRole[role].cells = m.spillCells()
+		m.classes[role] = &classList{names: m.spillTexts(nil)}
 		// A role takes the classes of the role before it if both are in one split. Only Val has its own beside Train.
-		if r > roles.Val && m.splitOf(r) == m.splitOf(r-1) {
-			m.classes[r] = m.classes[r-1]
+		if role > roles.Val && m.splitOf(role) == m.splitOf(role-1) {
+			m.classes[role] = m.classes[role-1]
 		}
 	}
 	return m
@@ -102,6 +108,7 @@ func (m *merger) spillCells() *record.Spill[Row] {
 		w.Int(row.Line, m.headers.number(row.Cells.names))
 		w.Bytes(row.Cells.text)
 	}
+	// used is an earlier row whose memory may be reused. UpTo reads a number and checks its range.
 	s.Decode = func(r *record.Reader, used Row) Row {
 		return Row{Line: r.Int(), Cells: EncodedCells{names: m.headers.at(r.UpTo(len(m.headers.names))), text: r.Bytes(used.Cells.text)}}
 	}
@@ -124,6 +131,7 @@ func (m *merger) err() (err error) {
 	return err
 }
 
+// close closes all spills, including that of the counter of copies.
 func (m *merger) close() {
 	m.copies.images.Close()
 	for _, s := range m.spills {
@@ -145,21 +153,23 @@ func (m *merger) add(run *sortedRun, start int64) {
 		// Place counts the usable rows, and Offset the bytes. Both were local to the shard.
 		row.Place += m.usable.Rows
 		row.Stored.Offset += start
-		r, class := m.roleOf(row)
-		// The rest has a root folder of its own if a run can use the dataset. Otherwise all rows share that of the training split.
-		if m.splitOf(r) == restSplit && m.Refusal == nil {
+		role, class := m.roleOf(row) // This is the role before any halving.
+		// FolderAbove widens a root until it holds the row. The rest has a root of its own if a run can use the dataset (no Refusal).
+		// Otherwise all rows share that of the training split.
+		if m.splitOf(role) == restSplit && m.Refusal == nil {
 			m.roots[restSplit] = rows.FolderAbove(m.roots[restSplit], row.Path)
 			continue
 		}
 		m.roots[trainSplit] = rows.FolderAbove(m.roots[trainSplit], row.Path)
-		inTrainOrTest := m.Flat || m.splitOf(r) != restSplit // Without splits (Flat), all rows end in the test split.
+		inTrainOrTest := m.Flat || m.splitOf(role) != restSplit // Without splits (Flat), all rows end in the test split.
 		m.hasWebPName = m.hasWebPName || inTrainOrTest && codec.IsWebP(row.Path)
-		m.addCamera(m.cameras, r, row.Camera)
+		m.addCamera(m.cameras, role, row.Camera)
 		labels = append(labels, class)
 	}
+	// The run's summary joins that of the pack: the number of rows, whether any has a box, and the longest cell of each column.
 	m.usable.Rows += run.Usable.Rows
 	m.usable.Boxes = m.usable.Boxes || run.Usable.Boxes
-	for name, value := range run.Usable.Longest { // the longest cell of each column
+	for name, value := range run.Usable.Longest {
 		keepLongest(&m.usable, name, value)
 	}
 	m.similar.AddSorted(slices.Values(rows.SimilarEntries(labels)))
@@ -174,15 +184,16 @@ func (m *merger) add(run *sortedRun, start int64) {
 	m.byOffset.AddSorted(slices.Values(usable))
 }
 
-// halve finds the last class of the training half of a halved set, and stores it in lastTrainingClass.
+// findLastTrainingClass sets lastTrainingClass, the last class of the training half. For a set that is not halved, labels is empty,
+// and nothing happens.
 func (m *merger) halve(ctx context.Context) {
 	// The labels come sorted, with repeats from several runs. The list keeps each once, and counts them.
-	all := classList{names: m.spillTexts(nil)}
+	distinct := classList{names: m.spillTexts(nil)}
 	for label := range m.labels.All(ctx) {
-		all.number(label)
+		distinct.number(label)
 	}
-	classesLeft := roles.FirstHalf(all.count)
-	for label := range all.names.All(ctx) {
+	classesLeft := roles.FirstHalf(distinct.count)
+	for label := range distinct.names.All(ctx) {
 		m.lastTrainingClass = label
 		classesLeft--
 		if classesLeft == 0 {
@@ -199,7 +210,7 @@ func (m *merger) finalizeRow(row *sortedRow) (r roles.Role) {
 	if m.Flat || inSecondHalf {
 		r = roles.Test
 	}
-	row.Part = m.SplitName(r, row.Part)
+	row.Part = m.SplitName(r, row.Part) // It is what the index calls the split, or "".
 	// A single camera would leave no query a match, so it is dropped.
 	if r < roles.Unlabelled && len(m.cameras) == 1 {
 		row.Camera = 0
@@ -219,11 +230,13 @@ func (m *merger) divide(ctx context.Context) {
 		m.Sharing.Add(m.shardOf(row.Line), row.Part, row.Label)
 		m.addToRole(row)
 	}
-	m.byClass.Close()
-	// Roles that share a list of classes follow each other, so Compact visits each list once.
+	m.byClass.Close() // Its temporary file is no longer needed.
+	// Roles that share a list of classes follow each other, so Compact visits each list once. sort gives the classes their final
+	// numbers, and needs an empty spill for the names.
 	for _, list := range slices.Compact(slices.Clone(m.classes[:])) {
 		list.sort(ctx, m.spillTexts(nil))
 	}
+	// The notes for the user concern shared classes, spellings, a single camera and similar labels.
 	m.noteRows(m.cameras, m.similar.All(ctx))
 }
 
@@ -242,7 +255,7 @@ func (m *merger) setFolders() {
 func (m *merger) addToRole(row *sortedRow) {
 	r := m.finalizeRow(row)
 	list := &m.byRole[r]
-	if row.webP && !m.hasWebPName {
+	if row.webP && !m.hasWebPName { // With a WebP name, the pack records the correction anyway.
 		list.webP = append(list.webP, list.allCount)
 	}
 	list.allCount++
@@ -250,7 +263,7 @@ func (m *merger) addToRole(row *sortedRow) {
 		list.firstFault = cmp.Or(list.firstFault, new(*row))
 		return
 	}
-	// The rows of a class with several spellings do not arrive together.
+	// The rows of a class with several spellings do not arrive together. Either number is provisional until classList.sort.
 	if len(m.spellings[row.Label]) > 1 {
 		row.Class = m.classes[r].numberUnsorted(row.Label)
 	} else {
@@ -260,7 +273,7 @@ func (m *merger) addToRole(row *sortedRow) {
 	m.usable.Restricted = m.usable.Restricted || row.Camera > 0
 	m.copies.Add(row.Stored, row.Box, row.Label)
 	list.usableCount++
-	list.cells.Add(m.unpack(row))
+	list.cells.Add(m.unpack(row))       // unpack gives the cells their column names.
 	row.Cells.text = row.Cells.text[:0] // The cells are in list.cells now.
 	row.Label = ""                      // The class number stands for the label.
 	list.spill.Add(row)

@@ -17,6 +17,7 @@ import (
 
 // A checker has what the checks share: a temporary folder, in which each run has a subfolder of its name, and the parameter hashes of
 // undisturbed runs, by their number of steps. A check, such as repeat, resume or devices, returns a sentence for the report, or an error.
+// c.metrix runs this program as a child process, and c.Engine is the engine under test. An argument called name is the name of a run.
 
 // runRecipe is the recipe from which all checks start. It is contrastive feature mixup with all negatives, whose whole step xla fuses.
 // It evaluates in the middle of a run, so that steps also follow an evaluation. checker.inputs adds the batch and the engine.
@@ -32,7 +33,8 @@ train: {eval_every_epochs: 0, eval_every_steps: 10, checkpoint_every_steps: 5}
 // runSteps is the length of the runs whose parameter hashes are compared.
 const runSteps = 20
 
-// steps trains n steps with overrides of the recipe, which are separated by spaces. It returns the step log, without the evaluations.
+// trainAndReadLog trains n steps with overrides of the recipe, which are separated by spaces. It returns the step log, without the
+// evaluations.
 func (c *checker) steps(ctx context.Context, name string, n int64, overrides string) ([]scoring.StepRecord, error) {
 	var flags []string
 	for _, setting := range strings.Fields(overrides) {
@@ -56,7 +58,7 @@ func (c *checker) inputs(ctx context.Context) (recipeFile, images string, err er
 		return recipeFile, images, nil
 	}
 	// The batch has a shard for each GPU, and at least two. Each shard has two classes.
-	shards := max(2, devices.Visible())
+	shards := max(2, devices.Visible()) // Visible counts the GPUs.
 	batchClasses := 2 * shards
 	if _, err := c.metrix(ctx, nil, "data", "synth", images, "--classes", fmt.Sprint(max(32, batchClasses)), "--test-classes=4", "--side=32"); err != nil {
 		return "", "", err
@@ -66,17 +68,18 @@ func (c *checker) inputs(ctx context.Context) (recipeFile, images string, err er
 	return recipeFile, images, os.WriteFile(recipeFile, text, 0o600)
 }
 
-// train runs metrix train into the folder name, and returns the parameter hash. kill may be nil; once it returns true, the run's
-// workers are killed.
-func (c *checker) train(ctx context.Context, name string, steps int64, kill func() bool, flags ...string) (string, error) {
+// train runs metrix train into the folder name, and returns the parameter hash. shouldKill may be nil. It is polled, and once it
+// returns true, the run's workers are killed. flags come last, and so override the fixed ones.
+func (c *checker) train(ctx context.Context, name string, steps int64, shouldKill func() bool, flags ...string) (string, error) {
 	file, images, err := c.inputs(ctx)
 	if err != nil {
 		return "", err
 	}
 	out := filepath.Join(c.dir, name)
+	// --tasks=1 ignores a launcher that may have started this command. Without restarts, a killed or crashed worker ends the run.
 	args := []string{"train", file, "--data", images, "--out", out, "--tasks=1", "--workers=1", "--max-restarts=0", fmt.Sprint("--set=train.steps=", steps)}
-	_, err = c.metrix(ctx, kill, append(args, flags...)...)
-	c.evidence.addWorkers(out)
+	_, err = c.metrix(ctx, shouldKill, append(args, flags...)...)
+	c.evidence.addWorkers(out) // The workers' logs are kept for the report, also after a failure.
 	if err != nil {
 		return "", err
 	}
@@ -87,7 +90,7 @@ func (c *checker) train(ctx context.Context, name string, steps int64, kill func
 	return result.ParameterHash, nil
 }
 
-// reproduce trains a run, and compares its parameter hash with that of an undisturbed run of one worker on one device.
+// compareWithUndisturbed trains a run, and compares its parameter hash with that of an undisturbed run of one worker on one device.
 // what describes the run in the result.
 func (c *checker) reproduce(ctx context.Context, name, what string, steps int64, flags ...string) (_ string, err error) {
 	if c.hashes[steps] == "" { // No undisturbed run of this length has been trained yet.
@@ -116,12 +119,12 @@ func (c *checker) repeat(ctx context.Context) (_ string, err error) {
 	if err != nil {
 		return "", err
 	}
-	defer c.compileAfresh("repeat")()
+	defer c.compileAfresh("repeat")() // The cache changes now, and is restored on return.
 	return c.reproduce(ctx, "repeat", "a second run", runSteps)
 }
 
-// compileAfresh gives the commands an empty cache of compiled programs, until done is called. Only xla has such a cache; onednn would
-// compile its shim again.
+// compileAfresh gives the commands an empty cache folder (XDG_CACHE_HOME), until done is called. It does so only for an engine that
+// compiles programs, which is xla. For onednn, an empty cache would merely have its C library compiled again.
 func (c *checker) compileAfresh(name string) (done func()) {
 	if engine.Has(c.Engine.Name, engine.Compiles) {
 		c.cache = filepath.Join(c.dir, "cache-"+name)
@@ -133,8 +136,8 @@ func (c *checker) compileAfresh(name string) (done func()) {
 // at runSteps, and compares it with an undisturbed run.
 func (c *checker) resume(ctx context.Context) (string, error) {
 	checkpointStep := func() int64 {
-		_, m, _, _ := rundir.Checkpoint(rundir.Checkpoints(filepath.Join(c.dir, "resume"))) // m.Step is 0 while there is no checkpoint.
-		return m.Step
+		_, manifest, _, _ := rundir.Checkpoint(rundir.Checkpoints(filepath.Join(c.dir, "resume")))
+		return manifest.Step // It is 0 while there is no checkpoint.
 	}
 	killed := false
 	killAfterCheckpoint := func() bool {
@@ -146,7 +149,7 @@ func (c *checker) resume(ctx context.Context) (string, error) {
 	if err == nil {
 		return "", errors.New("the run ended before its worker could be killed")
 	}
-	if !killed { // The run has failed by itself.
+	if !killed { // The run has failed by itself. After the kill, its error is the expected one.
 		return "", err
 	}
 	resumedAt := checkpointStep()
@@ -162,9 +165,9 @@ func (c *checker) devices(ctx context.Context) (string, error) {
 		n = devices.Visible()
 	}
 	if n < 2 {
-		return "there is only one GPU", errSkipped
+		return "there is only one GPU", errSkipped // The text is the reason for skipping the check.
 	}
-	if engine.Has(c.Engine.Name, engine.SeveralDevices) {
+	if engine.Has(c.Engine.Name, engine.SeveralDevices) { // One worker of this engine can drive several devices.
 		kind = "devices"
 	}
 	text, err := c.reproduce(ctx, "devices", fmt.Sprintf("a run on %d %s", n, kind), runSteps, "--"+kind, fmt.Sprint(n))

@@ -18,17 +18,22 @@ import (
 // them all. Its scans are nil unless the vectors have been computed already, shard by shard.
 //
 // Every index here is written in parts. If target.InParts holds, the folder of parts is the index. Otherwise the parts are temporary,
-// and are joined into one file.
+// and are joined into one file. Package parts shares the parts among the tasks: a parts.Job calls writePart for each part that this task
+// takes, and one task calls finish when all are there.
+//
+// A row's key is the hash of its image's contents. w.partial has the vectors that are known so far, by key. w.table.Plan is the hash of
+// the model and the list of images. w.update.Old is the table of the existing index, and w.missing has the paths of the images left out.
 
-// inParts is an index that is written in parts.
+// inParts is an indexing while it writes its parts. p.indexing and p are the same task, so their fields are shared.
 type inParts struct {
 	*indexing
 	count int // number of parts
 	total int // number of rows in all parts, including images that cannot be read
-	// rowsOf returns the rows of the table that belong to a part, and their positions in the whole index. It may replace the table
-	// first.
+	// rowsOf returns the rows of the table that belong to a part, and their positions in the whole index. If the images are read one
+	// piece at a time, it may first replace the table by that of the part's piece.
 	rowsOf func(part int) (rows, positions []int, err error)
 
+	// These fields are set once all parts are written (finish.go).
 	finished     bool           // this task has found all parts, and checked them
 	rows         int            // number of rows of the finished index
 	finalTable   *vectors.Table // table of the finished index, if it was read
@@ -37,7 +42,7 @@ type inParts struct {
 
 // writeParts writes this task's share of the parts, and returns when the index is complete.
 func (w *indexing) writeParts(ctx context.Context) (err error) {
-	order := w.readingOrder()
+	order := w.readingOrder() // It lists the rows in the order in which their images are read.
 	if w.table.Plan == "" {
 		w.table.Plan, err = w.plan(ctx, order)
 		if err != nil {
@@ -51,26 +56,29 @@ func (w *indexing) writeParts(ctx context.Context) (err error) {
 	// the same plan.
 	id := w.table.Plan
 	if w.update.keepsVectors() {
+		// The index stores this hash of the plan and the keys, by which a late task recognises the update.
 		w.table.Update = planOfUpdate(id, &w.table)
 		if w.isLate() && w.update.Old.Update == w.table.Update { // The other tasks have completed this very update.
 			return w.completeAlready(ctx, w.table.Update)
 		}
+		// So far, only the header of the old index was read. loadOld reads its rows.
 		if err := w.loadOld(ctx); err != nil {
 			return err
 		}
 		if err := w.checkUpdate(); err != nil {
 			return err
 		}
-		// checkUpdate may have added old rows and keys to the table, so the hash is taken again.
+		// checkUpdate has refused an update that looks like an accident. It may also have added the old rows and keys of images that cannot
+		// be read now, so the hash is taken again.
 		id = planOfUpdate(id, &w.table)
 	}
 	for row := len(order); row < w.table.Len(); row++ { // Only the old index has these rows.
 		order = append(order, row)
 	}
-	ranges := slices.Collect(slices.Chunk(order, partRows(len(w.images))))
-	p := &inParts{indexing: w, count: len(ranges), total: len(order)}
+	rowsOfPart := slices.Collect(slices.Chunk(order, partRows(len(w.images))))
+	p := &inParts{indexing: w, count: len(rowsOfPart), total: len(order)}
 	// The table has all rows, so a row's number is also its position in the index.
-	p.rowsOf = func(part int) (rows, positions []int, err error) { return ranges[part], ranges[part], nil }
+	p.rowsOf = func(part int) (rows, positions []int, err error) { return rowsOfPart[part], rowsOfPart[part], nil }
 	return p.run(ctx, id)
 }
 
@@ -85,7 +93,7 @@ func (w *indexing) readKeysIfNeeded(ctx context.Context, rows []int) error {
 		return err
 	}
 	if seemsToRemoveMany {
-		return w.guardKeys()
+		return w.guardKeys() // It repeats that check by the keys, and may refuse the rebuild.
 	}
 	return nil
 }
@@ -100,11 +108,13 @@ func (p *inParts) run(ctx context.Context, id string) (err error) {
 	if w.update != nil && w.update.Refusal != nil {
 		return usererror.Mark(w.update.Refusal)
 	}
+	// The vectors are collected in a temporary file. Maker identifies the model.
 	w.partial, err = w.target.Scratch(w.encoder.Maker, w.encoder.Dim)
 	if err != nil {
 		return usererror.Mark(err)
 	}
 	defer w.partial.Close()
+	// addOld adds the vectors of the scans, and those that an update keeps.
 	if err := w.addOld(ctx); err != nil {
 		return err
 	}
@@ -135,13 +145,14 @@ func (p *inParts) report(outcome parts.Outcome) {
 	}
 }
 
-// do runs the parts.Job with the given ID. It discards refused parts, and joins parts that no other task shares into one file.
+// do runs the parts.Job with the given ID, and then handles two special ends. If finish has refused the parts, it deletes them. If the
+// tasks turn out not to share their output folder, it joins this task's parts into one file (mayBecomeFile).
 func (p *inParts) do(ctx context.Context, id string) (parts.Outcome, error) {
-	t := p.target
+	target := p.target
 	job := p.job(id)
-	if !t.InParts() {
+	if !target.InParts() {
 		// These parts are temporary. With the version of the existing index in the ID, no later job reuses their names.
-		job.ID += t.Version()
+		job.ID += target.Version()
 	}
 	job.Parts = p.count
 	job.Write = p.writePart
@@ -149,10 +160,10 @@ func (p *inParts) do(ctx context.Context, id string) (parts.Outcome, error) {
 	job.Progress = countParts(ctx, "parts written")
 	// A rebuild, or an update that changes rows, replaces the existing index even if that has the same ID.
 	isRebuild := !p.update.keepsVectors()
-	job.Anew = t.Exists && (isRebuild || p.changesRows())
-	task := t.Task
+	job.Anew = target.Exists && (isRebuild || p.changesRows())
+	task := target.Task
 	if p.scans != nil { // The task that joins scans writes all parts, since no other has the rows.
-		task = parts.Task{}
+		task = parts.Task{} // The zero Task works alone.
 	}
 	outcome, err := job.Do(ctx, task)
 	if err != nil && p.refusedParts != nil {
@@ -162,7 +173,7 @@ func (p *inParts) do(ctx context.Context, id string) (parts.Outcome, error) {
 		return outcome, err
 	}
 	if err != nil {
-		if published, _ := t.Published(ctx, p.table.Plan); published { // Another task has turned the parts into a file.
+		if published, _ := target.Published(ctx, p.table.Plan); published { // Another task has turned the parts into a file.
 			return outcome, nil
 		}
 		return outcome, err
@@ -177,21 +188,23 @@ func (p *inParts) do(ctx context.Context, id string) (parts.Outcome, error) {
 // mayBecomeFile reports whether the index is a new folder of parts, for which several tasks were started. A task that turns out not to
 // share its output folder with the others replaces such a folder by one file.
 func (p *inParts) mayBecomeFile() bool {
-	t := p.target
-	return t.InParts() && !t.Exists && !t.Task.Alone()
+	target := p.target
+	return target.InParts() && !target.Exists && !target.Task.Alone()
 }
 
-// job returns the parts.Job with the given ID, which says where the parts go and how they are published.
+// partsJob returns the parts.Job with the given ID, which says where the parts go and how they are published. Replaces is the manifest of
+// an existing index in parts. Supersede lets the job delete other jobs' unfinished parts. Setting Published makes the parts temporary.
 func (w *indexing) job(id string) parts.Job {
-	t := w.target
-	job := parts.Job{Address: t.Folder, ID: id, Ext: vectors.PartExtension, Replaces: t.Manifest, Supersede: w.deletesOthers(), Note: w.show.Line}
-	if !t.InParts() {
+	target := w.target
+	job := parts.Job{Address: target.Folder, ID: id, Ext: vectors.PartExtension, Replaces: target.Manifest,
+		Supersede: w.deletesOthers(), Note: w.show.Line}
+	if !target.InParts() {
 		job.Published = w.published()
 	}
 	return job
 }
 
-// published returns the Job.Published callback for a job whose parts end up in the index file.
+// publishedCallback returns Job.Published for a job whose parts end up in the index file. It reports whether a task has written that file.
 func (w *indexing) published() func(context.Context) (bool, error) {
 	plan := w.table.Plan // The table may be replaced while the job calls the callback.
 	return func(ctx context.Context) (bool, error) { return w.target.Published(ctx, plan) }
@@ -214,7 +227,8 @@ func (w *indexing) changesRows() bool {
 	return u.keepsVectors() && (vectors.Compare(u.Old, &w.table) != vectors.Changes{} || u.Old.BlackGrounds != w.table.BlackGrounds)
 }
 
-// completeAlready ends a late task: it says that the index is complete, and rank 0 tidies up the job with the given ID.
+// completeAlready ends a late task: it says that the index is complete, and rank 0 tidies up the job with the given ID,
+// in case its last task was killed before it did so.
 func (w *indexing) completeAlready(ctx context.Context, id string) error {
 	if w.target.Task.Rank == 0 {
 		w.job(id).Tidy(ctx)
@@ -232,7 +246,8 @@ func (w *indexing) deletesOthers() bool {
 	return w.target.Task.Alone() && !w.target.InParts()
 }
 
-// explainOthers adds the remedy to an error about another job.
+// explainOthers adds the remedy to an error about another job: that it has parts in the folder (ErrOther), or that it has published its
+// index first (ErrOvertaken).
 func explainOthers(err error) error {
 	if errors.Is(err, parts.ErrOther) {
 		return usererror.Mark(fmt.Errorf("%w; all tasks must see the same model and images, and --force deletes those parts", err))
@@ -274,6 +289,7 @@ func (p *inParts) writePart(ctx context.Context, part int, f *os.File) error {
 		return err
 	}
 	// Vectors that a release up to 0.7.0 computed from blank images are dropped, so that they are embedded again.
+	// The nil silences the progress of that check.
 	if err := p.forgetOutdated(progress.With(ctx, nil), rows); err != nil {
 		return err
 	}
@@ -284,7 +300,7 @@ func (p *inParts) writePart(ctx context.Context, part int, f *os.File) error {
 	} else {
 		defer p.partial.Clear() // a pod's disk need not hold more than one part
 	}
-	if err := p.embedRows(ctx, todo, func(int) {}); err != nil {
+	if err := p.embedRows(ctx, todo, func(int) {}); err != nil { // Progress is counted in parts, and not in rows.
 		return err
 	}
 	for _, row := range rows {

@@ -12,6 +12,10 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
+// This file finds images that are not independent of each other, by their embeddings. A retrieval.Rows has unit vectors, with the group
+// and the episode of each. retrieval.Search takes queries, a gallery, the range of the queries to search, and the number of neighbours.
+// It returns them nearest first, without the query itself and its group. A neighbour's Score is its cosine similarity.
+
 // Two images are near-duplicates if their distance is below this share of the usual distance within a class. Being relative, the
 // limit needs no tuning to a model.
 const (
@@ -22,7 +26,7 @@ const (
 
 // Related is what the embeddings of a split show of images that are not independent.
 type Related struct {
-	// Pairs are near-duplicates of one class.
+	// Pairs are near-duplicates of one class, as indices into the split. A pair may occur in both orders.
 	Pairs [][2]int
 	// Consecutive is the share of images whose nearest neighbour in their class is at most two positions away in the order of file
 	// names. Near-duplicates and the image's own group do not count as neighbours. Chance is the share that a random order would give.
@@ -39,7 +43,7 @@ func (r Related) Sequences() bool {
 
 // classOfImages has the readable images of a class in the order of their names, and the distance below which two are near-duplicates.
 type classOfImages struct {
-	images []int32
+	images []int32 // indices into the split
 	limit  float32
 }
 
@@ -53,7 +57,9 @@ func nearLimits(split *dataset.Split, locate func(i int32) (*retrieval.Rows, int
 			classes[im.Class].images = append(classes[im.Class].images, int32(i))
 		}
 	}
-	var distances []float32 // distances between images that are half their class apart in the order of names
+	// The usual distance is measured between images that lie half their class apart in the order of names, since neighbours in that order
+	// may be frames of one video.
+	var distances []float32
 	for c, class := range classes {
 		images := class.images
 		slices.SortStableFunc(images, func(a, b int32) int {
@@ -87,7 +93,8 @@ func nearLimits(split *dataset.Split, locate func(i int32) (*retrieval.Rows, int
 	return classes
 }
 
-// cosineDistance returns 1 minus the inner product of two unit vectors. The conversion forbids fused multiply-adds.
+// cosineDistance returns 1 minus the inner product of two unit vectors. The conversion to float32 forbids fused multiply-adds,
+// so all processors give the same bits.
 func cosineDistance(x, y []float32) float32 {
 	distance := float32(1)
 	for k, v := range x {
@@ -96,11 +103,13 @@ func cosineDistance(x, y []float32) float32 {
 	return distance
 }
 
+// embeddingOf returns row i, without copying it.
 func embeddingOf(rows *retrieval.Rows, i int32) []float32 {
 	return rows.X[int(i)*rows.Dim:][:rows.Dim]
 }
 
-// FindNear pairs each query of a test with a near-duplicate in the gallery, if it has one. Unlike FindRelated, it searches only for queries.
+// FindNear pairs each query of a test with a near-duplicate in the gallery, if it has one. Unlike FindRelated, it searches only for
+// queries. The pairs are indices into test, whose first test.Queries() images are the queries, and whose gallery begins at test.Gallery().
 func FindNear(ctx context.Context, test *dataset.Split, queries, gallery retrieval.Rows, distanceShare float32, threads int) (pairs [][2]int, err error) {
 	galleryStart := int32(test.Gallery()) // 0 if every image is both a query and in the gallery
 	locate := func(i int32) (*retrieval.Rows, int32) {
@@ -112,7 +121,7 @@ func FindNear(ctx context.Context, test *dataset.Split, queries, gallery retriev
 	// Few-shot episodes would restrict the search, but a near-duplicate counts in any episode.
 	queries.Episodes, gallery.Episodes = nil, nil
 	for _, class := range nearLimits(test, locate, distanceShare) {
-		var classQueries, classGallery []int32
+		var classQueries, classGallery []int32 // indices into queries and into gallery
 		for _, i := range class.images {
 			if int(i) < test.Queries() {
 				classQueries = append(classQueries, i)
@@ -141,15 +150,15 @@ func FindNear(ctx context.Context, test *dataset.Split, queries, gallery retriev
 func FindRelated(ctx context.Context, split *dataset.Split, rows retrieval.Rows, distanceShare float32, threads int) (r Related, err error) {
 	// Each image is compared with its 8 nearest neighbours. A neighbour within window positions in the order of names is consecutive.
 	const neighbours, window = 8, 2
-	rows.Episodes = nil
+	rows.Episodes = nil // A near-duplicate counts in any episode.
 	locate := func(i int32) (*retrieval.Rows, int32) { return &rows, i }
 	for _, c := range nearLimits(split, locate, distanceShare) {
 		images, limit := c.images, c.limit
 		if len(images) < 2 {
 			continue
 		}
-		class := rows.Select(images)
-		found, err := retrieval.Search(ctx, class, class, 0, len(images), neighbours, retrieval.Options{Threads: threads})
+		classRows := rows.Select(images)
+		found, err := retrieval.Search(ctx, classRows, classRows, 0, len(images), neighbours, retrieval.Options{Threads: threads})
 		if err != nil {
 			return r, err
 		}
@@ -176,13 +185,13 @@ func FindRelated(ctx context.Context, split *dataset.Split, rows retrieval.Rows,
 	return r, nil
 }
 
-// naturally orders names as people do, with 9 before 10.
+// compareNaturally orders names as people do, with 9 before 10.
 func naturally(a, b string) int {
-	same := 0
-	for same < min(len(a), len(b)) && a[same] == b[same] {
-		same++
+	prefixLen := 0
+	for prefixLen < min(len(a), len(b)) && a[prefixLen] == b[prefixLen] {
+		prefixLen++
 	}
 	// Where the names part, the one that goes on with more digits has the larger number.
-	digits := func(s string) int { return len(s) - len(strings.TrimLeft(s, "0123456789")) }
-	return cmp.Or(cmp.Compare(digits(a[same:]), digits(b[same:])), strings.Compare(a, b))
+	leadingDigits := func(s string) int { return len(s) - len(strings.TrimLeft(s, "0123456789")) }
+	return cmp.Or(cmp.Compare(leadingDigits(a[prefixLen:]), leadingDigits(b[prefixLen:])), strings.Compare(a, b))
 }

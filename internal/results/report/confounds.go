@@ -13,17 +13,21 @@ import (
 // Some keys of a recipe are decided by rules unless the user states them. These rules resolve each row on its own, and a row that
 // has begun keeps its stored values. So two rows can differ in more than the user has varied, and their difference in score is
 // then not due to the method alone. This file finds such confounds. Tables, verdicts and plans only report them.
+//
+// A row's Baseline is the row with the same loss and no mixup, or nil. Its Kept keys are those in which its stored runs have other values
+// than a new run would get. Every row has at least one run, and the first run's recipe stands for all.
 
 // confound is a setting that changes scores, and that a rule may decide differently for two rows.
 type confound struct {
-	name  string
+	name  string                        // what messages call the setting
 	keys  []string                      // recipe keys with which a user varies the setting
 	value func(r *recipe.Recipe) string // returns "" if the setting does not apply to the recipe
 
-	// follows, if not nil, returns further keys that make the setting differ between two recipes.
+	// indirectKeys, if not nil, returns further keys whose variation explains that the setting differs between two recipes.
 	follows func(a, b *recipe.Recipe) []string
 }
 
+// confounds lists all confounds, in the order in which messages name them.
 func confounds() []confound {
 	return []confound{
 		{name: "batch norm", keys: []string{"model.batchnorm"}, value: batchNorm},
@@ -33,6 +37,7 @@ func confounds() []confound {
 	}
 }
 
+// batchNorm returns the mode of batch norm, such as live or frozen, or "" for a network without batch norm.
 func batchNorm(r *recipe.Recipe) string {
 	if r.Model.Norm != "batch" {
 		return ""
@@ -40,8 +45,8 @@ func batchNorm(r *recipe.Recipe) string {
 	return r.Model.BatchNorm
 }
 
-// spreadClasses says whether the images of a class lie in different shards of the batch. One shard, or one image per class,
-// leaves nothing to spread.
+// spreadClasses returns "yes" or "no": whether the images of a class lie in different shards of the batch. One shard, or one image
+// per class, leaves nothing to spread.
 func spreadClasses(r *recipe.Recipe) string {
 	if r.Batch.Shards == 1 || r.Batch.Images == 1 {
 		return "no"
@@ -56,6 +61,7 @@ func groupsOfNegatives(r *recipe.Recipe) string {
 }
 
 // keysThatRuleOutSpreading returns the keys because of which one of two recipes has nothing to spread, or no reason to.
+// The reason to spread is live batch norm, so the keys that decide batch norm count too.
 func keysThatRuleOutSpreading(a, b *recipe.Recipe) (keys []string) {
 	if batchNorm(a) != batchNorm(b) {
 		keys = append(keys, "model.batchnorm", "model.norm", "model.arch", "model.pretrained", "model.features")
@@ -73,7 +79,7 @@ func keysThatRuleOutSpreading(a, b *recipe.Recipe) (keys []string) {
 // names is nil if there are none.
 type mismatch struct {
 	base   *Row
-	names  []string
+	names  []string // names of confounds, and then kept keys
 	values []string // for each name, such as "frozen instead of live"
 }
 
@@ -104,6 +110,7 @@ func mismatchOf(base, row *Row) mismatch {
 			keptKeys = slices.DeleteFunc(keptKeys, func(key string) bool { return slices.Contains(c.keys, key) })
 		}
 	}
+	// The remaining kept keys count if the two recipes differ in them.
 	names, values := keptDifferences(keptKeys, a, b)
 	m.names = append(m.names, names...)
 	m.values = append(m.values, values...)
@@ -125,7 +132,7 @@ func differOnlyInConfounds(a, b *recipe.Recipe) bool {
 	return true
 }
 
-// String returns the words that follow "differs" in a sentence.
+// String returns the words that follow "differs" in a sentence, such as "from base in batch norm (frozen instead of live)".
 func (m mismatch) String() string { return fmt.Sprintf("from %s in %s", m.base.Name, m.clauses()) }
 
 // clauses lists the names with their values.
@@ -166,11 +173,11 @@ const mostConfounds = 4
 // same way share a warning.
 func Confounds(rows []*Row) []string {
 	var all []mismatch
-	var texts []string                // the distinct texts of all, in their order
+	var texts []string                // the distinct texts of the mismatches, in their order
 	rowsWith := map[string][]string{} // for each text, the names of the rows that have it
 	mismatchedRows := 0
 	for _, row := range rows {
-		mismatches := mismatchesOf(row, firstOf(rows))
+		mismatches := mismatchesOf(row, firstOf(rows)) // firstOf passes over rows whose runs have all failed.
 		if len(mismatches) > 0 {
 			mismatchedRows++
 		}
@@ -188,11 +195,11 @@ func Confounds(rows []*Row) []string {
 	}
 	var warnings []string
 	for _, text := range texts {
-		form := "the rows %s also differ %s" // a name at the beginning of a sentence would be capitalised
+		format := "the rows %s also differ %s" // The row's name must not come first, where it would be capitalised.
 		if len(rowsWith[text]) == 1 {
-			form = "the row %s also differs %s"
+			format = "the row %s also differs %s"
 		}
-		warnings = append(warnings, fmt.Sprintf(form, enumerate(rowsWith[text], "and"), text))
+		warnings = append(warnings, fmt.Sprintf(format, enumerate(rowsWith[text], "and"), text))
 	}
 	return warnings
 }
@@ -231,7 +238,7 @@ func verdictCaveat(base, row *Row) string {
 	return fmt.Sprintf(" Note that %s also differs %s.", row.Name, m)
 }
 
-// claimCaveat is verdictCaveat for the gains of some rows over their baselines.
+// claimCaveat is like verdictCaveat, for a statement on the gains of some rows over their baselines. Each row must have a Baseline.
 func claimCaveat(rows []*Row) string {
 	var all []mismatch
 	for _, row := range rows {

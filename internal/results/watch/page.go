@@ -20,17 +20,18 @@ import (
 	"github.com/metrixml/metrix/internal/results/history"
 )
 
-// Page is what a page shows of some runs.
+// Page is what a page shows of some runs. The templates (*.tmpl.html) read the exported fields of the types in this file, and call
+// their exported methods, so some of these have no caller in Go.
 type Page struct {
 	Title string
 	Note  string     // text below the title
 	Keys  [][]string // recipe keys in which the runs differ, with their values
-	Runs  []*Run
+	Runs  []*Run     // the oldest first
 
 	Earlier  [][]string // a table with a header, and a row for each run that is not in Runs
 	Warnings []string
 
-	Continuation *Continuation // set on the dashboard of a command, whose runs end with it
+	Continuation *Continuation // how to continue the command that serves this dashboard; nil if no command does
 	Ended        bool          // that command has ended, so the page stops refreshing
 }
 
@@ -39,16 +40,16 @@ type Run struct {
 	Name     string
 	History  history.Run
 	Status   *api.RunStatus // the coordinators' status of the run; nil if they give none
-	Ended    bool           // the board no longer follows the run's coordinators
+	Ended    bool           // the Board, which serves the dashboard, no longer follows the run's coordinators
 	Finished bool           // the run has done all of its steps
 	// Losses are the workers that have left the run before its end, and Phases the seconds spent in each phase of a step.
 	Losses     []Loss
 	Phases     map[string]float64
-	Facts      []string
-	Recipe     string
+	Facts      []string // lines of the card "Details"
+	Recipe     string   // the text of the recipe, with all defaults
 	Neighbours []Sample // the samples of its evaluations, the newest first
 
-	TradeOff        [][]string // thresholds for "unknown"; the first row has the names of the columns
+	TradeOff        [][]string // a table of similarity thresholds for answering "unknown"; the first row names the columns
 	TradeOffCaption string
 	TradeOffIsOpen  bool       // the table is shown expanded, because its caption has a warning
 	Sizes           [][]string // scores by the size of the embedding, in the same form as TradeOff
@@ -58,11 +59,12 @@ type Run struct {
 // Sample has the sample neighbours of an evaluation, and the URL of their sheet of images. With an empty URL the sheet is embedded
 // in the page. The sheet is one JPEG of square tiles, Side pixels wide, with a row for each query.
 type Sample struct {
+	// Neighbours provides the Sheet, its Width and Height in pixels, Side, and Rows, which describes each query.
 	*history.Neighbours
 	URL string
 }
 
-// Write writes the page as the dashboard.
+// Write writes the page as the dashboard. It writes nothing if the template fails.
 func (p *Page) Write(w io.Writer) error {
 	t, err := Templates()
 	if err != nil {
@@ -89,26 +91,26 @@ func (p *Page) Charts() (list []Chart) {
 	for _, r := range p.Runs {
 		lastStep = max(lastStep, r.Step())
 	}
-	for _, kind := range []struct {
+	for _, chart := range []struct {
 		title  string
 		series func(*history.Run) (steps, values []float64)
 	}{
 		{"Loss, moving average", lossSeries},
 		{"Recall@1 on the " + p.images() + " images, percent", recallSeries},
-		{"Learning rate", pointSeries(func(p history.Point) float64 { return p.LearningRate })},
-		{"Images per second", pointSeries(func(p history.Point) float64 { return p.ImagesPerSecond })},
+		{"Learning rate", pointSeries(func(point history.Point) float64 { return point.LearningRate })},
+		{"Images per second", pointSeries(func(point history.Point) float64 { return point.ImagesPerSecond })},
 	} {
 		var curves []curve
-		longest := 0
+		mostPoints := 0
 		for i, r := range p.Runs {
-			steps, values := kind.series(&r.History)
+			steps, values := chart.series(&r.History)
 			if len(steps) > 0 {
-				curves = append(curves, curve{i, steps, values})
+				curves = append(curves, curve{i, steps, values}) // The run's index decides the curve's colour.
 			}
-			longest = max(longest, len(steps))
+			mostPoints = max(mostPoints, len(steps))
 		}
-		if longest >= leastPoints {
-			list = append(list, Chart{kind.title, draw(kind.title, lastStep, curves)})
+		if mostPoints >= leastPoints {
+			list = append(list, Chart{chart.title, draw(chart.title, lastStep, curves)})
 		}
 	}
 	return list
@@ -125,11 +127,13 @@ func pointSeries(field func(history.Point) float64) func(*history.Run) (steps, v
 	}
 }
 
+// lossSeries returns the moving average of a run's loss.
 func lossSeries(h *history.Run) (steps, losses []float64) {
 	steps, losses = pointSeries(func(p history.Point) float64 { return p.Loss })(h)
 	return steps, smooth(losses)
 }
 
+// recallSeries returns the Recall@1 of a run's evaluations, in percent.
 func recallSeries(h *history.Run) (steps, percentages []float64) {
 	for _, s := range h.Scores {
 		steps = append(steps, float64(s.Step))
@@ -141,7 +145,7 @@ func recallSeries(h *history.Run) (steps, percentages []float64) {
 // Images says which images the run evaluates: test, validation or training images.
 func (r *Run) Images() string { return cmp.Or(r.History.Images, "evaluated") }
 
-// images is Run.Images of all runs that have scores.
+// images joins the distinct Run.Images of all runs that have scores, as in "validation or test".
 func (p *Page) images() string {
 	var kinds []string
 	for _, r := range p.Runs {
@@ -184,7 +188,7 @@ func (r *Run) Events() (list []Event) {
 	return list
 }
 
-// Section is a run with its index on the page, which decides its colour.
+// Section is a run with its index in Page.Runs (Place), which decides its colour.
 type Section struct {
 	Place int
 	*Run
@@ -199,7 +203,7 @@ func (p *Page) Sections() (list []Section) {
 	return list
 }
 
-// Step is the last step that is known.
+// Step is the last step that the run's history or its status shows.
 func (r *Run) Step() int64 {
 	step := r.History.LastStep()
 	if r.Status != nil {
@@ -208,12 +212,13 @@ func (r *Run) Step() int64 {
 	return step
 }
 
-// BeginsWorst reports whether a row is the first of the sample's worst queries.
+// BeginsWorst reports whether a row is the first of the queries that were chosen because the model does worst on them.
 func (s Sample) BeginsWorst(row int) bool {
 	return s.Rows[row].Worst && (row == 0 || !s.Rows[row-1].Worst)
 }
 
-// SheetStyle returns the style that makes a sample's sheet the background of the tiles below an element.
+// SheetStyle returns the style that makes a sample's sheet the background of the tiles below an element. It sets two CSS
+// variables: the URL, and the sheet's width as a percentage of a tile's.
 func (s Sample) SheetStyle() template.CSS {
 	url := s.URL
 	if url == "" {
@@ -224,6 +229,7 @@ func (s Sample) SheetStyle() template.CSS {
 
 // Place returns the style that positions the sheet for a tile; column 0 is the query.
 func (s Sample) Place(row, column int) template.CSS {
+	// A percentage in background-position is relative to the sheet's side minus the tile's, so the last tile is at 100 %.
 	percent := func(tile, pixels int) float64 { return 100 * float64(tile*s.Side) / float64(max(pixels-s.Side, 1)) }
 	return template.CSS(fmt.Sprintf("background-position:%.3f%% %.3f%%", percent(column, s.Width), percent(row, s.Height)))
 }
@@ -235,7 +241,7 @@ type share struct {
 	Percent float64
 }
 
-// shares returns the phases of a step, sorted by name so that each keeps its colour.
+// shares returns the phases of a step, sorted by name so that each keeps its colour. The templates call it.
 func shares(seconds map[string]float64) (list []share) {
 	total := 0.0
 	for _, s := range seconds {
