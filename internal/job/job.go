@@ -66,6 +66,7 @@ type Job struct {
 // Prepare resolves the recipe, opens the dataset and decides the split. It writes nothing to the output folder.
 // The job must be closed.
 func Prepare(ctx context.Context, q Request) (*Job, error) {
+	// A preparation is a Job in the making, with what only these steps need.
 	p := newPreparation(q)
 	// The steps run in this order, since each uses the fields that the earlier ones have set.
 	steps := []func(context.Context) error{
@@ -99,13 +100,15 @@ func (j *Job) Close(ctx context.Context) error { return j.Stored.Close(ctx) }
 // The result is nil if other processes carry on with the job.
 type Trainer func(ctx context.Context, r Run) (*scoring.Result, error)
 
-// Execute stores the split, and runs every unfinished stage. It returns the runs even if there is an error.
+// Execute stores the split, and runs every unfinished stage. It calls train for finished runs too, which then returns their result.
+// It returns the twin, if there is one, and the recipe's own run, even if there is an error. The refit is part of the latter's result.
 func Execute(ctx context.Context, j *Job, train Trainer) ([]Run, error) {
 	runs, err := j.Runs() // the twin, if there is one, and then the recipe's own run
 	if err != nil {
 		return nil, err
 	}
 	if !j.IsFinished() {
+		// ResumeNote is empty, and nothing is sent, unless this release computes differently from the one that began the run.
 		j.send(event.Note(""), earlier.ResumeNote(j.Recipe))
 	}
 	// wasCalibrated says that metrix eval --calibrate has stored a threshold in the resumed run's model. Training may replace that model.
@@ -130,8 +133,8 @@ func Execute(ctx context.Context, j *Job, train Trainer) ([]Run, error) {
 	return runs, nil
 }
 
-// run trains one run, and first stores the split if the run has not begun. A worker stores nothing here: among standalone workers
-// only rank 0 may write, and it does so later.
+// trainRun trains one run, and first stores the split if the run has not begun. A worker stores nothing here: among standalone workers
+// only rank 0 may write, and it does so later. r.Out is a local folder, and j.Stored.Address gives its place for other processes.
 func (j *Job) run(ctx context.Context, r Run, train Trainer) (*scoring.Result, error) {
 	isWorker := j.Purpose == Work
 	if !isWorker && !HasBegun(r.Out) {
@@ -145,7 +148,8 @@ func (j *Job) run(ctx context.Context, r Run, train Trainer) (*scoring.Result, e
 		defer stopSharing()
 	}
 	result, err := train(ctx, r)
-	if err == nil && result != nil { // this also checks a run that had already finished
+	// CheckDelivery checks that other commands would take the model that the result reports, also for a run that had already finished.
+	if err == nil && result != nil {
 		err = rundir.CheckDelivery(ctx, j.Stored.Address(r.Out), result)
 	}
 	if errors.Is(err, rundir.ErrBestLost) { // The result would describe a model that the run cannot deliver.
@@ -156,6 +160,7 @@ func (j *Job) run(ctx context.Context, r Run, train Trainer) (*scoring.Result, e
 
 // refit trains the refit of a run, if it has one, and completes the run's result.
 func (j *Job) refit(ctx context.Context, own *Run, train Trainer) error {
+	// rundir.Refit is the refit's subfolder. It has a recipe only if a refit has begun.
 	storedRecipe, err := rundir.FindRecipe(ctx, rundir.Refit(j.Stored.Address(own.Out)))
 	if err != nil {
 		return err
@@ -175,14 +180,15 @@ func (j *Job) refit(ctx context.Context, own *Run, train Trainer) error {
 	var refit *scoring.Result
 	if due != nil {
 		refit, err = j.run(ctx, *due, train)
-		if err != nil || refit == nil {
+		if err != nil || refit == nil { // Without a result, other processes carry on with the refit.
 			return err
 		}
 	}
+	// Complete stores own's result again, with the refit's result, which may be nil, in place of Pending.
 	if own.Result, err = rundir.Complete(ctx, j.Stored.Address(own.Out), refit); err != nil {
 		return err
 	}
-	return j.Stored.Pull(ctx)
+	return j.Stored.Pull(ctx) // The local copy of a folder in an object store gets the new result.
 }
 
 // discardOtherRefit deletes a stale refit, which belongs to the shorter run from before a resume. due is the refit that is now due,
@@ -192,7 +198,7 @@ func (j *Job) discardOtherRefit(ctx context.Context, due *Run) error {
 	if due != nil && !holdsOtherRun(ctx, out, due) {
 		return nil
 	}
-	return errors.Join(rundir.Discard(ctx, out), rundir.Discard(ctx, j.Stored.Address(out)))
+	return errors.Join(rundir.Discard(ctx, out), rundir.Discard(ctx, j.Stored.Address(out))) // the local folder, and that in the store
 }
 
 // holdsOtherRun reports whether the folder out has another run than r. Standalone workers leave no recipe in a refit's folder, so

@@ -38,6 +38,10 @@ const (
 // In this file, name is the model that the command names. storedName is the full name of the run's initial model in its stored recipe
 // (p.Begun), or "" for random weights, and original is the model that lies there now. The type initialModel (samemodel.go) compares them.
 // Its method describe refuses a model that it cannot recognise, whereas isProvablyNot gives such a model the benefit of the doubt.
+//
+// The parent is the run that has trained the initial model, if one has. A recipe's model.parent is, despite its name, the hash of the
+// initial weights. A later state of the initial model is what the parent has made of it by training on. trained.Describe returns the
+// facts of a named model, whose Name is its full name; its last argument would report the progress of a download.
 
 // checkFrom refuses to resume a run that began from another initial model than the job names. The job would print that run's result.
 func (p *preparation) checkFrom(ctx context.Context) error {
@@ -48,11 +52,12 @@ func (p *preparation) checkFrom(ctx context.Context) error {
 	}
 	storedName := p.Begun.Model.Pretrained
 	if storedName != "" { // A run that began from random weights is always refused.
+		// The models differ, but the same place may hold another model now than when the run began.
 		namesSamePlace := namesPlaceOf(name, storedName)
 		switch {
 		// A known restart goes on, unless it names another location with a provably different model.
 		case p.Start == Restart && (namesSamePlace || !p.initialModel(ctx).isProvablyNot(name)):
-			return ctx.Err()
+			return ctx.Err() // An interrupted comparison has proved nothing.
 		// A pod may be a restart, so it goes on if it names the same location. A refusal costs a finished run nothing.
 		case p.Start == FirstOrRestart && namesSamePlace && !rundir.Finished(p.Out):
 			return nil
@@ -102,17 +107,19 @@ func ModelIn(chosen map[string]string) string {
 	return name
 }
 
-// keepsModel reports whether name stands for the initial model of the stored run in out, or for a later state of that model.
+// keepsModel reports whether name stands for the initial model of the stored run in out, or for a later state of that model. stored is
+// that run's recipe. In doubt it returns false.
 func (q Request) keepsModel(ctx context.Context, name string, stored *recipe.Recipe, out string) bool {
 	p := newPreparation(q)
 	p.Begun = stored
 	p.Out = out
 	storedName := stored.Model.Pretrained
 	if q.Purpose == Submit && !onHub(storedName) {
-		// Pods can use only the stored path. Without the run's record of its parent, a retrained parent would pass for the old one.
-		reaching, cancel := context.WithTimeout(ctx, recordTimeout)
+		// The job goes to a cluster, whose pods can use only the stored path. The run's inventory must also have the record of its
+		// parent, without which a retrained parent would pass for the old one.
+		boundedCtx, cancel := context.WithTimeout(ctx, recordTimeout)
 		defer cancel()
-		if storedName == "" || !namesPlaceOf(name, storedName) || p.storedInventory(reaching).Parent() == nil {
+		if storedName == "" || !namesPlaceOf(name, storedName) || p.storedInventory(boundedCtx).Parent() == nil {
 			return false
 		}
 	}
@@ -123,12 +130,13 @@ func (q Request) keepsModel(ctx context.Context, name string, stored *recipe.Rec
 // recordTimeout limits the wait for an output folder that perhaps only the pods can reach.
 const recordTimeout = 10 * time.Second
 
-// initialModel returns a new comparison with the initial model of the run that has begun.
+// initialModel returns a new comparison with the initial model of the run that has begun. Its parent is nil if the run has not recorded one.
 func (p *preparation) initialModel(ctx context.Context) *initialModel {
 	return &initialModel{ctx: ctx, begun: p.Begun, parent: p.storedInventory(ctx).Parent()}
 }
 
-// differenceOfModel says why a name does not stand for the initial model of the run that has begun. It is empty if it does.
+// differenceOfModel says why a name does not stand for the initial model of the run that has begun. The text is empty if it does, or
+// if name is empty. The error says that the models could not be compared.
 func (p *preparation) differenceOfModel(ctx context.Context, name string) (string, error) {
 	storedName := p.Begun.Model.Pretrained
 	model := p.initialModel(ctx)
@@ -150,7 +158,8 @@ func (p *preparation) differenceOfModel(ctx context.Context, name string) (strin
 	return other.text, nil
 }
 
-// isOtherRevision reports whether a name on the Hub has a tag or a branch of another commit. The main branch may have moved on.
+// isOtherRevision reports whether a name on the Hub has a tag or a branch of another commit than the run's. The main branch does
+// not count, since it may have moved on. A name that is pinned to a commit is left to namesPlaceOf.
 func (m *initialModel) isOtherRevision(name string) bool {
 	named, _ := hub.Parse(name)
 	if named.Revision == "" || named.Revision == "main" || named.IsPinned() {
@@ -162,13 +171,13 @@ func (m *initialModel) isOtherRevision(name string) bool {
 
 // namesPlaceOf reports whether name may once have resolved to full, a model's full name with its commit or step. It asks no server.
 func namesPlaceOf(name, full string) bool {
-	named, isName := hub.Parse(name)
-	if isName && pretrained.Shared(name) && onHub(full) {
+	named, isHubName := hub.Parse(name)
+	if isHubName && pretrained.Shared(name) && onHub(full) {
 		// A name that is pinned to a commit can only have resolved to that commit.
 		resolved, _ := hub.Parse(full)
 		return named.Repo == resolved.Repo && (!named.IsPinned() || named == resolved)
 	}
-	return namesModel(name, full)
+	return namesModel(name, full) // A path may leave out the checkpoint's place in its run.
 }
 
 // isProvablyNot reports whether the named model is certainly neither the run's initial model nor a later state of it.
@@ -206,7 +215,8 @@ func (m *initialModel) isProvablyNot(name string) bool {
 	return !mayBeExportOfOriginal
 }
 
-// haveOneNetwork reports whether two models differ only in their form, as a run and its export do.
+// haveOneNetwork reports whether the models with the names a and b differ only in their form, as a run and its export do. It returns
+// false if either cannot be opened.
 func (m *initialModel) haveOneNetwork(a, b string) bool {
 	var networks []string
 	for _, name := range []string{a, b} {
@@ -214,7 +224,7 @@ func (m *initialModel) haveOneNetwork(a, b string) bool {
 		if err != nil {
 			return false
 		}
-		network, _ := n.Identity()
+		network, _ := n.Identity() // the hash of the architecture and the weights
 		networks = append(networks, network)
 	}
 	return networks[0] == networks[1]
@@ -236,7 +246,7 @@ func (m *initialModel) isOtherRun(name string, found, original *recipe.ModelFact
 	}
 	namedRun, _ := trained.FindParent(name)
 	if parent != nil && namedRun != nil {
-		mayBeParent, err := parent.MayBecome(m.ctx, namedRun.Address(), namedRun.Manifest)
+		mayBeParent, err := parent.MayBecome(m.ctx, namedRun.Address(), namedRun.Manifest) // whether it can be the parent, trained further
 		return err == nil && !mayBeParent
 	}
 	// Without a record of the parent, only the step can tell. Other weights at the same or an earlier step, in the same part of a run's

@@ -23,12 +23,16 @@ import (
 // turn: Train, Test, and Rest, which has the images without a label or a split. A row's cells are its values in the other columns of
 // its table, and a header is the list of those columns' names. An image that a table lists several times has several lines of cells.
 //
-//	RecordsFile  for each split: classes, images, validation classes, queries, images without a part, unlabelled images for training
+//	RecordsFile  for each split: the number of classes, and their names
+//	             the five numbers RowCount, Validation, Queries, Partless and Trainable of SplitRows
 //	             for each image: path, class, super class, camera, group, episode, box, in Rest its part, and where it is stored
 //	ColumnsFile  for each row: its line, and its header's number from 1, or 0 if it has no cells
 //	             the names of a header where its number first occurs; the number of lines, and their cells
+//
+// A stream does not describe itself, so each decoder must read exactly what its encoder writes. Packs that exist have these formats.
 
-// Image has the fields of dataset.Image.
+// Image has the fields of dataset.Image. Class is the index among the classes of the image's split. Super (the super class), Camera,
+// Group and Episode are 0 if the image has none. An empty Box stands for the whole file.
 type Image struct {
 	Path                                 string
 	Class, Super, Camera, Group, Episode int
@@ -43,8 +47,9 @@ func ImageOf(it rows.Row, class int) Image {
 // Annotated reports whether an image has a camera, an episode or a box.
 func (im Image) Annotated() bool { return im.Camera > 0 || im.Episode > 0 || !im.Box.Empty() }
 
-// DigestOf computes dataset.Set.Digest. If the splits were drawn from the pooled images of another set, pool is that set's digest,
-// and otherwise it is "". After a line with pool, if there is one, the hashed text has lines like these for each split:
+// DigestOf computes dataset.Set.Digest, a hash of a set's listing: the first 8 bytes of a SHA-256, in hexadecimal.
+// If the splits were drawn from the pooled images of another set, pool is that set's digest, and otherwise it is "". After a line with
+// pool, if there is one, the hashed text has lines like these for each split:
 //
 //	2 1 0               the numbers of rows, classes and queries
 //	0 shoes/a.jpg       the class and the path of an image
@@ -52,27 +57,27 @@ func (im Image) Annotated() bool { return im.Camera > 0 || im.Episode > 0 || !im
 //	3 0 (5,5)-(60,40)   the camera, the episode and the box of the image before, if it is Annotated
 func DigestOf(pool string, splits ...SplitRows) string {
 	sum := sha256.New()
-	h := bufio.NewWriter(sum)
+	hashed := bufio.NewWriter(sum)
 	if pool != "" {
-		fmt.Fprintln(h, pool)
+		fmt.Fprintln(hashed, pool)
 	}
 	for _, split := range splits {
-		fmt.Fprintln(h, split.RowCount, split.ClassCount, split.Queries)
+		fmt.Fprintln(hashed, split.RowCount, split.ClassCount, split.Queries)
 		for im := range split.Rows {
 			if pool != "" { // The paths of a pool have other prefixes in a pack than in files.
 				im.Path = path.Base(im.Path)
 			}
-			line := strconv.AppendInt(h.AvailableBuffer(), int64(im.Class), 10)
+			line := strconv.AppendInt(hashed.AvailableBuffer(), int64(im.Class), 10)
 			line = append(line, ' ')
 			line = append(line, im.Path...)
 			line = append(line, '\n')
-			_, _ = h.Write(line)
+			_, _ = hashed.Write(line)
 			if im.Annotated() {
-				fmt.Fprintln(h, im.Camera, im.Episode, im.Box)
+				fmt.Fprintln(hashed, im.Camera, im.Episode, im.Box)
 			}
 		}
 	}
-	_ = h.Flush() // Writing to a hash cannot fail.
+	_ = hashed.Flush() // Writing to a hash cannot fail.
 	return hex.EncodeToString(sum.Sum(nil)[:8])
 }
 
@@ -86,14 +91,14 @@ const (
 // Row is a row as the index files of a pack take it: from a set in memory, or from an external sort.
 type Row struct {
 	Image
-	Label, Part string
-	Line        int // Line is the row's line in its table or shards, from 1, or 0 if it is not known.
-	Place       int // Place is the row's index when the rows of the pack are sorted by line.
+	Label, Part string // Label is the name of the class, and Part that of the split which the dataset gives the row.
+	Line        int    // Line is the row's line in its table or shards, from 1, or 0 if it is not known.
+	Place       int    // Place is the row's index when the rows of the pack are sorted by line.
 	Cells       EncodedCells
-	Stored      Stored
+	Stored      Stored // Stored says where the pack has the image.
 }
 
-// SplitRows is a split as RecordsFile and Set.Digest take it.
+// SplitRows is a split as RecordsFile and Set.Digest take it. Classes and Rows must yield exactly ClassCount and RowCount elements.
 type SplitRows struct {
 	Classes iter.Seq[string]
 	Rows    iter.Seq[Row]
@@ -106,7 +111,7 @@ type SplitRows struct {
 	Trainable  int // in Rest, the number of unlabelled rows that a run may train on; they are the first rows
 }
 
-// EncodeRecords writes RecordsFile.
+// EncodeRecords writes RecordsFile. splits are Train, Test and Rest.
 func EncodeRecords(out io.Writer, splits [3]SplitRows) error {
 	w := record.NewWriter(out)
 	for k, s := range splits {
@@ -126,6 +131,7 @@ func EncodeRecords(out io.Writer, splits [3]SplitRows) error {
 	return w.Close()
 }
 
+// encodeImage writes the path, the numbers and the box of an image.
 func encodeImage(w *record.Writer, im Image) {
 	w.Text(im.Path)
 	w.Int(im.Class, im.Super, im.Camera, im.Group, im.Episode, im.Box.Min.X, im.Box.Min.Y, im.Box.Max.X, im.Box.Max.Y)
@@ -141,6 +147,7 @@ func DecodeBox(r *record.Reader) image.Rectangle {
 	return image.Rectangle{Min: image.Pt(r.Int(), r.Int()), Max: image.Pt(r.Int(), r.Int())}
 }
 
+// encode writes where an image is stored, with its size and checksums.
 func (s Stored) encode(w *record.Writer) {
 	w.Int64(s.Offset)
 	w.Int(int(s.Width), int(s.Height), int(s.Length))
@@ -150,6 +157,7 @@ func (s Stored) encode(w *record.Writer) {
 
 // DecodeStored reads what Stored.encode has written.
 func DecodeStored(r *record.Reader) Stored {
+	// Larger sizes can only come from a damaged stream, and are an error of r.
 	const maxSide = 1 << 24
 	s := Stored{
 		Offset: r.Int64(),
@@ -191,11 +199,12 @@ func writeCells(w *record.Writer, all iter.Seq[Row]) {
 		if number > earlierHeaders { // The header occurs for the first time.
 			w.Texts(header)
 		}
-		w.Encoded(cells.text)
+		w.Encoded(cells.text) // EncodeCells has made the number of lines and their cells.
 	}
 }
 
-// DecodeCells reads what EncodeCells has encoded, given the names of the columns.
+// DecodeCells reads what EncodeCells has encoded, given the names of the columns. The first line becomes Values, and further
+// ones More. An error is recorded in r.
 func DecodeCells(r *record.Reader, names []string) *rows.Cells {
 	var lines [][]string
 	for left := r.UpTo(MaxImages); left > 0 && len(names) > 0 && r.OK(); left-- {
@@ -229,5 +238,5 @@ func EncodeCells(c *rows.Cells) EncodedCells {
 			text = record.AppendText(text, value)
 		}
 	}
-	return EncodedCells{c.Names, slices.Clone(text)}
+	return EncodedCells{c.Names, slices.Clone(text)} // The clone drops the spare capacity.
 }

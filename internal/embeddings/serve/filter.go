@@ -8,30 +8,33 @@ import (
 	"strings"
 )
 
-// Query says which hits are wanted.
+// Query says which hits are wanted. A hit is a row of the index that a search returns.
 type Query struct {
-	Top     int
+	Top     int      // Top is the number of hits.
 	Classes []string // A hit has one of these classes. If the list is empty, it may have any.
 	Filters []string // Each is COLUMN=VALUE. In every column that is named, a hit has one of the values.
 	GroupBy string   // column of which each value gets only its best hit; empty for no grouping
 }
 
-// plan is a Query compiled for one index.
+// plan is a Query compiled for one index. A row matches if it meets all conditions. The wanted classes are a condition too, on the
+// column of the labels.
 type plan struct {
-	top        int
+	top        int          // Query.Top
 	conditions []*condition // sorted by their number of matching rows, the fewest first
 	groups     *column      // column to group by; nil for none
 	// predicts says that the search also predicts a class, which needs an index with labels.
 	predicts bool
-	byLine   bool // Some condition is met by one value of a cell with several (cells.go).
+	// hasMultiValueMatch says that some condition is met by one value of a cell with several (cells.go).
+	byLine bool
 }
 
 // condition is a filter on one column. A row meets it if its cell has one of the wanted values. A column numbers its distinct
-// cells, and these numbers are their codes.
+// cells, and these numbers are their codes. column.codes has the code of each row, and column.rows the rows of a code. Values are
+// compared in the normal form that column.normal gives them.
 type condition struct {
 	column  *column
 	allowed bitset // codes of the cells that meet the condition
-	// codes lists the members of allowed, and rows counts the rows that have them.
+	// codes lists the members of allowed, and matchCount counts the rows that have them.
 	codes []int32
 	rows  int
 
@@ -39,7 +42,7 @@ type condition struct {
 	exactCodes map[int32]bool  // codes of the cells that equal a wanted value as a whole
 }
 
-// bitset is a set of numbers below its size.
+// bitset is a set of numbers below its size. The number i is bit i%64 of word i/64.
 type bitset []uint64
 
 func newBitset(size int) bitset   { return make(bitset, (size+63)/64) }
@@ -49,6 +52,7 @@ func (b bitset) has(i int32) bool { return b[i>>6]>>(i&63)&1 != 0 }
 // plan compiles a query. It refuses a class or a column that the index lacks. Any other value that no row has just matches nothing.
 func (x *Index) plan(q Query) (*plan, error) {
 	// x.names has the sorted names of the classes, and is empty if the index has no labels.
+	// x.labels is the column of the rows' classes.
 	p := &plan{top: q.Top, predicts: len(x.names) > 0}
 	for _, class := range q.Classes {
 		if _, known := slices.BinarySearch(x.names, x.labels.normal(class)); !known {
@@ -80,6 +84,7 @@ func (x *Index) plan(q Query) (*plan, error) {
 // parseFilter splits COLUMN=VALUE at the first equals sign that follows the name of a column, as both may contain one.
 func (x *Index) parseFilter(filter string) (*column, string, error) {
 	for at, char := range filter {
+		// No column or field has a longer name, so a long filter is not searched to its end.
 		if at > x.longestName+maxFieldName {
 			break
 		}
@@ -97,6 +102,7 @@ func (x *Index) parseFilter(filter string) (*column, string, error) {
 	return nil, "", x.noColumn(name)
 }
 
+// noColumn returns the error for an unknown column, which lists those that the index has.
 func (x *Index) noColumn(name string) error {
 	return fmt.Errorf("the index has no column %.100q; it has %s", name, strings.Join(append([]string{"class", "path", "split"}, x.ColumnNames()...), ", "))
 }
@@ -110,7 +116,7 @@ func (x *Index) someClasses(near string) string {
 	return fmt.Sprintf("its %d classes include %s", len(x.names), strings.Join(x.names[max(0, at-2):min(len(x.names), at+2)], ", "))
 }
 
-// allow adds a wanted value to the condition on column c, which it creates if necessary.
+// allowValue adds a wanted value to the condition on column c, which it creates if necessary.
 func (p *plan) allow(c *column, value string) {
 	at := slices.IndexFunc(p.conditions, func(other *condition) bool { return other.column == c })
 	if at < 0 {
@@ -131,6 +137,7 @@ func (p *plan) allow(c *column, value string) {
 	}
 }
 
+// allowCode lets the cells with a code meet the condition.
 func (c *condition) allow(code int32) {
 	if !c.allowed.has(code) {
 		c.allowed.add(code)
@@ -146,7 +153,8 @@ func (p *plan) matches(row int32) bool {
 			return false
 		}
 	}
-	// A row may merge several lines of the dataset's table. With several conditions, one of its lines must meet them all.
+	// A row may merge several lines of the dataset's table, which gives it cells with several values. With several conditions, one of
+	// its lines must meet them all.
 	return !p.byLine || len(p.conditions) == 1 || p.oneLinePasses(row)
 }
 
@@ -161,14 +169,14 @@ func (p *plan) maxRows(all int) int {
 // matchingRows lists the rows that match, ascending. The plan must have a condition. The list is never nil.
 func (p *plan) matchingRows() []int32 {
 	// Only the rows of the strictest condition are tested. Marking them in a bitset puts them in ascending order.
-	first := p.conditions[0]
-	marked := newBitset(len(first.column.codes))
-	for _, code := range first.codes {
-		for _, row := range first.column.rows(code) {
+	strictest := p.conditions[0]
+	marked := newBitset(len(strictest.column.codes))
+	for _, code := range strictest.codes {
+		for _, row := range strictest.column.rows(code) {
 			marked.add(row)
 		}
 	}
-	rows := make([]int32, 0, first.rows)
+	rows := make([]int32, 0, strictest.rows)
 	for i, word := range marked {
 		for ; word != 0; word &= word - 1 { // Each round clears the lowest bit.
 			row := int32(64*i + bits.TrailingZeros64(word))

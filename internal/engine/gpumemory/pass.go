@@ -13,7 +13,7 @@ const fusedWorkspace = 4
 // CanFuseHeads reports whether cuDNN has a kernel for attention heads with size channels on all GPUs that have bf16.
 func CanFuseHeads(size int) bool { return size%8 == 0 && size <= 128 }
 
-// value is an activation of one image.
+// value is an activation of one image. Its Shape is channels by height by width.
 type value struct {
 	model.Shape
 	needsGradient bool // a trained weight lies before it, so the backward pass reaches it
@@ -28,12 +28,13 @@ type tally struct {
 	trainedWeights int64 // the trained weights among the reached ones
 }
 
-// pass follows an image through a network, and counts the activations that the engine xla saves for the backward pass. The same
-// walk counts outputBytes and frozenScratch, for the engine onednn. Its methods take a layer's input as x, and call its output y.
+// pass follows an image through a network, and counts the activations that the engine xla saves for the backward pass. It computes
+// nothing but sizes. The same walk counts outputBytes and frozenScratch, for the engine onednn. Its methods take a layer's input as x,
+// and call its output y.
 type pass struct {
 	network        *model.Network
-	fusedAttention bool
-	elementBytes   int64 // bytes of a number between layers
+	fusedAttention bool  // attention may use cuDNN's fused kernel, which needs bf16
+	elementBytes   int64 // bytes of a number between the layers of the current stage
 
 	tally
 	tallyAfterLayer []tally // the tally after each top-level layer
@@ -41,7 +42,7 @@ type pass struct {
 	frozenScratch   int64   // like scratch, but only of the layers that the backward pass does not reach
 }
 
-// pass counts both stages of the run's network. The backward pass always reaches the input of the head.
+// pass counts both stages of the run's network. Only the backbone computes in bf16. The backward pass always reaches the input of the head.
 func (r Run) pass() *pass {
 	p := &pass{network: r.Network, fusedAttention: r.FusedAttention && r.BF16}
 	for _, s := range []model.Stage{model.Backbone, model.Head} {
@@ -58,18 +59,20 @@ func (r Run) pass() *pass {
 	return p
 }
 
-// Saved returns the bytes that the forward pass of a shard saves for the backward pass.
+// Saved returns the bytes that the forward pass of a shard, which has r.Rows images, saves for the backward pass.
 func (r Run) Saved() int64 { return int64(r.Rows) * r.pass().savedBytes }
 
 // SavedOnCPU is Saved for the engine onednn, which keeps the output of every layer that the backward pass reaches. The frozen layers
-// before those share their memory.
+// before those share their memory, for which twice the need of the largest is allowed.
 func (r Run) SavedOnCPU() int64 {
 	p := r.pass()
 	return int64(r.Rows) * (p.outputBytes + 2*p.frozenScratch)
 }
 
+// bytesOf returns the size of an activation.
 func (p *pass) bytes(x *value) int64 { return p.elementBytes * int64(x.Size()) }
 
+// layers counts some layers in turn, and returns the last output.
 func (p *pass) layers(layers []model.Layer, x *value) *value {
 	for _, l := range layers {
 		x = p.layer(l, x)
@@ -83,7 +86,7 @@ func (p *pass) layer(l model.Layer, x *value) *value {
 	y := &value{Shape: l.Output(x.Shape), needsGradient: x.needsGradient || p.network.Trains(weights...)}
 	var needed []*value  // values that the backward pass needs
 	var extraSaved int64 // bytes that the layer saves besides the needed values
-	var scratch int64    // bytes of its temporary memory, besides x and y
+	var tempBytes int64  // bytes of its temporary memory, besides x and y
 	var fusedBytes int64 // bytes of x if the layer is fused with the one before, so that y replaces x in outputBytes
 	switch l := l.(type) {
 	case *model.Residual:
@@ -91,11 +94,11 @@ func (p *pass) layer(l model.Layer, x *value) *value {
 		y.needsGradient = main.needsGradient || shortcut.needsGradient
 	case *model.Linear, *model.Scale:
 		// Only the gradient of the weight needs the input, so a frozen layer saves nothing.
-		if p.network.Trains(weights[0]) {
+		if p.network.Trains(weights[0]) { // weights[0] is the weight, and not the bias.
 			needed = []*value{x}
 		}
 	case *model.Attention:
-		extraSaved, scratch = p.attention(l, x)
+		extraSaved, tempBytes = p.attention(l, x)
 	case *model.ReLU:
 		needed = []*value{y}
 		fusedBytes = p.bytes(x)
@@ -107,7 +110,7 @@ func (p *pass) layer(l model.Layer, x *value) *value {
 	default:
 		needed = []*value{x}
 	}
-	p.scratch = max(p.scratch, p.bytes(x)+p.bytes(y)+scratch)
+	p.scratch = max(p.scratch, p.bytes(x)+p.bytes(y)+tempBytes)
 	if y.needsGradient {
 		p.savedBytes += extraSaved
 		p.outputBytes += p.bytes(y) - fusedBytes
@@ -129,6 +132,8 @@ func (p *pass) attention(l *model.Attention, x *value) (saved, scratch int64) {
 	}
 	tokens := int64((x.H*x.W + TokenMultiple - 1) / TokenMultiple * TokenMultiple)
 	scores := int64(l.Heads) * tokens * tokens
+	// Otherwise the padded input and the scores after the softmax are saved. Meanwhile the scores exist both as floats and as
+	// elements.
 	return p.elementBytes * (tokens*int64(x.C) + scores), (floatBytes + p.elementBytes) * scores
 }
 
@@ -142,7 +147,7 @@ func (p *pass) save(values []*value) {
 	}
 }
 
-// count adds the weights of a layer that the backward pass reaches to the tally.
+// countWeights adds the weights of a layer that the backward pass reaches to the tally.
 func (p *pass) count(weights []model.Ref) {
 	for _, ref := range weights {
 		if ref == model.None {
@@ -156,7 +161,8 @@ func (p *pass) count(weights []model.Ref) {
 	}
 }
 
-// weightsOf lists a layer's own parameters, the bias last.
+// weightsOf lists a layer's own parameters, the bias last, as indices in Network.Params. One that the layer lacks is model.None.
+// The parameters of a residual's branches are not its own.
 func weightsOf(l model.Layer) []model.Ref {
 	switch l := l.(type) {
 	case *model.Conv:

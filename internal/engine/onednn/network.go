@@ -11,25 +11,26 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// network is an opened network: its programs and the memory that they share.
+// network is an opened network, and implements host.Net. It has the programs and the memory that they share. A program (program.go)
+// is one stage's graph as sections of work, for one mode and one number of rows.
 type network struct {
-	lib              *library
+	lib              *library // the shim
 	model            *model.Network
 	classTokenLayers [][]model.Layer // the layers of each stage that compute only the class token after the last attention; nil if that saves nothing
-	mem              *host.Memory
-	bf16             bool
-	channelsLast     bool // the backbone keeps its activations with channels last
-	paired           bool // our own kernels multiply in bfloat16
-	workers          []*worker
-	spare            []*worker     // extra workers for calls with few rows, see Sharing
-	busy             *atomic.Int32 // number of forward passes in progress in the networks that share the spare threads
-	memory           *lower.Pool   // tapes and slabs
-	l2Eps            []float64     // holds only model.L2Eps, which kernels take by its address
+	mem              *host.Memory    // the caller's weights, gradients and statistics; not to be confused with memory
+	bf16             bool            // the backbone's activations are bfloat16
+	channelsLast     bool            // the backbone keeps its activations with channels last
+	paired           bool            // our own kernels multiply in bfloat16
+	workers          []*worker       // one for each thread
+	spare            []*worker       // extra workers for calls with few rows, see Sharing
+	busy             *atomic.Int32   // number of forward passes in progress in the networks that share the spare threads; may be nil
+	memory           *lower.Pool     // this engine's own memory for activations: tapes and slabs
+	l2Eps            []float64       // holds only model.L2Eps, which kernels take by its address
 
-	programs *lower.Cache[key, *program]
-	convs    map[convKey]*convolution
-	probed   map[probeKey]bool // results of probes, shared by all convolutions
-	dMaps    []float32         // the gradient of the feature maps, which each backward pass of the head reuses
+	programs *lower.Cache[key, *program] // the programs that have been built
+	convs    map[convKey]*convolution    // the convolutions, which programs share with their packed weights
+	probed   map[probeKey]bool           // whether a kernel gives the same bits as for one row (probe.go); shared by all convolutions
+	dMaps    []float32                   // the gradient of the feature maps, which each backward pass of the head reuses
 }
 
 // convKey identifies a convolution of a network. One layer can have several, since Eval mode folds norms into its weights.
@@ -39,18 +40,22 @@ type convKey struct {
 	base geometry  // the shape and the options
 }
 
+// param returns the values of a parameter, in the caller's memory.
 func (net *network) param(ref model.Ref) []float32 {
 	return net.model.Params[ref].Slice(net.mem.Params)
 }
 
+// grad returns the gradient of a parameter, to which the backward pass adds.
 func (net *network) grad(ref model.Ref) []float32 {
 	return net.model.Params[ref].Slice(net.mem.Grads)
 }
 
+// buffer returns a running statistic of a batch norm. It has nothing to do with the type buffer.
 func (net *network) buffer(ref model.Ref) []float32 {
 	return net.model.Buffers[ref].Slice(net.mem.Buffers)
 }
 
+// bufferSum returns the sum of the batch statistics that the step has collected for a running statistic.
 func (net *network) bufferSum(ref model.Ref) []float32 {
 	return net.model.Buffers[ref].Slice(net.mem.BufferSums)
 }
@@ -59,8 +64,9 @@ func (net *network) bufferSum(ref model.Ref) []float32 {
 // work is small, always computes in single precision.
 func (net *network) precision(s model.Stage) int { return asInt(net.bf16 && s == model.Backbone) }
 
-// layer returns the convolution of a layer. The first call creates it, without primitives. fold is the batch norm or layer scale
-// that Eval mode folds into the weights, or nil.
+// layer returns the convolution of a layer. The first call creates it, without primitives. w and bias are the layer's parameters, and
+// base has its shape and options, in which a flag is 0 or 1. fold is the batch norm or layer scale that Eval mode folds into the
+// weights, or nil.
 func (net *network) layer(name string, w, bias model.Ref, fold model.Layer, base geometry) *convolution {
 	k := convKey{w, fold != nil, base}
 	if c := net.convs[k]; c != nil {
@@ -73,6 +79,8 @@ func (net *network) layer(name string, w, bias model.Ref, fold model.Layer, base
 		lib: net.lib, name: name, w: w, b: bias, fold: fold, base: base,
 		weights: int64(net.model.Params[w].Size), probed: net.probed,
 	}
+	// A batched layer takes many rows together with our own kernels, perhaps as a matrix product. These round differently, so the
+	// model must allow them, unless the products are in bfloat16. They exist only for the blocked layout.
 	if (net.model.BatchedKernels || base.paired != 0) && base.channelsLast == 0 {
 		c.matmul = net.lib.suitsMatmul(base)
 		c.batched = c.matmul || suitsBatched(base)
@@ -81,7 +89,7 @@ func (net *network) layer(name string, w, bias model.Ref, fold model.Layer, base
 	return c
 }
 
-// convolution returns the convolution of a layer in the blocked layout, with its primitives for one row.
+// convolution is like layer, for the blocked layout, but also makes the primitives for one row, in all directions that can be needed.
 func (net *network) convolution(name string, w, bias model.Ref, fold model.Layer, base geometry) (*convolution, error) {
 	c := net.layer(name, w, bias, fold, base)
 	if c.batched { // A batched layer needs no primitives.
@@ -102,7 +110,7 @@ func (net *network) convolution(name string, w, bias model.Ref, fold model.Layer
 	return c, nil
 }
 
-// Forward implements host.Net.
+// Forward implements host.Net. It runs a stage on the n rows in x.
 func (net *network) Forward(stage model.Stage, mode engine.Mode, x []float32, n int) (host.Tape, error) {
 	if net.busy != nil {
 		net.busy.Add(1)
@@ -133,21 +141,23 @@ func (net *network) forward(k key, x []float32) (*tape, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &execution{net: net, p: p, n: k.n, tape: t, x: x, out: t.out}
+	call := &execution{net: net, p: p, n: k.n, tape: t, x: x, out: t.out}
+	// Norms with running statistics, and layer scales, set their coefficients on the tape, since these do not depend on the rows.
 	for _, norm := range p.graph.norms {
-		norm.begin(r)
+		norm.begin(call)
 	}
 	for _, prepareWeights := range p.graph.before {
 		prepareWeights(net)
 	}
-	if err := r.run(p.forward); err != nil {
+	if err := call.run(p.forward); err != nil {
 		t.Release()
 		return nil, err
 	}
 	return t, nil
 }
 
-// refresh brings packed weights up to date.
+// refreshPackedWeights packs again the weights of those convolutions of a program whose parameters have changed. Packed weights are a
+// copy in the layout that a kernel reads.
 func (net *network) refresh(p *program) error {
 	// Weights are packed for the forward pass, and in training also for the input gradient. Each direction of a layer is one task.
 	directions := 2
@@ -167,10 +177,10 @@ func (net *network) refresh(p *program) error {
 	return err
 }
 
-// enoughRows refuses batch statistics over a single value, whose unbiased variance does not exist.
+// checkEnoughRows refuses batch statistics over a single value, whose unbiased variance does not exist.
 func (p *program) enoughRows() error {
 	for _, norm := range p.graph.norms {
-		if norm.kind == ofBatch && int64(p.n)*norm.area < 2 {
+		if norm.kind == ofBatch && int64(p.n)*norm.area < 2 { // area is the number of pixels of a row.
 			return fmt.Errorf("batch norm %s sees one value per channel: use more rows in a call, or frozen batch norm", norm.bn.Name)
 		}
 	}
@@ -179,11 +189,11 @@ func (p *program) enoughRows() error {
 
 // Backward implements host.Net.
 func (net *network) Backward(t host.Tape, dOut []float32, ready func(lo, hi int)) ([]float32, error) {
-	own := t.(*tape)
-	defer own.Release()
-	dMaps, err := net.backward(own, dOut, ready)
+	ownTape := t.(*tape)
+	defer ownTape.Release()
+	dMaps, err := net.backward(ownTape, dOut, ready)
 	if err != nil {
-		return nil, fmt.Errorf("onednn: backward of the %v: %w", own.p.stage, err)
+		return nil, fmt.Errorf("onednn: backward of the %v: %w", ownTape.p.stage, err)
 	}
 	return dMaps, nil
 }
@@ -196,15 +206,15 @@ func (net *network) backward(t *tape, dOut []float32, ready func(lo, hi int)) ([
 	if err != nil {
 		return nil, err
 	}
-	r := &execution{net: net, p: p, n: p.n, tape: t, dOut: dOut, ready: ready}
+	call := &execution{net: net, p: p, n: p.n, tape: t, dOut: dOut, ready: ready}
 	if p.stage == model.Head {
 		size := p.n * p.graph.in.shape.Size()
 		if cap(net.dMaps) < size {
 			net.dMaps = make([]float32, size)
 		}
-		r.dMaps = net.dMaps[:size]
+		call.dMaps = net.dMaps[:size]
 	}
-	return r.dMaps, r.run(backwardPass)
+	return call.dMaps, call.run(backwardPass)
 }
 
 // Close implements host.Net.
@@ -223,11 +233,12 @@ func (net *network) Close() error {
 type tape struct {
 	p      *program    // nil once the tape is released
 	memory lower.Piece // the kept activations, outside Go's heap
-	norms  []affine    // what each norm saves for its backward pass
-	out    []float32
-	keep   []float32 // each row's factors of stochastic depth, see dropOp
+	norms  []affine    // what each norm saves for its backward pass, in the order of graph.norms
+	out    []float32   // the stage's output, in Go's heap
+	keep   []float32   // each row's factors of stochastic depth, see dropOp
 }
 
+// newTape returns a tape for one forward pass of a program. Its memory goes back to the pool with Release.
 func (net *network) newTape(p *program) (*tape, error) {
 	memory, err := net.memory.Get(inPages(p.tapeBytes))
 	if err != nil {

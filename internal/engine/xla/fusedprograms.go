@@ -19,9 +19,22 @@ import (
 //
 // A loss may be a mean over its non-zero terms. mixAndCompare then runs twice: first only to count them (c.needsCounts), and then with
 // the counts of all shards. termKinds is the number of such counts.
+//
+// A mix has a first row, which is of the shard, and a partner. Mixes cross shards if the partners are the whole batch, and not the shard
+// alone. If the rows of a class are not adjacent, comparison.order sorts them by class. A shard then mixes the rows at its positions in
+// that order, which may belong to any shard.
+//
+// These operations of the builder (mlir.go) recur:
+//
+//	broadcast(x, like, at...)  gives x the shape of like; dimension i of x becomes dimension at[i]
+//	constant(like, v)          has the type and the shape of like, and the value v everywhere
+//	dynamicSlice(x, first, n)  takes n rows of x, from a row on that is known only when the program runs
+//	iota(like, d)              has each element's index along dimension d
+//	reshape(x)                 without dimensions, makes a scalar of a vector with one element
 
-// newHead begins a program for a shard, with the weights and running statistics as its first arguments. Both results write into that
-// program: the lowering writes the layers of the head, and the shardLoss writes the loss and collects the arguments.
+// newHeadProgram begins a program for a shard, with the weights and running statistics as its first arguments. shard is the index in
+// the batch, and not among the worker's shards. Both results write into that program: the lowering writes the layers of the head, and
+// the shardLoss writes the loss and collects the arguments.
 func (f *fusion) newHead(c *comparison, shard int) (*lowering, *shardLoss) {
 	l := newLowering(f.network, f.precision, stageKey{stage: model.Head, mode: engine.Frozen, rows: f.shardRows}, len(f.blocks.Weights))
 	v := &invocation{builder: &l.builder, device: c.client, arguments: []handle{c.weights, c.buffers}}
@@ -36,7 +49,8 @@ func (l *lowering) featureMaps(x tensor, n int) tensor {
 	return l.channelsLast(l.reshape(x, n, in.C, in.H, in.W))
 }
 
-// headGradient returns the gradient of the head's parameters from the last backward pass, or nil if the head has no parameters.
+// headGradient returns the gradient of the head's parameters from the backward pass that was written last. The list has one flat
+// vector, with zeros for frozen parameters, or is nil if the head has no parameters.
 func (l *lowering) headGradient() []tensor {
 	if lo, hi := l.network.StageRange(model.Head); lo == hi {
 		return nil
@@ -48,7 +62,7 @@ func (l *lowering) headGradient() []tensor {
 
 // headOutline is what the programs of a fused head add to an outline, the key under which a program is written only once (script.go).
 type headOutline struct {
-	name                                 string
+	name                                 string // which of the three programs it is
 	classRows                            int
 	crossesShards, bfloat16, takesCounts bool
 }
@@ -84,18 +98,19 @@ type mixupArguments struct {
 	counts   tensor // [N, termKinds]: all shards' counts of non-zero terms, if they have been counted
 }
 
-// mixAndCompare starts mixup and loss of a shard, and their backward pass. It adds to the sums of c. It returns the loss, the gradient
-// with respect to the shard's feature maps as first partners, and the gradient of the head's parameters. With c.needsCounts, it only
+// mixAndCompare starts mixup and loss of a shard, and their backward pass. The buffers are described in mixupArguments, and counts may
+// be nil. It adds the gradients with respect to the whole batch to the sums of c. It returns the loss, the gradient with respect to
+// the shard's feature maps from its own mixes, and the gradient of the head's parameters if there are any. With c.needsCounts, it only
 // returns termKinds values for each row of the shard: the counts in the first row, and zeros in the others.
 func (f *fusion) mixAndCompare(c *comparison, shard int, maps, partners, counts handle) ([]handle, error) {
 	l, s := f.newHead(c, shard)
-	size, rows := f.network.Features.Size(), f.Batch.Size()
-	in := mixupArguments{maps: s.argument("f32", f.shardRows*size, maps), first: s.scalarArgument(shard * f.shardRows)}
+	mapFloats, batchRows := f.network.Features.Size(), f.Batch.Size()
+	in := mixupArguments{maps: s.argument("f32", f.shardRows*mapFloats, maps), first: s.scalarArgument(shard * f.shardRows)}
 	if f.crossesShards() {
-		in.partners = s.argument("f32", rows*size, partners)
+		in.partners = s.argument("f32", batchRows*mapFloats, partners)
 	}
 	if counts != nil {
-		in.counts = s.argument("f32", rows*termKinds, counts)
+		in.counts = s.argument("f32", batchRows*termKinds, counts)
 	}
 	out, err := f.runHeadProgram(s, "mixup", counts != nil, func() []tensor { return f.writeMixup(l, s, in) })
 	if err != nil || c.needsCounts {
@@ -109,7 +124,7 @@ func (f *fusion) writeMixup(l *lowering, s *shardLoss, in mixupArguments) []tens
 	w := &mixupWriter{step: f, l: l, s: s, headPrecision: l.precision}
 	w.readMaps(in)
 	if in.counts.exists() {
-		s.totalCounts = l.sum(l.convert("f64", l.reshape(in.counts, f.Batch.Size(), termKinds)), 0)
+		s.totalCounts = l.sum(l.convert("f64", l.reshape(in.counts, f.Batch.Size(), termKinds)), 0) // The sum over the rows is that over the shards.
 	}
 	s.writeMixes = w.compareMixes
 	l.precision = highestPrecision
@@ -129,10 +144,10 @@ func (f *fusion) writeMixup(l *lowering, s *shardLoss, in mixupArguments) []tens
 // mixupWriter writes the mixes of a shard. Each of its n first rows is mixed with each of m partners, which are the rows of the shard or
 // of the whole batch. The head keeps the run's precision, and the loss has the highest.
 type mixupWriter struct {
-	step          *fusion
+	step          *fusion // the fused step
 	l             *lowering
 	s             *shardLoss
-	headPrecision string
+	headPrecision string // l.precision for the layers of the head
 
 	firstIndex         tensor       // the index of the shard's first row
 	ordered            orderedShard // set if the loss takes the rows class by class (fusedorder.go)
@@ -161,13 +176,14 @@ func (w *mixupWriter) readMaps(in mixupArguments) {
 	}
 }
 
-// lambdas returns the lambda of each mix, [n][m]. It is one number for the step, unless it is drawn for each pair or for each row.
-// pairs only gives the shape.
+// lambdas returns the lambda of each mix, [n][m]. It is one number for the step, unless it is drawn for each pair (Mix.PerPair) or for
+// each row (Mix.Draws). pairs only gives the shape.
 func (w *mixupWriter) lambdas(pairs tensor) tensor {
 	f, l, s := w.step, w.l, w.s
 	ofStep := l.broadcast(s.stepNumber(lambdaIndex), pairs)
 	switch m := pairs.dims[1]; {
 	case f.Mix.PerPair != nil:
+		// The host draws these lambdas, and shardArgument uploads them for each launch.
 		return l.reshape(shardArgument(s, func(s *shardLoss) []float32 { return s.lambdasOfShard(m) }), f.shardRows, m)
 	case f.Mix.Draws != nil:
 		byRow, _ := s.draws(w.firstIndex, f.shardRows)
@@ -192,7 +208,7 @@ func (w *mixupWriter) compareMixes(labels tensor) {
 
 	// The mixes are pooled, and then go through the rest of the head. l.precision applies to the operations that are written next.
 	l.precision = w.headPrecision
-	pooling := mixpool.Of(f.network)
+	pooling := mixpool.Of(f.network) // the pooling with which the head begins; Rest has the layers after it
 	pooled, poolingBackward := l.poolMixes(pooling, w.firsts, w.partners, lambda)
 	embeddings, headBackward, err := l.layers(pooling.Rest.Head, pooled)
 	if err != nil {
@@ -202,6 +218,7 @@ func (w *mixupWriter) compareMixes(labels tensor) {
 
 	l.precision = highestPrecision
 	const ofFirstRow, ofPartner = 0, 1 // the dimensions of pairs
+	// perMix repeats a value of each first row, or of each partner, for all its mixes, as one vector of n x m.
 	perMix := func(x tensor, dimension int) tensor { return l.reshape(l.broadcast(x, pairs, dimension), pairs.size()) }
 	firstIndices := l.do("add", l.iota(firstLabels, 0), l.broadcast(w.firstIndex, firstLabels))
 	mixes := mixedRows{
@@ -229,7 +246,7 @@ func (w *mixupWriter) appendGradients(results []tensor) []tensor {
 	case w.s.comparison.order != nil: // the first rows belong to any shard, so their gradient joins that of the batch
 		dBatch := l.do("add", w.dPartners, w.ordered.toBatch(w.dFirsts, w.dPartners))
 		results = append(results, l.flatFloats(l.channelsFirst(dBatch)))
-		dShard = l.constant(dShard, 0)
+		dShard = l.constant(dShard, 0) // The shard's own result is then all zeros.
 	case w.step.crossesShards():
 		results = append(results, l.flatFloats(l.channelsFirst(w.dPartners)))
 	default: // first rows and partners are the same feature maps
@@ -249,11 +266,11 @@ func (f *fusion) addToSums(c *comparison, out []handle) (others []handle, err er
 		}
 		to.shardFloats = out[1+i]
 	}
-	loss, rest := out[:1:1], out[1+len(c.sums):]
+	loss, rest := out[:1:1], out[1+len(c.sums):] // The limited capacity makes append copy, and leave out as it is.
 	return append(loss, rest...), err
 }
 
-// lambdasOfShard draws the lambdas of the shard's rows with their m partners, which are the whole batch or the shard.
+// lambdasOfShard draws the lambdas of the shard's rows with their m partners, which are the whole batch or the shard. They are [n][m].
 func (s *shardLoss) lambdasOfShard(m int) (all []float32) {
 	drawn := make([]float32, s.comparison.Batch.Size())
 	n := len(drawn) / s.comparison.shards
@@ -262,35 +279,37 @@ func (s *shardLoss) lambdasOfShard(m int) (all []float32) {
 		from = s.shard * n
 	}
 	for i := range n {
+		// PerPair fills drawn with one row's lambdas for all partners in the batch. order.Row maps a position to its row.
 		s.comparison.Mix.PerPair(drawn, s.comparison.order.Row(s.shard*n+i))
 		all = append(all, drawn[from:from+m]...)
 	}
 	return all
 }
 
-// backwardHead starts the backward pass through the head of a shard, given the gradients from its mixes, and the exact
-// sums of the gradients with respect to all embeddings and partners. It returns the whole gradient with respect to the feature maps.
+// backwardHead starts the backward pass through the head of a shard, after it has repeated the forward pass from maps. mixup has the
+// gradients from the shard's own mixes. dEmbeddings and dPartners are the exact sums of the gradients with respect to the embeddings
+// and the feature maps of the whole batch. It returns the whole gradient with respect to the shard's feature maps.
 func (f *fusion) backwardHead(c *comparison, shard int, maps handle, mixup mixupResult, dEmbeddings, dPartners handle) (handle, error) {
 	l, s := f.newHead(c, shard)
-	size, rows := f.network.Features.Size(), f.Batch.Size()
+	mapFloats, batchRows := f.network.Features.Size(), f.Batch.Size()
 	// The gradient has up to three sources: the shard's clean embeddings (byEmbeddings), its own mixes (byMixes), and the mixes that
 	// take its rows as partners (byPartners). byMixes has the same entries as the results: the feature maps, and the head's parameters.
 	offset := s.scalarArgument(shard * f.shardRows)
-	x := s.argument("f32", f.shardRows*size, maps)
-	byEmbeddings := s.argument("i64", rows*f.Batch.Dim, dEmbeddings)
-	byMixes := []tensor{s.argument("f32", f.shardRows*size, mixup.dMaps)}
+	x := s.argument("f32", f.shardRows*mapFloats, maps)
+	byEmbeddings := s.argument("i64", batchRows*f.Batch.Dim, dEmbeddings)
+	byMixes := []tensor{s.argument("f32", f.shardRows*mapFloats, mixup.dMaps)}
 	if mixup.dHead != nil {
 		byMixes = append(byMixes, s.argument("f32", f.blocks.Head.Len(), mixup.dHead))
 	}
 	var byPartners tensor
 	if f.crossesShards() {
-		byPartners = s.argument("i64", rows*size, dPartners)
+		byPartners = s.argument("i64", batchRows*mapFloats, dPartners)
 	}
 	out, err := f.runHeadProgram(s, "backward", withoutCounts, func() []tensor {
 		first := l.reshape(offset)
 		// ofShard takes the shard's rows from an exact sum over the whole batch, as floats.
 		ofShard := func(sums tensor) tensor {
-			return l.fromUnits(l.dynamicSlice(l.reshape(sums, rows, sums.size()/rows), first, f.shardRows))
+			return l.fromUnits(l.dynamicSlice(l.reshape(sums, batchRows, sums.size()/batchRows), first, f.shardRows))
 		}
 		y, back, err := l.layers(f.network.Head, l.featureMaps(x, f.shardRows))
 		if err != nil {
@@ -318,9 +337,10 @@ func (f *fusion) backwardHead(c *comparison, shard int, maps handle, mixup mixup
 	return out[0], err
 }
 
-// poolMixes pools lambda[i, j] a[i] + (1 - lambda[i, j]) b[j] for all i and j, as package mixpool does, with the backward pass. The
-// mixes exist only within reductions, which XLA fuses with what they reduce. a has n feature maps, b has m, and the result is
-// [n x m][1][1][channels]. Arrays of two have the side of a, and then the side of b.
+// poolMixes pools lambda[i, j] a[i] + (1 - lambda[i, j]) b[j] for all i and j, as package mixpool does, and returns the backward pass
+// too. The pooling is a linear part (the mean, the class token or both), plus perhaps the maximum. The mixes exist only within
+// reductions, which XLA fuses with what they reduce. a has n feature maps, b has m, and the result is [n x m][1][1][channels]. Each
+// array of two elements has what belongs to a, and then what belongs to b.
 func (l *lowering) poolMixes(p *mixpool.Pooling, a, b, lambda tensor) (tensor, func(dy tensor) (da, db tensor)) {
 	n, m, channels := a.dims[0], b.dims[0], p.Channels()
 	linear, withMax := p.Parts() // The linear part commutes with mixing, so it pools each side only once.
@@ -352,10 +372,12 @@ func (l *lowering) poolMixes(p *mixpool.Pooling, a, b, lambda tensor) (tensor, f
 	return l.reshape(y, n*m, 1, 1, channels), func(dy tensor) (da, db tensor) {
 		var d [2]tensor
 		for i, x := range sides {
+			// A feature map gets dy times its weight in a mix, summed over all its mixes, which lie along the other side's dimension.
 			weighted := l.do("multiply", l.broadcast(weights[i], pairs, 0, 1), l.reshape(dy, pairs.dims...))
 			otherSide := 1 - i
 			d[i] = linearBackward[i](l.sum(weighted, otherSide))
 			if withMax {
+				// The gradient of a maximum goes only to the pixel that had it.
 				isMax := l.compare("EQ", l.broadcast(position, perPixel, 0, 1, 3), l.iota(perPixel, 2))
 				weighted = l.broadcast(weighted, perPixel, 0, 1, 3)
 				d[i] = l.do("add", d[i], l.reshape(l.sum(l.do("select", isMax, weighted, l.constant(weighted, 0)), otherSide), x.dims...))
@@ -377,26 +399,27 @@ func (l *lowering) linearPart(linear model.PoolTokens, x tensor) (tensor, backwa
 // argmax returns the maximum of floats over a dimension, and its first position. It needs only one reduction, over integer keys that are
 // ordered as the floats are, and that have the position in their lowest bits.
 func (b *builder) argmax(x tensor, over int) (largest, position tensor) {
-	// The position is stored as last minus its index, so that the first of equal values has the largest key.
-	const positionBits, last = 24, 1<<24 - 1
+	// The position is stored as lastPosition minus its index, so that the first of equal values has the largest key.
+	const positionBits, lastPosition = 24, 1<<24 - 1
 	integer := func(like tensor, v int64) tensor { return b.literal(like, fmt.Sprint(v)) }
-	// ordered turns the bits of a float into an integer of the same order: it flips all but the sign bit of a negative number. This
+	// orderBits turns the bits of a float into an integer of the same order: it flips all but the sign bit of a negative number. This
 	// mapping is its own inverse.
-	ordered := func(x tensor) tensor {
+	orderBits := func(x tensor) tensor {
 		return b.do("xor", x, b.do("and", b.do("shift_right_arithmetic", x, integer(x, 31)), integer(x, math.MaxInt32)))
 	}
-	keys := b.convert("i64", ordered(b.op("bitcast_convert", "", "i32", x.dims, x)))
-	keys = b.do("or", b.do("shift_left", keys, integer(keys, positionBits)), b.do("subtract", integer(keys, last), b.convert("i64", b.iota(x, over))))
+	// A key is orderBits(x) << positionBits | (lastPosition - index).
+	keys := b.convert("i64", orderBits(b.op("bitcast_convert", "", "i32", x.dims, x)))
+	keys = b.do("or", b.do("shift_left", keys, integer(keys, positionBits)), b.do("subtract", integer(keys, lastPosition), b.convert("i64", b.iota(x, over))))
 	keys = b.reduce("maximum", keys, b.literal(tensor{dtype: "i64"}, fmt.Sprint(int64(math.MinInt64))), over)
 	// The largest key is split into its float and its position again.
-	floatBits := ordered(b.convert("i32", b.do("shift_right_arithmetic", keys, integer(keys, positionBits))))
+	floatBits := orderBits(b.convert("i32", b.do("shift_right_arithmetic", keys, integer(keys, positionBits))))
 	largest = b.op("bitcast_convert", "", "f32", floatBits.dims, floatBits)
-	position = b.convert("i32", b.do("subtract", integer(keys, last), b.do("and", keys, integer(keys, last))))
+	position = b.convert("i32", b.do("subtract", integer(keys, lastPosition), b.do("and", keys, integer(keys, lastPosition))))
 	return largest, position
 }
 
 // gatherShardsProgram returns the program that joins the shards of all devices in the order of the batch. The shards were dealt to the
-// devices round-robin, and each device has perDevice of them.
+// devices round-robin, and each device has perDevice of them. A shard has size floats.
 func gatherShardsProgram(size, perDevice, devices int) program {
 	b := &builder{function: &function{}}
 	shards := make([]tensor, perDevice)

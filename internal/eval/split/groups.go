@@ -12,11 +12,14 @@ import (
 
 // A group is a set of related images, which a split keeps on one side. The methods whose names begin with With have a value receiver,
 // and so change a copy of the plan. They clone a slice before they append to it, since the original shares it.
+//
+// Plan.Groups has, for each image, the first image of its group. Images[i].Group is something else: the number of the group that the
+// dataset declares, or 0. The texts that join takes as kind end a sentence for the user, such as "12 images in 5 groups, identical files".
 
-// groupByIndex groups the images that the index shows to be related.
+// groupByIndex begins the groups. It groups the images that the dataset's listing shows to be related, without reading a file.
 func (p *Plan) groupByIndex() {
 	images := p.Pool.Images
-	p.Groups = unionfind.New(len(images))
+	p.Groups = unionfind.New(len(images)) // Each image begins as a group of its own.
 	// Three things relate images here: the group that the dataset declares, a common file, and a name that marks them as augmented
 	// copies of one original.
 	declaredPairs := Equal(len(images), func(i int) (int, bool) { return images[i].Group, images[i].Group > 0 })
@@ -36,28 +39,29 @@ func (p *Plan) groupByIndex() {
 }
 
 // dropDeclaredGroups discards the dataset's own groups. It is for groups that are of no use, as when each is a whole class.
+// It changes the pool, which all copies of the plan share.
 func (p *Plan) dropDeclaredGroups() {
 	for i := range p.Pool.Images {
 		p.Pool.Images[i].Group = 0
 	}
 }
 
-// WithSums returns the plan in which files with equal contents are related too.
+// WithSums returns the plan in which files with equal contents are related too. sums has each image's content hash, or 0 for none.
 func (p Plan) WithSums(sums []uint64) *Plan {
 	p.Sums = sums
 	return p.WithRelated("identical files", Equal(len(sums), func(i int) (uint64, bool) { return sums[i], sums[i] != 0 }))
 }
 
-// WithNearDuplicates returns the settled plan in which pairs of images are related too, unless the set declares the groups of both: a
-// few pairs of look-alikes would chain most recordings into one.
+// WithNearDuplicates returns the settled plan, in which the given pairs of images are related too. It ignores a pair if the set
+// declares the groups of both images: a few pairs of look-alikes would otherwise chain most of the declared groups into one.
 func (p Plan) WithNearDuplicates(pairs [][2]int) *Plan {
 	pairs = slices.DeleteFunc(slices.Clone(pairs), func(pair [2]int) bool { return p.Pool.Images[pair[0]].Group > 0 && p.Pool.Images[pair[1]].Group > 0 })
-	p.Settled, p.Stored = true, false
+	p.Settled, p.Stored = true, false // The plan has changed, and must be stored again.
 	return p.WithRelated("near-duplicates, by their features", pairs)
 }
 
-// WithRelated returns the plan in which the given pairs of images are related too, unless no split could then be drawn. kind describes
-// the pairs for the user.
+// WithRelated returns the plan in which the given pairs of images are related too, with its folds drawn again. If no split can then be
+// drawn, the groups and the folds stay as they were. kind describes the pairs for the user.
 func (p Plan) WithRelated(kind string, pairs [][2]int) *Plan {
 	next := p
 	if changed := next.join(kind, pairs); !changed {
@@ -104,6 +108,7 @@ func (p *Plan) join(kind string, pairs [][2]int) bool {
 		}
 	}
 	joinedGroups := map[int32]bool{}
+	// Each image now points directly at the first image of its group.
 	for i := range groups {
 		groups[i] = groups.Root(i)
 		if joinedImages[i] {
@@ -160,10 +165,11 @@ func (p *Plan) Roles() []Role {
 	return roles
 }
 
-// WithRoles returns the plan of a split that was made before. If roles is nil, only the groups are taken over. Given splits stay.
-// An inherited split has a single validation fold, since the initial model has seen the other folds.
+// WithRoles returns the plan of a split that was made before, given the group and the role of each image in that split. If roles is
+// nil, only the groups are taken over. Given splits stay. An inherited split has a single validation fold, since the initial model has
+// seen the other folds.
 func (p Plan) WithRoles(groups []int32, roles []Role) (*Plan, error) {
-	p.Groups, p.division = groups, ""
+	p.Groups, p.division = groups, "" // Divide must choose again which images the workers get.
 	if err := p.draw(); err != nil || roles == nil {
 		return &p, err
 	}
@@ -174,7 +180,7 @@ func (p Plan) WithRoles(groups []int32, roles []Role) (*Plan, error) {
 		}
 		// The fresh draw stays if it has the stored test images. Otherwise the test and the validation folds are made again.
 		if !slices.Equal(without(p.Final, held), p.Test.Train) {
-			p.Test = p.drawnFold(p.Final, held)
+			p.Test = p.drawnFold(p.Final, held) // It trains on all of Final except held.
 			p.Protocol = p.Test.Protocol()
 			p.crossValidate()
 		}

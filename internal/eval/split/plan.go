@@ -17,10 +17,12 @@ const (
 	validationParts = 4
 )
 
-// Plan is the split of a set into training, validation and test images. Images are identified by their index in Pool.
+// Plan is the split of a set into training, validation and test images. Images are identified by their index in Pool. A Fold (fold.go)
+// lists the images that a model trains on, its queries and their gallery. The protocol says whether the queries are of known classes,
+// which were trained on, of new classes, or of both.
 type Plan struct {
-	Pool *dataset.Split
-	// Protocol is recipe.ProtocolKnown, ProtocolNew or ProtocolBoth.
+	Pool *dataset.Split // Pool has all labelled images of the set.
+	// Protocol says what Test tests: recipe.ProtocolKnown, ProtocolNew or ProtocolBoth. The recipe may ask for others, such as auto.
 	Protocol string
 	// Given says that Test is a split of the set. Otherwise it was held out, and Final has more images than Test.Train.
 	Given bool
@@ -61,14 +63,14 @@ type Plan struct {
 	// Parent is the run from which this one starts, whether or not its split is inherited. It is nil if that is unknown.
 	Parent *Parent
 
-	set         *dataset.Set
+	set         *dataset.Set // the undivided dataset
 	recipe      *recipe.Recipe
-	reading     splitfile.Reading
+	reading     splitfile.Reading // how the dataset was read, for split.json
 	readHashes  []uint64          // content hashes that a worker has read; see NoteSums
 	imageSums   []uint64          // ImageSums of the pool; nil unless identical files are left out of the scores of its given splits
 	seenQueries []int             // queries of the given splits that the initial model was fitted on, in ascending order
 	answers     answers           // near-duplicates that thumbnails have shown for this draw
-	copyMark    uint64            // copyMark of the files from which the plan was drawn
+	copyMark    uint64            // result of the function copyMark for the files from which the plan was drawn
 	fitted      []int             // images among Featured on which the head is fitted; see Fitted
 	unlabelled  []splitfile.Image // unlabelled images of a catalogue
 	indexGroups bool              // the index shows related images, or groups must decide the validation classes for another reason
@@ -83,23 +85,23 @@ type Plan struct {
 
 	// The following fields are set only for a run that has begun.
 	hasBegun    bool
-	parts       int     // parts, if not 0, is the number of validation folds, whatever data.validation says.
+	parts       int     // storedFoldCount, if not 0, is the number of validation folds, whatever data.validation says.
 	openSet     []Fold  // openSet is what OpenSet returns, if it is stored.
 	stages      []Stage // stages are what Stages returns for a recipe whose data.refit is storedRefit.
-	storedRefit string
+	storedRefit string  // storedRefit is the data.refit with which stages were stored.
 }
 
 // New divides a set as a recipe says. It knows the related images that the index shows, and reads no file.
 func New(set *dataset.Set, r *recipe.Recipe) (*Plan, error) {
 	p := &Plan{Pool: set.Pool(), set: set, recipe: r, reading: splitfile.Reading{Layout: set.Layout, Halved: set.Halved}}
 	if isCatalogue(set, r) {
-		p.takeAsCatalogue()
+		p.takeAsCatalogue() // The set's unlabelled images become part of the plan.
 	}
 	if err := p.learnable(set); err != nil {
 		return nil, err
 	}
 	p.groupsBesideCameras = p.Pool.HasGroupsBesideCameras()
-	p.groupByIndex()
+	p.groupByIndex() // This sets Groups (groups.go).
 	return p, p.draw()
 }
 
@@ -114,10 +116,10 @@ func Halves(r *recipe.Recipe) bool {
 	return r.Data.Protocol == recipe.ProtocolHalves
 }
 
-// draw makes the test and the validation folds for the current groups.
+// draw makes the test and the validation folds for the current groups. It is called again whenever the groups change.
 func (p *Plan) draw() error {
-	p.openSet, p.stages = nil, nil
-	if p.Unscored() { // A bare catalogue without test images has nothing to hold out.
+	p.openSet, p.stages = nil, nil // What was stored belongs to the previous folds.
+	if p.Unscored() {              // A bare catalogue without test images has nothing to hold out.
 		p.drawCatalogue()
 		return nil
 	}
@@ -140,11 +142,12 @@ func (p *Plan) draw() error {
 		if share := p.recipe.Data.Validation; share > 0 {
 			return fmt.Errorf("data.validation is %g, but %s has a split for validation: set data.validation to 0", share, p.set.Root)
 		}
+		// The one fold has the set's validation images as its queries, and trains on the other training images.
 		p.Validation = []Fold{p.withoutCopiedQueries(p.fold(without(p.Test.Train, ownValidation), ownValidation))}
 	} else if !p.Bare {
 		p.crossValidate()
 	}
-	p.leaveOutSeenQueries()
+	p.leaveOutSeenQueries() // Queries that the initial model was fitted on are not scored either.
 	return nil
 }
 
@@ -187,31 +190,32 @@ func (p *Plan) drawTest(wanted string) error {
 	if wanted == recipe.ProtocolAuto || wanted == recipe.ProtocolAll {
 		p.Protocol = recipe.ProtocolBoth
 	}
-	// The test is the first fold that is dealt.
+	// deal returns the held-out images of each fold of a cross-validation, by the random numbers of testStream. The test is the first
+	// of these folds. holdOut makes a Fold of it, within the bound eval.held_out.
 	p.Test = p.holdOut(p.Final, p.deal(p.Final, p.Protocol, oneOf(testParts), testStream)[0])
 	if wanted == recipe.ProtocolNew && p.Test.Protocol() != wanted {
 		return fmt.Errorf("%s has %d classes, too few to hold out new ones: that takes 4 with two unrelated images or more; use --protocol known", p.set.Root, len(p.Pool.Classes))
 	}
-	p.Protocol = p.Test.Protocol()
+	p.Protocol = p.Test.Protocol() // A small set may give only one of the two kinds of queries.
 	return nil
 }
 
 // crossValidate sets the validation folds, which divide the training images of the test fold.
 func (p *Plan) crossValidate() {
-	part := oneOf(validationParts)
+	heldShare := oneOf(validationParts)
 	if p.parts > 0 {
-		part = oneOf(p.parts)
+		heldShare = oneOf(p.parts)
 	} else if share := p.recipe.Data.Validation; share > 0 {
-		part = inTotal(share)
+		heldShare = inTotal(share)
 	}
 	p.Validation = nil
-	for _, held := range p.deal(p.Test.Train, p.Protocol, part, validationStream) {
+	for _, held := range p.deal(p.Test.Train, p.Protocol, heldShare, validationStream) {
 		if len(held) == 0 {
 			continue
 		}
 		f := p.holdOut(p.Test.Train, held)
 		p.Validation = append(p.Validation, f)
-		if f.limited { // further folds would hold out more than the bound
+		if f.limited { // eval.held_out has cut this fold, and further folds would hold out more than that bound.
 			return
 		}
 	}
@@ -222,7 +226,7 @@ func (p *Plan) OpenSet() (folds []Fold) {
 	if p.openSet != nil {
 		return slices.Clone(p.openSet)
 	}
-	images := p.Fitted(p.Test.Train)
+	images := p.Fitted(p.Test.Train) // A head search on a sample fits only on some of them.
 	for _, held := range p.deal(images, recipe.ProtocolBoth, oneOf(validationParts), validationStream) {
 		if len(held) > 0 {
 			folds = append(folds, p.fold(without(images, held), held))
@@ -231,7 +235,8 @@ func (p *Plan) OpenSet() (folds []Fold) {
 	return folds
 }
 
-// learnable refuses a set from which no similarity can be learned: one with a single class, or with a single image of each class.
+// checkLearnable refuses a set from which no similarity can be learned: one with a single class, or with a single image of each class
+// and no unlabelled images.
 func (p *Plan) learnable(set *dataset.Set) error {
 	images, classes := len(p.Pool.Images), len(p.Pool.Classes)
 	switch {
@@ -262,21 +267,21 @@ func (p *Plan) NotComparable() []string { return p.Described().NotesWith(event.N
 
 // givenFold returns the set's own splits as a fold, and the training images that the set marks for validation.
 func (p *Plan) givenFold(set *dataset.Set) (f Fold, validation []int) {
-	n, all := len(set.Train.Images), len(p.Pool.Images)
-	for i := range n {
+	trainCount, poolSize := len(set.Train.Images), len(p.Pool.Images)
+	for i := range trainCount {
 		if set.Part(set.Train, i) == "val" {
 			validation = append(validation, i)
 		}
 	}
-	train := span(0, n)
-	// The pool has the n training images first. A test split with separate queries has its own gallery after them. Otherwise the
+	train := span(0, trainCount)
+	// The pool has the training images first. A test split with separate queries has its own gallery after them. Otherwise the
 	// gallery is that of any fold, without the validation images.
 	if queries := set.Test.QueryImages; queries > 0 {
-		f = p.fold(train, span(n, n+queries))
-		f.Gallery = span(n+queries, all)
+		f = p.fold(train, span(trainCount, trainCount+queries))
+		f.Gallery = span(trainCount+queries, poolSize)
 		return f, validation
 	}
-	f = p.fold(train, span(n, all))
+	f = p.fold(train, span(trainCount, poolSize))
 	f.Gallery = without(f.Gallery, validation)
 	return f, validation
 }
