@@ -124,7 +124,8 @@ func (f *fusion) writeMixup(l *lowering, s *shardLoss, in mixupArguments) []tens
 	w := &mixupWriter{step: f, l: l, s: s, headPrecision: l.precision}
 	w.readMaps(in)
 	if in.counts.exists() {
-		s.totalCounts = l.sum(l.convert("f64", l.reshape(in.counts, f.Batch.Size(), termKinds)), 0) // The sum over the rows is that over the shards.
+		// The sum over the rows is that over the shards.
+		s.totalCounts = l.sum(l.convert("f64", l.reshape(in.counts, f.Batch.Size(), termKinds)), 0)
 	}
 	s.writeMixes = w.compareMixes
 	l.precision = highestPrecision
@@ -409,7 +410,8 @@ func (b *builder) argmax(x tensor, over int) (largest, position tensor) {
 	}
 	// A key is orderBits(x) << positionBits | (lastPosition - index).
 	keys := b.convert("i64", orderBits(b.op("bitcast_convert", "", "i32", x.dims, x)))
-	keys = b.do("or", b.do("shift_left", keys, integer(keys, positionBits)), b.do("subtract", integer(keys, lastPosition), b.convert("i64", b.iota(x, over))))
+	keys = b.do("or", b.do("shift_left", keys, integer(keys, positionBits)),
+		b.do("subtract", integer(keys, lastPosition), b.convert("i64", b.iota(x, over))))
 	keys = b.reduce("maximum", keys, b.literal(tensor{dtype: "i64"}, fmt.Sprint(int64(math.MinInt64))), over)
 	// The largest key is split into its float and its position again.
 	floatBits := orderBits(b.convert("i32", b.do("shift_right_arithmetic", keys, integer(keys, positionBits))))
