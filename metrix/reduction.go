@@ -6,6 +6,10 @@ package metrix
 //
 // The receiver e is the evaluation of one batch, or a worker, which is one of its threads (evaluation.go). A mix.Weight of 0 means no mixup.
 // mix.Rows is set if the mixes come out of the network, and nil if embeddings are mixed.
+//
+// Classes are numbered densely. e.anchorCounts has the number of anchors of each class in the whole batch, and e.size(class) that of its
+// candidates; len(e.order) counts all candidates. e.memory is the number of rows in the cross-batch memory, and e.memoryCounts has
+// them by class. e.anchorsAreCandidates is true unless the form has proxies. The range is the anchors that this evaluation covers.
 
 // Factors returns the factors of the sums before the outermost function, for callers that compute the loss elsewhere. Their order is
 // clean positive, clean negative, mixed positive, mixed negative. They follow from the labels, so they are not available for a
@@ -15,10 +19,10 @@ func (l *Loss) Factors(b Batch, mix Mix) [4]float64 {
 		return [4]float64{1, 1, 1, 1}
 	}
 	e := &l.e
-	// The range of anchors is empty, so the batch is only sorted and counted, and no similarity is computed.
+	// The range of anchors [e.lo, e.hi) is empty, so the batch is only sorted by class and counted, and no similarity is computed.
 	e.form, e.mix, e.lo, e.hi, e.differentiate = &l.form, mix, 0, 0, false
 	l.sort(b)
-	e.network.arrange(l, Gradient{}, b)
+	e.network.arrange(l, Gradient{}, b) // This counts the pairs of mix.Rows. No gradient is wanted.
 	l.reduce()
 	return [4]float64{e.cleanFactors.positive, e.cleanFactors.negative, e.mixedFactors.positive, e.mixedFactors.negative}
 }
@@ -39,9 +43,9 @@ const (
 	mixedNegative
 )
 
-// reduce sets the factors of the two parts. A factor is 1 for the mean over all anchors. It is anchors/present for a
-// mean over the anchors that have a positive (in the mixed part, that have a mix). It is anchors/terms
-// for a mean over the terms, or over the strictly positive terms.
+// setFactors sets e.cleanFactors and e.mixedFactors, each of which has a factor for the positive and for the negative part. A factor
+// is 1 for the mean over all anchors. With MeanOverPresent, the positive one is anchors/present, where an anchor is present if it has a
+// positive, or in the mixed loss a mix. It is anchors/terms for a mean over the terms, or over the strictly positive terms.
 func (l *Loss) reduce() {
 	e := &l.e
 	anchors := 1 / e.share // the number of anchors of the global batch
@@ -53,13 +57,14 @@ func (l *Loss) reduce() {
 	var n termCounts
 	switch l.form.Reduction {
 	case MeanOverAnchors:
-		if l.form.CountsMixes(e.mix) {
+		if l.form.CountsMixes(e.mix) { // Some listwise losses average their mixed terms even under this reduction.
 			e.mixedFactors.positive = ratio(anchors, e.countTerms()[mixedPositive])
 		}
 		return
 	case MeanOverTerms:
 		n = e.countTerms()
 	case MeanOverNonZero:
+		// The threads count class by class, each in its own counts. For this reduction, rangeClasses has the anchors of the whole batch.
 		l.team.each(len(e.rangeClasses), func(thread, i int) { e.workers[thread].countClass(e.rangeClasses[i]) })
 		for _, w := range e.workers {
 			for i, c := range w.counts {
@@ -71,7 +76,8 @@ func (l *Loss) reduce() {
 	e.mixedFactors = factors{ratio(anchors, n[mixedPositive]), ratio(anchors, n[mixedNegative])}
 }
 
-// averages reports whether the form takes the mean over the terms of a mix, whatever its Reduction is.
+// averagesMixTerms reports whether the mixed loss is a mean over its terms, whatever the Reduction is. That is so for a Listwise with
+// averagesMixes that has several terms for each anchor.
 func (f *Form) averages(mix Mix) bool {
 	return f.averagesMixes && mix.Weight > 0 && f.Listwise != nil && f.Listwise.Terms != nil
 }
@@ -94,12 +100,12 @@ func (e *evaluation) anchorsWithMix() (n int) {
 	return n
 }
 
-// pairCount returns |M(a)| of the anchors of a class, computed from the labels. At the input and feature levels every row
-// of the batch is the first partner of some mix, if it has a negative (ChoosePairs). e.size counts the candidates of a class,
-// and len(e.order) all candidates.
+// pairCount returns the number of pairs that are mixed for each anchor of a class, |M(a)|, computed from the labels. That is the
+// number of first partners times that of the negatives. At the input and feature levels every row of the batch is the first partner
+// of some mix, if it has a negative (ChoosePairs).
 func (e *evaluation) pairCount(class int) int {
 	firsts, negatives := e.size(class), len(e.order)-e.size(class)
-	// A class may be mixed only with a block of rows, which includes its own. An empty block stands for all rows.
+	// A class may be mixed only with a block of rows (Mix.Blocks), which includes its own. An empty block stands for all rows.
 	if block := e.classMixes[class].block; block.lo < block.hi {
 		negatives = block.hi - block.lo - e.size(class)
 	}
@@ -113,7 +119,7 @@ func (e *evaluation) pairCount(class int) int {
 	if e.mix.Memory { // The rows of other classes in the cross-batch memory are negatives too.
 		negatives += e.memory - e.memoryCounts[class]
 	}
-	if e.mix.Hardest > 0 {
+	if e.mix.Hardest > 0 { // Only so many of the most similar negatives are mixed.
 		negatives = min(negatives, e.mix.Hardest)
 	}
 	return firsts * negatives
@@ -136,28 +142,30 @@ func (e *evaluation) countTerms() (n termCounts) {
 		inBatch, inMemory := e.size(class), e.memoryCounts[class]
 		positives := inBatch + inMemory - self
 		negatives := len(e.order) - inBatch + e.memory - inMemory
-		p, q := terms(positives, negatives)
-		n[cleanPositive] += anchors * p
-		n[cleanNegative] += anchors * q
+		positiveTerms, negativeTerms := terms(positives, negatives)
+		n[cleanPositive] += anchors * positiveTerms
+		n[cleanNegative] += anchors * negativeTerms
 		if e.mix.Weight == 0 || e.mix.Rows != nil { // Mixes from the network are counted below, for the whole batch.
 			continue
 		}
 		mixes := e.pairCount(class)
-		p, q = terms(mixes, mixes) // a mix is both a positive and a negative
-		n[mixedPositive] += anchors * p
-		n[mixedNegative] += anchors * q
+		positiveTerms, negativeTerms = terms(mixes, mixes) // a mix is both a positive and a negative
+		n[mixedPositive] += anchors * positiveTerms
+		n[mixedNegative] += anchors * negativeTerms
 	}
+	// usedPairs counts the pairs of an anchor and a mixed row that it uses, over the whole batch.
 	if e.mix.Weight > 0 && e.mix.Rows != nil {
 		n[mixedPositive], n[mixedNegative] = terms(e.network.usedPairs, e.network.usedPairs)
 	}
 	return n
 }
 
-// countClass counts the strictly positive terms of all anchors of a class, whatever the range.
-func (e *worker) countClass(g layoutClass) {
+// countClass adds the strictly positive terms of all anchors of a class to e.counts, whatever the range.
+func (e *worker) countClass(class layoutClass) {
 	f := e.form
-	for i := g.anchorLo; i < g.anchorHi; i++ {
-		v := e.viewOf(g, i)
+	for i := class.anchorLo; i < class.anchorHi; i++ {
+		// The view has the anchor's row of similarities, v.h, and the ranges of its columns that are positives and negatives.
+		v := e.viewOf(class, i)
 		if f.Listwise != nil {
 			e.counts[cleanPositive] += e.countList(v)
 		} else {
@@ -165,20 +173,21 @@ func (e *worker) countClass(g layoutClass) {
 			p := pack(e.s, v.h, v.positives)
 			n := pack(e.s[len(p):], v.h, v.negatives)
 			e.snapDuplicates(e.s[:len(p)+len(n)], v)
-			y := e.labels(len(p), len(n))
+			y := e.labels(len(p), len(n)) // This is 1 for each positive, and then 0 for each negative.
 			// The miner drops a pair by giving it a label in y that has no weight.
 			e.mine(p, n, y)
+			// The last argument says how a label weighs a term: a positive by y, and a negative as the form says, usually by 1 - y.
 			e.counts[cleanPositive] += f.Positive.countPositive(p, y, byLabel)
 			e.counts[cleanNegative] += f.Negative.countPositive(n, y[len(p):], f.negativeWeight())
 		}
 		if e.mix.Weight == 0 {
 			continue
 		}
-		// The similarities s and the labels y of the anchor's mixes come from the network's outputs, or from mixed embeddings. A Listwise
-		// needs all of the latter at once, and other forms take them piece by piece.
+		// The similarities s and the labels y of the anchor's mixes come from the network's outputs, or from mixing the embeddings of its
+		// pairs (pairsOf). A Listwise needs all of the latter at once (collect), and other forms take them piece by piece (each).
 		switch {
 		case e.mix.Rows != nil:
-			_, s, y := e.network.row(e, g, i)
+			_, s, y := e.network.row(e, class, i)
 			e.countMixes(s, y)
 		case f.Listwise != nil:
 			s, y := e.collect(e.pairsOf(v))
@@ -195,7 +204,7 @@ func (e *evaluation) snapDuplicates(s []float64, v view) {
 	if !e.anchorsAreCandidates {
 		return
 	}
-	self := float64(v.h[v.self])
+	self := float64(v.h[v.self]) // v.self is the anchor's own column.
 	for j, x := range s {
 		if x == self {
 			s[j] = 1
@@ -203,10 +212,11 @@ func (e *evaluation) snapDuplicates(s []float64, v view) {
 	}
 }
 
-// countMixes counts the strictly positive terms of mixes.
+// countMixes adds the strictly positive terms of some mixes to e.counts. s has their similarities with the anchor, and y their labels.
 func (e *worker) countMixes(s []float64, y []float32) {
 	if e.form.Listwise != nil {
-		_, n := e.form.Listwise.Loss(Neighbors{S: s, Y: y, Positives: -1}) // -1 marks a list of mixes.
+		// The loss's second result is its number of terms above zero. Positives is -1 in a list of mixes.
+		_, n := e.form.Listwise.Loss(Neighbors{S: s, Y: y, Positives: -1})
 		e.counts[mixedPositive] += n
 		return
 	}

@@ -23,13 +23,14 @@ import (
 
 // auditOptions are the flags of metrix audit.
 type auditOptions struct {
-	encoding
-	checkpoint, out string
-	reading         dataset.Reading
-	worst           int
+	encoding                        // the flags that choose the model's engine, precision and threads; its method open makes the encoder
+	checkpoint, out string          // the model, and the output folder
+	reading         dataset.Reading // --layout, --pattern and --label
+	worst           int             // the most findings of each kind that are listed
 	relabel, json   bool
 }
 
+// newAudit builds metrix audit.
 func newAudit() *cobra.Command {
 	o := auditOptions{worst: 100}
 	cmd := &cobra.Command{
@@ -48,12 +49,15 @@ images get their predicted class instead of being dropped.`,
   metrix train recipe.yaml --data audit/clean.csv`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: cli.Interruptible(func(cmd *cobra.Command, args []string) error {
+			// Without --checkpoint, the first argument must be the model. If it is evidently something else, networkFirst's error shows
+			// the corrected command.
 			if o.checkpoint == "" {
 				if err := networkFirst(cmd, args); err != nil {
 					return cli.Usage(err)
 				}
 			}
 			// The last argument is the dataset. An argument before it is the model, which --checkpoint may name instead.
+			// takeArgs sets that flag from the argument, and refuses to be given both.
 			if err := takeArgs(cmd, args[:len(args)-1], "checkpoint"); err != nil {
 				return cli.Usage(err)
 			}
@@ -70,6 +74,7 @@ images get their predicted class instead of being dropped.`,
 	f.Func("worst", "maximum `length` of each list that is shown; counts and clean.csv cover all (default 100)", cli.Positive(&o.worst))
 	f.BoolVar(&o.relabel, "relabel", false, "in clean.csv, give clearly mislabelled images their predicted class instead of dropping them")
 	f.BoolVar(&o.json, "json", false, "print the lists as one JSON object")
+	// These two methods of encoding add --engine, --precision, --threads and --fit.
 	o.flags(f)
 	o.fitFlag(f)
 	_ = cmd.MarkFlagRequired("out") // the flag exists
@@ -94,12 +99,13 @@ func (o *auditOptions) checkOut() error {
 // audit embeds the dataset into the output folder, examines the embeddings, and writes the cleaned table and the page.
 func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	ctx := cmd.Context()
-	// If --out is in an object store, OpenMirror replaces o.out by a local folder, which Close uploads. Address gives a file's URL there.
-	out, err := rundir.OpenMirror(ctx, &o.out)
+	// If --out is in an object store, OpenMirror replaces o.out by a local folder, which Close uploads. For a disk, the mirror is nil,
+	// and its methods still work.
+	mirror, err := rundir.OpenMirror(ctx, &o.out)
 	if err != nil {
 		return cli.Usage(err)
 	}
-	defer func() { err = errors.Join(err, out.Close(ctx)) }()
+	defer func() { err = errors.Join(err, mirror.Close(ctx)) }()
 	if err := o.checkOut(); err != nil {
 		return err
 	}
@@ -113,7 +119,7 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	if set.Layout == dataset.LayoutPack {
 		return cli.Usage(fmt.Errorf("%s is a pack, and clean.csv could not name its images; give the folder that it was made from", data))
 	}
-	e, err := o.open(ctx, cmd, o.checkpoint, nil) // the model, ready to embed
+	e, err := o.open(ctx, cmd, o.checkpoint, nil) // e is the model, ready to embed. nil says that no index decides its settings.
 	if err != nil {
 		return err
 	}
@@ -122,30 +128,35 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	if set, err = e.Deliver(set); err != nil {
 		return cli.Usage(err)
 	}
-	inform(cmd, set.LeftOut())
-	// sourceTable is the whole dataset as a CSV table, from which clean.csv is derived.
+	inform(cmd, set.LeftOut()) // This says which images are left out, if any are.
+	// sourceTable is the whole dataset as a CSV table, from which clean.csv is derived. With an empty report, it omits no image as
+	// unreadable.
 	sourceTable, err := set.Table(&dataset.Report{})
 	if err != nil {
 		return cli.Usage(err)
 	}
+	// This warns if a pretrained model's centre crop discards much of the images. addSqueeze is its advice, to add --fit squeeze.
 	warnOfCrop(cmd, e.Network, addSqueeze, set.Train, set.Test)
 	// A halved set has no splits of its own: only the order of the class names divides it into Train and Test.
 	isHalved := set.Halved
 	// Unless the model's run has used those halves, all images become one split, so that clean.csv gets no splits.
 	if isHalved && !runUsesHalves {
+		// The pool has the images of both halves. They all become the test split, and the training split is empty.
 		noImages := set.Pool().Select(nil)
 		set = set.Divide(noImages, set.Pool())
 	}
-	view := newPrinter(cmd, o.json)
+	view := newPrinter(cmd, o.json) // With --json, the printer writes to standard error.
+	// The counter shows the progress that is reported to the context from watch. After a signal, its method interrupted says how to resume.
 	progress := &counter{view: view}
 	target, err := o.openVectors(ctx)
 	if err != nil {
 		return err
 	}
 	defer target.Close()
-	if err := o.checkOut(); err != nil { // Another audit may have finished in the meantime.
+	if err := o.checkOut(); err != nil { // Another audit may have finished before the target kept other commands out.
 		return err
 	}
+	// Any number of images may be unreadable (SkipBroken). The last argument of Write, nil, says that no old index is updated.
 	source := indexer.Source{Set: set, Data: data, Reading: reading, Halves: runUsesHalves, SkipBroken: true}
 	if err := indexer.Write(progress.watch(ctx), e, progress, source, target, nil); err != nil {
 		return progress.interrupted(err)
@@ -159,7 +170,7 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	if o.json {
 		return printJSON(cmd.OutOrStdout(), r)
 	}
-	return o.showCounts(view, r, out)
+	return o.showCounts(view, r, mirror)
 }
 
 // openVectors makes the output folder, and opens the file of the embeddings in it.
@@ -168,18 +179,21 @@ func (o *auditOptions) openVectors(ctx context.Context) (*vectors.Target, error)
 		return nil, err
 	}
 	file := filepath.Join(o.out, auditVectors)
-	if err := disk.Unshare(file); err != nil { // OpenTarget would write through a link, but the user has not named this file.
+	// Unshare replaces a link by a private copy. The target would write through the link, into a file that the user has not named.
+	if err := disk.Unshare(file); err != nil {
 		return nil, err
 	}
-	return vectors.OpenTarget(ctx, file, parts.Task{})
+	return vectors.OpenTarget(ctx, file, parts.Task{}) // The zero Task works alone, even under a launcher.
 }
 
 // examine audits the embeddings in the output folder, and writes the cleaned table and the page. sourceTable lists the images of set.
+// acrossSplits says that an image is compared with the classes of all splits.
 func (o *auditOptions) examine(cmd *cobra.Command, progress *counter, set *dataset.Set, sourceTable []byte, acrossSplits bool) (*audit.Report, error) {
 	index, err := vectors.Read(filepath.Join(o.out, auditVectors))
 	if err != nil {
 		return nil, err
 	}
+	// The audit reads the image files again, by the paths in the index.
 	images, err := serve.OpenImages(&index.Table)
 	if err != nil {
 		return nil, err
@@ -189,6 +203,7 @@ func (o *auditOptions) examine(cmd *cobra.Command, progress *counter, set *datas
 	if err != nil {
 		return nil, progress.interrupted(err)
 	}
+	// The cleaned table is sourceTable with the clearly wrong labels removed, or with --relabel replaced.
 	table, err := r.Table(index, sourceTable, o.relabel, set.Train, set.Test)
 	if err != nil {
 		return nil, err
@@ -205,14 +220,16 @@ func (o *auditOptions) examine(cmd *cobra.Command, progress *counter, set *datas
 	return r, nil
 }
 
-// showCounts says what an audit has found, and where its files are. out is the mirror of the output folder, or nil.
-func (o *auditOptions) showCounts(view *printer, r *audit.Report, out *rundir.Mirror) error {
-	page, table := out.Address(filepath.Join(o.out, auditPage)), out.Address(filepath.Join(o.out, auditTable))
+// showCounts says what an audit has found, and where its files are. mirror is that of the output folder, or nil. Its
+// method Address gives a local file's URL in the object store, and without a store the path itself.
+func (o *auditOptions) showCounts(view *printer, r *audit.Report, mirror *rundir.Mirror) error {
+	page, table := mirror.Address(filepath.Join(o.out, auditPage)), mirror.Address(filepath.Join(o.out, auditTable))
 	view.events().Detailf("%d likely mislabelled images, %d pairs of classes to merge, %d near-duplicates", r.Counts.Suspects, r.Counts.Pairs, r.Counts.Copies)
 	view.events().Detailf("%d labels are clearly wrong; review the others on the page", r.Counts.Sure)
 	if max(r.Counts.Suspects, r.Counts.Pairs, r.Counts.Copies) > o.worst {
 		view.events().Detailf("The page shows the worst %d of each kind; --worst shows more. The table covers all.", o.worst)
 	}
 	view.events().Detailf("page        %s\ntable       %s, for metrix train --data", page, table)
+	// The last line suggests the next command, metrix train.
 	return view.Show(view.next("train", table))
 }

@@ -17,50 +17,54 @@ import (
 	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
+// An index in parts is a folder of Parquet files (package parts), whose manifest m lists their names in m.Parts. Each part is a small
+// index itself, with the same header as the others. Its rows need not be adjacent in the whole index, so it also stores their positions.
+// A Partial (partial.go) is a local file that collects vectors by the keys of their images.
+
 // PartExtension is the file extension of a part, and of an index in parts.
 const PartExtension = ".parquet"
 
 // orderColumn is the usual Table.Order: the name of the column in which a part stores each row's position in the whole index.
 const orderColumn = "_row"
 
-// partBytes is the size up to which a part in a bucket is fetched with one request.
+// maxPreloadBytes is the size up to which a part in a bucket is fetched with one request.
 const partBytes = 2 << 30
 
 // WritePart writes the given rows of the table all to f as a part, with the vectors that p has collected. Rows without a vector are left
 // out. All parts of a table have the same columns. indexPositions[k] is the position of rows[k] in the whole index.
 func (p *Partial) WritePart(f *os.File, all *Table, rows, indexPositions []int) error {
-	t := all.withoutRows()
-	t.Format = Format
-	t.Order = orderColumn
-	for all.Columns[t.Order] != nil { // The table may have a column of that name already.
-		t.Order += "_1"
+	part := all.withoutRows() // The part begins as a copy of the header.
+	part.Format = Format      // This is the version of the format that this release writes.
+	part.Order = orderColumn
+	for all.Columns[part.Order] != nil { // The table may have a column of that name already.
+		part.Order += "_1"
 	}
 	// The columns and boxes are created in advance, so that a part has them even if none of its rows does.
-	t.Columns = map[string][]string{}
+	part.Columns = map[string][]string{}
 	for name := range all.Columns {
-		t.Columns[name] = []string{}
+		part.Columns[name] = []string{}
 	}
 	if all.Boxes != nil {
-		t.Boxes = []Box{}
+		part.Boxes = []Box{}
 	}
 	var positions []string
 	for k, i := range rows {
 		if p.Has(all.Contents[i]) { // Contents has the Key of each row's image.
-			t.Append(all.Row(i))
+			part.Append(all.Row(i))
 			positions = append(positions, strconv.Itoa(indexPositions[k]))
 		}
 	}
-	t.Columns[t.Order] = positions
-	return p.write(f, formats[PartExtension], &t)
+	part.Columns[part.Order] = positions
+	return p.write(f, formats[PartExtension], &part)
 }
 
-// AddParts adds the rows of all parts to p, and returns their table.
+// AddParts adds the vectors of all parts to p, and returns the table of the whole index.
 func (p *Partial) AddParts(ctx context.Context, folder *parts.Folder, m *parts.Manifest) (*Table, error) {
 	ignoreProgress := func(int) {}
 	return p.addAll(ignoreProgress, func(visit visitor) (*Set, error) { return readParts(ctx, folder, m, visit) })
 }
 
-// TableOfParts reads the table of all parts.
+// TableOfParts returns the table of the whole index. It reads the vectors, but does not keep them.
 func TableOfParts(ctx context.Context, folder *parts.Folder, m *parts.Manifest) (*Table, error) {
 	return tableOf(readParts(ctx, folder, m, skipVectors))
 }
@@ -85,7 +89,7 @@ func CountRows(ctx context.Context, folder *parts.Folder, m *parts.Manifest) (in
 	return rows, err
 }
 
-// rowsOfPart reads the number of rows from the footer of a part.
+// rowsOfPart reads the number of rows from the footer of a part. size is that of the file in bytes, and name is for errors.
 func rowsOfPart(f io.ReaderAt, size int64, name string) (rows int, err error) {
 	defer func() { // The Parquet module panics on some damaged files.
 		if cause := recover(); cause != nil {
@@ -112,7 +116,8 @@ func manifestAt(ctx context.Context, address string) (*parts.Manifest, error) {
 	return folder.Manifest(ctx)
 }
 
-// currentAt is manifestAt without a look at the parts. It returns nil if the folder has no manifest.
+// currentAt returns the manifest of the folder at an address, or nil if it has none. Unlike manifestAt, it does not check that the
+// parts exist.
 func currentAt(ctx context.Context, address string) (*parts.Manifest, error) {
 	folder, err := parts.Open(ctx, address)
 	if err != nil {
@@ -122,7 +127,8 @@ func currentAt(ctx context.Context, address string) (*parts.Manifest, error) {
 	return folder.Current(ctx)
 }
 
-// readFolder reads an index in parts. It starts again if an update deletes the parts meanwhile.
+// readFolder reads an index in parts. It starts again if an update deletes the parts meanwhile, so visit may get a vector
+// more than once.
 func readFolder(ctx context.Context, address string, visit visitor) (*Set, error) {
 	folder, err := parts.Open(ctx, address)
 	if err != nil {
@@ -150,16 +156,16 @@ var ErrNoRows = errors.New("none of the images can be read")
 
 // partRow is a row of a part, with its position in the whole index.
 type partRow struct {
-	position  int // position in the index
-	readOrder int // number of rows that were read before it, in all parts
-	table     *Table
-	row       int // index in table
+	position  int    // position in the index
+	readOrder int    // number of rows that were read before it, in all parts
+	table     *Table // the table of its part
+	row       int    // index in table
 }
 
 // readParts reads all parts, and puts their rows in the index's order. If visit is nil, the Set has the vectors in that order, too.
 // Otherwise it has none, and visit gets them in the order in which they are read.
 func readParts(ctx context.Context, folder *parts.Folder, m *parts.Manifest, visit visitor) (*Set, error) {
-	var all *Set
+	var all *Set // The whole index gets its header from the first part that has rows.
 	var rows []partRow
 	for k, name := range m.Parts {
 		part, err := readPart(ctx, folder, name, visit)
@@ -174,14 +180,15 @@ func readParts(ctx context.Context, folder *parts.Folder, m *parts.Manifest, vis
 			all = &Set{Table: part.withoutRows(), Dim: part.Dim}
 			all.X = slices.Grow(all.X, len(part.X)*(len(m.Parts)-k)) // Parts have about the same size.
 		}
-		// Plan is a hash of the model and the images, which is the same in all parts of an index.
+		// Maker identifies the model and the preprocessing, and Plan is a hash of the model and the images. Both are the same in all
+		// parts of an index.
 		if part.Maker != all.Maker || part.Plan != all.Plan || part.Dim != all.Dim || len(positions) != part.Len() {
 			return nil, fmt.Errorf("%s does not belong to the other parts; remove it and repeat `metrix embed`", folder.Address(name))
 		}
 		// BlackGrounds says how transparent images were prepared. It is false in parts that an earlier release has written.
 		all.BlackGrounds = all.BlackGrounds && part.BlackGrounds
 		all.X = append(all.X, part.X...)
-		part.X = nil
+		part.X = nil // rows keeps the part alive, but must not keep its vectors.
 		for row, text := range positions {
 			position, _ := strconv.Atoi(text) // A row without a position comes first.
 			rows = append(rows, partRow{position: position, readOrder: len(rows), table: &part.Table, row: row})
@@ -191,13 +198,13 @@ func readParts(ctx context.Context, folder *parts.Folder, m *parts.Manifest, vis
 		return nil, ErrNoRows
 	}
 	slices.SortStableFunc(rows, func(a, b partRow) int { return cmp.Compare(a.position, b.position) })
-	from := make([]int, len(rows)) // where each row's vector is now in all.X
+	readOrders := make([]int, len(rows)) // where each row's vector is now in all.X, which is in the order of reading
 	for i, r := range rows {
 		all.Append(r.table.Row(r.row))
-		from[i] = r.readOrder
+		readOrders[i] = r.readOrder
 	}
 	if visit == nil {
-		permuteRows(all.X, all.Dim, from)
+		permuteRows(all.X, all.Dim, readOrders)
 	}
 	return all, nil
 }
@@ -212,7 +219,7 @@ func readPart(ctx context.Context, folder *parts.Folder, name string, visit visi
 		return nil, err
 	}
 	defer file.Close()
-	content, err := file.Preload(partBytes)
+	content, err := file.Preload(partBytes) // Parquet makes many small reads, each of which would be a request to a bucket.
 	if err != nil {
 		return nil, err
 	}
@@ -224,7 +231,7 @@ func readPart(ctx context.Context, folder *parts.Folder, name string, visit visi
 	return formats[PartExtension].readChecked(content, file.Size(), address, visit)
 }
 
-// takeOrder removes the column that Order names, and returns it.
+// takeOrder removes the column that Order names, and returns it. It has each row's position in the whole index, as text.
 func (t *Table) takeOrder() []string {
 	positions := t.Columns[t.Order]
 	delete(t.Columns, t.Order)
@@ -238,10 +245,10 @@ func (t *Table) takeOrder() []string {
 // permuteRows makes row i of x what was row from[i], in place. It overwrites from.
 func permuteRows(x []float32, dim int, from []int) {
 	row := func(i int) []float32 { return x[i*dim:][:dim] }
-	first := make([]float32, dim)
-	// Each cycle of the permutation is rotated through the spare row first. from[i] = i marks a row as done.
+	spare := make([]float32, dim)
+	// Each cycle of the permutation is rotated through a spare row. from[i] = i marks a row as done.
 	for start := range from {
-		copy(first, row(start))
+		copy(spare, row(start))
 		i := start
 		for from[i] != start {
 			next := from[i]
@@ -249,7 +256,7 @@ func permuteRows(x []float32, dim int, from []int) {
 			from[i] = i
 			i = next
 		}
-		copy(row(i), first)
+		copy(row(i), spare)
 		from[i] = i
 	}
 }

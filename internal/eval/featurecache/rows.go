@@ -17,8 +17,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Rows caches features image by image, so that all commands share them. A file begins with an entry for each of its images: the key,
-// and the checksum of the key and the row. The rows follow. Several goroutines and processes may use one folder.
+// Rows caches features image by image, so that all commands share them. A row is the features of one image. Each call of Save
+// writes one file. It begins with an entry for each of its images: the key, and the checksum of the key and the row. The rows follow.
+// Several goroutines and processes may use one folder, but a Rows does not see the files that others add after its first use.
 type Rows struct {
 	folder string // the folder of all caches, which is trimmed as a whole
 	dir    string // the subfolder with this cache's files
@@ -27,8 +28,8 @@ type Rows struct {
 	// features. Its rows begin with this cache's rows, so it can answer for this one. It may be nil.
 	wider *Rows
 
-	mu           sync.Mutex
-	index        map[key]rowLocation // nil before the folder is read
+	mu           sync.Mutex          // guards the two fields below
+	index        map[key]rowLocation // nil until readIndexOnce has read dir
 	writtenBytes int64               // bytes that Save has written
 }
 
@@ -37,15 +38,16 @@ type key [16]byte
 
 // rowLocation says where a cached row is, and which checksum it must have.
 type rowLocation struct {
-	file   *string
-	offset int64
-	sum    uint32
+	file   *string // the path, which all rows of a file share to save memory
+	offset int64   // in bytes
+	sum    uint32  // see rowChecksum
 }
 
 const (
 	entryBytes = len(key{}) + 4 // a key and a checksum
 	mostRows   = 1 << 16        // most rows that are read from one file
-	// revision is raised whenever decoding, preprocessing or an engine changes the bits of features. No row shows whether it is affected.
+	// revision is part of each cache's name. It must be raised whenever a change to decoding, preprocessing or an engine alters the bits
+	// of features, since nothing else would tell the old rows from new ones.
 	revision = "rows 2"
 )
 
@@ -56,8 +58,8 @@ func CanJoin(e engine.Engine) bool {
 	return ok && kernels.HasOneSetOfKernels()
 }
 
-// JoinRows is OpenRows for a pretrained model without a run, whose network is cut after the pooling, on an engine for which CanJoin holds.
-// It is nil unless a run has cached features of that backbone.
+// JoinRows opens the cache that runs have filled, for a pretrained model that is used without a run. The model's network must be cut
+// after the pooling, and CanJoin must hold for the engine. The result is nil unless a run has cached features of that backbone.
 func JoinRows(folder string, r *recipe.Recipe, b *engine.Blocks, e engine.Engine) *Rows {
 	if _, err := os.Stat(folder); err != nil { // No run has cached anything, so the weights need not be hashed.
 		return nil
@@ -86,14 +88,15 @@ func (c *Rows) exists() bool {
 }
 
 // OpenRows returns the cache of a recipe's backbone in a folder. It is nil if the recipe has no cached features, or if the engine's bits for an
-// image can depend on the rest of its batch.
+// image can depend on the rest of its batch. n is the recipe's network, and b has its weights. The name of the cache's subfolder is
+// a hash of all that decides the features. Nothing is read or created yet.
 func OpenRows(folder string, r *recipe.Recipe, n *model.Network, b *engine.Blocks, e engine.Engine) *Rows {
 	if folder == "" || !r.KeepsFeatures() || !engine.Has(e.Name(), engine.BatchInvariant) {
 		return nil
 	}
 	weightsHash := sha256.New()
 	weightsHash.Write(dtype.Bytes(b.Backbone.Of(b.Weights)))
-	weightsHash.Write(dtype.Bytes(b.Buffers))
+	weightsHash.Write(dtype.Bytes(b.Buffers)) // These are the running statistics of batch norms.
 	// open returns the cache of features of a shape, for the weights that have been hashed by the time of the call.
 	open := func(features model.Shape) *Rows {
 		m := r.Model
@@ -106,15 +109,16 @@ func OpenRows(folder string, r *recipe.Recipe, n *model.Network, b *engine.Block
 	if r.Model.InnerBlocks == "yes" || engine.Has(e.Name(), engine.Compiles) {
 		return rows
 	}
-	// The wider cache is named by the weights that its network would have. Those are this network's weights, followed in a transformer
-	// by a weight and a bias for the norm of each inner block, so the hash is continued with them.
+	// The name of the wider cache has the hash of the weights that its network would have. These begin with this network's weights,
+	// so the hash is continued. In a transformer, a weight and a bias follow for the norm of each inner block.
 	widerRecipe := *r
 	widerRecipe.Model.InnerBlocks = "yes"
 	widerNetwork, err := widerRecipe.NewNetwork()
 	if err != nil {
 		return rows
 	}
-	// A head search copies each inner norm from the final norm, whose bias is the parameter after its weight.
+	// A head search copies each inner norm from the final norm, whose bias is the parameter after its weight. A network
+	// without inner norms need not have a final one, and the loop then does not run.
 	innerNorms := (len(widerNetwork.Params) - len(n.Params)) / 2
 	finalNorm := slices.IndexFunc(n.Params, func(p model.Param) bool { return p.Name == "norm.weight" })
 	for range innerNorms {
@@ -125,49 +129,51 @@ func OpenRows(folder string, r *recipe.Recipe, n *model.Network, b *engine.Block
 	return rows
 }
 
-// keyOf returns the first bytes of a hash of the image's dataset.Split.Sum.
-func keyOf(image string) key {
-	sum := sha256.Sum256([]byte(image))
+// keyOf returns the first bytes of a hash of imageSum. That is the image's dataset.Split.Sum, which identifies its contents.
+func keyOf(imageSum string) key {
+	sum := sha256.Sum256([]byte(imageSum))
 	return key(sum[:])
 }
 
+// rowChecksum covers the key too, so that a row is never taken for that of another image.
 func rowChecksum(k key, row []float32) uint32 { return checksum(k[:]) ^ checksum(dtype.Bytes(row)) }
 
 // Load fills row with the features of an image, given by its dataset.Split.Sum, and reports whether they are cached.
-func (c *Rows) Load(row []float32, image string) bool {
-	found := c.load(row, image)
+// If they are not, row may have been overwritten all the same.
+func (c *Rows) Load(row []float32, imageSum string) bool {
+	found := c.load(row, imageSum)
 	if found || c.wider == nil {
 		return found
 	}
 	wide := make([]float32, c.wider.width)
-	found = c.wider.load(wide, image)
-	copy(row, wide)
+	found = c.wider.load(wide, imageSum)
+	copy(row, wide) // This takes only the beginning of the wider row.
 	return found
 }
 
-// load is Load without the wider cache.
-func (c *Rows) load(row []float32, image string) bool {
-	k := keyOf(image)
+// loadOwn is Load without the wider cache. A file that is gone or damaged counts as a miss.
+func (c *Rows) load(row []float32, imageSum string) bool {
+	k := keyOf(imageSum)
 	c.mu.Lock()
 	c.scan()
-	p, found := c.index[k]
+	location, found := c.index[k]
 	c.mu.Unlock()
 	if !found {
 		return false
 	}
-	f, err := os.Open(*p.file)
+	f, err := os.Open(*location.file)
 	if err != nil {
 		return false
 	}
 	defer f.Close()
 	now := time.Now()
-	_ = os.Chtimes(*p.file, now, now) // Mark the file as used, for Trim.
-	_, err = f.ReadAt(dtype.Bytes(row), p.offset)
-	return err == nil && rowChecksum(k, row) == p.sum
+	_ = os.Chtimes(*location.file, now, now) // Mark the file as used, for Trim.
+	_, err = f.ReadAt(dtype.Bytes(row), location.offset)
+	return err == nil && rowChecksum(k, row) == location.sum
 }
 
-// scan reads the entries of all files, once. If an image has two entries, the newer file's counts, since the older may be damaged.
-// The caller holds mu.
+// readIndexOnce reads the entries of all files, at its first call. If an image has two entries, that of the file that was used last
+// wins, since the other may be damaged. The caller holds mu.
 func (c *Rows) scan() {
 	if c.index != nil {
 		return
@@ -178,7 +184,7 @@ func (c *Rows) scan() {
 	for _, e := range listing {
 		paths = append(paths, filepath.Join(c.dir, e.Name()))
 	}
-	for _, file := range byLastUse(paths) {
+	for _, file := range byLastUse(paths) { // The least recently used file comes first.
 		// The file's size gives its number of images, since each has one entry and one row.
 		n := file.info.Size() / int64(entryBytes+4*c.width)
 		f, err := os.Open(file.path)
@@ -202,17 +208,19 @@ func (c *Rows) addToIndex(path string, entries []byte) {
 	}
 }
 
-// Save caches the rows of the given images. It also trims the cache to Most bytes from time to time.
-func (c *Rows) Save(rows []float32, images []string) error {
-	if len(images) == 0 {
+// Save caches the rows of the images with the given sums, one row after the other. From time to time, it also trims all caches
+// together to Most bytes.
+func (c *Rows) Save(rows []float32, imageSums []string) error {
+	if len(imageSums) == 0 {
 		return nil
 	}
 	var entries []byte
-	for i, image := range images {
-		k := keyOf(image)
+	for i, imageSum := range imageSums {
+		k := keyOf(imageSum)
 		entries = binary.LittleEndian.AppendUint32(append(entries, k[:]...), rowChecksum(k, rows[i*c.width:][:c.width]))
 	}
-	path, data := filepath.Join(c.dir, hashedName(images)), append(entries, dtype.Bytes(rows)...)
+	// The file is named by its images, so two processes that save the same images write the same file.
+	path, data := filepath.Join(c.dir, hashedName(imageSums)), append(entries, dtype.Bytes(rows)...)
 	if err := disk.WriteCached(path, data); err != nil {
 		return err
 	}

@@ -17,21 +17,25 @@ import (
 var errCrowded = errors.New("most embeddings are nearly equal")
 
 // search is a worker's share of an evaluation. A match of a query is a gallery row of its class. A block is the queries that go to a
-// device together. A query is settled when its result is stored. The IDs and groups of rows say which rows are hidden from a query.
+// device together. A query is settled when its result is stored. A gallery row with a query's ID or group is hidden from it.
+//
+// A window is the range of similarities within the margin of a match's similarity. The methods that work on single queries are in
+// query.go, and those that check the devices in checks.go. The Ranker sets margin and opt before it calls run.
 type search struct {
 	queries, gallery retrieval.Rows
 	lo               int                // the first query of the share
 	classes          map[int32][]int32  // the gallery's rows, by label
 	results          []retrieval.Result // result of each query of the share
-	shape            gpurank.Shape
-	margin           float32
-	opt              retrieval.Options
+	shape            gpurank.Shape      // the sizes that a device's program depends on; Matches is the size of the largest class
+	margin           float32            // the most by which a device's similarity may differ from the host's
+	opt              retrieval.Options  // as for retrieval.Evaluate: threads, progress, and whether the full MAP is wanted
 
 	free    chan gpurank.Gallery // devices' copies of the gallery that no goroutine is using
-	spaces  sync.Pool            // pool of *space
+	spaces  sync.Pool            // pool of *blockBuffers
 	crowded atomic.Int64         // number of queries that the host must rank
 }
 
+// newSearch prepares the ranking of the queries [lo, hi).
 func newSearch(queries, gallery retrieval.Rows, lo, hi int) *search {
 	// A device's program always compares groups. Using the IDs as groups hides no further row.
 	if queries.Groups == nil || gallery.Groups == nil {
@@ -47,11 +51,11 @@ func newSearch(queries, gallery retrieval.Rows, lo, hi int) *search {
 	return s
 }
 
-// run returns the results, or the reason why the host must rank all queries.
+// run returns the results. An error is the reason why the host must rank all queries instead, and the results are then invalid.
 func (s *search) run(ctx context.Context, devices []gpurank.Device) ([]retrieval.Result, error) {
 	blockSize := s.shape.Queries()
 	blocks := (len(s.results) + blockSize - 1) / blockSize
-	devices = devices[:min(len(devices), blocks)]
+	devices = devices[:min(len(devices), blocks)] // A device without a block need not get the gallery.
 	deviceGalleries, err := s.uploadGallery(ctx, devices)
 	for _, g := range deviceGalleries {
 		if g != nil {
@@ -85,6 +89,7 @@ func (s *search) run(ctx context.Context, devices []gpurank.Device) ([]retrieval
 	if _, err := s.pass(ctx, unsettled, gpurank.Shown, s.resolveWindows); err != nil {
 		return nil, err
 	}
+	// endOnHost stores the results of the crowded queries, and compares the host's results for the sample with the devices'.
 	return s.results, s.endOnHost(ctx, rowsOf(crowded), sample)
 }
 
@@ -98,14 +103,14 @@ func (s *search) uploadGallery(ctx context.Context, devices []gpurank.Device) ([
 	})
 }
 
-// perDevice is how many goroutines prepare and settle the blocks of a device, so that it need not wait for them.
+// goroutinesPerDevice is how many goroutines prepare and settle the blocks of a device, so that it need not wait for them.
 const perDevice = 3
 
-// pass calls examine for the queries in blocks of the given size, and settles each block. It returns the queries that have no result
-// yet, in the memory of all.
-func (s *search) pass(ctx context.Context, all []query, size int, examine func(context.Context, *space, []query) error) ([]query, error) {
-	blocks := slices.Collect(slices.Chunk(all, size))
-	devices := cap(s.free)
+// pass calls examine for the queries in blocks of the given size, and then settles those queries of each block whose windows' rows
+// are known. It returns the queries that have no result yet, and overwrites the slice pending with them.
+func (s *search) pass(ctx context.Context, pending []query, size int, examine func(context.Context, *space, []query) error) ([]query, error) {
+	blocks := slices.Collect(slices.Chunk(pending, size))
+	devices := cap(s.free) // The channel has room for one gallery of each device.
 	err := parallel.Each(ctx, perDevice*devices, len(blocks), func(i int) error {
 		if err := ctx.Err(); err != nil { // The context of a training worker counts each call of Err as a sign of progress.
 			return err
@@ -117,7 +122,7 @@ func (s *search) pass(ctx context.Context, all []query, size int, examine func(c
 		}
 		return s.settle(ctx, blocks[i])
 	})
-	return slices.DeleteFunc(all, func(q query) bool { return q.done }), err
+	return slices.DeleteFunc(pending, func(q query) bool { return q.done }), err
 }
 
 // onDevice waits for a free device, and uses it.
@@ -127,8 +132,10 @@ func (s *search) onDevice(use func(gpurank.Gallery) error) error {
 	return use(g)
 }
 
-// count is the first pass. It takes a device's tally for each window: the numbers of gallery rows above it and in it.
+// countWindows is the first pass. It takes a device's tally for each window: the numbers of gallery rows above it and in it.
 func (s *search) count(ctx context.Context, buffers *space, block []query) error {
+	// findMatches scores the matches on the host, and gives each query its windows. takeTallies notes the counts in these, and marks
+	// a query as crowded if they have too many rows.
 	if err := s.findMatches(ctx, block); err != nil {
 		return err
 	}
@@ -143,21 +150,21 @@ func (s *search) count(ctx context.Context, buffers *space, block []query) error
 // resolveWindows is the second pass. It finds the rows of the windows that have more than two, in a device's similarities.
 func (s *search) resolveWindows(_ context.Context, buffers *space, block []query) error {
 	s.fill(&buffers.block, block)
-	n, similarities := s.shape.Gallery, buffers.similarities(s.shape)
+	galleryRows, similarities := s.shape.Gallery, buffers.similarities(s.shape)
 	if err := s.onDevice(func(g gpurank.Gallery) error { return g.Similarities(similarities, buffers.block) }); err != nil {
 		return err
 	}
 	for i := range block {
-		s.takeSimilarities(&block[i], similarities[i*n:][:n])
+		s.takeSimilarities(&block[i], similarities[i*galleryRows:][:galleryRows])
 	}
 	return nil
 }
 
-// space is the host's memory for a block.
+// blockBuffers is the host's memory for a block. Each query has Shape.Matches places for its windows and their tallies.
 type space struct {
-	block            gpurank.Block
-	tallies          []gpurank.Tally
-	similarityBuffer []float32
+	block            gpurank.Block   // the queries and the ends of their windows, as they go to a device
+	tallies          []gpurank.Tally // the device's answer in the first pass
+	similarityBuffer []float32       // its answer in the second pass; nil until it is needed
 }
 
 func newSpace(s gpurank.Shape) *space {
@@ -175,7 +182,8 @@ func (buffers *space) similarities(s gpurank.Shape) []float32 {
 	return buffers.similarityBuffer
 }
 
-// fill writes queries and their windows to the beginning of a block. Nothing reads the results for the rest of it.
+// fill writes queries and their windows to the beginning of dst. The rest keeps the values of an earlier block, and nothing
+// reads the results for it.
 func (s *search) fill(dst *gpurank.Block, block []query) {
 	dim := s.shape.Dim
 	for i, q := range block {

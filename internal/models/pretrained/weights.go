@@ -36,7 +36,8 @@ const indexEnding = ".index.json"
 // errNoWeights says that none of the files that weights can be in exists.
 var errNoWeights = errors.New("has no file model.safetensors, or another one in which metrix expects the weights (see 'metrix help docs/guides/models.md')")
 
-// fetch brings the weights to this machine, once, and hashes them. For several shards, it hashes the shards' hashes.
+// fetch brings the weights to this machine, once, and hashes them. It sets n.shards to the local paths, even for a single file,
+// and n.SHA256 to the hash. For several shards, that is the hash of the shards' hashes.
 func (n *Network) fetch(ctx context.Context) error {
 	if n.SHA256 != "" {
 		return nil
@@ -65,12 +66,13 @@ func (n *Network) fetch(ctx context.Context) error {
 // findWeights returns the local paths of the best weights that are available: one file, or its shards.
 func (n *Network) findWeights(ctx context.Context) ([]string, error) {
 	wanted := weightFiles
-	if n.namedFile != "" {
+	if n.namedFile != "" { // The user has named a file of weights, and not a folder or a model.
 		wanted = []string{n.namedFile}
 	}
 	for _, name := range wanted {
 		switch path, err := n.file(ctx, name); {
-		// A file that may exist but cannot be fetched is skipped, and its error is kept in case no other file will do.
+		// A file that may exist but cannot be fetched, as when offline, is skipped. Its error is kept, in case no other file is found or
+		// the other file has the wrong hash.
 		case unavailable(err):
 			n.fetchErr = cmp.Or(n.fetchErr, err)
 		case errors.Is(err, fs.ErrNotExist):
@@ -87,19 +89,19 @@ func (n *Network) findWeights(ctx context.Context) ([]string, error) {
 }
 
 // findShards returns the local paths of the shards that an index file lists.
-func (n *Network) findShards(ctx context.Context, index string) (paths []string, err error) {
-	text, err := n.read(ctx, n.file, index)
+func (n *Network) findShards(ctx context.Context, indexName string) (paths []string, err error) {
+	text, err := n.read(ctx, n.file, indexName) // read opens the file with n.file, and returns its contents.
 	if err != nil {
 		return nil, err
 	}
 	names, err := shardNames(text)
 	if err != nil {
-		return nil, fmt.Errorf("%s of %s cannot be read: %w", index, n.Name, err)
+		return nil, fmt.Errorf("%s of %s cannot be read: %w", indexName, n.Name, err)
 	}
 	for _, name := range names {
 		path, err := n.file(ctx, name)
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("%s lacks the shard %s, which %s lists; download the model again", n.Name, name, index)
+			return nil, fmt.Errorf("%s lacks the shard %s, which %s lists; download the model again", n.Name, name, indexName)
 		}
 		if err != nil {
 			return nil, err
@@ -109,7 +111,7 @@ func (n *Network) findShards(ctx context.Context, index string) (paths []string,
 	return paths, nil
 }
 
-// shardForm matches a plain file name, so that an index cannot lead out of the model's folder.
+// plainFileName matches a plain file name, so that an index cannot lead out of the model's folder.
 var shardForm = regexp.MustCompile(`^\w[\w.-]*$`)
 
 // shardNames returns the files that an index lists, sorted. An index looks like this:
@@ -134,7 +136,7 @@ func shardNames(text []byte) ([]string, error) {
 	return names, nil
 }
 
-// hash returns the SHA-256 of a file.
+// hash returns the SHA-256 of a file, in hexadecimal.
 func hash(path string) (string, error) {
 	f, _, err := disk.Open(path)
 	if err != nil {
@@ -177,8 +179,8 @@ func (n *Network) Tensors(ctx context.Context, wantSHA256 string) (all []checkpo
 		}
 		return n.restore(n.export, all)
 	}
-	// Other models need no configuration here, so configErr does not matter. The file of weights may still be an export, which
-	// keeps its head even if a config.json beside it overrules the file's own description.
+	// Other models need no configuration here, so configErr does not matter. n.export is also nil for an exported file if a config.json
+	// beside it has overruled the file's own description. Its tensors must still be converted back, so exportIn reads that description.
 	export, err := n.exportIn(n.shards[0])
 	if err != nil {
 		return nil, err

@@ -14,17 +14,20 @@ import (
 
 // bucketLog is the step log in an object store. New lines are stored as segments, which are small objects beside the log.
 // From time to time the whole log is replaced by a conditional write, and the segments are deleted.
+//
+// logName is the name of the log's object, and segmentsName that of the folder of segments. Uploads run under store.uploadCtx, and
+// other requests under store.ctx. The Writer's lock of the log (withLog) guards a bucketLog.
 type bucketLog struct {
 	store        *remote
-	isCached     bool          // the next three fields are valid
+	isCached     bool          // the next three fields describe the store as this writer last saw it, so read may skip the download
 	lastStat     bucket.Object // the log object at the last read or write; zero if there was none
 	segments     []string      // names of the segments that this writer has read or written
 	segmentBytes int64         // total bytes of these segments
 	replacedAt   time.Time     // when this writer last wrote the whole log
 }
 
-// A short log is rewritten whole, for programs that ignore the segments. Up to tinyLog bytes that happens with every write. Up to
-// shortLog bytes it happens if the last rewrite is at least shortLogAge ago.
+// A short log is rewritten whole, for programs that ignore the segments. Up to tinyLogBytes that happens with every write. Up to
+// shortLogBytes it happens if the last rewrite is at least shortLogAge ago.
 const (
 	tinyLog     = 128 << 10
 	shortLog    = 1 << 20
@@ -37,7 +40,7 @@ const (
 // It lists and reads the segments before the log, since a compaction deletes them only after it has written the log.
 func (b *bucketLog) read(whole bool) (text *logText, err error) {
 	store := b.store
-	stat, err := store.metadata(logName)
+	stat, err := store.metadata(logName) // stat is zero if there is no log yet.
 	if err != nil {
 		return nil, err
 	}
@@ -53,12 +56,12 @@ func (b *bucketLog) read(whole bool) (text *logText, err error) {
 	if logIsUnchanged && slices.Equal(names, b.segments) {
 		return nil, nil
 	}
-	b.isCached = false
+	b.isCached = false // It stays false if a download fails.
 	text = new(logText)
 	text.segments, err = readSegments(store.ctx, names, func(name string) ([]byte, error) {
 		// Reading many segments must not look like a store that hangs.
 		store.noteProgress()
-		segment, _, err := store.ReadVersion(store.ctx, name, math.MaxInt64)
+		segment, _, err := store.ReadVersion(store.ctx, name, math.MaxInt64) // The size has no limit.
 		return segment, err
 	})
 	if err == nil {
@@ -87,6 +90,7 @@ func (b *bucketLog) write(all Lines, storedCount int, whole bool) error {
 	if !hasNewLines {
 		return nil
 	}
+	// A segment's name has the step of its first line, and random letters. Absent makes the write fail if that name exists.
 	name, text := newSegment(all[storedCount]), all[storedCount:].Text()
 	if err := b.store.WriteIf(b.store.uploadCtx, name, text, bucket.Absent); err != nil {
 		return err
@@ -96,7 +100,8 @@ func (b *bucketLog) write(all Lines, storedCount int, whole bool) error {
 	return nil
 }
 
-// replace writes the whole log, and deletes the segments that it includes.
+// replace writes the whole log, and deletes the segments that it includes. It returns errChanged if the log is no longer the version
+// that this writer has last seen. The caller then reads it again, and merges.
 func (b *bucketLog) replace(text []byte) error {
 	store := b.store
 	b.isCached = false
@@ -115,6 +120,7 @@ func (b *bucketLog) replace(text []byte) error {
 	if err != nil || b.lastStat.Size != int64(len(text)) {
 		return err
 	}
+	// Up to segmentRequests segments are deleted at a time.
 	err = parallel.Each(store.ctx, segmentRequests, len(b.segments), func(i int) error {
 		store.noteProgress()
 		return store.Delete(store.ctx, b.segments[i])
@@ -125,9 +131,11 @@ func (b *bucketLog) replace(text []byte) error {
 	return err
 }
 
-// needsCompaction reports whether the segments have grown so large, relative to the log, that they should be merged into it.
+// needsCompaction reports whether the segments have grown so large, relative to the log, that they should be merged into it. The
+// limit is the fraction 1/segmentShare of the log.
 func (b *bucketLog) needsCompaction() bool { return b.segmentBytes > b.lastStat.Size/segmentShare }
 
+// sync and close implement logFile. They have nothing to do, since an object is durable once it is written.
 func (*bucketLog) sync() error  { return nil }
 func (*bucketLog) close() error { return nil }
 
@@ -138,7 +146,8 @@ func (*bucketLog) close() error { return nil }
 // the newest checkpoint.
 
 // repairLog adds the log lines of a later checkpoint, if this writer may have removed them. ahead is that checkpoint's step, or 0
-// if the writer is not behind. A repair can be delayed too, so it counts only if no later checkpoint has appeared meanwhile.
+// if the writer is not behind. replace sets mayHaveTruncatedLog, and this method clears it once no repair is due.
+// A repair can be delayed too, so it counts only if no later checkpoint has appeared meanwhile.
 func (w *Writer) repairLog(ahead int64) error {
 	for range writeTries {
 		if ahead == 0 || !w.remote.mayHaveTruncatedLog.Load() {
@@ -151,9 +160,11 @@ func (w *Writer) repairLog(ahead int64) error {
 		}
 		// A checkpoint's manifest has an excerpt of the log.
 		lines, _ := readExcerpt(m) // a manifest that is damaged, deleted or of an earlier release has no lines
+		// writeWhole merges these lines with the stored ones, and replaces the log.
 		if err := w.withLog(func() error { return w.log.writeWhole(Progress{Lines: lines}) }); err != nil {
 			return err
 		}
+		// w.ahead returns the step of a checkpoint that is later still, or 0, which ends the loop.
 		ahead, err = w.ahead(run.Step(ahead))
 		if err != nil {
 			return err
@@ -171,9 +182,9 @@ func (w *Writer) RepairLog(limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(store.ctx), limit)
 	defer cancel()
 	// w may be closed, so a new writer with its own context does the repair.
-	again := NewWriter(ctx, w.out, store.Folder, store.name)
-	defer again.Close()
-	again.remote.mayHaveTruncatedLog.Store(true)
+	repairer := NewWriter(ctx, w.out, store.Folder, store.name)
+	defer repairer.Close()
+	repairer.remote.mayHaveTruncatedLog.Store(true)
 	// An empty batch is of step 0, so any checkpoint counts as ahead, and the repair takes the newest.
-	return again.lookAhead(&Batch{}, &Receipt{})
+	return repairer.lookAhead(&Batch{}, &Receipt{})
 }
