@@ -25,6 +25,9 @@ import (
 //	 "Train": {"Classes": ["boots"], "QueryImages": 0, "Count": 1,
 //	           "Images": [{"Path": "boots/1.jpg", ..., "Width": 256, "Height": 256, "CRC": 305419896, "SHA256": "9f86..."}]},
 //	 "Test": {...}}
+//
+// The header is always in packfile.AboutFile (pack.json). Depending on the version, the splits are in the same file, in
+// packfile.ListFile (compressed JSON), or in packfile.RecordsFile (binary). A raw pack stores pixels, and an encoded pack the image files.
 
 // packIndex is a header with the images of the three splits.
 type packIndex struct {
@@ -35,16 +38,18 @@ type packIndex struct {
 
 // packSplit is one split in the index of a pack.
 type packSplit struct {
-	Classes     []string
-	Validation  int `json:",omitempty"` // number of validation classes, which are the last ones
-	QueryImages int
+	Classes     []string     // the name of each class, by its number
+	Validation  int          `json:",omitempty"` // number of validation classes, which are the last ones
+	QueryImages int          // number of queries, which are the first images; see Split.QueryImages
 	Count       int          `json:",omitempty"` // len(Images), for preallocation; earlier releases did not record it
 	Images      []imageEntry `json:",omitzero"`  // stays empty in a reader, which fills images and stored
 
-	images []Image
-	stored []packfile.Stored
+	images []Image           // what a reader has found: the path and the class of each image
+	stored []packfile.Stored // for each of images, where the pack stores it, with its size and checksums
 
-	rowsWithoutPart, unlabelledForTraining int // These fields and parts are as in Split.
+	// As in Split, rowsWithoutPart counts the last images of a test split that have no split of their own. unlabelledForTraining counts the
+	// first images of the rest, on which a run may train without a label. parts may name the split of each image.
+	rowsWithoutPart, unlabelledForTraining int
 	parts                                  []string
 }
 
@@ -58,6 +63,7 @@ type imageEntry struct {
 	Bytes         int32  `json:",omitempty"`
 }
 
+// delivery returns the settings with which the pack's images were decoded and resized.
 func (x *packIndex) delivery() Delivery {
 	return Delivery{Store: x.Store, Decoder: x.Decoder, ExifRotation: x.ExifRotation}
 }
@@ -81,7 +87,7 @@ func readPackIndex(dir string) (*packIndex, error) {
 	return x, nil
 }
 
-// read decodes one JSON file of the index into x.
+// read decodes one JSON file of the index into x. It refuses a pack that this release cannot read, and says whether it is damaged.
 func (x *packIndex) read(dir, name string) error {
 	// The compressed list may grow at most by this factor, which bounds the memory for a damaged file.
 	const maxExpansion = 256
@@ -90,22 +96,24 @@ func (x *packIndex) read(dir, name string) error {
 		return err
 	}
 	defer src.Close() //nolint:errcheck // nothing was written
+	// progress.Reading reports the bytes that have been read, for the progress display.
 	in := &failingReader{Reader: progress.Reading(io.NewSectionReader(src, 0, size), name, size)}
 	var text io.Reader = bufio.NewReaderSize(in, 1<<20)
 	maxTextBytes := size
 	if name == packfile.ListFile {
-		if z, err := gzip.NewReader(text); err == nil { // Without a gzip header, the JSON decoder reports the damage.
+		if unzipped, err := gzip.NewReader(text); err == nil { // Without a gzip header, the JSON decoder reports the damage.
 			maxTextBytes = size * maxExpansion
-			text = io.LimitReader(z, maxTextBytes)
+			text = io.LimitReader(unzipped, maxTextBytes)
 		}
 	}
 	d := json.NewDecoder(text)
+	// The splits are streamed. Every other member belongs to the header.
 	err = decodeObject(d, x, map[string]func() error{
 		"Train": func() error { return x.Train.decode(d, maxTextBytes) },
 		"Test":  func() error { return x.Test.decode(d, maxTextBytes) },
 	})
-	if _, end := d.Token(); err == nil && end != io.EOF { // Reading to the end also verifies the gzip checksum.
-		err = cmp.Or(end, errors.New("there is more after its end"))
+	if _, endErr := d.Token(); err == nil && endErr != io.EOF { // Reading to the end also verifies the gzip checksum.
+		err = cmp.Or(endErr, errors.New("there is more after its end"))
 	}
 	// The order matters. A failed read and a newer format both make the decoding fail, and must not be reported as damage.
 	switch {
@@ -115,19 +123,20 @@ func (x *packIndex) read(dir, name string) error {
 		return fmt.Errorf("it was written by a newer metrix (its version is %d, and this program reads up to %d); it is not damaged, so open it with that metrix", x.Version, packfile.Version)
 	case err != nil:
 		return fmt.Errorf("%s is damaged: %w; copy it again, or pack the files again", name, err)
-	case x.Resampling != packfile.StoreVersion:
+	case x.Resampling != packfile.StoreVersion: // Both are versions of the filter that resizes the images.
 		return fmt.Errorf("its images were resized by version %d of the filter, and this program has version %d; pack the files again",
 			x.Resampling, packfile.StoreVersion)
 	}
 	return x.delivery().Validate()
 }
 
-// failingReader remembers an error of the disk or the network, so that it is not mistaken for a damaged index.
+// errorKeepingReader remembers an error of the disk or the network, so that it is not mistaken for a damaged index.
 type failingReader struct {
 	io.Reader
 	err error
 }
 
+// Read implements io.Reader.
 func (r *failingReader) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
 	if err != nil && err != io.EOF {
@@ -157,7 +166,8 @@ func decodeObject(d *json.Decoder, v any, streamed map[string]func() error) erro
 	})
 }
 
-// decodeEach calls next for each member of a JSON object or each element of an array. null counts as empty.
+// decodeEach calls next for each member of a JSON object or each element of an array. null counts as empty. open is the expected
+// bracket, and next must consume the member or the element from d.
 func decodeEach(d *json.Decoder, open json.Delim, next func() error) error {
 	switch token, err := d.Token(); {
 	case err != nil || token == nil:
@@ -170,11 +180,11 @@ func decodeEach(d *json.Decoder, open json.Delim, next func() error) error {
 			return err
 		}
 	}
-	_, err := d.Token()
+	_, err := d.Token() // the closing bracket
 	return err
 }
 
-// decode reads a split of an index whose text has at most size bytes.
+// decode reads a split of an index whose text has at most size bytes. It fills s.images and s.stored instead of s.Images.
 func (s *packSplit) decode(d *json.Decoder, size int64) error {
 	const minEntryBytes = 128 // lower bound of the bytes of an image's entry
 	const maxSide = 1 << 24
@@ -192,6 +202,7 @@ func (s *packSplit) decode(d *json.Decoder, size int64) error {
 				return fmt.Errorf("image %q has %dx%d pixels", phrase.Clip(im.Path), im.Width, im.Height)
 			}
 			stored := packfile.Stored{Offset: im.Offset, Length: max(0, im.Bytes), Width: int32(im.Width), Height: int32(im.Height), CRC: im.CRC}
+			// An entry without a valid hash keeps zeros, which mean that the hash is unknown.
 			if sum, err := hex.DecodeString(im.SHA256); err == nil && len(sum) == sha256.Size {
 				stored.SHA256 = [sha256.Size]byte(sum)
 			}
@@ -220,6 +231,7 @@ func (w *indexWriter) value(v any) { w.text(w.marshal(v)) }
 // openObject writes the struct v as JSON without its closing brace, so that further members can follow.
 func (w *indexWriter) openObject(v any) { w.text(strings.TrimSuffix(w.marshal(v), "}")) }
 
+// marshal returns v as JSON, and keeps any error in w.err.
 func (w *indexWriter) marshal(v any) string {
 	text, err := json.Marshal(v)
 	w.err = cmp.Or(w.err, err)

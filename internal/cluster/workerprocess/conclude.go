@@ -26,8 +26,8 @@ import (
 // If the run stops or fails, the last worker to leave writes the files.
 
 const (
-	reportPatience = 10 * time.Second // time after which the writer of the result counts as lost
-	reportInterval = 200 * time.Millisecond
+	reportPatience = 10 * time.Second       // time after which the writer of the result counts as lost; also limits concludeEarly
+	reportInterval = 200 * time.Millisecond // between two looks for the report
 )
 
 // logEvent logs an event, and keeps it for the report. It is the sink of a standalone worker's job.
@@ -52,7 +52,7 @@ func (p *Process) conclude(ctx, waiting context.Context, q job.Request, isPrepar
 	if err != nil || !result.Finished { // the result is on the host of rank 0, or other workers train the refit
 		return
 	}
-	isWritten := report.IsWritten(ctx, p.Out, result)
+	isWritten := report.IsWritten(ctx, p.Out, result) // A report of an earlier stop does not count.
 	if awaitsWriter && !isWritten {
 		isWritten = p.awaitReport(ctx, waiting, result)
 	}
@@ -67,7 +67,7 @@ func (p *Process) conclude(ctx, waiting context.Context, q job.Request, isPrepar
 
 // awaitReport waits up to reportPatience for another worker to write the report of a result, and returns whether it is written.
 func (p *Process) awaitReport(ctx, waiting context.Context, result *scoring.Result) bool {
-	for limit := time.Now().Add(reportPatience); time.Now().Before(limit); {
+	for deadline := time.Now().Add(reportPatience); time.Now().Before(deadline); {
 		select {
 		case <-waiting.Done(): // A worker that is stopped has no time to wait.
 			return report.IsWritten(ctx, p.Out, result)
@@ -80,7 +80,7 @@ func (p *Process) awaitReport(ctx, waiting context.Context, result *scoring.Resu
 	return false
 }
 
-// report writes the report unless it is written, and logs what it says.
+// writeAndLogReport writes the report unless it is written, and logs its warnings, its verdict and its scores.
 func (p *Process) report(ctx context.Context, q job.Request, result *scoring.Result, isWritten bool) (err error) {
 	// If the output folder is in an object store, OpenMirror replaces out by a local copy, which Discard deletes. Otherwise mirror is nil,
 	// and its methods can still be called.
@@ -103,11 +103,11 @@ func (p *Process) report(ctx context.Context, q job.Request, result *scoring.Res
 	}
 	outcome := report.Summarize(runs)
 	for _, w := range outcome.Warnings {
-		if !p.notes.Has(w.Text) {
+		if !p.notes.Has(w.Text) { // logEvent has logged the others already.
 			p.log.Warn(event.Event{Text: w.Text, Remedy: w.Remedy}.Sentence())
 		}
 	}
-	own := runs[len(runs)-1]
+	own := runs[len(runs)-1] // The twin, if any, comes first.
 	attributes := []any{"run", result.Run, "selected", outcome.Model}
 	attributes = append(attributes, loggedScores(own.Recipe, result)...)
 	attributes = append(attributes, "result", mirror.Address(rundir.ResultFile(out)), "report", mirror.Address(rundir.ReportFile(out)))
@@ -127,10 +127,12 @@ func (p *Process) writeFiles(ctx context.Context, mirror *rundir.Mirror, folders
 	if err != nil {
 		return err
 	}
+	// PushFiles uploads the files in this order, if the folder is in an object store.
 	return mirror.PushFiles(ctx, rundir.RecipeFile(out), filepath.Join(out, rundir.NotesName), page)
 }
 
-// writeRecipe writes the recipe of a run that an engine has trained, unless the folder has it.
+// writeRecipe writes the recipe of a run that an engine has trained, unless the folder has the same recipe. engine is the name of
+// that engine.
 func writeRecipe(out string, r recipe.Recipe, engine string) error {
 	stored, err := rundir.Begun(out) // nil if the folder has no recipe
 	if err != nil {
@@ -143,7 +145,8 @@ func writeRecipe(out string, r recipe.Recipe, engine string) error {
 	return rundir.WriteRecipe(out, &r)
 }
 
-// concludeEarly ends the last standalone worker of a run that has stopped or failed with the error cause.
+// concludeEarly ends the last standalone worker of a run that has stopped or failed with the error cause. It writes the report
+// within reportPatience, and only logs a failure to do so.
 func (p *Process) concludeEarly(ctx context.Context, q job.Request, engine string, cause error) {
 	ctx, cancel := context.WithTimeout(ctx, reportPatience)
 	defer cancel()
@@ -167,27 +170,29 @@ func (p *Process) reportEarly(ctx context.Context, q job.Request, engine string,
 	if isStopped && !hasCheckpoint {
 		return "", nil
 	}
-	// As in report, OpenMirror may replace out by a local copy of a folder in an object store.
+	// As in writeAndLogReport, OpenMirror may replace out by a local copy of a folder in an object store.
 	out := p.Out
 	mirror, err := rundir.OpenMirror(ctx, &out)
 	if err != nil {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, mirror.Discard(ctx)) }()
+	// A run that was extended may still have the result of its earlier end, which must not pass for that of this run.
 	if err := mirror.RemoveOutdatedResult(ctx, out, newestStep); err != nil {
 		return "", err
 	}
 	if result, err := rundir.ReadResult(out); err == nil && result.Finished {
 		return "", nil
 	}
-	files := []string{filepath.Join(out, rundir.NotesName)}
-	if hasCheckpoint { // Without a checkpoint, the recipe would only bind a corrected command to this one's values.
+	files := []string{filepath.Join(out, rundir.NotesName)} // the files to upload before the report
+	if hasCheckpoint {                                      // Without a checkpoint, the recipe would only bind a corrected command to this one's values.
 		if err := writeRecipe(out, *q.Recipe, engine); err != nil {
 			return "", err
 		}
 		files = append(files, rundir.RecipeFile(out))
 	}
-	p.notes.KeepIn(out)
+	p.notes.KeepIn(out) // This writes the warnings.
+	// A stopped run gets the usual report with its scores so far, and a failed one a page that says why.
 	if isStopped {
 		page, _, err = report.WriteOwn(ctx, mirror, out, []string{out})
 	} else {
@@ -201,6 +206,7 @@ func (p *Process) reportEarly(ctx context.Context, q job.Request, engine string,
 
 // loggedScores returns log attributes with the scores of a finished run. As in a table, they cover queries of seen and unseen classes.
 func loggedScores(r *recipe.Recipe, result *scoring.Result) []any {
+	// e has the scores of the model that the run delivers, and images names the kind of images that they were measured on.
 	images, e := summary.Delivered(r, result, r.Data.Validation > 0)
 	if e == nil {
 		return nil

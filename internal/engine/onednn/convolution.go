@@ -8,7 +8,7 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// The directions in which a convolution is computed.
+// The directions in which a convolution is computed: its output, the gradient of its input, and the gradient of its weights.
 const (
 	forward = iota
 	backwardData
@@ -44,33 +44,37 @@ func (g geometry) isProduct() bool {
 
 // convolution is one convolution or linear layer of an opened network. It has oneDNN's primitives (prepared kernels) for each
 // direction and number of rows, and its weights packed in the library's layouts. Its arrays are indexed by direction.
+//
+// "Packed" weights are a copy in the layout that a kernel reads. prepare makes a primitive, and refresh then makes its packed weights. It
+// does so again whenever the parameters have changed, which net.mem.Version shows. A primitive is an address in the shim (c.lib).
 type convolution struct {
 	lib            *library
 	name           string
-	w, b           model.Ref // the weights and the bias; b is model.None without a bias
-	base           geometry
+	w, b           model.Ref          // the weights and the bias; b is model.None without a bias
+	base           geometry           // the shape; prepare fills in the direction and the rows
 	fold           model.Layer        // in Eval mode: the batch norm or layer scale that is folded into the weights
 	primitives     [3]map[int]uintptr // primitives by number of rows; 0 if each row takes a call of its own
 	firstPrimitive [3]uintptr         // the primitive for one row, which fixes the layout of the weights
 	// scratch is the number of bytes that the primitives need to run.
 	scratch [3]int64
-	batched bool // the layer has no primitives, see batchedOp
+	batched bool // the layer has no primitives: the shim's own kernels take many rows together (batchedOp)
 	matmul  bool // the layer is batched, with the kernels of shim/matmul.h
 
 	usesVectors [3]map[int]bool // the numbers of rows for which the kernels of shim/vectors.h replace primitives
 
 	parts  map[geometry]uintptr // primitives for parts of a row; 0 where there is none
-	probed map[probeKey]bool    // results of probes, shared by the network's convolutions
+	probed map[probeKey]bool    // whether a primitive has given the bits of a call for one row; shared by the network's convolutions
 
 	packed  [2]lower.Piece // the packed weights, which only the directions forward and backwardData read
-	fresh   [2]bool        // packed is valid for the parameters of version
-	version [2]uint64      // see host.Memory.Version
+	fresh   [2]bool        // packed has been filled, from the parameters of version
+	version [2]uint64      // the value of net.mem.Version at that time
 	factor  []float32      // fold's factor for each output channel
 	offset  []float32      // the bias after folding
-	scaled  []float32      // weights times factor
+	scaled  []float32      // weights times factor; usually set only during refresh
 	weights int64          // number of weights
 }
 
+// taps returns the number of positions in the window of the convolution.
 func (c *convolution) taps() int64 { return c.base.kernelHeight * c.base.kernelWidth }
 
 // prepare makes the primitive for a direction and a number of rows, unless it exists.
@@ -86,29 +90,31 @@ func (c *convolution) prepare(direction, rows int) error {
 	}
 	g := c.base
 	g.direction, g.rows = int64(direction), int64(rows)
-	if direction == backwardData {
+	if direction == backwardData { // The gradient of the input does not depend on the bias.
 		g.bias = 0
 	}
-	p := c.lib.newConv(&g, c.firstPrimitive[direction])
+	// The second argument is the primitive whose layout of the weights the new one must have, or 0 for any. errorOf reports a failure.
+	primitive := c.lib.newConv(&g, c.firstPrimitive[direction])
 	// With channels last, a primitive for several rows may be unsuitable. The entry 0 then makes the caller compute them one by one.
+	// suitsRows demands the same kernel as for one row and, in the forward pass, the same bits.
 	needsCheck := g.channelsLast != 0 && rows > 1 && direction != backwardWeights
-	if needsCheck && !c.suitsRows(p, direction, rows) {
-		c.lib.freeConv(p)
+	if needsCheck && !c.suitsRows(primitive, direction, rows) {
+		c.lib.freeConv(primitive)
 		c.primitives[direction][rows] = 0
 		return nil
 	}
-	if message := c.lib.errorOf(p); message != "" {
-		c.lib.freeConv(p)
+	if message := c.lib.errorOf(primitive); message != "" {
+		c.lib.freeConv(primitive)
 		return fmt.Errorf("layer %s, %d rows of %dx%dx%d: %s", c.name, rows, g.in, g.height, g.width, message)
 	}
 	if c.primitives[direction] == nil {
 		c.primitives[direction] = map[int]uintptr{}
 	}
-	c.primitives[direction][rows] = p
+	c.primitives[direction][rows] = primitive
 	if c.firstPrimitive[direction] == 0 {
-		c.firstPrimitive[direction] = p
+		c.firstPrimitive[direction] = primitive
 	}
-	c.scratch[direction] = max(c.scratch[direction], c.lib.convScratch(p))
+	c.scratch[direction] = max(c.scratch[direction], c.lib.convScratch(primitive))
 	return nil
 }
 
@@ -124,8 +130,8 @@ func (c *convolution) close() {
 		c.lib.freeConv(p)
 	}
 	c.parts = nil
-	for _, r := range c.packed {
-		_ = c.lib.give(r) // cannot fail
+	for _, piece := range c.packed {
+		_ = c.lib.give(piece) // give frees the memory, and cannot fail.
 	}
 	c.packed = [2]lower.Piece{}
 }
@@ -149,6 +155,7 @@ func (c *convolution) isFresh(net *network, directions int) bool {
 }
 
 // refresh brings the packed weights of direction d up to date with the parameters. It leaves an error in w.err.
+// d is forward or backwardData, and w is the thread that does the work.
 func (c *convolution) refresh(w *worker, net *network, d int) {
 	// With a folded layer, the scaled weights go to a buffer that the worker lends, if no kernel reads them once they are packed.
 	readsScaledInPlace := c.batched && c.base.packed == 0
@@ -168,7 +175,7 @@ func (c *convolution) refresh(w *worker, net *network, d int) {
 	if w.err != nil {
 		return
 	}
-	unpacked := floats(net.param(c.w))
+	unpacked := floats(net.param(c.w)) // floats returns the address of a slice.
 	if c.fold != nil {
 		c.refold(w, net)
 		unpacked = floats(c.scaled)
@@ -187,7 +194,7 @@ func (c *convolution) reserve(d int, bytes int64) error {
 	if c.packed[d].Address != 0 {
 		return nil
 	}
-	address, err := c.lib.take(bytes)
+	address, err := c.lib.take(bytes) // memory outside Go's heap, which close frees
 	if err == nil {
 		c.packed[d] = lower.Piece{Address: address, Bytes: bytes}
 	}
@@ -212,10 +219,12 @@ func (c *convolution) refold(w *worker, net *network) {
 			c.offset[o] += float32(scale[o]) * net.param(c.b)[o]
 		}
 	}
+	// The kernel scale takes the addresses of the result, the weights and the factors. Its numbers are the output channels, and the weights
+	// of each.
 	w.run(c.lib.find("scale", 0), [10]uintptr{floats(c.scaled), floats(net.param(c.w)), floats(c.factor)}, [8]int64{c.base.out, c.weights / c.base.out})
 }
 
-// bias returns the address of the bias for the forward pass, or 0 if there is none.
+// bias returns the address of the bias for the forward pass, or 0 if there is none. With a folded layer, refresh must have run.
 func (c *convolution) bias(net *network) uintptr {
 	switch {
 	case c.fold != nil:

@@ -35,9 +35,10 @@ const (
 	shimName = "libmetrix_onednn.so"
 )
 
+// howTo ends the errors that say that oneDNN or a compiler is missing.
 const howTo = `install it with: apt-get install libdnnl-dev gcc; without root, run "make install" in metrix's source folder, which fetches it, or install the wheel`
 
-// found returns the result of the first call of find.
+// findOnce calls find the first time, and returns that result ever after.
 var found = sync.OnceValues(find)
 
 // Find returns the engine in a precision, or an error that says what is missing and how to get it. It
@@ -58,7 +59,7 @@ func Find(p engine.Precision) (engine.Engine, error) {
 	if p == engine.BF16 && lib.bf16 == 0 { // 0 says that the processor neither has bf16 nor emulates it well.
 		return nil, errors.New("onednn: bf16 needs a processor with AVX-512: use f32")
 	}
-	return &opener{lib: lib, precision: p}, nil
+	return &opener{lib: lib, precision: p}, nil // opener is this package's engine.Engine.
 }
 
 // find loads the shim, and compiles it first if there is no usable one. Find describes the search.
@@ -81,13 +82,14 @@ func find() (*library, error) {
 		}
 		lib, err := load(path)
 		if err == nil {
-			err = lib.checkKernels()
+			err = lib.checkKernels() // It refuses the shim of an earlier release that lacks some kernels.
 		}
 		if err == nil {
 			return lib, nil
 		}
 		errs = append(errs, err)
 	}
+	// No shim could be used. If none can be compiled either, the error also says why each was refused.
 	if err := compile(cached); err != nil {
 		return nil, errors.Join(append(errs, err)...)
 	}
@@ -111,9 +113,9 @@ func cachePath() (string, error) {
 }
 
 const (
-	// compileTime is the timeout of the compiler, which takes minutes on a busy machine.
+	// compileTimeout is the timeout of the compiler, which takes minutes on a busy machine.
 	compileTime = 15 * time.Minute
-	// lockTime bounds the wait for another process's compiler, which may have been stopped.
+	// lockTimeout bounds the wait for another process's compiler, which may have been stopped.
 	lockTime = 5 * time.Minute
 )
 
@@ -127,10 +129,12 @@ func compile(path string) error {
 			return fmt.Errorf("onednn: no shim for oneDNN, and no %s to compile it: %s", tool, howTo)
 		}
 	}
+	// The check finds missing headers at once, before the user is told of a long build.
 	if err := runScript("--check"); err != nil {
 		return err
 	}
 	folder := filepath.Dir(path)
+	// Probe writes and deletes a small file, to see whether the folder can be written.
 	if err := errors.Join(os.MkdirAll(folder, 0o755), disk.Probe(folder)); err != nil {
 		return fmt.Errorf("onednn: a place for the shim: %w; set XDG_CACHE_HOME to a folder that can be written", err)
 	}
@@ -141,10 +145,11 @@ func compile(path string) error {
 // buildOnce lets one of several processes build the shim, while the others wait. The lock only saves work: a build ends with a rename.
 func buildOnce(path string, build func(path string) error) error {
 	lock, err := os.OpenFile(path+".lock", os.O_RDWR|os.O_CREATE, 0o666)
-	if err != nil {
+	if err != nil { // Without a lock file, this process builds at once.
 		return build(path)
 	}
 	defer lock.Close()
+	// The lock is held until the file is closed. A file system without locks is never busy.
 	began := time.Now()
 	for time.Since(began) < lockTime {
 		if _, busy := disk.TryLock(lock); !busy {
@@ -152,13 +157,14 @@ func buildOnce(path string, build func(path string) error) error {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	if exists(path) {
+	if exists(path) { // Another process has built the shim meanwhile.
 		return nil
 	}
 	return build(path)
 }
 
-// runScript runs shim/build.sh with its argument: the path of the shim, or --check.
+// runScript runs shim/build.sh with its argument: the path of the shim, or --check. It first unpacks the embedded source
+// into a temporary folder.
 func runScript(argument string) error {
 	temp, err := scratch.NewFolder("")
 	if err != nil {

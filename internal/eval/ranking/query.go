@@ -16,6 +16,10 @@ import (
 //  2. takeTallies notes how many rows a device has counted above and in each window.
 //  3. settle scores the rows in the windows on the host, and stores the results of the queries whose windows are all known.
 //  4. For the other queries, a second pass calls takeSimilarities and then settle again. It leaves out the crowded ones.
+//
+// A row is here an embedding of the gallery, s.gallery, unless it is query.row. s.classes lists these rows by label, and s.shape.Gallery is
+// their number. s.margin is the most by which a device's similarity may differ from the host's. "Other rows" are those that are no matches.
+// A window is open while the host does not know which rows it has.
 
 // query is the state of one query's ranking. Its matches are the gallery rows of its class that it may find.
 type query struct {
@@ -28,10 +32,10 @@ type query struct {
 
 // window is the range of similarities around a match in which a device's rounding could put a row on the wrong side of the match.
 type window struct {
-	ranks.Match
-	ahead int32   // other rows that are known to rank before the match
-	near  []int32 // rows in the window that the host has yet to score
-	open  bool    // the rows in the window are not known yet
+	ranks.Match         // the match's Row, and its Score on the host
+	ahead       int32   // other rows that are known to rank before the match
+	near        []int32 // rows in the window that the host has yet to score
+	open        bool    // the rows in the window are not known yet
 }
 
 // ends returns the lowest and the highest similarity in a window.
@@ -53,7 +57,7 @@ func rowsOf(queries []query) []int32 {
 const scoredTogether = 16
 
 // score computes similarities on the host. For each query, list appends the gallery rows to score, and visit is then called with
-// each of these rows and its similarity, in that order.
+// each of these rows and its similarity, in that order. list is called once for each query.
 func (s *search) score(ctx context.Context, block []query, list func(q *query, rows []int32) []int32, visit func(q *query, row int32, score float32)) error {
 	var rows []int32                       // the lists of the queries in group, one after the other
 	var distinct []int32                   // rows, sorted and without repetitions
@@ -72,6 +76,7 @@ func (s *search) score(ctx context.Context, block []query, list func(q *query, r
 		slices.Sort(distinct)
 		distinct = slices.Compact(distinct)
 		scores = scores[:0]
+		// Scan calls the function for each row in distinct, with that row's similarities to all queries of the group.
 		err := retrieval.Scan(ctx, s.queries.Select(rowsOf(group)), s.gallery, distinct, func(_ int, ofRow []float32) { scores = append(scores, ofRow...) })
 		if err != nil {
 			return err
@@ -88,10 +93,11 @@ func (s *search) score(ctx context.Context, block []query, list func(q *query, r
 	return nil
 }
 
-// findMatches gives the queries their windows.
+// findMatches gives the queries their windows, nearest first, and counts their matches.
 func (s *search) findMatches(ctx context.Context, block []query) error {
 	listMatches := func(q *query, rows []int32) []int32 {
 		for _, row := range s.classes[s.queries.Labels[q.row]] {
+			// A row is excluded if it is the query itself, belongs to its group, or is of another episode.
 			if !retrieval.Excluded(&s.queries, &s.gallery, q.row, row) {
 				rows = append(rows, row)
 				q.matches++
@@ -113,18 +119,19 @@ func (s *search) findMatches(ctx context.Context, block []query) error {
 // tallies has an entry for each window: the number of rows above it and in it, and the first and the last row in it. So the rows
 // of a window are known if there are at most two.
 func (s *search) takeTallies(q *query, tallies []gpurank.Tally) error {
-	near := 0 // number of rows in all windows
+	nearCount := 0 // number of rows in all windows
 	for i, t := range tallies[:len(q.windows)] {
 		if !s.isPossible(t) {
 			return fmt.Errorf("the GPU's counts for query %d are impossible", q.row)
 		}
+		// The full MAP is the mean average precision over the whole ranking.
 		// Without the full MAP, the scores need only the first match and the matches among the first q.matches ranks.
 		bestRank := 1 + i + int(t.Above) // i matches and t.Above other rows come first.
 		if !s.opt.MAP && i > 0 && bestRank > q.matches {
 			q.windows = q.windows[:i]
 			break
 		}
-		near += int(t.Near)
+		nearCount += int(t.Near)
 		w := &q.windows[i]
 		w.ahead = t.Above
 		w.open = t.Near > 2
@@ -132,7 +139,7 @@ func (s *search) takeTallies(q *query, tallies []gpurank.Tally) error {
 			w.near = []int32{t.First, t.Last}[:t.Near]
 		}
 	}
-	q.crowded = near > s.mostNear()
+	q.crowded = nearCount > s.mostNear()
 	return nil
 }
 
@@ -157,8 +164,8 @@ func (s *search) takeSimilarities(q *query, similarities []float32) {
 	}
 }
 
-// tally counts the similarities above a window, and lists the rows in the window. The two comparisons become numbers, so that
-// only a row in the window takes a branch that is hard to predict.
+// countOnHost counts the similarities above a window, and lists the rows in the window. The two comparisons become numbers, so
+// that only a row in the window takes a branch that is hard to predict.
 func tally(similarities []float32, lower, upper float32) (above int32, near []int32) {
 	for row, similarity := range similarities {
 		var over, reaches int32
@@ -169,7 +176,7 @@ func tally(similarities []float32, lower, upper float32) (above int32, near []in
 			reaches = 1
 		}
 		above += over
-		if reaches != over {
+		if reaches != over { // The similarity is from lower to upper.
 			near = append(near, int32(row))
 		}
 	}
@@ -183,7 +190,7 @@ func (s *search) settle(ctx context.Context, block []query) error {
 		q.done = !q.crowded && !slices.ContainsFunc(q.windows, func(w window) bool { return w.open })
 		// If more than half of all queries are crowded, the devices save little, and the search is given up.
 		if q.crowded {
-			crowdedQueries := s.crowded.Add(1)
+			crowdedQueries := s.crowded.Add(1) // the count over all blocks, which run concurrently
 			if 2*crowdedQueries > int64(len(s.results)) {
 				return errCrowded
 			}
@@ -217,18 +224,19 @@ func (s *search) settle(ctx context.Context, block []query) error {
 			settledCount++
 		}
 	}
-	s.opt.Progress(settledCount)
+	s.opt.Progress(settledCount) // This adds to the number of finished queries that the user sees.
 	return nil
 }
 
-// result converts the settled windows into the query's scores. full is Options.MAP.
-func (q *query) result(full bool) retrieval.Result {
+// result converts the settled windows into the query's scores. fullMAP is Options.MAP.
+func (q *query) result(fullMAP bool) retrieval.Result {
 	// between[i] counts the other rows between match i-1 and match i.
 	between := make([]int32, len(q.windows))
-	var before int32
+	var aheadOfPrevious int32
 	for i, w := range q.windows {
-		between[i] = w.ahead - before
-		before = w.ahead
+		between[i] = w.ahead - aheadOfPrevious
+		aheadOfPrevious = w.ahead
 	}
-	return retrieval.Result(ranks.Measure(between, q.matches, full))
+	// Measure computes the recall and the precisions from these gaps.
+	return retrieval.Result(ranks.Measure(between, q.matches, fullMAP))
 }

@@ -40,23 +40,24 @@ const (
 // into the folder, so only a failure to move one can leave a mixture.
 // n describes the model, and m, the result of n.Exported, has its weights.
 func Export(ctx context.Context, folder string, n *trained.Network, m weights.Model, overwrite bool) (notes []string, err error) {
-	t, err := convert(m, n.Recipe.Model) // the model in timm's form
-	var cfg map[string]any               // timm's pretrained_cfg
+	timm, err := convert(m, n.Recipe.Model) // the model in timm's form
+	var pretrainedCfg map[string]any        // timm's pretrained_cfg, which has the preprocessing
 	if err == nil {
-		cfg, err = pretrainedConfig(&n.Recipe.Data, t, m.Network.Dim)
+		pretrainedCfg, err = pretrainedConfig(&n.Recipe.Data, timm, m.Network.Dim)
 	}
 	if err != nil {
 		return nil, usererror.Mark(fmt.Errorf("timm and transformers cannot compute this model: %w; --format onnx exports any", err))
 	}
-	for _, x := range t.tensors {
-		if slices.ContainsFunc(x.Data, func(v float32) bool { return math.IsNaN(float64(v)) || math.IsInf(float64(v), 0) }) {
-			return nil, fmt.Errorf("%s has a NaN or Inf value: the training has diverged", x.Name)
+	for _, tensor := range timm.tensors {
+		if slices.ContainsFunc(tensor.Data, func(v float32) bool { return math.IsNaN(float64(v)) || math.IsInf(float64(v), 0) }) {
+			return nil, fmt.Errorf("%s has a NaN or Inf value: the training has diverged", tensor.Name)
 		}
 	}
+	// timm.tensors are what timm loads, and timm.originals are metrix's own tensors that the conversion has changed.
 	// m.Extra has the tensors from before LoRA was merged, which only metrix loads.
-	t.originals = append(t.originals, m.Extra...)
+	timm.originals = append(timm.originals, m.Extra...)
 	folder = filepath.Clean(folder)
-	release, err := disk.Claim(folder)
+	release, err := disk.Claim(folder) // This keeps other commands from writing the folder meanwhile.
 	if err != nil {
 		return nil, usererror.Mark(err)
 	}
@@ -66,14 +67,14 @@ func Export(ctx context.Context, folder string, n *trained.Network, m weights.Mo
 		return nil, usererror.Mark(err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(temp)) }()
-	if err := write(ctx, temp, n, n.Description(m), t, cfg); err != nil {
+	if err := write(ctx, temp, n, n.Description(m), timm, pretrainedCfg); err != nil {
 		return nil, fmt.Errorf("export to %s: %w", folder, err)
 	}
-	if t.minVersion != oldestTimm {
-		notes = append(notes, fmt.Sprintf("This architecture needs timm %s or later.", t.minVersion))
+	if timm.minVersion != oldestTimm { // minVersion is the first version of timm that loads the model.
+		notes = append(notes, fmt.Sprintf("This architecture needs timm %s or later.", timm.minVersion))
 	}
 	// The head also takes the means of inner blocks, so the folder has model code.
-	if t.innerFeatures > 0 {
+	if timm.innerFeatures > 0 {
 		notes = append(notes, notesOnCode(folder)...)
 	}
 	notes = append(notes, differences(n.Recipe)...) // what it takes for Python to compute the same embeddings as metrix
@@ -103,6 +104,7 @@ func makeTempFolder(folder string, overwrite bool) (string, error) {
 // write writes all files to an empty folder. description is metrix's own part of config.json, and cfg is timm's pretrained_cfg.
 // The originals are metrix's tensors from before their conversion for timm; with them metrix loads the same weights.
 func write(ctx context.Context, folder string, n *trained.Network, description pretrained.Export, t *timmModel, cfg map[string]any) (err error) {
+	// The description names the tensors that exist only in timm's form, and has the hashes of the two files of tensors.
 	description.Converted = t.converted
 	description.Weights, err = writeTensors(filepath.Join(folder, weightsFile), t.tensors)
 	if err != nil {
@@ -114,18 +116,20 @@ func write(ctx context.Context, folder string, n *trained.Network, description p
 			return err
 		}
 	}
+	// An image processor of transformers is needed only for a crop that timm's transform cannot reproduce.
 	if processor := processorConfig(&n.Recipe.Data); processor != nil {
 		if err := writeJSON(filepath.Join(folder, processorFile), processor); err != nil {
 			return err
 		}
 	}
-	if err := writeModules(folder, t); err != nil {
+	if err := writeModules(folder, t); err != nil { // the files that describe the model to sentence-transformers
 		return err
 	}
-	text, err := card(ctx, n, t)
+	cardText, err := card(ctx, n, t) // the model card
 	if err != nil {
 		return err
 	}
+	// These are the keys of timm's config.json. Its num_classes is the dimension of the embedding, since the head is the classifier.
 	config := map[string]any{
 		"architecture": t.architecture, "num_classes": cfg["num_classes"], "num_features": t.features, "global_pool": t.pool,
 		"model_args": t.args, "pretrained_cfg": cfg, pretrained.ExportKey: description,
@@ -134,7 +138,7 @@ func write(ctx context.Context, folder string, n *trained.Network, description p
 	if t.innerFeatures > 0 {
 		err = writeCode(folder, t, config)
 	}
-	return errors.Join(err, disk.WriteFile(filepath.Join(folder, cardFile), text), writeJSON(filepath.Join(folder, configFile), config))
+	return errors.Join(err, disk.WriteFile(filepath.Join(folder, cardFile), cardText), writeJSON(filepath.Join(folder, configFile), config))
 }
 
 // writeTensors writes a safetensors file, and returns its SHA-256.
@@ -143,6 +147,7 @@ func writeTensors(path string, tensors []checkpoint.Tensor) (hash string, err er
 		return "", err
 	}
 	sum := sha256.New()
+	// Rewrite gives the function a file to fill, which then replaces path.
 	err = disk.Rewrite(path, func(f *os.File) error {
 		sum.Reset() // Rewrite calls this function again if the disk was full.
 		return errors.Join(checkpoint.WriteTensors(io.MultiWriter(f, sum), tensors), f.Sync())
@@ -150,6 +155,7 @@ func writeTensors(path string, tensors []checkpoint.Tensor) (hash string, err er
 	return hex.EncodeToString(sum.Sum(nil)), err
 }
 
+// writeJSON writes v to a file as indented JSON.
 func writeJSON(path string, v any) error {
 	text, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
@@ -160,6 +166,7 @@ func writeJSON(path string, v any) error {
 
 // publish moves the files from temp to folder, the configuration last, and removes files that only an earlier export had.
 func publish(temp, folder string) error {
+	// names has every file that any export can have: also those for sentence-transformers, and the model code for inner blocks.
 	names := slices.Concat([]string{weightsFile}, pretrained.OriginalsFiles(),
 		[]string{processorFile, denseWeightsFile, denseConfigFile, transformerFile, modulesFile, timmCodeFile, wrapperCodeFile, cardFile, configFile})
 	for _, name := range names {

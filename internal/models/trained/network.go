@@ -30,17 +30,17 @@ import (
 // preprocessing (recipe.RoleOf), the method Threshold its threshold for "unknown", and ClassesOf(Manifest) what it was trained on. The
 // recipe of a pretrained network adds no head: its features are the embedding.
 type Network struct {
-	Path     string // local path of the checkpoint, or the name of the published network with its commit
-	Manifest checkpoint.Manifest
+	Path     string              // local path of the checkpoint, or the name of the published network with its commit
+	Manifest checkpoint.Manifest // the description of the checkpoint; describe makes one for a published model
 	Recipe   *recipe.Recipe
 	Record   *split.Record // the images of the model's run, if recorded; only FindParent and Begin load it
 
 	Published  bool // the model is a pretrained one or an export, not a checkpoint
 	FromExport bool // metrix export has written the model, which also counts as Published
 
-	files  *pretrained.Network // nil for a checkpoint
+	files  *pretrained.Network // the files of a published model; nil for a checkpoint
 	export *recipe.Recipe      // recipe of the run that was exported, or nil
-	origin *pretrained.Origin  // the model that an export was made from; nil if unknown
+	origin *pretrained.Origin  // identifies the model that an export was made from, whose indexes it may search; nil if unknown
 
 	// An index, which is a file of embeddings, records a hash of its model's preprocessing. The next fields affect that hash.
 	anyDecoder     bool    // the hash leaves out the JPEG decoder, see pixelsHash
@@ -57,17 +57,17 @@ type Network struct {
 // Open opens the model that a user has named: a published network (see pretrained.Find), or a folder of metrix (see
 // rundir.FindCheckpoint). The files of either are checked. progress may be nil.
 func Open(ctx context.Context, name string, progress hub.Progress) (*Network, error) {
-	n, err := find(ctx, name, progress)
+	n, err := find(ctx, name, progress) // This only locates the model, and says whether it is published.
 	if err != nil {
 		return nil, err
 	}
 	if n.Published {
 		return n, n.describe(ctx, progress)
 	}
-	if err := n.readManifest(); err != nil {
+	if err := n.readManifest(); err != nil { // This verifies the files, and sets Manifest and Recipe.
 		return nil, err
 	}
-	if err := n.readAmendment(ctx, name); err != nil {
+	if err := n.readAmendment(ctx, name); err != nil { // This applies the settings that were stored after training.
 		return nil, err
 	}
 	return n, nil
@@ -93,6 +93,7 @@ func (n *Network) describe(ctx context.Context, progress hub.Progress) (err erro
 			progress.Note(files.Name + ": its run decodes JPEG files with libjpeg-turbo, which is not installed here, so their embeddings differ slightly from the run's.")
 		}
 	}
+	// Exported returns the recipe of the exported run, and Export the whole description of the export. Both are nil for other models.
 	n.Path, n.FromExport = files.Name, files.Exported() != nil
 	if n.FromExport {
 		n.export, n.origin = files.Exported(), files.Export().Origin
@@ -103,7 +104,7 @@ func (n *Network) describe(ctx context.Context, progress hub.Progress) (err erro
 	n.Manifest = checkpoint.Manifest{
 		Run: n.Recipe.Name, Recipe: string(n.Recipe.Canonical()), RecipeHash: n.Recipe.Hash(),
 		Files: map[string]checkpoint.File{"model.safetensors": {SHA256: files.SHA256}},
-		Extra: provenanceOf(files.Export()),
+		Extra: provenanceOf(files.Export()), // what an export has kept about its training
 	}
 	return nil
 }
@@ -119,11 +120,12 @@ func (n *Network) Fill(network *model.Network, params, buffers []float32) error 
 	if _, err := LoadPretrained(n.Recipe.Model, network, params, buffers); err != nil {
 		return err
 	}
+	// An export whose tensors were changed afterwards loses its origin. The nil says that there are no unmerged LoRA tensors.
 	n.checkOrigin(params, buffers, nil)
 	return nil
 }
 
-// EmbedSplit embeds a whole split.
+// EmbedSplit embeds a whole split, with a replica on each engine, which it opens and closes.
 func (n *Network) EmbedSplit(ctx context.Context, engines []engine.Engine, split *dataset.Split, threads int) (retrieval.Rows, error) {
 	e, err := n.Encoder(engines, threads)
 	if err != nil {
@@ -133,9 +135,9 @@ func (n *Network) EmbedSplit(ctx context.Context, engines []engine.Engine, split
 	return e.EmbedSplit(ctx, split)
 }
 
-// EmbedSplit embeds a whole split.
+// EmbedSplit embeds a whole split. The result has a row for each image, with its label.
 func (e *Encoder) EmbedSplit(ctx context.Context, split *dataset.Split) (retrieval.Rows, error) {
-	rows := evaluate.RowsOf(split, e.Dim)
+	rows := evaluate.RowsOf(split, e.Dim) // rows.X is the room for the embeddings.
 	// An image that occurs twice, as a query and in the gallery, is embedded once if its batch does not matter. Expand then copies the
 	// embeddings to all rows.
 	distinct := evaluate.Every(split)
@@ -149,6 +151,7 @@ func (e *Encoder) EmbedSplit(ctx context.Context, split *dataset.Split) (retriev
 
 // embedImages writes the embeddings of some images to the beginning of dst.
 func (e *Encoder) embedImages(ctx context.Context, dst []float32, split *dataset.Split, images []int) error {
+	// An Embedder is one replica of the network. A single one takes all images, and several share them in blocks [lo, hi).
 	if len(e.Embedders) == 1 {
 		return e.Embedders[0].EmbedShare(ctx, dst[:len(images)*e.Dim], split, images)
 	}
@@ -160,7 +163,7 @@ func (e *Encoder) embedImages(ctx context.Context, dst []float32, split *dataset
 }
 
 // Delivery says how a dataset's images are decoded for the network of a recipe. The images of a raw pack are decoded already,
-// so any JPEG decoder will do.
+// so the result names the decoder that the pack was made with, whichever the recipe has.
 func Delivery(r *recipe.Recipe, set *dataset.Set) dataset.Delivery {
 	d := r.Data.Delivery(r.Seed)
 	if packing, raw := set.Packed(); raw {
