@@ -8,11 +8,15 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// A finite float32 is an integer of at most 277 bits, times 2^-149. Sum writes that integer with digits of digitBits, and adds the
-// digits as int64 without a carry. Only the digits that some summand uses are sent: two or three for usual gradients.
+// A finite float32 is an integer of at most 277 bits, times 2^-149. Sum writes that integer in base 2^digitBits, so digit k has the
+// unit 2^(k*digitBits - 149). The digits of a negative number are all negated. Each is held in an int64, whose spare bits let many
+// digits be added without a carry.
+//
+// A sum has three stages. The ranks agree on the digits that any summand uses, which are two or three for usual gradients. They add up
+// those digits by a reduce-scatter. Each rank then rounds its part of the elements, and an all-gather shares the results.
 const (
 	digitBits    = 40
-	mostDigits   = 7
+	mostDigits   = 7       // digits that cover all 277 bits
 	mostSummands = 1 << 22 // limit for all ranks together, so that no sum of digits overflows
 	sumPiece     = 1 << 18 // elements that are summed at a time, which bounds the memory
 )
@@ -20,7 +24,7 @@ const (
 // Sum writes to dst the sum of the summands of all ranks, element by element. A rank may give any number of summands, each as
 // long as dst, and dst may be one of them. The sum is exact until it is rounded to float32 at the end, so its bits depend neither on
 // the order of the summands nor on which rank has which. For the same result with any number of ranks, give one summand for each
-// shard of the work, and do not add them up before.
+// shard of the work, and do not add them up before. step and phase label the collective, and must be the same on all ranks.
 //
 // If a summand of any rank has another length, NaN or an infinity, or if a sum is beyond the range of float32, all ranks return an
 // error that says so. Unlike an [*Error], it leaves the ring usable. After any error dst is undefined.
@@ -52,34 +56,35 @@ func (r *Ring) Sum(ctx context.Context, step run.Step, phase string, dst []float
 // sumDigits adds up the digits of all ranks. Each rank rounds a part of the elements to float32, and all ranks get the results in dst.
 // sums has this rank's digits, digits.count for each element of dst.
 func (r *Ring) sumDigits(ctx context.Context, step run.Step, phase string, dst []float32, sums []int64, digits digitRange) error {
-	begin := func(rank int) int { return len(dst) * rank / r.cfg.World }
+	firstElement := func(rank int) int { return len(dst) * rank / r.cfg.World }
 	parts, digitParts := make([]int, r.cfg.World), make([]int, r.cfg.World) // each rank's numbers of elements and of digits
 	for rank := range parts {
-		parts[rank] = begin(rank+1) - begin(rank)
+		parts[rank] = firstElement(rank+1) - firstElement(rank)
 		digitParts[rank] = parts[rank] * digits.count
 	}
+	// Afterwards, this rank's part of sums has the total over all ranks.
 	if err := r.ReduceScatterInt64(ctx, step, phase, sums, digitParts); err != nil {
 		return err
 	}
-	own := int(r.cfg.Rank)
-	for i := begin(own); i < begin(own+1); i++ {
+	ownRank := int(r.cfg.Rank)
+	for i := firstElement(ownRank); i < firstElement(ownRank+1); i++ {
 		dst[i] = digits.round(sums[i*digits.count:][:digits.count])
 	}
 	return r.AllGather(ctx, step, phase, dst, parts)
 }
 
-// The fields of the report that a rank sends the others about its summands. They are integers, held as float32 for AllGather. Without a
-// value other than 0, the lowest digit is above the highest.
+// These are the indices in the report that a rank sends the others about its summands. The values are integers, held as float32 for
+// AllGather. If all summands are zero, the lowest digit is above the highest.
 const (
-	lowestDigit = iota
-	highestDigit
+	lowestDigit  = iota // index of the lowest digit that a summand uses
+	highestDigit        // index of the highest one
 	summandCount
-	wrongLength // number of a summand with another length, from 1; 0 for none
-	notFinite   // number of a summand with NaN or an infinity, from 1; 0 for none
-	reportFields
+	wrongLength  // number of a summand with another length, from 1; 0 for none
+	notFinite    // number of a summand with NaN or an infinity, from 1; 0 for none
+	reportFields // length of a report
 )
 
-// reportOn describes summands that should have n elements.
+// reportOn returns this rank's report on its summands, which should have n elements each.
 func reportOn(summands [][]float32, n int) (report [reportFields]float32) {
 	lowest, highest := mostDigits, 0
 	for i, x := range summands {
@@ -101,7 +106,8 @@ func reportOn(summands [][]float32, n int) (report [reportFields]float32) {
 	return report
 }
 
-// agreeOnDigits returns the digits that the summands of all ranks need, or the same error on all ranks.
+// agreeOnDigits returns the digits that the summands of all ranks need, or the same error on all ranks. n is the length that
+// each summand should have. If all summands are zero, the range is empty.
 func (r *Ring) agreeOnDigits(ctx context.Context, step run.Step, phase string, n int, summands [][]float32) (digitRange, error) {
 	reports, parts := make([]float32, r.cfg.World*reportFields), make([]int, r.cfg.World)
 	for rank := range parts {
@@ -141,7 +147,7 @@ func decompose(v float32) (mantissa int64, shift int) {
 	return mantissa | 1<<23, exponent - 1 // with the implicit leading bit
 }
 
-// digitRange is the digits that are kept of each element, the lowest first.
+// digitRange is the digits that are kept of each element: count of them, from the index first upwards.
 type digitRange struct{ first, count int }
 
 // add adds the digits of x to sums, which has d.count digits for each element. A mantissa falls into one digit or two adjacent ones.
@@ -151,21 +157,21 @@ func (d digitRange) add(sums []int64, x []float32) {
 			continue
 		}
 		mantissa, shift := decompose(v)
-		mantissa <<= shift % digitBits
+		mantissa <<= shift % digitBits // This aligns it with the digit shift/digitBits, and fills at most 63 bits.
 		low, high := mantissa&(1<<digitBits-1), mantissa>>digitBits
 		if v < 0 {
 			low, high = -low, -high
 		}
 		at := i*d.count + shift/digitBits - d.first
 		sums[at] += low
-		if high != 0 {
+		if high != 0 { // Otherwise the next digit may lie outside the range.
 			sums[at+1] += high
 		}
 	}
 }
 
-// round returns the value of the summed digits of one element. It carries so that each digit is at most half a unit of the next.
-// No digit then cancels a higher one, and float64 is precise enough for their sum.
+// toFloat32 returns the value of the summed digits of one element. It first carries, so that the magnitude of each digit is at most half
+// a unit of the next. No digit can then cancel a higher one, and float64 is precise enough for their sum.
 func (d digitRange) round(sums []int64) float32 {
 	value, carry := 0.0, int64(0)
 	for k, sum := range sums {

@@ -19,15 +19,15 @@ import (
 
 var errNoSet = errprefix.Dataset.Errorf("the set is nil; open one with Open")
 
-// Info describes a set without decoding more than a few of its images.
+// Info describes a set without decoding more than a few of its images. Describe makes it, and metrix data info prints it.
 type Info struct {
 	Name   string    `json:"name"`
 	Root   string    `json:"root"`
 	Layout string    `json:"layout"`
-	Halved bool      `json:"halved,omitempty"` // see Set.Halved
+	Halved bool      `json:"halved,omitempty"` // the set has no given splits, so Train and Test are the halves of its classes
 	Train  SplitInfo `json:"train"`
 	Test   SplitInfo `json:"test"`
-	Unread []string  `json:"unread"` // see Set.Unread
+	Unread []string  `json:"unread"` // images that are left out, since their format is not supported
 	Notes  []string  `json:"notes"`  // remarks for the user
 
 	supers int // number of super classes in both splits together
@@ -56,14 +56,14 @@ type Contents struct {
 	PerClass Spread `json:"images_per_class"`
 }
 
-// Spread summarises a list of counts.
+// Spread summarises a list of counts, such as the images of each class or the widths of images. It is zero for an empty list.
 type Spread struct {
 	Min  int     `json:"min"`
 	Mean float64 `json:"mean"`
 	Max  int     `json:"max"`
 }
 
-// ends formats the range from the smallest to the largest count, or a single number if they are equal.
+// rangeText formats the range from the smallest to the largest count, or a single number if they are equal.
 func (s Spread) ends() string {
 	if s.Min == s.Max {
 		return strconv.Itoa(s.Min)
@@ -71,7 +71,7 @@ func (s Spread) ends() string {
 	return fmt.Sprintf("%d to %d", s.Min, s.Max)
 }
 
-// images formats the spread as numbers of images per class.
+// perClassText formats the spread as numbers of images per class.
 func (s Spread) images() string {
 	if s.Min == s.Max {
 		return phrase.Count(s.Min, "image", "images") + " a class"
@@ -79,6 +79,7 @@ func (s Spread) images() string {
 	return fmt.Sprintf("%s images a class, %.2f on average", s.ends(), s.Mean)
 }
 
+// spreadOf returns the smallest, the mean and the largest of some counts.
 func spread(counts []int) Spread {
 	if len(counts) == 0 {
 		return Spread{}
@@ -90,15 +91,15 @@ func spread(counts []int) Spread {
 	return Spread{slices.Min(counts), float64(sum) / float64(len(counts)), slices.Max(counts)}
 }
 
-// joinSpreads joins the spreads of m and of n counts.
+// joinSpreads returns the spread of two lists together. s summarises m counts, and t summarises n.
 func joinSpreads(s, t Spread, m, n int) Spread {
 	if m == 0 || n == 0 {
-		return cmp.Or(s, t)
+		return cmp.Or(s, t) // The spread of an empty list is zero.
 	}
 	return Spread{min(s.Min, t.Min), (s.Mean*float64(m) + t.Mean*float64(n)) / float64(m+n), max(s.Max, t.Max)}
 }
 
-// plus returns the counts of two splits together. The splits must have no class in common.
+// plus returns the counts of two splits together. The splits must have no class in common. Query and Gallery are left nil.
 func (c Contents) plus(d Contents) Contents {
 	return Contents{Classes: c.Classes + d.Classes, Images: c.Images + d.Images, Bytes: c.Bytes + d.Bytes, PerClass: joinSpreads(c.PerClass, d.PerClass, c.Classes, d.Classes)}
 }
@@ -110,7 +111,8 @@ func (s *Split) contents() Contents {
 	return c
 }
 
-// perClass returns the number of images of each dense class. The images that Set.WithUnlabelled adds are in no class.
+// perClass returns the number of images of each class, by its number in the split.
+// The images that Set.WithUnlabelled adds are in no class.
 func (s *Split) perClass() []int {
 	counts := make([]int, len(s.Classes))
 	for _, im := range s.Images {
@@ -133,12 +135,13 @@ func Describe(ctx context.Context, set *Set) (*Info, error) {
 	if set == nil {
 		return nil, errNoSet
 	}
+	// Unread is copied into an empty list, so that JSON shows [] and not null.
 	info := &Info{Name: set.Name, Root: set.Root, Layout: set.Layout, Halved: set.Halved, Unread: append([]string{}, set.Unread...), Notes: set.remarks()}
 	// Faint samples a few images for 16-bit files that come out nearly black.
 	if text := set.Faint(); text != "" {
 		info.Notes = append(info.Notes, text)
 	}
-	files, err := measure(ctx, everyImage(set.Train, set.Test))
+	files, err := measure(ctx, everyImage(set.Train, set.Test)) // The results are in this order: Train, and then Test.
 	if err != nil {
 		return nil, errprefix.Dataset.Errorf("describe %s: %w", set.Root, err)
 	}
@@ -148,6 +151,7 @@ func Describe(ctx context.Context, set *Set) (*Info, error) {
 	return info, nil
 }
 
+// countSupers counts the different super classes in some splits. Images without one count as one super class.
 func countSupers(splits ...*Split) int {
 	supers := map[int]bool{}
 	for _, s := range splits {
@@ -158,26 +162,28 @@ func countSupers(splits ...*Split) int {
 	return len(supers)
 }
 
-// measure returns the file size of each image, and the width and height of at most packfile.MaxSampled images of each split.
-// It sets only the fields bytes, which is -1 for a missing file, and size, which is zero for an image that is not sampled.
+// measureFiles returns the file size of each image, and the width and height of at most packfile.MaxSampled images of each split.
+// A pass is a list of images, each given by its split and its index there. Verify shares the type fileCheck, of which measureFiles
+// sets only the fields bytes, which is -1 for a missing file, and size, which is zero for an image that is not sampled.
 func measure(ctx context.Context, images pass) ([]fileCheck, error) {
 	files := make([]fileCheck, len(images))
 	countMeasured := progress.Begin(ctx, "files measured", len(files))
-	err := images.each(ctx, statWorkers, func(k int) error {
+	err := images.each(ctx, statWorkers, func(k int) error { // statWorkers files are measured at once.
 		defer countMeasured(1)
 		s, i := images[k].split, images[k].index
 		files[k].bytes = s.source().size(s, i)
 		stride := (len(s.Images) + packfile.MaxSampled - 1) / packfile.MaxSampled
 		if i%stride == 0 {
-			_, files[k].size = s.source().header(s, i)
+			_, files[k].size = s.source().header(s, i) // The first result is the format. The image is not decoded.
 		}
 		return nil
 	})
 	return files, err
 }
 
-// describeSplit summarises a split. files has the result of measure for each of its images.
+// describeSplit summarises a split. files has the result of measureFiles for each of its images.
 func describeSplit(s *Split, files []fileCheck) SplitInfo {
+	// inText makes the class names valid UTF-8, as JSON requires.
 	info := SplitInfo{Contents: s.contents(), Names: inText(s.Classes), Validation: s.validationClasses, Histogram: histogram(s.perClass())}
 	info.Supers = countSupers(s)
 	var widths, heights []int
@@ -197,20 +203,21 @@ func describeSplit(s *Split, files []fileCheck) SplitInfo {
 	return info
 }
 
+// histogram groups classes by their size, given the number of images of each. The bins ascend in size.
 func histogram(counts []int) []Bin {
-	classes := map[int]int{}
+	classesOfSize := map[int]int{}
 	for _, n := range counts {
-		classes[n]++
+		classesOfSize[n]++
 	}
 	bins := []Bin{}
-	for _, n := range slices.Sorted(maps.Keys(classes)) {
-		bins = append(bins, Bin{n, classes[n]})
+	for _, n := range slices.Sorted(maps.Keys(classesOfSize)) {
+		bins = append(bins, Bin{n, classesOfSize[n]})
 	}
 	return bins
 }
 
-// fileSize returns the length of a file, or -1 if it is not there. If the archive that holds the file reports a negative length,
-// which means unknown, the file is read to measure it.
+// fileSize returns the length of a file, or -1 if it is not there. A fileTree is the source of images that are not in a pack.
+// If the archive that holds the file reports a negative length, which means unknown, the file is read to measure it.
 func (t fileTree) fileSize(file string) int64 {
 	info, err := t.Stat(file)
 	if err != nil {
@@ -243,10 +250,10 @@ func (i *Info) String() string {
 	return b.String()
 }
 
-// whole joins the halves of a set without splits.
+// joinHalves returns Train and Test as one split, for a set without given splits.
 func (i *Info) whole() *SplitInfo {
 	s, t := i.Train, i.Test
-	var sizes []int
+	var sizes []int // the number of images of each class, recovered from the histograms
 	for _, bin := range slices.Concat(s.Histogram, t.Histogram) {
 		sizes = append(sizes, slices.Repeat([]int{bin.Images}, bin.Classes)...)
 	}
@@ -256,6 +263,7 @@ func (i *Info) whole() *SplitInfo {
 	}
 }
 
+// describe writes the section of a split under its name: its counts, a few class names, its images' sizes, and its histogram.
 func (s *SplitInfo) describe(b *strings.Builder, name string) {
 	fmt.Fprintf(b, "%-6s %s", name+":", phrase.Count(s.Classes, "class", "classes"))
 	if s.Supers > 1 {
@@ -275,17 +283,18 @@ func (s *SplitInfo) describe(b *strings.Builder, name string) {
 	}
 	fmt.Fprintf(b, "  %s:\n", s.PerClass.images())
 	const longestBar = 40 // characters
-	most := 1
+	mostClasses := 1
 	for _, bin := range s.Histogram {
-		most = max(most, bin.Classes)
+		mostClasses = max(mostClasses, bin.Classes)
 	}
 	for _, bin := range s.Histogram {
-		bar := strings.Repeat("#", max(1, longestBar*bin.Classes/most))
+		bar := strings.Repeat("#", max(1, longestBar*bin.Classes/mostClasses))
 		fmt.Fprintf(b, "  %5d %-7s %5d %-7s %s\n", bin.Images, phrase.Word(bin.Images, "image:", "images:"), bin.Classes, phrase.Word(bin.Classes, "class", "classes"), bar)
 	}
 }
 
-// queryCounts counts the queries and the gallery. Both results are nil if the split has no gallery.
+// queryCounts counts the queries and the gallery. The first QueryImages images are the queries. Both results are nil if
+// there are no separate queries, so that every image is searched among all.
 func (s *Split) queryCounts() (query, gallery *Count) {
 	if s.QueryImages == 0 {
 		return nil, nil
@@ -293,6 +302,7 @@ func (s *Split) queryCounts() (query, gallery *Count) {
 	return countImages(s.Images[:s.QueryImages]), countImages(s.Images[s.QueryImages:])
 }
 
+// countImages counts some images and their different classes.
 func countImages(images []Image) *Count {
 	classes := map[int]bool{}
 	for _, im := range images {

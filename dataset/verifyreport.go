@@ -10,6 +10,10 @@ import (
 	"github.com/metrixml/metrix/internal/message/usertext"
 )
 
+// This file turns a Report, the result of Verify, into text. The text of Describe (describe.go) shares some of its helpers.
+// A Report has a SplitReport for each of Train, Test and Rest, which has the images of neither split. phrase.Count writes a number with
+// the singular or the plural, and usertext.Line escapes control characters.
+
 // maxNamed is the most items of each list that the text of a report names. The JSON names all.
 const maxNamed = 20
 
@@ -20,8 +24,8 @@ func (r *Report) String() string {
 	// Both splits are shown together if no image has a label, or if they are merely halves of the classes (see noSplits).
 	bothSplits := r.Train.plus(r.Test)
 	if r.unlabelled {
-		bothSplits.Single = nil // Images without labels have no classes, so none has a single image.
-		bothSplits.describeRest(&b)
+		bothSplits.Single = nil     // Images without labels have no classes, so none has a single image.
+		bothSplits.describeRest(&b) // They are described like the images of neither split.
 		b.WriteString(r.findings())
 	} else if r.halved {
 		bothSplits.describe(&b, noSplits)
@@ -55,7 +59,7 @@ func (r *Report) verdict(all SplitReport) string {
 	if n := len(all.Unreadable); n > 0 {
 		remedies = append(remedies, "replace or leave out "+phrase.Count(n, "unreadable file", "unreadable files"))
 	}
-	if r.Leaks() {
+	if r.Leaks() { // The set is a benchmark, and has classes in both splits.
 		remedies = append(remedies, "move the images of each class to one split")
 	}
 	return "the dataset cannot be used as it is: " + strings.Join(remedies, "; ") + "\n"
@@ -64,8 +68,8 @@ func (r *Report) verdict(all SplitReport) string {
 // findings formats the findings that concern no single split.
 func (r *Report) findings() string {
 	var b strings.Builder
-	list(&b, r.Unread, layouts.UnreadImage, layouts.UnreadImages)
-	if r.Leaks() { // The set is a benchmark, whose test classes must be unseen.
+	list(&b, r.Unread, layouts.UnreadImage, layouts.UnreadImages) // the images in formats that are not supported
+	if r.Leaks() {                                                // The set is a benchmark, whose test classes must be unseen.
 		list(&b, r.ClassesInBoth, "class in both splits; a test class must not be trained on", "classes in both splits; a test class must not be trained on")
 	} else {
 		list(&b, r.ClassesInBoth, "class in both splits, which is tested as a known class", "classes in both splits, which are tested as known classes")
@@ -86,14 +90,14 @@ func hasNoLabels(train, test []string) bool {
 // noSplits heads the text of a Halved set: one without given splits, whose Train and Test are merely the halves of its classes.
 const noSplits = "no given splits"
 
-// describeWhole gives findings a heading, so that they do not seem to be those of the last split.
+// writeWholeDataset writes any findings under a heading, so that they do not seem to be those of the last split.
 func describeWhole(b *strings.Builder, findings string) {
 	if findings != "" {
 		b.WriteString("whole dataset:\n" + findings)
 	}
 }
 
-// plus returns the report of two splits taken together.
+// plus returns the report of two splits taken together. It has no counts of queries, and counts a class of both splits twice.
 func (s *SplitReport) plus(t SplitReport) SplitReport {
 	return SplitReport{
 		Contents:   s.Contents.plus(t.Contents),
@@ -103,6 +107,7 @@ func (s *SplitReport) plus(t SplitReport) SplitReport {
 	}
 }
 
+// describe writes the section of a split under its name: its counts, its queries and gallery, and its faults.
 func (s *SplitReport) describe(b *strings.Builder, name string) {
 	fmt.Fprintf(b, "%-6s %s, %s, %s; %s\n", name+":", phrase.Count(s.Classes, "class", "classes"), phrase.Count(s.Images, "image", "images"),
 		usertext.Bytes(s.Bytes), s.PerClass.images())
@@ -110,7 +115,7 @@ func (s *SplitReport) describe(b *strings.Builder, name string) {
 	s.describeFaults(b)
 }
 
-// restName is what a report calls the images of Set.Rest.
+// restName is the name under which Verify checks the images of Set.Rest.
 const restName = "those without a label or a split"
 
 // describeRest describes images without a label or a split, if there are any. It names no classes.
@@ -121,6 +126,7 @@ func (s *SplitReport) describeRest(b *strings.Builder) {
 	}
 }
 
+// describeFaults lists the missing files, the unreadable ones, and the classes with a single image.
 func (s *SplitReport) describeFaults(b *strings.Builder) {
 	list(b, s.Missing, "missing file", "missing files")
 	bad := make([]string, len(s.Unreadable))
@@ -131,12 +137,14 @@ func (s *SplitReport) describeFaults(b *strings.Builder) {
 	list(b, s.Single, "class with a single image, which has no positive pair", "classes with a single image, which have no positive pair")
 }
 
+// describeDuplicates lists the groups of identical files, one on each line. If the set has given splits, the heading counts the groups
+// that span them.
 func (r *Report) describeDuplicates(b *strings.Builder) {
 	lines := make([]string, len(r.Duplicates))
 	acrossSplits := 0
-	for i, d := range r.Duplicates {
-		lines[i] = r.nameCopies(d.Files)
-		if d.AcrossSplits {
+	for i, group := range r.Duplicates {
+		lines[i] = r.nameCopies(group.Files)
+		if group.AcrossSplits {
 			acrossSplits++
 		}
 	}
@@ -157,6 +165,7 @@ func (r *Report) nameCopies(files []FileRef) string {
 		switch {
 		case r.halved && len(names) < few:
 			names = append(names, f.Path)
+		// Beyond the first few, a file is still named if it is the first of its split.
 		case !r.halved && (len(names) < few || !splitIsNamed[f.Split]):
 			names = append(names, f.Split+" "+f.Path)
 			splitIsNamed[f.Split] = true
@@ -177,13 +186,15 @@ func describeQueries(b *strings.Builder, query, gallery *Count) {
 	}
 }
 
+// describeNotes writes each note on an indented line.
 func describeNotes(b *strings.Builder, notes []string) {
 	for _, note := range notes {
 		fmt.Fprintf(b, "  %s\n", usertext.Line(note))
 	}
 }
 
-// list writes the number of items with the word for one or for several, and the items below it, or nothing if there are none.
+// writeList writes a heading and up to maxNamed items below it, or nothing if there are no items. The heading is their number,
+// followed by the text one or several.
 func list(b *strings.Builder, items []string, one, several string) {
 	if len(items) == 0 {
 		return

@@ -10,11 +10,16 @@ import (
 
 // The checks of this file refuse arguments with which a function would panic, return NaN, or compute another method than the one
 // that was asked for. They look at settings and lengths, and never at the values of rows.
+//
+// Mixup is described at three stages, each with its own method check. A MixConfig is a run's settings, with a LevelConfig for each level.
+// A Mix is what DrawMix makes of them for one step. MixedRows are the mixed examples of a step that the caller has embedded.
 
 func isFinite(x float64) bool { return !math.IsNaN(x) && !math.IsInf(x, 0) }
 
+// isLambda reports whether x can be the share of a mix's first partner. NaN cannot.
 func isLambda(x float64) bool { return x >= 0 && x <= 1 }
 
+// checkWeight checks the factor of the mixed loss.
 func checkWeight(weight float64) error {
 	if weight < 0 || !isFinite(weight) {
 		return errprefix.Metrix.Errorf("mix weight is %v; it must be a finite number, at least 0", weight)
@@ -27,7 +32,7 @@ func (c LevelConfig) knowsPairs() bool {
 	return slices.Contains([]string{"", "positive_negative", "anchor_negative", "both", "same_class"}, c.Pairs)
 }
 
-// checkLambda refuses settings from which no lambda can be drawn.
+// checkLambda refuses settings from which no lambda can be drawn. Per says how often it is drawn.
 func (c LevelConfig) checkLambda() error {
 	switch {
 	case c.Alpha <= 0 || !isFinite(c.Alpha):
@@ -46,7 +51,7 @@ func (c LevelConfig) check(level string) error {
 		return nil
 	case !c.knowsPairs():
 		return errprefix.Metrix.Errorf("mix pairs is %q; it must be positive_negative, anchor_negative, both or same_class", c.Pairs)
-	case c.Hardest < 0 && level != LevelEmbed:
+	case c.Hardest < 0 && level != LevelEmbed: // Hardest is the number of most similar negatives that a row is mixed with.
 		return errprefix.Metrix.Errorf("mix hardest is %d at level %s; it must be a number of negatives, or 0 for all", c.Hardest, level)
 	}
 	return errors.Join(checkWeight(c.Weight), c.checkLambda())
@@ -57,9 +62,10 @@ func (c MixConfig) check() error {
 	if c.Level == "" { // Evaluate takes it for LevelEmbed.
 		return c.At(c.Level).check(LevelEmbed)
 	}
-	// c.levels is nil for the level none and for an unknown level. An unknown level is an error only if something would be mixed.
-	mixes := c.Weight != 0 || c.Input != nil || c.Feature != nil || c.Embed != nil
-	if mixes && c.Level != LevelNone && c.levels() == nil {
+	// c.levels returns the levels at which c may mix, and nil for the level none and for an unknown level. An unknown level is an error
+	// only if something would be mixed. Input, Feature and Embed are the optional settings of single levels.
+	asksForMixup := c.Weight != 0 || c.Input != nil || c.Feature != nil || c.Embed != nil
+	if asksForMixup && c.Level != LevelNone && c.levels() == nil {
 		return errprefix.Metrix.Errorf("mix level is %q; it must be none, input, feature, embed or random", c.Level)
 	}
 	for _, level := range c.levels() {
@@ -97,6 +103,7 @@ func (m Mix) check(f *Form, b Batch) error {
 	return nil
 }
 
+// checkLevel refuses a level at which Evaluate cannot mix. It mixes embeddings itself, but needs the caller's Rows for the other levels.
 func (m Mix) checkLevel() error {
 	switch m.Level {
 	case "", LevelEmbed:
@@ -122,10 +129,12 @@ func (m Mix) checkPairs(f *Form) error {
 	case f.Virtual:
 		return nil
 	}
+	// Form.checkPairs has the rules of all other forms, and takes the type as a setting. PairsOf is the type that the form really mixes:
+	// one with proxies always mixes positives with negatives.
 	return f.checkPairs(m.Level, LevelConfig{Pairs: m.PairsOf(*f).String()})
 }
 
-// check refuses mixed rows that do not belong to a batch.
+// check refuses mixed rows that do not belong to a batch. Mixed row v is made of the batch's rows First[v] and Second[v], with Lambda[v].
 func (m *MixedRows) check(b Batch) error {
 	n := len(m.First)
 	if len(m.Second) < n || len(m.Lambda) < n || len(m.Embeddings) < n*b.Dim {
@@ -144,6 +153,7 @@ func (m *MixedRows) check(b Batch) error {
 	return nil
 }
 
+// checkDim refuses a batch whose embeddings have no length.
 func (b Batch) checkDim() error {
 	if b.Dim < 1 {
 		return errprefix.Metrix.Errorf("Batch.Dim is %d; set it to the length of an embedding", b.Dim)
@@ -151,7 +161,7 @@ func (b Batch) checkDim() error {
 	return nil
 }
 
-// checkShape refuses a batch that has fewer rows than labels.
+// checkShape refuses a batch that has fewer rows than labels, in its embeddings or in its cross-batch memory. Size counts the labels.
 func (b Batch) checkShape() error {
 	switch {
 	case len(b.Embeddings) < b.Size()*b.Dim:
@@ -162,7 +172,8 @@ func (b Batch) checkShape() error {
 	return b.checkDim()
 }
 
-// checkHasProxies refuses a batch without the proxies that the form compares with.
+// checkHasProxies refuses a batch without the proxies that the form compares with, or with an incomplete one. Classes counts the
+// proxies. Dim must have been checked.
 func (b Batch) checkHasProxies(f *Form) error {
 	if f.UsesProxies() && (b.Classes() == 0 || len(b.Proxies)%b.Dim != 0) {
 		return errprefix.Metrix.Errorf("loss form %s has proxies, and Batch.Proxies has %d floats; it needs %d for each proxy, see Form.NumProxies", f.Name, len(b.Proxies), b.Dim)
@@ -170,7 +181,8 @@ func (b Batch) checkHasProxies(f *Form) error {
 	return nil
 }
 
-// checkShare refuses a range [lo, hi) that is not within the anchors, and buffers that are too short for the gradients.
+// checkRangeAndGradient checks the arguments that select one share of the loss. It refuses a range [lo, hi) that is not within the
+// anchors, and buffers that are too short for the gradients. An empty range computes nothing, and so is always accepted.
 func checkShare(f *Form, grad Gradient, b Batch, mix Mix, lo, hi int) error {
 	if lo == hi {
 		return nil
@@ -188,6 +200,7 @@ func checkShare(f *Form, grad Gradient, b Batch, mix Mix, lo, hi int) error {
 	return err
 }
 
+// checkGradient refuses a buffer with fewer than need floats. name is its field in Gradient. A nil buffer asks for no gradient.
 func checkGradient(name string, grad []float32, need int) error {
 	if grad != nil && len(grad) < need {
 		return errprefix.Metrix.Errorf("Gradient.%s has %d floats; it needs %d, for the rows of the whole batch, or must be nil", name, len(grad), need)

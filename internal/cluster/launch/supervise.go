@@ -21,16 +21,20 @@ import (
 // The type workers (workers.go) is the worker processes of a run that one task supervises, and w.live lists those that still run.
 // They are dismissed once the task asks them to leave, and stopped once they have been sent the signal for that. w.err says why
 // they cannot continue. The tail of a process has what was learnt from its output, such as the error that it has reported.
+//
+// A worker is lost if it has ended or hung before the end of the run. In the parameters below, how is a sentence on that, for the user.
+// w.cluster.status asks the coordinator about the run, and returns nil if it gets no answer. w.note tells the user of an event, of
+// which a Mishap is a failure that need not end the run. w.run.Stored.Address turns a local path into the one that the user knows.
 
-// grace is how long a worker may take to exit once its run is over, or it was killed.
+// exitGrace is how long a worker may take to exit once its run is over, or it was killed.
 const grace = 10 * time.Second
 
-// begin starts the workers, and supervises them until none is left or ctx ends. Then done is closed.
+// begin starts the workers and returns. A goroutine supervises them until none is left or ctx ends, and then closes w.done.
 func (w *workers) begin(ctx context.Context) error {
 	ctx, w.cancel = context.WithCancel(ctx)
 	checkpoints := make(chan os.Signal, 1)
 	signal.Notify(checkpoints, syscall.SIGUSR1)
-	resumeMetrics := w.run.Metrics.Pause()
+	resumeMetrics := w.run.Metrics.Pause() // This frees the address of the metrics for the workers.
 	end := func() {
 		signal.Stop(checkpoints)
 		w.killAll()
@@ -39,7 +43,7 @@ func (w *workers) begin(ctx context.Context) error {
 		close(w.done)
 	}
 	for i := range w.count {
-		if err := w.start(w.first + i); err != nil {
+		if err := w.start(w.first + i); err != nil { // The argument is the worker's slot on this machine, which determines its GPU.
 			end()
 			return err
 		}
@@ -54,6 +58,7 @@ func (w *workers) begin(ctx context.Context) error {
 // supervise handles the exits of workers, a request to stop, and SIGUSR1, which it passes on as a request for a checkpoint.
 // It returns when no worker is left or ctx ends.
 func (w *workers) supervise(ctx context.Context, checkpoints <-chan os.Signal) {
+	// The workers are checked for hangs every 5 seconds, or more often if the timeout is short.
 	interval := 5 * time.Second
 	if w.run.Timeout > 0 {
 		interval = min(interval, max(w.run.Timeout/10, pollInterval))
@@ -80,6 +85,7 @@ func (w *workers) supervise(ctx context.Context, checkpoints <-chan os.Signal) {
 	}
 }
 
+// isDismissed reports whether the task has asked the workers to leave. They may not have been sent the signal yet.
 func (w *workers) isDismissed() bool {
 	select {
 	case <-w.dismissed:
@@ -89,7 +95,7 @@ func (w *workers) isDismissed() bool {
 	}
 }
 
-// terminate asks the workers to leave the run.
+// terminate asks the workers to leave the run, by SIGTERM. Their time to do so starts now.
 func (w *workers) terminate() {
 	for _, p := range w.live {
 		p.stop()
@@ -98,31 +104,33 @@ func (w *workers) terminate() {
 	w.stopped = true
 }
 
-// watch kills workers that hang: workers that have dropped out of a run that nobody trains, and workers that do not exit. Each call
-// counts as one interval, instead of reading the clock, so that the timeouts pause while this process is suspended.
+// killHungWorkers kills workers that do not exit, and workers that have dropped out of a run that nobody trains. Each call counts as
+// one interval, instead of reading the clock, so that the timeouts pause while this process is suspended.
 // p.overdue counts how long a worker has been expected to exit or to rejoin. A Timeout of 0 is no limit.
 func (w *workers) watch(ctx context.Context, interval time.Duration) {
-	s := w.cluster.status(ctx, w.run.ID)
-	stranded := w.noteStranding(s)
+	status := w.cluster.status(ctx, w.run.ID)
+	stranded := w.noteStranding(status)
 	for _, p := range slices.Clone(w.live) {
-		isMember := s != nil && slices.ContainsFunc(s.Members, func(m api.MemberStatus) bool { return m.Worker == w.instance(p.name) })
+		// instance is the name under which the process joins the run.
+		isMember := status != nil && slices.ContainsFunc(status.Members,
+			func(m api.MemberStatus) bool { return m.Worker == w.instance(p.name) })
 		p.joined = p.joined || isMember
 		p.overdue += interval
 		switch limit := w.run.Timeout; {
 		// The run is over, so the worker should exit. It needs no replacement.
-		case s != nil && s.Phase.Over():
+		case status != nil && status.Phase.Over():
 			if p.overdue > grace {
 				p.kill()
 				w.drop(p)
 			}
-		// The worker was asked to stop. replace then only records its loss.
+		// The worker was asked to stop, and gets leastPatience even with a short timeout. replace then only records its loss.
 		case limit > 0 && w.stopped:
 			if p.overdue > max(limit, leastPatience) {
 				p.kill()
 				w.replace(p, fmt.Sprintf("%s did not stop within %v (--timeout), and was killed", p.name, limit))
 			}
 		// The worker has lost its membership and has not joined again, while the run waits for workers.
-		case limit > 0 && s != nil && s.Phase == api.Waiting && p.joined && !isMember:
+		case limit > 0 && status != nil && status.Phase == api.Waiting && p.joined && !isMember:
 			// A stranded worker ends the run itself, and gets more time for that.
 			if p.overdue > limit && (!stranded || p.overdue > limit+leastPatience) {
 				p.kill()
@@ -136,21 +144,24 @@ func (w *workers) watch(ctx context.Context, interval time.Duration) {
 }
 
 // noteStranding reports whether all workers have left the run because they cannot read its images, and tells the user once.
-func (w *workers) noteStranding(s *api.RunStatus) bool {
+// Such workers are stranded. With w.quiet, telling is left to the leading task.
+func (w *workers) noteStranding(status *api.RunStatus) bool {
 	wasStranded := w.stranded
-	w.stranded = s != nil && s.Phase == api.Waiting && event.NoImages.In(s.Reason)
+	w.stranded = status != nil && status.Phase == api.Waiting && event.NoImages.In(status.Reason)
 	if w.stranded && !wasStranded && !w.quiet {
 		w.note(event.Mishap("no worker can read the images in " + w.run.Data + "; the run waits for them until --timeout"))
 	}
 	return w.stranded
 }
 
-// exited handles a worker process that has ended. The worker is replaced, unless it succeeded, the run has failed, or a replacement
+// handleExit handles a worker process that has ended. The worker is replaced, unless it succeeded, the run has failed, or a replacement
 // would fail in the same way.
 func (w *workers) exited(ctx context.Context, p *process) {
-	if !slices.Contains(w.live, p) { // watch has already dropped the process
+	if !slices.Contains(w.live, p) { // killHungWorkers has already dropped the process
 		return
 	}
+	// These are kept for the task's last messages: the last step of a worker that could not write its checkpoint, and why the hardware does not
+	// fit the run.
 	w.unsavedStep = max(w.unsavedStep, p.tail.unsavedStep)
 	w.hardwareMismatch = cmp.Or(w.hardwareMismatch, p.tail.hardwareMismatch)
 	code := p.code()
@@ -159,16 +170,16 @@ func (w *workers) exited(ctx context.Context, p *process) {
 		w.drop(p)
 		return
 	}
-	// The worker's lease would expire in about a second; leaving on its behalf tells the other workers now.
+	// The worker's lease would expire in about a second; leaving on its behalf tells the other workers now. The "" gives no reason.
 	leaveCtx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	_ = w.cluster.Client.Leave(leaveCtx, w.run.ID, w.instance(p.name), "")
-	how, log := fmt.Sprintf("%s ended with code %d: %s", p.name, code, p.tail.crashCause()), w.run.Stored.Address(p.log)
+	how, logAddress := fmt.Sprintf("%s ended with code %d: %s", p.name, code, p.tail.crashCause()), w.run.Stored.Address(p.log)
 	if code == -1 { // a signal has ended the process
 		how = fmt.Sprintf("%s was killed (%s)", p.name, p.cmd.ProcessState)
 	}
-	s := w.cluster.status(ctx, w.run.ID)
-	if err := w.fatalError(p, s, how, log); err != nil {
+	status := w.cluster.status(ctx, w.run.ID)
+	if err := w.fatalError(p, status, how, logAddress); err != nil {
 		w.err = p.tail.markFailure(err) // adds the event code that the worker has reported
 		if code == cli.ExitUsage {
 			w.err = cli.Usage(w.err)
@@ -178,9 +189,9 @@ func (w *workers) exited(ctx context.Context, p *process) {
 		return
 	}
 	switch {
-	case s != nil && s.Phase == api.Finished:
+	case status != nil && status.Phase == api.Finished:
 		w.drop(p)
-	case p.tail.failure.Code == event.SumHung:
+	case p.tail.failure.Code == event.SumHung: // The first all-reduce among the worker's GPUs has hung.
 		w.retryWithoutP2P(p, how)
 	default:
 		w.replace(p, how)
@@ -189,16 +200,17 @@ func (w *workers) exited(ctx context.Context, p *process) {
 }
 
 // fatalError returns the error with which the exit of p ends all workers: the run has failed, the user has to correct something, or the
-// worker has waited for Timeout. It is nil after any other exit. s may be nil. how says how p has ended, and log is its log's address.
-func (w *workers) fatalError(p *process, s *api.RunStatus, how, log string) error {
+// worker has waited for Timeout. It is nil after any other exit. status may be nil. logAddress is that of p's log.
+func (w *workers) fatalError(p *process, status *api.RunStatus, how, logAddress string) error {
 	isUsageError := p.code() == cli.ExitUsage
 	switch {
-	case s != nil && s.Phase == api.Failed:
-		return fmt.Errorf("%s; run %s has %w, and the log of %s is %s", s.Reason, s.Run, ErrFailed, p.name, log)
-	case isUsageError && !p.joined && rundir.HasJournal(w.run.Out): // a refused resume leaves no log
+	case status != nil && status.Phase == api.Failed:
+		return fmt.Errorf("%s; run %s has %w, and the log of %s is %s", status.Reason, status.Run, ErrFailed, p.name, logAddress)
+	// The folder has a step log already, and the worker has never joined, so a resume was refused. That leaves no log to point to.
+	case isUsageError && !p.joined && rundir.HasJournal(w.run.Out):
 		return errors.New(how)
 	case isUsageError, p.tail.failure.Code == event.TimedOut:
-		return fmt.Errorf("%s; its log is %s", how, log)
+		return fmt.Errorf("%s; its log is %s", how, logAddress)
 	}
 	return nil
 }
@@ -206,7 +218,8 @@ func (w *workers) fatalError(p *process, s *api.RunStatus, how, log string) erro
 // ErrNoRestarts says that a lost worker was not replaced, because Settings.Restarts is used up.
 var ErrNoRestarts = errors.New("no restarts are left (--max-restarts)")
 
-// replace starts a worker in place of one that is lost, while restarts are left.
+// replace starts a worker in place of one that is lost, while restarts are left and the workers are not leaving. Otherwise, or if the
+// start fails, it records the loss.
 func (w *workers) replace(p *process, how string) {
 	w.drop(p)
 	if !w.stopped && !w.isDismissed() && w.restarts > 0 {
@@ -229,7 +242,7 @@ func (w *workers) replace(p *process, how string) {
 func (w *workers) retryWithoutP2P(p *process, how string) {
 	w.drop(p)
 	if !w.stopped && !w.isDismissed() && !p.withoutP2P && !nccl.IsSet(nccl.EnvP2P) {
-		w.cluster.withoutP2P.Store(true)
+		w.cluster.withoutP2P.Store(true) // This holds for all workers that are started from now on.
 		w.note(event.Warn(fmt.Sprintf("the first sum among the GPUs of %s has hung, as it can with PCIe's ACS or an IOMMU; starting it once more "+
 			"without peer-to-peer transfers. Set %s to save this wait", p.name, nccl.WithoutP2P)))
 		if err := w.start(p.slot); err == nil {
@@ -239,24 +252,26 @@ func (w *workers) retryWithoutP2P(p *process, how string) {
 	w.lose(p, how, nil)
 }
 
-// lose records a worker that is not replaced. why is the reason, and may be nil. The loss of the last worker sets w.err.
+// recordLoss records a worker that is not replaced. why says why it is not, and may be nil. The loss of the last worker sets w.err.
 func (w *workers) lose(p *process, how string, why error) {
 	w.note(event.Mishap(how))
 	failure := fmt.Errorf("%s; its log is %s", how, w.run.Stored.Address(p.log))
 	if why != nil {
 		failure = fmt.Errorf("%w; %w", failure, why)
 	}
-	w.lost.Store(&loss{len(w.live), failure})
+	w.lost.Store(&loss{len(w.live), failure}) // Other goroutines read the number of workers left, and the error.
 	if len(w.live) == 0 && w.err == nil {
 		w.err = failure
 	}
 }
 
+// drop removes a process from w.live, and does nothing to the process itself.
 func (w *workers) drop(p *process) {
 	w.live = slices.DeleteFunc(w.live, func(q *process) bool { return q == p })
 }
 
-// killAll kills the workers that are left. One that hangs in a driver or on a dead mount may never exit.
+// killAll kills the workers that are left, and waits at most exitGrace for them. One that hangs in a driver or on a dead mount may
+// never exit.
 func (w *workers) killAll() {
 	for _, p := range w.live {
 		p.kill()

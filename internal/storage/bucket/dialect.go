@@ -13,6 +13,9 @@ import (
 
 // A conditional write succeeds only if the object has an expected version. In S3 that is its ETag, or Absent for an object that
 // must not exist. This file finds out how a store wants that condition to be sent; s3Store.writeIf uses the result.
+//
+// An upload is an object on its way to the store. s.write sends one with the given headers, in one request or in parts, and s.put
+// always in one request. s.Look returns an object's metadata, with its version. statusOf returns the HTTP status of an error.
 
 // dialect is the form in which a store accepts the condition of a conditional write, when that condition holds. Whether the store
 // also refuses a condition that does not hold is another question; see HasConditionalWrites.
@@ -24,7 +27,8 @@ const (
 	noConditions                // No condition is sent. Ceph 16 with versioning refuses every If-Match.
 )
 
-// writeKind tells apart the conditional writes for which one store may have different dialects.
+// writeKind tells apart the conditional writes for which one store may have different dialects. creates says that the object must not
+// exist yet, and inParts that the upload is a multipart one.
 type writeKind struct{ creates, inParts bool }
 
 // kind classifies an upload. u.replaces is the version that it expects, and u.inParts says that it is a multipart upload.
@@ -55,8 +59,9 @@ func (s *s3Store) dialectOf(kind writeKind) dialect {
 	return found.(dialect)
 }
 
-// keepDialect remembers the dialect of a write that has succeeded. If a transient fault may have caused the change of dialect, it is
-// kept only after several such writes in a row. The standard dialect is kept at once.
+// keepDialect remembers the dialect of a write that has succeeded. maybeTransient says that the write has changed its dialect after
+// an error that may have been only a passing fault. Such a dialect is kept only after several such writes in a row, which
+// s.doubtfulWrites counts over all kinds. The standard dialect is kept at once.
 func (s *s3Store) keepDialect(kind writeKind, d dialect, maybeTransient bool) {
 	const convincingWrites = 3
 	if maybeTransient && d != quotedETags {
@@ -73,7 +78,7 @@ func (s *s3Store) keepDialect(kind writeKind, d dialect, maybeTransient bool) {
 // ProbePrefix begins the names of the objects that are written and deleted to test conditional writes.
 const ProbePrefix = ".probe-"
 
-// newProbe returns the upload of a tiny object.
+// newProbe returns the upload of an object of one byte. It expects the version Absent until replaces is set.
 func newProbe(name string, inParts bool) *upload {
 	u := newUpload(name, strings.NewReader("?"), 1)
 	u.inParts = inParts
@@ -82,6 +87,7 @@ func newProbe(name string, inParts bool) *upload {
 
 // findDialect finds the dialect for a failed upload. It repeats that kind of write in the same folder, under a name that no other
 // process writes. A failure on the object itself proves nothing, since other writers may have changed it and changed it back.
+// The dialect means nothing if there is an error.
 func (s *s3Store) findDialect(ctx context.Context, failed *upload) (dialect, error) {
 	folder, _ := path.Split(failed.name)
 	name := folder + ProbePrefix + rand.Text()
@@ -97,15 +103,16 @@ func (s *s3Store) findDialect(ctx context.Context, failed *upload) (dialect, err
 		if err := s.put(ctx, newProbe(name, false), condition{}); err != nil {
 			return 0, err
 		}
-		o, err := s.Look(ctx, name)
+		object, err := s.Look(ctx, name)
 		if err != nil {
 			return 0, err
 		}
-		probe.replaces = o.Version
+		probe.replaces = object.Version
 		candidates = append(candidates, bareETags)
 	}
-	// A condition is the cause only if it fails both before and after a write without one succeeds. Otherwise an outage has just ended.
-	// So each round tries all candidates, and a plain write comes between two rounds. If no round succeeds, no condition is sent.
+	// One refusal may be due to an outage that has just ended. So the conditions are blamed only if they fail both before and after a
+	// plain write succeeds. Each round tries all candidates, and a plain write comes between two rounds. If all rounds fail, the
+	// result is noConditions.
 	const rounds = 3
 	for round := range rounds {
 		for _, d := range candidates {
@@ -125,7 +132,7 @@ func (s *s3Store) findDialect(ctx context.Context, failed *upload) (dialect, err
 	return noConditions, nil
 }
 
-// rejectsConditions reports whether a store says that it does not know a header.
+// rejectsConditions reports whether the error of a conditional write says that the store does not support the condition's header.
 func rejectsConditions(err error) bool {
 	switch codeOf(err) {
 	case "NotImplemented", "InvalidArgument", "InvalidRequest":
@@ -144,7 +151,8 @@ func codeOf(err error) string {
 }
 
 // HasConditionalWrites reports whether the store is seen to accept both conditions of PutIf where they hold, and to refuse them where
-// they do not. Many stores ignore them, and some refuse them all.
+// they do not. The two are that an object is absent, and that it has a given version. Many stores ignore them, and some refuse them all.
+// Each call tests this anew with a probe, and any error makes the result false.
 func (f *Folder) HasConditionalWrites(ctx context.Context) bool {
 	s, isS3 := f.store.(*s3Store)
 	if !isS3 {
@@ -159,6 +167,7 @@ func (f *Folder) HasConditionalWrites(ctx context.Context) bool {
 		if s.writeIf(ctx, probe, rightVersion) != nil {
 			return false
 		}
+		// The second write bypasses writeIf, so that the store's own answer is seen.
 		failing := s.dialectOf(probe.kind()).condition(wrongVersion)
 		return statusOf(s.put(ctx, probe, failing)) == http.StatusPreconditionFailed
 	}
@@ -167,6 +176,6 @@ func (f *Folder) HasConditionalWrites(ctx context.Context) bool {
 	if !enforces(Absent, Absent) {
 		return false
 	}
-	o, err := s.Look(ctx, name)
-	return err == nil && enforces(o.Version, `"0123456789abcdef0123456789abcdef"`)
+	object, err := s.Look(ctx, name)
+	return err == nil && enforces(object.Version, `"0123456789abcdef0123456789abcdef"`)
 }

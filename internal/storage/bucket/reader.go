@@ -34,12 +34,15 @@ func CacheLimit() (int64, error) {
 // processes share. Its bytes may be missing, damaged or left from an earlier object, so every read passes a function that
 // validates them. A Reader is safe for concurrent use until it is closed.
 //
-// The cached part is always the beginning of the object, because every epoch reads all images, and would find nothing in an LRU
-// cache. Spans that Ahead has announced wait in memory until they are used, and adjacent spans share a request. So even without
-// a cache, an image is fetched once per use.
+// The object is usually a pack of images. The cached part is always its beginning, because every epoch reads all images, and would find
+// nothing in an LRU cache. A caller can announce the byte ranges, or spans, that it will read next (Ahead, in prefetch.go). They are
+// fetched in the background and wait in memory, and adjacent spans share a request. So even without a cache, an image is fetched only
+// once per use.
+//
+// Read is the validated and cached way to read. ReadAt is for bytes that have no checksum, and always goes to the store.
 type Reader struct {
 	folder *Folder
-	name   string
+	name   string // name is that of the object, within the folder.
 	size   int64
 	// version is the one that the object had when it was opened.
 	version   string
@@ -47,12 +50,12 @@ type Reader struct {
 	cacheFile *os.File // cacheFile is nil if it cannot be opened; its reads and writes then fail.
 	// budget allows writes to the cache file while its disk keeps a reserve of free space.
 	budget scratch.Budget
-	ctx    context.Context
+	ctx    context.Context // ctx is for all requests. Only Close ends it, and not the context of NewReader.
 	cancel context.CancelFunc
-	// fetches lets concurrent reads of one block share a request.
+	// blockFetches lets concurrent reads of one block share a request.
 	fetches singleflight.Group
 	misses  atomic.Int64 // misses counts the reads that neither the prefetcher nor the cache could serve.
-	ahead   prefetcher
+	ahead   prefetcher   // ahead holds the announced spans.
 }
 
 const blockBytes = 1 << 20 // blockBytes is the size of a request of fetchBlocks.
@@ -69,9 +72,9 @@ func (f *Folder) NewReader(ctx context.Context, name string) (*Reader, error) {
 	}
 	object, err := f.store.Look(ctx, f.prefix+name)
 	if err != nil {
-		return nil, f.explain("read", name, err)
+		return nil, f.explain("read", name, err) // explain words the error as a sentence for the user.
 	}
-	path := filepath.Join(f.Copies(), name)
+	path := filepath.Join(f.Copies(), name) // Copies is the local cache folder for this folder's objects.
 	r := &Reader{folder: f, name: name, size: object.Size, version: object.Version, limit: limit, cacheFile: openCacheFile(path)}
 	r.budget.Dir = filepath.Dir(path)
 	r.ctx, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
@@ -112,7 +115,7 @@ func (r *Reader) ReadAt(p []byte, offset int64) (int, error) {
 	return len(p), nil
 }
 
-// readRange reads len(p) bytes of a version of the object from the store.
+// readRange reads len(p) bytes of a version of the object from the store. AnyVersion takes whichever version is there.
 func (r *Reader) readRange(version string, p []byte, offset int64) error {
 	if offset+int64(len(p)) > r.size {
 		return fmt.Errorf("%s has only %d bytes: %w", r.Name(), r.size, io.ErrUnexpectedEOF)
@@ -121,13 +124,13 @@ func (r *Reader) readRange(version string, p []byte, offset int64) error {
 }
 
 // Read reads len(p) bytes at an offset. It uses the prefetched or cached bytes if valid accepts them, and otherwise reads from
-// the store.
+// the store. It fails if valid rejects those bytes too.
 func (r *Reader) Read(p []byte, offset int64, valid func([]byte) bool) error {
 	// take copies the bytes from the prefetcher, if Ahead has announced them.
 	if r.take(p, offset) && valid(p) {
 		return nil
 	}
-	if _, err := r.cacheFile.ReadAt(p, offset); err == nil && valid(p) {
+	if _, err := r.cacheFile.ReadAt(p, offset); err == nil && valid(p) { // A part that was never cached reads as zeros, or fails.
 		return nil
 	}
 	read := r.fetch
@@ -164,8 +167,8 @@ func (r *Reader) fetch(p []byte, offset int64) error {
 	return err
 }
 
-// writeCache writes bytes to the cache file while the disk has its reserve of free space. A quota shows only once it is full; writeCache then
-// stops caching, and frees half of the file.
+// writeCache writes bytes to the cache file while the disk has its reserve of free space. A user's quota does not show in the free
+// space, but only when a write fails. writeCache then stops caching, and frees half of the file.
 func (r *Reader) writeCache(p []byte, offset int64) {
 	if !r.budget.Take(int64(len(p))) {
 		return
@@ -179,7 +182,8 @@ func (r *Reader) writeCache(p []byte, offset int64) {
 		return
 	}
 	if info, err := r.cacheFile.Stat(); err == nil {
-		_ = r.cacheFile.Truncate(info.Size() / 2) // Otherwise the next result that does not fit would empty the file.
+		// This leaves room for the run's results. If one of them did not fit, scratch.WithRoom would empty the whole cache.
+		_ = r.cacheFile.Truncate(info.Size() / 2)
 	}
 }
 
