@@ -31,8 +31,10 @@ import (
 // file. It has the form of a part of a pack, with the visitor's bytes in place of the images.
 // A task is one of the processes that share the work, and a fault is the reason why an image is unusable.
 type ShardPieces struct {
+	// ShardFolder provides the lists of files (Shards, LabelFiles, OtherArchives), their Place and Address, and the Reader of their rows.
+	// The shards have an internal path, which WithAddress and Explain replace by the user's address in a text and in an error.
 	*packfile.ShardFolder
-	reading Reading
+	reading Reading // how the labels are found
 }
 
 // Scanned is the dataset of some scans. Its images have their hashes or their faults, and cannot be read. Its rows are either all in
@@ -46,13 +48,14 @@ type Scanned struct {
 }
 
 // A ScanVisitor is given some images of a shard, as the test split of a set without labels. It returns why some are unusable, by their indices.
+// What it writes to out becomes the beginning of the scan.
 type ScanVisitor func(images *Set, out io.Writer) (faults map[int]error, err error)
 
 // ErrWhole says that shards must be opened as a whole, because their pixels depend on their rows: on bounding boxes, or on the layout.
 // Its message ends with its code, since it reaches other tasks as text. The caller then opens the shards whole, and shows no error.
 var ErrWhole = errors.New(event.Event{Code: event.WholeShards, Text: "the shards must be opened as a whole"}.Tagged())
 
-// scannedImages is the number of images that a visitor gets at a time, which keeps several GPUs busy.
+// imagesPerVisit is the number of images that a visitor gets at a time, which keeps several GPUs busy.
 const scannedImages = 4096
 
 // Len returns the number of shards.
@@ -68,39 +71,40 @@ func (s *ShardPieces) Scan(ctx context.Context, shard int, f *os.File, visit Sca
 	return packfile.WritePart(f, func(file io.Writer) (*packfile.PartIndex, error) {
 		written := &packfile.CountingWriter{}
 		out := io.MultiWriter(file, written)
-		take := func(x *packfile.PartIndex, names []string, files [][]byte) error {
-			return s.visitBatch(shard, x, names, files, out, visit)
+		take := func(index *packfile.PartIndex, names []string, files [][]byte) error {
+			return s.visitBatch(shard, index, names, files, out, visit)
 		}
-		x, err := packfile.ScanShard(ctx, s.Place, s.Shards[shard], shard, scannedImages, take)
+		index, err := packfile.ScanShard(ctx, s.Place, s.Shards[shard], shard, scannedImages, take)
 		if err != nil {
 			return nil, err
 		}
-		// The visitor has seen whole images. If the shard's table asks for other pixels, such as those of a box, its work is of no use.
-		if table := x.Listing.Table(); table != nil && s.Reader.DecidesPixels(table) {
+		// The visitor has seen whole images. If a Parquet shard's table asks for other pixels, such as those of a box, its work is of no use.
+		if table := index.Listing.Table(); table != nil && s.Reader.DecidesPixels(table) {
 			return nil, ErrWhole
 		}
-		x.Bytes = written.Bytes
-		s.Sort(shard, x) // This adds the parsed rows to x.
-		return x, nil
+		index.Bytes = written.Bytes
+		s.Sort(shard, index) // This parses and sorts the rows, and adds them to the index.
+		return index, nil
 	})
 }
 
-// visitBatch passes some image files of a shard to visit, which writes to out. It adds their hashes and faults to the index x.
-func (s *ShardPieces) visitBatch(shard int, x *packfile.PartIndex, names []string, files [][]byte, out io.Writer, visit ScanVisitor) error {
+// visitBatch passes some image files of a shard to visit, which writes to out. It adds their hashes and faults to index.
+func (s *ShardPieces) visitBatch(shard int, index *packfile.PartIndex, names []string, files [][]byte, out io.Writer, visit ScanVisitor) error {
 	source := &memorySource{files: files, hashes: make([][sha256.Size]byte, len(files))}
 	parallel.For(runtime.GOMAXPROCS(0), len(files), func(_, i int) { source.hashes[i] = sha256.Sum256(files[i]) })
-	images := &Split{Root: s.Address, Classes: []string{""}, origin: source}
+	images := &Split{Root: s.Address, Classes: []string{""}, origin: source} // All images are of one nameless class.
 	for i, name := range names {
 		// An image without a name is called by its number in the shard.
-		name = cmp.Or(name, strconv.Itoa(len(x.Images)+i))
+		name = cmp.Or(name, strconv.Itoa(len(index.Images)+i))
 		images.Images = append(images.Images, Image{Path: s.Shards[shard].Name + "/" + name})
 	}
+	// The set has the layout of a table, which decides how its images are rotated (see openWhole). Its training split is empty.
 	faults, err := visit(&Set{Root: s.Address, Layout: LayoutTable, Train: &Split{Root: s.Address, origin: source}, Test: images}, out)
 	for i, hash := range source.hashes {
 		if faults[i] != nil {
-			x.Faults[len(x.Images)] = faults[i].Error()
+			index.Faults[len(index.Images)] = faults[i].Error()
 		}
-		x.Images = append(x.Images, packfile.Stored{SHA256: hash})
+		index.Images = append(index.Images, packfile.Stored{SHA256: hash})
 	}
 	return err
 }
@@ -108,6 +112,7 @@ func (s *ShardPieces) visitBatch(shard int, x *packfile.PartIndex, names []strin
 // Open returns the dataset of all scans, which lie in folder. It fails with ErrWhole if the visitors have seen the wrong pixels.
 func (s *ShardPieces) Open(ctx context.Context, folder *parts.Folder, scans *parts.Manifest) (out Scanned, err error) {
 	finished := packfile.FinishedParts{Folder: folder, Names: scans.Parts}
+	// Prepare plans the merge of the rows of all scans, for an index of embeddings and not for a pack.
 	merging, err := s.Prepare(ctx, finished, layouts.ForIndex)
 	if err != nil {
 		return out, s.Explain(err)
@@ -122,7 +127,7 @@ func (s *ShardPieces) Open(ctx context.Context, folder *parts.Folder, scans *par
 	if err != nil {
 		return out, s.Explain(err)
 	}
-	if lines.Summary.Boxes {
+	if lines.Summary.Boxes { // Some row has a bounding box, but the visitors have seen whole images.
 		return out, ErrWhole
 	}
 	out.Written = merging.PartBytes()
@@ -133,7 +138,7 @@ func (s *ShardPieces) Open(ctx context.Context, folder *parts.Folder, scans *par
 	return out, err
 }
 
-// readLines is Scanned.Read.
+// readLines is Scanned.Read. The split's parts, cells and lines have each row's split name, further columns and line number.
 func (s *ShardPieces) readLines(ctx context.Context, lines *packfile.Lines, first, end int) (*Set, error) {
 	root := filepath.Join(listing.Absolute(lines.Root), lines.Folder)
 	source := &memorySource{faults: map[int]error{}}
@@ -176,12 +181,14 @@ func (s *ShardPieces) openWhole(ctx context.Context, finished packfile.FinishedP
 	if err != nil {
 		return nil, nil, err
 	}
+	// The set is opened from the listings in the scans, with all images, as OpenImages would. Its files are references into the scans.
 	set, err = s.reading.openListings(s.ShardFolder, scans, imagesView)
 	if err != nil {
 		return nil, nil, err
 	}
-	defer set.tree.Close()
-	// The scans delivered whole images, rotated as those of a table are. They are of no use if the layout or a box asks for other pixels.
+	defer set.tree.Close() // hashesOf is the last to read those references.
+	// The scans delivered whole images, rotated as those of a table are. They are of no use if a box asks for other pixels, or if this
+	// layout has another default for the EXIF rotation.
 	auto := Delivery{ExifRotation: RotationAuto}
 	deliversOtherPixels := auto.withDefaults(set.Layout) != auto.withDefaults(LayoutTable)
 	hasBox := func(r imageRef) bool { return !r.image().Box.Empty() }
@@ -212,7 +219,7 @@ func hashesOf(s *Split, scans []*packfile.PartIndex) *memorySource {
 type memorySource struct {
 	files  [][]byte // nil in a set that was opened from scans
 	hashes [][sha256.Size]byte
-	faults map[int]error
+	faults map[int]error // why an image is unusable; sum returns that as its error
 }
 
 func (m *memorySource) read(s *Split, i int) ([]byte, error) {
@@ -229,6 +236,7 @@ func (m *memorySource) sum(s *Split, i int) ([sha256.Size]byte, error) {
 	return m.hashes[i], nil
 }
 
+// size and header find no bytes if files is nil: element then returns nil.
 func (m *memorySource) size(_ *Split, i int) int64 { return int64(len(element(m.files, i))) }
 
 func (m *memorySource) header(_ *Split, i int) (string, image.Point) {
@@ -239,20 +247,21 @@ func (*memorySource) Close() error { return nil }
 
 // openCopies is OpenImages for shards in a bucket, which it copies to this machine if they fit its cache. It makes and uses no scans.
 func (r Reading) openCopies(ctx context.Context, address string) (*Set, error) {
-	f, err := r.findShards(ctx, address)
-	if f == nil {
+	folder, err := r.findShards(ctx, address)
+	if folder == nil {
 		return nil, cmp.Or(err, errprefix.Dataset.Errorf("%s holds no shards in the layout %q", address, r.Layout))
 	}
-	defer f.Close()
-	copies, err := f.CopyToCache(ctx, slices.Concat(f.Shards, f.LabelFiles), f.OtherArchives)
+	defer folder.Close()
+	copies, err := folder.CopyToCache(ctx, slices.Concat(folder.Shards, folder.LabelFiles), folder.OtherArchives)
 	if err != nil {
 		return nil, errprefix.Dataset.Errorf("%w", err)
 	}
-	set, err := r.OpenImagesContext(ctx, filepath.Join(copies, f.Single))
+	// Single is the name of the shard if the address names just one, and is otherwise empty.
+	set, err := r.OpenImagesContext(ctx, filepath.Join(copies, folder.Single))
 	if err != nil {
 		return nil, fmt.Errorf("%w; that is this machine's copy of %s", err, address)
 	}
-	set.notes.Join(f.Files.Notes...)
+	set.notes.Join(folder.Files.Notes...)
 	set.note("the shards are read from copies in %s; a pack needs none, and its tasks each read only their share", copies)
 	return set, nil
 }

@@ -8,6 +8,9 @@ import "math"
 // e is the state of the evaluation. e.g is G, and e.dg its gradient; a view's h and dh are the anchor's own similarities and their
 // gradient. e.lambda, e.first and e.second have the weights of each mix, at row p and column n. Rows and columns are sorted by class,
 // and a run, or span, is a range of adjacent columns. The type worker is the state of one goroutine, not a worker of a run.
+//
+// P(a) and N(a) are the positives and the negatives of a, and M(a) the pairs that are mixed for it. lam is the weight of a mix's first
+// row. The columns of the cross-batch memory follow those of the batch. e.s, e.c and y are reusable buffers of a goroutine's scratch.
 
 // minSquaredLength is the squared length below which a mix of two unit rows has no direction: they are
 // opposite to within rounding. Its similarity is 0 with everything and it passes no gradient.
@@ -40,47 +43,47 @@ func (l *Loss) prepareMixes(sc *scratch, class layoutClass) {
 			}
 			copy(lambda[len(e.order):], drawn[len(e.order):])
 		case e.mix.Draws != nil: // Each class has its own lambda.
-			for _, n := range partners {
-				for j := n.lo; j < n.hi; j++ {
+			for _, run := range partners {
+				for j := run.lo; j < run.hi; j++ {
 					lambda[j] = e.classMixes[class.number].Lambda
 				}
 			}
 		}
-		for _, n := range partners {
-			l.prepareRun(p, n, lambda)
+		for _, run := range partners {
+			l.prepareRun(p, run, lambda)
 		}
 	}
 }
 
-// prepareRun fills first and second for the mixes of row p with the run n of columns.
-func (l *Loss) prepareRun(p int, n span, lambda []float32) {
+// prepareRun fills first and second for the mixes of row p with a run of columns. lambda is indexed by column.
+func (l *Loss) prepareRun(p int, run span, lambda []float32) {
 	e := &l.e
 	g, first, second := e.g.row(p), e.first.row(p), e.second.row(p)
-	for j := n.lo; j < n.hi; j++ {
+	for j := run.lo; j < run.hi; j++ {
 		lam := float64(lambda[j])
-		rest := 1 - lam
-		squared := lam*lam + rest*rest + 2*lam*rest*float64(g[j])
-		if squared < cancellationLimit {
-			squared = l.rows.mixSquaredLength(p, j, lam)
+		oneMinusLam := 1 - lam
+		squaredLength := lam*lam + oneMinusLam*oneMinusLam + 2*lam*oneMinusLam*float64(g[j])
+		if squaredLength < cancellationLimit {
+			squaredLength = l.rows.mixSquaredLength(p, j, lam)
 		}
-		if squared < minSquaredLength {
+		if squaredLength < minSquaredLength {
 			first[j], second[j] = 0, 0
 			continue
 		}
-		inverse := 1 / math.Sqrt(squared)
-		first[j], second[j] = float32(lam*inverse), float32(rest*inverse)
+		inverseLength := 1 / math.Sqrt(squaredLength)
+		first[j], second[j] = float32(lam*inverseLength), float32(oneMinusLam*inverseLength)
 	}
 }
 
-// mixSquaredLength returns |lam x_i + (1-lam) x_j|^2 of a candidate and a candidate or memory row.
+// mixSquaredLength returns |lam x_i + (1-lam) x_j|^2. i is a candidate, and j a column: a candidate, or a memory row after them.
 func (r *rows) mixSquaredLength(i, j int, lam float64) (sum float64) {
-	second := r.candidates
-	if j >= second.rows {
-		second, j = r.memory.all(), j-second.rows
+	rowsOfJ := r.candidates
+	if j >= rowsOfJ.rows {
+		rowsOfJ, j = r.memory.all(), j-rowsOfJ.rows
 	}
-	b := second.row(j)
+	rowJ := rowsOfJ.row(j)
 	for k, x := range r.candidates.row(i) {
-		v := lam*float64(x) + (1-lam)*float64(b[k])
+		v := lam*float64(x) + (1-lam)*float64(rowJ[k])
 		sum += v * v
 	}
 	return sum
@@ -89,7 +92,7 @@ func (r *rows) mixSquaredLength(i, j int, lam float64) (sum float64) {
 // mixes is M(a): the first rows of its pairs, and the negatives each of them is mixed with. Its fields first and second are these
 // columns, whereas the evaluation's matrices of the same names are their weights.
 type mixes struct {
-	view
+	view   // the anchor; it provides h and dh
 	first  []span
 	second []span
 	anchor bool // the first row is the anchor itself, so s(a, a) is the constant 1
@@ -97,11 +100,12 @@ type mixes struct {
 
 // pairsOf returns M(a) for the pair type of the anchor's class: P(a) x N(a) or {a} x N(a).
 func (e *worker) pairsOf(v view) mixes {
-	// The columns from len(e.order) on are memory rows, whose positives are never mixed.
+	// The columns from len(e.order) on are memory rows, whose positives are never mixed. mixedNegatives may keep only the hardest
+	// negatives. Its result is valid until its next call.
 	m := mixes{view: v, first: before(v.positives, len(e.order)), second: e.mixedNegatives(v)}
 	if e.mixesAnchor(v.layoutClass.number) {
 		m.anchor = true
-		m.first = []span{{v.self, v.self + 1}}
+		m.first = []span{{v.self, v.self + 1}} // self is the anchor's own column.
 	}
 	return m
 }
@@ -110,30 +114,35 @@ func (e *worker) pairsOf(v view) mixes {
 //
 //	lm(a) = tau( sig+( SUM_{(v,y)} y rho+(s(a,v)) ) + sig-( SUM_{(v,y)} (1-y) rho-(s(a,v)) ) ),
 //
-// over the mixes (v, y) of M(a) with their label y = lambda, and adds w times its gradient. To store nothing per pair, it goes
-// over the pairs three times, one first row at a time: for the greatest exponent, for the sums, and for the gradient.
+// over the mixes (v, y) of M(a) with their label y = lambda, and adds the mixup's weight times its gradient.
+// To store nothing per pair, it goes over the pairs three times, one first row at a time: for the greatest exponent, for the sums, and
+// for the gradient.
 func (e *worker) mixedTerm(v view) float64 {
-	f, m := e.form, e.pairsOf(v)
+	form, m := e.form, e.pairsOf(v)
 	similarityRange := emptyExtent()
 	e.each(m, func(_ int, _ span, s []float64, _ []float32) { similarityRange.add(s) })
 	// The references are the greatest exponents of the two parts. They are subtracted from every exponent, to avoid overflow.
-	refPos, refNeg := f.Positive.reference(similarityRange), f.Negative.reference(similarityRange)
+	refPos, refNeg := form.Positive.reference(similarityRange), form.Negative.reference(similarityRange)
+	// e.positive and e.negative are buffers, which the method of fills with rho(s) for one part. sum then weighs each mix by its label y
+	// in the positive part (byLabel), and by 1-y in the negative one, or by 1 with AllInDenominator.
 	var pos, neg float64
 	e.each(m, func(_ int, _ span, s []float64, y []float32) {
-		pos += e.positive.of(&f.Positive, s, refPos).sum(y, byLabel)
-		neg += e.negative.of(&f.Negative, s, refNeg).sum(y, f.negativeWeight())
+		pos += e.positive.of(&form.Positive, s, refPos).sum(y, byLabel)
+		neg += e.negative.of(&form.Negative, s, refNeg).sum(y, form.negativeWeight())
 	})
 	// combine applies sig+, sig- and tau. cPos and cNeg are the derivatives of the value with respect to the two sums.
+	// mixedFactors turn the mean over all anchors into the mean that the form asks for.
 	value, cPos, cNeg := e.combine(e.mixedFactors, Sum{pos, refPos}, Sum{neg, refNeg})
 	if !e.differentiate {
 		return value
 	}
 	cPos, cNeg = cPos*e.mix.Weight, cNeg*e.mix.Weight
 	e.each(m, func(p int, n span, s []float64, y []float32) {
+		// c becomes dL/ds of each mix, to which both parts add.
 		c := e.c[:len(s)]
 		clear(c)
-		e.positive.of(&f.Positive, s, refPos).addSlope(c, y, byLabel, cPos)
-		e.negative.of(&f.Negative, s, refNeg).addSlope(c, y, f.negativeWeight(), cNeg)
+		e.positive.of(&form.Positive, s, refPos).addSlope(c, y, byLabel, cPos)
+		e.negative.of(&form.Negative, s, refNeg).addSlope(c, y, form.negativeWeight(), cNeg)
 		e.backward(m, p, n, c, s)
 	})
 	return value
@@ -173,17 +182,18 @@ func similarities(dst []float64, toFirst float64, toSecond, first, second []floa
 // the last because first = lam r, second = (1-lam) r with r = 1/|mix| and dr/dG[p,n] = -lam (1-lam) r^3.
 func (e *evaluation) backward(m mixes, p int, n span, c, s []float64) {
 	first, second := e.first.row(p)[n.lo:n.hi], e.second.row(p)[n.lo:n.hi]
-	toSecond, between := m.dh[n.lo:n.hi], e.dg.row(p)[n.lo:n.hi]
+	dAnchorSecond, dFirstSecond := m.dh[n.lo:n.hi], e.dg.row(p)[n.lo:n.hi]
 	// Slices of one length let the compiler drop the bounds checks in the loop.
-	first, second, toSecond, between, s = first[:len(c)], second[:len(c)], toSecond[:len(c)], between[:len(c)], s[:len(c)]
-	var toFirst float64
-	for j, x := range c {
+	first, second, dAnchorSecond, dFirstSecond, s =
+		first[:len(c)], second[:len(c)], dAnchorSecond[:len(c)], dFirstSecond[:len(c)], s[:len(c)]
+	var dAnchorFirst float64
+	for j, slope := range c {
 		a, b := float64(first[j]), float64(second[j])
-		toFirst += x * a
-		toSecond[j] += float32(x * b)
-		between[j] -= float32(x * s[j] * a * b)
+		dAnchorFirst += slope * a
+		dAnchorSecond[j] += float32(slope * b)
+		dFirstSecond[j] -= float32(slope * s[j] * a * b)
 	}
-	if !m.anchor {
-		m.dh[p] += float32(toFirst)
+	if !m.anchor { // s(a, a) is a constant, and has no gradient.
+		m.dh[p] += float32(dAnchorFirst)
 	}
 }

@@ -32,14 +32,17 @@ const (
 )
 
 // TakeImages stores some images, and adds an entry for each to the index of the part. The images of a Parquet file have empty names.
+// It must append exactly one entry to x.Images for each file, in order, since the references already have these numbers.
 type TakeImages func(x *PartIndex, names []string, files [][]byte) error
 
-// ScanShard reads a shard, and passes its images to take in their order, in batches of up to batchSize images. The shard is the
-// file from in the place f, and part is the number of the part that it becomes.
-func ScanShard(ctx context.Context, f *listing.Place, from listing.File, part, batchSize int, take TakeImages) (*PartIndex, error) {
+// ScanShard reads a shard, and passes its images to take in their order, in batches of up to batchSize images. folder is where the
+// shard lies, on a disk or in a bucket, and part is the number of the part that it becomes.
+func ScanShard(ctx context.Context, folder *listing.Place, shard listing.File, part, batchSize int, take TakeImages) (*PartIndex, error) {
 	s := &shardScanner{PartIndex: PartIndex{Faults: map[int]string{}}, ctx: ctx, part: part, batchSize: batchSize, take: take}
-	err := f.Read(ctx, from, func(file *os.File) (err error) {
-		s.Listing, err = archive.Scan(f.Path(from.Name), file, wantedBytes, s.standIn)
+	// Read provides the shard as a file on this machine. archive.Scan goes through its members once. It asks wantedBytes how much of a
+	// large one to read, and lists each with the text that standIn returns.
+	err := folder.Read(ctx, shard, func(file *os.File) (err error) {
+		s.Listing, err = archive.Scan(folder.Path(shard.Name), file, wantedBytes, s.standIn)
 		return err
 	})
 	if err == nil && len(s.waiting) > 0 {
@@ -53,19 +56,20 @@ const mostWaitingBytes = 128 << 20
 
 // shardScanner is a scan in progress.
 type shardScanner struct {
-	PartIndex
+	PartIndex // the result so far; take fills its Images
 	ctx       context.Context
-	part      int
+	part      int // number of the part, for the references
 	batchSize int // most images that take gets at a time
 	take      TakeImages
 
 	waiting      [][]byte // waiting are the images that have a reference, and are not taken yet.
 	names        []string // names are the file names of the waiting images.
-	waitingBytes int
+	waitingBytes int      // waitingBytes is the total size of the waiting images.
 }
 
 // wantedBytes returns how many leading bytes of a large file in a shard standIn needs: all of an image or of a file that may hold
 // labels, and none of others. It refuses a file that may hold labels if the file is larger than its reader would accept.
+// head is the file's first bytes.
 func wantedBytes(name string, size int64, head []byte) (int64, error) {
 	const mostIndexBytes = 16 << 20 // The index of a benchmark has a few MiB.
 	// Tables and images are needed whole, at any size. The name is tested before the contents.
@@ -75,7 +79,7 @@ func wantedBytes(name string, size int64, head []byte) (int64, error) {
 		return size, nil
 	case path.Ext(name) == ".txt" || path.Ext(name) == ".mat": // Such a file may be the index of a benchmark.
 		limit = mostIndexBytes
-	case listing.MayHoldLabels.MatchString(name):
+	case listing.MayHoldLabels.MatchString(name): // These are the other extensions of label files, such as .cls and .xml.
 		limit = int64(rows.MaxTableLine)
 	case isImage(name, head):
 		return size, nil
@@ -90,11 +94,12 @@ func wantedBytes(name string, size int64, head []byte) (int64, error) {
 
 // isImage reports whether a file of a shard is an image, by its name or its first bytes. Only the images of a Parquet file have no name.
 func isImage(name string, head []byte) bool {
-	format := codec.Sniff(head)
+	format := codec.Sniff(head) // A format without Decode is recognised, but cannot be read.
 	return name == "" || codec.IsImageName(name) || format != nil && format.Decode != nil
 }
 
 // standIn is an archive.StandIn. It replaces an image with a reference, and keeps the contents of a file that may be a label or a table.
+// It returns the context's error, so that a cancelled scan stops.
 func (s *shardScanner) standIn(name string, data []byte) (string, error) {
 	head := string(data[:min(len(data), codec.SniffBytes)])
 	// Files that may hold labels are kept, by their name or as short texts. Of a file that is neither that nor an image, only the
@@ -107,7 +112,8 @@ func (s *shardScanner) standIn(name string, data []byte) (string, error) {
 	case mayBeLabel(data):
 		return string(data), s.ctx.Err()
 	}
-	// With this ending, the stub is refused as a label, like the file, even if head has a byte-order mark.
+	// The file is no short text, so reading it as a label would fail. The ending makes its stand-in fail too: these bytes are no valid
+	// text, even if head has a byte-order mark.
 	const notText = "\xff\x00\x00\x00"
 	return head + notText, s.ctx.Err()
 }
@@ -115,6 +121,7 @@ func (s *shardScanner) standIn(name string, data []byte) (string, error) {
 // addImage adds an image to the waiting ones, which it flushes if they fill a batch. It returns the image's reference. head is the
 // first bytes of data.
 func (s *shardScanner) addImage(name, head string, data []byte) (string, error) {
+	// The reference begins with SniffBytes zeros, which head overwrites. So a very short file gives a reference of the same length.
 	reference := append(make([]byte, codec.SniffBytes, referenceBytes), referenceMark...)
 	copy(reference, head)
 	reference = binary.LittleEndian.AppendUint32(reference, uint32(s.part))
@@ -128,7 +135,7 @@ func (s *shardScanner) addImage(name, head string, data []byte) (string, error) 
 	return string(reference), s.flush()
 }
 
-// mayBeLabel reports whether a file is a short text.
+// mayBeLabel reports whether a file is a short text. It may have twice the bytes of a cell, as in UTF-16.
 func mayBeLabel(data []byte) bool {
 	if len(data) > 2*rows.MaxTableCell {
 		return false
@@ -146,20 +153,20 @@ func (s *shardScanner) flush() error {
 	return err
 }
 
-// FollowReference returns the stored image that a reference stands for, with the size of its box.
+// FollowReference returns the stored image that a reference stands for, with the size of its box, if that is not empty.
 // partAt returns nil for a part that does not exist.
 func FollowReference(reference []byte, box image.Rectangle, partAt func(int) *PartIndex) (Stored, error) {
-	numbers, isReference := strings.CutPrefix(string(reference[min(len(reference), codec.SniffBytes):]), referenceMark)
+	numberBytes, isReference := strings.CutPrefix(string(reference[min(len(reference), codec.SniffBytes):]), referenceMark)
 	if !isReference || len(reference) != referenceBytes {
 		return Stored{}, errors.New("it is no image in a supported format")
 	}
-	part, number := int(binary.LittleEndian.Uint32([]byte(numbers))), int(binary.LittleEndian.Uint32([]byte(numbers[4:])))
-	x := partAt(part)
-	if x == nil || number >= len(x.Images) {
+	part, number := int(binary.LittleEndian.Uint32([]byte(numberBytes))), int(binary.LittleEndian.Uint32([]byte(numberBytes[4:])))
+	partIndex := partAt(part)
+	if partIndex == nil || number >= len(partIndex.Images) {
 		return Stored{}, errors.New("no part has it")
 	}
-	im := x.Images[number]
-	if fault := x.Faults[number]; fault != "" {
+	im := partIndex.Images[number]
+	if fault := partIndex.Faults[number]; fault != "" {
 		return Stored{}, errors.New(fault)
 	}
 	if !box.Empty() {

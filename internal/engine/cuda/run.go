@@ -13,13 +13,14 @@ import (
 // execution is one run of the commands of a forward or backward pass. base has the address of each space. A convolution also
 // needs a workspace, which is cuDNN's scratch memory. All programs of a replica share one, in the space ofWork.
 type execution struct {
-	*replica
-	pass *pass
-	slab lower.Piece
-	base [spaces]uintptr
+	*replica // provides device, and memory, the pool from which pieces of GPU memory are taken (Get) and to which they return (Put)
+	pass     *pass
+	slab     lower.Piece // borrowed from the pool until releaseSlab
+	base     [spaces]uintptr
 }
 
 // newExecution prepares an execution of p: every convolution gets its algorithm, and the workspace and the slab are made large enough.
+// tape is the memory that the forward pass fills for the backward pass. The caller must call releaseSlab after the commands.
 func (r *replica) newExecution(p *pass, tape lower.Piece) (*execution, error) {
 	if err := r.prepare(p); err != nil {
 		return nil, err
@@ -61,23 +62,24 @@ func (r *replica) chooseAlgorithms(p *pass) error {
 	}
 	for i := range p.commands {
 		c := p.commands[i].conv
-		if c == nil {
+		if c == nil { // The command launches a kernel.
 			continue
 		}
 		plan, err := r.device.dnn.plan(c)
 		if err != nil {
 			return err
 		}
-		p.workspaceBytes = max(p.workspaceBytes, plan.workspace[c.direction])
+		p.workspaceBytes = max(p.workspaceBytes, plan.workspace[c.direction]) // A direction is the forward pass or one of the gradients.
 	}
 	p.hasAlgorithms = true
 	return nil
 }
 
-// end returns the execution's slab to the pool.
-func (r *execution) end() { r.memory.Put(r.slab) }
+// releaseSlab returns the execution's slab to the pool.
+func (x *execution) end() { x.memory.Put(x.slab) }
 
-// runNow immediately runs the commands of b, which belong to no program and need no buffers.
+// runNow immediately runs the commands of b, which belong to no program and need no buffers. So there is no tape, and no slab
+// to release.
 func (r *replica) runNow(b *builder) error {
 	x, err := r.newExecution(&pass{commands: b.commands}, lower.Piece{})
 	if err != nil {
@@ -87,23 +89,23 @@ func (r *replica) runNow(b *builder) error {
 }
 
 // address returns the address of a place on the GPU, or 0 for an operand that is absent.
-func (r *execution) address(p place) uintptr {
+func (x *execution) address(p place) uintptr {
 	switch {
 	case p.space == nowhere:
 		return 0
-	case p.buf != nil:
-		return r.base[p.space] + uintptr(p.buf.At)
+	case p.buf != nil: // At is the buffer's offset on the tape or the slab.
+		return x.base[p.space] + uintptr(p.buf.At)
 	}
-	return r.base[p.space] + uintptr(p.offset)
+	return x.base[p.space] + uintptr(p.offset)
 }
 
-// runCommands runs the commands.
-func (r *execution) runCommands() (err error) {
-	for _, c := range r.pass.commands {
+// runCommands queues the commands in the stream, and does not wait for them. Each is either a convolution or the launch of a kernel.
+func (x *execution) runCommands() (err error) {
+	for _, c := range x.pass.commands {
 		if c.conv != nil {
-			err = r.convolve(c.conv)
+			err = x.convolve(c.conv)
 		} else {
-			err = r.launch(c.launch)
+			err = x.launch(c.launch)
 		}
 		if err != nil {
 			return err
@@ -112,54 +114,57 @@ func (r *execution) runCommands() (err error) {
 	return nil
 }
 
-func (r *execution) convolve(c *convCall) error {
-	n := r.device.dnn
-	p, err := n.plan(c)
+// convolve has cuDNN run a convolution in the direction of c. Its operands are the input, the weights and the output, or their
+// gradients.
+func (x *execution) convolve(c *convCall) error {
+	cudnn := x.device.dnn
+	plan, err := cudnn.plan(c)
 	if err != nil {
 		return err
 	}
-	return p.run(n, c, r.address(c.x), r.address(c.w), r.address(c.y), r.base[ofWork])
+	return plan.run(cudnn, c, x.address(c.x), x.address(c.w), x.address(c.y), x.base[ofWork])
 }
 
 // scratch holds a kernel's arguments during its launch. The driver copies them.
 type scratch struct {
-	words   [128]uint64
-	pointer [32]uintptr
+	words   [128]uint64 // the values of the arguments
+	pointer [32]uintptr // the address of each argument in words
 }
 
 // launch starts a kernel.
-func (r *execution) launch(l *launch) error {
-	d := r.device
-	f, err := d.function(l.kernel)
+func (x *execution) launch(l *launch) error {
+	d := x.device
+	kernelHandle, err := d.function(l.kernel)
 	if err != nil {
 		return err
 	}
 	// cuLaunchKernel takes a pointer to each argument. The arguments are laid out in words, each from a new word on. An argument
 	// without a value is a place, which becomes an address here.
-	s, used := &d.scratch, 0
-	for i, a := range l.args {
-		word := unsafe.Pointer(&s.words[used])
-		s.pointer[i] = uintptr(word)
-		if a.value == nil {
-			s.words[used] = uint64(r.address(a.place))
+	arguments, used := &d.scratch, 0
+	for i, arg := range l.args {
+		word := unsafe.Pointer(&arguments.words[used])
+		arguments.pointer[i] = uintptr(word)
+		if arg.value == nil {
+			arguments.words[used] = uint64(x.address(arg.place))
 			used++
 			continue
 		}
-		words := (len(a.value) + 7) / 8
-		copy(unsafe.Slice((*byte)(word), 8*words), a.value)
+		words := (len(arg.value) + 7) / 8
+		copy(unsafe.Slice((*byte)(word), 8*words), arg.value)
 		used += words
 	}
-	g, b := l.geometry.Grid, l.geometry.Block
-	// The first 0 is the size of the dynamic shared memory, and the last is the unused parameter "extra".
-	result := call(d.launchKernel, f, uintptr(g[0]), uintptr(g[1]), uintptr(g[2]), uintptr(b[0]), uintptr(b[1]), uintptr(b[2]),
-		0, streamHandle(d.stream), uintptr(unsafe.Pointer(&s.pointer)), 0)
-	if status := int(int32(result)); status != 0 {
+	grid, block := l.geometry.Grid, l.geometry.Block
+	// The first 0 is the size of the dynamic shared memory, and the last is the unused parameter "extra". call runs a C function.
+	result := call(d.launchKernel, kernelHandle, uintptr(grid[0]), uintptr(grid[1]), uintptr(grid[2]),
+		uintptr(block[0]), uintptr(block[1]), uintptr(block[2]), 0, streamHandle(d.stream), uintptr(unsafe.Pointer(&arguments.pointer)), 0)
+	if status := int(int32(result)); status != 0 { // The driver's result has 32 bits.
 		return translate(status, "starting "+l.kernel, d.name)
 	}
 	return nil
 }
 
-// The functions below copy between the host and the GPU, and clear its memory.
+// The functions below copy between the host and the GPU, and clear its memory. d.check turns the driver's error into a sentence
+// about the named operation.
 
 // bytesOf returns the memory of a slice as bytes, without copying it.
 func bytesOf[T float32 | int64 | int32 | bool](x []T) []byte {

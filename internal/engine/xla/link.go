@@ -24,9 +24,10 @@ const abortLimit = 30 * time.Second
 
 // link implements gpulink.Link.
 type link struct {
-	*client // the client of the first device
-	devices []*replica
-	streams []stream
+	// client is that of the first device. It provides free, wait, endLeases, launchGuarded, awaitCollective, firstRuns and gpuName.
+	*client
+	devices []*replica // the worker's devices
+	streams []stream   // for each device, the stream in which NCCL's kernels run
 	library *nccl.Library
 	comm    *nccl.Communicator
 	ranks   int // NCCL's ranks: the number of devices of all workers, or of this worker until Connect
@@ -41,16 +42,17 @@ type link struct {
 	rowLargestBits [][]handle // by device: the largest magnitudes among its summands of row gradients
 }
 
-// NewLink implements gpulink.Accelerator.
+// NewLink implements gpulink.Accelerator. a is the first of the devices, and a.joined says that they can sum among themselves.
 func (a accelerator) NewLink(devices []engine.Accelerator) (gpulink.Link, error) {
 	if len(devices) > 1 && !a.joined {
 		return nil, errors.New("the GPUs of a worker cannot sum among themselves")
 	}
 	l := &link{client: a.client, ranks: len(devices), rowLargestBits: make([][]handle, len(devices))}
+	// If NCCL cannot be aborted in time, the GPU counts as failed.
 	options := nccl.Options{AbortLimit: abortLimit, Stuck: a.noteFailure}
 	for _, d := range devices {
 		peer := d.(accelerator).replica
-		s, err := peer.borrowStream()
+		s, err := peer.borrowStream() // The plugin owns the stream.
 		if err != nil {
 			return nil, err
 		}
@@ -74,49 +76,50 @@ func (a accelerator) NewLink(devices []engine.Accelerator) (gpulink.Link, error)
 	return l, nil
 }
 
-// contexts retains the CUDA contexts of the devices. It returns nil if they are not GPUs.
+// retainContexts retains the CUDA contexts of the devices. It returns nil if they are not GPUs.
 func (l *link) contexts() (*nccl.Contexts, error) {
 	if l.gpuName == "" {
 		return nil, nil
 	}
-	var ordinals []int
+	var ordinals []int // CUDA's numbers of the devices
 	for _, peer := range l.devices {
 		ordinals = append(ordinals, peer.ordinal)
 	}
 	return nccl.RetainContexts(ordinals)
 }
 
+// These three methods implement gpulink.Link by passing the call on to NCCL.
 func (l *link) NewID() (gpulink.ID, error) { return l.library.NewID() }
 func (l *link) Abort(cause error)          { l.comm.Abort(cause) }
 func (l *link) Err() error                 { return l.comm.Err() }
 
 // Connect implements gpulink.Link. It joins the communicator of all workers, runs the short and the long trial sums, and measures the
-// bandwidth if m asks for that.
-func (l *link) Connect(m gpulink.Member) (trial gpulink.Trial, err error) {
-	if err := l.comm.Connect(m.ID, m.First, m.Devices); err != nil {
+// bandwidth if member asks for that. member.First is the rank of this worker's first device, and member.Devices counts all ranks.
+func (l *link) Connect(member gpulink.Member) (trial gpulink.Trial, err error) {
+	if err := l.comm.Connect(member.ID, member.First, member.Devices); err != nil {
 		return trial, err
 	}
-	l.ranks = m.Devices
+	l.ranks = member.Devices
 	trial.Library, trial.Network = l.library.String(), nccl.Network()
-	// The short trial sum adds the summands in m. In a long one, each device adds a pattern times its own factor, and Right counts
-	// the elements that come out right. The first error skips the remaining steps.
-	trial.Sums, err = l.sumFromHost(m.Summands)
-	trial.Right = make([]int, len(m.LongSums))
-	for i := 0; i < len(m.LongSums) && err == nil; i++ {
-		n := m.LongSums[i]
+	// The short trial sum adds member.Summands. LongSums has the lengths of the long ones, in which each device adds a pattern times its
+	// own factor. Right counts the elements that come out right. The first error skips the remaining steps.
+	trial.Sums, err = l.sumFromHost(member.Summands)
+	trial.Right = make([]int, len(member.LongSums))
+	for i := 0; i < len(member.LongSums) && err == nil; i++ {
+		n := member.LongSums[i]
 		add := func(vectors []handle) error { return allReduceOver[int64](l, vectors, n, blocking) }
-		trial.Right[i], err = checkSum(l.devices, m.Factors[m.First:], totalOf(m.Factors), n, add)
+		trial.Right[i], err = checkSum(l.devices, member.Factors[member.First:], totalOf(member.Factors), n, add)
 	}
 	if err == nil {
-		err = l.awaitSums() // this also frees the memory of the sums
+		err = l.awaitSums() // This also frees the memory of the sums.
 	}
-	if err == nil && m.Measures {
-		trial.Bandwidth, err = l.bandwidth(m.Devices)
+	if err == nil && member.Measures {
+		trial.Bandwidth, err = l.bandwidth(member.Devices)
 	}
 	if err != nil {
 		return trial, err
 	}
-	trial.NoGPUDirect = nccl.LacksGPUDirect() // NCCL connects its adapters when a sum first needs them
+	trial.NoGPUDirect = nccl.LacksGPUDirect() // This is known only now: NCCL connects its adapters when a sum first needs them.
 	return trial, l.awaitSums()
 }
 
@@ -140,20 +143,21 @@ func (l *link) sumFromHost(summands [][]int64) (sums [][]int64, err error) {
 	return sums, err
 }
 
-// copyOf uploads x and passes it through a program, so that it is the result of a program as all other summands are.
+// uploadThroughProgram uploads x and negates it twice on the device, so that it is the result of a program as all other summands are.
 func copyOf(c *client, x []int64) (handle, error) {
-	v := newInvocation(c)
-	results, err := v.run(v.do("negate", v.do("negate", uploadArgument(v, x))))
+	program := newInvocation(c)
+	results, err := program.run(program.do("negate", program.do("negate", uploadArgument(program, x))))
 	if err != nil {
 		return nil, err
 	}
 	return results[0], nil
 }
 
-// bandwidth times the second of two long sums, and returns what NCCL's own tests call the bus bandwidth.
+// bandwidth returns what NCCL's own tests call the bus bandwidth, in bytes per second. It runs two long sums, and times the second,
+// since the first is a warm-up.
 func (l *link) bandwidth(ranks int) (float64, error) {
 	n := 1 << 24
-	if l.gpuName == "" { // a CPU stands in for GPUs
+	if l.gpuName == "" { // A CPU stands in for GPUs, so a short sum will do.
 		n = 1 << 12
 	}
 	var took time.Duration
@@ -168,7 +172,7 @@ func (l *link) bandwidth(ranks int) (float64, error) {
 		}
 		took = time.Since(began)
 		l.free(vectors...)
-		l.endLeases()
+		l.endLeases() // The sums are freed, so the memory of their summands can go too.
 		if err != nil {
 			return 0, err
 		}
@@ -193,7 +197,8 @@ func (l *link) zeros(n int) (all []handle, err error) {
 	return all, nil
 }
 
-// sumMode says whether the devices have other work during a sum.
+// sumMode says whether the devices have other work during a sum. It changes only the tally, which counts the time of a blocking sum
+// as blocked. allReduceOver returns before the sum has ended in either mode.
 type sumMode bool
 
 const (
@@ -203,6 +208,7 @@ const (
 
 // allReduceOver queues the sum of vectors of n elements over all devices of all workers. vectors has one for each of the worker's
 // devices. Each is replaced by the sum, or by nil after an error. Floats are added as the integers of their bits.
+// The link takes over the summands, and the caller must free the sums.
 func allReduceOver[E float32 | int64](l *link, vectors []handle, n int, mode sumMode) error {
 	// Without arguments, endLeases only frees what earlier leases no longer need (views.go).
 	l.endLeases()
@@ -219,7 +225,8 @@ func allReduceOver[E float32 | int64](l *link, vectors []handle, n int, mode sum
 	if typeName == "i64" {
 		ncclType, bytes = nccl.Int64, 8*int64(n)
 	}
-	// launchGuarded keeps the sum apart from the first runs of programs (firstrun.go).
+	// launchGuarded calls the closure, and keeps the sum apart from the first runs of programs (firstrun.go). The closure returns a list
+	// of results for each device, as a program would.
 	_, err := l.launchGuarded(launch{sumLength: n}, func() (results [][]handle, err error) {
 		addresses, err := l.handOver(leased)
 		if err != nil {
@@ -248,19 +255,20 @@ func allReduceOver[E float32 | int64](l *link, vectors []handle, n int, mode sum
 // keeps a buffer's memory valid while NCCL and later programs use it (views.go).
 func (l *link) handOver(leased []*lease) (addresses []uintptr, err error) {
 	for d, s := range l.streams {
-		q, err := s.ask(bufferReady, leased[d].buffer)
+		answer, err := s.ask(bufferReady, leased[d].buffer) // This calls a function of the plugin.
 		if err != nil {
 			return nil, s.annotate(err)
 		}
-		computed := q.first // The answer is the event that marks the end of the buffer's program.
-		// The host does not wait for a program that is still running. awaitInputs learns of its failure later.
+		computed := answer.first // It is the event that marks the end of the buffer's program.
+		// If the program has ended, await returns its error at once. The host does not wait for one that is still running: awaitInputs
+		// learns of its failure later.
 		if s.hasHappened(computed) {
 			err = s.await(computed)
 		} else {
 			l.summandEvents = append(l.summandEvents, deviceEvent{s.client, computed})
 		}
 		if err == nil {
-			err = s.acquire(leased[d])
+			err = s.acquire(leased[d]) // The stream waits for the buffer, and the lease gets the buffer's address.
 		}
 		if err != nil {
 			return nil, err
@@ -286,9 +294,9 @@ func (l *link) awaitSums() error {
 	return err
 }
 
-// Close implements gpulink.Link.
+// Close implements gpulink.Link. If the abort is stuck, it frees nothing, since kernels may still use the buffers.
 func (l *link) Close() error {
-	close(l.tallyKeeper.queue)
+	close(l.tallyKeeper.queue) // The keeper's goroutine ends when it has counted the queued sums.
 	if err := l.comm.Close(); err != nil {
 		return err
 	}

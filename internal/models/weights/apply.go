@@ -34,19 +34,21 @@ func (r Report) String() string {
 	return text
 }
 
-// Apply copies tensors into the flat blocks of a network by name. Every parameter and statistic must be present with its
-// shape. Only the embedding layer may be missing as a whole, or have another number of dimensions; it then keeps its initial
+// Apply copies tensors into the flat blocks of a network by name: params for its parameters, and buffers for its running
+// statistics. Every parameter and statistic must be present with its shape, except those of isOptional.
+// The embedding layer may be missing as a whole, or have another number of dimensions; it then keeps its initial
 // values. Tensors that the network lacks are ignored if they belong to none of its layers (torchvision's classifier "fc",
 // metrix's "proxies") or only count batches; otherwise they mean that the file is of another architecture. A prefix that
 // wrapper modules have put before the names ("module.backbone.") is detected and removed. On an error, which names some of
 // the tensors that do not fit, nothing has been changed.
 //
-// With nil blocks it only compares names and shapes. Otherwise it panics if a block is shorter than the network needs.
+// With nil blocks it only compares names and shapes. Otherwise it returns an error if a block is shorter than the network needs.
 func Apply(network *model.Network, params, buffers []float32, tensors []checkpoint.Tensor) (Report, error) {
 	if network == nil {
 		return Report{}, fmt.Errorf("weights: %w", errNoNetwork)
 	}
-	// The tensors first get metrix's names, by the kind of network. A network with tokens is a vision transformer.
+	// The tensors first get metrix's names, by the kind of network. A network with tokens is a vision transformer, whose tensors may
+	// also be joined or resized.
 	switch {
 	case network.Tokens:
 		var err error
@@ -75,6 +77,7 @@ func Apply(network *model.Network, params, buffers []float32, tensors []checkpoi
 	a.matchInnerBlocks(network)
 	a.report.Kept = a.keepsEmbedding(network)
 	for _, p := range network.Params {
+		// A stored embedding layer of another size is dropped, so that it does not count as extra.
 		if a.report.Kept && root(p.Name) == embedding {
 			delete(a.byName, p.Name)
 			continue
@@ -88,23 +91,24 @@ func Apply(network *model.Network, params, buffers []float32, tensors []checkpoi
 	if err := a.problem(network); err != nil {
 		return Report{}, err
 	}
+	// Everything fits, so the blocks may now be written.
 	if params != nil || buffers != nil {
 		if err := checkBlocks(network, params, buffers); err != nil {
 			return Report{}, fmt.Errorf("weights: %w", err)
 		}
 		for _, c := range a.copies {
-			copy(c.param.Slice(c.block), c.data)
+			copy(c.param.Slice(c.block), c.data) // Slice is the parameter's range of the block.
 		}
 	}
 	a.report.Loaded = len(a.copies)
 	return a.report, nil
 }
 
-// renamed returns tensors with other names.
-func renamed(tensors []checkpoint.Tensor, name func(string) string) []checkpoint.Tensor {
+// renamed returns a copy of the list, with each name passed through rename. The data is shared.
+func renamed(tensors []checkpoint.Tensor, rename func(string) string) []checkpoint.Tensor {
 	out := slices.Clone(tensors)
 	for i := range out {
-		out[i].Name = name(out[i].Name)
+		out[i].Name = rename(out[i].Name)
 	}
 	return out
 }
@@ -115,8 +119,8 @@ func wrapperPrefix(network *model.Network, tensors []checkpoint.Tensor) (string,
 	matchesByPrefix := map[string]int{}
 	for _, t := range tensors {
 		for _, p := range network.Params {
-			if before, ok := strings.CutSuffix(t.Name, p.Name); ok && (before == "" || strings.HasSuffix(before, ".")) {
-				matchesByPrefix[before]++
+			if candidate, ok := strings.CutSuffix(t.Name, p.Name); ok && (candidate == "" || strings.HasSuffix(candidate, ".")) {
+				matchesByPrefix[candidate]++
 			}
 		}
 	}
@@ -149,18 +153,18 @@ type applier struct {
 // pendingCopy is a tensor that will be copied into a block once all tensors are known to fit.
 type pendingCopy struct {
 	param       model.Param
-	block, data []float32
+	block, data []float32 // the destination, which is the whole block of parameters or buffers, and the tensor's values
 }
 
 // embedding is the name of the layer that gives a network its number of dimensions.
 const embedding = "embedding"
 
-// innerNorm is the root of the names of the norms of model.Spec.InnerBlocks.
+// innerNorm begins the names of the norms that a transformer applies to its pooled inner blocks (model.Spec.InnerBlocks).
 const innerNorm = "inner_norm"
 
 // matchInnerBlocks adapts tensors that differ from the network in whether inner blocks are pooled, that is, whether the means
-// of some inner blocks are appended to the features. Their embedding layer is ignored, and the norms of the inner blocks are
-// initialised from the final norm.
+// of some inner blocks are appended to the features. The stored embedding layer then has the wrong inputs, and is ignored. The norms of
+// the inner blocks are initialised from the final norm.
 func (a *applier) matchInnerBlocks(network *model.Network) {
 	if !a.differsInInnerBlocks(network) {
 		return
@@ -195,7 +199,7 @@ func (a *applier) differsInInnerBlocks(network *model.Network) bool {
 	if len(storedShape) != 2 || at < 0 {
 		return false
 	}
-	storedInputs, networkInputs := storedShape[1], network.Params[at].Shape[1]
+	storedInputs, networkInputs := storedShape[1], network.Params[at].Shape[1] // The weights are outputs x inputs.
 	// The two inner stages have a half and a quarter of the last stage's channels, so with them there are 7/4 as many features.
 	return 7*min(networkInputs, storedInputs) == 4*max(networkInputs, storedInputs)
 }
@@ -214,6 +218,7 @@ func (a *applier) keepsEmbedding(network *model.Network) bool {
 		if !ok {
 			continue
 		}
+		// Other inputs mean another architecture. The layer is then not kept, so the mismatch becomes an error.
 		if len(t.Shape) != len(p.Shape) || !slices.Equal(t.Shape[1:], p.Shape[1:]) {
 			return false
 		}
@@ -232,7 +237,8 @@ func isOptional(name string) bool {
 	return strings.Contains(name, ".lora_") || name == "pool.p" || root(name) == "embedding_norm"
 }
 
-// want queues the copy of the tensor for p into block, or records that the tensor is missing or has another shape.
+// takeTensor queues the copy of the tensor for p into block, or records that the tensor is missing or has another shape.
+// It removes the tensor from byName in any case.
 func (a *applier) want(p model.Param, block []float32) {
 	t, ok := a.byName[p.Name]
 	delete(a.byName, p.Name)
@@ -276,13 +282,13 @@ func (a *applier) ignore(name string) {
 // isBatchCounter reports whether a tensor is a batch norm's count of batches.
 func isBatchCounter(name string) bool { return strings.HasSuffix(name, ".num_batches_tracked") }
 
-// root is the first part of a name: "layer3" of "layer3.0.conv1.weight".
+// layerOfName returns the first part of a name: "layer3" of "layer3.0.conv1.weight".
 func root(name string) string {
 	first, _, _ := strings.Cut(name, ".")
 	return first
 }
 
-// problem returns an error with the first names of the tensors that do not fit, or nil if all fit.
+// mismatchError returns an error with the first names of the tensors that do not fit, or nil if all fit.
 func (a *applier) problem(network *model.Network) error {
 	var faults []string
 	if len(a.missing) > 0 {

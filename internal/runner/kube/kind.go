@@ -11,6 +11,10 @@ import (
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
+// This file chooses between the two kinds of Jobs: those whose workers use the control plane, and self-contained ones, which run
+// metrix train with a coordinator of their own. s3://metrix is the small store, which the control plane's Helm chart installs.
+// s.Events prints for the user, and its Fieldf prints a line with a label.
+
 // PlaneChoice is the value of --control-plane. If it is empty, the cluster and the runs decide the kind of the Jobs.
 type PlaneChoice string
 
@@ -39,7 +43,7 @@ const planeGuide = "metrix help docs/guides/control-plane.md"
 // chooseKind decides whether the Jobs are self-contained, or their workers use the control plane. hasLocalFiles says that files of this machine
 // are involved.
 //
-// s.plane must already say whether the namespace has the control plane: installed, absent, or unknown if kubectl cannot tell.
+// s.planePresence must already say whether the namespace has the control plane: installed, absent, or unknown if kubectl cannot tell.
 // s.Wait says that the command applies the manifests and waits for the Jobs. Without it, the control plane may be installed later.
 func (s *Submission) chooseKind(ctx context.Context, hasLocalFiles bool) error {
 	obstacle := s.obstacleToSelfContained(ctx)
@@ -79,7 +83,8 @@ func (s *Submission) chooseKind(ctx context.Context, hasLocalFiles bool) error {
 	if hasLocalFiles || wouldWaitInVain {
 		return obstacle
 	}
-	// The manifests may be for a control plane that is installed later.
+	// The manifests may be for a control plane that is installed later. They take its default namespace, unless the user has chosen one,
+	// or has named volumes, whose claims belong to the present namespace.
 	if !s.userNamespace && len(s.Volumes) == 0 {
 		s.Namespace = DefaultNamespace
 	}
@@ -87,11 +92,13 @@ func (s *Submission) chooseKind(ctx context.Context, hasLocalFiles bool) error {
 	return nil
 }
 
-// hasOwnNATS reports whether the user's patch of the pods leads the workers to a NATS server.
+// hasOwnNATS reports whether the user's patch of the pods leads the workers to a NATS server. It merely looks for the name of that
+// variable anywhere in the patch.
 func (s *Submission) hasOwnNATS() bool {
 	return strings.Contains(fmt.Sprint(s.Patch.Spec), "METRIX_NATS")
 }
 
+// usesSmallStore reports whether any run uses s3://metrix.
 func (s *Submission) usesSmallStore() bool {
 	return slices.ContainsFunc(s.Runs, Planned.usesSmallStore)
 }
@@ -99,7 +106,7 @@ func (s *Submission) usesSmallStore() bool {
 // severalPodsInBucket is why the pods of a run need the control plane.
 const severalPodsInBucket = "several pods cannot find each other in a bucket; one pod, or an --out on a shared --volume, needs none"
 
-// needOfRuns says why the runs need the control plane. The caller has already found that they do.
+// whyRunsNeedPlane returns a clause that says why the runs need the control plane. The caller has already found that they do.
 func (s *Submission) needOfRuns() string {
 	if s.usesSmallStore() {
 		return "s3://metrix is its object store"
@@ -120,6 +127,7 @@ func (s *Submission) reasonForPlane() string {
 		return "the patch sets METRIX_NATS"
 	case s.plane == absent:
 		return ""
+	// From here on, it is unknown whether the control plane is installed.
 	case s.usesSmallStore(), bucket.Is(s.Order.Out) && slices.ContainsFunc(s.Runs, choseSeveral):
 		return s.needOfRuns()
 	case s.Wait: // A team's role may not allow kubectl to look for the control plane.
@@ -131,9 +139,9 @@ func (s *Submission) reasonForPlane() string {
 // obstacleToSelfContained says why the Jobs cannot be self-contained, or is nil.
 func (s *Submission) obstacleToSelfContained(ctx context.Context) error {
 	switch {
-	case s.usesSmallStore() && s.plane == absent && !bucket.HasEndpoint(ctx):
+	case s.usesSmallStore() && s.plane == absent && !bucket.HasEndpoint(ctx): // With an endpoint, s3://metrix is elsewhere.
 		return fmt.Errorf("s3://metrix belongs to the chart, which is not installed in the namespace %s; give the chart's --namespace, or use local folders or your own bucket", s.Namespace)
-	case bucket.Is(s.Order.Out) && (s.Order.Workers > 1 || s.More != ""):
+	case bucket.Is(s.Order.Out) && (s.Order.Workers > 1 || s.More != ""): // --more adds pods, so there are several.
 		return errors.New("without a control plane, or with files of this machine, the pods of a run find each other in their output folder, and a bucket cannot be that; " +
 			"give --workers 1 (--devices gives it several GPUs), or an --out on this machine or on a --volume, or use the control plane and keep all files in the bucket")
 	case s.fetches && s.More != "": // The output is fetched to this machine, and --more adds pods to runs that exist.
@@ -142,8 +150,8 @@ func (s *Submission) obstacleToSelfContained(ctx context.Context) error {
 	return nil
 }
 
-// usePlane tells the user that the Jobs need the control plane, and why, unless it is known to be installed. It need not set anything,
-// since Jobs use the control plane unless they are made SelfContained.
+// announcePlane tells the user that the Jobs need the control plane, and why, unless it is known to be installed. It need not set
+// anything, since Jobs use the control plane unless they are made SelfContained.
 func (s *Submission) usePlane(reason string) {
 	switch {
 	case s.plane == installed:
@@ -169,13 +177,13 @@ func (s *Submission) useOwnCoordinator() {
 	s.Events.Fieldf("namespace", "that of kubectl's context; each Job brings its own coordinator")
 }
 
-// needs returns the manifest's comment on what must be installed for the Job, or "".
+// prerequisitesComment returns the manifest's comment on what must be installed for the Job, or "".
 func (j *Job) needs() string {
-	namespace := usertext.Line(j.Namespace)
+	namespace := usertext.Line(j.Namespace) // The comment must stay on one line.
 	switch {
 	case !j.SelfContained:
 		return fmt.Sprintf("# This Job needs the control plane in the namespace %s: NATS, the coordinators and the Secret worker-tls (%s).\n", namespace, planeGuide)
-	case j.SmallKey:
+	case j.SmallKey: // The Job needs the small store's key.
 		return fmt.Sprintf("# This Job needs the object store of the control plane in the namespace %s (%s).\n", namespace, planeGuide)
 	}
 	return ""
