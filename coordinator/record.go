@@ -12,21 +12,25 @@ import (
 
 // record is one run in the state. Its JSON is part of the snapshot. The values that it points to are replaced, never changed,
 // so that plans and statuses can share them.
+//
+// Three numbers count different things. Revision rises with every plan. Generation rises only when the workers must build a new ring.
+// The number of a command, seq in this file, counts all commands that the state has applied, for any run. The time comes from the
+// command too (cmd.At), never from a clock, so that all nodes compute the same record.
 type record struct {
 	Spec       api.Spec        `json:"spec"`
 	Phase      api.Phase       `json:"phase"`
 	Generation run.Generation  `json:"generation"`
-	Revision   uint64          `json:"revision"`        // number of the current plan
-	Members    []member        `json:"members"`         // members with a rank, grouped by host, then the others in order of joining
-	Basis      *api.Basis      `json:"basis,omitempty"` // the first member's data, engine and arithmetic, which all must share
-	Reason     string          `json:"reason"`          // why the current plan was made
-	Checkpoint *api.Checkpoint `json:"checkpoint,omitempty"`
-	Best       *api.Score      `json:"best,omitempty"`
-	Last       *api.Score      `json:"last,omitempty"`
-	Step       run.Step        `json:"step"`    // step at which the run finished
-	Created    int64           `json:"created"` // milliseconds since 1970
-	Since      int64           `json:"since"`   // when the phase began, in the same unit
-	Began      uint64          `json:"began"`   // number of the command that began the phase
+	Revision   uint64          `json:"revision"`             // number of the current plan
+	Members    []member        `json:"members"`              // members with a rank, grouped by host, then the others in order of joining
+	Basis      *api.Basis      `json:"basis,omitempty"`      // the first member's data, engine and arithmetic, which all must share
+	Reason     string          `json:"reason"`               // why the current plan was made
+	Checkpoint *api.Checkpoint `json:"checkpoint,omitempty"` // the newest checkpoint that the workers have committed
+	Best       *api.Score      `json:"best,omitempty"`       // the best evaluation that they have reported
+	Last       *api.Score      `json:"last,omitempty"`       // the latest one
+	Step       run.Step        `json:"step"`                 // step at which the run finished
+	Created    int64           `json:"created"`              // milliseconds since 1970
+	Since      int64           `json:"since"`                // when the phase began, in the same unit
+	Began      uint64          `json:"began"`                // number of the command that began the phase
 }
 
 // member is one membership of a worker. Joined is the number of the join command, and distinguishes memberships of the same worker.
@@ -35,11 +39,11 @@ type member struct {
 	Joined uint64 `json:"joined"`
 }
 
-// newRecord returns the waiting run that a command creates. Here and below, seq is the number of the command.
+// newRecord returns the waiting run that a command creates.
 func newRecord(cmd Command, seq uint64) *record {
 	spec := *cmd.Spec
 	spec.MinWorkers = max(1, spec.MinWorkers)
-	spec.Resume = false
+	spec.Resume = false // Resume is an option of the command, and not a property of the run.
 	return &record{
 		Spec: spec, Phase: api.Waiting, Revision: 1, Created: cmd.At, Since: cmd.At, Began: seq,
 		Reason: waitingFor("the run was created", spec.MinWorkers),
@@ -51,6 +55,7 @@ func (r *record) index(worker string) int {
 	return slices.IndexFunc(r.Members, func(m member) bool { return m.Worker == worker })
 }
 
+// workers returns the names of all members, also the spares.
 func (r *record) workers() (all []string) {
 	for _, m := range r.Members {
 		all = append(all, m.Worker)
@@ -82,7 +87,7 @@ func (r *record) enter(phase api.Phase, cmd Command, seq uint64) {
 	}
 }
 
-// newGeneration says when a plan begins a new generation.
+// newGeneration tells settle whether to begin a new generation even if the ring stays the same.
 type newGeneration bool
 
 const (
@@ -90,9 +95,10 @@ const (
 	always        newGeneration = true
 )
 
-// settle makes the plan that follows from the members: the phase, the ranks and the shards. The generation rises unless the ring
-// is the same as before, as when a spare comes or goes. With always, or if the run is waiting, the generation rises in any case.
-// seq is the sequence number of cmd, the command that is being applied.
+// settle makes the next plan, after the caller has changed the members or the phase. It sets the phase, the ranks and the shards.
+// reason is the text for the user. The generation rises unless the ring is the same as before, as when a spare comes or goes. With
+// always, or if the run is waiting, the generation rises in any case. seq is the sequence number of cmd, the command that is being
+// applied.
 //
 //	members in order of joining   a  b  c  d  e        with 3 shards
 //	rank                          0  1  2  -  -        d and e are spares
@@ -121,27 +127,28 @@ func (r *record) settle(reason string, when newGeneration, cmd Command, seq uint
 	}
 }
 
-// assign gives ranks and shards to the members that train and takes them from the others.
+// assignRanks gives ranks and shards to the members that train, and takes them from the others. Only a running run has ranks. They go
+// to the first members, at most one for each shard, which assignRanks reorders by host.
 func (r *record) assign() error {
-	world := 0
+	world := 0 // the number of ranks
 	if r.Phase == api.Running {
 		world = min(len(r.Members), r.Spec.Shards)
 	}
 	groupByHost(r.Members[:world])
-	weights := make([]float64, world)
+	speeds := make([]float64, world)
 	for i := range r.Members {
 		m := &r.Members[i]
 		m.Rank, m.Shards = api.NoRank, run.Shards{}
 		if i < world {
 			m.Rank = run.Rank(i)
-			weights[i] = m.Weight
+			speeds[i] = m.Weight
 		}
 	}
 	if world == 0 {
 		return nil
 	}
 	// Each member gets a number of shards in proportion to its weight, which is its relative speed.
-	shards, err := sampler.Assign(r.Spec.Shards, weights)
+	shards, err := sampler.Assign(r.Spec.Shards, speeds)
 	if err != nil {
 		return fmt.Errorf("run %s: assign %d shards to %d workers: %w", r.Spec.Run, r.Spec.Shards, world, err)
 	}
@@ -180,6 +187,7 @@ func (r *record) ring() []seat {
 	return seats
 }
 
+// waitingFor adds to the reason of a plan how many workers are missing before the run starts.
 func waitingFor(reason string, missing int) string {
 	if missing == 1 {
 		return reason + "; waiting for 1 more worker"
@@ -187,7 +195,7 @@ func waitingFor(reason string, missing int) string {
 	return fmt.Sprintf("%s; waiting for %d more workers", reason, missing)
 }
 
-// names formats a list of workers for a message.
+// workersText formats a list of workers for a message.
 func names(workers []string) string {
 	if len(workers) == 1 {
 		return "worker " + workers[0]

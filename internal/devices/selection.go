@@ -20,6 +20,15 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// The functions of this file build on each other:
+//
+//	Of       decides the engine settings for a recipe, and opens nothing
+//	Find     opens the engine of such settings, trying each in turn for auto
+//	Open     is Of and then Find, and also says where the engine computes (Placement)
+//	OpenAll  opens an engine for each replica of inference
+//
+// An engine must be closed with Close. configured (precision.go) applies the settings for layout, kernels and attention to an opened one.
+
 // Usage lists the engines for the help of a flag.
 const Usage = "auto, xla, cuda, onednn or gorgonia"
 
@@ -32,9 +41,9 @@ func IsName(name string) bool { return name == engine.Auto || slices.Contains(Na
 // MayTakeXLA reports whether a name selects the engine xla on a machine with its plugin for GPUs.
 func MayTakeXLA(name string) bool { return name == "xla" || name == engine.Auto }
 
-// UndoGPUChoice returns the name that a caller should compare with asked, the engine that a recipe asks for, in place of stored, the
-// engine of a stored run. A run for GPUs is stored with xla unless its recipe names a GPU engine (engine.ForGPUs). So a stored xla
-// does not show what was asked for, and counts as equal to asked. Any other stored name is returned as it is.
+// UndoGPUChoice serves to compare a stored run's engine with the one that a recipe asks for. A run for GPUs is stored with xla unless
+// its recipe names a GPU engine (engine.ForGPUs). So a stored xla does not show what was asked for, and UndoGPUChoice returns asked in
+// its place. Any other stored name is returned as it is.
 func UndoGPUChoice(stored, asked string) string {
 	if stored == engine.ForGPUs(engine.Auto) {
 		return asked
@@ -49,10 +58,10 @@ type Skipped struct {
 }
 
 // Find opens the engine that a recipe names. For auto it opens the fastest usable engine, and also returns the faster engines that
-// it skipped. device is an index among the visible GPUs, or RankDevice.
+// it skipped. device is an index among the visible GPUs, or RankDevice for that of the process's local rank.
 func Find(e recipe.Engine, device int) (engine.Engine, []Skipped, error) { return find(e, device, nil) }
 
-// find is Find with a worker's demand for GPU memory. demand is nil for programs other than workers.
+// find is Find with a worker's demand for GPU memory, from which xla gets a budget. demand is nil for programs other than workers.
 func find(e recipe.Engine, device int, demand *gpumemory.Demand) (engine.Engine, []Skipped, error) {
 	if e.Name != "auto" {
 		if !IsName(e.Name) {
@@ -100,6 +109,7 @@ func openNamed(name, precision string, device int, demand *gpumemory.Demand) (en
 	return gorgonia.New(), nil
 }
 
+// openCUDA opens the engine cuda on one GPU. deviceOf replaces RankDevice with a GPU's index.
 func openCUDA(precision string, device int) (engine.Engine, error) {
 	device, err := deviceOf(device)
 	if err != nil {
@@ -115,8 +125,9 @@ func Accelerated() bool {
 	return err == nil && p.Accelerates()
 }
 
+// openXLA opens the engine xla on one device, with whichever plugin is installed. budgeted limits its memory according to demand.
 func openXLA(precision string, device int, demand *gpumemory.Demand) (engine.Engine, error) {
-	p, err := xla.Look()
+	plugin, err := xla.Look()
 	if err != nil {
 		return nil, err
 	}
@@ -124,11 +135,11 @@ func openXLA(precision string, device int, demand *gpumemory.Demand) (engine.Eng
 	if err != nil {
 		return nil, err
 	}
-	p, err = budgeted(p, demand, device)
+	plugin, err = budgeted(plugin, demand, device)
 	if err != nil {
 		return nil, err
 	}
-	return p.Open(engine.Precision(precision), device)
+	return plugin.Open(engine.Precision(precision), device)
 }
 
 // Of returns the engine settings of a recipe; a name that is not empty overrides engine.name. It refuses an engine that cannot compute
@@ -161,7 +172,7 @@ func Of(r *recipe.Recipe, name string) (recipe.Engine, error) {
 		e.Name = "gorgonia"
 	}
 	// auto could select cuda, which cannot compute this network, so another engine is named here.
-	if e.Name == "auto" && cuda.Built && (!isSquare(network.Input) || !cuda.Computes(network)) {
+	if e.Name == "auto" && cuda.Built && (!isSquare(network.Input) || !cuda.Computes(network)) { // Built says that this program includes cuda.
 		e.Name = "onednn"
 		if Accelerated() {
 			e.Name = "xla"
@@ -197,6 +208,7 @@ func open(r *recipe.Recipe, name string, device int, demand *gpumemory.Demand, l
 	if err != nil {
 		return nil, Placement{}, err
 	}
+	// RankDevice becomes a GPU's index, unless the engine cannot use a GPU.
 	device, err = deviceFor(e.Name, device)
 	if err != nil {
 		return nil, Placement{}, Blame(err)
@@ -205,10 +217,10 @@ func open(r *recipe.Recipe, name string, device int, demand *gpumemory.Demand, l
 	if err != nil {
 		return nil, Placement{}, Blame(err)
 	}
-	at := newPlacement(eng.Name(), e.Precision, device)
-	if len(at.GPUs) == 0 { // The Placement then says why no GPU is used.
+	placement := newPlacement(eng.Name(), e.Precision, device)
+	if len(placement.GPUs) == 0 { // The Placement then says why no GPU is used.
 		asked := cmp.Or(name, r.Engine.Name)
-		at.Unused = whyUnused(r, asked, e.Name, skipped).String()
+		placement.Unused = whyUnused(r, asked, e.Name, skipped).String()
 	}
 	// The lack of a GPU engine is normal. A warning is due only if onednn was skipped, or an installed xla was skipped for cuda.
 	for _, s := range skipped {
@@ -216,7 +228,7 @@ func open(r *recipe.Recipe, name string, device int, demand *gpumemory.Demand, l
 			log.Warn("using the slower engine "+eng.Name(), "instead of", s.Name, "reason", s.Reason)
 		}
 	}
-	return eng, at, nil
+	return eng, placement, nil
 }
 
 // Check refuses, before a run starts, an engine that none of its workers could open. Opening GPUs is left
@@ -226,7 +238,7 @@ func Check(r *recipe.Recipe) error {
 	if err != nil {
 		return err
 	}
-	if err := CheckBF16(r, ""); err != nil {
+	if err := CheckBF16(r, ""); err != nil { // This refuses a CPU without the bf16 instructions with which the run began.
 		return usererror.Mark(err)
 	}
 	// The workers may take a GPU engine, which is not opened here.
@@ -234,6 +246,7 @@ func Check(r *recipe.Recipe) error {
 	if mayTakeCUDA || Accelerated() && MayTakeXLA(e.Name) {
 		return nil
 	}
+	// Only a CPU engine is left, which is opened on trial.
 	eng, _, err := Find(e, RankDevice)
 	if err != nil {
 		return Blame(err)
@@ -241,14 +254,14 @@ func Check(r *recipe.Recipe) error {
 	return Close(eng)
 }
 
-// Blame marks an error from opening an engine as a user error, unless the machine or its GPU has failed. In that case a retry,
-// here or on another machine, may succeed, and a Kubernetes Job must make it.
+// Blame marks an error from opening an engine as a user error, which no retry can fix, unless the machine or its GPU has failed. In
+// that case a retry, here or on another machine, may succeed, and a Kubernetes Job must make it.
 func Blame(err error) error {
 	switch cuda.FailureOf(err) {
 	case cuda.Lost, cuda.Unavailable:
 		return err
 	}
-	if errors.As(err, new(*xla.Error)) {
+	if errors.As(err, new(*xla.Error)) { // The plugin's own errors are mostly about its device.
 		return err
 	}
 	return usererror.Mark(err)
@@ -276,46 +289,47 @@ func CloseAll(all []engine.Engine) error {
 func OpenAll(r *recipe.Recipe, name string, threads int) ([]engine.Engine, Placement, error) {
 	// xla must open all of several GPUs at once. An error of Of is left to OpenToEmbed below.
 	if e, err := Of(r, name); err == nil && MayTakeXLA(e.Name) && Accelerated() && Visible() > 1 {
-		all, at, err := openEachGPU(e, Visible())
+		all, placement, err := openEachGPU(e, Visible())
 		// After a failure, auto goes on to open a single engine below, unless a GPU corrupts its results.
 		if err == nil || e.Name == "xla" || errors.Is(err, gpudriver.ErrCorrupts) {
-			return all, at, err
+			return all, placement, err
 		}
 	}
-	first, at, err := OpenToEmbed(r, name, slog.Default())
+	// OpenToEmbed is Open, but takes f32 where the recipe's precision is unavailable or slower.
+	first, placement, err := OpenToEmbed(r, name, slog.Default())
 	if err != nil {
-		return nil, at, err
+		return nil, placement, err
 	}
 	switch first.Name() {
 	case "xla": // It has a single device here.
-		return []engine.Engine{first}, at, nil
+		return []engine.Engine{first}, placement, nil
 	case "cuda":
-		return withOtherCUDADevices(first, at)
+		return withOtherCUDADevices(first, placement)
 	}
 	const replicasOnCPU = 2
-	return slices.Repeat([]engine.Engine{first}, min(replicasOnCPU, threads)), at, nil
+	return slices.Repeat([]engine.Engine{first}, min(replicasOnCPU, threads)), placement, nil
 }
 
 // withOtherCUDADevices returns an engine cuda for each visible GPU, given the one that is open already and its placement.
-func withOtherCUDADevices(first engine.Engine, at Placement) ([]engine.Engine, Placement, error) {
+func withOtherCUDADevices(first engine.Engine, placement Placement) ([]engine.Engine, Placement, error) {
 	all := []engine.Engine{first}
 	for device := range Visible() {
-		if device == at.GPUs[0] {
+		if device == placement.GPUs[0] {
 			continue
 		}
-		next, err := openCUDA(at.Precision, device)
+		next, err := openCUDA(placement.Precision, device)
 		if err != nil {
-			return nil, at, errors.Join(Blame(err), CloseAll(all))
+			return nil, placement, errors.Join(Blame(err), CloseAll(all))
 		}
 		all = append(all, next)
-		at.GPUs = append(at.GPUs, device)
+		placement.GPUs = append(placement.GPUs, device)
 	}
-	return all, at, nil
+	return all, placement, nil
 }
 
 // openEachGPU opens the first count GPUs in one call, because XLA gives a process only the GPUs of its first call.
 func openEachGPU(e recipe.Engine, count int) ([]engine.Engine, Placement, error) {
-	p, err := xla.Look()
+	plugin, err := xla.Look()
 	if err != nil {
 		return nil, Placement{}, Blame(err)
 	}
@@ -323,7 +337,7 @@ func openEachGPU(e recipe.Engine, count int) ([]engine.Engine, Placement, error)
 	for i := range ordinals {
 		ordinals[i] = i
 	}
-	all, err := p.OpenEach(engine.Precision(e.Precision), ordinals...)
+	all, err := plugin.OpenEach(engine.Precision(e.Precision), ordinals...)
 	if err != nil {
 		return nil, Placement{}, Blame(err)
 	}

@@ -18,9 +18,13 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
-// Place is a folder on a disk or in a bucket. Opening it reads no file. A shard is a tar or Parquet file with a part of a dataset.
+// Place is a folder of a dataset, on a disk or in a bucket. Opening it reads no file, but lists a bucket once, and all later reads are
+// of the versions in that listing. A shard is a tar or Parquet file with a part of a dataset.
+//
+// Code that opens a dataset sees a tree (FS) with absolute paths. For a bucket, these paths are made up: they begin with Dir. Messages
+// get the user's address back through WithAddress and Explain.
 type Place struct {
-	Address string
+	Address string // Address is the folder's path or URL.
 	Dir     string // Dir is the folder's absolute path in the tree that NewTree returns.
 	Single  string // Single is the name of the shard that was given in place of its folder, or "".
 
@@ -36,7 +40,7 @@ type File struct {
 	bucket.Object
 }
 
-// Open lists the folder or the shard at an address.
+// Open opens the folder or the shard at an address. It lists a bucket, and does not touch a disk. The caller closes the Place.
 func Open(ctx context.Context, address string) (*Place, error) {
 	if !bucket.Is(address) {
 		return &Place{Address: address, Dir: Absolute(address), folder: vfs.OnCachedDisk(address)}, nil
@@ -46,7 +50,7 @@ func Open(ctx context.Context, address string) (*Place, error) {
 	// The address may be a single tar or Parquet file. Its folder then becomes the place, with only that object.
 	isWholeBucket := strings.HasSuffix(above, "://")
 	if archive.Scannable(name) && !isWholeBucket {
-		f, err := listBucket(ctx, strings.TrimSuffix(above, "/"), name, name)
+		f, err := listBucket(ctx, strings.TrimSuffix(above, "/"), name, name) // The name is both the prefix and the single object.
 		if err != nil || len(f.objects) > 0 {
 			return f, err
 		}
@@ -82,10 +86,10 @@ func listBucket(ctx context.Context, address, prefix, single string) (*Place, er
 	return f, nil
 }
 
-// NewTree returns the files of the place, which the caller closes.
+// NewTree returns a tree with the files of the place, which the caller closes. Reads from a bucket end with ctx.
 func (f *Place) NewTree(ctx context.Context) FS {
 	if f.objects == nil { // The place is on a disk.
-		return FS{new(archive.Tree)}
+		return FS{new(archive.Tree)} // An empty Tree shows the disk itself.
 	}
 	tree := archive.Remote(f.Dir)
 	// In reverse order, the files of a folder are added before any object with the folder's own name, which Add then refuses.
@@ -102,6 +106,7 @@ type object struct {
 	name string
 }
 
+// ReadAt makes one request for the range, cut to the object's listed size. It also keeps the place's first failure, for Explain.
 func (o object) ReadAt(dst []byte, offset int64) (int, error) {
 	listed := o.in.objects[o.name]
 	n := max(0, min(len(dst), int(listed.Size-offset)))
@@ -115,7 +120,8 @@ func (o object) ReadAt(dst []byte, offset int64) (int, error) {
 	return n, nil
 }
 
-// WithAddress replaces the tree's path Dir in a message with the address that the user gave. A file:// URL stays absolute.
+// WithAddress replaces the tree's path Dir in a message with the address that the user gave. A file:// URL in the message stays
+// absolute.
 func (f *Place) WithAddress(text string) string {
 	url := "file://" + f.Dir
 	// The URL is replaced by itself, which keeps the Dir inside it from being replaced.
@@ -143,11 +149,11 @@ type addressed struct {
 func (e addressed) Error() string { return e.text }
 func (e addressed) Unwrap() error { return e.cause }
 
-// Describe returns some files with their sizes and versions.
+// Describe returns some files with their sizes and versions. names are relative to the place.
 func (f *Place) Describe(ctx context.Context, names []string) ([]File, error) {
-	const together = 16 // On a network disk, nearly all of the time is waiting.
+	const concurrentLooks = 16 // On a network disk, nearly all of the time is waiting.
 	files := make([]File, len(names))
-	return files, parallel.Each(ctx, together, len(names), func(i int) (err error) {
+	return files, parallel.Each(ctx, concurrentLooks, len(names), func(i int) (err error) {
 		files[i].Name = names[i]
 		files[i].Object, err = f.look(ctx, names[i])
 		return err
@@ -168,7 +174,7 @@ func (f *Place) Close() error { return f.folder.Close() }
 // Path returns the address of a file.
 func (f *Place) Path(name string) string { return f.folder.Address(name) }
 
-// look returns the size and the version of a file, without a request if the listing has them.
+// look returns the size and the version of a file, without a request in a bucket. There, a name that the listing lacks gives zeros.
 func (f *Place) look(ctx context.Context, name string) (bucket.Object, error) {
 	if f.objects != nil {
 		return f.objects[name], nil
@@ -176,7 +182,8 @@ func (f *Place) look(ctx context.Context, name string) (bucket.Object, error) {
 	return f.folder.Stat(ctx, name)
 }
 
-// Read calls use with a file on this machine, and fails if the file has changed since it was described.
+// Read calls use with the content of a file, as a file on this machine: from a bucket, it is a temporary copy. Read fails if the file
+// has changed since Describe returned s.
 func (f *Place) Read(ctx context.Context, s File, use func(*os.File) error) error {
 	return f.folder.ReadUnchanged(ctx, s.Name, s.Object, use)
 }

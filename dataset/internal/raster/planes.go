@@ -2,14 +2,15 @@ package raster
 
 import "math"
 
-// Planes is an 8-bit image with one plane for each channel. Its operations give the same pixels as Pillow's.
+// Planes is an 8-bit image with one plane for each channel. Its operations are those of RandAugment, and give the same pixels as
+// Pillow's. They change the image in place. Load must come first. Pixel i is at x = i % Width, y = i / Width.
 type Planes struct {
 	Width, Height int
 	Planes        [3][]uint8 // red, green and blue, each row by row
 	spare         [3][]uint8 // where the next operation writes
 }
 
-// Load fills the image from three planes of floats with values of 0..255.
+// Load fills the image from three planes of floats from 0 to 255, which are truncated. The memory is reused for an equal area.
 func (p *Planes) Load(src []float32, width, height int) {
 	p.Width, p.Height = width, height
 	area := width * height
@@ -29,14 +30,14 @@ func (p *Planes) swap() { p.Planes, p.spare = p.spare, p.Planes }
 // Move applies the affine transform m = (a, b, c, d, e, f). It takes each pixel (x, y) from the nearest pixel to
 // (ax + by + c, dx + ey + f), or makes it black if that lies outside. Coordinates are fixed-point numbers with 16 fractional bits.
 func (p *Planes) Move(m [6]float64) {
-	fix := func(v float64) int { return int(math.Floor(v*65536 + 0.5)) }
+	toFixed := func(v float64) int { return int(math.Floor(v*65536 + 0.5)) }
 	width := p.Width
-	// The halves take the centre of each pixel.
-	x0, y0 := fix(m[2]+m[0]*0.5+m[1]*0.5), fix(m[5]+m[3]*0.5+m[4]*0.5)
+	// (x0, y0) is the source of the centre (0.5, 0.5) of the first pixel.
+	x0, y0 := toFixed(m[2]+m[0]*0.5+m[1]*0.5), toFixed(m[5]+m[3]*0.5+m[4]*0.5)
 	for i := range width * p.Height {
 		x, y := i%width, i/width
-		srcX := (x0 + x*fix(m[0]) + y*fix(m[1])) >> 16
-		srcY := (y0 + x*fix(m[3]) + y*fix(m[4])) >> 16
+		srcX := (x0 + x*toFixed(m[0]) + y*toFixed(m[1])) >> 16
+		srcY := (y0 + x*toFixed(m[3]) + y*toFixed(m[4])) >> 16
 		inside := srcX >= 0 && srcX < width && srcY >= 0 && srcY < p.Height
 		for c := range p.spare {
 			p.spare[c][i] = 0
@@ -55,11 +56,12 @@ func (p *Planes) Rotate(degrees float64) {
 	}
 	sin, cos := math.Sincos(-degrees * math.Pi / 180)
 	x, y := float64(p.Width)/2, float64(p.Height)/2
+	// Move maps each target to its source, so this is the inverse rotation, around the centre (x, y).
 	p.Move([6]float64{cos, sin, -cos*x - sin*y + x, -sin, cos, sin*x - cos*y + y})
 }
 
 // Blend interpolates between another image (factor 0) and this one (factor 1). A larger factor extrapolates. other returns
-// the value of the other image's pixel i.
+// the value of the other image's pixel i. It may read p.Planes, which stay as they are until the end.
 func (p *Planes) Blend(factor float64, other func(channel, i int) uint8) {
 	f := float32(factor)
 	for c := range p.Planes {
@@ -77,21 +79,21 @@ func (p *Planes) Gray(i int) uint8 {
 	return uint8((int(p.Planes[0][i])*19595 + int(p.Planes[1][i])*38470 + int(p.Planes[2][i])*7471 + 1<<15) >> 16)
 }
 
-// Contrast blends with the mean gray, by the factor 1+m.
-func (p *Planes) Contrast(m float64) {
+// Contrast blends with the image's mean grey, by the factor 1+magnitude. A positive magnitude raises the contrast.
+func (p *Planes) Contrast(magnitude float64) {
 	sum := 0
 	for i := range p.Planes[0] {
 		sum += int(p.Gray(i))
 	}
 	mean := uint8(float64(sum)/float64(len(p.Planes[0])) + 0.5)
-	p.Blend(1+m, func(int, int) uint8 { return mean })
+	p.Blend(1+magnitude, func(int, int) uint8 { return mean })
 }
 
-// Sharpen blends with a smooth image, by the factor 1+m. That image has the mean of each pixel, which counts 5 times, and its 8
-// neighbours. The edge stays as it is.
-func (p *Planes) Sharpen(m float64) {
+// Sharpen blends with a smoothed image, by the factor 1+magnitude, so a negative magnitude blurs. The smoothed image has the mean of
+// each pixel, which counts 5 times, and its 8 neighbours. The edge stays as it is.
+func (p *Planes) Sharpen(magnitude float64) {
 	width := p.Width
-	p.Blend(1+m, func(c, i int) uint8 {
+	p.Blend(1+magnitude, func(c, i int) uint8 {
 		plane, x, y := p.Planes[c], i%width, i/width
 		if x == 0 || y == 0 || x == width-1 || y == p.Height-1 {
 			return plane[i]
@@ -105,7 +107,8 @@ func (p *Planes) Sharpen(m float64) {
 	})
 }
 
-// LookUp maps each value through a function, whose results are clipped to 8 bits.
+// LookUp maps each value through a function, whose results are clipped to 8 bits. It calls the function once for each channel and
+// each value from 0 to 255, in ascending order.
 func (p *Planes) LookUp(to func(channel, v int) int) {
 	for c, plane := range p.Planes {
 		var table [256]uint8
@@ -118,7 +121,7 @@ func (p *Planes) LookUp(to func(channel, v int) int) {
 	}
 }
 
-// count returns how often each channel has each value.
+// histograms returns how often each channel has each value.
 func (p *Planes) count() (counts [3][256]int) {
 	for c, plane := range p.Planes {
 		for _, v := range plane {
@@ -128,7 +131,8 @@ func (p *Planes) count() (counts [3][256]int) {
 	return counts
 }
 
-// Stretch makes the least value of each channel 0 and the largest 255. It ignores its argument, as Equalize does.
+// Stretch makes the least value of each channel 0 and the largest 255, and leaves a constant channel as it is. It ignores
+// its argument, as Equalize does.
 func (p *Planes) Stretch(float64) {
 	counts := p.count()
 	var scale, offset [3]float64
@@ -146,6 +150,7 @@ func (p *Planes) Stretch(float64) {
 			offset[c] = -float64(lo) * scale[c]
 		}
 	}
+	// The conversion of the product prevents a fused multiply-add, as in Blend.
 	p.LookUp(func(c, v int) int { return int(float64(float64(v)*scale[c]) + offset[c]) })
 }
 
@@ -166,7 +171,7 @@ func (p *Planes) Equalize(float64) {
 	}
 	// LookUp asks for the values in ascending order, so below can accumulate the histogram.
 	p.LookUp(func(c, v int) int {
-		if step[c] == 0 {
+		if step[c] == 0 { // The channel is constant, or has too few other pixels.
 			return v
 		}
 		to := below[c] / step[c]

@@ -23,28 +23,30 @@ import (
 // An Order is what metrix job is asked to train. This file plans it: it prepares each of its runs, compares the run with its output
 // folder, and estimates what its pods need. A job is here a job.Job, the prepared form of a request, and a Job is that of Kubernetes.
 
-// Planned is a run whose recipe has been completed for its data.
+// Planned is a run whose recipe has been completed for its data. It has what is needed to make the run's Job, and travels as JSON if a
+// pod has planned it.
 type Planned struct {
-	// Recipe is the text that the pods get.
+	// ID and Title name the run, and Recipe is the text that the pods get. Data, Pretrained and Out are the addresses of the dataset,
+	// the initial model and the output folder.
 	ID, Title, Recipe     string
 	Data, Pretrained, Out string
-	Folder                string // Out, below the folder of all runs
-	HubCache              string // the folder in which pods find a copy of Pretrained, if that is a model of huggingface.co
-	Twin                  bool   // this is the run without mixup that precedes another run
-	Row                   *Row   // nil unless it belongs to a sweep
-	Workers               int
-	AnyPrecision          bool   // Recipe leaves engine.precision to the first pod
-	AnyDecoder            bool   `json:",omitempty"` // Recipe leaves data.decoder to the first pod
-	RawPack               bool   `json:",omitempty"` // the dataset is a raw pack, whose images are already decoded
-	OwnKeys               string // a line that follows Recipe in the pods; see recipe.OwnKeys
-	NearDuplicates        string `json:",omitempty"` // a line that follows OwnKeys, so that the pods decode no thumbnails
-	TooMuchDecoding       string `json:",omitempty"` // why pods with GPUs would refuse the dataset, unless they get it as a pack
-	Unreadable            string // why the data could not be read, so that the recipe is not fitted to it
-	Needs                 dryrun.Pod
+	Folder                string           // the path of Out relative to the folder of all runs
+	HubCache              string           // the folder in which pods find a copy of Pretrained, if that is a model of huggingface.co
+	Twin                  bool             // this is the run without mixup that precedes another run
+	Row                   *Row             // nil unless it belongs to a sweep
+	Workers               int              // the number of pods
+	AnyPrecision          bool             // Recipe leaves engine.precision to the first pod
+	AnyDecoder            bool             `json:",omitempty"` // Recipe leaves data.decoder to the first pod
+	RawPack               bool             `json:",omitempty"` // the dataset is a raw pack, whose images are already decoded
+	OwnKeys               string           // a line that follows Recipe in the pods; see recipe.OwnKeys
+	NearDuplicates        string           `json:",omitempty"` // a line that follows OwnKeys, so that the pods decode no thumbnails
+	TooMuchDecoding       string           `json:",omitempty"` // why pods with GPUs would refuse the dataset, unless they get it as a pack
+	Unreadable            string           // why the data could not be read, so that the recipe is not fitted to it
+	Needs                 dryrun.Pod       // the estimated resources of one pod
 	Nodes                 *dryrun.Nodes    // set if there are several pods with GPUs; each counts as a node
 	Time                  *dryrun.Estimate // set if the pods have GPUs
 	Pack                  int64            // bytes of the images, if they are in an object store
-	Outline               job.Outline
+	Outline               job.Outline      // what the run's summary needs beside its output folder
 
 	Finished  bool   // the run has finished before, with the same recipe and data
 	Unchecked bool   // the finished run's recipe is only in its checkpoints, as workers leave it, so the pods must compare it
@@ -52,12 +54,14 @@ type Planned struct {
 	Failure   string // why its Job has failed
 }
 
+// recipe parses the text that the pods get.
 func (p Planned) recipe() (*recipe.Recipe, error) { return recipe.Parse(p.ID, []byte(p.Recipe), nil) }
 
 // request returns q with what the order says of its runs and their pods. Its Datasets must be closed.
 func (o *Order) request(q job.Request) job.Request {
 	q.Purpose, q.Datasets, q.Set, q.Workers, q.Data, q.From = job.Submit, new(split.Opener), o.Set, o.Workers, o.Data, o.From
 	q.Planned.Transport = o.Transport
+	// The recipe is resolved for the pods' hardware, and not for this machine's. Their GPUs are assumed to have bf16.
 	q.Target = func(*recipe.Recipe) (gpus, bf16 bool) { return o.GPUs > 0, true }
 	return q
 }
@@ -66,7 +70,7 @@ func (o *Order) request(q job.Request) job.Request {
 func (o *Order) Plan(ctx context.Context, q job.Request) (all []Planned, err error) {
 	q = o.request(q)
 	defer q.Datasets.Close()
-	// Runs that have begun keep their stored recipes, so those that o.Begun lacks are read first.
+	// Runs that have begun keep their stored recipes. Those that o.Begun lacks are first read from the runs' folders, and added to it.
 	withoutRecipe := o.unknown(o.Folders(ctx))
 	o.learn(o.FindRecipes(ctx, withoutRecipe))
 	// onOlderGPUs has each run's recipe as it would be on GPUs without bf16. It shows whether the precision can be left to the pods.
@@ -75,6 +79,7 @@ func (o *Order) Plan(ctx context.Context, q job.Request) (all []Planned, err err
 		return nil, err
 	}
 	err = o.eachRun(ctx, q, func(j *job.Job, r job.Run, row *Row) error {
+		// The precision is left to the pods if the recipe's text can do without it.
 		p, err := o.plan(ctx, j, r, leavesPrecision(j, r.Recipe, onOlderGPUs[r.Out]))
 		if o.GPUs > 0 && err == nil {
 			for _, text := range o.gpuAdvice(j, r.Recipe) {
@@ -101,9 +106,10 @@ func (o *Order) gpuAdvice(j *job.Job, r *recipe.Recipe) []string {
 	return j.GPUAdvice(r, func(workers int) int { return max(workers, o.Workers) * o.GPUs })
 }
 
-// plan makes the Planned of one run: it compares the run with its output folder, and estimates what its pods need.
+// planRun makes the Planned of own, one of the runs of the job j: it compares the run with its output folder, and estimates what its
+// pods need. anyPrecision says that the recipe's text leaves the precision to the pods.
 func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision bool) (p Planned, err error) {
-	r := *own.Recipe
+	r := *own.Recipe // a copy, since its number of workers is changed below
 	p = Planned{
 		ID: string(own.ID), Title: own.Title, Workers: r.Workers, Outline: j.Outline(),
 		AnyPrecision: anyPrecision, AnyDecoder: j.LeavesDecoder && canLeaveDecoder(&r), OwnKeys: j.OwnKeys,
@@ -113,7 +119,7 @@ func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision 
 	counts, train, _ := dryrun.Expected(&r)         // empty if the numbers are unknown
 	packed := bucket.Is(j.Data) && r.Data.Store > 0 // a guess at whether the dataset is a raw pack, in case it cannot be read
 	switch {
-	case j.Data == "" && r.Data.Synth.Classes == 0:
+	case j.Data == "" && r.Data.Synth.Classes == 0: // The recipe generates no images either.
 		return p, fmt.Errorf("recipe %s names no dataset; give its URL with --data", r.Name)
 	// A pod would have more GPUs than the batch has shards.
 	case o.GPUs > r.Batch.Shards && !isResized(&r):
@@ -130,16 +136,17 @@ func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision 
 	if err == nil {
 		err = p.recall(ctx, j, &r)
 	}
-	loading := j.Loading()
+	loading := j.Loading() // the cost of the data loader
 	loading.Packed = packed
 	p.RawPack = packed
 	if err == nil {
 		p.Needs, err = dryrun.ForPod(r, counts, train, loading, o.GPUs)
 	}
 	if o.GPUs > 0 && !p.Twin {
-		at := dryrun.Layout{Nodes: r.Workers, Workers: 1, GPUs: o.GPUs, Cores: amount(o.CPU), NCCL: j.Planned.UsesNCCL(), NATS: j.Planned.UsesNATS()}
-		p.Nodes = j.Nodes(at, loading)
-		p.Time = j.Estimate(at, loading)
+		// Each pod counts as a node with one worker. amount converts the Kubernetes quantity of cores.
+		layout := dryrun.Layout{Nodes: r.Workers, Workers: 1, GPUs: o.GPUs, Cores: amount(o.CPU), NCCL: j.Planned.UsesNCCL(), NATS: j.Planned.UsesNATS()}
+		p.Nodes = j.Nodes(layout, loading)
+		p.Time = j.Estimate(layout, loading)
 	}
 	r.Workers = 1 // the number of workers can change during training, but the pods' recipe text cannot
 	p.Recipe = p.textOf(&r)
@@ -158,6 +165,7 @@ func (p *Planned) passNearDuplicates(ctx context.Context, j *job.Job, gpus int) 
 	if gpus == 0 || j.Split.BeforeGrouping {
 		return
 	}
+	// Pods that get the line need to decode images only for the test.
 	check := j.Split.CheckDecoding
 	if p.NearDuplicates != "" {
 		check = j.Split.CheckDecodingOfTest
@@ -170,8 +178,9 @@ func (p *Planned) passNearDuplicates(ctx context.Context, j *job.Job, gpus int) 
 // recallTimeout limits the wait for an output folder, which perhaps only the workers can reach.
 const recallTimeout = 10 * time.Second
 
-// recall refuses a dataset that differs from the dataset of the run in the output folder, since the Job would train nothing or fail.
-// An unfinished run continues without any added images. The workers check the same, so a folder that is unreadable here is left to them.
+// checkEarlierRun compares the job with the run that its output folder has already, if any. It refuses another dataset, since the Job
+// would train nothing or fail, except that an unfinished run continues without any added images. It also has the recipe of a finished
+// run compared. The workers check the same, so a folder that is unreadable here is left to them.
 func (p *Planned) recall(ctx context.Context, j *job.Job, r *recipe.Recipe) error {
 	// Only a dataset that was read from an object store shows that this machine reaches one.
 	reachesStore := j.Images != nil && bucket.Is(j.Data)
@@ -180,20 +189,20 @@ func (p *Planned) recall(ctx context.Context, j *job.Job, r *recipe.Recipe) erro
 	}
 	// Generated images follow from the recipe, so only the recipe is compared.
 	if j.Data == "" {
-		p.compare(ctx, j, r, finishedHash(p.Out) != "")
+		p.compare(ctx, j, r, finishedHash(p.Out) != "") // Only a finished run has a hash of its weights.
 	}
 	if j.Images == nil {
 		return nil
 	}
-	reaching, cancel := context.WithTimeout(ctx, recallTimeout)
+	boundedCtx, cancel := context.WithTimeout(ctx, recallTimeout)
 	defer cancel()
 	// This first request only tests, within the timeout, whether the output folder can be reached.
-	if _, err := rundir.FetchResult(reaching, p.Out); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if _, err := rundir.FetchResult(boundedCtx, p.Out); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	q := j.Request
 	q.Recipe = r
-	earlier, err := q.Recall(ctx, p.Out)
+	earlier, err := q.Recall(ctx, p.Out) // the stored run's result, and how its data differs
 	if err != nil {
 		return err
 	}
@@ -214,8 +223,8 @@ func (p *Planned) recall(ctx context.Context, j *job.Job, r *recipe.Recipe) erro
 	return nil
 }
 
-// compare checks whether a finished run in the output folder has the recipe r, and sets Finished, Unchecked and Differs. It ignores
-// the keys that the pods decide, and the location of the initial model, which model.parent identifies.
+// compareFinishedRun checks whether the finished run in the output folder has the recipe r, and sets Finished, Unchecked and Differs.
+// It does nothing unless finished is set.
 func (p *Planned) compare(ctx context.Context, j *job.Job, r *recipe.Recipe, finished bool) {
 	if !finished {
 		return
@@ -236,7 +245,8 @@ func (p *Planned) compare(ctx context.Context, j *job.Job, r *recipe.Recipe, fin
 	}
 }
 
-// changes names the first keys in which the recipe r differs from old. It may modify old.
+// changes names the first three keys in which the recipe r differs from old, or returns "". It ignores the keys that the pods decide,
+// and the location of the initial model if model.parent identifies it. For that it copies r's values into old.
 func (p *Planned) changes(j *job.Job, r, old *recipe.Recipe) string {
 	if old.Model.Parent != "" {
 		old.Model.Pretrained = r.Model.Pretrained
@@ -288,14 +298,15 @@ func packBytes(ctx context.Context, data string) (int64, error) {
 // visit is a callback that takes a run with its job, and its row if it belongs to a sweep.
 type visit func(*job.Job, job.Run, *Row) error
 
-// eachRun prepares what is to be trained, with the folders that metrix train and metrix sweep would write.
+// eachRun prepares what is to be trained, with the folders that metrix train and metrix sweep would write. It calls use for each run,
+// which includes the twin of a recipe that has one.
 func (o *Order) eachRun(ctx context.Context, q job.Request, use visit) error {
 	if o.Sweeps() {
 		return o.eachOfSweep(ctx, q, use)
 	}
 	for _, path := range o.Paths {
 		q.File = path
-		own, err := o.asBegun(ctx, q)
+		own, err := o.asBegun(ctx, q) // q, with the stored recipe of a run that has begun
 		if err != nil {
 			return err
 		}
@@ -324,6 +335,7 @@ func (o *Order) eachOfSweep(ctx context.Context, q job.Request, use visit) error
 	if err != nil {
 		return err
 	}
+	// These are warnings that rows differ in more than the user has varied.
 	for _, text := range report.Confounds(rows) {
 		q.Events.Noticef("%s.", text)
 	}

@@ -15,7 +15,8 @@ import (
 	"github.com/metrixml/metrix/internal/results/report"
 )
 
-// Needs is an estimate for a run or a sweep. H100 and T4 are its hours on those two kinds of GPU, and are 0 for cached features.
+// Needs is an estimate for a run or a sweep. H100 and T4 are its hours from start to end on those two kinds of GPU, and are 0 for
+// cached features. Memory is the host's. The Needs of a row has the figures of one of its runs, and counts the runs that are left.
 // (The field Needs of a job.Job is something else: the dryrun.Plan of its recipe.)
 type Needs struct {
 	Name   string  `json:"name,omitempty"`
@@ -31,7 +32,7 @@ type Needs struct {
 	// Widened is the same run on the GPUs that the sweep gives it, if these are more than one for each worker.
 	Widened *Needs `json:"widened,omitempty"`
 
-	givenCores bool // as in Estimate
+	givenCores bool // the hours are for the cores that the launcher or engine.threads gives, and not for Cores
 }
 
 // planned returns what a run needs in its sweep: Widened if it is set, and otherwise n itself.
@@ -47,23 +48,25 @@ type Estimate struct {
 	GPUFit  []string    `json:"gpu_fit,omitempty"` // a sentence for each kind of GPU, and for the rows that differ
 	Advice  []string    `json:"advice,omitempty"`
 
-	fit     string   // which GPUs all rows fit, as a verb phrase; empty if the plan is for CPUs
+	fit     string   // which GPUs all rows fit, such as "fits the GPUs (80 GB)"; empty if the plan is for CPUs
 	caveats []string // GPUFit without the kinds of GPU that the runs simply fit
 	wide    string   // the sentence of Summary on the runs with several GPUs, if there are any
 
 	givenCores bool // the hours are for the cores that the launcher or engine.threads gives
 }
 
-// Estimate simulates how Train would schedule the remaining runs on the GPUs. jobs has what Check has returned for each row.
+// Estimate simulates how Train would schedule the remaining runs on the GPUs. jobs has the prepared job of each row, from Check.
+// The runs are all estimated on GPUs, even if this machine would train them on CPUs.
 func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job) *Estimate {
 	// slots is the number of runs that train at the same time, in all tasks.
 	slots := max(1, min(o.Parallel*max(1, o.Tasks.Size), o.Left(rows)))
-	runsPerTask := max(1, min(o.Parallel, o.Left(rows)))
+	runsPerTask := max(1, min(o.Parallel, o.Left(rows))) // o.Left counts the unfinished runs.
 	e := newEstimate(rows, jobs, slots)
 	forGPUs := e.GPUFit != nil // Only a plan for GPUs says which of them it fits.
 	// A row's width is the number of slots, and so of GPUs for each worker, that one of its runs takes.
 	gpuModels, rowWidths := o.plannedWidths(rows, slots, forGPUs)
 	for i, j := range jobs {
+		// Each row is estimated with one GPU for each worker, and again if the sweep gives it more.
 		needs := o.needsOfRun(ctx, rows[i].Name, j, 1, runsPerTask)
 		if width := rowWidths.of(rows[i]); width > 1 {
 			needs.Widened = new(o.needsOfRun(ctx, rows[i].Name, j, width, runsPerTask))
@@ -74,6 +77,7 @@ func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job)
 	runs := o.leftOnGPUs(rows, forGPUs)
 	needsOf := func(row *report.Row) *Needs { return e.Rows[slices.Index(rows, row)].planned() }
 	e.addUpRuns(runs, slots, needsOf)
+	// The results are timetables, which say when each run trains. end is when the last one finishes.
 	onH100s := simulateSchedule(runs, gpuModels, rowWidths, func(row *report.Row) float64 { return needsOf(row).H100 })
 	onT4s := simulateSchedule(runs, gpuModels, rowWidths, func(row *report.Row) float64 { return needsOf(row).T4 })
 	e.Total.H100 = onH100s.end()
@@ -112,15 +116,16 @@ func newEstimate(rows []*report.Row, jobs []*job.Job, slots int) *Estimate {
 // needsOfRun estimates one run of a row's job, with width GPUs for each worker. A task's cores are shared by runsPerTask runs.
 func (o Grid) needsOfRun(ctx context.Context, name string, j *job.Job, width, runsPerTask int) Needs {
 	workers := j.Recipe.Workers
-	n := Needs{Name: name, GPUs: width * workers, Memory: j.Needs.MemoryBytes * int64(workers), Disk: j.Needs.Disk}
-	at := dryrun.Layout{Nodes: 1, Workers: workers, GPUs: width, Cores: float64(width*o.Tasks.CPUs) / float64(runsPerTask)}
-	if run := j.Estimate(at, j.TimedLoading(ctx)); run != nil {
-		n.H100, n.T4 = run.H100, run.T4
-		n.Busy = run.Busy
-		n.Cores = run.AdvisedCores
-		n.givenCores = run.GivenCores > 0
+	needs := Needs{Name: name, GPUs: width * workers, Memory: j.Needs.MemoryBytes * int64(workers), Disk: j.Needs.Disk}
+	// Cores is the run's share of the cores that the launcher gives a task, and is 0 without a launcher.
+	layout := dryrun.Layout{Nodes: 1, Workers: workers, GPUs: width, Cores: float64(width*o.Tasks.CPUs) / float64(runsPerTask)}
+	if run := j.Estimate(layout, j.TimedLoading(ctx)); run != nil { // nil for cached features, or an unknown dataset size
+		needs.H100, needs.T4 = run.H100, run.T4
+		needs.Busy = run.Busy
+		needs.Cores = run.AdvisedCores
+		needs.givenCores = run.GivenCores > 0
 	}
-	return n
+	return needs
 }
 
 // addUpRuns counts the runs that are left in each row, and sets the GPUs, the memory and the disk space of the whole sweep.
@@ -142,7 +147,7 @@ func (e *Estimate) addUpRuns(runs []pending, slots int, needsOf func(*report.Row
 // addUtilisation sets the cores that a timetable on H100s needs, and how busy and how idle its GPUs are.
 func (e *Estimate) addUtilisation(t timetable, needsOf func(*report.Row) *Needs) {
 	// The sweep needs the cores of the runs that train together at the moment of the greatest demand.
-	for _, row := range t.peak(func(row *report.Row) float64 { return float64(needsOf(row).Cores) }) {
+	for _, row := range t.peak(func(row *report.Row) float64 { return float64(needsOf(row).Cores) }) { // peak returns the rows of those runs.
 		e.Total.Cores += needsOf(row).Cores
 	}
 	var gpuHours, percentHours float64 // percentHours weights each run's GPU hours by the percentage in which its GPUs compute
@@ -171,8 +176,8 @@ func (o Grid) leftOnGPUs(rows []*report.Row, forGPUs bool) []pending {
 	})
 }
 
-// plannedWidths returns the GPU model of each slot, and the number of slots that each row takes. The slots count as equal, unless
-// this machine has GPUs of several models, and enough of them for all slots.
+// plannedWidths returns the GPU model of each slot, and the number of slots that the runs of each row take. The slots count as equal,
+// unless this machine has GPUs of several models, and enough of them for all slots.
 func (o Grid) plannedWidths(rows []*report.Row, slots int, forGPUs bool) ([]string, widths) {
 	runs := o.leftOnGPUs(rows, forGPUs)
 	models := equalSlots(slots)
@@ -180,9 +185,10 @@ func (o Grid) plannedWidths(rows []*report.Row, slots int, forGPUs bool) ([]stri
 	hasSeveralModels := len(slices.Compact(slices.Clone(machine.kinds))) > 1
 	if hasSeveralModels { // Only then does it matter which GPUs are free.
 		o.Events = nil // An estimate must not send the notices of Grid.slots. o is a copy.
-		own := machine.modelsOf(o.slots(launch.Settings{}, runs, machine))
-		if len(own) == slots {
-			models = own
+		// These are the models of the slots that a sweep would make on this machine now, without any options of a launch.
+		actualModels := machine.modelsOf(o.slots(launch.Settings{}, runs, machine))
+		if len(actualModels) == slots {
+			models = actualModels
 		}
 	}
 	return models, o.widen(runs, models)
@@ -203,6 +209,7 @@ func (e *Estimate) summary() []string {
 	return all
 }
 
+// gpuFit returns the sentences that say which kinds of GPU the rows fit. It is nil if the plans are for CPUs.
 func gpuFit(rows []*report.Row, jobs []*job.Job) []string {
 	return forRows(rows, jobs, func(d *dryrun.Plan) []string { return d.GPUFit })
 }

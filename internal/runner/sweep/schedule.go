@@ -21,19 +21,24 @@ import (
 //
 // The methods take two contexts. The end of ctx ends the work at once. The context waiting serves all waits, and ends earlier:
 // as soon as the user asks to stop.
+//
+// A run that the queue has handed out must go back to it in one of three ways: record ends it, giveBack returns it for another try, and
+// leaveToOther returns it while another process trains it. After an interruption, only its lease is released. An outage is a failure of
+// something that all runs need, such as the object store, for which the sweep waits.
 type schedule struct {
-	Grid
+	Grid         // has Events, Tasks and TryGPU
 	queue        *queue
 	outageWaiter *outageWaiter
-	gpus         gpus
+	gpus         gpus // this machine's GPUs
 	// widths has the number of slots for the rows whose runs take several.
 	widths widths
-	train  func(*assignedRun, launch.Settings) (*scoring.Result, error)
+	// train trains one run with the settings of its slots. Several goroutines call it.
+	train func(*assignedRun, launch.Settings) (*scoring.Result, error)
 
-	slots    []launch.Settings
-	crashes  []int        // number of consecutive crashed runs of each slot
-	working  atomic.Int64 // number of slots that are not retired
-	narrowed atomic.Bool  // a run has failed on several slots, so every run takes one slot from now on
+	slots    []launch.Settings // each slot's GPUs (Cards) and cores
+	crashes  []int             // number of consecutive crashed runs of each slot; only the slot's run touches its element
+	working  atomic.Int64      // number of slots that are not retired
+	narrowed atomic.Bool       // a run has failed on several slots, so every run takes one slot from now on
 }
 
 // runOutcome is what a run's goroutine reports when it ends.
@@ -50,7 +55,7 @@ type dispatch struct {
 	err     error // the first error
 }
 
-// await waits until a run has ended.
+// await waits until a run has ended, and takes back its slots. A run must be running.
 func (d *dispatch) await() {
 	e := <-d.endings
 	d.running--
@@ -58,7 +63,7 @@ func (d *dispatch) await() {
 	d.err = cmp.Or(d.err, e.err)
 }
 
-// trainAll trains until no run or no slot is left.
+// trainAll trains until no run or no slot is left. A run that fails is recorded in the table, and is no error of trainAll.
 func (s *schedule) trainAll(ctx, waiting context.Context, slots []launch.Settings) error {
 	s.slots = slots
 	s.crashes = make([]int, len(slots))
@@ -77,7 +82,7 @@ func (s *schedule) trainAll(ctx, waiting context.Context, slots []launch.Setting
 		return d.err
 	}
 	// All slots are retired. Other tasks may still train the remaining runs.
-	left := s.queue.awaitOthers(waiting)
+	left := s.queue.awaitOthers(waiting) // the number of runs that remain unfinished
 	switch {
 	case left == 0:
 		return nil
@@ -91,7 +96,7 @@ func (s *schedule) trainAll(ctx, waiting context.Context, slots []launch.Setting
 func (s *schedule) startNext(ctx, waiting context.Context, d *dispatch) bool {
 	var r *assignedRun // stays nil if no slot is free, or if the queue has no run left
 	if len(d.free) > 0 {
-		// The queue is asked again for as long as an outage lasts, up to a limit.
+		// The queue is asked again for as long as an outage lasts, up to a limit. The nil says that this work belongs to no row.
 		err := s.outageWaiter.do(waiting, nil, func() (err error) {
 			r, err = s.queue.next(waiting)
 			return err
@@ -117,8 +122,8 @@ func (s *schedule) startNext(ctx, waiting context.Context, d *dispatch) bool {
 	return true
 }
 
-// take waits for the slots that a run needs; one slot is already free. It takes fewer if the others have been retired,
-// or have GPUs of another model.
+// takeSlots waits for the slots that a run needs, and removes them from d.free; one slot is already free. It takes fewer if the others
+// have been retired, or have GPUs of another model.
 func (s *schedule) take(d *dispatch, r *assignedRun) []int {
 	models := s.gpus.modelsOf(s.slots)
 	width := s.widths.of(r.row)
@@ -126,7 +131,7 @@ func (s *schedule) take(d *dispatch, r *assignedRun) []int {
 		if s.narrowed.Load() {
 			width = 1
 		}
-		slots := pick(d.free, models, width)
+		slots := pick(d.free, models, width) // that many slots of one GPU model, or nil
 		switch {
 		case slots != nil:
 			d.free = slices.DeleteFunc(d.free, func(slot int) bool { return slices.Contains(slots, slot) })
@@ -141,9 +146,10 @@ func (s *schedule) take(d *dispatch, r *assignedRun) []int {
 
 // trainInSlots trains one run in the given slots, and decides what becomes of the run and of the slots.
 func (s *schedule) trainInSlots(ctx, waiting context.Context, r *assignedRun, slots []int) runOutcome {
-	share := s.shareOf(slots)
-	result, err := s.train(r, share)
-	// The run has not failed if another process has claimed its folder, or if an outage has outlasted the timeout. It returns to the queue.
+	settings := s.shareOf(slots)
+	result, err := s.train(r, settings)
+	// The run has not failed if another process has claimed its folder, or if an outage has outlasted the timeout. It returns to the
+	// queue. The outage also ends the sweep.
 	var claimed *claim.Taken
 	switch {
 	case errors.As(err, &claimed):
@@ -166,7 +172,7 @@ func (s *schedule) trainInSlots(ctx, waiting context.Context, r *assignedRun, sl
 	isInterrupted := func() bool { return errors.Is(err, cli.ErrInterrupted) || waiting.Err() != nil }
 	gpuFault := "" // what is wrong with the slot's GPUs; empty if they are sound, or have not been tried
 	if len(slots) == 1 && !isInterrupted() {
-		gpuFault = s.faultOfGPUs(waiting, r, share.Cards, s.crashes[slots[0]])
+		gpuFault = s.faultOfGPUs(waiting, r, settings.Cards, s.crashes[slots[0]])
 	}
 	switch {
 	// An interrupted run is not recorded. The interruption may also have come while the GPUs were tried.
@@ -176,17 +182,18 @@ func (s *schedule) trainInSlots(ctx, waiting context.Context, r *assignedRun, sl
 	// Only a failure in one slot says whether the run or the GPU is to blame, so the run is repeated there.
 	case len(slots) > 1:
 		s.narrowed.Store(true)
-		s.Events.Infof("Run %d has stopped on %s, and goes on with one GPU, as all later runs do: %s", r.number, devices.GPUsText(share.Cards), failure)
+		s.Events.Infof("Run %d has stopped on %s, and goes on with one GPU, as all later runs do: %s", r.number, devices.GPUsText(settings.Cards), failure)
 		s.queue.giveBack(r)
 		return runOutcome{free: slots}
 	// The GPUs are to blame, so their slot is retired.
 	case gpuFault != "":
 		s.working.Add(-1)
 		s.Events.Infof("Run %d has stopped, and waits for another GPU: %s", r.number, failure)
-		s.Events.Noticef("the sweep goes on without %s: %s", devices.GPUsText(share.Cards), gpuFault)
+		s.Events.Noticef("the sweep goes on without %s: %s", devices.GPUsText(settings.Cards), gpuFault)
 		s.queue.giveBack(r)
 		return runOutcome{}
 	}
+	// The run itself is to blame.
 	s.Events.Infof("Run %d failed: %s", r.number, failure)
 	s.record(ctx, r, result, failure)
 	return runOutcome{free: slots}
@@ -205,14 +212,15 @@ func (s *schedule) shareOf(slots []int) launch.Settings {
 	return first.JoiningGPUs(cards)
 }
 
-// record puts the result or the failure of a run into the table.
+// record ends a run, and puts its result or its failure into the table. failure is empty for a run that has succeeded.
 func (s *schedule) record(ctx context.Context, r *assignedRun, result *scoring.Result, failure string) {
 	if err := s.queue.end(ctx, r, result, failure); err != nil {
 		s.Events.Noticef("the table could not be stored, which the sweep tries again: %s", usererror.Sentence(err))
 	}
 }
 
-// countCrash notes how the run of a slot has ended. A crash is any error but a user's error or a run that has failed by itself.
+// countCrash notes how the run of a slot has ended. A crash is any error but a user's error or a run that has failed by itself
+// (launch.ErrFailed).
 func (s *schedule) countCrash(slot int, err error) {
 	if err == nil || errors.Is(err, launch.ErrFailed) || usererror.Is(err) {
 		s.crashes[slot] = 0
@@ -223,6 +231,7 @@ func (s *schedule) countCrash(slot int, err error) {
 
 // faultOfGPUs says what is wrong with the GPUs on which a run has failed, or returns "" if the run is to blame. A GPU may pass TryGPU
 // and fail under load, so two crashes in a row count as its fault, too. The last slot is retired only if TryGPU fails.
+// cards are the numbers of the slot's GPUs, and crashes its count of consecutive crashes, with this one.
 func (s *schedule) faultOfGPUs(ctx context.Context, r *assignedRun, cards []int, crashes int) string {
 	for _, gpu := range cards {
 		if err := s.TryGPU(ctx, r.Recipe.Engine.Precision, gpu); err != nil {
