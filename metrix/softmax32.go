@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// softmax32 evaluates softmaxWithMargin for Form.Float32. With many classes, the general evaluation spends much of its time on a
-// normalised copy of the proxies, on a transposition and on exponentials in float64. softmax32 needs none of them.
+// softmax32 evaluates arcface and cosface (softmaxWithMargin) for Form.Float32. With many classes, the general evaluation spends
+// much of its time on a normalised copy of the proxies, on a transposition and on exponentials in float64. softmax32 needs none of them.
 //
 // Its matrix has a row for each class and a column for each anchor, so that vector lanes are anchors. The classes are taken in blocks
 // of blockRows. With raw proxies w, unit rows x and the scale c:
@@ -19,11 +19,15 @@ import (
 // Here s = w.x / |w| is a similarity, s_own is that with the anchor's own class, rho applies the margin to it, and l is the anchor's loss.
 // The three stages run in this order, and overwrite terms, weights and target as the fields' comments say. A block of classes is
 // multiplied in tiles of tileRows classes. Blocks and the order of their sums are fixed, so threads change no bit.
+//
+// The range is the anchors [lo, hi) that a call of evaluate covers. In the other methods, lo and hi are classes. reuseMatrix returns a
+// matrix with arbitrary contents in one of the stores. The products of gemm.go add to their result. Their left operand is a strided view,
+// which from(i, k) lets begin at that element.
 type softmax32 struct {
-	margin       marginSoftmax
-	team         team
-	batch        Batch
-	inverseNorms []float32 // 1 / |w| of each class's proxy
+	margin       marginSoftmax // has the scale c and the function rho
+	team         team          // the threads, each with its own buffers for matrix products
+	batch        Batch         // the batch of the present call
+	inverseNorms []float32     // 1 / |w| of each class's proxy
 
 	anchors matrix    // the embeddings x of the range's anchors
 	labels  []int32   // labels of the anchors
@@ -60,6 +64,7 @@ func newSoftmax32(f Form, threads int) *softmax32 {
 	return s
 }
 
+// hasSafeMagnitude reports whether x lies between leastMagnitude and mostMagnitude. It is false for NaN.
 func inFloat32(x float64) bool { return x > leastMagnitude && x < mostMagnitude }
 
 // takesSoftmax32 reports whether softmax32 can evaluate a batch: it has no mix and no memory, at least two proxies, and a proxy for
@@ -70,9 +75,11 @@ func takesSoftmax32(b Batch, mix Mix) bool {
 	return classes > 1 && mix.Weight == 0 && len(b.MemoryLabels) == 0 && !slices.ContainsFunc(b.Labels, withoutProxy)
 }
 
+// proxies returns the batch's raw proxies as a matrix, with a row for each class. It copies nothing.
 func (s *softmax32) proxies() matrix { return dense(s.batch.Proxies, s.batch.Classes(), s.batch.Dim) }
 
-// evaluate is Loss.Evaluate in float32. It reports false, and leaves grad alone, if the norm of a proxy is out of range.
+// evaluate is Loss.Evaluate in float32. It reports false, and leaves grad alone, if the norm of a proxy is out of range. The
+// caller then takes the general evaluation. If ctx ends, the results are incomplete.
 func (s *softmax32) evaluate(ctx context.Context, grad Gradient, b Batch, lo, hi int) (v Value, ok bool) {
 	if lo == hi {
 		return v, true
@@ -86,7 +93,7 @@ func (s *softmax32) evaluate(ctx context.Context, grad Gradient, b Batch, lo, hi
 		return v, false
 	}
 	value := s.combine()
-	if grad.Embeddings != nil {
+	if grad.Embeddings != nil { // Anchors are compared only with proxies, so no other row gets a gradient.
 		grad.Embeddings = grad.Embeddings[lo*b.Dim : hi*b.Dim]
 	}
 	s.backward(grad)
@@ -95,7 +102,7 @@ func (s *softmax32) evaluate(ctx context.Context, grad Gradient, b Batch, lo, hi
 
 // forward computes the norms, E, top_b, sum_b and the similarities with the own proxies.
 func (s *softmax32) forward() {
-	proxies, width := s.proxies(), padded(s.anchors.rows)
+	proxies, width := s.proxies(), padded(s.anchors.rows) // width is the number of anchors, rounded up to whole vectors.
 	blocks := (proxies.rows + blockRows - 1) / blockRows
 	s.terms = claim(&s.termsStore, proxies.rows, width)
 	s.tops = claim(&s.topsStore, blocks, width)
@@ -103,11 +110,13 @@ func (s *softmax32) forward() {
 	s.inverseNorms = resize(s.inverseNorms, proxies.rows)
 	s.target = resize(s.target, s.anchors.rows)
 	s.operand.pack(s.transposedAnchors(width))
+	// Each call handles the block of classes [lo, hi), on the thread with the given number.
 	s.team.blocks(proxies.rows, blockRows, func(thread, lo, hi int) {
 		clear(s.terms.data[lo*width : hi*width])
 		for c := lo; c < hi; c += tileRows {
 			end := min(c+tileRows, hi)
 			invertNorms(s.inverseNorms[c:end], proxies.rowRange(c, end)) // this also prefetches the next rows
+			// This gives the products w.x of the tile's proxies with all anchors.
 			s.team.buffers[thread].multiplyPacked(s.terms.rowRange(c, end), proxies.strided().from(c, 0), &s.operand)
 		}
 		s.eachTarget(lo, hi, func(anchor, class int) {
@@ -142,7 +151,7 @@ func (s *softmax32) transposedAnchors(width int) matrix {
 	return t
 }
 
-// eachTarget visits the anchors whose class is in [lo, hi).
+// eachTarget visits the anchors whose own class is in [lo, hi). anchor is an index among the range's anchors.
 func (s *softmax32) eachTarget(lo, hi int, visit func(anchor, class int)) {
 	for i, label := range s.labels {
 		if lo <= int(label) && int(label) < hi {
@@ -151,7 +160,7 @@ func (s *softmax32) eachTarget(lo, hi int, visit func(anchor, class int)) {
 	}
 }
 
-// exponentiate turns the products of the block [lo, hi) into E.
+// exponentiate turns the products of the block [lo, hi) into E, and stores the block's top_b and sum_b.
 func (s *softmax32) exponentiate(lo, hi int) {
 	top, sums := s.tops.row(lo/blockRows), s.weights.row(lo/blockRows)
 	for i := range top {
@@ -180,17 +189,18 @@ func (s *softmax32) combine() (value float64) {
 		for b := range factors {
 			factors[b] = float64(s.tops.row(b)[i]) - top
 		}
-		exp(factors)
+		exp(factors) // This works in place.
 		var sum float64
 		for b, factor := range factors {
 			sum += factor * float64(s.weights.row(b)[i])
 		}
 		// rho applies the margin of arcface or cosface, and returns its derivative too.
-		lowered, slope := s.margin.rho(s.target[i])
-		l, dl := softplus(top + math.Log(sum) - s.margin.scale*lowered)
+		withMargin, slope := s.margin.rho(s.target[i])
+		l, dl := softplus(top + math.Log(sum) - s.margin.scale*withMargin) // The level is top + log(sum), and dl is l'.
 		value += share * l
 		// dSimilarity is l' c, times the anchor's share of the mean.
 		dSimilarity := dl * (share * s.margin.scale)
+		// The own class gets -l' c rho'. Another class gets l' c times its share of the sum, which is its E times factor / sum.
 		s.target[i] = float64(flushToZero(-dSimilarity * slope))
 		for b, factor := range factors {
 			s.weights.row(b)[i] = flushToZero(dSimilarity * factor / sum)
@@ -214,22 +224,23 @@ func (s *softmax32) backward(grad Gradient) {
 	}
 	proxies := s.proxies()
 	blocks := s.tops.rows
+	// partClasses is the number of classes in a part, which has whole blocks. It does not depend on the number of threads.
 	partClasses := max(leastPartBlocks, (blocks+mostParts-1)/mostParts) * blockRows
 	// parts has a row for each part, with that part's sum of dX. The rows are added in order at the end.
 	parts := claim(&s.partsStore, (proxies.rows+partClasses-1)/partClasses, len(grad.Embeddings))
 	s.operand.pack(s.anchors)
 	s.team.blocks(proxies.rows, partClasses, func(thread, first, end int) {
-		own, part := &s.team.buffers[thread], parts.row(first/partClasses)
-		clear(part)
+		threadBuffers, partSum := &s.team.buffers[thread], parts.row(first/partClasses)
+		clear(partSum)
 		for lo := first; lo < end && s.team.ctx.Err() == nil; lo += blockRows {
 			hi := min(lo+blockRows, end)
 			s.differentiate(lo, hi)
 			if grad.Embeddings != nil {
 				// This adds G^T W of the block.
-				own.multiply(dense(part, s.anchors.rows, proxies.cols), s.terms.transposed().from(0, lo), proxies.rowRange(lo, hi).all())
+				threadBuffers.multiply(dense(partSum, s.anchors.rows, proxies.cols), s.terms.transposed().from(0, lo), proxies.rowRange(lo, hi).all())
 			}
 			if grad.Proxies != nil {
-				s.backwardProxies(grad.Proxies, own, lo, hi)
+				s.backwardProxies(grad.Proxies, threadBuffers, lo, hi)
 			}
 		}
 	})
@@ -238,7 +249,8 @@ func (s *softmax32) backward(grad Gradient) {
 	}
 }
 
-// differentiate turns E of the block [lo, hi) into G.
+// differentiate turns E of the block [lo, hi) into G. Each E is multiplied by its anchor's weight for the block, and by 1 / |w|. The
+// entry of an anchor's own class comes from target instead.
 func (s *softmax32) differentiate(lo, hi int) {
 	for c := lo; c < hi; c++ {
 		scaleLanes(s.terms.row(c), s.weights.row(lo/blockRows), s.inverseNorms[c])
@@ -248,14 +260,14 @@ func (s *softmax32) differentiate(lo, hi int) {
 	})
 }
 
-// backwardProxies adds dW of the block [lo, hi) to dst, a few rows at a time while they are in the L1 cache. own has the
-// buffers of the calling thread.
-func (s *softmax32) backwardProxies(dst []float32, own *buffers, lo, hi int) {
+// backwardProxies adds dW of the block [lo, hi) to dst, a few rows at a time while they are in the L1 cache. threadBuffers
+// belong to the calling thread.
+func (s *softmax32) backwardProxies(dst []float32, threadBuffers *buffers, lo, hi int) {
 	proxies := s.proxies()
 	for c := lo; c < hi; c += tileRows {
-		d := claim(&own.block, min(tileRows, hi-c), proxies.cols)
+		d := claim(&threadBuffers.block, min(tileRows, hi-c), proxies.cols)
 		clear(d.data)
-		own.multiplyPacked(d, s.terms.strided().from(c, 0), &s.operand) // d = G X
+		threadBuffers.multiplyPacked(d, s.terms.strided().from(c, 0), &s.operand) // d = G X
 		for i := range d.rows {
 			proxy, inverse := proxies.row(c+i), s.inverseNorms[c+i]
 			// This adds d - (w.d / |w|^2) w, which is d without its part along the proxy w.

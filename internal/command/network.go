@@ -21,19 +21,25 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// This file opens the model of a command that embeds images, as its flags (type encoding) ask. The calls nest: openIndex adds an index
-// to open, which loads on devices what the method openNetwork has set up, which in turn starts from the function openNetwork.
+// This file opens the model of a command that embeds images, as its flags (type encoding) ask. Each of these calls the next:
+//
+//	encoding.openIndex    also reads an index, and checks that the model has made it
+//	encoding.open         loads the model on devices, which gives an encoder.Encoder
+//	encoding.openNetwork  sets the model's fit and precision
+//	openNetwork           finds and reads the model, a trained.Network
+//
 // A model's fit says whether it crops or squeezes images to its input size.
 
 // openNetwork opens the model that the user has named; see trained.Open. It adds a note if a stage of the model's run is pending.
 func openNetwork(ctx context.Context, name string) (*trained.Network, error) {
-	n, err := trained.Open(ctx, name, fetching())
+	n, err := trained.Open(ctx, name, fetching()) // fetching shows downloads and notes on standard error.
 	if errors.Is(err, context.Canceled) {
 		return nil, cli.ErrInterrupted
 	}
 	if err != nil {
 		return n, cli.Usage(err)
 	}
+	// Only a run's folder has a result, so the error for any other model is ignored. A pending stage is the refit.
 	if result, err := rundir.ReadResult(name); err == nil && result.Pending != "" {
 		fetching().Note(fmt.Sprintf("the %s of %s is pending, so this is the model from before it; metrix train with --resume continues the run", result.Pending, name))
 	}
@@ -52,7 +58,7 @@ func (o *encoding) openNetwork(ctx context.Context, name string, index *vectors.
 		}
 	}
 	if index != nil {
-		// Without a fit from the user, a pretrained model takes that of the index, even if another model has made the index.
+		// Without a fit from the user, a pretrained (Published) model takes that of the index, even if another model has made the index.
 		if n.Published && o.fit == "" && index.Fit != "" {
 			_ = n.SetFit(index.Fit) // SetFit fails only for the model of a run.
 		}
@@ -61,7 +67,7 @@ func (o *encoding) openNetwork(ctx context.Context, name string, index *vectors.
 	}
 	o.choosePrecision(n, index)
 	// A model that was trained on cached features shares that cache with the workers of runs, so it must use the instruction set (ISA)
-	// that a new run would choose on this machine.
+	// that a new run would choose on this machine. FixISA makes that choice, and UseISA limits this process's libraries to it.
 	if !n.Recipe.KeepsFeatures() {
 		return n, nil
 	}
@@ -72,11 +78,13 @@ func (o *encoding) openNetwork(ctx context.Context, name string, index *vectors.
 
 // choosePrecision sets the model's precision: that of --precision, or else of an index of the same model, or else the default.
 func (o *encoding) choosePrecision(n *trained.Network, index *vectors.Table) {
-	networkHash, _ := n.Identity()
+	networkHash, _ := n.Identity() // The second result is the hash of the preprocessing.
 	switch e := &n.Recipe.Engine; {
 	case o.precision != "":
 		devices.UsePrecision(e, o.precision)
 	case index != nil && index.Network == networkHash:
+		// An index that records no known precision changes nothing. UsePrecision also chooses the layout and the kernels anew, so it
+		// is not called if the precision stays.
 		if slices.Contains(precisions(), index.Precision) && index.Precision != e.Precision {
 			devices.UsePrecision(e, index.Precision)
 		}
@@ -90,14 +98,15 @@ func precisions() []string { return []string{"f32", "tf32", "bf16"} }
 
 // encoding has the flags that all commands that embed images share.
 type encoding struct {
-	engine    string
-	precision string // empty for the default
-	fit       string // whether a pretrained model crops or squeezes images to its input size; empty for the model's own way
-	threads   int
+	engine    string        // the engine's name, or "auto"
+	precision string        // empty for the default
+	fit       string        // whether a pretrained model crops or squeezes images to its input size; empty for the model's own way
+	threads   int           // the number of cores to use
 	devices   devices.Count // 0 for the default of the command
 	threshold *float64      // replaces the model's threshold; nil without --threshold
 }
 
+// flags adds --engine, --precision and --threads to a command, and sets their defaults.
 func (o *encoding) flags(f *pflag.FlagSet) {
 	o.threads = runtime.GOMAXPROCS(0)
 	f.StringVar(&o.engine, "engine", "auto", devices.Usage)
@@ -105,6 +114,7 @@ func (o *encoding) flags(f *pflag.FlagSet) {
 	f.Func("threads", "`number` of cores to use, at most 1024 (default: all)", cli.Threads(&o.threads, 1))
 }
 
+// parsePrecision takes the value of --precision.
 func (o *encoding) parsePrecision(text string) error {
 	if !slices.Contains(precisions(), text) {
 		return errors.New("it must be f32, tf32 or bf16")
@@ -123,6 +133,7 @@ func (o *encoding) newEncoder(n *trained.Network) (*encoder.Encoder, error) {
 	if o.devices == 0 {
 		return encoder.New(n, o.engine, o.threads)
 	}
+	// There is one engine for each device. The placement describes them for the user.
 	engines, placement, err := devices.OpenCount(n.Recipe, o.engine, o.devices)
 	if err != nil {
 		return nil, err
@@ -141,12 +152,12 @@ func (o *encoding) thresholdFlag(f *pflag.FlagSet) {
 // sayPlacement names the engine and the device on standard error, since standard output is for the results.
 func sayPlacement(cmd *cobra.Command, at devices.Placement) {
 	inform(cmd, at.String())
-	if note := at.Note(); note != "" {
+	if note := at.Note(); note != "" { // The note warns of hardware that is not used.
 		stderrEvents(cmd).Send(event.Notice(note))
 	}
 }
 
-// open opens a model for embedding. index is the index with which the embeddings will be compared, or nil.
+// open opens a model for embedding. index is the index with which the embeddings will be compared, or nil. The caller closes the result.
 func (o *encoding) open(ctx context.Context, cmd *cobra.Command, name string, index *vectors.Table) (*encoder.Encoder, error) {
 	n, err := o.openNetwork(ctx, name, index)
 	if err != nil {
@@ -163,21 +174,21 @@ func (o *encoding) open(ctx context.Context, cmd *cobra.Command, name string, in
 	return e, nil
 }
 
-// openIndex opens a model and, unless file is empty, an index. It refuses an index that does not match the model.
-func (o *encoding) openIndex(ctx context.Context, cmd *cobra.Command, folder, file string) (*encoder.Encoder, *vectors.Set, error) {
-	if file == "" {
-		e, err := o.open(ctx, cmd, folder, nil)
+// openIndex opens a model and, unless indexFile is empty, an index with its vectors. It refuses an index that does not match the model.
+func (o *encoding) openIndex(ctx context.Context, cmd *cobra.Command, model, indexFile string) (*encoder.Encoder, *vectors.Set, error) {
+	if indexFile == "" {
+		e, err := o.open(ctx, cmd, model, nil)
 		return e, nil, err
 	}
-	index, err := vectors.Fetch(ctx, file)
+	index, err := vectors.Fetch(ctx, indexFile)
 	if err != nil {
 		return nil, nil, cli.Usage(err)
 	}
-	e, err := o.open(ctx, cmd, folder, &index.Table)
+	e, err := o.open(ctx, cmd, model, &index.Table)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := e.Check(file, &index.Table); err != nil {
+	if err := e.Check(indexFile, &index.Table); err != nil {
 		_ = e.Close()
 		return nil, nil, cli.Usage(err)
 	}

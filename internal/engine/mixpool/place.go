@@ -11,8 +11,8 @@ import (
 // not depend on the numbers of workers and devices, and Setup does not have them.
 type Setup struct {
 	Network      *model.Network
-	Loss         metrix.Form
-	Further      []Term // the further terms of a sum of losses
+	Loss         metrix.Form // the loss, or the first term of a sum of losses; only this term sees mixes
+	Further      []Term      // the further terms of a sum of losses
 	Mix          metrix.MixConfig
 	WithinShards bool // an image's partners come from its own shard
 	Spread       bool // the rows of a class lie in several shards
@@ -26,12 +26,13 @@ type Setup struct {
 	Semi bool // the batch has unlabelled rows
 }
 
-// Placement says where a run on accelerators mixes.
+// Placement says where a run on accelerators mixes. The zero value says that nothing is mixed on the host, and that no step needs the
+// fused mixup of all negatives.
 type Placement struct {
 	Fused    bool   // Device.Fuse mixes the feature maps with all negatives
 	Reason   string // why the host mixes, as a clause; empty if it does not
 	TooLarge bool   // the size of the batch is the only obstacle
-	Setting  string // an override of the recipe that removes the reason; may be empty
+	Setting  string // an override of the recipe, as key=value, with which the accelerators would mix; may be empty
 }
 
 // WithinShards is the Setting for a batch whose shards are small enough to be mixed one by one.
@@ -64,6 +65,7 @@ func Place(s Setup) Placement {
 	return Placement{}
 }
 
+// mixesAllNegatives reports whether some steps mix feature maps with all negatives, which Hardest = 0 stands for.
 func (s Setup) mixesAllNegatives() bool {
 	return s.mixesAt(metrix.LevelFeature) && s.Mix.At(metrix.LevelFeature).Hardest == 0
 }
@@ -73,7 +75,8 @@ func (s Setup) mixesAt(level string) bool {
 	return (s.Mix.Level == level || s.Mix.Level == metrix.LevelRandom) && s.Mix.At(level).Weight > 0
 }
 
-// The Reason and the Setting for a loss that is evaluated in fewer shards than the batch has. 0 gives it the shards of the batch.
+// The Reason and the Setting for a loss that is evaluated in fewer shards than the batch has. loss.shards=0 gives it the
+// shards of the batch.
 const (
 	fewLossShards = "loss.shards is below batch.shards"
 	allLossShards = "loss.shards=0"
@@ -88,13 +91,14 @@ func (s Setup) placeAllNegatives() Placement {
 	if s.Spread && s.WithinShards { // an anchor's mixes would lie on several devices
 		return Placement{Reason: "all negatives are mixed within shards, and a class's images lie in several", Setting: FewNegatives}
 	}
-	rows, partners := s.Rows/s.Shards, s.Rows
+	// Each of a shard's rows is mixed with the whole batch, or only with its own shard.
+	shardRows, partners := s.Rows/s.Shards, s.Rows
 	if s.WithinShards {
-		partners = rows
+		partners = shardRows
 	}
 	// Fusing needs room on a GPU for the mixes of a shard, and a shard of the loss for each shard of the batch. More shards of the loss
 	// are suggested only if the mixes would then fit.
-	_, fits := Workspace(s.Network, rows, partners)
+	_, fits := Workspace(s.Network, shardRows, partners)
 	switch {
 	case s.LossShards < s.Shards && fits:
 		return Placement{Reason: fewLossShards, Setting: allLossShards}
@@ -103,9 +107,9 @@ func (s Setup) placeAllNegatives() Placement {
 	case fits:
 		return Placement{Fused: true}
 	}
-	p := Placement{Reason: fmt.Sprintf("a shard's %d images x %d partners are too many mixes for a GPU", rows, partners), TooLarge: true, Setting: FewNegatives}
+	p := Placement{Reason: fmt.Sprintf("a shard's %d images x %d partners are too many mixes for a GPU", shardRows, partners), TooLarge: true, Setting: FewNegatives}
 	// Mixing within shards helps only if that fits, and if a shard has more than one class and thus negatives.
-	if _, fitsWithin := Workspace(s.Network, rows, rows); fitsWithin && rows > s.ClassRows {
+	if _, fitsWithin := Workspace(s.Network, shardRows, shardRows); fitsWithin && shardRows > s.ClassRows {
 		p.Setting = WithinShards
 	}
 	return p
@@ -115,8 +119,8 @@ func (s Setup) placeAllNegatives() Placement {
 func (s Setup) whyNeverFused() string {
 	f := s.Loss
 	addsMixesAsRows := f.Virtual
-	needsHardLabels := f.Listwise != nil && !f.Listwise.Soft // The loss has no meaning for labels between 0 and 1.
-	hasSeveralAnchorsPerClass := f.Anchors == metrix.Proxy && f.Centers > 1
+	needsHardLabels := f.Listwise != nil && !f.Listwise.Soft                // The loss has no meaning for labels between 0 and 1.
+	hasSeveralAnchorsPerClass := f.Anchors == metrix.Proxy && f.Centers > 1 // Centers is the number of proxies of each class.
 	switch {
 	case addsMixesAsRows, needsHardLabels, hasSeveralAnchorsPerClass:
 		return fmt.Sprintf("the GPUs cannot mix all negatives for the loss %s", f.Name)
@@ -129,6 +133,7 @@ func (s Setup) whyNeverFused() string {
 	case !s.furtherFit(s.Shards): // A device has no room for the similarities of one of the further terms.
 		return TooManyTerms
 	}
+	// whyLossOnHost gives a reason if devices have no program for some term of the loss.
 	return s.whyLossOnHost()
 }
 
@@ -150,10 +155,11 @@ func (s Setup) placeEmbeddings() Placement {
 	return Placement{Reason: "a shard has too many mixed embeddings for a GPU", TooLarge: true}
 }
 
-// largestTerms returns the sizes of the loss with embedding mixup and a full cross-batch memory. Terms.Firsts is the number of rows that
-// can be the first partner in an anchor's mixes: its positives, or only itself or its proxy. If the pair type (which of these it is)
-// is drawn at random, largestTerms assumes the costlier type.
+// largestTerms returns the largest sizes that the similarities of the first loss reach, with embedding mixup and a full cross-batch
+// memory. Terms.Firsts is the number of rows that can be the first partner in an anchor's mixes. The pair type decides whether these are
+// its positives, or only the anchor or its proxy. If the type is drawn at random, largestTerms assumes the positives, which cost more.
 func (s Setup) largestTerms() Terms {
+	// A device pads the memory to a power of two. A loss that compares with proxies uses none of it (memoryOfFirst).
 	t := Terms{Anchors: s.Rows, Firsts: s.ClassRows - 1, Candidates: s.Rows, Memory: PaddedMemory(s.memoryOfFirst())}
 	switch {
 	// The batch grows by the mixes of every two rows of a class, so a class of n rows then has n + n(n-1)/2 = n(n+1)/2.
@@ -161,7 +167,7 @@ func (s Setup) largestTerms() Terms {
 		t.Firsts = s.ClassRows * (s.ClassRows + 1) / 2
 		t.Anchors = s.Rows * (s.ClassRows + 1) / 2
 		t.Candidates = t.Anchors
-		t.Operator = t.Anchors * s.Rows
+		t.Operator = t.Anchors * s.Rows // This matrix makes the grown batch from the original rows.
 	case s.Loss.Anchors == metrix.Proxy:
 		t.Anchors, t.Firsts = s.Proxies, s.ClassRows
 	case s.Loss.Candidates == metrix.Proxy:
@@ -172,7 +178,8 @@ func (s Setup) largestTerms() Terms {
 	return t
 }
 
-// IndependentShards reports whether the loss of each shard can be evaluated alone, as long as no images or feature maps are mixed.
+// IndependentShards reports whether the loss of each shard can be evaluated without the embeddings of the other shards, as long as no
+// images or feature maps are mixed.
 func (s Setup) IndependentShards() bool {
 	f := s.Loss
 	comparesOnlyWithProxies := f.Candidates == metrix.Proxy && !f.Virtual && !s.Semi && len(s.Further) == 0

@@ -20,14 +20,18 @@ import (
 
 // A worker's host memory is estimated as a list of named parts (Bytes). The names are printed, and lessMemory looks for some of them.
 // floatBytes is the size of a float32, sumBytes that of an exact sum, and momentBytes that of the optimizer's state for one weight.
+//
+// The receiver d is the Plan. d.Parameters counts the parameters of the whole network, and d.Proxies the values in all proxies.
+// d.sampledProxyParams counts those of the proxies that one step uses, which are fewer with loss.sample_rate. d.Batch.Rows is the size
+// of the global batch; shardRows is that of a shard, and workerRows that of the busiest worker's shards. Total adds up a list of parts.
 
 // Measured constants of a worker with the engine onednn; bench/large/memory.py compares the estimate with the peak of runs.
 const (
-	programBytes    = 62 << 20
-	indexBytes      = 260 // per image: its path and class, the hash of its file, and its position in the sampler's plan
-	openingBytes    = 450 // per image while the dataset is opened, before anything else is allocated
-	queryBytes      = 100 // per test image in an evaluation, besides its embedding
-	cacheEntryBytes = 72  // per cached image, besides its pixels
+	programBytes    = 62 << 20 // the process itself, whatever it trains
+	indexBytes      = 260      // per image: its path and class, the hash of its file, and its position in the sampler's plan
+	openingBytes    = 450      // per image while the dataset is opened, before anything else is allocated
+	queryBytes      = 100      // per test image in an evaluation, besides its embedding
+	cacheEntryBytes = 72       // per cached image, besides its pixels
 )
 
 // OutOfMemory warns if the workers together need more memory than the machine has. machineBytes is 0 if it is unknown.
@@ -56,10 +60,11 @@ func (d *Plan) lessMemory() (largest, remedy string) {
 	return most.What, remedy
 }
 
-// memory lists a worker's host memory at its peak. n is the network that the steps train, and gpus is 0 on CPUs.
+// memory lists a worker's host memory at its peak. n is the network that the steps train, and form their loss. gpus is the number
+// of the worker's GPUs, which is 0 on CPUs.
 func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus int) []Bytes {
 	parts := d.heap(r, n, form, gpus)
-	// inTransit is the bytes of an evaluation's images that are on their way to the GPUs.
+	// inTransit is the bytes of an evaluation's images that are on their way to the GPUs: a few blocks of images for each GPU.
 	inTransit := imageBytes(n) * min(blocksInTransit*evaluate.BlockRows*int64(gpus), int64(d.Data.Test.Images))
 	var notResident int64 // bytes of the heap that are allocated, but take no physical memory
 	if gpus > 0 {
@@ -76,6 +81,7 @@ func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus
 		mixesPerRow, _ := mixes(r) // Each mixed image passes through the network like a further row.
 		parts = append(parts, Bytes{"activations", d.heldRows(r) * (1 + mixesPerRow) * activations(r, n)})
 	} else {
+		// The plugin's buffers must hold the images of an evaluation or those of training, whichever take more.
 		const batchesInTransit = 2
 		parts = append(parts, pluginMemory(max(inTransit, batchesInTransit*d.loadedBatchBytes(r, n, gpus)))...)
 	}
@@ -87,8 +93,10 @@ func (d *Plan) heap(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus i
 	dim, indexedImages := int64(n.Dim), int64(d.Data.imagesInIndex())
 	// With cached features, n is the head, and the other parameters are those of the frozen backbone.
 	frozenBackbone := floatBytes * int64(d.Parameters-n.NumParams())
-	// A parameter of a proxy has its value, its gradient as a float32 and as an exact sum, and a copy.
+	// A parameter of a proxy has three floats: its value, its gradient and a copy. The gradient also has an exact sum.
 	bytesPerProxyParam := 3*floatBytes + sumBytes + momentBytes(r) + averageBytes(r)
+	// A checkpoint also has the frozen backbone, of which two copies count, as for the other weights (snapshotBytes). The mixed rows
+	// are those of mixup with the hardest negatives, unless they are kept in files, and those of mixup with all negatives.
 	parts := []Bytes{
 		{"parameters, gradients and optimizer", d.hostWeightBytes(r, gpus) * int64(n.NumParams())},
 		{"a checkpoint that is being written", d.snapshotBytes(r, n) + 2*frozenBackbone},
@@ -103,7 +111,7 @@ func (d *Plan) heap(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus i
 		// The head's input is an image's features, so imageBytes is their size. The trunk is the frozen backbone.
 		features := int64(d.Data.imagesWithFeatures()) * (imageBytes(n) + innerFeatureBytes(r))
 		parts = append(parts, Bytes{"the trunk", frozenBackbone}, Bytes{"features of all images", features})
-	} else if d.Data.decodedImageBytes > 0 {
+	} else if d.Data.decodedImageBytes > 0 { // This is the size of one image in the loader's cache.
 		parts = append(parts, Bytes{"decoded images", d.loaderCacheBytes(r)})
 	}
 	// Opening the dataset comes before all else, so it counts only as far as it exceeds the other parts.
@@ -123,9 +131,9 @@ func (d *Plan) loadedBatchBytes(r *recipe.Recipe, n *model.Network, gpus int) in
 		bytesPerImage /= floatBytes
 	}
 	// GPUs would wait for images that are loaded shard by shard, so they get all of the worker's rows if those fit.
-	allRows := bytesPerImage * int64(d.Batch.workerRows())
-	if gpus > 0 && prefetchedBatches*allRows <= loader.PrefetchBytes {
-		return allRows
+	allRowsBytes := bytesPerImage * int64(d.Batch.workerRows())
+	if gpus > 0 && prefetchedBatches*allRowsBytes <= loader.PrefetchBytes {
+		return allRowsBytes
 	}
 	return d.heldRows(r) * bytesPerImage
 }
@@ -147,28 +155,29 @@ func (d *Plan) proxyStoreBytes(r *recipe.Recipe) int64 {
 
 // snapshotBytes is the copy of the state from which a checkpoint is written. A run with very many proxies makes no such copy.
 func (d *Plan) snapshotBytes(r *recipe.Recipe, n *model.Network) int64 {
-	store := d.proxyStoreBytes(r)
-	if !outbox.CopiesState(store) {
+	proxyStore := d.proxyStoreBytes(r)
+	// The size of the store of all proxies decides whether the state is copied.
+	if !outbox.CopiesState(proxyStore) {
 		return 0
 	}
 	// A weight is copied twice: for the checkpoint and for the best model.
 	bytesPerWeight := 2*floatBytes + momentBytes(r) + averageBytes(r)
-	return bytesPerWeight*(int64(n.NumParams())+d.sampledProxyParams) + store
+	return bytesPerWeight*(int64(n.NumParams())+d.sampledProxyParams) + proxyStore
 }
 
 // hostWeightBytes is what the host holds for a weight: its value, moments and EMA, and its gradient unless that stays on the GPUs. The
 // gradients of several shards are summed as integers.
 func (d *Plan) hostWeightBytes(r *recipe.Recipe, gpus int) int64 {
-	state := floatBytes + momentBytes(r) + averageBytes(r)
+	stateBytes := floatBytes + momentBytes(r) + averageBytes(r)
 	// The gradients stay on the GPUs of a single worker that no others can join. A worker with one shard has a float32 gradient, and
 	// one with several also has their sum.
 	switch {
 	case gpus > 0 && r.Workers == 1 && !d.elastic:
-		return state
+		return stateBytes
 	case d.Batch.Own == 1: // Own is the largest number of shards that a worker has.
-		return state + floatBytes
+		return stateBytes + floatBytes
 	}
-	return state + floatBytes + sumBytes
+	return stateBytes + floatBytes + sumBytes
 }
 
 // averageBytes is the memory of one weight's exponential moving average (EMA), or 0 if the run keeps none.
@@ -194,7 +203,8 @@ func activations(r *recipe.Recipe, n *model.Network) int64 {
 
 // withFrozen returns the network with the weights marked as frozen that the steps do not train.
 func withFrozen(r *recipe.Recipe, n *model.Network) *model.Network {
-	rate, _ := r.NewRate() // Of has already reported any error
+	// rate gives each parameter's factor of the learning rate, which is 0 for a frozen one.
+	rate, _ := r.NewRate() // The function Of, which makes the Plan, has already reported any error.
 	if rate == nil || r.KeepsFeatures() {
 		return n
 	}
@@ -216,6 +226,7 @@ func (d *Plan) lossBytes(r *recipe.Recipe, form metrix.Form, dim int64) int64 {
 	mixedImages, mixedMaps := mixes(r)
 	embeddings := mixBytes * rows * (1 + max(mixedImages, mixedMaps)) * dim
 	crossBatchMemory := floatBytes * memoryRows * dim
+	// A shard has its anchors with their gradients, and a similarity for each pair of an anchor and a candidate.
 	shardOfLoss := floatPairBytes*anchors*dim + similarityBytes(r, form)*anchors*candidates
 	// Each further term of a sum of losses has its own gradients, and the anchors and similarities of a shard.
 	furtherTerm := sumBytes*rows*dim + floatPairBytes*rows/shards*(dim+rows+memoryRows)
@@ -229,7 +240,8 @@ const floatPairBytes = 2 * floatBytes
 // similarityBytes is the memory for one pair of an anchor and a candidate.
 func similarityBytes(r *recipe.Recipe, form metrix.Form) int64 {
 	switch level := r.Mix.Level; {
-	// A virtual form adds the mixes of each class to the batch as rows, so K images become K(K+1)/2.
+	// A virtual form adds the mixes of each class to the batch as rows, so K images become K(K+1)/2. Both the anchors and the
+	// candidates grow by that factor.
 	case form.Virtual && level != metrix.LevelNone:
 		growth := float64(r.Batch.Images+1) / 2
 		return int64(math.Ceil(floatPairBytes * growth * growth))
@@ -240,12 +252,14 @@ func similarityBytes(r *recipe.Recipe, form metrix.Form) int64 {
 	return floatPairBytes
 }
 
-// innerFeatureBytes is the extra memory per image of a head search that tries inner blocks: all the image's features, and one fit's copy.
+// innerFeatureBytes is the extra memory per image of a head search that tries inner blocks, which append the means of some of the
+// backbone's blocks to the features. It counts these wider features twice: once in the cache, and once in the copy that one fit makes.
 func innerFeatureBytes(r *recipe.Recipe) int64 {
 	if r.Model.InnerBlocks != "auto" {
 		return 0
 	}
 	withInner := *r
 	withInner.Model.InnerBlocks = "yes"
+	// FullSize gives the recipe a head that keeps all features, so its Dim is their number.
 	return 2 * floatBytes * int64(headsearch.FullSize(&withInner).Model.Dim)
 }

@@ -8,12 +8,16 @@ import (
 	"github.com/metrixml/metrix/internal/message/storedtext"
 )
 
+// A run calibrates a threshold on its validation images, and its test stage measures that threshold (Tested). An Effect is a threshold
+// with its error rates, each of which counts some of Of queries. An Amendment lies beside a checkpoint, and has the threshold and the
+// prediction rule that the model was given later. This file works out which threshold holds now, and which rates are known for it.
+
 // The possible sources of a threshold for "unknown".
 const (
 	FromTraining    = "training"    // the run has calibrated it, or the recipe states it
 	FromCalibration = "calibration" // metrix eval --calibrate
-	FromExport      = "export"
-	FromFlag        = "flag" // --threshold, for one command
+	FromExport      = "export"      // an exported model carries it
+	FromFlag        = "flag"        // --threshold, for one command
 )
 
 // CalibrateCommand gives a model another threshold.
@@ -21,7 +25,7 @@ const CalibrateCommand = "metrix eval RUN QUERIES --index INDEX --calibrate"
 
 // ThresholdSource says where the threshold of a model is from.
 type ThresholdSource struct {
-	From string `json:"from"`
+	From string `json:"from"` // FromTraining, or another of the sources above
 	// Prediction is the rule whose similarities the threshold is compared with.
 	Prediction string `json:"prediction"`
 	// Calibration is nil unless From is FromCalibration. It is also nil for the calibrations of earlier releases.
@@ -30,14 +34,15 @@ type ThresholdSource struct {
 
 // Calibration records what a threshold was measured on after training, and its error rates there.
 type Calibration struct {
-	Model   string `json:"model"`   // the hash by which indexes identify the model
-	Queries string `json:"queries"` // the dataset of the queries
-	Split   string `json:"split"`   // the split of that dataset
-	Index   string `json:"index"`
+	Model   string `json:"model"`      // the hash by which indexes identify the model
+	Queries string `json:"queries"`    // the dataset of the queries
+	Split   string `json:"split"`      // the split of that dataset
+	Index   string `json:"index"`      // the index in which the queries were searched
 	Rows    int    `json:"index_rows"` // number of the index's rows that have a label
 
-	Errors Effect `json:"errors"`
-	// Simulated says that the impostors of Errors are queries whose class was hidden, because the index has the classes of all queries.
+	Errors Effect `json:"errors"` // the threshold, with its rates on these queries
+	// Simulated says that there were no real impostors, since the index has the classes of all queries. The impostors of Errors are
+	// then queries whose own class was hidden from them.
 	Simulated bool `json:"simulated_impostors,omitempty"`
 }
 
@@ -65,6 +70,7 @@ const (
 // CalibratedThreshold returns the threshold that a run has calibrated for its best model, or nil. That is validation's threshold,
 // unless the test has refuted it; then it is the one calibrated on the test images, if there is one.
 func CalibratedThreshold(r *Result) *float64 {
+	// Refuted is set if validation's threshold has failed on the test images. Best is the evaluation of the selected model.
 	refuted := r.Tested != nil && r.Tested.Refuted != nil
 	switch {
 	case refuted && r.Tested.Threshold != nil:
@@ -79,18 +85,20 @@ func CalibratedThreshold(r *Result) *float64 {
 // Test measurements of another threshold or prediction rule are left out.
 func Amended(r *Result, a *Amendment) *Result {
 	amended := *r
-	t := *cmp.Or(r.Tested, &Tested{Prediction: cmp.Or(r.Best, r.Final, new(Evaluation)).Prediction})
-	t.amend(a)
-	amended.Threshold = t.Threshold
-	amended.ThresholdSource = t.source
+	// A run without a test gets a stand-in that has only its prediction rule, and from which the threshold is taken in the same way.
+	tested := *cmp.Or(r.Tested, &Tested{Prediction: cmp.Or(r.Best, r.Final, new(Evaluation)).Prediction})
+	tested.amend(a)
+	amended.Threshold = tested.Threshold
+	amended.ThresholdSource = tested.source
 	if r.Tested != nil {
-		amended.Tested = &t
+		amended.Tested = &tested
 	}
 	return &amended
 }
 
 // amend replaces the tested threshold by that of an amendment, the settings that the model was given after its checkpoint. a may
 // be nil. The new threshold gets the rates of its calibration, or those that the test has measured for the same value, or none.
+// amend also sets t.source, which is nil if there is no threshold.
 func (t *Tested) amend(a *Amendment) {
 	// Earlier releases recorded no rule, and took the nearest image.
 	testedRule := cmp.Or(t.Prediction, "nearest")
@@ -101,14 +109,15 @@ func (t *Tested) amend(a *Amendment) {
 		return
 	}
 	// source says where the amendment's threshold is from, and for which rule. If the amendment only repeats what was tested, the
-	// test's measurements stay.
+	// test's measurements stay. IsCalibrated says that the threshold was stored after training.
 	source := a.Source(testedRule)
 	sameRule := source.Prediction == testedRule
 	if sameRule && t.hasThreshold(a.Threshold) && !a.IsCalibrated() {
 		return
 	}
 	t.dropThresholdWarnings()
-	// All rates of the test were measured under the old rule, and say nothing about the new one.
+	// All rates of the test were measured under the old rule, and say nothing about the new one. Rule records the new rule, TradeOff and
+	// AtValidation are the test's rates at other thresholds, and NoThreshold says why there is no threshold.
 	if !sameRule {
 		t.Rule = source.Prediction
 		t.TradeOff = nil
@@ -125,7 +134,7 @@ func (t *Tested) amend(a *Amendment) {
 	t.Threshold = t.effectOf(a)
 }
 
-// hasThreshold reports whether the tested threshold has a value. nil stands for no threshold.
+// hasThreshold reports whether the tested threshold equals value. A nil value stands for no threshold.
 func (t *Tested) hasThreshold(value *float64) bool {
 	if value == nil || t.Threshold == nil {
 		return value == nil && t.Threshold == nil
@@ -147,7 +156,8 @@ func (t *Tested) effectOf(a *Amendment) *Effect {
 }
 
 // dropThresholdWarnings removes the warnings about the rates of the tested threshold. Warnings from releases that stored no
-// codes are recognised by their wording.
+// codes are recognised by their wording. Advice has the warnings with their codes, and Warnings their texts. Both are copied
+// first, since the original result shares them.
 func (t *Tested) dropThresholdWarnings() {
 	t.Advice = slices.DeleteFunc(slices.Clone(t.Advice), func(w Warning) bool {
 		return w.Code == ThresholdRejects || w.Code == ThresholdAccepts || w.Code == FewImpostorClasses || w.Code == CalibratedOnTest
@@ -169,6 +179,7 @@ func (e *Effect) Describe(source *ThresholdSource) string {
 	// Without a calibration, the rates are those of the test images. With one, they are those of its queries.
 	case c == nil:
 		return text + ". On the test images " + e.String()
+	// Lost counts the rejected queries whose predicted class was right, and Accepted the impostors that got a class.
 	case c.Simulated:
 		return text + fmt.Sprintf(". There it rejects %v correct matches. With their classes hidden, it accepts %v queries as impostors.", e.Lost, e.Accepted)
 	}
