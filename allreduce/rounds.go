@@ -22,9 +22,13 @@ import (
 //
 // No rank is ahead of another by more than one collective, as each collective needs all ranks. So the frames in flight to a
 // rank are bounded without credits.
+//
+// l has this rank's connections, and l.peerAt(offset) is the rank that many places after this one, or before it for a negative offset.
+// c.segments[i] is the range of elements that belongs to rank i. c.wire is the format in which floats travel. Integers are packed in
+// blocks, each with a head of blockHead bytes (packed.go).
 
-// round is one round of recursive doubling. A rank receives from the rank that is distance positions before it. known and after
-// are the numbers of ranks whose data it has before and after the round, including itself.
+// round is one round of recursive doubling. A rank receives from the rank that is distance positions before it. ranksBefore and
+// ranksAfter are the numbers of ranks whose data it has before and after the round, including itself.
 type round struct{ distance, known, after int }
 
 // segmentCount is the number of segments that a rank sends in the round, and that it receives.
@@ -36,6 +40,7 @@ func (r round) ownLeftOut() int { return r.known - r.distance }
 // roundsOf returns the rounds of an all-gather in a world, the same for all ranks.
 func roundsOf(world int) []round {
 	var rounds []round
+	// The rounds are found from the last to the first, by halving the number of ranks that a round must reach.
 	for n := world; n > 1; n = (n + 1) / 2 {
 		rounds = append(rounds, round{distance: n / 2, known: (n + 1) / 2, after: n})
 	}
@@ -48,9 +53,9 @@ func roundsOf(world int) []round {
 const wholeInts = 1 << 15
 
 // fitsOneFrame reports whether all n elements of a collective fit into one frame, in two pieces if necessary. Such a
-// collective uses recursive doubling.
+// collective uses recursive doubling. A second piece (see segmentsUpTo) may begin a further block, hence the blockHead.
 func fitsOneFrame(l *peerLinks, c *call, n int) bool {
-	return c.payloadBytes(n)+blockHead <= floatBytes*l.chunkFloats
+	return c.payloadBytes(n)+blockHead <= floatBytes*l.chunkFloats // The right side is the largest payload of a frame.
 }
 
 // doubling runs collectives by recursive doubling. A call c is one collective as this rank sees it. It copies the floats c.values,
@@ -62,6 +67,7 @@ type doubling struct {
 	scratch   []int64 // memory for the vectors of sums
 }
 
+// newDoubling prepares the rounds of a world, and lists the two peers of each.
 func newDoubling(l *peerLinks) doubling {
 	d := doubling{rounds: roundsOf(l.cfg.World)}
 	for _, r := range d.rounds {
@@ -83,8 +89,7 @@ func (d *doubling) begin(ctx context.Context, l *peerLinks, c *call) error {
 }
 
 // sendRound sends a payload of n elements to the rank at an offset. write fills the payload and returns its length in bytes.
-// Integers are packed in blocks, each with a head (packed.go). The frame has room for one more head, because integers in two pieces
-// may need one more block.
+// The frame has room for one more head, as in fitsOneFrame.
 func sendRound(ctx context.Context, l *peerLinks, c *call, offset, n int, write func(payload []byte) int) error {
 	p, size := l.peerAt(offset), headerBytes+c.payloadBytes(n)+blockHead
 	frame := l.direct.lend(p.rank, size) // memory that is shared with p, or nil
@@ -92,14 +97,15 @@ func sendRound(ctx context.Context, l *peerLinks, c *call, offset, n int, write 
 		frame = l.pool.take(size)
 	}
 	written := write(frame[headerBytes:])
-	return l.sendChunk(ctx, p, c, frame[:headerBytes+written], 0)
+	return l.sendChunk(ctx, p, c, frame[:headerBytes+written], 0) // It fills in the header. 0 sets no flags for the encoding.
 }
 
-// receiveRound receives a payload of n elements from the rank at an offset and passes it to read.
-// With timesWait, the wait counts in Stats.Late. It is set for the first round, in which the peer sends without waiting for others.
-func receiveRound(ctx context.Context, l *peerLinks, c *call, offset, n int, timesWait bool, read func(payload []byte) error) error {
+// receiveRound receives a payload of n elements from the rank at an offset and passes it to read, which must not keep it.
+// Stats.Late measures how late peers enter a collective. The wait counts in it only if isFirstRound is set, because only then does the
+// peer send without waiting for others.
+func receiveRound(ctx context.Context, l *peerLinks, c *call, offset, n int, isFirstRound bool, read func(payload []byte) error) error {
 	p := l.peerAt(offset)
-	m, err := l.receiveChunk(ctx, p, c, n, timesWait)
+	m, err := l.receiveChunk(ctx, p, c, n, isFirstRound)
 	if err == nil {
 		err = read(m.frame[headerBytes:])
 		l.recycle(p, m.frame)
@@ -110,16 +116,16 @@ func receiveRound(ctx context.Context, l *peerLinks, c *call, offset, n int, tim
 	return nil
 }
 
-// segmentsUpTo returns the ranges of elements of n consecutive segments, in order. The last segment belongs to the rank at offset
-// from this one. There are two pieces if the segments wrap around the end of the vector.
-func segmentsUpTo(cfg Config, c *call, offset, n int) (pieces []span, total int) {
+// segmentsUpTo returns the ranges of elements of count consecutive segments, in order. The last segment belongs to the rank at offset
+// from this one. There are two pieces if the segments wrap around the end of the vector. total counts their elements.
+func segmentsUpTo(cfg Config, c *call, offset, count int) (pieces []span, total int) {
 	last := mod(int(cfg.Rank)+offset, cfg.World)
-	first := last - n + 1
-	if n > 0 && first < 0 {
+	first := last - count + 1
+	if count > 0 && first < 0 {
 		pieces = append(pieces, span{c.segments[first+cfg.World].lo, c.segments[cfg.World-1].hi})
 		first = 0
 	}
-	if n > 0 {
+	if count > 0 {
 		pieces = append(pieces, span{c.segments[first].lo, c.segments[last].hi})
 	}
 	for _, x := range pieces {
@@ -138,9 +144,9 @@ func (d *doubling) allGather(ctx context.Context, l *peerLinks, c *call) error {
 	c.wire.round(c.values[own.lo:own.hi])
 	for i, r := range d.rounds {
 		// The segments that are sent end with the rank's own, or just before it. Those that are received precede all that it has.
-		send, n := segmentsUpTo(l.cfg, c, -r.ownLeftOut(), r.segmentCount())
-		err := sendRound(ctx, l, c, r.distance, n, func(payload []byte) (at int) {
-			for _, x := range send {
+		sentPieces, elements := segmentsUpTo(l.cfg, c, -r.ownLeftOut(), r.segmentCount())
+		err := sendRound(ctx, l, c, r.distance, elements, func(payload []byte) (at int) {
+			for _, x := range sentPieces {
 				c.wire.pack(payload[at:], c.values[x.lo:x.hi])
 				at += c.elementBytes * x.len()
 			}
@@ -149,9 +155,9 @@ func (d *doubling) allGather(ctx context.Context, l *peerLinks, c *call) error {
 		if err != nil {
 			return err
 		}
-		receive, n := segmentsUpTo(l.cfg, c, -r.known, r.segmentCount())
-		err = receiveRound(ctx, l, c, -r.distance, n, i == 0, func(payload []byte) error {
-			for _, x := range receive {
+		receivedPieces, elements := segmentsUpTo(l.cfg, c, -r.known, r.segmentCount())
+		err = receiveRound(ctx, l, c, -r.distance, elements, i == 0, func(payload []byte) error {
+			for _, x := range receivedPieces {
 				c.wire.unpack(c.values[x.lo:x.hi], payload)
 				payload = payload[c.elementBytes*x.len():]
 			}
@@ -182,9 +188,9 @@ func (d *doubling) reduceScatter(ctx context.Context, l *peerLinks, c *call) err
 	}
 	for i, r := range slices.Backward(d.rounds) {
 		// The segments that allGather receives in this round are sent, and the other way round.
-		send, n := segmentsUpTo(l.cfg, c, -r.known, r.segmentCount())
-		err := sendRound(ctx, l, c, -r.distance, n, func(payload []byte) (at int) {
-			for _, x := range send {
+		sentPieces, elements := segmentsUpTo(l.cfg, c, -r.known, r.segmentCount())
+		err := sendRound(ctx, l, c, -r.distance, elements, func(payload []byte) (at int) {
+			for _, x := range sentPieces {
 				at += packIntegers(payload[at:], sums[x.lo:x.hi])
 			}
 			return at
@@ -192,9 +198,9 @@ func (d *doubling) reduceScatter(ctx context.Context, l *peerLinks, c *call) err
 		if err != nil {
 			return err
 		}
-		receive, n := segmentsUpTo(l.cfg, c, -r.ownLeftOut(), r.segmentCount())
-		err = receiveRound(ctx, l, c, r.distance, n, i == len(d.rounds)-1, func(payload []byte) error {
-			return addAll(payload, sums, receive)
+		receivedPieces, elements := segmentsUpTo(l.cfg, c, -r.ownLeftOut(), r.segmentCount())
+		err = receiveRound(ctx, l, c, r.distance, elements, i == len(d.rounds)-1, func(payload []byte) error {
+			return addAll(payload, sums, receivedPieces)
 		})
 		if err != nil {
 			return err
@@ -208,6 +214,7 @@ func (d *doubling) allReduce(ctx context.Context, l *peerLinks, c *call) error {
 	if err := d.begin(ctx, l, c); err != nil {
 		return err
 	}
+	// own has this rank's summands, and sums the sums over the ranks that it knows so far. others is the difference of the two.
 	all := span{0, c.segments[l.cfg.World-1].hi}
 	vectors := d.vectors(c)
 	own, sums, others := vectors[0], vectors[1], vectors[2]
@@ -236,7 +243,7 @@ func (d *doubling) allReduce(ctx context.Context, l *peerLinks, c *call) error {
 	return c.summands.Finish(others, 0)
 }
 
-// vectors returns three uninitialized vectors as long as the summands of c. The next call returns the same memory.
+// scratchVectors returns three uninitialised vectors as long as the summands of c. The next call returns the same memory.
 func (d *doubling) vectors(c *call) (vectors [3][]int64) {
 	n := c.segments[len(c.segments)-1].hi
 	d.scratch = slices.Grow(d.scratch[:0], 3*n)
@@ -253,10 +260,10 @@ func subtract(dst, a, b []int64) {
 	}
 }
 
-// addAll adds the packed integers of a payload to the ranges of sums that are listed in to.
-func addAll(payload []byte, sums []int64, to []span) (err error) {
-	for _, x := range to {
-		payload, err = addPacked(sums[x.lo:x.hi], payload)
+// addPackedToRanges adds the packed integers of a payload to the given ranges of sums, in order. The payload must have no others.
+func addAll(payload []byte, sums []int64, ranges []span) (err error) {
+	for _, x := range ranges {
+		payload, err = addPacked(sums[x.lo:x.hi], payload) // It returns the rest of the payload.
 		if err != nil {
 			return err
 		}

@@ -33,7 +33,7 @@ type Report struct {
 	Train         SplitReport `json:"train"`
 	Test          SplitReport `json:"test"`
 	Rest          SplitReport `json:"rest,omitzero"`   // the images of neither split, such as those without a label
-	Unread        []string    `json:"unread"`          // see Set.Unread
+	Unread        []string    `json:"unread"`          // images in formats that are not read, such as HEIC
 	Notes         []string    `json:"notes"`           // remarks for the user
 	ClassesInBoth []string    `json:"classes_in_both"` // names, sorted
 	Duplicates    []Duplicate `json:"duplicates"`      // groups of identical files, in the order of their first file
@@ -42,14 +42,14 @@ type Report struct {
 	Published   string   `json:"published,omitempty"`
 	Differences []string `json:"differences"`
 
-	benchmark  bool // see Set.IsBenchmark
-	halved     bool // see Set.Halved
+	benchmark  bool // The set, or the source of a pack, has the layout of a published benchmark.
+	halved     bool // The dataset gives no splits, so Train and Test are only the halves of its classes.
 	unlabelled bool // No image has a label.
 }
 
 // SplitReport is what Verify found in one split. Lists are in the order of the index.
 type SplitReport struct {
-	Contents
+	Contents             // the numbers of classes, images and bytes
 	Single     []string  `json:"single_image_classes"` // classes with one image: no positive pair
 	Missing    []string  `json:"missing"`              // paths relative to the split's root
 	Unreadable []BadFile `json:"unreadable"`
@@ -65,8 +65,8 @@ type BadFile struct {
 type Duplicate struct {
 	SHA256       string    `json:"sha256"`
 	Files        []FileRef `json:"files"`
-	AcrossSplits bool      `json:"across_splits"` // training has seen a test image
-	AcrossClass  bool      `json:"across_classes"`
+	AcrossSplits bool      `json:"across_splits"`  // training has seen a test image
+	AcrossClass  bool      `json:"across_classes"` // the files have different labels
 }
 
 // FileRef names one image of a set.
@@ -77,24 +77,26 @@ type FileRef struct {
 }
 
 // Verify reads and decodes every image of the set, with or without a label. For a pack, it compares the stored bytes with their
-// checksums, and finds duplicates by the hashes of the original files. as, if not "", names the published layout whose counts the
-// set is compared with. Faults of the set are in the report. An error means that set is nil, that ctx ended, that as names no
-// published set, or that the set's table cannot be read again.
-func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
+// checksums, and finds duplicates by the hashes of the original files. publishedLayout, if not "", names the benchmark whose counts
+// the set is compared with. Faults of the set are in the report. An error means that set is nil, that ctx ended, that publishedLayout
+// names no published set, or that the set's table cannot be read again.
+func Verify(ctx context.Context, set *Set, publishedLayout string) (*Report, error) {
 	if set == nil {
 		return nil, errNoSet
 	}
-	set, err := set.withAllRows()
+	set, err := set.withAllRows() // The result has the rows of neither split in Rest, which is never nil.
 	if err != nil {
 		return nil, err
 	}
+	// The lists are empty instead of nil, so that they are never null in JSON. inText, like disk.Text below, percent-encodes the bytes of
+	// a name that are not UTF-8.
 	r := &Report{
 		Name: set.Name, Root: set.Root, Layout: set.Layout, Unread: append([]string{}, set.Unread...), Notes: set.remarks(),
 		ClassesInBoth: inText(set.ClassesInBoth()), Differences: []string{}, halved: set.Halved, benchmark: set.IsBenchmark(),
 		unlabelled: hasNoLabels(set.Train.Classes, set.Test.Classes),
 	}
-	if as != "" {
-		if err := r.compareWithPublished(set, as); err != nil {
+	if publishedLayout != "" {
+		if err := r.compareWithPublished(set, publishedLayout); err != nil {
 			return nil, err
 		}
 	}
@@ -114,8 +116,8 @@ func Verify(ctx context.Context, set *Set, as string) (*Report, error) {
 	r.Test = r.checkSplit(set.Test, testName, testChecks)
 	r.Duplicates = findDuplicates(set, checks[:testEnd])
 	if len(set.Rest.Images) > 0 {
-		// The classes of these rows play no part in a run, so they are not reported.
 		r.Rest = r.checkSplit(set.Rest, restName, restChecks)
+		// The classes of these rows play no part in a run, so they are not reported.
 		r.Rest.Contents = Contents{Images: r.Rest.Images, Bytes: r.Rest.Bytes}
 		r.Rest.Single = []string{}
 	}
@@ -139,13 +141,14 @@ func (r *Report) compareWithPublished(set *Set, layout string) error {
 	}
 	r.Published = published.Name
 	r.Differences = published.Differences(set)
-	// One of the set's notes may say the same as Differences.
+	// One of the set's notes may say the same as Differences. It is dropped, so that the report says it once.
 	sameNote := storedtext.NotComparable + strings.Join(r.Differences, ", and ")
 	r.Notes = slices.DeleteFunc(r.Notes, func(note string) bool { return note == sameNote })
 	return nil
 }
 
-// checkSplit returns the report on a split, and adds the notes on its faint images and its boxes, which call it by name.
+// checkSplit returns the report on a split, and adds the notes on its faint images and its boxes, in which name stands for the
+// split. A faint image is a 16-bit file that uses only its low bits, and so comes out nearly black.
 func (r *Report) checkSplit(s *Split, name string, checks []fileCheck) SplitReport {
 	r.Notes = slices.Concat(r.Notes, faintNotes(s, name, checks), boxNotes(s, name, checks))
 	return reportSplit(s, checks)
@@ -162,7 +165,7 @@ func findDuplicates(set *Set, checks []fileCheck) []Duplicate {
 			splitName = "test"
 		}
 		// A combined set lists some images both as a query and in the gallery. These twins are no duplicates, so only one entry counts.
-		// twinParts marks them with the part "test", and is nil for other sets.
+		// twinParts marks them with the part "test". It is nil for other sets, and element then returns "".
 		isQuery := row.split == set.Test && row.index < set.Test.QueryImages
 		isTwinQuery := isQuery && element(testParts, row.index) == rows.PartTest
 		hash := checks[k].sum
@@ -183,24 +186,26 @@ func (r *Report) Leaks() bool {
 	return len(r.ClassesInBoth) > 0 && (r.benchmark || IsBenchmark(r.Layout))
 }
 
+// usable reports whether every image of the split can be read.
 func (s *SplitReport) usable() bool { return len(s.Missing) == 0 && len(s.Unreadable) == 0 }
 
 // fileCheck is the outcome for one file.
 type fileCheck struct {
 	bytes   int64
-	sum     string // SHA-256 in hexadecimal; "" if it was not read
-	missing bool
+	sum     string      // SHA-256 in hexadecimal; "" if it was not read
+	missing bool        // The file does not exist. It then has a reason too.
 	reason  string      // why the file cannot be used; "" if it can
 	faint   string      // why the image is nearly black, see Split.Faint; "" for most
-	size    image.Point // width and height of the whole file's image
+	size    image.Point // width and height of the whole file's image; zero if it was not decoded
 }
 
 // checkImages returns the outcome for each image.
 func checkImages(ctx context.Context, images pass) ([]fileCheck, error) {
 	checks := make([]fileCheck, len(images))
-	checked := progress.Begin(ctx, "images checked", len(images))
+	addProgress := progress.Begin(ctx, "images checked", len(images))
+	// readEach calls the function for all images in parallel, and prefetches their bytes (wantBytes) and not just their hashes.
 	err := images.readEach(ctx, runtime.GOMAXPROCS(0), wantBytes, func(k int) error {
-		defer checked(1)
+		defer addProgress(1)
 		checks[k] = images[k].split.check(images[k].index)
 		return nil
 	})
@@ -211,10 +216,11 @@ func checkImages(ctx context.Context, images pass) ([]fileCheck, error) {
 func (s *Split) check(i int) fileCheck {
 	data, err := s.source().read(s, i)
 	if err != nil {
+		// The reason is the cause that err wraps, since the report names the file itself.
 		return fileCheck{missing: errors.Is(err, fs.ErrNotExist), reason: errors.Unwrap(err).Error()}
 	}
 	if _, isRawPack := s.origin.(pixelSource); isRawPack {
-		sum, _ := s.origin.sum(s, i) // zeros if the index has none
+		sum, _ := s.origin.sum(s, i) // the hash of the original file; zeros if the pack's index has none
 		return fileCheck{bytes: int64(len(data)), sum: hex.EncodeToString(sum[:])}
 	}
 	c := fileCheck{bytes: int64(len(data)), sum: hexSum(data)}
@@ -222,7 +228,7 @@ func (s *Split) check(i int) fileCheck {
 		c.reason = err.Error()
 	} else {
 		c.size = img.Bounds().Size()
-		c.faint = faint(img, func() ([]byte, error) { return data, nil })
+		c.faint = faint(img, func() ([]byte, error) { return data, nil }) // It asks for the file's bytes only if the image is dark.
 	}
 	return c
 }
@@ -244,9 +250,9 @@ func reportSplit(s *Split, checks []fileCheck) SplitReport {
 			r.Unreadable = append(r.Unreadable, BadFile{s.Images[i].Path, c.reason})
 		}
 	}
-	for c, n := range s.perClass() {
-		if n == 1 {
-			r.Single = append(r.Single, disk.Text(s.Classes[c]))
+	for class, imageCount := range s.perClass() {
+		if imageCount == 1 {
+			r.Single = append(r.Single, disk.Text(s.Classes[class]))
 		}
 	}
 	return r
@@ -273,7 +279,7 @@ func (s *Set) ClassesInBoth() []string {
 	return append([]string{}, slices.Sorted(maps.Keys(both))...)
 }
 
-// duplicates returns the groups of two or more files that have the same content hash.
+// groupsOfDuplicates returns the groups of two or more files that have the same content hash, in the order of hashes.
 func duplicates(hashes []string, filesByHash map[string][]FileRef) []Duplicate {
 	out := []Duplicate{}
 	for _, hash := range hashes {
@@ -291,7 +297,8 @@ func duplicates(hashes []string, filesByHash map[string][]FileRef) []Duplicate {
 	return out
 }
 
-// mostlyOutside reports whether less than half of a box lies in an image, whichever way its EXIF data rotate it.
+// mostlyOutside reports whether less than half of a box lies in an image, whichever way its EXIF data rotate it. It is
+// false for an empty box, which stands for the whole file.
 func mostlyOutside(box image.Rectangle, size image.Point) bool {
 	areaInside := func(w, h int) int {
 		overlap := box.Intersect(image.Rect(0, 0, w, h))
@@ -300,7 +307,7 @@ func mostlyOutside(box image.Rectangle, size image.Point) bool {
 	return 2*max(areaInside(size.X, size.Y), areaInside(size.Y, size.X)) < box.Dx()*box.Dy()
 }
 
-// boxNotes counts the boxes of a split that lie mostly outside their images.
+// boxNotes returns a note that counts the boxes of a split that lie mostly outside their images, or nil if there are none.
 func boxNotes(s *Split, name string, checks []fileCheck) []string {
 	var paths []string
 	for i, c := range checks {

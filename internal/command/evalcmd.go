@@ -29,20 +29,21 @@ type evalReport struct {
 	Classes    int                 `json:"classes"`
 	Note       string              `json:"note,omitempty"` // remarks on how the images were chosen
 	Geometry   *retrieval.Geometry `json:"geometry,omitempty"`
-	scores
+	scores                         // the metrics, and Gallery, which says in words what was searched
 
 	notes []event.Event // notes are the lines of Note.
 }
 
-// evalOptions are the flags of metrix eval.
+// evalOptions are the flags of metrix eval. The embedded encoding has the flags of all commands that embed images: engine, precision,
+// fit, threads, devices and threshold.
 type evalOptions struct {
 	encoding
 	checkpoint, data, split  string
-	reading                  dataset.Reading
-	embeddings, gallery      string
+	reading                  dataset.Reading // --layout, --pattern and --label
+	embeddings, gallery      string          // files of stored embeddings
 	index, predictions       string
-	recall                   []int
-	far                      []float64
+	recall                   []int     // the K of Recall@K
+	far                      []float64 // false accept rates (FAR) at which the true accept rate (TAR) is reported
 	mAP, nmi, geometry, json bool
 	rerank, calibrate        bool
 	verbose                  bool
@@ -50,6 +51,7 @@ type evalOptions struct {
 	facts [][2]string // keys and values that the method announce has passed to the Python package
 }
 
+// newEval builds the command metrix eval.
 func newEval() *cobra.Command {
 	var o evalOptions
 	cmd := &cobra.Command{
@@ -78,7 +80,8 @@ in, which must not contain the queries.`,
   metrix eval --embeddings query.safetensors --gallery gallery.safetensors --json`,
 		Args: cobra.MaximumNArgs(2),
 		RunE: cli.Interruptible(func(cmd *cobra.Command, args []string) error {
-			// The arguments stand for --checkpoint and --data. If the model is among them, it must come first.
+			// The arguments stand for --checkpoint and --data. If the model is among them, it must come first: networkFirst refuses the
+			// other order. takeArgs then sets the two flags from the arguments.
 			if o.checkpoint == "" && o.embeddings == "" {
 				if err := networkFirst(cmd, args); err != nil {
 					return cli.Usage(err)
@@ -106,9 +109,9 @@ in, which must not contain the queries.`,
 	f.BoolVar(&o.mAP, "map", false, "also measure mAP over the whole ranking (default: if the images have cameras)")
 	f.BoolVar(&o.rerank, "rerank", false, "also report the scores after k-reciprocal re-ranking")
 	f.IntSliceVar(&o.recall, "recall", nil, "the K of Recall@K (default: the recipe's, or 1,10,100,1000)")
-	o.flags(f)
+	o.flags(f) // This method and the next two add the flags of the embedded encoding.
 	o.fitFlag(f)
-	o.devicesFlag(f, "1")
+	o.devicesFlag(f, "1") // "1" is the default that the help shows.
 	f.BoolVar(&o.nmi, "nmi", false, "also cluster the embeddings and measure the normalised mutual information")
 	f.BoolVar(&o.geometry, "geometry", false, "also embed the training split and measure alignment, uniformity and utilisation")
 	f.BoolVar(&o.json, "json", false, "print one JSON object")
@@ -122,9 +125,10 @@ func (o *evalOptions) check(cmd *cobra.Command) error {
 	if len(o.recall) > 0 && slices.Min(o.recall) < 1 {
 		return fmt.Errorf("--recall holds %d; each K must be at least 1", slices.Min(o.recall))
 	}
-	if i := slices.IndexFunc(o.far, func(far float64) bool { return !(far >= 0 && far <= 1) }); i >= 0 {
+	if i := slices.IndexFunc(o.far, func(far float64) bool { return !(far >= 0 && far <= 1) }); i >= 0 { // This refuses NaN too.
 		return fmt.Errorf("--far holds %g; each rate must be from 0 to 1, such as 0.01 for 1 %%", o.far[i])
 	}
+	// The file of --predictions is checked before any work, and may replace only an earlier table of predictions.
 	if err := o.checkPredictions(); err != nil {
 		return err
 	}
@@ -146,7 +150,7 @@ func (o *evalOptions) check(cmd *cobra.Command) error {
 
 // evaluate is metrix eval, in one of its three modes: on stored embeddings, on images that are searched in an index, or on a dataset.
 func (o *evalOptions) evaluate(cmd *cobra.Command) error {
-	ctx := watching(cmd)
+	ctx := watching(cmd) // Work under this context shows its progress on standard error.
 	if err := o.check(cmd); err != nil {
 		return cli.Usage(err)
 	}
@@ -161,46 +165,50 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 
 // measureDataset embeds the chosen split of a dataset, and searches its queries among its own images.
 func (o *evalOptions) measureDataset(ctx context.Context, cmd *cobra.Command) error {
-	n, err := o.openNetwork(ctx, o.checkpoint, nil)
+	network, err := o.openNetwork(ctx, o.checkpoint, nil) // nil says that there is no index whose settings the model must match.
 	if err != nil {
 		return err
 	}
-	set, choice, err := evalset.Choose(ctx, n, o.data, o.reading, o.split, o.geometry)
+	// choice embeds the split that is scored. Known counts its first queries, which are of classes that were trained on, and Train has
+	// the training images for --geometry. Its Notes explain the choice.
+	set, choice, err := evalset.Choose(ctx, network, o.data, o.reading, o.split, o.geometry)
 	if err != nil {
 		return cli.Usage(err)
 	}
 	defer set.Close()
 	// The choice may replace a refitted model by the one from before the refit, which has not seen the held-out images.
-	n = choice.Network
-	r := n.Recipe
+	network = choice.Network
+	r := network.Recipe
 	// These notes name the images that the dataset leaves out, and those that are very faint.
 	inform(cmd, set.LeftOut())
 	inform(cmd, set.Faint())
-	warnOfCrop(cmd, n, addSqueeze, choice.Split)
+	warnOfCrop(cmd, network, addSqueeze, choice.Split) // It warns if the centre crop discards much of the images. addSqueeze is the remedy.
 	engines, placement, err := devices.OpenCount(r, o.engine, o.devices)
 	if err != nil {
 		return err
 	}
-	sayPlacement(cmd, placement)
+	sayPlacement(cmd, placement) // names the engine and the device on standard error
 	if len(o.recall) == 0 {
 		o.recall = r.Eval.Recall
 	}
-	rows, err := n.EmbedSplit(ctx, engines, choice.Split, o.threads)
+	embedded, err := network.EmbedSplit(ctx, engines, choice.Split, o.threads)
 	if err != nil {
 		return err
 	}
-	if err := choice.NoteNearCopies(ctx, rows, o.threads); err != nil {
+	// This adds warnings to choice.Notes if queries have near-identical images in the gallery or among the training images.
+	if err := choice.NoteNearCopies(ctx, embedded, o.threads); err != nil {
 		return err
 	}
-	queries, gallery := evaluate.Queries(choice.Split, rows)
-	o.mAP = o.mAP || choice.HasCameras()
+	queries, gallery := evaluate.Queries(choice.Split, embedded) // Both are all rows, unless the split has a gallery of its own.
+	o.mAP = o.mAP || choice.HasCameras()                         // Cameras mean re-identification, which is scored by mAP.
 	report := evalReport{
-		Checkpoint: n.Path, Step: n.Manifest.Step, Data: choice.Root, Split: choice.Name, Images: choice.Count(), Classes: countClasses(rows),
+		Checkpoint: network.Path, Step: network.Manifest.Step, Data: choice.Root, Split: choice.Name, Images: choice.Count(), Classes: countClasses(embedded),
 		Note: noteText(choice.Notes), notes: choice.Notes,
 	}
-	threshold, source := o.thresholdOf(n)
+	threshold, source := o.thresholdOf(network) // --threshold, or else the model's; nil if there is neither
+	// all and seed are for the clustering of --nmi. datasetOf divides the scores of a combined set, and rule predicts a query's class.
 	searched := searchInput{
-		queries: queries, gallery: gallery, all: rows, seenQueries: choice.Known, datasetOf: choice.Dataset,
+		queries: queries, gallery: gallery, all: embedded, seenQueries: choice.Known, datasetOf: choice.Dataset,
 		threshold: threshold, source: source, seed: r.Seed, rule: r.Eval.Prediction,
 	}
 	if report.scores, err = o.measure(ctx, searched); err != nil {
@@ -212,11 +220,11 @@ func (o *evalOptions) measureDataset(ctx context.Context, cmd *cobra.Command) er
 	view := o.printer(cmd)
 	report.Gallery = choice.DescribeGallery(view.Terms())
 	if o.geometry {
-		train, err := n.EmbedSplit(ctx, engines, choice.Train, o.threads)
+		trainEmbedded, err := network.EmbedSplit(ctx, engines, choice.Train, o.threads)
 		if err != nil {
 			return err
 		}
-		if report.Geometry, err = evaluate.Geometry(ctx, rows, train, r, o.threads); err != nil {
+		if report.Geometry, err = evaluate.Geometry(ctx, embedded, trainEmbedded, r, o.threads); err != nil {
 			return err
 		}
 	}
@@ -226,6 +234,7 @@ func (o *evalOptions) measureDataset(ctx context.Context, cmd *cobra.Command) er
 // printReport prints the report on a dataset, as JSON or with the command that would come next.
 func (o *evalOptions) printReport(cmd *cobra.Command, view *printer, report evalReport) error {
 	if o.json {
+		// finishForJSON does the slow clustering of --nmi, which measure has put off. It first writes the recall to standard error.
 		if err := report.finishForJSON(cmd.ErrOrStderr()); err != nil {
 			return err
 		}
@@ -241,6 +250,7 @@ func (o *evalOptions) printReport(cmd *cobra.Command, view *printer, report eval
 
 // printer returns the printer of the report. With --json it is that of a pipe, so that the object's texts never depend on a terminal.
 func (o *evalOptions) printer(cmd *cobra.Command) *printer {
+	// false chooses standard output. fitToScreen(true) keeps the layout of a pipe, with all details, even on a terminal.
 	return newPrinter(cmd, false).fitToScreen(o.verbose || o.json)
 }
 
@@ -253,6 +263,7 @@ func noteText(notes []event.Event) string {
 	return strings.Join(lines, "\n")
 }
 
+// countClasses returns the number of distinct labels of some rows.
 func countClasses(rows retrieval.Rows) int {
 	return len(slices.Compact(slices.Sorted(slices.Values(rows.Labels))))
 }
@@ -287,18 +298,18 @@ func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command)
 	}
 	report.Note = noteText(found.Remarks)
 	searched := searchInput{queries: queries, gallery: gallery, all: queries, seed: clusterSeed}
-	n := found.Network
-	if n != nil {
-		searched.rule = n.Recipe.Eval.Prediction
+	network := found.Network
+	if network != nil {
+		searched.rule = network.Recipe.Eval.Prediction
 	}
-	searched.threshold, searched.source = o.thresholdOf(n)
+	searched.threshold, searched.source = o.thresholdOf(network)
 	if report.scores, err = o.measure(ctx, searched); err != nil {
 		return err
 	}
 	if err := o.writePredictions(ctx, cmd, searched, found.Names); err != nil {
 		return err
 	}
-	report.scores.Gallery = found.Gallery
+	report.scores.Gallery = found.Gallery // This is the description in words, whereas report.Gallery is the file.
 	if o.json {
 		if err := report.finishForJSON(cmd.ErrOrStderr()); err != nil {
 			return err

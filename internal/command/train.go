@@ -26,21 +26,22 @@ import (
 
 // trainOptions are the flags of metrix train. Most are fields of the embedded Request, which says what is trained, and of the embedded
 // Runner, which starts the workers. The methods below also set the callbacks of both. The command begins in launched (traintasks.go),
-// which calls train.
+// which calls train. Through the Runner, it also embeds launch.Settings, whose fields say how workers get their GPUs and cores.
 type trainOptions struct {
 	job.Request
 	local.Runner
-	devices devices.Count
-	tasks   int
-	address string
+	devices devices.Count // --devices, the GPUs of each worker
+	tasks   int           // --tasks; 0 leaves the number of tasks to the launcher
+	address string        // --address, at which other tasks reach this one
 	dryRun  bool
 	json    bool
 	verbose bool
-	inPod   bool
+	inPod   bool // This process is a pod of a Kubernetes Job that metrix job has made.
 
 	share rendezvous.Job // the launcher's job, of which this process is a task
 }
 
+// newTrain builds the command metrix train.
 func newTrain() *cobra.Command {
 	var o trainOptions
 	cmd := &cobra.Command{
@@ -84,6 +85,7 @@ Without a launcher, start the command on each machine with --tasks N (docs/guide
 	f.Func("devices", devices.DevicesUsage, o.devices.Parse)
 	f.StringVar(&o.Out, "out", "", "output folder (default runs/NAME, or runs/NAME-2 and so on)")
 	f.StringVar(&o.Data, "data", "", "folder of the dataset (default: the recipe's data.path, or generated images)")
+	// These two add flags that stand for overrides of the recipe, such as --pattern and --model, and append those to o.Set.
 	dataFlags(f, &o.Set)
 	shortcutFlags(f, &o.Set)
 	f.StringVar(&o.NATS, "nats", "", "use the NATS server at this URL instead of an embedded one")
@@ -100,7 +102,7 @@ Without a launcher, start the command on each machine with --tasks N (docs/guide
 	f.Var(&o.Transport, "transport", cli.TransportUsage)
 	f.BoolVar(&o.inPod, "in-pod", false, "be a pod of a self-contained Job, and take flags from the environment")
 	f.Lookup("in-pod").Hidden = true
-	clockFlags(f, &o.Timeout, &o.CheckpointEvery)
+	clockFlags(f, &o.Timeout, &o.CheckpointEvery) // --timeout and --checkpoint-every
 	return cmd
 }
 
@@ -112,11 +114,11 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, stdout io
 	if o.Explain && (!o.dryRun || o.Resume) {
 		return cli.Usage(errors.New("--explain goes with --dry-run of a new run; a run that has begun takes every value from its recipe.yaml"))
 	}
-	o.Datasets = new(split.Opener)
+	o.Datasets = new(split.Opener) // It keeps the datasets that the job opens, until it is closed.
 	defer o.Datasets.Close()
 
-	// Signals are caught until the job is closed, or one would cut off the last upload of its output. So their release is deferred
-	// before j.Close is, although cli.Interrupts supplies the function only at the end.
+	// Signals must stay caught until the job is closed, or one could cut off the last upload of its output. Deferred calls run in reverse
+	// order, so the release is deferred here, before j.Close. cli.Interrupts supplies the real function further down.
 	releaseSignals := func() {}
 	defer func() { releaseSignals() }()
 
@@ -130,7 +132,8 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, stdout io
 	defer func() { err = errors.Join(err, j.Close(ctx)) }()
 
 	// Changes is not empty if the folder has a finished run and the dataset has changed since. A pod refuses that, since a Kubernetes Job
-	// that completes would pass the stored model off as one of the changed images.
+	// that completes would pass the stored model off as a model of the changed images. The refusal names the data and the output
+	// folder, and AnotherName is its remedy.
 	if o.inPod && !j.Earlier.Changes.None() {
 		return cli.Usage(j.Earlier.Changes.Refusal(j.Data, j.Stored.Address(j.Out), job.AnotherName))
 	}
@@ -141,6 +144,7 @@ func (o trainOptions) train(ctx context.Context, stop <-chan struct{}, stdout io
 	}
 	o.announce(expected, view)
 	if stop == nil {
+		// The first signal closes stop, and one that insists cancels ctx.
 		ctx, stop, releaseSignals = cli.Interrupts(ctx)
 	}
 	return o.run(ctx, stop, j, stdout, view)
@@ -151,8 +155,8 @@ func (o *trainOptions) prepare(ctx context.Context, view *printer) (*job.Job, er
 	if o.dryRun {
 		o.Purpose = job.DryRun
 	}
-	// Fetching shows the progress of a model's download. On a console that shares the live line, and in tagged output the log that
-	// metrix job reads.
+	// Fetching shows the progress of a model's download, by default on standard error. It goes through view instead on a terminal, where
+	// it must share the live line of progress, and in tagged output, which is the log that metrix job reads.
 	o.Fetching = fetching()
 	if view.console != nil || view.tagged {
 		o.Fetching = &download{counter: counter{view: view}}
@@ -161,12 +165,12 @@ func (o *trainOptions) prepare(ctx context.Context, view *printer) (*job.Job, er
 	// A terminal introduces the data and the model before the warnings about them, so it holds these back.
 	var heldEvents []event.Event
 	o.Events = view.Send
-	if view.Shows(output.Summary) {
+	if view.Shows(output.Summary) { // The output is the summary for a terminal.
 		o.Events = func(e event.Event) { heldEvents = append(heldEvents, e) }
 	}
 	defer func() { view.events().Send(heldEvents...) }()
 
-	readingCtx, end := view.stage(ctx, progress.ReadingData)
+	readingCtx, end := view.stage(ctx, progress.ReadingData) // The stage is shown until end is called.
 	j, err := job.Prepare(readingCtx, o.Request)
 	end()
 	switch {
@@ -175,7 +179,7 @@ func (o *trainOptions) prepare(ctx context.Context, view *printer) (*job.Job, er
 	case err != nil:
 		return nil, err
 	}
-	j.Events = view.Send
+	j.Events = view.Send // The job has a copy of the request, whose Events may still hold events back.
 	if !o.dryRun {
 		_ = view.Show(introduction(j)...) // The run goes on if nobody reads about it.
 	}
@@ -189,7 +193,8 @@ func (o *trainOptions) assignGPUs(j *job.Job) job.Machine {
 	if !isTask { // A task has taken its GPUs before it met the others.
 		o.takeGPUs(j.Recipe.Workers)
 	}
-	// joinGPUs may have given all GPUs of a task to one worker. If that would not do for this run, each GPU gets its own worker after all.
+	// Before the recipe was known, joinGPUs may have given all GPUs of a task to one worker. WorkerPerGPU says that this run cannot
+	// train so, and each GPU then gets its own worker after all.
 	if j.WorkerPerGPU {
 		o.SplitsGPUs = true
 		o.devices = 1
@@ -206,9 +211,10 @@ type forecast struct {
 	nodes    *dryrun.Nodes    // nodes is nil unless GPUs of several nodes train.
 }
 
-// estimating is the live line while the speed of this machine is measured.
+// estimating is the text of the live line while the speed of this machine is measured.
 const estimating = "estimating the time"
 
+// forecastOf estimates a job on a machine. That may need a short measurement, which view shows as a stage.
 func forecastOf(ctx context.Context, j *job.Job, machine job.Machine, view *printer) forecast {
 	ctx, end := view.stage(ctx, estimating)
 	defer end()
@@ -217,7 +223,7 @@ func forecastOf(ctx context.Context, j *job.Job, machine job.Machine, view *prin
 
 // printPlan ends a dry run. If the run could not begin (j.Fault), it prints the plan and then returns that error.
 func (o *trainOptions) printPlan(j *job.Job, expected forecast, stdout io.Writer, view *printer) error {
-	plan := *j.Needs
+	plan := *j.Needs // Needs is the job's plan, of which a copy is completed with what depends on this machine.
 	plan.Time = expected.duration
 	plan.Nodes = expected.nodes
 	plan.Advice = slices.Concat(plan.Advice, expected.advice)
@@ -225,9 +231,10 @@ func (o *trainOptions) printPlan(j *job.Job, expected forecast, stdout io.Writer
 	if o.json {
 		err = printJSON(stdout, plan)
 	} else {
+		// Host describes this machine for the check of memory, and Terms has the wording for a terminal or a pipe.
 		err = view.Show(plan.Report(j.Host(expected.machine), view.Terms())...)
 	}
-	return errors.Join(err, cli.Usage(j.Fault))
+	return errors.Join(err, cli.Usage(j.Fault)) // Usage keeps nil as it is.
 }
 
 // announce shows how long the run will take, and the advice on this machine.
@@ -238,19 +245,21 @@ func (o *trainOptions) announce(expected forecast, view *printer) {
 	for _, text := range expected.advice {
 		view.Send(event.Advice(text))
 	}
-	o.Shown = expected.advice // The workers may give the same advice.
+	o.Shown = expected.advice // The workers may give the same advice, which is then not shown again.
 }
 
 // run trains a prepared job, with a dashboard beside it, and reports the result.
 func (o *trainOptions) run(ctx context.Context, stop <-chan struct{}, j *job.Job, stdout io.Writer, view *printer) error {
-	o.Notes = view.notes
-	o.Board = new(watch.Board)
+	o.Notes = view.notes       // These are the events so far, which the Runner stores in the output folder for the report.
+	o.Board = new(watch.Board) // The board is the state that the dashboard shows.
+	// InProcess means that another Go program trains in its own process, and it serves no page.
 	if !o.InProcess {
 		closePage := openPage(o.Board, view)
 		defer closePage()
 	}
 	o.feedDashboard(j, view)
 
+	// Execute, a method of the Runner, trains the job's runs. The last is the recipe's own, whose report ends the dashboard.
 	runs, err := o.Execute(ctx, stop, j, view)
 	if len(runs) > 0 {
 		defer o.Board.Finish(rundir.ReportFile(runs[len(runs)-1].Out))
@@ -262,6 +271,7 @@ func (o *trainOptions) run(ctx context.Context, stop <-chan struct{}, j *job.Job
 	if o.json {
 		style.json = stdout
 	}
+	// conclude writes the report page and shows the result or the error. It must do so after an interruption too.
 	return view.conclude(context.WithoutCancel(ctx), j, runs, err, style)
 }
 
@@ -272,7 +282,8 @@ func (o *trainOptions) feedDashboard(j *job.Job, view *printer) {
 		warn(e)
 	}
 	if o.Cluster != nil { // The number of GPUs is known only when all tasks have arrived.
-		o.Assembled = func(gpus int) {
+		o.Assembled = func(gpus int) { // The Runner calls it then.
+			// Each turns every text into an event of the kind Advice.
 			for _, e := range event.Advice("").Each(j.AdviceForTasks(gpus)...) {
 				view.Send(e)
 				warn(e)
@@ -280,6 +291,7 @@ func (o *trainOptions) feedDashboard(j *job.Job, view *printer) {
 		}
 	}
 	o.Board.ContinueWith(o.continuation())
-	// Once the output folder holds the run, the command that continues it is one that resumes that folder.
+	// Once the output folder holds the run, the command that continues it is one that resumes that folder. The Runner calls
+	// Recorded then, and resuming returns the flags to add.
 	o.Recorded = func(out string) { o.Board.ContinueWith(o.continuation(o.resuming(out)...)) }
 }

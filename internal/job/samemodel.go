@@ -31,10 +31,14 @@ import (
 // runs/a/checkpoints/step-00000010. original is the model at storedName, and current is the model that name stands for now. A part of a run
 // is the rest of such a name after the run's folder (rundir.PartOf). Each method whose name begins with find returns nil once it has
 // recorded the model with accept, an otherModel error for a different model, and any other error if it cannot tell.
+//
+// A recipe.ModelFacts describes a model. Its Name is the full name, Hash computes the hash of its weights, Recipe is the recipe that has
+// trained it, and Checkpoint says that it is a run's own files and no export. rundir.RunOf returns the run's folder of a full name, or ""
+// if it lies in none. trained.FindParent opens a name as a run, with its model from before the refit, and returns nil if it is no run.
 type initialModel struct {
 	ctx    context.Context
-	begun  *recipe.Recipe
-	parent *split.Parent // nil if the run has not recorded one
+	begun  *recipe.Recipe // the stored recipe of the run that is resumed
+	parent *split.Parent  // identifies the parent as it was when the run began, even after further training; nil if it was not recorded
 
 	found             *recipe.ModelFacts // nil until describe has recognised the model
 	hasInitialWeights bool               // found has the weights from which the run began
@@ -57,9 +61,10 @@ func (m *initialModel) describe(name string) (_ *recipe.ModelFacts, err error) {
 	case storedName == "":
 		err = otherModel{fmt.Sprintf("it began from random weights, not from %s", usertext.Line(name))}
 	// The command names another part of a run than the command that began this run did, so only the same weights will do.
+	// Named is the part that the first command has named, or is empty if that is unknown.
 	case m.parent != nil && m.parent.Named != "" && m.parent.Named != namedPart(name):
 		err = m.findExact(name)
-	case namesModel(name, storedName):
+	case namesModel(name, storedName): // The name refers to the location from which the run began.
 		err = m.findInPlace(name)
 	default:
 		err = m.findMoved(name)
@@ -68,7 +73,7 @@ func (m *initialModel) describe(name string) (_ *recipe.ModelFacts, err error) {
 }
 
 // describeAsTrainedFromScratch is like describe, but assumes that a deleted model had no pretrained backbone. That gives a run
-// other defaults.
+// other defaults. The recipe of a deleted model is unknown, so findInPlace substitutes the run's own, which always names one.
 func (m *initialModel) describeAsTrainedFromScratch(name string) (*recipe.ModelFacts, error) {
 	found, err := m.describe(name)
 	if err != nil || !m.missing {
@@ -111,6 +116,7 @@ func (m *initialModel) findInPlace(name string) error {
 		return err
 	case current == nil:
 		m.missing = true
+		// The run's own recipe stands in for that of the deleted model.
 		return m.accept(&recipe.ModelFacts{Name: storedName, Recipe: m.begun, Checkpoint: true}, otherWeights)
 	case !isParent && isEarlierStep(current.Name, storedName):
 		return errReplaced
@@ -136,8 +142,10 @@ func (m *initialModel) recognisesParent(name string, errOtherRun error) (bool, e
 	if same || err != nil {
 		return same, err
 	}
+	// The run is not recognised as the parent, but that is no error if it has the initial weights. For example, a refit may be all that
+	// is left of the parent.
 	model, err := m.open(name)
-	if err != nil || (model != nil && m.hasWeights(model)) { // A refit may be all that is left of its run.
+	if err != nil || (model != nil && m.hasWeights(model)) {
 		return false, err
 	}
 	return false, errOtherRun
@@ -147,13 +155,14 @@ func (m *initialModel) recognisesParent(name string, errOtherRun error) (bool, e
 // before its refit. The check is needed because held-out images change only the refit: a parent that was retrained with other held-out
 // images has the same losses and the same tested model.
 func (m *initialModel) mayHaveItsRefit(name string, tested *trained.Network) (bool, error) {
-	if !isFinishedRefit(m.begun.Model.Pretrained) {
+	if !isFinishedRefit(m.begun.Model.Pretrained) { // The run did not begin from a refit, so there is nothing to check.
 		return true, nil
 	}
+	// Both hashes cover all images of a run, including the held-out ones. An empty one is unknown, and shows no difference.
 	if images := tested.Record.Digest(); images != "" && m.parent.Images != "" && images != m.parent.Images {
 		return false, nil
 	}
-	if !m.parent.HasWeights(tested.Manifest) { // A lengthened parent has a new refit.
+	if !m.parent.HasWeights(tested.Manifest) { // The parent has trained further, so it rightly has a new refit.
 		return true, nil
 	}
 	// The tested model is unchanged, so only a finished refit with other weights shows that this is another run.
@@ -164,7 +173,7 @@ func (m *initialModel) mayHaveItsRefit(name string, tested *trained.Network) (bo
 
 // isFinishedRefit reports whether a model's full name refers to the final model of a refit.
 func isFinishedRefit(full string) bool {
-	step, _ := checkpoint.StepOf(path.Base(full))
+	step, _ := checkpoint.StepOf(path.Base(full))                   // the number in a name such as step-00000010
 	bestOfRefit := filepath.ToSlash(rundir.Best(rundir.Refit("/"))) // the part /refit/best
 	return step > 0 && path.Dir(rundir.PartOf(full)) == bestOfRefit
 }
@@ -184,15 +193,16 @@ func identityOf(ctx context.Context, run *trained.Network) *split.Parent {
 
 // identifyParent returns the record of a new run's parent, or nil. A run without that record can still be resumed.
 func (p *preparation) identifyParent(ctx context.Context) *split.Parent {
-	run, _ := p.parentRun(p.Recipe)
+	run, _ := p.parentRun(p.Recipe) // nil if the initial model is not that of a run, or cannot be read
 	parent := identityOf(ctx, run)
+	// namedModel is the initial model as the user has written it, or "".
 	if name := p.namedModel(ctx); parent != nil && name != "" {
 		parent.Named = namedPart(name)
 	}
 	return parent
 }
 
-// findExact accepts a name only if it stands for the run's initial weights now.
+// findExact accepts a name only if it stands for the run's initial weights now. A run that has stored no hash accepts no name here.
 func (m *initialModel) findExact(name string) error {
 	if !onHub(name) && m.begun.Model.Parent != "" { // A model on the Hub is not downloaded for the comparison.
 		found, err := m.open(name)
@@ -216,7 +226,8 @@ func (m *initialModel) findMoved(name string) error {
 	if !errors.As(exactErr, new(otherModel)) {
 		return exactErr
 	}
-	// rest is the path from the named folder to where the initial model would be, if the parent had been moved there.
+	// rest is the path from the named folder to where the initial model would be, if the parent had been moved there. For the name
+	// moved/a and the storedName runs/a/checkpoints/step-00000010, it is /checkpoints/step-00000010.
 	rest, isPrefix := strings.CutPrefix(rundir.PartOf(storedName), rundir.PartOf(name))
 	mayHaveHeldIt := isPrefix && rest != "" && !onHub(name)
 	if !mayHaveHeldIt {
@@ -258,13 +269,14 @@ func (m *initialModel) staysInPlace() (bool, error) {
 	return m.recognisesParent(rundir.RunOf(storedName), nil) // Another run in that place is no error here.
 }
 
-// open describes a model, or returns nil if it cannot be read. Only a bucket that fails is an error, since it may have the model.
+// open describes a model, or returns nil if it cannot be read. The only errors are the end of the context, and a bucket that cannot be
+// reached or refuses access, since that may have the model.
 func (m *initialModel) open(name string) (*recipe.ModelFacts, error) {
 	// Only the stored name is looked up on the Hub. The newest commit of another name would not tell what the run began from.
 	if onHub(name) && name != m.begun.Model.Pretrained {
 		return nil, nil
 	}
-	found, err := trained.Describe(m.ctx, name, nil)
+	found, err := trained.Describe(m.ctx, name, nil) // nil shows no progress of a download.
 	if errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) {
 		return nil, err
 	}
@@ -290,7 +302,8 @@ const (
 	otherWeights   = false // The model has trained further, or has been deleted.
 )
 
-// accept records model as the run's initial model, and gives it the hash that the run has stored.
+// accept records model as the run's initial model, and gives it the hash that the run has stored. So the recipe is
+// resolved with the same model.parent as before, even if the weights have changed. It always returns nil.
 func (m *initialModel) accept(model *recipe.ModelFacts, hasInitialWeights bool) error {
 	m.found = new(*model)
 	m.found.Hash = func() (string, error) { return m.begun.Model.Parent, nil }
@@ -315,9 +328,10 @@ func namesModel(name, full string) bool {
 	return name == full || isItsFolder || isAboveItInRun
 }
 
-// isEarlierStep reports whether the checkpoint now precedes the checkpoint then in the same folder. If so, their run was started afresh.
-func isEarlierStep(now, then string) bool {
-	nowStep, isStep := checkpoint.StepOf(path.Base(now))
-	thenStep, _ := checkpoint.StepOf(path.Base(then))
-	return isStep && nowStep < thenStep && path.Dir(vfs.Abs(now)) == path.Dir(vfs.Abs(then))
+// isEarlierStep reports whether the checkpoint currentName precedes the checkpoint storedName in the same folder. If so, their run
+// was started afresh.
+func isEarlierStep(currentName, storedName string) bool {
+	currentStep, isStep := checkpoint.StepOf(path.Base(currentName))
+	storedStep, _ := checkpoint.StepOf(path.Base(storedName))
+	return isStep && currentStep < storedStep && path.Dir(vfs.Abs(currentName)) == path.Dir(vfs.Abs(storedName))
 }

@@ -7,20 +7,25 @@ import (
 	"slices"
 )
 
-// Bounds on one pickle. A ResNet-101 with the state of Adam needs 0.3 MiB and 60 000 instructions.
+// This file interprets a pickle, the format in which Python stores objects: a program for a stack machine. The methods of machine do
+// not check their input. A malformed pickle makes them panic, by a failed type assertion or an index out of range, and unpickle turns
+// that into an error.
+
+// These constants bound one pickle. A ResNet-101 with the state of Adam needs 0.3 MiB and 60 000 instructions.
 const (
 	maxPickle       = 4 << 20 // bytes
 	maxInstructions = 1 << 19
 )
 
-// The values that a pickle can build. Numbers become int. Strings and long integers become string. None, floats and anything
-// else that no tensor needs become nil.
+// These types are among the values that a pickle can build; the stack holds lists and dicts by pointer. Integers become int, and
+// booleans bool. Strings, bytes and integers of over 8 bytes become string. None and floats, which no tensor needs, become nil.
+// Tensors come from the function call (torch.go), and their storages from machine.persistent.
 type (
 	// class is a Python class or function by its full name. It also stands for the result of calling one that is not known here.
 	class string
 	// list is a list, a tuple or a set.
 	list struct{ items []any }
-	// dict is a dict; a key that was set twice is there twice.
+	// dict is a Python dict, as two lists of equal length. A key that was set twice is there twice.
 	dict struct{ keys, values []any }
 )
 
@@ -37,10 +42,11 @@ type machine struct {
 	stack      []any
 	marks      []int                     // heights of the stack at the MARK instructions that are still open
 	memo       map[int]any               // values that the pickle has stored to use them again
-	persistent func(id any) (any, error) // resolves a persistent ID, which refers to data outside the pickle
+	persistent func(id any) (any, error) // resolves a persistent ID, by which PyTorch refers to a storage outside the pickle
 }
 
-// unpickle runs the pickle that starts at r. A panic of the machine becomes an error.
+// unpickle runs the pickle that starts at r, and returns the value that it builds. persistent may be nil if the pickle must not refer
+// to any storage. A panic of the machine becomes an error.
 func unpickle(r byteReader, persistent func(id any) (any, error)) (value any, err error) {
 	defer func() {
 		if trouble := recover(); trouble != nil { // an empty stack, another type than expected, the end of r
@@ -62,15 +68,16 @@ func unpickle(r byteReader, persistent func(id any) (any, error)) (value any, er
 }
 
 // run executes one of the instructions that protocols 2 to 4 use. The comments have their names in Python's module pickle.
+// It leaves those that make or fill an object to build.
 func (m *machine) run(code byte) (err error) {
 	switch code {
-	case 0x80: // PROTO
+	case 0x80: // PROTO, whose version is skipped
 		m.bytes(1)
 	case 0x95: // FRAME, whose length matters only to readers that buffer
 		m.bytes(8)
 	case 'N': // NONE
 		m.push(nil)
-	case 'G': // BINFLOAT
+	case 'G': // BINFLOAT, whose value is skipped
 		m.bytes(8)
 		m.push(nil)
 	case 0x88, 0x89: // NEWTRUE, NEWFALSE
@@ -79,26 +86,26 @@ func (m *machine) run(code byte) (err error) {
 		m.push(m.number(1))
 	case 'M': // BININT2
 		m.push(m.number(2))
-	case 'J': // BININT
+	case 'J': // BININT, which is signed
 		m.push(int(int32(m.number(4))))
-	case 0x8a: // LONG1
+	case 0x8a: // LONG1: one byte of length, and then the integer. The strings below have their length first too.
 		m.push(long(m.bytes(m.number(1))))
 	case 'U', 'C', 0x8c: // SHORT_BINSTRING, SHORT_BINBYTES, SHORT_BINUNICODE
 		m.push(string(m.bytes(m.number(1))))
 	case 'T', 'B', 'X': // BINSTRING, BINBYTES, BINUNICODE
 		m.push(string(m.bytes(m.number(4))))
-	case 'c': // GLOBAL
+	case 'c': // GLOBAL: a line with the module, and a line with the name
 		m.push(class(m.line() + "." + m.line()))
-	case 0x93: // STACK_GLOBAL
+	case 0x93: // STACK_GLOBAL: the module and the name are on the stack
 		name := m.pop().(string)
 		m.push(class(m.pop().(string) + "." + name))
-	case 'q': // BINPUT
+	case 'q': // BINPUT stores the top of the stack in the memo, as do the next two
 		m.memo[m.number(1)] = m.top()
 	case 'r': // LONG_BINPUT
 		m.memo[m.number(4)] = m.top()
 	case 0x94: // MEMOIZE
 		m.memo[len(m.memo)] = m.top()
-	case 'h': // BINGET
+	case 'h': // BINGET pushes a value of the memo, or nil if there is none
 		m.push(m.memo[m.number(1)])
 	case 'j': // LONG_BINGET
 		m.push(m.memo[m.number(4)])
@@ -111,7 +118,7 @@ func (m *machine) run(code byte) (err error) {
 // build executes an instruction that makes or fills an object.
 func (m *machine) build(code byte) error {
 	switch code {
-	case '(': // MARK
+	case '(': // MARK begins a run of values, which a later instruction takes together
 		m.marks = append(m.marks, len(m.stack))
 	case ']', ')', 0x8f: // EMPTY_LIST, EMPTY_TUPLE, EMPTY_SET
 		m.push(&list{})
@@ -131,12 +138,13 @@ func (m *machine) build(code byte) error {
 		m.set(m.marked())
 	case 'b': // BUILD sets an object's state, which no tensor needs
 		m.pop()
-	case 'Q': // BINPERSID
+	case 'Q': // BINPERSID replaces a persistent ID by what it refers to
 		value, err := m.persistent(m.pop())
 		m.push(value)
 		return err
-	case 'R', 0x81: // REDUCE, NEWOBJ
+	case 'R', 0x81: // REDUCE and NEWOBJ call a class or a function with a tuple of arguments
 		arguments := m.pop().(*list)
+		// call imitates the few that tensors and ordered dicts are pickled with. For any other, it returns the class itself.
 		value, err := call(m.pop(), arguments.items)
 		m.push(value)
 		return err
@@ -152,7 +160,7 @@ func (m *machine) top() any { return m.stack[len(m.stack)-1] }
 
 func (m *machine) pop() any { return m.take(1)[0] }
 
-// take removes the last n values.
+// take removes the top n values from the stack, and returns them in the order in which they were pushed.
 func (m *machine) take(n int) []any {
 	at := len(m.stack) - n
 	values := slices.Clone(m.stack[at:])
@@ -160,7 +168,7 @@ func (m *machine) take(n int) []any {
 	return values
 }
 
-// marked removes the values since the last mark.
+// takeSinceMark is like take, for the values since the last mark. It closes that mark.
 func (m *machine) marked() []any {
 	last := len(m.marks) - 1
 	values := m.take(len(m.stack) - m.marks[last])
@@ -168,14 +176,14 @@ func (m *machine) marked() []any {
 	return values
 }
 
-// add appends values to the list on top of the stack. It ignores other objects, such as subclasses of list.
+// appendToList appends values to the list on top of the stack. It ignores other objects, such as subclasses of list.
 func (m *machine) add(values []any) {
 	if l, ok := m.top().(*list); ok {
 		l.items = append(l.items, values...)
 	}
 }
 
-// set adds key-value pairs to the dict on top of the stack.
+// setInDict adds keys and values, which alternate in pairs, to the dict on top of the stack. It ignores other objects.
 func (m *machine) set(pairs []any) {
 	if d, ok := m.top().(*dict); ok {
 		for i := 0; i < len(pairs); i += 2 {
@@ -184,7 +192,7 @@ func (m *machine) set(pairs []any) {
 	}
 }
 
-// bytes reads n bytes of the program.
+// readBytes reads n bytes of the pickle. It checks the limit first, so that a false length allocates nothing.
 func (m *machine) bytes(n int) []byte {
 	m.left -= n
 	if m.left < 0 {
@@ -197,14 +205,14 @@ func (m *machine) bytes(n int) []byte {
 	return b
 }
 
-// number reads an unsigned integer of up to 8 bytes.
+// readUnsigned reads an unsigned little-endian integer of width bytes, at most 8.
 func (m *machine) number(width int) int {
 	var b [8]byte
 	copy(b[:], m.bytes(width))
 	return int(binary.LittleEndian.Uint64(b[:]))
 }
 
-// line reads a text up to a newline.
+// readLine reads a text up to a newline.
 func (m *machine) line() string {
 	var text []byte
 	for c := m.bytes(1)[0]; c != '\n'; c = m.bytes(1)[0] {
@@ -213,7 +221,7 @@ func (m *machine) line() string {
 	return string(text)
 }
 
-// long decodes a signed integer of any length. It returns an int, or the bytes as a string if there are more than 8.
+// decodeLong decodes a signed little-endian integer. It returns an int, or the bytes as a string if there are more than 8.
 func long(b []byte) any {
 	if len(b) > 8 {
 		return string(b)
@@ -222,6 +230,6 @@ func long(b []byte) any {
 	for i, c := range b {
 		v |= int64(c) << (8 * i)
 	}
-	unused := 64 - 8*len(b)
-	return int(v << unused >> unused)
+	unusedBits := 64 - 8*len(b)
+	return int(v << unusedBits >> unusedBits) // The two shifts extend the sign.
 }

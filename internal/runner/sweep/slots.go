@@ -15,11 +15,15 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// gpus is what a sweep knows of this machine's GPUs, which it numbers among the visible ones.
+// The receiver o is the Grid, which has the options of the sweep. o.Parallel is --parallel, the most runs that may train at a time.
+// o.Tasks is what a launcher has told this process: Size counts the tasks, and LocalRank is this task's number on its node. o.Events
+// takes messages for the user. A pending is a run that is not finished, together with its row.
+
+// machineGPUs is what a sweep knows of this machine's GPUs, which it numbers among the visible ones.
 type gpus struct {
 	count int                // number of visible GPUs; 0 if no run trains on a GPU
 	busy  func(gpu int) bool // reports whether another process has filled a GPU, or the GPU does not answer
-	kinds []string           // see devices.Kinds
+	kinds []string           // a text for each NVIDIA GPU, which is equal for GPUs of the same model and memory size
 }
 
 // modelsOf returns the GPU model of each slot's first GPU. GPUs of an unknown model are assumed to all differ.
@@ -63,9 +67,10 @@ func (o Grid) slots(task launch.Settings, runs []pending, machine gpus) []launch
 	var cards []int // the GPUs to divide; empty if the runs take none, or find their own
 	switch {
 	case o.Tasks.Size > 1: // the launcher has divided the GPUs
-		taskGPUs := o.Tasks.Devices(machine.count)
+		taskGPUs := o.Tasks.Devices(machine.count) // this task's share of the visible GPUs, at least 1
 		task.Beside = true
 		task.FirstRank = o.Tasks.LocalRank * taskGPUs
+		// The numbers wrap around, since a launcher may show a task only its own GPUs, or there may be fewer GPUs than tasks.
 		for i := range min(machine.count, taskGPUs) {
 			cards = append(cards, (task.FirstRank+i)%machine.count)
 		}
@@ -93,7 +98,7 @@ func (o Grid) slots(task launch.Settings, runs []pending, machine gpus) []launch
 
 // coresOf returns launch.Settings.Cores for a run in a slot; ofTask is the cores of the whole task. A run on GPUs mostly loads images, and
 // so can use any core that the other runs leave idle. A run that computes on the CPU keeps to its share, since its threads would spin
-// against theirs.
+// against theirs. So does a run on cached features (KeepsFeatures).
 func coresOf(r *recipe.Recipe, slot launch.Settings, ofTask int) int {
 	if len(slot.Cards) > 0 && devices.OnGPU(r) && !r.KeepsFeatures() {
 		return ofTask
@@ -101,12 +106,12 @@ func coresOf(r *recipe.Recipe, slot launch.Settings, ofTask int) int {
 	return slot.Cores
 }
 
-// taskCores returns the number of cores of this process, or 0 for all that it may use.
-func (o Grid) taskCores(machine launch.Settings) int {
+// taskCores returns the number of cores of this process, or 0 for all that it may use. One of several tasks gets a share.
+func (o Grid) taskCores(settings launch.Settings) int {
 	if o.Tasks.Size > 1 {
 		return o.Tasks.Cores(runtime.GOMAXPROCS(0))
 	}
-	return machine.Cores
+	return settings.Cores
 }
 
 // freeGPUs returns up to wanted free GPUs. needed is the number of GPUs of one run; only if fewer are free does it add busy GPUs.
@@ -131,7 +136,8 @@ func (o Grid) freeGPUs(machine gpus, wanted, needed int) []int {
 	return append(free, shared...)
 }
 
-// Advice is like job.Job.Advice, for the remaining runs that train at the same time. jobs has what Check has returned for each row.
+// Advice returns sentences on settings that suit this machine badly: for example idle GPUs, too little memory, or too few cores to
+// load images. It judges the remaining runs that train at the same time. jobs has the prepared job of each row, from Check.
 func (o Grid) Advice(ctx context.Context, rows []*report.Row, jobs []*job.Job) (all []string) {
 	runs := o.left(rows) // the unfinished runs, in the order in which they start
 	if len(runs) == 0 {
@@ -142,6 +148,7 @@ func (o Grid) Advice(ctx context.Context, rows []*report.Row, jobs []*job.Job) (
 	if machine.count > 0 {
 		concurrentRuns = min(concurrentRuns, max(1, machine.count/workers))
 	}
+	// possibleRuns is how many runs the GPUs could take at a time. Under a launcher, other tasks may use the further GPUs.
 	if possibleRuns := min(len(runs), machine.count/workers); possibleRuns > concurrentRuns && o.Tasks.Size <= 1 {
 		idle := machine.count - concurrentRuns*workers
 		all = append(all, fmt.Sprintf("%d of the %d GPUs of this machine are idle; --parallel %d trains more runs at once",
@@ -152,28 +159,31 @@ func (o Grid) Advice(ctx context.Context, rows []*report.Row, jobs []*job.Job) (
 	if machine.count == 0 {
 		example = slices.MaxFunc(jobs, func(a, b *job.Job) int { return cmp.Compare(a.Needs.MemoryBytes, b.Needs.MemoryBytes) })
 	}
-	all = append(all, example.SweepAdvice(concurrentRuns)...)
+	all = append(all, example.SweepAdvice(concurrentRuns)...) // This leaves out the data loader.
 	if machine.count == 0 {
 		return all
 	}
 	return append(all, o.loaderAdvice(ctx, rows, jobs, concurrentRuns)...)
 }
 
-// loaderAdvice judges the data loader at the moment when the runs that train together need the most cores.
+// loaderAdvice judges the data loader at the moment when the runs that train together need the most cores. A Demand is
+// what one run needs of the cores to load its images fast enough for its GPUs.
 func (o Grid) loaderAdvice(ctx context.Context, rows []*report.Row, jobs []*job.Job, concurrentRuns int) []string {
 	demands := map[*report.Row]dryrun.Demand{}
 	var together []dryrun.Demand
 	for i, j := range jobs {
 		if devices.OnGPU(j.Recipe) {
-			workers := j.Recipe.Workers // Each worker keeps one GPU busy.
+			workers := j.Recipe.Workers // Each worker keeps one GPU busy, so Demand gets this number for the GPUs too.
 			demands[rows[i]] = j.TimedLoading(ctx).Demand(j.Recipe, workers, workers)
-			// Later is the row's demand without its cores. Every row is listed so, since a remedy is named only if it suits all rows.
+			// Later is the same demand for a run that trains at another time, and so asks for no cores. Every row is listed in this way,
+			// since the advice names a remedy only if it suits all rows.
 			together = append(together, demands[rows[i]].Later())
 		}
 	}
-	// The rows that train together at the peak of the predicted schedule are added with their cores.
-	times := simulateSchedule(o.left(rows), equalSlots(concurrentRuns), nil, lengthOf)
-	for _, row := range times.peak(func(row *report.Row) float64 { return demands[row].Cores() }) {
+	// The rows that train together at the peak of the predicted schedule are added with their cores. The prediction takes
+	// identical slots, one slot for each run (nil), and each row's estimated length.
+	schedule := simulateSchedule(o.left(rows), equalSlots(concurrentRuns), nil, lengthOf)
+	for _, row := range schedule.peak(func(row *report.Row) float64 { return demands[row].Cores() }) {
 		together = append(together, demands[row])
 	}
 	cores := cmp.Or(o.taskCores(launch.Settings{}), runtime.GOMAXPROCS(0))
