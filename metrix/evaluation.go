@@ -2,9 +2,15 @@ package metrix
 
 import "github.com/metrixml/metrix/internal/numeric/classorder"
 
-// evaluation is the state of one call of Evaluate: the batch in layout order, the similarities and
-// their gradients. Its buffers are reused between calls. R counts the candidates in the classes of the range's anchors
-// (layout.rangeRows), A the anchors of the range, N all candidates, and M the memory rows, whose columns follow the candidates':
+// evaluation is the state of one call of Evaluate: the batch in layout order, the similarities and their gradients. Its buffers are
+// reused between calls. A call computes the loss of a range of anchors. The sizes of the matrices are:
+//
+//	A  the anchors of the range
+//	R  the candidates in the classes of those anchors (layout.rangeRows)
+//	N  all candidates
+//	M  the memory rows, whose columns follow those of the candidates
+//
+// The matrices are:
 //
 //	g, dg   R x (N+M)  similarity of candidates, and the loss's gradient with respect to it
 //	h, dh   A x (N+M)  similarity of anchors to candidates; views into g and dg where anchors are
@@ -17,6 +23,7 @@ import "github.com/metrixml/metrix/internal/numeric/classorder"
 // The layout (layout.go) sorts the candidates by class, and a column is a position in that order. A run, or span, is a range of
 // adjacent columns.
 type evaluation struct {
+	// layout has the anchors, the candidates' order, the number of memory rows (memory), and the runs of each class in the memory (runs).
 	layout
 	form *Form
 	mix  Mix
@@ -25,7 +32,7 @@ type evaluation struct {
 
 	lo, hi  int     // range of anchors in the result; the layout has all anchors if the reduction needs them
 	classOf []int32 // class of each anchor of the global batch
-	sampled []int32 // see Batch.Sampled
+	sampled []int32 // maps classOf to real class numbers if only a sample of the proxies is used, or is nil; see Batch.Sampled
 
 	byClass       classorder.Order // order of the batch's rows, see Batch.ByClass
 	orderedLabels []int32          // the labels from which byClass was computed; empty without Batch.ByClass
@@ -38,15 +45,16 @@ type evaluation struct {
 	differentiate         bool       // gradients are wanted
 	classMixes            []classMix // how each class is mixed, by class number
 
-	share                      float64 // 1 / anchors of the global batch
+	share                      float64 // 1 / anchors of the global batch: the weight of one anchor in the mean
 	cleanFactors, mixedFactors factors
 	cleanTerms, mixedTerms     []float64 // each anchor's share of the clean and of the mixed loss, by index in layout.anchors
 	// network is the state for mixed rows that went through the network (Mix.Rows).
 	network network
 
+	// The stores are the memory behind the matrices of the same names.
 	gStore, dgStore, hStore, dhStore     []float32
 	firstStore, secondStore, lambdaStore []float32
-	workers                              []worker
+	workers                              []worker // one for each goroutine
 }
 
 // factors multiply the positive and the negative part of an anchor before tau. They turn the mean over all anchors into
@@ -63,14 +71,14 @@ type worker struct {
 // scratch has the working buffers of one goroutine, O(N) in size.
 type scratch struct {
 	s, c               []float64 // similarities of one row of pairs, and the gradient with respect to them
-	y                  []float32 // labels of clean pairs; drawn lambdas
+	y                  []float32 // the labels of clean pairs; reused for drawn lambdas
 	positive, negative terms     // terms of the positive and of the negative part
 	negatives          []span
 	partners, mixable  []span // the columns that a class is mixed with, and the negatives among them
 	viewPositives      []span // P(a) and N(a) of the current view
 	viewNegatives      []span
-	groupNegativeRuns  []span // N(a) within a group of negatives
-	hardest            []hit
+	groupNegativeRuns  []span     // N(a) within a group of negatives
+	hardest            []hit      // the negatives that are most similar to the current anchor
 	counts             termCounts // numbers of strictly positive terms
 	// list and listY are the similarities and labels of all mixes of an anchor, for a Listwise, and slope is their gradient.
 	list, slope []float64
@@ -88,9 +96,9 @@ type view struct {
 	h, dh []float32
 	// self is the anchor's own column, where anchors are candidates.
 	self                 int
-	class                int32
+	class                int32 // the anchor's class, as Form.Margin and Neighbors.Class number it
 	positives, negatives []span
-	layoutClass          layoutClass
+	layoutClass          layoutClass // where the anchors and the candidates of that class lie in the layout
 }
 
 // viewOf returns the view of anchors[i], which belongs to the class own. The view uses scratch, and is valid until the next call.
@@ -100,6 +108,7 @@ func (e *worker) viewOf(own layoutClass, i int) view {
 	if e.sampled != nil {
 		v.class = e.sampled[v.class]
 	}
+	// row is the anchor's row of h. Where anchors are candidates, h is a view into g, whose rows go by position.
 	row, candidates := i, len(e.order)
 	positives, negatives := e.viewPositives[:0], e.viewNegatives[:0]
 	if e.anchorsAreCandidates {
@@ -137,7 +146,7 @@ func addSpan(s []span, lo, hi int) []span {
 	return append(s, span{lo, hi})
 }
 
-// before returns the runs of s that begin before a column. The runs must be in ascending order, and none may cross the column.
+// spansBefore returns the runs of s that begin before a column. The runs must be in ascending order, and none may cross the column.
 func before(s []span, column int) []span {
 	for i, r := range s {
 		if r.lo >= column {
@@ -147,7 +156,7 @@ func before(s []span, column int) []span {
 	return s
 }
 
-// total returns the number of columns in all runs of s.
+// columnsIn returns the number of columns in all runs of s.
 func total(s []span) (n int) {
 	for _, r := range s {
 		n += r.hi - r.lo
@@ -164,13 +173,14 @@ func (e *worker) evaluateClass(class layoutClass) {
 			continue
 		}
 		v := e.viewOf(class, i)
+		// Each of the functions below returns the anchor's share of the loss, and accumulates its gradient if that is wanted.
 		switch {
 		case e.form.Listwise != nil:
 			e.cleanTerms[i] = e.cleanList(v)
 		case len(e.groupColumns) > 0:
 			e.cleanTerms[i] = e.groupedTerm(v)
 		default:
-			e.cleanTerms[i] = e.cleanTerm(v, 1)
+			e.cleanTerms[i] = e.cleanTerm(v, 1) // Only groups of negatives need another scale.
 		}
 		if e.mix.Weight == 0 { // This step has no mixup.
 			continue
@@ -194,20 +204,22 @@ func (e *worker) evaluateClass(class layoutClass) {
 // times scale, and adds its gradient to the anchor's row. A positive has label 1, a negative 0.
 func (e *worker) cleanTerm(v view, scale float64) float64 {
 	f := e.form
-	// The similarities of the positives (p) and of the negatives (n) lie side by side in e.s. y and c have the same order.
+	// The similarities of the positives (p) and of the negatives (n) lie side by side in e.s. The labels y and, below, the gradient c
+	// have the same order.
 	p := pack(e.s, v.h, v.positives)
 	n := pack(e.s[len(p):], v.h, v.negatives)
 	y := e.labels(len(p), len(n))
 	// The miner drops a pair by changing its label in y to one without weight. It returns the extents of the similarities that it keeps.
 	keptPos, keptNeg := e.mine(p, n, y)
-	// others are the similarities that the negative part sums. They are the last ones of p and n together.
+	// others are the similarities that the negative part sums. Usually these are n. With AllInDenominator they are p and n, as in a
+	// softmax. Either way they end where n ends.
 	others, yOthers := n, y[len(p):]
-	// As in a softmax, the positives are then summed in the negative part too.
 	if f.AllInDenominator {
 		others, yOthers = e.s[:len(p)+len(n)], y
 		keptNeg.join(keptPos)
 	}
-	// The argument after the labels says how a label weighs a term: byLabel weighs it by y.
+	// The argument after the labels says how a label weighs a term: byLabel weighs it by y. negativeWeight weighs it by 1 - y, or
+	// by 1 with AllInDenominator.
 	pos := e.positive.clean(&f.Positive, p, y, byLabel, keptPos)
 	neg := e.negative.clean(&f.Negative, others, yOthers, f.negativeWeight(), keptNeg)
 	value, cPos, cNeg := e.combine(e.cleanFactors, pos, neg) // cPos and cNeg are the derivatives with respect to pos and neg.
@@ -215,7 +227,7 @@ func (e *worker) cleanTerm(v view, scale float64) float64 {
 	if !e.differentiate {
 		return value
 	}
-	// c becomes the gradient with respect to the similarities. addSlope uses the terms that the calls of clean have left.
+	// c becomes the gradient with respect to the similarities. addSlope uses the terms that the calls of cleanSum have left.
 	c := e.c[:len(p)+len(n)]
 	clear(c)
 	if !keptPos.empty() {
@@ -229,8 +241,8 @@ func (e *worker) cleanTerm(v view, scale float64) float64 {
 	return value
 }
 
-// clean returns the sum of the part p over the similarities s with the labels y. kept is the extent, from the least to the greatest,
-// of the similarities whose weight is not zero. t keeps the single terms and their slopes.
+// cleanSum returns SUM w(y) rho(s) over the similarities s with the labels y, with the rho of the part p. kept is the extent, from the
+// least to the greatest, of the similarities whose weight is not zero. t keeps the single terms and their slopes, for addSlope.
 func (t *terms) clean(p *Part, s []float64, y []float32, w weight, kept extent) Sum {
 	if kept.empty() {
 		return Sum{}
@@ -240,17 +252,17 @@ func (t *terms) clean(p *Part, s []float64, y []float32, w weight, kept extent) 
 	return Sum{t.of(p, s, ref).sum(y, w), ref}
 }
 
-// combine applies sig+, sig- and tau. It returns the anchor's share of the global mean and the
-// derivatives of that share with respect to the values of the two sums.
+// combine applies sig+, sig- and tau. It returns the anchor's share of the global mean, and the derivatives of that share with respect
+// to the values of the two sums. Sigma and tau each return a value and its derivative.
 func (e *evaluation) combine(by factors, pos, neg Sum) (value, cPos, cNeg float64) {
-	vp, dp := e.form.Positive.Sigma(pos)
-	vn, dn := e.form.Negative.Sigma(neg)
-	t, dt := e.form.tau(by.positive*vp + by.negative*vn)
-	dt *= e.share
-	return t * e.share, dt * by.positive * dp, dt * by.negative * dn
+	sigPos, dSigPos := e.form.Positive.Sigma(pos)
+	sigNeg, dSigNeg := e.form.Negative.Sigma(neg)
+	outer, dOuter := e.form.tau(by.positive*sigPos + by.negative*sigNeg)
+	dOuter *= e.share
+	return outer * e.share, dOuter * by.positive * dSigPos, dOuter * by.negative * dSigNeg
 }
 
-// labels returns a slice of ones followed by zeros.
+// labels returns the labels of clean pairs: ones for the positives, followed by zeros for the negatives. It overwrites sc.y.
 func (sc *scratch) labels(ones, zeros int) []float32 {
 	y := sc.y[:ones+zeros]
 	for i := range ones {
@@ -260,7 +272,7 @@ func (sc *scratch) labels(ones, zeros int) []float32 {
 	return y
 }
 
-// pack copies runs of a row to the front of dst and returns that part of dst.
+// pack copies runs of a row to the front of dst, as float64, and returns that part of dst.
 func pack(dst []float64, row []float32, spans []span) []float64 {
 	n := 0
 	for _, s := range spans {
@@ -273,7 +285,7 @@ func pack(dst []float64, row []float32, spans []span) []float64 {
 // unpack adds c to runs of a row.
 func unpack(row []float32, c []float64, spans []span) { unpackScaled(row, c, spans, 1) }
 
-// unpackScaled adds c times scale to runs of a row.
+// unpackScaled is the reverse of pack, for gradients. It adds the leading values of c, times scale, to runs of a row, as float32.
 func unpackScaled(row []float32, c []float64, spans []span, scale float64) {
 	n := 0
 	for _, s := range spans {

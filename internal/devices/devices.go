@@ -20,6 +20,10 @@ import (
 )
 
 // This file has the flag --devices, with which one process computes on several GPUs, and opens the engines for it.
+//
+// Open functions also return a Placement, which says where the engine computes. Blame marks an error as the user's to fix, unless the
+// machine or its GPU has failed. Visible counts the GPUs that this process sees, and Accelerated reports whether an XLA plugin for GPUs
+// is installed. A MIG instance is a partition of an NVIDIA GPU that appears as a GPU of its own.
 
 // DevicesUsage explains --devices.
 const DevicesUsage = "`number` of GPUs on which a worker computes at the same time, with engine xla; \"all\" takes all (default 1)"
@@ -51,11 +55,11 @@ func (n Count) String() string {
 	return strconv.Itoa(max(1, int(n)))
 }
 
-// SumsAmongGPUs reports whether one worker with the named engine can use several of this machine's GPUs as well as one worker per GPU
-// can. That needs the engine xla and GPUs of one kind. Only NVIDIA's GPUs report their kind.
-func SumsAmongGPUs(name string) bool {
+// SumsAmongGPUs reports whether a single worker with the named engine can use all of this machine's GPUs, no worse than one worker for
+// each GPU would. That needs the engine xla, and several GPUs that are all of one kind. Only NVIDIA's GPUs report their kind.
+func SumsAmongGPUs(engineName string) bool {
 	kinds := Kinds()
-	return MayTakeXLA(name) && len(kinds) > 1 && len(slices.Compact(kinds)) == 1 && Accelerated()
+	return MayTakeXLA(engineName) && len(kinds) > 1 && len(slices.Compact(kinds)) == 1 && Accelerated()
 }
 
 // Kinds returns a string for each visible NVIDIA GPU. The strings are equal for GPUs of the same model and memory size. Each MIG
@@ -71,23 +75,25 @@ func Kinds() (kinds []string) {
 	return kinds
 }
 
-// isInstance reports whether a visible GPU is a MIG instance. From driver 570 on, a process can see several instances. The
-// variable EnvVisible usually lists them (listedInstances), but in a container only the GPU's name may tell.
+// isMIGInstance reports whether a visible GPU is a MIG instance. From driver 570 on, a process can see several instances. The
+// variable EnvVisible usually lists them (listedInstances), and then every GPU counts as one. But in a container,
+// only the GPU's name may tell.
 func isInstance(d probe.Device) bool {
 	return strings.Contains(d.Name, " MIG ") || len(listedInstances()) > 0
 }
 
 // OpenDevices opens the engine of a worker that owns count devices, the first of which is device. The worker must log the Placement.
-// A name that is not empty overrides engine.name. demand is what the worker knows of its run's need for GPU memory, or nil.
-func OpenDevices(r *recipe.Recipe, name string, device int, count Count, demand *gpumemory.Demand, log *slog.Logger) (engine.Engine, Placement, error) {
+// An engineName that is not empty overrides engine.name. demand is what the worker knows of its run's need for GPU memory, or nil.
+func OpenDevices(r *recipe.Recipe, engineName string, device int, count Count, demand *gpumemory.Demand,
+	log *slog.Logger) (engine.Engine, Placement, error) {
 	visible := Visible()
 	if count == allDevices {
 		count = Count(visible)
 	}
 	if count <= 1 {
-		return open(r, name, device, demand, log)
+		return open(r, engineName, device, demand, log) // open selects among all engines, also those for CPUs.
 	}
-	plugin, settings, err := pluginFor(r, name, count)
+	plugin, settings, err := pluginFor(r, engineName, count)
 	if err != nil {
 		return nil, Placement{}, err
 	}
@@ -96,14 +102,15 @@ func OpenDevices(r *recipe.Recipe, name string, device int, count Count, demand 
 	if err != nil {
 		return nil, Placement{}, err
 	}
-	if shards := r.Batch.Shards; shards < len(numbers) { // idle devices would send the collectives of the others through the host
+	// Devices without a shard are not opened. If they were, the other devices would have to sum through the host.
+	if shards := r.Batch.Shards; shards < len(numbers) {
 		log.Warn(fmt.Sprintf("using %d of the %d GPUs of --devices, because batch.shards is %[1]d", shards, count))
 		numbers = numbers[:shards]
 	}
 	if len(numbers) > 1 && slices.ContainsFunc(probe.Devices(), isInstance) {
 		log.Warn("NCCL cannot sum among the MIG instances of one card; give each its own worker, with --workers in place of --devices", event.GPUProblem.Attr(""))
 	}
-	plugin, err = budgeted(plugin, demand, numbers...)
+	plugin, err = budgeted(plugin, demand, numbers...) // This sets how much of the GPUs' free memory the plugin takes.
 	if err != nil {
 		return nil, Placement{}, Blame(err)
 	}
@@ -111,45 +118,47 @@ func OpenDevices(r *recipe.Recipe, name string, device int, count Count, demand 
 	if err != nil {
 		return nil, Placement{}, Blame(err)
 	}
+	// configured applies the recipe's layout, kernels and attention to the engine.
 	return configured(eng, settings), newPlacement("xla", settings.Precision, numbers...), nil
 }
 
 // pluginFor returns the XLA plugin and the engine settings for count devices. It refuses other engines, and more GPUs than are visible.
-// A name that is not empty overrides engine.name.
-func pluginFor(r *recipe.Recipe, name string, count Count) (*xla.Plugin, recipe.Engine, error) {
-	e, err := Of(r, name)
+// An engineName that is not empty overrides engine.name.
+func pluginFor(r *recipe.Recipe, engineName string, count Count) (*xla.Plugin, recipe.Engine, error) {
+	settings, err := Of(r, engineName)
 	if err != nil {
-		return nil, e, err
+		return nil, settings, err
 	}
-	takesXLA := e.Name == "xla" || e.Name == "auto" && Accelerated()
+	takesXLA := settings.Name == "xla" || settings.Name == "auto" && Accelerated()
 	if !takesXLA {
-		return nil, e, usererror.Mark(fmt.Errorf("--devices is %v, but only engine xla computes on several devices, and this command uses %s; leave it out, or train with several workers", count, e.Name))
+		return nil, settings, usererror.Mark(fmt.Errorf("--devices is %v, but only engine xla computes on several devices, and this command uses %s; leave it out, or train with several workers",
+			count, settings.Name))
 	}
-	p, err := xla.Look()
+	plugin, err := xla.Look() // Look finds the plugin's file, and loads nothing.
 	if err != nil {
-		return nil, e, Blame(err)
+		return nil, settings, Blame(err)
 	}
-	if visible := Visible(); p.Accelerates() && int(count) > visible {
+	if visible := Visible(); plugin.Accelerates() && int(count) > visible { // The plugin for the CPU needs no GPUs.
 		hint := ""
 		if len(listedInstances()) > visible {
 			hint = "; CUDA does not show a process all MIG instances, so start a worker for each with --workers"
 		}
-		return nil, e, usererror.Mark(fmt.Errorf("--devices is %v, but there are %d GPUs%s", count, visible, hint))
+		return nil, settings, usererror.Mark(fmt.Errorf("--devices is %v, but there are %d GPUs%s", count, visible, hint))
 	}
-	return p, e, nil
+	return plugin, settings, nil
 }
 
 // OpenCount opens an engine for inference on each of count devices. A count of one takes the first free GPU, or the CPU.
-// OpenAll does the same for all GPUs.
-func OpenCount(r *recipe.Recipe, name string, count Count) ([]engine.Engine, Placement, error) {
+// Unlike OpenDevices, it returns separate engines, which do not work together. OpenAll does the same for all GPUs.
+func OpenCount(r *recipe.Recipe, engineName string, count Count) ([]engine.Engine, Placement, error) {
 	if count == allDevices {
 		count = Count(Visible())
 	}
 	if count <= 1 {
-		eng, at, err := OpenToEmbed(r, name, slog.Default())
-		return []engine.Engine{eng}, at, err
+		eng, placement, err := OpenToEmbed(r, engineName, slog.Default())
+		return []engine.Engine{eng}, placement, err
 	}
-	_, settings, err := pluginFor(r, name, count)
+	_, settings, err := pluginFor(r, engineName, count)
 	if err != nil {
 		return nil, Placement{}, err
 	}
@@ -159,15 +168,16 @@ func OpenCount(r *recipe.Recipe, name string, count Count) ([]engine.Engine, Pla
 // envGPUList names the variable with which a supervisor gives a worker GPUs whose numbers need not be consecutive.
 const envGPUList = "METRIX_GPU_LIST"
 
-// ListGPUs returns the entry of a worker's environment that gives it some GPUs.
+// ListGPUs returns the entry of a worker's environment that gives it some GPUs, such as METRIX_GPU_LIST=[0,2].
 func ListGPUs(numbers []int) string {
-	list, _ := json.Marshal(numbers) // numbers cannot fail
+	list, _ := json.Marshal(numbers) // Encoding integers cannot fail.
 	return envGPUList + "=" + string(list)
 }
 
 // devicesFrom returns the numbers of a worker's count devices. A supervisor's list in envGPUList wins, if it has that length.
 // Otherwise they are consecutive from device on, and wrap around after the last visible one. If device is RankDevice, the
-// processes of a host take count devices each, in the order of their local ranks.
+// processes of a host take count devices each, in the order of their local ranks. A local rank is a process's number on its host, which
+// a launcher gives in the variable LocalRank.
 func devicesFrom(device, count, visible int) (numbers []int, err error) {
 	var listed []int
 	listErr := json.Unmarshal([]byte(os.Getenv(envGPUList)), &listed)

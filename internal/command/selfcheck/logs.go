@@ -16,6 +16,9 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
+// This file reads the logs of the child processes, for two purposes. The report of the self-check, which a user may pass on, gets short
+// and anonymised excerpts (evidence). The checks themselves search the whole logs for events, at the end of the file.
+
 const (
 	// keptLines is how many lines the report has of each end of a log.
 	keptLines = 20
@@ -31,12 +34,13 @@ type Log struct {
 	Lines []string `json:"lines"`
 }
 
-// excerpt keeps the first and the last of some lines.
+// excerpt keeps the first and the last keptLines of some lines, and counts those between them.
 type excerpt struct {
 	first, last []string
 	omitted     int
 }
 
+// add takes the next line.
 func (e *excerpt) add(line string) {
 	switch {
 	case len(e.first) < keptLines:
@@ -49,8 +53,8 @@ func (e *excerpt) add(line string) {
 	}
 }
 
-// anonymise returns the excerpt's lines for the report, anonymised and cut to longestLine. names are the words that must not
-// appear in the report.
+// anonymisedLines returns the excerpt's lines for the report, cut to longestLine. The function anonymise removes the given names from
+// them, and also the folders of paths, network addresses and UUIDs.
 func (e *excerpt) anonymise(names []string) (lines []string) {
 	all := slices.Clone(e.first)
 	if e.omitted > 0 {
@@ -58,35 +62,37 @@ func (e *excerpt) anonymise(names []string) (lines []string) {
 	}
 	for _, line := range append(all, e.last...) {
 		line = anonymise(line, names)
-		lines = append(lines, strings.ToValidUTF8(line[:min(len(line), longestLine)], ""))
+		lines = append(lines, strings.ToValidUTF8(line[:min(len(line), longestLine)], "")) // The cut may split a character.
 	}
 	return lines
 }
 
 var (
-	// xlaLogLine matches a line of XLA's log, which is mixed into the log of its process.
+	// xlaLogLine matches a line of XLA's log, which is mixed into the log of its process. Such a line has a severity letter with
+	// the date, the time, a thread and a source location, as in "E0131 12:00:00.123 4711 client.cc:42] ".
 	xlaLogLine = regexp.MustCompile(`\b[IWEF]\d{4} [\d:.]+ +\d+ \S+\] `)
 	// driverErrorName matches the name of an error of NVIDIA's driver.
 	driverErrorName = regexp.MustCompile(`CUDA_ERROR_[A-Z_]+`)
 )
 
-// evidence is what the processes of one command have logged.
+// evidence is what the processes of one command have logged. The zero value is ready for use.
 type evidence struct {
-	xla         excerpt
-	processes   []*processLog
-	driverError string // the first error of NVIDIA's driver in any log
-	peerFault   bool   // a sum or a copy among a worker's GPUs has hung, or was wrong
+	xla         excerpt       // XLA's lines, from all processes
+	processes   []*processLog // the other lines, by process
+	driverError string        // the first error of NVIDIA's driver in any log
+	peerFault   bool          // a sum or a copy among a worker's GPUs has hung, or was wrong
 }
 
 // processLog is a writer for the log of one process. XLA's lines go to the excerpt that all processes share.
 type processLog struct {
-	excerpt
+	excerpt           // the process's own lines
 	of      *evidence // the evidence that this log is a part of
-	name    string
-	partial []byte // the line that has not ended yet, cut to longestRawLine
+	name    string    // the log's name in the report
+	partial []byte    // the line that has not ended yet, cut to longestRawLine
 }
 
-// writer returns the writer for the log of a further process. Only one of the writers may be used at a time.
+// newProcessLog returns the writer for the log of a further process. Only one of the writers may be used at a time. The caller calls
+// flush at the end, for a last line without a line break.
 func (e *evidence) writer(name string) *processLog {
 	p := &processLog{of: e, name: name}
 	e.processes = append(e.processes, p)
@@ -110,7 +116,7 @@ func (p *processLog) flush() {
 	line := strings.TrimSpace(string(p.partial))
 	p.partial = p.partial[:0]
 	p.of.driverError = cmp.Or(p.of.driverError, driverErrorName.FindString(line))
-	if event.Parse(line).Code == event.SumHung {
+	if event.Parse(line).Code == event.SumHung { // A sum among the worker's GPUs has hung.
 		p.of.peerFault = true
 	}
 	if xlaLogLine.MatchString(line) {
@@ -120,7 +126,7 @@ func (p *processLog) flush() {
 	}
 }
 
-// addWorkers adds the logs of a run's workers. It skips a log that cannot be read.
+// addWorkers adds the logs of the workers of the run in the folder out. It skips a log that cannot be read.
 func (e *evidence) addWorkers(out string) {
 	for _, path := range workerLogs(out) {
 		file, err := os.Open(path)
@@ -134,7 +140,7 @@ func (e *evidence) addWorkers(out string) {
 	}
 }
 
-// workerLogs lists the log files of a run's workers.
+// workerLogs lists the log files of the workers of the run in the folder out.
 func workerLogs(out string) (paths []string) {
 	entries, _ := os.ReadDir(rundir.Logs(out)) // A run may fail before it has any logs.
 	for _, entry := range entries {
@@ -145,7 +151,7 @@ func workerLogs(out string) (paths []string) {
 	return paths
 }
 
-// logs returns the anonymised excerpts of all logs, for the report.
+// logs returns the excerpts of all logs that are not empty, for the report. names are the words that must not appear in them.
 func (e *evidence) logs(names []string) (logs []Log) {
 	if lines := e.xla.anonymise(names); lines != nil {
 		logs = append(logs, Log{"XLA", lines})
@@ -173,7 +179,7 @@ func (c *checker) readLogs(name string) (logs []byte, err error) {
 	return logs, nil
 }
 
-// findEvent returns the first event with a code that a supervisor has kept in a worker's log.
+// findEvent returns the first event with the given code that a worker's log has as a tagged line.
 func findEvent(log []byte, code event.Code) (_ event.Event, found bool) {
 	for line := range strings.Lines(string(log)) {
 		if e := event.Parse(line); e.Code == code {
@@ -183,12 +189,13 @@ func findEvent(log []byte, code event.Code) (_ event.Event, found bool) {
 	return event.Event{}, false
 }
 
-// logged returns the message of the first event with the given code in a worker's log, or "". The worker's own logger quotes its
-// messages, and the default logger, which engines use, does not:
+// loggedMessage returns the message of the first log record with the given code in a worker's log, or "". The worker's own logger quotes
+// its messages, and the default logger, which engines use, does not:
 //
 //	time=... level=WARN msg="MESSAGE" event=CODE
 //	2025/01/31 12:00:00 WARN MESSAGE event=CODE
 func logged(log []byte, code event.Code) string {
+	// The first group is a quoted message, and the second a plain one.
 	record := regexp.MustCompile(`(?m)(?: msg=(".*")|^\S+ \S+ WARN (.*)) event=` + string(code) + `$`).FindSubmatch(log)
 	if record == nil {
 		return ""

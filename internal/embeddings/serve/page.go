@@ -17,7 +17,11 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 )
 
-// This file has the web page on which visitors search, and the requests with which that page keeps itself up to date.
+// This file has the web page on which visitors search, and the requests with which that page keeps itself up to date. The page is
+// serve.tmpl.html, with the script serve.js and an overview filled in.
+//
+// s.shelf.current returns the live pair. Its index is a collection: an Index, with the cached results of pageFields and rowsDigest as
+// fields() and digest(). An Index has a row for each image, with its path, its label and the further Columns of its table.
 
 //go:embed serve.tmpl.html
 var serveTemplate string
@@ -37,7 +41,7 @@ const (
 // field is a column by which the page can filter and group.
 type field struct {
 	Name    string   `json:"name"`
-	Choices []string `json:"choices"`
+	Choices []string `json:"choices"` // values that the page offers in a filter
 	Classes bool     `json:"classes"` // whether the column has the labels
 }
 
@@ -57,7 +61,7 @@ func (x *Index) pageFields() []field {
 		for row := 0; row < len(values) && len(distinct) < valuesShown; row++ {
 			// A cell is plain text, or a JSON array whose elements are each offered.
 			elements := vectors.ValuesOf(values[row])
-			if elements == nil {
+			if elements == nil { // The cell is plain text.
 				distinct[values[row]] = true
 			}
 			for _, value := range elements[:min(len(elements), valuesShown)] {
@@ -72,18 +76,18 @@ func (x *Index) pageFields() []field {
 
 // overview is what the page knows of the live pair.
 type overview struct {
-	Version  string  `json:"version"` // changes with the index, the model and Stale, and is the same on all replicas
-	Size     string  `json:"size"`
+	Version  string  `json:"version"` // changes with the index, the model and Stale, and is the same on all servers with the same files
+	Size     string  `json:"size"`    // the numbers of images and classes, as text
 	Fields   []field `json:"fields"`
-	Examples []Hit   `json:"examples"`
-	Stale    string  `json:"stale"` // why the pair is stale; empty if it is not
+	Examples []Hit   `json:"examples"` // images that the page shows before a search
+	Stale    string  `json:"stale"`    // why the pair is stale; empty if it is not
 }
 
 // overview describes the pair that a request uses.
 func (s *Server) overview(r *http.Request) overview {
 	live := s.shelf.current(r.Context())
 	index := live.index
-	noFilters := new(plan)
+	noFilters := new(plan) // A plan is a compiled query, and the zero plan matches every row.
 	o := overview{Size: fmt.Sprint(index.Len(), " images"), Fields: index.fields(), Examples: index.examples(noFilters)}
 	if index.Len() == 1 {
 		o.Size = "1 image"
@@ -95,7 +99,7 @@ func (s *Server) overview(r *http.Request) overview {
 		o.Stale = *reason
 	}
 	threshold := cmp.Or(live.model.Threshold, new(float64)) // 0 if the model has none
-	// digest is the cached result of rowsDigest, and KeyOf hashes the text.
+	// The version is a hash (KeyOf) of the index's rows, the model's name, its threshold for "unknown", and the reason for being stale.
 	o.Version = fmt.Sprintf("%x", vectors.KeyOf(fmt.Appendln(nil, index.digest(), live.model.Name, *threshold, o.Stale)))
 	return o
 }
@@ -110,28 +114,30 @@ func (x *Index) rowsDigest() []byte {
 	var line []byte
 	for _, column := range columns {
 		for _, text := range column {
-			line = append(append(line[:0], text...), 0)
+			line = append(append(line[:0], text...), 0) // The 0 ends a text, so that adjacent texts cannot be confused.
 			hash.Write(line)
 		}
 	}
-	for i := range x.Contents { // These are the keys of the images' contents, which cover their boxes, too.
+	for i := range x.Contents { // Contents has a hash of each image's contents and its bounding box.
 		hash.Write(x.Contents[i][:])
 	}
 	return hash.Sum(nil)
 }
 
-// examples returns rows that meet the conditions of a plan. They are evenly spaced, so their classes differ.
+// examples returns up to examplesShown rows that meet the conditions of a plan, as hits without a similarity. They are evenly spaced,
+// so their classes tend to differ.
 func (x *Index) examples(p *plan) []Hit {
+	// count is the number of matching rows, and rowAt returns the k-th of them.
 	count := x.Len()
-	row := func(k int) int { return k }
+	rowAt := func(k int) int { return k }
 	if len(p.conditions) > 0 {
 		rows := p.matchingRows()
 		count = len(rows)
-		row = func(k int) int { return int(rows[k]) }
+		rowAt = func(k int) int { return int(rows[k]) }
 	}
 	examples := make([]Hit, min(examplesShown, count))
 	for k := range examples {
-		examples[k] = x.hit(row(k * count / len(examples)))
+		examples[k] = x.hit(rowAt(k * count / len(examples)))
 	}
 	return examples
 }
@@ -144,6 +150,7 @@ func (s *Server) page(w http.ResponseWriter, r *http.Request) {
 	_ = writePage(w, s.overview(r)) // The browser may have gone.
 }
 
+// writePage fills the page's template. The script is inserted as trusted JavaScript, without escaping.
 func writePage(w io.Writer, o overview) error {
 	return servePage.Execute(w, map[string]any{"Overview": o, "Script": template.JS(serveScript)})
 }
@@ -160,13 +167,13 @@ func (s *Server) pageOverview(w http.ResponseWriter, r *http.Request) {
 	}
 	body, err := json.Marshal(o)
 	if err != nil {
-		fail(w, err)
+		fail(w, err) // fail answers with the error as JSON.
 		return
 	}
 	send(w, "application/json", body)
 }
 
-// pageExamples answers with the examples that pass the page's filters.
+// pageExamples returns the examples that pass the page's filters, as the answer to be sent. q is the parsed request.
 func (s *Server) pageExamples(r *http.Request, q *question) (any, error) {
 	index := s.shelf.current(r.Context()).index
 	wanted, err := index.plan(q.Query)

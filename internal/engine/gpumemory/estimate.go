@@ -36,11 +36,11 @@ const (
 // Run is a training run as one of its GPUs sees it.
 type Run struct {
 	Network        *model.Network // with its frozen weights marked
-	BF16           bool
-	FusedAttention bool
-	Proxies        int // number of the proxies' weights in a step
-	Moments        int // number of the optimizer's moments for each trained weight
-	EMA, ClipNorm  bool
+	BF16           bool           // the backbone computes in bfloat16
+	FusedAttention bool           // attention may use cuDNN's fused kernel
+	Proxies        int            // number of the proxies' weights in a step, which is the proxies times Network.Dim
+	Moments        int            // number of the optimizer's moments for each trained weight
+	EMA, ClipNorm  bool           // the run keeps a moving average of the weights; it clips gradients by their norm
 
 	GPUs        int  // number of the worker's GPUs
 	ThroughHost bool // gradients are summed on the host, because there are other workers or train.wire is not exact
@@ -51,22 +51,22 @@ type Run struct {
 	Batch
 }
 
-// Batch describes the images of a step.
+// Batch describes the images of a step. The global batch is that of all workers, and a shard is an equal part of it. A row is one image.
 type Batch struct {
 	Rows, Shards                   int // rows of a shard, and shards of this GPU
 	Classes, ClassRows, Unlabelled int // classes, rows of each class and unlabelled rows in the global batch
 	Remembered                     int // embeddings in the cross-batch memory
 	GroupClasses                   int // classes in each group of negatives, or 0 for a single group; see metrix.Form
 
-	MixedImages, MixedMaps int  // mixes of each image with its hardest negatives, as images and as feature maps
+	MixedImages, MixedMaps int  // numbers of mixes of each row with its hardest negatives, as images and as feature maps
 	MixesAll               bool // the GPU mixes feature maps with all negatives
-	WithinShards           bool // these negatives come from the same shard
+	WithinShards           bool // with MixesAll, the negatives are only those of the row's own shard
 
 	Recompute    bool // the GPU holds the activations of one shard at a time
 	ImagesOnHost bool // the GPU also holds the images of only one shard at a time
 }
 
-// size is the number of rows of the global batch.
+// globalRows is the number of rows of the global batch.
 func (b Batch) size() int { return b.Classes*b.ClassRows + b.Unlabelled }
 
 // Term is a named part of an estimate.
@@ -75,6 +75,7 @@ type Term struct {
 	Bytes int64
 }
 
+// total adds up the bytes of some terms.
 func total(terms []Term) (bytes int64) {
 	for _, t := range terms {
 		bytes += t.Bytes
@@ -85,26 +86,28 @@ func total(terms []Term) (bytes int64) {
 // Bytes is the sum of Terms.
 func (r Run) Bytes() int64 { return total(r.Terms()) }
 
-// Terms lists what the GPU holds at its peak. The sizes of the network's layers come from a pass (pass.go), which follows one image
-// through the network, and counts its saved activations and the weights that are trained.
+// Terms lists what the GPU holds at its peak. The sizes of the network's layers come from the type pass (pass.go), which
+// follows one image through the network. Its tally counts the activations that are saved for the backward pass (savedBytes), the weights
+// that the backward pass reaches (reachedWeights), and the trained ones among them (trainedWeights).
 func (r Run) Terms() []Term {
 	p := r.pass()
-	// weights and trained are the sizes in bytes of all weights and of the trained ones, both with the proxies.
-	weights := floatBytes * int64(r.Network.NumParams()+r.Proxies)
-	trained := floatBytes * (p.trainedWeights + int64(r.Proxies))
+	// weightBytes and trainedBytes are the sizes of all weights and of the trained ones, both with the proxies.
+	weightBytes := floatBytes * int64(r.Network.NumParams()+r.Proxies)
+	trainedBytes := floatBytes * (p.trainedWeights + int64(r.Proxies))
 	moments := int64(r.Moments)
 	terms := []Term{
-		{"weights", weights},
-		{"optimizer", moments * trained},
-		{"EMA", when(r.EMA, trained)},
-		{"padding", padding(weights) + moments*padding(trained) + when(r.EMA, padding(trained))},
+		{"weights", weightBytes},
+		{"optimizer", moments * trainedBytes},
+		{"EMA", when(r.EMA, trainedBytes)},
+		{"padding", padding(weightBytes) + moments*padding(trainedBytes) + when(r.EMA, padding(trainedBytes))},
 		{"images and feature maps", r.rowBytes()},
 		{"libraries", libraryBytes},
 	}
-	// The three phases are the forward and backward passes, the update, and an evaluation.
+	// The three phases are the forward and backward passes, the update, and an evaluation. Only the largest counts.
+	// If some weights are frozen, the update works on a copy of the trained ones.
 	phases := [][]Term{
 		r.passes(p),
-		{{"gradients", r.updateBytes(p)}, {"trained weights without the frozen", when(trained < weights, trained)}},
+		{{"gradients", r.updateBytes(p)}, {"trained weights without the frozen", when(trainedBytes < weightBytes, trainedBytes)}},
 		{{"evaluation", r.workspace(p, EvaluatedRows)}},
 	}
 	return append(terms, slices.MaxFunc(phases, func(a, b []Term) int { return cmp.Compare(total(a), total(b)) })...)
@@ -114,21 +117,23 @@ func (r Run) Terms() []Term {
 // long as the vector, or has at least splitBytes.
 func padding(bytes int64) int64 { return min(bytes, splitBytes) / 2 }
 
-// BatchBytes returns the part of the passes' memory that depends on mixup and loss.
+// BatchBytes returns the part of the estimate that depends on mixup and loss: the images, the feature maps and the loss's own memory.
 func (r Run) BatchBytes() int64 { return r.rowBytes() + r.lossBytes() }
 
-// passes returns the peak of the forward and backward passes. The first backward pass frees activations while its gradients grow.
+// peakOfPasses returns the terms at the peak of the forward and backward passes. The first backward pass frees activations while its
+// gradients grow.
 func (r Run) passes(p *pass) []Term {
 	rows := int64(r.Rows)
 	heldImages := rows * int64(r.Shards*(1+r.MixedImages)) // images whose activations are held at the same time
-	if r.Recompute {
+	if r.Recompute {                                       // Only one shard is held at a time: its own images, or its mixed ones.
 		heldImages = rows * int64(max(1, r.MixedImages))
 	}
 	activations, gradients := heldImages*p.savedBytes, int64(0)
 	if r.Recompute && r.Shards+r.MixedImages > 1 { // a later forward pass runs while all gradients of the first backward pass are held
 		gradients = r.gradientBytes(p.tally)
 	}
-	// The peak may lie after any layer of the first backward pass. remaining counts the layers that this pass has yet to go through.
+	// The peak may lie after any layer of the first backward pass. tallyAfterLayer has the totals up to each layer. The pass runs
+	// backwards, so these are of the layers that it has yet to go through.
 	for _, remaining := range p.tallyAfterLayer {
 		freedBytes := rows * (p.savedBytes - remaining.savedBytes) // The pass is that of one shard.
 		activationsThen := heldImages*p.savedBytes - freedBytes
@@ -163,21 +168,21 @@ func (r Run) updateBytes(p *pass) int64 {
 	switch {
 	case gpus > 1: // Each GPU keeps its share of the sums, and gets its share of the result.
 		kept = (exactBytes*trained + floats) / gpus
-	case r.Shards == 1:
+	case r.Shards == 1: // The shard's floats are not kept once they have gone to the host.
 		kept = 0
-	default:
+	default: // The exact sums stay.
 		kept = fromPasses
 	}
-	return kept + floats + when(r.ByteWire, floats)
+	return kept + floats + when(r.ByteWire, floats) // Undoing the scaling of byte-sized gradients makes a second copy.
 }
 
 // workspace returns the temporary memory of a program over rows images: the weights in bf16, the input as floats, and the
-// largest layer.
+// most that one layer reads and writes (p.scratch).
 func (r Run) workspace(p *pass, rows int64) int64 {
 	return when(r.BF16, bf16Bytes*int64(r.Network.NumParams())) + rows*(floatBytes*int64(r.Network.Input.Size())+p.scratch)
 }
 
-// rowBytes returns the size of the images and feature maps that stay on the GPU.
+// imageAndMapBytes returns the size of the images and feature maps that stay on the GPU.
 func (r Run) rowBytes() int64 {
 	const (
 		batches      = 2 // the current batch and the next
@@ -189,7 +194,7 @@ func (r Run) rowBytes() int64 {
 	if r.ImagesOnHost {
 		rows = r.Rows
 	}
-	if r.MixesAll {
+	if r.MixesAll { // These mixes count as one for each row here, and their workspace is in lossBytes.
 		mixedMaps = 1
 	}
 	// These are the numbers of floats for each row.
@@ -212,11 +217,12 @@ func (r Run) lossBytes() int64 {
 	if r.WithinShards {
 		partners = r.Rows
 	}
-	mixes, _ := mixpool.Workspace(r.Network, r.Rows, partners)
-	return bytes + mixes
+	mixupBytes, _ := mixpool.Workspace(r.Network, r.Rows, partners)
+	return bytes + mixupBytes
 }
 
-// groupedBytes is what groups of negatives add to the loss of one shard. Each group is as long as the largest, and has the anchor's positives.
+// groupedBytes is what groups of negatives add to the loss of one shard. The loss then compares an anchor with each group of classes
+// separately. Each group takes the room of the largest, and has its own copy of the anchor's positives.
 func (b Batch) groupedBytes() int64 {
 	groups := classorder.GroupCount(b.Classes, b.GroupClasses)
 	if groups == 1 {

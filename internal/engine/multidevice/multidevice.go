@@ -7,6 +7,10 @@
 //
 // engine.Forward.Shard decides which device a call goes to. The first device computes the loss and everything outside of
 // steps. It may share the work of the loss with the devices that it sums with.
+//
+// Blocks (engine.Blocks) are a run's state as flat arrays on the host, and an engine.Part is a range of such an array. Whoever writes
+// weights to blocks increments their Version, so that the replica uploads them again. Blocks.Sums has a step's gradients, then the batch
+// statistics and the count of forward passes, and then the caller's own sums (Extra), such as the loss.
 package multidevice
 
 import (
@@ -31,7 +35,8 @@ type severalEngines struct {
 	devices       []engine.Engine
 }
 
-// EarlierDescriptions implements engine.Redescribed. It leaves out the first description, which is the current one.
+// EarlierDescriptions implements engine.Redescribed: it lists the descriptions that runs of earlier releases have stored for the first
+// device's engine. engine.Descriptions begins with the current one, which is left out.
 func (e severalEngines) EarlierDescriptions() []string { return engine.Descriptions(e.Engine)[1:] }
 
 // Devices returns the engines that Of has combined into e. For any other engine it returns just e.
@@ -56,10 +61,10 @@ func (e severalEngines) Open(c engine.Config) (engine.Replica, error) {
 	if !trains || len(e.devices) == 1 {
 		return e.Engine.Open(c)
 	}
-	// syncedVersion differs from the present version, so that the first call of syncMembers copies the blocks.
+	// syncedVersion starts different from the present version, so that the first call of syncMembers copies the blocks.
 	r := &replica{blocks: c.Blocks, backbone: c.Blocks.Backbone, syncedVersion: c.Blocks.Version - 1}
 	for _, device := range e.devices {
-		m, err := r.newMember(c)
+		m, err := r.newMember(c) // The first member gets the caller's blocks, and each other gets its own.
 		if err == nil {
 			c.Blocks = m.blocks // c is a copy, and r.blocks remains the caller's.
 			m.Replica, err = device.Open(c)
@@ -82,14 +87,15 @@ func (e severalEngines) Open(c engine.Config) (engine.Replica, error) {
 	return r, nil
 }
 
-// ErrUnusable is the error of Joint.Join if a device fails by itself, so that summing on the host would not help.
+// ErrUnusable is the error of Joint.Join if a device cannot even compute alone, so that summing on the host would not help.
 var ErrUnusable = errors.New("a device runs no program")
 
 // ErrHung is the error of Joint.Join if it gave up on a call that is still running on the devices. They can then not even be closed,
 // so the process must end.
 var ErrHung = errors.New("the devices hang")
 
-// join lets the devices sum among themselves, if they can.
+// join lets the devices sum among themselves, and sets r.joint. If they cannot, it logs a warning and returns nil, since the host then
+// adds up their gradients. Its only errors are ErrUnusable and ErrHung.
 func (r *replica) join() error {
 	first, ok := r.members[0].Replica.(Joint)
 	if !ok {
@@ -107,7 +113,7 @@ func (r *replica) join() error {
 	if errors.Is(err, ErrUnusable) || errors.Is(err, ErrHung) {
 		return err
 	}
-	// An error with a code has a text that is meant for the user.
+	// An error with a code has a text that is meant for the user. Attr marks a log record with a code, so that it reaches the user.
 	if problem := event.OfError(err); problem.Code != "" {
 		slog.Warn("the host adds up gradients, which is slower and gives the same result, because "+problem.Text, problem.Code.Attr(""))
 		return nil
@@ -121,9 +127,10 @@ func (r *replica) join() error {
 // other has blocks of its own. A member that follows (Follower) has no copy of the weights and moments, and reads the caller's.
 type replica struct {
 	members  []*member
-	blocks   *engine.Blocks
-	backbone engine.Part
+	blocks   *engine.Blocks // the caller's blocks
+	backbone engine.Part    // the backbone's range of the weights
 
+	// mu guards syncedVersion, readyDeviceCounts, sumLaunched and timedOut while the devices' passes run concurrently.
 	mu            sync.Mutex
 	syncedVersion uint64              // Version of blocks that all members have
 	busyDevices   int                 // number of devices that have shards in this step
@@ -177,6 +184,7 @@ func (r *replica) syncMembers() {
 			bulk.Copy(m.blocks.Weights, r.blocks.Weights)
 			bulk.Copy(host.Moments(m.blocks), host.Moments(r.blocks))
 		}
+		// Followers need these too: the running statistics, the optimizer's counts of updates, and the state of gradient clipping.
 		copy(m.blocks.Buffers, r.blocks.Buffers)
 		copy(updateCounts(m.blocks), updateCounts(r.blocks))
 		copy(m.blocks.Clipping, r.blocks.Clipping)
@@ -185,7 +193,7 @@ func (r *replica) syncMembers() {
 	r.syncedVersion = r.blocks.Version
 }
 
-// Begin implements engine.Replica.
+// Begin implements engine.Replica. It resets the state of the step, and deals the worker's ownShards shards to the devices.
 func (r *replica) Begin(ownShards int) error {
 	r.readyDevices, r.statisticsMerged = map[engine.Part]int{}, false
 	r.sumLaunched, r.timedOut = map[engine.Part]chan struct{}{}, false
@@ -201,7 +209,7 @@ func (r *replica) Begin(ownShards int) error {
 	return nil
 }
 
-// Forward implements engine.Replica.
+// Forward implements engine.Replica. The call goes to the device that has the shard opt.Shard.
 func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tape, error) {
 	r.syncMembers()
 	m := r.members[opt.Shard%len(r.members)]
@@ -212,7 +220,7 @@ func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tap
 	return &tape{t, m}, nil
 }
 
-// Compare implements engine.Replica.
+// Compare implements engine.Replica. It evaluates the loss, on the first device.
 func (r *replica) Compare(c engine.Comparison) ([]engine.Value, error) {
 	r.syncMembers()
 	return r.members[0].Compare(c)
@@ -231,6 +239,7 @@ func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) (
 	if endsShard {
 		m.shardsLeft--
 	}
+	// Earlier passes of a device report no part, since its later shards still add to those gradients.
 	var sumErr error
 	callerReady := opt.Ready
 	opt.Ready = nil
@@ -243,8 +252,9 @@ func (r *replica) Backward(t engine.Tape, dOut []float32, opt engine.Backward) (
 	return dMaps, errors.Join(err, sumErr)
 }
 
-// partReady is a device's Backward.Ready: the device has completed a part of the backbone's gradients. If the devices sum during the
-// backward pass and the caller awaits the parts, the device then waits for the others. callerReady is the caller's, and may be nil.
+// partReady is called in a device's last backward pass, when the device has completed a part of the backbone's gradients. callerReady
+// is the Backward.Ready that the caller has given, and may be nil. If there is one, and the devices sum during the backward pass, the
+// device then waits until the other devices have completed the part too.
 func (r *replica) partReady(part engine.Part, callerReady func(lo, hi int)) error {
 	sumsNow := r.sumsDuringBackward()
 	err := r.countReadyDevice(part, callerReady)
@@ -324,16 +334,18 @@ type Joint interface {
 	Spread(headOnly bool) error
 }
 
-// Reduce implements engine.Replica: the sums of all devices become one worker's.
+// Reduce implements engine.Replica: the sums of all devices become one worker's. part is a range of Blocks.Sums. sum adds the summands
+// that it is given to those of the other workers.
 func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) error {
 	if r.joint != nil {
-		// The devices sum only gradients among themselves. What follows them in Sums is added up on the host.
+		// The first device has the total of the gradients. The batch statistics follow them in Sums, and are added up on the host.
 		if part.Hi > r.blocks.Statistics.Lo {
 			r.mergeStatistics()
 		}
 		return r.members[0].Reduce(part, sum)
 	}
 	// sum is nil without other workers. The host must still add up the devices' summands, and takes zeros for those of the others.
+	// Finish adds the summands to the other workers' total, here from the index 0 of the part on, and stores the result.
 	if sum == nil {
 		sum = func(total engine.Summands) error { return total.Finish(make([]int64, part.Len()), 0) }
 	}
@@ -342,7 +354,7 @@ func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) erro
 
 // Receiver is a replica that can take the sums over all workers early, before its update. engine.Replica does not require this.
 type Receiver interface {
-	// Deliver says that Blocks.Sums is final from the backbone's weight with the index from on, in a step that trains the backbone.
+	// Deliver says that the gradients in Blocks.Sums are final at the index from and above. from lies in the backbone, which the step trains.
 	// It is called after the last Backward has returned, with decreasing indices, while Reduce goes on for the lower weights.
 	Deliver(from int) error
 }
@@ -366,7 +378,7 @@ func (r *replica) mergeStatistics() {
 	r.statisticsMerged = true
 	statistics := engine.Part{Lo: r.blocks.Statistics.Lo, Hi: r.blocks.Extra.Lo} // the parts Statistics and Forwards
 	for _, m := range r.members[1:] {
-		for i, v := range m.blocks.ExactOf(statistics) {
+		for i, v := range m.blocks.ExactOf(statistics) { // These are fixed-point integers, so the order does not matter.
 			r.blocks.ExactOf(statistics)[i] += v
 		}
 	}
@@ -391,12 +403,12 @@ func gatherSummands(members []*member, collected summands, part engine.Part, sum
 // summands combines the summands of several devices. The first device's Finish leaves the result in the caller's block.
 type summands []engine.Summands
 
-// Load implements engine.Summands.
+// Load implements engine.Summands. It writes the devices' total to dst, for the indices from lo on.
 func (s summands) Load(dst []int64, lo int) error {
 	return errors.Join(s[0].Load(dst, lo), s[1:].Add(dst, lo))
 }
 
-// Add implements engine.Summands.
+// Add implements engine.Summands. It adds the devices' total to dst.
 func (s summands) Add(dst []int64, lo int) (err error) {
 	for _, one := range s {
 		err = errors.Join(err, one.Add(dst, lo))
@@ -404,7 +416,8 @@ func (s summands) Add(dst []int64, lo int) (err error) {
 	return err
 }
 
-// Finish implements engine.Summands.
+// Finish implements engine.Summands. others has the total of the other workers. The further devices add theirs to it, and the first
+// device completes and stores the sum.
 func (s summands) Finish(others []int64, lo int) error {
 	return errors.Join(s[1:].Add(others, lo), s[0].Finish(others, lo))
 }
@@ -434,13 +447,14 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 	return err
 }
 
-// Fetch implements engine.Replica.
+// Fetch implements engine.Replica. All devices have the same state, so the first one's is downloaded to the caller's blocks.
 func (r *replica) Fetch() error { return r.members[0].Fetch() }
 
 // FetchProxies implements engine.ProxyHolder.
 func (r *replica) FetchProxies() error { return engine.FetchProxies(r.members[0].Replica) }
 
-// SendProxies implements engine.ProxyHolder.
+// SendProxies implements engine.ProxyHolder. It gives all devices the proxies and their moments that the caller has written to its
+// blocks. A member with its own copy of the weights gets them copied there first.
 func (r *replica) SendProxies() error {
 	b := r.blocks
 	return r.eachMember(func(m *member) error {

@@ -14,7 +14,7 @@ import (
 )
 
 // memberList lists the members of an archive in their stored order. It needs 24 bytes per member besides the text, and holds
-// no pointer per member.
+// no pointer per member, so that millions of members cost the garbage collector nothing. The method contents makes it searchable.
 type memberList struct {
 	text    strings.Builder // text has the name of each member, followed by its content or its error; see kind.
 	entries []entry
@@ -22,10 +22,10 @@ type memberList struct {
 
 // entry is the packed form of one member of a memberList.
 type entry struct {
-	start int    // start is the offset of the name in the list's text.
-	at    int64  // at is the offset of the content in the archive.
+	start int    // nameOffset is the offset of the name in the list's text.
+	at    int64  // at is the offset of the content in the archive, for the kind inArchive.
 	size  int32  // size is the length of the content in the archive, or else of the text that follows the name.
-	name  uint16 // name is the length of the name.
+	name  uint16 // nameLength is the length of the name.
 	kind  kind
 }
 
@@ -34,7 +34,7 @@ type kind uint8
 
 const (
 	inText    kind = iota // The content follows the name in the list's text.
-	inArchive             // The text has only the name.
+	inArchive             // The content lies in the archive's file, and the text has only the name.
 	faulty                // The text says why the member cannot be read.
 )
 
@@ -43,12 +43,14 @@ type memberInfo struct {
 	name     string
 	kind     kind
 	text     string // text is the content for inText, the reason for faulty, and empty for inArchive.
-	at, size int64
+	at, size int64  // at and size are as in entry.
 }
 
+// faultyMember returns a member that cannot be read, for the given reason. It has no name yet.
 func faultyMember(why error) memberInfo { return memberInfo{kind: faulty, text: why.Error()} }
 
-// add appends a member. It cuts an overlong name to maxName+1 bytes, which fits an entry and is still refused later, by contents.
+// add appends a member. It cuts an overlong name to maxName+1 bytes. That length fits an entry, and is still too long, so the method
+// contents refuses the name later.
 func (l *memberList) add(m memberInfo) {
 	name := m.name[:min(len(m.name), maxName+1)]
 	if m.kind != inArchive {
@@ -59,11 +61,13 @@ func (l *memberList) add(m memberInfo) {
 	l.text.WriteString(m.text)
 }
 
+// name returns the name of member i, without copying it.
 func (l *memberList) name(i int) string {
 	e := l.entries[i]
 	return l.text.String()[e.start:][:e.name]
 }
 
+// get unpacks member i. Its texts share the list's memory.
 func (l *memberList) get(i int) memberInfo {
 	e := l.entries[i]
 	m := memberInfo{name: l.name(i), kind: e.kind, at: e.at, size: int64(e.size)}
@@ -73,7 +77,8 @@ func (l *memberList) get(i int) memberInfo {
 	return m
 }
 
-// opener returns the function that opens the member. archive is nil if only the archive's listing is available.
+// opener returns the function that opens the member, and gives its size. archive is nil if only a stored list of the archive's members
+// is available. A member whose content is not in that list then fails with ErrDamaged, as a faulty one does.
 func (m memberInfo) opener(archive io.ReaderAt) opener {
 	return func() (io.ReadCloser, int64, error) {
 		switch {
@@ -105,7 +110,7 @@ func (l *memberList) encode(w *record.Writer) {
 func decodeMembers(r *record.Reader) *memberList {
 	// A damaged count must not cause a huge allocation, so room for at most this many entries is made in advance.
 	const maxPreallocated = 1 << 16
-	count := r.UpTo(maxRows)
+	count := r.UpTo(maxRows) // UpTo reads a number, and records an error if it is negative or above the limit.
 	l := &memberList{entries: make([]entry, 0, min(count, maxPreallocated))}
 	for len(l.entries) < count && r.OK() {
 		m := memberInfo{name: r.Text(), text: r.Text(), kind: kind(r.UpTo(int(faulty)))}
@@ -120,8 +125,9 @@ func decodeMembers(r *record.Reader) *memberList {
 
 // contents checks the names, and returns the members as a folder. archive may be nil, as in memberInfo.opener.
 //
-// It builds the folder in two forms. The first is a map (members), whose add refuses names that are too long, repeated or outside
-// the archive. The second is a sortedMembers, which needs less memory, and is the result unless a name is unclean or not UTF-8.
+// It builds the folder in two forms. The first is a map of the type members, and is built to check the names: its add refuses those
+// that are too long, repeated or outside the archive. The second is a sortedMembers, which needs less memory. It is the result,
+// unless a name is not UTF-8 or not a clean path, such as ./a.jpg. Then the map is returned.
 func (l *memberList) contents(archive io.ReaderAt) (contents, error) {
 	byName := newMembers()
 	sorted := &sortedMembers{list: l, archive: archive, order: make([]int32, len(l.entries))}
@@ -149,6 +155,7 @@ type sortedMembers struct {
 	order   []int32 // order has the indices into the list, sorted by name.
 }
 
+// name returns the name of the member at index k of order.
 func (s *sortedMembers) name(k int) string { return s.list.name(int(s.order[k])) }
 
 // search returns the index in order of the first member whose name does not sort before name.
@@ -159,7 +166,8 @@ func (s *sortedMembers) search(name string) int {
 // pastSlash is the character after the slash, so folder+pastSlash sorts after every path in the folder.
 const pastSlash = "0"
 
-// find returns the file or the folder with a name, or nil if there is none. A folder exists if a member lies in it.
+// find returns the file or the folder with a name, or nil if there is none. A folder exists if a member lies in it, and lists its
+// children only when it is asked to. The name "." is the root.
 func (s *sortedMembers) find(name string) *member {
 	k := s.search(name)
 	if k < len(s.order) && s.name(k) == name {
@@ -168,7 +176,7 @@ func (s *sortedMembers) find(name string) *member {
 	if name == "." {
 		return &member{path: name, list: func() []*member { return s.children("", 0, len(s.order)) }}
 	}
-	first, end := s.search(name+"/"), s.search(name+pastSlash)
+	first, end := s.search(name+"/"), s.search(name+pastSlash) // order[first:end] are the members below the folder.
 	if first == end {
 		return nil
 	}
@@ -181,7 +189,8 @@ func (s *sortedMembers) file(k int) *member {
 	return &member{path: m.name, size: m.size, open: m.opener(s.archive)}
 }
 
-// children returns the files and folders directly in a folder, whose members are order[first:end] and begin with prefix.
+// children returns the files and folders directly in a folder. prefix is the folder's path with a final slash, or "" for the root, and
+// order[first:end] are the members below it. A subfolder in the result has only its path; find gives one that can be listed.
 func (s *sortedMembers) children(prefix string, first, end int) (all []*member) {
 	for k := first; k < end; {
 		folder, _, deeper := strings.Cut(s.name(k)[len(prefix):], "/")
