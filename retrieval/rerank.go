@@ -16,6 +16,7 @@ import (
 //	V_i[j]   = exp(-d(i, j)) for j in R*(i), normalised to a sum of 1, then averaged over the k2 nearest of i
 //	distance = (1 - lambda) Jaccard(V_q, V_g) + lambda d(q, g)
 //
+// The rows x have unit length, so |x_i - x_j|^2 is 2 minus twice their similarity.
 // V is sparse, so the cost is memory for a few hundred values per row, and two searches of the whole set in itself.
 const (
 	rerankK1, rerankK2 = 20, 6
@@ -24,7 +25,7 @@ const (
 
 // entry is a non-zero value of a sparse vector.
 type entry struct {
-	at    int32
+	at    int32 // the index in the vector, which is a row of the whole set
 	value float32
 }
 
@@ -33,17 +34,18 @@ type reranking struct {
 	galleryRows int
 	rowOf       []int32   // index of each query in the whole set, which begins with the gallery
 	farthest    []float32 // for each row, its largest squared distance to any row
-	v           [][]entry // the sparse vector V of each row
+	v           [][]entry // the sparse vector V of each row of the whole set
 	inverted    [][]entry // inverted index: for each column of V, the gallery rows with a value in it
 }
 
 // newReranking computes V for the queries and the gallery. It reports its two searches to opt.Progress, scaled to a total of twice
-// the number of queries.
+// the number of queries. opt.Progress must not be nil.
 func newReranking(ctx context.Context, queries, gallery Rows, opt Options) (*reranking, error) {
 	all, rowOf := union(queries, gallery)
 	n := all.Len()
 	opt.queryBlock = 0 // The searches run on the whole set, so their block size is chosen anew.
 	opt.Progress = scaledProgress(opt.Progress, n, queries.Len())
+	// nearest has the k1+1 nearest rows of each row in [0, n), nearest first.
 	nearest, err := Search(ctx, all, all, 0, n, rerankK1+1, opt)
 	if err != nil {
 		return nil, err
@@ -68,25 +70,26 @@ func newReranking(ctx context.Context, queries, gallery Rows, opt Options) (*rer
 	return r, nil
 }
 
-// scaledProgress returns a progress callback for searches of the whole set. It tells report of queries rows for each search of rows rows.
-func scaledProgress(report func(int), rows, queries int) func(int) {
+// scaledProgress returns a progress callback for searches of the whole set. A search covers setRows rows, and the calls of report
+// that it causes add up to queries. Several goroutines may call the callback.
+func scaledProgress(report func(int), setRows, queries int) func(int) {
 	var searched atomic.Int64
 	return func(more int) {
 		after := int(searched.Add(int64(more)))
 		before := after - more
-		report(after*queries/rows - before*queries/rows)
+		report(after*queries/setRows - before*queries/setRows)
 	}
 }
 
 // farthestDistances returns each row's largest squared distance to any row. The farthest row of x is the nearest row of -x, and
-// their squared distance is 2 plus twice that score.
+// its squared distance to x is 2 plus twice its similarity to -x (Score).
 func farthestDistances(ctx context.Context, all Rows, opt Options) ([]float32, error) {
 	negated := all
 	negated.X = make([]float32, len(all.X))
 	for i, x := range all.X {
 		negated.X[i] = -x
 	}
-	found, err := Search(ctx, negated, all, 0, all.Len(), 1, opt)
+	found, err := Search(ctx, negated, all, 0, all.Len(), 1, opt) // This finds the one nearest row of every negated row.
 	if err != nil {
 		return nil, err
 	}
@@ -112,21 +115,22 @@ func average(vectors [][]entry, rows []Neighbor) (mean []entry) {
 }
 
 // union returns the gallery followed by the queries that are not in it, and the index of each query in that set. The set has no IDs,
-// so that a row is its own nearest neighbour.
+// since Search would leave out the rows with a query's ID, and a row must be its own nearest neighbour. It keeps the few-shot episodes,
+// so that neighbours are of the same episode.
 func union(queries, gallery Rows) (all Rows, rowOf []int32) {
 	all = Rows{X: slices.Clone(gallery.X), Dim: gallery.Dim}
 	if queries.Episodes != nil {
 		all.Episodes = slices.Clone(gallery.Episodes)
 	}
-	byID := maps.Collect(groups(gallery.IDs))
+	byID := maps.Collect(groups(gallery.IDs)) // the gallery rows that have each ID
 	for q := range queries.Len() {
-		var same []int32
+		var rowsWithID []int32
 		if queries.IDs != nil {
-			same = byID[queries.IDs[q]]
+			rowsWithID = byID[queries.IDs[q]]
 		}
 		// A query is in the gallery only if a row has both its ID and its values, since different images may share an ID.
-		if i := slices.IndexFunc(same, func(g int32) bool { return slices.Equal(gallery.row(int(g)), queries.row(q)) }); i >= 0 {
-			rowOf = append(rowOf, same[i])
+		if i := slices.IndexFunc(rowsWithID, func(g int32) bool { return slices.Equal(gallery.row(int(g)), queries.row(q)) }); i >= 0 {
+			rowOf = append(rowOf, rowsWithID[i])
 			continue
 		}
 		rowOf = append(rowOf, int32(all.Len()))
@@ -138,7 +142,7 @@ func union(queries, gallery Rows) (all Rows, rowOf []int32) {
 	return all, rowOf
 }
 
-// reciprocal is R(i, k).
+// reciprocalNeighbours returns R(i, k), as defined at the top of this file.
 func reciprocal(nearest [][]Neighbor, i int32, k int) (set []int32) {
 	top := func(i int32) []Neighbor { return nearest[i][:min(k+1, len(nearest[i]))] }
 	for _, j := range top(i) {
@@ -149,7 +153,7 @@ func reciprocal(nearest [][]Neighbor, i int32, k int) (set []int32) {
 	return set
 }
 
-// expanded is R*(i), in ascending order.
+// expandedNeighbours returns R*(i), in ascending order.
 func expanded(nearest [][]Neighbor, i int32) []int32 {
 	base := reciprocal(nearest, i, rerankK1)
 	set := slices.Clone(base)
@@ -168,7 +172,7 @@ func expanded(nearest [][]Neighbor, i int32) []int32 {
 	return slices.Compact(set)
 }
 
-// weigh returns V_i before it is averaged over the nearest rows. set is R*(i).
+// unaveragedV returns V_i before it is averaged over the nearest rows. set is R*(i).
 func (r *reranking) weigh(all Rows, i int, set []int32) []entry {
 	out, sum := make([]entry, len(set)), float32(0)
 	for n, j := range set {
@@ -176,6 +180,7 @@ func (r *reranking) weigh(all Rows, i int, set []int32) []entry {
 		for k, x := range all.row(int(j)) {
 			similarity += float64(x) * float64(all.X[i*all.Dim+k])
 		}
+		// The exponent is -d(i, j).
 		out[n] = entry{j, float32(math.Exp((2*similarity - 2) / float64(r.farthest[i])))}
 		sum += out[n].value
 	}
@@ -186,18 +191,20 @@ func (r *reranking) weigh(all Rows, i int, set []int32) []entry {
 }
 
 // rescore returns a function that turns the similarity of query block[q] and a gallery row into their negated re-ranked distance.
+// It is negated so that a larger score is better, as with similarities. block has the indices of some queries.
 func (r *reranking) rescore(block []int32) func(q, row int, similarity float32) float32 {
-	shared := make([]float32, r.galleryRows*len(block)) // gallery rows x queries: the sum of min(V_q, V_g)
+	overlaps := make([]float32, r.galleryRows*len(block)) // gallery rows x queries: the sum of min(V_q, V_g)
 	for q, i := range block {
 		for _, ofQuery := range r.v[r.rowOf[i]] {
 			for _, ofRow := range r.inverted[ofQuery.at] {
-				shared[int(ofRow.at)*len(block)+q] += min(ofQuery.value, ofRow.value)
+				overlaps[int(ofRow.at)*len(block)+q] += min(ofQuery.value, ofRow.value)
 			}
 		}
 	}
 	return func(q, row int, similarity float32) float32 {
-		m, d := shared[row*len(block)+q], (2-2*similarity)/r.farthest[r.rowOf[block[q]]]
-		// Each V sums to 1, so the sum of max(V_q, V_g) is 2 - m, and the Jaccard distance is 1 - m/(2-m).
-		return float32((1-rerankLambda)*(m/(2-m)-1)) - float32(rerankLambda*d)
+		overlap, distance := overlaps[row*len(block)+q], (2-2*similarity)/r.farthest[r.rowOf[block[q]]]
+		// Each V sums to 1, so the sum of max(V_q, V_g) is 2 - overlap, and the Jaccard distance is 1 - overlap/(2-overlap).
+		// The conversions prevent a fused multiply-add, which would round differently on some processors.
+		return float32((1-rerankLambda)*(overlap/(2-overlap)-1)) - float32(rerankLambda*distance)
 	}
 }

@@ -13,9 +13,9 @@ import (
 
 // key says what a program computes.
 type key struct {
-	stage model.Stage
-	mode  engine.Mode
-	n     int // number of rows
+	stage model.Stage // the backbone or the head
+	mode  engine.Mode // how batch norm behaves; engine.Eval has no backward pass
+	n     int         // number of rows
 }
 
 // program is one stage over n rows as a Gorgonia graph, differentiated by Gorgonia, with the machine
@@ -30,25 +30,27 @@ type program struct {
 	key
 	// salt offsets the IDs of the ops, and so changes their hashes; see newProgram.
 	salt  uint32
-	net   *network
+	net   *network // has the model, and the arena from which the ops borrow their outputs
 	graph *gg.ExprGraph
 	x     *gg.Node // the stage's input
 
-	tapped gg.Nodes          // parameters that a user's graph works on
+	tapped gg.Nodes          // the parameters of a user's layers (custom.go), whose gradients Gorgonia must derive
 	frozen map[*gg.Node]bool // nodes that depend on nothing trained, and so need no gradient
-	idle   bool              // the ops being added belong to the backward pass of a frozen node, and compute nothing
-	ops    []*op
-	vm     gg.VM
-	dx     *op // computes the gradient with respect to the input, if there is a backward pass
+	idle   bool              // set while the backward ops of a frozen node are added; they will compute nothing
+	ops    []*op             // this package's operations in the graph; assembler.apply adds them
+	vm     gg.VM             // Gorgonia's tape machine
+	dx     *op               // computes the gradient with respect to the input, if there is a backward pass
 
-	// out is the output of the forward pass. dOut and ready are the arguments of backward, and are set only while it runs.
+	// out is the output of the forward pass; the caller must not use it after reset.
+	// dOut and ready are the arguments of backward, and are set only while it runs.
 	out    []float32
 	paused bool // the forward pass has reached the pause
 	dOut   []float32
 	ready  func(lo, hi int)
-	keep   []float32 // factors of stochastic depth, see engine.Forward.Keep
+	keep   []float32 // factors of stochastic depth, set before forward; see engine.Forward.Keep
 }
 
+// errPause stops the machine after the forward pass. It is no failure.
 var errPause = errors.New("paused between forward and backward")
 
 var errCollision = errors.New("two operations have the same hash")
@@ -74,10 +76,12 @@ func (net *network) buildProgram(k key, salt uint32) (p *program, err error) {
 		}
 	}()
 	p = &program{key: k, salt: salt, net: net, graph: gg.NewGraph(), frozen: map[*gg.Node]bool{}}
-	in := net.model.StageInput(k.stage)
-	p.x = gg.NewTensor(p.graph, gg.Float32, 4, gg.WithShape(p.rows(in)...), gg.WithName("x"))
+	inputShape := net.model.StageInput(k.stage)
+	// The input has 4 dimensions: rows, channels, height and width.
+	p.x = gg.NewTensor(p.graph, gg.Float32, 4, gg.WithShape(p.rows(inputShape)...), gg.WithName("x"))
 	p.frozen[p.x] = !p.wantsInput()
-	y, _, err := assembler{p}.layers(net.model.Layers(k.stage), p.x, in)
+	// The assembler adds the ops of the stage's layers to the graph. y is the node of their output.
+	y, _, err := assembler{p}.layers(net.model.Layers(k.stage), p.x, inputShape)
 	if err != nil {
 		return nil, fmt.Errorf("gorgonia: %w", err)
 	}
@@ -95,34 +99,35 @@ func (net *network) buildProgram(k key, salt uint32) (p *program, err error) {
 	return p, nil
 }
 
-// rows is the shape of the program's n rows of s.
+// batchShape returns the shape of the program's n rows, if each row has the shape s.
 func (p *program) rows(s model.Shape) tensor.Shape { return tensor.Shape{p.n, s.C, s.H, s.W} }
 
 // differentiate puts the pause after the output, and has Gorgonia derive the gradients with respect to the input and to
 // all parameters of a user's graph. This package's ops add the gradients of their own parameters as they run.
 func (p *program) differentiate(y *gg.Node) error {
-	o := &op{name: "pause", out: y.Shape(), run: p.pause}
-	dy, err := assembler{p}.apply(o, y) // The output of the pause is the caller's gradient with respect to y.
+	pauseOp := &op{name: "pause", out: y.Shape(), run: p.pause}
+	dy, err := assembler{p}.apply(pauseOp, y) // The output of the pause is the caller's gradient with respect to y.
 	if err != nil || p.mode == engine.Eval {
 		return err
 	}
 	if y == p.x { // A stage without layers passes that gradient on.
-		p.dx = o
+		p.dx = pauseOp
 		return nil
 	}
 	grads, err := gg.Backpropagate(gg.Nodes{y}, gg.Nodes{dy}, append(gg.Nodes{p.x}, p.tapped...))
 	if err != nil {
 		return err
 	}
-	return p.collect(grads[0])
+	return p.collect(grads[0]) // The first gradient is that of p.x. The ops of a user's parameters add the others themselves.
 }
 
-// wantsInput says whether the gradient with respect to the stage's input is wanted: images have none.
+// wantsInputGradient reports whether backward returns a gradient. The head passes one back to the backbone, whose own input, the
+// images, needs none.
 func (p *program) wantsInput() bool { return p.stage == model.Head }
 
-// collect ends the graph in an op that holds the gradient with respect to the input.
+// keepInputGradient ends the graph in an op that holds the gradient with respect to the input.
 func (p *program) collect(dx *gg.Node) error {
-	p.dx = &op{name: "input'", out: dx.Shape()}
+	p.dx = &op{name: "input'", out: dx.Shape()} // The prime marks an op of the backward pass.
 	p.dx.run = func(dst []float32, in [][]float32) error {
 		if p.wantsInput() {
 			copy(dst, in[0])
@@ -133,7 +138,8 @@ func (p *program) collect(dx *gg.Node) error {
 	return err
 }
 
-// pause is the border between forward and backward. dOut is nil during the forward pass.
+// pause is the kernel of the op between the forward and the backward pass. in[0] is the stage's output, and dst gets the gradient
+// with respect to it. dOut is nil during the forward pass.
 func (p *program) pause(dst []float32, in [][]float32) error {
 	if p.dOut == nil {
 		p.out, p.paused = in[0], true
@@ -163,14 +169,14 @@ func (p *program) checkHashes() error {
 	return nil
 }
 
-// countUses tells every op how many consumers it has. An op that Gorgonia's own operations read is
-// never recycled within a run, since they may return views of their inputs.
+// countUses tells every op how many consumers it has. Its output buffer is recycled, that is, returned to the arena, once they have
+// all run. An op that Gorgonia's own operations read is never recycled within a run, since they may return views of their inputs.
 func (p *program) countUses() {
 	const neverRecycled = -1 // a value of op.uses
 	ownOps := map[*op]bool{}
 	for _, o := range p.ops {
 		for _, in := range o.inputs {
-			if in != nil {
+			if in != nil { // It is nil for an input that no op of this package computes.
 				in.uses++
 			}
 		}
@@ -194,7 +200,7 @@ func (p *program) countUses() {
 	}
 }
 
-// forward runs the machine up to the pause.
+// forward runs the machine up to the pause, and leaves the output in p.out. x is not copied.
 func (p *program) forward(x []float32) error {
 	value := tensor.New(tensor.WithShape(p.x.Shape()...), tensor.WithBacking(x))
 	if err := gg.Let(p.x, value); err != nil {
@@ -212,8 +218,9 @@ func (p *program) forward(x []float32) error {
 	return err
 }
 
-// backward runs the rest and returns the gradient with respect to feature maps. ready, if not nil, is called with the range of each
-// parameter as soon as its gradient is complete.
+// backward runs the rest, given the gradient with respect to the output. For the head, it returns the gradient with respect to the
+// input, which is valid until reset; for the backbone, nil. ready, if not nil, is called with the range of each parameter in the
+// flat block of weights as soon as its gradient is complete.
 func (p *program) backward(dOut []float32, ready func(lo, hi int)) ([]float32, error) {
 	p.dOut, p.ready = dOut, ready
 	err := p.vm.RunAll()
@@ -224,7 +231,7 @@ func (p *program) backward(dOut []float32, ready func(lo, hi int)) ([]float32, e
 	return p.dx.buf, nil
 }
 
-// reset makes the program ready for the next forward and gives its buffers back.
+// reset makes the program ready for the next forward and gives its buffers back to the arena.
 func (p *program) reset() {
 	p.vm.Reset()
 	for _, o := range p.ops {

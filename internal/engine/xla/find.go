@@ -25,23 +25,23 @@ const EnvPlugin = "METRIX_XLA_PLUGIN"
 // ErrNoPlugin says that no plugin is installed, and how to install one.
 var ErrNoPlugin = errprefix.XLA.Errorf(`no PJRT plugin is installed: for NVIDIA GPUs, run "make install-gpu" in metrix's source folder, or install its wheel with the extra [cuda12]; for AMD GPUs, pip install jax-rocm7-pjrt`)
 
-// Plugin is a plugin that is installed.
+// Plugin is a PJRT plugin that Look has found on the disk. It is not loaded until a device is opened.
 type Plugin struct {
-	Path string
+	Path string // Path is the file of the shared library.
 	root string // folder of Python packages that contains the plugin and NVIDIA's libraries (see rootOf); empty if unknown
 
-	budget gpumemory.Budget // set by WithBudget
+	budget gpumemory.Budget // how the memory of each GPU is divided; zero unless WithBudget has set it
 }
 
-// WithBudget returns the plugin for a worker that has planned the memory of its GPUs.
+// WithBudget returns a copy of the plugin for a worker that has planned the memory of its GPUs.
 func (p *Plugin) WithBudget(b gpumemory.Budget) *Plugin {
 	planned := *p
 	planned.budget = b
 	return &planned
 }
 
-// Look finds the plugin that METRIX_XLA_PLUGIN names; or else the first in the folder xla beside the
-// program, beside the metrix that a shell would start, and in the packages of the shell's Python. It loads nothing.
+// Look finds the plugin that METRIX_XLA_PLUGIN names. If that is not set, it takes the first plugin in searchRoots, or returns
+// ErrNoPlugin. It loads nothing.
 func Look() (*Plugin, error) {
 	place := os.Getenv(EnvPlugin)
 	if place == "" {
@@ -70,8 +70,10 @@ func Look() (*Plugin, error) {
 }
 
 // rootOf returns the folder of Python packages around a plugin that was named by its file: ROOT for ROOT/jax_plugins/NAME/plugin.so.
-// Libraries are loaded from that folder, so the working directory or a shared temporary folder is trusted only if the plugin is installed
-// there as a package. Otherwise the result is the plugin's own file, below which no library can be found.
+//
+// NVIDIA's libraries are loaded from below ROOT. If the path has another form, ROOT may turn out to be the working directory, or a
+// folder such as /tmp in which other users can put files (owner.Shared). Neither is trusted. The result is then the plugin's own
+// file, below which no library can be found.
 func rootOf(plugin string) string {
 	packages := filepath.Dir(filepath.Dir(plugin))
 	root := filepath.Dir(packages)
@@ -85,7 +87,7 @@ func rootOf(plugin string) string {
 // calls Look many times.
 var rootsWithoutPlugin sync.Map
 
-// pluginIn finds a plugin in a folder of Python packages.
+// pluginIn returns the plugin in a folder of Python packages, or nil.
 func pluginIn(root string) *Plugin {
 	// The first pattern matches the plugins of JAX, and the second those that are built from XLA itself, such as the one for CPUs.
 	for _, pattern := range []string{"jax_plugins/*/*plugin*.so", "*/pjrt_c_api_*_plugin.so"} {
@@ -96,10 +98,12 @@ func pluginIn(root string) *Plugin {
 	return nil
 }
 
-// roots returns the folders of Python packages in which Look searches, in order.
+// searchRoots returns the folders of Python packages in which Look searches, in order: the folder xla beside this program, the one
+// beside the metrix that a shell would start, and the packages of the shell's Python, of ~/.local and of /usr/local.
 func roots() (folders []string) {
 	folders = append(installed.BesideProgram("xla"), installed.BesideMetrix("xla")...)
 	if python, err := exec.LookPath("python3"); err == nil {
+		// The program is PREFIX/bin/python3, and PythonPackages looks below PREFIX.
 		found := installed.PythonPackages(filepath.Dir(filepath.Dir(python)))
 		if len(found) == 0 {
 			found = askPython(python)
@@ -112,7 +116,7 @@ func roots() (folders []string) {
 	return append(folders, installed.PythonPackages("/usr/local")...)
 }
 
-// pythons caches the answers of askPython, each of which takes a tenth of a second.
+// packageFoldersByPython caches the answers of askPython by the path of the program. Each takes a tenth of a second.
 var pythons sync.Map
 
 // askPython asks a Python where its packages are. With pyenv, asdf and mise, the python3 in PATH is a shim that starts
@@ -124,13 +128,15 @@ func askPython(python string) (folders []string) {
 	defer func() { pythons.Store(python, folders) }()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
+	// The script imports nothing from the working directory. It prints the folders of pure and of compiled packages, which are
+	// often the same.
 	const question = `
 import sys
 sys.path = [folder for folder in sys.path if folder]  # the empty one is the working directory
 import sysconfig
 print(sysconfig.get_path("purelib"), sysconfig.get_path("platlib"), sep="\n")`
 	ask := exec.CommandContext(ctx, python, "-c", question)
-	ask.WaitDelay = time.Second
+	ask.WaitDelay = time.Second // A child of the shim may keep the output open after the shim has ended.
 	answer, err := ask.Output()
 	if err != nil {
 		return nil // the shim has no Python to start
@@ -151,6 +157,7 @@ func (p *Plugin) isGPU() bool {
 // toolkit is the folder of NVIDIA's compiler, if it came as a Python package or is in PATH, and otherwise "". Such a folder is
 // recognised by its subfolder nvvm.
 func (p *Plugin) toolkit() string {
+	// The Python packages of CUDA 12 and of CUDA 13 put the compiler in different folders.
 	folders := []string{filepath.Join(p.root, "nvidia", "cuda_nvcc"), filepath.Join(p.root, "nvidia", "cu13")}
 	if nvcc, err := exec.LookPath("nvcc"); err == nil {
 		if nvcc, err = filepath.EvalSymlinks(nvcc); err == nil {
@@ -167,14 +174,14 @@ func (p *Plugin) toolkit() string {
 
 // The rest of this file opens the devices of a plugin that was found.
 
-// Open opens a device. If there are several GPUs, ordinal is the number of the one to use. The engine is closed with
-// io.Closer. All engines of a process must be opened for the same GPUs.
+// Open opens a device. If there are several GPUs, ordinal is the number of the one to use. The engine implements io.Closer,
+// and the caller must close it. All engines of a process must be opened for the same GPUs.
 func (p *Plugin) Open(precision engine.Precision, ordinal int) (engine.Engine, error) {
 	return p.OpenSeveral(precision, ordinal)
 }
 
-// OpenSeveral opens devices that compute the shards of one worker at the same time. For tests, a CPU stands in for
-// any number of GPUs.
+// OpenSeveral opens several devices as one engine. They compute the shards of one worker at the same time. For tests, a CPU stands
+// in for any number of GPUs.
 func (p *Plugin) OpenSeveral(precision engine.Precision, ordinals ...int) (engine.Engine, error) {
 	devices, err := p.open(precision, ordinals)
 	if err != nil {
@@ -204,7 +211,8 @@ func (p *Plugin) OpenEach(precision engine.Precision, ordinals ...int) ([]engine
 	return all, nil
 }
 
-// open checks the arguments and the installation, and returns a device for each ordinal.
+// open checks the arguments and the installation, and returns a device for each ordinal, in ascending order. A device is an
+// engine: a client of the plugin (client.go) with a precision.
 func (p *Plugin) open(precision engine.Precision, ordinals []int) (devices []*device, err error) {
 	switch {
 	case len(ordinals) == 0:

@@ -9,15 +9,23 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Start returns the model from which a run starts, and which of that model's earlier heads it uses, or "" for its own head. With an
-// inherited split, the head is one that has seen neither the validation nor the test images. Otherwise, if the new run holds out
-// validation images (holdsOut), it is the head from before the refit, which has not seen the earlier run's test images.
+// A run that starts from the checkpoint of an earlier run (its parent) takes over that run's split if it can. Otherwise it would be
+// scored on images that its initial model was trained on. The checkpoint's Record (record.go) has a value of type recorded for each
+// image: its content hash (sum), the hash of its label (class, see classTag), its group and its role. The roles are
+// Trains, Validates and Tests, in ascending order.
+
+// Start returns the model from which a run starts, and the name of the head to load from its checkpoint. The checkpoint of a head
+// search keeps two earlier heads beside the final one. The name is:
+//
+//   - HeadBeforeValidation if the split is inherited. That head has seen neither the validation nor the test images.
+//   - HeadBeforeRefit if the new run holds out other validation images (holdsOut). That head has not seen the parent's test images.
+//   - "" otherwise, for the final head.
 func Start(r *recipe.Recipe, plan *Plan, holdsOut bool) (m recipe.Model, head string) {
 	m = r.Model
 	switch {
 	case plan != nil && plan.Inherited:
-		// If the earlier run has refitted in a stage of its own, its checkpoint from before that is taken. Parent, the hash of the
-		// other checkpoint, is cleared.
+		// If the earlier run has refitted in a stage of its own, its checkpoint from before that is taken. m.Parent is the hash of
+		// the refitted weights, which no longer applies.
 		if tested := rundir.BeforeRefit(m.Pretrained); tested != m.Pretrained {
 			m.Pretrained, m.Parent = tested, ""
 		}
@@ -31,22 +39,23 @@ func Start(r *recipe.Recipe, plan *Plan, holdsOut bool) (m recipe.Model, head st
 // Apply returns the plan with the recorded split, if the recipe asks for the same kind of split and the plan has most of the recorded
 // images. Otherwise it returns the plan unchanged. A recorded image keeps its role, even under another label. An added image goes with
 // its group, or with its class if the whole class was held out; otherwise it is trained on.
-func (c *Record) Apply(plan *Plan, r *recipe.Recipe) (*Plan, error) {
-	asksForOtherValidation := r.Data.Validation != 0 && r.Data.Validation != c.Validation
-	if c.Protocol != r.Data.Protocol || asksForOtherValidation {
+func (parent *Record) Apply(plan *Plan, r *recipe.Recipe) (*Plan, error) {
+	asksForOtherValidation := r.Data.Validation != 0 && r.Data.Validation != parent.Validation
+	if parent.Protocol != r.Data.Protocol || asksForOtherValidation {
 		return plan, nil
 	}
-	records := c.find(plan)
+	records := parent.find(plan)
 	recordedImages := 0
-	for _, im := range records {
-		if im != nil {
+	for _, record := range records {
+		if record != nil {
 			recordedImages++
 		}
 	}
-	if 2*recordedImages <= len(c.images) {
+	if 2*recordedImages <= len(parent.images) {
 		return plan, nil
 	}
 	// Images that were in one group in the earlier run are related here too.
+	// Equal returns pairs of images with the same key. WithRelated joins their groups, and its text describes them to the user.
 	sameGroup := Equal(len(records), func(i int) (uint64, bool) {
 		if records[i] == nil {
 			return 0, false
@@ -54,8 +63,9 @@ func (c *Record) Apply(plan *Plan, r *recipe.Recipe) (*Plan, error) {
 		return records[i].group, true
 	})
 	inherited := *plan.WithRelated("as in the earlier run", sameGroup)
-	roles := c.roles(&inherited, records)
+	roles := parent.roles(&inherited, records)
 	// The recorded split is of no use if none of its validation images is left, or none of the test images that it has drawn.
+	// If the test split is given, it comes with the dataset and needs no recorded image.
 	hasValidation := slices.Contains(roles, Validates)
 	hasTest := inherited.Given || slices.Contains(roles, Tests)
 	if !hasValidation || !hasTest {
@@ -63,19 +73,20 @@ func (c *Record) Apply(plan *Plan, r *recipe.Recipe) (*Plan, error) {
 	}
 	inherited.Settled = true // Near-duplicates no longer change the groups.
 	inherited.Inherited = true
-	inherited.SinceParent, inherited.ChangedTests = c.changes(&inherited, records, roles)
+	inherited.SinceParent, inherited.ChangedTests = parent.changes(&inherited, records, roles)
+	// WithRoles builds the folds from the roles, with a single validation fold.
 	return inherited.WithRoles(inherited.Groups, roles)
 }
 
 // fileOfClass is a file with a label: its content hash, and the hash of the label (classTag), as a Record has them.
 type fileOfClass struct{ sum, class uint64 }
 
-// find returns the record of each image of a plan, or nil for a new one. An image is found by its contents and its label, or else by its
-// contents alone, among the files that are no longer there with their recorded label.
-func (c *Record) find(plan *Plan) []*recorded {
+// recordOfEachImage returns the record of each image of a plan, or nil for a new one. An image is found by its contents and its label,
+// or else by its contents alone, among the files that are no longer there with their recorded label. plan.Sums has the content hashes.
+func (parent *Record) find(plan *Plan) []*recorded {
 	byFile := map[fileOfClass]*recorded{}
-	for i, im := range c.images {
-		byFile[fileOfClass{im.sum, im.class}] = &c.images[i]
+	for i, record := range parent.images {
+		byFile[fileOfClass{record.sum, record.class}] = &parent.images[i]
 	}
 	records, isPresent := make([]*recorded, len(plan.Sums)), map[fileOfClass]bool{}
 	for i, sum := range plan.Sums {
@@ -83,10 +94,11 @@ func (c *Record) find(plan *Plan) []*recorded {
 		records[i] = byFile[file]
 		isPresent[file] = true
 	}
+	// A recorded file that is missing under its label may have been relabelled. A sum of 0 identifies no file.
 	missingFiles := map[uint64]*recorded{}
-	for i, im := range c.images {
-		if im.sum != 0 && !isPresent[fileOfClass{im.sum, im.class}] {
-			missingFiles[im.sum] = &c.images[i]
+	for i, record := range parent.images {
+		if record.sum != 0 && !isPresent[fileOfClass{record.sum, record.class}] {
+			missingFiles[record.sum] = &parent.images[i]
 		}
 	}
 	for i, sum := range plan.Sums {
@@ -97,27 +109,28 @@ func (c *Record) find(plan *Plan) []*recorded {
 	return records
 }
 
-// roles returns the role of each image of a plan, given what find returns.
-func (c *Record) roles(plan *Plan, records []*recorded) []Role {
+// roles returns the role of each image of a plan, given what recordOfEachImage returns. The lowest role of a group or a class is
+// Trains if any of its images was trained on, so it is higher only if all of them were held out.
+func (parent *Record) roles(plan *Plan, records []*recorded) []Role {
 	ofRecordedClass := map[uint64]Role{} // lowest role in each class of the earlier run, by its classTag
-	for _, im := range c.images {
-		keepLowest(ofRecordedClass, im.class, im.role)
+	for _, record := range parent.images {
+		keepLowest(ofRecordedClass, record.class, record.role)
 	}
 	ofGroup, ofClass := map[int32]Role{}, map[int]Role{} // lowest role among the recorded images of each group and each class
-	for i, im := range records {
-		if im == nil {
+	for i, record := range records {
+		if record == nil {
 			continue
 		}
-		keepLowest(ofGroup, plan.Groups[i], im.role)
-		keepLowest(ofClass, plan.Pool.Images[i].Class, im.role)
-		if im.class != classTag(plan, i) { // The image's new class counts as held out only if its old class was.
-			keepLowest(ofClass, plan.Pool.Images[i].Class, ofRecordedClass[im.class])
+		keepLowest(ofGroup, plan.Groups[i], record.role)
+		keepLowest(ofClass, plan.Pool.Images[i].Class, record.role)
+		if record.class != classTag(plan, i) { // The image's new class counts as held out only if its old class was.
+			keepLowest(ofClass, plan.Pool.Images[i].Class, ofRecordedClass[record.class])
 		}
 	}
 	roles := make([]Role, len(records))
-	for i, im := range records {
-		if im != nil {
-			roles[i] = im.role
+	for i, record := range records {
+		if record != nil {
+			roles[i] = record.role
 		} else {
 			// A new image is held out if all recorded images of its group, or of its class, are. An unknown group or class gives Trains.
 			roles[i] = max(ofGroup[plan.Groups[i]], ofClass[plan.Pool.Images[i].Class])
@@ -135,29 +148,29 @@ func keepLowest[K comparable](roles map[K]Role, key K, role Role) {
 
 // changes returns how the images of a plan differ from the recorded ones, and how many of the changes are of test images. A record has no
 // paths, so a replaced file counts as removed and added.
-func (c *Record) changes(plan *Plan, records []*recorded, roles []Role) (changes Changes, tests int) {
-	count := func(t *Tally, path string, role Role) {
-		t.add(path)
+func (parent *Record) changes(plan *Plan, records []*recorded, roles []Role) (changes Changes, changedTests int) {
+	count := func(tally *Tally, path string, role Role) {
+		tally.add(path)
 		if role == Tests {
-			tests++
+			changedTests++
 		}
 	}
-	for i, im := range records {
+	for i, record := range records {
 		switch path := splitfile.Identify(plan.Pool, i).Path; {
-		case im == nil:
+		case record == nil:
 			count(&changes.Added, path, roles[i])
-		case im.class != classTag(plan, i):
+		case record.class != classTag(plan, i):
 			count(&changes.Relabelled, path, roles[i])
 		}
 	}
-	present := Seen{}.With(plan.Sums)
-	for _, im := range c.images {
-		isGone := im.sum != 0 && present.Among([]uint64{im.sum}) == 0 // Among counts the given files that are present.
+	present := Seen{}.With(plan.Sums) // Seen serves here as a plain set of content hashes.
+	for _, record := range parent.images {
+		isGone := record.sum != 0 && present.Among([]uint64{record.sum}) == 0 // Among counts the given files that are present.
 		if isGone {
-			count(&changes.Removed, "", im.role)
+			count(&changes.Removed, "", record.role)
 		}
 	}
-	return changes, tests
+	return changes, changedTests
 }
 
 // ChangesSinceParent says in a sentence how the data has changed since the run whose split the plan inherits. It is empty if the data

@@ -29,17 +29,19 @@ type input struct {
 	source  string          // the path or the name that the user has given
 	reading dataset.Reading // how a dataset is read
 	name    string          // name of the copy's folder
-	inside  string          // the path that pods use, below that folder
+	inside  string          // the path of a local model below that folder; empty for a dataset
 	files   tree            // the files to copy; for a dataset that is not a pack, root is empty until it has been packed
 
 	needsUnlabelled bool // a run trains on the images without a label
 }
 
-// localData and localModel report whether pods cannot read the data or the initial model of a run as they are.
+// localData reports whether the dataset of a run is only on this machine: neither in an object store nor on a volume of the pods.
 func (p *Pods) localData(r Planned) bool {
 	return r.Data != "" && !bucket.Is(r.Data) && !p.Mounted(r.Data)
 }
 
+// localModel reports whether the run has an initial model that is only on this machine: neither on huggingface.co, nor in an object
+// store, nor on a volume of the pods.
 func (p *Pods) localModel(r Planned) bool {
 	return !pretrained.Shared(r.Pretrained) && !p.Mounted(r.Pretrained)
 }
@@ -47,7 +49,7 @@ func (p *Pods) localModel(r Planned) bool {
 // relocate returns a run with the paths that its local inputs will have below a folder of the pods. It records each such input in
 // s.inputs, to be copied later.
 func (s *Submission) relocate(ctx context.Context, r Planned, folder string) (Planned, error) {
-	full, err := r.recipe()
+	parsed, err := r.recipe()
 	if err != nil {
 		return r, err
 	}
@@ -56,56 +58,60 @@ func (s *Submission) relocate(ctx context.Context, r Planned, folder string) (Pl
 		if r.Unreadable != "" { // This says why the data could not be read.
 			return r, errors.New(r.Unreadable)
 		}
-		in, err := s.input(r.Data, full.Data.Reading(), func(in *input) error { return in.findData(ctx) })
+		in, err := s.input(r.Data, parsed.Data.Reading(), func(in *input) error { return in.findData(ctx) })
 		if err != nil {
 			return r, err
 		}
-		// A pack may leave out broken images without a label. That is refused for a run that trains on such images.
-		in.needsUnlabelled = in.needsUnlabelled || split.TrainsOnUnlabelledRows(full) || r.Outline.Catalogue
+		// A pack may leave out broken images without a label. That is refused for a run that trains on such images, as a
+		// semi-supervised run or a head search on a catalogue does.
+		in.needsUnlabelled = in.needsUnlabelled || split.TrainsOnUnlabelledRows(parsed) || r.Outline.Catalogue
 		r.Data = path.Join(folder, in.name)
-		// Both fields concern the decoding of thumbnails by the pods, which is unnecessary now, since the pack has them.
+		// The pack has the thumbnails that show near-duplicates, so the pods decode none. The run thus needs neither the line that
+		// spares them this work (NearDuplicates), nor the reason for refusing it (TooMuchDecoding).
 		r.NearDuplicates, r.TooMuchDecoding = "", ""
 	}
 	if s.localModel(r) {
-		in, err := s.input(r.Pretrained, dataset.Reading{}, func(in *input) error { return in.findModel(full.Model) })
+		in, err := s.input(r.Pretrained, dataset.Reading{}, func(in *input) error { return in.findModel(parsed.Model) })
 		if err != nil {
 			return r, err
 		}
 		r.Pretrained = path.Join(folder, in.name, in.inside)
-		r.Recipe, err = setPretrained(r, full)
+		r.Recipe, err = setPretrained(r, parsed)
 		return r, err
 	}
 	// A model of huggingface.co is copied too, unless the pods can download it. They have shown that if a pod has planned the runs, and
 	// this machine did not have to lend it any model.
 	podsCanDownload := s.plannedInPod && len(s.lentModels) == 0
 	if name, isOfHub := hubName(r); isOfHub && !podsCanDownload {
-		in, err := s.input(r.Pretrained, dataset.Reading{}, func(in *input) error { return in.findHubModel(ctx, name, full.Model.Parent) })
+		in, err := s.input(r.Pretrained, dataset.Reading{}, func(in *input) error { return in.findHubModel(ctx, name, parsed.Model.Parent) })
 		if err != nil {
 			return r, err
 		}
+		// The recipe keeps the model's name, and the pods find the copy as a Hugging Face cache.
 		r.HubCache = path.Join(folder, in.name)
 	}
 	return r, nil
 }
 
-// setPretrained returns the text of a run's recipe with Pretrained as its initial model.
-func setPretrained(r Planned, full *recipe.Recipe) (string, error) {
-	moved, err := recipe.Parse(r.ID, full.Canonical(), []string{"model.pretrained=" + strconv.Quote(r.Pretrained)})
+// setPretrained returns the text of a run's recipe with r.Pretrained as its initial model.
+func setPretrained(r Planned, parsed *recipe.Recipe) (string, error) {
+	moved, err := recipe.Parse(r.ID, parsed.Canonical(), []string{"model.pretrained=" + strconv.Quote(r.Pretrained)})
 	if err != nil {
 		return "", err
 	}
-	return r.textOf(moved), nil
+	return r.textOf(moved), nil // textOf omits the keys that are left to the pods.
 }
 
-// input returns the input for a source. On first use, it creates the input and calls find to complete it.
-func (s *Submission) input(source string, reading dataset.Reading, find func(*input) error) (*input, error) {
+// inputFor returns the input for a source, which runs may share. On first use, it creates the input and calls complete to set its
+// name and its files.
+func (s *Submission) input(source string, reading dataset.Reading, complete func(*input) error) (*input, error) {
 	i := slices.IndexFunc(s.inputs, func(in *input) bool { return in.source == source && in.reading == reading })
 	if i >= 0 {
 		return s.inputs[i], nil
 	}
 	in := &input{source: source, reading: reading}
 	s.inputs = append(s.inputs, in)
-	return in, find(in)
+	return in, complete(in)
 }
 
 // findData names the copy of a dataset after a hash of its contents. A dataset that is already a pack is copied as it is.
@@ -119,14 +125,15 @@ func (in *input) findData(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// The hash covers the images' names, labels and contents, how a raw pack was made, each image's group and part, and the images
-	// outside the two splits.
-	packedWith, raw := set.Packed()
+	// The hash covers the images' names and labels (Digest), their contents (sums), and how a raw pack, whose images are already
+	// decoded, was made. It also covers each image's group and part, such as "val" or "query", and the images and columns outside
+	// the two splits (RestDigest).
+	packedWith, isRawPack := set.Packed()
 	h := sha256.New()
-	fmt.Fprintln(h, set.Digest(), sums, packedWith, raw)
-	for _, part := range []*dataset.Split{set.Train, set.Test} {
-		for i, im := range part.Images {
-			fmt.Fprintln(h, im.Group, set.Part(part, i))
+	fmt.Fprintln(h, set.Digest(), sums, packedWith, isRawPack)
+	for _, images := range []*dataset.Split{set.Train, set.Test} {
+		for i, im := range images.Images {
+			fmt.Fprintln(h, im.Group, set.Part(images, i))
 		}
 	}
 	rest, err := set.RestDigest()
@@ -155,8 +162,8 @@ func (in *input) findModel(m recipe.Model) error {
 	if beforeRefit := rundir.BeforeRefit(source); beforeRefit != source {
 		// The source is a refitted model. A run that inherits the split starts from the model before the refit, so both are copied, with
 		// their paths below the folder that has the earlier one.
-		run := filepath.Dir(beforeRefit)
-		in.files = tree{root: run, names: []string{strings.TrimPrefix(source, run+"/"), filepath.Base(beforeRefit)}}
+		runFolder := filepath.Dir(beforeRefit)
+		in.files = tree{root: runFolder, names: []string{strings.TrimPrefix(source, runFolder+"/"), filepath.Base(beforeRefit)}}
 	} else if !info.IsDir() {
 		in.files.names = append(in.files.names, companions(source)...)
 	}
@@ -172,11 +179,12 @@ func companions(file string) (names []string) {
 	entries, _ := os.ReadDir(filepath.Dir(file)) // the weights may be all that can be read
 	for _, e := range entries {
 		name := e.Name()
-		hasWeights := strings.HasSuffix(file, ".index.json") && strings.Contains(name, "-of-")
-		if name != filepath.Base(file) && (hasWeights || strings.HasSuffix(name, "config.json")) {
+		isPartOfWeights := strings.HasSuffix(file, ".index.json") && strings.Contains(name, "-of-")
+		if name != filepath.Base(file) && (isPartOfWeights || strings.HasSuffix(name, "config.json")) {
 			names = append(names, name)
 		}
 	}
+	// An export of metrix may have a further file, with the originals of the tensors that were converted for other programs.
 	for _, name := range pretrained.OriginalsFiles() {
 		if _, err := os.Stat(filepath.Join(filepath.Dir(file), name)); err == nil && name != filepath.Base(file) {
 			names = append(names, name)
@@ -205,6 +213,7 @@ func (in *input) pack(ctx context.Context, folder string) error {
 	}
 	in.files = tree{root: temp, names: []string{"."}}
 	var count func(int) // nil until the first report, which gives the total
+	// Encoded stores the original files and not their pixels, so the pack suits any recipe. Progress is called for each image.
 	err = dataset.Pack(ctx, temp, set, dataset.PackOptions{Encoded: true, Progress: func(_, total int) {
 		if count == nil {
 			count = progress.Begin(ctx, "images packed", total)

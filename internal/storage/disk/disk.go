@@ -38,7 +38,7 @@ func Open(path string) (*os.File, int64, error) {
 	return f, info.Size(), nil
 }
 
-// unfinished is the prefix of the temporary file that Write fills. The name ends in .tmp.
+// unfinishedPrefix begins the name of the temporary file that Write fills. The name ends in .tmp.
 const unfinished = ".new-"
 
 // Unfinished reports whether a path names a temporary file of Write, or a lock file of Claim.
@@ -51,20 +51,25 @@ func Unfinished(path string) bool {
 // /dev/null or /dev/stdout, is written to and not replaced. A symbolic link is replaced, and its target stays as it is: WriteOutput
 // is for files that the user names. A replaced file keeps its permissions (owner.Inherit), and a new file's follow the umask.
 //
-// If the disk is full, Write frees space in the cache (scratch.Free), so that the next try can succeed.
+// fill must not close the file. The folder must exist, and the file is not synced; see WriteDurably.
+//
+// The cache has what metrix can fetch or compute again (package scratch). If the disk is full, Write fails, but first frees space in
+// the cache, so that the next try can succeed.
 func Write(path string, fill func(f *os.File) error) error { return WriteLike(path, path, fill) }
 
-// WriteLike is like Write, but the file gets the permissions of the file at the path model, if that exists.
-func WriteLike(path, model string, fill func(f *os.File) error) error {
+// WriteLike is like Write, but the file gets the permissions of the file at the path template, if that exists.
+func WriteLike(path, template string, fill func(f *os.File) error) error {
 	if isStream(path) {
 		return writeStream(path, fill)
 	}
-	// If the new file is to inherit the permissions of model, it is created private, and gets them before it is filled.
-	if !passesOnPermissions(model) {
-		return write(path, modeInPlaceOf(model), fill)
+	// There is nothing to inherit if template is missing, a link, or another user's file in a shared folder such as /tmp. The mode is
+	// then 0o666 before the umask, except that whoever could not read a link's target cannot read the new file.
+	if !passesOnPermissions(template) {
+		return write(path, modeInPlaceOf(template), fill)
 	}
+	// The file is created private, and gets the permissions of template before it is filled.
 	return write(path, 0o600, func(f *os.File) error {
-		owner.Inherit(f, model)
+		owner.Inherit(f, template)
 		return fill(f)
 	})
 }
@@ -76,9 +81,9 @@ func WritePrivate(path string, fill func(f *os.File) error) error { return write
 // temporary name would mean nothing to the user.
 func write(path string, mode fs.FileMode, fill func(f *os.File) error) (err error) {
 	defer func() {
-		var p *fs.PathError
-		if errors.As(err, &p) && strings.HasPrefix(filepath.Base(p.Path), unfinished) {
-			p.Path = path
+		var pathErr *fs.PathError
+		if errors.As(err, &pathErr) && strings.HasPrefix(filepath.Base(pathErr.Path), unfinished) {
+			pathErr.Path = path
 		}
 		if scratch.Full(err) {
 			scratch.Free(filepath.Dir(path))
@@ -92,14 +97,14 @@ func write(path string, mode fs.FileMode, fill func(f *os.File) error) (err erro
 	if err := errors.Join(fill(f), f.Close()); err != nil {
 		return err
 	}
-	return replace(os.Rename, f.Name(), path)
+	return replace(os.Rename, f.Name(), path) // replace retries the rename, which a reader on an SMB share can make fail.
 }
 
 // Rewrite is like Write, for a fill that can be called again. If the disk is full, it retries once after freeing space in the
 // cache.
 func Rewrite(path string, fill func(f *os.File) error) error {
 	err := Write(path, fill)
-	if scratch.Full(err) && !isStream(path) {
+	if scratch.Full(err) && !isStream(path) { // Write has freed the space. A stream cannot take back what it has received.
 		err = Write(path, fill)
 	}
 	return err
@@ -141,7 +146,7 @@ func WriteCached(path string, data []byte) error {
 // Discarded is the prefix of a folder that Discard is deleting.
 const Discarded = ".old-"
 
-// Discard deletes a folder. It is renamed first, so that it is never seen half deleted.
+// Discard deletes a folder. It is renamed first, so that it is never seen half deleted. A missing folder is an error.
 //
 // NFS and SMB keep files that are open. Those files stay in the renamed folder, which is not an error.
 func Discard(path string) error {
@@ -163,7 +168,8 @@ func Discard(path string) error {
 	return err
 }
 
-// MkdirTemp is os.MkdirTemp for a folder that will be renamed and kept: its permissions follow the umask.
+// MkdirTemp is os.MkdirTemp for a folder that will be renamed and kept: its permissions follow the umask. If the disk is full,
+// it retries once after freeing space in the cache.
 func MkdirTemp(parent, prefix string) (string, error) {
 	path := filepath.Join(parent, prefix+rand.Text()[:16])
 	return path, scratch.WithRoom(parent, func() error { return os.Mkdir(path, 0o777) })
@@ -171,9 +177,9 @@ func MkdirTemp(parent, prefix string) (string, error) {
 
 // Sync makes the content of a file, or the names in a folder, outlast a power cut.
 func Sync(path string) error {
-	d, err := os.Open(path)
+	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
-	return errors.Join(d.Sync(), d.Close())
+	return errors.Join(f.Sync(), f.Close())
 }

@@ -13,13 +13,17 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// frozenBackbone has the cached features of a run with model.features cached. The steps train a head whose inputs are these features. Each
-// rank computes those of a part of the images, and all ranks have all. Checkpoints have the whole network.
+// frozenBackbone holds the backbone and the features of a run whose recipe sets model.features: cached. The steps then train only a
+// head, whose inputs are these features. Each rank computes the features of a part of the images, and receives the rest from the
+// other ranks. Checkpoints have the whole network.
+//
+// A head search is such a run that fits several heads and selects one by validation. A broken image, one that cannot be read, has a
+// row of zeros.
 type frozenBackbone struct {
 	cfg        *Config
 	network    *model.Network // the whole network, backbone and head
-	blocks     *engine.Blocks // its weights and statistics; the head's are copied from the steps on demand
-	inner      *innerModel    // nil unless the search decides on inner blocks
+	blocks     *engine.Blocks // its weights and batch norm statistics; the head's are copied from the steps on demand
+	inner      *innerModel    // the variant with inner blocks; nil unless a head search compares it with the plain model
 	pool       *dataset.Split // all images of the dataset, including held-out ones; or the sample of a head search
 	unlabelled *dataset.Split // the unlabelled images of a catalogue; nil for other data
 
@@ -32,13 +36,15 @@ type frozenBackbone struct {
 type featureRows struct {
 	rows   []float32 // one row of features for each image
 	hashes []string  // content hash of each image
-	// blocks lists the images of each batch in which features are computed. It is nil until the images have been hashed.
+	// blocks lists the images of each batch in which features are computed (featurecompute.go). It is nil until the images have
+	// been hashed. These blocks are unrelated to engine.Blocks and to inner blocks.
 	blocks   [][]int
 	done     []bool              // for each block, whether this worker has its features
 	complete bool                // this worker has the features of all images
 	saved    *featurecache.Saved // saves the features in the output folder while they are computed
 }
 
+// newFrozenBackbone allocates the whole network. The caller initialises its weights, and no features are computed yet.
 func newFrozenBackbone(cfg *Config) (*frozenBackbone, error) {
 	n, err := cfg.Recipe.NewNetwork()
 	if err != nil {
@@ -49,20 +55,21 @@ func newFrozenBackbone(cfg *Config) (*frozenBackbone, error) {
 		return nil, err
 	}
 	pool := cfg.Data.Pool()
-	if cfg.Plan != nil && cfg.Plan.Featured != nil {
+	if cfg.Plan != nil && cfg.Plan.Featured != nil { // A head search needs the features of only this sample.
 		pool = pool.Select(cfg.Plan.Featured)
 	}
 	return &frozenBackbone{
-		cfg: cfg, inner: inner, network: n, blocks: engine.NewBlocks(n, 0),
+		cfg: cfg, inner: inner, network: n, blocks: engine.NewBlocks(n, 0), // The 0 leaves no room for proxies.
 		pool: pool, unlabelled: split.Unlabelled(cfg.Data), bySplit: map[*dataset.Split]*featureRows{},
 	}, nil
 }
 
-// weights returns the weights and statistics that no step trains.
-func (t *frozenBackbone) weights() [][]float32 {
-	frozen := [][]float32{t.blocks.Backbone.Of(t.blocks.Weights), t.blocks.Buffers}
-	if t.inner != nil {
-		frozen = append(frozen, t.inner.head)
+// weights returns what no step trains, without copying it: the backbone's weights, the batch norm statistics (Buffers), and any head
+// for inner blocks.
+func (fb *frozenBackbone) weights() [][]float32 {
+	frozen := [][]float32{fb.blocks.Backbone.Of(fb.blocks.Weights), fb.blocks.Buffers}
+	if fb.inner != nil {
+		frozen = append(frozen, fb.inner.head)
 	}
 	return frozen
 }
@@ -80,18 +87,19 @@ func (t *Training) GatherFeatures(ctx context.Context, g *Group) error {
 		return err
 	}
 	t.backbone.selectRows(t.Data.Train, replaceBroken)
+	// The batches now consist of features in place of images. t.Network is only the head, so its input is one row of features.
 	t.Batches.Features = t.backbone.bySplit[t.Data.Train].rows
 	t.Batches.Width = t.Network.Input.Size()
 	return nil
 }
 
 // gatherPool gives all ranks the features of the pool, and of a catalogue's unlabelled images.
-func (t *frozenBackbone) gatherPool(ctx context.Context, g *Group) error {
-	for _, images := range []*dataset.Split{t.pool, t.unlabelled} {
+func (fb *frozenBackbone) gatherPool(ctx context.Context, g *Group) error {
+	for _, images := range []*dataset.Split{fb.pool, fb.unlabelled} {
 		if images == nil {
 			continue
 		}
-		if err := t.gather(ctx, g, images); err != nil {
+		if err := fb.gather(ctx, g, images); err != nil {
 			return fmt.Errorf("features: %w", err)
 		}
 	}
@@ -106,7 +114,7 @@ func (t *Training) UnlabelledFeatures() []float32 {
 	return t.backbone.bySplit[t.backbone.unlabelled].rows
 }
 
-// GatherFeaturesOf prepares a selection of the images for Embed, if features are cached.
+// GatherFeaturesOf gives all ranks the features of a split, which Embed needs, if features are cached.
 func (t *Training) GatherFeaturesOf(ctx context.Context, g *Group, split *dataset.Split) error {
 	if t.backbone == nil {
 		return nil
@@ -120,12 +128,12 @@ func (t *Training) Extractor() *model.Network { return t.backbone.extractorNetwo
 // PoolFeatures returns the cached features of the pool, after GatherFeatures. Plan.FeatureRow gives the row of an image.
 func (t *Training) PoolFeatures() []float32 { return t.backbone.bySplit[t.backbone.pool].rows }
 
-// prepare gives all workers the features of a split that is to be embedded. They are copied from those of the pool.
-func (t *frozenBackbone) prepare(ctx context.Context, g *Group, split *dataset.Split) error {
-	if err := t.gather(ctx, g, t.pool); err != nil {
+// gatherSelection gives all workers the features of a split that is to be embedded. They are copied from those of the pool.
+func (fb *frozenBackbone) prepare(ctx context.Context, g *Group, split *dataset.Split) error {
+	if err := fb.gather(ctx, g, fb.pool); err != nil {
 		return fmt.Errorf("features: %w", err)
 	}
-	t.selectRows(split, keepBroken)
+	fb.selectRows(split, keepBroken)
 	return nil
 }
 
@@ -138,26 +146,27 @@ const (
 )
 
 // selectRows copies the features of a split from the pool, unless the split has them already. The pool must have been gathered.
-func (t *frozenBackbone) selectRows(split *dataset.Split, broken brokenRows) {
-	if t.bySplit[split] == nil {
-		t.bySplit[split] = &featureRows{rows: t.fromPool(split, broken)}
+func (fb *frozenBackbone) selectRows(split *dataset.Split, broken brokenRows) {
+	if fb.bySplit[split] == nil {
+		fb.bySplit[split] = &featureRows{rows: fb.fromPool(split, broken)}
 	}
 }
 
 // fromPool returns a copy of the features of a split, without those of inner blocks.
-func (t *frozenBackbone) fromPool(split *dataset.Split, broken brokenRows) (rows []float32) {
+func (fb *frozenBackbone) fromPool(split *dataset.Split, broken brokenRows) (rows []float32) {
 	// A row of the pool may have inner blocks after the plain network's features, so stride can exceed width.
-	width, pool := t.network.Features.Size(), t.bySplit[t.pool].rows
-	stride := t.width()
+	width, pool := fb.network.Features.Size(), fb.bySplit[fb.pool].rows
+	stride := fb.width()             // This is the length of a row of the pool.
 	intactRow := map[int][]float32{} // features of an intact image of each class
 	for i, im := range split.Images {
 		// Place is the image's index in the pool. A broken image has a row of zeros there.
-		row := pool[t.cfg.Data.Place(split, i)*stride:][:width]
+		row := pool[fb.cfg.Data.Place(split, i)*stride:][:width]
 		rows = append(rows, row...)
 		if !evaluate.IsZero(row) {
 			intactRow[im.Class] = row
 		}
 	}
+	// A broken image stays zeros if its class has no intact one.
 	for i, im := range split.Images {
 		row := rows[i*width:][:width]
 		if broken == replaceBroken && evaluate.IsZero(row) {
@@ -169,20 +178,22 @@ func (t *frozenBackbone) fromPool(split *dataset.Split, broken brokenRows) (rows
 
 // gather gives all workers the features of all images of a split. If one worker has them, it broadcasts them to the workers that have
 // joined since. Otherwise each worker computes a part.
-func (t *frozenBackbone) gather(ctx context.Context, g *Group, split *dataset.Split) error {
-	width, features := t.width(), t.bySplit[split]
+func (fb *frozenBackbone) gather(ctx context.Context, g *Group, split *dataset.Split) error {
+	width, features := fb.width(), fb.bySplit[split]
 	if features == nil {
 		features = &featureRows{rows: make([]float32, len(split.Images)*width)}
-		t.bySplit[split] = features
+		fb.bySplit[split] = features
 	}
-	has, err := g.WhoHas(ctx, features.complete)
+	// Every rank takes part in WhoHas, even one that has the features. It returns one boolean for each rank.
+	rankHasAll, err := g.WhoHas(ctx, features.complete)
 	if err != nil {
 		return err
 	}
-	if slices.Contains(has, true) {
-		err = g.Broadcast(ctx, 0, "features", has, features.rows)
+	if slices.Contains(rankHasAll, true) {
+		// The step, 0, and the phase, "features", only label the messages of this collective.
+		err = g.Broadcast(ctx, 0, "features", rankHasAll, features.rows)
 	} else {
-		err = t.computeAll(ctx, g, split, features)
+		err = fb.computeAll(ctx, g, split, features)
 	}
 	if err != nil {
 		return err
@@ -191,10 +202,12 @@ func (t *frozenBackbone) gather(ctx context.Context, g *Group, split *dataset.Sp
 	return nil
 }
 
-// embed writes the embeddings of images [lo, hi) of a split to dst, from their cached features.
-func (t *frozenBackbone) embed(ctx context.Context, e *evaluate.Embedder, dst []float32, split *dataset.Split, lo, hi int) error {
+// embed writes the embeddings of images [lo, hi) of a split to dst, from their cached features. The network of e is only the head,
+// and the split must be in bySplit. A broken image gets an embedding of zeros.
+func (fb *frozenBackbone) embed(ctx context.Context, e *evaluate.Embedder, dst []float32, split *dataset.Split, lo, hi int) error {
 	width := e.Network.Input.Size()
-	features := t.bySplit[split].rows[lo*width : hi*width]
+	features := fb.bySplit[split].rows[lo*width : hi*width]
+	// The callback loads the input of image lo+i, which is here a row of features in place of pixels.
 	err := e.EmbedEach(ctx, dst, hi-lo, func(_ context.Context, row []float32, i int) error {
 		copy(row, features[i*width:])
 		return nil
