@@ -21,20 +21,20 @@ import (
 // A message of a pair lands in that pair's channel without passing through a goroutine of ours.
 // Whatever may have lost a message (lost connection, full channel) fails the transport for good.
 //
-// Frames leave through publish and arrive through admit (confined.go). With machine and refused, these two let ConfinedNATS refuse a
-// peer on another machine.
+// Frames leave through publish and arrive through admit (confined.go). publish adds the ID of this machine to a hello, which is the
+// frame of a handshake. If ConfinedNATS has made the transport, admit refuses a hello from another machine unless the connection has TLS.
 type natsTransport struct {
 	nc       *nats.Conn
 	cfg      Config
 	status   chan nats.Status // delivers a value when the connection is lost
 	failed   chan struct{}    // closed once err is set
 	failOnce sync.Once
-	err      error
-	pool     *pool       // takes the frames that have been sent; may be nil
-	machine  string      // see thisMachine
-	refused  func(error) // nil unless ConfinedNATS made the transport
+	err      error       // the first failure; it may be read only after failed is closed
+	pool     *pool       // takes sent frames for reuse; nil until the ring sets it (links.go)
+	machine  string      // an ID that all processes with the same loopback interface share
+	refused  func(error) // is told when admit refuses a peer; nil unless ConfinedNATS made the transport
 
-	mu   sync.Mutex
+	mu   sync.Mutex              // guards the map below
 	from map[run.Rank]*natsInbox // the inbox of each sender
 }
 
@@ -73,6 +73,7 @@ func NATS(nc *nats.Conn, cfg Config) (Transport, error) {
 	return t, nil
 }
 
+// subject returns the NATS subject of the frames from one rank to another, in this run and generation.
 func (t *natsTransport) subject(from, to run.Rank) string {
 	return fmt.Sprintf("metrix.%s.ring.%d.%d.%d", t.cfg.Run, t.cfg.Generation, from, to)
 }
@@ -105,7 +106,7 @@ func (t *natsTransport) inbox(from run.Rank) (*natsInbox, error) {
 		return nil, t.err
 	default:
 	}
-	messages := make(chan *nats.Msg, peerQueue)
+	messages := make(chan *nats.Msg, peerQueue) // peerQueue holds all that flow control lets a peer have under way.
 	sub, err := t.nc.ChanSubscribe(t.subject(from, t.cfg.Rank), messages)
 	if err != nil {
 		return nil, err
@@ -115,8 +116,10 @@ func (t *natsTransport) inbox(from run.Rank) (*natsInbox, error) {
 	return in, nil
 }
 
+// MaxFrame returns the server's limit on the bytes of a message, but at most 64 MiB.
 func (t *natsTransport) MaxFrame() int { return int(min(t.nc.MaxPayload(), 64<<20)) }
 
+// Send publishes a frame for a rank, without waiting for its arrival. The transport owns the frame from now on, and may reuse it.
 func (t *natsTransport) Send(ctx context.Context, to run.Rank, frame []byte) error {
 	if err := checkPeer(to, t.cfg.Rank, t.cfg.World); err != nil {
 		return err
@@ -142,6 +145,7 @@ func (t *natsTransport) Send(ctx context.Context, to run.Rank, frame []byte) err
 	return nil
 }
 
+// Receive waits for the next frame of a rank. The frame belongs to the caller. An ended ctx does not fail the transport.
 func (t *natsTransport) Receive(ctx context.Context, from run.Rank) ([]byte, error) {
 	if err := checkPeer(from, t.cfg.Rank, t.cfg.World); err != nil {
 		return nil, err
@@ -172,6 +176,7 @@ func (t *natsTransport) Receive(ctx context.Context, from run.Rank) ([]byte, err
 	}
 }
 
+// disconnected returns the error for a connection that has changed to the status s.
 func disconnected(s nats.Status) error {
 	return fmt.Errorf("the NATS connection was lost (%v), frames may be lost with it", s)
 }
@@ -186,6 +191,8 @@ func (t *natsTransport) fail(err error) error {
 	return t.err
 }
 
+// Close ends the subscriptions, and leaves the connection open. Calls in progress and later ones return ErrClosed, unless the
+// transport has failed before.
 func (t *natsTransport) Close() error {
 	t.fail(ErrClosed)
 	t.nc.RemoveStatusListener(t.status)

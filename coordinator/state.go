@@ -35,7 +35,7 @@ type State struct {
 type Result struct {
 	Err      *api.Error // a refusal; the state is unchanged
 	Changed  []run.ID   // runs with a new plan, sorted
-	Joined   bool       // the plan only adds a member and does not start the run, so it may be held back
+	Joined   bool       // the new plan only adds a member and does not start the run, so the proposer may delay publishing it
 	Repeated bool       // the id was known: Err is the first answer, nothing was done
 }
 
@@ -44,13 +44,14 @@ func (s *State) Apply(cmd Command) Result {
 	if err := cmd.Validate(); err != nil {
 		return Result{Err: err}
 	}
-	// The leader stamps a command with the version that introduced its operation. A lower cmd.Version means that a leader of an earlier
-	// version has committed a command that it did not know, and so has refused it. Every replica must give the same refusal.
+	// Op.Version is the version of the protocol that introduced an operation, and a leader that knows the operation stamps it on the
+	// command. So a lower stamp comes from an older leader, which did not know the operation: it logged the command, and refused it
+	// when it applied it. Newer replicas must refuse it too, or their states would differ. Commands of version 1 may lack a stamp.
 	if introducedIn := cmd.Op.Version(); introducedIn > 1 && cmd.Version < introducedIn {
 		return Result{Err: api.Errorf(api.CodeInvalid, "%.40q is not a command", cmd.Op)}
 	}
-	if answer, ok := s.answers.answer(cmd.ID); ok {
-		return Result{Err: answer, Repeated: true}
+	if firstErr, ok := s.answers.answer(cmd.ID); ok {
+		return Result{Err: firstErr, Repeated: true} // firstErr is nil if the command succeeded.
 	}
 	s.count++
 	result := s.apply(cmd)
@@ -60,6 +61,7 @@ func (s *State) Apply(cmd Command) Result {
 
 // apply carries out a valid command that is not a repetition. A run has a new plan if the command has raised its revision.
 func (s *State) apply(cmd Command) Result {
+	// These two need no existing record: an expiry may concern any run, and a creation may make the record.
 	switch cmd.Op {
 	case api.OpExpire:
 		return s.expire(cmd)
@@ -73,18 +75,19 @@ func (s *State) apply(cmd Command) Result {
 	if cmd.Op == api.OpRemove {
 		return s.remove(r)
 	}
-	before := r.Revision
+	revisionBefore := r.Revision
+	// These methods of the record are in apply.go. Those that may make a plan get the number of the command.
 	var err *api.Error
 	switch cmd.Op {
 	case api.OpJoin:
 		err = r.join(cmd, s.count)
 	case api.OpLeave:
 		r.leave(cmd, s.count)
-	case api.OpRegroup:
+	case api.OpRegroup: // A member whose ring has broken asks for a new generation.
 		err = r.regroup(cmd, s.count)
-	case api.OpCommit:
+	case api.OpCommit: // The workers report a checkpoint.
 		err = r.commit(cmd)
-	case api.OpScore:
+	case api.OpScore: // The workers report an evaluation.
 		r.score(cmd)
 	case api.OpFinish:
 		err = r.finish(cmd, s.count)
@@ -92,7 +95,7 @@ func (s *State) apply(cmd Command) Result {
 		err = r.fail(cmd, s.count)
 	}
 	result := Result{Err: err}
-	if r.Revision != before {
+	if r.Revision != revisionBefore {
 		result.Changed = []run.ID{r.Spec.Run}
 		beganPhase := r.Began == s.count // A join that begins a phase has started the run.
 		result.Joined = cmd.Op == api.OpJoin && !beganPhase
@@ -103,8 +106,9 @@ func (s *State) apply(cmd Command) Result {
 // create makes a new run, accepts an existing run that matches, or reopens a run that is over.
 func (s *State) create(cmd Command) Result {
 	if r := s.find(cmd.Run); r != nil {
-		before := r.Revision
-		if err := r.recreate(cmd, s.count); err != nil || r.Revision == before {
+		revisionBefore := r.Revision
+		// recreate refuses another recipe or number of shards. A resume may replace the recipe, or lower MinWorkers.
+		if err := r.recreate(cmd, s.count); err != nil || r.Revision == revisionBefore {
 			return Result{Err: err}
 		}
 		return Result{Changed: []run.ID{cmd.Run}}
@@ -149,7 +153,7 @@ func (s *State) remove(r *record) Result {
 func (s *State) expire(cmd Command) Result {
 	var result Result
 	for _, r := range s.runs {
-		if r.expire(cmd, s.count) {
+		if r.expire(cmd, s.count) { // The run has lost a member that cmd.Leases names.
 			result.Changed = append(result.Changed, r.Spec.Run)
 		}
 	}
@@ -165,9 +169,10 @@ func (s *State) find(id run.ID) *record {
 	return s.runs[i]
 }
 
+// byID compares the id of a record's run with an id, for binary searches in State.runs.
 func byID(r *record, id run.ID) int { return strings.Compare(string(r.Spec.Run), string(id)) }
 
-// Plan returns the run's current plan.
+// Plan returns the run's current plan, and false if the run is unknown.
 func (s *State) Plan(id run.ID) (api.Plan, bool) {
 	r := s.find(id)
 	if r == nil {
@@ -176,7 +181,7 @@ func (s *State) Plan(id run.ID) (api.Plan, bool) {
 	return r.plan(), true
 }
 
-// Spec returns what the run was created with.
+// Spec returns what the run was created with, and false if the run is unknown.
 func (s *State) Spec(id run.ID) (api.Spec, bool) {
 	r := s.find(id)
 	if r == nil {

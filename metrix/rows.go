@@ -4,7 +4,8 @@ import "slices"
 
 // This file has the two ends of an evaluation of a range of anchors. arrange puts the batch's rows into the order of their classes, and
 // backward turns the gradient of the similarities into that of the rows. l.e is the evaluation (evaluation.go), which has the layout and
-// the matrices: G has the similarities among the candidates X, and H those of the anchors A with the candidates.
+// the matrices: G has the similarities among the candidates X, and H those of the anchors A with the candidates. e.dg and e.dh are
+// their gradients dG and dH. l.team is the threads, and l.team.blocks runs a function in parallel on blocks of blockRows rows.
 
 // rows is the batch in layout order, read in place. The layout sorts the candidates by class, with the classes of the range's anchors
 // first. R counts the candidates of those classes (layout.rangeRows), and N counts all candidates.
@@ -26,6 +27,7 @@ func (l *Loss) normalizeProxies(b Batch) {
 	r.proxies, r.scales = resize(r.proxies, len(b.Proxies)), resize(r.scales, b.Classes())
 	raw, unit := dense(b.Proxies, b.Classes(), b.Dim), dense(r.proxies, b.Classes(), b.Dim)
 	l.team.blocks(raw.rows, blockRows, func(_, lo, hi int) {
+		// squaredNorms calls the function for each row of the block. A row of zeros gets the scale 0.
 		squaredNorms(raw.rowRange(lo, hi), func(i int, row []float32, squared float64) {
 			r.scales[lo+i] = inverseRoot(squared)
 			scaleRow(unit.row(lo+i), row, r.scales[lo+i])
@@ -49,23 +51,26 @@ func (l *Loss) sort(b Batch) {
 	if l.form.Candidates == Proxy {
 		candidateLabels = r.labels
 	}
-	e.classOf, e.sampled = anchorLabels, b.Sampled
-	lo, hi := e.lo, e.hi
-	if l.form.Reduction == MeanOverNonZero { // counting the non-zero terms needs every anchor
+	e.classOf, e.sampled = anchorLabels, b.Sampled // Sampled lists the classes of a step with Partial FC, and is nil otherwise.
+	lo, hi := e.lo, e.hi                           // This is the range of anchors that the layout is built for.
+	if l.form.Reduction == MeanOverNonZero {       // counting the non-zero terms needs every anchor
 		lo, hi = 0, len(anchorLabels)
 	}
 	e.orderByClass(b)
-	// Ranges count the anchors class by class (Batch.ByClass) only in forms without proxies. nil is the anchors' own order.
+	// e.ranks is the order in which lo and hi count the anchors, and nil is their own order. Batch.ByClass counts them class by
+	// class instead, but only in forms without proxies.
 	e.ranks = nil
 	if e.anchorsAreCandidates {
 		e.ranks = e.byClass
 	}
+	// build makes the layout: e.order has the candidate at each position, and e.anchors has the anchors [lo, hi).
 	e.build(anchorLabels, candidateLabels, b.MemoryLabels, lo, hi, e.anchorsAreCandidates)
-	e.arrangeMixes(b.Labels)
-	e.share = 1 / float64(len(anchorLabels))
+	e.arrangeMixes(b.Labels)                 // This gives each class of the layout its lambda and its type of pairs.
+	e.share = 1 / float64(len(anchorLabels)) // This is one anchor's weight in the mean over the batch.
 }
 
-// orderByClass sets e.byClass. All ranges of a batch share it, so it is computed only when the labels have changed.
+// orderByClass sets e.byClass, which lists the rows class by class, or is nil without Batch.ByClass. All ranges of a batch share it,
+// so it is computed only when the labels differ from e.orderedLabels, for which it was computed last.
 func (e *evaluation) orderByClass(b Batch) {
 	var labels []int32
 	if b.ByClass {
@@ -77,11 +82,11 @@ func (e *evaluation) orderByClass(b Batch) {
 	}
 }
 
-// arrange sorts the batch and selects its rows in that order.
+// arrange sorts the batch, and makes l.rows a view of its rows in that order. normalizeProxies must have run for this batch.
 func (l *Loss) arrange(b Batch) {
 	l.sort(b)
 	e, r := &l.e, &l.rows
-	of := func(kind Kind) matrix {
+	unitRowsOf := func(kind Kind) matrix {
 		if kind == Proxy {
 			return dense(r.proxies, b.Classes(), b.Dim)
 		}
@@ -92,7 +97,7 @@ func (l *Loss) arrange(b Batch) {
 		r.anchorIndex = append(r.anchorIndex, a.index)
 	}
 	r.memory = dense(b.Memory, len(b.MemoryLabels), b.Dim)
-	r.candidates, r.anchors = of(l.form.Candidates).gather(e.order), of(l.form.Anchors).gather(r.anchorIndex)
+	r.candidates, r.anchors = unitRowsOf(l.form.Candidates).gather(e.order), unitRowsOf(l.form.Anchors).gather(r.anchorIndex)
 }
 
 // destination takes a gradient d with respect to unit rows, and adds its row i to row index[i] of the caller's gradient. For
@@ -103,9 +108,9 @@ type destination func(d matrix, index []int)
 func (l *Loss) destination(grad Gradient, b Batch, kind Kind) destination {
 	switch {
 	case kind == Proxy && grad.Proxies != nil:
-		to, raw := dense(grad.Proxies, b.Classes(), b.Dim), dense(b.Proxies, b.Classes(), b.Dim)
+		proxyGrad, raw := dense(grad.Proxies, b.Classes(), b.Dim), dense(b.Proxies, b.Classes(), b.Dim)
 		return func(d matrix, index []int) {
-			normalizeBackward(to, d, raw, l.rows.scales, func(i int) int { return index[i] })
+			normalizeBackward(proxyGrad, d, raw, l.rows.scales, func(i int) int { return index[i] })
 		}
 	case kind == Example && grad.Embeddings != nil:
 		return func(d matrix, index []int) {
@@ -124,15 +129,15 @@ func (l *Loss) destination(grad Gradient, b Batch, kind Kind) destination {
 // where dG_M and dH_M are the columns of the memory rows M, which get no gradient.
 func (l *Loss) backward(grad Gradient, b Batch) {
 	e, r := &l.e, &l.rows
-	if to := l.destination(grad, b, l.form.Candidates); to != nil {
-		l.backwardCandidates(to)
+	if addGradient := l.destination(grad, b, l.form.Candidates); addGradient != nil {
+		l.backwardCandidates(addGradient)
 	}
-	to := l.destination(grad, b, l.form.Anchors)
-	if to == nil {
+	addGradient := l.destination(grad, b, l.form.Anchors)
+	if addGradient == nil {
 		return
 	}
 	deliver := func(d matrix) {
-		l.team.blocks(d.rows, blockRows, func(_, lo, hi int) { to(d.rowRange(lo, hi), r.anchorIndex[lo:hi]) })
+		l.team.blocks(d.rows, blockRows, func(_, lo, hi int) { addGradient(d.rowRange(lo, hi), r.anchorIndex[lo:hi]) })
 	}
 	// byMixes is the anchors' gradient from mixed rows that went through the network, and may be empty. Where the anchors are
 	// candidates, backwardCandidates has added the rest of their gradient already.
@@ -148,10 +153,11 @@ func (l *Loss) backward(grad Gradient, b Batch) {
 	deliver(byMixes)
 }
 
-// backwardRows returns d [X; M] for a gradient d with respect to similarities. It is valid until the next call.
+// backwardRows multiplies a gradient d with respect to similarities by the candidates X, stacked on the memory rows M. The result is
+// valid until the next call.
 func (l *Loss) backwardRows(d matrix) matrix {
 	r := &l.rows
-	result := claim(&r.result, d.rows, r.memory.cols)
+	result := claim(&r.result, d.rows, r.memory.cols) // memory.cols is Batch.Dim, even without memory rows.
 	clear(result.data)
 	// multiply adds to result. The columns of d for the candidates come first, and those for the memory rows follow.
 	l.team.multiply(result, d.strided(), r.candidates)
@@ -159,31 +165,32 @@ func (l *Loss) backwardRows(d matrix) matrix {
 	return result
 }
 
-// backwardCandidates computes dX and passes it to the destination. Only the first R rows of dG are not zero. Their leading square is
-// made symmetric in place, and then they give rows [0, R) of the result. The transpose of their other columns gives rows [R, N).
-// Rows are finished block by block, while they are in the cache.
-func (l *Loss) backwardCandidates(to destination) {
+// backwardCandidates computes dX and passes it to the destination. It overwrites e.dg, which stores only the first R rows of dG, as
+// the others are zero. The transpose of their leading R x R square is added to it, and then they give rows [0, R) of dX. The transpose
+// of their columns [R, N) gives rows [R, N). Rows are finished block by block, while they are in the processor's cache.
+func (l *Loss) backwardCandidates(addGradient destination) {
 	e, r := &l.e, &l.rows
 	rangeRows := e.dg.rows
 	l.team.symmetrize(e.dg, rangeRows)
-	top := l.backwardRows(e.dg)
-	// finish adds dH^T A, where anchors are not candidates, to the rows of dX from position lo on, and delivers them.
-	finish := func(w *buffers, dx matrix, lo int) {
+	top := l.backwardRows(e.dg) // These are the first R rows of dX, still without dH^T A.
+	// finish adds dH^T A, where anchors are not candidates, to the rows of dX from position lo on, and delivers them. scratch
+	// is the calling thread's memory for products. from(lo, 0) is the view that begins at row lo.
+	finish := func(scratch *buffers, dx matrix, lo int) {
 		if !e.anchorsAreCandidates && e.dh.rows > 0 {
-			w.multiply(dx, e.dh.transposed().from(lo, 0), r.anchors)
+			scratch.multiply(dx, e.dh.transposed().from(lo, 0), r.anchors)
 		}
-		to(dx, e.order[lo:lo+dx.rows])
+		addGradient(dx, e.order[lo:lo+dx.rows])
 	}
 	// These are the rows [0, R).
 	l.team.blocks(rangeRows, blockRows, func(thread, lo, hi int) { finish(&l.team.buffers[thread], top.rowRange(lo, hi), lo) })
 	// These are the rows [R, N). lo and hi count from R.
 	l.team.blocks(len(e.order)-rangeRows, blockRows, func(thread, lo, hi int) {
-		w := &l.team.buffers[thread]
-		dx := claim(&w.block, hi-lo, top.cols)
+		scratch := &l.team.buffers[thread]
+		dx := claim(&scratch.block, hi-lo, top.cols)
 		clear(dx.data)
 		if rangeRows > 0 {
-			w.multiply(dx, e.dg.transposed().from(rangeRows+lo, 0), r.candidates.head(rangeRows))
+			scratch.multiply(dx, e.dg.transposed().from(rangeRows+lo, 0), r.candidates.head(rangeRows))
 		}
-		finish(w, dx, rangeRows+lo)
+		finish(scratch, dx, rangeRows+lo)
 	})
 }

@@ -21,7 +21,7 @@ const (
 	findSettle     = 30 * time.Millisecond  // how long the other nodes may take after the first answer
 	attemptTimeout = 500 * time.Millisecond // how long a leader may take to answer before it is asked again
 	lateAnswer     = 30 * time.Second       // how long the answer to an earlier attempt still counts
-	backoffMin     = 10 * time.Millisecond
+	backoffMin     = 10 * time.Millisecond  // the first pause between attempts; it doubles up to backoffMax
 	backoffMax     = 100 * time.Millisecond
 	joinWaitPause  = time.Second // pause between the requests of a worker that has to wait before it may join
 	nodesToName    = 9           // how many nodes an error lists
@@ -29,16 +29,16 @@ const (
 
 var errNoConnection = errors.New("coordinator: the NATS connection is nil; open one with nats.Connect")
 
-// ask sends v to the leader's subject of the given kind, such as "command", and retries until the leader answers or ctx ends. A
-// command carries its own id, so a retry is harmless. what describes the request in errors.
-func (c *Client) ask(ctx context.Context, what string, kind string, v any) (Reply, error) {
+// ask sends a message to the leader's subject of the given kind, such as "command", and retries until the leader answers or ctx
+// ends. A command carries its own id, so a retry is harmless. what describes the request in errors.
+func (c *Client) ask(ctx context.Context, what string, kind string, message any) (Reply, error) {
 	if c.nc == nil {
 		return Reply{}, errNoConnection
 	}
 	if !ValidToken(c.group) {
 		return Reply{}, fmt.Errorf("coordinator: %s: %.80q cannot name a group: use 1 to 64 letters, digits, '-' or '_'", what, c.group)
 	}
-	payload, err := Encode(v)
+	payload, err := Encode(message)
 	if err != nil {
 		return Reply{}, err
 	}
@@ -61,7 +61,7 @@ func (c *Client) ask(ctx context.Context, what string, kind string, v any) (Repl
 			lastErr = err
 		}
 		wait := pause
-		if reply.Wait {
+		if reply.Wait { // The leader has told a worker to join later. Such a reply comes together with an error.
 			wait = joinWaitPause
 		}
 		if clock.Sleep(ctx, wait) != nil {
@@ -73,10 +73,10 @@ func (c *Client) ask(ctx context.Context, what string, kind string, v any) (Repl
 // question has the attempts of one call of ask. They overlap, because a leader with a slow disk may answer none of them in time.
 type question struct {
 	client   *Client
-	kind     string
-	payload  []byte
-	attempts sync.WaitGroup
-	decided  chan outcome // decided has the first success or refusal of any attempt.
+	kind     string         // kind is the last element of the NATS subject, such as "command".
+	payload  []byte         // payload is the encoded message, which is the same in every attempt.
+	attempts sync.WaitGroup // attempts counts the goroutines that still wait for an answer.
+	decided  chan outcome   // decided has the first success or refusal of any attempt.
 }
 
 // outcome is the result of one attempt.
@@ -85,10 +85,10 @@ type outcome struct {
 	err   error
 }
 
-// try starts one attempt, and waits for it for attemptTimeout. Unlike Client.try, it leaves a slow attempt running,
-// and returns the late answer to an earlier attempt if one has come.
+// startAndAwait starts one attempt, and waits for it for attemptTimeout. Unlike Client.askOnce, it leaves a slow attempt running,
+// and returns the late answer to an earlier attempt if one has come. Only the goroutine of ask calls it.
 func (q *question) try(ctx context.Context) (Reply, error) {
-	if len(q.decided) > 0 {
+	if len(q.decided) > 0 { // This goroutine alone receives from decided, so the next line cannot block.
 		o := <-q.decided
 		return o.reply, o.err
 	}
@@ -101,12 +101,12 @@ func (q *question) try(ctx context.Context) (Reply, error) {
 	q.attempts.Go(func() {
 		reply, err := q.client.request(ctx, node, q.kind, q.payload, lateAnswer)
 		isRefusal := errors.As(err, new(*Error))
-		to := failed
+		results := failed
 		if err == nil || isRefusal {
-			to = q.decided
+			results = q.decided
 		}
 		select {
-		case to <- outcome{reply, err}:
+		case results <- outcome{reply, err}:
 		default: // Another attempt has already decided the question.
 		}
 	})
@@ -131,7 +131,8 @@ func isFinal(err error) bool {
 // errRetry wraps what went wrong in an attempt that is worth repeating.
 func errRetry(node string, err error) error { return fmt.Errorf("ask coordinator %s: %w", node, err) }
 
-// try asks the leader once, looking for it first if it is not known. A refusal is an *Error.
+// askOnce asks the leader once, looking for it first if it is not known. A refusal is an *Error. Beats use it (watch.go), since
+// the next beat takes the place of a retry.
 func (c *Client) try(ctx context.Context, kind string, payload []byte) (Reply, error) {
 	node, err := c.find(ctx)
 	if err != nil {
@@ -161,24 +162,24 @@ func (c *Client) request(ctx context.Context, node, kind string, payload []byte,
 	if reply.Error.Code == CodeNotLeader {
 		// The code also comes with Wait, from a node that does lead and only asks the worker to come again later. That node stays cached.
 		if !reply.Wait {
-			c.replaceLeader(node, reply.Leader)
+			c.replaceLeader(node, reply.Leader) // reply.Leader is the node that may lead instead, or "".
 		}
 		return reply, errRetry(node, errors.New(reply.Error.Message))
 	}
 	return reply, reply.Error
 }
 
-// replaceLeader changes the cached leader to the node to, unless another call has already replaced the node from.
-// "" stands for an unknown leader. The leader also becomes unknown if to is invalid, or is the same node again.
-func (c *Client) replaceLeader(from, to string) {
+// replaceLeader makes successor the cached leader, provided that the cache still has former. Otherwise a concurrent call has
+// already replaced it. "" stands for an unknown leader. The leader also becomes unknown if successor is no valid id, or equals former.
+func (c *Client) replaceLeader(former, successor string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.leader != from {
+	if c.leader != former {
 		return
 	}
 	c.leader = ""
-	if to != from && ValidToken(to) {
-		c.leader = to
+	if successor != former && ValidToken(successor) {
+		c.leader = successor
 	}
 }
 
@@ -190,19 +191,19 @@ func (c *Client) find(ctx context.Context) (string, error) {
 	if node != "" {
 		return node, nil
 	}
-	window, cancel := context.WithTimeout(ctx, findWindow)
+	searchCtx, cancel := context.WithTimeout(ctx, findWindow)
 	defer cancel()
 	var responders, faults []string
-	err := Greet(window, c.nc, c.group, func(hello Hello) bool {
+	err := Greet(searchCtx, c.nc, c.group, func(hello Hello) bool {
 		if hello.Leading {
 			node = hello.ID
-			return false
+			return false // No further answer is needed.
 		}
 		if len(responders) == 0 { // The first answer shortens the wait for the others.
 			time.AfterFunc(findSettle, cancel)
 		}
 		responders = append(responders, hello.ID)
-		if hello.Fault != "" {
+		if hello.Fault != "" { // The node reports a problem with its disk or its certificate.
 			faults = append(faults, hello.ID+" says that "+hello.Fault)
 		}
 		return true
@@ -251,7 +252,8 @@ func Greet(ctx context.Context, nc *nats.Conn, group string, heard func(Hello) b
 	}
 }
 
-// leaderless returns the error for a search that found no leader. responders has the nodes that answered, and faults what they reported.
+// noLeaderError returns the error for a search that found no leader. responders has the nodes that answered, and faults what
+// they reported.
 func (c *Client) leaderless(responders, faults []string) error {
 	if len(responders) == 0 {
 		return fmt.Errorf("no coordinator of group %s answers on %s: check that one runs there with the same group", c.group, strings.Join(c.nc.Servers(), ", "))

@@ -28,23 +28,26 @@ import (
 // Rows that were added survive a crash of the process and, once synced, of the machine. Only one process at a time may write the
 // file, which disk.Claim ensures; its goroutines may add rows concurrently. On a file system without locks, Finish notices rows
 // that another process has overwritten.
+//
+// Begin makes a Partial, Add fills it, and either Finish or Close ends it. Target.Scratch makes a temporary one instead, which
+// cannot be resumed.
 type Partial struct {
-	indexPath   string // path of the index that Finish writes
-	partialPath string
-	maker       Maker
-	kind        format
-	dim         int
-	file        *os.File
+	indexPath   string            // path of the index that Finish writes
+	partialPath string            // path of the file that collects the rows
+	maker       Maker             // identifies the network and the preprocessing
+	kind        format            // NumPy or Parquet, by the extension of indexPath
+	dim         int               // number of values of a vector
+	file        *os.File          // the open partial file
 	id          [sha256.Size]byte // hash at the start of the file; see partialID
 
 	nameless bool // the file is temporary, has no name and cannot be resumed; see Target.Scratch
-	// Outdated says that an earlier release has begun the file. It laid all transparent images over white, so some of its vectors may
-	// be those of blank images (see Table.BlackGrounds).
+	// Outdated says that an earlier release has begun the file. That release laid all transparent images over white, so some vectors
+	// may be those of blank images (see Table.BlackGrounds).
 	Outdated bool
 
-	mu   sync.Mutex
+	mu   sync.Mutex  // guards the fields below; methods that read rows back do not lock, and must not overlap with Add
 	rows map[Key]int // index in the file of each key's row
-	next int         // index of the next row; above len(rows) if a key is in the file twice, or was forgotten
+	next int         // index of the next row; above len(rowOfKey) if a key is in the file twice, or was forgotten
 }
 
 // Begin creates the partial file for the index at path, or resumes an existing one of the same network and precision.
@@ -53,6 +56,7 @@ func Begin(path string, m Maker, dim int, precision string) (*Partial, error) {
 	if err != nil {
 		return nil, err
 	}
+	// If the disk is full, WithRoom empties metrix's cache and calls open once more.
 	if err := scratch.WithRoom(p.partialPath, p.open); err != nil {
 		return nil, err
 	}
@@ -63,8 +67,9 @@ func Begin(path string, m Maker, dim int, precision string) (*Partial, error) {
 func (p *Partial) open() (err error) {
 	mode := fs.FileMode(0o666)
 	if old, err := os.Stat(p.indexPath); err == nil {
-		mode = old.Mode()&mode | 0o600
+		mode = old.Mode()&mode | 0o600 // The owner can always read and write.
 	}
+	// The file is written in place. So a link is first replaced by a private copy, which spares the file that it was linked from.
 	err = disk.Unshare(p.partialPath)
 	if err == nil {
 		p.file, err = os.OpenFile(p.partialPath, os.O_RDWR|os.O_CREATE, mode)
@@ -97,6 +102,7 @@ func CanResume(path string, m Maker, dim int, precision string) bool {
 
 const partialSuffix = ".partial"
 
+// newPartial returns a Partial whose file is not open yet. It fails if the extension of path is not that of an index.
 func newPartial(path string, m Maker, dim int, precision string) (*Partial, error) {
 	kind, err := formatOf(path)
 	id := partialID(m, dim, precision)
@@ -109,7 +115,7 @@ func partialID(about ...any) [sha256.Size]byte {
 	return sha256.Sum256(fmt.Appendln(nil, append([]any{"metrix partial", Format}, about...)...))
 }
 
-// rowSize is the number of bytes of a row: its key, the vector and a checksum of both.
+// rowSize is the number of bytes of a row: its key, the vector as float32 values, and a checksum of both.
 func (p *Partial) rowSize() int { return len(Key{}) + 4*p.dim + crc32.Size }
 
 // offset is the position of a row in the file, after the hash at its start.
@@ -140,7 +146,7 @@ func (p *Partial) loadKeys() error {
 		if !hasValidChecksum(row) {
 			return nil // Add will overwrite the file from this row on.
 		}
-		p.rows[Key(row)] = p.next
+		p.rows[Key(row)] = p.next // The conversion takes the first bytes of the row. A later row replaces an earlier one of its key.
 		p.next++
 	}
 }
@@ -185,6 +191,7 @@ func (p *Partial) Has(k Key) bool {
 func (p *Partial) Add(keys []Key, x []float32) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	// scratch.Writer empties metrix's cache and retries if the disk is full.
 	atNextRow := io.NewOffsetWriter(scratch.Writer{File: p.file}, p.offset(p.next))
 	out := bufio.NewWriterSize(atNextRow, min(len(keys), finishRows)*p.rowSize())
 	var row []byte
@@ -226,6 +233,7 @@ func (p *Partial) AddDrained(in io.Reader, size int64) error {
 			if len(row) < p.rowSize() || !hasValidChecksum(row) {
 				return errors.New("an embedding has the wrong checksum")
 			}
+			// dtype.Bytes is a view of the floats, so this copies the vector into its place in x.
 			copy(dtype.Bytes(x[len(keys)*p.dim:][:p.dim]), row[len(Key{}):])
 			keys = append(keys, Key(row))
 		}
@@ -245,10 +253,11 @@ func (p *Partial) AddOld(ctx context.Context, reportAdded func(rows int)) error 
 	return p.maker.Check(p.indexPath, old.Maker) // Another command may have replaced the index.
 }
 
-// addAll adds the rows that read visits, and returns their table.
+// addAll adds all vectors of an index, and returns its table. read reads that index, and passes its keys and vectors to a visitor,
+// some at a time.
 func (p *Partial) addAll(reportAdded func(rows int), read func(visitor) (*Set, error)) (*Table, error) {
 	var addErr error // It is returned without the advice that read adds to errors of the file.
-	s, err := read(func(keys []Key, x []float32) error {
+	index, err := read(func(keys []Key, x []float32) error {
 		if len(keys) == 0 {
 			return nil
 		}
@@ -259,7 +268,7 @@ func (p *Partial) addAll(reportAdded func(rows int), read func(visitor) (*Set, e
 		reportAdded(len(keys))
 		return addErr
 	})
-	return tableOf(s, cmp.Or(addErr, err))
+	return tableOf(index, cmp.Or(addErr, err))
 }
 
 // Close keeps the partial file for a later Begin if it has rows, and deletes it otherwise.
@@ -273,13 +282,14 @@ func (p *Partial) Close() error {
 	return errors.Join(p.file.Sync(), p.file.Close())
 }
 
-// finishRows is how many rows are copied at a time.
+// rowsPerCopy is how many rows are copied at a time.
 const finishRows = 1024
 
 // Finish writes the index atomically, and removes and closes the partial file. The index has the images of t in their order,
 // except for the images without a vector, whose paths Finish returns.
 func (p *Partial) Finish(t Table) (missing []string, err error) {
 	defer p.file.Close()
+	// WriteOutput replaces the index with the new file only if the function succeeds.
 	err = disk.WriteOutput(p.indexPath, func(f *os.File) (err error) {
 		missing, err = p.copyTo(f, t)
 		if err == nil && len(missing) == t.Len() {
@@ -295,29 +305,29 @@ func (p *Partial) Finish(t Table) (missing []string, err error) {
 	return missing, errors.Join(err, os.Remove(p.partialPath))
 }
 
-// copyTo writes an index of the images that have a vector, and returns the paths of the others.
+// writeEmbedded writes to f an index of the images that have a vector, and returns the paths of the others.
 func (p *Partial) copyTo(f *os.File, all Table) (missing []string, err error) {
-	t := all.withoutRows()
-	t.Format = Format
-	for i, key := range all.Contents {
+	embedded := all.withoutRows()      // This is the header alone.
+	embedded.Format = Format           // Format is the version of the files that this package writes.
+	for i, key := range all.Contents { // Contents has the key of each image.
 		if _, ok := p.rows[key]; ok {
-			t.Append(all.Row(i))
+			embedded.Append(all.Row(i))
 		} else {
 			missing = append(missing, all.Paths[i])
 		}
 	}
-	return missing, p.write(f, p.kind, &t)
+	return missing, p.write(f, p.kind, &embedded)
 }
 
 // write writes an index with the rows of t to f, and takes their vectors from the partial file, which must have them all.
-func (p *Partial) write(f *os.File, kind format, t *Table) error {
-	out, err := kind.create(f, t, p.dim)
+func (p *Partial) write(f *os.File, fileFormat format, t *Table) error {
+	out, err := fileFormat.create(f, t, p.dim)
 	if err != nil {
 		return err
 	}
-	x := make([]float32, 0, finishRows*p.dim) // the vectors that wait to be written
+	pending := make([]float32, 0, finishRows*p.dim) // the vectors that wait to be written
 	row := make([]byte, p.rowSize())
-	written := 0 // number of rows
+	written := 0 // the number of rows in out, and so the row of t at which pending begins
 	for i, key := range t.Contents {
 		if err := p.reread(row, p.offset(p.rows[key]), key[:]); err != nil {
 			return err
@@ -325,17 +335,18 @@ func (p *Partial) write(f *os.File, kind format, t *Table) error {
 		if !hasValidChecksum(row) {
 			return p.overwritten()
 		}
-		x = x[:len(x)+p.dim]
-		copy(dtype.Bytes(x[len(x)-p.dim:]), row[len(Key{}):])
-		if len(x) == cap(x) {
-			if err := out.write(x, written); err != nil {
+		pending = pending[:len(pending)+p.dim]
+		// dtype.Bytes is a view of the floats, so this fills the new end of pending. The checksum does not fit, and is left out.
+		copy(dtype.Bytes(pending[len(pending)-p.dim:]), row[len(Key{}):])
+		if len(pending) == cap(pending) {
+			if err := out.write(pending, written); err != nil {
 				return err
 			}
-			x = x[:0]
+			pending = pending[:0]
 			written = i + 1
 		}
 	}
-	if err := out.write(x, written); err != nil {
+	if err := out.write(pending, written); err != nil {
 		return err
 	}
 	if err := p.checkID(p.id); err != nil { // the rows could be those of another network
@@ -358,7 +369,7 @@ func (p *Partial) reread(dst []byte, offset int64, prefix []byte) error {
 	return err
 }
 
-// overwritten returns the error for a partial file that no longer has what this process wrote.
+// overwrittenError returns the error for a partial file that no longer has what this process wrote.
 func (p *Partial) overwritten() error {
 	return fmt.Errorf("%s was damaged or changed by another command, so %s is left as it was; repeat this one when no other writes it", p.partialPath, p.indexPath)
 }

@@ -36,17 +36,19 @@ import (
 // images of its block are the same. So a split must be shared among workers in whole blocks.
 const BlockRows = 32
 
-// Embedder embeds images with a replica.
+// Embedder embeds images with a replica, which is an engine's copy of the network with its weights. Its calls must not overlap if it
+// has a Cache or Pixels.
 type Embedder struct {
 	Replica   engine.Replica
 	Network   *model.Network
-	Transform *dataset.Transform
-	Threads   int // goroutines that decode images
+	Transform *dataset.Transform // turns a decoded image into the network's input
+	Threads   int                // goroutines that decode images
 	// Features asks for the features that the network's backbone passes to its head, instead of embeddings.
 	Features bool
 	// Frozen runs the network as a training step with frozen batch norm does, which can round differently from an evaluation.
 	Frozen bool
-	// Cache, if not nil, has features of this network in the mode Eval.
+	// Cache, if not nil, stores the features of this network's backbone by the content hash of each image. They are computed in the
+	// mode engine.Eval.
 	Cache       *featurecache.Rows
 	cacheFailed bool // writing to Cache has failed, and a warning was logged
 	// Pixels, if not nil, is the buffer for the images in flight. Successive calls grow and reuse it.
@@ -80,12 +82,15 @@ func (e *Embedder) EmbedImages(ctx context.Context, dst []float32, split *datase
 // embedImages embeds the listed images of a split, through the cache if there is one. It calls loaded(1) for each image that it has
 // loaded or found in the cache.
 func (e *Embedder) embedImages(ctx context.Context, dst []float32, split *dataset.Split, images []int, loaded func(n int)) error {
+	// EmbedSource (cached.go) knows an image by its place i in the list. Sum is its content hash, and Intact says that no substitute
+	// has replaced a broken image. Prefetch and PrefetchSums announce the images that will soon be loaded or hashed. split.Eval
+	// prepares an image for an evaluation, and Persistently repeats that if the disk or the network fails.
 	err := e.EmbedSource(ctx, dst, len(images), Source{
 		Sum:          func(i int) (string, error) { return split.Sum(images[i]) },
 		Intact:       func(i int) bool { return split.Replaced(images[i]) == nil && split.Lost(images[i]) == nil },
 		Cached:       func(int) { loaded(1) },
-		Prefetch:     func(some []int) func() { return split.Prefetch(pick(images, some)) },
-		PrefetchSums: func(some []int) func() { return split.PrefetchSums(pick(images, some)) },
+		Prefetch:     func(places []int) func() { return split.Prefetch(pick(images, places)) },
+		PrefetchSums: func(places []int) func() { return split.PrefetchSums(pick(images, places)) },
 		Load: func(ctx context.Context, pixels []float32, i int) error {
 			defer loaded(1)
 			return dataset.Persistently(ctx, func() error { return split.Eval(pixels, images[i], e.Transform) })
@@ -96,8 +101,8 @@ func (e *Embedder) embedImages(ctx context.Context, dst []float32, split *datase
 		},
 	})
 	// A lost image is a broken test image, for which a white one was embedded. A row of zeros keeps it out of the scores.
-	for i, at := range images {
-		if split.Lost(at) != nil {
+	for i, imageIndex := range images {
+		if split.Lost(imageIndex) != nil {
 			clear(dst[i*e.Width() : (i+1)*e.Width()])
 		}
 	}
@@ -137,9 +142,9 @@ func (e *Embedder) EmbedEach(ctx context.Context, dst []float32, n int, load fun
 func (e *Embedder) embedEach(ctx context.Context, dst []float32, n int, asBytes bool, load func(context.Context, engine.Input, int) error) error {
 	inputSize := e.Network.Input.Size()
 	roundRows := BlockRows * engine.Devices(e.Replica) // A round embeds a block on each device.
-	buffers, memory := e.buffers(n, roundRows, asBytes)
+	buffers, bufferMemory := e.buffers(n, roundRows, asBytes)
 	if asBytes && n >= leastLockedUses*roundRows {
-		unlock := e.lock(memory)
+		unlock := e.lock(bufferMemory)
 		defer unlock()
 	}
 	// Each round loads into one buffer while the previous round may still compute from the other.
@@ -149,12 +154,12 @@ func (e *Embedder) embedEach(ctx context.Context, dst []float32, n int, asBytes 
 		rows, pixels := min(roundRows, n-first), buffers[round%len(buffers)]
 		loadErr := ctx.Err()
 		if loadErr == nil {
-			g, gctx := errgroup.WithContext(ctx)
-			g.SetLimit(e.Threads)
+			loading, loadCtx := errgroup.WithContext(ctx)
+			loading.SetLimit(e.Threads)
 			for i := range rows {
-				g.Go(func() error { return load(gctx, pixels.Slice(i, i+1, inputSize), first+i) })
+				loading.Go(func() error { return load(loadCtx, pixels.Slice(i, i+1, inputSize), first+i) })
 			}
-			loadErr = g.Wait()
+			loadErr = loading.Wait()
 		}
 		// The previous round is awaited even if loading has failed, since it writes to dst.
 		if err := cmp.Or(computing.Wait(), loadErr); err != nil {
@@ -174,20 +179,21 @@ func (e *Embedder) embedEach(ctx context.Context, dst []float32, n int, asBytes 
 // buffers returns the input buffers for n images, of which roundRows are embedded at a time, and the memory behind them. Accelerators
 // get a second buffer, which is filled while they compute.
 func (e *Embedder) buffers(n, roundRows int, asBytes bool) (all []engine.Input, memory []byte) {
-	rows, count := min(roundRows, max(n, 1)), 1
-	size := rows * e.Network.Input.Size()
+	rows, numBuffers := min(roundRows, max(n, 1)), 1
+	floatsPerBuffer := rows * e.Network.Input.Size()
 	if asBytes {
 		// The buffer is made of float32 values, each of which holds four bytes.
-		size = (size + 3) / 4
+		floatsPerBuffer = (floatsPerBuffer + 3) / 4
 	}
 	if len(engine.Accelerators(e.Replica)) > 0 && n > roundRows {
-		count = 2
+		numBuffers = 2
 	}
 	backing := cmp.Or(e.Pixels, new([]float32))
-	*backing = slices.Grow((*backing)[:0], count*size)[:count*size]
-	for floats := range slices.Chunk(*backing, size) {
+	*backing = slices.Grow((*backing)[:0], numBuffers*floatsPerBuffer)[:numBuffers*floatsPerBuffer]
+	for floats := range slices.Chunk(*backing, floatsPerBuffer) {
 		x := engine.Input{Floats: floats}
 		if asBytes {
+			// The engine normalises bytes itself, with Mean and Deviation. No image is mirrored.
 			x = engine.Input{Pixels: dtype.Bytes(floats), Mirrored: make([]bool, rows), Mean: e.Transform.Mean, Deviation: e.Transform.Std}
 		}
 		all = append(all, x)
@@ -195,10 +201,10 @@ func (e *Embedder) buffers(n, roundRows int, asBytes bool) (all []engine.Input, 
 	return all, dtype.Bytes(*backing)
 }
 
-// leastLockedUses is how often the buffers must be filled for page-locking them to cost less than the copies that it saves.
+// minRoundsToPageLock is how often the buffers must be filled for page-locking them to cost less than the copies that it saves.
 const leastLockedUses = 16
 
-// lock page-locks memory, so that accelerators can read it without the host's help. Locking it once serves all of them.
+// pageLock page-locks memory, so that accelerators can read it without the host's help. Locking it once serves all of them.
 func (e *Embedder) lock(memory []byte) (unlock func()) {
 	for _, a := range engine.Accelerators(e.Replica) {
 		if device, ok := a.(engine.PixelLocker); ok {
@@ -208,8 +214,10 @@ func (e *Embedder) lock(memory []byte) (unlock func()) {
 	return func() {}
 }
 
-// start begins to embed a block of images on each device. first is the index of the first image, for errors.
+// startBlocks begins to embed a block of images on each device, in goroutines of computing. pixels and dst must stay untouched until
+// these have ended. first is the index of the first image, for errors.
 func (e *Embedder) start(computing *errgroup.Group, dst []float32, pixels engine.Input, rows, first int) {
+	// Maps makes the forward pass keep the backbone's features.
 	size, forward := e.Network.Input.Size(), engine.Forward{Mode: engine.Eval, Maps: e.Features}
 	if e.Frozen {
 		forward.Mode = engine.Frozen
@@ -227,26 +235,26 @@ func (e *Embedder) start(computing *errgroup.Group, dst []float32, pixels engine
 	}
 }
 
-// block embeds a block of images.
+// embedBlock runs a forward pass on a block of rows, and copies its embeddings to dst, or its features if e.Features is set.
 func (e *Embedder) block(dst []float32, pixels engine.Input, rows int, forward engine.Forward) error {
-	t, err := e.Replica.Forward(pixels, rows, forward)
+	tape, err := e.Replica.Forward(pixels, rows, forward)
 	if err != nil {
 		return err
 	}
-	defer t.Release()
+	defer tape.Release() // The tape owns the results of the forward pass.
 	if e.Features {
-		copy(dst, t.Maps())
+		copy(dst, tape.Maps())
 	} else {
-		copy(dst, t.Embeddings())
+		copy(dst, tape.Embeddings())
 	}
 	return nil
 }
 
 // The functions below prepare embedded rows for package retrieval.
 
-// Queries returns the rows of a split that are queries and those they are compared with. They are
-// all rows twice, and no image finds itself, unless the split tells queries from a gallery. A row of zeros, which stands for
-// a broken image, gets a negative label of its own: it is neither scored nor a right answer.
+// Queries divides the rows of a split into the queries, and the gallery that they are compared with. If the split has a separate
+// gallery, its queries come first. Otherwise both results have all rows, and Rows.IDs keeps an image from finding itself. A row of
+// zeros, which stands for a broken image, gets a negative label of its own: it is neither scored nor a right answer.
 func Queries(split *dataset.Split, rows retrieval.Rows) (queries, gallery retrieval.Rows) {
 	rows.Labels = slices.Clone(rows.Labels)
 	for i := range rows.Labels {
@@ -254,6 +262,7 @@ func Queries(split *dataset.Split, rows retrieval.Rows) (queries, gallery retrie
 			rows.Labels[i] = int32(-1 - i)
 		}
 	}
+	// split.Queries is the number of queries, and split.Gallery is the index of the first image of the gallery.
 	return Part(rows, 0, split.Queries()), Part(rows, split.Gallery(), rows.Len())
 }
 
@@ -269,17 +278,19 @@ func Part(rows retrieval.Rows, lo, hi int) retrieval.Rows {
 	return part
 }
 
-// Geometry measures alignment, uniformity and utilisation, with and without mixes of the rows.
+// Geometry measures, with and without mixes of the rows, how close the test rows of a class are (alignment), how evenly all test rows
+// cover the sphere (uniformity), and how close they are to the nearest training row (utilisation).
 func Geometry(ctx context.Context, test, train retrieval.Rows, r *recipe.Recipe, threads int) (*retrieval.Geometry, error) {
-	train.IDs, train.Groups, train.Episodes = nil, nil, nil // These number other images than the IDs of test do.
+	// A search skips rows by comparing these fields, but train and test number their images independently.
+	train.IDs, train.Groups, train.Episodes = nil, nil, nil
 	const trainStream, testStream = 0, 1
 	mixedTest, mixedTrain := mixEach(test, r, testStream), mixEach(train, r, trainStream)
 	// Uniformity and utilisation each visit the rows once without mixing. With mixing, utilisation visits them once, and uniformity twice.
 	const passes = 5
 	rows := passes * test.Len()
-	compared := progress.Begin(ctx, "embeddings compared for the geometry", rows)
-	defer compared(rows)
-	g, err := retrieval.MeasureGeometry(ctx, test, train, mixedTest, mixedTrain, retrieval.Options{Threads: threads, Progress: compared})
+	addProgress := progress.Begin(ctx, "embeddings compared for the geometry", rows)
+	defer addProgress(rows) // This completes the progress, however many rows were counted.
+	g, err := retrieval.MeasureGeometry(ctx, test, train, mixedTest, mixedTrain, retrieval.Options{Threads: threads, Progress: addProgress})
 	return &g, err
 }
 
@@ -287,7 +298,7 @@ func Geometry(ctx context.Context, test, train retrieval.Rows, r *recipe.Recipe,
 // separates the random numbers of different sets of rows.
 func mixEach(rows retrieval.Rows, r *recipe.Recipe, stream uint64) retrieval.Mixed {
 	mixed := retrieval.Mixed{Rows: retrieval.Rows{X: make([]float32, len(rows.X)), Dim: rows.Dim}}
-	alpha := r.Mix.Config().At(metrix.LevelEmbed).Alpha
+	alpha := r.Mix.Config().At(metrix.LevelEmbed).Alpha // Lambda follows Beta(alpha, alpha).
 	var pairs metrix.Operator
 	for i := range rows.Labels {
 		draw := random.Of(r.Seed, random.Geometry, uint64(i), stream)
@@ -300,7 +311,7 @@ func mixEach(rows retrieval.Rows, r *recipe.Recipe, stream uint64) retrieval.Mix
 		mixed.First = append(mixed.First, p.I)
 		mixed.Lambda = append(mixed.Lambda, p.Lambda)
 	}
-	pairs.Apply(mixed.Rows.X, rows.X, rows.Dim)
+	pairs.Apply(mixed.Rows.X, rows.X, rows.Dim) // Each mix becomes Lambda x row I + (1 - Lambda) x row J.
 	metrix.Normalize(mixed.Rows.X, mixed.Rows.X, rows.Dim)
 	return mixed
 }

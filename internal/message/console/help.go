@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	// leastDescription is the least width beside a table's names. With less room, descriptions go below their names.
+	// minDescriptionWidth is the least width beside a table's names. With less room, descriptions go below their names.
 	leastDescription = 36
 	// stackedIndent is the indentation of a description below its name, and of a command's continuation lines.
 	stackedIndent = 4
 )
 
 var (
-	// columnEnd matches a table's row up to its description, which follows two spaces or more.
+	// rowHead matches a table's row up to its description, which follows two spaces or more.
 	columnEnd = regexp.MustCompile(`^ *\S.*?  +`)
 	// shellWord matches a word of a command, with the spaces inside its quotes.
 	shellWord = regexp.MustCompile(`(?:'[^']*'|"[^"]*"|\S)+`)
@@ -25,11 +25,13 @@ var (
 
 // Help writes the help of a command, wrapped to the terminal.
 func (c *Console) Help(text string) error {
+	// The terminal's last column stays free. However narrow the terminal is, the text gets leastText columns.
 	_, err := io.WriteString(c, strings.Join(wrapHelp(text, max(leastText, c.width()-1)), "\n")+"\n")
 	return err
 }
 
-// wrapHelp fits a help text to a width. Empty lines separate its blocks. The blocks "Usage:" and "Examples:" hold commands.
+// wrapHelp fits a help text to a width. Empty lines separate its blocks. The blocks "Usage:" and "Examples:" hold commands. All
+// others hold paragraphs and tables. A row of a table is a name, such as a flag, and its description.
 func wrapHelp(text string, width int) (lines []string) {
 	for i, block := range strings.Split(strings.TrimRight(text, "\n"), "\n\n") {
 		if i > 0 {
@@ -48,40 +50,41 @@ func wrapHelp(text string, width int) (lines []string) {
 // entry is a paragraph or a row of a table. The row "  --out DIR   the output folder" has the head "  --out DIR   ".
 type entry struct {
 	head string // the indentation, and a row's name with the spaces after it
-	text string
+	text string // the paragraph or the row's description, joined into one line
 }
 
+// isRow reports whether the entry has a name, and so is a row of a table.
 func (e entry) isRow() bool { return strings.TrimSpace(e.head) != "" }
 
 // entriesOf joins the lines of each paragraph and of each row. Any other indented line is an entry by itself.
 func entriesOf(lines []string) (entries []entry) {
-	var last entry
+	var previous entry
 	for _, line := range lines {
 		text := strings.TrimLeft(line, " ")
 		indent := len(line) - len(text)
 		// A line continues a row or an unindented paragraph if it is indented like that entry's text, unless it begins a row itself.
-		mayContinue := last.text != "" && (last.isRow() || indent == 0)
-		if mayContinue && indent == len(last.head) && !columnEnd.MatchString(line) {
-			last.text += " " + text
-			entries[len(entries)-1] = last
+		mayContinue := previous.text != "" && (previous.isRow() || indent == 0)
+		if mayContinue && indent == len(previous.head) && !columnEnd.MatchString(line) {
+			previous.text += " " + text
+			entries[len(entries)-1] = previous
 			continue
 		}
-		head := headOf(line, indent, last)
-		last = entry{head, line[len(head):]}
-		entries = append(entries, last)
+		head := headOf(line, indent, previous)
+		previous = entry{head, line[len(head):]}
+		entries = append(entries, previous)
 	}
 	return entries
 }
 
 // headOf returns the head of the entry that a line begins, given the line's indentation and the entry before it.
-func headOf(line string, indent int, last entry) string {
+func headOf(line string, indent int, previous entry) string {
 	if head := columnEnd.FindString(line); head != "" {
 		return head
 	}
 	// The line may be a further row whose name fills its column, so that only one space precedes the description.
-	column := len(last.head)
-	if last.isRow() && indent < column && len(line) > column && line[column-1] == ' ' {
-		return line[:column]
+	descriptionColumn := len(previous.head)
+	if previous.isRow() && indent < descriptionColumn && len(line) > descriptionColumn && line[descriptionColumn-1] == ' ' {
+		return line[:descriptionColumn]
 	}
 	return line[:indent]
 }
@@ -102,13 +105,14 @@ func wrapEntries(entries []entry, width int) (lines []string) {
 		indent := strings.Repeat(" ", ansi.StringWidth(head))
 		for _, line := range wrap(e.text, width-len(indent)) {
 			lines = append(lines, head+line)
-			head = indent
+			head = indent // Only the first line has the name.
 		}
 	}
 	return lines
 }
 
-// nameIndent returns the column at which a row's name begins. For a flag, it is the column of the long form.
+// nameIndent returns the column at which a row's name begins. For a flag, it is the column of the long form, such as
+// --out in "-o, --out", or 0 if there is none.
 func nameIndent(name string) int {
 	text := strings.TrimLeft(name, " ")
 	if strings.HasPrefix(text, "-") {
@@ -154,13 +158,13 @@ func breakCommand(command string, width, moreIndent int) (lines []string) {
 			line = indent + word
 		}
 	}
-	if wasContinued {
+	if wasContinued { // The backslash that was cut off above goes to the last line.
 		line += continuation
 	}
 	return append(lines, line)
 }
 
-// withValues joins each flag with the word after it, if both fit a width.
+// joinFlagValues joins each long flag with its value if both fit a width, so that no line break separates them.
 func withValues(words []string, width int) (joined []string) {
 	for i, word := range words {
 		isValue := i > 0 && strings.HasPrefix(words[i-1], "--") && !strings.HasPrefix(word, "-")

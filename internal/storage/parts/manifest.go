@@ -17,7 +17,7 @@ import (
 // manifestFormat is the version of the manifests that this package writes, and the newest that it reads.
 const manifestFormat = 1
 
-// manifestBytes bounds a manifest of MaxParts names.
+// maxManifestBytes is the size of the largest manifest that is read. It allows 80 bytes for the name of each part.
 const manifestBytes = 80 * MaxParts
 
 // Manifest describes a complete result. A plan is what the names of one job's files have in common: a hash and the number of parts.
@@ -32,18 +32,21 @@ type Manifest struct {
 	// Earlier releases neither write nor need the following fields.
 	Job      string          `json:"job,omitempty"`      // the hash of Job.ID
 	Commit   string          `json:"commit,omitempty"`   // a random ID, if the manifest has replaced another
-	Obsolete []string        `json:"obsolete,omitempty"` // the plans that this one has replaced or beaten
-	About    json.RawMessage `json:"about,omitempty"`    // what a task that starts late must know about the result
+	Obsolete []string        `json:"obsolete,omitempty"` // the hashes of other plans, whose files may now be deleted
+	About    json.RawMessage `json:"about,omitempty"`    // Job.Finish's description of the result, for a task that starts late
 
-	// Unshared says that this task finishes the job, and has seen no sign of another task.
+	// Unshared says that this task has finished the job, and has seen no mark of another task. It is not stored, so it is false
+	// in a manifest that was read.
 	Unshared bool `json:"-"`
 
-	version string // the version of the manifest's file
+	version string // the storage's tag for the contents of the file as they were read; it has nothing to do with Format
 }
 
+// plan returns the plan of the manifest's parts.
 func (m *Manifest) plan() plan { return plan{m.ID, len(m.Parts)} }
 
-// isOf reports whether the manifest is the result of a job. One of an earlier release has no Job, and the job's hash as its ID.
+// isOf reports whether the manifest is the result of the job j. A manifest of an earlier release lacks the field Job, and has the
+// job's hash in ID instead.
 func (m *Manifest) isOf(j Job) bool {
 	return cmp.Or(m.Job, m.ID) == j.hash() && len(m.Parts) == j.Parts
 }
@@ -79,12 +82,12 @@ func (f *Folder) Manifest(ctx context.Context) (*Manifest, error) {
 		}
 		// The listing is older than the manifest, so it may lack the parts of a result that was committed in between. Parts count as
 		// missing only once the same manifest has been read twice, or the tries are used up.
-		s := m.plan().stateOf(files)
-		if s.missing == 0 {
+		listed := m.plan().stateOf(files) // This tells which of the plan's parts the listing has.
+		if listed.missing == 0 {
 			return m, nil
 		}
 		if m.Same(previous) || try == mostTries {
-			return m, f.unfinished(s)
+			return m, f.unfinished(listed)
 		}
 		previous = m
 	}
@@ -95,7 +98,7 @@ func (f *Folder) withoutManifest(files []vfs.Entry) error {
 	for _, file := range slices.Backward(files) { // In a listing, parts sort after marks.
 		// Only the names of parts and marks have the number of parts. The last such file tells which plan to report on.
 		if e, _ := parseEntry(file.Name); e.parts > 0 {
-			return f.unfinished(e.stateOf(files))
+			return f.unfinished(e.stateOf(files)) // stateOf is a method of the plan that e embeds.
 		}
 	}
 	return &fs.PathError{Op: "open", Path: f.Address(ManifestName), Err: fs.ErrNotExist}
@@ -153,16 +156,18 @@ func (f *Folder) Current(ctx context.Context) (*Manifest, error) {
 // reread is like Current, but does not download the manifest again if it is still the known one. known may be nil.
 func (f *Folder) reread(ctx context.Context, known *Manifest) (*Manifest, error) {
 	if known != nil && known.version != "" {
-		o, err := f.protocol.look(ctx, ManifestName)
-		if err == nil && o.Version == known.version {
+		stored, err := f.protocol.look(ctx, ManifestName) // In a bucket, look fetches only the attributes.
+		if err == nil && stored.Version == known.version {
 			return known, nil
 		}
 	}
 	return f.Current(ctx)
 }
 
+// errDamaged continues a sentence that Current begins with the address of the manifest.
 var errDamaged = errors.New("is damaged; remove this file, and repeat the command that wrote it")
 
+// parseManifest decodes and checks a manifest. Its errors, like errDamaged, lack their subject.
 func parseManifest(text []byte) (*Manifest, error) {
 	m := &Manifest{}
 	err := json.Unmarshal(text, m)
