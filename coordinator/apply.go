@@ -8,9 +8,15 @@ import (
 )
 
 // The methods in this file apply the commands that concern one run. Each leaves the record unchanged if it rejects the command,
-// and raises the revision if it makes a new plan. Commit and score make no plan, since workers need not hear of them.
-// The argument seq is the command's sequence number (State.count). The method settle makes the plan. With always it
-// starts a new generation, and with ifRingChanges only if the ring has changed or the run is waiting. A record is one run in the state.
+// and raises the revision if it makes a new plan. The methods commit and score make no plan, since workers need not hear of them.
+//
+// A record is one run in the state, and seq is the command's sequence number among all commands (State.count). A run is over if its
+// phase is Finished or Failed. Three methods of record.go do the common work:
+//
+//   - settle makes the next plan: it sets the phase, the ranks and the shards from the members, and stores its reason for the user.
+//     With always it starts a new generation, and with ifRingChanges only if the ring has changed or the run is waiting.
+//   - enter begins a phase and records when, but makes no plan.
+//   - index returns a worker's index in Members, or -1.
 
 // recreate applies a create command to a run that exists. With Spec.Resume it may replace the recipe, lower MinWorkers, or
 // reopen a run that is over.
@@ -43,27 +49,29 @@ func (r *record) recreate(cmd Command, seq uint64) *api.Error {
 	}
 	r.Spec.MinWorkers = minWorkers
 	r.Members = nil
-	r.Step = 0
+	r.Step = 0 // This is the step at which the run had finished. Its checkpoint and its scores stay.
 	r.enter(api.Waiting, cmd, seq)
 	r.settle("the run was resumed", always, cmd, seq)
 	return nil
 }
 
 // join adds a worker as the last member. If the worker is a member already, join only updates its host and weight.
+// The weight is the worker's relative speed, by which it gets more or fewer shards.
 func (r *record) join(cmd Command, seq uint64) *api.Error {
 	if r.Phase.Over() {
 		return r.errOver("create it again with resume before joining")
 	}
 	// The basis is all that determines a worker's results besides the recipe. It is stored once for the run, not with each member.
+	// Admit refuses a basis that differs from the run's. A nil basis on either side matches any other.
 	if err := cmd.Member.Basis.Admit(cmd.Member.Worker, r.Basis); err != nil {
 		return err
 	}
-	m := member{Member: *cmd.Member, Joined: seq}
+	m := member{Member: *cmd.Member, Joined: seq} // Joined tells this membership from earlier and later ones of the same worker.
 	m.Basis = nil
 	if m.Weight == 0 {
 		m.Weight = 1
 	}
-	m.Rank = api.NoRank
+	m.Rank = api.NoRank // settle assigns the ranks.
 	reason := fmt.Sprintf("worker %s joined", m.Worker)
 	if i := r.index(m.Worker); i >= 0 {
 		old := &r.Members[i]
@@ -82,7 +90,7 @@ func (r *record) join(cmd Command, seq uint64) *api.Error {
 		r.Basis = cmd.Member.Basis
 	}
 	r.Members = append(r.Members, m)
-	if len(r.Members) > r.Spec.Shards {
+	if len(r.Members) > r.Spec.Shards { // The ring has at most one member for each shard.
 		reason += " as a spare"
 	}
 	r.settle(reason, ifRingChanges, cmd, seq)
@@ -98,15 +106,16 @@ func (r *record) leave(cmd Command, seq uint64) {
 	r.drop(cmd, seq, why, func(m member) bool { return m.Worker == cmd.Worker })
 }
 
-// expire removes the members whose leases the command names, and reports whether there were any.
+// expire removes the members whose leases the command names, and reports whether there were any. A lease names the join as
+// well as the worker, so a worker that has joined again since stays.
 func (r *record) expire(cmd Command, seq uint64) bool {
 	return r.drop(cmd, seq, "sent no beat within the lease", func(m member) bool {
 		return slices.Contains(cmd.Leases, api.Lease{Run: r.Spec.Run, Worker: m.Worker, Joined: m.Joined})
 	})
 }
 
-// drop removes the members for which gone is true, and reports whether there were any. A run that is over keeps the rest of its
-// plan, because the plan's reason says why the run ended.
+// drop removes the members for which gone is true, and reports whether there were any. why follows their names in the plan's
+// reason. A run that is over keeps the rest of its plan, because that reason says why the run ended.
 func (r *record) drop(cmd Command, seq uint64, why string, gone func(member) bool) bool {
 	var workers []string
 	for _, m := range r.Members {
@@ -126,7 +135,8 @@ func (r *record) drop(cmd Command, seq uint64, why string, gone func(member) boo
 	return true
 }
 
-// regroup starts a new generation. It ignores a request about an earlier one, because every member of a broken ring sends a request.
+// regroup starts a new generation at a worker's request. It ignores a request about another generation than the present one, because
+// every member of a broken ring sends a request. It also ignores that of a spare, which has no rank.
 func (r *record) regroup(cmd Command, seq uint64) *api.Error {
 	i := r.index(cmd.Worker)
 	switch {
@@ -190,7 +200,7 @@ func (r *record) fail(cmd Command, seq uint64) *api.Error {
 	return nil
 }
 
-// end closes the run. Members and ranks stay in the plan until they leave.
+// end closes the run. Members and ranks stay in the plan until they leave, so it raises the revision itself, without settle.
 func (r *record) end(phase api.Phase, reason string, cmd Command, seq uint64) {
 	r.enter(phase, cmd, seq)
 	r.Revision++

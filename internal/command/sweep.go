@@ -27,12 +27,17 @@ import (
 
 // sweepOptions are the flags of metrix sweep. The Grid says what is trained, and has the methods that list, check and train the rows.
 // The Runner says how the processes of a run are started, and executes one run.
+//
+// The Grid has Seeds, Parallel, Values and Tasks, and embeds a job.Request with Set, Data, Out, Workers, Purpose, Datasets, Events and
+// Fetching. The Runner has NATS, Volatile and Board, and embeds launch.Settings with Restarts, Timeout and Shown. A row is one recipe at
+// one point of the grid, and has a run for each seed.
 type sweepOptions struct {
 	sweep.Grid
 	local.Runner
 	json, dryRun, verbose bool
 }
 
+// newSweep builds the command metrix sweep. The sweep calls TryGPU for the GPUs of a run that has failed, to see whether they still work.
 func newSweep() *cobra.Command {
 	o := sweepOptions{Grid: sweep.Grid{Seeds: 3, Parallel: 1, TryGPU: tryGPU}}
 	cmd := &cobra.Command{
@@ -84,18 +89,18 @@ Under srun, mpirun or torchrun --no-python, the tasks share the runs in --out. I
 // row before anything is trained. It then prints an estimate, or trains the unfinished runs and prints the table.
 func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	o.Tasks = tasksOfSweep()
-	if o.dryRun && o.Tasks.Rank > 0 {
+	if o.dryRun && o.Tasks.Rank > 0 { // Task 0 alone prints the estimate.
 		return nil
 	}
 	// With several tasks, the coordinators keep their state in memory, since a network file system can keep the lock of a lost node.
 	o.Volatile = o.Tasks.Size > 1
-	o.InCluster = o.Tasks.InCluster()
-	var skippedNote string // a note on the folders of other users
+	o.InCluster = o.Tasks.InCluster() // A launcher or a scheduler has started this process, and has allocated its GPUs.
+	var skippedNote string            // a note on the folders of other users
 	if !cmd.Flags().Changed("out") {
-		o.Out, skippedNote = rundir.DefaultOfSweep()
+		o.Out, skippedNote = rundir.DefaultOfSweep() // runs/sweep, or runs/sweep-2 and so on if that is another user's
 	}
 	// If --out is in an object store, OpenMirror replaces o.Out by a local folder. Discard removes that folder without uploading it,
-	// since its copies may be older than the files in the store.
+	// since its copies may be older than the files in the store. For a folder on a disk, stored is nil, and its methods still work.
 	stored, err := rundir.OpenMirror(cmd.Context(), &o.Out)
 	if err != nil {
 		return cli.Usage(err)
@@ -105,9 +110,9 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	if sweep.HasTable(paths, o.Data) && !cmd.Flags().Changed("seeds") {
 		o.Seeds = 1
 	}
-	view := newPrinter(cmd, o.json).fitToScreen(o.verbose)
+	view := newPrinter(cmd, o.json).fitToScreen(o.verbose) // With --json it writes to standard error.
 	o.connectOutput(view)
-	o.Datasets = new(split.Opener)
+	o.Datasets = new(split.Opener) // It keeps the datasets that the rows open, until it is closed.
 	defer o.Datasets.Close()
 	if skippedNote != "" {
 		o.Events.Noticef("%s", skippedNote)
@@ -115,7 +120,7 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	if o.dryRun {
 		o.Purpose = job.DryRun
 	} else if o.NATS != "" {
-		if err := o.tryNATS(cmd.Context()); errors.Is(err, cli.ErrUnencrypted) { // Every run would fail with this error.
+		if err := o.tryNATS(cmd.Context()); errors.Is(err, cli.ErrUnencrypted) { // Every run would fail with this error; others may pass.
 			return err
 		}
 	}
@@ -126,7 +131,7 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 	if o.dryRun {
 		return o.printEstimate(cmd, plan, view)
 	}
-	for _, text := range o.Shown {
+	for _, text := range o.Shown { // plan has collected these warnings, which are shown only now.
 		_ = view.Show(output.Warning("Note: ", text)) // The sweep goes on if nobody reads about it.
 	}
 	if err := o.prepareFolder(cmd, plan); err != nil {
@@ -138,7 +143,7 @@ func (o *sweepOptions) sweep(cmd *cobra.Command, paths []string) (err error) {
 // tasksOfSweep returns the launcher's job whose tasks share the sweep. It is the zero value for a command that works alone: one that
 // was typed into the shell of srun --pty, or whose launcher variables describe no job.
 func tasksOfSweep() rendezvous.Job {
-	tasks, err := rendezvous.Detect(os.Getenv, 0)
+	tasks, err := rendezvous.Detect(os.Getenv, 0) // 0 stands for the flag --tasks, which a sweep does not have.
 	if err != nil || tasks.Terminal && rendezvous.InShell() {
 		return rendezvous.Job{}
 	}
@@ -147,13 +152,15 @@ func tasksOfSweep() rendezvous.Job {
 
 // connectOutput says where the events, the downloads and the progress of the sweep are shown.
 func (o *sweepOptions) connectOutput(view *printer) {
-	if view.Shows(output.Summary) { // The renderer for terminals drops what a run repeats.
+	// RunEvents gets the events of each run as it is prepared, most of which repeat those from the check of its row. Only a terminal
+	// gets them, since its renderer drops repetitions.
+	if view.Shows(output.Summary) {
 		o.RunEvents = view.Send
-		view.noLive = o.Parallel > 1
+		view.noLive = o.Parallel > 1 // Parallel runs cannot share the one live line of progress.
 	}
-	o.Events = view.events().Once()
-	o.Fetching = fetching()
-	o.Board = new(watch.Board)
+	o.Events = view.events().Once() // The rows have many events in common, and each is shown once.
+	o.Fetching = fetching()         // the progress of a model's download, on standard error
+	o.Board = new(watch.Board)      // the state that the dashboard shows
 }
 
 // sweepPlan has the rows of a sweep, after they were checked.
@@ -167,6 +174,7 @@ type sweepPlan struct {
 // plan expands the recipes and the grid into rows, and checks each. It also sets Shown to the warnings and the advice about the rows,
 // which the runs then do not repeat.
 func (o *sweepOptions) plan(cmd *cobra.Command, paths []string, stored *rundir.Mirror, view *printer) (p sweepPlan, err error) {
+	// watching gives a context under which long work shows its progress.
 	p.rows, err = o.Rows(watching(cmd), paths, stored)
 	if err != nil {
 		return p, cli.Usage(err)
@@ -201,7 +209,7 @@ func (o *sweepOptions) printEstimate(cmd *cobra.Command, p sweepPlan, view *prin
 		err = view.Show(estimate.Report()...)
 	}
 	for _, j := range p.jobs {
-		err = cmp.Or(err, cli.Usage(j.Fault))
+		err = cmp.Or(err, cli.Usage(j.Fault)) // Fault is why a real run could not start, or nil, which Usage keeps.
 	}
 	return err
 }
@@ -210,7 +218,7 @@ func (o *sweepOptions) printEstimate(cmd *cobra.Command, p sweepPlan, view *prin
 // paper/sop also decodes all images, to find a damaged download before days of training.
 func (o *sweepOptions) prepareFolder(cmd *cobra.Command, p sweepPlan) error {
 	builtIn := slices.IndexFunc(p.rows, func(r *report.Row) bool { return r.OfTable }) // the first row of a built-in sweep, or -1
-	if builtIn >= 0 && !rundir.Holds(p.rows[builtIn].Runs[0].Out) {
+	if builtIn >= 0 && !rundir.Holds(p.rows[builtIn].Runs[0].Out) {                    // Its first run has not begun.
 		if err := o.Verify(watching(cmd), p.rows[builtIn]); err != nil {
 			return err
 		}
@@ -226,11 +234,12 @@ func (o *sweepOptions) prepareFolder(cmd *cobra.Command, p sweepPlan) error {
 
 // trainRuns trains the unfinished runs of the rows, with a dashboard beside them, and prints the table.
 func (o *sweepOptions) trainRuns(cmd *cobra.Command, rows []*report.Row, stored *rundir.Mirror, view *printer) error {
-	ctx, stop, release := cli.Interrupts(cmd.Context())
+	ctx, stop, release := cli.Interrupts(cmd.Context()) // The first signal closes stop, and one that insists cancels ctx.
 	defer release()
-	closePage := openPage(o.Board, view)
+	closePage := openPage(o.Board, view) // serves the dashboard
 	defer closePage()
-	var screen sync.Mutex // shared by the printers of the sweep and of its parallel runs, which view.beside makes
+	// view.beside makes a printer for one of several goroutines, which puts a prefix before its lines. All of them share this lock.
+	var screen sync.Mutex
 	o.Events = view.beside(&screen, "").Send
 	allRuns, unfinishedRuns := len(rows)*o.Seeds, o.Left(rows)
 	switch {
@@ -240,7 +249,7 @@ func (o *sweepOptions) trainRuns(cmd *cobra.Command, rows []*report.Row, stored 
 		view.events().Infof("\n%d of the %d runs had already finished, and are not trained again.", allRuns-unfinishedRuns, allRuns)
 	}
 	if o.NATS != "" {
-		o.TryNATS = o.tryNATS
+		o.TryNATS = o.tryNATS // The sweep can then tell an outage of the user's server from the failure of a run.
 	}
 	var trainedNames sync.Map // a set and not a counter, since a run is repeated after an outage
 	// Train calls the function for each run that this process trains, possibly for several at once. share has the run's part of the
@@ -253,6 +262,7 @@ func (o *sweepOptions) trainRuns(cmd *cobra.Command, rows []*report.Row, stored 
 			runView = view.beside(&screen, "["+name+"] ")
 		}
 		runs, err := runner.Execute(ctx, stop, j, runView)
+		// conclude writes the run's report page and shows its result, in one line on a terminal. It returns the run's error.
 		return runView.conclude(cmd.Context(), j, runs, err, conclusionStyle{inSweep: true})
 	})
 	if err != nil {
@@ -267,7 +277,7 @@ func (o *sweepOptions) trainRuns(cmd *cobra.Command, rows []*report.Row, stored 
 	// Task 0 prints the table of a shared sweep. Another task does so only if it has trained all runs.
 	case o.Tasks.Rank > 0 && trainedHere < unfinishedRuns:
 		view.events().Infof("task %d has trained %d run(s); the table is %s", o.Tasks.Rank, trainedHere, tableFile)
-	case o.json:
+	case o.json: // The verdict still goes to standard error, unless that is a terminal.
 		err = errors.Join(view.Show(output.Conclusion(table.Result).For(output.Detail)), printJSON(cmd.OutOrStdout(), table))
 	default:
 		err = view.Show(sweepReport(table, tableFile)...)

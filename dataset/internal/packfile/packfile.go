@@ -26,15 +26,16 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// A pack is a folder. ImagesFile has all images, those for training first, with nothing between them, and AboutFile is a JSON object
-// that describes them. The index is checked whole when a pack is opened; each image is compared with its checksum when it is read.
+// A pack is a folder with some of the following files. ImagesFile has all images, those for training first, with nothing between them,
+// and AboutFile is a JSON object that describes them. The index is checked whole when a pack is opened; each image is compared
+// with its checksum when it is read.
 //
 // An encoded pack has the original files, sorted by class, and lists them in ListFile. A raw pack has height rows of width R, G, B bytes
 // for each image, in the order of the list, which is in AboutFile.
 //
 // A pack of RecordsVersion lists its images in RecordsFile, and can have rows of neither split. ColumnsFile is there if the rows have
-// other cells or an order. Only dataset.OpenImages reads it, so a pack of any version can have one. PiecesFile repeats the rows in the
-// order of their images, so that a task can read some without holding all.
+// cells in further columns of their table, or an order of their own. Only dataset.OpenImages reads it, so a pack of any version can have
+// one. PiecesFile repeats the rows in the order of their images, in pieces, so that a task can read some without holding all.
 const (
 	ImagesFile  = "images.pack"
 	AboutFile   = "pack.json"
@@ -56,29 +57,30 @@ const Version = 4
 // EncodedVersion is the first version with encoded packs, and RecordsVersion the first with RecordsFile.
 const EncodedVersion, RecordsVersion = 3, 4
 
-// StoreVersion is raised whenever the resizing in dataset.fit would give other pixels.
+// StoreVersion is raised whenever the resizing in dataset.fit would give other pixels. That resizing brings images to the side
+// Header.Store.
 const StoreVersion = 1
 
 // MaxImages is the most images that Pack takes. An open pack needs about 200 bytes of memory for each.
 const MaxImages = 100_000_000
 
 // Checksum returns the CRC-32C of some bytes, which processors compute in hardware.
-func Checksum(pix []byte) uint32 { return crc32.Checksum(pix, crc32.MakeTable(crc32.Castagnoli)) }
+func Checksum(data []byte) uint32 { return crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)) }
 
 // Header says what a pack holds and how it was made. It is stored in AboutFile. Set and Delivery in its comments are types of package
 // dataset. An array of three has an entry for each of Set.Train, Set.Test and Set.Rest, which has the images of neither split.
 type Header struct {
-	Version        int // format version; see the constant Version
-	Name           string
-	Digest         string // hash of the images' order and classes; see Set.Digest
-	Layout         string // layout of the original files
-	Store          int    // the shorter side to which images were resized, or 0; Store, Decoder and ExifRotation are as in Delivery
-	Decoder        string
-	ExifRotation   string
+	Version        int      // format version; see the constant Version
+	Name           string   // name of the dataset
+	Digest         string   // hash of the images' order and classes; see Set.Digest
+	Layout         string   // layout of the original files
+	Store          int      // the shorter side to which images were resized, or 0; Store, Decoder and ExifRotation are as in Delivery
+	Decoder        string   // the JPEG decoder
+	ExifRotation   string   // whether images are turned as their EXIF data say
 	DecoderVersion string   // for information only
 	Resampling     int      // StoreVersion when the pack was made
-	Corrections    []string `json:",omitempty"` // see Set.Corrections
-	Halved         bool     `json:",omitempty"` // whether only the order of the classes gives the splits; earlier releases did not record it
+	Corrections    []string `json:",omitempty"` // what is read differently than in the first release; see Set.Corrections
+	Halved         bool     `json:",omitempty"` // whether the dataset has no splits of its own; earlier releases did not record it
 	BlackGrounds   bool     `json:",omitempty"` // in a raw pack, whether images that would be blank over white were laid over black
 
 	Columns     string    `json:",omitempty"` // the SHA-256 of ColumnsFile, if the pack has that file
@@ -91,14 +93,15 @@ type Header struct {
 	Parts       []int64   `json:",omitempty"` // the bytes of the images of each part; nil: ImagesFile has them
 	Datasets    []string  `json:",omitempty"` // names of the datasets that the pack combines
 	Source      string    `json:",omitempty"` // for a pack in parts, a hash of the data and the options
-	Pieces      []int64   `json:",omitempty"` // see PiecesFile; a pack with that file has RecordsFile, too
+	Pieces      []int64   `json:",omitempty"` // the offset of each piece in PiecesFile, and then the file's end; nil without that file
 	PiecesSum   string    `json:",omitempty"` // the SHA-256 of PiecesFile
 	Rules       int       `json:",omitempty"` // the constant Rules when the pack was made; earlier releases did not record it
-	Warnings    []string  `json:",omitempty"` // the notes on the pack's source
+	Warnings    []string  `json:",omitempty"` // notes on the original dataset, which are repeated when the pack is opened
 	Copies      string    `json:",omitempty"` // a note on identical images
 }
 
-// UndrawableText returns the text for Header.Undrawable of the error of Set.CheckDraw, which may be nil.
+// UndrawableText converts the error of Set.CheckDraw, which may be nil, to the text for Header.Undrawable. The text lacks the prefix
+// that errors of datasets have, and is valid UTF-8.
 func UndrawableText(why error) string {
 	if why == nil {
 		return ""
@@ -111,10 +114,10 @@ func (x *Header) Encoded() bool { return x.Version >= EncodedVersion && !x.Raw }
 
 // Stored says where a pack stores an image, and has the image's size and checksums.
 type Stored struct {
-	Offset        int64
-	Width, Height int32
-	Length        int32 // length of the file in an encoded pack; 0 in a raw pack
-	CRC           uint32
+	Offset        int64             // position of the first byte in ImagesFile, or in all parts taken as one file
+	Width, Height int32             // in pixels
+	Length        int32             // length of the file in an encoded pack; 0 in a raw pack
+	CRC           uint32            // Checksum of the stored bytes
 	SHA256        [sha256.Size]byte // hash of the original file; zeros if the index has none
 }
 
@@ -124,20 +127,22 @@ func (s Stored) Bytes() int64 { return cmp.Or(int64(s.Length), 3*int64(s.Width)*
 // Matches reports whether data has the checksum of the image.
 func (s Stored) Matches(data []byte) bool { return Checksum(data) == s.CRC }
 
-// Rules is raised whenever the index of a new pack gets other rows or paths than that of a stored one.
+// Rules is the version of the rules by which a dataset's files become the rows of a pack. It is raised whenever a new pack of the same
+// files would get other rows or paths than a stored one.
 const Rules = 1
 
-// Prefixes returns the folders that precede the paths of Train, Test and Rest in an index of embeddings. The rows of a table get the
-// same paths as in an index of the table itself. Other paths are relative to the folder of their split, whatever else the pack holds.
+// Prefixes returns the folders that precede the paths of Train, Test and Rest in an index of embeddings. If the pack was made from a table,
+// they are the splits' Folders, so that the rows get the same paths as if the table itself had been embedded. Otherwise the paths of Train
+// and Test stay relative to the folder of their split, whatever else the pack holds.
 func (x *Header) Prefixes() [3]string {
 	if x.Rules == 0 || x.Layout == layouts.Table { // Rules is 0 in the packs of earlier releases, which keep their paths.
 		return x.Folders
 	}
-	// Train and Test get no prefix.
+	// Only the entry of Rest, whose index is restSplit, is set.
 	return [3]string{restSplit: x.Folders[restSplit]}
 }
 
-// PutFile makes a file of a pack, whose contents write gives.
+// PutFile creates the named file of a pack, and calls write to fill it.
 //
 // The methods below fill in the header while they write, so they must be called in the order WriteColumns, WriteRecords, WriteAbout.
 type PutFile func(name string, write func(io.Writer) error) error
@@ -151,6 +156,7 @@ func (x *Header) WriteColumns(put PutFile, rows iter.Seq[Row]) error {
 }
 
 // WriteRecords writes RecordsFile from splits, and PiecesFile from byOffset, which yields the same rows in the order of their images.
+// summary has what holds for all rows, and begins PiecesFile. The header gets Pieces and PiecesSum.
 func (x *Header) WriteRecords(put PutFile, splits [3]SplitRows, summary Summary, byOffset iter.Seq[Row]) error {
 	err := put(RecordsFile, func(out io.Writer) error { return EncodeRecords(out, splits) })
 	if err != nil {

@@ -22,14 +22,18 @@ import (
 // one process supervises. A plan is here a task's choice of GPUs. It is settled once the division can no longer change it. Joined
 // GPUs all belong to one worker.
 //
-// Two fields have similar names. Settings.Cards lists the numbers of the GPUs that the caller gives the workers. placement.cards is
-// the plan, in which UUIDs lists the GPUs that the task sees, and Takes has indices into that list, worker by worker.
+// Settings.Cards lists the numbers of the GPUs that the caller gives the workers. It is not the plan, which is a claim.Cards. In the plan,
+// UUIDs lists the GPUs that the task sees, and Takes has indices into that list, worker by worker.
+//
+// A share has count workers, whose local ranks begin at first; shared says that other processes have workers on this machine. The
+// variable envDevice (METRIX_DEVICE) gives a worker the number of its first GPU, and envDevices (METRIX_DEVICES) how many it takes.
+// A MIG instance is a partition of an NVIDIA GPU that counts as a GPU of its own.
 type placement struct {
 	gpus        []devices.GPU // the GPUs that the workers can take; nil if their UUIDs are unknown
 	cards       *claim.Cards  // the plan as it appears in the claim; nil if gpus is nil
 	assignsGPUs bool          // each worker is told its GPUs, and does not derive them from its local rank
 
-	joined []int // see Settings.JoiningGPUs
+	joined []int // the GPUs of the only worker, if Settings.JoiningGPUs has given them; otherwise nil
 }
 
 // JoiningGPUs returns the settings of a run whose only worker computes on all the given GPUs. Their numbers need not be consecutive.
@@ -47,6 +51,7 @@ func (s *Settings) place(ctx context.Context, own share) {
 	if s.Separate || s.joined != nil || !devices.CanUseGPUs() {
 		return
 	}
+	// s.Devices is the value of --devices, which takes precedence over the environment.
 	var count devices.Count
 	_ = count.Parse(cmp.Or(s.Devices, os.Getenv(envDevices), "1")) // the workers report an invalid value
 	perWorker := count.GPUs()
@@ -56,17 +61,18 @@ func (s *Settings) place(ctx context.Context, own share) {
 	// If the process was given several MIG instances, it assigns them to its workers in place of whole GPUs. It does not if other runs
 	// share the machine (Beside), or if the workers have a list of GPUs (Cards).
 	if perWorker == 1 && !userNamedGPU && !s.Beside && len(s.Cards) <= 1 {
-		p.gpus = devices.Instances(ctx)
+		p.gpus = devices.Instances(ctx) // nil unless there are several
 		p.assignsGPUs = p.gpus != nil
 	}
 	if p.gpus == nil {
-		p.gpus = devices.Identify()
+		p.gpus = devices.Identify() // the whole GPUs; nil unless the driver has a UUID for each
 	}
 	if p.gpus == nil {
 		return
 	}
 
-	// The plan is settled from the start if the user has chosen the GPUs through the environment.
+	// The plan is settled from the start if the user has chosen the GPUs through the environment. NodeGPUs is the number of GPUs
+	// that the launcher gives the whole node, and JoinsGPUs says that the task gives all its GPUs to one worker by default.
 	countFromEnvironment := s.Devices == "" && perWorker > 1
 	p.cards = &claim.Cards{OnNode: s.NodeGPUs, Joined: s.JoinsGPUs, Settled: userNamedGPU || countFromEnvironment}
 	for _, gpu := range p.gpus {
@@ -97,6 +103,7 @@ func (s *Settings) firstGPU(own share, i, perWorker int) int {
 	userGPU, err := strconv.Atoi(os.Getenv(envDevice))
 	userGaveNumber := err == nil
 	// The cases are in their order of precedence. A negative number names no GPU, but still turns FirstGPUs off.
+	// FirstGPUs lists the first GPU of each worker, if the task has chosen them.
 	switch {
 	case userGaveNumber && userGPU >= 0:
 		return userGPU
@@ -109,6 +116,7 @@ func (s *Settings) firstGPU(own share, i, perWorker int) int {
 }
 
 // passOverBusy plans for a worker that takes the first free GPU, and lists the busy ones. If all are busy, the plan stays as it is.
+// The receiver is a copy, but shares its plan with the caller by pointer.
 func (p placement) passOverBusy() {
 	var free []int
 	for gpu := range p.gpus {
@@ -127,6 +135,7 @@ func (p placement) passOverBusy() {
 
 // env returns the variables that give worker i its GPUs; workers is the number of workers. It returns nil if the worker derives them.
 func (p placement) env(i, workers int) []string {
+	// ListGPUs returns the variable that lists all GPUs of a worker.
 	if p.joined != nil {
 		return []string{envDevice + "=" + strconv.Itoa(p.joined[0]), devices.ListGPUs(p.joined)}
 	}
@@ -145,12 +154,13 @@ func (p placement) env(i, workers int) []string {
 // The leader's part: the division of the GPUs.
 
 // divide divides the GPUs among the tasks that have arrived. Other claims may be those of a job that has died.
+// It stores the result in l.division, which the leader publishes with its assignment.
 func (l *leadership) divide(ctx context.Context, r *recipe.Recipe) {
 	l.onCPU = !devices.TakesGPUs(r)
-	tasks := l.tasks(ctx, nil)
+	tasks := l.tasks(ctx, nil) // the claims of this job's tasks; nil says that there is no run yet
 	if gpushare.Known(tasks) { // There is no division unless every claim lists its GPUs.
 		arrived := l.ofArrived(tasks)
-		allArrived := len(arrived) >= l.task.Job.Size
+		allArrived := len(arrived) >= l.task.Job.Size // Only then may a task get more GPUs than it has planned.
 		l.division = gpushare.Divide(arrived, allArrived)
 	}
 }
@@ -160,7 +170,8 @@ func (l *leadership) ofArrived(tasks []claim.Holder) []claim.Holder {
 	return slices.DeleteFunc(slices.Clone(tasks), func(task claim.Holder) bool { return !l.arrived[task.Name] })
 }
 
-// GPUs returns how many GPUs the workers of a job take. Call it after Assemble. A task that may still come counts like the leader.
+// GPUs returns how many GPUs the workers of a job take. It is only for a job of several tasks, after Assemble has waited for them.
+// A task that may still come counts like the leader.
 func (c *Cluster) GPUs(ctx context.Context) int {
 	l := c.job.(*leadership)
 	// own is the leader's claim as it was on arrival. It stands for each missing task, and for a claim without a number of devices.
@@ -177,6 +188,7 @@ func (c *Cluster) GPUs(ctx context.Context) int {
 
 // settle fixes this task's GPUs at its first assignment. Later assignments use the same GPUs.
 func (t *Task) settle(ctx context.Context, a rendezvous.Assignment, r *recipe.Recipe) {
+	// A Task embeds Settings, and so has the fields of placement. A claim's Devices is the number of GPUs of each worker.
 	if t.cards == nil || t.gpusSettled || !devices.TakesGPUs(r) {
 		return
 	}
@@ -188,7 +200,7 @@ func (t *Task) settle(ctx context.Context, a rendezvous.Assignment, r *recipe.Re
 	var others []claim.Holder
 	if !isInDivision {
 		others = t.otherTasks(ctx)
-		takes = gpushare.Divide(append(others, me), false)[me.Name]
+		takes = gpushare.Divide(append(others, me), false)[me.Name] // false: more tasks may come, so it takes no further GPUs.
 	}
 	// Settle writes the GPUs into me, and may change its numbers of workers and devices. An empty takes keeps the task's own plan.
 	gpushare.Settle(&me, takes)
@@ -226,7 +238,7 @@ func (t *Task) ports() (ports []int) {
 	for i := range t.Workers {
 		if i < plannedWorkers {
 			ports = append(ports, t.Job.LocalRank*plannedWorkers+i)
-		} else {
+		} else { // LocalSize counts the tasks of this node, and LocalRank is this task's number among them.
 			ports = append(ports, i*t.Job.LocalSize+t.Job.LocalRank)
 		}
 	}
@@ -236,6 +248,7 @@ func (t *Task) ports() (ports []int) {
 // otherTasks returns the other tasks of this job that are certainly alive. It returns nil if any claim does not list its GPUs.
 func (t *Task) otherTasks(ctx context.Context) (others []claim.Holder) {
 	all, _ := t.claims.All(ctx) // without the claims, the task keeps its own plan
+	// This drops the claims of other jobs, this task's own, and those whose process is probably dead.
 	all = slices.DeleteFunc(all, func(s claim.Seen) bool { return s.Owner != t.Job.ID || s.Name == t.claim.Name() || s.Outdated() })
 	for _, s := range all {
 		if s.Cards == nil {

@@ -15,11 +15,19 @@ import (
 
 // This file makes the chosen images fit to be scored. It picks the model that has not seen them, leaves out the queries that the model
 // has seen, warns of near-copies, and refuses a test that gives no score. The type choice has the model, its record and the set.
+//
+// The type Images is the chosen images. It embeds their dataset.Split, whose first Queries() images are the queries, and whose gallery
+// begins at the index Gallery(). Its Known counts the first queries, which are of classes that were trained on. Its methods note and
+// warn add to its Notes, and ignore an empty text. which is the value of --split, or "" for the default.
+//
+// A split.Exposure has the images that count as seen, as sets of hashes: Fitted has the files that the model was fitted on, and Files
+// and Images have the training split of the scored dataset. sums are hashes of whole files, and imageSums also cover an image's box.
 
 // asksForUnseen reports whether a value of --split stands for images that the model was not fitted on.
 func asksForUnseen(which string) bool { return which == "" || which == splitTest }
 
-// scored returns the images that --split names, with the model that is scored on them. No query finds an identical file.
+// imagesToScore returns the images that --split names, with the model that is scored on them. Queries that the model has seen are left
+// out. Identical files do not count as matches of each other, except in a published dataset, which is scored as its authors do.
 func (c choice) scored(ctx context.Context, which string) (Images, error) {
 	c, images, err := c.withModel(ctx, which)
 	if err != nil {
@@ -31,11 +39,12 @@ func (c choice) scored(ctx context.Context, which string) (Images, error) {
 	if err != nil {
 		return Images{}, err
 	}
-	// exposure has the images that count as seen. SeenWith("") adds those that the model, with its own head, was fitted on.
+	// The files that the model was fitted on count as seen too, unless the user asks for other images than the test's. "" means the
+	// model with its final head, and not with an earlier one.
 	if asksForUnseen(which) {
 		exposure.Fitted = c.record.SeenWith("")
 	}
-	sums, err := images.leaveOutSeen(exposure, sumsBefore)
+	sums, err := images.leaveOutSeen(exposure, sumsBefore) // This may select and reorder the images, so the hashes change with them.
 	if err != nil {
 		return Images{}, err
 	}
@@ -45,7 +54,8 @@ func (c choice) scored(ctx context.Context, which string) (Images, error) {
 		images.Split = new(*images.Split)
 		images.Identical = split.Identical(images.Images, imageSums)
 	}
-	images.noteLeaks(c.record, sums)
+	images.noteLeaks(c.record, sums) // a note if the model has seen any remaining queries, or their classes
+	// CopiesIn counts the queries that have an identical file in the gallery.
 	images.note(sentence(evaluate.CopiesIn(images.Split, imageSums)))
 	return images, checkScorable(images.Split, images.describe())
 }
@@ -77,35 +87,35 @@ func (c choice) withModel(ctx context.Context, which string) (choice, Images, er
 	}
 	c.network = tested
 	c.record = record
-	images := heldOut(plan)
-	if c.geometry { // The training images are needed too.
+	images := heldOut(plan) // the plan's test images
+	if c.geometry {         // --geometry needs the training images too, which only c.images supplies.
 		images, err = c.images(ctx, which)
 	}
 	images.note("The refit has included them, so the model from before the refit is scored.")
 	return c, images, err
 }
 
-// hash returns the content hashes of the images, and those of the training images whose copies must not be scored. It reads no
-// file twice. The exposure is empty for a published benchmark, and for a split that is not the dataset's own.
+// hashesAndExposure returns the content hashes of the images, and those of the training images whose copies must not be scored. It reads
+// no file twice. The exposure is empty for a published benchmark, and for a split that is not the dataset's own.
 func (c choice) hash(ctx context.Context, images Images) (sums []uint64, exposure split.Exposure, err error) {
-	if images.training == nil || images.published {
+	if images.training == nil || images.published { // training is nil unless the split is the dataset's own.
 		sums, err = hashSplit(ctx, images.Split)
 		return sums, exposure, err
 	}
-	setSums, err := split.Hash(ctx, c.set)
+	setSums, err := split.Hash(ctx, c.set) // Train and then Test; Place gives an image's index in this list.
 	if err != nil {
 		return nil, exposure, err
 	}
-	sumsOf := func(s *dataset.Split) (sums []uint64) {
+	sumsOf := func(s *dataset.Split) (splitSums []uint64) {
 		for i := range s.Images {
-			sums = append(sums, setSums[c.set.Place(s, i)])
+			splitSums = append(splitSums, setSums[c.set.Place(s, i)])
 		}
-		return sums
+		return splitSums
 	}
 	return sumsOf(images.Split), exposureTo(images.training, sumsOf(images.training)), nil
 }
 
-// hashSplit returns the content hash of each image of a split.
+// hashSplit returns the content hash of each image of a split. split.Hash takes a whole set, so it gets one with an empty Test.
 func hashSplit(ctx context.Context, s *dataset.Split) ([]uint64, error) {
 	return split.Hash(ctx, &dataset.Set{Train: s, Test: s.Select(nil)})
 }
@@ -122,22 +132,23 @@ func (c *Images) leaveOutSeen(exposure split.Exposure, sums []uint64) ([]uint64,
 		Fold: split.Fold{Queries: indexRange(0, c.Queries()), Known: c.Known},
 		sums: sums, imageSums: split.ImageSums(c.Split, sums), published: c.published,
 	}
+	// A published benchmark keeps all its queries, unless the model was fitted on more than half of them.
 	kept := all.unseen(exposure)
-	if err := kept.check(c.describe()); err != nil {
+	if err := kept.check(c.describe()); err != nil { // No query is left.
 		return sums, err
 	}
 	if len(kept.Queries) == c.Queries() {
 		return sums, nil
 	}
-	c.note(kept.String())
+	c.note(kept.String()) // says which queries are left out
 	// The new split has the kept queries and then the whole gallery. c.Gallery() is the index at which the gallery starts. If it is 0,
 	// all images were both queries and gallery, and the kept queries now occur twice.
 	order := slices.Concat(kept.Queries, indexRange(c.Gallery(), len(c.Images)))
-	c.amongGallery = c.Gallery() == 0
+	c.amongGallery = c.Gallery() == 0 // The queries are then some of the gallery's images.
 	c.Split = c.Select(order)
 	c.QueryImages = len(kept.Queries)
 	c.Known = kept.Known
-	c.fold.Queries = pick(c.fold.Queries, kept.Queries)
+	c.fold.Queries = pick(c.fold.Queries, kept.Queries) // These are the queries' indices in c.pool; nil unless they come from a plan.
 	return pick(sums, order), nil
 }
 
@@ -170,7 +181,7 @@ func (c *Images) NoteNearCopies(ctx context.Context, rows retrieval.Rows, thread
 }
 
 // nearCopies returns a warning about the queries that have a near-identical image in the gallery, or "". n is the model that
-// made the embeddings, and may be nil.
+// made the embeddings, and may be nil, which counts as a trained one.
 func nearCopies(ctx context.Context, n *trained.Network, test *dataset.Split, queries, gallery retrieval.Rows, threads int) (string, error) {
 	// How near is near-identical depends on the model: training pulls the images of a class together, so the limit is much tighter
 	// for a trained model than for the features of a pretrained one.
@@ -185,7 +196,8 @@ func nearCopies(ctx context.Context, n *trained.Network, test *dataset.Split, qu
 	return sentence(evaluate.NearCopies(test, pairs)), nil
 }
 
-// checkScorable refuses a test on which every model scores the same, as a run does. Each dataset of a combined pack must give a score.
+// checkScorable refuses a test on which every model would score the same; training refuses such a test too. In a pack that combines
+// several datasets, each must give a score. name is what the error calls the test.
 func checkScorable(test *dataset.Split, name string) error {
 	relations, gallery := evaluate.RelationsOf(test), indexRange(test.Gallery(), len(test.Images))
 	queriesByDataset := map[string][]int{}
@@ -197,7 +209,7 @@ func checkScorable(test *dataset.Split, name string) error {
 		if datasetName != "" {
 			partName = "part " + datasetName + " of the " + name
 		}
-		// Hides says which images of a class may not find each other, such as those of one group.
+		// Hides says which images of a class may not find each other, such as those of one group. Flaw is empty if the queries give a score.
 		flaw, remedy := split.Flaw(test.Images, split.Fold{Queries: queriesByDataset[datasetName], Gallery: gallery}, partName, relations.Hides)
 		if flaw != "" {
 			return nothingToScore(flaw, remedy)

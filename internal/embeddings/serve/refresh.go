@@ -16,8 +16,15 @@ import (
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
+// This file replaces a Shelf's live pair when the files at its Origin change. The Origin has the path of the Model and of the Index,
+// which is empty for a server that only embeds. Pinned says that the first model is kept for good.
+//
+// s.now is the live pair, and its field from has the versions that it was read from. The mutex s.loading is held while files are read,
+// and guards s.lastAttempt, s.retry and s.smallVersion. s.put makes a model and an index the live pair, and changes nothing if it fails.
+// A Maker is the hashes of a model and of its preprocessing, which both an encoder and an index have.
+
 const (
-	// smallIndex is the size up to which a local index loads in milliseconds. The next request then loads a changed index itself,
+	// smallIndexBytes is the size up to which a local index loads in milliseconds. The next request then loads a changed index itself,
 	// and never sees the old one.
 	smallIndex = 16 << 20
 
@@ -47,7 +54,7 @@ func (s *Shelf) Watch(ctx context.Context) {
 		case <-tick:
 		}
 		if s.refresh(ctx) {
-			debug.FreeOSMemory()
+			debug.FreeOSMemory() // A replaced index may be large, and Go would return its memory to the system only slowly.
 		}
 	}
 }
@@ -69,11 +76,10 @@ func (o Origin) currentVersions(ctx context.Context) (latest versions, err error
 // refresh loads what has changed at the origin, and reports whether it has read anything. A new index goes live with the model that
 // made it, whether that is the live model or the origin's new one. Until they match, the old pair answers and is stale.
 //
-// s.now is the live pair, and its field from has the versions that it was read from. s.lastAttempt has the versions that refresh has
-// last tried to load, and s.retry says when to try them again; the zero time means never.
+// s.lastAttempt has the versions that refresh has last tried to load, and s.retry says when to try them again; the zero time means never.
 func (s *Shelf) refresh(ctx context.Context) bool {
 	before := s.now.Load()
-	latest, err := s.origin.currentVersions(ctx)
+	latest, err := s.origin.currentVersions(ctx) // This may wait for a store, so the lock is taken only afterwards.
 	s.loading.Lock()
 	defer s.loading.Unlock()
 	switch {
@@ -95,10 +101,11 @@ func (s *Shelf) refresh(ctx context.Context) bool {
 		s.retry = time.Now().Add(retryInterval)
 	}
 	s.markStale(ctx, err)
-	return latest != before.from
+	return latest != before.from // load reads nothing if the live pair already has these versions.
 }
 
-// load brings the live pair as close to the latest versions as it can. Its error says why it could not reach them.
+// load brings the live pair as close to the latest versions as it can. Its error says why it could not reach them. The caller must
+// hold s.loading.
 func (s *Shelf) load(ctx context.Context, latest versions) (err error) {
 	old := s.now.Load()
 	if latest == old.from {
@@ -106,46 +113,48 @@ func (s *Shelf) load(ctx context.Context, latest versions) (err error) {
 	}
 	indexChanged := latest.index != old.from.index
 	modelChanged := latest.model != old.from.model
-	var set *vectors.Set // the latest index; nil for a server without one
+	var index *vectors.Set // the latest index; nil for a server without one
 	switch {
 	case indexChanged:
-		set, err = vectors.Fetch(ctx, s.origin.Index)
+		index, err = vectors.Fetch(ctx, s.origin.Index)
 	case old.index != nil:
-		set = old.index.Set
+		index = old.index.Set
 	}
 	if err != nil {
 		return err
 	}
-	oldMismatch := s.match(old.model.Encoder, set)
+	oldMismatch := s.match(old.model.Encoder, index)
 	oldModelMatches := oldMismatch == nil
 	// The live model is kept if it has made the index, is unchanged at the origin, and was opened for the index's precision.
 	// A pinned model is never opened again, so it is kept whatever the precision, and a mismatch with it is final.
-	if oldModelMatches && !modelChanged && (s.origin.Pinned || old.hasPrecisionOf(set)) {
-		return s.put(old.model, set, latest)
+	if oldModelMatches && !modelChanged && (s.origin.Pinned || old.hasPrecisionOf(index)) {
+		return s.put(old.model, index, latest)
 	}
 	if s.origin.Pinned {
 		return oldMismatch
 	}
-	err = s.loadModel(ctx, set, latest)
+	err = s.loadModel(ctx, index, latest)
 	// The origin's model cannot go live, but the live model has made the new index. That index goes live, and the error still
 	// marks the pair as stale.
 	if err != nil && oldModelMatches && indexChanged {
-		return cmp.Or(s.put(old.model, set, versions{old.from.model, latest.index}), err)
+		return cmp.Or(s.put(old.model, index, versions{old.from.model, latest.index}), err)
 	}
 	return err
 }
 
 // hasPrecisionOf reports whether a new index, which may be nil, needs no other precision than the pair's model was opened for.
+// A model is opened in the precision of its index, so the pair's own index tells which that is.
 func (p *pair) hasPrecisionOf(set *vectors.Set) bool {
 	return set == nil || set.Precision == p.index.Precision
 }
 
-// loadModel makes the origin's model live, if it has made the index.
+// loadModel makes the origin's model live together with the index set, if it has made that index.
 func (s *Shelf) loadModel(ctx context.Context, set *vectors.Set, latest versions) error {
 	// A model that had a version and now has none has lost its files. Its path must not be taken for the name of a pretrained model.
 	if latest.model == "" && s.now.Load().from.model != "" {
 		return mismatch{fmt.Errorf("the model %s is gone", s.origin.Model)}
 	}
+	// openModel refuses a model that fails the given check. Unless the model goes live, it must be closed here.
 	m, err := s.openModel(ctx, set, func(e *encoder.Encoder) error { return s.match(e, set) })
 	if err != nil {
 		return err
@@ -156,8 +165,8 @@ func (s *Shelf) loadModel(ctx context.Context, set *vectors.Set, latest versions
 	return nil
 }
 
-// match returns a mismatch unless the model e has made the index set. A server without an index (set is nil) leaves the
-// embeddings to its clients, so then only the live model matches.
+// checkMatch returns a mismatch unless the model e has made the index set. Without an index (set is nil), the clients store the
+// embeddings, and new ones must be comparable with those. So then only a model with the live model's Maker matches.
 func (s *Shelf) match(e *encoder.Encoder, set *vectors.Set) error {
 	switch {
 	case set == nil && e.Maker != s.now.Load().model.Maker:
@@ -172,7 +181,7 @@ func (s *Shelf) match(e *encoder.Encoder, set *vectors.Set) error {
 
 // markStale records why the pair is stale, or with a nil error that it is not, and logs each change.
 func (s *Shelf) markStale(ctx context.Context, why error) {
-	if ctx.Err() != nil {
+	if ctx.Err() != nil { // The error of a server that is shutting down says nothing about its files.
 		return
 	}
 	if why == nil {
@@ -182,8 +191,8 @@ func (s *Shelf) markStale(ctx context.Context, why error) {
 		return
 	}
 	reason := usererror.Sentence(why)
-	before := s.stale.Swap(&reason)
-	if before == nil || *before != reason {
+	previousReason := s.stale.Swap(&reason)
+	if previousReason == nil || *previousReason != reason {
 		slog.Warn("stale: the previous model and index go on answering", "reason", reason)
 	}
 }
@@ -199,7 +208,7 @@ func (s *Shelf) reloadSmallIndex(ctx context.Context) {
 		return
 	}
 	defer s.loading.Unlock()
-	latest, old := fileVersion(info), s.now.Load()
+	latest, old := fileVersion(info), s.now.Load() // The pair is read again, since it may have changed before the lock was taken.
 	// smallVersion keeps every request from reading again an index that could not go live.
 	if latest == s.smallVersion || latest == old.from.index {
 		return

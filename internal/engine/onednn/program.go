@@ -7,7 +7,7 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// key says what a program computes.
+// key says what a program computes, and so identifies it in the cache of programs.
 type key struct {
 	stage          model.Stage
 	mode           engine.Mode
@@ -21,12 +21,12 @@ type program struct {
 	key
 	net       *network
 	graph     *graph
-	workers   []*worker // the network's workers, and with few rows also its spare workers
-	divided   bool      // it has fewer rows than workers, see parts.go
+	workers   []*worker // the network's workers; if divided is set, also its spare workers, which it shares with other replicas
+	divided   bool      // The mode is Eval and there are fewer rows than workers, so each row is divided into parts (parts.go).
 	forward   *pass
-	backward  *pass // built on first use
-	tapeBytes int64
-	sums      []sums // workspace of each norm
+	backward  *pass  // built on first use
+	tapeBytes int64  // size of the tape that a forward pass needs
+	sums      []sums // workspace of each norm: four vectors, each with a value for every row and channel
 }
 
 // newProgram builds the graph of a stage and its forward pass.
@@ -36,13 +36,13 @@ func (net *network) newProgram(k key) (*program, error) {
 		return nil, err
 	}
 	p := &program{key: k, net: net, graph: g, workers: net.workers}
-	b := g.builder(k.n)
+	b := g.builder(k.n) // The ops emit their work into the builder, which groups it into sections and plans its memory.
 	// In Eval mode with fewer rows than workers, each row is divided into enough parts to occupy them all, the spare ones included.
 	if all := slices.Concat(net.workers, net.spare); k.mode == engine.Eval && k.n < len(all) {
 		p.workers = all
 		p.divided = true
 		b.workers = len(all)
-		b.parts = (len(all) + k.n - 1) / k.n
+		b.parts = (len(all) + k.n - 1) / k.n // workers for each row, rounded up
 	}
 	for _, o := range g.ops {
 		// admit begins a new section if the current one divides rows in a way that does not suit the op.
@@ -52,7 +52,7 @@ func (net *network) newProgram(k key) (*program, error) {
 	if p.forward, err = b.finish(); err != nil {
 		return nil, err
 	}
-	p.tapeBytes = b.tape
+	p.tapeBytes = b.tape // The builder has added up the buffers that the backward pass reads.
 	for _, norm := range g.norms {
 		size := k.n * norm.channels
 		p.sums = append(p.sums, sums{make([]float32, size), make([]float32, size), make([]float32, size), make([]float32, size)})
@@ -76,11 +76,12 @@ func (p *program) backwardPass() (*pass, error) {
 	}
 	b := p.graph.builder(p.n)
 	for _, v := range p.graph.values {
-		v.gradient = nil
+		v.gradient = nil // The ops give gradients to the values while they emit their work, so all begin without one.
 		// pinned is the last section in which no gradient may overwrite the buffer. So far there is none.
 		v.buf.pinned = -1
 	}
 	for _, o := range slices.Backward(p.graph.ops) {
+		// o.y is the op's output. A frozen value needs no gradient, so its op has no backward pass.
 		frozenOutput := o.y != nil && o.y.frozen
 		if !frozenOutput {
 			o.backward(b)
@@ -97,8 +98,8 @@ func (p *program) backwardPass() (*pass, error) {
 type execution struct {
 	net  *network
 	p    *program
-	n    int // number of rows
-	tape *tape
+	n    int     // number of rows
+	tape *tape   // the memory that the forward pass fills, and that the backward pass reads
 	slab uintptr // address of the slab, which run holds while the pass lasts
 
 	// x and out are the stage's input and output, as the caller's plain floats. dOut is the gradient of out, and dMaps that of a head's x.
@@ -121,24 +122,25 @@ func (r *execution) at(w *worker, b *buffer, s span) uintptr {
 	return r.slab + uintptr(b.At+int64(s.lo)*b.row)
 }
 
-// run provides the memory that a pass needs, and computes its sections in order.
-func (r *execution) run(todo *pass) error {
+// run provides the memory that a pass needs, and computes its sections in order. A pass has the sizes in bytes of its slab, of each
+// worker's local buffers, and of the scratch memory that oneDNN needs in each worker.
+func (r *execution) run(work *pass) error {
 	net := r.net
 	for _, w := range r.p.workers {
-		if err := w.equip(net.lib, todo.scratch, todo.local); err != nil {
+		if err := w.equip(net.lib, work.scratch, work.local); err != nil { // This grows the worker's memory if necessary.
 			return err
 		}
 	}
-	slab, err := net.memory.Get(inPages(todo.slab))
+	slab, err := net.memory.Get(inPages(work.slab)) // The pool lends the slab. inPages rounds a large size up to huge pages.
 	if err != nil {
 		return err
 	}
 	defer net.memory.Put(slab)
 	r.slab = slab.Address
-	if r.p.divided {
-		return r.runAsTeam(todo.sections)
+	if r.p.divided { // The sections are short, so the threads stay awake between them.
+		return r.runAsTeam(work.sections)
 	}
-	for _, s := range todo.sections {
+	for _, s := range work.sections {
 		if err := r.section(s); err != nil {
 			return err
 		}
@@ -146,7 +148,8 @@ func (r *execution) run(todo *pass) error {
 	return nil
 }
 
-// section computes the tasks of a section in parallel, and then concludes it.
+// runSection computes the tasks of a section in parallel, and then concludes it. A section has spans of rows, each of which goes through
+// all its steps, and extra tasks that run beside these. Its parts is the number of parts of a row, which is 1 unless rows are divided.
 func (r *execution) section(s *section) error {
 	err := parallel(r.p.freeWorkers(), s.tasks(), func(w *worker, i int) { r.task(s, w, i) })
 	if err == nil {
@@ -155,10 +158,11 @@ func (r *execution) section(s *section) error {
 	return err
 }
 
-// tasks counts the extra work of a section and the parts of its spans.
+// taskCount counts the extra work of a section and the parts of its spans.
 func (s *section) tasks() int { return len(s.extra) + len(s.spans)*s.parts }
 
-// task computes task i of a section. The extra tasks come first. Each further task takes one part of one span through all steps.
+// runTask computes task i of a section. The extra tasks come first. Each further task takes one part of one span through all steps.
+// The steps read their part from w.part, and leave an error in w.err, where parallel finds it.
 func (r *execution) task(s *section, w *worker, i int) {
 	if i < len(s.extra) {
 		s.extra[i](r, w)
@@ -174,14 +178,15 @@ func (r *execution) task(s *section, w *worker, i int) {
 	}
 }
 
-// conclude does what follows the tasks of a section.
+// conclude runs the functions that follow all tasks of a section, in order and on the calling goroutine. They add up sums over spans.
 func (r *execution) conclude(s *section) {
 	for _, do := range s.after {
 		do(r)
 	}
 }
 
-// report tells the caller, through ready, that the gradients of some parameters are complete.
+// report tells the caller, through ready, that the gradients of some parameters are complete. It skips model.None, which stands for
+// a parameter that a layer lacks.
 func (r *execution) report(refs ...model.Ref) {
 	for _, ref := range refs {
 		if ref != model.None && r.ready != nil {

@@ -10,14 +10,16 @@ import (
 )
 
 // This file words a Plan. A pipe gets the details, and a terminal gets a summary in their place. A line of output.Aligned goes to both,
-// and Line.Abridged gives it a shorter text for the terminal.
+// and Line.Abridged gives it a shorter text for the terminal. In a pipe, tabs separate the columns that are aligned. A field such as
+// Memory or Sent is a list of named numbers of bytes; Total adds them up, and partsText lists those above a hundredth of the total.
 
 // Heading is the line with which a dry run begins. text is its wording for a pipe.
 func Heading(text string) output.Line {
 	return output.Line{Label: "dry run", Text: text, Short: "nothing is trained; --verbose adds the details"}
 }
 
-// Report returns the plan for people. Its verdict is for a run on the host.
+// Report returns the plan for people. Its last line on a terminal is the verdict, which says whether the run fits the machine
+// host, and how long it takes. terms has the words in which a pipe and a terminal differ.
 func (d *Plan) Report(host Host, terms output.Terms) (lines output.Report) {
 	lines.Add(Heading(fmt.Sprintf("%s: %s (dry run, nothing is trained)", d.Recipe, strings.Join(d.Runs, ", then "))))
 	lines.Add(d.dataLines()...)
@@ -25,8 +27,9 @@ func (d *Plan) Report(host Host, terms output.Terms) (lines output.Report) {
 	lines.Add(d.resourceLines()...)
 	lines.Add(d.speedLines()...)
 	for _, advice := range d.Advice {
-		lines.Add(output.Warning("advice\t", advice))
+		lines.Add(output.Warning("advice\t", advice)) // The first argument is the prefix in a pipe.
 	}
+	// With --explain, a table follows after an empty line: each key of the recipe, its value, and where that came from.
 	if len(d.Origins) > 0 {
 		lines.Detailf("")
 		lines.Add(detail("key", "value\tfrom"))
@@ -48,9 +51,10 @@ func summary(label, format string, args ...any) output.Line {
 	return output.Aligned(label, format, args...).For(output.Summary)
 }
 
+// dataLines say which images a run has, how they are split, and where evaluations take only a sample of them.
 func (d *Plan) dataLines() (lines output.Report) {
 	lines.Add(output.Aligned("data", "%s", d.Data))
-	if d.Data.Contents != "" {
+	if d.Data.Contents != "" { // Contents says what the dataset holds, and Protocol how it is split.
 		lines.Add(detail("classes", "%s", d.Data.Contents), detail("test", "%s", d.Data.Protocol))
 	}
 	for _, clause := range d.Data.Sampled {
@@ -65,7 +69,7 @@ func (d *Plan) dataLines() (lines output.Report) {
 // trainingLines say what is trained, and how.
 func (d *Plan) trainingLines(terms output.Terms) (lines output.Report) {
 	lines.Add(output.Aligned("model", "%s, %d parameters (%d trainable), and %d of the proxies", d.Network, d.Parameters, d.trainableParams, d.Proxies))
-	if d.searches {
+	if d.searches { // A head search has no batch or schedule to show.
 		lines.Add(output.Aligned("steps", "a head search on cached features; validation selects the head and its number of steps"))
 	} else {
 		b := d.Batch
@@ -81,10 +85,11 @@ func (d *Plan) trainingLines(terms output.Terms) (lines output.Report) {
 		lines.Add(
 			output.Aligned("steps", "%d in an epoch, %d in total", d.PerEpoch, d.Steps),
 			output.Aligned("schedule", "%s", d.Schedule(terms)),
-			detail("evaluations", "%d%s", d.Evaluations, d.firstEvaluation),
-			output.Aligned("delivers", "%s", d.Delivers()),
+			detail("evaluations", "%d%s", d.Evaluations, d.firstEvaluation), // The clause is about the evaluation before the first step, if any.
+			output.Aligned("delivers", "%s", d.Delivers()),                  // which checkpoint the run ends with
 		)
 	}
+	// Search is the nearest-neighbour search of an evaluation, and has nothing to do with a head search.
 	if d.validates() {
 		lines.Add(detail("search", "for validation, %v", d.Search))
 	} else {
@@ -100,7 +105,7 @@ func (d *Plan) trainingLines(terms output.Terms) (lines output.Report) {
 func (d *Plan) resourceLines() (lines output.Report) {
 	memory := usertext.Bytes(d.MemoryBytes)
 	lines.Add(detail("checkpoint", "%s each; at most %s on disk for all of them, including the best model", usertext.Bytes(d.Checkpoint), usertext.Bytes(d.Disk)))
-	if d.gpuMemory == nil {
+	if d.gpuMemory == nil { // The run trains on CPUs.
 		line := output.Aligned("memory", "a worker needs about %s: %s", memory, partsText(d.Memory))
 		lines.Add(line.Abridged(fmt.Sprintf("about %s for a worker", memory)))
 	} else {
@@ -109,6 +114,7 @@ func (d *Plan) resourceLines() (lines output.Report) {
 		lines.Add(line.Abridged(fmt.Sprintf("about %s on each GPU, and %s on the host for a worker", gpu, memory)))
 		lines.Add(detail("GPU memory", "each GPU needs about %s: %s", gpu, partsText(d.gpuMemory)))
 	}
+	// GPUFit has a sentence for each kind of GPU. A terminal shows only those that say more than that the run fits.
 	caveats := d.FitCaveats()
 	for _, fit := range d.GPUFit {
 		simplyFits := !slices.Contains(caveats, fit)
@@ -118,7 +124,7 @@ func (d *Plan) resourceLines() (lines output.Report) {
 	if d.Files > 0 {
 		lines.Add(detail("files", "a worker writes at most %s during a step", usertext.Bytes(d.Files)))
 	}
-	if len(d.Sent) > 0 {
+	if len(d.Sent) > 0 { // A single worker sends nothing. way names the transport, and is empty for the ring.
 		lines.Add(detail("traffic", "a worker sends about %s in a step%s: %s", usertext.Bytes(Total(d.Sent)), d.way(), partsText(d.Sent)))
 		if d.mixesSent > 0 {
 			lines.Add(detail("", "the embeddings include those of %d mixes for each image, and the gradients of all", d.mixesSent))
@@ -129,7 +135,7 @@ func (d *Plan) resourceLines() (lines output.Report) {
 
 // speedLines say how long a run takes, and how busy its GPUs are.
 func (d *Plan) speedLines() (lines output.Report) {
-	// Nodes is nil unless the GPUs of several nodes train, and then has no fields.
+	// Nodes is nil unless the GPUs of several nodes train. Fields returns its labels and texts, and nothing for nil.
 	for _, field := range d.Nodes.Fields() {
 		label, text := field[0], field[1]
 		lines.Add(detail(label, "%s", text))
@@ -145,7 +151,7 @@ func (d *Plan) speedLines() (lines output.Report) {
 			output.Line{Label: "estimate", Table: &output.Table{Rows: d.Nodes.Cells(), Wrapped: true}, Audience: output.Summary, Section: output.Scores},
 			summary("", "%s", d.Nodes.Caption()).In(output.Scores),
 		)
-	} else if d.Time != nil && d.Time.OnGPUs != nil {
+	} else if d.Time != nil && d.Time.OnGPUs != nil { // The run trains on the GPUs of one node.
 		lines.Add(summary("GPU busy", "about %d %% of the whole run, %s", d.Time.OnGPUs.Busy, d.Time.OnGPUs.cores()))
 	}
 	return lines
@@ -168,7 +174,7 @@ func (d *Plan) FitCaveats() (all []string) {
 func (e *Nodes) cores() string {
 	text := fmt.Sprintf("a node with H100s needs about %d", e.Cores)
 	switch {
-	case e.MoreCores != "":
+	case e.MoreCores != "": // This is the advice for a launcher that gives too few.
 		return text + "; " + e.MoreCores
 	case e.GivenCores > 0:
 		return fmt.Sprintf("%s; the table is for the %g that it is given", text, e.GivenCores)
@@ -193,6 +199,7 @@ func (e *Nodes) Cells() [][]string {
 // Caption says how to read the table, and what its model leaves out.
 func (e *Nodes) Caption() string {
 	sentences := []string{"The speed-up is over one node."}
+	// The links are listed fastest first, so all after the first that is slower than one node are slower too.
 	if i := slices.IndexFunc(e.Links, Link.isSlower); i >= 0 {
 		sentences = append(sentences, fmt.Sprintf("At %d Gbit/s or less, one node is faster.", e.Links[i].Gbit))
 	}
@@ -206,6 +213,7 @@ func (e *Nodes) Caption() string {
 		sentences = append(sentences, "Gradients will pass through the hosts, and not NCCL: "+e.NoNCCL+".")
 	}
 	// NCCL is suggested only for the usual bandwidth of such networks, and only if it is clearly faster than the default transport.
+	// A Fabric compares the two on InfiniBand or RoCE of one speed, and its NCCL is the percentage of a step in which the GPUs compute.
 	for _, f := range e.Fabrics {
 		if f.Gbit == usualFabric && f.isFaster() && !e.usesNCCL {
 			sentences = append(sentences, fmt.Sprintf("On InfiniBand or RoCE at %d Gbit/s, --transport nccl keeps the GPUs %d %% busy.", f.Gbit, f.NCCL))
