@@ -50,27 +50,30 @@ import (
 
 // Process is a worker with the values of its flags, which `metrix help worker` explains.
 type Process struct {
+	// NATS is the server's URL, TLS the folder of the certificates, Group the name of the group of coordinators, and HTTP the address
+	// for metrics and probes.
 	NATS, TLS, Group, HTTP string
-	Address                string
-	Insecure               bool
-	Transport              cli.Transport
-	WaitForGroup, Timeout  time.Duration
-	CheckpointEvery        time.Duration
+	Address                string        // the interface, IP address or host name at which other workers reach this one
+	Insecure               bool          // connections to other machines may be unencrypted
+	Transport              cli.Transport // how gradients travel between workers
+	// WaitForGroup bounds the waits for NATS and for a coordinator at the start. Timeout bounds a wait without a step; 0 is no limit.
+	WaitForGroup, Timeout time.Duration
+	CheckpointEvery       time.Duration // the longest time between two checkpoints; 0 leaves them to the recipe
 
 	Run, File  string         // the name of the run, and the file of its recipe
 	Set        []string       // overrides keys of the file
 	Recipe     *recipe.Recipe // the recipe from File and Set; nil to join an existing run
 	Rename     bool           // give the run another name if its own is taken by a run with another output folder
-	MinWorkers int
-	Fetching   hub.Progress
+	MinWorkers int            // workers that must have joined before training starts; 0 for the recipe's number
+	Fetching   hub.Progress   // shows the download of a pretrained model
 
-	Data, Out, Scratch string
-	Cache              int64 // GiB
+	Data, Out, Scratch string // the dataset, the output folder, and a local folder for temporary files
+	Cache              int64  // GiB of local disk for images from an object store
 
-	Name, Host, Engine string
-	Threads, Device    int
-	Devices            devices.Count
-	Weight             float64
+	Name, Host, Engine string        // the names of this worker, its machine and the engine
+	Threads, Device    int           // the number of cores, and the index of the GPU
+	Devices            devices.Count // the number of GPUs
+	Weight             float64       // speed relative to the other workers; a faster worker gets more shards
 
 	log           *slog.Logger
 	inHostProgram bool          // the worker runs inside another program, whose signals and runtime settings it leaves alone
@@ -78,8 +81,8 @@ type Process struct {
 	ownIP         netip.Addr    // the IP address that Address names; zero if Address is empty
 	engine        engine.Engine // nil until it is opened
 	gpus          []int         // the GPUs that the engine has opened
-	datasets      *split.Opener
-	images        string // the dataset, if File stands for one or Data names it
+	datasets      *split.Opener // opens the dataset and its split
+	images        string        // the dataset that resolve has found: Data, or File if that names a dataset
 
 	notes       *rundir.Notes // the warnings and other events that a standalone worker has logged, kept for the report
 	trainsRefit bool          // this worker trains the refit, which has no warnings of its own
@@ -90,6 +93,7 @@ type Process struct {
 // Work takes part in the run until that is over, or a signal comes.
 func (p *Process) Work(ctx context.Context) error {
 	p.log = cli.NewLogger(os.Stderr)
+	// The supervisor reads events, such as warnings, as tagged lines on stderr. The default logger forwards its events too.
 	if cli.Supervised() {
 		p.log = slog.New(event.Forward(p.log.Handler(), os.Stderr))
 		event.ForwardDefault(os.Stderr)
@@ -110,14 +114,16 @@ func (p *Process) Work(ctx context.Context) error {
 	ctx, cancel := cli.Until(ctx, cli.Leashed()) // ends when the parent process is gone
 	defer cancel()
 
+	// Problems of the telemetry are logged as warnings. Attr marks a log record as an event, here without a subject.
 	tel := telemetry.Install(ctx, "worker", p.Name, func(text string) { p.log.Warn(text, event.Telemetry.Attr("")) })
 	defer tel.Shutdown()
 	// The metrics are registered now, because a worker can read data for long before it joins its run.
 	if _, err := counters.New(); err != nil {
 		return err
 	}
-	// connections is nil until work has connected to NATS, and the readiness probe fails until then.
+	// connections is nil until connectAndTrain has reached NATS, and the readiness probe fails until then.
 	var connections atomic.Pointer[[2]*nats.Conn]
+	// The server has the metrics and the probes. If it cannot listen at optionalAddress, the worker does without it.
 	server, err := p.serve(tel, func() error { return connected(connections.Load()) }, optionalAddress())
 	if err != nil {
 		return cli.Usage(err)
@@ -135,7 +141,7 @@ func (p *Process) WorkInside(ctx context.Context, stop <-chan struct{}, log *slo
 	return p.work(ctx, stop, new(atomic.Pointer[[2]*nats.Conn]))
 }
 
-// name fills in the names that were not given.
+// fillInNames gives p.Host and p.Name their defaults if they are empty.
 func (p *Process) name() {
 	host, err := os.Hostname() // in a container, this is the container's name
 	if err != nil {
@@ -145,9 +151,9 @@ func (p *Process) name() {
 	p.Name = cmp.Or(p.Name, fmt.Sprintf("%s-%d-%d", host, os.Getpid(), time.Now().UnixNano()))
 }
 
-// work connects, and takes part in the run and in its refit. It publishes its two NATS connections in connections, for the
-// readiness probe. The control connection is for the coordinators and the other for the ring, so that heartbeats do not queue behind
-// gradients.
+// connectAndTrain connects to NATS, and takes part in the run and in its refit. It publishes its two connections in connections, for
+// the readiness probe. The control connection is for the coordinators and the other for the ring, so that heartbeats do not queue
+// behind gradients.
 func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *atomic.Pointer[[2]*nats.Conn]) error {
 	certs, err := credentials.Load(p.TLS, credentials.Worker)
 	if err != nil {
@@ -158,19 +164,22 @@ func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *a
 		return err
 	}
 	log := p.log
+	// NCCL takes its network interface from the environment, which prepareNCCL sets by --address.
 	if err := p.prepareNCCL(ctx); err != nil {
 		return err
 	}
-	unwatch, err := certs.Watch(log.Warn)
+	unwatch, err := certs.Watch(log.Warn) // This warns before the certificate expires.
 	if err != nil {
 		return err
 	}
 	defer unwatch()
 	waiting, cancel := cli.Until(ctx, stop)
 	defer cancel()
+	// Another process may have left its listing of the dataset in the output folder.
 	p.datasets = &split.Opener{Listed: p.Out}
 	defer p.datasets.Close()
 	p.notes = new(rundir.Notes)
+	// resolve sets p.Out and, if the worker was given a recipe, p.Recipe and p.Run.
 	if err := p.resolve(waiting); waiting.Err() != nil {
 		return cli.ErrInterrupted
 	} else if err != nil {
@@ -192,7 +201,8 @@ func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *a
 	connectedCtx, cancel := cli.WhileOpen(waiting, control, ringConn)
 	defer cancel()
 	client := api.Dial(control, p.Group)
-	// execute calls the function for each stage. It passes the Process of that stage.
+	// execute calls the function for each stage, with a copy of p that has the stage's run, recipe and output folder. j is nil if
+	// stage.cameLate is set.
 	err = p.execute(ctx, connectedCtx, client, func(stage *Process, j *job.Job) (err error) {
 		if !stage.cameLate {
 			err = stage.train(ctx, j, client, connectedCtx.Done(), log, ringConn, certs)
@@ -200,6 +210,8 @@ func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *a
 		// The run may also have finished while this worker got ready.
 		if stage.cameLate || errors.Is(err, api.ErrRunOver) && stage.runIsFinished(ctx, client) {
 			log.Info("the run has already finished, so nothing is trained; use another --run to train again", "run", stage.Run)
+			// The finished run may be another job's of the same name, whose result is not in this output folder. The nil says that
+			// this worker has no result of its own.
 			return stage.checkResultIsHere(ctx, client, nil, log)
 		}
 		return err
@@ -210,7 +222,7 @@ func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *a
 	return err
 }
 
-// connected returns an error unless both NATS connections are up. Whether the worker takes part in a run is for the coordinator to say.
+// checkConnected is the readiness probe: it returns an error unless both NATS connections are up. The worker need not be in a run.
 func connected(connections *[2]*nats.Conn) error {
 	if connections == nil {
 		return errors.New("waiting for NATS")
@@ -223,7 +235,7 @@ func connected(connections *[2]*nats.Conn) error {
 	return nil
 }
 
-// train takes part in the run until it is over.
+// train takes part in one stage until it is over, or until stop is closed.
 func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, stop <-chan struct{}, log *slog.Logger, ringConn *nats.Conn, certs *credentials.Credentials) (err error) {
 	waiting, cancel := cli.Until(ctx, stop)
 	defer cancel()
@@ -254,6 +266,7 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 		return cli.Usage(err)
 	}
 	defer func() { err = errors.Join(err, release()) }()
+	// The run may have been begun with another recipe while this worker got ready.
 	if err := runspec.StillOurs(waiting, client, cfg.Run, cfg.Recipe); err != nil {
 		return err
 	}
@@ -262,22 +275,27 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	if waiting.Err() != nil && err != nil {
 		return cli.ErrInterrupted
 	} else if err != nil {
+		// An object store's rejection of the credentials or the bucket becomes a usage error, unless the run has begun.
 		return p.markStoreRefusal(waiting, client, err)
 	}
 	// leavesEarly says that a standalone worker ends before its run has finished. The last such worker writes the run's report.
 	leavesEarly := false
 	defer func() {
 		unclaim()
+		// isAbandoned looks for the claims of any process, so this worker's own must be gone by now.
 		p.leftLast = leavesEarly && p.isAbandoned(ctx, cfg.Kept)
 	}()
 
 	// Train.
 	stopSignals := p.checkpointOnSignal(cfg)
 	defer stopSignals()
+	// watch sets cfg.Stop, which stops the worker when waiting ends, or after --timeout without a step.
 	stalled, unwatch := p.watch(waiting, client, cfg) // stalled returns an error if --timeout has stopped the worker.
 	defer unwatch()
+	// An engine may check its GPUs before the first step. The timeout and a request to stop apply to that check too.
 	boundGPUCheck(cfg.Engine, p.Timeout, waiting.Done())
 	log.Info("worker ready", "run", cfg.Run, "name", cfg.Name, "engine", cfg.Engine.Description(), "threads", cfg.Threads)
+	// If a GPU fails, worker.Run may hang in a call to another. untilGPUFails then abandons it, and returns that GPU's error.
 	result, err := untilGPUFails(cfg.Engine, func() (*scoring.Result, error) { return worker.Run(claimCtx, *cfg) })
 	if err == nil {
 		return p.checkResultIsHere(claimCtx, client, result, log)
@@ -285,7 +303,8 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	// A worker that the run has refused has not taken part, and so must not write the run's report.
 	isRefused := errors.Is(err, worker.ErrOtherRecipe) || errors.Is(err, api.ErrUnfit) || runspec.OtherHardware(err) != ""
 	leavesEarly = !isRefused && !p.supervised()
-	if result == nil && cfg.NCCL { // the worker was abandoned, perhaps within an all-reduce
+	// If worker.Run was abandoned, perhaps within an all-reduce, NCCL's warnings may tell why.
+	if result == nil && cfg.NCCL {
 		new(nccl.Warnings).CopyTo(log)
 	}
 	return p.explainFailure(claimCtx, waiting, client, log, err, stalled())
@@ -309,7 +328,8 @@ func (p *Process) checkpointOnSignal(cfg *worker.Config) (stop func()) {
 	return func() { signal.Stop(signals) }
 }
 
-// explainFailure turns the error of worker.Run into that of the process. stallErr is not nil if --timeout has stopped the worker.
+// explainFailure turns the error of worker.Run into that of the process. ctx is the context that worker.Run had, whose cause
+// tells why it was cancelled. stallErr is not nil if --timeout has stopped the worker.
 func (p *Process) explainFailure(ctx, waiting context.Context, client *api.Client, log *slog.Logger, err, stallErr error) error {
 	switch {
 	// Another run has taken the folder, or gradients would have left the machine unencrypted. The cause says more than err.
@@ -330,7 +350,8 @@ func (p *Process) explainFailure(ctx, waiting context.Context, client *api.Clien
 	return p.markStoreRefusal(ctx, client, err)
 }
 
-// hardwareError is the error of a worker whose hardware does not fit the run.
+// hardwareError is the error of a worker whose hardware does not fit the run. For a standalone worker it is no usage error, since
+// a replacement on another machine may fit. If the run has other workers, Misplaced adds cli.ErrElsewhere to it.
 func (p *Process) hardwareError(ctx context.Context, client *api.Client, log *slog.Logger, refusal error) error {
 	text := runspec.OtherHardware(refusal)
 	if p.supervised() {

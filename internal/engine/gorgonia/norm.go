@@ -10,9 +10,9 @@ import (
 	gg "gorgonia.org/gorgonia"
 )
 
-// norm is a normalisation of n x C planes: y = w_c (x - mean) inv + b_c, then possibly a ReLU, with
-// a mean and an inverse deviation for every plane. Group norm, live and frozen batch norm differ only in
-// which planes share their statistics, and in whether these depend on x:
+// norm normalises the planes of all rows: y = w_c (x - mean) inv + b_c, then possibly a ReLU, with
+// a mean and an inverse deviation inv for every plane. Plane i is channel i % C of row i / C, where C is the number of channels.
+// Group norm, live and frozen batch norm differ only in which planes share their statistics, and in whether these depend on x:
 //
 //	group    the planes of one group of channels of one row
 //	batch    the planes of one channel
@@ -21,16 +21,16 @@ import (
 // Gorgonia's BatchNorm has no gradient in evaluation mode and keeps its statistics where the caller
 // cannot fold them over workers, so it is not used.
 type norm struct {
-	p        assembler // the program that the layer is part of; p.n is its number of rows
-	name     string
-	w, b     model.Ref // the weight and the bias of each channel
-	shape    model.Shape
-	area     int
+	p        assembler   // the program that the layer is part of; p.n is its number of rows
+	name     string      // the name of the layer
+	w, b     model.Ref   // the weight and the bias of each channel
+	shape    model.Shape // the shape of one row
+	area     int         // the number of values in a plane
 	kind     normKind
-	groups   int // number of groups, for groupKind
-	mean     model.Ref
-	variance model.Ref // mean and variance refer to buffers, for batchKind and fixedKind
-	relu     bool
+	groups   int       // number of groups, for groupKind
+	mean     model.Ref // the buffer of the running mean, for batchKind and fixedKind
+	variance model.Ref // the buffer of the running variance, likewise
+	relu     bool      // a ReLU follows, and is computed in the same pass
 
 	mu, inv []float32 // the mean and the inverse deviation of each plane, set by forward
 
@@ -38,6 +38,7 @@ type norm struct {
 	sumDy, sumDyXhat []float32
 }
 
+// normKind says which planes share their statistics; see norm.
 type normKind uint8
 
 const (
@@ -51,7 +52,8 @@ func (p assembler) groupNorm(l *model.GroupNorm, x *gg.Node, in model.Shape, rel
 	return p.norm(&norm{name: l.Name, w: l.W, b: l.B, kind: groupKind, groups: l.Groups, relu: relu}, x, in)
 }
 
-// batchNorm adds a batch norm in the program's mode.
+// batchNorm adds a batch norm in the program's mode. It is live, which means that it takes its statistics from the rows, only in
+// training and if the layer is not frozen. Otherwise it uses its running statistics.
 func (p assembler) batchNorm(l *model.BatchNorm, x *gg.Node, in model.Shape, relu bool) (*gg.Node, error) {
 	kind := fixedKind
 	if p.mode == engine.Train && p.net.model.Live(l) {
@@ -60,27 +62,30 @@ func (p assembler) batchNorm(l *model.BatchNorm, x *gg.Node, in model.Shape, rel
 	return p.norm(&norm{name: l.Name, w: l.W, b: l.B, kind: kind, mean: l.Mean, variance: l.Var, relu: relu}, x, in)
 }
 
-// norm completes n for inputs of the shape in, and adds it to the graph as one operation on x.
-func (p assembler) norm(n *norm, x *gg.Node, in model.Shape) (*gg.Node, error) {
-	n.p, n.shape, n.area = p, in, in.H*in.W
-	n.mu, n.inv = make([]float32, p.n*in.C), make([]float32, p.n*in.C)
-	n.sumDy, n.sumDyXhat = make([]float32, p.n*in.C), make([]float32, p.n*in.C)
-	o := &op{name: n.name, out: p.rows(in), run: n.forward, learned: []model.Ref{n.w, n.b}}
+// norm completes layer for inputs of the shape in, and adds it to the graph as one operation on x.
+func (p assembler) norm(layer *norm, x *gg.Node, in model.Shape) (*gg.Node, error) {
+	layer.p, layer.shape, layer.area = p, in, in.H*in.W
+	layer.mu, layer.inv = make([]float32, p.n*in.C), make([]float32, p.n*in.C)
+	layer.sumDy, layer.sumDyXhat = make([]float32, p.n*in.C), make([]float32, p.n*in.C)
+	// out is the shape of the output, and learned lists the parameters on which it depends. diff adds the backward pass to the graph.
+	o := &op{name: layer.name, out: p.rows(in), run: layer.forward, learned: []model.Ref{layer.w, layer.b}}
 	o.diff = func(inputs gg.Nodes, y, dy *gg.Node) (gg.Nodes, error) {
-		// The gradient is with respect to the input. The nodes after n.backward are those whose values it gets.
+		// p.back adds an op for the gradient with respect to its second argument. That op calls layer.backward with the values of
+		// the last three arguments.
 		input := inputs[0]
-		return p.back(n.name, input, n.backward, input, y, dy)
+		return p.back(layer.name, input, layer.backward, input, y, dy)
 	}
 	return p.apply(o, x)
 }
 
-// planes calls do for every plane, over the threads. i is the index of the plane, and [lo, hi) is the range of its values.
+// eachPlane calls do for every plane, over the threads. i is the index of the plane, and [lo, hi) is the range of its values.
 func (n *norm) planes(do func(i, channel, lo, hi int)) {
 	parallel.For(n.p.net.threads, n.p.n*n.shape.C, func(_, i int) {
 		do(i, i%n.shape.C, i*n.area, (i+1)*n.area)
 	})
 }
 
+// forward computes y from in[0], the only input of the op. It leaves mu and inv for backward.
 func (n *norm) forward(y []float32, in [][]float32) error {
 	x, w, b := in[0], n.p.net.param(n.w), n.p.net.param(n.b)
 	if err := n.statistics(x); err != nil {
@@ -97,13 +102,13 @@ func (n *norm) forward(y []float32, in [][]float32) error {
 			return
 		}
 		for j, v := range src {
-			dst[j] = positive(v*scale + shift)
+			dst[j] = positive(v*scale + shift) // positive is the ReLU.
 		}
 	})
 	return nil
 }
 
-// statistics sets mu and inv of every plane. A live batch norm also adds to the sums for its running statistics.
+// setStatistics sets mu and inv of every plane. A live batch norm also adds to the sums for its running statistics.
 func (n *norm) statistics(x []float32) error {
 	C := n.shape.C
 	if n.kind == fixedKind {
@@ -117,25 +122,27 @@ func (n *norm) statistics(x []float32) error {
 	if n.kind == batchKind && n.p.n*n.area < 2 {
 		return fmt.Errorf("live batch norm %s sees one value per channel, which has no variance: use more rows or larger images", n.name)
 	}
+	// The dot product of a plane with itself is the sum of its squares.
 	sums := make([]sumAndDot, n.p.n*C)
 	n.planes(func(i, _, lo, hi int) { sums[i] = dotSums(x[lo:hi], x[lo:hi]) })
-	// A member is a plane of a set. For a batch norm, i is the channel.
-	for i, members := range n.sets() {
+	// members are the planes of one set. For a batch norm, setIndex is the channel.
+	for setIndex, members := range n.sets() {
 		var sum, squares float64
 		for k := range members.count {
 			plane := sums[members.first+k*members.step]
 			sum += plane.sum
 			squares += plane.dot
 		}
-		m := float64(members.count * n.area)
-		mean := sum / m
-		variance := max(0, squares/m-mean*mean)
+		valueCount := float64(members.count * n.area)
+		mean := sum / valueCount
+		variance := max(0, squares/valueCount-mean*mean)
 		members.fill(n.mu, float32(mean))
 		members.fill(n.inv, float32(1/math.Sqrt(variance+model.NormEps)))
-		// The caller folds these sums into the running statistics, which have the unbiased variance.
+		// bufferSum adds up the statistics of the forward passes. The engine's caller folds these sums into the running statistics,
+		// which have the unbiased variance.
 		if n.kind == batchKind {
-			n.p.net.bufferSum(n.mean)[i] += float32(mean)
-			n.p.net.bufferSum(n.variance)[i] += float32(variance * m / (m - 1))
+			n.p.net.bufferSum(n.mean)[setIndex] += float32(mean)
+			n.p.net.bufferSum(n.variance)[setIndex] += float32(variance * valueCount / (valueCount - 1))
 		}
 	}
 	return nil
@@ -144,6 +151,7 @@ func (n *norm) statistics(x []float32) error {
 // planeSet is an arithmetic sequence of planes that share their statistics.
 type planeSet struct{ first, step, count int }
 
+// fill sets the entries of the set's planes to v. dst has one entry for each plane.
 func (s planeSet) fill(dst []float32, v float32) {
 	for k := range s.count {
 		dst[s.first+k*s.step] = v
@@ -169,9 +177,11 @@ func (n *norm) sets() []planeSet {
 	return sets
 }
 
-// backward computes the gradients. All need, per plane, the sums of dy and of dy (x - mean) inv:
+// backward adds to the gradients of w and b, and computes dx unless that is nil. from has the values of x, y and dy. With
+// xhat = (x - mean) inv, and with sums over all values of channel c:
 //
-//	dw_c = sum of the second, db_c = sum of the first, over rows
+//	db_c = sum of dy
+//	dw_c = sum of dy xhat
 //	dx   = inv (w_c dy - M1 - xhat M2)
 //
 // with M1 and M2 the means of w dy and of w dy xhat over the planes that share statistics, 0 if these
@@ -196,7 +206,8 @@ func (n *norm) backward(dx []float32, from [][]float32) {
 	}
 }
 
-// addChannelSums sums a value of each plane over the rows, and adds the result to the gradient of a parameter.
+// addChannelSums sums a value of each plane over the rows, and adds the result to the gradient of a parameter. addGradient
+// skips a frozen parameter, and reports any other gradient as complete, so it may be called only once for each.
 func (n *norm) addChannelSums(ref model.Ref, ofPlane []float32) {
 	n.p.addGradient(ref, func(dst []float32) {
 		for c := range dst {
@@ -232,7 +243,7 @@ func dotSums(x, d []float32) sumAndDot {
 	return sumAndDot{s0 + s1, q0 + q1}
 }
 
-// gatedSums is dotSums where y > 0.
+// gatedSums is dotSums where y > 0. gate(d, y) is d there and 0 elsewhere, which is the backward pass of a ReLU.
 func gatedSums(x, y, d []float32) sumAndDot {
 	var s0, s1, q0, q1 float64
 	d, y = d[:len(x)], y[:len(x)]
@@ -252,7 +263,7 @@ func gatedSums(x, y, d []float32) sumAndDot {
 	return sumAndDot{s0 + s1, q0 + q1}
 }
 
-// inputGrad computes dx = a dy + b x + c with three numbers per plane.
+// inputGrad computes dx = a dy + b x + c with three numbers per plane. Behind a ReLU, gate takes dy as 0 where y is not above 0.
 func (n *norm) inputGrad(dx, x, y, dy []float32) {
 	coef := n.coefficients(n.p.net.param(n.w))
 	n.planes(func(i, _, lo, hi int) {
@@ -289,9 +300,9 @@ func (n *norm) coefficients(w []float32) [][3]float32 {
 			m1 += float64(w[i%C]) * float64(n.sumDy[i])
 			m2 += float64(w[i%C]) * float64(n.sumDyXhat[i])
 		}
-		m := float64(members.count * n.area)
+		valueCount := float64(members.count * n.area)
 		inv, mu := float64(n.inv[members.first]), float64(n.mu[members.first])
-		m1, m2 = m1/m, m2/m
+		m1, m2 = m1/valueCount, m2/valueCount
 		for k := range members.count {
 			i := members.first + k*members.step
 			coef[i][1] = float32(-inv * inv * m2)

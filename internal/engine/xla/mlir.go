@@ -16,13 +16,15 @@ import (
 
 // tensor is a value of a program.
 type tensor struct {
-	name      string
+	name      string // such as %3; unique over all functions of a builder
 	dtype     string // element type, such as "f32", "bf16" or "i1"
 	dims      []int
 	definedIn *function // the function that defines the value; nil in the zero tensor
-	// recompute, if not nil, computes the value again in the present function. It is set for values that cost next to nothing.
+	// recompute, if not nil, computes the value again in the function that the builder is writing now. It is set for values that cost
+	// next to nothing.
 	recompute func() tensor
-	// isStatic says that every function can read the value without saving anything: it is a view of the weights, or a constant.
+	// isStatic says that the value is a constant, or the weights or statistics, perhaps in another shape or type. It is no activation,
+	// so computing it again never keeps one alive.
 	isStatic bool
 }
 
@@ -43,6 +45,7 @@ func (t tensor) appendType(s []byte) []byte {
 	return append(append(s, t.dtype...), '>')
 }
 
+// size returns the number of elements.
 func (t tensor) size() int {
 	size := 1
 	for _, d := range t.dims {
@@ -53,11 +56,12 @@ func (t tensor) size() int {
 
 // function is a program that is being written. The values that it uses from an earlier function become further arguments.
 type function struct {
-	body    strings.Builder
-	inputs  []tensor
-	imports []tensor // values of earlier functions that this function reads
-	exports []tensor // values of this function that later functions read
-	// donated maps the names of inputs to the results that take their memory. Such an argument is gone once the program has been started.
+	body    strings.Builder // the operations so far, one in each line
+	inputs  []tensor        // the declared arguments; the imports follow them
+	imports []tensor        // values of earlier functions that this function reads
+	exports []tensor        // values of this function that later functions read
+	// donated maps the name of an input to the index of the result that takes its memory. Such an argument is gone once the program
+	// has been started.
 	donated map[string]int
 }
 
@@ -72,18 +76,24 @@ func (f *function) donate(input tensor, result int) {
 // program is a whole program, as text.
 type program struct {
 	text    unique.Handle[string] // compared and hashed as a pointer
-	results int
+	results int                   // the number of results
+	// A CUDA graph records the kernels of a program with the addresses of their buffers, and launches them as one.
+	//
 	// shared says that many layers or shards run the program. Its buffers then have other addresses at each launch, so a CUDA graph would
 	// have to be updated each time. The program is compiled without CUDA graphs.
 	shared bool
 	// stableAddresses says that the program's buffers usually keep their addresses (copies.go), so that even small CUDA graphs save time.
 	stableAddresses bool
-	copy            int // index of the loaded copy of the program; see forShard
+	// copy tells apart several loaded copies of the same text. Each has its own CUDA graphs, so it can keep the addresses of one shard
+	// or layer (forShard).
+	copy int
 }
 
-// program finishes the function as a program that returns results.
+// program finishes the function as a program that returns results. It does not add f.exports: the caller must list them among the
+// results, once the later functions have been written.
 func (f *function) program(results ...tensor) program {
 	inputs := commaSeparated(slices.Concat(f.inputs, f.imports), func(t tensor) string {
+		// This attribute tells XLA that the result may take the memory of the argument.
 		if result, ok := f.donated[t.name]; ok {
 			return fmt.Sprintf("%s: %v {tf.aliasing_output = %d : i32}", t.name, t, result)
 		}
@@ -104,6 +114,7 @@ func namesOf(of []tensor) []string {
 	return out
 }
 
+// containsValue reports whether all has the value t, which its name identifies.
 func containsValue(all []tensor, t tensor) bool {
 	return slices.ContainsFunc(all, func(other tensor) bool { return other.name == t.name })
 }
@@ -124,7 +135,7 @@ const (
 
 // builder writes operations of StableHLO into functions. It has a method for each operation, and hence many.
 type builder struct {
-	*function
+	*function         // the function that is being written; the caller replaces it to begin the next one
 	valueCount int    // number of values so far, over all functions
 	precision  string // StableHLO's precision of matrix products and convolutions
 }
@@ -136,6 +147,7 @@ func (b *builder) input(dtype string, dims ...int) tensor {
 	return t
 }
 
+// newValue names a further value of the current function. It writes no operation.
 func (b *builder) newValue(dtype string, dims []int) tensor {
 	b.valueCount++
 	return tensor{name: "%" + strconv.Itoa(b.valueCount), dtype: dtype, dims: dims, definedIn: b.function}
@@ -169,7 +181,8 @@ func (b *builder) op(operation, attributes, dtype string, dims []int, operands .
 	switch operation {
 	case "reshape", "convert", "slice", "transpose", "broadcast_in_dim", "constant":
 		out.isStatic = len(operands) == 0 || operands[0].isStatic
-		// An activation that is transposed or rounded to bf16 is saved in that form, in which its consumer reads it.
+		// The exception is an activation that is transposed or rounded to bf16. A later function reads it in that form, so that
+		// form is saved.
 		savedAsConsumed := operation == "transpose" || operation == "convert" && dtype == "bf16"
 		if out.isStatic || !savedAsConsumed {
 			out.recompute = func() tensor { return b.op(operation, attributes, dtype, dims, operands...) }
@@ -233,6 +246,7 @@ func (b *builder) minusInfinity(like tensor) tensor {
 	return b.literal(like, "0xFF800000")
 }
 
+// scale multiplies x by a constant.
 func (b *builder) scale(x tensor, by float64) tensor { return b.do("multiply", x, b.constant(x, by)) }
 
 // convert converts x to another element type.
@@ -259,11 +273,12 @@ func (b *builder) transpose(x tensor, order ...int) tensor {
 	return b.op("transpose", "{permutation = "+integersText(order)+"}", x.dtype, dims, x)
 }
 
-// broadcast broadcasts x to the shape of like. Dimension i of x becomes dimension at[i].
+// broadcast broadcasts x to the shape of like. Dimension i of x becomes dimension at[i]. For a scalar, at is empty.
 func (b *builder) broadcast(x, like tensor, at ...int) tensor {
 	return b.op("broadcast_in_dim", "{broadcast_dimensions = "+integersText(at)+"}", x.dtype, like.dims, x)
 }
 
+// integersText writes integers as an array attribute of MLIR, such as array<i64: 1, 2>.
 func integersText(x []int) string {
 	if len(x) == 0 {
 		return "array<i64>"
@@ -295,7 +310,7 @@ func region(name, dtype string) string {
 
 // sum adds x up over dimensions.
 func (b *builder) sum(x tensor, over ...int) tensor {
-	return b.reduce("add", x, b.constant(tensor{dtype: x.dtype}, 0), over...)
+	return b.reduce("add", x, b.constant(tensor{dtype: x.dtype}, 0), over...) // A tensor without dims stands for a scalar.
 }
 
 // reduceMax is the maximum of x over dimensions.
@@ -332,6 +347,9 @@ func (b *builder) part(x tensor, p engine.Part) tensor {
 
 // indexSelect replaces each index in at by that element of a vector, or by that row of a matrix. Indices out of range are clamped.
 func (b *builder) indexSelect(table, at tensor) tensor {
+	// Each index selects a slice of one row: it addresses dimension 0 (start_index_map), which the result drops
+	// (collapsed_slice_dims). The columns of a matrix follow the dimensions of at (offset_dims). An index_vector_dim beyond the
+	// dimensions of at says that each index is a single number.
 	row, offset := table.dims[1:], ""
 	if len(row) > 0 {
 		offset = fmt.Sprintf("offset_dims = [%d], ", len(at.dims))
@@ -356,13 +374,13 @@ func (b *builder) narrow(x tensor, dimension, from, to int) tensor {
 // dynamicSlice takes n rows of a vector or a matrix. The index of the first row is known only when the program runs.
 func (b *builder) dynamicSlice(x, first tensor, n int) tensor {
 	dims, operands := append([]int{n}, x.dims[1:]...), []tensor{x, first}
-	if len(dims) > 1 {
+	if len(dims) > 1 { // The operation takes a start for each dimension, and the columns start at 0.
 		operands = append(operands, b.literal(first, "0"))
 	}
 	return b.op("dynamic_slice", "{slice_sizes = "+integersText(dims)+"}", x.dtype, dims, operands...)
 }
 
-// overwrite returns x with values written from the index at on. If x is donated, the rest of it is not copied.
+// overwrite returns the vector x with values written from the index at on. If x is donated, the rest of it is not copied.
 func (b *builder) overwrite(x tensor, at int, values tensor) tensor {
 	if values.size() == x.size() {
 		return values
@@ -398,20 +416,21 @@ func (b *builder) concat(dimension int, x ...tensor) tensor {
 	return b.op("concatenate", fmt.Sprintf("{dimension = %d : i64}", dimension), x[0].dtype, dims, x...)
 }
 
-// precisions returns the attribute that gives both operands of a product or a convolution the builder's precision.
+// precisionAttribute returns the attribute that gives both operands of a product or a convolution the builder's precision.
 func (b *builder) precisions() string {
 	return strings.ReplaceAll("precision_config = [#stablehlo<precision P>, #stablehlo<precision P>]", "P", b.precision)
 }
 
 // dot is a batched matrix product. x and y share their first batchDims dimensions, and it sums over dimension i of x and j of y. The result
-// has the shared dimensions, then the remaining dimensions of x, and then those of y. batchDims is at most 2.
+// has the shared dimensions, then the remaining dimensions of x, and then those of y. Its element type is dtype. batchDims is at
+// most 2.
 func (b *builder) dot(dtype string, batchDims int, x, y tensor, i, j int) tensor {
 	batch := []int{0, 1}[:batchDims]
 	dims, _ := otherDims(x, []int{i})
-	rest, _ := otherDims(y, append([]int{j}, batch...))
-	numbers := fmt.Sprintf("{dot_dimension_numbers = #stablehlo.dot<lhs_batching_dimensions = %v, rhs_batching_dimensions = %[1]v, lhs_contracting_dimensions = [%d], rhs_contracting_dimensions = [%d]>, %s}",
+	restOfY, _ := otherDims(y, append([]int{j}, batch...))
+	attributes := fmt.Sprintf("{dot_dimension_numbers = #stablehlo.dot<lhs_batching_dimensions = %v, rhs_batching_dimensions = %[1]v, lhs_contracting_dimensions = [%d], rhs_contracting_dimensions = [%d]>, %s}",
 		"["+commaSeparated(batch, func(i int) string { return fmt.Sprint(i) })+"]", i, j, b.precisions())
-	return b.op("dot_general", numbers, dtype, append(dims, rest...), x, y)
+	return b.op("dot_general", attributes, dtype, append(dims, restOfY...), x, y)
 }
 
 // matmul multiplies matrices and sums over dimension i of x and j of y.
@@ -437,7 +456,8 @@ func (b *builder) convolve(x, w tensor, order string, window convWindow, dims ..
 	return b.convolveGroups(x, w, order, window, 1, 1, dims...)
 }
 
-// convolveGroups is convolve for groups of the features or of the batch of x. Each group has its own part of w.
+// convolveGroups is convolve for groups of the features or of the batch of x. Each group has its own part of w. A count of 1 means
+// no groups.
 func (b *builder) convolveGroups(x, w tensor, order string, window convWindow, featureGroups, batchGroups int, dims ...int) tensor {
 	attributes := []string{
 		fmt.Sprintf("window_strides = array<i64: %d, %[1]d>", window.stride),

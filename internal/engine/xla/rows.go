@@ -16,14 +16,14 @@ type rows struct {
 	shape    model.Shape
 	values   handle       // floats, or pixels if mirrored is not nil
 	mirrored handle       // for pixels, a flag for each image that is to be mirrored; nil for floats
-	source   engine.Input // the input of an upload, which reads it until the event done
-	done     handle
-	inSlot   bool // an imageSlot owns the buffers
+	source   engine.Input // the host's data of an upload, which must not change until done; it also says how to normalise pixels
+	done     handle       // the event that ends the upload; nil if there is none
+	inSlot   bool         // the buffers are reused in every step, and belong to an imageSlot (copies.go), so Release does not free them
 }
 
-// Release implements engine.DeviceRows.
+// Release implements engine.DeviceRows. It waits for the upload, after which the host's data may change, and frees the buffers.
 func (x *rows) Release() {
-	_ = x.on.await(x.done) // a failed copy fails whatever uses it
+	_ = x.on.await(x.done) // If the upload has failed, the programs that read the rows report that.
 	if !x.inSlot {
 		x.on.free(x.values, x.mirrored)
 	}
@@ -39,19 +39,22 @@ func (x *rows) floats() (values, temporary handle, err error) {
 	case x.mirrored == nil:
 		return x.values, nil, nil
 	}
+	// The program mirrors and normalises the images. Levels has the normalised value of each byte, for each channel. A key must have
+	// all that the text of its program depends on.
 	key := programKey{"images", [4]int{x.n, x.shape.H, x.shape.W}, [2][3]float32{x.source.Mean, x.source.Deviation}}
 	toFloats := x.on.programFor(key, func() program { return imagesProgram(x.n, x.shape.H, x.shape.W, x.source.Levels()) })
 	values, err = x.on.runSingle(toFloats, x.values, x.mirrored)
 	return values, values, err
 }
 
-// accelerator implements engine.Accelerator.
+// accelerator implements engine.Accelerator. It has client, its device, and the methods of that device from the replica.
 type accelerator struct{ *replica }
 
 // Accelerators implements engine.Accelerated.
 func (r *replica) Accelerators() []engine.Accelerator { return []engine.Accelerator{accelerator{r}} }
 
-// Upload implements engine.Accelerator. It starts to copy n rows of the given shape to the device. If x has fewer, it is padded.
+// Upload implements engine.Accelerator. It starts to copy n rows of the given shape to the device. If x has fewer, it is padded
+// with zeros. x must not change until the rows are released.
 func (a accelerator) Upload(x engine.Input, n int, row model.Shape) (_ engine.DeviceRows, err error) {
 	givenRows := max(len(x.Floats), len(x.Pixels)) / row.Size() // x has either floats or pixels.
 	x = padRows(x, n-givenRows, row.Size())
@@ -62,6 +65,7 @@ func (a accelerator) Upload(x engine.Input, n int, row model.Shape) (_ engine.De
 	if x.Floats != nil {
 		sent.values, sent.done, err = startUpload(a.client, x.Floats)
 	} else {
+		// upload waits for its copy, so that only the pixels need an event.
 		sent.mirrored, err = upload(a.client, flagBytes(x.Mirrored))
 		if err == nil {
 			sent.values, sent.done, err = startUpload(a.client, x.Pixels)
@@ -74,7 +78,7 @@ func (a accelerator) Upload(x engine.Input, n int, row model.Shape) (_ engine.De
 	return sent, nil
 }
 
-// Download implements engine.Accelerator.
+// Download implements engine.Accelerator. It copies x, which must be on this device, to dst as floats.
 func (a accelerator) Download(dst []float32, x engine.DeviceRows) error {
 	values, temporary, err := x.(*rows).floats()
 	if err != nil {
@@ -91,42 +95,43 @@ func (a accelerator) Gather(from []engine.DeviceRows, at []int32) (engine.Device
 	v := newInvocation(first.on)
 	var parts []tensor
 	n, sizes := 0, "" // sizes lists the rows of each part, for the program's key
-	for _, x := range from {
-		parts = append(parts, v.rowsArgument(x))
-		n += x.(*rows).n
-		sizes += strconv.Itoa(x.(*rows).n) + " "
+	for _, part := range from {
+		parts = append(parts, v.rowsArgument(part))
+		n += part.(*rows).n
+		sizes += strconv.Itoa(part.(*rows).n) + " "
 	}
 	var indices tensor
 	if at != nil {
 		indices, n = uploadArgument(v, at), len(at)
 	}
-	x, err := v.startRowsProgram(programKey{"gather", [4]int{len(at), first.shape.Size()}, sizes}, n, first.shape, func() tensor {
+	gathered, err := v.startRowsProgram(programKey{"gather", [4]int{len(at), first.shape.Size()}, sizes}, n, first.shape, func() tensor {
 		all := v.matrix(v.concat(0, parts...), first.shape)
 		if at == nil {
 			return all
 		}
 		return v.indexSelect(all, indices)
 	})
-	if err != nil || x.on == a.client {
-		return orNil(x, err)
+	if err != nil || gathered.on == a.client {
+		return orNil(gathered, err)
 	}
 	// The rows have been gathered on the device of from, and now move to this one.
-	defer x.Release()
-	moved, err := a.receive(x.on, x.values, x.n*x.shape.Size())
-	return orNil(&rows{on: a.client, n: x.n, shape: x.shape, values: moved}, err)
+	defer gathered.Release()
+	moved, err := a.receive(gathered.on, gathered.values, gathered.n*gathered.shape.Size())
+	return orNil(&rows{on: a.client, n: gathered.n, shape: gathered.shape, values: moved}, err)
 }
 
-// termsAtOnce is how many terms of each row one program adds to a base. It is fixed, since the greatest number of terms differs from
-// step to step.
+// termsAtOnce is how many terms of each row one program adds to a base. The greatest number of terms differs from step to step,
+// and with a fixed number one program serves them all.
 const termsAtOnce = 4
 
 // Combine implements engine.Accelerator. Row i of the result is the sum of the terms c.Terms[i], added to row i of c.Base if there is
-// a base. A term is a row of c.From times a weight.
+// a base. A term is a row of c.From times a weight. The caller releases the result, and keeps c.Base and c.From.
 func (a accelerator) Combine(c engine.Combination) (engine.DeviceRows, error) {
 	mostTerms := 1
 	for _, terms := range c.Terms {
 		mostTerms = max(mostTerms, len(terms))
 	}
+	// Without a base, all rows have the same number of terms, and one program adds them all.
 	if c.Base == nil {
 		return orNil(a.addTerms(c, 0, mostTerms))
 	}
@@ -144,7 +149,8 @@ func (a accelerator) Combine(c engine.Combination) (engine.DeviceRows, error) {
 	return c.Base, nil
 }
 
-// addTerms adds the terms [lo, hi) of each row to the base. A row may have fewer terms.
+// addTerms adds the terms [lo, hi) of each row to the base, and returns the sums as new rows. If there is a base, a row may
+// have fewer terms.
 func (a accelerator) addTerms(c engine.Combination, lo, hi int) (*rows, error) {
 	n, v := len(c.Terms), newInvocation(a.client)
 	// Both tables are [terms][rows].
@@ -160,7 +166,8 @@ func (a accelerator) addTerms(c engine.Combination, lo, hi int) (*rows, error) {
 	}
 	shape, from := c.From.(*rows).shape, v.rowsArgument(c.From)
 	allIndices, allWeights := uploadArgument(v, indices), uploadArgument(v, weights)
-	// roundedProduct needs the zero as an argument. It is sent here, because the function below runs only when the program is first written.
+	// roundedProduct prevents a fused multiply-add, so that the bits are the host's. It does so with a zero that the compiler cannot
+	// see, which is an argument. That is sent here, because the function below runs only when the program is first written.
 	v.sendZero()
 	var sum tensor // Without a base, it does not exist until the first term.
 	if c.Base != nil {
@@ -169,6 +176,7 @@ func (a accelerator) addTerms(c engine.Combination, lo, hi int) (*rows, error) {
 	key := programKey{"combine", [4]int{n, hi - lo, from.size(), shape.Size()}, [2]bool{c.Base != nil, c.BFloat16}}
 	return v.startRowsProgram(key, n, shape, func() tensor {
 		for j := range hi - lo {
+			// x becomes term j of all rows. The last argument of broadcast says that a vector has one value for each row of x.
 			at := v.narrow(allIndices, 0, j*n, (j+1)*n)
 			x := v.indexSelect(v.matrix(from, shape), at)
 			if c.BFloat16 {
@@ -186,7 +194,8 @@ func (a accelerator) addTerms(c engine.Combination, lo, hi int) (*rows, error) {
 	})
 }
 
-// rowsArgument gives the program rows, as one vector.
+// rowsArgument makes x the program's next argument, as one vector of floats. v.start returns the error, if there is one, and frees
+// the buffer of converted pixels.
 func (v *invocation) rowsArgument(x engine.DeviceRows) tensor {
 	source := x.(*rows)
 	values, temporary, err := source.floats()

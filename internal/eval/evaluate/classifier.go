@@ -25,17 +25,17 @@ func Averages(rule string) bool { return rule == Blend || rule == LocalMean }
 // identical is the cosine similarity from which two embeddings are of the same image. Engines round differently.
 const identical = 1 - 1e-4
 
-// The rule LocalMean averages up to meanImages images of a class, among the localImages nearest images of a query.
+// The rule LocalMean averages up to meanImages images of a class, among the localMeanCandidates nearest images of a query.
 const (
 	meanImages  = 8
 	localImages = 128
 )
 
-// candidateImages is the number of nearest images whose classes the rule Blend scores.
+// blendCandidates is the number of nearest images whose classes the rule Blend scores.
 const candidateImages = 32
 
-// cachedClass is the number of images above which the sum of a class's embeddings is cached. The sums take at most an eighth of the
-// gallery's memory.
+// largestUncachedClass is the number of images above which the sum of a class's embeddings is cached. The sums, which are float64,
+// thus take at most an eighth of the gallery's memory.
 const cachedClass = 16
 
 // Classifier predicts classes from a gallery, by a rule that eval.prediction names. Searches, their evaluation and the calibration of the
@@ -49,14 +49,14 @@ const cachedClass = 16
 // Both score only the classes of the nearest images, so that a prediction needs no second pass over the gallery. With every rule, an
 // identical image decides alone.
 type Classifier struct {
-	gallery retrieval.Rows
-	rule    string
+	gallery retrieval.Rows    // a row is the embedding of one image, a unit vector of Dim floats in X, and has its class in Labels
+	rule    string            // Nearest, Blend or LocalMean; any other value acts as Nearest
 	rows    map[int32][]int32 // gallery rows of each class
 
 	sums sync.Map // sums of the embeddings of large classes, as []float64 by class
 }
 
-// NewClassifier prepares a gallery with labels.
+// NewClassifier prepares a gallery with labels. The Classifier shares the gallery's memory, which must not change afterwards.
 func NewClassifier(gallery retrieval.Rows, rule string) *Classifier {
 	c := &Classifier{gallery: gallery, rule: rule, rows: map[int32][]int32{}}
 	for row, class := range gallery.Labels {
@@ -78,7 +78,8 @@ func (c *Classifier) Candidates() int {
 
 // Choose predicts the class of a query from its nearest images, of which there must be at least one. It returns the nearest image of
 // the predicted class, with the score of that class. leftOut reports whether a row of the gallery does not count for this query;
-// it may be nil.
+// it may be nil. near is sorted, nearest first, and must not have such rows. A Neighbor is a row of the gallery (Index) with its
+// cosine similarity to the query (Score).
 func (c *Classifier) Choose(query []float32, near []retrieval.Neighbor, leftOut func(row int32) bool) retrieval.Neighbor {
 	near = near[:min(len(near), c.Candidates())]
 	switch {
@@ -90,12 +91,14 @@ func (c *Classifier) Choose(query []float32, near []retrieval.Neighbor, leftOut 
 	return c.chooseByBlend(query, near, leftOut)
 }
 
+// chooseByLocalMean applies the rule LocalMean. It scores each class once, at its nearest image. The sum of some embeddings has the
+// same cosine as their mean, so it is never divided.
 func (c *Classifier) chooseByLocalMean(query []float32, near []retrieval.Neighbor) retrieval.Neighbor {
 	best := near[0]
 	sum := make([]float64, c.gallery.Dim)
 	scored := map[int32]bool{}
-	for i, first := range near {
-		class := c.gallery.Labels[first.Index]
+	for i, nearestOfClass := range near {
+		class := c.gallery.Labels[nearestOfClass.Index]
 		if scored[class] {
 			continue
 		}
@@ -110,7 +113,7 @@ func (c *Classifier) chooseByLocalMean(query []float32, near []retrieval.Neighbo
 			c.add(sum, rows[k:k+1], 1)
 			score := float32(cosine(query, sum))
 			if score > best.Score {
-				best = retrieval.Neighbor{Index: first.Index, Score: score}
+				best = retrieval.Neighbor{Index: nearestOfClass.Index, Score: score}
 			}
 		}
 	}
@@ -140,7 +143,7 @@ func (c *Classifier) chooseByBlend(query []float32, near []retrieval.Neighbor, l
 		}
 		scored = append(scored, class)
 		score := n.Score
-		if c.sum(sum, class, leftOut) > 1 {
+		if c.sum(sum, class, leftOut) > 1 { // sum now has the direction of the centroid.
 			score = float32((float64(n.Score) + cosine(query, sum)) / 2)
 		}
 		if score > best.Score {
@@ -150,7 +153,8 @@ func (c *Classifier) chooseByBlend(query []float32, near []retrieval.Neighbor, l
 	return best
 }
 
-// sum writes the sum of the images of a class that are not left out to dst, and returns their number.
+// sumOfClass writes the sum of the embeddings of a class that are not left out to dst, and returns their number. It sums the whole
+// class, which can be cached, and subtracts those that are left out.
 func (c *Classifier) sum(dst []float64, class int32, leftOut func(row int32) bool) int {
 	rows := c.rows[class]
 	var excluded []int32
@@ -172,6 +176,7 @@ func (c *Classifier) sum(dst []float64, class int32, leftOut func(row int32) boo
 	return len(rows) - len(excluded)
 }
 
+// addRows adds some rows of the gallery to dst if sign is 1, and subtracts them if it is -1. dst has the length of a row.
 func (c *Classifier) add(dst []float64, rows []int32, sign float32) {
 	for _, row := range rows {
 		for k, v := range c.gallery.X[int(row)*len(dst):][:len(dst)] {
@@ -180,8 +185,8 @@ func (c *Classifier) add(dst []float64, rows []int32, sign float32) {
 	}
 }
 
-// cosine returns the cosine between a unit vector and any other vector, or 0 if the other is zero. The conversions forbid fused
-// multiply-adds.
+// cosine returns the cosine between a unit vector and any other vector, or 0 if the other is zero. The conversions of the products
+// to float64 forbid fused multiply-adds, so that all processors give the same bits.
 func cosine(unit []float32, other []float64) float64 {
 	var dot, squares float64
 	for k, v := range other {
@@ -191,17 +196,20 @@ func cosine(unit []float32, other []float64) float64 {
 	return dot / max(math.Sqrt(squares), 1e-12)
 }
 
-// classify searches for each query, predicts its class, and writes the outcome to dst. A query neither finds the rows that
-// retrieval.Excluded hides from it, such as those of its own group, nor are they part of a class's centroid.
+// classify searches for each query, predicts its class, and writes the outcome of query q to dst[q]. retrieval.Excluded hides
+// some rows from a query, such as those of its own group. These are neither found nor part of a class's centroid.
 func (c *Classifier) classify(ctx context.Context, dst []search, queries retrieval.Rows, opt retrieval.Options) error {
 	g := c.gallery
+	// near has the nearest rows of every query, that is of those from 0 to queries.Len().
 	near, err := retrieval.Search(ctx, queries, g, 0, queries.Len(), c.Candidates(), opt)
 	if err != nil {
 		return err
 	}
 	return parallel.Each(ctx, cmp.Or(opt.Threads, runtime.GOMAXPROCS(0)), len(near), func(q int) error {
 		leftOut := func(row int32) bool { return retrieval.Excluded(&queries, &g, int32(q), row) }
+		// A query lacks a match if the gallery has no image of its class that it may find.
 		dst[q].lacksMatch = !slices.ContainsFunc(c.rows[queries.Labels[q]], func(row int32) bool { return !leftOut(row) })
+		// A query that finds no image stays unanswered, and keeps the similarity that the caller has set.
 		if len(near[q]) > 0 {
 			chosen := c.Choose(queries.X[q*g.Dim:][:g.Dim], near[q], leftOut)
 			dst[q].similarity, dst[q].correct = chosen.Score, g.Labels[chosen.Index] == queries.Labels[q]

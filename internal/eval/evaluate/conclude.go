@@ -15,13 +15,13 @@ import (
 // Findings are what the test stage has found.
 type Findings struct {
 	Scores    *scoring.Evaluation // test scores; nil if they are the scores of the best evaluation
-	Initial   *scoring.Evaluation // test scores of the initial model; see scoring.Tested
+	Initial   *scoring.Evaluation // test scores of the pretrained model or the earlier run from which this run started
 	Validated bool                // whether the run's evaluations are of validation images
-	Searches  Searches
-	Related   Related    // related images among the embedded ones
-	Twins     []int      // test queries with a near-identical training image, as indices in the pool
-	Before    split.Seen // files that the initial model has seen
-	Untested  error      // why there are no scores
+	Searches  Searches            // the predicted class and its similarity for each test query
+	Related   Related             // related images among the embedded ones
+	Twins     []int               // test queries with a near-duplicate training image, as indices in the pool
+	Before    split.Seen          // files that the initial model has seen
+	Untested  error               // why there are no scores
 
 	InitialResults []retrieval.Result // result of each query of Initial
 
@@ -29,17 +29,19 @@ type Findings struct {
 }
 
 // Look examines the embeddings of the test fold, and adds its searches and its related images to the findings. rows are in the
-// order of plan.Split.
+// order of plan.Split(plan.Test): the queries, of which the first plan.Test.Known are of known classes, and then the gallery.
 func (f *Findings) Look(ctx context.Context, plan *split.Plan, rows retrieval.Rows, threads int) (err error) {
 	test := plan.Split(plan.Test)
 	queries, gallery := Queries(test, rows)
 	if err = f.Searches.Add(ctx, queries, gallery, plan.Test.Known, threads); err != nil {
 		return err
 	}
+	// NearInEmbeddings is the limit by which two embeddings count as near-duplicates.
 	if f.Related, err = FindRelated(ctx, test, rows, NearInEmbeddings, threads); err != nil {
 		return err
 	}
-	if plan.Settled && !plan.Inherited { // the split has already grouped the near-duplicates
+	// A settled split has already grouped the near-duplicates, unless it is inherited from the run that this one started from.
+	if plan.Settled && !plan.Inherited {
 		return nil
 	}
 	f.nearPairs = f.Related.Pairs
@@ -62,10 +64,11 @@ func (f *Findings) Look(ctx context.Context, plan *split.Plan, rows retrieval.Ro
 	return err
 }
 
-// Conclude completes the result of a run with its test, and with the stage that is pending after it. f is nil if there was no test.
+// Conclude completes the result of a run with its test, and with the stage that is pending after it. f is nil if there was no test,
+// and only then may plan be nil.
 func Conclude(result *scoring.Result, r *recipe.Recipe, plan *split.Plan, f *Findings) {
 	if plan != nil && split.TrainsOnUnlabelledRows(r) {
-		result.Unlabelled = countUnlabelled(plan.Described().Train)
+		result.Unlabelled = countUnlabelled(plan.Described().Train) // Unlike the pool, this split has the unlabelled images.
 	}
 	if f == nil {
 		return
@@ -74,40 +77,43 @@ func Conclude(result *scoring.Result, r *recipe.Recipe, plan *split.Plan, f *Fin
 		result.Pending = split.RefitStage
 	}
 	best := cmp.Or(result.Best, result.Final, &scoring.Evaluation{})
-	t := &scoring.Tested{Protocol: plan.Protocol, Description: plan.String(), Step: best.Step, Validated: f.Validated, Initial: f.Initial, Grouped: plan.Grouped}
-	result.Tested = t
-	t.SelectedOnTest = result.SelectedOnTest(r)
+	// The step is that of the tested model. Grouped describes which images the split has kept together.
+	tested := &scoring.Tested{Protocol: plan.Protocol, Description: plan.String(), Step: best.Step, Validated: f.Validated, Initial: f.Initial, Grouped: plan.Grouped}
+	result.Tested = tested
+	tested.SelectedOnTest = result.SelectedOnTest(r)
 	if f.Untested != nil {
-		warn(t, caveat{code: "untested", clause: "the best model could not be tested: " + f.Untested.Error(), remedy: "Score it with `metrix eval RUN`."})
+		warn(tested, caveat{code: "untested", clause: "the best model could not be tested: " + f.Untested.Error(), remedy: "Score it with `metrix eval RUN`."})
 		return
 	}
 	scores := cmp.Or(f.Scores, best)
 	result.Test, result.TestKnown, result.TestNew = &scores.Metrics, scores.Known, scores.New
-	t.Datasets = scores.Datasets
-	t.Related = f.countRelated(plan)
-	t.Prediction = r.Eval.Prediction
-	t.Accuracy = f.Searches.Accuracy()
+	tested.Datasets = scores.Datasets // A pack may combine several datasets, each with its own scores.
+	tested.Related = f.countRelated(plan)
+	tested.Prediction = r.Eval.Prediction
+	tested.Accuracy = f.Searches.Accuracy()
 	set, _ := plan.Source()
-	t.Drawn = !plan.Given || set.Halved // Halves count as drawn, since the dataset has no test split of its own.
-	// A head search refits within its own run. Any other refit is a second run, which is still pending.
-	t.Refitted = r.Searches() && split.HasStage(split.RefitStage, r, plan)
-	f.testThresholds(t, r, best)
-	f.addCaveats(t, plan, scores)
+	tested.Drawn = !plan.Given || set.Halved // A test on half of the classes counts as drawn: it is not the dataset's own.
+	// A head search (r.Searches, which is unrelated to f.Searches) refits within its own run.
+	// Any other refit is a second run, which is still pending.
+	tested.Refitted = r.Searches() && split.HasStage(split.RefitStage, r, plan)
+	f.testThresholds(tested, r, best)
+	f.addCaveats(tested, plan, scores)
 }
 
 // testThresholds measures on the test images the threshold for "unknown", and the trade-off of other thresholds. best is the evaluation
 // that has selected the model.
 func (f *Findings) testThresholds(t *scoring.Tested, r *recipe.Recipe, best *scoring.Evaluation) {
-	searched := f.Scores != nil // Without scores of its own, the test has searched for no query.
+	// Searches.Effect measures what a threshold does to the test queries. Without scores of its own, the test has no effect to report.
+	searched := f.Scores != nil
 	switch {
 	// The recipe's own threshold comes first.
 	case searched && r.Eval.Threshold != 0:
 		t.Threshold = f.Searches.Effect(r.Eval.Threshold)
-	// The threshold of validation is replaced if the test refutes it.
+	// Otherwise the threshold is that of validation, which recalibrate replaces in t if the test refutes it.
 	case searched && best.Threshold != nil:
 		t.Threshold = f.Searches.Effect(best.Threshold.Threshold)
-		// The best model is still that of the earlier run from which this one has started, so that run's calibration stays.
-		// Margin is set only in the evaluation that stands for such a model.
+		// If the best model is still that of the earlier run from which this one has started, that run's calibration stays.
+		// Only the evaluation of such a model has a Margin, by which later ones must beat it.
 		keepsParent := best.Step == 0 && best.Margin > 0
 		if !keepsParent {
 			f.Searches.recalibrate(t)
@@ -126,10 +132,12 @@ func (f *Findings) testThresholds(t *scoring.Tested, r *recipe.Recipe, best *sco
 	}
 }
 
-// addCaveats adds all reasons to doubt the test scores to t.
+// addCaveats adds all reasons to doubt the test scores to t. warn stores each one twice: its clause and its detail for the logs, and
+// its clause and its remedy for the summary. The code identifies a kind of caveat for programs.
 func (f *Findings) addCaveats(t *scoring.Tested, plan *split.Plan, scores *scoring.Evaluation) {
 	warn(t, caveats("not_comparable", "Compare only with runs on the same data.", plan.NotComparable())...)
 	warn(t, f.copiesInTest(plan)...)
+	// These concern leaks from training to test, scores that stand for few classes or few groups, and the threshold.
 	warn(t, slices.Concat(f.leaks(plan, t), imbalance(plan, scores), fewGroups(plan), thresholdCaveats(t.Threshold))...)
 	if t.SelectedOnTest {
 		warn(t, caveat{
@@ -141,6 +149,7 @@ func (f *Findings) addCaveats(t *scoring.Tested, plan *split.Plan, scores *scori
 	}
 }
 
+// countUnlabelled counts the images without a label, whose class is negative.
 func countUnlabelled(s *dataset.Split) (n int) {
 	for _, im := range s.Images {
 		if im.Class < 0 {
@@ -152,9 +161,10 @@ func countUnlabelled(s *dataset.Split) (n int) {
 
 // countRelated counts the test queries that have a related, near-identical or identical training image.
 func (f *Findings) countRelated(plan *split.Plan) (n int) {
-	hashes := plan.KnownSums()
+	hashes := plan.KnownSums() // These are the content hashes of the pool's files, or nil if none are known.
 	trainingFiles := split.SeenIn(hashes, plan.Test.Train)
 	twins := slices.Sorted(slices.Values(f.Twins))
+	// plan.Groups has the group of each image of the pool. Related images share a group.
 	isTrainingGroup := map[int32]bool{}
 	for _, i := range plan.Test.Train {
 		isTrainingGroup[plan.Groups[i]] = true

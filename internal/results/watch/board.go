@@ -17,23 +17,24 @@ import (
 )
 
 // Board serves the dashboard: the live page of the runs of some groups of coordinators. It remembers a bounded part of what those
-// runs have published. What a run published before Follow becomes known with its next history, which is always complete. A Board
-// is safe for concurrent use.
+// runs have published. A run publishes its whole history (its curves and scores so far) each time, so a late Follow misses none
+// of it. A Board is safe for concurrent use. mu guards the fields from runs to continuation.
 type Board struct {
 	mu     sync.Mutex
-	runs   []*entry      // in the order in which the board first saw them
+	runs   []*entry      // what the board knows of each run, in the order in which it first saw them
 	groups []*api.Client // the groups that the board follows now
 
-	runsSeen int   // number of runs that the board has ever seen
-	clock    int64 // logical clock of the entries: counts messages and newly seen runs
+	runsSeen int   // number of runs that the board has ever seen, which gives each entry its number
+	clock    int64 // counts messages and newly seen runs, and so tells whether an entry is newer than a status
 
-	warnings     []string
-	continuation *Continuation // nil on a coordinator, whose runs outlive it
+	warnings     []string      // the sentences given to Warn
+	continuation *Continuation // how to continue the command that serves the board; nil on a coordinator
 	ending       ending        // tells the open dashboards that their command has ended (finish.go)
 }
 
 // Follow shows the runs of a group until the returned function is called. The board then keeps what it knows of them.
 func (b *Board) Follow(group *api.Client) (stop func() error, err error) {
+	// news is the kind of a message, and data its content. receive stores it in the entry of its run.
 	unsubscribe, err := group.Follow(func(news string, data []byte) { b.receive(group, news, data) })
 	if err != nil {
 		return nil, err
@@ -86,9 +87,10 @@ func (b *Board) Private() (_ http.Handler, path string) {
 func (b *Board) servePage(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
-	// The answer to a hidden tab is delayed, since such a tab asks again at once.
+	// hold delays the answer if the browser's tab is hidden. Such a tab asks again at once, since browsers slow down its timers.
 	hold(r)
 	// Once the command has ended, an open dashboard gets one last page: the run's report, or else the dashboard marked as ended.
+	// visit also notes that a viewer is there, and serveLast that it has got its last page.
 	ended, report := b.ending.visit(r)
 	if report != nil {
 		b.ending.serveLast(w, r, report)
@@ -99,20 +101,21 @@ func (b *Board) servePage(w http.ResponseWriter, r *http.Request) {
 	askedAt := b.clock
 	b.mu.Unlock()
 	statuses := b.ask(r.Context())
+	// Runs that their coordinators no longer have leave the board.
 	b.forgetRemoved(statuses, askedAt)
-	p := b.page(statuses)
+	dashboard := b.page(statuses)
 	if ended {
-		p.Ended = true
-		p.Note = "The command has ended. Its output says how, and where the results are."
+		dashboard.Ended = true
+		dashboard.Note = "The command has ended. Its output says how, and where the results are."
 	}
-	var page bytes.Buffer
-	switch err := p.Write(&page); {
+	var html bytes.Buffer
+	switch err := dashboard.Write(&html); {
 	case err != nil:
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 	case ended:
-		b.ending.serveLast(w, r, page.Bytes())
+		b.ending.serveLast(w, r, html.Bytes())
 	default:
-		_, _ = w.Write(page.Bytes()) // The browser may have gone.
+		_, _ = w.Write(html.Bytes()) // The browser may have gone.
 	}
 }
 
@@ -128,7 +131,7 @@ func (b *Board) serveSheet(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(sheet) // the browser may have gone
 }
 
-// sheet returns the JPEG of neighbours at a step of a run, given their numbers as text.
+// findSheet returns the JPEG of neighbours at a step of a run, given their numbers as text.
 func (b *Board) sheet(run, step string) (jpeg []byte, found bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -147,7 +150,7 @@ func (b *Board) sheet(run, step string) (jpeg []byte, found bool) {
 // askPatience is how long the page waits for a coordinator. If none answers, the page is shown without the workers.
 const askPatience = time.Second
 
-// ask returns what the coordinators of each group know now.
+// askCoordinators returns what the coordinators of each group know now. A group that does not answer in time is left out.
 func (b *Board) ask(ctx context.Context) map[*api.Client]api.Status {
 	b.mu.Lock()
 	groups := slices.Clone(b.groups)
@@ -163,12 +166,12 @@ func (b *Board) ask(ctx context.Context) map[*api.Client]api.Status {
 	return statuses
 }
 
-// page builds the dashboard from the board's runs and from statuses, the status of each group that has answered.
+// buildPage builds the dashboard from the board's runs and from statuses, the status of each group that has answered.
 func (b *Board) page(statuses map[*api.Client]api.Status) *Page {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	statusOf := map[*entry]*api.RunStatus{}
-	// find also creates the entries of runs that have published nothing, in the order of their creation.
+	// b.find returns the entry of a run, and creates it if the run has published nothing. So the oldest run is looked up first.
 	for group, s := range statuses {
 		byAge := func(x, y api.RunStatus) int { return x.Created.Compare(y.Created) }
 		for _, run := range slices.SortedStableFunc(slices.Values(s.Runs), byAge) {
@@ -176,6 +179,7 @@ func (b *Board) page(statuses map[*api.Client]api.Status) *Page {
 		}
 	}
 	p := &Page{Title: "Runs", Note: "No run has begun yet.", Warnings: slices.Clone(b.warnings), Continuation: b.continuation}
+	// The nodes are the coordinators of a group. Those that do not answer, or report a fault, give a warning.
 	for _, group := range b.groups {
 		for _, text := range api.NodeWarnings(statuses[group].Nodes) {
 			p.Warnings = append(p.Warnings, usertext.Sentence(text))
@@ -187,13 +191,15 @@ func (b *Board) page(statuses map[*api.Client]api.Status) *Page {
 	}
 	for _, e := range b.runs {
 		// A run has ended when the board no longer follows its group, and is finished when its last plan says so.
+		// Losses are the workers that the run has lost, not values of the loss. Status is nil if no coordinator has reported the run.
 		run := &Run{Name: e.id, History: e.history, Status: statusOf[e], Losses: e.losses, Ended: !slices.Contains(b.groups, e.group)}
 		run.Finished = e.finished
-		p.addWarnings(run.Status)
+		p.addWarnings(run.Status) // These are the warnings of the run's workers.
 		// Runs of different groups may share an id, and are then named after their folders.
 		if runsWithID[e.id] > 1 && e.history.Folder != "" {
 			run.Name = filepath.Base(e.history.Folder)
 		}
+		// Each sample of neighbours gets the URL at which serveSheet serves its picture.
 		for _, s := range e.samples {
 			run.Neighbours = append(run.Neighbours, Sample{s.Neighbours, "neighbours/" + strconv.Itoa(e.number) + "/" + strconv.FormatInt(s.Step, 10)})
 		}

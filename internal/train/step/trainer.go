@@ -29,19 +29,19 @@ type Trainer struct {
 	replica engine.Replica
 	blocks  *engine.Blocks  // the flat arrays of the weights, the statistics and the sums of gradients
 	memory  *memory         // the cross-batch memory
-	sum     *engine.LossSum // the supervised loss
+	sum     *engine.LossSum // the supervised loss: the weighted sum of Config.Loss and Config.Terms
 	semi    *semiSupervised // nil without unlabelled rows
 	sampled *sampledProxies // nil unless proxies are sampled
-	stores  stores
-	trained []engine.Part // the trained parts of the backbone's weights
-	average averages      // the moving averages of the weights (EMA), if the run keeps any
+	stores  stores          // the images and feature maps that a step keeps for mixup
+	trained []engine.Part   // the trained parts of the backbone's weights
+	average averages        // the moving averages of the weights (EMA), if the run keeps any
 
 	devices    []engine.Accelerator // the replica's accelerators, if it has any
 	residences map[int]residence    // what stays in device memory during a step (residence.go), by the number of own shards
-	ahead      uploadedImages       // images of the next step
-	drawn      *drawnMix            // mixup of the next step
+	ahead      uploadedImages       // images of the next step, already uploaded to the accelerators
+	drawn      *drawnMix            // mixup of the next step, if it has been drawn in advance
 
-	settings    *engine.Training // how the replica trains
+	settings    *engine.Training // the loss, the optimizer and the clipping, as the replica was given them
 	interleaves bool             // the replica takes its shards in any order, and can evaluate the loss of some between their forward and backward passes
 
 	// Each step reuses the following buffers, because allocating them would cost more than the work that is done with them.
@@ -52,7 +52,8 @@ type Trainer struct {
 	all       allNegatives // for feature mixup with all negatives
 }
 
-// The indices, in engine.Layout.Extra, of what the step itself sums over all workers. The further terms of the loss follow, if any.
+// These are the indices of the step's figures in engine.Layout.Extra, the part of the sums over all workers that holds no gradients.
+// One figure follows for each of Config.Terms.
 const (
 	extraClean = iota // the clean loss; the next two are the mixed and the mined loss
 	extraMixed
@@ -79,8 +80,8 @@ func New(cfg Config) (*Trainer, error) {
 	}
 	t := &Trainer{cfg: cfg, dim: cfg.Network.Dim, memory: newMemory(cfg.Memory, cfg.Network.Dim, cfg.Rows)}
 	t.rows, t.exact = make([]float32, cfg.Rows*t.dim), make([]int64, cfg.Rows*t.dim)
-	t.all.Pooling = mixpool.Of(cfg.Network)
-	if cfg.Frozen {
+	t.all.Pooling = mixpool.Of(cfg.Network) // It is nil if the head cannot pool a mix without forming the mixed feature map.
+	if cfg.Frozen {                         // The zero mode is engine.Train.
 		t.mode = engine.Frozen
 	}
 	if cfg.GradientCache {
@@ -91,21 +92,23 @@ func New(cfg Config) (*Trainer, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.blocks = t.newBlocks()
+	t.blocks = t.newBlocks() // This also sets t.sampled.
+	// StillLive lets the backbone's batch norms update their running statistics even in head-only steps.
 	t.blocks.StillLive = cfg.HeadOnlyLive
 	training.Groups = t.groups()
 	t.settings = training
 	t.trained = optim.Trained(training.Groups, t.blocks.Backbone)
-	o, err := optim.New(cfg.Optimizer, len(t.blocks.Weights), training.Groups)
+	optimizer, err := optim.New(cfg.Optimizer, len(t.blocks.Weights), training.Groups)
 	if err != nil {
 		return nil, err
 	}
 	// Train allocates the sums, with room for the step's figures: the fixed ones, and one for each further term of the loss.
-	t.blocks.Train(o, extraTerms+len(cfg.Terms))
+	t.blocks.Train(optimizer, extraTerms+len(cfg.Terms))
+	// Scaled sends gradients as one byte each. Their scale adapts to the clipping, and Clipping is the state for that.
 	if cfg.Scaled && cfg.ClipNorm > 0 {
 		t.blocks.Clipping = make([]float32, gradscale.ClippingLen)
 	}
-	t.resetProxyState()
+	t.resetProxyState() // Sampled proxies have an optimizer state of their own, outside the blocks.
 	t.average = newAverages(cfg.Average, len(t.blocks.Weights), len(t.blocks.Buffers))
 	if err := t.openReplica(); err != nil {
 		return nil, err
@@ -130,19 +133,21 @@ func (t *Trainer) openReplica() (err error) {
 	t.residences = map[int]residence{}
 	t.interleaves = engine.ReplicaHas(t.replica, engine.Interleaves)
 	// If the accelerators make the update themselves, they also update the averages of the weights, through Blocks.Averages.
+	// host.Moves reports whether they can: not with a custom optimizer, nor with a constraint on the weights.
 	if cfg.Average > 0 && len(t.devices) > 0 && host.Moves(t.settings) {
 		t.blocks.Averages = t.average.values[:len(t.blocks.Weights)]
 	}
 	return nil
 }
 
-// training returns how the replica trains, except for the optimizer's groups. It also creates the losses of t.
+// newTraining returns how the replica trains, except for the optimizer's groups. It also sets t.lossSum and t.semi.
 func (t *Trainer) training() (*engine.Training, error) {
 	cfg := &t.cfg
 	loss, err := t.newLoss()
 	if err != nil {
 		return nil, err
 	}
+	// Short rounds gradients so that they take fewer bytes. Scaled, which sends them as one byte each, implies it.
 	out := &engine.Training{
 		Shards: cfg.Shards, Loss: loss, Optimizer: cfg.Optimizer, Short: cfg.Short || cfg.Scaled, ClipValue: cfg.ClipValue, ClipNorm: cfg.ClipNorm,
 		LossShards: cfg.LossShards, Threads: cfg.Threads, Scaled: cfg.Scaled,
@@ -151,8 +156,9 @@ func (t *Trainer) training() (*engine.Training, error) {
 		return nil, fmt.Errorf("gradients of one byte are scaled by Adam's second moment, which the optimizer %s lacks; set train.wire to short", cfg.Optimizer.Name)
 	}
 	if cfg.Orthogonal {
-		out.Constrain = t.retract
+		out.Constrain = t.retract // The replica calls it after every update.
 	}
+	// With unlabelled rows, the loss is the supervised one plus a weighted loss on mined triplets.
 	if s := cfg.Semi; s != nil {
 		t.semi = &semiSupervised{supervised: loss, triplets: semi.New(s.Config, cfg.Threads), weight: s.Weight}
 		out.Loss = t.semi
@@ -183,8 +189,8 @@ func (t *Trainer) groups() []optim.Group {
 		}
 		lastStage = p.Stage
 	}
-	if p := t.blocks.Proxies; p.Len() > 0 {
-		out = append(out, optim.Group{Lo: p.Lo, Hi: p.Hi, LRScale: t.cfg.ProxyRate, WeightDecay: t.cfg.Decay})
+	if proxies := t.blocks.Proxies; proxies.Len() > 0 {
+		out = append(out, optim.Group{Lo: proxies.Lo, Hi: proxies.Hi, LRScale: t.cfg.ProxyRate, WeightDecay: t.cfg.Decay})
 	}
 	return out
 }
@@ -192,20 +198,23 @@ func (t *Trainer) groups() []optim.Group {
 // Initialize sets the state of a run that has not begun.
 func (t *Trainer) Initialize() error {
 	b := t.blocks
+	// b.Params() is the part of the weights that belongs to the network; the proxies follow it.
 	t.cfg.Network.Init(b.Params().Of(b.Weights), b.Buffers, t.cfg.Seed)
+	// All other state is reset: the optimizer's moments, the clipping, the cross-batch memory and the averages.
 	bulk.Clear(b.Optimizer.Block())
 	clear(b.Clipping)
 	clear(t.memory.rows)
 	clear(t.memory.marks)
 	t.clearAverages()
 	t.resetProxyState()
+	// The proxies of all classes are drawn from a normal distribution, each from its own random numbers.
 	proxies := t.proxies()
 	numProxies := len(proxies) / t.dim
 	std := math.Sqrt(2 / float64(max(numProxies, 1))) // Kaiming's fan-out, as in the reference code of Proxy Anchor
 	if t.cfg.ProxyStd > 0 {
 		std = t.cfg.ProxyStd
 	}
-	countDone := t.cfg.Begin("proxies initialised", numProxies)
+	countDone := t.cfg.Begin("proxies initialised", numProxies) // It reports progress.
 	parallel.For(t.cfg.Threads, numProxies, func(_, c int) {
 		defer countDone(1)
 		r := random.Of(t.cfg.Seed, random.ProxyInit, uint64(c))
@@ -220,8 +229,8 @@ func (t *Trainer) Initialize() error {
 	return nil
 }
 
-// startsOrthonormal reports whether the embedding layer begins with orthonormal weights. It does in a transformer and where the
-// network asks for it, unless its weights are to be drawn uniformly.
+// startsOrthonormal reports whether the embedding layer begins with orthonormal weights. It does in a transformer (n.Tokens)
+// and where the network asks for it, unless its weights are to be drawn uniformly.
 func startsOrthonormal(n *model.Network) bool {
 	uniform := func(p model.Param) bool { return p.Name == "embedding.weight" && p.Start == model.Uniform }
 	return (n.Tokens || n.Orthonormal) && !slices.ContainsFunc(n.Params, uniform)
@@ -248,11 +257,11 @@ type State struct {
 	Optimizer       *optim.Optimizer
 	ProxyState      []float32 // the optimizer's state of the proxies, if they are sampled; sampled proxies are not averaged
 	Memory, Marks   []float32 // embeddings and classes of the cross-batch memory
-	Averages        []float32 // EMA of weights, proxies and statistics, if the run keeps one; within Averaged, the current values
-	Clipping        []float32 // engine.Blocks.Clipping
+	Averages        []float32 // EMA of weights, proxies and statistics, if any; Trainer.Averaged swaps it with the current values
+	Clipping        []float32 // adapts the scale of one-byte gradients to the clipping; empty unless the run has both
 }
 
-// Blocks lists all of the state.
+// Blocks lists all of the state, as arrays in a fixed order. It is unrelated to the type engine.Blocks.
 func (s State) Blocks() [][]float32 {
 	blocks := [][]float32{s.Params, s.Buffers, s.Proxies, s.Optimizer.Block(), s.Memory, s.Marks}
 	if len(s.Averages) > 0 {
@@ -270,7 +279,10 @@ func (s State) Blocks() [][]float32 {
 // State returns the state as it is now.
 func (t *Trainer) State() (State, error) {
 	b := t.blocks
+	// Fetch copies newer weights and optimizer state from the devices to b. It may find that the last step's gradients were out of
+	// range, an error that diverged translates.
 	err := diverged(t.replica.Fetch())
+	// t.proxyState also clears what the last sample of proxies has left in the blocks and the averages, since workers may differ in it.
 	return State{
 		Params: b.Params().Of(b.Weights), Buffers: b.Buffers, Proxies: t.proxies(), Optimizer: b.Optimizer,
 		Memory: t.memory.rows, Marks: t.memory.marks, Averages: t.average.values, ProxyState: t.proxyState(t.average.values), Clipping: b.Clipping,
@@ -285,7 +297,7 @@ func (t *Trainer) Replica() engine.Replica { return t.replica }
 
 // Close frees what the Trainer holds.
 func (t *Trainer) Close() error {
-	release(t.ahead.shards)
+	release(t.ahead.shards) // This frees the device memory of images that no step has taken.
 	return errors.Join(t.replica.Close(), t.stores.close())
 }
 
