@@ -5,7 +5,8 @@ package recipe
 // A row calls set for its key if applies holds; value and when say the same in words, for the reference. A row changes only
 // open keys, unless replaces also allows a value of the base recipe (baseValue) or any stated value (anyValue). change and
 // because then tell the user what has happened, and source names where a default comes from. Rows are applied in order, so a
-// row sees what the rows above have set.
+// row sees what the rows above have set. A row without applies always applies. Of several rows for one key, the last that applies
+// wins. Nothing checks that a row's texts agree with its functions, so change them together.
 //
 // The constants whose names begin with "when" are texts that rows share. The actions take the row's key, so one action can serve
 // several keys, as fitBase does for batch.classes, batch.micro and batch.shards. Three kinds of change recur:
@@ -18,6 +19,8 @@ package recipe
 // Later rules scale their keys by the ratio of the two sizes, which their texts call the growth.
 func (s *resolution) batchSizeRules() []rule {
 	return []rule{
+		// batch.by_size, batch.independent, batch.super_classes and batch.sampler each choose how the classes of a batch are drawn.
+		// The first two rows turn off a built-in recipe's choice if it conflicts with another of these keys.
 		{
 			key: "batch.by_size", value: "`no`",
 			when: "a built-in recipe states it, and `batch.super_classes`, `batch.sampler` or `batch.independent` is set",
@@ -41,7 +44,8 @@ func (s *resolution) batchSizeRules() []rule {
 			because:  func() string { return "batch.super_classes or batch.by_size chooses the classes" },
 		},
 
-		// Data with many classes gets batches of pairs: two images of each class.
+		// Data with many classes gets batches of pairs: two images of each class. A head search has few steps, and needs many classes
+		// in each. In fine-tuning, small classes would have to repeat their images to fill the usual batch.
 		{key: "batch.images", value: "2", when: whenLargeSearch, applies: s.searchesManyClasses, set: s.takePairs},
 		{key: "batch.images", value: "2", when: whenSmallClasses, applies: s.tunesOnSmallClasses, set: s.takePairs},
 		{
@@ -53,7 +57,8 @@ func (s *resolution) batchSizeRules() []rule {
 			applies: s.tunesOnPairs, set: func(string) { s.Batch.Classes = pairClasses },
 		},
 
-		// The batch is first fitted to the data, and then sized for the GPUs.
+		// The batch is first fitted to the data, and then sized for the GPUs. The first row fits a value that is still the base
+		// recipe's, and shardRules fit batch.micro and batch.shards to match. The second row lowers any value that is still too large.
 		{
 			key: "batch.classes", value: "as many as there are, rounded down to fill the shards", when: whenFewClasses,
 			applies: s.baseIsTooLarge, set: s.fitBase, source: s.dataOrigin,
@@ -74,6 +79,7 @@ func (s *resolution) batchSizeRules() []rule {
 			applies: s.sizesImages, set: s.sizeImages,
 			replaces: anyValue, change: sized,
 		},
+		// rows is the number of images in the batch. baseRows is that of the base batch, fitted to the data but not sized for GPUs.
 		{
 			key: "optimizer.lr_batch_size", value: "the batch size of the base recipe, as it fits the data",
 			when:    "the batch size differs from that, and the head is not searched",
@@ -88,12 +94,14 @@ func (s *resolution) batchSizeRules() []rule {
 func (s *resolution) lengthRules() []rule {
 	return []rule{
 		{key: "train.epochs", value: "10", when: whenPretrained, applies: s.startsPretrained, set: s.setTo("10")},
+		// The two keys list the drops of the learning rate, in epochs and in steps. The user's list displaces the built-in one.
 		{
 			key: "schedule.milestones schedule.milestone_steps", value: "none",
 			when:    "a built-in recipe states it, and you set the other of the two",
 			applies: s.yieldsMilestones, set: s.setTo("[]"),
 			replaces: anyValue, change: "replaced by your milestones",
 		},
+		// countKeys are the keys that count steps, such as train.steps (stepcounts.go).
 		{
 			key: countKeys, value: "divided by the batch size's growth",
 			when:    "a built-in recipe states it for another batch size",
@@ -106,6 +114,8 @@ func (s *resolution) lengthRules() []rule {
 // shardRules divide the batch, whose size is final by now, into micro-batches and shards. They also choose the precision.
 func (s *resolution) shardRules() []rule {
 	return []rule{
+		// batch.micro is the number of images in a shard, or 0 if batch.shards alone divides the batch. It is settled first, since
+		// it may decide batch.shards.
 		{
 			key: "batch.micro", value: "lowered with the batch", when: whenFewClasses,
 			applies: s.baseIsTooLarge, set: s.fitBase,
@@ -121,10 +131,12 @@ func (s *resolution) shardRules() []rule {
 			applies: s.sizesMicro, set: s.sizeMicro,
 			replaces: anyValue, change: sized,
 		},
+		// The gradient cache keeps the activations of only one shard in memory at a time.
 		{
 			key: "batch.gradient_cache", value: "`on`", when: whenMicro,
 			applies: func(string) bool { return s.Batch.Micro > 0 }, set: s.setTo("on"),
 		},
+		// This row gives batch.shards its default. The next ones adapt a stated value to the data, the batch size and the GPUs.
 		{
 			key: "batch.shards", value: "[as few as keep the hardware busy](../guides/recipes.md#the-default-shards)",
 			when: always,
@@ -153,6 +165,7 @@ func (s *resolution) shardRules() []rule {
 			applies: s.shardsDoNotFit, set: s.fitShards,
 			replaces: anyValue, change: "lowered to divide the batch", because: s.whyDivide,
 		},
+		// Live batch norm takes its statistics from one shard. It starves if the rows above have made the shards too small.
 		{
 			key: "batch.shards", value: "as few as give live batch norm 4 classes and 16 images",
 			when:    whenResized + ", and a row above has changed the value",
@@ -165,11 +178,13 @@ func (s *resolution) shardRules() []rule {
 			applies: s.followsGPUs, set: s.sizeShards,
 			replaces: anyValue, change: sized,
 		},
+		// A worker needs at least one shard.
 		{
 			key: "workers", value: "at most `batch.shards`", when: always,
 			applies: func(string) bool { return s.Workers > s.Batch.Shards }, set: s.limitWorkers,
 			replaces: anyValue, change: "lowered to batch.shards",
 		},
+		// The loss may be computed in fewer and larger shards than the backbone, if that is faster (largeloss.go).
 		{
 			key: "loss.shards", value: "one for every 256 images",
 			when:    "`batch.shards` has its default, `batch.micro` is 0, and there are more than 256 shards or images are compared with proxies; unless that moves a scaled batch's mixup to the host",

@@ -11,7 +11,8 @@ package recipe
 // applies always applies. source names where the value comes from. A row sees what the rows above it have decided, so a new row goes
 // below those of every key that it reads.
 //
-// The growth is the batch size as a multiple of the size for which a key's value was chosen.
+// The growth is the batch size as a multiple of the size for which a key's value was chosen. The constants whose names begin with
+// "when" are texts that rows share (rules.go). Nothing checks that a row's texts agree with its functions, so change them together.
 
 // lossRules choose the loss, the schedule and the head search. The search depends on the head and on batch norm.
 func (s *resolution) lossRules() []rule {
@@ -24,11 +25,14 @@ func (s *resolution) lossRules() []rule {
 			key: "loss.form", value: "`supcon`", when: whenLargeSearch,
 			applies: s.searchesManyClasses, set: s.setTo("supcon"),
 		},
+		// Hyperparameters that supcon refuses and multi-similarity accepts were written for the latter, the default of other runs.
 		{
 			key: "loss.form", value: "`multi_similarity` in place of `supcon`", when: "`loss.params` fit only that loss",
 			applies: s.tunesMultiSimilarity, set: s.takeMultiSimilarity,
 			replaces: baseValue, change: "replaced to fit loss.params",
 		},
+		// A loss may have preferred hyperparameters, which new recipes get in place of its defaults. loss.second and loss.third are
+		// further terms of the loss.
 		{
 			key: "loss.params", value: "as in [losses.md](losses.md), for each that is not set",
 			when:    "the base recipe is not a resolved recipe",
@@ -54,6 +58,8 @@ func (s *resolution) lossRules() []rule {
 			key: "schedule.warmup_epochs", value: "1", when: whenPretrained,
 			applies: s.startsPretrained, set: s.setTo("1"),
 		},
+		// To whiten is to fit the head in closed form, which a run may do in its first step and at its end. The second row for
+		// model.search has no condition, since possibleSearch returns the value unchanged if the run can do all of it.
 		{
 			key: "model.search", value: "`auto`",
 			when:    whenFineTuned + ", the head is `residual`, all images are labelled, and batch norm is not `live`",
@@ -65,6 +71,7 @@ func (s *resolution) lossRules() []rule {
 			set:      func(string) { s.Model.Search = s.possibleSearch() },
 			replaces: anyValue, change: "cut to what the run can do", because: s.whyLessSearch,
 		},
+		// model.inner_blocks appends the features of earlier blocks of the backbone to the pooled ones.
 		{
 			key: "model.inner_blocks", value: "`auto`",
 			when:    "the head of a vision transformer or ResNet is searched, and `engine.name` is not `cuda`",
@@ -86,11 +93,13 @@ func (s *resolution) lossRules() []rule {
 // mixupRules decide what is mixed. They precede the size of the batch, since mixed feature maps limit what fits on a GPU.
 func (s *resolution) mixupRules() []rule {
 	return []rule{
+		// mix.hardest is the number of hardest negatives that an image is mixed with, and 0 stands for all negatives.
 		{
 			key: "mix.hardest", value: "1, or 2 if the loss learns nothing from a single mix",
 			when:    "`mix.level` is `feature`",
 			applies: func(string) bool { return s.Mix.Level == "feature" },
 			set: func(string) {
+				// The first result of leastMix is a value of mix.per, which mixupPartnerRules decide.
 				_, fewestMixes := s.leastMix()
 				s.Mix.Hardest = fewestMixes
 			},
@@ -112,6 +121,7 @@ func (s *resolution) learningRateRules() []rule {
 			key: "optimizer.proxy_lr_scale", value: "the published one, but at most 10", when: always,
 			set: func(string) { s.Optimizer.ProxyLRScale = min(s.publishedProxyScale(), 10) },
 		},
+		// The key optimizer.trunk_lr_scale is the field BackboneLRScale.
 		{
 			key:     "optimizer.trunk_lr_scale",
 			value:   "0.01 for transformers, 0.1 for convolutional networks, and up to 1 for a backbone with batch norm and [large weights](../guides/finetune.md#the-backbones-learning-rate)",
@@ -125,6 +135,9 @@ func (s *resolution) learningRateRules() []rule {
 			applies: s.limitsBackboneRate, set: s.limitBackboneRate,
 			replaces: baseValue, change: scaledToBatch,
 		},
+		// Adam's betas and optimizer.average, the decay of the weights' moving average, apply once per step. Raised to the power of
+		// the growth, they still average over the same number of images. takesOtherSteps holds if the batch size has changed the
+		// number of the run's steps.
 		{
 			key: "optimizer.betas", value: "raised to the power of the batch size's growth, but at least 0.8 and 0.95",
 			when:    whenLarger,
@@ -137,6 +150,8 @@ func (s *resolution) learningRateRules() []rule {
 			applies: s.takesOtherSteps, set: s.scaleEMA,
 			replaces: baseValue, change: scaledToBatch,
 		},
+		// memory.start_step is the step at which the cross-batch memory begins. If scalesCounts holds, lengthRules have already
+		// scaled it.
 		{
 			key: "memory.start_step", value: "divided by the batch size's growth",
 			when:    whenResized + ", and `train.steps` is 0",
@@ -157,6 +172,8 @@ func (s *resolution) learningRateRules() []rule {
 			change:   "lowered to the learning rate",
 			because:  func() string { return "that is the learning rate of this smaller batch" },
 		},
+		// A larger batch gets a least number of warm-up steps, called the floor. The steps of an epoch are not known yet, so the
+		// two rows after this one set limits that the run applies: in epochs, and as a share of the steps before the learning rate drops.
 		{
 			key: "schedule.warmup_steps", value: "100, but at most a fifth of `train.steps`", when: whenLarger,
 			applies: s.wantsWarmupFloor, set: s.setWarmupFloor,
@@ -174,6 +191,7 @@ func (s *resolution) learningRateRules() []rule {
 			applies: s.endsWarmupBeforeDrop, set: func(string) { s.Schedule.WarmupLimitShare = warmupShare },
 			replaces: baseValue, change: scaledToBatch,
 		},
+		// Groups of negatives keep multi-similarity's hardest negative as hard as in the base batch (negativegroups.go).
 		{
 			key: "loss.group_classes", value: "the classes of the base batch, in place of 0",
 			when:    whenLarger + ", the batch has at least twice as many classes and less than three times the images of a class, `loss.form` is `multi_similarity`, and there is no memory",
@@ -211,6 +229,8 @@ func (s *resolution) mixupPartnerRules() []rule {
 			when:    "batch norm is `live` in several shards, and `batch.images` is above 1; unless feature maps are mixed with all negatives of their shard",
 			applies: s.wantsSpread, set: s.setTo("yes"),
 		},
+		// mix.per says how often lambda, the mixing ratio, is drawn: once per step, per class or per pair. Each level then takes
+		// that value, unless it states its own. The last row scales a level's own value from the base recipe.
 		{
 			key: "mix.per", value: "`class` in place of `step`", when: whenLarger,
 			applies: s.needsMoreDraws, set: s.setTo("class"),
@@ -234,6 +254,7 @@ func (s *resolution) mixupPartnerRules() []rule {
 func (s *resolution) predictionRules() []rule {
 	return []rule{
 		{key: "eval.prediction", value: "`local_mean`", when: always, set: s.setTo("local_mean")},
+		// A run's threshold on the score of a class was found with its own prediction rule, and does not suit another.
 		{
 			key: "eval.prediction", value: "the initial model's",
 			when:    "it is the checkpoint of a run, whose threshold holds for that rule",

@@ -24,6 +24,7 @@ func NMI(ctx context.Context, rows Rows, seed uint64, opt Options) (float64, err
 	if rows.Len() == 0 {
 		return 0, errors.New("retrieval: NMI needs at least one row")
 	}
+	// The word "clustered" names the rows in an error.
 	if err := cmp.Or(rows.checkShape("clustered"), rows.checkLabels("clustered")); err != nil {
 		return 0, err
 	}
@@ -51,16 +52,16 @@ func mutualInformation(a, b []int32) float64 {
 
 // entropy returns the entropy in nats of the frequencies of x.
 func entropy[T int32 | uint64](x []T) (h float64) {
-	for _, same := range groups(x) {
-		p := float64(len(same)) / float64(len(x))
-		h -= float64(p * math.Log(p))
+	for _, indices := range groups(x) { // groups yields each value with the indices at which it occurs.
+		p := float64(len(indices)) / float64(len(x))
+		h -= float64(p * math.Log(p)) // The conversion prevents a fused multiply-add, whose rounding differs among processors.
 	}
 	return h
 }
 
-// cluster divides rows into at most k <= N clusters by k-means on Euclidean distance and returns the
+// cluster divides N rows of dimension d into at most k <= N clusters by k-means on Euclidean distance, and returns the
 // cluster of each row. The first centroids are drawn by k-means++ from the seed; then come at most 25
-// Lloyd iterations, ties to the lower cluster, an empty cluster keeping its centroid. The result
+// Lloyd iterations. A tie goes to the cluster with the lower number, and an empty cluster keeps its centroid. The result
 // depends on rows, k and seed alone.
 //
 // Cost: N*k*d multiply-adds to draw the centroids and again for each iteration. With the 11 316 classes
@@ -79,10 +80,10 @@ func cluster(ctx context.Context, rows Rows, k int, seed uint64, opt Options) ([
 // clusterer is k-means in progress.
 type clusterer struct {
 	rows      Rows
-	augmented Rows // the rows with a 1 appended to each, see assign
-	opt       Options
-	k         int
-	centroids []float32 // k x dim
+	augmented Rows      // the rows with a 1 appended to each, see assign
+	opt       Options   // with its defaults filled in, so Progress is not nil
+	k         int       // number of clusters
+	centroids []float32 // k centroids of rows.Dim values, one after the other
 	clusterOf []int32   // cluster of each row
 }
 
@@ -107,14 +108,14 @@ func (c *clusterer) run(ctx context.Context, seed uint64) error {
 	return nil
 }
 
-// seed draws the centroids by k-means++: the first uniformly among the rows, each other one with a
+// drawCentroids draws the centroids by k-means++: the first uniformly among the rows, each other one with a
 // probability in proportion to the squared distance to the nearest centroid so far.
 func (c *clusterer) seed(ctx context.Context, seed uint64) error {
 	n, dim := c.rows.Len(), c.rows.Dim
-	r := random.Of(seed, random.Cluster)
-	// nearest keeps, in squared, each row's squared distance to the nearest centroid so far.
+	generator := random.Of(seed, random.Cluster) // Its numbers depend only on the seed and on their purpose, clustering.
+	// nearest keeps, in squared, each row's squared distance to the nearest centroid so far. addCentroid updates it (distances.go).
 	nearest := newDistances(c.rows, c.opt)
-	chosen := r.IntN(n)
+	chosen := generator.IntN(n)
 	for {
 		c.centroids = append(c.centroids, c.rows.row(chosen)...)
 		drawn := len(c.centroids) / dim
@@ -126,19 +127,19 @@ func (c *clusterer) seed(ctx context.Context, seed uint64) error {
 		if err := nearest.addCentroid(ctx, chosen); err != nil {
 			return err
 		}
-		chosen = pickRow(r.Float64(), nearest.squared)
+		chosen = pickRow(generator.Float64(), nearest.squared)
 	}
 }
 
 // pickRow returns the row where the running sum of weights passes u times their total, u in [0, 1). If no weight is
 // above zero, every row coincides with a centroid; it returns the first row.
 func pickRow(u float64, weights []float64) (row int) {
-	left := u * total(weights)
+	remaining := u * total(weights)
 	for i, w := range weights {
-		if left < w {
+		if remaining < w {
 			return i
 		}
-		left -= w
+		remaining -= w
 		if w > 0 {
 			row = i // the last row with a weight, in case rounding leaves a remainder
 		}
@@ -146,9 +147,10 @@ func pickRow(u float64, weights []float64) (row int) {
 	return row
 }
 
-// squaredDistance returns |a - b|^2, summed in four accumulators in a fixed order.
+// squaredDistance returns |a - b|^2, summed in four accumulators in a fixed order. The conversions to float32 prevent fused
+// multiply-adds, so all processors compute the same bits.
 func squaredDistance(a, b []float32) float32 {
-	b = b[:len(a)]
+	b = b[:len(a)] // This spares the compiler bounds checks in the loops.
 	var s0, s1, s2, s3 float32
 	i := 0
 	for ; i+4 <= len(a); i += 4 {
@@ -173,6 +175,7 @@ func (c *clusterer) iterate(ctx context.Context) error {
 	members := maps.Collect(groups(c.clusterOf)) // the rows of each cluster
 	dim := c.rows.Dim
 	const centroidsPerBlock = 64
+	// The blocks of centroids, from lo to hi-1, are computed in parallel.
 	return c.opt.blocks(ctx, c.k, centroidsPerBlock, func(lo, hi int) {
 		mean := make([]float64, dim)
 		for j := lo; j < hi; j++ {
@@ -187,21 +190,21 @@ func (c *clusterer) iterate(ctx context.Context) error {
 	})
 }
 
-// assign moves every row x to its nearest centroid c: the one with the largest <x, c> - |c|^2/2, which is
-// (|x|^2 - |x-c|^2)/2, and the inner product of (x, 1) and (c, -|c|^2/2).
+// assign moves every row x to its nearest centroid m. Search ranks by inner product and not by distance, so both get one more
+// coordinate. The inner product of (x, 1) and (m, -|m|^2/2) is (|x|^2 - |x-m|^2)/2, which is largest for the nearest centroid.
 func (c *clusterer) assign(ctx context.Context) error {
-	centroids := Rows{Dim: c.augmented.Dim}
-	for x := range slices.Chunk(c.centroids, c.rows.Dim) {
-		squared := 0.0
-		for _, v := range x {
-			squared += float64(float64(v) * float64(v))
+	augmentedCentroids := Rows{Dim: c.augmented.Dim}
+	for centroid := range slices.Chunk(c.centroids, c.rows.Dim) {
+		squaredNorm := 0.0
+		for _, v := range centroid {
+			squaredNorm += float64(float64(v) * float64(v))
 		}
-		centroids.X = append(append(centroids.X, x...), float32(-squared/2))
+		augmentedCentroids.X = append(append(augmentedCentroids.X, centroid...), float32(-squaredNorm/2))
 	}
 	// Search finds, for all rows, the one centroid with the largest inner product.
-	near, err := Search(ctx, c.augmented, centroids, 0, c.augmented.Len(), 1, c.opt)
-	for i, list := range near {
-		c.clusterOf[i] = list[0].Index
+	found, err := Search(ctx, c.augmented, augmentedCentroids, 0, c.augmented.Len(), 1, c.opt)
+	for i, neighbours := range found {
+		c.clusterOf[i] = neighbours[0].Index
 	}
 	return err
 }

@@ -27,7 +27,8 @@ type Geometry struct {
 	UtilisationMixed *float64 `json:"utilisation_mixed,omitempty"`
 }
 
-// Mixed holds mixes of the rows of a set. Mix v has the share Lambda[v], in [0, 1], of row First[v].
+// Mixed holds mixes of the rows of a set. Mix v has the share Lambda[v], in [0, 1], of row First[v], which is called its
+// first partner. For mixes of the training rows, only Rows is needed.
 type Mixed struct {
 	Rows   Rows // embeddings of the mixes, of unit length
 	First  []int32
@@ -58,30 +59,31 @@ func MeasureGeometry(ctx context.Context, test, train Rows, mixedTest, mixedTrai
 	}
 	g.Utilisation = mean(toTraining)
 	if mixedTest.Rows.Len() > 0 {
-		a, _ := alignment(test, mixedTest) // cannot fail: the first call has found a pair
-		u, err := uniformity(ctx, Rows{X: slices.Concat(test.X, mixedTest.Rows.X), Dim: test.Dim}, opt)
+		mixedAlignment, _ := alignment(test, mixedTest) // cannot fail: the first call has found a pair
+		mixedUniformity, err := uniformity(ctx, Rows{X: slices.Concat(test.X, mixedTest.Rows.X), Dim: test.Dim}, opt)
 		if err != nil {
 			return g, err
 		}
-		g.AlignmentMixed, g.UniformityMixed = &a, &u
+		g.AlignmentMixed, g.UniformityMixed = &mixedAlignment, &mixedUniformity
 	}
 	if mixedTrain.Rows.Len() > 0 {
 		toMixes, err := nearest(ctx, test, mixedTrain.Rows, opt)
 		if err != nil {
 			return g, err
 		}
+		// A test row counts with the nearer of its nearest mix and its nearest training row.
 		for i, d := range toMixes {
 			toMixes[i] = min(d, toTraining[i])
 		}
-		u := mean(toMixes)
-		g.UtilisationMixed = &u
+		mixedUtilisation := mean(toMixes)
+		g.UtilisationMixed = &mixedUtilisation
 	}
 	return g, nil
 }
 
 // alignment returns the mean of |x-y|^2 over all pairs of rows of one class (Wang and Isola 2020,
-// alpha = 2). A mix v of p and a row of another class counts with every other row of p's class, by its
-// label lambda:
+// alpha = 2). A mix v combines its first partner p with a row of another class. It forms a pair of weight lambda_v with each
+// other row of p's class, which has n_p rows:
 //
 //	( SUM_{x,y of a class} |x-y|^2 + SUM_v lambda_v SUM_{x of p's class, x != p} |x-v|^2 ) /
 //	( pairs of a class + SUM_v lambda_v (n_p - 1) )
@@ -90,7 +92,7 @@ func MeasureGeometry(ctx context.Context, test, train Rows, mixedTest, mixedTrai
 //
 //	SUM_{i<j} |x_i - x_j|^2 = n SUM_i |x_i - m|^2,  m the mean of the rows,
 //
-// so it costs N d for the rows and as much for the mixes, in float64. It is an error if no class
+// so N rows of dimension d cost N d operations in float64, and the mixes as much. It is an error if no class
 // has a pair.
 func alignment(rows Rows, mixed Mixed) (float64, error) {
 	mixes := map[int32][]int{} // indices of the mixes, by the class of their first partner
@@ -98,8 +100,8 @@ func alignment(rows Rows, mixed Mixed) (float64, error) {
 		mixes[rows.Labels[p]] = append(mixes[rows.Labels[p]], v)
 	}
 	centre := make([]float64, rows.Dim)
-	var sum, weight float64
-	for class, members := range groups(rows.Labels) {
+	var sum, weight float64                           // the numerator and the denominator above
+	for class, members := range groups(rows.Labels) { // members are the indices of the class's rows.
 		n, spread := float64(len(members)), rows.spread(members, centre)
 		sum += n * spread
 		weight += n * (n - 1) / 2
@@ -126,7 +128,7 @@ func (r Rows) spread(members []int32, centre []float64) (sum float64) {
 	return sum
 }
 
-// mean writes the mean of some rows to dst.
+// writeMean writes the mean of some rows to dst.
 func (r Rows) mean(dst []float64, members []int32) {
 	clear(dst)
 	for _, i := range members {
@@ -139,7 +141,8 @@ func (r Rows) mean(dst []float64, members []int32) {
 	}
 }
 
-// distanceTo is the squared distance of a row to a point.
+// distanceTo is the squared distance of a row to a point. Here and in exactDistance, converting the product to float64 keeps
+// the compiler from fusing it with the addition, so all processors compute the same bits.
 func distanceTo(point []float64, row []float32) (sum float64) {
 	for k, v := range row {
 		d := float64(v) - point[k]
@@ -156,13 +159,15 @@ func distanceTo(point []float64, row []float32) (sum float64) {
 // rows' sums are added in order, so the bits depend on the rows alone.
 func uniformity(ctx context.Context, rows Rows, opt Options) (float64, error) {
 	n := rows.Len()
-	opt = opt.fill(n)
-	sums := make([]float64, n)
+	opt = opt.fill(n)          // fill sets the defaults, such as the size of a block.
+	sums := make([]float64, n) // for each row, the sum over the later rows
 	err := opt.blocks(ctx, n, opt.queryBlock, func(lo, hi int) {
 		blockSums := sums[lo:hi]
+		// The rows lo to hi-1 are the queries, and all rows from lo on are the gallery. sweep passes each gallery row's inner products
+		// with the queries. row and q both count from lo.
 		newScorer(opt, rows, consecutive(lo, hi)).sweep(ctx, rows.X[lo*rows.Dim:], func(row int, scores []float32) {
 			for q, score := range scores[:min(row, len(scores))] { // only the queries that come before this row
-				blockSums[q] += math.Exp(4*float64(score) - 4)
+				blockSums[q] += math.Exp(4*float64(score) - 4) // The exponent is -2 |x-y|^2.
 			}
 		})
 		opt.Progress(hi - lo)
@@ -173,19 +178,20 @@ func uniformity(ctx context.Context, rows Rows, opt Options) (float64, error) {
 	return math.Log(total(sums) / (float64(n) * float64(n-1) / 2)), nil
 }
 
-// nearest returns the squared Euclidean distance of each query to the nearest reference row, leaving out
+// nearestDistances returns the squared Euclidean distance of each query to the nearest reference row, leaving out
 // rows of the query's own ID. The nearest is found by inner product, ties to the earlier row, and its
 // distance then summed from the differences, in float64.
 func nearest(ctx context.Context, queries, reference Rows, opt Options) ([]float64, error) {
+	// Search takes the range of queries, here all, and the number of neighbours, here one.
 	found, err := Search(ctx, queries, reference, 0, queries.Len(), 1, opt)
-	out := make([]float64, len(found))
-	for i, n := range found {
-		if len(n) == 0 {
+	squared := make([]float64, len(found))
+	for i, neighbours := range found {
+		if len(neighbours) == 0 {
 			return nil, fmt.Errorf("retrieval: test row %d has no training row to be compared with; give at least one with another ID", i)
 		}
-		out[i] = exactDistance(queries.row(i), reference.row(int(n[0].Index)))
+		squared[i] = exactDistance(queries.row(i), reference.row(int(neighbours[0].Index)))
 	}
-	return out, err
+	return squared, err
 }
 
 // exactDistance is the squared distance of two rows, every term rounded before the sum.

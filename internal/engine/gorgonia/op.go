@@ -19,37 +19,41 @@ import (
 // An op borrows its output from the network's arena when it runs and gives it back when its last
 // consumer has run. The number of consumers is known once the graph is complete, so a buffer is
 // reused as early as the graph allows; the tape machine alone would keep one per node.
+//
+// Whoever creates an op sets name, out and run, and perhaps diff and learned. assembler.apply and program.countUses set what
+// connects it to the graph. The exported methods implement Gorgonia's interfaces Op and SDOp.
 type op struct {
-	p    *program
-	id   uint32 // distinguishes ops of the same name: Gorgonia merges nodes of equal hash
+	p    *program // the program whose graph has the op
+	id   uint32   // distinguishes ops of the same name: Gorgonia merges nodes of equal hash
 	name string
-	out  tensor.Shape
+	out  tensor.Shape // shape of the output
 
 	// run computes out from in. The previous content of out is arbitrary.
 	run func(out []float32, in [][]float32) error
-	// diff builds the gradients with respect to the inputs. Without it the op is not differentiable.
+	// diff adds the nodes that compute the gradient with respect to each input, and returns them. out is the op's own node, and
+	// grad the gradient with respect to it. Without diff the op is not differentiable.
 	diff    func(in gg.Nodes, out, grad *gg.Node) (gg.Nodes, error)
 	learned []model.Ref // parameters on which the output depends beside the inputs
 	idle    bool        // nothing needs the output, so run is skipped
 
-	// inputs has the op that computes each input, or nil if the input is not an op. types and views have Gorgonia's type of each input
-	// and its values in the present run. buf is the output, while it is borrowed from the arena.
+	// inputs has the op that computes each input, or nil if the input is not an op. inputTypes and inputValues have Gorgonia's type
+	// of each input and its values in the present run. buf is the output, while it is borrowed from the arena.
 	inputs []*op
 	types  []hm.Type
-	uses   int // number of consumers; if negative, the output is kept until the tape is released
-	left   int // consumers that have not run
+	uses   int // number of consumers; if negative, the output is kept until the program is reset
+	left   int // consumers that have yet to run in this pass
 	buf    []float32
 	views  [][]float32
 }
 
-// apply adds o to the graph over children.
+// apply adds o to the graph, and returns its node. children are the nodes of its inputs.
 func (p assembler) apply(o *op, children ...*gg.Node) (*gg.Node, error) {
 	// The salt gives all ops other hashes when a graph is built again after a collision (newProgram).
 	o.id = p.salt + uint32(len(p.ops)+1)
 	o.p = p.program
 	for _, c := range children {
-		source, _ := c.Op().(*op)
-		o.inputs = append(o.inputs, source)
+		producer, _ := c.Op().(*op) // It is nil for an input of the graph, and for Gorgonia's own operations.
+		o.inputs = append(o.inputs, producer)
 		o.types = append(o.types, c.Type())
 	}
 	o.views = make([][]float32, len(children))
@@ -58,14 +62,15 @@ func (p assembler) apply(o *op, children ...*gg.Node) (*gg.Node, error) {
 		return nil, fmt.Errorf("%s: %w", o.name, err)
 	}
 	p.ops = append(p.ops, o)
-	o.idle = p.idle
+	o.idle = p.idle // SymDiff sets p.idle while it adds the backward pass of a frozen node.
 	// The node needs no gradient if neither its own parameters nor anything before it is trained.
 	trainedBefore := slices.ContainsFunc(children, func(c *gg.Node) bool { return !p.frozen[c] })
 	p.frozen[node] = !p.net.model.Trains(o.learned...) && !trainedBefore
 	return node, nil
 }
 
-// Do runs the kernel; Gorgonia calls it with the values of the inputs.
+// Do runs the kernel; Gorgonia calls it with the values of the inputs. The result shares the op's buffer, so it is valid only
+// until the last consumer has run.
 func (o *op) Do(values ...gg.Value) (gg.Value, error) {
 	for i, v := range values {
 		x, err := floats(v)
@@ -74,7 +79,7 @@ func (o *op) Do(values ...gg.Value) (gg.Value, error) {
 		}
 		o.views[i] = x
 	}
-	o.release()
+	o.release() // The op may still hold its output of an earlier run.
 	// An idle op still needs an output of the right shape, for Gorgonia to pass on.
 	o.buf = o.p.net.arena.get(o.out.TotalSize())
 	o.left = o.uses
@@ -88,7 +93,7 @@ func (o *op) Do(values ...gg.Value) (gg.Value, error) {
 	return tensor.New(tensor.WithShape(o.out...), tensor.WithBacking(y)), nil
 }
 
-// consume tells the inputs that this op has run.
+// releaseInputs tells the inputs that this op has run. An input whose last consumer it was returns its buffer to the arena.
 func (o *op) consume() {
 	for _, in := range o.inputs {
 		if in == nil || in.uses < 0 {
@@ -128,6 +133,7 @@ func (o *op) Arity() int { return len(o.types) }
 // Type is the function type that Gorgonia unifies with the inputs' types.
 func (o *op) Type() hm.Type {
 	out := gg.TensorType{Dims: len(o.out), Of: tensor.Float32}
+	// The limit on the capacity makes append copy the types.
 	return hm.NewFnType(append(o.types[:len(o.types):len(o.types)], out)...)
 }
 
@@ -140,7 +146,7 @@ func (o *op) ReturnsPtr() bool { return true }
 // CallsExtern says that nothing is batched for an external device.
 func (o *op) CallsExtern() bool { return false }
 
-// OverwritesInput says that inputs stay as they are.
+// OverwritesInput returns the index of the input that the op overwrites. -1 stands for none.
 func (o *op) OverwritesInput() int { return -1 }
 
 // WriteHash makes every op distinct.

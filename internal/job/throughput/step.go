@@ -24,6 +24,9 @@ var wireBytes = map[string]float64{"exact": 9, "short": 5, "byte": 2.1}
 // step is a training step on a cluster: all inputs of the model. Costs has the measured times of metrix's own code, Work describes
 // the batch and the model, and Cluster the hardware. Most methods return a time in seconds, and take sizes as numbers of values.
 //
+// The fields that recur belong to Work and Cluster. Compute is a GPU's time for a shard, and Launch its host thread's time. Embeddings
+// counts the values of one shard, and Head and Proxies count gradients. Workers are those of one node, and GPUs those of one worker.
+//
 // The wire is train.wire, the format in which gradients travel between workers. Backward is the backward pass's share of a shard's time,
 // Bus the bytes per second between the host and a GPU, and scaling the time to launch a small program (throughput.go).
 type step struct {
@@ -34,7 +37,8 @@ type step struct {
 
 // seconds is the time of the step.
 func (s step) seconds() float64 {
-	if s.world() == 1 && s.Wire == "exact" { // nothing passes through the host
+	// A single worker with an exact wire passes nothing through the host. Its GPUs all-reduce the gradients and the embeddings.
+	if s.world() == 1 && s.Wire == "exact" {
 		summedValues := s.weights() + float64(s.Shards)*s.Embeddings
 		return OneNode(s.GPUs, s.shardsPerGPU()*s.Compute, summedValues, s.shardsPerGPU()*s.Launch)
 	}
@@ -43,7 +47,8 @@ func (s step) seconds() float64 {
 	}
 	// A shard takes as long as its computation or its launch, whichever is slower.
 	perShard := max(s.Compute, s.Launch)
-	// The GPUs' queues are empty while the host works in each GPU's thread (Exposed) and in the step's own goroutine (Serial).
+	// The GPUs' queues are empty while the host works in each GPU's thread (Exposed) and in the step's own goroutine (Serial), which
+	// takes longer the more proxies there are.
 	hostAlone := s.Exposed + s.Serial + s.Proxies*s.SerialPerProxy
 	// All shards of the busiest GPU count in full, less the backward pass of the last one, which untilUpdate includes.
 	return (s.shardsPerGPU()-Backward)*perShard + s.loss() + s.untilUpdate(s.lastBackward()) + hostAlone
@@ -52,16 +57,19 @@ func (s step) seconds() float64 {
 // shardsPerGPU is the number of shards of the busiest GPU.
 func (s step) shardsPerGPU() float64 { return float64((s.Shards + s.allGPUs() - 1) / s.allGPUs()) }
 
-// loss is the time between the forward and the backward pass, in which the embeddings and their gradients cross the host and the network.
+// lossSeconds is the time between the forward and the backward pass, in which the embeddings and their gradients cross the host
+// and the network.
 func (s step) loss() float64 {
 	allValues, ownValues := float64(s.Shards)*s.Embeddings, s.shardsPerGPU()*s.Embeddings
-	// A GPU copies all embeddings as floats, and the gradients of its own ones as integers.
-	copies := (floatBytes*allValues + sumBytes*ownValues*s.UploadedGradients) / Bus
-	mixup := s.Exchanged * float64(s.Workers) / s.bandwidth()
+	// A GPU copies all embeddings as floats, and the gradients of its own ones as integers. UploadedGradients is the factor by which
+	// it receives more gradients than it uses.
+	copySeconds := (floatBytes*allValues + sumBytes*ownValues*s.UploadedGradients) / Bus
+	// Exchanged is the bytes of images and feature maps that one worker sends. The workers of a node share its link.
+	mixupSeconds := s.Exchanged * float64(s.Workers) / s.bandwidth()
 	// The all-gather of the embeddings and the reduce-scatter of their gradients make one all-reduce, but each has its own latency.
-	network := s.across(allValues, "exact") + 2*s.latency() + mixup
+	networkSeconds := s.across(allValues, "exact") + 2*s.latency() + mixupSeconds
 	// Among the GPUs of a worker, the embeddings and the proxies each cost half an all-reduce.
-	return copies + network + s.within(allValues)/2 + s.within(s.Proxies)/2
+	return copySeconds + networkSeconds + s.within(allValues)/2 + s.within(s.Proxies)/2
 }
 
 // ends has the times at which the parts of a simulated backward pass end. Here they count from the start of the last shard's backward
@@ -76,27 +84,30 @@ type ends struct {
 func (s step) lastBackward() (e ends) {
 	// The proxies' gradients are summed before those of the first leg (EarlyProxies), or else after the last. The head's gradients
 	// go with the first leg.
-	proxies := s.across(s.Proxies, s.proxyWire())
+	proxySeconds := s.across(s.Proxies, s.proxyWire())
 	if s.EarlyProxies {
-		e.summed = proxies
+		e.summed = proxySeconds
 	}
 	// If launching is faster than computing, the host has got ahead during the backward passes of the other shards, so its time is negative.
 	otherShards := s.shardsPerGPU() - 1
 	e.launched = -otherShards * Backward * max(0, s.Compute-s.Launch)
-	head := s.Head
+	headGradients := s.Head
 	for _, leg := range s.Legs {
+		// leg.Launch and leg.Compute are the leg's shares of the backward pass. The host also launches the collective that sums
+		// the leg, and for the byte wire a program that scales it.
 		e.launched += leg.Launch*Backward*s.Launch + s.collective()
 		if s.Wire == "byte" {
 			e.launched += scaling
 		}
-		// A leg is summed among the worker's GPUs, copied to the host as integers, and then summed across the workers.
+		// A leg is summed among the worker's GPUs, copied to the host as integers, and then summed across the workers. The first
+		// sum is a reduce-scatter, which is half an all-reduce, so each GPU copies only its part.
 		e.computed = max(e.computed+leg.Compute*Backward*s.Compute, e.launched) + s.within(leg.Gradients)/2
 		onHost := e.computed + sumBytes*leg.Gradients/float64(s.GPUs)/Bus
-		e.summed = max(e.summed, onHost) + s.across(leg.Gradients+head, s.Wire)
-		head = 0
+		e.summed = max(e.summed, onHost) + s.across(leg.Gradients+headGradients, s.Wire)
+		headGradients = 0
 	}
 	if !s.EarlyProxies && s.Proxies > 0 {
-		e.summed += proxies + s.latency()
+		e.summed += proxySeconds + s.latency()
 	}
 	return e
 }
@@ -108,7 +119,9 @@ func (s step) lastBackward() (e ends) {
 func (s step) untilUpdate(e ends) float64 {
 	lateSums := min(s.weights(), s.LateSums)
 	earlySums := s.weights() - lateSums
+	// LateMessages counts the messages with the step's statistics, which follow the all-reduce.
 	allSummed := e.summed + s.LateMessages*message
+	// Without early sums, all sums return as one piece.
 	if earlySums == 0 {
 		return allSummed + s.collective() + s.deliver(lateSums)
 	}
@@ -120,32 +133,33 @@ func (s step) untilUpdate(e ends) float64 {
 // which XLA queues behind the backward pass.
 func (s step) earlySumsArrive(e ends, sums float64) float64 {
 	const (
-		fullPieceValues = 1 << 25
-		smallerPieces   = 2 // pieces that are counted besides the full ones
+		fullPieceValues = 1 << 25 // as fullPiece in package xla
+		smallerPieces   = 2       // pieces that are counted besides the full ones
 	)
 	fullPieces := math.Floor(sums / fullPieceValues)
+	// The pieces begin once the backward pass has ended, and the host has launched the collectives of all of them.
 	begin := max(e.computed, e.launched+(smallerPieces+fullPieces)*s.collective())
 	// The upload of a piece overlaps with the collective of a full piece before it.
 	overlap := min(s.upload(max(0, sums-fullPieceValues)), s.gather(fullPieces*fullPieceValues))
 	return begin + s.deliver(sums) - overlap
 }
 
-// weights is the number of gradients.
+// gradientCount is the number of gradients of the backbone, the head and the proxies.
 func (s step) weights() float64 {
-	weights := s.Head + s.Proxies
+	count := s.Head + s.Proxies
 	for _, leg := range s.Legs {
-		weights += leg.Gradients
+		count += leg.Gradients
 	}
-	return weights
+	return count
 }
 
-// deliver is the time in which sums reach the GPUs. Each GPU gets its part from the host, and the other parts from its neighbours.
+// deliverySeconds is the time in which sums reach the GPUs. Each GPU gets its part from the host, and the rest from its peers.
 func (s step) deliver(sums float64) float64 { return s.upload(sums) + s.gather(sums) }
 
-// gather is the time of an all-gather among the GPUs of one worker: half an all-reduce, of float32 values that are half as large.
+// gatherSeconds is the time of an all-gather among the GPUs of one worker: half an all-reduce, of float32 values that are half as large.
 func (s step) gather(values float64) float64 { return s.within(values) / 4 }
 
-// upload is the time in which each GPU of a worker gets its part of some float32 sums from the host.
+// uploadSeconds is the time in which each GPU of a worker gets its part of some float32 sums from the host.
 func (s step) upload(sums float64) float64 { return floatBytes * sums / float64(s.GPUs) / Bus }
 
 // proxyWire is the wire format of the proxies' gradients. They are never scaled to a byte.
@@ -156,10 +170,10 @@ func (s step) proxyWire() string {
 	return s.Wire
 }
 
-// within is the time of an all-reduce among the GPUs of one worker.
+// withinWorker is the time of an all-reduce among the GPUs of one worker.
 func (s step) within(values float64) float64 { return Within(s.GPUs, values) }
 
-// collective is the time to launch a collective among the GPUs of one worker.
+// collectiveLaunch is the time to launch a collective among the GPUs of one worker.
 func (s step) collective() float64 {
 	if s.GPUs == 1 {
 		return 0
@@ -167,23 +181,24 @@ func (s step) collective() float64 {
 	return collective
 }
 
-// across is the time of an all-reduce across workers: how long it occupies the link, the connections or the cores, whichever is slowest.
+// acrossWorkers is the time of an all-reduce across workers: how long it occupies the link, the connections or the cores, whichever
+// is slowest.
 func (s step) across(values float64, wire string) float64 {
 	const measuredShare = 3. / 4 // AllReduce was measured among four ranks, each of which sends this share of the values
-	sent := values * float64(s.world()-1) / float64(s.world())
+	sentValues := values * float64(s.world()-1) / float64(s.world())
 	// AllReduce is a node's measured CPU time for each value. It is scaled to the share of the values that a worker sends here.
-	cpu := sent / measuredShare * s.AllReduce[wire]
+	cpuSeconds := sentValues / measuredShare * s.AllReduce[wire]
 	if s.Nodes > 1 && s.stripes() > 1 {
-		cpu *= striping
+		cpuSeconds *= striping
 	}
-	cores := s.Cluster.Cores
-	if s.Workers > 1 { // the workers form a ring, in which each sums on one goroutine
+	cores := s.Cluster.Cores // These are the cores of a node that are free for the all-reduce.
+	if s.Workers > 1 {       // the workers form a ring, in which each sums on one goroutine
 		cores = min(cores, float64(s.Workers))
 	}
 	if s.Workers > 1 && s.Nodes > 1 {
-		cpu *= sharing
+		cpuSeconds *= sharing
 	}
-	return max(sent*wireBytes[wire]/s.bandwidth(), cpu/cores)
+	return max(sentValues*wireBytes[wire]/s.bandwidth(), cpuSeconds/cores)
 }
 
 // bandwidth is the bytes that a node sends in a second. Workers that share nodes, or are very many, form a ring, and so send to one peer.
@@ -202,10 +217,11 @@ func (s step) bandwidth() float64 {
 // world is the number of workers of all nodes.
 func (s step) world() int { return s.Nodes * s.Workers }
 
-// stripes is the number of connections to a peer. It depends on all cores of a worker, including those that do other work.
+// connectionsPerPeer is the number of connections to a peer. It depends on all cores of a worker, even those that do other work.
 func (s step) stripes() int {
 	return allreduce.ConnectionsPerPeer(s.world(), int(math.Round(s.Cluster.Cores+s.OtherCores))/s.Workers)
 }
 
-// latency is what the last chunk of an all-reduce adds: one core packs it, and another sums it, between its two messages.
+// latency is the time that the last chunk of an all-reduce adds. It takes two messages, to the rank that sums it and back. One core
+// packs it and another sums it, at Packing seconds for each integer of each worker.
 func (s step) latency() float64 { return 2*message + float64(s.world())*chunk*s.Packing }
