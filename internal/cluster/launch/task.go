@@ -28,15 +28,16 @@ import (
 // In an elastic job, pods come and go while the run trains. A job's id is unique if no earlier job can have had it; otherwise the
 // rendezvous may hold files of an earlier job. A task is retired once its workers have died too often to be replaced.
 type Task struct {
-	Settings
-	Job     rendezvous.Job
-	Out     string // the output folder, which all tasks share
-	Address string // value of --address; see rendezvous.Job.Address
-	Workers int    // number of workers of this task
+	Settings                // how workers are run; it provides Timeout, GPUs, GPUsPerWorker, place and cards
+	Job      rendezvous.Job // what the launcher tells this task: the job's id, its number of tasks (Size), and this task's Rank
+	Out      string         // the output folder, which all tasks share
+	Address  string         // value of --address, from which Job.Address finds ip
+	Workers  int            // number of workers of this task
 
 	// Flexible says that neither the user nor the launcher has chosen the number of this task's GPUs.
 	Flexible bool
-	// AwaitsPods makes the job wait for pending pods as long as Timeout says, because they would refuse a run that has begun.
+	// AwaitsPods makes the job wait for pending pods as long as Timeout says. With --resume=false, a pod that came later would
+	// refuse the run that has begun.
 	AwaitsPods bool
 
 	// Lead does the work of the job on a cluster. It may be called again, in this task or another, and then continues.
@@ -46,23 +47,23 @@ type Task struct {
 	// Note tells the user something; it is called from several goroutines.
 	Note func(event.Event)
 
-	folder         rendezvous.Folder
-	stateOnArrival rendezvous.State // what the folder said before this task came
-	cameLate       bool             // the job was already training when this task came
-	ip             netip.Addr
-	claim          *claim.Claim
-	claims         *claim.Observer
+	folder         rendezvous.Folder // the rendezvous
+	stateOnArrival rendezvous.State  // what the folder said before this task came
+	cameLate       bool              // the job was already training when this task came
+	ip             netip.Addr        // the address at which other tasks reach this one
+	claim          *claim.Claim      // this task's own claim, whose name also identifies the task in the rendezvous
+	claims         *claim.Observer   // reads the claims of all tasks
 	startTime      time.Time
 
 	initialClaim claim.Holder // this task's claim as it was on arrival
 	gpusSettled  bool         // this task's GPUs are fixed; see settle
 
-	follower      // the connection to the leader, and this task's workers
-	voter         rendezvous.Voter
-	pollUntil     time.Time // until this time, the rendezvous is read at every tick
-	lastRead      time.Time
-	leading       *leadership // nil unless this task leads; working, outcome, interrupt and abort accept nil
-	isEnding      bool        // the task only waits for its workers, and then returns endErr
+	follower                       // the connection to the leader (cluster, lastConnected, hasReachedLeader, announcements), and this task's workers
+	voter         rendezvous.Voter // this task's state in the election
+	pollUntil     time.Time        // until this time, the rendezvous is read at every tick
+	lastRead      time.Time        // when the rendezvous was last read
+	leading       *leadership      // nil unless this task leads; working, outcome, interrupt and abort accept nil
+	isEnding      bool             // the task only waits for its workers, and then returns endErr
 	endErr        error
 	jobHasOutcome bool // the whole job ends with the same outcome as this task
 }
@@ -74,9 +75,10 @@ func (t *Task) Do(ctx context.Context, stop <-chan struct{}) (err error) {
 		return err
 	}
 	t.openRendezvous(ctx)
-	waiting, cancel := cli.Until(ctx, stop)
+	// untilStop is for all waits that a stop may cut short. ctx outlasts a stop, so that the workers can end in order.
+	untilStop, cancel := cli.Until(ctx, stop)
 	defer cancel()
-	if err := t.claimOutput(waiting); err != nil {
+	if err := t.claimOutput(untilStop); err != nil {
 		return err
 	}
 	// leave gets the present ctx, since the guarded one below has ended by then.
@@ -92,7 +94,7 @@ func (t *Task) Do(ctx context.Context, stop <-chan struct{}) (err error) {
 	// From here on, ctx also ends if the claim expires and another run takes the output folder.
 	ctx, release := t.claim.Guard(ctx)
 	defer release()
-	return t.loop(ctx, waiting, stop)
+	return t.loop(ctx, untilStop, stop)
 }
 
 // openRendezvous finds the folder in which the tasks meet, and notes what it holds before this task arrives.
@@ -103,33 +105,36 @@ func (t *Task) openRendezvous(ctx context.Context) {
 	t.lastConnected = t.startTime
 	t.announcements = make(chan *nats.Msg, 1)
 	t.stateOnArrival, _ = t.folder.Read() // The first task finds no folder.
+	// A leader's entry may be left from a job that has died, so it counts only if the leader's claim is still being renewed.
 	if leader := t.stateOnArrival.Leader; leader != nil && leader.Training {
 		leadersClaim, exists := t.claims.One(ctx, leader.Claim)
 		t.cameLate = exists && !leadersClaim.Outdated()
 	}
 	// Task 0, whose output users look at, gets the first chance to lead.
 	if t.Job.Rank > 0 {
-		t.voter.NotBefore = rendezvous.Precedence
+		t.voter.NotBefore = rendezvous.Precedence // This task waits a few seconds before it stands for election.
 	}
 }
 
 // claimOutput plans the task's GPUs as if it were alone, and takes a claim on the output folder that publishes this plan.
-func (t *Task) claimOutput(waiting context.Context) (err error) {
-	t.place(waiting, t.share())
+func (t *Task) claimOutput(untilStop context.Context) (err error) {
+	// share describes this task's workers. place stores the plan of their GPUs in t.cards, which stays nil if there is nothing to plan.
+	t.place(untilStop, t.share())
 	if t.cards != nil {
 		t.cards.Rank = t.Job.Rank
 		t.cards.Flexible = t.Flexible
 	}
+	// Claims with the same Owner may share the folder. The nil below admits no other owner beside this job.
 	t.initialClaim = claim.Holder{Owner: t.Job.ID, Command: command, Workers: t.Workers, GPUs: t.GPUs, Devices: t.GPUsPerWorker, Cards: t.cards}
-	t.claim, err = rundir.Claim(waiting, claim.OnDisk(t.Out), t.Out, t.initialClaim, nil)
-	if err != nil && waiting.Err() != nil {
+	t.claim, err = rundir.Claim(untilStop, claim.OnDisk(t.Out), t.Out, t.initialClaim, nil)
+	if err != nil && untilStop.Err() != nil {
 		return cli.ErrInterrupted
 	}
 	return err
 }
 
-// loop reacts to all events of a task. waiting is like ctx, but also ends when stop is closed.
-func (t *Task) loop(ctx, waiting context.Context, stop <-chan struct{}) error {
+// loop reacts to all events of a task. untilStop is like ctx, but also ends when stop is closed.
+func (t *Task) loop(ctx, untilStop context.Context, stop <-chan struct{}) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	// A task that is ending goes on until its workers have ended, and Lead has returned.
@@ -138,14 +143,14 @@ func (t *Task) loop(ctx, waiting context.Context, stop <-chan struct{}) error {
 		case <-ctx.Done():
 			return interrupted(ctx)
 		case <-stop:
-			stop = nil // a closed channel would be ready again and again
-			t.leading.interrupt()
+			stop = nil            // a closed channel would be ready again and again
+			t.leading.interrupt() // asks Lead to stop, whereas abort cancels it at once
 			t.end(cli.ErrInterrupted)
 		case <-t.workersDone:
 			t.handleWorkersEnd(ctx)
-		case <-t.announcements:
+		case <-t.announcements: // A task has said over NATS that it has written to the rendezvous.
 			t.pollUntil = time.Now().Add(eagerness)
-		case err := <-t.leading.outcome():
+		case err := <-t.leading.outcome(): // Lead has returned.
 			t.handleLeadResult(ctx, err)
 		case <-tick.C:
 			t.report() // writes the workers' progress and losses to the claim
@@ -153,14 +158,15 @@ func (t *Task) loop(ctx, waiting context.Context, stop <-chan struct{}) error {
 				t.lastConnected = time.Now()
 			}
 			if !t.isEnding && t.isTimeToRead() {
-				t.readRendezvous(ctx, waiting)
+				t.readRendezvous(ctx, untilStop)
 			}
 		}
 	}
 	return t.endErr
 }
 
-// interrupted is the error of a context that has ended.
+// interrupted is the error of a context that has ended. It is a usage error, which the user must fix, if another run has taken the
+// output folder.
 func interrupted(ctx context.Context) error {
 	if err := context.Cause(ctx); errors.As(err, new(*claim.Taken)) {
 		return cli.Usage(err)
@@ -169,10 +175,10 @@ func interrupted(ctx context.Context) error {
 }
 
 const (
-	// restInterval is how often a connected task with workers reads the rendezvous, in case it has missed an announcement.
+	// idleReadInterval is how often a connected task with workers reads the rendezvous, in case it has missed an announcement.
 	restInterval = 10 * time.Second
-	// eagerness is how long a task reads the rendezvous at every tick after an announcement or a lost connection, because a network
-	// file system shows changes late.
+	// eagerReadTime is how long a task reads the rendezvous at every tick after an announcement or a lost connection, because a
+	// network file system shows changes late.
 	eagerness = 2 * time.Second
 )
 
@@ -187,10 +193,11 @@ func (t *Task) isTimeToRead() bool {
 }
 
 // readRendezvous reads the rendezvous, and does what follows from it.
-func (t *Task) readRendezvous(ctx, waiting context.Context) {
+func (t *Task) readRendezvous(ctx, untilStop context.Context) {
 	s, readErr := t.folder.Read()
 	t.lastRead = time.Now()
-	if errors.Is(readErr, fs.ErrNotExist) && !t.hasReachedLeader { // the last task of an earlier job has removed it
+	// The last task of an earlier job may have removed the rendezvous. Arrive makes it again, and a failure is retried at the next read.
+	if errors.Is(readErr, fs.ErrNotExist) && !t.hasReachedLeader {
 		_ = t.folder.Arrive(t.claim.Name())
 	}
 	if o, ok := t.outcome(s); ok {
@@ -200,17 +207,17 @@ func (t *Task) readRendezvous(ctx, waiting context.Context) {
 		return
 	}
 	// follow connects to the leader and starts the assigned workers. vote takes part in the election of a leader.
-	err := t.follow(ctx, waiting, s)
+	err := t.follow(ctx, untilStop, s)
 	if err == nil {
 		err = t.vote(ctx, s, readErr)
 	}
-	if err != nil && waiting.Err() == nil {
+	if err != nil && untilStop.Err() == nil {
 		t.fail(ctx, err)
 	}
 }
 
-// outcome returns how another task has ended the job, if one has. If the job's id is not unique, outcomes from before this task
-// arrived belong to an earlier job.
+// findJobOutcome returns how another task has ended the job, if one has. If the job's id is not unique, outcomes from before this
+// task arrived belong to an earlier job.
 func (t *Task) outcome(s rendezvous.State) (rendezvous.Outcome, bool) {
 	for _, name := range s.Outcomes {
 		if !t.Job.Unique && slices.Contains(t.stateOnArrival.Outcomes, name) {
@@ -228,6 +235,7 @@ func errorOf(o rendezvous.Outcome) error {
 	if o.Error == "" {
 		return nil
 	}
+	// endAll has stored the error as text, followed by its code and subject (Tagged). MarkAbout attaches both to the new error.
 	cause := event.Parse(o.Error)
 	err := cause.Code.MarkAbout(cause.Subject, fmt.Errorf("%s has ended the job: %s", o.Task, cause.Text))
 	if o.Usage {
@@ -241,12 +249,12 @@ func (t *Task) end(why error) {
 	if !t.isEnding {
 		t.isEnding = true
 		t.endErr = why
-		t.dismiss()
+		t.dismiss() // asks the workers to stop, and does not wait for them
 	}
 }
 
-// fail ends this task with an error. It ends the whole job if this task leads. It also does so if the task's input is wrong or the
-// task has never reached the leader, unless the job is elastic or was already training when the task came.
+// fail ends this task with an error. It ends the whole job in two cases: if this task leads, or if the job needs this task and the
+// task cannot start. A task cannot start if the user must fix the error, or if it has never reached the leader.
 func (t *Task) fail(ctx context.Context, err error) {
 	isNeededByJob := !t.cameLate && !t.Job.Elastic
 	cannotStart := usererror.Is(err) || !t.hasReachedLeader
@@ -273,13 +281,15 @@ func (t *Task) awaitSiblings(ctx context.Context) {
 	}
 }
 
-// endAll tells the other tasks the outcome of the job.
+// endAll tells the other tasks the outcome of the job, which is complete if err is nil. It writes the outcome to the rendezvous, and
+// announces the change over NATS. It does not end this task.
 func (t *Task) endAll(ctx context.Context, err error) {
 	t.awaitSiblings(ctx)
 	o := rendezvous.Outcome{Task: t.name(), Usage: usererror.Is(err)}
 	if err != nil {
 		o.Error = event.OfError(err).Tagged()
 	}
+	// persist retries the write for a while. If it still fails, the user only gets a remark.
 	if failed := persist(ctx, func() error { return t.folder.End(t.claim.Name(), o) }); failed != nil {
 		t.Note(event.Mishap(failed.Error()))
 	}
@@ -287,11 +297,11 @@ func (t *Task) endAll(ctx context.Context, err error) {
 	if t.leading != nil {
 		t.leading.cluster.announce()
 	} else {
-		t.cluster.announce()
+		t.cluster.announce() // This does nothing without a connection.
 	}
 }
 
-// arrived counts the tasks that have arrived, including any that have left. It returns 0 if the folder cannot be read.
+// countArrived counts the tasks that have arrived, including any that have left. It returns 0 if the folder cannot be read.
 func (t *Task) arrived() int {
 	s, _ := t.folder.Read()
 	return len(s.Tasks)
@@ -311,20 +321,21 @@ func (t *Task) name() string {
 func (t *Task) leave(ctx context.Context, why error) error {
 	t.disconnect()
 	if l := t.leading; l != nil {
-		// The leader keeps its servers running for the other tasks for a while. If the job has ended with a refusal, undo then restores the
-		// output folder.
+		// The leader keeps its servers running for the other tasks for a while (linger). If the job was refused before any training,
+		// undo.After then restores the output folder. It returns why, which it marks if it has done so.
 		l.linger(ctx, t.jobHasOutcome)
 		if t.jobHasOutcome && !l.working() {
 			why = l.undo.After(ctx, why)
 		}
-		t.resign()
+		t.resign() // ends Lead and the servers
 	}
 	t.claim.Release()
 	// Another process still has a claim on the output folder, so this task is not the last.
 	if rundir.Writing(ctx, t.Out) != nil {
 		return why
 	}
-	_ = rundir.Withdraw(t.Out) // an address that stays behind is harmless: it leads to no run
+	// Withdraw removes the file with the cluster's address. If it stays behind, that is harmless: it leads to no run.
+	_ = rundir.Withdraw(t.Out)
 	if !t.Job.Unique || t.arrived() >= t.Job.Size {
 		t.folder.Remove()
 	}

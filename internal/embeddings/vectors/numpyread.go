@@ -14,11 +14,15 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 )
 
+// This file reads an index, which is a file of embeddings, in NumPy's format. It holds two arrays, one behind the other, each with a
+// header: the vectors, and the JSON text of their Table. The "it" of the errors is that file.
+
 // The entries of an array's header, as any program may spell them. NumPy writes it as
 //
 //	{'descr': '<f4', 'fortran_order': False, 'shape': (1000, 128), }
 //
-// The groups of numpyType are the byte order, the kind and the width. Those of numpyShape are the two extents, which may be empty.
+// The groups of numpyType are the byte order, the kind and its number. Big-endian types (>) do not match. The groups of numpyShape
+// are the two extents, which may be empty.
 var (
 	numpyType    = regexp.MustCompile(`['"]descr['"]\s*:\s*['"]([<|=]?)([a-zA-Z])(\d{1,12})['"]`)
 	numpyFortran = regexp.MustCompile(`['"]fortran_order['"]\s*:\s*True`)
@@ -28,13 +32,13 @@ var (
 // array is where and how a file holds an array of up to two dimensions.
 type array struct {
 	kind      string // NumPy's letter for the element type, such as f
-	width     int64  // number after that letter, such as 4
+	width     int64  // number after that letter: the bytes of a number, or the characters of a string
 	fortran   bool   // whether the columns are contiguous instead of the rows
 	rows, dim int64  // 1 and 0 where the array has fewer dimensions
 	start     int64  // offset of the values in the file
 }
 
-// readArray reads the header at an offset, in any version of NumPy's format.
+// readArrayHeader reads the header of the array at an offset, in any version of NumPy's format.
 func readArray(f io.ReaderAt, offset int64) (a array, err error) {
 	const magic, maxHeaderBytes = "\x93NUMPY", 1 << 16
 	var prefix [12]byte
@@ -53,8 +57,8 @@ func readArray(f io.ReaderAt, offset int64) (a array, err error) {
 	if _, err := f.ReadAt(header, offset+prefixBytes); err != nil {
 		return a, fmt.Errorf("it ends before its arrays do: %w", err)
 	}
-	kind, shape := numpyType.FindSubmatch(header), numpyShape.FindSubmatch(header)
-	if kind == nil || shape == nil {
+	typeMatch, shape := numpyType.FindSubmatch(header), numpyShape.FindSubmatch(header)
+	if typeMatch == nil || shape == nil {
 		return a, fmt.Errorf("it holds an array that metrix cannot read, %.100q; save the embeddings as float32 and the JSON as uint8", bytes.TrimSpace(header))
 	}
 	number := func(digits []byte, fallback int64) int64 {
@@ -65,16 +69,16 @@ func readArray(f io.ReaderAt, offset int64) (a array, err error) {
 		return n
 	}
 	return array{
-		kind: string(kind[2]), width: number(kind[3], 0), fortran: numpyFortran.Match(header),
+		kind: string(typeMatch[2]), width: number(typeMatch[3], 0), fortran: numpyFortran.Match(header),
 		rows: number(shape[1], 1), dim: number(shape[2], 0), start: offset + prefixBytes + length,
 	}, nil
 }
 
-// visitFloats is how many values a visitor gets at a time.
+// floatsPerBlock is how many values are read, or given to a visitor, at a time.
 const visitFloats = 1 << 18
 
-// readNumPy reads an index from a .npy file, and returns it with its number of vectors. If visit is not nil, the vectors go to it
-// in blocks, with their keys, instead of into Set.X. A table that does not match the vectors is left to the caller to refuse.
+// readNumPy reads an index from a .npy file of size bytes, and returns it with its number of vectors. If visit is not nil, the vectors
+// go to it in blocks instead of into Set.X, with their keys, which are the content hashes of their images (Set.Contents).
 func readNumPy(f io.ReaderAt, size int64, visit visitor) (*Set, int, error) {
 	a, err := readArray(f, 0)
 	if err != nil {
@@ -87,7 +91,10 @@ func readNumPy(f io.ReaderAt, size int64, visit visitor) (*Set, int, error) {
 		return nil, 0, fmt.Errorf("it says that it has %d embeddings of %d values, and it has %d bytes", a.rows, a.dim, size)
 	}
 	s, n := &Set{Dim: int(a.dim)}, int(a.rows)
+	// The second array begins where the values of the first end.
 	err = readNumPyTable(&s.Table, f, a.start+a.width*a.rows*a.dim, size)
+	// check fails unless the table names a model and has n entries in each column. The vectors then stay unread, but its error is
+	// not returned: the caller must check the table itself.
 	if err != nil || s.check(n) != nil {
 		return s, n, err
 	}
@@ -106,6 +113,7 @@ func readNumPy(f io.ReaderAt, size int64, visit visitor) (*Set, int, error) {
 func (a array) blockRows() int { return max(1, visitFloats/int(a.dim)) }
 
 // visitRows gives the rows of an array of floats to visit, with their keys. An index without keys has nothing to visit.
+// All blocks share one buffer, so visit must copy what it keeps.
 func (a array) visitRows(f io.ReaderAt, keys []Key, visit visitor) error {
 	block, dim := a.blockRows(), int(a.dim)
 	buffer := make([]float32, block*dim)
@@ -127,6 +135,7 @@ func (a array) readRows(dst []float32, f io.ReaderAt, first int) error {
 	if !a.fortran {
 		return a.readValues(dst, f, int64(first)*a.dim)
 	}
+	// In Fortran order, the wanted rows are one stretch of each column, which is read and then spread over dst.
 	dim := int(a.dim)
 	column := make([]float32, len(dst)/dim)
 	for k := range dim {
@@ -140,25 +149,26 @@ func (a array) readRows(dst []float32, f io.ReaderAt, first int) error {
 	return nil
 }
 
-// readValues fills dst with consecutive values of an array of floats.
+// readValues fills dst with consecutive values of an array of floats. first counts values, in the order of the file.
 func (a array) readValues(dst []float32, f io.ReaderAt, first int64) error {
 	offset := a.start + first*a.width
 	if a.width == 4 {
-		_, err := f.ReadAt(dtype.Bytes(dst), offset)
+		_, err := f.ReadAt(dtype.Bytes(dst), offset) // Bytes views dst as bytes, so float32 is read in place.
 		return err
 	}
-	width, decode := dtype.Of(fmt.Sprint("F", 8*a.width)) // F16 or F64
-	raw := make([]byte, len(dst)*width)
+	valueBytes, decode := dtype.Of(fmt.Sprint("F", 8*a.width)) // F16 or F64
+	raw := make([]byte, len(dst)*valueBytes)
 	if _, err := f.ReadAt(raw, offset); err != nil {
 		return err
 	}
 	for i := range dst {
-		dst[i] = decode(raw[i*width:])
+		dst[i] = decode(raw[i*valueBytes:])
 	}
 	return nil
 }
 
-// readNumPyTable reads the JSON of the second array, which has bytes or one string.
+// readNumPyTable decodes the JSON of the second array into t. That array begins at offset, in a file of size bytes, and has bytes or
+// one string.
 func readNumPyTable(t *Table, f io.ReaderAt, offset, size int64) error {
 	if offset == size {
 		return errors.New("it has only embeddings, and lacks the second array, which names their images and their model (metrix help docs/reference/outputs.md)")
@@ -167,14 +177,13 @@ func readNumPyTable(t *Table, f io.ReaderAt, offset, size int64) error {
 	if err != nil {
 		return err
 	}
-	// width is the size of an element in bytes. Integers must have one byte. For a string, a.width counts characters, which have one
-	// byte in the kind S and four in the kind U.
-	width := map[string]int64{"u": 1, "i": 1, "S": a.width, "U": 4 * a.width}[a.kind] // 0 for any other kind
-	hasWideIntegers, isMatrix := width < a.width, a.dim != 0
-	if width == 0 || hasWideIntegers || isMatrix || a.rows > size/width {
+	// Integers (the kinds u and i) must have one byte. The characters of a string have one byte in the kind S, and four in the kind U.
+	elementBytes := map[string]int64{"u": 1, "i": 1, "S": a.width, "U": 4 * a.width}[a.kind] // 0 for any other kind
+	hasWideIntegers, isMatrix := elementBytes < a.width, a.dim != 0
+	if elementBytes == 0 || hasWideIntegers || isMatrix || a.rows > size/elementBytes {
 		return errors.New("its second array is no JSON text; save that as uint8")
 	}
-	text := make([]byte, a.rows*width)
+	text := make([]byte, a.rows*elementBytes)
 	if _, err := f.ReadAt(text, a.start); err != nil {
 		return fmt.Errorf("it ends before its arrays do: %w", err)
 	}
@@ -184,7 +193,7 @@ func readNumPyTable(t *Table, f io.ReaderAt, offset, size int64) error {
 	if err := json.Unmarshal(text, t); err != nil {
 		return err
 	}
-	t.fillIn()
+	t.fillIn() // Other programs may leave out the labels and the splits, which then get empty entries.
 	return nil
 }
 

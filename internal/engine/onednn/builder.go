@@ -15,11 +15,13 @@ type span struct{ lo, hi int }
 // wrote. Extra tasks may run beside the spans. Sums over spans are computed afterwards,
 // in order, by the functions in after.
 //
+// Each closure gets the execution r, which is one run of the program and knows the addresses of the buffers.
+//
 // Where spans decide the rounding, they depend on the number of rows alone (spanRows). Every span is
 // computed by one thread, so the bits of a result do not depend on the number of workers.
 type section struct {
 	maxRows   int       // most rows of a span
-	partition partition // how a row is divided, see parts.go
+	partition partition // how workers share one row in Eval mode: by channels, pixels or heads (parts.go)
 	parts     int       // parts of a row; 1 without a partition
 	spans     []span
 	steps     []func(r *execution, w *worker, s span)
@@ -27,20 +29,22 @@ type section struct {
 	after     []func(r *execution)
 
 	convs     []*convolution // convolutions that the steps use, in the direction below
-	direction int            // the direction in which they run, such as backwardData
+	direction int            // forward for their outputs, or backwardData for the gradients of their inputs
 }
 
 // builder turns a graph into sections. To emit work is to add a closure to a section; it runs later, when the program is executed.
 // A buffer lies on the tape if the backward pass needs it, and otherwise in the slab, the scratch memory that programs share.
+// A value is an activation between two ops, and a buffer is the memory of a value or of a gradient. A buffer in the slab lives from
+// the section that makes it to the last one that calls its method Use. Outside that time, other buffers may take its place.
 type builder struct {
 	g *graph
 	// n is the number of rows of the call.
 	n        int
 	workers  int
-	parts    int // number of parts that a row may be divided into
-	lib      *library
-	bf16     int   // 1 if activations are bfloat16, otherwise 0
-	size     int64 // bytes of one number of an activation
+	parts    int      // number of parts that a row may be divided into
+	lib      *library // the shim, which has the C kernels
+	bf16     int      // 1 if activations are bfloat16, otherwise 0
+	size     int64    // bytes of one number of an activation
 	sections []*section
 	slab     []*buffer                               // the buffers that are not on the tape
 	extras   map[int][]func(r *execution, w *worker) // extra tasks of future sections, by section index
@@ -50,11 +54,11 @@ type builder struct {
 	scratch int64
 	err     error // a kernel is missing; finish returns this error
 
-	// postponed has the weight gradients that still wait for a section, see weightGradient.
+	// postponed has the weight gradients that still wait for a section. They are collected to keep more workers busy.
 	postponed postponed
 }
 
-// kernel is the address of a kernel for the activations of the stage.
+// kernel returns the address of the shim's C kernel with a name, in the precision of the activations. If there is none, it sets b.err.
 func (b *builder) kernel(name string) uintptr {
 	address := b.lib.find(name, int64(b.bf16))
 	if address == 0 {
@@ -68,7 +72,7 @@ func (b *builder) now() int { return len(b.sections) - 1 }
 
 func (b *builder) section() *section { return b.sections[b.now()] }
 
-// newSection begins a new section.
+// newSection begins a new section, with the tasks and functions that were added for it in advance.
 func (b *builder) newSection() {
 	i := len(b.sections)
 	b.sections = append(b.sections, &section{maxRows: b.n, parts: 1, extra: b.extras[i], after: b.afters[i]})
@@ -77,12 +81,12 @@ func (b *builder) newSection() {
 }
 
 // later adds an extra task to the current section or to a future one.
-func (b *builder) later(section int, do func(r *execution, w *worker)) {
-	if section == b.now() {
+func (b *builder) later(sectionIndex int, do func(r *execution, w *worker)) {
+	if sectionIndex == b.now() {
 		b.task(do)
 		return
 	}
-	b.extras[section] = append(b.extras[section], do)
+	b.extras[sectionIndex] = append(b.extras[sectionIndex], do)
 }
 
 // task adds an extra task to the current section.
@@ -115,34 +119,36 @@ func (b *builder) after(do func(r *execution)) {
 	s.after = append(s.after, do)
 }
 
-// temporary makes a buffer in the slab. row is the size of one row in bytes.
-func (b *builder) temporary(row int64) *buffer {
-	t := &buffer{row: row, Span: lower.Span{Bytes: row * int64(b.n), First: b.now(), Last: b.now()}}
+// temporary makes a buffer in the slab, for all rows of the call. Its lower.Span is no range of rows, but its size, its offset (At),
+// and the sections, First to Last, in which it is used.
+func (b *builder) temporary(rowBytes int64) *buffer {
+	t := &buffer{row: rowBytes, Span: lower.Span{Bytes: rowBytes * int64(b.n), First: b.now(), Last: b.now()}}
 	b.slab = append(b.slab, t)
 	return t
 }
 
 // keep makes a buffer on the tape, or in the slab if there will be no backward pass.
-func (b *builder) keep(row int64) *buffer {
+func (b *builder) keep(rowBytes int64) *buffer {
 	if b.g.mode == engine.Eval {
-		return b.temporary(row)
+		return b.temporary(rowBytes)
 	}
-	t := &buffer{row: row, onTape: true, Span: lower.Span{Bytes: row * int64(b.n), At: b.tape}}
+	t := &buffer{row: rowBytes, onTape: true, Span: lower.Span{Bytes: rowBytes * int64(b.n), At: b.tape}}
 	b.tape += aligned(t.Bytes)
 	return t
 }
 
-// keepFor is keep for data that the backward pass of the op with the output y needs. If y is frozen, the buffer is temporary.
-func (b *builder) keepFor(y *value, row int64) *buffer {
+// keepFor is keep for data that the backward pass of the op with the output y needs. If y is frozen, it needs no gradient,
+// so the buffer is temporary.
+func (b *builder) keepFor(y *value, rowBytes int64) *buffer {
 	if y.frozen {
-		return b.temporary(row)
+		return b.temporary(rowBytes)
 	}
-	return b.keep(row)
+	return b.keep(rowBytes)
 }
 
 // write makes the buffer of a value that a forward step is about to compute.
 func (b *builder) write(v *value) *buffer {
-	if v.keep {
+	if v.keep { // The backward pass reads the value.
 		v.buf = b.keep(b.rowBytes(v))
 	} else {
 		v.buf = b.temporary(b.rowBytes(v))
@@ -156,14 +162,15 @@ func (b *builder) read(v *value) *buffer {
 	return v.buf
 }
 
-// blocks is the number of channel blocks of a value.
+// blocks is the number of channel blocks of a value. A block has b.lib.block channels, 16 or 8.
 func (b *builder) blocks(v *value) int64 {
 	return (int64(v.shape.C) + int64(b.lib.block) - 1) / int64(b.lib.block)
 }
 
 func pixels(v *value) int64 { return int64(v.shape.H * v.shape.W) }
 
-// rowBytes is the size of a row of a value.
+// rowBytes is the size of a row of a value. The blocked layout pads the channels to whole blocks. The plain layout (C x H x W) and
+// channels last have no padding.
 func (b *builder) rowBytes(v *value) int64 {
 	if v.plain || v.channelsLast {
 		return int64(v.shape.Size()) * b.size
@@ -179,17 +186,19 @@ func (b *builder) giveGradient(v *value, d *buffer) {
 	v.gradient = append(v.gradient, d)
 }
 
-// writable says whether a gradient may be overwritten by the steps that come next. It may not if it is the gradient of several values,
-// or if a task of this section or a later one still reads it, which pins it.
+// writable says whether a gradient may be overwritten by the steps that come next. It may not if it is the gradient of several
+// values (shared), or if a task of this section or a later one still reads it. d.pinned is the last section with such a task.
 func (b *builder) writable(d *buffer) bool { return !d.shared && d.pinned < b.now() }
 
 // takeGradients returns the contributions to the gradient with respect to a value: one, or two that are yet to be added.
+// g1 is nil if there is only one. The value must have at least one, and has none afterwards.
 func (b *builder) takeGradients(v *value) (g0, g1 *buffer) {
+	// Steps are emitted that add the first two contributions, until only two are left.
 	for len(v.gradient) > 2 {
-		a, c := v.gradient[0], v.gradient[1]
-		d := b.gradientTarget(a, c)
-		b.join(d, a, c, nil, v)
-		v.gradient = append([]*buffer{d}, v.gradient[2:]...)
+		first, second := v.gradient[0], v.gradient[1]
+		sum := b.gradientTarget(first, second)
+		b.join(sum, first, second, nil, v)
+		v.gradient = append([]*buffer{sum}, v.gradient[2:]...)
 	}
 	g0 = v.gradient[0]
 	g0.Use(b.now())
@@ -224,16 +233,17 @@ func (b *builder) takeGradient(v *value) *buffer {
 	return d
 }
 
-// join emits dst = a + c, for buffers with the shape of v. c may be nil. If mask is not nil, dst is zero wherever mask is not above 0.
-func (b *builder) join(dst, a, c *buffer, mask *buffer, v *value) {
-	values, join := b.rowBytes(v)/b.size, b.kernel("join")
-	for _, x := range []*buffer{dst, a, c, mask} {
-		if x != nil {
-			x.Use(b.now())
+// join emits dst = x0 + x1, for buffers with the shape of v. x1 may be nil. If mask is not nil, dst is zero wherever mask is not above 0.
+func (b *builder) join(dst, x0, x1 *buffer, mask *buffer, v *value) {
+	numbersPerRow, joinKernel := b.rowBytes(v)/b.size, b.kernel("join")
+	for _, operand := range []*buffer{dst, x0, x1, mask} {
+		if operand != nil {
+			operand.Use(b.now())
 		}
 	}
 	b.step(func(r *execution, w *worker, s span) {
-		w.run(join, [10]uintptr{r.at(w, dst, s), r.at(w, a, s), r.at(w, c, s), r.at(w, mask, s)}, [8]int64{values * s.rows()})
+		// r.at is the address of the span's rows in a buffer, or 0 for nil. The kernel's second integer stays 0, which means no ReLU.
+		w.run(joinKernel, [10]uintptr{r.at(w, dst, s), r.at(w, x0, s), r.at(w, x1, s), r.at(w, mask, s)}, [8]int64{numbersPerRow * s.rows()})
 	})
 }
 
@@ -250,8 +260,9 @@ func spans(n, limit int) []span {
 	return list
 }
 
-// convolve records that the current section uses a convolution, and limits its spans to the rows that suit the convolution. If the
-// section has a convolution already, a new one begins in the backward pass, or if the two limits differ by a factor of two or more.
+// convolve records that the current section uses a convolution, and limits its spans to the rows that suit the convolution. It emits
+// no step. x and y are the convolution's input and output. If the section has a convolution already, a new section begins in the
+// backward pass, or if the two limits differ by a factor of two or more.
 func (b *builder) convolve(c *convolution, direction int, x, y *value) {
 	limit := rowsPerCall(c, direction, b.n, b.rowBytes(x)+b.rowBytes(y))
 	s := b.section()
@@ -269,15 +280,16 @@ func (b *builder) convolve(c *convolution, direction int, x, y *value) {
 const pieces = 8
 
 // rowsPerCall returns the number of rows that a convolution should take at a time: few enough to keep the activations in
-// the cache, unless reading the weights again for each call would cost more. row is the bytes of one row's input and output.
+// the cache, unless reading the weights again for each call would cost more. rowBytes covers one row's input and output.
 // A call's activations are about as large as the weights, but it takes at most an eighth of the n rows.
-func rowsPerCall(c *convolution, direction, n int, row int64) int {
+func rowsPerCall(c *convolution, direction, n int, rowBytes int64) int {
 	// With channels last, a call takes enough rows to have enoughPixels output pixels.
 	least := int64(1)
 	if c.base.channelsLast != 0 {
 		least = max(enoughPixels/(c.base.outHeight*c.base.outWidth), 1)
 	}
-	asLargeAsWeights := c.lib.convWeights(c.firstPrimitive[direction]) / row
+	// convWeights is the bytes of the weights in the layout of a primitive. firstPrimitive is the primitive for one row.
+	asLargeAsWeights := c.lib.convWeights(c.firstPrimitive[direction]) / rowBytes
 	most := max(int64(n)/pieces, 1)
 	return int(min(max(asLargeAsWeights, least), most))
 }
@@ -302,11 +314,12 @@ func (b *builder) finish() (*pass, error) {
 			return nil, err
 		}
 	}
-	// A lower.Span is no range of rows, but a buffer's size and the sections, First to Last, in which it is used. lower.Plan gives each
-	// its offset, and returns the bytes that they need together.
+	// lower.Plan, at the end, gives each buffer its offset. Buffers whose lives do not overlap may share memory. It returns the bytes
+	// that they need together.
 	var local, inSlab []*lower.Span
 	for _, t := range b.slab {
 		// A buffer that only one section uses is local: each worker needs room for just the span that it computes.
+		// That requires a buffer that consists of rows, and a section that has spans.
 		if t.First == t.Last && t.row > 0 && len(b.sections[t.First].spans) > 0 {
 			t.local = true
 			t.Bytes = t.row * b.sections[t.First].largest()
@@ -318,15 +331,16 @@ func (b *builder) finish() (*pass, error) {
 	return &pass{sections: b.sections, slab: lower.Plan(inSlab, alignment), local: lower.Plan(local, alignment), scratch: b.scratch}, b.err
 }
 
-// divide cuts the rows of a section into spans, and makes the primitives of its convolutions for them.
+// cutIntoSpans cuts the rows of a section into spans, and makes the primitives of its convolutions for them.
 func (b *builder) divide(s *section) error {
 	if len(s.steps) == 0 {
 		return nil
 	}
+	// spanRows is s.maxRows, or less if that gives more workers a span and changes no bits.
 	s.spans = spans(b.n, b.spanRows(s))
 	for _, c := range s.convs {
-		for _, p := range s.spans {
-			if err := b.prepare(c, s.direction, p); err != nil {
+		for _, piece := range s.spans {
+			if err := b.prepare(c, s.direction, piece); err != nil {
 				return err
 			}
 		}
@@ -334,20 +348,21 @@ func (b *builder) divide(s *section) error {
 	return nil
 }
 
-// prepare makes the primitive of a convolution for a span.
+// preparePrimitive makes the primitive of a convolution for the number of rows of a span, and raises b.scratch to what it needs.
 func (b *builder) prepare(c *convolution, direction int, s span) error {
 	err := c.prepare(direction, s.hi-s.lo)
 	b.scratch = max(b.scratch, c.scratch[direction])
-	if err == nil && b.g.mode != engine.Eval { // Eval mode takes one row at a time
+	if err == nil && b.g.mode != engine.Eval { // Eval mode takes one row at a time.
+		// prepareVectors lets the shim's kernels for linear layers replace the primitive, if they give the same bits.
 		c.prepareVectors(direction, s.hi-s.lo)
 	}
 	return err
 }
 
-// largest is the largest number of rows of a span.
+// largestSpanRows is the largest number of rows of a span.
 func (s *section) largest() (rows int64) {
-	for _, p := range s.spans {
-		rows = max(rows, p.rows())
+	for _, piece := range s.spans {
+		rows = max(rows, piece.rows())
 	}
 	return rows
 }
