@@ -13,18 +13,19 @@ const maxFloats = 1 << 31
 
 // builder lays parameters out while the layers are walked in canonical order. Parameters lie one after the other in one block
 // of floats, and buffers in another. Each layer's assemble method checks its input shape, appends its parameters, and keeps
-// their indices in the lists (Refs).
+// their indices in these lists, of type Ref, in the layer's own fields: W for a weight or scale, and B for a bias or shift.
+// A buffer is state that is not trained, such as a running mean.
 type builder struct {
-	stage           Stage
+	stage           Stage // the stage of the layers that are being assembled
 	params, buffers []Param
-	hasName         map[string]bool
-	numParams       int
-	numBuffers      int
+	hasName         map[string]bool // the names of all parameters and buffers so far
+	numParams       int             // size of the parameters so far, which is the offset of the next
+	numBuffers      int             // size of the buffers so far, which is the offset of the next
 	// drops, external and tokens become the fields Drops, External and Tokens of the Network.
-	drops    []float64
-	external bool
-	tokens   bool
-	err      error // the first error in laying out a parameter or buffer
+	drops    []float64 // the probability of stochastic depth of each residual block that has one
+	external bool      // the network has an External layer
+	tokens   bool      // the network has a Tokens layer, and so is a vision transformer
+	err      error     // the first error in laying out a parameter or buffer; assembleLayer checks it after each layer
 }
 
 // Assemble makes a network of layers: it checks every layer against its input shape, lays the
@@ -52,7 +53,7 @@ func Assemble(name string, input Shape, backbone, head []Layer) (*Network, error
 	}, nil
 }
 
-// layers assembles a list of layers of stage s, and returns the shape of its output.
+// assembleLayers assembles a list of layers of stage s, and returns the shape of its output.
 func (b *builder) layers(s Stage, layers []Layer, in Shape) (Shape, error) {
 	b.stage = s
 	for i, l := range layers {
@@ -68,6 +69,7 @@ func (b *builder) layers(s Stage, layers []Layer, in Shape) (Shape, error) {
 	return in, nil
 }
 
+// assembleLayer checks one layer against its input shape, lays out its parameters, and returns the shape of its output.
 func (b *builder) layer(l Layer, in Shape) (Shape, error) {
 	if err := l.assemble(b, in); err != nil {
 		return in, err
@@ -76,6 +78,7 @@ func (b *builder) layer(l Layer, in Shape) (Shape, error) {
 		return in, b.err
 	}
 	out := l.Output(in)
+	// The division tests C x H x W against maxFloats without forming the whole product.
 	if out.C < 1 || out.H < 1 || out.W < 1 || out.C > maxFloats || out.H*out.W > maxFloats/out.C {
 		return in, fmt.Errorf("layer %s turns %v into %v, which is empty or too large", label(l), in, out)
 	}
@@ -88,7 +91,8 @@ const (
 	noDecay   = false
 )
 
-// param appends one parameter; the dimensions are at least 1. start is its initialisation, and decay says that weight decay applies.
+// param appends one parameter, and returns its index. decay says that weight decay applies. start is its initialisation: the constant
+// Zero or One, or a normal distribution that is scaled by the fan-out (Kaiming) or has the deviation 0.02 (Small). Errors go to b.err.
 func (b *builder) param(name string, start Start, decay bool, shape ...int) Ref {
 	size := b.declare(name, shape)
 	if b.numParams+size > maxFloats {
@@ -112,6 +116,7 @@ func (b *builder) buffer(name string, start Start, size int) Ref {
 }
 
 // declare checks that the name of a parameter or buffer is new and its shape valid, and returns its size.
+// It records a violation in b.err.
 func (b *builder) declare(name string, shape []int) (size int) {
 	if b.hasName[name] {
 		b.err = cmp.Or(b.err, fmt.Errorf("two views are called %q: give the layers distinct names", name))
@@ -128,7 +133,8 @@ func (b *builder) declare(name string, shape []int) (size int) {
 	return size
 }
 
-// label returns the Name of a layer, or its type if it has no such field. Errors and cuts name a layer by it.
+// label returns the Name of a layer, or its type if it has no such field. Errors and Spec.Cut name a layer by it.
+// A Layer is always a pointer to a struct.
 func label(l Layer) string {
 	if name := reflect.ValueOf(l).Elem().FieldByName("Name"); name.IsValid() {
 		return name.String()
@@ -136,6 +142,7 @@ func label(l Layer) string {
 	return fmt.Sprintf("%T", l)
 }
 
+// checkWindow checks that the square window of a convolution or pooling is valid, and fits into the padded input.
 func checkWindow(name string, kernel, stride, pad int, in Shape) error {
 	if kernel < 1 || stride < 1 || pad < 0 || pad >= kernel {
 		return fmt.Errorf("layer %s: kernel %d, stride %d, padding %d are impossible: need kernel >= 1, stride >= 1, 0 <= padding < kernel", name, kernel, stride, pad)
@@ -154,7 +161,7 @@ func (c *Conv) assemble(b *builder, in Shape) error {
 		return err
 	}
 	c.W = b.param(c.Name+".weight", Kaiming, withDecay, c.Out, c.In, c.Kernel, c.Kernel)
-	c.B = None
+	c.B = None // the Ref of a parameter that the layer does not have
 	if c.Bias {
 		c.B = b.param(c.Name+".bias", Zero, noDecay, c.Out)
 	}
@@ -208,16 +215,17 @@ func (r *Residual) assemble(b *builder, in Shape) error {
 		r.DropAt = len(b.drops)
 		b.drops = append(b.drops, r.Drop)
 	}
-	main, err := b.layers(b.stage, r.Main, in)
+	// Both branches take the block's input, and their outputs are added. An empty shortcut passes the input on.
+	mainShape, err := b.layers(b.stage, r.Main, in)
 	if err != nil {
 		return err
 	}
-	short, err := b.layers(b.stage, r.Shortcut, in)
+	shortcutShape, err := b.layers(b.stage, r.Shortcut, in)
 	if err != nil {
 		return err
 	}
-	if main != short {
-		return fmt.Errorf("layer %s: the main branch gives %v and the shortcut %v: they cannot be added", r.Name, main, short)
+	if mainShape != shortcutShape {
+		return fmt.Errorf("layer %s: the main branch gives %v and the shortcut %v: they cannot be added", r.Name, mainShape, shortcutShape)
 	}
 	return nil
 }
@@ -252,6 +260,8 @@ func (*L2Norm) assemble(_ *builder, in Shape) error {
 	return nil
 }
 
+// assemble lays out the parameters that the user has declared. An engine computes an External layer by a function that the user has
+// registered, so its input shape cannot be checked here.
 func (e *External) assemble(b *builder, _ Shape) error {
 	b.external = true
 	e.Refs = make([]Ref, len(e.Params))

@@ -15,10 +15,11 @@ import (
 // take many times the memory of its text.
 
 const (
-	// maxItems is how many members and elements a body may have besides its images. It leaves room for each filter to be a member
-	// with a list of one value.
+	// maxItems is how many strings, as names or as values, are decoded from a body besides its images. A request may have maxValues
+	// classes and filters, and the factor leaves room for each to come with names of its own.
 	maxItems = 3 * maxValues
-	// maxColumnBytes limits the names of columns in a filter object, where each counts once for each of its values.
+	// maxColumnBytes limits the total size of the column names in filter objects. A name counts once for each of its values, since each
+	// value becomes a text column=value, so a small body could otherwise take much memory.
 	maxColumnBytes = 1 << 20
 )
 
@@ -26,14 +27,16 @@ const (
 //
 //	{"input": ["/9j/4AAQ..."], "top": 5, "filter": {"colour": ["red", "blue"]}}
 //
-// The question's method knows says whether the route takes a parameter, set takes its text, and ignore notes or refuses any other.
+// It uses four methods of the embedded question. knows reports whether the request's route accepts a parameter, and set parses one value
+// of such a parameter. ignore notes or refuses any other parameter. addImage appends an image file to the field input, up to a limit.
 type jsonBody struct {
 	*question
-	items       int // number of names and values read so far; see maxItems
-	columnBytes int // see maxColumnBytes
+	items       int // number of names and values decoded so far; see maxItems
+	columnBytes int // bytes of column names so far; see maxColumnBytes
 }
 
-// readJSON reads parameters and images from a JSON object, which must have no white space around it.
+// readJSON reads parameters and images from a JSON object, which must have no white space around it. It validates the whole
+// text first. All other functions of this file rely on that, and on every value being non-empty and trimmed.
 func (q *question) readJSON(object []byte) error {
 	if !json.Valid(object) {
 		// Unmarshal is called only for its description of the error.
@@ -64,7 +67,7 @@ func itemsOf(container []byte) iter.Seq[[]byte] {
 			case depth > 1 && (c == ']' || c == '}'):
 				depth--
 			case depth == 1 && (c == ',' || c == ':' || c == ']' || c == '}'):
-				item := bytes.TrimSpace(container[start:i])
+				item := bytes.TrimSpace(container[start:i]) // empty only in an empty list or object
 				if len(item) > 0 && !yield(item) {
 					return
 				}
@@ -102,7 +105,7 @@ func (b *jsonBody) eachMember(object []byte, visit func(name string, value []byt
 	return nil
 }
 
-// text decodes a JSON string other than an image, and counts it against the limits.
+// decodeString decodes a JSON string other than an image, and counts it against the limits.
 func (b *jsonBody) text(quoted []byte) (text string, err error) {
 	b.items++
 	switch {
@@ -134,8 +137,8 @@ func (b *jsonBody) setMember(name string, value []byte) error {
 	return b.setTexts(name, "", value)
 }
 
-// setTexts sets a parameter from a string or a list of strings, and puts prefix before each. A number is refused, since the
-// values 7 and 007 differ.
+// setTexts sets a parameter from a string or a list of strings, and puts prefix before each. prefix is "column=" within a
+// filter object, and otherwise empty. A number is refused, since values are compared as texts, and 7 and 007 differ.
 func (b *jsonBody) setTexts(name, prefix string, value []byte) error {
 	onlyStrings := false // stays false for an empty list
 	for item := range oneOrMany(value) {
@@ -170,9 +173,11 @@ func (b *jsonBody) setInput(value []byte) error {
 		if !isString || json.Unmarshal(item, &text) != nil {
 			return errors.New("input must be an image in base64 or a list of them")
 		}
+		// The errors number an image by len(b.input), the count of those before it.
 		if strings.HasPrefix(text, "http:") || strings.HasPrefix(text, "https:") {
 			return fmt.Errorf("input %d is a URL, which this server does not fetch: send the image itself in base64", len(b.input))
 		}
+		// A data URL has its base64 after the first comma.
 		if strings.HasPrefix(text, "data:") {
 			_, text, _ = strings.Cut(text, ",")
 		}

@@ -7,11 +7,20 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// importOp converts the caller's rows to the stage's type and layout.
+// The methods forward and backward of an op compute nothing: they emit the commands for b.rows rows into a builder. x is an op's input
+// and y its output, and dx and dy are their gradients. A value is a tensor whose memory is buf. Its area is the number of pixels of a
+// row, and its channels include any padding beyond shape.C.
 //
-// Like all ops in this file, it emits commands for b.rows rows. x is an op's input and y its output, and dx and dy are their gradients.
-// The backbone's input needs no gradient. b.in and b.out are the buffers that the caller writes and reads: rows in a forward pass,
-// and gradients in a backward pass.
+// A forward method gets its output's buffer from allocateValue. A backward method gets the complete dy from takeGradient, and passes
+// dx to addGradient, which sums the contributions of all ops that read x. It skips the backbone's input (isImage), which needs no gradient.
+// temporary and saveForBackward allocate a number of bytes: the first within one pass, the second until the backward pass.
+//
+// launch takes a kernel's name, its geometry, and then its arguments, with the outputs first. kernelFor chooses the variant for a value's
+// element type. The geometries Each, Tiles and Warps are for kernels over elements, over images that change layout, and over whole rows.
+//
+// b.in and b.out are the buffers that the engine's caller writes and reads: rows in a forward pass, and gradients in a backward pass.
+
+// importOp begins a stage. It converts the caller's rows, which are NCHW floats or images as bytes, to the stage's type and to NHWC.
 type importOp struct{ x *value }
 
 func (o *importOp) forward(b *builder) {
@@ -25,7 +34,8 @@ func (o *importOp) forward(b *builder) {
 	b.pack(x, b.allocateValue(x), b.in)
 }
 
-// normalise imports images that are given as bytes. A channel's scale is rounded as engine.Input rounds it.
+// normalise imports images that are given as bytes. The caller writes a byte for each row to b.mirrored, which says whether to flip it.
+// The kernel multiplies by the float32 reciprocal of a channel's deviation, so that it rounds as engine.Input prescribes.
 func (o *importOp) normalise(b *builder) {
 	x, pixels := o.x, b.graph.pixels
 	b.in, b.mirrored = b.temporary(int64(x.shape.Size())*int64(b.rows)), b.temporary(int64(b.rows))
@@ -43,12 +53,12 @@ func (o *importOp) backward(b *builder) {
 	if x.isImage {
 		return
 	}
-	d := b.takeGradient(x)
+	dx := b.takeGradient(x)
 	b.out = b.temporary(floatBytes * int64(x.shape.Size()) * int64(b.rows))
-	b.unpack(x, b.out, d)
+	b.unpack(x, b.out, dx)
 }
 
-// exportOp converts the stage's output to plain floats for the caller.
+// exportOp ends a stage. It converts the stage's output to NCHW floats for the caller.
 type exportOp struct{ y *value }
 
 func (o *exportOp) forward(b *builder) {
@@ -60,21 +70,22 @@ func (o *exportOp) forward(b *builder) {
 func (o *exportOp) backward(b *builder) {
 	y := o.y
 	b.in = b.temporary(floatBytes * int64(y.shape.Size()) * int64(b.rows))
-	d := b.temporary(y.bytes(b.rows))
-	b.pack(y, d, b.in)
-	b.addGradient(y, d)
+	dy := b.temporary(y.bytes(b.rows))
+	b.pack(y, dy, b.in)
+	b.addGradient(y, dy)
 }
 
-// pack converts the rows of a value from the caller's layout and type to the stage's. unpack converts them back.
+// pack converts the rows of a value from the caller's layout and type to the stage's. v only describes the rows.
 func (b *builder) pack(v *value, to, from *buffer) {
 	b.launch(kernelFor("pack", v), kernels.Tiles(v.area(), v.channels, b.rows), to, from, int32(v.shape.C), int32(v.area()), int32(v.channels))
 }
 
+// unpack converts the rows of a value back to NCHW floats. The value must have no padded channels.
 func (b *builder) unpack(v *value, to, from *buffer) {
 	b.launch(kernelFor("unpack", v), kernels.Tiles(v.area(), v.channels, b.rows), to, from, int32(v.channels), int32(v.area()))
 }
 
-// flattenOp makes plain single-precision rows, as the linear layer's weight wants them.
+// flattenOp turns each row into a float32 vector in the order CHW, which is the order of the columns of a linear layer's weight.
 type flattenOp struct{ x, y *value }
 
 func (o *flattenOp) forward(b *builder) {
@@ -110,7 +121,7 @@ func (o *reluOp) backward(b *builder) {
 	b.addGradient(o.x, dx)
 }
 
-// addOp adds two values.
+// addOp adds two values. In the backward pass both share the buffer of dy, which is safe because no command overwrites a gradient.
 type addOp struct{ a, b, y *value }
 
 func (o *addOp) forward(b *builder) {
@@ -119,9 +130,9 @@ func (o *addOp) forward(b *builder) {
 }
 
 func (o *addOp) backward(b *builder) {
-	d := b.takeGradient(o.y)
-	b.addGradient(o.a, d)
-	b.addGradient(o.b, d)
+	dy := b.takeGradient(o.y)
+	b.addGradient(o.a, dy)
+	b.addGradient(o.b, dy)
 }
 
 // flag converts a boolean for a kernel.
@@ -139,6 +150,7 @@ type maxPoolOp struct {
 	argmax *buffer
 }
 
+// window describes the pooling to its kernels: N rows of H x W x C become N rows of OH x OW x C.
 func (o *maxPoolOp) window(b *builder) kernels.Window {
 	x, y := o.x.shape, o.y.shape
 	return kernels.Window{
@@ -163,7 +175,7 @@ func (o *maxPoolOp) backward(b *builder) {
 	b.addGradient(o.x, dx)
 }
 
-// avgMaxOp is global average plus max pooling. It saves the index of each channel's maximum in argmax, for the backward pass.
+// avgMaxOp is global average plus max pooling. It saves the index of each channel's maximum in argmax, as an int32, for the backward pass.
 type avgMaxOp struct {
 	x, y   *value
 	argmax *buffer
@@ -185,7 +197,7 @@ func (o *avgMaxOp) backward(b *builder) {
 	b.addGradient(o.x, dx)
 }
 
-// l2Op divides rows by their L2 norms, which it saves for the backward pass.
+// l2Op divides rows by their L2 norms, which it saves for the backward pass. Its rows are float32 vectors, so its kernels have no variants.
 type l2Op struct {
 	x, y    *value
 	lengths *buffer

@@ -13,34 +13,44 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// A fields value reads one object of a configuration file. Its method expect refuses a field that is present with any but the given
-// values, and err returns the first refusal. A tag is the part of a model's name after the dot, which names its weights.
+// This file translates the config.json of a model of the library timm into metrix's architecture and preprocessing.
+//
+// A fields value reads one object of that file. Its getters, such as text, flag and integers, take a key and then the default.
+// To refuse a field is to record that metrix cannot honour it. Reading goes on, and err returns the first refusal, which an object
+// shares with those nested in it. expect refuses a field that is present with any but the given values.
+//
+// A tag is the part of a model's name after the dot, which names its weights.
+// QuickGELU is the approximation of GELU that OpenAI's CLIP uses.
 
 // describeTimm reads config.json of timm, also in its older form, in which the fields of pretrained_cfg are at the top. An example:
 //
 //	{"architecture": "vit_base_patch16_224", "model_args": {"img_size": 224},
 //	 "pretrained_cfg": {"tag": "dino", "input_size": [3, 224, 224], "crop_pct": 0.9}}
-func describeTimm(f fields) (d description) {
-	cfg := f
-	if f.has("pretrained_cfg") {
-		cfg = f.object("pretrained_cfg")
+func describeTimm(top fields) (d description) {
+	cfg := top
+	if top.has("pretrained_cfg") {
+		cfg = top.object("pretrained_cfg")
 	}
-	args := f.object("model_args")
-	// timm keeps weights that were trained with QuickGELU under names without it, and says so in a note.
+	args := top.object("model_args") // the keyword arguments of timm.create_model
+	// timm keeps some weights that were trained with QuickGELU under names without it. Their notes or their tags give them away.
+	// show writes the notes as JSON, whatever their type.
 	tag := cfg.text("tag", "")
 	quickGELU := strings.Contains(strings.ToLower(show(cfg.get("notes"))), "quickgelu") || tag == "openai" || strings.HasPrefix(tag, "metaclip_")
-	d.spec = timmModel(f, "architecture", args, quickGELU)
+	d.spec = timmModel(top, "architecture", args, quickGELU)
 	// In a CLIP, num_classes is the dimension of the projection, or 0. Any other value means that a classifier has replaced it.
+	// projections has that dimension for each width of the tokens.
 	if isCLIP(d.spec.Arch) {
-		f.expect("num_classes", projections[d.spec.Width], 0)
+		top.expect("num_classes", projections[d.spec.Width], 0)
 	}
-	// At the top, global_pool only describes the model that was saved; timm does not build with it.
+	// At the top, global_pool only describes the model that was saved; timm does not build with it. So a difference gets a note for the
+	// user, and no refusal.
 	publishedPool := timmPool(d.spec.Arch)
-	if !args.has("global_pool") && cmp.Or(f.text("global_pool", ""), publishedPool) != publishedPool {
+	if !args.has("global_pool") && cmp.Or(top.text("global_pool", ""), publishedPool) != publishedPool {
 		d.notes = append(d.notes, fmt.Sprintf("config.json has global_pool: %.20s, but metrix pools as the authors of the architecture do (%s)",
-			show(f.get("global_pool")), publishedPool))
+			show(top.get("global_pool")), publishedPool))
 	}
-	d.modelRefusal = f.err()
+	d.modelRefusal = top.err()
+	// Without any of these keys the file gives no preprocessing, and d.pixels stays nil.
 	if slices.ContainsFunc([]string{"input_size", "mean", "std"}, cfg.has) {
 		// The preprocessing is refused separately from the model, so from here on cfg and args report to a new refusal.
 		cfg = cfg.withOwnRefusal()
@@ -62,6 +72,7 @@ var (
 	widths = map[string]int{"tiny": 192, "small": 384, "base": 768, "large": 1024}
 )
 
+// isCLIP reports whether one of metrix's architectures is of the family clip or openclip.
 func isCLIP(arch string) bool { return strings.Contains(arch, "clip_") }
 
 // timmArchitecture is what the name of a timm model says about it.
@@ -71,7 +82,8 @@ type timmArchitecture struct {
 	activation string     // the value of timm's argument act_layer that metrix computes
 }
 
-// parseTimmName reads the name of a timm model, without its tag. args and quickGELU are those of timmModel.
+// parseTimmName reads the name of a timm model, without its tag. args is model_args, and quickGELU says that a CLIP has QuickGELU even
+// if its name does not. The result may be an architecture that metrix does not have.
 func parseTimmName(name string, args fields, quickGELU bool) timmArchitecture {
 	if groups := timmTransformer.FindStringSubmatch(strings.ToLower(name)); groups != nil {
 		size, suffix := groups[1], groups[4]
@@ -79,7 +91,7 @@ func parseTimmName(name string, args fields, quickGELU bool) timmArchitecture {
 		registers, _ := strconv.Atoi(groups[3]) // 0 if the name has no registers
 		// metrix's ViTs with patches of 14 pixels are those of DINOv2, so the name must have both or neither.
 		if (patch == 14) == (suffix == "dinov2") {
-			spec := ofFamily("vit", patch, widths[size])
+			spec := ofFamily("vit", patch, widths[size]) // names the architecture, such as vit_b16
 			spec.Registers = registers
 			return timmArchitecture{spec, patch, "gelu"}
 		}
@@ -100,7 +112,7 @@ func parseTimmName(name string, args fields, quickGELU bool) timmArchitecture {
 		}
 		spec := ofFamily(family, patch, widths[size])
 		if family == "dinov3" {
-			spec.Registers = 4
+			spec.Registers = 4 // DINOv3 has four register tokens, which its name does not mention.
 		}
 		return timmArchitecture{spec, patch, activation}
 	}
@@ -108,6 +120,7 @@ func parseTimmName(name string, args fields, quickGELU bool) timmArchitecture {
 	case strings.HasPrefix(name, "convnext_"):
 		return timmArchitecture{spec: model.Spec{Arch: name}, activation: "gelu"}
 	case strings.HasPrefix(name, "resnet"):
+		// A standard ResNet has 64 channels in its first stage.
 		return timmArchitecture{spec: model.Spec{Arch: name, Width: 64}, activation: "relu"}
 	}
 	return timmArchitecture{activation: "gelu"}
@@ -118,30 +131,32 @@ func clipHasQuickGELU(args fields, byDefault bool) bool {
 	return args.get("act_layer") == "quick_gelu" || !args.has("act_layer") && byDefault
 }
 
-// timmModel returns the spec of what timm.create_model builds from the name in the field key and from args. quickGELU says that
+// timmModel returns the spec of what timm.create_model builds from the name in f's field nameKey and from args. quickGELU says that
 // a CLIP has QuickGELU even if its name does not.
-func timmModel(f fields, key string, args fields, quickGELU bool) model.Spec {
-	name, _, _ := strings.Cut(f.text(key, ""), ".") // without its tag
+func timmModel(f fields, nameKey string, args fields, quickGELU bool) model.Spec {
+	name, _, _ := strings.Cut(f.text(nameKey, ""), ".") // without its tag
 	arch := parseTimmName(name, args, quickGELU)
-	s := checkKnown(arch.spec, f, key)
+	// checkKnown refuses the name, and returns an empty spec, unless metrix has the architecture.
+	spec := checkKnown(arch.spec, f, nameKey)
 	isTransformer := arch.patch > 0
 	if isTransformer {
+		// These arguments may only repeat what the name implies. Each head of the attention has 64 channels.
 		args.expect("patch_size", arch.patch)
-		args.expect("embed_dim", s.Width)
-		args.expect("depth", depth(s.Width))
-		args.expect("num_heads", s.Width/64)
+		args.expect("embed_dim", spec.Width)
+		args.expect("depth", depth(spec.Width))
+		args.expect("num_heads", spec.Width/64)
 		args.expect("mlp_ratio", 4)
-		args.expect("reg_tokens", s.Registers)
+		args.expect("reg_tokens", spec.Registers)
 		args.expect("fc_norm", false)
 	}
 	args.expect("act_layer", arch.activation)
 	args.expect("in_chans", 3)
-	// timm's mean of the patches equals metrix's if it is taken after the final norm. In a ViT, timm moves that norm unless
-	// fc_norm is false. An fc_norm that is given must be false, as expected above. DINOv3 does not need the argument.
-	if args.get("global_pool") == "avg" && isTransformer && !isCLIP(s.Arch) && (args.has("fc_norm") || strings.HasPrefix(s.Arch, "dinov3")) {
-		s.Pool = "mean"
+	// metrix takes the mean of the patches after the final norm. timm moves that norm behind the mean, except in DINOv3 or if fc_norm is
+	// false. So avg is accepted only in these two cases. Any fc_norm but false has been refused above, so its presence is enough.
+	if args.get("global_pool") == "avg" && isTransformer && !isCLIP(spec.Arch) && (args.has("fc_norm") || strings.HasPrefix(spec.Arch, "dinov3")) {
+		spec.Pool = "mean"
 	} else {
-		args.expect("global_pool", timmPool(s.Arch), "")
+		args.expect("global_pool", timmPool(spec.Arch), "")
 	}
 	// Every argument that has not been read is refused, except those listed here. They matter only in training, or show in the shapes
 	// of the weights.
@@ -150,7 +165,7 @@ func timmModel(f fields, key string, args fields, quickGELU bool) model.Spec {
 		"patch_drop_rate", "proj_drop_rate", "attn_drop_rate") {
 		args.refuse(argument, "metrix does not support this argument")
 	}
-	return s
+	return spec
 }
 
 // timmPool returns timm's name for the pooling that an architecture has in metrix: map is attention pooling, token
@@ -165,10 +180,11 @@ func timmPool(arch string) string {
 	return "avg"
 }
 
-// timmPixels is the preprocessing of timm's create_transform for evaluation.
+// timmPixels returns the preprocessing of timm's create_transform for evaluation: an image is resized to the side p.resize, and its
+// centre is cropped to p.size. cfg is pretrained_cfg, and args is model_args.
 func timmPixels(cfg, args fields) *pixels {
 	p := &pixels{fit: dataset.FitCrop, filter: filterOf(cfg, "interpolation", dataset.FilterBicubic)}
-	p.normalise(cfg, "mean", "std", imageNet)
+	p.normalise(cfg, "mean", "std", imageNet) // reads these two keys, with the values of ImageNet as defaults
 	shape := cfg.integers("input_size", 3, 224, 224)
 	channels, height, width := shape[0], shape[1], shape[2]
 	p.size = height
@@ -179,8 +195,10 @@ func timmPixels(cfg, args fields) *pixels {
 	if cfg.flag("fixed_input_size", false) && !args.flag("dynamic_img_size", false) && args.flag("strict_img_size", true) {
 		p.size = args.side("img_size", p.size)
 	}
+	// cropShare reads crop_pct, the share of the resized side that the crop keeps.
 	p.resize = int(math.Floor(float64(p.size) / cropShare(cfg)))
 	cfg.expect("crop_mode", "center", "squash")
+	// With squash, timm resizes an image to a square without keeping its aspect ratio.
 	if cfg.get("crop_mode") == "squash" {
 		p.fit = dataset.FitSqueeze
 	}

@@ -14,14 +14,17 @@ import (
 
 // line is one record of the step log: its text, and the fields that merging and the history need.
 type line struct {
-	position         int64
-	values           [2]float64 // loss and learning rate, or scores; equal for all workers that have computed the same
-	beginsGeneration bool       // the line says why a new set of workers has begun to train
-	notable          bool       // the line says more than a history.Point can hold
-	speed            float64    // images per second
-	text             []byte
+	position int64 // the sort key, which encodes the step and whether this is its evaluation; see the function position
+	// values are the loss and the learning rate of a step, or Recall@1 and MAP@R of an evaluation. Merging compares them, since they
+	// are equal for all workers that have computed the same, whereas the texts are not.
+	values           [2]float64
+	beginsGeneration bool    // the line says why a new set of workers has begun to train
+	notable          bool    // the line says more than a point of the loss curve (history.Point) can hold
+	speed            float64 // 0 if the record has none
+	text             []byte  // the record as JSON, with its newline; never modified
 }
 
+// newLine returns the line of a record whose JSON is text. The line keeps text, and does not copy it.
 func newLine(rec *scoring.StepRecord, text []byte) line {
 	l := line{position: position(rec.Step, rec.Evaluation != nil), beginsGeneration: rec.Reason != "", speed: rec.ImagesPerSecond, text: text}
 	// Replaced counts the images of a step that took the place of broken ones.
@@ -46,12 +49,14 @@ func position(step run.Step, evaluated bool) int64 {
 func (l line) isEvaluation() bool { return l.position%2 == 1 }
 func (l line) step() int64        { return l.position / 2 }
 
-// Lines are lines of a run's log, in their order. A copy of the slice never changes, so another goroutine can read it.
+// Lines are lines of a run's step log, sorted by position, with at most one at each. Add does not change what an earlier copy of the
+// slice holds, so another goroutine can read that copy.
 type Lines []line
 
-// Add appends a record. It first drops the lines at the record's position and later, which belong to a state that was lost.
+// Add appends a record. It first drops the lines at the record's position and later. They exist if the run has gone
+// back to an earlier state, such as a checkpoint, and repeats steps.
 func (l *Lines) Add(rec scoring.StepRecord) error {
-	rec.Format = logFormat
+	rec.Format = logFormat // the version of the log's format
 	text, err := json.Marshal(rec)
 	if err != nil {
 		return fmt.Errorf("worker: record of step %d: %w", rec.Step, err)
@@ -77,6 +82,7 @@ func (l Lines) indexFrom(at int64) int {
 	return i
 }
 
+// find returns the index at which the line of a position is or would be, and whether it is there.
 func (l Lines) find(at int64) (int, bool) {
 	return slices.BinarySearchFunc(l, at, func(x line, at int64) int { return cmp.Compare(x.position, at) })
 }
@@ -86,16 +92,16 @@ func (l Lines) UpTo(step run.Step) Lines {
 	return slices.Clip(l[:l.indexFrom(position(step+1, false))])
 }
 
-// Excerpt returns the lines from the step first on, and the earlier lines that a result reports: the first, the best and the last
-// evaluation.
+// Excerpt returns the lines from the step first on, and the earlier lines that a result reports: the evaluation before
+// training (step 0), that of the step best, and the last one.
 func (l Lines) Excerpt(first, best run.Step) Lines {
-	last := int64(-1)
+	lastEvaluation := int64(-1)
 	for _, one := range l {
 		if one.isEvaluation() {
-			last = one.position
+			lastEvaluation = one.position
 		}
 	}
-	reported := []int64{position(0, true), position(best, true), last}
+	reported := []int64{position(0, true), position(best, true), lastEvaluation}
 	var excerpt Lines
 	for _, one := range l {
 		if one.position >= position(first, false) || slices.Contains(reported, one.position) {
@@ -108,7 +114,7 @@ func (l Lines) Excerpt(first, best run.Step) Lines {
 // With returns the union of l and others. Where both have a line at a position, the line of others wins.
 func (l Lines) With(others Lines) Lines { return slices.Concat(others, l).ordered() }
 
-// ordered sorts lines in place, and keeps the first of each position.
+// sortedUnique sorts lines in place, and keeps the first of each position.
 func (l Lines) ordered() Lines {
 	slices.SortStableFunc(l, func(a, b line) int { return cmp.Compare(a.position, b.position) })
 	return slices.CompactFunc(l, func(a, b line) bool { return a.position == b.position })
@@ -152,6 +158,7 @@ func (l Lines) Notable() []scoring.StepRecord {
 func (l Lines) History() (h history.Run) {
 	for i, one := range l {
 		if one.notable {
+			// AddTo adds all that a record has: the start of a generation, a point of the loss curve, or an evaluation.
 			AddTo(&h, &l[i : i+1].Records()[0])
 			continue
 		}
@@ -160,15 +167,17 @@ func (l Lines) History() (h history.Run) {
 	return h
 }
 
-// ParseLines is the inverse of Text.
+// ParseLines is the inverse of Text, for the lines that another worker has sent. It skips damaged lines. The result shares text's memory.
 func ParseLines(text []byte) (Lines, error) {
 	l, _, err := parseLog(text, "the step log of another worker")
 	return l, err
 }
 
-// parseLog returns the complete lines of a log, which share its memory, and the number of damaged lines.
+// parseLog returns the complete lines of a log, which share its memory, and the number of lines that cannot be decoded.
+// name is what errors call the log. It fails if a line has a newer format.
 func parseLog(log []byte, name string) (l Lines, damaged int, err error) {
-	// log always begins at the current line, which is sliced from it. A last line without a newline was cut off, and is left out.
+	// eachLine passes a copy of each line, with a nil record if the line is damaged. The callback advances log in step, so that it can keep
+	// the same bytes of log in place of the copy. A last line without a newline was cut off, and is left out.
 	err = eachLine(bytes.NewReader(log), name, func(text []byte, rec *scoring.StepRecord) {
 		if rec == nil {
 			damaged++

@@ -22,6 +22,7 @@ const (
 )
 
 // claimedOutput returns the path after which the claim for the given runs is named: the folder of a single run, or else --out.
+// folders are the folders of the runs, relative to --out. A sweep is always named after --out.
 func (s *Submission) claimedOutput(folders []string) string {
 	if len(folders) == 1 && !s.Order.Sweeps() {
 		return vfs.Abs(s.Order.folder(folders[0]))
@@ -29,14 +30,17 @@ func (s *Submission) claimedOutput(folders []string) string {
 	return vfs.Abs(s.Order.Out)
 }
 
+// claimName returns the name of the claim for an output path: the path's last element and a short hash of the whole. A repeated command
+// thus finds its claim again. jobName only makes the name valid for Kubernetes.
 func claimName(output string) string {
 	return jobName(fmt.Sprintf("metrix-%.30s-%.4x", path.Base(output), sha256.Sum256([]byte(output))))
 }
 
-// addClaim mounts the command's own claim.
+// addClaim names the command's own claim, and adds it to the volumes of all pods. It adopts a claim of that name that an earlier
+// command has used, but creates none; createClaim does that later.
 func (s *Submission) addClaim(ctx context.Context) error {
 	var folders []string
-	for _, r := range s.mainRuns() {
+	for _, r := range s.mainRuns() { // all runs but the twins, which repeat a run without mixup
 		folders = append(folders, r.Folder)
 	}
 	s.output = s.claimedOutput(folders)
@@ -44,7 +48,7 @@ func (s *Submission) addClaim(ctx context.Context) error {
 	if err := s.Mount(s.claim + ":" + ownMount); err != nil {
 		return fmt.Errorf("%s is where pods have the files of this machine; give each --volume another path", ownMount)
 	}
-	// OneNode stands for ReadWriteOnce. An existing claim overrides it in adopt.
+	// OneNode stands for ReadWriteOnce. An existing claim overrides it in adoptClaim.
 	s.volumeOf(ownMount).OneNode = s.StorageClass == ""
 	// The claim has no files of other users, so Kubernetes may give it to the pods' group.
 	s.AllowsFSGroup = true
@@ -59,7 +63,8 @@ func (s *Submission) addClaim(ctx context.Context) error {
 	return s.adopt(ctx, found)
 }
 
-// inUse reports whether a claim has a volume or a Job. Any other claim is empty, and is recreated with the flags of this command.
+// isClaimInUse reports whether a claim is bound to a volume or mounted by a Job, and is not being deleted. claim may be nil.
+// Any other claim is empty, and is recreated with the flags of this command.
 func (s *Submission) inUse(claim *object) bool {
 	if claim == nil || claim.Metadata.DeletionTimestamp != "" {
 		return false
@@ -67,19 +72,21 @@ func (s *Submission) inUse(claim *object) bool {
 	return claim.bound() || slices.ContainsFunc(s.existingJobs, func(o object) bool { return o.mounts(s.claim) })
 }
 
-// adopt continues with the claim of an earlier command, whose class and access mode cannot change.
+// adoptClaim continues with the claim of an earlier command, whose class and access mode cannot change.
 func (s *Submission) adopt(ctx context.Context, claim *object) error {
 	s.claimExists = true
 	s.sayBound(claim)
 	s.volumeOf(ownMount).OneNode = !slices.Contains(claim.Spec.AccessModes, "ReadWriteMany")
 	if class := claim.Spec.StorageClassName; s.StorageClass != "" && s.StorageClass != class {
+		// deletion returns a kubectl command line for the user, which deletes what the command has in the cluster so far.
 		return cli.Usage(fmt.Errorf("the claim %s has the storage class %q, which cannot be changed; leave out --storage-class to continue on it, "+
 			"or discard it with the runs that have not been fetched: %s", s.claim, class, deletion(ctx, s.Namespace, s.objects(madeSoFar))))
 	}
 	return nil
 }
 
-// sayBound says once how large the volume of a claim is. A class may round the request up, to a size that costs much more. claim may be nil.
+// reportCapacity tells the user once how large the volume of a claim is, since a storage class may round the request up to a size that
+// costs much more. It does nothing if claim is nil or has no volume yet.
 func (s *Submission) sayBound(claim *object) {
 	if claim == nil || s.capacity != "" || claim.Status.Capacity.Storage == "" {
 		return
@@ -88,7 +95,7 @@ func (s *Submission) sayBound(claim *object) {
 	s.Events.Fieldf("volume", "%s, bound to the claim %s", s.capacity, s.claim)
 }
 
-// findClaim returns the command's own claim, or nil. If the claim is being deleted, it waits until that is done.
+// findClaim returns the command's own claim, or nil. If the claim is being deleted, it completes the deletion and returns nil.
 func (s *Submission) findClaim(ctx context.Context) (*object, error) {
 	found, err := getClaim(ctx, s.Namespace, s.claim)
 	if err != nil || found == nil || found.Metadata.DeletionTimestamp == "" {
@@ -100,6 +107,7 @@ func (s *Submission) findClaim(ctx context.Context) (*object, error) {
 // removeClaim deletes the command's own claim. It first deletes any temporary pod that a killed command has left, since even a pod that
 // has ended blocks the deletion.
 func (s *Submission) removeClaim(ctx context.Context) error {
+	// All commands with this claim have the same key, and so the same name for their temporary pod. remove waits until it is gone.
 	if err := remove(ctx, s.Namespace, "pod", temporaryName(s.key())); err != nil {
 		return err
 	}
@@ -112,7 +120,8 @@ func (s *Submission) removeClaim(ctx context.Context) error {
 	return nil
 }
 
-// claimSize packs the inputs, and returns the size of a claim for them.
+// packAndSizeClaim returns the size to request for the claim, such as "12Gi". The inputs are the local datasets and models that will be
+// copied to it. A dataset travels as a pack, so it is packed here, in a cache folder of this machine, to learn its size.
 func (s *Submission) claimSize(ctx context.Context) (string, error) {
 	var bytes int64
 	for _, in := range s.inputs {
@@ -128,9 +137,11 @@ func (s *Submission) claimSize(ctx context.Context) (string, error) {
 	return s.sizeFor(bytes), nil
 }
 
-// sizeFor returns a claim size with room for inputs of the given bytes, and for what the runs, their twins and their refits write.
+// sizeFor returns a claim size with room for inputs of the given bytes, and for what the runs write. s.Runs includes the twins.
+// A run's refit trains its selected model again with the held-out images, in a subfolder.
 func (s *Submission) sizeFor(bytes int64) string {
 	for _, r := range s.Runs {
+		// Runs write to the claim only if their output is to be fetched to this machine.
 		if s.fetches && !r.Finished {
 			// Needs.Disk is what one run writes. It counts twice, to leave room for the refit.
 			bytes += 2 * r.Needs.Disk
@@ -169,7 +180,8 @@ func (s *Submission) createClaim(ctx context.Context) error {
 		"spec": spec,
 	})
 	_, err = kubectl(ctx, s.Namespace, string(manifest), "create", "-f", "-")
-	s.claimExists = err == nil || ctx.Err() != nil // an interrupted request may have arrived
+	// An interrupted request may have arrived, so the claim then counts as existing.
+	s.claimExists = err == nil || ctx.Err() != nil
 	if err != nil {
 		return fmt.Errorf("a claim of %s cannot be made in the namespace %s; choose another --storage-class or --namespace, or put --out on a --volume: %w", size, s.Namespace, err)
 	}

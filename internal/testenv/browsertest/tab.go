@@ -13,12 +13,13 @@ import (
 )
 
 // Tab is a page that a test operates as a user does, in real time. It speaks the DevTools protocol over a pipe.
+// Its exported methods fail the test on any error. It has one request in flight at a time, so only one goroutine may use it.
 type Tab struct {
 	t        *testing.T
-	requests *os.File
-	answers  *bufio.Reader
-	session  string // the page's session; "" until NewTab has attached to it, and requests then go to the browser itself
-	sent     int    // number of requests, which is also the ID of the last one
+	requests *os.File      // the pipe to the browser
+	answers  *bufio.Reader // the pipe from the browser, which also carries events
+	session  string        // the page's session; "" until NewTab has attached to it, and requests then go to the browser itself
+	sent     int           // requests are numbered from 1, and an answer repeats the ID of its request
 }
 
 // NewTab starts the browser, and opens an address in it. The browser ends with the test.
@@ -28,10 +29,12 @@ func (b Browser) NewTab(t *testing.T, url string) *Tab {
 	require.NoError(t, err)
 	answers, browserWrites, err := os.Pipe()
 	require.NoError(t, err)
+	// The context kills a browser that hangs. browserTimeout limits its whole life, and not a single call.
 	ctx, cancel := context.WithTimeout(context.Background(), browserTimeout)
 	cmd := b.command(ctx, t, "--remote-debugging-pipe")
 	cmd.ExtraFiles = []*os.File{browserReads, browserWrites} // The browser expects them as the descriptors 3 and 4.
 	require.NoError(t, cmd.Start())
+	// The browser has its own copies of these two ends. Closing the test's copies lets a read of answers end when the browser does.
 	browserReads.Close()
 	browserWrites.Close()
 	t.Cleanup(func() {
@@ -41,10 +44,13 @@ func (b Browser) NewTab(t *testing.T, url string) *Tab {
 		cancel()
 	})
 	tab := &Tab{t: t, requests: requests, answers: bufio.NewReader(answers)}
+	// The first call opens a page, which DevTools calls a target, and fills TargetID. The second fills SessionID. With flatten, a
+	// request addresses the page simply by carrying that ID.
 	var opened struct{ TargetID, SessionID string }
 	tab.Call("Target.createTarget", map[string]any{"url": "about:blank"}, &opened)
 	tab.Call("Target.attachToTarget", map[string]any{"targetId": opened.TargetID, "flatten": true}, &opened)
 	tab.session = opened.SessionID
+	// The page is to behave as if its window had the focus, although the browser shows none.
 	tab.Call("Emulation.setFocusEmulationEnabled", map[string]any{"enabled": true}, nil)
 	tab.load("Page.navigate", map[string]any{"url": url})
 	return tab
@@ -56,7 +62,8 @@ func (tab *Tab) Call(method string, params map[string]any, result any) {
 	require.NoError(tab.t, tab.call(method, params, result))
 }
 
-// call sends a request, and reads messages until its answer comes. Each message is JSON that ends with a zero byte.
+// tryCall is Call, but returns the error. It sends a request, and reads messages until its answer comes.
+// Each message is JSON that ends with a zero byte.
 func (tab *Tab) call(method string, params map[string]any, result any) error {
 	tab.sent++
 	request, err := json.Marshal(struct {
@@ -103,6 +110,7 @@ func (tab *Tab) Eval(expression string) any {
 	return value
 }
 
+// tryEval is Eval, but returns the error, which may be an exception of the script. The script runs as if the user had triggered it.
 func (tab *Tab) eval(expression string) (any, error) {
 	var answer struct {
 		Result           struct{ Value any }
@@ -115,7 +123,8 @@ func (tab *Tab) eval(expression string) (any, error) {
 	return answer.Result.Value, err
 }
 
-// Await waits until a JavaScript expression is true, also across a reload.
+// Await waits until a JavaScript expression is true, also across a reload. It fails the test after a minute. Errors before
+// that are ignored, since an expression may throw while the page loads.
 func (tab *Tab) Await(expression string) {
 	tab.t.Helper()
 	var err error
@@ -162,7 +171,7 @@ func (tab *Tab) Click(selector string) {
 	tab.Eval(tab.element(selector) + ".click()")
 }
 
-// Set gives a field or a menu a value.
+// Set gives a field or a menu a value, and fires its change event.
 func (tab *Tab) Set(selector, value string) {
 	tab.t.Helper()
 	tab.Eval("Object.assign(" + tab.element(selector) + ", {value: " + tab.literal(value) + `}).dispatchEvent(new Event("change"))`)
@@ -171,6 +180,7 @@ func (tab *Tab) Set(selector, value string) {
 // Upload chooses a file in a file input.
 func (tab *Tab) Upload(selector, file string) {
 	tab.t.Helper()
+	// Unlike Eval, this call returns a handle of the element (ObjectID) and not its value.
 	var found struct{ Result struct{ ObjectID string } }
 	tab.Call("Runtime.evaluate", map[string]any{"expression": tab.element(selector)}, &found)
 	tab.Call("DOM.setFileInputFiles", map[string]any{"files": []string{file}, "objectId": found.Result.ObjectID}, nil)
@@ -198,11 +208,13 @@ func (tab *Tab) load(method string, params map[string]any) {
 	tab.Await(`!window.isReplaced && document.readyState == "complete"`)
 }
 
-// RequireWhole fails the test if anything is clipped at 390 or at 1280 pixels.
+// RequireWhole fails the test if anything is clipped in a window as wide as a phone (390 pixels) or a laptop (1280). The window keeps
+// the latter width.
 func (tab *Tab) RequireWhole() {
 	tab.t.Helper()
 	for _, width := range []int{390, 1280} {
 		tab.Call("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": false}, nil)
+		// layoutScript is layout.js. Its function clipped lists the elements that stick out sideways or whose content is cut off.
 		require.Empty(tab.t, tab.Eval("(() => {"+layoutScript+"return clipped(window)})()"), "at %d pixels", width)
 	}
 }

@@ -3,9 +3,12 @@
 // A row is one image of the global batch. The batch is cut into shards of equal size, and a worker loads the rows of its own shards.
 // A generation is a period with a fixed set of workers. A pack is a dataset that metrix data pack has converted for fast reading.
 //
-// A Source turns items into pixels. A Loader is a goroutine that uses it in one of two ways. Usually it loads whole batches ahead, into
-// prefetch+1 buffers. By shard, it has one buffer of a shard's size and queues batches without images, which the step then loads.
-// In both ways the step returns a batch's buffer when it is done. To announce images is to tell the dataset that they will be read soon.
+// An item (sampler.Item) says which image a row has. A Source turns items into pixels. A Loader is a goroutine that uses it in one of
+// two ways. Usually it loads whole batches ahead, into prefetch+1 buffers. With the gradient cache, which saves memory by repeating the
+// forward pass of each shard, it may load by shard instead. It then has one buffer of a shard's size, and queues batches without
+// images, which the step loads. In both ways the step returns a batch's buffer when it is done.
+//
+// To announce images is to tell the dataset that they will be read soon, so that it can fetch their files. Each announcement must be ended.
 package loader
 
 import (
@@ -43,14 +46,14 @@ const announceAhead = 8
 
 // Source turns the sampler's items into pixels. It is shared by the loaders of all generations.
 type Source struct {
-	Seed      uint64
+	Seed      uint64 // keys the augmentation
 	Sampler   *sampler.Sampler
-	Split     *dataset.Split
+	Split     *dataset.Split // the training images
 	Images    *dataset.Cache // decoded images of Split
 	Logger    *slog.Logger
-	Loaded    *atomic.Int64 // counts the images that have been loaded
-	Transform *dataset.Transform
-	Threads   int
+	Loaded    *atomic.Int64      // counts the images that have been loaded
+	Transform *dataset.Transform // the augmentation, and the size of its result
+	Threads   int                // number of images that are loaded at a time
 	// ByShard loads the images of one shard at a time, when the step asks for them. It is for the gradient cache,
 	// whose purpose is to save memory.
 	ByShard bool
@@ -64,7 +67,7 @@ type Source struct {
 	Pack func() ExactPack
 
 	paceWarning  sync.Once // logs once that accelerators wait for images
-	loggedBroken sync.Map  // broken images that have been logged
+	loggedBroken sync.Map  // has the indices of the broken images that have been logged
 }
 
 // newBuffer allocates memory for images. If the transform leaves mirroring and normalising to the engine, the images
@@ -79,7 +82,7 @@ func (s *Source) newBuffer(rows int) engine.Input {
 
 func (s *Source) takesBytes() bool { return s.Features == nil && s.Transform.TakesBytes() }
 
-// byShard reports whether a worker with the given number of rows loads one shard at a time.
+// loadsByShard reports whether a worker with the given number of rows loads one shard at a time.
 func (s *Source) byShard(rows int) bool {
 	const floatBytes = 4
 	bufferBytes := int64(prefetch+1) * int64(rows) * int64(s.rowSize())
@@ -95,11 +98,11 @@ func (s *Source) rowSize() int {
 	if s.Features != nil {
 		return s.Width
 	}
-	return 3 * s.Transform.Bounds().X * s.Transform.Size
+	return 3 * s.Transform.Bounds().X * s.Transform.Size // channels, width and height
 }
 
-// fill decodes and augments items, one row each. An image's augmentation is a function of (seed, epoch,
-// image, use), so it does not matter which worker loads it, or when.
+// fill decodes and augments items into dst, one row each. An image's augmentation is a function of the seed, the epoch, the image and
+// its use, which counts its earlier appearances in the epoch. So it does not matter which worker loads it, or when.
 func (s *Source) fill(ctx context.Context, dst engine.Input, items []sampler.Item) error {
 	size := s.rowSize()
 	if s.Features != nil {
@@ -124,6 +127,7 @@ func (s *Source) fill(ctx context.Context, dst engine.Input, items []sampler.Ite
 			// Persistently retries if the disk or the network fails. Each attempt draws the same augmentation.
 			return dataset.Persistently(ctx, func() (err error) {
 				r := random.Of(s.Seed, random.Augment, uint64(it.Epoch), uint64(it.Image), uint64(it.Use))
+				// Train writes the finished image as floats. TrainBytes only crops it, and reports whether the engine must mirror it.
 				if dst.Floats != nil {
 					return s.Images.Train(dst.Floats[i*size:][:size], it.Image, s.Transform, r)
 				}
@@ -147,13 +151,13 @@ func (s *Source) announce(items []sampler.Item) (release func()) {
 	return s.Images.Prefetch(images)
 }
 
-// load writes the images of any items to dst as floats.
+// loadFloats writes the images of any items, also those of other workers, to dst as floats.
 func (s *Source) load(ctx context.Context, dst []float32, items []sampler.Item) error {
 	defer s.announce(items)()
 	return s.fill(ctx, engine.Input{Floats: dst}, items)
 }
 
-// loadInput returns the images of any items in new memory.
+// loadInput is loadFloats into new memory, which holds bytes if the transform allows it.
 func (s *Source) loadInput(ctx context.Context, items []sampler.Item) (engine.Input, error) {
 	x := s.newBuffer(len(items))
 	defer s.announce(items)()
@@ -165,21 +169,22 @@ func (s *Source) loadInput(ctx context.Context, items []sampler.Item) (engine.In
 type batch struct {
 	step.Batch
 	src    *Source
-	ctx    context.Context
-	own    []sampler.Item // the items of the worker's rows
-	buffer engine.Input
-	first  int // the worker's row with which buffer begins, or noRow
+	ctx    context.Context // the loader's context, since the step passes none when it asks for images
+	own    []sampler.Item  // the items of the worker's rows
+	buffer engine.Input    // room for all of the worker's rows, or for one shard
+	first  int             // the worker's row with which buffer begins, or noRow
 
 	loadedEnd int // the worker's rows before this one have been loaded at least once
 }
 
-// noRow is batch.first while the buffer holds no images of the batch.
+// noRow is batch.bufferStart while the buffer holds no images of the batch.
 const noRow = -1
 
-// fill loads the worker's rows [lo, hi) into the buffer. Rows count from the worker's first row.
+// loadRows loads the worker's rows [lo, hi) into the buffer. Rows count from the worker's first row.
 func (b *batch) fill(lo, hi int) error {
 	b.first = noRow
-	// The gradient cache loads a shard again for its backward pass. That second reading gets its own announcement.
+	// Loader.work has announced the first reading. The gradient cache loads a shard again for its backward pass, and that second
+	// reading needs its own announcement.
 	if lo < b.loadedEnd {
 		defer b.src.announce(b.own[lo:hi])()
 	}
@@ -191,7 +196,8 @@ func (b *batch) fill(lo, hi int) error {
 	return nil
 }
 
-// images returns the worker's rows [lo, hi). Either all rows are loaded, or it loads one shard, which overwrites the previous one.
+// images returns the worker's rows [lo, hi). The result shares the buffer's memory. If the batch was not loaded ahead
+// (b.Loaded), the rows must be one shard, which images loads over the previous one.
 func (b *batch) images(lo, hi int) (engine.Input, error) {
 	if !b.Loaded && lo != b.first {
 		if err := b.fill(lo, hi); err != nil {
@@ -201,7 +207,7 @@ func (b *batch) images(lo, hi int) (engine.Input, error) {
 	return b.buffer.Slice(lo-b.first, hi-b.first, b.src.rowSize()), nil
 }
 
-// replaced counts the worker's images that are broken, and for which others have been loaded. It logs each broken image once.
+// countReplaced counts the worker's images that are broken, and for which others have been loaded. It logs each broken image once.
 func (b *batch) replaced() (n int) {
 	if b.src.Features != nil {
 		return 0 // broken images were dealt with when the features were computed
@@ -234,7 +240,7 @@ type Loader struct {
 	err       error             // why loading has failed; to be read once batches is closed
 	cancel    context.CancelFunc
 
-	// releases has the functions that end the announcements of batches, the oldest first. Only work uses it, until done is closed.
+	// endAnnouncements has the functions that end the announcements of batches, the oldest first. Only work uses it, until done is closed.
 	releases []func()
 }
 
@@ -305,6 +311,8 @@ func (l *Loader) work(ctx context.Context, first, end run.Step) {
 // newBatch makes a batch whose images are still to be loaded.
 func (l *Loader) newBatch(ctx context.Context, at run.Step, items []sampler.Item, buffer engine.Input) *batch {
 	b := &batch{src: l.src, ctx: ctx, own: items[l.lo:l.hi], buffer: buffer, first: noRow}
+	// The step gets the worker's rows from Images, and the images of any other items from Load or LoadInput. With Next it can look
+	// at the following batch, to upload it early.
 	b.Batch = step.Batch{
 		Step: at, Items: items, Labels: labelsOf(items), Loaded: !l.byShard,
 		Images: b.images, Load: l.src.load, LoadInput: l.src.loadInput, Replaced: b.replaced, Next: l.peek,
@@ -320,7 +328,8 @@ func labelsOf(items []sampler.Item) []int32 {
 	return labels
 }
 
-// peek returns the batch that Next will return if it has been loaded, and otherwise nil.
+// peek returns the batch that Next will return if it has been loaded, and otherwise nil. It does not wait. No lock guards l.peeked, so
+// peek and Next must not run at the same time.
 func (l *Loader) peek() *step.Batch {
 	if l.next == nil && !l.byShard {
 		select {
@@ -334,17 +343,18 @@ func (l *Loader) peek() *step.Batch {
 	return &l.next.Batch
 }
 
-// Next returns the next batch, and a function that recycles its memory once the step is done.
+// Next returns the next batch, and a function that recycles its memory once the step is done. After the last batch,
+// it returns context.Canceled.
 func (l *Loader) Next(ctx context.Context) (b *step.Batch, recycle func(), err error) {
-	defer l.watchPace(time.Now())
-	if x := l.next; x != nil {
+	defer l.watchPace(time.Now()) // The argument is evaluated now, before the wait.
+	if taken := l.next; taken != nil {
 		l.next = nil
-		return &x.Batch, func() { l.free <- x.buffer }, nil
+		return &taken.Batch, func() { l.free <- taken.buffer }, nil
 	}
 	select {
-	case x, ok := <-l.batches:
+	case taken, ok := <-l.batches:
 		if ok {
-			return &x.Batch, func() { l.free <- x.buffer }, nil
+			return &taken.Batch, func() { l.free <- taken.buffer }, nil
 		}
 		if l.err != nil {
 			return nil, nil, l.err
@@ -357,15 +367,16 @@ func (l *Loader) Next(ctx context.Context) (b *step.Batch, recycle func(), err e
 
 // watchPace warns once if accelerators wait for images. asked is when the step asked for the batch that it gets now.
 func (l *Loader) watchPace(asked time.Time) {
-	before := l.lastTaken
+	previousTaken := l.lastTaken
 	l.lastTaken = time.Now()
-	if !l.src.Accelerated || l.src.Features != nil || before.IsZero() {
+	if !l.src.Accelerated || l.src.Features != nil || previousTaken.IsZero() {
 		return
 	}
-	waited, busy := l.lastTaken.Sub(asked), asked.Sub(before)
-	text := l.pace.add(waited, busy, l.src.Threads)
-	if text != "" {
-		l.src.paceWarning.Do(func() { l.src.Logger.Warn(text + l.src.remedy()) })
+	waited, busy := l.lastTaken.Sub(asked), asked.Sub(previousTaken)
+	// add returns a warning if much of the time of the recent steps went into waiting. remedy appends advice to it.
+	warning := l.pace.add(waited, busy, l.src.Threads)
+	if warning != "" {
+		l.src.paceWarning.Do(func() { l.src.Logger.Warn(warning + l.src.remedy()) })
 	}
 }
 
