@@ -39,7 +39,8 @@ func (e *FileError) Unwrap() error { return e.Err }
 // Decode reads and decodes image i to opaque RGBA, and delivers it as the Delivery of Set.With says. Errors name the file.
 func (s *Split) Decode(i int) (*image.RGBA, error) { return s.decodeInto(i, nil) }
 
-// decodeInto is Decode that may reuse the buffers of scratch, which can be nil.
+// decodeInto is like Decode, but may reuse the buffers of scratch, which can be nil. The image is then valid only until scratch is
+// used again.
 func (s *Split) decodeInto(i int, scratch *codec.Scratch) (*image.RGBA, error) {
 	img, _, err := s.decodeFile(i, scratch)
 	// With Delivery.ReplaceBroken, the split has a standIn, and a substitute takes the place of a broken image.
@@ -49,8 +50,10 @@ func (s *Split) decodeInto(i int, scratch *codec.Scratch) (*image.RGBA, error) {
 	return img, err
 }
 
-// view calls use with image i as Decode returns it, which is valid until use returns.
+// view calls use with image i as Decode returns it, which is valid until use returns. raster.Pixels is a view of pixels that does
+// not copy them.
 func (s *Split) view(i int, use func(raster.Pixels)) error {
+	// s.origin is where the split's images come from (source.go).
 	// A pixelSource, such as a raw pack, has decoded pixels, which need no copy. Decode reports an index that is out of range.
 	if pixels, ok := s.origin.(pixelSource); ok && i >= 0 && i < len(s.Images) {
 		return pixels.view(s, i, use)
@@ -67,23 +70,23 @@ func (s *Split) Eval(dst []float32, i int, t *Transform) error {
 	return s.view(i, func(p raster.Pixels) { t.eval(dst, p) })
 }
 
-// decodeFile returns image i as it is delivered, and the bytes of its file if they are stored. Unlike Decode, it never replaces a
-// broken image. During training, it refuses a file that has changed since the run began (see Files).
+// decodeFile returns image i as it is delivered, and the bytes of its file, which are nil for a raw pack. Unlike Decode, it never
+// replaces a broken image. During training, it refuses a file that has changed since the run began (see Files).
 func (s *Split) decodeFile(i int, scratch *codec.Scratch) (img *image.RGBA, data []byte, err error) {
 	if i < 0 || i >= len(s.Images) {
 		return nil, nil, errprefix.Dataset.Errorf("decode image %d: the split has images 0 to %d", i, len(s.Images)-1)
 	}
 	if pixels, ok := s.origin.(pixelSource); ok {
-		err = pixels.view(s, i, func(p raster.Pixels) { img = p.RGBA() })
+		err = pixels.view(s, i, func(p raster.Pixels) { img = p.RGBA() }) // The pixels are already decoded.
 		return img, nil, err
 	}
 	data, err = s.readUnchanged(i)
 	if err != nil {
 		return nil, nil, err
 	}
-	d := s.decoder
+	d := s.decoder // This is a copy, since goroutines share the split.
 	d.scratch = scratch
-	img, err = d.decodeBox(data, s.Images[i].Box)
+	img, err = d.decodeBox(data, s.Images[i].Box) // Box is the dataset's bounding box for the image; it may be empty.
 	if err != nil {
 		return nil, nil, s.failDecoding(i, data, err)
 	}
@@ -96,6 +99,7 @@ func (s *Split) readUnchanged(i int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	// s.files has the state of the files when training began. It is nil if they are not watched, and then accepts everything.
 	if err := s.files.check(i, data, metadata); err != nil {
 		return nil, &FileError{File: s.File(i), Err: err}
 	}
@@ -109,18 +113,19 @@ func (s *Split) failDecoding(i int, data []byte, why error) error {
 		tree.forget(s.File(i))
 	}
 	// A file that has changed does not count as broken, because it may be intact on other machines.
-	changeErr := s.files.checkBroken(i, data)
+	changeErr := s.files.checkBroken(i, data) // It is nil unless data differs from what the run began with.
 	return &FileError{File: s.File(i), Broken: changeErr == nil, Err: cmp.Or(changeErr, why)}
 }
 
 // decoder turns the bytes of an image file into pixels, as a Delivery says.
 type decoder struct {
 	delivery Delivery       // delivery with its defaults filled in
-	turbo    *codec.Turbo   // decodes JPEG files; nil means Go's decoder
+	turbo    *codec.Turbo   // libjpeg-turbo, for JPEG files; nil means Go's decoder
 	scratch  *codec.Scratch // reusable buffers, set only in a copy that decodes a single image; may be nil
 }
 
-// decode decodes a whole file, resizes it as Delivery.Store says, and rotates it by its EXIF orientation if that is on.
+// decode decodes a whole file, and rotates it by its EXIF orientation if that is on. Unless Delivery.Store is 0, fit shrinks the
+// shorter side to that length.
 func (d *decoder) decode(data []byte) (img *image.RGBA, err error) {
 	orientation := d.orientation(data)
 	// Scratch.Rows lets the decoder stop after the rows of pixels that the caller needs. But rotating or resizing needs all of them.
@@ -146,7 +151,8 @@ func (d *decoder) orientation(data []byte) int {
 	return codec.Orientation(data)
 }
 
-// decodeBox decodes the part of an image that lies in box, or the whole image if the box is empty.
+// decodeBox decodes the part of an image that lies in box, or the whole image if the box is empty. box refers to the upright
+// image at its full size, so the part is cut out before it is resized.
 func (d *decoder) decodeBox(data []byte, box image.Rectangle) (*image.RGBA, error) {
 	if box.Empty() {
 		return d.decode(data)

@@ -43,8 +43,8 @@ type stepTraffic struct {
 // trafficFloats is the number of floats of a stepTraffic, as gatherTraffic sends it.
 const trafficFloats = 4
 
-// traffic measures the steps of a generation. After each step, observe appends the ring's figures to recent. addSums and then
-// discountWork correct that last entry.
+// traffic measures the steps of a generation. After each step, observe appends the ring's figures to recent. addNCCLTally and then
+// discountWork correct that last entry. A step is timed if it is among the timedSteps that the next comparison uses.
 type traffic struct {
 	steps  int           // steps that were observed in this generation
 	recent []stepTraffic // the last timedSteps steps, the oldest first
@@ -53,12 +53,13 @@ type traffic struct {
 	totalTime, waited time.Duration   // total time and total waiting up to the last step
 	ring              allreduce.Stats // the ring's statistics
 	sums              gpulink.Tally   // NCCL's count of its all-reduces
-	clock             idletime.Clock  // reading after the last step, if the next step is timed
+	clock             idletime.Clock  // the process's processor times after the last step, if the next step is timed
 }
 
 // observe takes the totals after a step, and reports whether a comparison is due. p has the time that each phase of the steps has taken.
 func (t *traffic) observe(p *phases, ring allreduce.Stats) (due bool) {
-	// The phases of communication also contain computation, so the waiting is limited to the time in which the ring was busy.
+	// gather, scatter and reduce are the phases of communication: for the embeddings, their gradients, and the weights' gradients.
+	// They also contain computation, so the waiting is limited to the time in which the ring was busy.
 	totalTime, waited := p.sum(), p.total["gather"]+p.total["scatter"]+p.total["reduce"]
 	busy := ring.Busy - t.ring.Busy
 	dropped := max(0, len(t.recent)+1-timedSteps) // The oldest step makes room for this one.
@@ -73,7 +74,7 @@ func (t *traffic) observe(p *phases, ring allreduce.Stats) (due bool) {
 	return t.steps%comparisonEvery == firstComparison
 }
 
-// addSums takes NCCL's tally after the step that was just observed. waited is that step's time in the phases of communication, which
+// addNCCLTally takes NCCL's tally after the last observed step. waited is that step's time in the phases of communication, which
 // include the wait for the last all-reduces. Earlier all-reduces count as far as the GPUs could not compute during them.
 func (t *traffic) addSums(now gpulink.Tally, waited time.Duration) {
 	before := t.sums
@@ -84,7 +85,7 @@ func (t *traffic) addSums(now gpulink.Tally, waited time.Duration) {
 	}
 	last := &t.recent[len(t.recent)-1]
 	busy := float32((now.Busy - before.Busy).Seconds())
-	blocked := now.Blocked - before.Blocked
+	blocked := now.Blocked - before.Blocked // the part of busy in which the GPUs could not compute
 	// The waiting is at most the whole step, and at most the time in which the ring (last.busy) or NCCL was busy.
 	last.waited = min(last.seconds, last.busy+busy, float32((waited + blocked).Seconds()))
 	last.busy = busy
@@ -95,17 +96,17 @@ func (t *traffic) addSums(now gpulink.Tally, waited time.Duration) {
 // discountWork limits the last step's waiting to the time in which the worker was idle, because a worker that is short of cores is slow
 // to communicate on any network. NCCL is exempt, since its threads poll while it waits. Only the steps of the next comparison are
 // measured.
-func (t *traffic) discountWork(now func() idletime.Clock) {
+func (t *traffic) discountWork(readClock func() idletime.Clock) {
 	// toGo is the number of steps until the next comparison. The clock is first read one step before the timed ones.
 	toGo := (firstComparison - t.steps%comparisonEvery + comparisonEvery) % comparisonEvery
 	if toGo > timedSteps {
 		return
 	}
 	before := t.clock
-	t.clock = now()
+	t.clock = readClock()
 	last := &t.recent[len(t.recent)-1]
 	isTimed := toGo < timedSteps
-	if isTimed && !last.nccl {
+	if isTimed && !last.nccl { // Since returns how long the process's cores were idle between two readings.
 		last.waited = min(last.waited, float32(t.clock.Since(before).Seconds()))
 	}
 }
@@ -125,9 +126,10 @@ func typicalTraffic(byRank [][]stepTraffic) stepTraffic {
 	return steps[len(steps)/2]
 }
 
-// watchNetwork warns once if the workers spend much of a step waiting for the network.
+// watchNetwork warns once if the workers spend much of a step waiting for the network. Every rank must call it after each
+// step, since a comparison is a collective. Only rank 0 warns.
 func (t *trainer) watchNetwork(ctx context.Context, g *generation) error {
-	if !g.networked {
+	if !g.networked { // All ranks are on one machine.
 		return nil
 	}
 	waitedBefore := g.traffic.waited
@@ -151,15 +153,15 @@ func (t *trainer) watchNetwork(ctx context.Context, g *generation) error {
 			remedy = ncclRemedy(t.fabric.noGPUDirect)
 		}
 		t.slowNetwork.judge(t.log, s, remedy)
-		t.report()
+		t.report() // The heartbeats then carry any warning to the coordinator.
 	}
 	return nil
 }
 
 // networkWatch holds the warning about a slow network, once there is one.
 type networkWatch struct {
-	warning        string
-	ofRing, ofNCCL bool // a warning has been given for the default transport, and for NCCL
+	warning        string // the latest warning; it is part of the progress that heartbeats carry
+	ofRing, ofNCCL bool   // a warning has been given for the default transport, and for NCCL
 }
 
 // judge warns if a typical step waits too long, once for each transport.
@@ -195,6 +197,7 @@ func gatherTraffic(ctx context.Context, g *generation, step run.Step) ([][]stepT
 	for i, s := range g.traffic.recent {
 		copy(all[int(g.Rank)*floatsPerRank+i*trafficFloats:], []float32{s.seconds, s.waited, s.busy, s.bytes})
 	}
+	// The last argument has the number of floats that each rank contributes. step and "step times" only label the messages.
 	if err := g.ring.AllGather(ctx, step, "step times", all, slices.Repeat([]int{floatsPerRank}, g.World)); err != nil {
 		return nil, err
 	}
@@ -206,18 +209,19 @@ func gatherTraffic(ctx context.Context, g *generation, step run.Step) ([][]stepT
 	return slices.Collect(slices.Chunk(steps, timedSteps)), nil
 }
 
-// networkRemedy names the setting that helps most. classes is the number of training classes, and canScale says whether the engine can
-// scale gradients by Adam's second moment, which train.wire=byte needs.
+// networkRemedy names the setting that helps most, as a sentence for the warning. train.wire is the format in which gradients are
+// sent. classes is the number of training classes, and canScale says whether the engine can scale gradients by Adam's second
+// moment, which train.wire=byte needs.
 func networkRemedy(cfg *Config, classes int, canScale bool, s stepTraffic) string {
 	r := cfg.Recipe
 	allowsByteWire := canScale && (r.Optimizer.Name == "adam" || r.Optimizer.Name == "adamw")
-	mixup := lighterMixup(r, classes, s)
+	mixupFlags := lighterMixup(r, classes, s)
 	switch {
 	// The first remedy that applies is taken. cfg.Ring is set with --transport nats.
 	case cfg.Ring:
 		return "Without --transport nats, they connect to each other directly"
-	case mixup != "":
-		return "Most of that is for mixup. A new run with " + mixup + " sends less"
+	case mixupFlags != "":
+		return "Most of that is for mixup. A new run with " + mixupFlags + " sends less"
 	case s.bytes >= fewBytes && allowsByteWire && r.Train.Wire != "byte":
 		return "A new run with --set train.wire=byte sends one byte per gradient"
 	case s.bytes >= fewBytes && r.Train.Wire == "exact":
@@ -226,26 +230,26 @@ func networkRemedy(cfg *Config, classes int, canScale bool, s stepTraffic) strin
 	return "Use fewer machines, or start a new run with a larger batch.classes"
 }
 
-// lighterMixup returns the flags that lower the traffic of feature mixup, if gradients cannot be half of what a step sends.
-// Otherwise, and if no flag helps, it returns "".
+// lighterMixup returns the command-line flags that lower the traffic of feature mixup. It returns "" if gradients may make up more
+// than half of what a step sends, or if no flag helps.
 func lighterMixup(r *recipe.Recipe, classes int, s stepTraffic) string {
 	const mostGradientBytes = 8 + 4 // for each weight: an exact sum, and the float that comes back
 	setup := r.MixupSetup(classes)
 	level := setup.Mix.Level
-	if level != metrix.LevelFeature && level != metrix.LevelRandom {
+	if level != metrix.LevelFeature && level != metrix.LevelRandom { // A random level mixes feature maps in some steps.
 		return ""
 	}
-	weights := setup.Network.NumParams() + setup.Proxies*setup.Network.Dim
-	if s.bytes < float32(max(fewBytes, 2*mostGradientBytes*weights)) {
+	parameters := setup.Network.NumParams() + setup.Proxies*setup.Network.Dim
+	if s.bytes < float32(max(fewBytes, 2*mostGradientBytes*parameters)) {
 		return ""
 	}
 	withinShards := *r
 	withinShards.Mix.Partners = "shard"
 	// If only the size of the batch keeps mixup off the GPUs, the setting that removes that obstacle is named. Otherwise the partners
-	// can be taken from the same shard, if the recipe is valid that way.
-	switch p := mixpool.Place(setup); {
-	case p.TooLarge && p.Setting != "":
-		return setup.Flags(p.Setting)
+	// can be taken from the same shard, if the recipe is valid that way. A setting has the form key=value, and Flags makes flags of it.
+	switch placement := mixpool.Place(setup); {
+	case placement.TooLarge && placement.Setting != "":
+		return setup.Flags(placement.Setting)
 	case !setup.WithinShards && withinShards.Validate() == nil:
 		return setup.Flags(mixpool.WithinShards)
 	}

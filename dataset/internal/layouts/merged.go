@@ -21,15 +21,19 @@ import (
 // Several archives are read as the folder into which one would unpack them. The code for folders opens a merged view of them,
 // and each image then gets the path that leads through its own archive. So the file red/1.jpg in boots.zip may be boots/red/1.jpg
 // in the view, and ends up as boots.zip/red/1.jpg. An unpacking is an archive with the place of its files in the view.
+//
+// A Reader embeds its file tree (FS), which has the methods Walk, ReadDir and Merged. A merged tree also has Place, which shows a file
+// under a name, Origins, which returns the files behind a name, and Repeated, which lists the names with several files.
 
-// readMerged reads the chosen archives below root as one folder.
+// readMerged reads the archives below root, which are files.Shards, as one folder.
 func (r Reader) readMerged(root string, files choice.Files) (*Survey, error) {
 	dir := listing.Absolute(root)
 	archives, err := r.listArchives(dir, files.Shards)
 	if err != nil {
 		return nil, err
 	}
-	// ofArchives collects the notes and refusals that concern the archives themselves. They are added to the survey of the view below.
+	// ofArchives is an empty survey that collects the notes and refusals about the archives themselves. They are added to the survey of
+	// the view below. A refusal is an error that keeps a run from using the rows.
 	ofArchives := r.newShards(root, files)
 	// The archives are first merged as they are. If that gives a benchmark, its folders stay. Otherwise planUnpacking decides where
 	// each archive goes, and sets apart those that belong to no split.
@@ -46,28 +50,29 @@ func (r Reader) readMerged(root string, files choice.Files) (*Survey, error) {
 			return nil, err
 		}
 	}
-	d, err := view.readView(dir, len(archives))
+	survey, err := view.readView(dir, len(archives))
 	if err != nil {
 		return nil, err
 	}
-	d.takeRefusals(ofArchives, len(archives))
-	d.Omitted += ofArchives.Omitted
-	// For embedding, a second survey may be made later, which also has the images that are no rows of d. amend calls the function
-	// on d now, and on that survey when it is made. Only the second one gets the archives that belong to no split.
-	d.amend(func(amended *Survey) {
-		if isOfAllImages := amended != d; isOfAllImages {
+	survey.takeRefusals(ofArchives, len(archives))
+	survey.Omitted += ofArchives.Omitted // These count the images that were found, but are not rows.
+	// For embedding, a second survey may be made later, which also has the images that are no rows of this one. amend calls the
+	// function on the first survey now, and on the second when it is made. Only the second gets the archives that belong to no split.
+	survey.amend(func(amended *Survey) {
+		if isOfAllImages := amended != survey; isOfAllImages {
 			r.addArchives(amended, dir, withoutSplit)
 		}
 		amended.Notes = slices.Concat(ofArchives.Notes, amended.Notes)
 		amended.leaveView(view.FS, r.FS, dir)
 	})
-	if d.hasListing || LabelsInPaths(d.Layout) {
-		r.noteSharedClasses(d, root, files.Shards)
+	// hasListing says that a table or label files give the classes. The note warns if different datasets seem to share class names.
+	if survey.hasListing || LabelsInPaths(survey.Layout) {
+		r.noteSharedClasses(survey, root, files.Shards)
 	}
-	return d, nil
+	return survey, nil
 }
 
-// listArchives returns the archives below dir with their files.
+// listArchives returns the archives below dir with their files. Each is unpacked into dir itself, until planUnpacking moves it.
 func (r Reader) listArchives(dir string, shards []choice.Shard) (archives []unpacking, err error) {
 	archives = make([]unpacking, len(shards))
 	countListed := progress.Logged("archives listed", len(shards))
@@ -83,59 +88,62 @@ func (r Reader) listArchives(dir string, shards []choice.Shard) (archives []unpa
 
 // readView reads the merged view of some archives in dir. r is a result of merge. It refuses a path that several archives have, if
 // the labels could not tell the copies apart.
-func (r Reader) readView(dir string, archives int) (*Survey, error) {
+func (r Reader) readView(dir string, archiveCount int) (*Survey, error) {
 	// Several archives may well have the same documentation, such as a README.
 	repeated := slices.DeleteFunc(r.Repeated(), func(name string) bool { return listing.Documentation.MatchString(path.Base(name)) })
 	// A repeated table is refused before the view is read, if the labels may come from it: the user has named a column, or has left
 	// it to the reader to find the labels.
-	table := slices.IndexFunc(repeated, choice.IsTableName)
+	tableAt := slices.IndexFunc(repeated, choice.IsTableName)
 	mayReadTable := r.detects() || r.Label != ""
-	if table >= 0 && mayReadTable {
-		return nil, r.errRepeated(dir, repeated[table])
+	if tableAt >= 0 && mayReadTable {
+		return nil, r.errRepeated(dir, repeated[tableAt])
 	}
-	d, err := r.Read(dir)
+	survey, err := r.Read(dir)
 	if err != nil {
-		return nil, explainUnpacking(err, archives)
+		return nil, explainUnpacking(err, archiveCount)
 	}
-	if len(repeated) > 0 && !LabelsInPaths(d.Layout) {
+	if len(repeated) > 0 && !LabelsInPaths(survey.Layout) {
 		return nil, r.errRepeated(dir, repeated[0])
 	}
-	return d, nil
+	return survey, nil
 }
 
 // explainUnpacking adds to an error about a folder that it stands for some archives.
-func explainUnpacking(err error, archives int) error {
-	return fmt.Errorf("%w; its %s read as if unpacked into it", err, phrase.Count(archives, "archive is", "archives are"))
+func explainUnpacking(err error, archiveCount int) error {
+	return fmt.Errorf("%w; its %s read as if unpacked into it", err, phrase.Count(archiveCount, "archive is", "archives are"))
 }
 
 // takeRefusals adds to the survey of a merged view what speaks against a run on its archives, which ofArchives has collected.
-func (d *Survey) takeRefusals(ofArchives *Survey, archives int) {
+func (s *Survey) takeRefusals(ofArchives *Survey, archiveCount int) {
 	// policy.Unknown is a text about labelled rows that are set apart because the name of their split is not known, or else "".
 	// Their absence may explain the refusal.
-	if d.Refusal != nil && ofArchives.policy.Unknown != "" {
-		d.Refusal = fmt.Errorf("%w; %s", d.Refusal, ofArchives.policy.Unknown)
+	if s.Refusal != nil && ofArchives.policy.Unknown != "" {
+		s.Refusal = fmt.Errorf("%w; %s", s.Refusal, ofArchives.policy.Unknown)
 	}
-	if d.Refusal != nil {
-		d.Refusal = explainUnpacking(d.Refusal, archives)
+	if s.Refusal != nil {
+		s.Refusal = explainUnpacking(s.Refusal, archiveCount)
 	}
-	d.Refusal = cmp.Or(ofArchives.Refusal, d.Refusal)
-	d.policy.Unknown = cmp.Or(d.policy.Unknown, ofArchives.policy.Unknown)
-	d.testRowsIfDrawErr = cmp.Or(d.testRowsIfDrawErr, ofArchives.testRowsIfDrawErr)
+	s.Refusal = cmp.Or(ofArchives.Refusal, s.Refusal)
+	s.policy.Unknown = cmp.Or(s.policy.Unknown, ofArchives.policy.Unknown)
+	// This error forbids drawing a test split, since a run could then train on rows that are marked for testing.
+	s.testRowsIfDrawErr = cmp.Or(s.testRowsIfDrawErr, ofArchives.testRowsIfDrawErr)
 }
 
-// addArchives adds the images of archives below dir that belong to no split.
-func (r Reader) addArchives(d *Survey, dir string, archives []unpacking) {
+// addArchives adds to a survey the images of archives below dir that belong to no split. They get the part "other". An image's class
+// is the first folder of its path in the view (target), not counting one that is named like a split (folderOf).
+func (r Reader) addArchives(survey *Survey, dir string, archives []unpacking) {
 	for _, a := range archives {
 		for _, file := range a.files {
 			if codec.IsImageName(file) {
-				name := relative(d.Root, filepath.Join(dir, a.Path, file))
-				d.items = append(d.items, rows.Row{Path: name, Class: rows.Class{Name: r.folderOf(a.target(file))}, Part: rows.PartOther})
+				name := relative(survey.Root, filepath.Join(dir, a.Path, file))
+				survey.items = append(survey.items, rows.Row{Path: name, Class: rows.Class{Name: r.folderOf(a.target(file))}, Part: rows.PartOther})
 			}
 		}
 	}
 }
 
-// errRepeated refuses a file name that several archives have, if a table or label file needs the name to be unique.
+// errRepeated refuses a file name that several archives have, if a table or label file needs the name to be unique. r is a result
+// of merge.
 func (r Reader) errRepeated(dir, name string) error {
 	origins := r.Origins(filepath.Join(dir, name))
 	return errprefix.Dataset.Errorf("%s holds several archives with the same file (%s and %s); give one archive, unpack and join them, or "+
@@ -146,7 +154,7 @@ func (r Reader) errRepeated(dir, name string) error {
 func (r Reader) merge(dir string, archives []unpacking) (Reader, error) {
 	view := r
 	view.FS = listing.FS{Tree: r.Merged(dir)}
-	view.merged = true
+	view.merged = true // Archives inside the view are not opened.
 	var err error
 	r.Walk(dir, func(file string) bool {
 		rel, _ := filepath.Rel(dir, file) // The file lies below dir.
@@ -167,22 +175,23 @@ func (r Reader) merge(dir string, archives []unpacking) (Reader, error) {
 	return view, nil
 }
 
-// leaveView converts the image paths of a survey from the merged view of dir to the real tree base. If several archives have an image
+// leaveView converts the image paths of a survey from the merged view of dir to realTree. If several archives have an image
 // of one name, each copy becomes a row.
-func (s *Survey) leaveView(view, base listing.FS, dir string) {
+func (s *Survey) leaveView(view, realTree listing.FS, dir string) {
 	var items []rows.Row
 	var repeated []string
-	for _, it := range s.items {
-		origins := view.Origins(filepath.Join(s.Root, it.Path))
+	for _, row := range s.items {
+		origins := view.Origins(filepath.Join(s.Root, row.Path))
 		if len(origins) > 1 {
-			repeated = append(repeated, it.Path)
+			repeated = append(repeated, row.Path)
 		}
 		for _, origin := range origins {
-			it.Path = origin
-			items = append(items, it)
+			row.Path = origin
+			items = append(items, row)
 		}
 	}
-	root := cmp.Or(base.CommonFolder(items, dir), dir)
+	// CommonFolder also makes the paths of items relative to the folder that it returns, the deepest that holds all images.
+	root := cmp.Or(realTree.CommonFolder(items, dir), dir)
 	// The rows are sorted by class and file name, and stored runs depend on this order. Unlabelled rows of a dataset with splits
 	// keep theirs.
 	if LabelsInPaths(s.Layout) {
@@ -199,7 +208,7 @@ func (s *Survey) leaveView(view, base listing.FS, dir string) {
 	// The paths of each split are to be relative to the deepest folder that holds its images.
 	s.bases = nil
 	s.narrowsRoot = true
-	// The paths in Unread leave the view too. Of several copies, the first is named.
+	// The paths in Unread, the images of unsupported formats, leave the view too. Of several copies, the first is named.
 	s.Unread = slices.Clone(s.Unread)
 	for i, name := range s.Unread {
 		rel, _ := filepath.Rel(root, view.Origins(filepath.Join(s.Root, name))[0]) // Both are absolute.
@@ -208,7 +217,7 @@ func (s *Survey) leaveView(view, base listing.FS, dir string) {
 	if len(repeated) > 0 {
 		s.Notes.Add("%s in several archives, and each copy is an image of its own: %s", phrase.Count(len(repeated), "name occurs", "names occur"), phrase.FirstOf(repeated))
 	}
-	s.Tree = base
+	s.Tree = realTree
 	s.Root = root
 
 	// Corrections names the rules by which this dataset is read differently from the first release, and a run records them. Archives

@@ -23,7 +23,7 @@ type Fold struct {
 	wholeGallery int  // number of images from which Gallery was sampled; 0 if it is no sample
 }
 
-// Protocol says which classes the queries have.
+// Protocol says whether the queries are of known classes, of new ones, or of both.
 func (f Fold) Protocol() string {
 	switch f.Known {
 	case len(f.Queries):
@@ -34,8 +34,8 @@ func (f Fold) Protocol() string {
 	return recipe.ProtocolBoth
 }
 
-// Scored returns the queries followed by the gallery, and the value of dataset.Split.QueryImages for them. If the queries are their
-// own gallery, they are listed once and that value is 0.
+// Scored returns the queries followed by the gallery, and the number of queries. If the queries are their own gallery, they are listed
+// once and that number is 0, as dataset.Split.QueryImages expects.
 func (f Fold) Scored() (images []int, queries int) {
 	if slices.Equal(f.Queries, f.Gallery) {
 		return f.Queries, 0
@@ -48,10 +48,12 @@ func (p *Plan) Split(f Fold) *dataset.Split {
 	images, queries := f.Scored()
 	s := p.Pool.Select(images)
 	s.QueryImages = queries
+	// An image with a camera is hidden from a query only by that camera, unless the dataset itself declares groups too.
 	s.CamerasAlone = !p.groupsBesideCameras
 	if !f.isGiven {
 		p.markGroups(s, images)
 	}
+	// imageSums has the content hashes of the pool. If it is set, identical files do not count as matches of each other.
 	if f.isGiven && p.imageSums != nil {
 		s.Identical = Identical(s.Images, pick(p.imageSums, images))
 	}
@@ -59,8 +61,9 @@ func (p *Plan) Split(f Fold) *dataset.Split {
 }
 
 // markGroups gives the plan's groups to s, a selection of the given images, so that related images do not find each other.
+// p.Groups has the ID of each image's group, which is the index of the group's first image.
 func (p *Plan) markGroups(s *dataset.Split, images []int) {
-	if len(p.Grouped) == 0 { // No images are related.
+	if len(p.Grouped) == 0 { // Grouped describes what was grouped, so no images are related.
 		return
 	}
 	for k, image := range images {
@@ -68,7 +71,8 @@ func (p *Plan) markGroups(s *dataset.Split, images []int) {
 	}
 }
 
-// fold returns the fold that trains on train and has the held-out images as queries, those of known classes first.
+// fold returns the fold that trains on train and has the held-out images as queries, those of known classes first. The gallery
+// has the queries of new classes, and before them the training images if there are queries of known classes.
 func (p *Plan) fold(train, held []int) Fold {
 	trained := make([]bool, len(p.Pool.Classes))
 	for _, i := range train {
@@ -89,10 +93,10 @@ func (p *Plan) fold(train, held []int) Fold {
 	return f
 }
 
-// searchedBy returns the training images in which queries of known classes are searched. In a pack of several datasets, a dataset
-// whose queries are all of new classes keeps its own gallery, which has no training images.
+// trainingGallery returns the training images in which queries of known classes are searched. In a pack of several datasets, a
+// dataset whose queries are all of new classes keeps its own gallery, which has no training images.
 func (p *Plan) searchedBy(known, train []int) []int {
-	if p.Pool.Dataset(known[0]) == "" {
+	if p.Pool.Dataset(known[0]) == "" { // The set is a single dataset.
 		return train
 	}
 	datasets := map[string]bool{}
@@ -102,8 +106,8 @@ func (p *Plan) searchedBy(known, train []int) []int {
 	return slices.DeleteFunc(slices.Clone(train), func(i int) bool { return !datasets[p.Pool.Dataset(i)] })
 }
 
-// fraction is the share held/of that a fold holds out. If both classes and images are held out, it applies to each of them, or with
-// total to both together.
+// fraction is the share held/of that a fold holds out. If both classes and images are held out, each of them gets this share. With
+// isOfBothTogether, it is their total instead, from which fitToClasses derives the share of each.
 type fraction struct {
 	held, of int
 	total    bool
@@ -114,7 +118,7 @@ func oneOf(parts int) fraction { return fraction{held: 1, of: parts} }
 
 // inTotal returns the fraction that is closest to a share, for classes and images together.
 func inTotal(share float64) fraction {
-	const of = 720720 // 1/2 to 1/16 are exact
+	const of = 720720 // This is divisible by 2 to 16, so the shares 1/2 to 1/16 are exact.
 	return fraction{max(1, int(math.Round(share*of))), of, true}
 }
 
@@ -142,28 +146,29 @@ type classGroups = [][]int
 
 // deal returns the images that each fold of a cross-validation holds out. Classes, and the groups of each class, are shuffled and
 // dealt to the folds in turn, like playing cards. A group that spans several classes goes where it was dealt first, but a class that
-// is trained on always keeps a group. Classes with a single group are never held out.
-func (p *Plan) deal(images []int, protocol string, part fraction, stream uint64) [][]int {
+// is trained on always keeps a group. Classes with a single group are never held out. stream is testStream or validationStream.
+func (p *Plan) deal(images []int, protocol string, share fraction, stream uint64) [][]int {
 	classes := p.shuffledClasses(images, stream)
-	protocol, part = fitToClasses(protocol, part, len(classes))
-	// Connected classes share a turn, unless they are more than a fold's share of the classes, or more than a quarter.
-	mostConnected := min(len(classes)*part.held/part.of, len(classes)/4)
+	protocol, share = fitToClasses(protocol, share, len(classes))
+	// Classes are connected if a group has images of both. They are dealt in one turn, unless they are more than a fold's share of the
+	// classes, or more than a quarter.
+	mostConnected := min(len(classes)*share.held/share.of, len(classes)/4)
 	classTurns := p.classTurns(classes, mostConnected)
 	groupTurns := p.groupTurns(classes)
 
-	folds := make([][]int, part.folds())
+	folds := make([][]int, share.folds())
 	for fold := range folds {
 		var held []int
-		isTrainedOn := func(group []int) bool { return !part.holds(groupTurns[p.Groups[group[0]]], fold) }
+		isTrainedOn := func(group []int) bool { return !share.holds(groupTurns[p.Groups[group[0]]], fold) }
 		for c, groups := range classes {
 			// A class is held out whole, as a new class, or else gives some of its groups as queries of a known class.
-			holdsClass := protocol != recipe.ProtocolKnown && part.holds(classTurns[c], fold)
+			holdsClass := protocol != recipe.ProtocolKnown && share.holds(classTurns[c], fold)
 			holdsGroups := protocol != recipe.ProtocolNew
-			// All groups of this class were dealt to the fold. The first stays for training, and the others are held out only if the fold's
-			// share is above a half.
+			// If all groups of a known class were dealt to the fold, the first stays for training. The others are then held out only if
+			// the fold's share is above a half.
 			if !holdsClass && !slices.ContainsFunc(groups, isTrainedOn) {
 				groups = groups[1:]
-				holdsGroups = holdsGroups && 2*part.held > part.of
+				holdsGroups = holdsGroups && 2*share.held > share.of
 			}
 			for _, group := range groups {
 				if holdsClass || holdsGroups && !isTrainedOn(group) {
@@ -195,7 +200,7 @@ func (p *Plan) shuffledClasses(images []int, stream uint64) (classes []classGrou
 }
 
 // fitToClasses returns the protocol and the fraction with which a number of classes can be dealt.
-func fitToClasses(protocol string, part fraction, classes int) (string, fraction) {
+func fitToClasses(protocol string, share fraction, classes int) (string, fraction) {
 	// Two classes must be left for training. A fold of only new classes needs two more, since a single class would always find itself.
 	switch {
 	case classes < 3:
@@ -205,13 +210,13 @@ func fitToClasses(protocol string, part fraction, classes int) (string, fraction
 	}
 	switch {
 	// The share grows until a fold has two classes.
-	case protocol == recipe.ProtocolNew && part.held*(classes/2) < part.of:
-		part = oneOf(classes / 2)
+	case protocol == recipe.ProtocolNew && share.held*(classes/2) < share.of:
+		share = oneOf(classes / 2)
 	// Classes and images are both held out, so each gets the share s for which 1 - (1-s)^2 is the total.
-	case protocol == recipe.ProtocolBoth && part.total:
-		part = inTotal(1 - math.Sqrt(1-float64(part.held)/float64(part.of)))
+	case protocol == recipe.ProtocolBoth && share.total:
+		share = inTotal(1 - math.Sqrt(1-float64(share.held)/float64(share.of)))
 	}
-	return protocol, part
+	return protocol, share
 }
 
 // groupTurns returns the turn in which each group of the classes is first dealt, by the group's ID.
@@ -263,7 +268,8 @@ func (p *Plan) classTurns(classes []classGroups, mostConnected int) []int {
 	return turns
 }
 
-// groupsByClass partitions the images by class and then by group, and keeps their order.
+// groupsByClass partitions the images by class and then by group, and keeps their order. groups has the group of each image of the
+// pool. The result has a classGroups for each class of the pool, which may be empty.
 func (p *Plan) groupsByClass(groups []int32, images []int) [][][]int {
 	members := make([][]int, len(p.Pool.Classes))
 	for _, i := range images {

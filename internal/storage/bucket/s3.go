@@ -37,16 +37,16 @@ type patience struct {
 // conditional write. That form is their dialect, which dialect.go finds out by trying.
 type s3Store struct {
 	patience
-	client         S3
-	bucket         *string
-	doubtfulWrites atomic.Int32   // doubtfulWrites counts the writes in a row that changed their dialect after a transient error.
-	slow           aws.HTTPClient // slow is the client for requests that may be answered late.
+	client         S3             // client is the SDK's client, or that of package simstore.
+	bucket         *string        // bucket is the name, as a pointer because the SDK's requests take one.
+	doubtfulWrites atomic.Int32   // doubtfulWrites counts writes in a row whose change of dialect may be due to a passing fault.
+	slow           aws.HTTPClient // completionClient has the timeout patience.completion, for requests that may be answered late.
 
 	dialects sync.Map // the dialect that has last worked for each writeKind
 }
 
-// variableStyle is the environment variable that says how a store other than Amazon's is addressed: with the name of the bucket
-// in the "path", or as a "virtual" host.
+// addressingStyleVariable is the environment variable that says how a store other than Amazon's is addressed: with the name of the
+// bucket in the "path", or as a "virtual" host.
 const variableStyle = "METRIX_S3_ADDRESSING_STYLE"
 
 // ClusterBucket is the bucket of deploy/k8s/s3. At Amazon, that name is somebody else's, so it needs an endpoint.
@@ -63,12 +63,12 @@ func openS3(ctx context.Context, name string, p patience) (*s3Store, error) {
 	}
 	// keys wraps the SDK's credentials, and renewing its retryer. Together they reload the credentials when the store refuses a request,
 	// and then retry it.
-	k := &keys{provider: cfg.Credentials}
-	cfg.Credentials = k
+	credentials := &keys{provider: cfg.Credentials}
+	cfg.Credentials = credentials
 	client := s3.NewFromConfig(cfg, func(o *s3.Options) {
 		o.DisableLogOutputChecksumValidationSkipped = true
-		if r, ok := o.Retryer.(aws.RetryerV2); ok {
-			o.Retryer = renewing{r, k}
+		if retryer, ok := o.Retryer.(aws.RetryerV2); ok {
+			o.Retryer = renewing{retryer, credentials}
 		}
 		// Without an endpoint, the store is Amazon's. The remaining options are for other stores.
 		if o.BaseEndpoint == nil {
@@ -77,7 +77,7 @@ func openS3(ctx context.Context, name string, p patience) (*s3Store, error) {
 		o.Region = cmp.Or(o.Region, "us-east-1")
 		o.UsePathStyle = !wantsHosts(*o.BaseEndpoint)
 		o.HTTPSignerV4 = withoutAcceptEncoding{o.HTTPSignerV4}
-		if os.Getenv("AWS_REQUEST_CHECKSUM_CALCULATION") == "" {
+		if os.Getenv("AWS_REQUEST_CHECKSUM_CALCULATION") == "" { // The user's own setting prevails.
 			o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 		}
 	})
@@ -97,17 +97,19 @@ func withTLSOf(configured aws.HTTPClient, client *awshttp.BuildableClient) *awsh
 	return client.WithTransportOptions(func(t *http.Transport) { t.TLSClientConfig = c.GetTransport().TLSClientConfig })
 }
 
-// withoutAcceptEncoding leaves that header out of the signature. Proxies change it, such as the one in front of Google Cloud Storage.
+// withoutAcceptEncoding is a signer that leaves the header Accept-Encoding out of the signature. Proxies change that header, such as
+// the one in front of Google Cloud Storage.
 type withoutAcceptEncoding struct{ s3.HTTPSignerV4 }
 
-func (s withoutAcceptEncoding) SignHTTP(ctx context.Context, keys aws.Credentials, r *http.Request, payload, service, region string,
+// SignHTTP removes the header while the request is signed, and then puts it back.
+func (s withoutAcceptEncoding) SignHTTP(ctx context.Context, credentials aws.Credentials, r *http.Request, payloadHash, service, region string,
 	now time.Time, options ...func(*v4.SignerOptions)) error {
 	const header = "Accept-Encoding"
 	if values, ok := r.Header[header]; ok {
 		delete(r.Header, header)
 		defer func() { r.Header[header] = values }()
 	}
-	return s.HTTPSignerV4.SignHTTP(ctx, keys, r, payload, service, region, now, options...)
+	return s.HTTPSignerV4.SignHTTP(ctx, credentials, r, payloadHash, service, region, now, options...)
 }
 
 // HasEndpoint reports whether the user has configured another store than Amazon's for s3://.
@@ -116,7 +118,7 @@ func HasEndpoint(ctx context.Context) bool {
 	return err == nil && s3.NewFromConfig(cfg).Options().BaseEndpoint != nil
 }
 
-// wantsHosts reports whether a store needs virtual-hosted addressing, with the bucket's name in the host name. Alibaba's does.
+// usesVirtualHosts reports whether a store needs virtual-hosted addressing, with the bucket's name in the host name. Alibaba's does.
 func wantsHosts(endpoint string) bool {
 	if style := os.Getenv(variableStyle); style != "" {
 		return style == "virtual"
@@ -129,7 +131,8 @@ func wantsHosts(endpoint string) bool {
 // its time, while a store that has fallen silent cannot hold up a run for ever.
 func clientWith(silence time.Duration) *awshttp.BuildableClient {
 	return awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
-		t.MaxIdleConnsPerHost = 2 * transfers // images are prefetched on more connections than the SDK keeps
+		// Images are prefetched with up to mostRequestsInFlight requests at a time, far more than the connections that the SDK keeps.
+		t.MaxIdleConnsPerHost = 2 * transfers
 		t.MaxIdleConns = t.MaxIdleConnsPerHost
 		dial := t.DialContext
 		t.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -161,12 +164,14 @@ func (c *idleTimeoutConn) extend() {
 	_ = c.SetDeadline(time.Now().Add(silence)) // This fails only if the connection is closed, and then Read and Write fail too.
 }
 
+// Read extends the deadline. Once it returns, all that was written counts as answered.
 func (c *idleTimeoutConn) Read(b []byte) (int, error) {
 	c.extend()
 	defer c.unanswered.Store(0)
 	return c.Conn.Read(b)
 }
 
+// Write extends the deadline, also for a Read that already waits for the answer.
 func (c *idleTimeoutConn) Write(b []byte) (int, error) {
 	c.unanswered.Add(int64(len(b)))
 	c.extend()
@@ -182,7 +187,8 @@ func (s *s3Store) List(ctx context.Context, prefix string) (names []string, err 
 	return names, err
 }
 
-// entries lists objects, sorted by name. It skips names that end in a slash, which web consoles create for empty folders.
+// entries lists the objects with a prefix, sorted by name. Their ETags serve as versions. It skips names that end in a slash, which
+// web consoles create for empty folders.
 func (s *s3Store) entries(ctx context.Context, prefix string) (all []Listed, err error) {
 	pages := s3.NewListObjectsV2Paginator(s.client, &s3.ListObjectsV2Input{Bucket: s.bucket, Prefix: &prefix})
 	// A truncated page whose token is empty or was seen before would cut the listing short, or repeat it for ever.
@@ -207,7 +213,7 @@ func (s *s3Store) entries(ctx context.Context, prefix string) (all []Listed, err
 	return all, nil
 }
 
-// Look implements Store.
+// Look implements Store. It returns the size and the version of an object, without its contents.
 func (s *s3Store) Look(ctx context.Context, name string) (Object, error) {
 	o, err := s.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: s.bucket, Key: &name})
 	if err != nil {
@@ -216,13 +222,14 @@ func (s *s3Store) Look(ctx context.Context, name string) (Object, error) {
 	return Object{Size: aws.ToInt64(o.ContentLength), Version: aws.ToString(o.ETag)}, nil
 }
 
-// Read implements Store.
+// Read implements Store. It returns length bytes from offset, which the caller must close. Unless version is AnyVersion, it fails
+// with ErrChanged if the object has another version.
 func (s *s3Store) Read(ctx context.Context, name, version string, offset, length int64) (io.ReadCloser, error) {
-	if length == 0 {
+	if length == 0 { // HTTP has no empty range.
 		return http.NoBody, nil
 	}
-	part := fmt.Sprintf("bytes=%d-%d", offset, offset+length-1)
-	in := &s3.GetObjectInput{Bucket: s.bucket, Key: &name, Range: &part}
+	byteRange := fmt.Sprintf("bytes=%d-%d", offset, offset+length-1)
+	in := &s3.GetObjectInput{Bucket: s.bucket, Key: &name, Range: &byteRange}
 	if version != AnyVersion {
 		in.IfMatch = &version
 	}
@@ -245,7 +252,7 @@ func (s *s3Store) Delete(ctx context.Context, name string) error {
 // Close implements Store.
 func (s *s3Store) Close() error { return nil }
 
-// absence makes the error of a missing object match fs.ErrNotExist. It returns any other error, and nil, unchanged.
+// markIfMissing makes the error of a missing object match fs.ErrNotExist. It returns any other error, and nil, unchanged.
 func absence(err error) error {
 	if statusOf(err) == http.StatusNotFound {
 		return errors.Join(fs.ErrNotExist, err)

@@ -36,14 +36,15 @@ const (
 type action int
 
 const (
-	wait     action = iota
-	take            // mark the step, and do it
-	bid             // mark the step, and see who else marks it
-	proceed         // do the step
-	withdraw        // empty the mark, and leave the step
+	wait     action = iota // pause, and list the folder again
+	take                   // mark the step, and do it
+	bid                    // mark the step, and see who else marks it
+	proceed                // do the step, which is marked already or needs no mark
+	withdraw               // empty the mark, and leave the step
 )
 
-// turn chooses the steps of one task. It reads no clock: its methods take the time as an argument.
+// turn chooses the steps of one task. It reads no clock and no file: its methods take the time as an argument, and steps.go carries
+// out their actions. A mark is the file by which a task shows that it works on a step. The task rewrites it with every beat (marks.go).
 //
 // Task r of n takes the parts r, r+n, r+2n and so on. Then it gives the others a moment, and bids for any step that no live task has
 // marked. It proceeds once a listing shows only its own mark. Of several bidders, all but the lowest rank withdraw.
@@ -54,9 +55,9 @@ const (
 type turn struct {
 	Task
 	patience    time.Duration // how long the task waits for others to start, to do their share, or to withdraw
-	longestPart time.Duration // the longest time that a part has taken this task
+	longestPart time.Duration // the longest time that a part has taken this task; steps.go updates it
 	idlePauses  int           // pauses since the task has last worked
-	start       time.Time
+	start       time.Time     // when the task began the job
 
 	shareDone time.Time // when the task first found nothing of its own to do
 	bidAt     time.Time // when the current bid began; zero unless the task is bidding
@@ -69,7 +70,7 @@ type turn struct {
 
 // sighting is what a task has seen of another task's mark. The times come from the observer's own clock.
 type sighting struct {
-	mark
+	mark                        // the file as it was last listed, with its step and its task's rank
 	appeared, changed time.Time // when the mark was first seen, and when it was first seen with its present content
 }
 
@@ -85,7 +86,7 @@ func (t *turn) observe(s *state, start, end time.Time) {
 	t.live = map[int][]sighting{}
 	for _, m := range s.marks {
 		t.highestRank = max(t.highestRank, m.rank)
-		// Only a mark of the size of one beat says that its task is working.
+		// Only a mark of the size of one beat says that its task is working. An empty one is withdrawn, and a longer one has an error.
 		if m.rank == t.Rank || m.Size != beatBytes || !s.due(m.step) {
 			continue
 		}
@@ -118,7 +119,7 @@ func (t *turn) rivals(s *state, step int, now time.Time) (ranks []int) {
 	return ranks
 }
 
-// next returns the task's next action, and the step that it applies to.
+// next returns the task's next action, and the step that it applies to. With wait, the step means nothing.
 func (t *turn) next(s *state, now time.Time) (action, int) {
 	finish := len(s.finished)
 	partsRemain := s.missing > 0
@@ -161,8 +162,8 @@ func (t *turn) next(s *state, now time.Time) (action, int) {
 	return bid, t.bidStep
 }
 
-// settleBid decides a bid. It waits a while for higher ranks to withdraw. A rival that stays began the step before it could see
-// this bid.
+// settleBid decides a bid. The task withdraws at once before a lower rank, and gives higher ranks the patience to withdraw. One
+// that stays has begun the step before it could see this bid, so the task withdraws then too. Without rivals, it proceeds.
 func (t *turn) settleBid(s *state, now time.Time) action {
 	rivals := t.rivals(s, t.bidStep, now)
 	outranksRivals := len(rivals) > 0 && slices.Min(rivals) > t.Rank
@@ -179,8 +180,8 @@ func (t *turn) settleBid(s *state, now time.Time) action {
 	return proceed
 }
 
-// count returns the number of tasks. While that is unknown and other tasks may still be starting, it returns MaxParts and false, so
-// that each task's share has at most one part.
+// taskCount returns the number of tasks. While that is unknown and other tasks may still be starting, it returns MaxParts and false,
+// so that each task's share has at most one part.
 func (t *turn) count(now time.Time) (count int, countKnown bool) {
 	switch {
 	case t.Count != Unknown:
@@ -191,7 +192,8 @@ func (t *turn) count(now time.Time) (count int, countKnown bool) {
 	return t.highestRank + 1, true
 }
 
-// pause is the time until the next listing. It grows with the rank, so that a thousand idle tasks stay within a store's limits.
+// pause counts an idle pause, and returns the time until the next listing. That grows with the rank, so that a thousand idle tasks
+// stay within a store's limits.
 func (t *turn) pause() time.Duration {
 	const eagerRanks, mostFactor, mostDoublings = 16, 8, 10
 	t.idlePauses++
@@ -204,7 +206,8 @@ func (t *turn) pause() time.Duration {
 	return jittered(pause, uint64(t.Rank), uint64(t.idlePauses))
 }
 
-// jittered returns between half of a pause and all of it, so that tasks fall out of step.
+// jittered returns between half of a pause and all of it, so that tasks fall out of step. The seeds alone decide the result: the
+// seed and the purpose of random.Of are 0, since no run depends on it.
 func jittered(pause time.Duration, seeds ...uint64) time.Duration {
 	return time.Duration(float64(pause) * random.Of(0, 0, seeds...).Range(0.5, 1))
 }

@@ -23,27 +23,27 @@ import (
 type Conditions int
 
 const (
-	Enforced Conditions = iota
-	Ignored
-	Rejected // with the status 501
-	Broken   // If-Match fails with 412 even if it holds, and If-None-Match is ignored.
+	Enforced Conditions = iota // A write whose condition does not hold fails.
+	Ignored                    // A write succeeds whether or not its condition holds.
+	Rejected                   // A write with a condition fails with the status 501.
+	Broken                     // If-Match fails with 412 even if it holds, and If-None-Match is ignored.
 )
 
-// Service has the rules of a store. A limit of zero means no limit.
+// Service has the rules of a store. An ETag is the version of an object, and a status is that of HTTP. A limit of zero means no limit.
 type Service struct {
 	Reads, Writes int           // requests a second; a deletion is a write
 	NameInterval  time.Duration // the least time between two writes to one name
 	Throttled     int           // the status of a request beyond a limit
-	Conditions    Conditions
-	BareETags     bool // If-Match in a write holds only for an ETag without its quotes.
-	Conflicts     bool // A conditional multipart upload fails for good, with 409, if its object was written or deleted since it began.
-	LastBegunWins bool // Of several uploads to one name, the last to begin wins. If false, the last to complete wins.
+	Conditions    Conditions    // what becomes of conditional writes
+	BareETags     bool          // If-Match in a write holds only for an ETag without its quotes.
+	Conflicts     bool          // A conditional multipart upload fails for good, with 409, if its object was written or deleted since it began.
+	LastBegunWins bool          // Of several uploads to one name, the last to begin wins. If false, the last to complete wins.
 
 	Latency   time.Duration // the average time of a request
 	Bandwidth int64         // bytes per second, for each request
 }
 
-// Amazon is S3 before it has scaled a prefix, with versioning.
+// Amazon is a bucket of S3 with versioning. Its rate limits are the initial ones, which S3 raises for a prefix under lasting load.
 func Amazon() Service {
 	return Service{
 		Reads: 5500, Writes: 3500, Throttled: 503, Conflicts: true, LastBegunWins: true,
@@ -71,7 +71,8 @@ func VersionedCeph() Service {
 	return service
 }
 
-// Store is a simulated bucket. Set its fields before the first request.
+// Store is a simulated bucket. Set its fields before the first request. A Client (client.go) sends the requests, and a Request
+// describes one try.
 type Store struct {
 	Service
 	// Delay, if not nil, is called as a request starts, and says how much later it reaches the store.
@@ -80,17 +81,17 @@ type Store struct {
 	// the store.
 	Served func(r Request, status int)
 
-	mu         sync.Mutex
+	mu         sync.Mutex // guards all fields below
 	random     *random.Rand
-	faults     faults
-	objects    map[string]*object
-	names      []string // the names of the objects, sorted
-	uploads    map[string]*upload
-	writeCount int                  // counts the writes that have begun
+	faults     faults               // the faults that affect all clients; see Fail
+	objects    map[string]*object   // by name
+	names      []string             // the names of the objects, sorted
+	uploads    map[string]*upload   // the unfinished multipart uploads, by their IDs
+	writeCount int                  // counts the writes that have begun, which gives them an order and uploads an ID
 	written    map[string]time.Time // when each name was last written
 
-	second        int64 // the Unix second in which reads and writes were counted
-	reads, writes int   // the requests in that second; Reads and Writes are their limits
+	second        int64 // the Unix second whose requests are being counted
+	reads, writes int   // the requests in that second; Service.Reads and Service.Writes are their limits
 }
 
 // New returns an empty store. The seed decides latencies and the pauses before retries.
@@ -110,7 +111,7 @@ const (
 	Unanswered               // Requests take effect, and time out.
 	Slow                     // Requests take up to 3 s longer.
 	Frozen                   // Requests wait for the end of the fault, as the requests of a stopped process do.
-	faultKinds
+	faultKinds               // This is the number of kinds, and no fault itself.
 )
 
 // faults has the time at which each kind of fault ends.

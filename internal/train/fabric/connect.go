@@ -35,15 +35,15 @@ type report struct {
 	Library, Network  [33]byte
 	Problem           [400]byte // why the worker cannot use the fabric; all zeros if it can
 	NoGPUDirect       bool
-	sumCounts
+	sumCounts         // how far the trial's sums are on the worker's devices (watch.go)
 }
 
 // handshake is the state of a worker while it connects.
 type handshake struct {
-	*Ring
-	at  run.Step // the step in which the workers connect
-	own report   // this worker's report, which the stages fill in
-	all []report // the reports of all ranks, as last exchanged
+	*Ring          // Ring has cfg, the link, and the collectives of the hosts.
+	at    run.Step // the step in which the workers connect
+	own   report   // this worker's report, which the stages fill in
+	all   []report // the reports of all ranks, as last exchanged
 }
 
 // declinedError is the error of an exchange in which a worker has a problem.
@@ -52,7 +52,8 @@ type declinedError struct{ reason string }
 func (d declinedError) Error() string { return d.reason }
 
 // connect sets r.link if all workers have a link that works, and otherwise leaves it nil. It returns an error only if the ring fails,
-// or if the devices hang. obstacle, if not empty, is this worker's reason against the fabric.
+// or if the devices hang. obstacle, if not empty, is this worker's reason against the fabric. All ranks must call it
+// in the same step. The outcome goes to the worker through the callbacks Connected, Failed and Declined of r.cfg.
 func (r *Ring) connect(ctx context.Context, at run.Step, devices []engine.Accelerator, obstacle string) error {
 	h := &handshake{Ring: r, at: at, own: report{Devices: int32(len(devices)), Measures: r.cfg.Measures}}
 	err := h.open(ctx, devices, cmp.Or(r.cfg.Obstacle, obstacle))
@@ -74,7 +75,7 @@ func (r *Ring) connect(ctx context.Context, at run.Step, devices []engine.Accele
 	if declined && allOpened {
 		r.cfg.Failed(problem.reason)
 	}
-	if releaseErr := r.Release(); releaseErr != nil {
+	if releaseErr := r.Release(); releaseErr != nil { // Release closes any link, and fails only if the devices hang.
 		return releaseErr
 	}
 	if declined {
@@ -89,6 +90,7 @@ func (h *handshake) open(ctx context.Context, devices []engine.Accelerator, obst
 	if obstacle != "" {
 		return h.exchange(ctx, errors.New(obstacle))
 	}
+	// The first device makes the link for all of them. For devices that cannot do so, the caller must give an obstacle.
 	link, err := devices[0].(gpulink.Accelerator).NewLink(devices)
 	h.link = link
 	return h.exchange(ctx, err)
@@ -114,6 +116,7 @@ func (h *handshake) runTrial(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	// trial.Sums has the first sum as each of this worker's devices got it. A wrong sum is reported to all ranks by the exchange below.
 	if slices.ContainsFunc(trial.Sums, func(got []int64) bool { return !slices.Equal(got, want) }) {
 		err = fmt.Errorf("a sum of %s differs from the default transport's", trial.Library)
 	}
@@ -130,26 +133,28 @@ func (h *handshake) runTrial(ctx context.Context) error {
 	return h.exchange(ctx, err)
 }
 
-// member returns this worker's part in the trial. Devices are numbered in the order of the ranks. The trial's summands differ
-// between all devices, and have more bits than a float.
+// trialMember returns this worker's part in the trial. Devices are numbered in the order of the ranks: First is the number of this
+// worker's first device, and Devices counts those of all workers. The summands of the first sum differ between all devices, and have
+// more bits than a float.
 func (h *handshake) member() gpulink.Member {
 	member := gpulink.Member{ID: h.all[0].ID, Measures: true}
-	for rank, s := range h.all {
+	for rank, rankReport := range h.all {
 		if rank == int(h.cfg.Rank) {
 			member.First = member.Devices
 		}
-		member.Devices += int(s.Devices)
-		member.Measures = member.Measures && s.Measures
+		member.Devices += int(rankReport.Devices)
+		member.Measures = member.Measures && rankReport.Measures
 	}
 	for d := range int(h.own.Devices) {
-		x := make([]int64, checkedValues)
-		for i := range x {
+		summands := make([]int64, checkedValues)
+		for i := range summands {
 			// Multiples of gpulink.Odd have no pattern. The divisions keep the sum over all devices from overflowing.
 			serial := (member.First+d)*checkedValues + i + 1 // counts the elements of all devices from 1
-			x[i] = int64(uint64(serial)*gpulink.Odd) / 4 / int64(member.Devices)
+			summands[i] = int64(uint64(serial)*gpulink.Odd) / 4 / int64(member.Devices)
 		}
-		member.Summands = append(member.Summands, x)
+		member.Summands = append(member.Summands, summands)
 	}
+	// LongSums has the lengths of the further sums, in which each device adds the same pattern times its own factor.
 	member.LongSums = h.cfg.Checks.LongSums
 	member.Factors = gpulink.Factors(member.Devices)
 	return member
@@ -164,10 +169,10 @@ func (h *handshake) connectLink(ctx context.Context, member gpulink.Member) (gpu
 		defer close(done)
 		trial, failure = link.Connect(member)
 	}()
-	limit := time.AfterFunc(connectLimit, func() { link.Abort(fmt.Errorf("the GPUs have not connected within %v", connectLimit)) })
-	defer limit.Stop()
-	ctx, end := context.WithCancel(ctx)
-	defer end()
+	timeout := time.AfterFunc(connectLimit, func() { link.Abort(fmt.Errorf("the GPUs have not connected within %v", connectLimit)) })
+	defer timeout.Stop()
+	ctx, endRounds := context.WithCancel(ctx)
+	defer endRounds()
 	for {
 		var problem error
 		select {
@@ -190,15 +195,15 @@ func (h *handshake) connectLink(ctx context.Context, member gpulink.Member) (gpu
 			err = h.checkFirstSums()
 		}
 		if err != nil {
-			link.Abort(err)
-			end()
+			link.Abort(err) // This makes Connect return.
+			endRounds()
 			<-done
 			return gpulink.Trial{}, err
 		}
 	}
 }
 
-// checkFirstSums returns a declinedError if one of the trial's sums hangs.
+// checkFirstSums returns a declinedError if one of the trial's sums hangs. checkForHang has then aborted the link.
 func (h *handshake) checkFirstSums() error {
 	var counts []sumCounts
 	for _, other := range h.all {

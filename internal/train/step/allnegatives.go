@@ -18,32 +18,36 @@ import (
 //
 // The receiver m has the mixes of one step, and m.all is its allNegatives. choosePath has the stages run in this order: pairAll,
 // gatherPacked and embedAll, and after the loss backwardHeadsOfAll and mapGradientOfAll. m.width() counts the floats of a feature map,
-// and all.Width() those of a packed one.
+// and all.Width() those of a packed one. This worker owns the rows [place.lo, place.hi) of the batch, in shards of place.shardRows.
+// With cfg.Mix.WithinShards, the partners of a row lie in its own shard, so no feature map is sent.
 
 // chunkMixes is the most mixes in a forward pass. It is part of the numerics: the head's gradient is rounded after each chunk.
 const chunkMixes = 1024
 
 // allNegatives holds the buffers of steps that mix with all negatives.
 type allNegatives struct {
+	// Pooling is the global pooling with which the head begins. It packs and mixes feature maps, and is nil if the head has none
+	// that it supports.
 	*mixpool.Pooling
 	lo     int             // the first row of the batch that can be a partner of own rows
-	packed []float32       // the packed feature maps of the rows from lo on
-	sums   []int64         // exact gradient with respect to packed
-	chunks []mixpool.Mixes // a buffer for each device
+	packed []float32       // the packed feature maps of the rows from firstPartner on
+	sums   []int64         // the gradient with respect to packed, as exact sums
+	chunks []mixpool.Mixes // for each device, a buffer for the pooled mixes of one chunk
 }
 
 // pairAll lists the pairs of each row with all its negatives. A row with fewer than m.k negatives is padded with pairs of the row with
-// itself, which the loss ignores. m.k becomes the largest number of negatives that any row has.
+// itself, which the loss ignores. m.k becomes the largest number of negatives that any row has. The pairs go to m.first and
+// m.second, and the weights of their first rows to m.lambda.
 func (m *mixing) pairAll(context.Context) error {
 	// The partners of a row lie in its block, which is the batch or its shard.
-	labels, block := m.batch.Labels, len(m.batch.Labels)
+	labels, blockRows := m.batch.Labels, len(m.batch.Labels)
 	if m.cfg.Mix.WithinShards {
-		block = m.place.shardRows
+		blockRows = m.place.shardRows
 	}
 	negatives := make([][]int32, len(labels))
 	for i, class := range labels {
-		start := i / block * block
-		for j := start; j < start+block; j++ {
+		start := i / blockRows * blockRows
+		for j := start; j < start+blockRows; j++ {
 			if labels[j] != class {
 				negatives[i] = append(negatives[i], int32(j))
 			}
@@ -63,7 +67,8 @@ func (m *mixing) pairAll(context.Context) error {
 	return nil
 }
 
-// gatherPacked packs own feature maps, and gathers the other workers' maps if these are partners.
+// gatherPacked packs own feature maps, which the forward pass has left in stores.own, and gathers the other workers' maps if these
+// are partners.
 func (m *mixing) gatherPacked(ctx context.Context) error {
 	all, place := &m.all, m.place
 	if all.Pooling == nil {
@@ -75,43 +80,47 @@ func (m *mixing) gatherPacked(ctx context.Context) error {
 	}
 	all.packed = resized(all.packed, rows*packedWidth)
 	all.chunks = resized(all.chunks, engine.Devices(m.replica))
-	own := all.packed[(place.lo-all.lo)*packedWidth : (place.hi-all.lo)*packedWidth]
+	ownPacked := all.packed[(place.lo-all.lo)*packedWidth : (place.hi-all.lo)*packedWidth]
 	features := make([]float32, m.width()) // one feature map before it is packed
 	for i := range place.hi - place.lo {
 		if err := m.stores.own.Get(features, i); err != nil {
 			return err
 		}
-		all.Pack(own[i*packedWidth:][:packedWidth], features)
+		all.Pack(ownPacked[i*packedWidth:][:packedWidth], features)
 	}
-	m.round(own) // to the precision in which other workers get them
+	m.round(ownPacked) // to the precision in which other workers get them
 	if m.cfg.Mix.WithinShards {
 		return nil
 	}
+	// batchParts has the number of floats that each rank contributes, and Mix.Wire is the format in which they are sent.
 	return place.Ring.AllGatherAs(ctx, m.batch.Step, "feature maps", all.packed, place.batchParts(packedWidth), m.cfg.Mix.Wire)
 }
 
-// eachChunk runs the forward pass of the mixes of own shard i, and calls do for each chunk with the index of its first mix.
-func (m *mixing) eachChunk(ctx context.Context, i int, do func(v int, pooled *mixpool.Mixes, t engine.Tape) error) error {
+// eachChunk runs the forward pass of the mixes of own shard i, and calls do for each chunk. do gets the index of the chunk's first
+// mix among those of the batch, its pooled mixes and its tape. Both are valid only until do returns.
+func (m *mixing) eachChunk(ctx context.Context, i int, do func(v int, pooled *mixpool.Mixes, tape engine.Tape) error) error {
 	all := &m.all
-	pooled := &all.chunks[i%len(all.chunks)]
-	v, n := m.shardMixes(i)
-	pairs := make(metrix.Operator, n)
+	pooled := &all.chunks[i%len(all.chunks)] // Shards that run at the same time are on different devices.
+	v, mixCount := m.shardMixes(i)
+	// The pairs index all.packed, which begins at the row all.firstPartner.
+	pairs := make(metrix.Operator, mixCount)
 	for at := range pairs {
 		pairs[at] = metrix.Pair{I: m.first[v+at] - int32(all.lo), J: m.second[v+at] - int32(all.lo), Lambda: m.lambda[v+at]}
 	}
 	// The chunks are of nearly equal size.
-	chunks := (n + chunkMixes - 1) / chunkMixes
-	for chunk := range slices.Chunk(pairs, (n+chunks-1)/chunks) {
+	chunkCount := (mixCount + chunkMixes - 1) / chunkMixes
+	for chunk := range slices.Chunk(pairs, (mixCount+chunkCount-1)/chunkCount) {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+		// Mix mixes and pools the pairs. The option Pooled then makes the head skip its own pooling.
 		all.Mix(pooled, all.packed, chunk, m.cfg.Threads)
-		t, err := m.replica.Forward(engine.Input{Floats: pooled.Pooled}, len(chunk), engine.Forward{Shard: i, Stages: engine.HeadOnly, Pooled: true, Mode: m.mode})
+		tape, err := m.replica.Forward(engine.Input{Floats: pooled.Pooled}, len(chunk), engine.Forward{Shard: i, Stages: engine.HeadOnly, Pooled: true, Mode: m.mode})
 		if err != nil {
 			return err
 		}
-		err = do(v, pooled, t)
-		t.Release()
+		err = do(v, pooled, tape)
+		tape.Release()
 		if err != nil {
 			return err
 		}
@@ -120,7 +129,7 @@ func (m *mixing) eachChunk(ctx context.Context, i int, do func(v int, pooled *mi
 	return nil
 }
 
-// embedAll writes the embeddings of own mixes to m.rows.
+// embedAll writes the embeddings of own mixes to m.rows, which has room for the mixes of the whole batch, m.dim floats each.
 func (m *mixing) embedAll(ctx context.Context) error {
 	m.rows = resized(m.rows, len(m.first)*m.dim)
 	keep := func(v int, _ *mixpool.Mixes, t engine.Tape) error {
@@ -131,13 +140,13 @@ func (m *mixing) embedAll(ctx context.Context) error {
 }
 
 // backwardHeadsOfAll propagates gradients through the heads of own shards, mixed and clean. Unless only the head is trained, it leaves
-// the gradients with respect to own feature maps in stores.mapGrads and all.sums.
+// the gradients with respect to own feature maps in stores.mapGrads (from clean rows) and all.packedGrads (from mixes).
 func (m *mixing) backwardHeadsOfAll(ctx context.Context) error {
 	all, place := &m.all, m.place
 	if !m.headOnly {
 		all.sums = resized(all.sums, len(all.packed))
-		inBlocks(m.cfg.Threads, all.sums, func(block []int64) { clear(block) })
-		m.stores.mapGrads.Reset(m.width(), place.hi-place.lo)
+		inBlocks(m.cfg.Threads, all.sums, func(block []int64) { clear(block) }) // This clears them on several threads.
+		m.stores.mapGrads.Reset(m.width(), place.hi-place.lo)                   // The store gets room for the feature maps of all own rows.
 	}
 	if err := m.eachShard(ctx, func(i int) error { return m.backwardHeadOfAll(ctx, i) }); err != nil {
 		return err
@@ -146,43 +155,46 @@ func (m *mixing) backwardHeadsOfAll(ctx context.Context) error {
 	if m.headOnly || allPartnersAreOwn {
 		return nil
 	}
+	// Other workers have mixed own feature maps too. Each worker receives the sum over all workers for its own rows.
 	return place.Ring.ReduceScatterInt64(ctx, m.batch.Step, "feature gradients", all.sums, place.batchParts(all.Width()))
 }
 
 // backwardHeadOfAll propagates the gradients of own shard i through the head: those of its mixes, chunk by chunk, and then those of
 // its clean rows, which complete the shard.
 func (m *mixing) backwardHeadOfAll(ctx context.Context, i int) error {
-	backwardChunk := func(v int, pooled *mixpool.Mixes, t engine.Tape) error {
-		ownMix := v - m.place.lo*m.k // m.grads begins at this worker's first mix.
-		dOut := m.grads[ownMix*m.dim:][:len(t.Embeddings())]
-		d, err := m.replica.Backward(t, dOut, engine.Backward{Stages: engine.HeadOnly})
+	backwardChunk := func(v int, pooled *mixpool.Mixes, tape engine.Tape) error {
+		ownMix := v - m.place.lo*m.k // m.grads has the loss's gradients for the embeddings of own mixes only.
+		dOut := m.grads[ownMix*m.dim:][:len(tape.Embeddings())]
+		dInput, err := m.replica.Backward(tape, dOut, engine.Backward{Stages: engine.HeadOnly})
 		if err != nil || m.headOnly {
 			return err
 		}
-		// Shards on other devices add to the same sums. A feature map is in at most two mixes for each row of the batch, which bounds its sum.
+		// Shards on other devices add to the same sums, so the step's lock for loading and storing rows is taken. A feature map is in
+		// at most two mixes for each row of the batch, which bounds its sum.
 		m.loading.Lock()
 		defer m.loading.Unlock()
-		return m.all.MixBackward(m.all.sums, pooled, d, 2*len(m.batch.Labels), m.cfg.Threads)
+		return m.all.MixBackward(m.all.sums, pooled, dInput, 2*len(m.batch.Labels), m.cfg.Threads)
 	}
 	if err := m.eachChunk(ctx, i, backwardChunk); err != nil {
 		return err
 	}
-	head, err := m.headTapeOf(i)
+	cleanTape, err := m.headTapeOf(i)
 	if err != nil {
 		return err
 	}
 	if m.recomputes(i) { // The tape was made anew for this backward pass.
-		defer head.Release()
+		defer cleanTape.Release()
 	}
-	d, err := m.replica.Backward(head, m.shardGrads(i), engine.Backward{Stages: engine.HeadOnly, Whole: true})
+	// Whole ends the shard: the head's gradients from its chunks and its clean rows are then added to the exact sums.
+	dInput, err := m.replica.Backward(cleanTape, m.shardGrads(i), engine.Backward{Stages: engine.HeadOnly, Whole: true})
 	if err != nil || m.headOnly {
 		return err
 	}
-	return m.put(&m.stores.mapGrads, i*m.place.shardRows, d)
+	return m.put(&m.stores.mapGrads, i*m.place.shardRows, dInput)
 }
 
 // mapGradientOfAll is the gradient with respect to the feature maps of own shard i: that of its clean rows, plus that of the
-// mixes, unpacked from all.sums.
+// mixes, unpacked from all.packedGrads.
 func (m *mixing) mapGradientOfAll(i int) (engine.Input, error) {
 	all, n, width := &m.all, m.place.shardRows, m.width()
 	out := make([]float32, n*width)
@@ -191,6 +203,7 @@ func (m *mixing) mapGradientOfAll(i int) (engine.Input, error) {
 	}
 	firstRow := m.place.lo + i*n // of the shard, in the batch
 	sums := all.sums[(firstRow-all.lo)*all.Width():]
+	// PackBackward adds to out.
 	parallel.For(m.cfg.Threads, n, func(_, row int) { all.PackBackward(out[row*width:][:width], sums[row*all.Width():]) })
 	return engine.Input{Floats: out}, nil
 }
