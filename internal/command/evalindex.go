@@ -30,7 +30,7 @@ type indexReport struct {
 	Strangers int `json:"strangers"`
 	// Errors has the error rates at the threshold. It is nil if there is no threshold.
 	Errors   *scoring.Effect  `json:"errors,omitempty"`
-	TradeOff []scoring.Effect `json:"trade_off,omitempty"`
+	TradeOff []scoring.Effect `json:"trade_off,omitempty"` // the error rates at other thresholds
 	// Calibrated is the checkpoint in which --calibrate has stored the threshold of Errors.
 	Calibrated string `json:"calibrated,omitempty"`
 	// Report is the path of the run's report, which was rewritten with the calibrated threshold.
@@ -40,7 +40,7 @@ type indexReport struct {
 // simulatesImpostors reports whether the index has the classes of all queries, so that no query is a real impostor.
 func (r *indexReport) simulatesImpostors() bool { return r.Strangers == 0 }
 
-// impostors returns the word for the report's impostors, which says whether they are simulated.
+// impostorsWord returns the word for the report's impostors, which says whether they are simulated.
 func (r *indexReport) impostors() string {
 	if r.simulatesImpostors() {
 		return "simulated impostors"
@@ -48,7 +48,7 @@ func (r *indexReport) impostors() string {
 	return "impostors"
 }
 
-// checkIndex refuses flags that say nothing about searches in an index, or that contradict --calibrate.
+// checkIndexFlags refuses flags that say nothing about searches in an index, or that contradict --calibrate.
 func (o *evalOptions) checkIndex() error {
 	switch {
 	case o.geometry || o.nmi:
@@ -61,31 +61,32 @@ func (o *evalOptions) checkIndex() error {
 	return nil
 }
 
-// measureIndex searches labelled queries in an index, as search and serve do.
+// measureIndex is metrix eval --index. It searches labelled queries in an index, as search and serve do, and prints the scores and
+// the error rates of the threshold. With --calibrate, it first stores a new threshold in the model's checkpoint.
 func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) error {
 	// Without --devices, eval uses one GPU. For openIndex, 0 would mean all.
 	if o.devices == 0 {
 		o.devices = 1
 	}
-	e, index, err := o.openIndex(ctx, cmd, o.checkpoint, o.index)
+	embedder, index, err := o.openIndex(ctx, cmd, o.checkpoint, o.index)
 	if err != nil {
 		return err
 	}
-	defer e.Close()
-	network := e.Network
+	defer embedder.Close()
+	network := embedder.Network
 	// Published says that the model is a pretrained one or an export, and not the checkpoint of a run.
 	if o.calibrate && network.Published {
 		return cli.Usage(fmt.Errorf("%s is no run, so it cannot store a threshold; calibrate the run and export it again, "+
 			"or leave out --calibrate and pass one of the printed thresholds to search or serve as --threshold", o.checkpoint))
 	}
-	inform(cmd, index.Outdated(o.index))
+	inform(cmd, index.Outdated(o.index)) // The text is empty unless this version would embed some of the images differently.
 	q, err := o.openQueries(ctx, cmd, network, &index.Table)
 	if err != nil {
 		return cli.Usage(err)
 	}
 	defer q.Set.Close()
 	noteQueries(cmd, network, q, index.Labels)
-	input, err := o.searchIndex(ctx, e, q, index)
+	input, err := o.searchIndex(ctx, embedder, q, index)
 	if err != nil {
 		return err
 	}
@@ -96,15 +97,16 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	// A calibration comes before the scores, so that they are measured with the new threshold.
 	var refusal error // why --calibrate stores nothing; returned after the scores, which explain it
 	if o.calibrate {
-		var c scoring.Calibration
-		c, refusal = o.calibration(&r, input)
+		var newThreshold scoring.Calibration
+		newThreshold, refusal = o.calibration(&r, input)
 		if refusal == nil {
-			if err := o.store(ctx, cmd, &r, network, c); err != nil {
+			if err := o.store(ctx, cmd, &r, network, newThreshold); err != nil {
 				return err
 			}
 			input.threshold, input.source = network.Threshold(), network.ThresholdSource()
 		}
 	}
+	// Without --recall, the K of Recall@K are those of the model's recipe.
 	if len(o.recall) == 0 {
 		o.recall = network.Recipe.Eval.Recall
 	}
@@ -114,6 +116,7 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 			return err
 		}
 	}
+	// This writes the table of --predictions, if that flag is given.
 	if err := o.writePredictions(ctx, cmd, input, q.Names(&index.Table)); err != nil {
 		return err
 	}
@@ -123,19 +126,21 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 }
 
 // noteQueries tells the user which queries are left out or heavily cropped, and which class names are nearly the same.
-func noteQueries(cmd *cobra.Command, network *trained.Network, q *evalset.Queries, indexLabels []string) {
-	inform(cmd, q.Set.LeftOut()) // These are all notes of the queries' dataset.
-	similarLabels := dataset.SimilarLabels(slices.Concat(indexLabels, q.Classes))
-	if !storedtext.Includes(q.Set.Notes(), usertext.Line(similarLabels)) {
+func noteQueries(cmd *cobra.Command, network *trained.Network, queries *evalset.Queries, indexLabels []string) {
+	inform(cmd, queries.Set.LeftOut()) // These are all notes of the queries' dataset.
+	similarLabels := dataset.SimilarLabels(slices.Concat(indexLabels, queries.Classes))
+	// The dataset's own notes may have named the same similar labels already.
+	if !storedtext.Includes(queries.Set.Notes(), usertext.Line(similarLabels)) {
 		inform(cmd, similarLabels)
 	}
-	warnOfCrop(cmd, network, rebuildSqueeze, q.Split)
+	// rebuildSqueeze is the remedy that the warning gives: to build the index again with --fit squeeze.
+	warnOfCrop(cmd, network, rebuildSqueeze, queries.Split)
 }
 
 // searchIndex embeds the queries, and predicts their classes from the index. It returns all that the scores are computed from: the
 // embeddings of both, the threshold, and the outcome of the searches.
-func (o *evalOptions) searchIndex(ctx context.Context, e *encoder.Encoder, q *evalset.Queries, index *vectors.Set) (input searchInput, err error) {
-	embeddings, err := e.EmbedSplit(ctx, q.Split)
+func (o *evalOptions) searchIndex(ctx context.Context, embedder *encoder.Encoder, q *evalset.Queries, index *vectors.Set) (input searchInput, err error) {
+	embeddings, err := embedder.EmbedSplit(ctx, q.Split)
 	if err != nil {
 		return input, err
 	}
@@ -147,9 +152,10 @@ func (o *evalOptions) searchIndex(ctx context.Context, e *encoder.Encoder, q *ev
 	// Known counts the queries whose class the index has. The other queries are the impostors.
 	input = searchInput{
 		queries: search.Queries, gallery: search.Gallery, indexedQueries: search.Known,
-		rule: e.Network.Recipe.Eval.Prediction, inIndex: true,
+		rule: embedder.Network.Recipe.Eval.Prediction, inIndex: true,
 	}
-	input.threshold, input.source = o.thresholdOf(e.Network)
+	input.threshold, input.source = o.thresholdOf(embedder.Network) // --threshold takes precedence over the model's.
+	// predict searches each query twice: with its class in the gallery, and without it, as a simulated impostor.
 	input.searches, err = o.predict(ctx, input)
 	return input, err
 }
@@ -180,17 +186,17 @@ func (o *evalOptions) printIndexReport(cmd *cobra.Command, r *indexReport) error
 // would find images of its own photo shoot, which later queries cannot.
 func (o *evalOptions) openQueries(ctx context.Context, cmd *cobra.Command, network *trained.Network, index *vectors.Table) (*evalset.Queries, error) {
 	readings := o.queryReadings(cmd, network, index.Reading)
-	q, err := evalset.OpenQueries(ctx, network, index, o.data, o.split, readings)
+	queries, err := evalset.OpenQueries(ctx, network, index, o.data, o.split, readings)
 	if err != nil || !o.calibrate {
-		return q, err
+		return queries, err
 	}
 	// LeaveOut changes the index, and returns the number of its rows that it has excluded. The queries are then opened again for that index.
-	excluded := q.LeaveOut(index)
+	excluded := queries.LeaveOut(index)
 	if excluded == 0 {
-		return q, nil
+		return queries, nil
 	}
 	stderrEvents(cmd).Noticef("%d images of the index are queries, and the calibration does not search them.", excluded)
-	_ = q.Set.Close() // Nothing was written, so the error does not matter.
+	_ = queries.Set.Close() // Nothing was written, so the error does not matter.
 	return evalset.OpenQueries(ctx, network, index, o.data, o.split, readings)
 }
 
@@ -200,9 +206,10 @@ func (o *evalOptions) queryReadings(cmd *cobra.Command, network *trained.Network
 	if readingIsAsked(cmd) {
 		return []dataset.Reading{o.reading}
 	}
-	ofRun, _ := network.Reading(cmd.Context(), o.data, o.reading)
+	ofRun, _ := network.Reading(cmd.Context(), o.data, o.reading) // The second result is no error.
 	readings := []dataset.Reading{ofRun}
 	if ofIndex != nil {
+		// The first has the options with which the index was built, and the second the layout that its images were found to have.
 		readings = append(readings, indexer.Recorded(ofIndex), dataset.Reading{Layout: ofIndex.Found})
 	}
 	return readings

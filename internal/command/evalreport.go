@@ -15,6 +15,9 @@ import (
 // This file builds the reports of metrix eval: for a dataset's own images (evalReport), for stored embeddings (embeddingsReport), and
 // for searches in an index (indexReport). All three embed the type scores, whose methods, in the second half of the file, make the lines
 // that they share. Detailf adds a line that only a pipe and --verbose get.
+//
+// A pipe shows a line as Prefix and Text. A terminal shows Label in the margin, and Short in place of Text if it is set. Line.In gives a
+// line its section on a terminal, and For(output.Summary) shows it only there. view.Terms has the words for seen and unseen classes.
 
 // show reports a search among a dataset's own images. next is a last line, which the caller supplies.
 func (e evalReport) show(view output.Renderer, next output.Line) error {
@@ -41,6 +44,7 @@ func (e evalReport) heading() (lines output.Report) {
 	data := func(path string) string {
 		return fmt.Sprintf("%d images of %d classes, %s of %s", e.Images, e.Classes, part, path)
 	}
+	// relative shortens a path below the working directory.
 	lines.Add(
 		output.Line{Label: "model", Text: model(e.Checkpoint), Short: model(relative(e.Checkpoint))},
 		output.Line{Label: "data", Text: data(e.Data), Short: data(relative(e.Data))},
@@ -52,6 +56,7 @@ func (e evalReport) heading() (lines output.Report) {
 	return lines
 }
 
+// galleryLine returns the line that says what the queries were searched in.
 func galleryLine(text string) output.Line {
 	return output.Line{Label: "gallery", Prefix: "gallery: ", Text: text}
 }
@@ -62,6 +67,7 @@ func (e embeddingsReport) show(view output.Renderer) error {
 	if e.Gallery != "" {
 		contents += ", searched in " + e.Gallery
 	}
+	// e.Gallery is the file of --gallery, whereas e.scores.Gallery describes the gallery in words.
 	lines := output.Report{{Label: "queries", Text: e.Embeddings}, {Text: contents}, galleryLine(e.scores.Gallery)}
 	for _, path := range e.Normalised {
 		lines.Add(output.Line{Label: "note", Text: "the rows of " + path + " were not of unit length and have been normalised"})
@@ -79,7 +85,8 @@ func (r *indexReport) show(view output.Renderer) error {
 	if r.Accuracy == nil {
 		err = view.Show(r.heading()...)
 	} else {
-		ranking := r.scores
+		ranking := r.scores // The copy is changed only for this output.
+		// Skipped counts the queries without a match, and Strangers those whose class the index lacks.
 		ranking.Metrics.Skipped = max(0, ranking.Metrics.Skipped-r.Strangers) // These queries count as impostors below.
 		err = ranking.showRanking(view, r.heading())
 	}
@@ -91,25 +98,25 @@ func (r *indexReport) show(view output.Renderer) error {
 
 // errorRate is a rate of errors at the model's threshold. A pipe lists it, and a terminal's verdict states it.
 type errorRate struct {
-	scoring.Rate
+	scoring.Rate        // Count errors among Of queries
 	label        string // names the rate in the list
-	verb, object string // word the rate in the verdict, which leaves it out if they are empty
+	verb, object string // the verdict says "VERB 5 % of the OBJECT"; it leaves out a rate without a verb
 }
 
 // errorRates returns the rates that the report states for the model's threshold, or nil if the model has none.
 func (r *indexReport) errorRates() (rates []errorRate) {
-	e := r.Errors
-	if e == nil {
+	effect := r.Errors
+	if effect == nil {
 		return nil
 	}
 	// Rejected counts the rejections among all queries of known classes, and Lost among those whose predicted class would be right.
-	if e.Rejected.Of > 0 {
+	if effect.Rejected.Of > 0 {
 		rates = []errorRate{
-			{Rate: e.Rejected, label: "queries of known classes rejected"},
-			{Rate: e.Lost, label: "correct matches rejected", verb: "rejects", object: "correct matches"},
+			{Rate: effect.Rejected, label: "queries of known classes rejected"},
+			{Rate: effect.Lost, label: "correct matches rejected", verb: "rejects", object: "correct matches"},
 		}
 	}
-	return append(rates, errorRate{Rate: e.Accepted, label: "strangers accepted", verb: "accepts", object: r.impostors()})
+	return append(rates, errorRate{Rate: effect.Accepted, label: "strangers accepted", verb: "accepts", object: r.impostors()})
 }
 
 // thresholdLines have the errors at the model's threshold and at others.
@@ -149,7 +156,7 @@ func (r *indexReport) thresholdLines() (lines output.Report) {
 	return lines
 }
 
-// verdict sums up the accuracy, and the result of errorRates.
+// verdict returns the last sentences of the report: the accuracy, and the errors at the threshold. rates is the result of errorRates.
 func (r *indexReport) verdict(rates []errorRate) string {
 	text := "The index has the class of no query."
 	if a := r.Accuracy; a != nil {
@@ -178,11 +185,12 @@ func scoreLine(label, format string, args ...any) output.Line {
 }
 
 // showRanking shows a heading and the retrieval metrics. Only then does it compute the NMI, which takes far longer, and shows that too.
+// The NMI, or normalised mutual information, compares a clustering of the embeddings with their classes.
 func (s scores) showRanking(view output.Renderer, heading output.Report) error {
 	if err := view.Show(slices.Concat(heading, s.metricLines(view.Terms()))...); err != nil {
 		return err
 	}
-	if err := s.finishNMI(); err != nil {
+	if err := s.finishNMI(); err != nil { // With --nmi, this sets s.NMI, in this copy of the scores only.
 		return err
 	}
 	var lines output.Report
@@ -211,7 +219,7 @@ func (s scores) apartFromHidden() string {
 // metricLines have the table of the retrieval metrics, and the mean over classes where large classes decide Recall@1.
 func (s scores) metricLines(terms output.Terms) (lines output.Report) {
 	table := report.ScoreTable{Columns: s.Metrics, Rows: s.rows("", terms)}
-	if s.Reranked != nil {
+	if s.Reranked != nil { // --rerank adds the scores after k-reciprocal re-ranking.
 		table.Rows = append(table.Rows, s.Reranked.rows("re-ranked", terms)...)
 	}
 	lines.Add(output.Gap(output.Scores))
@@ -231,15 +239,16 @@ func (s scores) metricLines(terms output.Terms) (lines output.Report) {
 	return lines
 }
 
-// rows returns the rows that the scores have in the table. terms has the words for seen and unseen classes.
+// tableRows returns the rows that the scores have in the table. terms has the words for seen and unseen classes.
 func (s scores) rows(title string, terms output.Terms) []report.ScoreRow {
 	return report.Rows(title, &scoring.Evaluation{Metrics: s.Metrics, Known: s.Known, New: s.New, Datasets: s.Datasets}, terms)
 }
 
 // closingLines follow the ranking of a search among images or stored embeddings.
 func (s scores) closingLines(terms output.Terms) (lines output.Report) {
-	if t := s.Threshold; t != nil {
-		effect := fmt.Sprintf("%.3f; in these searches it has %s", t.Threshold, rates(*t, s.Impostors))
+	// rates words the true and the false accept rate. s.Impostors counts the searches by impostors.
+	if point := s.Threshold; point != nil {
+		effect := fmt.Sprintf("%.3f; in these searches it has %s", point.Threshold, rates(*point, s.Impostors))
 		lines.Add(output.Line{Label: "threshold", Prefix: `the model's threshold for "unknown" is `, Text: effect, Section: output.Result})
 		lines.Detailf("that threshold is %v", s.ThresholdSource)
 	}

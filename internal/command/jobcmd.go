@@ -14,7 +14,9 @@ import (
 	"github.com/metrixml/metrix/internal/runner/kube"
 )
 
-// jobOptions are the flags of metrix job.
+// jobOptions are the flags of metrix job, and the state of one call. Every exported field and method belongs to the embedded Submission.
+// Its Order says what to train, and its embedded Pods says where and with what: CPU, GPUs, Queue, Timeout and so on. A claim in this
+// file is a PersistentVolumeClaim of Kubernetes.
 type jobOptions struct {
 	kube.Submission
 	gpu, inPod, verbose bool
@@ -23,9 +25,10 @@ type jobOptions struct {
 // The defaults of job --timeout.
 const (
 	podTimeout   = time.Hour
-	queueTimeout = 7 * 24 * time.Hour
+	queueTimeout = 7 * 24 * time.Hour // with --queue, where a Job may wait long for its turn
 )
 
+// newJob builds the command metrix job.
 func newJob() *cobra.Command {
 	var o jobOptions
 	cmd := &cobra.Command{
@@ -61,6 +64,7 @@ All flags but --transport can also be set by environment variables: --image is M
 				return answerInPod(cmd)
 			}
 			// METRIX_TRANSPORT is meant for the workers of this machine, and must not turn encryption off in a cluster.
+			// So FromEnvironment sets all unset flags from their variables, except for that one.
 			if err := cli.FromEnvironment(cmd, "transport"); err != nil {
 				return err
 			}
@@ -70,8 +74,10 @@ All flags but --transport can also be set by environment variables: --image is M
 			if o.Queue != "" && !cmd.Flags().Changed("timeout") {
 				o.Timeout = queueTimeout
 			}
+			// The order gets its own copy of the cores and the GPUs of a worker, for planning the runs.
 			o.Order.CPU = o.Pods.CPU
 			o.Order.Paths, o.Order.GPUs = args, o.GPUs
+			// Notes go to standard error (true), since standard output may carry the manifests. Once drops the repetitions among runs.
 			o.Events = newPrinter(cmd, true).fitToScreen(o.verbose).events().Once()
 			return o.submit(cmd)
 		}),
@@ -79,8 +85,8 @@ All flags but --transport can also be set by environment variables: --image is M
 	f := cmd.Flags()
 	f.Func("set", "override a key of all recipes, `key=value`; may be repeated", cli.Setting(&o.Order.Set))
 	f.Func("workers", "`number` of workers of a run, which may change while it trains (default: the recipe's workers)", cli.Positive(&o.Order.Workers))
-	dataFlags(f, &o.Order.Set)
-	shortcutFlags(f, &o.Order.Set)
+	dataFlags(f, &o.Order.Set)     // --layout, --pattern, --label and --protocol
+	shortcutFlags(f, &o.Order.Set) // --model and --epochs
 	verboseFlag(f, &o.verbose)
 	f.StringVar(&o.Order.Data, "data", "", "the dataset: a URL, a path on a volume, or with --wait one on this machine (default: the recipe's data.path, or generated images)")
 	f.StringVar(&o.Order.Out, "out", "", "folder in which each run has a folder with its name: a URL, a path on a volume, or with --wait one on this machine (default with --wait: runs, or runs/sweep)")
@@ -115,14 +121,15 @@ All flags but --transport can also be set by environment variables: --image is M
 
 // submit previews or prints the Jobs, or makes and follows them.
 func (o *jobOptions) submit(cmd *cobra.Command) error {
-	// From here on, kubectl stays with one cluster. Locate checks the flags and finds the container image and the volume claims, Plan
-	// completes the recipes, and Prepare turns the planned runs into Jobs. Only Execute creates those in the cluster.
+	// Begin returns a context in which kubectl stays with one cluster. ShowPrompts lets kubectl's prompts to sign in reach the user.
 	pinned, err := o.Begin(kube.ShowPrompts(cmd.Context(), cmd.ErrOrStderr()))
 	if err != nil {
 		return err
 	}
 	cmd.SetContext(pinned)
-	ctx := watching(cmd)
+	ctx := watching(cmd) // This is the command's context, with progress shown on standard error.
+	// Locate checks the flags and finds the container image and the volume claims. Plan completes the recipes, in a pod or with
+	// planHere. Prepare turns the planned runs into o.Jobs. Only Execute creates those in the cluster.
 	err = o.Locate(ctx)
 	if err == nil {
 		err = o.Plan(ctx, func() ([]kube.Planned, error) { return o.planHere(cmd) })
@@ -144,7 +151,7 @@ func (o *jobOptions) submit(cmd *cobra.Command) error {
 		return err
 	}
 	view, out := newPrinter(cmd, false).fitToScreen(o.verbose), cmd.OutOrStdout()
-	// On a terminal, the lines of Execute become events, and the state of the Jobs goes into the live line.
+	// On a terminal, the lines of Execute become events, and the state of the Jobs goes into the live line, which is redrawn in place.
 	if view.Shows(output.Summary) {
 		out = infoWriter{view.Send}
 		o.Live = view.jobState
@@ -153,7 +160,7 @@ func (o *jobOptions) submit(cmd *cobra.Command) error {
 	err = o.Execute(ctx, out)
 	// Release deletes what the command no longer needs in the cluster, and Left names what remains there.
 	if err == nil {
-		err = o.conclude(cmd, view)
+		err = o.conclude(cmd, view) // This prints the results. Its error names the Jobs that have failed.
 		err = errors.Join(err, o.Release(ctx))
 	}
 	if left := o.Left(ctx); len(left) > 0 {
@@ -178,10 +185,12 @@ func (o *jobOptions) planHere(cmd *cobra.Command) ([]kube.Planned, error) {
 		}
 		o.Events.Send(e)
 	}
+	// fetching shows the progress of a model's download. For a dry run, o.Request also asks for detailed plans.
 	return o.Order.Plan(watching(cmd), o.Request(job.Request{Fetching: fetching(), Events: events}))
 }
 
-// reachInputs lets this process read the dataset and the model until stop is called.
+// reachInputs lets this process read the dataset and the model until stop is called. If they are in the small store of the
+// cluster, it forwards a port to that store.
 func (o *jobOptions) reachInputs(cmd *cobra.Command) (stop func(), err error) {
 	if !o.Order.ReadsSmallStore() {
 		return func() {}, nil

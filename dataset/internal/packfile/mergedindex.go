@@ -26,20 +26,29 @@ import (
 //	restSplit    Unlabelled, Aside
 //
 // A row is unusable if its image cannot be decoded. The list of a role counts all its rows (allCount) and the usable ones (usableCount).
+//
+// A merger embeds its Merging, which embeds the layouts.Plan of the dataset. That provides Root, the notes, and these fields:
+//
+//	Refusal      why a run cannot use the dataset; it can still be embedded
+//	Undrawable   why no test split may be drawn from it
+//	Flat         the rows have no splits at all
+//	Partless     the rows of the role Aside name no split, and follow the test split
 
-// Merge writes the index, and passes its notes to tell. If images of Train or Test cannot be decoded, it calls unusable, which returns
-// an error to fail, or nil to leave them out.
+// Merge writes the index, and passes its notes to tell. If images cannot be decoded, it calls unusable with the first of them, and with
+// the number of those that a run needs. unusable returns nil to leave them out, or an error, which fails Merge if that number is not 0.
 func (m *Merging) Merge(ctx context.Context, tell func(...string), unusable func(first string, why error, images int) error) error {
 	if m.CountRows() > MaxImages {
 		return TooManyImages(m.Root, m.CountRows())
 	}
+	// The three versions are those of the file format, of the resizing, and of the rules that turn files into rows. Source is a hash of
+	// the data and the options.
 	header := Header{Version: RecordsVersion, Name: m.Name, Layout: m.Layout, Resampling: StoreVersion, Source: m.finished.Source, Rules: Rules}
-	header.Parts = m.PartBytes()
+	header.Parts = m.PartBytes() // the bytes of each part's images
 	header.Undrawable = UndrawableText(m.Undrawable)
-	header.TestRows = layouts.MarksTestRows(m.Undrawable)
-	for _, r := range m.runs {
+	header.TestRows = layouts.MarksTestRows(m.Undrawable) // Undrawable may be due to training rows that are marked for testing.
+	for _, shard := range m.runs {
 		// An earlier release wrote its parts without sorted runs. The note concerns Parquet shards, which are not Samples.
-		if r.lacksRun && !m.Samples {
+		if shard.lacksRun && !m.Samples {
 			m.Notes.Add("parts that an earlier release has written keep its texts of dates, UUIDs and lists; if the files have such columns, pack them into another folder")
 		}
 	}
@@ -54,26 +63,26 @@ func (m *Merging) Merge(ctx context.Context, tell func(...string), unusable func
 	if err != nil {
 		return err
 	}
-	builder.divide(ctx)
-	builder.header.Warnings = m.Warnings(m.Root)
+	builder.divide(ctx)                          // This fills byRole, and numbers the classes.
+	builder.header.Warnings = m.Warnings(m.Root) // The pack repeats these notes when it is opened.
 	// The notes on the dataset come before any error about its images.
-	notes := slices.Concat(m.Remarks(), m.Aside)
+	notes := slices.Concat(m.Remarks(), m.Aside) // m.Aside has the notes on the splits that are left out.
 	notes.Tally(len(m.Unread), layouts.UnreadImage, layouts.UnreadImages, " ("+phrase.FirstOf(m.Unread)+")")
 	tell(notes.Texts()...)
 	tell(NoteUndrawable(m.Undrawable))
 	if err := cmp.Or(builder.err(), builder.omit(tell, unusable)); err != nil {
 		return err
 	}
-	copies, err := builder.copies.Note(ctx)
+	copiesNote, err := builder.copies.Note(ctx) // The note counts identical images, and is empty without any.
 	if err != nil {
 		return err
 	}
-	tell(copies)
-	builder.header.Copies = copies
-	return builder.write(ctx, m.finished.Put(ctx))
+	tell(copiesNote)
+	builder.header.Copies = copiesNote
+	return builder.write(ctx, m.finished.Put(ctx)) // Put writes each file beside the parts, whole or not at all.
 }
 
-// omit reports the images that are left out. It fails if a run needs them and unusable returns an error.
+// reportUnusable reports the images that are left out. It fails if a run needs them and unusable returns an error.
 func (m *merger) omit(tell func(...string), unusable func(first string, why error, images int) error) error {
 	var first *sortedRow // the first unusable row, in the order of the roles
 	// needed counts the unusable images that a run would train on or score. There are none if a run refuses the dataset anyway.
@@ -87,7 +96,7 @@ func (m *merger) omit(tell func(...string), unusable func(first string, why erro
 	if first == nil {
 		return nil
 	}
-	file := filepath.Join(m.Root, m.roots[trainSplit], first.Path)
+	file := filepath.Join(m.Root, m.roots[trainSplit], first.Path) // roots has the folder that each split's paths start from.
 	if err := unusable(file, errors.New(first.fault), needed); err != nil && needed > 0 {
 		return err
 	}
@@ -122,18 +131,19 @@ func (m *merger) holdsWebP() bool {
 		sizes[m.splitOf(roles.Role(r))] += list.allCount
 	}
 	for r, list := range m.byRole {
-		k := m.splitOf(roles.Role(r))
-		isSampled := func(i int) bool { return (rowsBefore[k]+i)%SampleStride(sizes[k], MaxSampled) == 0 }
+		splitIndex := m.splitOf(roles.Role(r))
+		isSampled := func(i int) bool { return (rowsBefore[splitIndex]+i)%SampleStride(sizes[splitIndex], MaxSampled) == 0 }
 		// list.webP has the indices, within the role, of the rows that are WebP by their contents but not by their names.
-		if k != restSplit && slices.ContainsFunc(list.webP, isSampled) {
+		if splitIndex != restSplit && slices.ContainsFunc(list.webP, isSampled) {
 			return true
 		}
-		rowsBefore[k] += list.allCount
+		rowsBefore[splitIndex] += list.allCount
 	}
 	return m.hasWebPName
 }
 
-// split returns the rows of the roles from first to last.
+// rowsOfRoles returns the usable rows and the classes of the roles from first to last, inclusive. They are read from the spills
+// whenever the result is iterated, so it is valid only until the merger is closed.
 func (m *merger) split(ctx context.Context, first, last roles.Role) (s SplitRows) {
 	var names []*record.Spill[string]
 	// Adjacent roles may share one list of classes, which must count only once.
@@ -176,7 +186,7 @@ func inTurn[T any](ctx context.Context, lists []*record.Spill[T]) iter.Seq[T] {
 	}
 }
 
-// unpack returns a sorted row as a Row, with the names of its cells in place of their number.
+// withCellNames returns a sorted row as a Row. A sorted row has only the number of its list of column names, which is looked up here.
 func (m *merger) unpack(sorted *sortedRow) Row {
 	row := sorted.Row
 	row.Cells.names = m.headers.at(sorted.header)
@@ -198,6 +208,8 @@ func (m *merger) splits(ctx context.Context) [3]SplitRows {
 	if m.Partless {
 		splits[testSplit].Partless = m.byRole[roles.Aside].usableCount
 	}
+	// The validation classes are the last classes of their split. The queries, and the unlabelled rows that a run may train on, are
+	// the first rows of theirs.
 	splits[trainSplit].Validation = m.classes[roles.Val].count
 	splits[testSplit].Queries = m.byRole[roles.Query].usableCount
 	splits[restSplit].Trainable = m.byRole[roles.Unlabelled].usableCount
@@ -210,7 +222,7 @@ func (m *merger) completeHeader(splits [3]SplitRows) {
 	header.Halved = m.Assignment.Halved && !m.Flat
 	lacksGallery := splits[testSplit].RowCount == splits[testSplit].Queries // This includes an empty test split.
 	header.Untrainable = m.Refusal != nil || splits[trainSplit].RowCount == 0 || lacksGallery
-	header.Digest = DigestOf("", splits[trainSplit], splits[testSplit])
+	header.Digest = DigestOf("", splits[trainSplit], splits[testSplit]) // "" says that the splits were not drawn from another set.
 	// Corrections names what is read differently from the first release: here, that several spellings of a label are one class.
 	if len(m.alike) > 0 {
 		header.Corrections = []string{layouts.Alike}
@@ -220,7 +232,7 @@ func (m *merger) completeHeader(splits [3]SplitRows) {
 	}
 }
 
-// write writes the files of the index.
+// write writes the files of the index: the other columns, the rows, and last the header, which makes the pack complete.
 func (m *merger) write(ctx context.Context, put PutFile) error {
 	splits := m.splits(ctx)
 	m.completeHeader(splits)
@@ -236,6 +248,8 @@ func (m *merger) write(ctx context.Context, put PutFile) error {
 	if err := header.WriteColumns(putChecked, inTurn(ctx, cells)); err != nil {
 		return err
 	}
+	// byOffset yields the usable rows in the order of their images, with the paths that an index of embeddings gives them. prefixes
+	// has the folder that precedes each split's paths there.
 	prefixes := header.Prefixes()
 	byOffset := func(yield func(Row) bool) {
 		for row := range m.byOffset.All(ctx) {

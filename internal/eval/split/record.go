@@ -15,8 +15,8 @@ import (
 // RecordFile is the file of a checkpoint that has the hashes of its Record. recordKey is the manifest's key for the other fields.
 const RecordFile, recordKey = "split", "split"
 
-// The checkpoint of a head search has two earlier heads, each as a tensor of the weights and then the bias. The head from before the refit
-// has not seen the test images. The head of the first fold has not seen the validation images either.
+// These constants name two tensors in the checkpoint of a head search. Each is an earlier head: its weights, and then its bias.
+// HeadBeforeRefit has not seen the test images. HeadBeforeValidation, the head of the first fold, has not seen the validation images either.
 const (
 	HeadBeforeRefit      = "head_before_refit"
 	HeadBeforeValidation = "head_before_validation"
@@ -50,15 +50,17 @@ func (s Seen) Among(sums []uint64) (n int) {
 type Record struct {
 	Seen   Seen `json:"-"` // files that were fitted in this run and in the runs that it started from
 	Before Seen `json:"-"` // files that the initial model of this run had seen
-	// Heads says that the checkpoint has HeadBeforeRefit and HeadBeforeValidation, as far as they differ from its head.
+	// Heads says that a head search has fitted the model. The checkpoint then has each of HeadBeforeRefit and HeadBeforeValidation
+	// that differs from the model's own head.
 	Heads      bool    `json:"heads,omitempty"`
-	Protocol   string  `json:"protocol"`
-	Validation float64 `json:"validation,omitempty"`
+	Protocol   string  `json:"protocol"`             // the run's data.protocol
+	Validation float64 `json:"validation,omitempty"` // its data.validation; a later run compares both before it inherits the split
 
-	images []recorded // empty unless the run validated on folds
+	images []recorded // the images of the pool, in order; empty unless the run validated on folds
 }
 
-// recorded is an image of a Record: its content hash, its classTag, its group and its role.
+// recordedImage is an image of a Record: its content hash, its classTag, its group and its role. A group is known by the position in
+// the pool of its first image. The role is Trains, Validates or Tests.
 type recorded struct {
 	sum, class, group uint64
 	role              Role
@@ -69,55 +71,58 @@ func classTag(plan *Plan, i int) uint64 {
 	return uint64(crc32.ChecksumIEEE([]byte(splitfile.Identify(plan.Pool, i).Label)))
 }
 
-// NewRecord returns the record of a model that had seen the files in before when its run began, and has fitted more in the run.
-// plan may be nil.
+// NewRecord returns the record of a model. before has the files that it had seen when its run began, and fitted has the content hashes
+// of those that the run has fitted it on. plan may be nil.
 func NewRecord(r *recipe.Recipe, plan *Plan, before Seen, fitted []uint64) *Record {
-	// The run may have started from an earlier state of the model that has seen the unscored queries. They count as seen all the same,
-	// so that metrix eval scores the run's queries.
+	// seenQueries are the queries that the run does not score, because its initial model was fitted on them. before may lack them, if
+	// the run has started from an earlier head of that model. They are added, so that metrix eval leaves out the same queries.
 	if plan != nil {
 		before = before.With(pick(plan.Sums, plan.seenQueries))
 	}
-	c := &Record{Seen: before.With(fitted), Before: before, Heads: r.Searches() && len(fitted) > 0, Protocol: r.Data.Protocol, Validation: r.Data.Validation}
-	if plan != nil && plan.Folded && plan.Sums != nil {
+	rec := &Record{Seen: before.With(fitted), Before: before, Heads: r.Searches() && len(fitted) > 0, Protocol: r.Data.Protocol, Validation: r.Data.Validation}
+	if plan != nil && plan.Folded && plan.Sums != nil { // The run validates on folds, and the files have been hashed.
 		for i, role := range plan.Roles() {
-			c.images = append(c.images, recorded{plan.Sums[i], classTag(plan, i), uint64(plan.Groups[i]), role})
+			rec.images = append(rec.images, recorded{plan.Sums[i], classTag(plan, i), uint64(plan.Groups[i]), role})
 		}
 	}
-	return c
+	return rec
 }
 
 // SeenWith returns the files that the model has seen if the named earlier head replaces its own. For "", the model keeps its own head.
-func (c *Record) SeenWith(head string) Seen {
-	if c == nil {
+// A nil record has seen nothing.
+func (rec *Record) SeenWith(head string) Seen {
+	if rec == nil {
 		return nil
 	}
-	if !c.Heads || head == "" || len(c.images) == 0 {
-		return c.Seen
+	if !rec.Heads || head == "" || len(rec.images) == 0 {
+		return rec.Seen
 	}
 	var fitted []uint64
-	for _, im := range c.images {
+	for _, im := range rec.images {
 		// Both earlier heads were fitted on the training images, and the head from before the refit on the validation images too.
 		if im.role == Trains || im.role == Validates && head == HeadBeforeRefit {
 			fitted = append(fitted, im.sum)
 		}
 	}
-	return c.Before.With(fitted)
+	return rec.Before.With(fitted)
 }
 
-// Write adds the record to a checkpoint. Its tensors hold float32 values, which are exact up to 24 bits, so each number of 48 bits
-// takes two, the high half first. The tensor "images" has four numbers for each image: its hash, its classTag, its group and its
-// role. A nil record adds nothing.
-func (c *Record) Write(m *checkpoint.Manifest, files map[string][]checkpoint.Tensor) {
-	if c == nil {
+// Write adds the record to a checkpoint that is about to be stored: its JSON to m.Extra, which must not be nil, and its lists to files,
+// which has the tensors of each file. A nil record adds nothing.
+//
+// A tensor holds float32 values, which are exact up to 24 bits. So a number may have 48 bits, and takes two values, the high half first.
+// The tensor "images" has four numbers for each image: its hash, its classTag, its group and its role.
+func (rec *Record) Write(m *checkpoint.Manifest, files map[string][]checkpoint.Tensor) {
+	if rec == nil {
 		return
 	}
-	text, _ := json.Marshal(c) // Strings and numbers cannot fail.
+	text, _ := json.Marshal(rec) // Strings and numbers cannot fail.
 	m.Extra[recordKey] = string(text)
 	var images []uint64
-	for _, im := range c.images {
+	for _, im := range rec.images {
 		images = append(images, im.sum, im.class, im.group, uint64(im.role))
 	}
-	for i, numbers := range [][]uint64{c.Seen, c.Before, images} { // in the order of recordTensors
+	for i, numbers := range [][]uint64{rec.Seen, rec.Before, images} { // in the order of recordTensors
 		t := checkpoint.Tensor{Name: recordTensors()[i], Shape: []int{len(numbers), 2}}
 		for _, n := range numbers {
 			t.Data = append(t.Data, float32(n>>24), float32(n&(1<<24-1)))
@@ -133,8 +138,8 @@ func recordTensors() []string { return []string{"seen", "seen_before", "images"}
 
 // RecordOf returns the record of a checkpoint; nil if it has none, as those of earlier releases and published models.
 func RecordOf(m checkpoint.Manifest, tensors []checkpoint.Tensor) *Record {
-	c := new(Record)
-	if json.Unmarshal([]byte(m.Extra[recordKey]), c) != nil {
+	rec := new(Record)
+	if json.Unmarshal([]byte(m.Extra[recordKey]), rec) != nil {
 		return nil
 	}
 	var numbers [3][]uint64 // the numbers of each of recordTensors
@@ -147,14 +152,15 @@ func RecordOf(m checkpoint.Manifest, tensors []checkpoint.Tensor) *Record {
 			numbers[i] = append(numbers[i], uint64(halves[0])<<24|uint64(halves[1]))
 		}
 	}
-	c.Seen, c.Before = numbers[0], numbers[1]
+	rec.Seen, rec.Before = numbers[0], numbers[1]
 	for n := numbers[2]; len(n) >= 4; n = n[4:] {
-		c.images = append(c.images, recorded{sum: n[0], class: n[1], group: n[2], role: min(Role(n[3]), Tests)}) // Tests is the last role.
+		rec.images = append(rec.images, recorded{sum: n[0], class: n[1], group: n[2], role: min(Role(n[3]), Tests)}) // Tests is the last role.
 	}
-	return c
+	return rec
 }
 
-// ReadRecord returns the record of the checkpoint that a folder stands for; see RecordOf.
+// ReadRecord returns the record of the checkpoint that rundir.FindCheckpoint finds for a folder, such as that of a run. It returns nil
+// for the folder "", and for a checkpoint without a record.
 func ReadRecord(folder string) (*Record, error) {
 	if folder == "" {
 		return nil, nil
@@ -169,7 +175,7 @@ func ReadRecord(folder string) (*Record, error) {
 // RecordIn returns the record of the checkpoint at a path, whose manifest has been read; see RecordOf.
 func RecordIn(path string, m checkpoint.Manifest) (_ *Record, err error) {
 	var tensors []checkpoint.Tensor
-	if _, has := m.Files[RecordFile+".safetensors"]; has {
+	if _, has := m.Files[RecordFile+".safetensors"]; has { // A record whose lists are all empty has no file.
 		if tensors, err = checkpoint.ReadFile(filepath.Join(path, RecordFile+".safetensors")); err != nil {
 			return nil, err
 		}

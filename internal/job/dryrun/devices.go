@@ -17,6 +17,7 @@ import (
 // This file plans a run on GPUs: the memory that they and their host need, and whether the run fits a card. A gpumemory.Run is the work
 // of one GPU. Its method Within(limit) returns the fastest variant of that work which fits a limit, or else the smallest, and says whether
 // it fits. All variants have the same result. A variant with Recompute uses the gradient cache, and MixesAll says that the step is fused.
+// XLA is the engine that computes on GPUs. A Bytes is a named amount of memory or traffic, and Total adds such amounts.
 
 // The host memory that XLA's plugin for NVIDIA GPUs takes, measured on the stub driver (internal/standin). The real driver's memory is
 // not included.
@@ -60,7 +61,8 @@ func extractionMemory(n *model.Network, gpus int, card gpumemory.Card) []Bytes {
 }
 
 // OnGPUs completes the plan of r for workers that have gpus GPUs each. Memory then counts only host memory. cards lists the kinds of GPU
-// from the smallest to the largest; without any, it plans for common GPU models.
+// from the smallest to the largest; without any, it plans for common GPU models. The amounts are those for the largest card. OnGPUs
+// adds to the plan, so it must be called only once.
 func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int, cards ...gpumemory.Card) error {
 	if len(cards) == 0 {
 		cards = gpumemory.CommonCards()
@@ -70,7 +72,7 @@ func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int, cards ...gpumemory.Card) error
 	if err != nil {
 		return err
 	}
-	if r.KeepsFeatures() {
+	if r.KeepsFeatures() { // With cached features, only their extraction counts for the GPUs.
 		d.addMemory(extractionMemory(n, gpus, largest)...)
 		return nil
 	}
@@ -79,18 +81,21 @@ func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int, cards ...gpumemory.Card) error
 		return err
 	}
 	run := d.onGPU(r, n, gpus)
+	// With --transport nccl, the workers still use the ring if the recipe or the memory of the card rules NCCL out.
 	d.usesNCCL = d.AsksForNCCL && d.whyNoNCCLOnCard(r, n, run, largest) == ""
 	var ncclRanks int64 // the GPUs of all workers; 0 without NCCL
 	if d.usesNCCL {
 		ncclRanks = int64(r.Workers * gpus)
 	}
+	// These replace what Of has computed for CPUs: a worker's host memory, the bytes that it sends in a step, the mixed embeddings that
+	// are gathered for each row, and the texts that say where the mixup and the loss are computed.
 	d.Memory = d.memory(r, n, form, gpus)
 	d.Sent = d.traffic(r, n, run.MixesAll, ncclRanks)
 	d.mixesSent = gatheredMixes(r, n, run.MixesAll)
 	d.Mixup = d.mixupText(r)
 	d.Loss = d.lossOnGPUs(r)
 	variant, _ := run.Within(largest.Limit)
-	for _, term := range variant.Terms() {
+	for _, term := range variant.Terms() { // A term is a named part of the memory of a GPU.
 		d.gpuMemory = append(d.gpuMemory, Bytes(term))
 	}
 	d.cards = d.fits(run, cards, !finishesShards(r))
@@ -115,9 +120,10 @@ func allocatedOnGPU(r *recipe.Recipe, run gpumemory.Run, card gpumemory.Card) in
 }
 
 // finishesShards reports whether a step finishes each shard before the next, and so repeats no forward pass (internal/train/step/earlyshards.go).
+// That needs a loss which compares a shard only with proxies, and not with the embeddings of other shards.
 func finishesShards(r *recipe.Recipe) bool {
 	mixesAtMostEmbeddings := r.Mix.Level == metrix.LevelNone || r.Mix.Level == metrix.LevelEmbed
-	return mixesAtMostEmbeddings && r.MixupSetup(0).IndependentShards()
+	return mixesAtMostEmbeddings && r.MixupSetup(0).IndependentShards() // 0 stands for an unknown number of classes.
 }
 
 // busyRows is the size of a shard that keeps a GPU busy.
@@ -126,15 +132,15 @@ const busyRows = 64
 // FewerShards returns a smaller number of shards that still fits the card and does not move mixup between the GPUs and the host. It
 // returns 0 if there is none. gpus is the run's total number of GPUs, of which a worker has workerGPUs.
 func (d *Plan) FewerShards(r *recipe.Recipe, gpus, workerGPUs int, card gpumemory.Card) (fewest int) {
-	other := *r // the recipe with the number of shards that was tried last
+	candidate := *r // the recipe with the number of shards that was tried last
 	// The search ends once the shards that were tried last are large enough to keep a GPU busy. The shards must divide evenly
 	// among the GPUs, and the batch's classes and unlabelled images among the shards.
-	for shards := d.Batch.Shards - 1; shards >= gpus && d.Batch.Rows/other.Batch.Shards < busyRows; shards-- {
+	for shards := d.Batch.Shards - 1; shards >= gpus && d.Batch.Rows/candidate.Batch.Shards < busyRows; shards-- {
 		if shards%gpus != 0 || r.Batch.Classes%shards != 0 || r.Semi.Unlabelled%shards != 0 {
 			continue
 		}
-		other.Batch.Shards = shards
-		if d.WouldFit(&other, workerGPUs, card) && d.mixup(&other).OnHost() == d.mixup(r).OnHost() {
+		candidate.Batch.Shards = shards
+		if d.WouldFit(&candidate, workerGPUs, card) && d.mixup(&candidate).OnHost() == d.mixup(r).OnHost() {
 			fewest = shards
 		}
 	}
@@ -150,9 +156,9 @@ func (d *Plan) WouldFit(r *recipe.Recipe, gpus int, card gpumemory.Card) bool {
 	if err != nil {
 		return false
 	}
-	b, other := r.Batch, *d
-	other.Batch = Batch{Classes: b.Classes, Images: b.Images, Rows: b.Classes*b.Images + r.Semi.Unlabelled, Shards: b.Shards, Own: b.Shards}
-	_, fits := other.onGPU(r, n, gpus).Within(card.Limit)
+	b, trial := r.Batch, *d
+	trial.Batch = Batch{Classes: b.Classes, Images: b.Images, Rows: b.Classes*b.Images + r.Semi.Unlabelled, Shards: b.Shards, Own: b.Shards}
+	_, fits := trial.onGPU(r, n, gpus).Within(card.Limit)
 	return fits
 }
 
@@ -167,10 +173,10 @@ const plainFit = "fits"
 
 func (f cardFit) String() string { return f.name + ": " + f.text }
 
-// fits says for each kind of GPU whether the run fits. The first worker begins alone and the last may end alone, so the run must fit with
-// all shards on one worker. recomputes says that the gradient cache repeats forward passes, which the user is then told.
-func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card, recomputes bool) (all []cardFit) {
-	alone := run
+// fitOnCards says for each kind of GPU whether the run fits. The first worker begins alone and the last may end alone, so the run
+// must fit with all shards on one worker. repeatsForward says that the gradient cache repeats forward passes, which the user is then told.
+func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card, repeatsForward bool) (all []cardFit) {
+	alone := run // the work of a GPU whose worker has all shards
 	alone.Shards = ceilDiv(d.Batch.Shards, run.GPUs)
 	for _, card := range cards {
 		// fitsWithAll says that the run fits while all its workers take part, and fitsAlone that it does so on one worker.
@@ -181,16 +187,16 @@ func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card, recomputes bool) 
 		remedy := ""
 		switch { // The first case that applies decides.
 		case fitsAlone:
-			if addsGradientCache := variant.Recompute && !run.Recompute; addsGradientCache && recomputes {
+			if addsGradientCache := variant.Recompute && !run.Recompute; addsGradientCache && repeatsForward {
 				text = "fits, by recomputing activations"
 			}
-		case smallest.FitsButForNCCL(card.Limit):
+		case smallest.FitsButForNCCL(card.Limit): // The run would fit if no room were reserved for NCCL's buffers.
 			text = "is tried, but leaves little memory for NCCL"
 		case fitsWithAll && d.BeginsTogether:
 			text = "fits, unless workers are lost"
 		default:
-			remedy = gpumemory.LastResort
-			if micro := alone.Micro(card.Limit); micro > 0 { // Smaller shards would fit.
+			remedy = gpumemory.LastResort                    // This advises a smaller model, smaller images or fewer trained weights.
+			if micro := alone.Micro(card.Limit); micro > 0 { // Shards of micro rows would fit.
 				remedy = fmt.Sprintf("add --set batch.micro=%d", micro)
 			}
 			text = fmt.Sprintf("does not fit (needs %s, has %s usable); %s", usertext.Bytes(smallest.Bytes()), usertext.Bytes(run.Usable(card.Limit)), remedy)
@@ -203,10 +209,13 @@ func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card, recomputes bool) 
 // GPUBytes is the memory of each GPU at its peak, after OnGPUs.
 func (d *Plan) GPUBytes() int64 { return Total(d.gpuMemory) }
 
-// onGPU describes the work of the busiest GPU, as input for package gpumemory.
+// workOfBusiestGPU describes the work of the GPU with the most shards, as input for package gpumemory. A worker has gpus GPUs.
 func (d *Plan) onGPU(r *recipe.Recipe, n *model.Network, gpus int) gpumemory.Run {
-	mixedImages, mixedMaps := mixes(r)
-	form, _ := r.Loss.NewForm() // Of has already reported any error
+	mixedImages, mixedMaps := mixes(r) // These count the mixes of each row with its hardest negatives.
+	form, _ := r.Loss.NewForm()        // The function Of, which makes the Plan, has already reported any error.
+	// Proxies counts the weights of a step's proxies, and Moments the optimizer's values for each weight. ThroughHost says that the
+	// host sums the gradients. In Batch, Rows is the size of a shard, Shards counts those of this GPU, and Remembered is the size of
+	// the cross-batch memory. d.Batch.Own is the most shards that a worker has.
 	return gpumemory.Run{
 		Network: withFrozen(r, n), BF16: r.Engine.Precision == "bf16", Proxies: int(d.sampledProxyParams),
 		FusedAttention: r.Engine.Attention == "cudnn" || gpumemory.ForcesFusedAttention(),
@@ -222,7 +231,7 @@ func (d *Plan) onGPU(r *recipe.Recipe, n *model.Network, gpus int) gpumemory.Run
 	}
 }
 
-// mixup says where a run on GPUs computes its mixup: on the GPUs or on the host.
+// mixupPlacement says where a run on GPUs computes its mixup: on the GPUs or on the host.
 func (d *Plan) mixup(r *recipe.Recipe) mixpool.Placement {
 	return mixpool.Place(r.MixupSetup(d.Data.Train.Classes))
 }

@@ -28,14 +28,15 @@ import (
 
 // Holder is the content of a claim's file. Everybody who can read the output folder can read it.
 type Holder struct {
-	Name    string    `json:"-"`     // name of the claim's file
-	Owner   string    `json:"owner"` // identifies the run, and is the same for all its processes
-	Command string    `json:"command"`
+	Name    string    `json:"-"`       // name of the claim's file
+	Owner   string    `json:"owner"`   // identifies the run, and is the same for all its processes
+	Command string    `json:"command"` // Command and Host only describe the holder in messages
 	Host    string    `json:"host"`
-	Process process   `json:"process"`
+	Process process   `json:"process"` // lets others on the same machine see at once that the holder has died
 	Granted bool      `json:"granted"` // the holder has found no claim of another owner
-	Renewed time.Time `json:"renewed"`
+	Renewed time.Time `json:"renewed"` // time of the last write, by the holder's clock
 
+	// The following fields play no part in the lease. They are what the processes of a run tell each other.
 	Group   string `json:"group,omitempty"`   // the group of the holder's coordinators
 	Worker  string `json:"worker,omitempty"`  // the holder's name in the run, if it is a worker
 	Workers int    `json:"workers,omitempty"` // number of workers that the holder supervises, if it is a task
@@ -51,7 +52,8 @@ func (h Holder) String() string {
 	return fmt.Sprintf("%s on %s, process %d", h.Command, h.Host, h.Process.PID)
 }
 
-// IsThisProcess reports whether the holder is certainly this process.
+// IsThisProcess reports whether the holder is certainly this process. Without a PID namespace, the PID could be that of
+// a process on another machine.
 func (h Holder) IsThisProcess() bool { return h.Process.Namespace != "" && h.Process == thisProcess() }
 
 // Taken is the error of a folder that another run has claimed.
@@ -63,31 +65,32 @@ func (t *Taken) Error() string { return "the output folder is claimed by " + t.B
 // whose holder may not share the folder with this one.
 type Claim struct {
 	folder   *Folder
-	shares   func(Holder) bool // reports whether another holder may use the folder too
-	lifetime context.Context   // ends when the claim is released, or with a *Taken when it is lost
-	end      context.CancelCauseFunc
-	renewer  sync.WaitGroup
+	shares   func(Holder) bool       // reports whether another holder may use the folder too
+	lifetime context.Context         // ends when the claim is released, or with a *Taken when it is lost
+	end      context.CancelCauseFunc // ends lifetime
+	renewer  sync.WaitGroup          // waits for the goroutine of renew
 
 	// expiredRivals has the names of the granted claims that expired while this claim waited. If their holders return, they must give way.
 	expiredRivals  sync.Map
 	mayHaveExpired atomic.Bool // others may have seen this claim expire, and rivals are not ruled out yet
-	granted        atomic.Bool // Acquire has succeeded; unlike me.Granted, it is read without mu
+	granted        atomic.Bool // Acquire has succeeded; unlike ownHolder.Granted, it is read without mu
 
-	mu        sync.Mutex
-	me        Holder    // the content of this claim's file
-	writtenAt time.Time // when the last successful write began
+	mu        sync.Mutex // guards the fields below, and is held while the file is written; Name and Owner never change
+	me        Holder     // the content of this claim's file
+	writtenAt time.Time  // when the last successful write began
 }
 
 // Acquire claims a folder, or returns a *Taken. It blocks for up to Folder.Expiry while it cannot tell whether a process on another host
 // is alive. Holders of the same Owner share the folder, and so do those for which shares, if not nil, is true. Release must be called.
 func Acquire(ctx context.Context, folder *Folder, me Holder, shares func(Holder) bool) (*Claim, error) {
 	me.Name, me.Process = strings.ToLower(rand.Text()[:12]), thisProcess()
-	me.Host, _ = os.Hostname() // only people read it
+	me.Host, _ = os.Hostname() // Only messages show the host, so an error does not matter.
 	c := &Claim{folder: folder, me: me, writtenAt: time.Now()}
 	c.shares = func(h Holder) bool { return h.Owner == me.Owner || shares != nil && shares(h) }
 	if err := c.write(ctx); err != nil {
 		return nil, err
 	}
+	// The claim outlives ctx, which limits only the wait. It is renewed already while contend waits, so that it does not expire.
 	c.lifetime, c.end = context.WithCancelCause(context.WithoutCancel(ctx))
 	c.renewer.Go(c.renew)
 	if err := c.contend(ctx); err != nil {
@@ -130,7 +133,7 @@ func (c *Claim) Release() {
 // Ended reports whether the claim was released or lost.
 func (c *Claim) Ended() bool { return c.lifetime.Err() != nil }
 
-// write stores the claim with a new time of renewal.
+// write stores the claim with a new time of renewal. It sets mayHaveExpired if the last successful write began long ago.
 func (c *Claim) write(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -141,7 +144,8 @@ func (c *Claim) write(ctx context.Context) error {
 		return err
 	}
 	err = c.folder.write(ctx, c.me.Name, text)
-	if time.Since(c.writtenAt) > c.folder.Expiry/2 { // a write that hung restores a claim that others have removed
+	// After a long gap, such as a write that hung, others may have removed the claim as expired, and this write has restored it.
+	if time.Since(c.writtenAt) > c.folder.Expiry/2 {
 		c.mayHaveExpired.Store(true)
 	}
 	if err == nil {
@@ -154,7 +158,7 @@ func (c *Claim) write(ctx context.Context) error {
 func (c *Claim) renew() {
 	tick := time.NewTicker(c.folder.Renewal)
 	defer tick.Stop()
-	observer := NewObserver(c.folder)
+	observer := NewObserver(c.folder) // It remembers earlier readings of the claims, and so sees which are no longer renewed.
 	for {
 		select {
 		case <-c.lifetime.Done():
@@ -189,7 +193,7 @@ func (c *Claim) lookForRivals(observer *Observer) (isAlone bool) {
 	if !c.granted.Load() { // Until then, contend deals with rivals.
 		return false
 	}
-	others, err := observer.All(c.lifetime)
+	others, err := observer.All(c.lifetime) // These are all unexpired claims. This claim is among them, and is no rival.
 	isAlone = err == nil
 	for _, other := range others {
 		// A claim that had expired before this one was granted is no rival: its holder has to give way.
@@ -209,15 +213,17 @@ func (c *Claim) lookForRivals(observer *Observer) (isAlone bool) {
 func (c *Claim) contend(ctx context.Context) error {
 	observer := NewObserver(c.folder)
 	for {
-		all, err := observer.All(ctx)
+		all, err := observer.All(ctx) // All removes the expired claims, and returns the others.
 		if err != nil {
 			return err
 		}
-		rivals := 0
+		undecidedRivals := 0
 		for _, other := range all {
 			if other.Name == c.me.Name || c.shares(other.Holder) {
 				continue
 			}
+			// Alive says that the rival's process runs on this machine, or was seen to renew its claim. Any other rival is waited for, until
+			// it proves alive, expires or gives way.
 			if other.Alive && (other.Granted || cmp.Less(other.Owner, c.me.Owner)) {
 				return &Taken{other.Holder}
 			}
@@ -226,9 +232,9 @@ func (c *Claim) contend(ctx context.Context) error {
 			if other.Granted {
 				c.expiredRivals.Store(other.Name, true)
 			}
-			rivals++
+			undecidedRivals++
 		}
-		if rivals == 0 {
+		if undecidedRivals == 0 {
 			return nil
 		}
 		if err := clock.Sleep(ctx, c.folder.Renewal/4); err != nil {
