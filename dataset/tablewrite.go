@@ -11,9 +11,15 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// Table returns the set as a table (LayoutTable) with absolute paths, without the images that a report calls missing or
-// unreadable. It has the rows without a label, and the other columns of the set's own table. It lacks labelled images that are in no
-// split, unless they are marked in the column left_out, since a run on the table would use them. The result is CSV, such as:
+// A standard column is one whose name has a documented meaning, such as path, label or camera. The other columns are those of the set's
+// own table, apart from the path, the label, the split and the box. A row's cells() has their Names and the row's values, or is nil.
+// An imageRef is a row, as a split and an index in it, and a pass is a list of rows.
+
+// Table returns the set as a table (LayoutTable) with absolute paths. r is the set's report from Verify, and the images that it calls
+// missing or unreadable are dropped. The table has the rows without a label, and the other columns of the set's own table.
+//
+// Labelled images that are in no split are dropped too, since a run on the new table would use them. Those that are marked in the column
+// left_out stay, because that mark still keeps them out. The result is CSV, such as:
 //
 //	path,label,split,colour
 //	/data/shop/chair/1.jpg,chair,train,red
@@ -21,12 +27,13 @@ func (s *Set) Table(r *Report) ([]byte, error) {
 	if s.Layout == LayoutPack {
 		return nil, errPackHasNoFiles(s.Root)
 	}
-	set, err := s.withAllRows()
+	set, err := s.withAllRows() // The result has all columns, and the rows of neither split in Rest.
 	if err != nil {
 		return nil, err
 	}
 	rows := set.rows()
 	// A set that comes from one table keeps the order of its lines. Super classes are numbered in that order, and batches depend on that.
+	// Order has, for each line, the index of its row in rows.
 	if order := set.Order(); set.oneTable && order != nil {
 		rows = pick(rows, order)
 	}
@@ -49,11 +56,12 @@ func (s *Set) Table(r *Report) ([]byte, error) {
 		if set.Halved && row.split != set.Rest {
 			part = "" // The set has no splits of its own.
 		}
-		lines = append(lines, header.lines(row, disk.Text(file), part)...)
+		lines = append(lines, header.lines(row, disk.Text(file), part)...) // Text percent-encodes bytes that are not UTF-8.
 	}
 	return usertext.CSV(lines)
 }
 
+// errPackHasNoFiles returns the error for a pack that is to be listed in a table.
 func errPackHasNoFiles(path string) error {
 	return errprefix.Dataset.Errorf("%s is a pack, whose images have no files that a table could name; give the folder that it was made from", path)
 }
@@ -88,8 +96,9 @@ func newTableHeader(rows pass) *tableHeader {
 	anyImage := func(has func(Image) bool) bool {
 		return slices.ContainsFunc(rows, func(row imageRef) bool { return has(row.image()) })
 	}
-	// recognised says how the other columns would be understood when the table is opened. It is found for a header in which they follow
-	// the leading columns, so its indices count these too.
+	// recognised says how the other columns would be understood when the table is opened: Has tells whether one gets a standard meaning,
+	// and Box has the indices of those that would be read as a box. It is found for a header in which they follow the leading columns, so
+	// its indices count these too. NoColumn keeps any of them from being taken for the label.
 	leading := []string{columns.Path, columns.Label}
 	recognised := columns.Naming{Label: columns.Label}.Find(slices.Concat(leading, others), columns.NoColumn)
 	h.addStandard(columns.Path, columns.Label, columns.Split)
@@ -129,6 +138,7 @@ func otherNamesOf(rows pass) (names []string) {
 	return names
 }
 
+// addStandard appends standard columns to the header.
 func (h *tableHeader) addStandard(names ...string) {
 	for _, name := range names {
 		h.standard[name] = len(h.names)
@@ -143,7 +153,7 @@ func (h *tableHeader) addOther(name string, isBox bool, others []string) {
 	key := columns.Key(name) // the name in its normal form
 	index, isStandard := h.standard[key]
 	isCameraOrGroup := isStandard && (key == columns.Camera || key == columns.Group)
-	if isCameraOrGroup && h.names[index] == key { // The standard column still has its own name.
+	if isCameraOrGroup && h.names[index] == key { // No earlier column has replaced the standard one under another spelling.
 		h.names[index] = name
 		h.others[name] = index
 		return
@@ -163,7 +173,8 @@ func (h *tableHeader) addOther(name string, isBox bool, others []string) {
 	h.names = append(h.names, newName)
 }
 
-// lines returns the output lines of a row: one for each line that lists the image in its original table, or else a single line.
+// linesOfRow returns the output lines of a row: one for each line that lists the image in its original table, or else a single line.
+// file is the image's absolute path, and part the value of the column split.
 func (h *tableHeader) lines(row imageRef, file, part string) [][]string {
 	im := row.image()
 	line := make([]string, len(h.names))
@@ -184,6 +195,7 @@ func (h *tableHeader) lines(row imageRef, file, part string) [][]string {
 		return [][]string{line}
 	}
 	var lines [][]string
+	// The original text of a camera or a group overwrites its number here, if addOther has given both the same column.
 	for _, values := range cells.Lines() {
 		for k, name := range cells.Names {
 			line[h.others[name]] = values[k]

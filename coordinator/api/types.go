@@ -14,8 +14,8 @@ const NoRank run.Rank = -1
 // Phase is where a run is in its life.
 type Phase string
 
-// The life of a run: waiting -> running -> finished or failed; a run that lost all its members
-// waits again.
+// A run is waiting until MinWorkers have joined, then running, and at last finished or failed. A run that has lost all its members
+// waits again, and so does one that is resumed.
 const (
 	Waiting  Phase = "waiting"
 	Running  Phase = "running"
@@ -35,7 +35,8 @@ type Spec struct {
 	Shards     int    `json:"shards"`           // number of shards of the global batch, 1..MaxShards
 	MinWorkers int    `json:"min_workers"`      // workers that must join before training starts; 0 means 1, at most Shards
 	Resume     bool   `json:"resume,omitempty"` // a finished or failed run with this hash goes back to waiting
-	// Replaces is the hash of the recipe that this one replaces, if the run is resumed while it is over or has no members.
+	// Replaces lets a resume change the recipe. If it is the Hash that the run has so far, this Spec's Recipe and Hash take the place of
+	// the run's. That works only while the run is over or has no members, and with the same Shards.
 	Replaces string `json:"replaces,omitempty"`
 	// Out is the output folder of the worker that created the run, as an absolute path or a URL; empty if that is not known.
 	Out string `json:"out,omitempty"`
@@ -49,7 +50,7 @@ type Member struct {
 	Weight float64    `json:"weight,omitempty"` // relative speed, 0.001..1000; 0 means 1. Faster workers own more shards
 	Rank   run.Rank   `json:"rank"`             // NoRank while it does not train
 	Shards run.Shards `json:"shards"`           // owned shards; Count is 0 without a rank
-	Basis  *Basis     `json:"basis,omitempty"`  // set only in a join command; nil matches any run
+	Basis  *Basis     `json:"basis,omitempty"`  // what besides the recipe decides the results; set only in a join; nil matches any run
 }
 
 // Plan says who trains. It is immutable; every change makes a new one with a higher Revision.
@@ -74,7 +75,7 @@ func (p Plan) World() int {
 	return n
 }
 
-// Apart reports whether no two members that train are on the same host.
+// Apart reports whether no two members that train are on the same host. Such ranks exchange long vectors directly, and not around the ring.
 func (p Plan) Apart() bool {
 	hosts := map[string]bool{}
 	for _, m := range p.Members {
@@ -113,7 +114,7 @@ func (p Plan) Rank(worker string) (run.Rank, bool) {
 type Checkpoint struct {
 	Step run.Step `json:"step"`
 	Path string   `json:"path"` // path as the workers see it
-	Hash string   `json:"hash"`
+	Hash string   `json:"hash"` // hash of the parameters, in hexadecimal
 }
 
 // Score is the result of one evaluation. The run keeps the best by RecallAt1 and the last.
@@ -125,7 +126,8 @@ type Score struct {
 	Replaces bool `json:"replaces,omitempty"`
 }
 
-// Progress is what a worker reports with every beat. It stays in the leader's memory.
+// Progress is what a worker reports with every beat. It stays in the memory of the leading coordinator, and is not replicated.
+// Its Phases are the timed parts of a training step, and have nothing to do with the type Phase.
 type Progress struct {
 	Step            run.Step           `json:"step"`              // updates applied
 	Loss            Real               `json:"loss"`              // global loss of the last step; may be NaN
@@ -135,7 +137,7 @@ type Progress struct {
 	Awaits          string             `json:"awaits,omitempty"`  // during a wait in a collective, the worker from which nothing has arrived
 	Late            float64            `json:"late,omitempty"`    // fraction of the time spent waiting for the previous rank
 	Fault           string             `json:"fault,omitempty"`   // message about a fault that a user has to fix while training goes on
-	Frames          int                `json:"frames,omitempty"`  // version of the worker's frames; see Basis.Frames
+	Frames          int                `json:"frames,omitempty"`  // version of the format of the worker's frames, and no count; see Basis.Frames
 	Doing           string             `json:"doing,omitempty"`   // message about long work other than training steps
 	Warning         string             `json:"warning,omitempty"` // message about a problem with the model or the network
 
@@ -144,7 +146,7 @@ type Progress struct {
 	Unwritable bool  `json:"unwritable,omitempty"` // the Fault is that the output folder cannot be written
 }
 
-// Stage is what a worker does, and how far it is.
+// Stage is what a worker does, and how far it is: it has done Done of Total units.
 type Stage struct {
 	Name        string  `json:"name"`           // such as "feature extraction" or "training"
 	Unit        string  `json:"unit,omitempty"` // what is counted, such as "steps"
@@ -153,20 +155,21 @@ type Stage struct {
 	SecondsLeft float64 `json:"seconds_left,omitempty"` // an estimate; 0 if there is none
 	Shared      bool    `json:"shared,omitempty"`       // Done and Total count only this worker's share
 
-	RunSecondsLeft float64 `json:"run_seconds_left,omitempty"` // an estimate for the whole run, with the final training on all images (the refit); 0 if there is none
+	// RunSecondsLeft is an estimate for the whole run, including the final training on all images (the refit). It is 0 if there is none.
+	RunSecondsLeft float64 `json:"run_seconds_left,omitempty"`
 }
 
 // Status is what the leader knows about the group and its runs.
 type Status struct {
 	Group  string      `json:"group"`
 	Leader string      `json:"leader"` // node id
-	Term   uint64      `json:"term"`
-	Index  uint64      `json:"index"` // last log entry applied
+	Term   uint64      `json:"term"`   // raft's term, which rises with each election
+	Index  uint64      `json:"index"`  // last entry of the raft log that was applied
 	Nodes  []Node      `json:"nodes"`
 	Runs   []RunStatus `json:"runs"` // sorted by id
 
-	// FailureTolerance is how many more nodes may fail without the loss of the majority. It is nil, and no node is marked
-	// as unreachable, in the status of a follower or of a leader up to release b7d18421.
+	// FailureTolerance is how many more nodes may fail without the loss of the majority. It is nil if the status comes from a
+	// follower, or from a leader up to release b7d18421. No node is marked as unreachable then.
 	FailureTolerance *int `json:"failure_tolerance,omitempty"`
 }
 
@@ -180,7 +183,8 @@ type Node struct {
 	Fault       string `json:"fault,omitempty"` // message about a problem with the node's disk or certificate
 }
 
-// RunStatus is one run as the leader sees it.
+// RunStatus is one run as the leader sees it. Hash, Shards and MinWorkers come from its Spec, and Generation and Reason from its Plan.
+// Checkpoint is the newest one that was committed, and Best and Last are evaluations; each is nil until there is one.
 type RunStatus struct {
 	Run             run.ID         `json:"run"`
 	Hash            string         `json:"hash"`
@@ -198,12 +202,12 @@ type RunStatus struct {
 	Checkpoint      *Checkpoint    `json:"checkpoint,omitempty"`
 	Best            *Score         `json:"best,omitempty"`
 	Last            *Score         `json:"last,omitempty"`
-	Absent          []Absence      `json:"absent,omitempty"` // hosts in backoff, sorted by name
+	Absent          []Absence      `json:"absent,omitempty"` // hosts whose workers must wait before they join again, sorted by name
 }
 
 // Absence says that the workers of a host have to wait before they may join a run again, because they disrupted its training.
 type Absence struct {
-	Worker  string  `json:"worker"`
+	Worker  string  `json:"worker"` // the worker that has caused the wait
 	Host    string  `json:"host"`
 	Reason  string  `json:"reason"`
 	Seconds float64 `json:"seconds"` // remaining wait

@@ -23,13 +23,15 @@ import (
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
-// serveOptions are the flags of metrix serve.
+// serveOptions are the flags of metrix serve. The embedded encoding has the flags of all commands that embed images: engine, precision,
+// fit, threads and threshold. cert and key are the files for HTTPS.
 type serveOptions struct {
 	encoding
 	index, listen, cert, key string
 	config                   serve.Config
 }
 
+// newServe builds the command metrix serve.
 func newServe() *cobra.Command {
 	var o serveOptions
 	cmd := &cobra.Command{
@@ -51,7 +53,7 @@ on macOS, the printed address contains a generated token. Clients send a token a
 browsers prompt for it as a password. Every flag can also be set by an environment variable: --token is METRIX_TOKEN.`,
 		Example: `  metrix serve facebook/dinov2-small --index photos.npy
   curl --data-binary @shoe.jpg 'http://127.0.0.1:8080/v1/search?top=5'`,
-		Args: ordered(cobra.ExactArgs(1)),
+		Args: ordered(cobra.ExactArgs(1)), // ordered also checks that the model comes first.
 		RunE: func(cmd *cobra.Command, args []string) error { return o.serve(cmd, args[0]) },
 	}
 	f := cmd.Flags()
@@ -64,25 +66,30 @@ browsers prompt for it as a password. Every flag can also be set by an environme
 	f.StringSliceVar(&o.config.Hosts, "allow-host", nil, "host `names` to answer to, besides localhost and addresses (default: none, or any with --token, --cert or --public)")
 	f.StringSliceVar(&o.config.Origins, "allow-origin", nil, "`origins` whose pages may call the API (CORS), such as https://shop.example.com")
 	f.StringVar(&o.config.PathPrefix, "path-prefix", "", "`path` below which a proxy passes requests on without stripping it, such as /search")
-	o.flags(f)
+	o.flags(f) // This method and the next two add the flags of the embedded encoding.
 	o.fitFlag(f)
 	o.thresholdFlag(f)
 	return cmd
 }
 
-// serve answers until it is stopped by a signal. Probes are answered while the model is loaded.
-func (o *serveOptions) serve(cmd *cobra.Command, name string) error {
+// serve answers until it is stopped by a signal. modelName is the argument CHECKPOINT. Probes are already answered while the model is
+// being loaded.
+func (o *serveOptions) serve(cmd *cobra.Command, modelName string) error {
+	// The first signal closes stop, after which the accepted requests are still answered. One that insists cancels ctx. With
+	// ShareClients, the polls of a bucket reuse their connections and credentials.
 	ctx, stop, release := cli.Interrupts(bucket.ShareClients(cmd.Context()))
 	defer release()
-	if err := cli.FromEnvironment(cmd); err != nil {
+	if err := cli.FromEnvironment(cmd); err != nil { // Flags that are not given take the values of their METRIX_ variables.
 		return err
 	}
+	// Until serve returns, Go's scheduler has one processor more than the threads that compute, so that it does not interrupt them.
 	defer cli.SpareProcessor(o.threads)()
 	host, _ := os.Hostname() // The name only tells replicas apart, so an error is ignored.
 	instruments := telemetry.Install(ctx, "serve", host, func(text string) { slog.Warn(text) })
 	defer instruments.Shutdown()
 	o.config.Threads, o.config.Metrics, o.config.Log = o.threads, instruments.Metrics(), slog.Default()
-	if cli.Driven() { // The Python package raises refused requests as exceptions.
+	// Driven means that the Python package has started this process. It raises refused requests as exceptions, so they are not logged.
+	if cli.Driven() {
 		o.config.Log = slog.New(slog.DiscardHandler)
 	}
 	listener, err := o.listener()
@@ -90,6 +97,7 @@ func (o *serveOptions) serve(cmd *cobra.Command, name string) error {
 		return cli.Usage(err)
 	}
 	defer listener.Close()
+	// If the system cannot tell which user calls, a generated token in the address keeps other users out.
 	if o.ownerOnly() && !access.IdentifiesCallers() {
 		o.config.Token = rand.Text()
 		o.config.TokenInPath = true
@@ -101,6 +109,7 @@ func (o *serveOptions) serve(cmd *cobra.Command, name string) error {
 
 	// The server starts first, for the probes. The shelf then holds the model and the index that are served: Watch replaces them when
 	// their files change, and Compute does the work of the requests until serving ends.
+	// serving ends when the server has ended, or when ctx does.
 	serving, end := context.WithCancel(ctx)
 	defer end()
 	serverEnded := make(chan error, 1)
@@ -108,8 +117,9 @@ func (o *serveOptions) serve(cmd *cobra.Command, name string) error {
 		defer end()
 		serverEnded <- server.Serve(serving, listener, stop)
 	}()
-	loading, endLoading := cli.Until(serving, stop)
-	shelf, err := server.AwaitShelf(loading, o.origin(cmd, name))
+	loading, endLoading := cli.Until(serving, stop) // The first signal already cancels the loading.
+	// AwaitShelf loads the model and the index. If they do not belong together, it waits until one of them is replaced.
+	shelf, err := server.AwaitShelf(loading, o.origin(cmd, modelName))
 	endLoading()
 	if errors.Is(err, context.Canceled) {
 		err = cli.ErrInterrupted
@@ -128,29 +138,31 @@ func (o *serveOptions) serve(cmd *cobra.Command, name string) error {
 
 // origin tells the server how to open the model and the index. For the Python package, the model is pinned, so that a Model
 // object keeps its weights when the files change.
-func (o *serveOptions) origin(cmd *cobra.Command, name string) serve.Origin {
+func (o *serveOptions) origin(cmd *cobra.Command, modelName string) serve.Origin {
 	return serve.Origin{
-		Model: name, Index: o.index, Pinned: cli.Driven(),
+		Model: modelName, Index: o.index, Pinned: cli.Driven(),
 		Open: func(ctx context.Context, index *vectors.Table) (*encoder.Encoder, error) {
-			e, err := o.open(ctx, cmd, name, index)
+			e, err := o.open(ctx, cmd, modelName, index)
 			if err == nil {
-				e.Threshold, e.ThresholdSource = o.thresholdOf(e.Network)
+				e.Threshold, e.ThresholdSource = o.thresholdOf(e.Network) // --threshold, or else the model's
 			}
 			return e, err
 		},
 	}
 }
 
-// announce says what is served, and where.
+// announce says what is served, and where. cli.Announce sends a value to the Python package, and reports whether that is the parent of
+// this process; otherwise it does nothing. inform writes to standard error, and ignores an empty text.
 func (o *serveOptions) announce(cmd *cobra.Command, shelf *serve.Shelf, address net.Addr) {
-	e, index := shelf.Serving()
-	cli.Announce("id", e.Name)
-	cli.Announce("dimensions", strconv.Itoa(e.Dim))
-	if e.Published {
-		cli.Announce("pretrained", e.Path)
+	model, index := shelf.Serving()
+	cli.Announce("id", model.Name)
+	cli.Announce("dimensions", strconv.Itoa(model.Dim))
+	if model.Published {
+		cli.Announce("pretrained", model.Path)
 	} else {
-		cli.Announce("checkpoint", e.Path)
+		cli.Announce("checkpoint", model.Path)
 	}
+	// These notes name the vectors that this version would compute differently, and labels so similar that they may be mistyped.
 	if index != nil {
 		inform(cmd, index.Outdated(o.index))
 		inform(cmd, index.SimilarLabels())
@@ -164,7 +176,7 @@ func (o *serveOptions) announce(cmd *cobra.Command, shelf *serve.Shelf, address 
 		url += "/" + o.config.Token
 	}
 	if !cli.Announce("address", address.String()) {
-		fmt.Fprintf(cmd.OutOrStdout(), "%s answers on %s\n", e.Name, url)
+		fmt.Fprintf(cmd.OutOrStdout(), "%s answers on %s\n", model.Name, url)
 	}
 	if o.config.TokenInPath {
 		inform(cmd, "The address ends in a generated token, since this system cannot tell which user calls. To choose the token, set METRIX_TOKEN.")
@@ -186,9 +198,9 @@ func (o *serveOptions) listener() (net.Listener, error) {
 	if !address.IP.IsLoopback() && o.ownerOnly() {
 		return nil, fmt.Errorf("--listen %s would show the images and labels to other machines: add --token, or --public if everybody may see them", o.listen)
 	}
-	var secure *tls.Config
+	var tlsConfig *tls.Config
 	if o.cert != "" {
-		secure, err = serve.TLSConfig(o.cert, o.key)
+		tlsConfig, err = serve.TLSConfig(o.cert, o.key)
 		if err != nil {
 			return nil, fmt.Errorf("--cert and --key: %w", err)
 		}
@@ -197,8 +209,8 @@ func (o *serveOptions) listener() (net.Listener, error) {
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("%w; choose another address with --listen", err)
-	case secure != nil:
-		return tls.NewListener(listener, secure), nil
+	case tlsConfig != nil:
+		return tls.NewListener(listener, tlsConfig), nil
 	}
 	return listener, nil
 }

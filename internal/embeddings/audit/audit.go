@@ -21,10 +21,10 @@ import (
 // Audit holds labelled embeddings, grouped by class. It finds suspect labels (Suspects), classes that look alike (Pairs) and
 // duplicate images (Copies). An image is identified by its row in the set.
 type Audit struct {
-	set     *vectors.Set
+	set     *vectors.Set // X has an embedding of unit length for each image, with Dim values each
 	threads int
-	classes []class
-	classOf []int // index in classes of each image's class
+	classes []class // the classes of both halves
+	classOf []int   // index in classes of each image's class
 	halves  [2]half
 }
 
@@ -37,7 +37,7 @@ type half struct {
 // class is a class of one half.
 type class struct {
 	name   string
-	images []int
+	images []int     // rows in the set
 	sum    []float32 // sum of the images' embeddings
 }
 
@@ -83,7 +83,8 @@ func (a *Audit) addClasses(h *half, names []string) error {
 	return nil
 }
 
-// classNames returns the labels, each respelt like the first label of its class.
+// classNames returns the labels, each respelt like the first label of its class. Labels are of one class if they differ only in the
+// encoding of accents, in blanks or in invisible characters (CanonicalLabel).
 func classNames(labels []string) []string {
 	names, first := make([]string, len(labels)), map[string]string{}
 	for i, label := range labels {
@@ -94,9 +95,10 @@ func classNames(labels []string) []string {
 	return names
 }
 
+// embeddingOf returns the embedding of image i, without copying it.
 func (a *Audit) row(i int) []float32 { return a.set.X[i*a.set.Dim : (i+1)*a.set.Dim] }
 
-// options returns the options of a search that shows its progress under the title what.
+// searchOptions returns the options of a search that shows its progress under the title what.
 func (a *Audit) options(ctx context.Context, what string, queries int) retrieval.Options {
 	return retrieval.Options{Threads: a.threads, Progress: progress.Begin(ctx, what, queries)}
 }
@@ -113,9 +115,9 @@ type Suspect struct {
 	Other []int `json:"other"`
 }
 
-// Suspects returns all suspects, the worst first. Only the first worst suspects have Own and Other, with up to evidence
-// images each.
-func (a *Audit) Suspects(ctx context.Context, worst, evidence int) ([]Suspect, error) {
+// Suspects returns all suspects, the worst first. Only the first withEvidence suspects have Own and Other, with up to
+// evidenceImages images each.
+func (a *Audit) Suspects(ctx context.Context, withEvidence, evidenceImages int) ([]Suspect, error) {
 	var rivals []rival
 	for _, h := range a.halves {
 		some, err := a.rivals(ctx, h)
@@ -124,21 +126,22 @@ func (a *Audit) Suspects(ctx context.Context, worst, evidence int) ([]Suspect, e
 		}
 		rivals = append(rivals, some...)
 	}
+	// The threshold comes from the margins of all images, and not only of the suspects.
 	margins := make([]float64, len(rivals))
 	for k, r := range rivals {
 		margins[k] = -r.score
 	}
 	threshold := sureThreshold(margins)
 
-	rivals = slices.DeleteFunc(rivals, func(r rival) bool { return !(r.score > 0) })
+	rivals = slices.DeleteFunc(rivals, func(r rival) bool { return !(r.score > 0) }) // This drops a NaN too.
 	slices.SortStableFunc(rivals, func(x, y rival) int { return cmp.Compare(y.score, x.score) })
 	var all []Suspect
 	for k, r := range rivals {
 		own, other := a.classes[a.classOf[r.image]], a.classes[r.class]
 		s := Suspect{Image: r.image, Class: own.name, Like: other.name, Score: r.score, Sure: r.score > threshold}
-		if k < worst {
-			s.Own = a.nearest(r.image, own.images, evidence)
-			s.Other = a.nearest(r.image, other.images, evidence)
+		if k < withEvidence {
+			s.Own = a.nearest(r.image, own.images, evidenceImages)
+			s.Other = a.nearest(r.image, other.images, evidenceImages)
 		}
 		all = append(all, s)
 	}
@@ -160,6 +163,8 @@ func (a *Audit) rivals(ctx context.Context, h half) (all []rival, err error) {
 	}
 	images := retrieval.Rows{Dim: a.set.Dim, X: a.set.X[h.lo*a.set.Dim : h.hi*a.set.Dim]}
 	const nearestClasses = 2 // At most one of them is the image's own.
+	// near has the nearest classes of each image, the nearest first. A neighbour's Index is its place in h.classes, and its Score the cosine.
+	// The arguments 0 and Len() are the range of the queries.
 	near, err := retrieval.Search(ctx, images, means, 0, images.Len(), nearestClasses, a.options(ctx, "images compared with classes", images.Len()))
 	if err != nil {
 		return nil, err
@@ -184,11 +189,12 @@ const (
 )
 
 // sureThreshold returns the score above which a label is wrong beyond doubt. An image's margin is its similarity to its own
-// class minus that to the nearest other class. A mislabelled image prefers its true class by a typical margin, which few
-// correctly labelled images do. If the network does not separate the classes, the threshold is infinite.
+// class minus that to the nearest other class. A mislabelled image prefers its true class by as much as a correctly
+// labelled image prefers its own. So a suspect is sure if its score exceeds the margins of most images (sureQuantile). If the network
+// does not separate the classes, the threshold is infinite. The function sorts margins in place.
 func sureThreshold(margins []float64) float64 {
 	slices.Sort(margins)
-	misclassified, _ := slices.BinarySearch(margins, 0)
+	misclassified, _ := slices.BinarySearch(margins, 0) // the number of negative margins
 	if len(margins) == 0 || float64(misclassified) > (1-minAccuracy)*float64(len(margins)) {
 		return math.Inf(1)
 	}
@@ -212,19 +218,19 @@ type Pair struct {
 	classes [2]int // indices of A and B in Audit.classes
 }
 
-// pairCandidates is how many classes each class is compared with.
+// pairCandidates is how many classes each class is compared with: those whose mean embeddings are nearest to its own.
 const pairCandidates = 10
 
-// Pairs returns all pairs of classes that look alike, the worst first. Only the first worst pairs have ImagesA and ImagesB,
-// with up to evidence images each.
-func (a *Audit) Pairs(ctx context.Context, worst, evidence int) ([]Pair, error) {
-	sums := retrieval.Rows{Dim: a.set.Dim}
+// Pairs returns all pairs of classes that look alike, the worst first. It compares the classes of both halves with each other. Only the
+// first withEvidence pairs have ImagesA and ImagesB, with up to evidenceImages images each.
+func (a *Audit) Pairs(ctx context.Context, withEvidence, evidenceImages int) ([]Pair, error) {
+	means := retrieval.Rows{Dim: a.set.Dim}
 	// With IDs, the search does not find a class as its own neighbour.
 	for i, c := range a.classes {
-		sums.X = append(sums.X, unit(c.sum)...)
-		sums.IDs = append(sums.IDs, int64(i))
+		means.X = append(means.X, unit(c.sum)...)
+		means.IDs = append(means.IDs, int64(i))
 	}
-	near, err := retrieval.Search(ctx, sums, sums, 0, len(a.classes), pairCandidates, a.options(ctx, "classes compared", len(a.classes)))
+	near, err := retrieval.Search(ctx, means, means, 0, len(a.classes), pairCandidates, a.options(ctx, "classes compared", len(a.classes)))
 	if err != nil {
 		return nil, err
 	}
@@ -238,6 +244,7 @@ func (a *Audit) Pairs(ctx context.Context, worst, evidence int) ([]Pair, error) 
 				continue
 			}
 			isCompared[key] = true
+			// The inner product of the sums adds up the cosines of all pairs with an image from each class.
 			between := dot(x.sum, y.sum) / float64(len(x.images)*len(y.images))
 			if score := between - (x.cohesion()+y.cohesion())/2; score >= 0 {
 				all = append(all, Pair{A: x.name, B: y.name, Score: score, classes: key})
@@ -245,10 +252,10 @@ func (a *Audit) Pairs(ctx context.Context, worst, evidence int) ([]Pair, error) 
 		}
 	}
 	slices.SortStableFunc(all, func(x, y Pair) int { return cmp.Compare(y.Score, x.Score) })
-	for k, p := range all[:min(worst, len(all))] {
+	for k, p := range all[:min(withEvidence, len(all))] {
 		x, y := a.classes[p.classes[0]], a.classes[p.classes[1]]
-		all[k].ImagesA = a.mostSimilar(x.images, y.sum, evidence)
-		all[k].ImagesB = a.mostSimilar(y.images, x.sum, evidence)
+		all[k].ImagesA = a.mostSimilar(x.images, y.sum, evidenceImages)
+		all[k].ImagesB = a.mostSimilar(y.images, x.sum, evidenceImages)
 	}
 	return all, nil
 }
@@ -262,6 +269,7 @@ func (c class) cohesion() float64 {
 
 // mostSimilar returns the n images of a list that are most similar to the vector x. In a tie, the earlier image comes first.
 func (a *Audit) mostSimilar(images []int, x []float32, n int) []int {
+	// best is kept sorted by descending score. Each image is inserted in its place, and the list is cut back to n.
 	best, scores := []int{}, []float64{}
 	for _, i := range images {
 		score, at := dot(a.row(i), x), len(best)
@@ -282,7 +290,7 @@ func dot(x, y []float32) (sum float64) {
 	return sum
 }
 
-// unit returns x with length 1.
+// unit returns a copy of x that is scaled to length 1. A vector of zeros stays so.
 func unit(x []float32) []float32 {
 	scale := float32(1 / max(math.Sqrt(dot(x, x)), 1e-12))
 	out := make([]float32, len(x))
@@ -295,5 +303,6 @@ func unit(x []float32) []float32 {
 // cosineWithoutItself returns the cosine between x and sum - x, where x is one of the terms of sum.
 func cosineWithoutItself(sum, x []float32) float64 {
 	xx, xs, ss := dot(x, x), dot(x, sum), dot(sum, sum)
+	// The numerator is the inner product of x and sum - x, and ss - 2xs + xx is the squared length of sum - x.
 	return (xs - xx) / math.Sqrt(max(ss-2*xs+xx, 1e-12)*xx)
 }

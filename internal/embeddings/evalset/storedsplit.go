@@ -17,11 +17,16 @@ import (
 
 // Stored embeddings are scored as their images are: they become a dataset.Split without files. An index is a file of
 // metrix embed, which a vectors.Table holds. The type storedRows has the rows of an index, or of another program's file.
+//
+// In a storedRows, rows has the embeddings and their class numbers, and names what the predictions call each row. The other fields are
+// set only for an index: table is its whole table, tableRows the index of each row in that, sums the content hashes, and trainingSums
+// those of its training images.
 
 // relation names the camera and the group of a row. Both may be empty.
 type relation struct{ camera, group string }
 
 // sourceOf returns how the images of an index were read. If they were embedded from a pack, it describes the dataset that was packed.
+// Found is the layout that the images had, and Pattern the pattern that took their labels from their file names.
 func sourceOf(t *vectors.Table) vectors.Reading {
 	source := *cmp.Or(t.Reading, new(vectors.Reading))
 	if t.Packed != nil {
@@ -35,6 +40,7 @@ func sourceOf(t *vectors.Table) vectors.Reading {
 // has either. lost says that the images had cameras, groups or episodes which the index does not store.
 func relationsOf(t *vectors.Table) (all []relation, lost bool) {
 	source := sourceOf(t)
+	// relations.Of finds them in a row's columns, or by the pattern in its path. With Restricted, it also looks for cameras in file names.
 	relations := dataset.Reading{Pattern: source.Pattern, Label: source.Label}.Relations(t.ColumnNames(), t.Restricted)
 	for i := range t.Len() {
 		camera, group := relations.Of(t.Paths[i], t.Labels[i], func(column string) string { return t.Columns[column][i] })
@@ -56,7 +62,7 @@ type selection struct {
 	at []int
 }
 
-// embeddings returns the embeddings of the selected rows. They are not copied if the rows are consecutive.
+// embeddings returns the embeddings of the selected rows. They are not copied if the rows are consecutive. There must be at least one.
 func (s selection) embeddings() retrieval.Rows {
 	all := s.rows
 	// Part and Select carry IDs along. These are placeholders, which withIDs replaces.
@@ -71,8 +77,8 @@ func (s selection) embeddings() retrieval.Rows {
 	return all.Select(rows)
 }
 
-// testOf returns the queries and their gallery as a split, and the content hash of each of its images. classes is the number of
-// classes.
+// testOf returns the queries and their gallery as a split, and the content hash of each of its images. A hash is 0 if it is unknown.
+// classes is the number of classes, which get no names.
 func testOf(queries, gallery selection, classes int) (*dataset.Split, []uint64) {
 	test := &dataset.Split{Classes: make([]string, classes)}
 	parts := []selection{queries}
@@ -110,8 +116,8 @@ func testOf(queries, gallery selection, classes int) (*dataset.Split, []uint64) 
 			sums = append(sums, sum)
 		}
 	}
-	// A dataset drops a camera that all its images have, so the same is done here, unless the dataset had kept its relations when
-	// it was embedded (Restricted).
+	// Images of one camera do not find each other, so a single camera would hide every match. A dataset therefore drops it, and the same
+	// is done here, unless the dataset had kept its relations when it was embedded (Restricted).
 	namedCameras := len(cameras) - 1 // The map also has the empty name.
 	keptRelations := queries.table.Restricted || gallery.table.Restricted
 	if namedCameras == 1 && !keptRelations {
@@ -132,7 +138,8 @@ type storedSearch struct {
 }
 
 // arrange returns the embeddings of the queries that are scored and of their gallery. The rows have the IDs that keep related
-// images from finding each other. arrange also records in n the names of the rows, and remarks about the scores.
+// images from finding each other. arrange also records in n the names of the rows, and remarks about the scores. n.Network is the
+// model that has made the embeddings, or nil if that is unknown.
 func (n *Notes) arrange(ctx context.Context, s storedSearch) (queries, gallery retrieval.Rows, err error) {
 	q, g := s.queries, s.gallery
 	published := dataset.IsPublished(sourceOf(&q.table).Found)
@@ -146,9 +153,11 @@ func (n *Notes) arrange(ctx context.Context, s storedSearch) (queries, gallery r
 		}
 		exposure.Fitted = record.SeenWith("") // The empty name stands for the model's own head.
 	}
+	// An index has one hash for each row, which serves both for the file and for the image. kept.Fitted counts the queries that were left
+	// out because the model was fitted on them.
 	all := candidates{Fold: split.Fold{Queries: q.at}, sums: q.sums, imageSums: q.sums, published: published}
 	kept := all.unseen(exposure)
-	if err := kept.check(s.name); err != nil {
+	if err := kept.check(s.name); err != nil { // No query is left.
 		if kept.Fitted > 0 {
 			err = fmt.Errorf("%w; `metrix eval --checkpoint RUN --data DATA` scores the images that a run has held out", err)
 		}
@@ -160,12 +169,12 @@ func (n *Notes) arrange(ctx context.Context, s storedSearch) (queries, gallery r
 	if !published {
 		test.Identical = split.Identical(test.Images, sums)
 	}
-	n.remark(kept.String())
+	n.remark(kept.String()) // counts the queries that were left out; an empty remark is ignored
 	// If the model's record has recognised some queries, no seen one is left. Otherwise the model may still have seen some.
 	if kept.Fitted == 0 {
 		n.remark(warnOfSeenRows(&q.table, pick(q.tableRows, q.at)))
 	}
-	n.remark(sentence(evaluate.CopiesIn(test, sums)))
+	n.remark(sentence(evaluate.CopiesIn(test, sums))) // counts the queries with an identical file in the gallery
 	n.Cameras = test.HasCameras()
 	n.Names = evaluate.Names{Queries: pick(q.names, q.at), Gallery: pick(g.names, g.at)}
 	queries, gallery = withIDs(test, q.embeddings(), g.embeddings())
@@ -185,6 +194,7 @@ func (n *Notes) arrange(ctx context.Context, s storedSearch) (queries, gallery r
 // withIDs returns the queries and the gallery of a test with the IDs and groups that keep related images from finding each other.
 func withIDs(test *dataset.Split, queries, gallery retrieval.Rows) (_, _ retrieval.Rows) {
 	relations := evaluate.RelationsOf(test)
+	// Give sets the IDs and the groups of some rows to those of a range of the test's images.
 	relations.Give(&queries, 0, test.Queries())
 	relations.Give(&gallery, test.Gallery(), len(test.Images))
 	return queries, gallery

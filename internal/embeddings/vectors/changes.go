@@ -9,10 +9,12 @@ import (
 
 // An update compares two tables: old, that of the existing index, and now, that of the images as they are. Table.Contents has the key of
 // each row, the hash of its image. A row's Place is its absolute path, and its ID the place with its box. Table.Data is what the user has
-// named as the data, and Table.Root the folder from which the paths start.
+// named as the data, and Table.Root the folder from which the paths start. The zero Key marks an image that cannot be read, and
+// t.content(i) is that too if the table has no keys at all, as in an index of an earlier release.
 
 // Changes counts what an update does to the images of a file.
 type Changes struct {
+	// A changed image has the same path and other contents. A moved one has another path.
 	Added, Changed, Moved, Removed int
 	// Relabelled counts the images that stay or move, and get another label.
 	Relabelled int
@@ -34,7 +36,8 @@ func (c Changes) String() string {
 // Compare counts the changes from old to now. An image of now without a key cannot be read and counts as absent.
 func Compare(old, now *Table) Changes {
 	oldHasKeys := len(old.Contents) > 0
-	// If the old index has no keys, only the relative paths can show that its folder has moved. That is assumed if any of them stays.
+	// If the old index has no keys, only the relative paths can show that its folder has moved. So the comparison is
+	// tried with the new root, and its result counts if any row stays.
 	if !oldHasKeys && old.Root != now.Root && old.Len() > 0 {
 		if ifMoved := Compare(old.withRoot(now.Root), now); ifMoved.Removed < old.Len() {
 			return ifMoved
@@ -83,11 +86,12 @@ func (t *Table) countRemoved(matches []int) int {
 	// Earlier releases stored no boxes, so the boxes of one file differ only by their keys there.
 	identity := func(i int) matchKey { return matchKey{RowID: t.ID(i), content: t.content(i)} }
 	removed := map[matchKey]bool{}
-	for i, row := range matches {
-		if row < 0 {
+	for i, newRow := range matches {
+		if newRow < 0 {
 			removed[identity(i)] = true
 		}
 	}
+	// A row does not count as removed if a repetition of it stays.
 	for i := 0; len(removed) > 0 && i < len(matches); i++ {
 		if matches[i] >= 0 {
 			delete(removed, identity(i))
@@ -96,15 +100,15 @@ func (t *Table) countRemoved(matches []int) int {
 	return len(removed)
 }
 
-// hasCells reports whether row i of t has the same cells as a row of other, in all of other's Columns. A missing column counts
-// as empty.
-func (t *Table) hasCells(i int, other *Table, row int) bool {
+// hasCells reports whether row i of t has the same cells as the row otherRow of other, in all of other's Columns. A column that t lacks
+// counts as empty.
+func (t *Table) hasCells(i int, other *Table, otherRow int) bool {
 	for name, cells := range other.Columns {
 		cell := ""
 		if t.Columns[name] != nil {
 			cell = t.Columns[name][i]
 		}
-		if cell != cells[row] {
+		if cell != cells[otherRow] {
 			return false
 		}
 	}
@@ -118,16 +122,18 @@ type matchKey struct {
 	label   string
 }
 
-// class is the label of row i in the form in which labels are compared.
+// comparableLabel is the label of row i in the form in which labels are compared.
 func (t *Table) class(i int) string { return dataset.CanonicalLabel(t.Labels[i]) }
 
-// Match returns for each row of old the row of now that it has become, or -1. Rows of now without a key are absent.
+// Match returns for each row of old the row of now that it has become, or -1. No row of now is matched twice, and those without a key
+// are never matched.
 func Match(old, now *Table) []int {
 	// Each function says what two rows must have in common in one round. The surest comes first.
 	rounds := []func(t *Table, i int) matchKey{
 		// The path and the box are the same.
 		func(t *Table, i int) matchKey { return matchKey{RowID: t.ID(i)} },
-		// The path and the key are the same. Earlier releases have stored no boxes, but the keys depend on them.
+		// The path and the key are the same. This pairs the rows of an earlier release, which has stored no boxes: a key depends on the
+		// box, and so still tells the boxes of a file apart.
 		func(t *Table, i int) matchKey {
 			return matchKey{RowID: RowID{Place: t.Place(i)}, content: t.content(i)}
 		},
@@ -165,7 +171,7 @@ func Match(old, now *Table) []int {
 }
 
 // CheckRemoval refuses an update from old to now that looks like an accident: images leave because the folder is another one, or
-// so many leave that a disk or a network share may not be mounted.
+// so many leave that a disk or a network share may not be mounted. file is the index, for the error.
 func CheckRemoval(file string, old, now *Table) error {
 	removed := Compare(old, now).Removed
 	// With another Data and another Root, the user has given a different folder, so even one removal is refused.
@@ -176,18 +182,19 @@ func CheckRemoval(file string, old, now *Table) error {
 	return checkManyRemoved(file, old, now, removed, "add --force")
 }
 
-// CheckRebuild refuses to replace old by now if many images would be removed. toRemove says how to allow that. An image also counts
-// as staying if it has the same path below another root, since a raw pack has other keys than its files.
-func CheckRebuild(file string, old, now *Table, toRemove string) error {
+// CheckRebuild refuses to replace old by now if many images would be removed. remedy says how to allow that, as in "add --force".
+// An image also counts as staying if it has the same path below another root. That covers a raw pack, which stores decoded images and so
+// has other keys than its files.
+func CheckRebuild(file string, old, now *Table, remedy string) error {
 	removed := Compare(old, now).Removed
 	if removed > 0 && old.Root != now.Root {
 		removed = min(removed, Compare(old.withRoot(now.Root), now).Removed)
 	}
-	return checkManyRemoved(file, old, now, removed, toRemove)
+	return checkManyRemoved(file, old, now, removed, remedy)
 }
 
 // checkManyRemoved refuses the removal of more than half of the old images, or of more than a tenth if that is at least 100 images.
-func checkManyRemoved(file string, old, now *Table, removed int, toRemove string) error {
+func checkManyRemoved(file string, old, now *Table, removed int, remedy string) error {
 	const many = 100
 	overHalf, overTenth := 2*removed > old.Len(), 10*removed > old.Len()
 	if tooMany := overHalf || (overTenth && removed >= many); !tooMany {
@@ -197,5 +204,5 @@ func checkManyRemoved(file string, old, now *Table, removed int, toRemove string
 	if old.Root != now.Root && old.Data != now.Data {
 		cause = fmt.Sprintf("they are of %s and not in %s; choose another file with --out", old.Data, now.Data)
 	}
-	return fmt.Errorf("%d of the %d images of %s would be removed because %s, or %s to remove them", removed, old.Len(), file, cause, toRemove)
+	return fmt.Errorf("%d of the %d images of %s would be removed because %s, or %s to remove them", removed, old.Len(), file, cause, remedy)
 }

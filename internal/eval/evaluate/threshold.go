@@ -13,6 +13,10 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
+// A prediction is "unknown" if its similarity is below the threshold. A scoring.Rate is how often something happened: Count times among Of
+// queries, which Share divides. A scoring.Effect has three such rates for one threshold. Rejected is that of the known queries that it
+// rejects, Lost the same among those that were predicted correctly, and Accepted that of the impostors that it accepts.
+
 // Known returns how many queries at the start of a test split are of classes of the training split.
 func Known(train, test *dataset.Split) (n int) {
 	trained := map[string]bool{}
@@ -27,14 +31,14 @@ func Known(train, test *dataset.Split) (n int) {
 
 // search is the outcome of searching for one query and predicting its class.
 type search struct {
-	scoring.Observation         // the query's class and group; its method Is gives it the value 1 or 0, for a rate
+	scoring.Observation         // the query's class and group; Is(b) returns a copy with the value 1 or 0, for a rate
 	similarity          float32 // what the threshold is compared with; -1 if the query has found no image
 	correct             bool    // the predicted class is the query's
 	lacksMatch          bool    // the gallery has no image of the query's class that the query may find
 
-	answered bool  // the query has found some image; otherwise the following fields are not set
-	chosen   int32 // the nearest image of the predicted class
-	nearest  retrieval.Neighbor
+	answered bool               // the query has found some image; otherwise the following fields are not set
+	chosen   int32              // index in the gallery of the nearest image of the predicted class
+	nearest  retrieval.Neighbor // the nearest image of any class
 }
 
 // Searches are the searches on which a threshold for "unknown" is calibrated or measured. A known query has its class in the gallery.
@@ -43,18 +47,19 @@ type Searches struct {
 	Rule string // value of eval.prediction
 	All  bool   // search for every query, and not for at most mostSearches of each kind
 
-	known, impostors []search
+	known, impostors []search // the outcomes so far, of the known queries and of the impostors
 	// standIns are known queries that were searched for without their class, as a substitute for impostors. Training has pushed
 	// the classes apart, so few of them are accepted.
 	standIns []search
 }
 
-// Add searches for the queries and records the outcomes. The first known queries are of classes that were trained on. If there are
-// none, every query is searched for twice: with its class in the gallery, and without.
-func (s *Searches) Add(ctx context.Context, queries, gallery retrieval.Rows, known, threads int) error {
-	// If known is 0, both parts have all queries.
-	knownQueries := Part(queries, 0, cmp.Or(known, queries.Len()))
-	otherQueries := Part(queries, known, queries.Len())
+// Add searches for the queries and records the outcomes. The first knownCount queries are of classes that were trained on, and the
+// others are impostors. If knownCount is 0, every query is searched for twice: as a known query with its class in the gallery, and as an
+// impostor without.
+func (s *Searches) Add(ctx context.Context, queries, gallery retrieval.Rows, knownCount, threads int) error {
+	// Part returns a range of rows. If knownCount is 0, both parts have all queries.
+	knownQueries := Part(queries, 0, cmp.Or(knownCount, queries.Len()))
+	otherQueries := Part(queries, knownCount, queries.Len())
 	found, err := s.predict(ctx, knownQueries, gallery, wholeGallery, threads)
 	s.known = append(s.known, found...)
 	if err != nil {
@@ -122,12 +127,13 @@ func (s *Searches) predict(ctx context.Context, queries, gallery retrieval.Rows,
 	if s.All {
 		opt.Progress = progress.Begin(ctx, "classes predicted", len(all))
 	}
+	// classify fills in the outcome of query k in all[k].
 	return all, NewClassifier(gallery, s.Rule).classify(ctx, all, queries, opt)
 }
 
 // withLabelsAsIDs returns rows whose IDs are their labels. A search leaves out the rows with the query's ID, and so its whole class.
 func withLabelsAsIDs(rows retrieval.Rows) retrieval.Rows {
-	rows.Groups = nil
+	rows.Groups = nil // Groups are second IDs, which are not needed once the whole class is left out.
 	rows.IDs = make([]int64, rows.Len())
 	for i, label := range rows.Labels {
 		rows.IDs[i] = int64(label)
@@ -154,8 +160,9 @@ func (s *Searches) Threshold() (threshold float64, enough bool) {
 	return quantile(correct, max(MostLost/2, MostLost-standardError)), true
 }
 
-// Calibrate returns the operating point of Threshold if that is of use, or else why there is none. classes is the number of classes
-// that were trained on.
+// Calibrate returns the operating point of Threshold if that is of use, or else why there is none. An operating point is a threshold
+// with its true accept rate (TAR), the share of known queries that get their own class, and its false accept rate (FAR), the share of
+// impostors that get any. classes is the number of classes that were trained on.
 func (s *Searches) Calibrate(classes int) (point *retrieval.OperatingPoint, whyNot string) {
 	threshold, enough := s.Threshold()
 	switch {
@@ -165,7 +172,7 @@ func (s *Searches) Calibrate(classes int) (point *retrieval.OperatingPoint, whyN
 	case !enough:
 		return nil, fmt.Sprintf("only %d validation images were recognised correctly, too few to calibrate it", s.Accuracy().Count)
 	}
-	// e.Lost counts the correct predictions that the threshold rejects (Count) among all correct ones (Of).
+	// e.Accepted counts only real impostors, so accepted is measured separately, on the stand-ins if necessary.
 	e, accepted := s.Effect(threshold), accepts(s.impostorsOrStandIns(), threshold)
 	if accepted.Share() > MostAccepted {
 		return nil, fmt.Sprintf("the calibrated one rejects %.0f %% of the correct matches, but accepts %.0f %% of the impostors in validation",
@@ -186,15 +193,15 @@ func (s *Searches) impostorsOrStandIns() []search {
 // Accuracy is how often the class is predicted correctly without a threshold, among the queries whose class the gallery has.
 func (s *Searches) Accuracy() scoring.Rate {
 	var all []scoring.Observation
-	for _, k := range s.known {
-		if !k.lacksMatch {
-			all = append(all, k.Is(k.correct))
+	for _, outcome := range s.known {
+		if !outcome.lacksMatch {
+			all = append(all, outcome.Is(outcome.correct))
 		}
 	}
 	return scoring.NewRate(all)
 }
 
-// UseStandIns uses the stand-ins as impostors, unless there are real ones.
+// UseStandIns uses the stand-ins as impostors, unless there are real ones. Effect and HasStrangers then count them as such.
 func (s *Searches) UseStandIns() {
 	if !s.HasStrangers() {
 		s.impostors = s.standIns
@@ -202,29 +209,29 @@ func (s *Searches) UseStandIns() {
 }
 
 // Verify sets the genuine and the impostor scores of a verification from these searches. Without real impostors, it uses the
-// stand-ins.
+// stand-ins. A genuine score is the similarity of a known query whose class the gallery has.
 func (s *Searches) Verify(v *retrieval.Verification) {
 	v.Genuine, v.Impostor = nil, nil
-	for _, k := range s.known {
-		if k.correct {
-			v.Genuine = append(v.Genuine, k.similarity)
-		} else if !k.lacksMatch {
+	for _, outcome := range s.known {
+		if outcome.correct {
+			v.Genuine = append(v.Genuine, outcome.similarity)
+		} else if !outcome.lacksMatch {
 			// A wrong prediction is an error at every threshold.
 			v.Genuine = append(v.Genuine, float32(math.Inf(-1)))
 		}
 	}
-	for _, k := range s.impostorsOrStandIns() {
-		v.Impostor = append(v.Impostor, k.similarity)
+	for _, outcome := range s.impostorsOrStandIns() {
+		v.Impostor = append(v.Impostor, outcome.similarity)
 	}
 }
 
-// correct returns the similarities of the correctly recognised images in ascending order, and the number of their groups.
+// correctSimilarities returns the similarities of the correctly recognised images in ascending order, and the number of their groups.
 func (s *Searches) correct() (similarities []float32, groups int) {
 	distinctGroups := map[int64]bool{}
-	for _, k := range s.known {
-		if k.correct {
-			similarities = append(similarities, k.similarity)
-			distinctGroups[k.Group] = true
+	for _, outcome := range s.known {
+		if outcome.correct {
+			similarities = append(similarities, outcome.similarity)
+			distinctGroups[outcome.Group] = true
 		}
 	}
 	slices.Sort(similarities)
@@ -238,8 +245,8 @@ func quantile(sorted []float32, share float64) float64 {
 	return float64(sorted[max(0, rank-1)])
 }
 
-// TradeOff measures ascending thresholds that reject up to half of the correctly recognised images. They are rounded down to four
-// decimals, so that a threshold which a user copies from a table has exactly these rates.
+// TradeOff measures ascending thresholds that reject from 1 % to half of the correctly recognised images. They are rounded down to four
+// decimals, so that a threshold which a user copies from a table has exactly these rates. It is nil if there are too few such images.
 func (s *Searches) TradeOff() (all []scoring.Effect) {
 	correct, _ := s.correct()
 	if float64(len(correct)) < 1/MostLost {
@@ -251,24 +258,24 @@ func (s *Searches) TradeOff() (all []scoring.Effect) {
 	return slices.Compact(all)
 }
 
-// Effect measures what a threshold does.
+// Effect measures what a threshold does to the known queries and to the impostors. It ignores the stand-ins, except after UseStandIns.
 func (s *Searches) Effect(threshold float64) *scoring.Effect {
 	var rejected, lost []scoring.Observation
-	for _, k := range s.known {
-		o := k.Is(float64(k.similarity) < threshold)
+	for _, outcome := range s.known {
+		o := outcome.Is(float64(outcome.similarity) < threshold)
 		rejected = append(rejected, o)
-		if k.correct {
+		if outcome.correct {
 			lost = append(lost, o)
 		}
 	}
 	return &scoring.Effect{Threshold: threshold, Rejected: scoring.NewRate(rejected), Lost: scoring.NewRate(lost), Accepted: accepts(s.impostors, threshold)}
 }
 
-// accepts returns the rate of searches whose similarity reaches a threshold.
+// acceptanceRate returns the rate of searches whose similarity reaches a threshold.
 func accepts(searches []search, threshold float64) scoring.Rate {
 	var all []scoring.Observation
-	for _, k := range searches {
-		all = append(all, k.Is(float64(k.similarity) >= threshold))
+	for _, outcome := range searches {
+		all = append(all, outcome.Is(float64(outcome.similarity) >= threshold))
 	}
 	return scoring.NewRate(all)
 }

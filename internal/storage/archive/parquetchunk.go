@@ -16,19 +16,24 @@ import (
 // So a page is decoded once, to learn where its values lie. After that, an image is read alone if the page is uncompressed or
 // uses Snappy, as the pages of pyarrow and Hugging Face do. With other codecs, each read decodes the page, unless the pageCache
 // still has it.
+//
+// A Parquet file is cut into row groups, and each column of a group into pages. A page's definition levels say which of its values are
+// null. An indexed page holds positions in the chunk's dictionary page in place of images. p.locate(n) returns where value n of the page p
+// lies, and decodes the page on its first call. A damaged page can make it panic, and a deferred asDamage turns that, like any error of
+// the parser, into an ErrDamaged.
 
 // chunk is the image column of a row group. Its methods take and return row numbers of the whole file.
 type chunk struct {
-	tree         *Tree
-	file         *mount
-	firstRow     int
-	presentLevel int  // presentLevel is the definition level of a value that is not null.
-	hasNulls     bool // hasNulls says that the chunk's statistics count at least one null.
-	dictionary   *page
-	pages        []*page
+	tree         *Tree   // tree has the cache of decoded pages, tree.pages.
+	file         *mount  // file is the open Parquet file.
+	firstRow     int     // firstRow is the number of the group's first row in the file.
+	presentLevel int     // presentLevel is the definition level of a value that is not null.
+	hasNulls     bool    // hasNulls says that the chunk's statistics count at least one null.
+	dictionary   *page   // dictionary is nil if the chunk has none.
+	pages        []*page // pages are the data pages, in the order of their rows.
 }
 
-// index reads the headers of the pages of a row group with the given number of rows, and sets hasNulls, dictionary and pages.
+// readPageHeaders reads the headers of the pages of a row group with the given number of rows, and sets hasNulls, dictionary and pages.
 func (c *chunk) index(meta *format.ColumnMetaData, rows int) error {
 	c.hasNulls = meta.Statistics.NullCount > 0
 	// The chunk begins with its dictionary page, if it has one. An offset of 0 means that it has none.
@@ -42,13 +47,12 @@ func (c *chunk) index(meta *format.ColumnMetaData, rows int) error {
 		if err != nil {
 			return err
 		}
-		at = p.offset + p.compressedSize
+		at = p.offset + p.compressedSize // The next header follows the page's data.
 		switch {
 		case p.kind == format.DictionaryPage: // A dictionary may have values that no row of this group uses.
 			c.dictionary = p
 		case p.rows > end-row:
 			return errors.New("a page does not fit its row group")
-		// An indexed page holds positions in the dictionary in place of images.
 		case p.isIndexed() && c.dictionary == nil:
 			return errors.New("a dictionary page is missing")
 		default:
@@ -60,7 +64,7 @@ func (c *chunk) index(meta *format.ColumnMetaData, rows int) error {
 	return nil
 }
 
-// readHeader returns the page that begins at an offset of the file.
+// readHeader returns the page that begins at an offset of the file. It reads only the header, and checks the sizes that this states.
 func (c *chunk) readHeader(at int64, codec format.CompressionCodec) (*page, error) {
 	var h format.PageHeader
 	rest := io.NewSectionReader(c.file, at, c.file.info.Size()-at)
@@ -69,6 +73,7 @@ func (c *chunk) readHeader(at int64, codec format.CompressionCodec) (*page, erro
 	if err != nil {
 		return nil, err
 	}
+	// The header does not state its own length. That is what the buffer has read from the file, less what the decoder has left in it.
 	read, _ := rest.Seek(0, io.SeekCurrent) // The position is valid.
 	headerBytes := read - int64(in.Buffered())
 	// A page has only one of the headers, and the others are zero, so max picks the one that is there.
@@ -88,6 +93,7 @@ func (c *chunk) readHeader(at int64, codec format.CompressionCodec) (*page, erro
 		levelBytes:     levels,
 		crc:            uint32(h.CRC),
 	}
+	// A version 2 page may say that it is not compressed, whatever the chunk's codec is. Valid says that the field is present.
 	if v2.IsCompressed.Valid && !v2.IsCompressed.V {
 		p.codec = format.Uncompressed
 	}
@@ -97,6 +103,7 @@ func (c *chunk) readHeader(at int64, codec format.CompressionCodec) (*page, erro
 	// Each value of a dictionary takes at least the 4 bytes of its length.
 	case p.kind == format.DictionaryPage && int64(p.rows) > p.size/4:
 		return nil, errors.New("a dictionary has more values than fit its page")
+	// The limit keeps a small file from taking much memory. Images hardly compress, so a page that is large on disk may stay large.
 	case p.size > p.limit():
 		return nil, damage{fmt.Errorf("a page expands to %d MiB, and the limit is %d MiB; write the file with smaller row groups", p.size>>20, p.limit()>>20)}
 	}
@@ -133,7 +140,7 @@ func (c *chunk) value(row int) (data []byte, err error) {
 	if err != nil || v.isNull() || v.lo == v.hi {
 		return nil, err
 	}
-	// If the image lies unchanged in the decompressed page, and the page is not cached, only the image is read. If Snappy cannot
+	// If the image lies unchanged in the decompressed page (verbatim), and the page is not cached, only the image is read. If Snappy cannot
 	// decode it alone, the whole page is decoded below.
 	if p.verbatim && !c.tree.pages.holds(p) {
 		switch p.codec {
@@ -146,12 +153,14 @@ func (c *chunk) value(row int) (data []byte, err error) {
 			}
 		}
 	}
+	// use decodes the page unless it is cached. Its memory is valid only during the call, so the image is copied.
 	err = c.tree.pages.use(p, func(d *decoded) {
 		data = bytes.Clone(d.values[v.lo:v.hi])
 	})
 	return data, err
 }
 
+// read returns n bytes of the file from the offset at.
 func (c *chunk) read(at, n int64) ([]byte, error) {
 	data := make([]byte, n)
 	_, err := c.file.ReadAt(data, at)

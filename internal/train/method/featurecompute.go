@@ -22,11 +22,18 @@ import (
 
 // A frozenBackbone has the cached features of a run, as one featureRows for each split. An extractor x is the network that computes
 // them. x.blocks and t.blocks are the memory of the weights (engine.Blocks), and have nothing to do with the blocks of images.
+//
+// In a featureRows, rows has the features and hashes the content hash of each image. blocks lists the images of each block, as indices
+// in the split, and done says which blocks this worker has. An engine.Part is here a range [Lo, Hi) of blocks. t.finishBlock stores the
+// features of a block in rows, marks it as done, and saves it in the output folder.
+//
+// Features are thus kept in two places besides memory: in the output folder, for the workers of this run (features.saved), and in the
+// cache on disk, for other runs.
 
 // computeAll divides the blocks of a split among the workers, and gathers their features. A block is a fixed group of images that
 // go through the backbone together, and whose features are cached together.
 func (t *frozenBackbone) computeAll(ctx context.Context, g *Group, split *dataset.Split, features *featureRows) (err error) {
-	ctx = t.cfg.Monitor.WithProgress(ctx)
+	ctx = t.cfg.Monitor.WithProgress(ctx) // The worker then shows the progress of the work under this context.
 	progress.Enter(ctx, progress.FeatureExtraction)
 	// Blocks are formed by the images' content hashes, so that a new image changes only one block of the cache.
 	if features.blocks == nil {
@@ -37,17 +44,17 @@ func (t *frozenBackbone) computeAll(ctx context.Context, g *Group, split *datase
 		features.blocks = byContent(features.hashes)
 		features.done = make([]bool, len(features.blocks))
 	}
-	parts := g.Deal(len(features.blocks))
-	compute := t.compute
+	parts := g.Deal(len(features.blocks)) // a range of blocks for each rank, in proportion to its speed
+	computePart := t.compute
 	// A head search can cache single images instead of blocks, if the engine gives an image the same bits in any batch.
 	if r := t.cfg.Recipe; r.Searches() && engine.Has(t.cfg.Engine.Name(), engine.BatchInvariant) {
-		compute = t.computeByImage
+		computePart = t.computeByImage
 	}
 	x := t.extractor()
 	// resumeExtraction takes over the blocks that earlier workers have saved in the output folder, and opens features.saved for new ones.
 	t.resumeExtraction(ctx, g, x, split, features)
-	err = compute(ctx, x, split, features, parts[g.Rank])
-	t.warnIfUnsaved(features.saved.Close(ctx))
+	err = computePart(ctx, x, split, features, parts[g.Rank])
+	t.warnIfUnsaved(features.saved.Close(ctx)) // A failure to save costs only work after a restart, so it is no error.
 	if err != nil {
 		return err
 	}
@@ -58,17 +65,18 @@ func (t *frozenBackbone) computeAll(ctx context.Context, g *Group, split *datase
 func (f *featureRows) allGather(ctx context.Context, g *Group, parts []engine.Part, width int) error {
 	// The all-gather needs each rank's features side by side, so they travel in the order of the blocks. put restores the split's order.
 	order, sizes := slices.Concat(f.blocks...), make([]int, len(parts))
-	for r, p := range parts {
-		sizes[r] = f.countImages(p) * width
+	for rank, p := range parts {
+		sizes[rank] = f.countImages(p) * width
 	}
-	wire := make([]float32, 0, len(f.rows))
+	inBlockOrder := make([]float32, 0, len(f.rows))
 	for _, i := range order {
-		wire = append(wire, f.rows[i*width:][:width]...)
+		inBlockOrder = append(inBlockOrder, f.rows[i*width:][:width]...)
 	}
-	if err := g.AllGather(ctx, 0, "features", wire, sizes); err != nil {
+	// The call fills in the other ranks' parts of the vector. The step 0 and the name only identify the collective.
+	if err := g.AllGather(ctx, 0, "features", inBlockOrder, sizes); err != nil {
 		return err
 	}
-	f.put(order, wire)
+	f.put(order, inBlockOrder)
 	return nil
 }
 
@@ -80,7 +88,7 @@ func (f *featureRows) countImages(p engine.Part) (images int) {
 	return images
 }
 
-// put stores the features of some images.
+// put stores the features of some images. rows has one row for each, in the same order.
 func (f *featureRows) put(images []int, rows []float32) {
 	width := len(rows) / max(1, len(images))
 	for at, i := range images {
@@ -88,8 +96,10 @@ func (f *featureRows) put(images []int, rows []float32) {
 	}
 }
 
-// compute gets the features of the blocks p of a split. It computes only the blocks that are neither in memory nor in the cache on disk.
+// computeByBlock gets the features of the blocks p of a split. It computes only the blocks that are neither in memory nor in the cache
+// on disk.
 func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *dataset.Split, features *featureRows, p engine.Part) (err error) {
+	// Features makes the embedder return the backbone's features, and not embeddings.
 	// Frozen computes as a training step with frozen batch norm does, which can round differently from an evaluation. It is set for
 	// all images but the test split. The replica is opened only when the first block must be computed.
 	e := evaluate.Embedder{Network: x.network, Transform: t.cfg.Recipe.Data.Transform(), Threads: t.cfg.Threads, Features: true, Frozen: split != t.cfg.Data.Test}
@@ -100,7 +110,7 @@ func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *datase
 		// This frees the gradient sums that openReplica has allocated for a training replica.
 		x.blocks.Sums, x.blocks.Exact = nil, nil
 	}()
-	store := t.store(x, e.Frozen)
+	store := t.store(x, e.Frozen) // A nil store finds nothing and saves nothing.
 	countDone := progress.BeginShare(ctx, "images with cached features", features.countImages(p))
 	for b := p.Lo; b < p.Hi; b++ {
 		if features.done[b] {
@@ -136,13 +146,14 @@ func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *datase
 	return nil
 }
 
-// computeByImage is compute with the cache that embed, eval and audit share, on all devices of the worker. Several blocks go through the
-// backbone in one call, so that a GPU computes one while the next is decoded.
+// computeByImage is like computeByBlock, but uses the cache of single images that embed, eval and audit share, and all devices of the
+// worker. Several blocks go through the backbone in one call, so that a GPU computes one while the next is decoded.
 func (t *frozenBackbone) computeByImage(ctx context.Context, x extractor, split *dataset.Split, features *featureRows, p engine.Part) error {
 	ownImages := features.countImages(p)
 	countDone := progress.BeginShare(ctx, "images with cached features", ownImages)
 	devices := multidevice.Devices(t.cfg.Engine)
-	// A call is a group of blocks. It has at most a device's share of the images, so that every device gets work.
+	// A call is a group of blocks. It has at most a device's share of the images, so that every device gets work, and at most
+	// the CachedRows images that are looked up and cached together.
 	calls := features.missingBlocks(p, min(evaluate.CachedRows, ownImages/len(devices)), countDone)
 	devices = devices[:min(len(devices), len(calls))]
 	// A device begins with the call of its own index, and then takes the next call that no device has taken.
@@ -157,7 +168,7 @@ func (t *frozenBackbone) computeByImage(ctx context.Context, x extractor, split 
 		defer replica.Close()
 		r := x.recipe
 		e := evaluate.Embedder{Replica: replica, Network: x.network, Transform: r.Data.Transform(), Threads: max(1, t.cfg.Threads/len(devices)), Features: true}
-		e.Cache = featurecache.OpenRows(t.cfg.Cache.Folder, r, x.network, x.blocks, t.cfg.Engine)
+		e.Cache = featurecache.OpenRows(t.cfg.Cache.Folder, r, x.network, x.blocks, t.cfg.Engine) // EmbedImages consults and fills it.
 		for call := device; call < len(calls); call = int(lastTaken.Add(1)) {
 			images := features.imagesOf(calls[call])
 			rows := make([]float32, len(images)*e.Width())
@@ -184,17 +195,17 @@ func (t *frozenBackbone) computeByImage(ctx context.Context, x extractor, split 
 	return err
 }
 
-// missingBlocks groups the blocks of p that this worker lacks. A group of several blocks has no more than most images. It calls done with the
-// number of images of each block that the worker already has.
-func (f *featureRows) missingBlocks(p engine.Part, most int, done func(images int)) (groups [][]int) {
+// missingBlocks groups the blocks of p that this worker lacks. A group of several blocks has at most maxImages images. It calls
+// countDone with the number of images of each block that the worker already has.
+func (f *featureRows) missingBlocks(p engine.Part, maxImages int, countDone func(images int)) (groups [][]int) {
 	images := 0 // images of the last group
 	for b := p.Lo; b < p.Hi; b++ {
 		size := len(f.blocks[b])
 		if f.done[b] {
-			done(size)
+			countDone(size)
 			continue
 		}
-		if groups == nil || images+size > most {
+		if groups == nil || images+size > maxImages {
 			groups = append(groups, nil)
 			images = 0
 		}
@@ -212,7 +223,7 @@ func (f *featureRows) imagesOf(blocks []int) (images []int) {
 	return images
 }
 
-// hashesOf returns the hashes that some images had when the blocks were formed. The function hashesOf reads them from the split.
+// recordedHashes returns the hashes that some images had when the blocks were formed.
 func (f *featureRows) hashesOf(images []int) []string {
 	hashes := make([]string, len(images))
 	for at, i := range images {
@@ -225,7 +236,8 @@ func (f *featureRows) hashesOf(images []int) []string {
 func (t *frozenBackbone) openReplica(x extractor, frozen bool) (engine.Replica, error) {
 	c := engine.Config{Network: x.network, Blocks: x.blocks, Threads: t.cfg.Threads}
 	if frozen {
-		x.blocks.Train(nil, 0) // This allocates the gradient sums, which compute frees.
+		// Nothing is trained, so there is no optimizer, no extra sum, and the least number of shards.
+		x.blocks.Train(nil, 0) // This allocates the gradient sums, which computeByBlock frees.
 		c.Training = &engine.Training{Shards: 1}
 	}
 	return t.cfg.Engine.Open(c)
@@ -233,7 +245,7 @@ func (t *frozenBackbone) openReplica(x extractor, frozen bool) (engine.Replica, 
 
 // checkUnchanged returns an error if the content of any of the images no longer matches its hash.
 func checkUnchanged(ctx context.Context, split *dataset.Split, images []int, hashes []string) error {
-	now, err := hashesOf(progress.With(ctx, nil), split, images, 1)
+	now, err := hashesOf(progress.With(ctx, nil), split, images, 1) // It shows no progress, and uses one thread.
 	for at := 0; at < len(images) && err == nil; at++ {
 		if now[at] != hashes[at] {
 			err = &dataset.FileError{File: split.File(images[at]), Err: errors.New("it has changed since training began")}
@@ -242,7 +254,8 @@ func checkUnchanged(ctx context.Context, split *dataset.Split, images []int, has
 	return err
 }
 
-// save caches features, unless an image is broken: the features are then not those of the content that its hash identifies.
+// saveUnlessBroken caches the features of a block, unless one of its images is broken and was replaced. The features are then not those
+// of the content that its hash identifies.
 func save(store *featurecache.Store, rows []float32, split *dataset.Split, images []int, hashes []string) error {
 	if slices.ContainsFunc(images, func(i int) bool { return split.Replaced(i) != nil }) {
 		return nil
@@ -250,15 +263,17 @@ func save(store *featurecache.Store, rows []float32, split *dataset.Split, image
 	return store.Save(rows, hashes)
 }
 
-// hashesOf returns the content hashes of some images of a split.
+// readContentHashes returns the content hashes that some images of a split have now.
 func hashesOf(ctx context.Context, split *dataset.Split, images []int, threads int) ([]string, error) {
 	hashes := make([]string, len(images))
 	hashed := progress.Begin(ctx, "images hashed", len(images))
+	// The window starts to read the images just ahead of those that Reach has announced.
 	ahead := prefetch.NewWindow(len(images), func(lo, hi int) func() { return split.PrefetchSums(images[lo:hi]) })
 	defer ahead.Close()
 	return hashes, parallel.Each(ctx, threads, len(hashes), func(i int) error {
 		ahead.Reach(i)
 		defer hashed(1)
+		// Persistently tries again if the disk or the network fails.
 		return cmp.Or(ctx.Err(), dataset.Persistently(ctx, func() (err error) {
 			hashes[i], err = split.Sum(images[i])
 			return err
@@ -266,7 +281,7 @@ func hashesOf(ctx context.Context, split *dataset.Split, images []int, threads i
 	})
 }
 
-// store opens the feature cache of the extractor's network. It returns nil if there is no cache folder.
+// openBlockCache opens the cache of blocks for the extractor's network. It returns nil if there is no cache folder.
 func (t *frozenBackbone) store(x extractor, frozen bool) *featurecache.Store {
 	if t.cfg.Cache.Folder == "" {
 		return nil
@@ -276,9 +291,11 @@ func (t *frozenBackbone) store(x extractor, frozen bool) *featurecache.Store {
 
 // cacheKey lists everything, apart from the image itself, that decides the features of an image.
 func (t *frozenBackbone) cacheKey(x extractor, frozen bool) []any {
+	// The hash covers the backbone's weights and batch norm statistics, the mode, the parameters' names and shapes, and the corrections:
+	// the fixes to the reading of images and to the engine that have changed features since the first release.
 	hash := sha256.New()
-	for _, block := range [][]float32{x.blocks.Backbone.Of(x.blocks.Weights), x.blocks.Buffers} {
-		hash.Write(dtype.Bytes(block))
+	for _, values := range [][]float32{x.blocks.Backbone.Of(x.blocks.Weights), x.blocks.Buffers} {
+		hash.Write(dtype.Bytes(values))
 	}
 	fmt.Fprintln(hash, frozen && len(t.blocks.Buffers) > 0) // without batch norm statistics there is nothing to freeze
 	for _, p := range x.network.Params {
@@ -288,5 +305,6 @@ func (t *frozenBackbone) cacheKey(x extractor, frozen bool) []any {
 	for _, name := range t.cfg.Cache.Corrections() {
 		fmt.Fprintln(hash, name)
 	}
+	// Arithmetic is a fingerprint of how this processor rounds, and Numerics the version of the program's numerical code.
 	return []any{hash.Sum(nil), m.Arch, m.Pool, m.Registers, featurecache.Preprocessing(t.cfg.Recipe.Data.Transform()), t.cfg.Engine.Description(), t.cfg.Cache.Arithmetic, t.cfg.Cache.Numerics}
 }
