@@ -47,6 +47,7 @@ type PackOptions struct {
 	Note func(text string) // receives remarks for the user, such as which images are left out; may be nil
 }
 
+// note formats a remark and passes it to Note, if that is set.
 func (opt PackOptions) note(format string, args ...any) {
 	if opt.Note != nil {
 		opt.Note(fmt.Sprintf(format, args...))
@@ -60,9 +61,11 @@ func (opt PackOptions) tell(notes ...string) {
 	}
 }
 
+// threads returns the number of images that are decoded at a time.
 func (opt PackOptions) threads() int { return cmp.Or(max(0, opt.Threads), runtime.GOMAXPROCS(0)) }
 
-// delivery says how the images are decoded. An encoded pack stores no decoded pixels, so there it only checks the files.
+// delivery says how the images are decoded. An encoded pack ignores opt.Delivery. It decodes only to check the files, and for
+// their sizes and thumbnails.
 func (opt PackOptions) delivery() Delivery {
 	switch {
 	case !opt.Encoded:
@@ -96,8 +99,9 @@ func Pack(ctx context.Context, dir string, set *Set, opt PackOptions) error {
 
 // contents returns the contents of the pack of a set, before any image is stored.
 func (opt PackOptions) contents(set *Set) (packContents, error) {
-	if from, packed := set.Packed(); packed {
-		return packContents{}, errprefix.Dataset.Errorf("pack: %s is a pack already, with side %d; give the folder of the files", set.Root, from.Store)
+	// Packed is true only for a raw pack. An encoded pack still has the files, and can be packed again.
+	if packing, packed := set.Packed(); packed {
+		return packContents{}, errprefix.Dataset.Errorf("pack: %s is a pack already, with side %d; give the folder of the files", set.Root, packing.Store)
 	}
 	// The training split of a pack cannot have unlabelled images. A pack stores those with the rows of neither split.
 	if slices.ContainsFunc(set.Train.Images, func(im Image) bool { return im.Class == noClass }) {
@@ -105,7 +109,7 @@ func (opt PackOptions) contents(set *Set) (packContents, error) {
 	}
 	set, err := set.With(opt.delivery())
 	if err == nil {
-		set, err = set.withAllRows()
+		set, err = set.withAllRows() // This adds the rows of neither split, and the other columns of the table.
 	}
 	if err != nil {
 		return packContents{}, err
@@ -119,7 +123,7 @@ func (opt PackOptions) contents(set *Set) (packContents, error) {
 // writeWhole writes a pack whose images are in one file, as opposed to a pack in parts (packparts.go).
 func (c packContents) writeWhole(ctx context.Context, dir string) error {
 	w := newPackWriter(c, c.set.rows())
-	if bucket.Is(dir) {
+	if bucket.Is(dir) { // dir is the URL of a folder in an object store.
 		return packToStore(ctx, dir, w)
 	}
 	entries, err := os.ReadDir(dir)
@@ -127,6 +131,7 @@ func (c packContents) writeWhole(ctx context.Context, dir string) error {
 	if !isFree {
 		return errprefix.Dataset.Errorf("pack: %s already exists; remove it or give another folder", dir)
 	}
+	// WriteFolder renames temp to dir once the callback has filled it. All three arguments of cmp.Or run, and the first error counts.
 	err = listing.WriteFolder(dir, func(temp string) error {
 		err := writeSynced(filepath.Join(temp, packfile.ImagesFile), func(out io.Writer) error { return w.write(ctx, out, temp) })
 		return cmp.Or(err, w.spool.remove(), disk.Sync(temp))
@@ -147,19 +152,20 @@ type packWriter struct {
 	present    []bool   // present says which rows had their files when the parts of a pack in parts were planned. It may be nil.
 	indexFiles []string // indexFiles are the files of the index, in the order in which they were written.
 
-	thumbnails []packfile.Thumbnail // thumbnail of each row, set when the row is loaded
+	thumbnails []packfile.Thumbnail // a tiny copy of each image, for finding near-duplicates; set when the row is loaded
 
-	// order has the rows whose bytes have been written, in that order. Rows that are boxes in one file may share its bytes, and then
-	// only the first is listed.
+	// order has the rows whose bytes have been written, in that order. A row may be a box, that is a rectangle within its file. The
+	// boxes of one file may share its bytes, and then only the first is listed.
 	order []int
 	// size is the number of bytes of images that have been written.
 	size  int64
 	spool *spool // spool is nil if the images are read from the set as they are needed.
 
 	progressMu   sync.Mutex // progressMu guards loadedImages and the calls of Progress.
-	loadedImages int
+	loadedImages int        // the count that Progress gets
 
-	// recent is a ring of the images that an upload has read last, and reloads is its position; see reload.
+	// The remaining fields serve only an upload (packsource.go). recent is a ring buffer of the images that it has read last, so that
+	// a read which continues within an image need not load it again. reloads is the position in that buffer.
 	recent  [16]atomic.Pointer[recentImage]
 	reloads atomic.Uint32
 
@@ -168,37 +174,39 @@ type packWriter struct {
 	releases   []func()
 }
 
+// newPackWriter returns a writer for some rows of c.set, with an empty entry for each.
 func newPackWriter(c packContents, rows pass) *packWriter {
 	c.images = make([]packfile.Stored, len(rows))
 	return &packWriter{packContents: c, rows: rows, thumbnails: make([]packfile.Thumbnail, len(rows))}
 }
 
-// load returns the bytes that are stored for an image, and its entry without the offset. Both are empty if the image is left out.
+// loadFromSet returns the bytes that the pack stores for an image, and its entry without the offset. Both are empty if the image is
+// left out. It also sets the row's thumbnail. Several goroutines may call it for different rows.
 func (w *packWriter) load(row int) ([]byte, packfile.Stored, error) {
-	s, i := w.rows[row].split, w.rows[row].index
+	split, inSplit := w.rows[row].split, w.rows[row].index
 	img, data, thumb, err := w.decode(row)
 	wasPresent := element(w.present, row) // false if present is nil
 	if errors.Is(err, fs.ErrNotExist) && wasPresent {
-		return nil, packfile.Stored{}, fmt.Errorf("%s has vanished since the command began; check that this machine still has the data, and repeat it", s.File(i))
+		return nil, packfile.Stored{}, fmt.Errorf("%s has vanished since the command began; check that this machine still has the data, and repeat it", split.File(inSplit))
 	}
 	// A missing or broken image is left out if no run would use it, or if SkipBroken is set.
-	if Unusable(err) && w.mayOmit(s) {
+	if Unusable(err) && w.mayOmit(split) {
 		return nil, packfile.Stored{}, nil
 	}
 	if err != nil {
 		return nil, packfile.Stored{}, err
 	}
-	im := packfile.Stored{Width: int32(img.Rect.Dx()), Height: int32(img.Rect.Dy()), Length: int32(len(data)), SHA256: sha256.Sum256(data)}
+	entry := packfile.Stored{Width: int32(img.Rect.Dx()), Height: int32(img.Rect.Dy()), Length: int32(len(data)), SHA256: sha256.Sum256(data)}
 	if !w.hasThumbnail(row) {
-		w.thumbnails[row] = packfile.Thumbnail{Key: packfile.KeyOf(im.SHA256, s.Images[i].Box), Pixels: thumb}
+		w.thumbnails[row] = packfile.Thumbnail{Key: packfile.KeyOf(entry.SHA256, split.Images[inSplit].Box), Pixels: thumb}
 	}
 	if !w.Encoded {
 		// A raw pack stores the pixels. A Length of 0 says that their size follows from the width and height.
 		data = packedPixels(img)
-		im.Length = 0
+		entry.Length = 0
 	}
-	im.CRC = packfile.Checksum(data)
-	return data, im, nil
+	entry.CRC = packfile.Checksum(data)
+	return data, entry, nil
 }
 
 // hasThumbnail reports whether a row has been loaded before. An upload loads each row a second time.
@@ -206,14 +214,14 @@ func (w *packWriter) hasThumbnail(row int) bool {
 	return w.thumbnails[row].Key != packfile.ThumbnailKey{}
 }
 
-// decode returns the decoded image of a row and the bytes of its file. It makes the thumbnail only if the row has none yet.
+// decodeRow returns the decoded image of a row and the bytes of its file. It makes the thumbnail only if the row has none yet.
 func (w *packWriter) decode(row int) (img *image.RGBA, data []byte, t thumbnail.Thumbnail, err error) {
 	s, i := w.rows[row].split, w.rows[row].index
 	if w.hasThumbnail(row) {
-		img, data, err = s.decodeFile(i, nil)
+		img, data, err = s.decodeFile(i, nil) // Without a scratch buffer, img has memory of its own.
 		return img, data, t, err
 	}
-	data, err = s.readUnchanged(i)
+	data, err = s.readUnchanged(i) // This reads the file.
 	if err != nil {
 		return nil, nil, t, err
 	}
@@ -223,7 +231,7 @@ func (w *packWriter) decode(row int) (img *image.RGBA, data []byte, t thumbnail.
 	}
 	img, t, err = s.decoder.decodeWithThumbnail(data, s.Images[i].Box, need)
 	if err != nil {
-		return nil, nil, t, s.failDecoding(i, data, err)
+		return nil, nil, t, s.failDecoding(i, data, err) // This names the file in the error.
 	}
 	return img, data, t, nil
 }
@@ -238,7 +246,8 @@ func (w *packWriter) countLoaded() {
 	}
 }
 
-// fetch returns the bytes that are stored for an image, from the spool or else by loading it.
+// storedBytes returns the bytes that the pack stores for an image. They come from the spool, whose filling has already set the entry
+// in w.images. Without a spool, it loads the image and sets its entry.
 func (w *packWriter) fetch(row int) (data []byte, err error) {
 	if w.spool != nil {
 		return w.spool.read(row, w.images[row].Bytes())
@@ -252,6 +261,7 @@ func (w *packWriter) fetch(row int) (data []byte, err error) {
 
 // write writes packfile.ImagesFile to out, and the index to the folder dir. It may leave a spool there, which the caller removes.
 func (w *packWriter) write(ctx context.Context, out io.Writer, dir string) error {
+	// fillSpool does nothing unless the source is slow to read in the order of the pack.
 	err := w.fillSpool(ctx, dir)
 	if err == nil {
 		err = w.store(ctx, out, w.storageOrder())
@@ -259,7 +269,7 @@ func (w *packWriter) write(ctx context.Context, out io.Writer, dir string) error
 	if err != nil {
 		return err
 	}
-	// The index records in which ways these images are read differently from the first release.
+	// The index records in which ways this release reads the images differently from the first release of metrix.
 	w.corrections = w.set.Corrections()
 	writeIndexFile := func(name string, write func(io.Writer) error) error {
 		w.indexFiles = append(w.indexFiles, name)
@@ -272,6 +282,7 @@ func (w *packWriter) write(ctx context.Context, out io.Writer, dir string) error
 	if err != nil {
 		return err
 	}
+	// writeIndex writes the remaining files, the last of which makes the pack complete.
 	return w.writeIndex(writeIndexFile)
 }
 
@@ -295,13 +306,13 @@ func (c packContents) storageOrder() []int {
 // keeps all threads busy.
 const imagesPerThread = 8
 
-// store writes the images of the rows to out, in the given order. It loads a chunk of them in parallel, and then writes that.
+// writeImages writes the images of the rows to out, in the given order. It loads a chunk of them in parallel, and then writes that.
 func (w *packWriter) store(ctx context.Context, out io.Writer, order []int) error {
 	threads := w.threads()
 	chunkSize := imagesPerThread * threads
 	data := make([][]byte, chunkSize)
 	boxedFiles := fileOffsets{}
-	// The window prefetches ahead of the position that Reach reports.
+	// The window reads the files' bytes ahead of the position that Reach reports. With a spool, no file is read, so Reach is not called.
 	ahead := w.rows.window(order, wantBytes)
 	defer ahead.Close()
 	for start := 0; start < len(order); start += chunkSize {
@@ -355,6 +366,7 @@ func writeSynced(file string, write func(io.Writer) error) error {
 	if err != nil {
 		return err
 	}
+	// If the disk is full, scratch.Writer empties the cache and tries again.
 	out := bufio.NewWriterSize(scratch.Writer{File: f}, 1<<20)
 	err = write(out)
 	return errors.Join(err, out.Flush(), f.Sync(), f.Close())

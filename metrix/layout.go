@@ -4,8 +4,9 @@ import "github.com/metrixml/metrix/internal/numeric/classorder"
 
 // A Loss evaluates a range of the anchors at a time, such as one shard's. This file sorts the batch for that range. Here, a rank is an
 // anchor's place in the order in which ranges count, and has nothing to do with workers. A run is a range of consecutive rows.
+// A label is a class as the batch gives it, and a class number is the index that the layout gives that class.
 
-// span is a run of candidate positions [lo, hi).
+// span is a run [lo, hi) of candidate positions or, in layout.runs, of memory rows, counted from the first of these.
 type span struct{ lo, hi int }
 
 // anchor is one anchor of the range under evaluation.
@@ -15,13 +16,13 @@ type anchor struct {
 	self  int // its own position among the candidates, or -1 if the anchors are no candidates, as with proxies
 }
 
-// layoutClass is a class that has anchors in the range. Each of its fields Lo and Hi is a half-open range of indices.
+// layoutClass is a class that has anchors in the range. Each pair of its fields lo and hi is a half-open range of indices.
 type layoutClass struct {
 	number             int // its class number, see layout.classNumbers
 	lo, hi             int // the positions of its candidates
 	anchorLo, anchorHi int // its anchors, in layout.anchors
 	runLo, runHi       int // the runs of its memory rows, in layout.runs
-	mixLo, mixHi       int // the mixed rows that its anchors may use, in network.order
+	mixLo, mixHi       int // the mixed rows that its anchors may use, in network.order; mixedrows.go sets them
 }
 
 // layout is the order in which a batch is evaluated for a range of anchors: the candidates are sorted by class, and the classes of
@@ -31,15 +32,17 @@ type layoutClass struct {
 //   - Only the first rangeRows rows need their similarities.
 //   - A class writes only to its own rows, so classes run in parallel without locks.
 type layout struct {
-	ranks classorder.Order // the order in which ranges count the anchors
+	// ranks is the order in which ranges count the anchors: ranks.Row(rank) is the index of an anchor. The caller sets it before build.
+	// If it is nil, ranks are indices.
+	ranks classorder.Order
 
-	order        []int // position -> candidate index
-	positionOf   []int // candidate index -> position
-	anchors      []anchor
+	order        []int         // position -> candidate index
+	positionOf   []int         // candidate index -> position
+	anchors      []anchor      // the anchors of the range, class by class
 	rangeClasses []layoutClass // the classes of the range's anchors, by class number
 	rangeRows    int           // number of candidates in those classes
 
-	memory int    // number of memory rows; they keep their order, after the candidates
+	memory int    // number of rows in the cross-batch memory; they keep their order, after the candidates
 	runs   []span // the memory rows of rangeClasses, class by class, as runs
 
 	classNumbers map[int32]int // label -> class number, with the classes of the range's anchors first
@@ -52,7 +55,9 @@ type layout struct {
 	anchorsWithPositive int // number of anchors of the whole batch that have a positive
 }
 
-// build sorts the candidates for the anchors [lo, hi) of l.ranks. anchors, candidates and memory are the labels of these rows.
+// build sorts the candidates for the anchors [lo, hi) of l.ranks. anchors, candidates and memory are the labels of all anchors,
+// candidates and memory rows of the batch. anchorsAreCandidates says that anchor i is candidate i, as it is without proxies.
+// build reuses the buffers of the last call.
 func (l *layout) build(anchors, candidates, memory []int32, lo, hi int, anchorsAreCandidates bool) {
 	if l.classNumbers == nil {
 		l.classNumbers = map[int32]int{}
@@ -64,12 +69,12 @@ func (l *layout) build(anchors, candidates, memory []int32, lo, hi int, anchorsA
 		l.numberClass(anchors[l.ranks.Row(rank)])
 	}
 	classesInRange := len(l.counts)
-	for _, class := range candidates {
-		l.numberClass(class)
-		l.counts[l.classNumbers[class]]++
+	for _, label := range candidates {
+		l.numberClass(label)
+		l.counts[l.classNumbers[label]]++
 	}
-	for _, class := range memory {
-		l.numberClass(class)
+	for _, label := range memory {
+		l.numberClass(label)
 	}
 	// sortCandidates makes rangeClasses, which the next two complete, and countAnchors needs the memoryCounts of sortMemory.
 	l.sortCandidates(candidates, classesInRange)
@@ -89,26 +94,26 @@ func (l *layout) numberClass(label int32) {
 // countAnchors sets anchorCounts and anchorsWithPositive.
 func (l *layout) countAnchors(anchors []int32, anchorsAreCandidates bool) {
 	// An anchor that is itself a candidate needs a second row of its class to have a positive.
-	self := 0
+	ownRows := 0
 	if anchorsAreCandidates {
-		self = 1
+		ownRows = 1
 	}
 	l.anchorsWithPositive = 0
 	l.anchorCounts = resize(l.anchorCounts, len(l.counts))
 	clear(l.anchorCounts)
-	for _, class := range anchors {
-		n, ok := l.classNumbers[class]
+	for _, label := range anchors {
+		number, ok := l.classNumbers[label]
 		if !ok {
 			continue // a proxy without rows
 		}
-		l.anchorCounts[n]++
-		if l.size(n)+l.memoryCounts[n] > self {
+		l.anchorCounts[number]++
+		if l.size(number)+l.memoryCounts[number] > ownRows {
 			l.anchorsWithPositive++
 		}
 	}
 }
 
-// size returns the number of candidates of class number n. It is valid after sortCandidates, when counts holds end positions.
+// candidateCount returns the number of candidates of class number n. It is valid after sortCandidates, when counts holds end positions.
 func (l *layout) size(n int) int {
 	if n == 0 {
 		return l.counts[0]
@@ -122,12 +127,12 @@ func (l *layout) sortCandidates(candidates []int32, classesInRange int) {
 	l.order = resize(l.order, len(candidates))
 	l.positionOf = resize(l.positionOf, len(candidates))
 	start := 0
-	for n, c := range l.counts {
+	for n, count := range l.counts {
 		l.counts[n] = start // becomes the end as rows are placed
-		start += c
+		start += count
 	}
-	for i, class := range candidates {
-		n := l.classNumbers[class]
+	for i, label := range candidates {
+		n := l.classNumbers[label]
 		l.order[l.counts[n]], l.positionOf[i] = i, l.counts[n]
 		l.counts[n]++
 	}
@@ -146,18 +151,19 @@ func (l *layout) sortMemory(memory []int32) {
 	l.memoryCounts = resize(l.memoryCounts, len(l.counts))
 	clear(l.memoryCounts)
 	l.runs = l.runs[:0]
-	for _, class := range memory {
-		l.memoryCounts[l.classNumbers[class]]++
+	for _, label := range memory {
+		l.memoryCounts[l.classNumbers[label]]++
 	}
 	at := 0
-	for n := range l.rangeClasses { // room for a run per row
+	// Each class gets room for a run per row. Its runs begin empty, and runHi advances as they are found.
+	for n := range l.rangeClasses {
 		l.rangeClasses[n].runLo, l.rangeClasses[n].runHi = at, at
 		at += l.memoryCounts[n]
 	}
 	l.runs = resize(l.runs, at)
-	for i, class := range memory {
-		n := l.classNumbers[class]
-		if n >= len(l.rangeClasses) {
+	for i, label := range memory {
+		n := l.classNumbers[label]
+		if n >= len(l.rangeClasses) { // The class has no anchor in the range.
 			continue
 		}
 		c := &l.rangeClasses[n]
@@ -170,7 +176,7 @@ func (l *layout) sortMemory(memory []int32) {
 	}
 }
 
-// sortAnchors lists the range's anchors class by class.
+// sortAnchors lists the range's anchors class by class, in l.anchors. The parameter anchors has the labels of all anchors.
 func (l *layout) sortAnchors(anchors []int32, lo, hi int, anchorsAreCandidates bool) {
 	// A counting sort: anchorHi first counts the anchors of a class, and then advances from anchorLo as they are placed.
 	for rank := lo; rank < hi; rank++ {

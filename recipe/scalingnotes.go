@@ -13,6 +13,8 @@ import (
 //
 // The notes ask the resolution where a value comes from: statedBy names the kind of the last layer that has set it, inBase means the
 // first file, and isOfBuiltIn a built-in recipe. isReplaced means that a rule has decided the value. The batch size is rows().
+// baseIsResolved means that the first file sets every key. A run is scaled if its batch size differs from optimizer.lr_batch_size,
+// and scaledUp if it is larger.
 
 // scalingNotes collects those notes.
 type scalingNotes struct {
@@ -20,7 +22,7 @@ type scalingNotes struct {
 	byPath map[string]string // the note of each key; a later note replaces an earlier one
 }
 
-// notesOnScaling names the values that keep a recipe from following its batch size, by their keys.
+// notesOnScaling returns, by key, a note on each value that keeps the recipe from following its batch size.
 func (s *resolution) notesOnScaling() map[string]string {
 	n := scalingNotes{s, map[string]string{}}
 	// A head search is never scaled, and a resolved recipe needs no notes at its own size.
@@ -47,6 +49,7 @@ func (s *resolution) notesOnScaling() map[string]string {
 }
 
 // noteIfInFile adds a note if a file has set the key last. Whoever overrides a key is taken to know its effect.
+// consequence is a clause, and remedy an override, key=value. The note calls the key by its usual name, which usualPath gives.
 func (n scalingNotes) noteIfInFile(key, consequence, remedy string) {
 	if n.statedBy(fromFile, key) {
 		n.byPath[key] = fmt.Sprintf("the recipe file sets %s to %s, so %s; --set %s changes that", usualPath(n.Recipe, key), n.value(key), consequence, remedy)
@@ -59,13 +62,14 @@ func (n scalingNotes) rowsWhenStated(key string) int { return cmp.Or(n.statement
 // isForOtherSize reports whether the batch size has changed since a key was stated.
 func (n scalingNotes) isForOtherSize(key string) bool { return n.rowsWhenStated(key) != n.rows() }
 
-// growthSinceStated is the factor of that change.
+// growthSinceStated is the batch size as a multiple of the one for which a key was stated.
 func (n scalingNotes) growthSinceStated(key string) float64 {
 	return float64(n.rows()) / float64(n.rowsWhenStated(key))
 }
 
 // isUnscaled reports whether the rules take a key to be meant for the run's batch, and so leave it as it is.
-// growth is the factor by which the rules scale. Unlike growthSinceStated, it can be 1 although a later layer has changed the size.
+// n.growth is the factor by which the rules scale the key. It can be 1 although a later layer has changed the batch size, so that
+// growthSinceStated is not.
 func (n scalingNotes) isUnscaled(key string) bool { return n.growth(key) == 1 }
 
 // isLeftBehind reports whether a key is unscaled, although the batch size has changed since it was stated.
@@ -75,40 +79,43 @@ func (n scalingNotes) isLeftBehind(key string) bool {
 
 // noteLearningRate tells a user who has stated a rate that it is scaled, or that a file has turned the scaling off.
 func (n scalingNotes) noteLearningRate() {
-	const rate, baseSize, scaling = "optimizer.lr", "optimizer.lr_batch_size", "optimizer.lr_scaling"
+	// n.peakLR, in the notes below, is the rate after scaling.
+	const rateKey, baseSizeKey, scalingKey = "optimizer.lr", "optimizer.lr_batch_size", "optimizer.lr_scaling"
 	o := n.Optimizer
 	if o.LRScaling == "none" {
-		if !n.statedBy(fromOverride, rate) {
-			n.noteIfInFile(scaling, "the learning rate does not follow the batch size", "optimizer.lr_scaling=auto")
+		// Whoever overrides the rate has chosen it for this batch, and needs no note.
+		if !n.statedBy(fromOverride, rateKey) {
+			n.noteIfInFile(scalingKey, "the learning rate does not follow the batch size", "optimizer.lr_scaling=auto")
 		}
 		return
 	}
 	// The rate of an extending file surprises only if no layer names the batch size that it is for.
-	inExtendingFile := n.stated(rate) && !n.inBase(rate) && !n.stated(baseSize)
-	isUsersRate := (inExtendingFile || n.statedBy(fromOverride, rate)) && !n.isOfBuiltIn(rate)
-	knowsOfScaling := n.stated(scaling) || n.statedBy(fromOverride, baseSize)
+	inExtendingFile := n.stated(rateKey) && !n.inBase(rateKey) && !n.stated(baseSizeKey)
+	isUsersRate := (inExtendingFile || n.statedBy(fromOverride, rateKey)) && !n.isOfBuiltIn(rateKey)
+	knowsOfScaling := n.stated(scalingKey) || n.statedBy(fromOverride, baseSizeKey)
 	if isUsersRate && !knowsOfScaling {
-		n.byPath[rate] = fmt.Sprintf("optimizer.lr is the rate for a batch of %d, and is scaled to %.3g for %d; --set optimizer.lr_scaling=none uses it as it is",
+		n.byPath[rateKey] = fmt.Sprintf("optimizer.lr is the rate for a batch of %d, and is scaled to %.3g for %d; --set optimizer.lr_scaling=none uses it as it is",
 			o.LRBatchSize, n.peakLR(), n.rows())
 	}
 	// A first file that gives batch.gpus, the classes and the rate together has probably chosen the rate for that batch.
-	seemsChosenForBatch := n.baseIsSized() && n.inBase(rate) && n.inBase("batch.classes")
-	if seemsChosenForBatch && !n.stated(baseSize) {
-		n.byPath[rate] = fmt.Sprintf("the recipe file has batch.gpus, so optimizer.lr is the rate for the default batch of %d, and is scaled to %.3g for %d; "+
+	// baseIsSized says that the file has the same batch.gpus as the run.
+	seemsChosenForBatch := n.baseIsSized() && n.inBase(rateKey) && n.inBase("batch.classes")
+	if seemsChosenForBatch && !n.stated(baseSizeKey) {
+		n.byPath[rateKey] = fmt.Sprintf("the recipe file has batch.gpus, so optimizer.lr is the rate for the default batch of %d, and is scaled to %.3g for %d; "+
 			"if it was chosen for that batch, add --set optimizer.lr_batch_size=%[3]d", o.LRBatchSize, n.peakLR(), n.rows())
 	}
 }
 
 // noteStepCounts notes the counts of steps that stand for another number of images, now that the batch size has changed.
 func (n scalingNotes) noteStepCounts() {
-	const comesElsewhere = "it comes after another number of images than with its own batch"
+	const shiftsInTime = "it comes after another number of images than with its own batch"
 	if n.Train.Steps > 0 { // For a run that counts epochs, see noteUnscaledHorizons.
-		n.adviseCount("memory.start_step", comesElsewhere)
+		n.adviseCount("memory.start_step", shiftsInTime)
 	}
 	if n.Schedule.Name == "multistep" {
-		n.adviseCount("schedule.milestone_steps", comesElsewhere)
+		n.adviseCount("schedule.milestone_steps", shiftsInTime)
 	}
-	n.adviseCount("train.eval_every_steps", comesElsewhere)
+	n.adviseCount("train.eval_every_steps", shiftsInTime)
 	// The least warm-up that scaling adds (warmupFloor) is not meant to follow the batch size. A rule may have added it in this
 	// resolution, or in the one that made a resolved base recipe.
 	addedNow := n.isReplaced("schedule.warmup_steps")
@@ -117,8 +124,8 @@ func (n scalingNotes) noteStepCounts() {
 		n.adviseCount("schedule.warmup_steps", "the warm-up takes another number of images than with its own batch")
 	}
 	if key := "train.steps"; n.hasCountForOtherSize(key) {
-		sameImages := max(1, n.Train.Steps*int64(n.rowsWhenStated(key))/int64(n.rows()))
-		n.noteIfInFile(key, fmt.Sprintf("the run sees %.3g times as many images as with its own batch", n.growthSinceStated(key)), fmt.Sprint(key, "=", sameImages))
+		stepsForSameImages := max(1, n.Train.Steps*int64(n.rowsWhenStated(key))/int64(n.rows()))
+		n.noteIfInFile(key, fmt.Sprintf("the run sees %.3g times as many images as with its own batch", n.growthSinceStated(key)), fmt.Sprint(key, "=", stepsForSameImages))
 	}
 }
 
@@ -138,16 +145,19 @@ func (n scalingNotes) adviseCount(key, consequence string) {
 	}
 }
 
-// noteUnscaledHorizons notes the EMA's decay and the start of the cross-batch memory, in a run that counts epochs.
+// noteUnscaledHorizons notes two settings that span a number of steps, in a run that counts epochs: the EMA's decay and the start of
+// the cross-batch memory. With another batch size, these steps are another share of the run.
 func (n scalingNotes) noteUnscaledHorizons() {
 	if n.Train.Steps != 0 {
 		return
 	}
 	const notInBase = "it does not follow the batch size as it would in the base recipe"
-	// optimizer.average is the EMA's decay, which the remedy calls by its other name, optimizer.ema_decay.
+	// optimizer.average is the EMA's decay, which the remedy calls by its other name, optimizer.ema_decay. scaledDecay gives
+	// the decay that averages over as many images as before.
 	if key := "optimizer.average"; n.Optimizer.Average > 0 && n.isLeftBehind(key) {
 		n.noteIfInFile(key, notInBase, "optimizer.ema_decay="+number(scaledDecay(n.Optimizer.Average, n.growthSinceStated(key))))
 	}
+	// scalesCounts says that a rule scales the count, as it does those of a built-in recipe.
 	if key := "memory.start_step"; n.Memory.StartStep > 0 && n.isLeftBehind(key) && !n.scalesCounts(key) {
 		n.noteIfInFile(key, notInBase, fmt.Sprintf("memory.start_step=%.0f", math.Ceil(float64(n.Memory.StartStep)/n.growthSinceStated(key))))
 	}
@@ -158,7 +168,7 @@ func (n scalingNotes) noteUnscaledHorizons() {
 func (n scalingNotes) noteShards() {
 	const key = "batch.shards"
 	inProportion := int(float64(n.Batch.Shards) * n.growthSinceStated(key))
-	moreShards := n.shardsOf(inProportion, 1)
+	moreShards := n.shardsOf(inProportion, 1)                     // The 1 is the least number of rows in a shard.
 	decidedByOtherKey := n.Batch.Micro != 0 || n.followsGPUs(key) // batch.micro or batch.gpus
 	if !decidedByOtherKey && n.isLeftBehind(key) && moreShards > n.Batch.Shards {
 		n.noteIfInFile(key, "each shard grows with the batch", fmt.Sprint(key, "=", moreShards))
@@ -169,13 +179,15 @@ func (n scalingNotes) noteShards() {
 func (n scalingNotes) noteBetas() {
 	const key = "optimizer.betas"
 	o := n.Optimizer
+	// scaledBetas lowers the betas, so that Adam averages over about as many images as with the base batch.
 	advised := scaledBetas(Default().Optimizer.Betas, float64(n.rows())/float64(o.LRBatchSize))
 	if n.isUnscaled(key) && n.usesBetas() && (o.Betas[0] > advised[0] || o.Betas[1] > advised[1]) {
 		n.noteIfInFile(key, "Adam adapts too slowly for the fewer steps of this batch", fmt.Sprintf("optimizer.betas=[%s,%s]", number(advised[0]), number(advised[1])))
 	}
 }
 
-// noteWarmup notes a warm-up that is turned off, and a stated one that a rule has taken for the warm-up that scaling adds.
+// noteWarmup has two notes. One is for a warm-up that a file has turned off. The other is for a stated warm-up that has the length of
+// the one that scaling adds (warmupFloor), so that a rule limits it in the same way.
 func (n scalingNotes) noteWarmup() {
 	const key = "schedule.warmup_steps"
 	if n.isUnscaled(key) && n.Schedule.WarmupSteps == 0 {
@@ -183,7 +195,7 @@ func (n scalingNotes) noteWarmup() {
 	}
 	inLaterLayer := n.stated(key) && !n.inBase(key)
 	isNewRun := n.facts.Begun == nil
-	// A rule sets this limit only for a warm-up that it takes for the one that scaling adds.
+	// A rule sets this limit only for a warm-up of that length.
 	if inLaterLayer && isNewRun && n.isReplaced("schedule.warmup_limit_share") {
 		n.byPath[key] = fmt.Sprintf("schedule.warmup_steps is %d, like the warm-up that scaling adds, so it takes at most half of the steps before a drop of the rate; "+
 			"--set schedule.warmup_limit_share=0 lifts that limit", n.Schedule.WarmupSteps)
@@ -193,6 +205,7 @@ func (n scalingNotes) noteWarmup() {
 // noteMixupDraws notes mixup that draws one lambda for the whole of a larger batch.
 func (n scalingNotes) noteMixupDraws() {
 	const noisy = "the noise of lambda does not fall with the batch size"
+	// mix.per is the setting for all levels, and each level may have its own.
 	if n.drawsPerStep(&n.Mix.MixLevel) {
 		n.noteIfInFile("mix.per", noisy, "mix.per=class")
 	}

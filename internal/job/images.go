@@ -36,7 +36,7 @@ const (
 // IsImages reports whether an argument names images and not a recipe. Every data file counts as images, even a broken one, so that
 // the dataset reader can say what is wrong with it.
 func IsImages(path string) bool {
-	if bucket.Is(path) {
+	if bucket.Is(path) { // In an object store, only the name is examined.
 		return !strings.HasSuffix(path, ".yaml")
 	}
 	info, err := os.Stat(path)
@@ -54,7 +54,8 @@ func IsImages(path string) bool {
 	if slices.Contains([]string{".csv", ".tsv", ".jsonl", ".ndjson", ".parquet"}, extension) {
 		return true
 	}
-	// Any other file counts as data if it is not plain text, or begins like a table or a JSON list of records.
+	// Any other file counts as data if it is not plain text, or begins like a table or a JSON list of records. CheckPlain fails
+	// for an archive and for a Git LFS pointer.
 	head := readHead(path)
 	isText := strings.HasPrefix(http.DetectContentType(head), "text/plain") && disk.CheckPlain(path) == nil
 	return !isText || dataset.LooksLikeTable(path) || bytes.HasPrefix(bytes.TrimSpace(head), []byte("["))
@@ -74,22 +75,23 @@ func readHead(path string) []byte {
 }
 
 // takeImages handles a request whose File, the command's argument, names images. It makes them the dataset, names the run after them, and
-// sets File to a built-in recipe. A File that names a recipe is left as it is.
+// sets File to a built-in recipe. A File that names a recipe is left as it is. The fields of the request are embedded in p: Data is
+// --data, From is --from, and Set has the overrides.
 func (p *preparation) takeImages(ctx context.Context) error {
 	path := p.File
-	file, _, builtIn := recipes.Find(path)
+	builtInFile, _, isBuiltIn := recipes.Find(path)
 	isImages := IsImages(path) || p.isUnread(path) // A dry run of metrix job may name images that only its pods can read.
 	_, statErr := os.Stat(path)
 	// An existing file or folder takes precedence over a built-in recipe of the same name. Without one, the user is told that the
 	// built-in recipe is used, if the name could also have meant a folder or a file.
 	couldBeLocal := !strings.Contains(path, "/") || strings.HasSuffix(path, ".yaml")
-	if statErr != nil && builtIn && couldBeLocal {
-		p.Events.Detailf("Using the built-in recipe %s.", file)
+	if statErr != nil && isBuiltIn && couldBeLocal {
+		p.Events.Detailf("Using the built-in recipe %s.", builtInFile)
 		return nil
 	}
 	if !isImages {
 		// The path is left as the recipe, unless it looks like a mistyped folder of images.
-		namesNothing := errors.Is(statErr, fs.ErrNotExist) && !builtIn
+		namesNothing := errors.Is(statErr, fs.ErrNotExist) && !isBuiltIn
 		if namesNothing && p.Data == "" && filepath.Ext(path) == "" {
 			return fmt.Errorf("there is no folder of images, recipe file or built-in recipe %s%s; 'metrix help recipe' explains recipes",
 				path, recipe.Suggestion(path, namesBeside(path)))
@@ -103,12 +105,13 @@ func (p *preparation) takeImages(ctx context.Context) error {
 		return fmt.Errorf("%s is the folder of a run; repeat its command with --resume to continue it, or begin another with `metrix train IMAGES --from %s`",
 			path, usertext.Quote(path))
 	}
-	if builtIn {
-		p.send(event.About("data", ""), fmt.Sprintf("Training on the images in %s. %s is the recipe of that name.", path, file))
+	// The images have the name of a built-in recipe, and win. About makes a note that a terminal shows under the label "data".
+	if isBuiltIn {
+		p.send(event.About("data", ""), fmt.Sprintf("Training on the images in %s. %s is the recipe of that name.", path, builtInFile))
 	}
 	p.Data = path
 	p.Set = append([]string{"name=" + strconv.Quote(RunName(path))}, p.Set...) // The user's overrides follow, and so prevail.
-	p.namedByImages = true
+	p.namedByImages = true                                                     // This records that the first override is not the user's.
 	if p.From != "" {
 		p.File = allLayers
 		return nil
@@ -121,6 +124,7 @@ func (p *preparation) takeImages(ctx context.Context) error {
 // its own reading and split, and a cluster, whose images may be out of reach.
 func (p *preparation) checkImagesEarly(ctx context.Context, path string) error {
 	mayResume := p.Resume || p.Repeated && p.Out == "" // A command that is Repeated resumes without --resume.
+	// Begun is the stored recipe of a resumed run, and Submit is the purpose of a job for a cluster.
 	if mayResume || p.Begun != nil || p.Purpose == Submit {
 		return nil
 	}
@@ -130,9 +134,10 @@ func (p *preparation) checkImagesEarly(ctx context.Context, path string) error {
 	if err != nil {
 		return ctx.Err() // A fault of the recipe is reported when it is resolved with all facts.
 	}
+	// Open fails if the images cannot be split. With Estimated, it decodes none of them.
 	_, _, err = p.Datasets.Open(ctx, split.Source{Data: path, Estimated: true}, r)
 	if err != nil && ctx.Err() == nil {
-		return withoutTraining(p.Datasets.WithListings(ctx), err, path)
+		return withoutTraining(p.Datasets.WithListings(ctx), err, path) // With that context, no folder is listed again.
 	}
 	return ctx.Err()
 }
@@ -150,11 +155,12 @@ func namesBeside(path string) []string {
 // ExampleNetwork is the pretrained model that messages suggest to users who have not trained one.
 const ExampleNetwork = "facebook/dinov2-small"
 
-// withoutTraining extends the error for images that cannot be trained on with a hint that they can be searched without training.
+// withSearchHint extends the error for images that cannot be trained on with a hint that they can be searched without training.
 func withoutTraining(ctx context.Context, err error, path string) error {
 	if bucket.Is(path) { // A remote dataset's shards would be downloaded only for this hint.
 		return err
 	}
+	// The zero Reading has the defaults. Unlike a dataset for training, these images need no labels.
 	images, openErr := dataset.Reading{}.OpenImagesContext(ctx, path)
 	if openErr != nil { // The images cannot be embedded either.
 		return err
@@ -164,9 +170,10 @@ func withoutTraining(ctx context.Context, err error, path string) error {
 	return errors.Join(withHint, images.Close())
 }
 
+// notInNames matches the characters that a run's name cannot have.
 var notInNames = regexp.MustCompile(`[^A-Za-z0-9_-]+`)
 
-// RunName derives the name of a run from the path of its images.
+// RunName derives the name of a run from the path of its images: the last element without its extension, of at most 60 characters.
 func RunName(path string) string {
 	path = vfs.Abs(cmp.Or(path, "."))
 	name := strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))

@@ -13,23 +13,25 @@ import (
 // there is one, then the registers, and then the patches. Registers get no position. Values are [row][channel][token], while a
 // parameter is [vector][channel], with one vector for each token that it is added to.
 func (p assembler) tokens(l *model.Tokens, x *gg.Node, in model.Shape) (*gg.Node, error) {
+	// area is the number of patches. A sequence has its tokens along H, and l.Before() is the number of those that precede the patches.
 	area, allTokens, firstPatch := in.H*in.W, l.Output(in).H, l.Before()
 	classTokens := firstPatch - l.Registers // 0 or 1
 	// refs are the parameters that the layer has.
 	refs := slices.DeleteFunc([]model.Ref{l.Class, l.Position, l.Register}, func(r model.Ref) bool { return r == model.None })
-	// eachRun calls do for each run of tokens that a parameter is added to. do gets the run's first token, the parameter's vector for
-	// that token, and the length of the run.
+	// eachRun calls do for each run of consecutive tokens that a parameter is added to. do gets the index of the run's first token,
+	// the index of the parameter's vector for that token, and the length of the run.
 	eachRun := func(ref model.Ref, do func(token, vector, length int)) {
 		switch ref {
 		case l.Class:
 			do(0, 0, 1)
 		case l.Register:
 			do(classTokens, 0, l.Registers)
-		default: // the position embeddings
+		default: // The position embeddings go to the class token, if there is one, and to the patches.
 			do(0, 0, classTokens)
 			do(firstPatch, classTokens, area)
 		}
 	}
+	// learned lists the parameters on which the output depends. run is the forward pass, and values[0] is its input, x.
 	o := &op{name: "tokens", out: p.rows(l.Output(in)), learned: refs}
 	o.run = func(y []float32, values [][]float32) error {
 		parallel.For(p.net.threads, p.n*in.C, func(_, plane int) {
@@ -47,6 +49,7 @@ func (p assembler) tokens(l *model.Tokens, x *gg.Node, in model.Shape) (*gg.Node
 		})
 		return nil
 	}
+	// The gradient of a parameter's vector is dy at its token, summed over the rows. addGradient skips frozen parameters.
 	backward := func(dx []float32, from [][]float32) {
 		dy := from[0]
 		for _, ref := range refs {
@@ -70,21 +73,23 @@ func (p assembler) tokens(l *model.Tokens, x *gg.Node, in model.Shape) (*gg.Node
 		}
 	}
 	o.diff = func(inputs gg.Nodes, _, dy *gg.Node) (gg.Nodes, error) {
+		// p.back adds an op for the gradient with respect to inputs[0], which calls backward with the value of dy.
 		return p.back("tokens", inputs[0], backward, dy)
 	}
 	return p.apply(o, x)
 }
 
-// scale adds a factor for each channel.
+// scale adds a layer that multiplies each channel by a learned factor (LayerScale).
 func (p assembler) scale(l *model.Scale, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	area := in.H * in.W
 	multiply := func(dst, src, w []float32) {
-		parallel.For(p.net.threads, p.n*in.C, func(_, i int) {
-			for j, v := range src[i*area:][:area] {
-				dst[i*area+j] = w[i%in.C] * v
+		parallel.For(p.net.threads, p.n*in.C, func(_, plane int) {
+			for j, v := range src[plane*area:][:area] {
+				dst[plane*area+j] = w[plane%in.C] * v
 			}
 		})
 	}
+	// p.weighted builds a layer from three kernels, here without a bias. The gradient of a factor is the sum of x dy over its channel.
 	return p.weighted(weighted{
 		name: l.Name, w: l.W, b: model.None, out: in, forward: multiply,
 		weightGrad: func(dw, x, dy []float32) {
@@ -101,10 +106,10 @@ func (p assembler) scale(l *model.Scale, x *gg.Node, in model.Shape) (*gg.Node, 
 	}, x)
 }
 
-// gelu adds x times the normal distribution function of x, or times an approximation of it.
+// gelu adds the activation GELU: x times the normal distribution function of x, or times an approximation of it.
 func (p assembler) gelu(l *model.GELU, x *gg.Node, in model.Shape) (*gg.Node, error) {
-	// factor returns f, by which v is multiplied, and rest, which is v times the derivative of f. A Slope of 0 selects the exact
-	// function. The approximations are the logistic function of Slope v + Cube v^3.
+	// factor returns f, by which v is multiplied, and rest, which is v times the derivative of f. So the derivative of v f is f + rest.
+	// A Slope of 0 selects the exact function. The approximations are the logistic function of Slope v + Cube v^3.
 	factor := func(v float64) (f, rest float64) {
 		if l.Slope == 0 {
 			return 0.5 * math.Erfc(-v/math.Sqrt2), v * math.Exp(-v*v/2) / math.Sqrt(2*math.Pi)
@@ -112,6 +117,7 @@ func (p assembler) gelu(l *model.GELU, x *gg.Node, in model.Shape) (*gg.Node, er
 		f = 1 / (1 + math.Exp(-v*(l.Slope+l.Cube*v*v)))
 		return f, v * f * (1 - f) * (l.Slope + 3*l.Cube*v*v)
 	}
+	// spans divides the values among the threads.
 	forward := func(y, x []float32) {
 		spans(p.net.threads, len(y), func(lo, hi int) {
 			for i, v := range x[lo:hi] {
@@ -133,13 +139,13 @@ func (p assembler) gelu(l *model.GELU, x *gg.Node, in model.Shape) (*gg.Node, er
 // poolTokens adds the pooling of class token and patches. The output has the class token if l.Class is set, and then, if l.Mean is
 // set, the mean of the tokens from l.Skip on.
 func (p assembler) poolTokens(l *model.PoolTokens, x *gg.Node, in model.Shape) (*gg.Node, error) {
-	area, out := in.H*in.W, l.Output(in)
-	share := 1 / float64(area-l.Skip)
+	tokenCount, out := in.H*in.W, l.Output(in)
+	meanWeight := 1 / float64(tokenCount-l.Skip)
 	// meanIndex returns the index in the output of the mean of channel c of row i. The means are the last in.C values of a row.
 	meanIndex := func(i, c int) int { return i*out.C + out.C - in.C + c }
 	forward := func(y, x []float32) {
-		for k := range p.n * in.C {
-			i, c, tokens := k/in.C, k%in.C, x[k*area:][:area]
+		for plane := range p.n * in.C {
+			i, c, tokens := plane/in.C, plane%in.C, x[plane*tokenCount:][:tokenCount]
 			if l.Class {
 				y[i*out.C+c] = tokens[0]
 			}
@@ -148,17 +154,18 @@ func (p assembler) poolTokens(l *model.PoolTokens, x *gg.Node, in model.Shape) (
 				for _, v := range tokens[l.Skip:] {
 					sum += float64(v)
 				}
-				y[meanIndex(i, c)] = float32(sum * share)
+				y[meanIndex(i, c)] = float32(sum * meanWeight)
 			}
 		}
 	}
+	// A layer without parameters never gets a nil dx: if its input needs no gradient, its backward kernel is not run at all.
 	return p.unary("pool", x, out, forward, func(dx, _, dy []float32) {
 		clear(dx)
-		for k := range p.n * in.C {
-			i, c, tokens := k/in.C, k%in.C, dx[k*area:][:area]
+		for plane := range p.n * in.C {
+			i, c, tokens := plane/in.C, plane%in.C, dx[plane*tokenCount:][:tokenCount]
 			if l.Mean {
-				for t := l.Skip; t < area; t++ {
-					tokens[t] = float32(float64(dy[meanIndex(i, c)]) * share)
+				for t := l.Skip; t < tokenCount; t++ {
+					tokens[t] = float32(float64(dy[meanIndex(i, c)]) * meanWeight)
 				}
 			}
 			if l.Class {
@@ -168,7 +175,7 @@ func (p assembler) poolTokens(l *model.PoolTokens, x *gg.Node, in model.Shape) (
 	})
 }
 
-// pad adds zeros around vectors.
+// pad adds a layer that puts l.Before zeros before each row, and l.After zeros after it. A row is here a vector of in.C values.
 func (p assembler) pad(l *model.Pad, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	out := l.Output(in)
 	forward := func(y, x []float32) {
@@ -184,15 +191,16 @@ func (p assembler) pad(l *model.Pad, x *gg.Node, in model.Shape) (*gg.Node, erro
 	})
 }
 
-// drop adds stochastic depth: it multiplies each row by its factor, see engine.Forward.Keep. at is the index of the residual branch
-// among those that can be dropped.
-func (p assembler) drop(at int, x *gg.Node, shape model.Shape) (*gg.Node, error) {
+// drop adds stochastic depth: it multiplies each row by its factor, which is 0 if the row skips the residual branch. branch is the
+// index of that branch among those that can be dropped. p.keep has the factors as [branch][row], or is nil for all ones. It is set
+// before each forward pass, from engine.Forward.Keep.
+func (p assembler) drop(branch int, x *gg.Node, shape model.Shape) (*gg.Node, error) {
 	size := shape.Size()
 	multiply := func(dst, src []float32) {
 		for i := range p.n {
 			factor := float32(1)
 			if p.keep != nil {
-				factor = p.keep[at*p.n+i]
+				factor = p.keep[branch*p.n+i]
 			}
 			for j, v := range src[i*size:][:size] {
 				dst[i*size+j] = factor * v

@@ -10,10 +10,11 @@ import (
 	"github.com/metrixml/metrix/internal/storage/prefetch"
 )
 
-// CachedRows is the number of images whose features are looked up, computed and cached together.
+// CachedRows is the number of images whose features are looked up, computed and cached together. BlockRows is the number
+// of images in one forward pass.
 const CachedRows = 4 * BlockRows
 
-// Source supplies images whose features may be cached.
+// Source supplies images whose features may be cached. Sum, Load, LoadBytes, Intact and Cached are called by several goroutines.
 type Source struct {
 	// Sum returns the content hash of image i, as dataset.Split.Sum does. If it fails, the image is not cached, and Load reports the error.
 	Sum func(i int) (string, error)
@@ -21,7 +22,7 @@ type Source struct {
 	Load func(ctx context.Context, pixels []float32, i int) error
 	// LoadBytes, if not nil, is like Load but writes bytes, as dataset.Split.EvalBytes does. A GPU takes bytes, and normalises them itself.
 	LoadBytes func(ctx context.Context, pixels []byte, i int) error
-	// Intact reports whether Load has delivered image i, and not a substitute.
+	// Intact reports whether Load has delivered image i, and not the substitute for a broken image.
 	Intact func(i int) bool
 	// Cached, if not nil, is called for each image that need not be loaded.
 	Cached func(i int)
@@ -29,7 +30,7 @@ type Source struct {
 	Prefetch, PrefetchSums Announcer
 }
 
-// load writes image i in the form that pixels has.
+// load writes image i to pixels: as floats if pixels has room for them, and otherwise as bytes.
 func (s Source) load(ctx context.Context, pixels engine.Input, i int) error {
 	if pixels.Floats == nil {
 		return s.LoadBytes(ctx, pixels.Pixels, i)
@@ -42,13 +43,16 @@ func (e *Embedder) takesBytes(from Source) bool {
 	if from.LoadBytes == nil {
 		return false
 	}
-	device, ok := e.Replica.(engine.ImageNormalizer)
-	return len(engine.Accelerators(e.Replica)) > 0 || ok && device.NormalizesImages()
+	// Every accelerator normalises bytes itself, and so do some other replicas.
+	normalizer, ok := e.Replica.(engine.ImageNormalizer)
+	return len(engine.Accelerators(e.Replica)) > 0 || ok && normalizer.NormalizesImages()
 }
 
-// Announcer announces images that will soon be read, as dataset.Split.Prefetch does.
+// Announcer announces images that will soon be read, as dataset.Split.Prefetch does, so that their files are read ahead.
+// The caller calls release once it has read them.
 type Announcer func(images []int) (release func())
 
+// announce calls a, which may be nil. With defer a.announce(images)(), the images are announced at once and released on return.
 func (a Announcer) announce(images []int) (release func()) {
 	if a == nil {
 		return func() {}
@@ -60,7 +64,7 @@ func (a Announcer) announce(images []int) (release func()) {
 // the ones that it computes. The result is bit-identical.
 func (e *Embedder) EmbedSource(ctx context.Context, dst []float32, n int, from Source) error {
 	if e.Cache == nil {
-		// The window announces the next images while the earlier ones are loaded.
+		// The window announces the images ahead of the one that Reach names, and releases those far behind it.
 		ahead := prefetch.NewWindow(n, func(lo, hi int) func() { return from.Prefetch.announce(indexRange(lo, hi)) })
 		defer ahead.Close()
 		return e.embedEach(ctx, dst, n, e.takesBytes(from), func(ctx context.Context, pixels engine.Input, i int) error {
@@ -76,13 +80,14 @@ func (e *Embedder) EmbedSource(ctx context.Context, dst []float32, n int, from S
 		if err := e.cachedFeatures(ctx, features, lo, from); err != nil {
 			return err
 		}
-		if e.Features {
+		if e.Features { // The caller wants the features in place of the embeddings.
 			copy(dst[lo*width:], features)
 			continue
 		}
 		at := lo // the first image of the block
 		for block := range slices.Chunk(features, BlockRows*width) {
 			headOnly := engine.Forward{Mode: engine.Eval, Stages: engine.HeadOnly}
+			// This runs the forward pass, and writes e.Width() values for each row of the block.
 			if err := e.block(dst[at*e.Width():], engine.Input{Floats: block}, len(block)/width, headOnly); err != nil {
 				return err
 			}
@@ -100,6 +105,7 @@ func (e *Embedder) cachedFeatures(ctx context.Context, dst []float32, first int,
 	backbone.Features = true
 	width := backbone.Width()
 	images := indexRange(first, first+len(dst)/width)
+	// The cache is looked up by content hash, so all files are hashed first.
 	defer from.PrefetchSums.announce(images)()
 	hashes, missing, err := e.loadCached(ctx, dst, width, images, from)
 	if err != nil {
@@ -133,6 +139,7 @@ func (e *Embedder) loadCached(ctx context.Context, dst []float32, width int, ima
 	isCached := make([]bool, len(images))
 	err = parallel.Each(ctx, e.Threads, len(images), func(row int) error {
 		hashes[row], _ = from.Sum(images[row]) // Loading the image reports the error.
+		// Cache.Load fills the row, and reports whether it has found the hash.
 		isCached[row] = hashes[row] != "" && e.Cache.Load(dst[row*width:][:width], hashes[row])
 		if isCached[row] && from.Cached != nil {
 			from.Cached(images[row])
@@ -148,7 +155,7 @@ func (e *Embedder) loadCached(ctx context.Context, dst []float32, width int, ima
 }
 
 // saveUnchanged caches the features of some images, one row for each. It hashes the files a second time, and skips those that no longer
-// have the given hashes, and those for which a substitute was loaded.
+// have the given hashes, since their features may be of other content. It also skips those for which a substitute was loaded.
 func (e *Embedder) saveUnchanged(features []float32, width int, images []int, hashes []string, from Source) {
 	isUnchanged := make([]bool, len(images))
 	parallel.For(e.Threads, len(images), func(_, row int) {

@@ -17,33 +17,37 @@ import (
 
 // A Network is a pretrained model, or an export of metrix. Its method loadConfig reads the configuration files into n.spec, the
 // architecture, and n.pixels, the preprocessing. fetch downloads the weights. This file turns both into the keys of a recipe.
+// A gap is a part of the configuration that metrix refuses. A recipe can still use the model if it sets the gap's keys itself.
 
 // Recipe returns a recipe for the pretrained model. Its pooled features are the embedding, unless it is an export with a head.
 func (n *Network) Recipe(ctx context.Context) (*recipe.Recipe, error) {
-	m, err := n.Describe(ctx)
+	facts, err := n.Describe(ctx)
 	if err != nil {
 		return nil, err
 	}
-	// A gap is a refused part of the configuration. A user's recipe could set those keys itself, but there is none here.
-	if len(m.Gaps) > 0 {
-		return nil, m.Gaps[0].Err
+	// There is no user's recipe here that could fill a gap, so the first one is the error.
+	if len(facts.Gaps) > 0 {
+		return nil, facts.Gaps[0].Err
 	}
 	// Hash fetches the weights and sets n.SHA256, which the recipe records.
-	if _, err := m.Hash(); err != nil {
+	if _, err := facts.Hash(); err != nil {
 		return nil, err
 	}
-	if n.export != nil {
+	if n.export != nil { // metrix has exported the model, with its recipe.
 		return n.exportedRecipe()
 	}
-	settings := overrides(m.Settings)
-	if m.Guess != nil {
-		guessed, convention := m.Guess(n.spec.Arch)
+	settings := overrides(facts.Settings)
+	// Guess is set only if no file describes the preprocessing.
+	if facts.Guess != nil {
+		guessed, convention := facts.Guess(n.spec.Arch)
 		settings = append(settings, overrides(guessed)...)
 		n.note("no file such as preprocessor_config.json says how to prepare its images; guessing as for %s: %s", convention, strings.Join(overrides(guessed), " "))
 	}
-	if m.OwnPool != "" {
-		settings = append(settings, "model.pool="+m.OwnPool)
+	// OwnPool is the pooling that the model's own library would use.
+	if facts.OwnPool != "" {
+		settings = append(settings, "model.pool="+facts.OwnPool)
 	}
+	// recognise has found an embedding layer among weights that no configuration describes.
 	if n.hasHead {
 		n.note("it has a trained head (embedding.weight), but does not say how that pools; the head is not used, so these are not the embeddings of its run. " +
 			"Export the run again, or give its folder")
@@ -61,43 +65,47 @@ func overrides(settings map[string]string) (all []string) {
 
 // recipeOf returns a recipe of the network with the given key=value settings.
 func (n *Network) recipeOf(settings []string) (*recipe.Recipe, error) {
+	// model.parent records the hash of the initial weights.
 	settings = append(settings, "model.pretrained="+strconv.Quote(n.Name), "model.parent="+n.SHA256)
-	rule := "nearest" // the thresholds that users have found for pretrained models hold for this rule
+	// The rule says how classes are predicted. The thresholds that users have found for pretrained models hold for the nearest image.
+	rule := "nearest"
 	if n.export != nil {
 		rule = n.export.recipe.Eval.Prediction
 	}
-	// The settings replace what the text says, and errors name the model as their source.
+	// ParseWith reads the minimal recipe below, and calls addSettings to complete it. Always replaces what the text says, and errors
+	// name From as its source.
 	addSettings := func(*recipe.Recipe, func(string) bool) (recipe.Completion, error) {
 		return recipe.Completion{From: "the model in " + n.Name, Always: settings}, nil
 	}
 	text := "{name: " + strconv.Quote(n.short()) + ", model: {head: none}, eval: {prediction: " + rule + "}}"
-	return recipe.ParseWith(addSettings, n.Name, []byte(text), nil)
+	return recipe.ParseWith(addSettings, n.Name, []byte(text), nil) // n.Name stands for the file name, and there are no overrides.
 }
 
-// Describe returns what the network's files say: its architecture, and the preprocessing that it was trained with. The
-// weights of a model with gaps (see gap) are fetched only when their hash is asked for.
+// Describe returns what the network's files say: its architecture, and the preprocessing that it was trained with. Usually the
+// weights have been fetched by now. Those of a model on the Hub that has gaps are fetched only when the result's Hash is called.
 func (n *Network) Describe(ctx context.Context) (*recipe.ModelFacts, error) {
 	if err := n.loadConfig(ctx); err != nil {
 		return nil, err
 	}
-	m := &recipe.ModelFacts{Name: n.Name, Recipe: n.Exported(), Settings: map[string]string{}}
-	m.Hash = func() (string, error) {
+	facts := &recipe.ModelFacts{Name: n.Name, Recipe: n.Exported(), Settings: map[string]string{}}
+	facts.Hash = func() (string, error) {
 		err := n.fetch(ctx)
 		return n.SHA256, err
 	}
 	// An export carries its own recipe, which says everything.
-	if m.Recipe != nil {
-		return m, nil
+	if facts.Recipe != nil {
+		return facts, nil
 	}
+	// loadConfig has collected these notes on the architecture.
 	for _, text := range n.notes {
 		n.note("%s", text)
 	}
 	// modelRefusal and pixelsRefusal say why the architecture or the preprocessing in the configuration is refused.
 	if n.modelRefusal != nil {
-		m.Gaps = append(m.Gaps, n.gap(n.modelRefusal, "'metrix help docs/guides/models.md' lists the models that work", "model.arch"))
+		facts.Gaps = append(facts.Gaps, n.gap(n.modelRefusal, "'metrix help docs/guides/models.md' lists the models that work", "model.arch"))
 	}
 	if n.pixelsRefusal != nil {
-		m.Gaps = append(m.Gaps, n.gap(n.pixelsRefusal, "'metrix help docs/guides/models.md' says how to set the preprocessing yourself", "data.size", "data.mean", "data.std"))
+		facts.Gaps = append(facts.Gaps, n.gap(n.pixelsRefusal, "'metrix help docs/guides/models.md' says how to set the preprocessing yourself", "data.size", "data.mean", "data.std"))
 	}
 	// No configuration names an architecture, so it is recognised by the names and shapes of the weights.
 	if n.spec.Arch == "" && n.modelRefusal == nil {
@@ -106,31 +114,33 @@ func (n *Network) Describe(ctx context.Context) (*recipe.ModelFacts, error) {
 		}
 		spec, err := n.recognise(ctx)
 		if err != nil {
-			m.Gaps = append(m.Gaps, recipe.ModelGap{Keys: []string{"model.arch"}, Err: err})
+			facts.Gaps = append(facts.Gaps, recipe.ModelGap{Keys: []string{"model.arch"}, Err: err})
 		}
 		n.spec = spec
 		if isCLIP(spec.Arch) {
 			n.note("no file says which activation this CLIP has; unless model.arch is set, guessing QuickGELU, as OpenAI's has (%s, not open%[1]s)", spec.Arch)
 		}
 	}
-	maps.Copy(m.Settings, n.backboneSettings())
-	// A convolutional network without a pooling of its own is pooled by the mean, as timm and transformers do.
+	maps.Copy(facts.Settings, n.backboneSettings())
+	// A convolutional network without a pooling of its own is pooled by the mean, as timm and transformers do. Only a
+	// vision transformer has a Patch.
 	if arch, found := model.Find(n.spec.Arch); found && arch.Patch == 0 && arch.Pool == nil {
-		m.OwnPool = "mean"
+		facts.OwnPool = "mean"
 	}
 	// A refused preprocessing is neither used nor guessed.
 	if n.pixelsRefusal != nil {
-		return m, nil
+		return facts, nil
 	}
 	if n.pixels != nil {
-		maps.Copy(m.Settings, n.pixels.settings())
+		maps.Copy(facts.Settings, n.pixels.settings())
 	} else {
-		m.Guess = n.guessPixels
+		facts.Guess = n.guessPixels
 	}
-	return m, nil
+	return facts, nil
 }
 
-// gap describes a part of the configuration that is refused, unless a recipe sets the given keys in its place.
+// gap describes a part of the configuration that is refused, unless a recipe sets the given keys in its place. A recipe that
+// does so gets the Note, and any other the Err, which ends with help.
 func (n *Network) gap(refusal error, help string, keys ...string) recipe.ModelGap {
 	return recipe.ModelGap{
 		Keys: keys,
@@ -145,6 +155,7 @@ func (n *Network) backboneSettings() map[string]string {
 	if spec.Arch == "" {
 		return nil
 	}
+	// registers are the extra tokens of a vision transformer, and positions says how its position embeddings are resized.
 	settings := map[string]string{
 		"model.arch":      spec.Arch,
 		"model.registers": strconv.Itoa(spec.Registers),
@@ -161,9 +172,10 @@ func (n *Network) backboneSettings() map[string]string {
 
 // guessPixels returns the usual preprocessing of an architecture, and the name of that convention. It is recipe.ModelFacts.Guess.
 func (n *Network) guessPixels(arch string) (settings map[string]string, convention string) {
-	p, convention := guess(arch, n.side)
+	p, convention := guess(arch, n.side) // n.side is the input size that a transformer was trained with, or 0.
 	settings = p.settings()
-	if convention == "ImageNet" && n.modelType == "" { // the defaults of recipes are ImageNet's
+	// The defaults of recipes are ImageNet's, so the two keys are left to them, unless transformers' config.json names a model_type.
+	if convention == "ImageNet" && n.modelType == "" {
 		delete(settings, "data.mean")
 		delete(settings, "data.std")
 	}
@@ -185,12 +197,12 @@ func (p *pixels) settings() map[string]string {
 	}
 }
 
-// list writes numbers as a list of YAML, such as [0.485, 0.456, 0.406].
+// yamlList writes numbers as a list of YAML, such as [0.485, 0.456, 0.406].
 func list(x []float64) string { return strings.ReplaceAll(fmt.Sprint(x), " ", ", ") }
 
 // recognise finds the architecture that the weights fit, for a model that has no configuration file. It also sets n.hasHead.
 func (n *Network) recognise(ctx context.Context) (model.Spec, error) {
-	tensors, err := n.Tensors(ctx, "")
+	tensors, err := n.Tensors(ctx, "") // No particular hash is required.
 	if err != nil {
 		return model.Spec{}, err
 	}
@@ -213,6 +225,6 @@ func fits(spec model.Spec, tensors []checkpoint.Tensor) bool {
 	if err != nil {
 		return false
 	}
-	_, err = weights.Apply(network, nil, nil, tensors)
+	_, err = weights.Apply(network, nil, nil, tensors) // Without arrays to fill, Apply only compares.
 	return err == nil
 }

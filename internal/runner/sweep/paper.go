@@ -16,6 +16,10 @@ import (
 	"github.com/metrixml/metrix/recipes"
 )
 
+// This file has the built-in tables: paper/BENCHMARK for the Metrix paper, and published/sop for other methods. A path is a recipe's
+// file or built-in name. The receiver o is a copy of the Grid, so a method returns the grid that it has changed. o.Set has the user's
+// overrides, and o.defaults those that a table gives its new runs, over which the user's take precedence.
+
 // publishedTable is the table of published methods on Stanford Online Products.
 const publishedTable = "published/sop"
 
@@ -37,8 +41,9 @@ func paperRows(benchmark string) (names []string) {
 	return names
 }
 
-// IsTable reports whether an argument of sweep names a built-in table, such as paper/sop or published/sop. An existing file of that name
-// takes precedence. So does an existing folder below published, which may hold the images, unless --data names the images.
+// IsTable reports whether an argument of sweep names a built-in table, such as paper/sop or published/sop. data is the value of --data.
+// If a file has that name, the argument means the file. If a folder has it, paper/NAME still means the table, but published/NAME means
+// the images in that folder, unless data names the images.
 func IsTable(path, data string) bool {
 	if strings.Contains(path, ".") { // No table has a dot in its name, unlike a recipe file.
 		return false
@@ -60,7 +65,8 @@ func HasTable(paths []string, data string) bool {
 	return slices.ContainsFunc(paths, func(path string) bool { return IsTable(path, data) })
 }
 
-// expand replaces the name of each table by the built-in recipes of its rows. ofTable marks those recipes. Tables may share a row.
+// expandTables replaces the name of each table by the built-in recipes of its rows. ofTable marks those recipes. A row that
+// several tables share is listed once.
 func (o Grid) expand(args []string) (paths []string, ofTable map[string]bool, err error) {
 	ofTable = map[string]bool{}
 	for _, arg := range args {
@@ -73,6 +79,7 @@ func (o Grid) expand(args []string) (paths []string, ofTable map[string]bool, er
 			names = paperRows(strings.TrimPrefix(arg, "paper/"))
 		}
 		for _, name := range names {
+			// An unknown table shows in that its recipes are not built in.
 			if _, _, ok := recipes.Find(name); !ok {
 				return nil, nil, fmt.Errorf("there is no table %s; the tables are paper/sop, paper/cub, paper/cars, paper/inshop and %s", arg, publishedTable)
 			}
@@ -101,8 +108,8 @@ func addBaselines(rows []*report.Row) {
 	}
 }
 
-// warnOfSampler warns in the paper's tables whose authors drew their batches with replacement, unless the rows do so too.
-// addBaselines must have been called.
+// warnOfSampler adds a warning to the paper's rows on benchmarks for which the authors drew their batches with replacement, unless the
+// rows do so too (batch.independent). addBaselines must have been called.
 func warnOfSampler(rows []*report.Row) {
 	const warning = "metrix's sampler made the baseline 2 points stronger than the authors' in a small run, which is as much as Metrix gains; " +
 		"--set batch.independent=yes, with another --out, draws as they do"
@@ -117,21 +124,22 @@ func warnOfSampler(rows []*report.Row) {
 
 // Verify decodes every image of a row, so that a damaged download is found before days of training.
 func (o Grid) Verify(ctx context.Context, row *report.Row) error {
+	// prepareRow prepares the job of one of the row's runs, here without repeating its notes for the user.
 	j, err := o.silent().prepareRow(ctx, row)
 	if err != nil {
 		return err
 	}
-	whole, _ := j.Split.Source()
-	found, err := dataset.Verify(ctx, whole, "")
+	wholeSet, _ := j.Split.Source()                 // This is the dataset before it is split.
+	found, err := dataset.Verify(ctx, wholeSet, "") // The empty layout asks for no comparison with a benchmark's published counts.
 	if err != nil {
 		return err
 	}
-	bad := len(found.Train.Missing) + len(found.Train.Unreadable) + len(found.Test.Missing) + len(found.Test.Unreadable)
-	if bad > 0 && j.Recipe.Data.Broken != "replace" {
+	badImages := len(found.Train.Missing) + len(found.Train.Unreadable) + len(found.Test.Missing) + len(found.Test.Unreadable)
+	if badImages > 0 && j.Recipe.Data.Broken != "replace" {
 		return usererror.Mark(fmt.Errorf("%d images are missing or damaged; `metrix data verify %s` lists them. Download them again, or add --set data.broken=replace",
-			bad, usertext.Quote(j.Data)))
+			badImages, usertext.Quote(j.Data)))
 	}
-	o.Events.Detailf("verified    %d images, of which %d are missing or damaged", len(j.Split.Pool.Images), bad)
+	o.Events.Detailf("verified    %d images, of which %d are missing or damaged", len(j.Split.Pool.Images), badImages)
 	return nil
 }
 
@@ -145,7 +153,7 @@ func (o Grid) withFittingModel(path string) (_ Grid, warning string) {
 	if !onlyOverridesFail {
 		return o, ""
 	}
-	keys := overridden(o.Set)
+	keys := overridden(o.Set) // These are the keys that the user's overrides set.
 	userSets := func(key string) bool { return slices.Contains(keys, key) }
 	var addedSettings []string
 	// Another backbone may lack the layers that the recipe freezes, so nothing is frozen.
@@ -161,7 +169,6 @@ func (o Grid) withFittingModel(path string) (_ Grid, warning string) {
 	if _, err := recipe.Load(path, set...); err != nil { // resolving the row reports the error
 		return o, ""
 	}
-	// The defaults are overrides for the new runs of a table, over which the user's take precedence.
 	o.defaults = slices.Concat(addedSettings, o.defaults)
 	return o, "the overrides of the model also need --set " + strings.Join(addedSettings, " --set ")
 }
@@ -179,18 +186,21 @@ func (o Grid) withAuthorsPixels(ctx context.Context, path string) (_ Grid, warni
 		o.defaults = append([]string{"data.decoder=turbo"}, o.defaults...)
 		return o, ""
 	}
+	// Store is the side to which the pack has resized its images, or 0.
 	if packing.Store > 0 || packing.Decoder != dataset.DecoderTurbo {
 		warning = fmt.Sprintf("the images are a raw pack (--side %d --decoder %s), whose pixels differ from those of the authors' code", packing.Store, packing.Decoder)
 	}
 	return o, warning
 }
 
-// rawPack returns how the images of a recipe were packed, if they are a raw pack. What cannot be read here fails when the row is resolved.
+// rawPack returns how the images of a recipe were packed, if they are a raw pack: one that stores decoded pixels. It reports no
+// error, since what cannot be read here fails when the row is resolved.
 func (o Grid) rawPack(ctx context.Context, path string) (packing dataset.Delivery, isRawPack bool) {
 	r, err := recipe.Load(path, slices.Concat(o.defaults, o.Set)...)
 	if err != nil || o.Datasets == nil || cmp.Or(o.Data, r.Data.Path) == "" {
 		return packing, false
 	}
+	// o.Datasets keeps the dataset open for the runs, so it is not closed here.
 	set, err := o.Datasets.Whole(ctx, cmp.Or(o.Data, r.Data.Path), r)
 	if err != nil {
 		return packing, false

@@ -24,14 +24,15 @@ import (
 //
 // A Head is an affine map W x + b, stored as the dim rows of W and then b, and nil is the identity. In this file, dim is the full
 // number of outputs, and a size is a number of leading outputs that are kept. The scores of one size on one fold are sumWidth floats,
-// called its sums.
+// called its sums. scoreRows writes them, and tally turns them into mean scores. A head takes h.Inputs(dim) features, which are more
+// than dim if it uses inner blocks. A network's residual head computes x + W x + b, so its parameters differ from a Head's by the identity.
 
 // FullSize returns a recipe with the residual head that has as many dimensions as the backbone has features.
 func FullSize(r *recipe.Recipe) *recipe.Recipe {
 	full, m := *r, r.Model
 	spec := model.Spec{Arch: m.Arch, Side: r.Data.Size, ImageWidth: r.Data.Width, Norm: m.Norm, Width: m.Width, Registers: m.Registers, Pool: m.Pool, InnerBlocks: m.InnerBlocks == "yes"}
 	full.Model.Head = "residual"
-	full.Model.Dim = spec.Pooled()
+	full.Model.Dim = spec.Pooled() // This is the number of features after the pooling.
 	return &full
 }
 
@@ -41,7 +42,7 @@ func IsShort(r *recipe.Recipe) bool {
 }
 
 // PrincipalAxes returns the rotation onto the principal axes of the embeddings that h gives the rows x. After it, the first values
-// of an embedding have the largest mean squares.
+// of an embedding have the largest mean squares. The rotation is a square Head, and does not include h.
 func PrincipalAxes(ctx context.Context, h Head, x []float32, dim int) (Head, error) {
 	const block = 1024 // rows whose products are summed in float32
 	moments, products := make([]float64, dim*dim), make([]float32, dim*dim)
@@ -52,7 +53,7 @@ func PrincipalAxes(ctx context.Context, h Head, x []float32, dim int) (Head, err
 		}
 		unit := make([]float32, len(y))
 		metrix.Normalize(unit, y, dim)
-		// The dot products of all pairs of columns are the block's second moments.
+		// The dot products of all pairs of columns are the block's second moments. Products writes them to products, dim by dim.
 		columns := retrieval.Rows{X: transpose(unit, dim), Dim: len(unit) / dim}
 		if err := retrieval.Products(ctx, products, columns, columns, threadsOf(ctx)); err != nil {
 			return nil, err
@@ -62,7 +63,7 @@ func PrincipalAxes(ctx context.Context, h Head, x []float32, dim int) (Head, err
 		}
 	}
 	var eigen mat.EigenSym
-	if !eigen.Factorize(mat.NewSymDense(dim, moments), true) {
+	if !eigen.Factorize(mat.NewSymDense(dim, moments), true) { // true asks for the eigenvectors too.
 		return nil, errors.New("the principal axes of the embeddings cannot be computed; the features may have diverged")
 	}
 	var vectors mat.Dense // a column for each eigenvalue, the smallest first
@@ -77,13 +78,13 @@ func PrincipalAxes(ctx context.Context, h Head, x []float32, dim int) (Head, err
 	return axes, nil
 }
 
-// rotated returns h followed by its principal axes. It gives the same similarities.
+// rotated returns h followed by the rotation onto its principal axes on the rows x. It gives the same similarities as h.
 func (h Head) rotated(ctx context.Context, x []float32, dim int) (Head, error) {
 	axes, err := PrincipalAxes(ctx, h, x, dim)
 	if err != nil {
 		return nil, err
 	}
-	return axes.after(ctx, h, dim)
+	return axes.after(ctx, h, dim) // This composes the two maps: first h, and then axes.
 }
 
 // cut returns a copy of h whose outputs after the first size are 0.
@@ -107,8 +108,8 @@ func (h Head) Parameters(size, dim int) []float32 {
 	return slices.Concat(weights, bias)
 }
 
-// Shorten returns the parameters of a head of size values. x are the embeddings that a residual head with the parameters full gives a
-// sample of the training images, and whitening, if not nil, is applied to them before the projection.
+// Shorten turns a residual head, with the parameters full, into one with size outputs, and returns that head's parameters. x has the
+// embeddings that the residual head gives a sample of the training images. whitening, if not nil, comes before the projection.
 func Shorten(ctx context.Context, full []float32, whitening Head, x []float32, size, dim int) ([]float32, error) {
 	projection, err := whitening.rotated(ctx, x, dim)
 	if err != nil {
@@ -147,6 +148,7 @@ func Truncated(rows retrieval.Rows, size int) retrieval.Rows {
 
 // tallySizes returns the mean score of each size. sums has the sums of all sizes, fold after fold.
 func tallySizes(sizes []int, sums []float32) (all []scoring.Size) {
+	// tally works on candidates, so each size poses as one. Jobs are its scores for the queries of known and of new classes.
 	scores := make([]scoring.Candidate, len(sizes))
 	tally(scores, sums)
 	for i, size := range sizes {
@@ -155,8 +157,9 @@ func tallySizes(sizes []int, sums []float32) (all []scoring.Size) {
 	return all
 }
 
-// ScoreSizes returns the scores that the embeddings of a split would have with fewer dimensions. The first known of its queries are of
-// known classes. The projection is fitted on the embeddings of some training images.
+// ScoreSizes returns the scores that the embeddings of a split would have with fewer dimensions. rows has these embeddings, and
+// known is the number of leading queries that are of known classes. The projection is fitted on train, the embeddings of some training
+// images. seed draws the sample of at most enoughQueries queries that is scored.
 func ScoreSizes(ctx context.Context, train, rows retrieval.Rows, split *dataset.Split, known int, seed uint64) ([]scoring.Size, error) {
 	sizes := sizesOf(rows.Dim, rows.Dim)
 	if sizes == nil {
@@ -183,37 +186,38 @@ func ScoreSizes(ctx context.Context, train, rows retrieval.Rows, split *dataset.
 }
 
 // project scores the embedding sizes on the validation folds. If the search is for short embeddings, it also cuts all heads to that
-// size, in place.
-func (s *Search) project(ctx context.Context, fits *refits) ([]scoring.Size, error) {
+// size, in place. refitted has the heads of the chosen candidate. All workers must call it.
+func (s *Search) project(ctx context.Context, refitted *refits) ([]scoring.Size, error) {
 	runSize := cmp.Or(s.Size, s.Dim)
-	short := runSize < s.Dim
+	isShort := runSize < s.Dim
 	sizes := sizesOf(runSize, s.Dim)
-	// fits has a head for each fold, in the order: test, final fit, validation folds, open-set folds.
+	// refitted has a head for each fold, in the order: test, final fit, validation folds, open-set folds.
 	// The folds [lo, hi) need their principal axes: those that validate, or all of them if their heads are to be cut.
-	lo, hi := fits.firstValidation, fits.firstOpenSet
-	if short {
-		lo, hi = 0, len(fits.folds)
+	lo, hi := refitted.firstValidation, refitted.firstOpenSet
+	if isShort {
+		lo, hi = 0, len(refitted.folds)
 	}
 	if sizes == nil || lo == hi {
 		return nil, nil
 	}
 	// The result of a fit is its rotated and cut head, followed by the scores of all sizes.
-	resultWidth := fits.headWidth + len(sizes)*sumWidth
+	resultWidth := refitted.headWidth + len(sizes)*sumWidth
 	// Share divides the fits among the workers, and gives each worker the results of all.
 	results, err := s.Share(ctx, "projection", hi-lo, resultWidth, func(ctx context.Context, i int, dst []float32) error {
-		fold, h := fits.folds[lo+i], fits.head(lo+i)
+		fold, h := refitted.folds[lo+i], refitted.head(lo+i)
 		inputs := h.Inputs(s.Dim)
-		// The axes are fitted on the features of the fold's training images and of the unlabelled images.
+		// The axes are fitted on the features of the fold's training images and of the unlabelled images. Each image has
+		// s.width() features, of which the head takes the first inputs.
 		x := append(s.rows(fold.Train, inputs), columns(s.Unlabelled, s.width(), 0, inputs)...)
 		rotated, err := h.rotated(ctx, x, s.Dim)
 		if err != nil {
 			return err
 		}
 		copy(dst, rotated.cut(runSize, s.Dim))
-		if !fits.validates(lo + i) {
+		if !refitted.validates(lo + i) {
 			return nil
 		}
-		return s.scoreSizes(ctx, dst[fits.headWidth:], rotated, fold, sizes)
+		return s.scoreSizes(ctx, dst[refitted.headWidth:], rotated, fold, sizes)
 	})
 	if err != nil {
 		return nil, err
@@ -221,11 +225,11 @@ func (s *Search) project(ctx context.Context, fits *refits) ([]scoring.Size, err
 	var sums []float32
 	for i := lo; i < hi; i++ {
 		result := results[(i-lo)*resultWidth:][:resultWidth]
-		if short {
-			copy(fits.head(i), result[:fits.headWidth])
+		if isShort {
+			copy(refitted.head(i), result[:refitted.headWidth])
 		}
-		if fits.validates(i) {
-			sums = append(sums, result[fits.headWidth:]...)
+		if refitted.validates(i) {
+			sums = append(sums, result[refitted.headWidth:]...)
 		}
 	}
 	if sums == nil { // no fold validates
@@ -236,7 +240,7 @@ func (s *Search) project(ctx context.Context, fits *refits) ([]scoring.Size, err
 
 // scoreSizes writes to dst, for each size, the sums that a head scores on a fold if its embeddings are truncated to that size.
 func (s *Search) scoreSizes(ctx context.Context, dst []float32, h Head, f split.Fold, sizes []int) error {
-	rows, err := s.Embed(ctx, h, f)
+	rows, err := s.Embed(ctx, h, f) // The rows are in the order of images, below.
 	images := s.Plan.Split(f)
 	for i := 0; i < len(sizes) && err == nil; i++ {
 		queries, gallery := evaluate.Queries(images, Truncated(rows, sizes[i]))
