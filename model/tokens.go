@@ -7,7 +7,14 @@ import (
 )
 
 // A row of tokens is a Shape of C channels, H tokens and width 1, so a layer that works on every pixel of a feature map works
-// on every token, too.
+// on every token, too. A row is one image's activations.
+//
+// The types of this file are layers, which only describe a computation. Each has two methods. Output returns the shape of an output row.
+// assemble checks the shape of the input, and declares the layer's parameters. It stores their indices in Network.Params in the fields of
+// type Ref, or None for a parameter that the layer lacks.
+//
+// b.param(name, start, decay, shape...) declares one parameter. It starts at Zero, at One, or Small, which is normal with the deviation
+// 0.02. decay says whether weight decay applies.
 
 // LayerNormEps is added to variances by LayerNorm, unless LayerNorm.Eps is set.
 const LayerNormEps = 1e-6
@@ -25,7 +32,7 @@ type Tokens struct {
 // Before is the number of tokens before the patches.
 func (t *Tokens) Before() int { return t.class() + t.Registers }
 
-// class is the number of class tokens, 1 or 0.
+// classTokens is the number of class tokens, 1 or 0.
 func (t *Tokens) class() int {
 	if t.Classless {
 		return 0
@@ -52,6 +59,7 @@ var (
 	tanhGELU  = GELU{Slope: tanhSlope, Cube: 0.044715 * tanhSlope}
 )
 
+// tanhSlope is 2 sqrt(2/pi): twice the factor in the usual approximation, tanh(sqrt(2/pi) (x + 0.044715 x^3)).
 const tanhSlope = 2 * math.Sqrt2 / math.SqrtPi
 
 // Scale multiplies each channel by W ("layer scale").
@@ -62,7 +70,7 @@ type Scale struct {
 }
 
 // Attention lets every pixel of a row attend to all of them: softmax(Q K^T / sqrt(C/Heads)) V for each head. It
-// takes queries, keys and values, 3 C channels in this order, and gives C. Heads are equal ranges of the C.
+// takes queries, keys and values, 3 C channels in this order, and gives C. Each head has an equal range of the C channels.
 type Attention struct {
 	Name  string
 	Heads int
@@ -70,7 +78,8 @@ type Attention struct {
 
 // Rotary is the rotary position embedding, which is DINOv3's only position information. It rotates the queries and keys of the
 // patches by angles that depend on the patch's position. It leaves the values, and the first Skip tokens, as they are. Its input is
-// that of an Attention with the same Heads. In a head of size channels, channels c and c + size/2 are a point in the plane, see Angles.
+// that of an Attention with the same Heads. In a head of headSize channels, the channels c and c + headSize/2 are the coordinates
+// of a point in the plane, which is rotated about the origin; see Angles.
 type Rotary struct {
 	Name        string
 	Heads, Skip int
@@ -83,20 +92,21 @@ func (r *Rotary) grid(patches int) (rows, columns int) {
 	return patches / columns, columns
 }
 
-// Angles returns the rotation angles in radians for each patch of a row of tokens, in row-major order, and for each of the size/2
-// points of a head. The first half of the points rotate by the patch's vertical position, the second by its horizontal position.
-// For a position y from -1 to 1, the angle of point i of a half is 2 pi y / 100^(4 i / size).
-func (r *Rotary) Angles(tokens, size int) [][]float64 {
+// Angles returns the rotation angles in radians for each patch of a row of tokens, in row-major order, and for each of the
+// headSize/2 points of a head. tokens includes the Skip tokens before the patches.
+// The first half of the points rotate by the patch's vertical position, the second by its horizontal position.
+// For a position y from -1 to 1, the angle of point i of a half is 2 pi y / 100^(4 i / headSize).
+func (r *Rotary) Angles(tokens, headSize int) [][]float64 {
 	patches := tokens - r.Skip
 	rows, columns := r.grid(patches)
 	extents := [2]int{rows, columns}
 	angles := make([][]float64, patches)
-	for p := range angles {
-		angles[p] = make([]float64, size/2)
-		for axis, index := range [2]int{p / columns, p % columns} {
+	for patch := range angles {
+		angles[patch] = make([]float64, headSize/2)
+		for axis, index := range [2]int{patch / columns, patch % columns} {
 			position := (2*float64(index)+1)/float64(extents[axis]) - 1 // the centre of the patch, from -1 to 1
-			for k := range size / 4 {
-				angles[p][axis*size/4+k] = 2 * math.Pi * position / math.Pow(100, 4*float64(k)/float64(size))
+			for i := range headSize / 4 {
+				angles[patch][axis*headSize/4+i] = 2 * math.Pi * position / math.Pow(100, 4*float64(i)/float64(headSize))
 			}
 		}
 	}
@@ -138,7 +148,7 @@ func (t *Tokens) assemble(b *builder, in Shape) error {
 	if t.Channels != in.C || t.Registers < 0 {
 		return fmt.Errorf("%d registers and tokens of %d channels cannot be made of %v", t.Registers, t.Channels, in)
 	}
-	b.tokens = true
+	b.tokens = true // This becomes Network.Tokens, which marks a vision transformer.
 	t.Class, t.Register, t.Position = None, None, None
 	if !t.Classless {
 		t.Class = b.param("cls_token", Small, noDecay, 1, 1, in.C)
@@ -159,7 +169,7 @@ func (n *LayerNorm) assemble(b *builder, in Shape) error {
 	n.Eps = cmp.Or(n.Eps, LayerNormEps)
 	n.W, n.B = None, None
 	if !n.Plain {
-		n.W, n.B = b.scaleShift(n.Name, n.Channels)
+		n.W, n.B = b.scaleShift(n.Name, n.Channels) // declares NAME.weight and NAME.bias
 	}
 	return nil
 }
@@ -186,6 +196,7 @@ func (r *Rotary) assemble(_ *builder, in Shape) error {
 	rows, columns := r.grid(max(patches, 1))
 	// The channels are queries, keys and values, and each head needs a multiple of 4: two coordinates for each of two directions.
 	headsFit := r.Heads >= 1 && in.C%(3*4*r.Heads) == 0
+	// The patches must fill the grid exactly, which must be square unless Columns is given.
 	gridFits := r.Skip >= 0 && patches >= 1 && rows*columns == patches && (r.Columns > 0 || r.Columns == 0 && rows == columns)
 	if !headsFit || !gridFits {
 		return fmt.Errorf("layer %s: the positions of a grid of patches, behind %d tokens, cannot turn %d heads of %v", r.Name, r.Skip, r.Heads, in)

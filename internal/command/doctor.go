@@ -24,10 +24,11 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// newDoctor builds metrix doctor. It has four modes: the report on this machine, --train, and the hidden --driver and --trial.
 func newDoctor() *cobra.Command {
-	e := recipe.Engine{Name: "auto", Precision: "f32"}
+	wanted := recipe.Engine{Name: "auto", Precision: "f32"}
 	var device int
-	var asJSON, trial, driver, train, verbose bool
+	var asJSON, onlyTrial, onlyDriver, testsTraining, verbose bool
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Show this machine's hardware and libraries, and which engine a recipe would use",
@@ -48,66 +49,72 @@ of --train fails; 64 for wrong usage.`,
 		Example: "  metrix doctor\n  metrix doctor --train\n  metrix doctor --engine cuda --precision bf16 --json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkEngineFlags(e); err != nil {
+			if err := checkEngineFlags(wanted); err != nil {
 				return cli.Usage(err)
 			}
 			// The hidden flags --driver and --trial are for child processes, so that a crash or a hang in a library does not end the parent.
-			// doctor --train starts the first, and logTrial the second.
-			if driver {
+			// doctor --train starts the first, and runTrialInChild the second. The trial is one convolution with XLA.
+			if onlyDriver {
 				return printJSON(cmd.OutOrStdout(), gpudriver.Ask())
 			}
-			if trial {
-				return devices.TryXLA(e.Precision, device)
+			if onlyTrial {
+				return devices.TryXLA(wanted.Precision, device)
 			}
-			if train {
-				return cli.Interruptible(func(cmd *cobra.Command, _ []string) error { return checkTraining(cmd, e, asJSON) })(cmd, nil)
+			if testsTraining {
+				// Interruptible wraps the function so that a signal cancels cmd's context. The wrapper is called at once, without arguments.
+				return cli.Interruptible(func(cmd *cobra.Command, _ []string) error { return checkTraining(cmd, wanted, asJSON) })(cmd, nil)
 			}
 			trialLog := io.Discard
 			if asJSON { // A program, such as doctor --train, reads the output.
 				trialLog = cmd.ErrOrStderr()
 			}
-			r, err := devices.Examine(e, device, func(precision string, device int) error { return tryXLA(precision, device, trialLog) })
-			r.Program.Revision = cli.Revision()
+			// Examine tries every engine, and calls the function for the trial of xla. Its error says why the wanted engine cannot be
+			// used. There is a report even then.
+			report, err := devices.Examine(wanted, device, func(precision string, device int) error { return tryXLA(precision, device, trialLog) })
+			report.Program.Revision = cli.Revision()
 			if asJSON {
-				return errors.Join(printJSON(cmd.OutOrStdout(), r), err)
+				return errors.Join(printJSON(cmd.OutOrStdout(), report), err)
 			}
-			return errors.Join(newPrinter(cmd, false).fitToScreen(verbose).Show(diagnosis(r)...), err)
+			// diagnosis words the report. false chooses standard output, and a terminal gets a summary unless verbose is set.
+			return errors.Join(newPrinter(cmd, false).fitToScreen(verbose).Show(diagnosis(report)...), err)
 		},
 	}
-	f := cmd.Flags()
-	f.StringVar(&e.Name, "engine", e.Name, "engine, as engine.name in a recipe: "+devices.Usage)
-	f.StringVar(&e.Precision, "precision", e.Precision, "precision, as engine.precision in a recipe: f32, tf32 or bf16")
-	f.IntVar(&device, "device", devices.RankDevice, devices.DeviceUsage)
-	f.BoolVar(&asJSON, "json", false, "print one JSON object")
-	f.BoolVar(&trial, "trial", false, "only run the convolution")
-	f.BoolVar(&driver, "driver", false, "only print what NVIDIA's driver says")
-	f.BoolVar(&train, "train", false, "test training on this machine, and write "+doctorFile)
-	verboseFlag(f, &verbose)
-	f.Lookup("trial").Hidden = true
-	f.Lookup("driver").Hidden = true
+	flags := cmd.Flags()
+	flags.StringVar(&wanted.Name, "engine", wanted.Name, "engine, as engine.name in a recipe: "+devices.Usage)
+	flags.StringVar(&wanted.Precision, "precision", wanted.Precision, "precision, as engine.precision in a recipe: f32, tf32 or bf16")
+	flags.IntVar(&device, "device", devices.RankDevice, devices.DeviceUsage)
+	flags.BoolVar(&asJSON, "json", false, "print one JSON object")
+	flags.BoolVar(&onlyTrial, "trial", false, "only run the convolution")
+	flags.BoolVar(&onlyDriver, "driver", false, "only print what NVIDIA's driver says")
+	flags.BoolVar(&testsTraining, "train", false, "test training on this machine, and write "+doctorFile)
+	verboseFlag(flags, &verbose)
+	flags.Lookup("trial").Hidden = true
+	flags.Lookup("driver").Hidden = true
 	return cmd
 }
 
+// doctorFile is the report that doctor --train writes into the working directory.
 const doctorFile = "metrix-doctor.json"
 
-// checkTraining is doctor --train.
-func checkTraining(cmd *cobra.Command, e recipe.Engine, asJSON bool) (err error) {
+// checkTraining is doctor --train. Package selfcheck runs the checks, writes a line for each to Out, and writes the report to File.
+// With --json, the lines go to standard error, so that standard output has only the report.
+func checkTraining(cmd *cobra.Command, wanted recipe.Engine, asJSON bool) (err error) {
 	if cmd.Flags().Changed("device") {
 		return cli.Usage(errors.New("--train tests all visible GPUs; choose them with CUDA_VISIBLE_DEVICES instead of --device"))
 	}
 	if !cmd.Flags().Changed("precision") {
-		e.Precision = "" // The checks then take the precision that training defaults to.
+		wanted.Precision = "" // The checks then take the precision that training defaults to.
 	}
-	o := selfcheck.Options{Version: cli.Version(), Engine: e, File: doctorFile, Out: cmd.OutOrStdout()}
-	if o.Program, err = os.Executable(); err != nil {
+	options := selfcheck.Options{Version: cli.Version(), Engine: wanted, File: doctorFile, Out: cmd.OutOrStdout()}
+	if options.Program, err = os.Executable(); err != nil {
 		return err
 	}
 	if asJSON {
-		o.Out = cmd.ErrOrStderr()
+		options.Out = cmd.ErrOrStderr()
 	}
-	report, err := selfcheck.Run(cmd.Context(), o)
+	report, err := selfcheck.Run(cmd.Context(), options)
 	if err == nil {
-		fmt.Fprintf(o.Out, "\nTraining works here. The report is in %s.\n", doctorFile)
+		fmt.Fprintf(options.Out, "\nTraining works here. The report is in %s.\n", doctorFile)
 	}
 	if asJSON && report != nil {
 		err = errors.Join(err, printJSON(cmd.OutOrStdout(), report))
@@ -116,30 +123,33 @@ func checkTraining(cmd *cobra.Command, e recipe.Engine, asJSON bool) (err error)
 }
 
 // The trial is one convolution with XLA, which devices.TryXLA runs in the calling process. On a GPU, libraries that do not fit together
-// crash that process, so logTrial runs it in a child, as doctor --trial. doctor reaches it through tryXLA, and a sweep through tryGPU.
+// crash that process, so runTrialInChild runs it in a child, as doctor --trial. doctor reaches that through tryXLA, and a sweep
+// through tryGPU.
 
 // tryXLA runs doctor's trial: in this process on a CPU, and otherwise in a child. If the child fails, the error says what to install.
 // log gets what the child prints.
 func tryXLA(precision string, device int, log io.Writer) error {
-	if !devices.Accelerated() {
+	if !devices.Accelerated() { // No XLA plugin for GPUs is installed.
 		return devices.TryXLA(precision, device)
 	}
 	err := logTrial(context.Background(), precision, device, log)
 	if err == nil || errors.Is(err, errHangs) {
 		return err
 	}
+	// VoltaAdvice is empty unless a GPU here is too old for the newest libraries.
 	return fmt.Errorf(`%w; "make install-gpu" and the wheel's extra [cuda12] install a plugin with libraries that fit it%s`, err, devices.VoltaAdvice())
 }
 
+// errHangs marks a trial that has not ended in time. Other libraries would not help then, so tryXLA adds no advice.
 var errHangs = errors.New("the GPU or its driver may hang, see nvidia-smi")
 
-// tryGPU is logTrial without a log.
+// tryGPU is runTrialInChild without a log.
 func tryGPU(ctx context.Context, precision string, device int) error {
 	return logTrial(ctx, precision, device, io.Discard)
 }
 
-// logTrial runs the trial in a child process, and copies what that prints to log. If the program's own file cannot be found, the trial
-// runs in this process.
+// runTrialInChild runs the trial in a child process, and copies its standard error to log. If the program's own file cannot be found,
+// the trial runs in this process.
 func logTrial(ctx context.Context, precision string, device int, log io.Writer) error {
 	exe, err := os.Executable()
 	if err != nil {
@@ -157,6 +167,7 @@ func logTrial(ctx context.Context, precision string, device int, log io.Writer) 
 	case ctx.Err() != nil:
 		return fmt.Errorf("xla: one convolution did not end in %v; %w", patience, errHangs)
 	default:
+		// The reason from the child's output is preferred to its exit status. ErrorText drops what the child has put around its error.
 		return errors.New(cli.ErrorText("metrix", strings.TrimSuffix(cmp.Or(cause.String(), err.Error()), ".")))
 	}
 }

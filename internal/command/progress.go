@@ -23,7 +23,10 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
-// Where progress cannot be drawn in place, some work gets its first line after firstLine, and further ones every lineInterval.
+// A stage is a part of a run, such as its test. A phase is one counted piece of work, such as embedding some images. On a terminal, the
+// printer has a console, and progress is drawn in the live line, which live sets and clear removes. Send writes a line that stays.
+
+// Without a terminal, a phase gets its first line when it has lasted firstLine, and further ones every lineInterval.
 const (
 	firstLine    = 5 * time.Second
 	lineInterval = time.Minute
@@ -35,21 +38,21 @@ type counter struct {
 	what  string // what is counted, such as "images"
 	stage string // stage of a run, which stays in the live line between two phases; may be empty
 
-	mu       sync.Mutex
-	counting bool // false between two phases
-	began    time.Time
-	due      time.Time // when the next line is due
+	mu       sync.Mutex // held by show and Line, which several goroutines may call
+	counting bool       // false between two phases
+	began    time.Time  // the time of the first call of Count
+	due      time.Time  // when the next line is due
 }
 
-// watch returns a context whose phases c shows.
+// watch returns a context that carries c.show. Work that gets the context reports its phases to that function.
 func (c *counter) watch(ctx context.Context) context.Context { return progress.With(ctx, c.show) }
 
-// watching is the context of a command, whose phases are shown on standard error.
+// watching returns the context of a command, with a new counter that shows its phases on standard error.
 func watching(cmd *cobra.Command) context.Context {
 	return (&counter{view: newPrinter(cmd, true)}).watch(cmd.Context())
 }
 
-// Count shows work that does not report through a context.
+// Count shows work that does not report through a context. It reads c.what and c.began without the lock, so calls must not overlap.
 func (c *counter) Count(done, total int) {
 	if c.began.IsZero() {
 		c.began = time.Now()
@@ -57,7 +60,7 @@ func (c *counter) Count(done, total int) {
 	c.show(progress.Status{What: c.what, Done: done, Total: total, Elapsed: time.Since(c.began)})
 }
 
-// show displays the status of a phase, which is one counted piece of work (see package progress).
+// show displays the status of a phase. Phases are told apart by what they count (What).
 func (c *counter) show(s progress.Status) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -93,6 +96,7 @@ func (p *printer) stage(ctx context.Context, name string) (_ context.Context, en
 	}
 	p.live(progress.Status{Stage: name})
 	oldLogger, oldFlags, oldWriter := slog.Default(), log.Flags(), log.Writer()
+	// Display passes the records of progress to Show, and all others to Handler. p.out keeps those apart from the live line.
 	slog.SetDefault(slog.New(progress.Display{Handler: slog.NewTextHandler(p.out, nil), Show: c.show}))
 	return c.watch(ctx), func() {
 		slog.SetDefault(oldLogger) // This alone would leave package log redirected.
@@ -102,7 +106,8 @@ func (p *printer) stage(ctx context.Context, name string) (_ context.Context, en
 	}
 }
 
-// Line shows a message of the indexer as a detail. It implements indexer.Progress.
+// Line shows a message of the indexer as a detail, which a terminal's summary leaves out. It implements indexer.Progress.
+// usertext.Line, here and below, escapes the control characters in a text.
 func (c *counter) Line(format string, args ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -118,7 +123,8 @@ func (c *counter) interrupted(err error) error {
 	return err
 }
 
-// fetching shows on standard error the progress of a pretrained model's download, and notes about the model.
+// fetching shows on standard error the progress of a pretrained model's download, and notes about the model. The writer of
+// usertext escapes control characters.
 func fetching() hub.Progress {
 	return &download{counter: counter{view: printerTo(usertext.NewWriter(os.Stderr))}}
 }
@@ -135,9 +141,10 @@ func (d *download) Arrived(file string, done, total int64) {
 	if total < leastShownBytes {
 		return
 	}
+	// Each file gets a new counter, so that its time starts at 0.
 	if file != d.file {
 		d.file, d.counter = file, counter{view: d.view, what: "MB"}
-		if d.view.Shows(output.Summary) { // A terminal does not get the detail below, so the count names the file.
+		if d.view.Shows(output.Summary) { // A summary, as on a terminal, lacks the detail below, so the count names the file.
 			d.what = "MB of " + file + " downloaded"
 		}
 		d.view.events().Detailf("fetching %s, %d MB", file, total/1e6)
@@ -156,20 +163,21 @@ func (d *download) Note(text string) {
 
 // rankOf returns the label of the score in a run's status: "best", or "last" for a run that selects no model.
 func rankOf(s *api.Score) string {
-	if s.Replaces {
+	if s.Replaces { // The run delivers its latest model, whatever that scores.
 		return "last"
 	}
 	return "best"
 }
 
-// onImages returns a phrase that names the images of a score, with a leading space. It is empty for the score of an earlier release.
+// scoreImagesPhrase names the images of a score, such as " on test images", with a leading space. It is empty for the score of an
+// earlier release, whose metrics do not say.
 func onImages(s *api.Score) string {
-	var m scoring.Reported
-	if json.Unmarshal(s.Metrics, &m) != nil || m.Images == "" {
+	var reported scoring.Reported
+	if json.Unmarshal(s.Metrics, &reported) != nil || reported.Images == "" {
 		return ""
 	}
-	if m.SelectedOnTest {
+	if reported.SelectedOnTest {
 		return " on test images, which select the model"
 	}
-	return " on " + usertext.Line(m.Images) + " images"
+	return " on " + usertext.Line(reported.Images) + " images"
 }

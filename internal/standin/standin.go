@@ -2,7 +2,7 @@
 // the libraries that pose as eight H100s, and reads their trace. Kernels do nothing: a test sees which GPU gets a launch and which
 // library is loaded, but neither results nor speed.
 //
-// NCCL is another stand-in, for XLA's plugin for CPUs, with which results can be tested.
+// The type NCCL (nccl.go) is another stand-in, for XLA's plugin for CPUs, with which results can be tested.
 package standin
 
 import (
@@ -27,7 +27,8 @@ import (
 // are installed.
 const EnvPackages = "METRIX_XLA_NVIDIA"
 
-// Minor versions of cuDNN 9. The system's cuDNN is too old for the plugin. The pinned cuDNN lies beside the plugin, as pip installs it.
+// Minor versions of cuDNN 9. The system's cuDNN is too old for the plugin. The pinned cuDNN lies beside the plugin, as pip installs
+// it. A machine has a stand-in for each, so that a test sees which one is loaded.
 const (
 	SystemCuDNN = 1
 	PipCuDNN    = 10
@@ -41,6 +42,7 @@ const (
 	// unoptimized makes XLA compile faster. Optimisation is of no use, since no kernel runs.
 	unoptimized = "XLA_FLAGS=--xla_backend_optimization_level=0 --xla_gpu_disable_gpuasm_optimizations"
 	// WithoutGraphs is appended to Machine.Env for fused attention, because the stand-in cannot update cuDNN's CUDA graphs.
+	// It replaces the XLA_FLAGS of Env, and its empty list of command buffers switches the graphs off.
 	WithoutGraphs = unoptimized + " --xla_gpu_enable_command_buffer="
 )
 
@@ -62,7 +64,7 @@ type Machine struct {
 	Env []string
 	// PipCuDNN is the file of the cuDNN beside the plugin.
 	PipCuDNN string
-	// NCCL is the file of the stand-in for NCCL.
+	// NCCL is the path at which the machine has NCCL. It is a link to the stand-in for the driver.
 	NCCL  string
 	trace string // the file to which the stand-ins append a line "EVENT PROCESS VALUE" for each event
 }
@@ -74,32 +76,36 @@ func New(t testing.TB) *Machine { return newMachine(t, "healthy.c") }
 func NewFaulty(t testing.TB) *Machine { return newMachine(t, "faults.c") }
 
 // newMachine builds the libraries in a temporary folder. system stands for the machine's own libraries, and packages for a folder of
-// Python packages with the real plugin and compiler. driver names the C file that sums.c includes as the driver.
+// Python packages with the real plugin and compiler. driver names the C file that sums.c includes as the driver. sums.c
+// makes the sums come out right with which a worker checks its GPUs.
 func newMachine(t testing.TB, driver string) *Machine {
-	from, dir := Packages(t), t.TempDir()
+	installed, dir := Packages(t), t.TempDir()
 	system, packages := filepath.Join(dir, "system"), filepath.Join(dir, "packages")
 	m := &Machine{trace: filepath.Join(dir, "trace"), PipCuDNN: filepath.Join(packages, "nvidia/cudnn/lib/libcudnn.so.9")}
 	m.NCCL = filepath.Join(system, "libnccl.so.2")
+	// The variables make a process load the stand-ins and the plugin from these folders, tell the stand-ins where to write the trace,
+	// and keep caches in the temporary folder. The empty METRIX_CUDA_LIBS hides any real CUDA libraries that the caller has named.
 	m.Env = []string{"LD_LIBRARY_PATH=" + system, "METRIX_XLA_PLUGIN=" + packages, "STANDIN_TRACE=" + m.trace, "XDG_CACHE_HOME=" + dir, "METRIX_CUDA_LIBS="}
 	// A worker checks its GPUs with one short sum and the long ones. That many sums must come out right.
 	m.Env = append(m.Env, unoptimized, fmt.Sprint("STANDIN_RIGHT_SUMS=", 1+len(gpulink.LongSums())))
-	plugins, _ := filepath.Glob(filepath.Join(from, "jax_plugins/*/*plugin*.so"))
-	require.NotEmpty(t, plugins, "%s has no plugin", from)
-	names := functionsOf(t, plugins[0])
-	build(t, filepath.Join(system, "libcuda.so.1"), "sums.c", names, fmt.Sprintf("-DDRIVER=%q", driver))
-	build(t, filepath.Join(system, "libcudnn.so.9"), "cudnn.c", names, fmt.Sprint("-DMINOR=", SystemCuDNN))
-	build(t, m.PipCuDNN, "cudnn.c", names, fmt.Sprint("-DMINOR=", PipCuDNN))
+	plugins, _ := filepath.Glob(filepath.Join(installed, "jax_plugins/*/*plugin*.so"))
+	require.NotEmpty(t, plugins, "%s has no plugin", installed)
+	functionNames := functionsOf(t, plugins[0])
+	build(t, filepath.Join(system, "libcuda.so.1"), "sums.c", functionNames, fmt.Sprintf("-DDRIVER=%q", driver))
+	build(t, filepath.Join(system, "libcudnn.so.9"), "cudnn.c", functionNames, fmt.Sprint("-DMINOR=", SystemCuDNN))
+	build(t, m.PipCuDNN, "cudnn.c", functionNames, fmt.Sprint("-DMINOR=", PipCuDNN))
 	// The stand-in for the driver also poses as all these libraries.
 	for _, name := range []string{"cudart.so.12", "cublas.so.12", "cublasLt.so.12", "nccl.so.2", "nvidia-ml.so.1"} {
 		require.NoError(t, os.Symlink("libcuda.so.1", filepath.Join(system, "lib"+name)))
 	}
+	// The plugin and the compiler are the real ones.
 	for _, name := range []string{"jax_plugins", "nvidia/cuda_nvcc"} {
-		require.NoError(t, os.Symlink(filepath.Join(from, name), filepath.Join(packages, name)))
+		require.NoError(t, os.Symlink(filepath.Join(installed, name), filepath.Join(packages, name)))
 	}
 	return m
 }
 
-// function matches the names of the functions of NVIDIA's libraries, such as cuInit or ncclAllReduce.
+// nvidiaFunctionName matches the names of the functions of NVIDIA's libraries, such as cuInit or ncclAllReduce.
 var function = regexp.MustCompile(`^(cu|cuda|__cuda|cublas|cudnn|nccl|nvml)[A-Z]\w*$`)
 
 // functionsOf lists the functions of NVIDIA's libraries that a plugin looks up by name. It finds them among the plugin's string
@@ -140,6 +146,7 @@ func build(t testing.TB, library, source string, names []string, flags ...string
 	require.NoError(t, os.CopyFS(included, sources))
 	flags = append(flags, "-I"+filepath.Join(included, "testdata"))
 	require.NoError(t, os.MkdirAll(filepath.Dir(library), 0o755))
+	// With -Bsymbolic, calls within the library reach its own functions, even if another stand-in with the same names is loaded.
 	flags = append(flags, "-shared", "-fPIC", "-pthread", "-Wl,-Bsymbolic,-soname,"+filepath.Base(library), "-o", library)
 	cc := exec.Command("cc", append(flags, stubsFile, "-xc", "-", "-ldl")...) // The source comes from standard input.
 	cc.Stdin = bytes.NewReader(text)
@@ -147,7 +154,8 @@ func build(t testing.TB, library, source string, names []string, flags ...string
 	require.NoError(t, err, "%s", output)
 }
 
-// Trace is what has happened. For each kind of event, it has the distinct values of each process, sorted. The values are:
+// Trace is what has happened. For each kind of event, it has a list for each process, with that process's distinct values in
+// ascending order. The lists are sorted too, so they do not tell which process is which. The values are:
 //
 //   - "launch": the GPUs that have had a launch
 //   - "cudnn" and "convolution": the minor versions of cuDNN that were loaded, and that ran a convolution
@@ -156,28 +164,28 @@ func build(t testing.TB, library, source string, names []string, flags ...string
 //   - "sum": the GPUs that have summed among themselves after their check
 type Trace map[string][][]int
 
-// Trace returns what has happened since the last call.
+// Trace returns what has happened since the last call. It fails the test if nothing has, because the file is then missing.
 func (m *Machine) Trace(t testing.TB) Trace {
 	text, err := os.ReadFile(m.trace)
 	require.NoError(t, err)
 	require.NoError(t, os.Remove(m.trace))
-	type source struct {
+	type eventOfProcess struct {
 		event   string
 		process int
 	}
-	values := map[source][]int{}
+	values := map[eventOfProcess][]int{}
 	for line := range strings.Lines(string(text)) {
-		var s source
+		var key eventOfProcess
 		var value int
-		_, err := fmt.Sscan(line, &s.event, &s.process, &value)
+		_, err := fmt.Sscan(line, &key.event, &key.process, &value)
 		require.NoError(t, err)
-		values[s] = append(values[s], value)
+		values[key] = append(values[key], value)
 	}
 	trace := Trace{}
-	for s, all := range values {
+	for key, all := range values {
 		slices.Sort(all)
-		trace[s.event] = append(trace[s.event], slices.Compact(all))
-		slices.SortFunc(trace[s.event], slices.Compare)
+		trace[key.event] = append(trace[key.event], slices.Compact(all))
+		slices.SortFunc(trace[key.event], slices.Compare)
 	}
 	return trace
 }

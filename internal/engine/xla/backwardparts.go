@@ -10,6 +10,10 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
+// A stage is the backbone or the head. Its forward pass is written first, and gives the sections. Each section's backward pass is then
+// written into a function of its own, a legDraft, which becomes a leg. Legs are numbered as they run, so the first has the last layers.
+// A function that uses a tensor of an earlier one imports it: the tensor becomes a further result there, and a further argument here.
+
 // leg is one program of the backward pass through a stage. The backward pass through a backbone is cut into several legs, so that
 // gradients can leave the device while it computes the next ones. The cuts change the rounding, so they depend only on the network.
 type leg struct {
@@ -31,37 +35,38 @@ const maxLastLegGradients = 1 << 19
 
 // section is a range of consecutive layers, with their parameters and their backward pass.
 type section struct {
-	part      engine.Part
+	part      engine.Part // the range [Lo, Hi) of the layers' parameters in the flat vector of weights
 	backward  backwardFunc
 	allFrozen bool // nothing is trained from the input to the end of the section
 }
 
 // forwardSections writes the forward pass through the layers of a stage. It also cuts the layers into the sections of the backward pass,
-// and returns the last section first.
-func (l *lowering) forwardSections(s model.Stage, x tensor) (tensor, []section, error) {
-	lo, hi := l.network.StageRange(s)
+// and returns the stage's output and the sections, the last one first.
+func (l *lowering) forwardSections(stage model.Stage, x tensor) (tensor, []section, error) {
+	lo, hi := l.network.StageRange(stage) // the range of the stage's parameters
 	// paramsEnd grows with each parameter that a layer reads, and so gives each layer its range.
 	l.paramsEnd = lo
-	var layers []section
-	for _, layer := range l.network.Layers(s) {
-		from := l.paramsEnd
+	var singleLayers []section
+	for _, layer := range l.network.Layers(stage) {
+		paramsStart := l.paramsEnd
+		// l.layers writes the layer, and clears l.allFrozen if it has a trained parameter.
 		y, backward, err := l.layers([]model.Layer{layer}, x)
 		if err != nil {
 			return x, nil, err
 		}
-		layers = append(layers, section{engine.Part{Lo: from, Hi: l.paramsEnd}, backward, l.allFrozen})
+		singleLayers = append(singleLayers, section{engine.Part{Lo: paramsStart, Hi: l.paramsEnd}, backward, l.allFrozen})
 		x = y
 	}
 	// The layers are merged from the last on, beginning with an empty section. The head is never cut.
 	empty := section{part: engine.Part{Lo: hi, Hi: hi}, backward: func(dy tensor) tensor { return dy }, allFrozen: l.allFrozen}
 	sections := []section{empty}
-	for _, layer := range slices.Backward(layers) {
+	for _, layer := range slices.Backward(singleLayers) {
 		current := &sections[len(sections)-1]
 		// The backbone's parameters begin at offset 0, so part.Hi counts those of a layer and of all before it. The last leg
 		// begins with the latest layer for which they are few enough.
 		beginsLastLeg := layer.part.Hi <= maxLastLegGradients && current.part.Hi > maxLastLegGradients
 		currentIsFull := current.part.Len() >= minLegGradients
-		if s == model.Backbone && (beginsLastLeg || currentIsFull) {
+		if stage == model.Backbone && (beginsLastLeg || currentIsFull) {
 			sections = append(sections, layer)
 		} else {
 			current.prepend(layer)
@@ -88,24 +93,28 @@ func (s *section) prepend(earlier section) {
 type legDraft struct {
 	*function
 	part    engine.Part
-	results []tensor
+	results []tensor // the leg's own results, which the exports follow
 }
 
 // backwardLegs writes the legs of the backward pass, from the gradient with respect to y down to the first trained layer.
-func (l *lowering) backwardLegs(s model.Stage, y tensor, sections []section) []leg {
+// y is the stage's output, and sections come from forwardSections.
+func (l *lowering) backwardLegs(stage model.Stage, y tensor, sections []section) []leg {
 	var drafts []legDraft
 	var dy tensor
 	for i, section := range sections {
 		if section.allFrozen {
 			break
 		}
-		l.beginFunction()
+		l.beginFunction() // All that follows goes into a new l.function, and l.input declares its next argument.
 		// The leg reads its own parameters by an offset that is an argument, so that equal blocks get the same text (lowering.weight).
+		// The argument is one integer, which reshape turns into a scalar.
 		l.legPart, l.legOffset = section.part, l.reshape(l.input("i32", 1))
-		// The first leg takes the caller's gradient, which is a flat vector of floats with the channels first.
+		// The first leg takes the caller's gradient, which is a flat vector of floats with the channels first. y has them last, so
+		// the vector is shaped as [rows][channels][height][width], and then transposed. Later legs import dy.
 		if i == 0 {
 			dy = l.convert(y.dtype, l.channelsLast(l.reshape(l.input("f32", y.size()), y.dims[0], y.dims[3], y.dims[1], y.dims[2])))
 		}
+		// The backward pass enters the gradient of each trained parameter in l.gradients.
 		clear(l.gradients)
 		dy = section.backward(dy)
 		// Frozen parameters within the section get zeros, so that the leg's gradients form one contiguous vector.
@@ -113,10 +122,11 @@ func (l *lowering) backwardLegs(s model.Stage, y tensor, sections []section) []l
 		l.zeroFrozen(l.network.Params, l.gradients, inSection)
 		draft := legDraft{function: l.function, part: section.part}
 		if section.part.Len() > 0 {
-			gradients, _ := l.concatViews(l.network.Params, l.gradients)
+			gradients, _ := l.concatViews(l.network.Params, l.gradients) // joins them in the order of the parameters
 			draft.results = append(draft.results, gradients)
 		}
-		if s == model.Head {
+		// The head also returns the gradient with respect to its input, as a flat vector of floats with the channels first.
+		if stage == model.Head {
 			draft.results = append(draft.results, l.flatFloats(l.channelsFirst(dy)))
 		}
 		drafts = append(drafts, draft)
@@ -129,8 +139,9 @@ func finishLegs(drafts []legDraft) []leg {
 	legs := make([]leg, len(drafts))
 	for i, d := range drafts {
 		p := d.program(append(d.results, d.exports...)...)
+		// The text is interned, so that equal texts are cheap to compare.
 		p.text = unique.Make(renumbered(p.text.Value()))
-		p.stableAddresses = true
+		p.stableAddresses = true // The leg's buffers usually keep their addresses, so that even small CUDA graphs save time.
 		legs[i] = leg{program: p, part: d.part, imports: namesOf(d.imports), exports: namesOf(d.exports)}
 	}
 	findLastUses(legs)
@@ -152,7 +163,8 @@ func findLastUses(legs []leg) {
 }
 
 // assignCopies gives each of the legs with the same text, such as those of equal blocks, its own loaded copy of the program (copies.go).
-// If they are more than mostUses, they share one.
+// A copy has its own CUDA graphs, which record the addresses of one leg's buffers. If the legs are more than mostUses, they share one
+// copy, which is compiled without CUDA graphs (shared).
 func assignCopies(legs []leg) {
 	uses := map[unique.Handle[string]]int{}
 	for i := range slices.Backward(legs) {

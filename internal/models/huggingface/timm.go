@@ -16,8 +16,10 @@ import (
 const oldestTimm = "1.0.16"
 
 // timmModel is a network as timm.create_model builds it, with the embedding head as its classifier.
+// tensors begins as metrix's tensors. A conversion moves a tensor from there to originals, and adds its new form. The export stores the
+// originals too, so that metrix can drop the converted tensors and load exactly the weights that it had.
 type timmModel struct {
-	architecture  string
+	architecture  string         // timm's name for the architecture
 	minVersion    string         // the first version of timm that loads the model
 	args          map[string]any // timm's model_args
 	pool          string         // timm's global_pool
@@ -33,28 +35,32 @@ type timmModel struct {
 	converted []string            // names of the tensors that exist only in timm's form
 }
 
-// convert returns timm's form of a model without LoRA, or says why there is none.
-func convert(m weights.Model, r recipe.Model) (t *timmModel, err error) {
+// convert returns timm's form of a model without LoRA, or says why there is none. The recipe's section model has two keys that
+// matter throughout:
+//
+//   - Pool is "mean", "max", "gem", "both" or "class". "class" is the family's own pooling, and for a ResNet the sum of mean and maximum.
+//   - Head is what follows the pooling: "linear", "residual" or "none", or a head with a layer norm, such as "norm_linear".
+func convert(m weights.Model, section recipe.Model) (t *timmModel, err error) {
 	t = &timmModel{minVersion: oldestTimm, args: map[string]any{}, pool: "avg", poolScale: 1, tensors: weights.Tensors(m.Network, m.Params, m.Buffers)}
-	family, _, _ := strings.Cut(r.Arch, "_") // such as "vit" for vit_b16
-	arch, _ := model.Find(r.Arch)
+	family, _, _ := strings.Cut(section.Arch, "_") // such as "vit" for vit_b16
+	arch, _ := model.Find(section.Arch)
 	switch {
-	case r.Pool == "gem" || r.Pool == "both":
-		return nil, fmt.Errorf("timm has no pooling like model.pool %s", r.Pool)
-	case strings.HasPrefix(r.Head, "plain_norm"):
-		return nil, fmt.Errorf("timm has no layer norm without parameters before the classifier, as model.head %s needs", r.Head)
-	case slices.Contains([]string{"resnet18", "resnet34", "resnet50", "resnet101"}, r.Arch):
-		err = t.resnet(r)
+	case section.Pool == "gem" || section.Pool == "both":
+		return nil, fmt.Errorf("timm has no pooling like model.pool %s", section.Pool)
+	case strings.HasPrefix(section.Head, "plain_norm"):
+		return nil, fmt.Errorf("timm has no layer norm without parameters before the classifier, as model.head %s needs", section.Head)
+	case slices.Contains([]string{"resnet18", "resnet34", "resnet50", "resnet101"}, section.Arch):
+		err = t.resnet(section)
 	case family == "convnext":
-		err = t.convnext(r)
+		err = t.convnext(section)
 	// Only a vision transformer has a patch size.
 	case arch.Patch > 0 && slices.Contains([]string{"vit4", "vit", "dinov3", "clip", "openclip", "siglip"}, family):
-		t.transformer(m.Network, r, family, arch.Patch)
+		t.transformer(m.Network, section, family, arch.Patch)
 	default:
-		return nil, fmt.Errorf("timm does not have the architecture %s", r.Arch)
+		return nil, fmt.Errorf("timm does not have the architecture %s", section.Arch)
 	}
-	// embedding_norm is the layer norm of the head norm_linear. Only timm's ConvNeXt has a norm in that place, so convnext may have
-	// renamed it. If it is still there, timm cannot load it.
+	// embedding_norm is the layer norm of the head norm_linear. Only timm's ConvNeXt has a norm in that place, so describeConvNeXt may
+	// have renamed it. If it is still there, timm cannot load it.
 	if err == nil && t.has("embedding_norm.weight") {
 		err = errors.New("timm has no layer norm before the classifier of this model, as model.head norm_linear needs")
 	}
@@ -63,68 +69,71 @@ func convert(m weights.Model, r recipe.Model) (t *timmModel, err error) {
 	}
 	t.args["global_pool"] = t.pool
 	// With model.inner_blocks, the pooled features are followed by the means of inner blocks. Their number is the difference from
-	// the same network without them.
-	if r.InnerBlocks == "yes" {
-		plain := model.Spec{Arch: r.Arch, Side: m.Network.Input.H, Norm: r.Norm, Width: r.Width, Registers: r.Registers, Pool: r.Pool}
-		t.takeInnerBlocks(m.Network.Features.Size() - plain.Pooled())
+	// the same network without them. takeInnerBlocks wraps the architecture in one that has such a head, and sets t.innerFeatures.
+	if section.InnerBlocks == "yes" {
+		withoutInnerBlocks := model.Spec{Arch: section.Arch, Side: m.Network.Input.H, Norm: section.Norm, Width: section.Width, Registers: section.Registers, Pool: section.Pool}
+		t.takeInnerBlocks(m.Network.Features.Size() - withoutInnerBlocks.Pooled())
 	}
-	t.foldHead(r, m.Network.Dim)
+	t.foldHead(section, m.Network.Dim)
 	return t, nil
 }
 
-// resnet describes a ResNet to timm.
-func (t *timmModel) resnet(r recipe.Model) error {
-	if r.Width != 64 {
-		return fmt.Errorf("timm's ResNets begin with 64 channels, and model.width is %d", r.Width)
+// describeResNet describes a ResNet to timm.
+func (t *timmModel) resnet(section recipe.Model) error {
+	if section.Width != 64 {
+		return fmt.Errorf("timm's ResNets begin with 64 channels, and model.width is %d", section.Width)
 	}
-	t.architecture, t.firstConv, t.classifier = r.Arch, "conv1", "fc"
-	if r.Norm == "group" {
+	t.architecture, t.firstConv, t.classifier = section.Arch, "conv1", "fc"
+	if section.Norm == "group" {
 		t.args["norm_layer"] = "groupnorm"
 	}
-	for _, x := range t.tensors { // transformers reports a batch norm without this counter
+	// Each batch norm gets PyTorch's counter of batches, which metrix lacks. The library transformers would report it as missing.
+	for _, x := range t.tensors {
 		if layer, ok := strings.CutSuffix(x.Name, ".running_mean"); ok {
 			t.add(layer+".num_batches_tracked", []float32{0})
 		}
 	}
-	switch r.Pool {
+	switch section.Pool {
 	case "mean":
 		t.pool = "avg"
 	case "max":
 		t.pool = "max"
-	default: // metrix adds average and maximum, and timm takes their mean
+	default: // With "class", metrix adds average and maximum, and timm takes their mean.
 		t.pool, t.poolScale = "avgmax", 2
 	}
 	return nil
 }
 
-// convnext describes a ConvNeXt to timm.
-func (t *timmModel) convnext(r recipe.Model) error {
-	t.architecture, t.firstConv, t.classifier = r.Arch, "stem.0", "head.fc"
-	t.args["dims"] = []int{r.Width, 2 * r.Width, 4 * r.Width, 8 * r.Width}
+// describeConvNeXt describes a ConvNeXt to timm.
+func (t *timmModel) convnext(section recipe.Model) error {
+	t.architecture, t.firstConv, t.classifier = section.Arch, "stem.0", "head.fc"
+	t.args["dims"] = []int{section.Width, 2 * section.Width, 4 * section.Width, 8 * section.Width}
 	// With the pooling mean or max, the backbone ends without ConvNeXt's layer norm, and the norm of the head takes its place.
-	if r.Pool != "mean" && r.Pool != "max" {
+	if section.Pool != "mean" && section.Pool != "max" {
 		return nil
 	}
-	if r.Head != "norm_linear" {
-		return fmt.Errorf("timm's ConvNeXt has a layer norm behind the pooling, which model.pool %s leaves out", r.Pool)
+	if section.Head != "norm_linear" {
+		return fmt.Errorf("timm's ConvNeXt has a layer norm behind the pooling, which model.pool %s leaves out", section.Pool)
 	}
-	if r.Pool == "max" {
+	if section.Pool == "max" {
 		t.pool = "max"
 	}
 	t.rename("embedding_norm.", "head.norm.")
 	return nil
 }
 
-// transformer chooses timm's vision transformer of the family that is nearest in size. t.args gives the exact dimensions.
-func (t *timmModel) transformer(n *model.Network, r recipe.Model, family string, patch int) {
+// describeTransformer chooses timm's vision transformer of the family that is nearest in size. t.args gives the exact dimensions.
+// patch is the side of a patch in pixels.
+func (t *timmModel) transformer(n *model.Network, section recipe.Model, family string, patch int) {
 	depth := 0
 	for t.has(fmt.Sprintf("blocks.%d.norm1.weight", depth)) {
 		depth++
 	}
 	t.firstConv, t.classifier, t.fixedSize = "patch_embed.proj", "head", true
+	// reg_tokens counts the register tokens. Without fc_norm, timm applies the last layer norm before the pooling, not after it.
 	t.args = map[string]any{
-		"img_size": []int{n.Input.H, n.Input.W}, "patch_size": patch, "embed_dim": r.Width, "depth": depth, "num_heads": heads(slices.Concat(n.Backbone, n.Head)),
-		"reg_tokens": r.Registers, "fc_norm": false,
+		"img_size": []int{n.Input.H, n.Input.W}, "patch_size": patch, "embed_dim": section.Width, "depth": depth, "num_heads": heads(slices.Concat(n.Backbone, n.Head)),
+		"reg_tokens": section.Registers, "fc_norm": false,
 	}
 	suffix := "224"       // the end of timm's name for the architecture
 	familyPool := "token" // timm's name for the family's published pooling: by the class token, or by attention ("map")
@@ -140,22 +149,22 @@ func (t *timmModel) transformer(n *model.Network, r recipe.Model, family string,
 	case "dinov3": // timm's class Eva has other names for arguments and tensors
 		suffix = "dinov3"
 		t.minVersion = "1.0.23" // Earlier versions lack DINOv3, or transformers leaves their rotary frequencies uninitialised.
-		t.args["num_reg_tokens"] = r.Registers
+		t.args["num_reg_tokens"] = section.Registers
 		delete(t.args, "reg_tokens")
 		delete(t.args, "fc_norm")
 		t.rename("ls1.gamma", "gamma_1")
 		t.rename("ls2.gamma", "gamma_2")
 	case "vit":
-		if patch == 14 {
+		if patch == 14 { // DINOv2 has patches of this size.
 			suffix = "dinov2"
 		}
 	}
-	if r.Pool != "mean" {
+	if section.Pool != "mean" {
 		t.pool = familyPool
 	}
-	t.architecture = fmt.Sprintf("vit_%s_patch%d_%s", timmSize(r.Arch), patch, suffix)
-	if r.Registers > 0 && t.has("pos_embed") {
-		t.addRegisterPositions(r.Registers, r.Width)
+	t.architecture = fmt.Sprintf("vit_%s_patch%d_%s", timmSize(section.Arch), patch, suffix)
+	if section.Registers > 0 && t.has("pos_embed") {
+		t.addRegisterPositions(section.Registers, section.Width)
 	}
 }
 
@@ -183,7 +192,7 @@ func (t *timmModel) addRegisterPositions(registers, width int) {
 	t.add("pos_embed", data, 1, positions.Shape[1]+registers, width)
 }
 
-// heads is the number of heads of the first attention among layers.
+// attentionHeads is the number of heads of the first attention among layers, or 0 if there is none.
 func heads(layers []model.Layer) int {
 	for _, l := range layers {
 		switch l := l.(type) {
@@ -203,14 +212,15 @@ func heads(layers []model.Layer) int {
 //
 //	poolScale H P x + b
 //
-// Neither poolScale nor P applies to the means of inner blocks.
-func (t *timmModel) foldHead(r recipe.Model, dim int) {
-	head, inputs, bias := t.takeHead(r, dim)
+// Neither poolScale nor P applies to the means of inner blocks. dim is the size of the embedding.
+func (t *timmModel) foldHead(section recipe.Model, dim int) {
+	head, inputs, bias := t.takeHead(section, dim)
 	var projection []float32 // P, with a row for each pooled input of the head
 	if t.has("proj.weight") {
 		projection = t.take("proj.weight").Data
 	}
 	var weight []float32
+	// Each row of H gives one value of the embedding. Its last t.innerFeatures entries multiply the means of inner blocks.
 	for row := range slices.Chunk(head, inputs) {
 		forPooled, forInnerBlocks := row[:inputs-t.innerFeatures], row[inputs-t.innerFeatures:]
 		if projection != nil {
@@ -229,8 +239,8 @@ func (t *timmModel) foldHead(r recipe.Model, dim int) {
 }
 
 // takeHead moves the embedding layer to the originals. It returns H of foldHead, a matrix of dim x inputs, and b.
-func (t *timmModel) takeHead(r recipe.Model, dim int) (matrix []float64, inputs int, bias []float32) {
-	if r.Head == "none" {
+func (t *timmModel) takeHead(section recipe.Model, dim int) (matrix []float64, inputs int, bias []float32) {
+	if section.Head == "none" {
 		inputs = dim
 		matrix = make([]float64, dim*dim)
 		bias = make([]float32, dim)
@@ -243,8 +253,8 @@ func (t *timmModel) takeHead(r recipe.Model, dim int) (matrix []float64, inputs 
 		bias = t.take("embedding.bias").Data
 	}
 	// A residual head with fewer outputs than inputs is a plain linear layer.
-	addsInput := r.Head == "residual" && inputs == dim
-	if r.Head == "none" || addsInput {
+	addsInput := section.Head == "residual" && inputs == dim
+	if section.Head == "none" || addsInput {
 		for i := range dim { // The identity is added to the matrix.
 			matrix[i*dim+i]++
 		}
@@ -272,7 +282,7 @@ func (t *timmModel) index(name string) int {
 
 func (t *timmModel) has(name string) bool { return t.index(name) >= 0 }
 
-// take moves a tensor, which must exist, to the originals, and returns it.
+// moveToOriginals moves a tensor, which must exist, out of t.tensors, and returns it.
 func (t *timmModel) take(name string) checkpoint.Tensor {
 	i := t.index(name)
 	x := t.tensors[i]
@@ -281,13 +291,13 @@ func (t *timmModel) take(name string) checkpoint.Tensor {
 	return x
 }
 
-// add appends a tensor that only timm loads.
+// add appends a tensor that only timm loads. Without a shape, it is a scalar.
 func (t *timmModel) add(name string, data []float32, shape ...int) {
 	t.tensors = append(t.tensors, checkpoint.Tensor{Name: name, Shape: shape, Data: data})
 	t.converted = append(t.converted, name)
 }
 
-// rename replaces the substring ours by timms in the names of all tensors.
+// rename replaces the substring ours by timms in the names of all tensors. A renamed tensor counts as converted.
 func (t *timmModel) rename(ours, timms string) {
 	for _, x := range slices.Clone(t.tensors) {
 		if strings.Contains(x.Name, ours) {

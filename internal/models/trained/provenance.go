@@ -19,6 +19,10 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
+// This file reads and writes what a model remembers of its training: its classes, its threshold, and how its dataset was read. A
+// checkpoint keeps these in its manifest, which is the description beside its weights. Manifest.Extra is a map of texts for such facts.
+// An export, which metrix export writes, carries the classes and the threshold in a pretrained.Export.
+
 // The keys of checkpoint.Manifest.Extra that record a model's training classes, its held-out images and its threshold.
 const (
 	classesKey   = "class_hashes"
@@ -31,7 +35,7 @@ const (
 type Classes map[[classHashBytes]byte]bool
 
 const (
-	classHashBytes = 6
+	classHashBytes = 6         // leading bytes of the SHA-256 of a name that are kept
 	maxClasses     = 1_500_000 // most class hashes that fit into a manifest
 )
 
@@ -40,7 +44,8 @@ func classHash(name string) [classHashBytes]byte {
 	return [classHashBytes]byte(sum[:])
 }
 
-// ClassesOf returns the classes that a checkpoint records.
+// ClassesOf returns the classes that a checkpoint records, or nil if it has no valid record. The record is the hashes, one behind
+// the other, in base64.
 func ClassesOf(m checkpoint.Manifest) Classes {
 	text, ok := m.Extra[classesKey]
 	hashes, err := base64.StdEncoding.DecodeString(text)
@@ -62,11 +67,12 @@ func provenanceOf(e *pretrained.Export) map[string]string {
 	return map[string]string{classesKey: *e.Classes}
 }
 
-// Description returns the description of the network that an export carries. m is the result of n.Exported.
-func (n *Network) Description(m weights.Model) pretrained.Export {
-	e := pretrained.Export{Format: pretrained.ExportFormat, Recipe: string(n.Recipe.Canonical()), Origin: n.originOf(m)}
-	e.Exact = true                // The export is computed as its recipe says, and so gives the bits of its run.
-	e.Unmerged = len(m.Extra) > 0 // The extra tensors are those from before LoRA was merged into the weights.
+// Description returns the description of the network that an export carries. exported is the result of n.Exported:
+// the weights for other programs.
+func (n *Network) Description(exported weights.Model) pretrained.Export {
+	e := pretrained.Export{Format: pretrained.ExportFormat, Recipe: string(n.Recipe.Canonical()), Origin: n.originOf(exported)}
+	e.Exact = true                       // The export is computed as its recipe says, and so gives the bits of its run.
+	e.Unmerged = len(exported.Extra) > 0 // The extra tensors are those from before LoRA was merged into the weights.
 	if threshold := n.Threshold(); threshold != nil {
 		e.Threshold = *threshold
 	}
@@ -76,7 +82,8 @@ func (n *Network) Description(m weights.Model) pretrained.Export {
 	return e
 }
 
-// Write records the classes of c, and the classes named in more, in a manifest. It records nothing above maxClasses.
+// Write records the classes of c, and the classes named in more, in a manifest, whose Extra must not be nil. If they are more than
+// maxClasses, it leaves the manifest as it is.
 func (c Classes) Write(m *checkpoint.Manifest, more []string) {
 	hashes := slices.Collect(maps.Keys(c))
 	for _, name := range more {
@@ -104,7 +111,7 @@ func (c Classes) Among(names []string) []string {
 // has reports whether c has a class, in any Unicode normal form of its name. Up to release 0.7.0, checkpoints recorded a name
 // as it was spelt, which on a Mac is NFD.
 func (c Classes) has(name string) bool {
-	normal := dataset.CanonicalLabel(name)
+	normal := dataset.CanonicalLabel(name) // the spelling in which labels are compared, and in which Write hashes them
 	return c[classHash(normal)] || c[classHash(name)] || c[classHash(norm.NFD.String(normal))]
 }
 
@@ -119,7 +126,8 @@ func digest(s *dataset.Split) string {
 	return (&dataset.Set{Train: &dataset.Split{}, Test: s}).Digest()
 }
 
-// WriteThreshold records the threshold that validation has calibrated, if there is one.
+// WriteThreshold records the threshold that validation has calibrated, if there is one. point has the threshold, with the rates that
+// validation has measured at it.
 func WriteThreshold(m *checkpoint.Manifest, point *retrieval.OperatingPoint) {
 	if text, err := json.Marshal(point); point != nil && err == nil {
 		m.Extra[thresholdKey] = string(text)
@@ -138,8 +146,10 @@ func (n *Network) Threshold() *float64 {
 	return nil
 }
 
-// ThresholdOf returns the threshold of a checkpoint, with its rates if the checkpoint's own validation has calibrated it; nil if it has none.
+// ThresholdOf returns the threshold of a checkpoint, or nil if it has none. As in Network.Threshold, eval.threshold takes precedence
+// unless it is 0. Only a threshold that the checkpoint's own validation has calibrated comes with rates.
 func ThresholdOf(m checkpoint.Manifest) *retrieval.OperatingPoint {
+	// The text names the recipe in errors, which are ignored here.
 	if r, err := recipe.ParseStored("recipe of a checkpoint", []byte(m.Recipe)); err == nil && r.Eval.Threshold != 0 {
 		return &retrieval.OperatingPoint{Threshold: r.Eval.Threshold}
 	}
@@ -157,8 +167,10 @@ func calibratedThreshold(m checkpoint.Manifest) *retrieval.OperatingPoint {
 
 // OwnData reports whether the images at a path should be read and split with the settings of the model's run, whose recipe is r. It
 // reads them with those settings, and looks for classes that the model was trained on. If the model's classes are unknown, it suffices
-// that the images can be read, and that no class is in both splits.
+// that the images can be read, and that no class is in both splits. datasets opens the images, and keeps them open until the
+// caller closes it.
 func OwnData(ctx context.Context, m checkpoint.Manifest, r *recipe.Recipe, path string, datasets *split.Opener) bool {
+	// A reading says how the labels are found, and the protocol how the images are split.
 	if isDefaultReading(r.Data.Reading()) && r.Data.Protocol == recipe.ProtocolAuto {
 		return false // The run has only default settings, so there are none to take over.
 	}
@@ -167,7 +179,8 @@ func OwnData(ctx context.Context, m checkpoint.Manifest, r *recipe.Recipe, path 
 		return false
 	}
 	if classes := ClassesOf(m); classes != nil {
-		return m.Step == 0 || len(classes.Among(set.Pool().Classes)) > 0 // the initial model of a run has seen none of its classes
+		// The model of step 0 has trained on none of its run's classes, so any images that can be read count. Pool has all labelled images.
+		return m.Step == 0 || len(classes.Among(set.Pool().Classes)) > 0
 	}
 	return len(set.ClassesInBoth()) == 0
 }
@@ -182,6 +195,7 @@ func isDefaultReading(r dataset.Reading) bool {
 func (n *Network) Reading(ctx context.Context, path string, asked dataset.Reading) (_ dataset.Reading, halves bool) {
 	var datasets split.Opener
 	defer datasets.Close()
+	// A published model, which is a pretrained or an exported one, lends no settings.
 	if n.Published || !OwnData(ctx, n.Manifest, n.Recipe, path, &datasets) {
 		return asked, false
 	}

@@ -14,7 +14,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// onDisk is a Folder in a file system. The interface (vfs.go) documents its methods, and what is special about each on a disk.
+// onDisk is a Folder in a file system. The interface (vfs.go) has the full contract of each method. The methods ignore their
+// contexts, since calls to a file system cannot be cancelled.
 type onDisk struct {
 	dir    string // If it is empty, each name is a path of its own.
 	cached bool   // Reads may be answered from the cache of a network file system.
@@ -26,6 +27,7 @@ func OnDisk(dir string) Folder { return onDisk{dir: dir} }
 // OnCachedDisk is OnDisk for input files that no other machine is writing. On a network file system, it saves a request for each read.
 func OnCachedDisk(dir string) Folder { return onDisk{dir: dir, cached: true} }
 
+// Address returns the path of a file.
 func (d onDisk) Address(name string) string {
 	if d.dir == "" {
 		return name // Cleaning it would drop a linked folder before "..".
@@ -42,6 +44,7 @@ func (d onDisk) pathToRead(name string) string {
 	return disk.Fresh(d.Address(name))
 }
 
+// List returns the entries of the subfolder dir. A missing folder has none, and is no error.
 func (d onDisk) List(_ context.Context, dir string) ([]Entry, error) {
 	found, err := os.ReadDir(d.pathToRead(dir))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -54,6 +57,7 @@ func (d onDisk) List(_ context.Context, dir string) ([]Entry, error) {
 	return entries, err
 }
 
+// Globber returns a function that finds the names that match a pattern of path.Match.
 func (d onDisk) Globber(context.Context) (func(pattern string) []string, error) {
 	if !d.cached {
 		disk.Fresh(filepath.Join(d.dir, "*")) // Fresh refreshes all the names in the folder of its argument.
@@ -65,6 +69,7 @@ func (d onDisk) Globber(context.Context) (func(pattern string) []string, error) 
 	}, nil
 }
 
+// Stat returns the size of a file, and the time of its last change as its version. A bucket.Object describes files on a disk too.
 func (d onDisk) Stat(_ context.Context, name string) (bucket.Object, error) {
 	info, err := os.Stat(d.pathToRead(name))
 	if err != nil {
@@ -73,6 +78,8 @@ func (d onDisk) Stat(_ context.Context, name string) (bucket.Object, error) {
 	return bucket.Object{Size: info.Size(), Version: fmt.Sprint(info.ModTime().UnixNano())}, nil
 }
 
+// Stamp returns a text that changes when a file is written or replaced. It includes the inode, so it also changes when the folder is
+// copied, and must not be stored. A subfolder counts as a missing file.
 func (d onDisk) Stamp(_ context.Context, name string) (string, error) {
 	info, err := os.Stat(d.pathToRead(name))
 	if err != nil {
@@ -84,6 +91,7 @@ func (d onDisk) Stamp(_ context.Context, name string) (string, error) {
 	return disk.Stamp(info), nil
 }
 
+// Reach returns an error if the folder cannot be read now, or is empty.
 func (d onDisk) Reach(context.Context) error {
 	f, err := os.Open(d.dir)
 	if err != nil {
@@ -104,6 +112,8 @@ func (d onDisk) Reach(context.Context) error {
 	return err
 }
 
+// Open opens a file for reading parts of it, and the caller must close it. disk.Open, here and below, refuses anything but a plain
+// file, since opening a pipe would wait for its writer.
 func (d onDisk) Open(_ context.Context, name string) (*File, error) {
 	file, size, err := disk.Open(d.pathToRead(name))
 	if err != nil {
@@ -112,6 +122,8 @@ func (d onDisk) Open(_ context.Context, name string) (*File, error) {
 	return &File{SectionReader: io.NewSectionReader(file, 0, size), close: file.Close}, nil
 }
 
+// ReadAll returns the content of a file, and refuses one of more than limit bytes. If the file grows past that during the read, the
+// content is cut off at limit.
 func (d onDisk) ReadAll(_ context.Context, name string, limit int64) ([]byte, error) {
 	file, size, err := disk.Open(d.pathToRead(name))
 	if err != nil {
@@ -126,11 +138,14 @@ func (d onDisk) ReadAll(_ context.Context, name string, limit int64) ([]byte, er
 	return content.Bytes(), err
 }
 
+// ReadFile is ReadAll with a version, which differs whenever the content does.
 func (d onDisk) ReadFile(ctx context.Context, name string, limit int64) (content []byte, version string, err error) {
 	content, err = d.ReadAll(ctx, name, limit)
 	return content, string(content), err // The content is its own version, since NFS caches the times of files.
 }
 
+// ReadUnchanged calls read with the open file. It fails if the file then differs from found, the result of an earlier Stat. Such a
+// change is reported in place of read's error.
 func (d onDisk) ReadUnchanged(ctx context.Context, name string, found bucket.Object, read func(*os.File) error) error {
 	file, _, err := disk.Open(d.pathToRead(name))
 	if err != nil {
@@ -145,10 +160,12 @@ func (d onDisk) ReadUnchanged(ctx context.Context, name string, found bucket.Obj
 	return errors.Join(err, statErr)
 }
 
+// Local calls read with the file's own path. Only a bucket needs the TempDir, for a copy.
 func (d onDisk) Local(_ context.Context, name string, _ TempDir, read func(path string) error) error {
 	return read(d.pathToRead(name))
 }
 
+// WriteFile creates or replaces a file, whole or not at all, and syncs it. Unlike Write, it neither makes nor syncs the file's folder.
 func (d onDisk) WriteFile(_ context.Context, name string, content []byte) error {
 	if err := disk.WriteDurably(d.Address(name), content); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
@@ -156,6 +173,8 @@ func (d onDisk) WriteFile(_ context.Context, name string, content []byte) error 
 	return nil
 }
 
+// Write creates or replaces a file with what fill writes, whole or not at all. The file gets the permissions of the file named
+// permissionsOf, if that exists. fill must not close the file.
 func (d onDisk) Write(_ context.Context, name, permissionsOf string, fill func(*os.File) error) error {
 	dir := filepath.Dir(d.Address(name))
 	if err := os.MkdirAll(dir, 0o777); err != nil {
@@ -174,6 +193,7 @@ func (d onDisk) Write(_ context.Context, name, permissionsOf string, fill func(*
 	return nil
 }
 
+// Remove deletes files. Missing ones are no error.
 func (d onDisk) Remove(_ context.Context, names ...string) error {
 	for _, name := range names {
 		err := os.Remove(d.Address(name))
@@ -184,6 +204,7 @@ func (d onDisk) Remove(_ context.Context, names ...string) error {
 	return nil
 }
 
+// Store returns nil, which tells callers that the folder is not in a bucket.
 func (onDisk) Store() *bucket.Folder { return nil }
 
 func (onDisk) Close() error { return nil }

@@ -20,7 +20,10 @@ import (
 //
 // A variable named run is a gpumemory.Run, which describes the training for an estimate of its memory. Its variants hold less on a
 // device, and are slower: with Recompute, only one shard's activations, and with ImagesOnHost, also only one shard's images.
-// run.Shards counts the shards of one device.
+// run.Shards counts the shards of one device, run.Rows the rows of a shard, and run.MixedImages the mixed images for each row.
+// run.Within(limit) returns the fastest variant that fits, or else the smallest.
+//
+// A device is one of the worker's accelerators, and t.devices is empty on CPUs. "The cache" is the gradient cache.
 
 // residence says where a step keeps what it needs more than once. The result has the same bits in every case.
 type residence struct {
@@ -31,6 +34,7 @@ type residence struct {
 }
 
 // residenceFor chooses the fastest residence for which the devices have memory, once for each number of own shards.
+// t.residences keeps these choices.
 func (t *Trainer) residenceFor(place *Place, b *Batch) residence {
 	if len(t.devices) == 0 {
 		return residence{cache: t.cfg.GradientCache}
@@ -57,12 +61,15 @@ func (t *Trainer) memoryOf(place *Place, b *Batch) (run gpumemory.Run, limit int
 	if d, ok := t.devices[0].(memoryReporter); ok {
 		run, limit = d.Memory()
 	}
-	run.ThroughHost = run.ThroughHost || place.World > 1
-	labelled := slices.DeleteFunc(slices.Clone(b.Labels), func(label int32) bool { return label < 0 })
-	// With the rows of each class together, the index at which the second class begins is the number of rows of a class.
+	run.ThroughHost = run.ThroughHost || place.World > 1                                               // With other workers, gradients are summed on the host.
+	labelled := slices.DeleteFunc(slices.Clone(b.Labels), func(label int32) bool { return label < 0 }) // Unlabelled rows have -1.
+	// classorder.Of returns the permutation that brings the rows of each class together, or nil if they are together already.
+	// All classes have equally many rows, so the index at which the second class begins is that number.
 	byClass := classorder.Apply(classorder.Of(labelled), labelled)
 	classRows := max(1, slices.IndexFunc(byClass, func(label int32) bool { return label != byClass[0] }))
 	isSpread := classorder.Of(b.Labels) != nil // The rows of a class are not adjacent.
+	// Remembered counts the embeddings of the cross-batch memory. GroupClasses limits an anchor's negatives to a group of classes.
+	// MixesAll says that the devices mix feature maps with all negatives, and WithinShards that these are only those of a shard.
 	run.Batch = gpumemory.Batch{
 		Rows: place.shardRows, Shards: (place.Own.Count + len(t.devices) - 1) / len(t.devices),
 		Classes: len(byClass) / classRows, ClassRows: classRows, Unlabelled: len(b.Labels) - len(byClass), Remembered: t.cfg.Memory.Size,
@@ -73,8 +80,8 @@ func (t *Trainer) memoryOf(place *Place, b *Batch) (run gpumemory.Run, limit int
 	return run, limit
 }
 
-// fit finds the residence on accelerators. It estimates the memory of the run, and takes the fastest variant that fits. A limit of 0
-// says that the devices report none.
+// fitResidence finds the residence on accelerators. It estimates the memory of the run, and takes the fastest variant that fits. It may
+// also reserve memory on the devices. A limit of 0 says that the devices report none.
 func (t *Trainer) fit(place *Place, b *Batch) residence {
 	run, limit := t.memoryOf(place, b)
 	variant, err := t.variantWithin(run, limit)
@@ -91,7 +98,7 @@ func (t *Trainer) fit(place *Place, b *Batch) residence {
 		return residence{cache: true, onDevice: !variant.ImagesOnHost, keptShards: t.countKeptShards(run)}
 	}
 	// From here on the recipe asks for the cache. It is used with images on the host if they are loaded by shard, or do not fit.
-	isLoadedByShard := !b.Loaded
+	isLoadedByShard := !b.Loaded // Loaded says that all own images are in the host's memory for the whole step.
 	if isLoadedByShard || variant.ImagesOnHost {
 		return residence{cache: true, keptShards: t.countKeptShards(run)}
 	}
@@ -108,12 +115,12 @@ func (t *Trainer) fit(place *Place, b *Batch) residence {
 		return residence{cache: true, onDevice: onDevice, keptShards: t.countKeptShards(run)}
 	}
 	slog.Info("the activations of all own shards fit into device memory; the gradient cache is skipped", "shards", place.Own.Count,
-		event.KeepsActivations.QuietAttr(""))
+		event.KeepsActivations.QuietAttr("")) // The attribute gives the record an event code, which the log's text does not show.
 	return residence{onDevice: true}
 }
 
 // variantWithin returns the fastest variant of a run that is estimated to fit into limit bytes. If none fits, it returns the last
-// that it has tried, and the result of refuse.
+// that it has tried, and the result of refuseIfTooLarge.
 func (t *Trainer) variantWithin(run gpumemory.Run, limit int64) (gpumemory.Run, error) {
 	if limit <= 0 {
 		return run, nil
@@ -122,7 +129,7 @@ func (t *Trainer) variantWithin(run gpumemory.Run, limit int64) (gpumemory.Run, 
 	if fits {
 		return variant, nil
 	}
-	if variant.FitsButForNCCL(limit) { // NCCL may find room in the other margins
+	if variant.FitsButForNCCL(limit) { // Only the room for NCCL's buffers is lacking, and the estimate's other margins may provide it.
 		slog.Warn("the run leaves little device memory for NCCL; if that runs out, start one worker for each GPU with --workers", event.GPUProblem.Attr(""))
 		return variant, nil
 	}
@@ -130,7 +137,8 @@ func (t *Trainer) variantWithin(run gpumemory.Run, limit int64) (gpumemory.Run, 
 }
 
 // reserve allocates the activations of some shards on every device, and reports whether all have memory to spare. Each mix of
-// a shard's images takes as much room as the shard itself.
+// a shard's images takes as much room as the shard itself. BatchBytes is the further room for images, feature maps and the loss.
+// A device that fails allocates nothing, but the devices before it keep what they have allocated.
 func (t *Trainer) reserve(run gpumemory.Run, shards int) bool {
 	for _, d := range t.devices {
 		if !d.Reserve(shards*(1+run.MixedImages), run.Rows, run.BatchBytes()) {
@@ -143,6 +151,8 @@ func (t *Trainer) reserve(run gpumemory.Run, shards int) bool {
 // countKeptShards returns residence.keptShards: the most shards whose activations can be reserved in addition to those of the last shard.
 // At least one shard is left to be recomputed.
 func (t *Trainer) countKeptShards(run gpumemory.Run) int {
+	// No tapes are kept if mixed images need the room, or if each shard's backward pass follows its forward pass at once. That is
+	// possible if the loss keeps the shards apart, and no feature maps are mixed.
 	finishesEarly := t.hasIndependentShards() && t.cfg.Mix.Level != metrix.LevelFeature
 	if run.MixedImages > 0 || finishesEarly {
 		return 0
@@ -156,11 +166,11 @@ func (t *Trainer) countKeptShards(run gpumemory.Run) int {
 	})
 }
 
-// refuse returns an error for a run that would not fit even into empty devices. Any other run is tried: if other processes leave it too
-// little memory, only this worker fails.
+// refuseIfTooLarge returns an error for a run that would not fit even into empty devices. Any other run is tried: if other processes
+// leave it too little memory, only this worker fails. It is called only with a limit above 0, so the device is a memoryReporter.
 func (t *Trainer) refuse(run gpumemory.Run) error {
 	limit := t.devices[0].(memoryReporter).EmptyLimit()
-	run.NCCL = false
+	run.NCCL = false // Room for NCCL is no reason to refuse a run.
 	variant, fits := run.Within(limit)
 	if fits || variant.FitsButForNCCL(limit) {
 		return nil
@@ -170,13 +180,14 @@ func (t *Trainer) refuse(run gpumemory.Run) error {
 
 // tooLarge returns the error for shards that do not fit, which names the largest shard that would.
 func tooLarge(run gpumemory.Run, limit int64) error {
-	remedy := gpumemory.LastResort
-	if micro := run.Micro(limit); micro > 0 {
+	remedy := gpumemory.LastResort            // the advice to use a smaller model or smaller images
+	if micro := run.Micro(limit); micro > 0 { // Micro is the most rows of a shard that fit, or 0.
 		remedy = fmt.Sprintf("start a new run with --set batch.micro=%d", micro)
 	}
-	alone := run
-	alone.GPUs = 1
-	if _, fits := alone.Within(limit); fits {
+	// A worker with several GPUs needs more memory on each, so the run may fit if every GPU has its own worker.
+	onOneGPU := run
+	onOneGPU.GPUs = 1
+	if _, fits := onOneGPU.Within(limit); fits {
 		remedy = "start one worker for each GPU with --workers, or " + remedy
 	}
 	return usererror.Mark(fmt.Errorf("the GPU would run out of memory: a shard of %d images needs an estimated %s, and %s are usable; %s",
@@ -186,7 +197,8 @@ func tooLarge(run gpumemory.Run, limit int64) error {
 // recomputes reports whether the backward pass of own shard i repeats its forward pass. There is room for at least one shard, so the last
 // shards of each device keep their tapes, unless mixed images need the room.
 func (s *step) recomputes(i int) bool {
-	// A replica that does not interleave shards keeps no tape with the cache, and neither does a step that mixes images.
+	// A replica interleaves if it takes its shards in any order. Any other keeps no tape with the cache, and neither does a step that
+	// mixes images.
 	if !s.interleaves || s.mix.Level == metrix.LevelInput {
 		return s.cache
 	}
@@ -198,7 +210,8 @@ func (s *step) recomputes(i int) bool {
 	return s.cache && !finishedEarly && !keepsTape
 }
 
-// hardest is how many mixes of each row a step makes at a level, if steps mix there at all.
+// hardestMixesPerRow is how many of its hardest negatives each row is mixed with at a level of mixup, or 0 if no step mixes there.
+// With LevelRandom, each step draws its level.
 func (t *Trainer) hardest(level string) int {
 	if c := t.cfg.Mix.MixConfig; c.Level == level || c.Level == metrix.LevelRandom {
 		return c.At(level).Hardest
@@ -209,7 +222,7 @@ func (t *Trainer) hardest(level string) int {
 // uploadedImages is the own images of a batch on the accelerators.
 type uploadedImages struct {
 	batch  *Batch
-	shards []engine.DeviceRows
+	shards []engine.DeviceRows // the images of each own shard, on that shard's device
 }
 
 // imageSlots is an accelerator that is faster if the images of all steps have the same addresses.
@@ -223,31 +236,33 @@ type imageSlots interface {
 // device is the accelerator of own shard i.
 func (t *Trainer) device(i int) engine.Accelerator { return t.devices[i%len(t.devices)] }
 
-// upload starts the copies of the own images of a batch.
+// upload starts the copies of the own images of a batch, and does not wait for them. The caller must release the result's shards.
+// b.Images(lo, hi) returns own rows, counted from the first.
 func (s *step) upload(b *Batch) (uploadedImages, error) {
-	n := s.place.shardRows
-	u := uploadedImages{b, make([]engine.DeviceRows, s.place.Own.Count)}
+	shardRows := s.place.shardRows
+	uploaded := uploadedImages{b, make([]engine.DeviceRows, s.place.Own.Count)}
 	if d, ok := s.devices[0].(imageSlots); ok && b.Loaded {
-		all, err := b.Images(0, len(u.shards)*n)
+		all, err := b.Images(0, len(uploaded.shards)*shardRows)
 		if err != nil {
 			return uploadedImages{}, err
 		}
 		d.LockImages(all)
 	}
-	for i := range u.shards {
-		x, err := b.Images(i*n, (i+1)*n)
+	for i := range uploaded.shards {
+		x, err := b.Images(i*shardRows, (i+1)*shardRows)
 		if err == nil {
-			u.shards[i], err = s.device(i).Upload(x, n, s.cfg.Network.Input)
+			uploaded.shards[i], err = s.device(i).Upload(x, shardRows, s.cfg.Network.Input)
 		}
 		if err != nil {
-			release(u.shards)
+			release(uploaded.shards)
 			return uploadedImages{}, err
 		}
 	}
-	return u, nil
+	return uploaded, nil
 }
 
-// takeImages uploads the images of the step to the accelerators, unless the previous step has done that.
+// takeImages uploads the images of the step to the accelerators, unless the previous step has done that. They become s.own,
+// which stays empty if images stay on the host.
 func (s *step) takeImages() (err error) {
 	if s.refusal != nil {
 		return s.refusal
