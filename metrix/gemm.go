@@ -7,18 +7,21 @@ package metrix
 //
 // inner is the length of the products' sums within one block, at most blockInner. A panel is inner x lanes floats, row by row, and
 // the panels of a block lie one after the other. So the panel that begins with column j begins at the float j*inner.
+//
+// The operands are views that copy nothing (matrix.go). A matrix is row-major. A strided may be transposed, and has no size of its
+// own; a.from(i, k) is its part from element (i, k) on. A selection is rows of the matrix b.of in some order. A team is a set of
+// threads, and the type buffers is the scratch memory of one thread (team.go).
 const (
-	tileRows    = 6
-	lanes       = 16
+	tileRows    = 6         // rows of the result that the micro-kernel computes at a time
+	lanes       = 16        // columns of a panel
 	groupLanes  = 4 * lanes // the widest kernel takes a group of four panels
 	blockInner  = 512       // part of the numerics: another value changes results
-	blockRows   = 96        // a multiple of tileRows and lanes
+	blockRows   = 96        // the unit in which rows are divided among tasks; a multiple of tileRows and lanes
 	packedLimit = 1 << 16   // floats of packed panels that fit into the L2 cache
 )
 
 // multiply adds a b to dst. a is dst.rows x b.rows. A task is a block of dst. The blocks are made narrower until every thread
-// has one. A team is a set of threads, each with its own buffers. A strided is a view of a matrix that may be transposed, and a
-// selection is rows of the matrix b.of in some order (matrix.go).
+// has one. If the team's context ends, the remaining tasks are skipped, and dst is incomplete.
 func (t *team) multiply(dst matrix, a strided, b selection) {
 	if dst.rows == 0 || b.rows == 0 {
 		return
@@ -34,13 +37,13 @@ func (t *team) multiply(dst matrix, a strided, b selection) {
 	t.each(down*across, func(thread, task int) {
 		i, j := task/across*height, task%across*width
 		end := min(j+width, dst.cols)
-		part := b
-		part.of = b.of.columns(j, end)
-		t.buffers[thread].multiply(dst.rowRange(i, min(i+height, dst.rows)).columns(j, end), a.from(i, 0), part)
+		bColumns := b
+		bColumns.of = b.of.columns(j, end)
+		t.buffers[thread].multiply(dst.rowRange(i, min(i+height, dst.rows)).columns(j, end), a.from(i, 0), bColumns)
 	})
 }
 
-// multiply is team.multiply on one thread.
+// multiply is team.multiply on one thread. It packs one block of b after the other into w.panels.
 func (w *buffers) multiply(dst matrix, a strided, b selection) {
 	for k := 0; k < b.rows; k += blockInner {
 		inner := min(blockInner, b.rows-k)
@@ -58,8 +61,8 @@ func panelColumns(inner int) int { return packedLimit / inner / lanes * lanes }
 
 // packed is a right operand that is packed once for many products. It has the panels of each block of blockInner rows.
 type packed struct {
-	blocks []buffers
-	rows   int
+	blocks []buffers // Only the field panels of each is used.
+	rows   int       // the rows of the operand
 }
 
 // pack replaces the contents of p by the panels of b.
@@ -83,21 +86,22 @@ func (w *buffers) multiplyPacked(dst matrix, a strided, b *packed) {
 	}
 }
 
-// multiplyPanels adds to dst the product of a with the first panels.
+// multiplyPanels adds to dst the product of the first inner columns of a with panels. It uses as many panels as cover dst.
 func (w *buffers) multiplyPanels(dst matrix, a strided, panels []float32, inner int) {
 	for i := 0; i < dst.rows; i += tileRows {
 		w.addTiles(dst.rowRange(i, min(i+tileRows, dst.rows)), a.from(i, 0), panels[:padded(dst.cols)*inner], inner)
 	}
 }
 
-// pack copies inner rows of b from row k on, and cols columns from column j on, to panels. The last panel is padded with zeros.
+// pack copies inner rows of b from row k on, and cols columns from column j on, to w.panels. The last panel is padded with zeros.
 func (w *buffers) pack(b selection, k, inner, j, cols int) {
-	const ahead = 8 // rows that are prefetched
+	const ahead = 8 // The row this far ahead is prefetched.
 	w.panels = resize(w.panels, padded(cols)*inner)
 	for r := range inner {
 		row := b.row(k + r)[j:][:cols]
 		whole := cols / lanes * lanes // the columns that fill whole panels
-		// spread copies each piece of lanes floats to row r of its panel, and prefetches its last argument.
+		// spread copies each piece of lanes floats to row r of its panel, and prefetches its last argument. The panels are
+		// inner*lanes floats apart.
 		spread(w.panels[r*lanes:], inner*lanes, row[:whole], b.row(min(k+r+ahead, b.rows-1))[j:])
 		if whole < cols {
 			to := w.panels[whole*inner+r*lanes:][:lanes]
@@ -125,7 +129,7 @@ func (w *buffers) addTiles(dst matrix, a strided, panels []float32, inner int) {
 	if whole == dst.cols {
 		return
 	}
-	rest := claim(&w.tile, tileRows, padded(dst.cols-whole))
+	rest := claim(&w.tile, tileRows, padded(dst.cols-whole)) // This is a scratch matrix in the memory of w.tile.
 	clear(rest.data)
 	w.addTile(rest, &rows, a.colStride, panels[whole*inner:], inner)
 	for i := range dst.rows {
@@ -133,7 +137,8 @@ func (w *buffers) addTiles(dst matrix, a strided, panels []float32, inner int) {
 	}
 }
 
-// addTile runs the micro-kernel on tileRows rows of a, whose elements are step apart.
+// runKernel runs the micro-kernel on tileRows rows of a, whose elements are step apart, and adds the products to dst. With w.fused,
+// each multiply-add is rounded once instead of twice.
 func (w *buffers) addTile(dst matrix, a *[tileRows][]float32, step int, panels []float32, inner int) {
 	if w.fused {
 		fusedTile(dst.data, dst.stride, a, step, panels, inner)
@@ -156,19 +161,19 @@ func (t *team) innerProducts(dst matrix, a, b selection, symmetric bool) {
 	}
 	dim := a.of.cols
 	t.packTransposed(a)
-	// A task computes the columns [lo, hi) of dst, groupLanes rows at a time.
+	// t.blocks makes a task of every blockRows rows of b. It computes the columns [lo, hi) of dst, groupLanes rows at a time.
 	t.blocks(b.rows, blockRows, func(thread, lo, hi int) {
-		rows := a.rows
+		wantedRows := a.rows
 		if symmetric {
-			rows = min(rows, hi) // the later rows are written by the blocks that mirror them
+			wantedRows = min(wantedRows, hi) // the later rows are written by the blocks that mirror them
 		}
-		for i := 0; i < rows; i += groupLanes {
+		for i := 0; i < wantedRows; i += groupLanes {
 			width := min(groupLanes, padded(a.rows-i))
-			block := claim(&t.buffers[thread].tile, blockRows, width)
+			block := claim(&t.buffers[thread].tile, blockRows, width) // This is a scratch matrix of the thread.
 			panelProducts(block, b, lo, hi, t.panels[i*dim:][:width*dim])
 			// block has a row for each row of b and a column for each row of a, so it is transposed into dst.
-			for l := range min(width, rows-i) {
-				to, from := dst.row(i + l)[lo:hi], block.data[l:]
+			for lane := range min(width, wantedRows-i) {
+				to, from := dst.row(i + lane)[lo:hi], block.data[lane:]
 				for j := range to {
 					to[j] = from[j*width]
 				}
@@ -208,7 +213,8 @@ func (t *team) packTransposed(a selection) {
 	})
 }
 
-// panelProducts writes the products of rows [lo, hi) of b with a group of panels to dst.
+// panelProducts writes the products of rows [lo, hi) of b with a group of panels, as packTransposed stores it, to dst. dst has
+// a column for each lane of the group, and room for hi-lo rows, rounded up to tileRows.
 func panelProducts(dst matrix, b selection, lo, hi int, panels []float32) {
 	clear(dst.data)
 	var rows [tileRows][]float32
@@ -219,6 +225,7 @@ func panelProducts(dst matrix, b selection, lo, hi int, panels []float32) {
 			for i := range rows {
 				rows[i] = b.row(min(j+i, hi-1))[k:]
 			}
+			// The 1 says that the elements of each row are adjacent.
 			tile(dst.data[(j-lo)*dst.stride:], dst.stride, &rows, 1, panels[k*dst.cols:][:inner*dst.cols], inner)
 		}
 	}

@@ -41,52 +41,56 @@ var errOutage = errors.New("the sweep cannot go on")
 
 // outageWaiter retries work across outages. The zero value has nothing to probe, and so never waits.
 type outageWaiter struct {
-	limit  time.Duration // timeout of one outage; 0 for none
-	events event.Sink
+	limit  time.Duration           // timeout of one outage (--timeout); 0 for none
+	events event.Sink              // receives the notice that the sweep waits; the caller of newOutageWaiter sets it
 	shared []probe                 // probes of what all runs need
 	own    map[*report.Row][]probe // probes of what the runs of one row need
 
-	mu    sync.Mutex
-	since time.Time // when the outage began, so that the runs of a queue do not each wait for it; zero if there is none
+	mu    sync.Mutex // guards outageBegan, since runs train at the same time
+	since time.Time  // when the outage began, so that the runs of a queue do not each wait for it; zero if there is none
 }
 
 // newOutageWaiter returns a waiter for some runs. It keeps only the probes that succeed now, since any other would make every failure
 // look like an outage. Some probes prepare a row again, and so repeat the messages of Grid.Check unless o.Events is nil.
+// stored is the output folder in an object store, or nil for one on a disk.
 func (o Grid) newOutageWaiter(ctx context.Context, runs []pending, stored *rundir.Mirror, limit time.Duration) *outageWaiter {
 	w := &outageWaiter{limit: limit, own: map[*report.Row][]probe{}}
 	if len(runs) == 0 {
 		return w
 	}
-	output := func(ctx context.Context) error {
+	probeOutput := func(ctx context.Context) error {
 		if err := disk.Probe(o.Out); err != nil {
 			return fmt.Errorf("the output folder cannot be written: %w", err)
 		}
-		return stored.Claims(o.Out).Probe(ctx)
+		return stored.Claims(o.Out).Probe(ctx) // This tries a write to the object store, if the output is in one.
 	}
-	w.shared = slices.DeleteFunc([]probe{output, o.TryNATS}, func(try probe) bool { return try == nil || try(ctx) != nil })
+	// TryNATS is nil unless the runs share a NATS server.
+	w.shared = slices.DeleteFunc([]probe{probeOutput, o.TryNATS}, func(try probe) bool { return try == nil || try(ctx) != nil })
 	// readable says of each place that was tried whether it could be read. "" stands for a key that is not set, and is never tried.
 	readable := map[string]bool{"": false}
-	for _, r := range runs {
-		if w.own[r.row] != nil { // Another run of this row has already added its probes.
+	for _, run := range runs {
+		if w.own[run.row] != nil { // Another run of this row has already added its probes.
 			continue
 		}
-		for _, place := range []string{r.row.Data, r.Recipe.Data.Path, r.Recipe.Model.Pretrained} {
+		// The places are the row's dataset, the dataset that the recipe names, and the initial model.
+		for _, place := range []string{run.row.Data, run.Recipe.Data.Path, run.Recipe.Model.Pretrained} {
 			if _, tried := readable[place]; !tried {
 				readable[place] = read(ctx, place) == nil
 			}
 			if readable[place] {
-				w.own[r.row] = append(w.own[r.row], func(ctx context.Context) error { return read(ctx, place) })
+				w.own[run.row] = append(w.own[run.row], func(ctx context.Context) error { return read(ctx, place) })
 			}
 		}
-		w.own[r.row] = append(w.own[r.row], func(ctx context.Context) error {
-			_, err := o.prepareRow(ctx, r.row) // this has succeeded in Check
+		// The last probe resolves the row's recipe again, with its data and its model. That has succeeded in Grid.Check.
+		w.own[run.row] = append(w.own[run.row], func(ctx context.Context) error {
+			_, err := o.prepareRow(ctx, run.row)
 			return err
 		})
 	}
 	return w
 }
 
-// read probes a file, a folder or an address in an object store.
+// probePlace returns an error if a file, a folder or an address in an object store cannot be reached.
 func read(ctx context.Context, place string) error {
 	return vfs.With(ctx, place, func(folder vfs.Folder) error { return folder.Reach(ctx) })
 }
@@ -110,10 +114,11 @@ func (w *outageWaiter) firstUnreachable(ctx context.Context, row *report.Row) er
 // outage is an errOutage with the message of its cause.
 type outage struct{ error }
 
+// Is makes an outage match errOutage.
 func (outage) Is(target error) bool { return target == errOutage }
 
 // mayBeBriefOutage reports whether an error comes from an object store or the model hub, which may be back before it is probed.
-// A waiter without shared probes, such as the zero value, takes no error for one.
+// A waiter without shared probes, such as the zero value, reports false for every error.
 func (w *outageWaiter) mayBeBriefOutage(err error) bool {
 	isOfServer := errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) || errors.Is(err, hub.ErrAway)
 	return len(w.shared) > 0 && isOfServer
@@ -123,12 +128,13 @@ func (w *outageWaiter) mayBeBriefOutage(err error) bool {
 // if no other run could go on either. row is the row of the run that is tried. It is nil for other work, such as taking the
 // next run from the queue.
 func (w *outageWaiter) do(ctx context.Context, row *report.Row, try func() error) error {
-	pause, outages := firstPause, 1
+	pause, outages := firstPause, 1 // outages counts the times that the timeout has started.
 	for {
 		began := time.Now()
 		err := try()
 		if err == nil {
-			// A success ends the outage only if it is a run's, or has followed a wait. Handing out a run says nothing of its data.
+			// A success ends the outage only if it is a run's, or has followed a wait. Taking a run from the queue does not
+			// show that its data can be reached.
 			hasWaited := pause > firstPause
 			if row != nil || hasWaited {
 				w.reset()
@@ -189,7 +195,7 @@ func (w *outageWaiter) wait(ctx context.Context, cause error, pause time.Duratio
 	}
 }
 
-// lasted returns how long the outage has lasted, and begins and announces one if there is none.
+// durationOfOutage returns how long the outage has lasted, and begins and announces one if there is none.
 func (w *outageWaiter) lasted(cause error) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -204,7 +210,7 @@ func (w *outageWaiter) lasted(cause error) time.Duration {
 	return time.Since(w.since)
 }
 
-// reset ends the outage, so that the next one has the whole timeout.
+// endOutage ends the outage, so that the next one has the whole timeout.
 func (w *outageWaiter) reset() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -212,11 +218,12 @@ func (w *outageWaiter) reset() {
 }
 
 // removeOwnClaims removes from a run's folder the claims of this process's earlier attempts, which an outage has left behind.
+// A claim is the lease that keeps other processes out of the folder.
 func removeOwnClaims(ctx context.Context, folder *claim.Folder) error {
-	all, err := claim.NewObserver(folder).All(ctx)
-	for _, s := range all {
-		if s.IsThisProcess() {
-			err = errors.Join(err, folder.Remove(ctx, s.Holder))
+	claims, err := claim.NewObserver(folder).All(ctx)
+	for _, seen := range claims {
+		if seen.IsThisProcess() {
+			err = errors.Join(err, folder.Remove(ctx, seen.Holder))
 		}
 	}
 	return err

@@ -18,19 +18,21 @@ import (
 
 // This file has the requests of S3 for whole objects. Each method of Client passes its effect to Client.do, which simulates the request
 // with its retries. The effect runs under the store's lock and returns an HTTP status. The methods of Store here need that lock.
+// An effect runs again if its answer is lost, as a retried request does in a real store.
 
+// option is an option of a call of the SDK. The simulation ignores all of them.
 type option = func(*s3.Options)
 
 // pageSize is the most names in one answer to a listing.
 const pageSize = 1000
 
-// object is an object of the store. It never changes once it is stored.
+// object is an object of the store. It never changes once it is stored. A multipart upload has an object too, before it is stored.
 type object struct {
 	name        string
 	data        []byte
 	metadata    map[string]string
-	writeNumber int // Store.writeCount at the start of its upload
-	size        int64
+	writeNumber int    // Store.writeCount at the start of its upload, which orders uploads by their start
+	size        int64  // len(data), as a field because the SDK's answers take a pointer
 	etag        string // As in real stores, equal content has the same ETag.
 
 	overtaken bool // overtaken says that the object's name was written or deleted during its multipart upload.
@@ -44,7 +46,7 @@ func (s *Store) write(o *object, ifMatch, ifNoneMatch *string) int {
 	}
 	old := s.objects[o.name]
 	s.overtake(o.name)
-	s.written[o.name] = time.Now()
+	s.written[o.name] = time.Now() // Service.NameInterval counts from here.
 	if old == nil {
 		at, _ := slices.BinarySearch(s.names, o.name)
 		s.names = slices.Insert(s.names, at, o.name)
@@ -77,13 +79,13 @@ func (s *Store) checkConditions(o *object, ifMatch, ifNoneMatch *string) int {
 		return http.StatusNotFound
 	case ifMatch != nil && !s.matches(*ifMatch, old), ifNoneMatch != nil && old != nil:
 		return http.StatusPreconditionFailed
-	case s.Conflicts && o.overtaken:
+	case s.Conflicts && o.overtaken: // The name was written or deleted during this multipart upload.
 		return http.StatusConflict
 	}
 	return http.StatusOK
 }
 
-// matches reports whether the If-Match of a write names an object.
+// matches reports whether the If-Match of a write is the ETag of an object. A service with BareETags wants it without its quotes.
 func (s *Store) matches(ifMatch string, o *object) bool {
 	if s.BareETags {
 		return ifMatch == strings.Trim(o.etag, `"`)
@@ -91,15 +93,17 @@ func (s *Store) matches(ifMatch string, o *object) bool {
 	return ifMatch == o.etag
 }
 
-// overtake marks the open multipart uploads of a name.
+// markOvertaken tells the unfinished multipart uploads to a name that the name has been written or deleted.
 func (s *Store) overtake(name string) {
 	for _, u := range s.uploads {
 		u.overtaken = u.overtaken || u.name == name
 	}
 }
 
+// Options implements bucket.S3. It returns no settings.
 func (c *Client) Options() s3.Options { return s3.Options{} }
 
+// PutObject writes a whole object, if its conditions hold. in.ContentLength must be set.
 func (c *Client) PutObject(ctx context.Context, in *s3.PutObjectInput, _ ...option) (*s3.PutObjectOutput, error) {
 	data := make([]byte, *in.ContentLength)
 	if _, err := io.ReadFull(in.Body, data); err != nil {
@@ -112,6 +116,7 @@ func (c *Client) PutObject(ctx context.Context, in *s3.PutObjectInput, _ ...opti
 	})
 }
 
+// HeadObject returns the size, the ETag and the metadata of an object.
 func (c *Client) HeadObject(ctx context.Context, in *s3.HeadObjectInput, _ ...option) (*s3.HeadObjectOutput, error) {
 	var out *s3.HeadObjectOutput
 	err := c.do(ctx, Request{Verb: Head, Name: *in.Key}, func() int {
@@ -127,7 +132,7 @@ func (c *Client) HeadObject(ctx context.Context, in *s3.HeadObjectInput, _ ...op
 
 // GetObject reads a range of an object. It refuses a request without a range.
 func (c *Client) GetObject(ctx context.Context, in *s3.GetObjectInput, _ ...option) (*s3.GetObjectOutput, error) {
-	var first, last int64
+	var first, last int64 // The range includes the byte last.
 	if _, err := fmt.Sscanf(aws.ToString(in.Range), "bytes=%d-%d", &first, &last); err != nil {
 		return nil, err
 	}
@@ -147,6 +152,7 @@ func (c *Client) GetObject(ctx context.Context, in *s3.GetObjectInput, _ ...opti
 	})
 }
 
+// DeleteObject deletes an object. As in S3, a missing object is no error.
 func (c *Client) DeleteObject(ctx context.Context, in *s3.DeleteObjectInput, _ ...option) (*s3.DeleteObjectOutput, error) {
 	s := c.store
 	return &s3.DeleteObjectOutput{}, c.do(ctx, Request{Verb: Delete, Name: *in.Key}, func() int {
@@ -167,6 +173,7 @@ func (c *Client) ListObjectsV2(ctx context.Context, in *s3.ListObjectsV2Input, _
 	s, prefix := c.store, aws.ToString(in.Prefix)
 	out := &s3.ListObjectsV2Output{}
 	return out, c.do(ctx, Request{Verb: List, Name: prefix}, func() int {
+		// The first page has no token, and begins at the prefix. A token sorts no earlier than its prefix.
 		first, _ := slices.BinarySearch(s.names, max(prefix, aws.ToString(in.ContinuationToken)))
 		*out = s3.ListObjectsV2Output{Contents: make([]types.Object, 0, min(pageSize, len(s.names)-first))}
 		for _, name := range s.names[first:] {
