@@ -19,12 +19,17 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// remarks returns the set's notes, except those on unread images and denied folders. They are the notes recorded when it was
+// A note is a sentence for the user about a set. s.notes has those that were recorded while the set was opened, and the others are made
+// when they are asked for. s.warnings is the subset of s.notes that a pack stores. usertext.Line makes a note safe to print on one line,
+// whatever labels or paths it quotes.
+
+// notesExceptUnread returns the set's notes, except those on unread images and denied folders. They are the notes recorded when it was
 // opened, then those on placeholder labels, on unlabelled rows and on why no test split can be drawn, and last the total left out.
 func (s *Set) remarks() []string {
 	notes := slices.Concat(
 		s.notes.Texts(),
 		s.placeholderLabels(),
+		// A catalogue is a set with unlabelled images and mostly small classes, which gets a different note on its unlabelled rows.
 		[]string{s.unlabelled.note(s.isCatalogue()), s.noteUndrawable(), s.leftOutNote()}, // each is "" if it does not apply
 	)
 	return slices.DeleteFunc(notes, func(note string) bool { return note == "" })
@@ -39,6 +44,7 @@ func (s *Set) LeftOut() string { return strings.Join(s.Notes(), "; ") }
 // Notes returns the sentences that the user should read about an opened set, each on one line.
 func (s *Set) Notes() []string {
 	notes := s.remarks()
+	// Unread has the images in unsupported formats. phrase.Count joins a number with the singular or the plural of a phrase.
 	if len(s.Unread) > 0 {
 		notes = append(notes, fmt.Sprintf("%s (%s is the first; `metrix data info` names the others)", phrase.Count(len(s.Unread), layouts.UnreadImage, layouts.UnreadImages), s.Unread[0]))
 	}
@@ -51,7 +57,7 @@ func (s *Set) Notes() []string {
 	return notes
 }
 
-// NotesWith returns the notes that have the given code.
+// NotesWith returns the recorded notes that have the given code, which identifies a kind of message.
 func (s *Set) NotesWith(code event.Code) []string {
 	notes := s.notes.With(code)
 	for i, note := range notes {
@@ -64,12 +70,14 @@ func (s *Set) NotesWith(code event.Code) []string {
 // spell them differently. It fails if two different labels would be written as the same text (disk.Text).
 func (s *Set) checkLabels() error {
 	s.noteSimilarLabels()
+	// rows.Canonical normalises accents, blanks and invisible characters. Labels with the same canonical form look alike.
 	isUnusual := func(label string) bool { return !utf8.ValidString(label) || rows.Canonical(label) != label }
 	if !slices.ContainsFunc(s.Train.Classes, isUnusual) && !slices.ContainsFunc(s.Test.Classes, isUnusual) {
 		return nil
 	}
 	labels := slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.Train.Classes, s.Test.Classes))))
-	// spellings groups the labels by their canonical form. escapedLabels has those that are not UTF-8, as disk.Text escapes them.
+	// spellings groups the labels by their canonical form. escapedLabels has those that are not UTF-8, with their invalid
+	// bytes percent-encoded by disk.Text.
 	spellings := map[string][]string{}
 	var escapedLabels []string
 	for _, label := range labels {
@@ -84,7 +92,8 @@ func (s *Set) checkLabels() error {
 		}
 		escapedLabels = append(escapedLabels, text)
 	}
-	// The labels of rows without a split keep their spelling, so no merging is reported for such a set.
+	// NoteAlike names the labels that have several spellings. If a table leaves the split of some rows empty (rowsWithoutPart), their
+	// labels keep their spelling, so no merging is reported for such a set.
 	if s.Test.rowsWithoutPart == 0 {
 		rows.NoteAlike(spellings, &s.notes)
 	}
@@ -95,7 +104,7 @@ func (s *Set) checkLabels() error {
 	return nil
 }
 
-// inText returns names as disk.Text writes them. JSON would replace every byte that is not UTF-8 by the same character.
+// escapedNames percent-encodes the bytes of names that are not UTF-8. JSON would replace all of them by the same character.
 func inText(names []string) []string {
 	texts := slices.Clone(names)
 	for i, name := range names {
@@ -104,9 +113,10 @@ func inText(names []string) []string {
 	return texts
 }
 
-// placeholderLabels returns a note if a label looks like a placeholder for a missing value (rows.IsPlaceholder).
+// placeholderNotes returns one note, or none, on the first label that looks like a placeholder for a missing value (rows.IsPlaceholder).
 func (s *Set) placeholderLabels() []string {
-	if s.Train == nil || s.Test == nil || s.forEmbedding { // The notes of an index of a table include this note already.
+	// A set that was opened for embedding needs none, since the notes of an index of a table include this note already.
+	if s.Train == nil || s.Test == nil || s.forEmbedding {
 		return nil
 	}
 	for _, split := range s.splits() {
@@ -117,21 +127,24 @@ func (s *Set) placeholderLabels() []string {
 	return nil
 }
 
-// noteUnusedFlags adds a note if r asks for labels from another source than the pack was made with, because a pack keeps its labels.
-func (s *Set) noteUnusedFlags(r Reading) {
+// noteUnusedFlags adds a note if the set is a pack, and the user's flags ask for labels from another source than it was made with.
+// A pack keeps its labels.
+func (s *Set) noteUnusedFlags(asked Reading) {
 	// packedLayout is the layout of the files from which a pack was made, or "" if the pack does not record it.
 	if s.Layout != LayoutPack || s.packedLayout == "" {
 		return
 	}
 	flag := "" // Only the first unused flag is named.
 	switch {
-	case r.Pattern != "" && s.packedLayout != LayoutNames:
+	// Only the layout names takes labels from file names by a pattern.
+	case asked.Pattern != "" && s.packedLayout != LayoutNames:
 		flag = "--pattern"
 	// The pack took its labels from folder or file names, so no column or label file is read.
-	case r.Label != "" && layouts.LabelsInPaths(s.packedLayout):
+	case asked.Label != "" && layouts.LabelsInPaths(s.packedLayout):
 		flag = "--label"
-	case layouts.LabelsInPaths(r.Layout) && r.Layout != s.packedLayout:
-		flag = "--layout " + r.Layout
+	// The flag asks for labels from the paths, in another way than the pack took them.
+	case layouts.LabelsInPaths(asked.Layout) && asked.Layout != s.packedLayout:
+		flag = "--layout " + asked.Layout
 	}
 	if flag != "" {
 		s.note("%s is not used, because a pack keeps the labels that it was made with; give the flag to `metrix data pack`", flag)
@@ -141,11 +154,13 @@ func (s *Set) noteUnusedFlags(r Reading) {
 // SimilarLabels returns a note about labels that differ only by case, width or punctuation, and so may be typing errors. It is empty
 // if there are none. The notes of a Set have it already.
 func SimilarLabels(labels []string) string {
+	// SimilarEntries sorts the labels so that similar ones are adjacent, and NoteSimilar looks for such neighbours.
 	return rows.NoteSimilar(slices.Values(rows.SimilarEntries(labels)))
 }
 
 // noteSimilarLabels adds the note of SimilarLabels, unless the set is a pack that has kept it.
 func (s *Set) noteSimilarLabels() {
+	// A pack stores only the texts of its warnings, from which storedtext.With recognises their kind.
 	if isKeptByPack := len(storedtext.With(event.SimilarLabels, s.warnings)) > 0; isKeptByPack {
 		return
 	}
@@ -160,10 +175,10 @@ func (s *Set) noteSimilarLabels() {
 	}
 }
 
-// noteSlowReads adds a note if the images are stored in a way that makes random access slow.
-func (s *Set) noteSlowReads(t listing.FS) {
+// noteSlowReads adds a note if the images are stored in a way that makes random access slow. tree is the set's file tree.
+func (s *Set) noteSlowReads(tree listing.FS) {
 	// SlowCodec names the compression of the set's Parquet files if it makes reading single images slow.
-	codec := t.SlowCodec()
+	codec := tree.SlowCodec()
 	if codec != "" {
 		s.note("the Parquet files use %s with large pages, and training decompresses a page for each image; `metrix data pack` makes that unnecessary", codec)
 	}
@@ -173,7 +188,7 @@ func (s *Set) noteSlowReads(t listing.FS) {
 	}
 }
 
-// anyFile returns the path of one image, which shows how the set is stored. It is "" for a set without test images.
+// firstTestFile returns the path of the first test image, which shows how the set is stored. It is "" for a set without test images.
 func (s *Set) anyFile() string {
 	if s.Test == nil || len(s.Test.Images) == 0 {
 		return ""

@@ -37,7 +37,8 @@ func Evaluate(ctx context.Context, queries, gallery Rows, lo, hi int, opt Option
 	if err := errors.Join(queries.checkFinite("query"), gallery.checkFinite("gallery")); err != nil {
 		return nil, err
 	}
-	opt = opt.fill(hi - lo)
+	opt = opt.fill(hi - lo) // sets the defaults, among them the sizes of the blocks of queries and of gallery rows
+	// Re-ranking replaces each similarity by a score that also depends on the neighbours of both rows (rerank.go).
 	var reranked *reranking
 	if opt.Rerank && lo < hi {
 		var err error
@@ -45,16 +46,19 @@ func Evaluate(ctx context.Context, queries, gallery Rows, lo, hi int, opt Option
 		if err != nil {
 			return nil, err
 		}
-		opt.queryBlock = min(opt.queryBlock, 2*lanes) // Re-ranking stores a value for each query of a block and each gallery row.
+		// Re-ranking stores a value for each query of a block and each gallery row, so blocks stay small. lanes is the number of queries
+		// that the kernel scores at once.
+		opt.queryBlock = min(opt.queryBlock, 2*lanes)
 	}
 	e := evaluation{queries: queries, gallery: gallery, classes: maps.Collect(groups(gallery.Labels)), reranked: reranked, opt: opt}
 	// Queries of a class go into the same blocks, so that a block has few matches to look up.
 	e.order = byLabel(queries.Labels[lo:hi])
 	for i := range e.order {
-		e.order[i] += int32(lo)
+		e.order[i] += int32(lo) // byLabel has counted from lo.
 	}
 	out := make([]Result, hi-lo)
 	var err error
+	// isSymmetric requires that query i is gallery row i, and that the matches of all queries fit in memory together.
 	if !opt.Rerank && hi-lo == queries.Len() && isSymmetric(queries, gallery, e.classes) {
 		err = e.runSymmetric(ctx, out)
 	} else {
@@ -75,7 +79,7 @@ type evaluation struct {
 	opt              Options
 }
 
-// newRanker returns the ranker of the queries order[first:last], whose tracks have their matches.
+// newRanker returns the ranker of the queries order[first:last]. It has scored and sorted their matches, but counted no other row yet.
 func (e *evaluation) newRanker(first, last int) *ranker {
 	block := e.order[first:last]
 	r := &ranker{
@@ -89,7 +93,8 @@ func (e *evaluation) newRanker(first, last int) *ranker {
 	return r
 }
 
-// run compares each block of queries with the whole gallery. The result of query i goes to out[i-lo].
+// run compares each block of queries with the whole gallery. The result of query i goes to out[i-lo]. opt.blocks runs the
+// blocks in parallel, and opt.Progress is told how many further queries are done.
 func (e *evaluation) run(ctx context.Context, out []Result, lo int) error {
 	return e.opt.blocks(ctx, len(e.order), e.opt.queryBlock, func(first, last int) {
 		r := e.newRanker(first, last)
@@ -150,20 +155,20 @@ func groups[T cmp.Ordered](labels []T) iter.Seq2[T, []int32] {
 // The gallery is never sorted: only the matches are, and every other row is counted in the gap between two of them.
 type track struct {
 	matches []ranks.Match // nearest first
-	ahead   []int32       // ahead[i]: other rows between match i-1 and match i
+	ahead   []int32       // rowsInGap[i] counts the other rows between match i-1 and match i
 	live    int           // number of matches that can still count: the first, and the matches within rank R
-	total   int           // sum of ahead[:live]
+	total   int           // sum of rowsInGap[:live]
 	full    bool          // all matches count, as mAP needs
 }
 
-// begin sorts the matches.
+// begin sorts the matches, which must be complete, and makes all of them live.
 func (t *track) begin() {
 	slices.SortFunc(t.matches, ranks.Compare)
 	t.live = len(t.matches)
 	t.ahead = make([]int32, t.live)
 }
 
-// floor is the score below which no row matters.
+// floor is the score of the last live match. A row with a lower score changes no rank that counts. Without matches, no row does.
 func (t *track) floor() float32 {
 	if t.live == 0 {
 		return float32(math.Inf(1))
@@ -173,7 +178,7 @@ func (t *track) floor() float32 {
 
 // count records a gallery row that is not a match. Rows may come in any order.
 func (t *track) count(index int32, score float32) {
-	behind, end := 0, t.live // the first match behind the row, by bisection
+	behind, end := 0, t.live // Bisection finds the first live match that ranks behind the row, or t.live if there is none.
 	for behind < end {
 		mid := (behind + end) / 2
 		if t.matches[mid].Follows(index, score) {
@@ -187,31 +192,34 @@ func (t *track) count(index int32, score float32) {
 	}
 	t.ahead[behind]++
 	t.total++
-	// The last live match has the rank live+total. Once that exceeds R, the match no longer counts.
+	// The last live match has the rank live+rowsInLiveGaps. Once that exceeds R, the match no longer counts. The first match always
+	// stays, for FirstHit.
 	for !t.full && t.live > 1 && t.live+t.total > len(t.matches) {
 		t.live--
 		t.total -= int(t.ahead[t.live])
 	}
 }
 
-// result computes the query's scores from the counts.
+// result computes the query's scores from the counts. ranks.Scores must have the same fields as Result.
 func (t *track) result() Result {
 	return Result(ranks.Measure(t.ahead[:t.live], len(t.matches), t.full))
 }
 
-// ranker evaluates a block of queries sorted by label.
+// ranker evaluates a block of queries sorted by label, on one goroutine. q is a query's position in the block, and block[q] its index
+// among all queries. row is an index into the gallery.
 type ranker struct {
 	queries, gallery Rows
 	block            []int32 // indices of the block's queries
-	scorer           *scorer
+	scorer           *scorer // computes the similarities of the block's queries with gallery rows, and has the options
 	tracks           []track // a track for each query of the block
 	// floors caches track.floor of each query, so that most rows cost a single comparison.
 	floors  []float32
-	rescore func(q, row int, similarity float32) float32 // nil without re-ranking
+	rescore func(q, row int, similarity float32) float32 // returns the score after re-ranking; nil without re-ranking
 }
 
 // begin gives the tracks their matches; classes lists the gallery rows of each label.
 func (r *ranker) begin(classes map[int32][]int32) {
+	// The queries [first, last) have the same label, and so the same matches.
 	for first := 0; first < len(r.block); {
 		label := r.queries.Labels[r.block[first]]
 		last := first
@@ -228,7 +236,7 @@ func (r *ranker) begin(classes map[int32][]int32) {
 	}
 }
 
-// sweep counts all gallery rows.
+// sweep scores every gallery row against all queries of the block, and counts it in their tracks. It ends early if ctx does.
 func (r *ranker) sweep(ctx context.Context) {
 	r.scorer.sweep(ctx, r.gallery.X, func(row int, scores []float32) {
 		if r.rescore != nil {
@@ -240,7 +248,7 @@ func (r *ranker) sweep(ctx context.Context) {
 	})
 }
 
-// countRow records the scores of a gallery row for the queries of the block, from index first on.
+// countRow records the scores of a gallery row for some queries of the block: scores[q] is that of query first+q.
 func (r *ranker) countRow(first, row int, scores []float32) {
 	for q, floor := range r.floors[first:][:len(scores)] {
 		if scores[q] >= floor {
@@ -249,9 +257,10 @@ func (r *ranker) countRow(first, row int, scores []float32) {
 	}
 }
 
-// findMatches scores the rows of a class for the queries [first, last) of the block.
+// findMatches scores the rows of a class for the queries [first, last) of the block, and adds them to their matches.
 func (r *ranker) findMatches(first, last int, rows []int32) {
 	for chunk := range slices.Chunk(rows, r.scorer.opt.galleryBlock) {
+		// scores has scorer.width values for each row of the chunk, one for each query of the block. The next call overwrites them.
 		scores := r.scorer.scoreRows(r.gallery, chunk)
 		for j, row := range chunk {
 			for q := first; q < last; q++ {
@@ -267,7 +276,7 @@ func (r *ranker) findMatches(first, last int, rows []int32) {
 	}
 }
 
-// count records a gallery row for query q of the block, unless the row is a match or is excluded for the query.
+// countForQuery records a gallery row for query q of the block, unless the row is a match or is excluded for the query.
 func (r *ranker) count(q, row int, score float32) {
 	i := r.block[q]
 	if r.queries.Labels[i] == r.gallery.Labels[row] || Excluded(&r.queries, &r.gallery, i, int32(row)) {

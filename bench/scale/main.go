@@ -32,9 +32,9 @@ import (
 )
 
 func main() {
-	members := flag.Int("members", 256, "")
-	program := flag.String("coordinator", "bin/coordinator", "")
-	verbose := flag.Bool("v", false, "")
+	members := flag.Int("members", 256, "")                      // number of workers
+	program := flag.String("coordinator", "bin/coordinator", "") // path of the coordinator's program
+	verbose := flag.Bool("v", false, "")                         // shows the logs of coordinators and members
 	flag.Parse()
 	debug.SetGCPercent(400) // This one process collects the garbage of all members.
 	dir, err := os.MkdirTemp("", "metrix-scale-")
@@ -62,25 +62,27 @@ func (b *bench) giveUp(err error) {
 
 // bench is one run with many members.
 type bench struct {
-	dir          string
+	dir          string // temporary folder for the images, the output and the coordinators' logs
 	members      int
 	verbose      bool
 	nats         *natsd.Server
 	coordinators []*exec.Cmd
 	recipe       *recipe.Recipe
 	data         *dataset.Set
-	running      sync.WaitGroup
-	steps        chan time.Time // times at which members finish steps
-	// cancel has a function for each member that ends it without notice, as a power cut does.
+	running      sync.WaitGroup // the goroutines of the members
+	steps        chan time.Time // times at which members finish steps; buffered, so that many are kept between two readings
+	// killMember has a function for each member, by its number, that ends it without notice, as a power cut does.
 	cancel map[int]func()
 
-	mu         sync.Mutex
+	mu         sync.Mutex     // guards the two fields below
 	generation run.Generation // the newest generation of which a member has heard
 	// firstHeard is when the first member heard of that generation.
 	firstHeard time.Time
 }
 
-func (b *bench) measure(program string) error {
+// measure starts NATS, the coordinators and a run, and times three events: the join that lets training begin, the loss of a member,
+// and the join of a new one. coordinatorProgram is the path of the coordinator's executable.
+func (b *bench) measure(coordinatorProgram string) error {
 	var err error
 	if b.nats, err = natsd.Start(natsd.Options{}); err != nil {
 		return err
@@ -88,7 +90,7 @@ func (b *bench) measure(program string) error {
 	defer b.nats.Close()
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	if err := b.startCoordinators(ctx, program); err != nil {
+	if err := b.startCoordinators(ctx, coordinatorProgram); err != nil {
 		return err
 	}
 	if err := b.prepare(); err != nil {
@@ -100,11 +102,13 @@ func (b *bench) measure(program string) error {
 	}
 	defer control.Close()
 	client := api.Dial(control, cli.DefaultGroup)
+	// The run has a shard for each member. With MinWorkers, the coordinators make no plan until all members have joined.
 	spec := api.Spec{Run: "scale", Recipe: b.recipe.Canonical(), Hash: b.recipe.Hash(), Shards: b.members, MinWorkers: b.members}
 	if err := client.Create(ctx, spec); err != nil {
 		return err
 	}
 
+	// All members but the last join first, so that the first measurement covers a single join.
 	for i := range b.members - 1 {
 		b.start(i)
 	}
@@ -131,26 +135,27 @@ func (b *bench) stopCoordinators() error {
 		if err := c.Wait(); err != nil {
 			return fmt.Errorf("coordinator: %w", err)
 		}
-		used := c.ProcessState.SysUsage().(*syscall.Rusage)
+		used := c.ProcessState.SysUsage().(*syscall.Rusage) // Linux gives Maxrss in kilobytes.
 		fmt.Printf("coordinator: %.0f MB, %.1f processor seconds\n", float64(used.Maxrss)/1e3, c.ProcessState.UserTime().Seconds()+c.ProcessState.SystemTime().Seconds())
 	}
 	return nil
 }
 
-// report prints how long it takes from an event until a member hears of a new generation, and until a step is done in it.
+// timeEvent causes an event, and prints how long it takes until a member hears of a new generation, and until a step is done in it.
+// It skips the queued steps that had ended before the new generation was heard of.
 func (b *bench) report(what string, event func()) {
 	b.mu.Lock()
-	before := b.generation
+	earlierGeneration := b.generation
 	b.mu.Unlock()
 	start := time.Now()
 	event()
 	for {
-		done := <-b.steps
+		stepEnd := <-b.steps
 		b.mu.Lock()
 		generation, firstHeard := b.generation, b.firstHeard
 		b.mu.Unlock()
-		if generation > before && done.After(firstHeard) {
-			fmt.Printf("%s: %.2f s, %.2f s\n", what, firstHeard.Sub(start).Seconds(), done.Sub(start).Seconds())
+		if generation > earlierGeneration && stepEnd.After(firstHeard) {
+			fmt.Printf("%s: %.2f s, %.2f s\n", what, firstHeard.Sub(start).Seconds(), stepEnd.Sub(start).Seconds())
 			return
 		}
 	}
@@ -159,6 +164,7 @@ func (b *bench) report(what string, event func()) {
 // startCoordinators starts a group of three coordinators, which are killed when ctx ends.
 func (b *bench) startCoordinators(ctx context.Context, program string) error {
 	peers := map[string]string{}
+	// Each coordinator must know the Raft addresses of all, so free ports are found first, by listening on them briefly.
 	for _, id := range []string{"c0", "c1", "c2"} {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -183,7 +189,8 @@ func (b *bench) startCoordinators(ctx context.Context, program string) error {
 	return nil
 }
 
-// prepare writes images and a recipe with a shard for each member.
+// prepare generates a dataset, and parses a recipe with a shard for each member. Half of the classes train, so each shard gets one.
+// The recipe has too many steps to end by itself.
 func (b *bench) prepare() (err error) {
 	folder := filepath.Join(b.dir, "images")
 	if err := dataset.Synth(context.Background(), folder, dataset.SynthConfig{Classes: 2 * b.members, Images: 2, Side: 16, Seed: 1}); err != nil {
@@ -204,7 +211,8 @@ train: {steps: 1000000, eval_every_epochs: 0}
 	return err
 }
 
-// start runs a member.
+// startMember starts member i on a goroutine. It has one NATS connection for the coordinators and one for the ring.
+// If the member ends without having been killed, the whole program fails.
 func (b *bench) start(i int) {
 	ctx, cancel := context.WithCancel(context.Background())
 	control, err := nats.Connect(b.nats.URL(), nats.Timeout(time.Minute)) // The timeout is long because the machine is busy.
@@ -222,9 +230,12 @@ func (b *bench) start(i int) {
 		log = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("member", i)
 	}
 	links := &allreduce.Links{NATS: ring, Logger: log}
+	// idle is the engine that computes nothing.
 	cfg := worker.Config{
 		Run: "scale", Name: fmt.Sprint("w", i), Host: fmt.Sprint("host", i), Recipe: b.recipe, Data: b.data, Engine: idle{}, Threads: 1,
 		Coordinator: api.Dial(control, cli.DefaultGroup), Out: filepath.Join(b.dir, "out"), Logger: log,
+		// A worker calls Connect for each generation, which is how the bench learns of a new plan. Direct sends the frames through shared
+		// memory or TCP where it can, and otherwise over NATS.
 		Connect: func(rc allreduce.Config) (allreduce.Transport, error) {
 			b.hear(rc.Generation)
 			t, err := allreduce.NATS(ring, rc)
@@ -248,7 +259,7 @@ func (b *bench) start(i int) {
 	})
 }
 
-// hear notes when the first member hears of a generation.
+// noteGeneration records when the first member hears of a generation.
 func (b *bench) hear(g run.Generation) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -27,32 +27,34 @@ type Options struct {
 	Program string        // path of metrix
 	Version string        // version of metrix
 	Engine  recipe.Engine // if it has no precision, training's default is used
-	File    string        // receives the report after each check
+	File    string        // path to which the report is written after each check
 	Out     io.Writer     // receives a line for each check
 }
 
-// checker has what the checks share.
+// checker has what the checks share. A command is a child process of Program, which the method metrix runs. Checks run one after the
+// other, and the first one replaces Engine by the engine and precision that it has found.
 type checker struct {
 	Options
 	report    Report
 	dir       string           // temporary folder of the runs
 	reference string           // name of a second engine, on the CPU, to compare with
-	hashes    map[int64]string // parameter hashes of undisturbed runs, by their number of steps
-	speedHash string           // parameter hash of the run that speed has timed
+	hashes    map[int64]string // hashes of the final weights of runs without faults or variations, by their number of steps
+	speedHash string           // hash of the final weights of the check speed, which the check resnet50 must reproduce
 	cache     string           // XDG_CACHE_HOME of the commands; empty for the user's
 	env       []string         // further environment variables of the commands
-	evidence  *evidence        // logs of the last command
+	evidence  *evidence        // logs of the last command, and the faults that they show; never nil once a check has run
 	peakBytes int64            // peak resident memory of the last command's largest process
 }
 
 // errSkipped is returned by a check that has nothing to compare here.
 var errSkipped = errors.New("skipped")
 
-// check is a named test of this machine, which Run runs.
+// check is a named test of this machine. Its result in the report is a Check.
+// run returns a detail for the user, and prerequisite may be nil.
 type check struct {
 	name         string
 	run          func(*checker, context.Context) (detail string, err error)
-	prerequisite func(*checker, context.Context) (detail string, err error) // an earlier check whose run it needs; may be nil
+	prerequisite func(*checker, context.Context) (detail string, err error) // an earlier check, rerun first with each remedy
 	optional     bool                                                       // training does not need it, so a failure is a warning
 }
 
@@ -77,12 +79,14 @@ func checks() []check {
 
 // Run runs all checks. It returns an error if one has failed, and a report unless it could not begin.
 func Run(ctx context.Context, o Options) (*Report, error) {
+	// The empty argument selects the system's folder for temporary files.
 	temp, err := scratch.NewFolder("")
 	if err != nil {
 		return nil, err
 	}
 	defer temp.Remove() //nolint:errcheck // it is in nobody's way
 	c := &checker{Options: o, dir: temp.Path, hashes: map[int64]string{}}
+	// Users may publish the report, so the names of the host and the user are removed from it.
 	c.report = Report{Version: o.Version, Kernel: anonymise(gpudriver.Kernel(), localNames())}
 	if err := c.report.write(o.File); err != nil {
 		return nil, err
@@ -125,20 +129,21 @@ func (c *checker) runAll(ctx context.Context, all []check) error {
 	if err := c.report.write(c.File); err != nil || c.report.Passed {
 		return err
 	}
-	text := "these checks failed: " + strings.Join(failedNames, ", ")
-	if c.canRemedy() {
+	summary := "these checks failed: " + strings.Join(failedNames, ", ")
+	if c.canRemedy() { // The remedies are for XLA on NVIDIA's GPUs only.
 		setting, err := c.tryRemedies(ctx, firstFailure, peerFault)
 		if err != nil {
 			return err
 		}
 		if setting != "" {
-			text += fmt.Sprintf("; %s passes with %s: repeat all checks with that setting, and give it to all workers of a new run", firstFailure.name, setting)
+			summary += fmt.Sprintf("; %s passes with %s: repeat all checks with that setting, and give it to all workers of a new run", firstFailure.name, setting)
 		}
 	}
-	return fmt.Errorf("%s; if you report this, attach %s", text, c.File)
+	return fmt.Errorf("%s; if you report this, attach %s", summary, c.File)
 }
 
-// run runs a check. If the check fails, the result also names any driver error in the logs of its last command.
+// runCheck runs a check. The failure of an optional check becomes a warning. If the check fails, the result also
+// names any driver error in the logs of its last command.
 func (c *checker) run(ctx context.Context, one check) Check {
 	c.evidence = new(evidence)
 	result := judge(ctx, one.name, func(ctx context.Context) (string, error) { return one.run(c, ctx) })
@@ -155,7 +160,8 @@ func (c *checker) run(ctx context.Context, one check) Check {
 	return result
 }
 
-// publishable anonymises the result of the last check, and adds the logs to a failure.
+// publishable returns a result for the report: without the names of the host and the user, and with the logs of a failure. It must be
+// called before the next check, which replaces c.evidence.
 func (c *checker) publishable(result Check) Check {
 	names := localNames()
 	result.Detail = anonymise(result.Detail, names)
@@ -172,6 +178,7 @@ const driverTimeout = time.Minute
 func (c *checker) askDriver(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, driverTimeout)
 	defer cancel()
+	// The command prints a Survey as JSON. The nil says that no workers are to be killed while it runs.
 	out, err := c.metrix(ctx, nil, "doctor", "--driver")
 	var survey gpudriver.Survey
 	if err != nil || json.Unmarshal(out, &survey) != nil {
@@ -204,14 +211,15 @@ func judge(ctx context.Context, name string, run func(context.Context) (string, 
 	return Check{Name: name, Verdict: verdict, Detail: detail, Seconds: time.Since(began).Round(time.Second).Seconds()}
 }
 
-// engine finds the engine that training would use. It fails if that engine leaves a GPU unused, since the other checks would then
-// not test the GPU.
+// findEngine finds the engine that training would use, and sets c.Engine and c.referenceEngine for the other checks. It fails if
+// engine auto leaves a GPU unused, since the other checks would then not test the GPU.
 func (c *checker) engine(ctx context.Context) (string, error) {
 	out, err := c.metrix(ctx, nil, "doctor", "--json", "--engine", c.Engine.Name, "--precision", cmp.Or(c.Engine.Precision, "f32"))
 	var found devices.Report
 	if unreadable := json.Unmarshal(out, &found); unreadable != nil {
 		return "", cmp.Or(err, unreadable)
 	}
+	// The command prints its findings even if it fails, so the hardware and the libraries go into the report first.
 	c.report.describe(&found)
 	if err != nil {
 		return "", err
@@ -219,6 +227,7 @@ func (c *checker) engine(ctx context.Context) (string, error) {
 	// Engine auto has chosen a CPU engine. That fails if anything shows that there is a GPU: a reason why one is unused, the driver's
 	// list, or XLA's plugin for GPUs. Engines[0] is the fastest engine, and its Reason says why it cannot be used.
 	if c.Engine.Name == engine.Auto && !devices.IsGPU(found.Used) {
+		// UnusedGPUs says why a run of the default recipe would use no GPU, as far as that is known without opening an engine.
 		unused := devices.UnusedGPUs(recipe.Default())
 		reason := unused.Reason
 		if unused.GPUs > 0 {
@@ -229,7 +238,7 @@ func (c *checker) engine(ctx context.Context) (string, error) {
 				cmp.Or(reason, found.Engines[0].Reason))
 		}
 	}
-	c.reference = found.Reference()
+	c.reference = found.Reference() // empty if there is no engine to compare with
 	c.Engine = recipe.Engine{Name: found.Used, Precision: cmp.Or(c.Engine.Precision, found.UsualPrecision())}
 	c.report.Precision = c.Engine.Precision
 	return fmt.Sprintf("%s in %s on %s", found.Used, c.Engine.Precision, found.Device), nil

@@ -17,21 +17,37 @@ import (
 // The similarities of mixed pairs have a third dimension between the two, for the first rows (first partners) of an anchor's pairs. As in
 // package metrix, no mixed embedding is ever materialised. Similarities of mixes of length r are accurate to about 1e-7 / r^2.
 //
-// The program is written once, so whatever changes from step to step must be an argument. recordArgument, shardArgument and
-// batchArgument declare one (script.go). Without proxies, the rows of the batch are both anchors and candidates.
+// Without proxies, the rows of the batch are both anchors and candidates.
 //
-// write calls the steps in their order, and each leaves its tensors in the fields below. In matmul(x, y, i, j), the sum runs over
-// dimension i of x and dimension j of y. In broadcast(x, like, at...), the dimensions of x become the dimensions at of like.
+// The program is written once, so whatever changes from step to step or from shard to shard must be an argument. recordArgument
+// declares any argument, shardArgument a vector of this shard, and batchArgument a named vector that is uploaded once for all shards of
+// the device (script.go). Later steps call their callbacks again, which must therefore take their data from their parameter alone.
+//
+// Some losses are means over their non-zero terms. If comparison.needsCounts is set, the program only counts these terms, so that a
+// second program can divide by the counts of all shards.
+//
+// write calls the stages in their order, and each leaves its tensors in the fields below.
+// They use these operations of the embedded builder:
+//
+//	matmul(x, y, i, j)          sums over dimension i of x and dimension j of y
+//	broadcast(x, like, at...)   has the shape of like, whose dimensions at are those of x
+//	constant(like, v)           has the shape and type of like, and all elements v; literal takes v as text
+//	iota(like, d)               has the shape of like, and each element is its index along dimension d
+//	reshape(x, dims...)         gives a scalar if dims is empty
+//	concat(d, xs...), sum(x, d) work along dimension d
+//	do("select", mask, x, y)    is x where mask holds, and otherwise y
+//
+// A tensor literal, such as tensor{dims: ...}, is no value of the program, and only serves as like.
 type shardLoss struct {
 	*invocation
-	comparison               *comparison
-	firstAnchor, anchorCount int     // the shard's anchors, as a range among all anchors
-	shard                    int     // index of the shard in the batch
-	script                   *script // the script that is being recorded
+	comparison               *comparison // the batch, the loss and the mixup of the step
+	firstAnchor, anchorCount int         // the shard's anchors, as a range among all anchors
+	shard                    int         // index of the shard in the batch
+	script                   *script     // the script that is being recorded
 
-	numbers          tensor // the numbers of the step; see lambdaIndex
+	numbers          tensor // the scalars that change with the step, as one vector; see lambdaIndex
 	anchors, columns side   // the shard's anchors, and all candidates with the cross-batch memory
-	firstIndex       tensor // index of the first anchor
+	firstIndex       tensor // firstAnchor as an argument, so that shards share the program
 	anchorIndices    tensor // indices of the anchors in the batch
 	h, negativeMask  tensor // [anchors][columns]: the similarities, and a mask of the negatives
 
@@ -49,7 +65,7 @@ type shardLoss struct {
 }
 
 // The indices of a step's numbers, which a program takes as one vector. A pair of factors multiplies the positive and the negative part
-// of the loss; see metrix.Loss.Factors. Draws for each row may follow (perclass.go).
+// of the loss; see metrix.Loss.Factors. If each row draws its own lambda and pair type, these follow (perclass.go).
 const (
 	lambdaIndex       = 0
 	mixedWeightIndex  = 1 // the weight of the mixed loss
@@ -80,10 +96,10 @@ func (s *shardLoss) write() []tensor {
 	s.readNumbers()
 	s.firstIndex = s.reshape(s.recordArgument(func(s *shardLoss) tensor { return s.scalarArgument(s.firstAnchor) }))
 	rows, rowsBackward := s.rows()
-	examples := side{rows, s.labels()}
-	anchors, candidates := examples, examples
+	batchSide := side{rows, s.labels()}
+	anchors, candidates := batchSide, batchSide
 	var proxiesBackward backwardFunc
-	// Proxies take the place of the examples on one of the two sides.
+	// Proxies take the place of the batch's rows on one of the two sides.
 	if s.comparison.hasProxies() {
 		if s.comparison.loss.Anchors == metrix.Proxy {
 			anchors, proxiesBackward = s.proxies()
@@ -93,7 +109,7 @@ func (s *shardLoss) write() []tensor {
 	}
 	s.setSides(anchors, candidates)
 	s.compareClean()
-	s.compareMixes(examples.labels)
+	s.compareMixes(batchSide.labels) // sets the mixed loss and adds to the gradients, if the step mixes
 	if s.comparison.needsCounts {
 		return []tensor{s.joinCounts()}
 	}
@@ -103,11 +119,13 @@ func (s *shardLoss) write() []tensor {
 // readNumbers sets s.numbers. For a mean over the non-zero terms, the program may compute the factors itself. Each is then the number of
 // anchors over the count of its terms, or 0 without terms.
 func (s *shardLoss) readNumbers() {
+	// Each term of a sum of losses has its own numbers, so termKey adds the term to the vector's name.
 	s.numbers = batchArgument(s, s.comparison.termKey("numbers"), func(x *comparison) []float32 { return x.numbers })
 	if counts := s.totalCounts; counts.exists() {
 		hasTerms := s.compare("GT", counts, s.constant(counts, 0))
 		quotients := s.do("divide", s.constant(counts, float64(s.comparison.anchorCount)), counts)
 		factors := s.do("select", hasTerms, quotients, counts) // Without terms, the count itself is the 0.
+		// The four computed factors replace the uploaded ones, and follow lambda and the mixed weight.
 		beforeFactors := s.part(s.numbers, engine.Part{Hi: cleanFactorsIndex})
 		s.numbers = s.concat(0, beforeFactors, s.convert("f32", factors))
 	}
@@ -132,14 +150,15 @@ func (s *shardLoss) joinCounts() tensor {
 	return s.concat(0, s.counts...)
 }
 
-// results writes the backward pass from the similarities to the rows and the proxies, and returns the flat results of write.
+// writeBackward writes the backward pass from the similarities to the rows and the proxies, and returns the flat results of write.
 func (s *shardLoss) results(rowsBackward, proxiesBackward backwardFunc) []tensor {
-	x := s.comparison
+	compared := s.comparison
+	// h is anchors times columns transposed, so the gradient of each side is dh times the other side.
 	s.dAnchors = s.do("add", s.dAnchors, s.matmul(s.dh, s.columns.rows, 1, 0))
 	// The last columns of dh belong to the cross-batch memory, which gets no gradient.
-	s.dCandidates = s.do("add", s.dCandidates, s.matmul(s.leading(x.candidateCount(), s.dh, 1), s.anchors.rows, 0, 0))
+	s.dCandidates = s.do("add", s.dCandidates, s.matmul(s.leading(compared.candidateCount(), s.dh, 1), s.anchors.rows, 0, 0))
 
-	// The gradient of the shard's anchors is placed among zeros for the other anchors.
+	// The gradient of the shard's anchors is placed among zeros for the other anchors, at the row of the first anchor and column 0.
 	zeros := s.constant(s.allAnchors, 0)
 	dAnchorSide := s.op("dynamic_update_slice", "", "f32", zeros.dims, zeros, s.dAnchors, s.firstIndex, s.literal(s.firstIndex, "0"))
 	if s.dAllAnchors.exists() { // writeMixes has added to the gradient of the anchors of all shards.
@@ -148,14 +167,14 @@ func (s *shardLoss) results(rowsBackward, proxiesBackward backwardFunc) []tensor
 	results := []tensor{s.concat(0, s.reshape(s.cleanLoss, 1), s.reshape(s.mixedLoss, 1))}
 	// The gradient of each side goes back to what stands there, as in write.
 	switch {
-	case !x.hasProxies():
+	case !compared.hasProxies():
 		results = append(results, rowsBackward(s.do("add", s.dCandidates, dAnchorSide)))
-	case x.loss.Anchors == metrix.Proxy:
+	case compared.loss.Anchors == metrix.Proxy:
 		results = append(results, rowsBackward(s.dCandidates), proxiesBackward(dAnchorSide))
 	default:
 		results = append(results, rowsBackward(dAnchorSide), proxiesBackward(s.dCandidates))
 	}
-	if x.Mix.Rows != nil && s.writeMixes == nil { // the host has given the embeddings of the mixes
+	if compared.Mix.Rows != nil && s.writeMixes == nil { // the host has given the embeddings of the mixes
 		results = append(results, s.dMixed)
 	}
 	for i, r := range results {
@@ -164,8 +183,8 @@ func (s *shardLoss) results(rowsBackward, proxiesBackward backwardFunc) []tensor
 	return results
 }
 
-// rows returns the rows of the batch, with the backward pass. If the batch includes mixes within a class, a matrix product makes them,
-// because the backward pass would otherwise be a scatter.
+// rowsOfBatch returns the rows of the batch, with the backward pass. If the batch is enlarged by mixes within a class, classMixes lists
+// each of its rows as a mix of two embeddings. A matrix product then makes them, because the backward pass would otherwise be a scatter.
 func (s *shardLoss) rows() (tensor, backwardFunc) {
 	x, b := s.comparison, s.comparison.Batch
 	rows := s.reshape(batchArgument(s, "rows", func(x *comparison) []float32 { return x.Batch.Embeddings }), len(b.Embeddings)/b.Dim, b.Dim)
@@ -184,7 +203,7 @@ func (s *shardLoss) rows() (tensor, backwardFunc) {
 }
 
 // partnerWeights returns a matrix [mixes][rows] for the mixes within classes. Each mix has the weight of one of its two partners in that
-// partner's column, and zeros elsewhere. partner selects which of the two.
+// partner's column, and zeros elsewhere. partner selects which of the two, and name distinguishes their uploads.
 func (s *shardLoss) partnerWeights(name string, rows int, partner func(p metrix.Pair) (row int32, weight float32)) tensor {
 	matrix := tensor{dims: []int{len(s.comparison.classMixes), rows}}
 	weight := s.broadcast(batchArgument(s, name+" shares", func(x *comparison) []float32 {
@@ -206,6 +225,7 @@ func (s *shardLoss) partnerWeights(name string, rows int, partner func(p metrix.
 
 // proxies returns the proxies among the weights, normalised to unit rows, with the backward pass.
 func (s *shardLoss) proxies() (side, backwardFunc) {
+	// The proxies are the range Proxies of the flat block of weights, whose copy on the device is comparison.weights.
 	b := s.comparison.blocks
 	weights := s.recordArgument(func(s *shardLoss) tensor { return s.argument("f32", len(b.Weights), s.comparison.weights) })
 	raw := s.part(weights, b.Proxies)
@@ -213,7 +233,7 @@ func (s *shardLoss) proxies() (side, backwardFunc) {
 	unit, toRaw := s.l2Norm(s.reshape(raw, b.Proxies.Len()/s.comparison.Batch.Dim, s.comparison.Batch.Dim, 1, 1))
 	rows := s.reshape(unit, unit.dims[:2]...)
 	classes := s.iota(tensor{dims: rows.dims[:1]}, 0)
-	// A class may have several proxies, which are consecutive.
+	// A class may have several proxies (Centers), which are consecutive.
 	if n := s.comparison.loss.Centers; n > 1 {
 		classes = s.do("divide", classes, s.literal(classes, fmt.Sprint(n)))
 	}
@@ -223,20 +243,22 @@ func (s *shardLoss) proxies() (side, backwardFunc) {
 // labels returns the labels of the batch.
 func (s *shardLoss) labels() tensor {
 	// Classes that are numbered in order and equally large need no upload.
-	if k := s.comparison.classRows; k > 0 {
+	if rowsPerClass := s.comparison.classRows; rowsPerClass > 0 {
 		rows := s.iota(tensor{dims: []int{s.comparison.Batch.Size()}}, 0)
-		return s.do("divide", rows, s.literal(rows, fmt.Sprint(k)))
+		return s.do("divide", rows, s.literal(rows, fmt.Sprint(rowsPerClass)))
 	}
 	return batchArgument(s, s.comparison.termKey("labels"), func(x *comparison) []int32 { return x.Batch.Labels })
 }
 
-// withMemory appends the rows of the cross-batch memory to x. The rows that pad the memory have the label noClass.
-func (s *shardLoss) withMemory(x side) side {
+// withMemory appends the rows of the cross-batch memory to the candidates. The memory is padded to paddedMemory rows, so that
+// its growth needs few programs. The rows of the padding have the label noClass.
+func (s *shardLoss) withMemory(candidates side) side {
 	b, n := s.comparison.Batch, s.comparison.paddedMemory
 	if n == 0 {
-		return x
+		return candidates
 	}
 	rows := s.recordArgument(func(s *shardLoss) tensor {
+		// The rows are on the device: n values in the buffer at. An error is kept in s.err, since the callback cannot return one.
 		stored, err := s.comparison.memoryRows()
 		s.err = errors.Join(s.err, err)
 		return s.argument("f32", stored.n, stored.at)
@@ -245,7 +267,7 @@ func (s *shardLoss) withMemory(x side) side {
 		labels := x.Batch.MemoryLabels
 		return slices.Concat(labels, slices.Repeat([]int32{noClass}, x.paddedMemory-len(labels)))
 	})
-	return side{s.concat(0, x.rows, s.reshape(rows, n, b.Dim)), s.concat(0, x.labels, labels)}
+	return side{s.concat(0, candidates.rows, s.reshape(rows, n, b.Dim)), s.concat(0, candidates.labels, labels)}
 }
 
 // evaluate returns the loss of some terms, and the gradient with respect to their similarities. A program that only counts records the
@@ -256,19 +278,19 @@ func (s *shardLoss) evaluate(t terms, part lossPart) (value, ds tensor) {
 		s.counts = append(s.counts, s.countTrue(positive), s.countTrue(negative))
 		return s.constant(tensor{dtype: "f64"}, 0), s.constant(t.s, 0)
 	}
-	// t.s is the matrix of similarities, and rows is the shape of a vector with one number for each of its rows.
-	rows := tensor{dtype: "f64", dims: t.s.dims[:1]}
-	groups := t.s.dims[0] / s.anchorCount // an anchor has a row for each group of its negatives
-	perRow := func(i int) tensor { return s.broadcast(s.convert("f64", s.stepNumber(i)), rows) }
+	// t.s is the matrix of similarities, and rowShape is the shape of a vector with one number for each of its rows.
+	rowShape := tensor{dtype: "f64", dims: t.s.dims[:1]}
+	groups := t.s.dims[0] / s.anchorCount // 1 unless the negatives are grouped; an anchor then has a row for each group
+	perRow := func(i int) tensor { return s.broadcast(s.convert("f64", s.stepNumber(i)), rowShape) }
 	factors := [2]tensor{perRow(cleanFactorsIndex), perRow(cleanFactorsIndex + 1)}
 	// The loss is a weighted sum over the rows, so the weight is also the gradient with respect to a row's loss.
-	weight := s.constant(rows, s.comparison.loss.weight/float64(s.comparison.anchorCount*groups))
+	weight := s.constant(rowShape, s.comparison.loss.weight/float64(s.comparison.anchorCount*groups))
 	if part == mixedPart {
 		factors = [2]tensor{perRow(mixedFactorsIndex), perRow(mixedFactorsIndex + 1)}
 		weight = s.do("multiply", weight, perRow(mixedWeightIndex))
 	}
-	y, backward := s.comparison.loss.formula(t, factors)
-	return s.sum(s.do("multiply", y, weight), 0), backward(weight)
+	rowLosses, backward := s.comparison.loss.formula(t, factors)
+	return s.sum(s.do("multiply", rowLosses, weight), 0), backward(weight)
 }
 
 // countTrue counts the elements of x that are true.
@@ -313,18 +335,19 @@ func (s *shardLoss) compareClean() {
 		positive = s.do("or", positive, itself)
 	}
 	// A row that equals the anchor must not count as a term through float32 rounding. Such a row has the same similarity as the
-	// anchor has with itself (self), which then becomes exactly 1.
+	// anchor has with itself (self), which then becomes exactly 1. Listwise losses are exempt.
 	if s.comparison.needsCounts && !s.comparison.hasProxies() && s.comparison.loss.Listwise == nil {
 		self := s.sum(s.do("select", itself, h, s.constant(h, 0)), 1)
 		h = s.do("select", s.compare("EQ", h, s.broadcast(self, h, 0)), s.constant(h, 1), h)
 	}
 	// label is 1 for a positive, and member is 1 for every pair that takes part in the loss.
 	t := terms{builder: s.builder, s: h, label: s.convert("f32", positive), member: s.convert("f32", s.do("or", positive, negative))}
-	// A loss that ranks the positives gets a list of their columns.
+	// A loss that ranks the positives gets a list of their columns. It comes in the table that otherwise has the first rows of mixes.
 	if s.comparison.loss.listsPositives {
 		t.isAnchor = itself
 		t.positiveColumns = s.reshape(shardArgument(s, (*shardLoss).firstRowTable), s.anchorCount, s.comparison.firstRowCount)
 	}
+	// A loss with a margin for each class gets them as a vector.
 	if s.comparison.loss.Margin != nil {
 		t.margin = batchArgument(s, "margins", (*comparison).margins)
 	}

@@ -17,16 +17,19 @@ import (
 
 // Source says where the images of a run are, and what may decide their split.
 type Source struct {
-	Data   string                  // folder, table or pack
-	Stored string                  // output folder whose stored split holds, if it has one; empty for a new run
-	Parent func() (*Record, error) // returns the record of the run from which this one starts, if it has one; may be nil
-	// Initial returns the record of that run's model as it is named, which may be its refit. It may be nil.
+	Data   string // folder, table or pack
+	Stored string // output folder whose split.json is used, if it has one; empty for a new run
+	// Parent returns the split of the run from which this one starts, as its checkpoint records it, or nil. The function may be nil.
+	Parent func() (*Record, error)
+	// Initial is like Parent, for the very model that this run starts from. That may be the parent's refit, which has also trained on
+	// the held-out images. The function may be nil.
 	Initial func() (*Record, error)
 	Note    func(text string) // receives notes for the user; may be nil
 	IsNew   func() bool       // reports whether the run of Stored has no checkpoint yet; may be nil
 
-	Estimated bool // Estimated says that no run gets the split, so no image is decoded for it.
-	// ForTraining says that only the training images must be exact. As with Estimated, no file is read if nothing is drawn.
+	Estimated bool // Estimated says that the split is only for an estimate and not for a run, so no image is decoded for it.
+	// ForTraining says that the caller needs only the training images, and not the exact queries. As with Estimated, no file is then
+	// hashed if the run uses the given splits as they are.
 	ForTraining bool
 	// MostDecoded, if not 0, refuses a new run that would decode more images in one search for near-duplicates; see decoding.go.
 	MostDecoded int
@@ -34,17 +37,17 @@ type Source struct {
 
 // Opener opens each dataset once, and hashes and compares its images once. The zero value is ready, and it is safe for concurrent use.
 type Opener struct {
-	Listed string // Listed is an output folder for which another process may have called ShareListing.
+	Listed string // Listed is an output folder in which another process may have left the listing of tar files (ShareListing).
 
-	mu    sync.Mutex
-	sets  map[opening]*dataset.Set
-	sums  map[*dataset.Set][]uint64 // content hashes of each set's files; see hash
-	found sync.Map                  // result of each call of find, by its arguments
+	mu    sync.Mutex                // guards sets and sumsBySet
+	sets  map[opening]*dataset.Set  // the open datasets
+	sums  map[*dataset.Set][]uint64 // content hashes of each set's files; see hashOnce
+	found sync.Map                  // caches Opener.find, which looks for the images of a stored run (reading.go)
 
-	hashes  filehash.Table // content hashes of the files of head searches
-	folders dircache.Cache
+	hashes  filehash.Table // full-length hashes of the files, by which a head search caches their features
+	folders dircache.Cache // the listings of folders; see WithListings
 
-	pairsMu      sync.Mutex
+	pairsMu      sync.Mutex              // guards the two fields below
 	pairsByClass map[comparison][][2]int // pairsByClass has the near-duplicates of each class whose thumbnails were needed.
 	knownAnswers answers                 // near-duplicates that another process has found; see TakeNearDuplicates
 }
@@ -61,23 +64,24 @@ func (o *Opener) WithListings(ctx context.Context) context.Context {
 	return dircache.With(ctx, &o.folders)
 }
 
-// Whole returns a dataset as a recipe reads it, which is open until Close.
+// Whole returns the undivided dataset at a path, as a recipe reads it. The opener owns it, and it is open until Close.
 func (o *Opener) Whole(ctx context.Context, path string, r *recipe.Recipe) (*dataset.Set, error) {
 	return o.read(ctx, path, r.Data.Reading(), false)
 }
 
-// read opens a dataset, or returns it if it is open already. For everything, see opening.
-func (o *Opener) read(ctx context.Context, path string, reading dataset.Reading, everything bool) (*dataset.Set, error) {
+// openOnce opens a dataset, or returns it if it is open already. With allImages it accepts images on which no run could train.
+func (o *Opener) read(ctx context.Context, path string, reading dataset.Reading, allImages bool) (*dataset.Set, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	key := opening{vfs.Abs(path), reading, everything}
+	key := opening{vfs.Abs(path), reading, allImages}
 	if set := o.sets[key]; set != nil {
 		return set, nil
 	}
 	open := reading.OpenContext
-	if everything {
+	if allImages {
 		open = reading.OpenImagesContext
 	}
+	// The context carries what is known already, the listings of folders and of tar files, so that neither is read again.
 	set, err := open(archive.WithIndexes(o.WithListings(ctx), o.sharedListing()), key.path)
 	if err != nil {
 		return nil, err
@@ -89,8 +93,9 @@ func (o *Opener) read(ctx context.Context, path string, reading dataset.Reading,
 	return set, nil
 }
 
-// ForSampling opens a dataset as a run has read it, like AsRun, for a caller that then reads a sample of the images.
-// A head search hashes all files anyway, so for such a recipe they are hashed first, and each file is opened once for both purposes.
+// ForSampling opens a dataset as a run has read it, like AsRun, for a caller that then reads a sample of the images. run may be nil.
+// A head search (r.Searches) hashes all files anyway, so for such a recipe they are hashed first, and each file is opened once
+// for both purposes.
 func (o *Opener) ForSampling(ctx context.Context, run *Inventory, path string, r *recipe.Recipe) (*dataset.Set, error) {
 	set, err := o.AsRun(ctx, run, path, r)
 	if err == nil && r.Searches() {
@@ -107,12 +112,14 @@ func (o *Opener) Close() (err error) {
 	return err
 }
 
-// Open returns the split of a run, and the set whose Train it trains on and whose Test it evaluates meanwhile.
+// Open decides the split of a run, and returns it as a Plan. It also returns the divided set: the run trains on its Train, and
+// evaluates its Test during training. The set is valid until Close.
 func (o *Opener) Open(ctx context.Context, from Source, r *recipe.Recipe) (*dataset.Set, *Plan, error) {
 	plan, err := o.decide(ctx, from, r)
 	if err != nil {
 		return nil, nil, err
 	}
+	// A head search finds its cached features by the full-length hashes, which the opener has kept while hashing.
 	if r.Searches() && plan.Hashes == nil {
 		plan.Hashes = &o.hashes
 	}
@@ -137,7 +144,7 @@ func (p *Plan) withUnlabelled(set *dataset.Set) *dataset.Set {
 	return set
 }
 
-// Described returns the set whose notes describe the plan: its source, with the unlabelled rows that the run trains on.
+// Described returns the set whose notes the user should see: the undivided dataset, with the unlabelled rows that the run uses.
 func (p *Plan) Described() *dataset.Set { return p.withUnlabelled(p.set) }
 
 // decide returns the split of a run: the stored split, the split of the run from which this one starts, or a new one.
@@ -160,8 +167,9 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 		}
 	}
 
-	// A run that uses the set's own test split and holds nothing out needs no groups. Identical files could only change its queries,
-	// so the files are hashed only if those must be exact.
+	// Hashing reads every file, so it is avoided where possible. A run draws nothing if it uses the set's own test split (Given), has no
+	// validation and starts from no other run. It then needs no groups of related images. Identical files could only change its queries
+	// (copiesMatter), so the files are hashed only if those must be exact.
 	drawsNothing := indexPlan.Given && !indexPlan.OwnValidation && !r.AsksForValidation() && !r.Searches() && parent == nil
 	needsExactQueries := indexPlan.copiesMatter() && !from.Estimated && !from.ForTraining
 	if drawsNothing && !needsExactQueries {
@@ -172,23 +180,26 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 	if err != nil {
 		return nil, err
 	}
+	// WithSums groups identical files, and withoutCopies keeps them from counting in the scores.
 	plan, err := indexPlan.WithSums(hashes).withoutCopies()
 	if err != nil {
 		return nil, err
 	}
-	if drawsNothing && !plan.hasCopies() { // The stored split of a large dataset then need not list its images.
+	// If no copy changes the test, the plan without hashes is kept. The stored split of a large dataset then need not list its images.
+	if drawsNothing && !plan.hasCopies() {
 		return indexPlan, nil
 	}
-	if err := plan.checkScorableWithGroups(); err != nil { // Copies are groups too.
+	// The check of drawFromIndex is repeated, since the new groups of copies may leave the test or the validation without a score.
+	if err := plan.checkScorableWithGroups(); err != nil {
 		return nil, err
 	}
-	if plan.Guessed > 0 { // A catalogue's split also lists its unlabelled images.
+	if plan.Guessed > 0 { // A catalogue's split also lists its unlabelled images, with their content hashes (Contents).
 		if plan.unlabelled, err = listUnlabelled(o.keepingHashes(ctx, r), set, Contents); err != nil {
 			return nil, err
 		}
 	}
 
-	// A run with one of these protocols inherits no split.
+	// These protocols prescribe the training images themselves, so a run with one of them inherits no split.
 	inherited := parent
 	if r.Data.Protocol == recipe.ProtocolAll || r.Data.Protocol == recipe.ProtocolTrain || Halves(r) {
 		inherited = nil
@@ -197,6 +208,7 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 	if plan, err = o.keepTogether(ctx, plan, inherited, from); err != nil {
 		return nil, err
 	}
+	// Given queries on which the initial model was trained would flatter the scores, and are left out.
 	return plan.withoutSeenQueries(from, parent)
 }
 
@@ -218,11 +230,12 @@ func (o *Opener) drawFromIndex(ctx context.Context, from Source, r *recipe.Recip
 	if err := plan.checkScorableWithGroups(); err != nil {
 		return nil, nil, err
 	}
-	// The decoding for the test of a given split is known already, so it is refused before any file is read.
+	// For a given split, the index already shows how many images the search for near-duplicates would decode. So a run that exceeds
+	// the limit is refused before any file is read.
 	if err := plan.CheckDecoding(ctx, from.MostDecoded); err != nil {
 		return nil, nil, err
 	}
-	plan.reading = readingOf(set, from.Data)
+	plan.reading = readingOf(set, from.Data) // the layout and the table that were detected, for split.json
 	// copyMark lets another machine tell whether it sees the very same files.
 	plan.copyMark = copyMark(ctx, set)
 	return set, plan, nil
@@ -246,7 +259,8 @@ func draw(set *dataset.Set, r *recipe.Recipe) (_ *Plan, err error) {
 	return New(set, r)
 }
 
-// keepingHashes returns a context in which the hashes of the files are kept, if the workers of a recipe need them all before they begin.
+// keepingHashes returns a context in which hashing a file also records its full-length hash in o.fullHashes. Only a head search needs
+// these, so for any other recipe it returns ctx.
 func (o *Opener) keepingHashes(ctx context.Context, r *recipe.Recipe) context.Context {
 	if !r.Searches() {
 		return ctx
@@ -254,7 +268,7 @@ func (o *Opener) keepingHashes(ctx context.Context, r *recipe.Recipe) context.Co
 	return filehash.With(ctx, &o.hashes)
 }
 
-// hash is Hash, but hashes each set only once. The set must be one that the opener has opened, or be derived from one.
+// hashOnce is Hash, but hashes each set only once. The set must be one that the opener has opened, or be derived from one.
 func (o *Opener) hash(ctx context.Context, set *dataset.Set) ([]uint64, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -270,10 +284,11 @@ func (o *Opener) hash(ctx context.Context, set *dataset.Set) ([]uint64, error) {
 
 // Hash returns the content hash of each file in both splits of a set.
 func Hash(ctx context.Context, set *dataset.Set) ([]uint64, error) {
+	// NewFiles also returns a copy of the set that refuses changed files, which is not needed here.
 	_, files, err := dataset.NewFiles(ctx, set)
 	if err != nil {
 		return nil, err
 	}
-	hashed := progress.Begin(ctx, "images hashed", files.Len())
-	return files.Sums(ctx, func() { hashed(1) })
+	addProgress := progress.Begin(ctx, "images hashed", files.Len())
+	return files.Sums(ctx, func() { addProgress(1) })
 }

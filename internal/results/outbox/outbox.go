@@ -4,7 +4,11 @@
 // Every worker has a Box, but only rank 0 writes. A rank 0 that cannot write may yield: hand its role to a worker that can.
 //
 // A batch is a set of writes that are stored together. Next proposes one, Begin puts it in flight, and Stored, Deferred or Failed
-// ends it. A state is compared once the workers have checked that their copies of it are equal.
+// ends it. A write is due while it waits for a batch. A state is compared once the workers have checked that their copies of it
+// are equal.
+//
+// A yield takes three stages. Rank 0 has failed for long enough (SeeksWriter). Another worker reports that it can write (Offer), upon
+// which rank 0 tries again. If that attempt fails too, the next Offer tells it to yield.
 //
 // # Invariants
 //
@@ -27,7 +31,7 @@ const (
 	Scores                        // the files of evaluations, and the best model
 	Checkpoint                    // the whole state
 	Delivery                      // the check that the best model can be loaded
-	Result
+	Result                        // the result of the finished run
 )
 
 // Has reports whether w and some have a write in common.
@@ -38,32 +42,35 @@ func (w Writes) Urgent() bool { return w.Has(^Log) }
 
 const (
 	logEvery   = 20 * time.Second       // interval between two batches that have only the step log
-	firstPause = 100 * time.Millisecond // pause after a failure; it doubles up to lastPause
+	firstPause = 100 * time.Millisecond // pause after a failure; it doubles up to longestPause
 	lastPause  = 30 * time.Second
 
-	mostDoublings = 10 // how often yields double the patience of SeeksWriter
+	mostDoublings = 10 // each yield doubles the patience of SeeksWriter, at most this many times
 )
 
 // Box holds the due writes of one worker. The zero value has none.
 type Box struct {
-	due, inFlight Writes
-	failed        Writes // writes that have failed, and were not stored since
+	due, inFlight Writes // a write is in both if it has become due again during its batch
+	// failed has the writes that have failed, and were not stored since. Every failure also sets Log, which thus says that the folder
+	// has not worked since.
+	failed Writes
 
 	batchAt      time.Time // when the last batch began
 	checkpointAt time.Time // when the last checkpoint was taken
 
-	failingSince     time.Time // when the current series of failures began
-	retryAt          time.Time // no batch begins before this time
-	pause            time.Duration
-	offeredAt        time.Time // when another worker could first write during these failures; zero if none could
-	failedAfterOffer bool      // an attempt that began after offeredAt has failed
-	yields           int       // number of yields since this worker could last write
+	failingSince     time.Time     // when the current series of failures began
+	retryAt          time.Time     // no batch begins before this time
+	pause            time.Duration // length of the latest pause, which the next failure doubles
+	offeredAt        time.Time     // when another worker could first write during these failures; zero if none could
+	failedAfterOffer bool          // an attempt that began after offeredAt has failed
+	yields           int           // number of yields since this worker could last write
 }
 
 // Add makes writes due.
 func (b *Box) Add(w Writes) { b.due |= w }
 
-// Drop withdraws writes, such as those of a state that was given up. Log stays in flight, or failed, if it is.
+// Drop withdraws writes, such as those of a state that was given up. Log is withdrawn only from the due writes, because it also
+// marks that a batch is in flight, or that the folder fails.
 func (b *Box) Drop(w Writes) {
 	b.due &^= w
 	b.inFlight &^= w &^ Log
@@ -75,14 +82,15 @@ func (b *Box) Drop(w Writes) {
 func (b *Box) Stepped(now time.Time, interval time.Duration) {
 	b.due |= Log
 	if b.checkpointAt.IsZero() {
-		b.checkpointAt = now
+		b.checkpointAt = now // The first interval begins with the first step.
 	}
 	if interval > 0 && now.Sub(b.checkpointAt) >= interval {
 		b.due |= Checkpoint
 	}
 }
 
-// Follow replaces this worker's due writes by the unstored writes of rank 0. Both workers must have the same training state.
+// Follow is for the ranks other than 0. It replaces this worker's due writes by the unstored writes of rank 0, so that it can make up
+// for them if it becomes rank 0. Both workers must have the same training state.
 func (b *Box) Follow(now time.Time, unstored Writes) {
 	b.due = unstored &^ Result // only rank 0 has a result
 	b.failed = 0
@@ -100,7 +108,7 @@ func (b *Box) Unstored() Writes { return b.due | b.inFlight }
 // Pauses reports whether a failure was too recent for another attempt.
 func (b *Box) Pauses(now time.Time) bool { return now.Before(b.retryAt) }
 
-// Hurry ends all waiting, for a worker that has no steps left to take.
+// Hurry ends the pause after a failure, for a worker that has no steps left to take.
 func (b *Box) Hurry() {
 	b.retryAt = time.Time{}
 	b.pause = 0
@@ -110,7 +118,7 @@ func (b *Box) Hurry() {
 func (b *Box) Check() {
 	if b.inFlight == 0 {
 		b.due |= Log
-		b.batchAt = time.Time{}
+		b.batchAt = time.Time{} // Next then does not wait for logEvery.
 	}
 }
 
@@ -152,7 +160,7 @@ func (b *Box) Begin(now time.Time, batch Writes) {
 	}
 }
 
-// Stored ends the batch in flight.
+// Stored ends the batch in flight, which has succeeded. The series of failures is over once all writes that had failed are stored.
 func (b *Box) Stored() {
 	b.failed &^= b.inFlight
 	b.inFlight = 0
@@ -180,14 +188,15 @@ func (b *Box) Failed(now time.Time) time.Duration {
 	return b.pause
 }
 
-// Faulted is Failed for an attempt outside a batch.
+// Faulted records a failure that does not end a batch, such as a disk that hangs, and returns the pause. Any batch stays in flight.
 func (b *Box) Faulted(now time.Time) time.Duration {
 	b.fail(now, now)
 	return b.pause
 }
 
-// fail records that an attempt which started at began has failed, and starts the next pause.
+// recordFailure records that an attempt which started at began has failed, and starts the next pause.
 func (b *Box) fail(began, now time.Time) {
+	// A new series of failures begins, for which earlier offers do not count.
 	if b.failed == 0 {
 		b.failingSince = now
 		b.offeredAt = time.Time{}
@@ -197,6 +206,7 @@ func (b *Box) fail(began, now time.Time) {
 	b.backOff(now)
 }
 
+// backOff starts a pause that is twice as long as the last one, within firstPause and longestPause.
 func (b *Box) backOff(now time.Time) {
 	b.pause = min(max(2*b.pause, firstPause), lastPause)
 	b.retryAt = now.Add(b.pause)

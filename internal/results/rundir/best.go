@@ -25,8 +25,11 @@ import (
 // stores none there before its end.
 //
 // w.out is the local folder, and w.remote the object store that has the output. For a disk, w.remote is nil, and w.out is the output.
+// bestName and checkpointsName are the two subfolders with one checkpoint for each stored step, and Best(w.out) is the local path of
+// the first. w.steps lists the steps that the output has in a subfolder, by their names alone. w.find returns the local path of a step's
+// verified checkpoint, which it may download, or "" if there is none. A checkpoint's manifest lists its files with their hashes.
 
-// keepAllModels is the number of checkpoints to keep that makes saving one delete no other.
+// keepAllModels is passed as the number of checkpoints to keep, so that saving or uploading one deletes no other.
 const keepAllModels = math.MaxInt
 
 // ErrBestLost says that a run cannot deliver the model that it would report.
@@ -38,30 +41,32 @@ func bestLost(address string, step int64) error {
 		"another folder. The last model is in %s", ErrBestLost, step, vfs.Join(address, bestName), vfs.Join(address, checkpointsName))
 }
 
-// saveBest writes the network of the best evaluation to the local folder, beside the earlier best models. c may be nil.
-func (w *Writer) saveBest(c *Contents) error {
-	if c == nil {
+// saveBest writes the network of the best evaluation to the local folder, beside the earlier best models. It does nothing
+// if model is nil.
+func (w *Writer) saveBest(model *Contents) error {
+	if model == nil {
 		return nil
 	}
 	// An attempt that was killed before its next checkpoint may have had other images or other hardware. The model that it has left
 	// for the same step is then replaced.
-	if old := stepFolders(Best(w.out))[c.Manifest.Step]; old != "" && holdsOtherModel(old, c.Files[ModelFile]) {
+	if old := stepFolders(Best(w.out))[model.Manifest.Step]; old != "" && holdsOtherModel(old, model.Files[ModelFile]) {
 		if err := disk.Discard(old); err != nil {
 			return err
 		}
 	}
-	_, err := checkpoint.Save(Best(w.out), c.Manifest, c.Files, keepAllModels)
+	_, err := checkpoint.Save(Best(w.out), model.Manifest, model.Files, keepAllModels)
 	return err
 }
 
-// holdsOtherModel reports whether a folder is a valid checkpoint whose weights differ from model.
+// holdsOtherModel reports whether a folder is a valid checkpoint whose weights differ from model. It hashes model as it
+// would be written, and compares that with the hash in the manifest.
 func holdsOtherModel(folder string, model []checkpoint.Tensor) bool {
-	m, err := checkpoint.Verify(folder)
+	manifest, err := checkpoint.Verify(folder)
 	sum := sha256.New()
 	if err != nil || checkpoint.WriteTensors(sum, model) != nil { // checkpoint.Save deals with both errors
 		return false
 	}
-	return m.Files[ModelFile+".safetensors"].SHA256 != hex.EncodeToString(sum.Sum(nil))
+	return manifest.Files[ModelFile+".safetensors"].SHA256 != hex.EncodeToString(sum.Sum(nil))
 }
 
 // FindBest returns the path of the best network of a step, and verifies it. It fetches it from the store if this worker lacks it.
@@ -74,16 +79,17 @@ func (w *Writer) FindBest(step int64) (path string, err error) {
 	return path, err
 }
 
-// HasBest checks in the background whether the local folder has the best network of a step, and sends the answer.
+// HasBest checks in the background whether the local folder has the best network of a step, and sends the answer. The caller can
+// thus stop waiting for a disk that hangs. reachDisk fails only in simulations.
 func (w *Writer) HasBest(step int64) <-chan bool {
 	answer := make(chan bool, 1)
 	go func() { answer <- w.reachDisk() == nil && stepFolders(Best(w.out))[step] != "" }()
 	return answer
 }
 
-// keepBest restores a missing best model while the checkpoint of its step exists. Unless the model is missing, it only lists
-// folders. A negative step says that there is no best model. If the model cannot be restored, the receipt r gets a warning.
-func (w *Writer) keepBest(step int64, r *Receipt) error {
+// restoreBestIfMissing puts the best model of a step back if the output lacks it. Otherwise it only lists folders. A negative step says
+// that there is no best model. If the model cannot be restored, the receipt gets a warning, and the run goes on.
+func (w *Writer) keepBest(step int64, receipt *Receipt) error {
 	steps, err := w.steps(bestName)
 	if step < 0 || err != nil || slices.Contains(steps, step) {
 		return err
@@ -93,11 +99,12 @@ func (w *Writer) keepBest(step int64, r *Receipt) error {
 		return err
 	}
 	lost := fmt.Errorf("the best model so far, of step %d, is missing; the run fails at its end unless a later model is better", step)
-	r.Warning = errors.Join(r.Warning, lost)
+	receipt.Warning = errors.Join(receipt.Warning, lost)
 	return nil
 }
 
-// secureBest makes sure that both this machine and the output have the best model of a step. The error is ErrBestLost if it is gone.
+// ensureBestIsStored makes sure that both this machine and the output have the best model of a step. It uses a copy from either, or
+// else the checkpoint of that step. The error is ErrBestLost if there is none of these.
 func (w *Writer) secureBest(step int64) error {
 	_, err := w.FindBest(step)
 	wasLost := errors.Is(err, ErrBestLost)
@@ -118,7 +125,7 @@ func (w *Writer) secureBest(step int64) error {
 	return w.remote.publish(bestName, step, keepAllModels)
 }
 
-// recoverBest restores the best model of a step from the checkpoint of that step.
+// rebuildBestFromCheckpoint writes the best model of a step to the local folder, from the checkpoint of that step.
 func (w *Writer) recoverBest(step int64) error {
 	path, err := w.find(checkpointsName, step)
 	if err != nil {
@@ -128,21 +135,21 @@ func (w *Writer) recoverBest(step int64) error {
 	if path == "" {
 		return lost
 	}
-	m, files, err := checkpoint.Load(path)
+	manifest, files, err := checkpoint.Load(path)
 	// A checkpoint without the scores of an evaluation (Metrics) cannot stand for a best model.
-	if err != nil || m.Metrics == nil {
+	if err != nil || manifest.Metrics == nil {
 		return lost
 	}
 	// A best model is a checkpoint without the log's excerpt, the optimiser's state and the hashes of the images.
-	delete(m.Extra, excerptKey)
+	delete(manifest.Extra, excerptKey)
 	delete(files, OptimizerFile)
 	delete(files, ImagesFile)
-	return w.saveBest(&Contents{m, files})
+	return w.saveBest(&Contents{manifest, files})
 }
 
 // CheckDelivery returns ErrBestLost unless other commands would take the model that a result reports from the run at an address.
 func CheckDelivery(ctx context.Context, address string, r *scoring.Result) error {
-	if r.Best == nil {
+	if r.Best == nil { // The run has selected no model.
 		return nil
 	}
 	steps, err := stepsAt(ctx, address, bestName)
@@ -173,7 +180,7 @@ func (w *Writer) dropBest(selects func(step int64) bool) error {
 	return nil
 }
 
-// dropBest deletes the best models of the selected steps from the object store.
+// dropBest deletes the best models of the selected steps from the object store. The receiver is nil for an output on a disk.
 func (store *remote) dropBest(selects func(step int64) bool) error {
 	if store == nil {
 		return nil
@@ -189,7 +196,8 @@ func (store *remote) dropBest(selects func(step int64) bool) error {
 	return store.Delete(store.ctx, manifestsFirst(objects)...)
 }
 
-// manifestsFirst orders objects for deletion: a checkpoint in a store counts as complete while it has its manifest.
+// manifestsFirst orders objects for deletion. A checkpoint in a store counts as complete while it has its manifest, so that must go
+// before any of its other files.
 func manifestsFirst(objects []string) []string {
 	var manifests, others []string
 	for _, object := range objects {
@@ -208,6 +216,7 @@ func listSteps(ctx context.Context, out vfs.Folder, dir string) (steps []int64, 
 	entries, err := out.List(ctx, dir)
 	onDisk := out.Store() == nil
 	for _, e := range entries {
+		// A disk lists the folder of each step, and a bucket lists every object below those folders.
 		name, isManifest := strings.CutSuffix(e.Name, "/"+manifestName)
 		if step, ok := checkpoint.StepOf(name); ok && (onDisk || isManifest) {
 			steps = append(steps, step)
