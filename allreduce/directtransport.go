@@ -36,8 +36,10 @@ import (
 //
 // With this order no frame can overtake another. If the connection breaks, the remaining frames go below. The ring sees from
 // the sequence numbers whether frames were lost with the connection.
+//
+// This file has the lanes' part of the handshake. listen and connect (tcp.go) set up a link.
 type directTransport struct {
-	Transport
+	Transport      // the transport below
 	cfg            Config
 	links          *Links       // how this rank connects to other machines; nil if it must not
 	minSharedBytes int          // frames of fewer bytes do not go through shared memory
@@ -48,21 +50,21 @@ type directTransport struct {
 	end     context.CancelFunc
 	running sync.WaitGroup // goroutines of the links
 
-	mu     sync.Mutex
-	users  int // calls that are between enter and leave
+	mu     sync.Mutex // guards the next two fields
+	users  int        // calls that are between enter and leave
 	closed bool
 }
 
 // directPeer is what this rank shares with another.
 type directPeer struct {
-	mu           sync.Mutex
-	out, in      *lane       // lanes: this rank writes out, and the peer writes in
+	mu           sync.Mutex  // guards the lanes and the token; out may be read without it once laneAccepted is set
+	out, in      *lane       // lanes: this rank writes out, and the peer writes in; nil if there is none, which find and close allow
 	token        token       // token of this rank's offer; zero before the first offer
 	laneAccepted atomic.Bool // the peer has opened out
 
 	link           atomic.Pointer[link] // nil until a link is being set up; it carries frames only while it is up
 	sending        sync.Mutex           // held while a frame is sent
-	sendsOnLink    bool                 // this rank's frames go through the link; guarded by sending
+	sendsOnLink    bool                 // this rank's frames go through the link; guarded by sendMu
 	receivesOnLink bool                 // the peer's frames come through the link; owned by the receiving goroutine
 }
 
@@ -70,25 +72,25 @@ type directPeer struct {
 const minSharedFrame = 8 << 10
 
 // Direct returns a transport that carries frames between ranks directly where it can: through shared memory
-// on one machine, and over TCP between machines unless links is nil. Everything else goes over t, which must have been made
+// on one machine, and over TCP between machines unless links is nil. Everything else goes over below, which must have been made
 // with the same cfg, and which the result owns from now on. Shared memory costs at most (3/2 Window + 2) times ChunkBytes
 // for each peer on the machine. Where memory cannot be shared (other systems than Linux, ranks in different containers),
 // ranks are treated as if they were on different machines. One goroutine at a time may receive from a peer.
-func Direct(t Transport, cfg Config, links *Links) Transport {
-	d := &directTransport{Transport: t, cfg: cfg, links: links, minSharedBytes: minSharedFrame, peers: make([]directPeer, cfg.World)}
-	d.pool = &pool{maxSpare: 4 * cfg.Window, size: d.slotBytes()}
-	d.ctx, d.end = context.WithCancel(context.Background())
-	return d
+func Direct(below Transport, cfg Config, links *Links) Transport {
+	direct := &directTransport{Transport: below, cfg: cfg, links: links, minSharedBytes: minSharedFrame, peers: make([]directPeer, cfg.World)}
+	direct.pool = &pool{maxSpare: 4 * cfg.Window, size: direct.slotBytes()}
+	direct.ctx, direct.end = context.WithCancel(context.Background())
+	return direct
 }
 
 // slotBytes is the size of a lane's slot, which holds one frame.
 func (t *directTransport) slotBytes() int {
 	frameBytes := min(headerBytes+t.cfg.ChunkBytes, t.MaxFrame())
-	return (frameBytes + laneLine - 1) &^ (laneLine - 1) // rounded up to whole cache lines
+	return (frameBytes + laneLine - 1) &^ (laneLine - 1) // rounded up to whole cache lines, of laneLine bytes
 }
 
 // slots is the number of frames that a lane holds: a window of chunks that the peer has not consumed, and the chunks that this
-// rank has prepared for forwarding.
+// rank has prepared for forwarding. maxWindow is the largest window that a Config may have.
 func (t *directTransport) slots() int { return min(maxWindow, t.cfg.Window+t.cfg.Window/2+2) }
 
 // enter keeps the shared memory mapped until leave, even if the transport is closed meanwhile. After Close it returns ErrClosed.
@@ -118,7 +120,7 @@ func (t *directTransport) leave() {
 	}
 }
 
-// free closes all lanes. No call may be using them any more.
+// closeLanes closes all lanes. No call may be using them any more.
 func (t *directTransport) free() {
 	for i := range t.peers {
 		t.peers[i].out.close()
@@ -127,7 +129,8 @@ func (t *directTransport) free() {
 }
 
 // lend returns n bytes of the memory shared with a peer, for a frame that will be sent to it; nil if
-// there is no room or no such memory.
+// there is no room or no such memory, or if the frame is too short to be worth it. The caller fills the bytes and passes them to Send,
+// all between enter and leave. The peer frees the slot with giveBack.
 func (t *directTransport) lend(to run.Rank, n int) []byte {
 	if t == nil {
 		return nil
@@ -151,9 +154,9 @@ func (t *directTransport) holds(peer run.Rank, frame []byte) bool {
 	p := &t.peers[peer]
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	_, out := p.out.find(frame)
-	_, in := p.in.find(frame)
-	return out || in
+	_, isLent := p.out.find(frame)
+	_, isReceived := p.in.find(frame)
+	return isLent || isReceived
 }
 
 // giveBack frees the slot of a frame that was received from a peer. It reports whether the frame was in shared memory.
@@ -185,6 +188,7 @@ func (t *directTransport) encrypted(to run.Rank) bool {
 	if !t.linked(to) {
 		return false
 	}
+	// All connections of a link are of one kind, so the first stands for all.
 	_, isEncrypted := t.peers[to].link.Load().conns[0].(*encrypted)
 	return isEncrypted
 }
@@ -194,8 +198,8 @@ func (t *directTransport) Send(ctx context.Context, to run.Rank, frame []byte) e
 	return t.sendParts(ctx, to, frame, nil)
 }
 
-// sendParts sends frame followed by body as one frame. The caller keeps body. The frame goes through the link if that is up.
-// Otherwise it goes below, as a note if it lies in the lane.
+// sendParts sends frame followed by body as one frame. The transport owns frame from now on, but the caller keeps body. The frame
+// goes through the link if that is up. Otherwise it goes below, as a note if it lies in the lane.
 func (t *directTransport) sendParts(ctx context.Context, to run.Rank, frame, body []byte) error {
 	if err := checkPeer(to, t.cfg.Rank, t.cfg.World); err != nil {
 		return err
@@ -207,15 +211,15 @@ func (t *directTransport) sendParts(ctx context.Context, to run.Rank, frame, bod
 	p := &t.peers[to]
 	p.sending.Lock()
 	defer p.sending.Unlock()
-	l := p.link.Load()
-	// A hello brings an offer along until there is a lane or a link to the peer.
-	if isHello(frame) && !p.laneAccepted.Load() && l == nil {
+	peerLink := p.link.Load()
+	// An offer precedes each hello, until the peer has accepted the lane or a link is being set up.
+	if isHello(frame) && !p.laneAccepted.Load() && peerLink == nil {
 		if err := t.offer(ctx, to); err != nil {
 			return err
 		}
 	}
-	if l != nil && l.up.Load() {
-		sent, err := t.sendLink(ctx, to, l, frame, body)
+	if peerLink != nil && peerLink.up.Load() {
+		sent, err := t.sendLink(ctx, to, peerLink, frame, body)
 		if sent || err != nil {
 			return err
 		}
@@ -227,14 +231,15 @@ func (t *directTransport) sendParts(ctx context.Context, to run.Rank, frame, bod
 		}
 	}
 	frame = append(frame, body...)
-	// A frame that was prepared for an encrypted link has no checksum, but needs one below.
-	if l != nil {
+	// A frame that was prepared for an encrypted link has no checksum, but needs one below. addChecksum leaves others as they are.
+	if peerLink != nil {
 		addChecksum(frame)
 	}
 	return t.Transport.Send(ctx, to, frame)
 }
 
-// sendLink sends a frame through the link, unless that has broken.
+// sendLink sends a frame through the link, unless that has broken. If sent is false without an error, the caller must
+// send the frame below. The caller holds the peer's sendMu.
 func (t *directTransport) sendLink(ctx context.Context, to run.Rank, l *link, frame, body []byte) (sent bool, err error) {
 	// Before the first frame on the link, a note below tells the peer to read from the link from now on.
 	if p := &t.peers[to]; !p.sendsOnLink {
@@ -272,22 +277,22 @@ func (t *directTransport) Receive(ctx context.Context, from run.Rank) ([]byte, e
 		if err != nil {
 			return nil, err
 		}
-		n, ok := decodeNote(frame)
-		if !ok {
+		control, isNote := decodeNote(frame)
+		if !isNote { // This is an ordinary frame.
 			return frame, nil
 		}
 		// Only a note of a chunk yields a frame. After any other, the loop waits for the next message.
-		switch n.Kind {
+		switch control.Kind {
 		case noteOffer:
-			err = t.answer(p, from, n)
+			err = t.answer(p, from, control)
 		case noteAnswer:
-			t.answered(p, n)
-		case noteListening:
-			t.connect(p, from, n)
-		case noteFollow:
+			t.answered(p, control)
+		case noteListening: // The peer is on another machine, and waits for this rank to connect.
+			t.connect(p, from, control)
+		case noteFollow: // The peer's further frames come through the link.
 			p.receivesOnLink = p.link.Load() != nil
 		case noteChunk:
-			frame, err = t.fetch(p, n)
+			frame, err = t.fetch(p, control)
 			if err != nil {
 				err = fmt.Errorf("rank %d: %w", from, err)
 			}
@@ -300,7 +305,7 @@ func (t *directTransport) Receive(ctx context.Context, from run.Rank) ([]byte, e
 }
 
 // offer sends a peer the location of this rank's lane to it, and the address of this machine. An offer precedes every hello,
-// so it is repeated whenever the hello is.
+// so it is repeated whenever the hello is. Without a lane, the offer still needs a token, for the link.
 func (t *directTransport) offer(ctx context.Context, to run.Rank) error {
 	p := &t.peers[to]
 	p.mu.Lock()
@@ -317,7 +322,7 @@ func (t *directTransport) offer(ctx context.Context, to run.Rank) error {
 	// number of slots of the lane, and Bytes is the size of a slot.
 	n := note{Kind: noteOffer, Token: p.token, Host: t.links.host(), Port: uint32(t.links.connections(t.cfg.World))}
 	if p.out != nil {
-		n.Place = p.out.place
+		n.Place = p.out.place // the process ID and the file descriptor by which the peer opens the lane
 		n.Slot = uint64(p.out.slots)
 		n.Bytes = uint64(p.out.slotBytes)
 	}
@@ -325,9 +330,9 @@ func (t *directTransport) offer(ctx context.Context, to run.Rank) error {
 	return t.Transport.Send(ctx, to, n.encode())
 }
 
-// answer opens the lane of an offer and confirms that to the peer. If the peer is on another machine, it listens for the peer
-// instead. The peer has subscribed before it sent the offer, so the answer reaches it. The answer is sent only once, so it is sent
-// even if the context of Receive has ended.
+// handleOffer opens the lane of the offer n, and confirms that to the peer. If the peer is on another machine, the higher of the two
+// ranks listens for a link instead. The answer must not be lost, since nothing repeats it. The peer already receives from below, as it
+// has sent the offer, and the answer is sent under t.ctx, so that the end of Receive's context does not stop it.
 func (t *directTransport) answer(p *directPeer, from run.Rank, n note) error {
 	p.mu.Lock()
 	if p.in == nil {
@@ -341,7 +346,7 @@ func (t *directTransport) answer(p *directPeer, from run.Rank, n note) error {
 	return t.Transport.Send(t.ctx, from, note{Kind: noteAnswer, Token: n.Token}.encode())
 }
 
-// answered records that the peer has opened this rank's lane.
+// handleAnswer records that the peer has opened this rank's lane. It ignores an answer with another token.
 func (t *directTransport) answered(p *directPeer, n note) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -350,7 +355,7 @@ func (t *directTransport) answered(p *directPeer, n note) {
 	}
 }
 
-// fetch returns the frame that a note points to in the peer's lane, without a copy.
+// fetch returns the frame that a note points to in the peer's lane, without a copy. Its slot stays taken until giveBack.
 func (t *directTransport) fetch(p *directPeer, n note) ([]byte, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

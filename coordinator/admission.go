@@ -17,20 +17,21 @@ import (
 // they are not part of State.Apply, their state is not replicated, and they result in commands that coordinators of every
 // version apply alike.
 //
-// A backoff is the time for which the workers of a host may not join a run again.
+// A backoff is the time for which the workers of a host may not join a run again. Each command that admission proposes gets a
+// random ID, as those of clients do. A failed proposal is only logged.
 type admission struct {
 	log      hclog.Logger
-	fsm      *fsm // the replicated state, which has a record for each run
-	proposer *proposer
+	fsm      *fsm                        // the replicated state, which has a record for each run
+	proposer *proposer                   // commits commands to the raft log
 	discover func() ([]api.Hello, error) // asks all coordinators for their versions
 
-	leases *leases
+	leases *leases // the time and the progress of each member's last beat
 	// breakdowns counts the generations of each run that broke before their first step, and which workers waited for which.
 	breakdowns breakdowns
-	backoffs   backoffs
+	backoffs   backoffs // until when each host is kept out of each run, and why
 }
 
-// recordBeat renews the lease of a member and records its progress.
+// recordBeat renews the lease of a member and records its progress. A completed step ends the run's series of broken generations.
 func (a *admission) recordBeat(lease api.Lease, b api.Beat, now time.Time) {
 	hasStepped := a.leases.beat(lease, b.Progress, now)
 	if hasStepped {
@@ -38,9 +39,9 @@ func (a *admission) recordBeat(lease api.Lease, b api.Beat, now time.Time) {
 	}
 }
 
-// review examines a command before it is proposed. If the command must not be committed now, final is true, and reply is the
+// review examines a command before it is proposed. If the command must not be committed now, answered is true, and reply is the
 // client's answer. Otherwise review proposes whatever has to precede the command, and reply is empty.
-func (a *admission) review(cmd Command) (reply api.Reply, final bool) {
+func (a *admission) review(cmd Command) (reply api.Reply, answered bool) {
 	if cmd.Validate() != nil {
 		return reply, false // State.Apply rejects the command
 	}
@@ -63,7 +64,7 @@ func (a *admission) review(cmd Command) (reply api.Reply, final bool) {
 // idle longest, which the state then drops. Workers that return to the evicted run create it again.
 func (a *admission) evictIdleRun(id run.ID) {
 	idle := a.fsm.runToEvict(id)
-	if idle == "" {
+	if idle == "" { // No room is needed, or no run can be evicted.
 		return
 	}
 	reason := fmt.Sprintf("nobody trained it any more, and run %s needed its place: the coordinators keep %d runs", id, maxRuns)
@@ -73,6 +74,7 @@ func (a *admission) evictIdleRun(id run.ID) {
 }
 
 // checkCommandVersion rejects a command that is too new for one of the coordinators, which would stop on reading it.
+// Op.Version is the version of the commands that has introduced an operation.
 func (a *admission) checkCommandVersion(cmd Command) error {
 	answers, err := a.discover()
 	if err != nil {
@@ -88,8 +90,9 @@ func (a *admission) checkCommandVersion(cmd Command) error {
 }
 
 // reviewJoin rejects a worker that is incompatible with the run, and delays one whose host is in backoff. There is no delay
-// if the run is not running. If the run does not exist, look calls nothing, and State.Apply answers the command.
-func (a *admission) reviewJoin(cmd Command) (reply api.Reply, final bool) {
+// if the run is not running. look passes the run's record under a read lock. If the run does not exist, it calls nothing, and
+// State.Apply answers the command.
+func (a *admission) reviewJoin(cmd Command) (reply api.Reply, answered bool) {
 	a.fsm.look(cmd.Run, func(r *record) { reply = a.refusalOfJoin(r, cmd.Member) })
 	return reply, reply.Error != nil
 }
@@ -102,30 +105,34 @@ func (a *admission) refusalOfJoin(r *record, joiner *api.Member) api.Reply {
 			"worker %s cannot take part: it is of an earlier version, which does not say what it computes with; run one version of the program everywhere", joiner.Worker))
 	}
 	// Frames are the messages that the members of a ring exchange. All members must use the same version of them.
+	// checkFrameVersion also clears that version in joiner.Basis, so that it is not stored with the run.
 	if err := a.checkFrameVersion(r, joiner); err != nil {
 		return refuse(err)
 	}
-	wait := a.backoffs.wait(runHostOf(r.Spec.Run, *joiner), time.Now())
+	remainingBackoff := a.backoffs.wait(runHostOf(r.Spec.Run, *joiner), time.Now())
 	isMember := r.index(joiner.Worker) >= 0 // A member only repeats its join, and is not delayed.
-	if wait == 0 || r.Phase != api.Running || isMember {
+	if remainingBackoff == 0 || r.Phase != api.Running || isMember {
 		return api.Reply{}
 	}
 	// CodeNotLeader makes the client retry. With Wait, it asks this same node again, at a slower pace.
-	reply := refuse(api.Errorf(api.CodeNotLeader, "worker %s may join run %s in %v; 'metrix status' says why", joiner.Worker, r.Spec.Run, wait.Round(time.Second)))
+	reply := refuse(api.Errorf(api.CodeNotLeader, "worker %s may join run %s in %v; 'metrix status' says why",
+		joiner.Worker, r.Spec.Run, remainingBackoff.Round(time.Second)))
 	reply.Wait = true
 	return reply
 }
 
-// reviewRegroup excludes a member if consecutive generations fail before their first step. It picks the member that the others
-// wait for, or that receives nothing itself, as on a host that drops large packets. A member whose host was excluded recently
-// is excluded at the first failure.
+// reviewRegroup examines a member's request for a new generation, which it makes after a collective has failed. The request itself is
+// never refused. reviewRegroup first excludes a member if consecutive generations fail before their first step. It picks the
+// member that the others wait for, or that receives nothing itself, as on a host that drops large packets. A member whose host was
+// excluded recently is excluded at the first failure.
 func (a *admission) reviewRegroup(cmd Command) {
 	now := time.Now()
 	ring, waitsFor := a.brokenRing(cmd, now)
 	if len(ring) < 2 { // A ring of one has no other worker to train on.
 		return
 	}
-	// brokenInRow is 0 if another member has already reported this generation.
+	// brokenInRow counts the consecutive generations that broke before a step. It is 0 if another member has already reported
+	// this generation.
 	brokenInRow, timeToExclude := a.breakdowns.recordBreak(cmd.Run, cmd.Generation, waitsFor, now)
 	// A host is on trial from its exclusion until its backoff is forgiven.
 	var workers, workersOnTrial []string
@@ -157,13 +164,14 @@ func (a *admission) brokenRing(cmd Command, now time.Time) (ring []api.Member, w
 			return
 		}
 		for i, m := range r.Members {
-			if m.Rank == api.NoRank {
+			if m.Rank == api.NoRank { // A spare is not in the ring.
 				continue
 			}
 			ring = append(ring, m.Member)
-			progress, _ := a.leases.pulse(r.lease(i), now)
+			progress, _ := a.leases.pulse(r.lease(i), now) // This is what the member said in its last beat.
 			switch {
-			// The worker that asks counts as waiting for itself. Rank 0 does not, since it also asks on behalf of all (worker/watchdog.go).
+			// The worker that asks is the one that receives nothing, so it counts as waiting for itself and shares the blame. Rank 0 does
+			// not, since it also asks on behalf of all (worker/watchdog.go).
 			case m.Worker == cmd.Worker && m.Rank != 0:
 				waitsFor[m.Worker] = m.Worker
 			case progress.Awaits != "":
@@ -174,31 +182,33 @@ func (a *admission) brokenRing(cmd Command, now time.Time) (ring []api.Member, w
 	return ring, waitsFor
 }
 
-// exclude removes a worker from a run and starts the backoff of its host.
+// exclude removes a worker from a run and starts the backoff of its host. ring serves to find that host, and why is shown to the user.
 func (a *admission) exclude(id run.ID, worker string, ring []api.Member, why string, now time.Time) {
 	for _, m := range ring {
 		if m.Worker != worker {
 			continue
 		}
 		why += fmt.Sprintf("; test the network of its host %s, also with large packets", cmp.Or(m.Host, "(unnamed)"))
-		wait := a.backoffs.leaveOut(runHostOf(id, m), worker, why, now)
-		a.log.Warn("a worker is left out", "run", id, "worker", worker, "host", m.Host, "for", wait, "reason", why)
-		reason := fmt.Sprintf("it is left out for %v: %s", wait, why)
+		backoffLength := a.backoffs.leaveOut(runHostOf(id, m), worker, why, now)
+		a.log.Warn("a worker is left out", "run", id, "worker", worker, "host", m.Host, "for", backoffLength, "reason", why)
+		reason := fmt.Sprintf("it is left out for %v: %s", backoffLength, why)
 		if _, err := a.proposer.propose(Command{ID: rand.Text(), Op: api.OpLeave, Run: id, Worker: worker, Reason: reason}); err != nil {
 			a.log.Debug("not left out", "error", err)
 		}
 	}
 }
 
-// prepareBackoff finds the leaving members that joined less than grace ago, and returns a function that starts the backoff of their
-// hosts. Call that function once their removal is committed. The only worker of a run gets no backoff.
-func (a *admission) prepareBackoff(leases []api.Lease, now time.Time) (startBackoff func()) {
+// prepareBackoff keeps a host whose workers crash soon after joining from disturbing a run again and again. Of the members that are
+// about to leave, it finds those that joined less than the constant grace ago, and returns a function that starts the backoff of their
+// hosts. Call prepareBackoff while they are still members, and that function once their removal is committed. The only worker of a run
+// gets no backoff.
+func (a *admission) prepareBackoff(leaving []api.Lease, now time.Time) (startBackoff func()) {
 	type exit struct {
 		runHost
 		worker string
 	}
 	var earlyExits []exit
-	for _, l := range leases {
+	for _, l := range leaving {
 		a.fsm.look(l.Run, func(r *record) {
 			i := r.index(l.Worker)
 			if i >= 0 && r.Phase == api.Running && len(r.Members) > 1 && a.leases.age(r.lease(i), now) < grace {

@@ -25,8 +25,9 @@ const (
 	RotationAuto = "auto"
 )
 
-// Delivery says how image files are decoded into the pixels that a Transform gets. It affects the result of a run. Whether the
-// images come from files or from a pack does not.
+// Delivery says how image files are decoded into the pixels that a Transform gets. These pixels affect the result of a run, and
+// are the same whether the images come from files or from a pack. An encoded pack has the original files, and takes any Delivery.
+// A raw pack has pixels that were decoded with one Delivery, and takes no other.
 type Delivery struct {
 	// Store, if not 0, is the length to which the shorter side of each image is first resized, with 8 bits for each channel.
 	// Smaller images are not enlarged.
@@ -38,7 +39,7 @@ type Delivery struct {
 	// ReplaceBroken replaces a broken training image (FileError.Broken) with another image of its class, drawn from Seed.
 	// It also leaves broken test images out, see Split.Lost. A pack holds no broken images.
 	ReplaceBroken bool
-	Seed          uint64
+	Seed          uint64 // Seed matters only with ReplaceBroken.
 }
 
 // maxStore is the largest side of stored images.
@@ -58,7 +59,7 @@ func (d Delivery) Validate() error {
 	return nil
 }
 
-// withDefaults returns d for files of a layout, with its defaults filled in.
+// withDefaults returns d for files of a layout, with its defaults filled in. ExifRotation is then RotationOn or RotationOff.
 func (d Delivery) withDefaults(layout string) Delivery {
 	if d.Decoder == "" {
 		d.Decoder = DecoderGo
@@ -72,7 +73,8 @@ func (d Delivery) withDefaults(layout string) Delivery {
 	return d
 }
 
-// decoder returns a decoder that delivers the files of a layout as d says.
+// decoder returns a decoder that delivers the files of a layout as d says. It fails if d is invalid, or needs libjpeg-turbo
+// and this machine lacks it.
 func (d Delivery) decoder(layout string) (out decoder, err error) {
 	if err := d.Validate(); err != nil {
 		return out, err
@@ -87,33 +89,36 @@ func (d Delivery) decoder(layout string) (out decoder, err error) {
 // With returns the set with its images delivered as d says. A set of files or an encoded pack can be delivered
 // in any way that this machine has the decoder for; a raw pack only in the way it was packed, and
 // any other is an error that says how to get it. The zero Delivery is that of a set just opened
-// from files. The returned set shares the memory of s.
+// from files. The returned set shares the memory of s, which does not change. For a raw pack, it is s itself.
 func (s *Set) With(d Delivery) (*Set, error) {
-	if ofPack, isRawPack := s.Packed(); isRawPack {
+	if packedWith, isRawPack := s.Packed(); isRawPack {
+		// packedLayout is the layout of the files that a pack was made from, which decides what RotationAuto means.
 		requested := d.withDefaults(s.packedLayout)
 		// The decoders differ only for JPEG files, so a pack without any can stand for both.
-		if requested.Decoder != ofPack.Decoder && !s.mayHaveJPEG() {
-			requested.Decoder = ofPack.Decoder
+		if requested.Decoder != packedWith.Decoder && !s.mayHaveJPEG() {
+			requested.Decoder = packedWith.Decoder
 		}
-		return s, cmp.Or(d.Validate(), ofPack.checkEquals(s.Root, requested))
+		return s, cmp.Or(d.Validate(), packedWith.checkEquals(s.Root, requested))
 	}
-	decoder, err := d.decoder(cmp.Or(s.packedLayout, s.Layout))
+	fileDecoder, err := d.decoder(cmp.Or(s.packedLayout, s.Layout))
 	if err != nil {
 		return nil, err
 	}
-	out, train, test := *s, *s.Train, *s.Test
-	out.Train, out.Test = &train, &test
+	// The set and its splits are copied, so that only the copies get the decoder. Rest has the images that belong to neither split.
+	delivered, train, test := *s, *s.Train, *s.Test
+	delivered.Train, delivered.Test = &train, &test
 	if s.Rest != nil {
 		rest := *s.Rest
-		rest.decoder = decoder
-		out.Rest = &rest
+		rest.decoder = fileDecoder
+		delivered.Rest = &rest
 	}
-	train.decoder, test.decoder = decoder, decoder
+	train.decoder, test.decoder = fileDecoder, fileDecoder
 	if d.ReplaceBroken {
+		// A broken training image is replaced by another of its class. A broken test image is delivered blank, since none may count twice.
 		train.standIn = &standIns{seed: d.Seed}
 		test.standIn = &standIns{blank: true}
 	}
-	return &out, nil
+	return &delivered, nil
 }
 
 // DecodeFunc returns a function that decodes single image files, which belong to no set, as d says. They are delivered like the
@@ -139,7 +144,7 @@ func (d Delivery) Picture(img image.Image) *image.RGBA { return fit(codec.ToRGBA
 // mayHaveJPEG reports whether any image may be a JPEG file, judging by the file names.
 func (s *Set) mayHaveJPEG() bool {
 	// A name whose extension is unknown may belong to a JPEG file too.
-	return slices.ContainsFunc(s.Pool().Images, func(img Image) bool {
+	return slices.ContainsFunc(s.Pool().Images, func(img Image) bool { // Pool has the images of both splits.
 		format := codec.Named(img.Path)
 		return format == nil || format.Name == "JPEG"
 	})
@@ -147,17 +152,18 @@ func (s *Set) mayHaveJPEG() bool {
 
 // checkEquals returns an error if the raw pack at root, which was made with d, cannot deliver its images as requested.
 func (d Delivery) checkEquals(root string, requested Delivery) error {
-	for _, c := range []struct {
-		key, flag     string
-		packed, asked any
+	for _, setting := range []struct {
+		key, flag     string // the setting's key in a recipe, and its flag of `metrix data pack`
+		packed, asked any    // its value in d and in requested
 	}{
 		{"data.store", "side", d.Store, requested.Store},
 		{"data.decoder", "decoder", d.Decoder, requested.Decoder},
 		{"data.exif_rotation", "exif-rotation", d.ExifRotation, requested.ExifRotation},
 	} {
-		if c.packed != c.asked {
+		if setting.packed != setting.asked {
 			return errprefix.Dataset.Errorf("%s is packed with %s %v, but the recipe says %s: %v; set %s: %v, or pack the files again "+
-				"with `metrix data pack --%s %v`", root, c.flag, c.packed, c.key, c.asked, c.key, c.packed, c.flag, c.asked)
+				"with `metrix data pack --%s %v`",
+				root, setting.flag, setting.packed, setting.key, setting.asked, setting.key, setting.packed, setting.flag, setting.asked)
 		}
 	}
 	return nil
@@ -167,7 +173,9 @@ func (d Delivery) checkEquals(root string, requested Delivery) error {
 // show this, because encoded packs have LayoutPack too.
 func (s *Set) Packed() (Delivery, bool) {
 	if s.Train != nil {
-		if _, decoded := s.Train.origin.(pixelSource); decoded {
+		// origin is where a split reads its images. Only that of a raw pack is a pixelSource, and the split's decoder then has the
+		// pack's Delivery.
+		if _, isRaw := s.Train.origin.(pixelSource); isRaw {
 			return s.Train.decoder.delivery, true
 		}
 	}
@@ -180,7 +188,7 @@ func (s *Set) Close() error {
 	if s.Train == nil {
 		return nil
 	}
-	return s.Train.source().Close()
+	return s.Train.source().Close() // All splits of a set share one source.
 }
 
 // HasTurbo reports whether this machine has libjpeg-turbo, which DecoderTurbo needs.

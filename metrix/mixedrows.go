@@ -3,6 +3,7 @@ package metrix
 // MixedRows are the embeddings of V mixed examples that went through the network: images mixed at its input, or
 // feature maps mixed inside it. Row v is the mix of the batch's rows First[v] and Second[v].
 //
+// P(a) and N(a) are the positives and the negatives of an anchor a, and Mix.Pairs is PositiveNegative or AnchorNegative.
 // An anchor a uses the mixed rows of its own class: the rows whose First is in P(a)
 // (PositiveNegative), or is a itself (AnchorNegative), and whose Second is in N(a). Such a row has
 // label Lambda: it is a positive of weight Lambda and a negative of weight 1 - Lambda. A proxy
@@ -10,11 +11,11 @@ package metrix
 // candidates (proxy_nca), the mixed part still compares examples with the mixes of examples,
 // as no proxy goes through the network. Proxies then get no gradient from the mixed part.
 //
-// A range of anchors reads the rows of its own classes only: the others may be left out, unless the
-// form is reduced over terms, whose count needs all. If a worker owns whole classes, its mixed
-// examples thus need not leave it. That does not hold with sampler.Config.Spread.
+// A range of anchors reads only the mixed rows of its own classes, so the caller may leave the others out. The exception is a form
+// whose Reduction is a mean over terms, which needs all rows to count the terms. If a worker owns whole classes, its mixed
+// examples thus need not leave it. That does not hold if a class is spread over shards (sampler.Config.Spread).
 //
-// It costs one inner product of Dim per anchor and row it uses, and twice that for the gradient.
+// The loss costs one inner product of length Dim for each anchor and each row that it uses, and twice that for the gradient.
 type MixedRows struct {
 	Embeddings    []float32 // V x Dim, unit rows
 	First, Second []int32   // rows of the global batch
@@ -30,23 +31,25 @@ func (m *MixedRows) Operator() Operator {
 	return o
 }
 
-// network is the part of an evaluation (the state of one call of Loss.Evaluate) that deals with MixedRows. arrange prepares it. Then
-// networkTerm is called for each anchor by a worker, which here is one goroutine of the evaluation, and gradient returns the result.
+// network is the part of an evaluation (the state of one call of Loss.Evaluate) that deals with MixedRows. It is named after
+// the mixes that went through the network, and holds no model. arrange prepares it. Then networkTerm is called for each anchor by a
+// worker, which here is one goroutine of the evaluation, and anchorGradientMatrix returns the result.
 //
 // The range is the anchors that this call evaluates. The evaluation numbers the classes, first those of the range: class number n is
-// e.rangeClasses[n], if that exists.
+// e.rangeClasses[n], if that exists. e.anchors lists the range's A anchors, by class. The index i of an anchor is its position there,
+// and e.anchors[i].index its number in the whole batch.
 type network struct {
-	rows           *MixedRows
-	exampleAnchors bool // the anchors are examples and not proxies, so First may be the anchor itself
-	dim            int
-	order          []int32 // indices of the mixed rows, sorted by the class of First, for the classes of the range
-	widest         int     // the largest number of mixed rows of one class
-	usedPairs      int     // number of pairs of an anchor of the whole batch and a mixed row that it uses
+	rows           *MixedRows // nil if the evaluation has no such mixes
+	exampleAnchors bool       // the anchors are examples and not proxies, so First may be the anchor itself
+	dim            int        // length of an embedding
+	order          []int32    // indices of the mixed rows, sorted by the class of First, for the classes of the range
+	widest         int        // the largest number of mixed rows of one class
+	usedPairs      int        // number of pairs of an anchor of the whole batch and a mixed row that it uses, for a mean over terms
 
 	anchors    matrix    // the anchors' rows: the caller's embeddings, or the unit proxies
 	mixedGrad  []float32 // the caller's Gradient.Mixed
 	anchorGrad []float32 // A x Dim, the gradient with respect to the anchors
-	// classOfRow is scratch memory of sort: the class number of each mixed row, or -1 if the range does not use the row.
+	// classOfRow is scratch memory of sortByClass: the class number of each mixed row, or -1 if the range does not use the row.
 	classOfRow []int
 }
 
@@ -60,39 +63,39 @@ func (net *network) arrange(l *Loss, grad Gradient, b Batch) {
 	}
 	net.rows, net.dim, net.mixedGrad = e.mix.Rows, b.Dim, grad.Mixed
 	net.exampleAnchors = l.form.Anchors == Example
-	source := b.Embeddings
+	anchorRows := b.Embeddings
 	if !net.exampleAnchors {
-		source = l.rows.proxies
+		anchorRows = l.rows.proxies // These are scaled to unit length.
 	}
-	net.anchors = dense(source, len(source)/b.Dim, b.Dim)
+	net.anchors = dense(anchorRows, len(anchorRows)/b.Dim, b.Dim)
 	net.sort(e, b.Labels)
-	if e.differentiate {
+	if e.differentiate { // Gradients are wanted.
 		net.anchorGrad = resize(net.anchorGrad, len(e.anchors)*b.Dim)
 		clear(net.anchorGrad)
 	}
 }
 
-// sort is a stable counting sort of the mixed rows by the class of First. Each class of the range's anchors gets its rows as
-// net.order[mixLo:mixHi]. sort also counts net.usedPairs, over all classes.
+// sortByClass is a stable counting sort of the mixed rows by the class of First. Each class of the range's anchors gets its rows as
+// net.order[mixLo:mixHi]. It also counts net.usedPairs, over all classes.
 func (net *network) sort(e *evaluation, labels []int32) {
 	net.classOfRow = resize(net.classOfRow, len(net.rows.First))
-	// The first pass counts the rows of each class in its mixHi.
+	// The first pass counts the rows of each class in its mixHi, which starts at 0. A class without a number has no anchors.
 	for v, first := range net.rows.First {
 		net.classOfRow[v] = -1
-		n, known := e.classNumbers[labels[first]]
+		classNumber, known := e.classNumbers[labels[first]]
 		if !known || labels[first] == labels[net.rows.Second[v]] {
 			continue
 		}
-		net.usedPairs += net.usersOfRow(e, n)
-		if n < len(e.rangeClasses) {
-			net.classOfRow[v] = n
-			e.rangeClasses[n].mixHi++
+		net.usedPairs += net.usersOfRow(e, classNumber)
+		if classNumber < len(e.rangeClasses) {
+			net.classOfRow[v] = classNumber
+			e.rangeClasses[classNumber].mixHi++
 		}
 	}
 	// The second pass gives each class its place in net.order, as a range that is still empty.
 	start := 0
-	for n := range e.rangeClasses {
-		class := &e.rangeClasses[n]
+	for classNumber := range e.rangeClasses {
+		class := &e.rangeClasses[classNumber]
 		count := class.mixHi
 		net.widest = max(net.widest, count)
 		class.mixLo, class.mixHi = start, start
@@ -100,15 +103,16 @@ func (net *network) sort(e *evaluation, labels []int32) {
 	}
 	net.order = resize(net.order, start)
 	// The third pass appends each row to its class's range.
-	for v, n := range net.classOfRow {
-		if n >= 0 {
-			net.order[e.rangeClasses[n].mixHi] = int32(v)
-			e.rangeClasses[n].mixHi++
+	for v, classNumber := range net.classOfRow {
+		if classNumber >= 0 {
+			net.order[e.rangeClasses[classNumber].mixHi] = int32(v)
+			e.rangeClasses[classNumber].mixHi++
 		}
 	}
 }
 
-// usersOfRow returns how many anchors use a mixed row whose First is of class number n.
+// usersOfRow returns how many anchors use a mixed row whose First is of class number n. e.anchorCounts has the anchors of each
+// class in the whole batch, and e.mixesAnchor says whether the class is mixed by AnchorNegative.
 func (net *network) usersOfRow(e *evaluation, n int) int {
 	switch {
 	case e.mixesAnchor(n):
@@ -119,27 +123,27 @@ func (net *network) usersOfRow(e *evaluation, n int) int {
 	return e.anchorCounts[n] // the proxies of the class
 }
 
-// row lists the mixed rows that e.anchors[i], an anchor of the class, uses, with their similarities s and labels y, in
-// the order of the mixed rows. The results use e's scratch, and are valid until the next call.
+// rowsUsedBy lists the mixed rows that anchor i uses, in their order. class is the anchor's class. s has their similarities to
+// the anchor, and y their labels. The results use e's scratch, and are valid until the next call.
 func (net *network) row(e *worker, class layoutClass, i int) (used []int32, s []float64, y []float32) {
-	index := int32(e.anchors[i].index)
-	a := net.anchors.row(int(index))
+	anchorIndex := int32(e.anchors[i].index)
+	anchorRow := net.anchors.row(int(anchorIndex))
 	used = e.used[:0]
 	for _, v := range net.order[class.mixLo:class.mixHi] {
 		// With AnchorNegative an anchor uses the rows whose First it is, and otherwise those of the other rows of its class.
-		isFirst := net.rows.First[v] == index
+		isFirst := net.rows.First[v] == anchorIndex
 		if net.exampleAnchors && isFirst != e.mixesAnchor(class.number) {
 			continue
 		}
 		n := len(used)
 		used = append(used, v)
-		e.s[n], e.y[n] = dot64(a, net.mixed(v)), net.rows.Lambda[v]
+		e.s[n], e.y[n] = dot64(anchorRow, net.mixed(v)), net.rows.Lambda[v]
 	}
 	e.used = used
 	return used, e.s[:len(used)], e.y[:len(used)]
 }
 
-// mixed returns the embedding of mixed row v.
+// mixedEmbedding returns the embedding of mixed row v.
 func (net *network) mixed(v int32) []float32 { return net.rows.Embeddings[int(v)*net.dim:][:net.dim] }
 
 // dot64 returns the inner product of two rows in float64, where products of float32 are exact, so
@@ -155,7 +159,8 @@ func dot64(a, b []float32) float64 {
 
 // networkTerm returns the unweighted share of anchor i in the mixed loss, over the mixed rows that it uses. If gradients are wanted, it also
 // computes that share's gradient, times Mix.Weight. With c the derivative by the similarity of the anchor a and a mix v, the anchor
-// gets c v, and the mix gets c a.
+// gets c v, and the mix gets c a. One goroutine evaluates all anchors of a class, and only they use its mixed rows, so mixedGrad needs
+// no lock.
 func (e *worker) networkTerm(class layoutClass, i int) float64 {
 	net := &e.network
 	used, s, y := net.row(e, class, i)
@@ -164,7 +169,7 @@ func (e *worker) networkTerm(class layoutClass, i int) float64 {
 		return value
 	}
 	a := net.anchors.row(e.anchors[i].index)
-	e.rowGrad = resize(e.rowGrad, net.dim)
+	e.rowGrad = resize(e.rowGrad, net.dim) // The anchor's gradient is summed here, in float64.
 	clear(e.rowGrad)
 	for j, v := range used {
 		c := slope[j]
@@ -172,9 +177,9 @@ func (e *worker) networkTerm(class layoutClass, i int) float64 {
 			e.rowGrad[k] += c * float64(x)
 		}
 		if net.mixedGrad != nil {
-			to := net.mixedGrad[int(v)*net.dim:][:net.dim]
+			gradOfMix := net.mixedGrad[int(v)*net.dim:][:net.dim]
 			for k, x := range a {
-				to[k] += float32(c * float64(x))
+				gradOfMix[k] += float32(c * float64(x))
 			}
 		}
 	}
@@ -188,29 +193,32 @@ func (e *worker) networkTerm(class layoutClass, i int) float64 {
 // If gradients are wanted, slope is Mix.Weight times the derivative of that share with respect to s. Otherwise it is nil.
 func (e *worker) mixesOf(s []float64, y []float32) (value float64, slope []float64) {
 	f := e.form
-	if f.Listwise != nil {
+	if f.Listwise != nil { // Such a loss is one function of all similarities, and has no two sums.
 		return e.listOf(s, y)
 	}
-	// The terms are taken relative to the greatest exponent of each part, so that exponentials cannot overflow.
-	x := emptyExtent()
-	x.add(s)
-	refPos, refNeg := f.Positive.reference(x), f.Negative.reference(x)
+	// The terms are taken relative to the greatest exponent of each part, so that exponentials cannot overflow. An extent
+	// is the least and the greatest similarity, from which reference finds that exponent. A Sum is Value * e^Log.
+	similarityRange := emptyExtent()
+	similarityRange.add(s)
+	refPos, refNeg := f.Positive.reference(similarityRange), f.Negative.reference(similarityRange)
 	// These are the two sums of the mixed loss: of y rho+(s), and of (1-y) rho-(s). combine applies sig+, sig- and tau to them, and
-	// cPos and cNeg are the derivatives of the result by the two sums.
+	// cPos and cNeg are the derivatives of the result by the two sums. of computes the terms rho(s) and keeps them in e.positive or
+	// e.negative, where addSlope finds them later. byLabel weighs a term by y, and negativeWeight usually by 1-y. mixedFactors
+	// adapt the two parts to the form's Reduction.
 	pos := Sum{e.positive.of(&f.Positive, s, refPos).sum(y, byLabel), refPos}
 	neg := Sum{e.negative.of(&f.Negative, s, refNeg).sum(y, f.negativeWeight()), refNeg}
 	value, cPos, cNeg := e.combine(e.mixedFactors, pos, neg)
 	if !e.differentiate {
 		return value, nil
 	}
-	slope = e.c[:len(s)]
+	slope = e.c[:len(s)] // e.c is scratch memory, so slope is valid until the next call.
 	clear(slope)
 	e.positive.addSlope(slope, y, byLabel, cPos*e.mix.Weight)
 	e.negative.addSlope(slope, y, f.negativeWeight(), cNeg*e.mix.Weight)
 	return value, slope
 }
 
-// gradient returns the gradient with respect to the anchors, in layout order. It has no rows if no mixes went through the network.
+// anchorGradientMatrix returns anchorGrad, in the order of e.anchors. It has no rows if no mixes went through the network.
 func (net *network) gradient() matrix {
 	if net.rows == nil {
 		return matrix{}

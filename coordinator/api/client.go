@@ -20,19 +20,21 @@ import (
 // context with a deadline unless it may wait for a leader for ever. A refusal (an *Error) is final
 // and returned at once. A Client is safe for concurrent use and owns no goroutine besides those of
 // Watch.
+//
+// A command changes the replicated state, and a query only reads it. Both go through ask (leader.go), which does the retries.
 type Client struct {
 	nc    *nats.Conn
-	group string
+	group string // the name of the group, which is part of all its NATS subjects
 
-	mu     sync.Mutex
-	leader string // the node that led last, "" if unknown
+	mu     sync.Mutex // guards leader
+	leader string     // the node that led last, "" if unknown
 }
 
 // Dial returns a client of the group that uses nc, which the caller has to close. It sends nothing yet.
 func Dial(nc *nats.Conn, group string) *Client { return &Client{nc: nc, group: group} }
 
-// Create creates the run, and also succeeds if the run exists with the same hash. It returns ErrConflict for another hash under
-// the same id, and ErrRunOver for a run that is over, unless spec.Resume is set.
+// Create creates the run, and also succeeds if the run exists with the same spec.Hash, which identifies its recipe. It returns
+// ErrConflict for another hash under the same id, and ErrRunOver for a run that is over, unless spec.Resume is set.
 func (c *Client) Create(ctx context.Context, spec Spec) error {
 	return c.command(ctx, Command{Op: OpCreate, Run: spec.Run, Spec: &spec})
 }
@@ -89,10 +91,12 @@ func (c *Client) Remove(ctx context.Context, id run.ID, reason string) error {
 	}
 	for {
 		err := c.command(ctx, Command{Op: OpRemove, Run: id})
-		if errors.Is(err, ErrInvalid) { // the command passed this client's validation, so a coordinator does not know it
+		// The command has passed this client's validation, so ErrInvalid means that a coordinator is too old to know it.
+		if errors.Is(err, ErrInvalid) {
 			return fmt.Errorf("run %s has ended, but is not forgotten, as a coordinator is of an earlier version: replace it first (%w)", id, err)
 		}
-		// errMembers says that the run's workers have not all left yet, so the command is repeated.
+		// errMembers says that the run's workers have not all left yet, so the command is repeated after backoffMax, the longest pause
+		// between retries. Sleep fails only if ctx ends.
 		if !errors.Is(err, errMembers) {
 			return err
 		}
@@ -102,7 +106,7 @@ func (c *Client) Remove(ctx context.Context, id run.ID, reason string) error {
 	}
 }
 
-// Status returns what the leader knows.
+// Status returns the leader's view of the group's nodes and runs.
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	reply, err := c.query(ctx, Query{What: AskStatus})
 	return reply.Status, err
@@ -111,9 +115,10 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 // AddNode makes the group admit a running node that asks to join, and returns when that node is a member. The other nodes reach it
 // at address, host:port. With TLS, AddNode and RemoveNode need a coordinator's certificate.
 func (c *Client) AddNode(ctx context.Context, id, address string) error {
-	// The request only invites the node, which then has to ask for admission itself. Only the leader's memory has the invitation, so it
-	// is repeated until the node is a member.
+	// The request only invites the node, which then has to ask for admission itself. The invitation is not replicated, and is lost if the
+	// leader changes. So it is repeated until the node is a member.
 	for {
+		// The first text describes the request in errors, and "admit" is the kind of request, which selects its NATS subject.
 		if _, err := c.ask(ctx, "add coordinator "+id, "admit", Admission{Node: id, Address: address}); err != nil {
 			return err
 		}
@@ -133,21 +138,23 @@ func (c *Client) RemoveNode(ctx context.Context, id string) error {
 	return err
 }
 
-// Publish sends v to the current subscribers of one kind of a run's news. News are what rank 0 publishes for those who watch, such
-// as the run's progress (NewsCourse). Publish does not wait for delivery.
-func (c *Client) Publish(id run.ID, news string, v any) error {
-	b, err := Encode(v)
+// Publish sends v as news of a run to those who call Follow. News are what rank 0 publishes for dashboards and the like, and kind says
+// which, such as the run's progress (NewsCourse). They bypass the coordinators and are not stored. Publish does not wait for delivery.
+func (c *Client) Publish(id run.ID, kind string, v any) error {
+	encoded, err := Encode(v)
 	if err != nil {
 		return err
 	}
-	return c.nc.Publish(SubjectNews(c.group, id, news), b)
+	return c.nc.Publish(SubjectNews(c.group, id, kind), encoded)
 }
 
-// Follow calls see with all news of the group's runs, one after the other, until the returned function is called.
-func (c *Client) Follow(see func(news string, data []byte)) (stop func() error, err error) {
+// Follow calls see with all news of the group's runs, one after the other, until the returned function is called. see gets
+// the kind of news, and the value that Publish has encoded.
+func (c *Client) Follow(see func(kind string, data []byte)) (stop func() error, err error) {
 	if see == nil {
 		return nil, fmt.Errorf("coordinator: follow the runs of group %s: the function see is nil", c.group)
 	}
+	// The wildcards stand for any run and any kind. The kind is the last word of a message's subject.
 	sub, err := c.nc.Subscribe(SubjectNews(c.group, "*", "*"), func(m *nats.Msg) {
 		see(m.Subject[strings.LastIndexByte(m.Subject, '.')+1:], m.Data)
 	})
@@ -157,7 +164,7 @@ func (c *Client) Follow(see func(news string, data []byte)) (stop func() error, 
 	return sub.Unsubscribe, nil
 }
 
-// command sends cmd under a new id until a leader answered it.
+// command gives cmd a new id, and sends it until a leader has answered. All retries have that id, so it takes effect only once.
 func (c *Client) command(ctx context.Context, cmd Command) error {
 	cmd.ID = rand.Text()
 	what := fmt.Sprintf("%s run %s", cmd.Op, cmd.Run)
@@ -168,6 +175,7 @@ func (c *Client) command(ctx context.Context, cmd Command) error {
 	return err
 }
 
+// query sends q until a leader has answered. q.What selects the field of the Reply that has the answer.
 func (c *Client) query(ctx context.Context, q Query) (Reply, error) {
 	what := q.What
 	if q.Run != "" {
@@ -176,7 +184,7 @@ func (c *Client) query(ctx context.Context, q Query) (Reply, error) {
 	return c.ask(ctx, what, "query", q)
 }
 
-// clip cuts a reason to what a command may carry.
+// clip makes a reason valid UTF-8 of at most MaxReason bytes, as a command requires. A character that the cut divides is dropped.
 func clip(reason string) string {
 	reason = strings.ToValidUTF8(reason, "?")
 	if len(reason) <= MaxReason {

@@ -24,6 +24,7 @@ import (
 type Table struct {
 	CSV []byte
 
+	// The report's page (page.go) needs these two fields beside the text.
 	images  []int          // image of each line after the header, or notAudited
 	changed map[int]string // new labels, by image
 }
@@ -40,15 +41,17 @@ const (
 	fixedColumns
 )
 
-// Table returns the table of the report. whole is the CSV text of the entire dataset, from dataset.Set.Table. A line of it is dropped
-// only if its image is in the audited splits and could not be read. With relabel, wrong labels are replaced instead of removed.
-// index has the embeddings of the audited images, and an image's number is its row in index.
-func (r *Report) Table(index *vectors.Set, whole []byte, relabel bool, audited ...*dataset.Split) (*Table, error) {
-	source, err := readLines(whole)
+// Table returns the table of the report. datasetCSV is the text of the entire dataset, from dataset.Set.Table. A line of it is dropped
+// only if it has a label, and its image is in the audited splits but could not be read. With relabel, wrong labels are replaced instead
+// of removed. index has the embeddings of the audited images, and an image's number is its row in index.
+//
+// A line belongs to a CSV table, and a row to index. The two may differ in their order, so they are matched by place.
+func (r *Report) Table(index *vectors.Set, datasetCSV []byte, relabel bool, audited ...*dataset.Split) (*Table, error) {
+	datasetLines, err := readLines(datasetCSV) // The first line is the header.
 	if err != nil {
 		return nil, err
 	}
-	rows, err := rowsByPlace(index, audited)
+	indexRows, err := rowsByPlace(index, audited)
 	if err != nil {
 		return nil, err
 	}
@@ -58,21 +61,22 @@ func (r *Report) Table(index *vectors.Set, whole []byte, relabel bool, audited .
 		suspects[s.Image] = s
 	}
 	t := &Table{images: []int{}, changed: newLabels(suspects, relabel)}
-	columns := otherColumns(source, fixedColumns)
-	lines := [][]string{tableHeader(source[0], columns)}
-	boxColumn := slices.Index(source[0], vectors.BoxColumns()[0]) // the first of the columns of a box
-	for _, line := range source[1:] {
+	keptColumns := otherColumns(datasetLines, fixedColumns)
+	tableLines := [][]string{tableHeader(datasetLines[0], keptColumns)}
+	boxColumn := slices.Index(datasetLines[0], vectors.BoxColumns()[0]) // the first of the adjacent columns of a bounding box, or -1
+	for _, line := range datasetLines[1:] {
 		image, label, split := notAudited, line[labelColumn], line[splitColumn]
 		// candidates are the rows of the index with this line's file and box. There are several if the dataset repeats the image.
-		candidates, wasAudited := rows[placeOfLine(line, boxColumn)]
+		candidates, wasAudited := indexRows[placeOfLine(line, boxColumn)]
 		if wasAudited && label != "" {
 			if candidates == nil { // The image could not be read.
 				continue
 			}
 			image = mostAlike(index, candidates, label, split)
+			// An audited image is listed with the label and the split under which it was audited.
 			label, split = index.Labels[image], index.Splits[image]
 		}
-		// These are the cells of the columns was, looks_like and score.
+		// These are the cells of the columns was, looks_like and score, which stay empty unless the image is a suspect.
 		verdict := make([]string, 3)
 		if s, found := suspects[image]; found {
 			verdict = []string{label, s.Like, strconv.FormatFloat(s.Score, 'f', 3, 64)}
@@ -80,18 +84,19 @@ func (r *Report) Table(index *vectors.Set, whole []byte, relabel bool, audited .
 		if newLabel, found := t.changed[image]; found {
 			label = newLabel
 		}
-		out := append([]string{line[pathColumn], label, split}, verdict...)
-		for _, at := range columns {
-			out = append(out, line[at])
+		cells := append([]string{line[pathColumn], label, split}, verdict...)
+		for _, at := range keptColumns {
+			cells = append(cells, line[at])
 		}
-		lines = append(lines, out)
+		tableLines = append(tableLines, cells)
 		t.images = append(t.images, image)
 	}
-	t.CSV, err = usertext.CSV(lines)
+	t.CSV, err = usertext.CSV(tableLines) // This escapes cells that a spreadsheet would take for formulas.
 	return t, err
 }
 
-// newLabels returns the label that each sure suspect gets, by image: the class that it looks like with relabel, and otherwise "".
+// newLabels returns the label that each Sure suspect gets, by image. Sure means that its label is wrong beyond doubt. With relabel,
+// the new label is the class that the image looks like (Like), and otherwise "".
 func newLabels(suspects map[int]Suspect, relabel bool) map[int]string {
 	labels := map[int]string{}
 	for image, s := range suspects {
@@ -125,26 +130,28 @@ type place struct {
 	box  vectors.Box
 }
 
-// placeOf returns the place of an image. A CSV reader turns CR LF into LF even within a cell, so the same is done to the file's name.
+// placeOf returns the place of an image, with the file's name spelt as in a parsed table. disk.Text percent-encodes the bytes that are
+// not UTF-8, and a CSV reader turns CR LF into LF even within a cell.
 func placeOf(file string, box vectors.Box) place {
 	return place{strings.ReplaceAll(disk.Text(file), "\r\n", "\n"), box}
 }
 
 // placeOfLine returns the place of a table's line. boxColumn is negative if the table has no boxes.
 func placeOfLine(line []string, boxColumn int) place {
-	at := place{file: line[pathColumn]}
+	linePlace := place{file: line[pathColumn]}
 	if boxColumn < 0 {
-		return at
+		return linePlace
 	}
-	for k := range len(at.box) {
-		at.box[k], _ = strconv.Atoi(line[boxColumn+k]) // The cells are empty for a whole file.
+	for k := range len(linePlace.box) {
+		linePlace.box[k], _ = strconv.Atoi(line[boxColumn+k]) // An image without a box has empty cells, which give zeros.
 	}
-	return at
+	return linePlace
 }
 
 // rowsByPlace returns the rows of the index for each audited image. The list is nil for an image that could not be read.
 func rowsByPlace(index *vectors.Set, audited []*dataset.Split) (map[place][]int, error) {
 	rows := map[place][]int{}
+	// Every audited image first gets a key without rows. The index has only those that could be read.
 	for _, split := range audited {
 		for i, im := range split.Images {
 			file, err := filepath.Abs(split.File(i))
@@ -155,15 +162,16 @@ func rowsByPlace(index *vectors.Set, audited []*dataset.Split) (map[place][]int,
 		}
 	}
 	for i := range index.Len() {
-		at := placeOf(index.File(i), vectors.BoxOf(index.Box(i)))
-		rows[at] = append(rows[at], i)
+		rowPlace := placeOf(index.File(i), vectors.BoxOf(index.Box(i)))
+		rows[rowPlace] = append(rows[rowPlace], i)
 	}
 	return rows, nil
 }
 
-// mostAlike returns the row, among those of one file, that has the given label and, if possible, also the given split.
+// bestMatchingRow chooses among the rows of one place. It prefers a row with the given label and split, then one with the label alone,
+// and otherwise takes the first.
 func mostAlike(index *vectors.Set, rows []int, label, split string) int {
-	likeness := func(i int) int {
+	match := func(i int) int {
 		switch {
 		case index.Labels[i] != label:
 			return 0
@@ -172,7 +180,7 @@ func mostAlike(index *vectors.Set, rows []int, label, split string) int {
 		}
 		return 2
 	}
-	return slices.MaxFunc(rows, func(a, b int) int { return likeness(a) - likeness(b) })
+	return slices.MaxFunc(rows, func(a, b int) int { return match(a) - match(b) })
 }
 
 // otherColumns returns the indices of a table's columns from the column first on, with the box columns before the others.

@@ -11,6 +11,9 @@ import (
 //
 // A 3 x 3 convolution may use Winograd's method. A tile is then 4 x 4 output pixels, and its points are the 6 x 6 values that the
 // transform makes of each channel. The tasks multiply points, and a last transform turns the sums back into pixels.
+//
+// b.step emits a closure that runs for each span of rows, and b.task one that runs once, both in the current section. r.at gives the
+// address of a span's rows in a buffer, where span{} is the buffer's start. A tap is one pixel of the convolution's window.
 type batchedOp struct {
 	c    *convolution // the layer; c.base is its geometry, whose flags are 0 or 1, and c.w and c.b are its weights and bias
 	x, y *value       // the input and the output
@@ -62,26 +65,28 @@ func (o *batchedOp) tiles() int64 {
 // derivesWeights reports whether the forward pass reads a copy of the weights: with a batch norm folded in, or packed.
 func (c *convolution) derivesWeights() bool { return c.fold != nil || c.base.packed != 0 }
 
-// refreshBatched updates the copy of the weights that derivesWeights describes. Without such a copy, weights are read in place.
+// refreshBatched updates the copy of the weights that derivesWeights describes, if the parameters have changed. Without such a copy,
+// weights are read in place. An error is left in w.err.
 func (c *convolution) refreshBatched(w *worker, net *network) {
 	if !c.derivesWeights() || c.isCurrent(net, forward) {
 		return
 	}
 	if c.fold != nil {
-		c.refold(w, net)
+		c.refold(w, net) // This writes the folded weights to c.scaled.
 	}
 	if c.base.packed != 0 {
-		// Packed weights are bfloat16, of 2 bytes each.
+		// Packed weights are bfloat16, of 2 bytes each. The 0 of find selects the kernel for single precision, in which it reads them.
 		w.err = c.reserve(forward, 2*c.weights)
 		if w.err != nil {
 			return
 		}
 		w.run(c.lib.find("matmul_pack", 0), [10]uintptr{c.plainWeights(net), c.packed[forward].Address}, [8]int64{c.base.out, c.base.in})
 	}
+	// isCurrent holds from now on, until the version of the parameters changes.
 	c.fresh[forward], c.version[forward] = true, *net.mem.Version
 }
 
-// plainWeights is the address of the weights in the network's layout.
+// plainWeights is the address of the weights in the network's layout, with the folded layer applied if there is one.
 func (c *convolution) plainWeights(net *network) uintptr {
 	if c.fold != nil {
 		return floats(c.scaled)
@@ -97,6 +102,7 @@ func (c *convolution) batchedWeights(net *network) uintptr {
 	return c.plainWeights(net)
 }
 
+// forward emits the input's transform, if any, in the current section, and the tasks that compute the output in a new one.
 func (o *batchedOp) forward(b *builder) {
 	x := o.toPoints(b, inputToPoints, o.x, b.read(o.x))
 	o.beginTasks(b, x)
@@ -106,30 +112,31 @@ func (o *batchedOp) forward(b *builder) {
 // backward first emits the steps that prepare what the tasks read. The tasks of the weight gradient and of the input gradient
 // follow. The former are left out if the layer is not trained, and the latter if its input is frozen.
 func (o *batchedOp) backward(b *builder) {
-	c, g := o.c, b.takeGradient(o.y)
-	// forData and forWeights are the output's gradient g as the tasks of the input gradient and of the weight gradient read it.
+	c, dy := o.c, b.takeGradient(o.y)
+	// dyForData and dyForWeights are the output's gradient dy as the tasks of the input gradient and of the weight gradient read it.
 	// x is the layer's input for the weight gradient. Each stays nil if no task reads it.
-	var forData, x, forWeights *buffer
+	var dyForData, x, dyForWeights *buffer
 	var rowBiasGrads []float32
 	if !o.x.frozen {
-		forData = o.toPoints(b, inputToPoints, o.y, g)
+		// The input gradient is a convolution whose input is dy, so dy takes the transform of an input.
+		dyForData = o.toPoints(b, inputToPoints, o.y, dy)
 	}
 	trains := b.g.net.model.Trains(c.w, c.b)
 	if trains {
 		x = o.toPoints(b, inputToPoints, o.x, o.input(b))
-		forWeights = o.toPoints(b, gradientToPoints, o.y, g)
-		rowBiasGrads = o.biasOfRows(b, g)
+		dyForWeights = o.toPoints(b, gradientToPoints, o.y, dy)
+		rowBiasGrads = o.biasOfRows(b, dy)
 	}
-	o.beginTasks(b, g, forData, x, forWeights)
+	o.beginTasks(b, dy, dyForData, x, dyForWeights)
 	if trains {
-		o.weightTasks(b, x, forWeights)
+		o.weightTasks(b, x, dyForWeights)
 		o.sumBias(b, rowBiasGrads)
 	}
 	if o.x.frozen {
-		b.newSectionInPieces()
+		b.newSectionInPieces() // This ends the section of the tasks, as emitConvolution does otherwise.
 		return
 	}
-	b.giveGradient(o.x, o.convolve(b, backwardData, forData, o.x, func() *buffer { return b.temporary(b.rowBytes(o.x)) }))
+	b.giveGradient(o.x, o.convolve(b, backwardData, dyForData, o.x, func() *buffer { return b.temporary(b.rowBytes(o.x)) }))
 }
 
 // input returns x for the weight gradient. If the op that produced x would recompute it only in its own backward pass, as GELU does,
@@ -146,13 +153,14 @@ func (o *batchedOp) input(b *builder) *buffer {
 
 // beginTasks begins the section of the tasks, and keeps the buffers that they read alive in it.
 func (o *batchedOp) beginTasks(b *builder, reads ...*buffer) {
-	b.inPieces()
+	b.inPieces() // The section that ends may have only transforms, so its rows are split for the workers here.
 	b.newSection()
 	for _, x := range reads {
 		if x != nil {
 			x.Use(b.now())
 		}
 	}
+	// Every worker gets at least the scratch memory that the kernels need for this many output channels.
 	b.scratch = max(b.scratch, b.lib.scratchOf(o.kernel(), [8]int64{o.c.base.out}))
 }
 
@@ -164,21 +172,22 @@ func (o *batchedOp) kernel() string {
 	return "batched"
 }
 
-// convolve emits the tasks that compute the value to, or its gradient, and ends their section. It calls result to allocate the output
-// buffer, and returns that buffer. With Winograd's method the output is written one section later, so it is allocated only then.
-func (o *batchedOp) convolve(b *builder, direction int, from *buffer, to *value, result func() *buffer) *buffer {
+// emitConvolution emits the tasks that compute the value target (direction forward) or its gradient (backwardData), and ends their
+// section. source is their input, from toPoints. It calls allocateResult for the output buffer, and returns that buffer. With Winograd's
+// method the output is written one section later, so it is allocated only then.
+func (o *batchedOp) convolve(b *builder, direction int, source *buffer, target *value, allocateResult func() *buffer) *buffer {
 	if o.tiles() == 0 {
-		y := result()
-		o.dataTasks(b, direction, from, y, to)
+		y := allocateResult()
+		o.dataTasks(b, direction, source, y, target)
 		b.newSectionInPieces()
 		return y
 	}
-	sums := b.temporary(o.pointBytes(to))
-	o.dataTasks(b, direction, from, sums, to)
+	sums := b.temporary(o.pointBytes(target))
+	o.dataTasks(b, direction, source, sums, target)
 	b.newSectionInPieces()
-	sums.Use(b.now())
-	y := result()
-	o.transform(b, pointsToOutput, to, y, sums, direction == forward)
+	sums.Use(b.now()) // The sums must stay alive in the new section, whose transform reads them.
+	y := allocateResult()
+	o.transform(b, pointsToOutput, target, y, sums, direction == forward)
 	return y
 }
 
@@ -186,25 +195,26 @@ func (o *batchedOp) convolve(b *builder, direction int, from *buffer, to *value,
 func (o *batchedOp) pointBytes(v *value) int64 { return points * o.tiles() * int64(v.shape.C) * 4 }
 
 // toPoints returns the buffer that the tasks read for a value or its gradient: x itself, or its Winograd transform.
-func (o *batchedOp) toPoints(b *builder, transform int64, v *value, x *buffer) *buffer {
+func (o *batchedOp) toPoints(b *builder, whichTransform int64, v *value, x *buffer) *buffer {
 	if o.tiles() == 0 {
 		return x
 	}
 	transformed := b.temporary(o.pointBytes(v))
-	o.transform(b, transform, v, x, transformed, false)
+	o.transform(b, whichTransform, v, x, transformed, false)
 	return transformed
 }
 
-// transform emits a Winograd transform between activations x and their points. With finish, it also applies the bias and the ReLU.
-func (o *batchedOp) transform(b *builder, transform int64, v *value, x, transformed *buffer, finish bool) {
+// transform emits a Winograd transform between activations x and their points. whichTransform is one of the constants
+// above, and v gives the shape.
+func (o *batchedOp) transform(b *builder, whichTransform int64, v *value, x, transformed *buffer, withBiasAndReLU bool) {
 	c, kernel := o.c, b.kernel("batched_transform")
 	b.step(func(r *execution, w *worker, s span) {
-		p := [10]uintptr{r.at(w, x, s), r.at(w, transformed, s)}
-		n := [8]int64{s.rows(), int64(v.shape.C), int64(v.shape.H), int64(v.shape.W), transform}
-		if finish {
-			p[2], n[5] = c.bias(r.net), c.base.relu
+		addresses := [10]uintptr{r.at(w, x, s), r.at(w, transformed, s)}
+		numbers := [8]int64{s.rows(), int64(v.shape.C), int64(v.shape.H), int64(v.shape.W), whichTransform}
+		if withBiasAndReLU {
+			addresses[2], numbers[5] = c.bias(r.net), c.base.relu
 		}
-		w.run(kernel, p, n)
+		w.run(kernel, addresses, numbers)
 	})
 }
 
@@ -218,14 +228,15 @@ func (o *batchedOp) dataTasks(b *builder, direction int, from, to *buffer, v *va
 		for _, channels := range channelRanges {
 			// Paired kernels need scratch memory for the sums of a task. The factor paired is 0 or 1.
 			channelCount := int64(channels.hi - channels.lo)
-			sums := c.base.paired * rows.rows() * channelCount * pixels(v)
-			b.scratch = max(b.scratch, b.lib.scratchOf(o.kernel(), [8]int64{c.base.out, sums}))
+			sumCount := c.base.paired * rows.rows() * channelCount * pixels(v)
+			b.scratch = max(b.scratch, b.lib.scratchOf(o.kernel(), [8]int64{c.base.out, sumCount}))
 			b.task(func(r *execution, w *worker) {
-				p := [10]uintptr{r.at(w, from, rows), c.batchedWeights(r.net), 0, r.at(w, to, rows), w.scratch.Address, c.geometryAddress()}
+				// The third address is that of the bias, which only the forward pass has.
+				addresses := [10]uintptr{r.at(w, from, rows), c.batchedWeights(r.net), 0, r.at(w, to, rows), w.scratch.Address, c.geometryAddress()}
 				if direction == forward {
-					p[2] = c.bias(r.net)
+					addresses[2] = c.bias(r.net)
 				}
-				w.run(kernel, p, [8]int64{rows.rows(), int64(direction), winograd, int64(channels.lo), int64(channels.hi)})
+				w.run(kernel, addresses, [8]int64{rows.rows(), int64(direction), winograd, int64(channels.lo), int64(channels.hi)})
 			})
 		}
 	}
@@ -236,7 +247,7 @@ func (o *batchedOp) dataTasks(b *builder, direction int, from, to *buffer, v *va
 func (o *batchedOp) dataRanges(b *builder, written int) (rows, channels []span) {
 	workers := b.workers
 	if o.c.matmul {
-		return matmulDataRanges(b.n, int(pixels(o.y)), written, workers, b.parts)
+		return matmulDataRanges(b.n, int(pixels(o.y)), written, workers, b.parts) // b.parts is the number of parts that a row may have.
 	}
 	rowsInCache := taskPixels / pixels(o.y)
 	if o.tiles() > 0 {
@@ -244,37 +255,42 @@ func (o *batchedOp) dataRanges(b *builder, written int) (rows, channels []span) 
 	}
 	channels = channelSpans(written, taskChannels)
 	// With this many ranges of rows, every worker has a task. Both divisions round up.
-	rowRanges := (workers + len(channels) - 1) / len(channels)
-	rowsPerRange := (b.n + rowRanges - 1) / rowRanges
+	rowRangeCount := (workers + len(channels) - 1) / len(channels)
+	rowsPerRange := (b.n + rowRangeCount - 1) / rowRangeCount
 	return spans(b.n, min(int(rowsInCache), rowsPerRange)), channels
 }
 
-// channelSpans cuts channels into nearly equal ranges of at most want. All are multiples of taskChannels.
-func channelSpans(channels, want int) []span {
-	list := spans(channels/taskChannels, want/taskChannels)
+// channelSpans cuts channels into nearly equal ranges of at most limit. All are multiples of taskChannels.
+func channelSpans(channels, limit int) []span {
+	list := spans(channels/taskChannels, limit/taskChannels)
 	for i, s := range list {
 		list[i] = span{s.lo * taskChannels, s.hi * taskChannels}
 	}
 	return list
 }
 
-// weightTasks emits the tasks of the weight gradient. Each sums over all rows.
-func (o *batchedOp) weightTasks(b *builder, x, g *buffer) {
+// weightTasks emits the tasks of the weight gradient. Each sums over all rows. x is the input and dy the output's gradient,
+// both from toPoints.
+func (o *batchedOp) weightTasks(b *builder, x, dy *buffer) {
 	c, kernel := o.c, b.kernel(o.kernel()+"_weights")
 	winograd := int64(asInt(o.tiles() > 0))
 	ins, outs := o.weightRanges(b)
-	busy := 2 * len(ins) * len(outs) // The input gradient has work for as many workers again.
+	busyWorkers := 2 * len(ins) * len(outs) // The input gradient has work for as many workers again.
 	// The builder chooses the section. With many workers, it postpones the tasks until those of further layers join them.
-	b.weightGradient(b.now(), busy, x, g, func(section int) { c.weightsByBlocks(b, section, kernel, winograd, ins, outs, x, g) })
+	b.weightGradient(b.now(), busyWorkers, x, dy, func(section int) {
+		c.weightsByBlocks(b, section, kernel, winograd, ins, outs, x, dy)
+	})
 }
 
 // weightsByBlocks emits a task for each block of input and output channels into a section. The tasks add to the caller's gradient.
-func (c *convolution) weightsByBlocks(b *builder, section int, kernel uintptr, winograd int64, ins, outs []span, x, g *buffer) {
+func (c *convolution) weightsByBlocks(b *builder, section int, kernel uintptr, winograd int64, ins, outs []span, x, dy *buffer) {
 	for _, in := range ins {
 		for _, out := range outs {
 			b.later(section, func(r *execution, w *worker) {
-				p := [10]uintptr{r.at(w, x, span{}), floats(r.net.grad(c.w)), 0, r.at(w, g, span{}), w.scratch.Address, c.geometryAddress()}
-				w.run(kernel, p, [8]int64{int64(r.n), int64(in.lo), winograd, int64(out.lo), int64(out.hi), int64(in.hi)})
+				// The 0 stands for no bias. r.n is the number of rows. in.hi comes last, since only the kernel matmul_weights reads it.
+				addresses := [10]uintptr{r.at(w, x, span{}), floats(r.net.grad(c.w)), 0, r.at(w, dy, span{}),
+					w.scratch.Address, c.geometryAddress()}
+				w.run(kernel, addresses, [8]int64{int64(r.n), int64(in.lo), winograd, int64(out.lo), int64(out.hi), int64(in.hi)})
 			})
 		}
 	}
@@ -294,9 +310,9 @@ func (o *batchedOp) weightRanges(b *builder) (ins, outs []span) {
 	return ins, channelSpans(out, taskChannels)
 }
 
-// biasOfRows emits the bias gradient of each row, while the row's gradient g is in the cache. It returns the slice that receives
+// biasOfRows emits the bias gradient of each row, while the row's gradient dy is in the cache. It returns the slice that receives
 // these gradients, or nil if the layer has no bias.
-func (o *batchedOp) biasOfRows(b *builder, g *buffer) []float32 {
+func (o *batchedOp) biasOfRows(b *builder, dy *buffer) []float32 {
 	if o.c.b == model.None {
 		return nil
 	}
@@ -305,8 +321,8 @@ func (o *batchedOp) biasOfRows(b *builder, g *buffer) []float32 {
 	b.step(func(r *execution, w *worker, s span) {
 		clear(rowBiasGrads[s.lo*channels : s.hi*channels])
 		for row := s.lo; row < s.hi; row++ {
-			p := [10]uintptr{r.at(w, g, span{row, row + 1}), floats(rowBiasGrads[row*channels:]), w.scratch.Address}
-			w.run(kernel, p, [8]int64{1, int64(channels), pixels(o.y)})
+			addresses := [10]uintptr{r.at(w, dy, span{row, row + 1}), floats(rowBiasGrads[row*channels:]), w.scratch.Address}
+			w.run(kernel, addresses, [8]int64{1, int64(channels), pixels(o.y)}) // The numbers are rows, channels and pixels.
 		}
 	})
 	return rowBiasGrads
@@ -314,11 +330,12 @@ func (o *batchedOp) biasOfRows(b *builder, g *buffer) []float32 {
 
 // sumBias emits the task that adds up what biasOfRows has returned, in the order of the rows.
 func (o *batchedOp) sumBias(b *builder, rowBiasGrads []float32) {
-	c, kernel := o.c, b.lib.find("batched_bias", 0) // rowBiasGrads is in single precision
+	c, kernel := o.c, b.lib.find("batched_bias", 0) // The 0 selects single precision, in which rowBiasGrads is.
 	if rowBiasGrads == nil {
 		return
 	}
 	b.task(func(r *execution, w *worker) {
+		// The kernel of biasOfRows serves again: it takes the gradients as r.n rows of one pixel.
 		w.run(kernel, [10]uintptr{floats(rowBiasGrads), floats(r.net.grad(c.b)), w.scratch.Address}, [8]int64{int64(r.n), c.base.out, 1})
 	})
 }

@@ -16,15 +16,19 @@ import (
 
 // client is a device that this process has opened. Several goroutines may use it. The plugin has a single client object for all
 // devices, which is the field client. *plugin is the loaded library, whose C interface is PJRT, and a Plugin describes its file.
+//
+// A function of the plugin is named by a constant of the type entry, such as clientCreate, and is run by call or ask (plugin.go).
+// It takes one struct, which mirrors the C struct field by field and also receives the results. Each begins with a header, and room is
+// spare space at its end. Fields that are never set only keep the layout. annotate adds the GPU's name and advice to an error.
 type client struct {
 	*plugin
 	*sharedState
-	client, device handle
+	client, device handle // the plugin's client object, and this device in it
 	platform       string // what the plugin calls its devices
 	deviceName     string // the device's name
 	gpuName        string // the number and name of a GPU, for errors; empty for other devices
 	ordinal        int    // the number of the GPU
-	version        string // see Plugin.version
+	version        string // pluginVersion, with the versions of the libraries beside the plugin and a checksum of XLA_FLAGS
 	pluginVersion  string // the part of version that the plugin itself reports
 	options        []byte // options with which programs are compiled
 	deviceCount    int    // number of the plugin's devices that are in use; all run the same programs
@@ -35,11 +39,11 @@ func (c *client) hasSeveralDevices() bool { return c.deviceCount > 1 }
 
 // sharedState is the state that the clients of a plugin's devices share, above all their compiled programs.
 type sharedState struct {
-	mu              sync.Mutex
-	programs        map[program]*executable
-	programTexts    sync.Map // the texts of programs, by programKey; see programFor
-	constants       sync.Map // numbers that stay on a device; see client.residentInt
-	earlierLaunches sync.Map // the set of launches that have run before; see execute
+	mu              sync.Mutex              // guards programs
+	programs        map[program]*executable // the compiled programs
+	programTexts    sync.Map                // the texts of programs, by programKey; see programFor
+	constants       sync.Map                // numbers that stay on a device; see client.residentInt
+	earlierLaunches sync.Map                // the set of launches that have run before; see execute
 	// firstRuns keeps the first runs of programs apart from collectives (firstrun.go). locks are the page-locked vectors of the host
 	// (lock.go), and leases the buffers that are lent to NCCL (views.go).
 	firstRuns firstRuns
@@ -89,7 +93,7 @@ type option struct {
 	count  uintptr
 }
 
-// Kinds of options.
+// The kinds of options, with PJRT's numbers.
 const (
 	optionInt   = 1
 	optionInts  = 2
@@ -100,7 +104,7 @@ const (
 // newOption returns an option with a single value.
 func newOption(name string, kind int32, value handle) option {
 	o := option{name: unsafe.StringData(name), length: uintptr(len(name)), kind: kind, value: value, count: 1}
-	o.setSize(unsafe.Sizeof(o))
+	o.setSize(unsafe.Sizeof(o)) // PJRT reads the size of a struct from its header.
 	return o
 }
 
@@ -108,25 +112,25 @@ func newOption(name string, kind int32, value handle) option {
 // and round differently.
 const usualDevices = 4
 
-// openClients opens devices of a plugin. For GPUs, ordinals are their numbers, and their memory is allocated on demand, not three
-// quarters of it at once. A CPU poses as one device for each ordinal. Closing the first client closes all.
-func openClients(from *Plugin, ordinals []int) ([]*client, error) {
+// openClients opens devices of a plugin. It returns a client for each ordinal, in ascending order. For GPUs, ordinals are their
+// numbers, and their memory is allocated on demand, whereas XLA would take three quarters at once. A CPU poses as one device for each
+// ordinal. Closing the first client closes all.
+func openClients(pluginFile *Plugin, ordinals []int) ([]*client, error) {
 	ordinals = slices.Sorted(slices.Values(ordinals)) // the order in which the plugin lists devices
 	// The allocator is chosen through the environment that XLA reads. restoreFlags puts the user's own settings back.
-	restoreFlags, err := from.chooseAllocator()
+	restoreFlags, err := pluginFile.chooseAllocator()
 	if err != nil {
 		return nil, err
 	}
 	defer restoreFlags()
-	p, err := load(from.Path)
+	library, err := load(pluginFile.Path)
 	if err != nil {
 		return nil, err
 	}
-	options, err := from.clientOptions(ordinals)
+	options, err := pluginFile.clientOptions(ordinals)
 	if err != nil {
 		return nil, err
 	}
-	// The arguments of PJRT calls mirror its C structs. Each begins with a header, and room is spare space at its end.
 	args := struct {
 		header
 		options   *option
@@ -135,27 +139,28 @@ func openClients(from *Plugin, ordinals []int) ([]*client, error) {
 		client    handle
 		_         room
 	}{options: unsafe.SliceData(options), count: uintptr(len(options))}
-	if err := call(p, clientCreate, &args); err != nil {
-		return nil, errprefix.XLA.Errorf("the plugin %s finds no device that it can use: %w", p.path, err)
+	if err := call(library, clientCreate, &args); err != nil {
+		return nil, errprefix.XLA.Errorf("the plugin %s finds no device that it can use: %w", library.path, err)
 	}
-	restoreFlags() // XLA has read the flags, and the version must have the user's own
-	shared := &sharedState{programs: map[program]*executable{}, budget: from.budget}
-	template := client{plugin: p, client: args.client, sharedState: shared, deviceCount: len(ordinals)}
-	shared.patience.timeout = usualTimeout
-	clients, ids := make([]*client, len(ordinals)), make([]uint64, len(ordinals))
+	restoreFlags() // XLA has read the flags. describe derives the version from them, and must see the user's own.
+	shared := &sharedState{programs: map[program]*executable{}, budget: pluginFile.budget}
+	template := client{plugin: library, client: args.client, sharedState: shared, deviceCount: len(ordinals)}
+	shared.patience.timeout = usualTimeout // This holds unless the engine is given the worker's timeout.
+	clients, deviceIDs := make([]*client, len(ordinals)), make([]uint64, len(ordinals))
 	for i := range clients {
 		// Every client is a copy of template, so all share the plugin's client and the compiled state.
 		c := template
 		clients[i] = &c
-		ids[i], err = c.describe(i, ordinals[i], from)
+		deviceIDs[i], err = c.describe(i, ordinals[i], pluginFile)
 		if err != nil {
 			return nil, errors.Join(err, template.Close())
 		}
 	}
-	if from.isGPU() {
+	if pluginFile.isGPU() {
 		shared.gpus = clients
 	}
-	clients[0].jointOptions = compileOptions(clients[0].platform, ids, from.toolkit())
+	// toolkit is the folder of NVIDIA's compiler, or "".
+	clients[0].jointOptions = compileOptions(clients[0].platform, deviceIDs, pluginFile.toolkit())
 	return clients, nil
 }
 
@@ -180,8 +185,8 @@ func (p *Plugin) clientOptions(ordinals []int) ([]option, error) {
 		devices[i] = int64(o)
 	}
 	options := []option{
-		newOption("preallocate", optionBool, nil),
-		newOption("memory_fraction", optionFloat, nil),
+		newOption("preallocate", optionBool, nil),      // nil is false
+		newOption("memory_fraction", optionFloat, nil), // Its value is written below.
 		newOption("visible_devices", optionInts, handle(&devices[0])),
 	}
 	memoryFraction, visibleDevices := &options[1], &options[2]
@@ -192,7 +197,7 @@ func (p *Plugin) clientOptions(ordinals []int) ([]option, error) {
 
 // describe fills in the client's device, names, versions and compile options. It returns the ID by which programs name the device.
 // index is the device's position in the plugin's list, and ordinal the number of the GPU that is expected there.
-func (c *client) describe(index, ordinal int, from *Plugin) (_ uint64, err error) {
+func (c *client) describe(index, ordinal int, pluginFile *Plugin) (_ uint64, err error) {
 	// ask calls a function of the plugin on one object. The answer is in the fields first and second, such as a list and its length.
 	// ask sets the result err, and does nothing more after an error.
 	ask := func(f entry, object handle) *question {
@@ -202,7 +207,7 @@ func (c *client) describe(index, ordinal int, from *Plugin) (_ uint64, err error
 		}
 		return q
 	}
-	devices := ask(clientDevices, c.client)
+	devices := ask(clientDevices, c.client) // first is the address of the list, and second its length.
 	if err == nil && devices.second <= uintptr(index) {
 		err = errprefix.XLA.Errorf("the plugin %s offers %d devices to this process, too few", c.path, devices.second)
 	}
@@ -211,26 +216,28 @@ func (c *client) describe(index, ordinal int, from *Plugin) (_ uint64, err error
 	}
 	c.device = unsafe.Slice((*handle)(devices.first), devices.second)[index]
 	// XLA ignores the choice of GPUs of all but the first client of a process.
-	got := int32(uintptr(ask(deviceOrdinal, c.device).first)) // The plugin writes a number over the handle.
-	if err == nil && from.isGPU() && int(got) != ordinal {
-		return 0, errprefix.XLA.Errorf("GPU %d was asked for, but this process already uses GPU %d in its place; open all GPUs at once", ordinal, got)
+	actualOrdinal := int32(uintptr(ask(deviceOrdinal, c.device).first)) // The plugin writes a number over the handle.
+	if err == nil && pluginFile.isGPU() && int(actualOrdinal) != ordinal {
+		return 0, errprefix.XLA.Errorf("GPU %d was asked for, but this process already uses GPU %d in its place; open all GPUs at once",
+			ordinal, actualOrdinal)
 	}
 	description := ask(deviceDescription, c.device).first
 	id := uintptr(ask(deviceID, description).first)
 	c.deviceName = ask(deviceKind, description).text()
-	if from.isGPU() {
+	if pluginFile.isGPU() {
 		c.gpuName = fmt.Sprintf("GPU %d (%s)", ordinal, c.deviceName)
 		c.ordinal = ordinal
 	}
+	// Line breaks and runs of blanks in the plugin's version become single spaces.
 	c.pluginVersion = strings.Join(strings.Fields(ask(platformVersion, c.client).text()), " ")
-	c.version = from.version(c.pluginVersion)
+	c.version = pluginFile.version(c.pluginVersion)
 	c.platform = ask(platformName, c.client).text()
 	// With several devices, a program is compiled for none in particular, so that all of them can run it.
-	fixed := []uint64{uint64(id)}
+	compiledFor := []uint64{uint64(id)}
 	if c.hasSeveralDevices() {
-		fixed = nil
+		compiledFor = nil
 	}
-	c.options = compileOptions(c.platform, fixed, from.toolkit())
+	c.options = compileOptions(c.platform, compiledFor, pluginFile.toolkit())
 	return uint64(id), err
 }
 
@@ -240,7 +247,8 @@ func (c *client) Close() error {
 	if c.abandoned.Load() {
 		return c.verdict.err
 	}
-	// All that lives in the plugin is destroyed before its client: the watched events, the leases to NCCL, and the rest below.
+	// All that lives in the plugin is destroyed before its client: what exchanges watches, the leases to NCCL, the events that mark
+	// the ends of collectives, the constants and the compiled programs.
 	c.unwatch()
 	c.endLeases()
 	for _, end := range c.firstRuns.collectiveEnds {
@@ -276,15 +284,16 @@ func kindOf[E element]() (name string, number int32) {
 	return "f32", 11
 }
 
-// upload copies a vector to the device.
+// upload copies a vector to the device, and returns its buffer, which the caller frees. x may change once upload has returned.
 func upload[E element](c *client, x []E) (handle, error) {
-	const duringCall = 0
+	const duringCall = 0 // The plugin reads x only during the call, so the event is not needed.
 	sent, done, err := transfer(c, x, duringCall)
 	c.destroy(eventDestroy, done)
 	return sent, err
 }
 
-// startUpload starts to copy a vector to the device, and does not wait. x must not change until the event done.
+// startUpload starts to copy a vector to the device, and does not wait. x must not change until the event done, which the caller
+// awaits or destroys. sent is the buffer on the device.
 func startUpload[E element](c *client, x []E) (sent, done handle, err error) {
 	const untilDone = 1
 	return transfer(c, x, untilDone)
@@ -347,9 +356,9 @@ func (c *client) await(event handle) error {
 	return c.annotate(err)
 }
 
-// wait waits until a buffer has been computed.
+// awaitBuffer waits until a buffer has been computed.
 func (c *client) wait(buffer handle) error {
-	q, err := c.ask(bufferReady, buffer)
+	q, err := c.ask(bufferReady, buffer) // q.first is the event of the buffer's completion.
 	if err != nil {
 		return err
 	}
