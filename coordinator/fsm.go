@@ -13,13 +13,14 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// fsm lets raft drive a State, and lets the service read it meanwhile.
+// fsm is the state machine that raft drives (raft.FSM). It guards a State with a lock, so that the other parts of the node can read it
+// meanwhile. Raft calls Apply, Snapshot and Restore one at a time. A record is one run in the State.
 type fsm struct {
-	applied func() // called after every change, without the lock; may be nil
-	// refused is called once, when the log has a command that is too new for this program.
+	applied func() // called after every applied command and every restore, without the lock; may be nil
+	// onTooNew is called once, when the log has a command that is too new for this program. It makes the node fail.
 	refused func(error)
 
-	stopped atomic.Bool // a command could not be understood
+	stopped atomic.Bool // the log has had such a command, so the state no longer follows the log
 
 	mu    sync.RWMutex
 	state State
@@ -39,19 +40,21 @@ func (f *fsm) Apply(entry *raft.Log) any {
 	if f.stopped.Load() {
 		return Result{Err: api.Errorf(api.CodeInvalid, "this coordinator is too old for its log")}
 	}
-	defer f.notify()
+	defer f.notify() // It is deferred first, so it runs after the unlock.
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.state.Apply(cmd)
 }
 
+// notify calls onChange, if it is set.
 func (f *fsm) notify() {
 	if f.applied != nil {
 		f.applied()
 	}
 }
 
-// Snapshot serialises the state at once: the state is small, so copying it is as cheap as sharing it.
+// Snapshot serialises the state at once: the state is small, so copying it is as cheap as sharing it. A stopped state
+// gives no snapshot, since raft would then discard log entries that the state lacks.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.stopped.Load() {
 		return nil, errors.New("coordinator: the state is not that of its log")
@@ -62,7 +65,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	return encodedState(b), err
 }
 
-// Restore replaces the state.
+// Restore replaces the state with a snapshot.
 func (f *fsm) Restore(r io.ReadCloser) error {
 	defer r.Close()
 	b, err := io.ReadAll(r)
@@ -75,19 +78,21 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	return f.state.Restore(b)
 }
 
+// plan returns the current plan of a run, and false if the run is unknown.
 func (f *fsm) plan(id run.ID) (api.Plan, bool) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.state.Plan(id)
 }
 
+// spec returns what a run was created with, and false if the run is unknown.
 func (f *fsm) spec(id run.ID) (api.Spec, bool) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.state.Spec(id)
 }
 
-// look calls see with the record of a run, if the run exists. see runs under the read lock: it must not change the record or block.
+// withRecord calls see with the record of a run, if the run exists. see runs under the read lock: it must not change the record or block.
 func (f *fsm) look(id run.ID, see func(*record)) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -104,20 +109,20 @@ func (f *fsm) runToEvict(newcomer run.ID) (id run.ID) {
 	if len(f.state.runs) < maxRuns || f.state.find(newcomer) != nil {
 		return ""
 	}
-	var longest *record
+	var longestIdle *record
 	for _, r := range f.state.runs {
 		switch {
 		case r.Phase.Over():
 			return ""
 		// Began is the number of the command that began the run's phase, so the lowest has been waiting longest.
-		case len(r.Members) == 0 && (longest == nil || r.Began < longest.Began):
-			longest, id = r, r.Spec.Run
+		case len(r.Members) == 0 && (longestIdle == nil || r.Began < longestIdle.Began):
+			longestIdle, id = r, r.Spec.Run
 		}
 	}
 	return id
 }
 
-// members returns the lease of every member of every run.
+// allLeases returns the lease of every member of every run.
 func (f *fsm) members() []api.Lease {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -138,17 +143,18 @@ func (f encodedState) Persist(sink raft.SnapshotSink) error {
 // Release has nothing to free.
 func (f encodedState) Release() {}
 
-// lookup returns the lease of the worker that sent a beat, or an error if the worker is not a member. It also returns the run's
-// plan if the worker has another revision or is not a member, unless held says that the plan is being held back.
-func (f *fsm) lookup(b api.Beat, held bool) (lease api.Lease, member bool, plan *api.Plan, err *api.Error) {
+// lookUpBeat finds what the answer to a beat needs. It returns the sender's lease, or an error if the run is unknown or the sender is no
+// member of it. It also returns the run's plan if that is news: the sender knows another revision, or is no member. planIsHeld
+// suppresses the plan, since the leader is delaying its publication (heldplans.go).
+func (f *fsm) lookup(b api.Beat, planIsHeld bool) (lease api.Lease, isMember bool, plan *api.Plan, err *api.Error) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	r := f.state.find(b.Run)
 	if r == nil {
 		return api.Lease{}, false, nil, unknownRun(b.Run)
 	}
-	i := r.index(b.Worker)
-	if (r.Revision != b.Revision || i < 0) && !held {
+	i := r.index(b.Worker) // This is the index in r.Members, or -1.
+	if (r.Revision != b.Revision || i < 0) && !planIsHeld {
 		p := r.plan()
 		plan = &p
 	}

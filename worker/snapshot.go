@@ -16,6 +16,9 @@ import (
 
 // This file turns a worker's state into what is saved: the best model and the checkpoint. Both are a rundir.Contents, which is a manifest
 // and files of tensors. A view is a slice that shares its memory with the state, so the next step changes it.
+//
+// A split.Record lists, by their content hashes, the images that a model was fitted on. Its method Write adds it to a manifest and its
+// files, and does nothing for a nil record. s.training.Plan is the split of the images, and not a plan of the coordinator.
 
 // snapshot is a network to be saved as the best model.
 type snapshot struct {
@@ -26,21 +29,21 @@ type snapshot struct {
 	visible  <-chan bool   // delivers whether this worker sees the model on its disk; nil unless a check is running
 }
 
-// snapshotOf returns the network of a best model.
+// snapshotOf turns the contents of a best model, as another worker sends them, into a snapshot. The two share their tensors.
 func snapshotOf(c rundir.Contents) *snapshot {
 	record := split.RecordOf(c.Manifest, c.Files[split.RecordFile])
 	return &snapshot{manifest: c.Manifest, tensors: c.Files[rundir.ModelFile], record: record}
 }
 
-// contents returns the snapshot as it is saved.
+// contents returns the snapshot as it is saved. It shares the tensors with the snapshot.
 func (s *snapshot) contents() rundir.Contents {
 	c := rundir.Contents{Manifest: s.manifest, Files: map[string][]checkpoint.Tensor{rundir.ModelFile: s.tensors}}
-	c.Manifest.Extra = maps.Clone(s.manifest.Extra) // a write in the background may be reading the original
+	c.Manifest.Extra = maps.Clone(s.manifest.Extra) // Write changes Extra, and a write in the background may be reading the original.
 	s.record.Write(&c.Manifest, c.Files)
 	return c
 }
 
-// cloned replaces views of the state, which the next step will change, by copies.
+// cloned replaces views of the state, which the next step will change, by copies. It changes the list in place, and returns it.
 func cloned(tensors []checkpoint.Tensor) []checkpoint.Tensor {
 	for i := range tensors {
 		tensors[i].Data = bulk.Clone(tensors[i].Data)
@@ -48,8 +51,8 @@ func cloned(tensors []checkpoint.Tensor) []checkpoint.Tensor {
 	return tensors
 }
 
-// defersBest reports whether the run delivers its last model, and has yet to evaluate it. Until then, the newest checkpoint serves
-// as the best model.
+// defersBest reports whether the best model need not be saved yet. That is so if the run delivers its last model whatever it scores,
+// and has yet to evaluate that model. Until then, the newest checkpoint serves as the best model.
 func (s *state) defersBest() bool {
 	return s.best.IsInterim(s.cfg.Recipe, s.training.Evaluated, s.training.Total)
 }
@@ -61,21 +64,22 @@ func (s *state) holdBest(e *scoring.Evaluation) error {
 	if err != nil {
 		return err
 	}
-	samplesProxies := len(views.ProxyState) > 0
-	if samplesProxies { // sampled proxies are too many to copy, and only a checkpoint needs them
+	samplesProxies := len(views.ProxyState) > 0 // Only sampled proxies (Partial FC) have an optimizer's state of their own.
+	if samplesProxies {                         // sampled proxies are too many to copy, and only a checkpoint needs them
 		views.Proxies = nil
 	}
-	m, err := s.manifest(e)
+	bestManifest, err := s.manifest(e) // An error is returned at the end, once the model is held.
 	// A stand-in is a model that the method has set aside, to be saved for step 0 in place of the current state.
 	var best *snapshot
 	if s.standIn != nil && s.step == 0 {
 		best = s.standIn
-		// The stand-in keeps its own record of the classes that it was trained on.
-		trained.ClassesOf(best.manifest).Write(&m, nil)
+		// The new manifest replaces the stand-in's, so the classes that the stand-in was trained on are copied over. nil adds no others.
+		trained.ClassesOf(best.manifest).Write(&bestManifest, nil)
 	} else {
+		// Heads are the tensors that the method saves beside the network, such as the earlier heads of a head search.
 		best = &snapshot{tensors: cloned(append(s.modelTensors(views), s.method.Heads(s.step)...))}
 	}
-	best.manifest = m
+	best.manifest = bestManifest
 	s.bestNetwork = best
 	s.standIn = nil
 	return err
@@ -87,6 +91,7 @@ func (s *state) recordAt(step int64) *split.Record {
 	if step == 0 {
 		return split.NewRecord(s.cfg.Recipe, s.training.Plan, s.seenBefore, nil)
 	}
+	// unpackedHashes waits for the content hashes of all images, of which Fitted selects those that the steps train on.
 	if hashes := s.cfg.images.unpackedHashes(); hashes != nil {
 		return split.NewRecord(s.cfg.Recipe, s.training.Plan, s.seenBefore, s.method.Fitted(hashes))
 	}
@@ -95,18 +100,19 @@ func (s *state) recordAt(step int64) *split.Record {
 
 // noteHashes gives the split the content hashes of the images, so that the stored split identifies the data. It waits for the hashes.
 func (s *state) noteHashes() {
-	if s.training.Plan != nil { // This Plan is the split of the images, and nil if the run has no test stage.
+	if s.training.Plan != nil { // It is nil if the run has no test stage.
 		s.training.Plan.NoteSums(s.cfg.Data, s.cfg.images.unpackedHashes())
 	}
 }
 
-// checkpointOf returns a checkpoint of the whole state, whose tensors are views. It waits until the images are hashed.
+// checkpointOf returns a checkpoint of the whole state, whose tensors are views. It waits until the images are hashed. It must be
+// called within Trainer.Averaged, as optimizerTensors requires.
 func (s *state) checkpointOf(views step.State) (*rundir.Contents, error) {
 	var e *scoring.Evaluation
 	// If this step has been evaluated, its evaluation is the last line of the step log.
 	if s.lines.Has(s.step, evaluationLine) {
 		lastLine := s.lines[len(s.lines)-1:]
-		e = lastLine.Records()[0].Evaluation
+		e = lastLine.Records()[0].Evaluation // Records decodes the line.
 	}
 	m, err := s.manifest(e)
 	if err != nil {
@@ -116,12 +122,12 @@ func (s *state) checkpointOf(views step.State) (*rundir.Contents, error) {
 		rundir.ModelFile: append(s.modelTensors(views), s.method.Heads(s.step)...),
 		optimizerFile:    s.optimizerTensors(views),
 	}
-	s.cfg.images.saveHashes(&m, files)
+	s.cfg.images.saveHashes(&m, files) // These are the hashes of all images, whereas the record tells which were fitted.
 	s.recordAt(m.Step).Write(&m, files)
 	return &rundir.Contents{Manifest: m, Files: files}, nil
 }
 
-// valuesOf is the number of floats in a checkpoint.
+// floatCountOf is the number of floats in a checkpoint.
 func valuesOf(c *rundir.Contents) (n int) {
 	for _, tensors := range c.Files {
 		for _, t := range tensors {
@@ -131,7 +137,8 @@ func valuesOf(c *rundir.Contents) (n int) {
 	return n
 }
 
-// copyTo replaces the views of the state by copies in buffer, which has at least valuesOf(c) floats.
+// copyIntoBuffer replaces the views of the state by copies in buffer, which has at least floatCountOf(c) floats. The buffer must stay
+// untouched while c is in use.
 func copyTo(c *rundir.Contents, buffer []float32, threads int) {
 	const piece = 1 << 20 // floats that a thread copies at a time
 	var from, to [][]float32
@@ -146,10 +153,11 @@ func copyTo(c *rundir.Contents, buffer []float32, threads int) {
 	parallel.For(threads, len(from), func(_, i int) { bulk.Copy(to[i], from[i]) })
 }
 
-// hashedOf returns the tensors that the parameter hash covers: the first params tensors of a model, and the proxies.
-func hashedOf(model []checkpoint.Tensor, params int) []checkpoint.Tensor {
-	hashed := slices.Clone(model[:params])
-	for _, t := range model[params:] {
+// hashedTensors returns the tensors that the parameter hash covers: the parameters and the proxies, but no batch norm statistics. The
+// parameters are the first paramTensors tensors of a model.
+func hashedOf(model []checkpoint.Tensor, paramTensors int) []checkpoint.Tensor {
+	hashed := slices.Clone(model[:paramTensors])
+	for _, t := range model[paramTensors:] {
 		if t.Name == proxiesName {
 			hashed = append(hashed, t)
 		}

@@ -20,14 +20,15 @@ import (
 )
 
 // This file writes a run's own report, the page in its output folder, as opposed to a report that compares several runs. A list of runs
-// here is the run alone, or its twin and then the run.
+// here is the run alone, or its twin and then the run. The parameter out is the output folder, and a summary.Run has the facts and
+// sentences that the page shows.
 
 // ReadOwn reads the run of an output folder and its twin, if any, and names them by how they train. folders has the twin first,
-// as OwnFolders returns them. stored is the mirror that has the folders, or nil.
-func ReadOwn(ctx context.Context, stored *rundir.Mirror, folders []string) (runs []Ran, err error) {
+// as OwnFolders returns them. If they are local copies of folders in an object store, mirror leads to that store. Otherwise it is nil.
+func ReadOwn(ctx context.Context, mirror *rundir.Mirror, folders []string) (runs []Ran, err error) {
 	runs = make([]Ran, len(folders))
 	for i, folder := range folders {
-		if runs[i], err = read(ctx, "", folder, stored); err != nil {
+		if runs[i], err = read(ctx, "", folder, mirror); err != nil { // The name stays "" until the recipe is known.
 			return nil, err
 		}
 		runs[i].Name = Title(runs[i].Recipe)
@@ -38,7 +39,7 @@ func ReadOwn(ctx context.Context, stored *rundir.Mirror, folders []string) (runs
 // Summarize returns the summary of the runs that ReadOwn has read.
 func Summarize(runs []Ran) *summary.Run { return summary.New(source(runs)) }
 
-// source returns what the summary of the run is derived from, without its twin.
+// ownSource returns what the summary of the run is derived from, without its twin.
 func (r Ran) source() summary.Source {
 	return summary.Source{Folder: r.out, Recipe: r.Recipe, Result: r.result}
 }
@@ -54,21 +55,21 @@ func source(runs []Ran) summary.Source {
 
 // WriteOwn writes the report of an output folder, which covers its run and the twin, finished or not. It returns the report's
 // path and the table of their scores.
-func WriteOwn(ctx context.Context, stored *rundir.Mirror, out string, folders []string) (page string, table [][]string, err error) {
-	runs, err := ReadOwn(ctx, stored, folders)
+func WriteOwn(ctx context.Context, mirror *rundir.Mirror, out string, folders []string) (reportPath string, table [][]string, err error) {
+	runs, err := ReadOwn(ctx, mirror, folders)
 	if err != nil {
 		return "", nil, err
 	}
-	page = rundir.ReportFile(out)
-	scores, _ := AllScores(runs, output.ScriptTerms)
+	reportPath = rundir.ReportFile(out)
+	scores, _ := AllScores(runs, output.ScriptTerms) // The table has the wording for scripts. Its sentences are not needed.
 	text, err := renderOwn(runs)
 	if err != nil {
 		return "", nil, err
 	}
-	return page, scores.Cells(), disk.WriteFile(page, text)
+	return reportPath, scores.Cells(), disk.WriteFile(reportPath, text)
 }
 
-// renderOwn returns the report of the runs that ReadOwn has read.
+// renderOwn returns the HTML of the report of the runs that ReadOwn has read, with its stamp.
 func renderOwn(runs []Ran) ([]byte, error) {
 	page, err := render(Summarize(runs), runs)
 	return append(page, stamp(runs[len(runs)-1].result)...), err
@@ -106,7 +107,7 @@ func Rewrite(ctx context.Context, checkpoint string) (string, error) {
 		return "", nil
 	}
 	result, err := rundir.FetchResult(ctx, out)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && !result.Ended() {
+	if errors.Is(err, fs.ErrNotExist) || err == nil && !result.Ended() { // Ended also holds while a later stage is pending.
 		return "", nil
 	}
 	// After any other error, ReadOwn tries to read the run again, and reports what fails.
@@ -125,12 +126,13 @@ func Rewrite(ctx context.Context, checkpoint string) (string, error) {
 	return address, nil
 }
 
-// WriteFailed is WriteOwn for a run that an error has ended, even before its first step. A finished run keeps its report.
-func WriteFailed(ctx context.Context, out string, folders []string, failure error) (page string, err error) {
+// WriteFailed is WriteOwn for a run that an error has ended, even before its first step. A finished run keeps its report, and
+// gives an error.
+func WriteFailed(ctx context.Context, out string, folders []string, failure error) (reportPath string, err error) {
 	var runs []Ran
 	for _, folder := range folders {
 		r, err := Read(ctx, "", folder)
-		if err != nil && !errors.Is(err, errNoStep) {
+		if err != nil && !errors.Is(err, errNoStep) { // With errNoStep, r has its recipe but no result.
 			return "", err
 		}
 		runs = append(runs, r)
@@ -139,7 +141,7 @@ func WriteFailed(ctx context.Context, out string, folders []string, failure erro
 }
 
 // WriteFailedAs is WriteFailed for a run without a twin, whose folder may lack its recipe r.
-func WriteFailedAs(r *recipe.Recipe, out string, failure error) (page string, err error) {
+func WriteFailedAs(r *recipe.Recipe, out string, failure error) (reportPath string, err error) {
 	result, err := rundir.ResultSoFar(out)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
@@ -147,8 +149,9 @@ func WriteFailedAs(r *recipe.Recipe, out string, failure error) (page string, er
 	return writeFailed(out, []Ran{{Recipe: r, out: out, result: result}}, failure)
 }
 
-// writeFailed writes a report with the failure, and returns its path. A run without a result gets an empty one.
-func writeFailed(out string, runs []Ran, failure error) (page string, err error) {
+// writeFailed writes a report with the failure, and returns its path. A run without a result gets an empty one. The
+// report has no stamp, so IsWritten is false for it.
+func writeFailed(out string, runs []Ran, failure error) (reportPath string, err error) {
 	for i, r := range runs {
 		runs[i].Name = Title(r.Recipe)
 		runs[i].result = cmp.Or(r.result, new(scoring.Result))
@@ -158,6 +161,6 @@ func writeFailed(out string, runs []Ran, failure error) (page string, err error)
 		return "", errors.New("the run was finished before the error")
 	}
 	from.Failure = failure.Error()
-	page = rundir.ReportFile(out)
-	return page, writeReport(page, summary.New(from), runs)
+	reportPath = rundir.ReportFile(out)
+	return reportPath, writeReport(reportPath, summary.New(from), runs)
 }

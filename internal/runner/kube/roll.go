@@ -15,8 +15,12 @@ import (
 
 // A pod of a self-contained Job can run without having joined the leader, and its log says nothing of that for ten minutes. So the
 // Follower makes roll calls: it runs metrix status in one pod, which either lists who has joined or says that it cannot reach the leader.
-// A Job is self-contained if its pods run metrix train, and elect the leader among themselves. f.Every is the time between two looks.
-// A probe is a roll call in a pod that has been missing for long. A look is one of the Follower's polls of the cluster.
+// A Job is self-contained if its pods run metrix train, and elect the leader among themselves.
+//
+// A pod is missing while no roll call has shown it in contact with the leader, and overdue once that has lasted for some time. A probe
+// is a roll call in an overdue pod. A pod whose probes fail is cut off, and the user is told.
+
+// These constants time the roll calls. A look is one of the Follower's polls of the cluster, and f.Every is the time between two looks.
 const (
 	looksPerCall     = 1 // looks between two roll calls while a pod is missing
 	looksPerFullCall = 5 // looks between two roll calls while no pod is missing
@@ -26,11 +30,11 @@ const (
 
 // roll has the results of the roll calls among the pods of a self-contained Job.
 type roll struct {
-	joinedWorkers int // number of workers in the last answer; 0 before the first
-	lastCall      time.Time
+	joinedWorkers int                    // number of workers in the last answer; 0 before the first
+	lastCall      time.Time              // when the last roll call ended
 	pods          map[string]*attendance // state of each pod, by its name
 	lastWasProbe  bool                   // the last call went to a pod that is overdue
-	cutOffPod     string                 // the first pod that cannot reach the leader
+	cutOffPod     string                 // name of the pod that is reported as cut off; "" if there is none
 }
 
 // attendance is the state of one pod's contact with the leader.
@@ -40,35 +44,35 @@ type attendance struct {
 	failures     int       // failed calls of any kind since the pod's last answer
 }
 
-// miss marks the pod as missing from now on, unless it is missing already.
+// markMissing marks the pod as missing from now on, unless it is missing already.
 func (a *attendance) miss() { a.missingSince = cmp.Or(a.missingSince, time.Now()) }
 
-// fail notes that a pod could not reach the leader.
+// noteFailedCall notes that the pod of the last roll call could not reach the leader.
 func (r *roll) fail(name string) {
-	a := r.pods[name]
-	a.miss()
-	a.failures++
+	contact := r.pods[name]
+	contact.miss()
+	contact.failures++
 	if r.lastWasProbe {
-		a.failedProbes++
+		contact.failedProbes++
 	}
-	if a.failedProbes >= probesToReport {
+	if contact.failedProbes >= probesToReport {
 		r.cutOffPod = name
 	}
 }
 
-// countJoined returns how many workers take part in the run of a Job with some running pods, or 0 if that is not known. It
-// makes a roll call if one is due, and tells the user of a pod that is cut off.
+// countJoined returns how many workers take part in the run of a Job, or 0 if that is not known. pods has the Job's running pods, and
+// must not be empty. countJoined makes a roll call if one is due, and tells the user once of a pod that is cut off.
 func (f *Follower) countJoined(ctx context.Context, job *Job, pods []object) int {
-	if len(pods) == 1 && job.More == "" { // a single pod is the leader
+	if len(pods) == 1 && job.More == "" { // A single pod is the leader, unless its Job only adds workers to a run (--more).
 		return 1
 	}
 	r := cmp.Or(f.rolls[job], &roll{pods: map[string]*attendance{}})
 	f.rolls[job] = r
 	interval := looksPerFullCall * f.Every
-	for _, o := range pods {
-		a := cmp.Or(r.pods[o.Metadata.Name], &attendance{missingSince: time.Now()})
-		r.pods[o.Metadata.Name] = a
-		if !a.missingSince.IsZero() || r.joinedWorkers != len(pods) {
+	for _, pod := range pods {
+		contact := cmp.Or(r.pods[pod.Metadata.Name], &attendance{missingSince: time.Now()})
+		r.pods[pod.Metadata.Name] = contact
+		if !contact.missingSince.IsZero() || r.joinedWorkers != len(pods) {
 			interval = looksPerCall * f.Every
 		}
 	}
@@ -83,26 +87,29 @@ func (f *Follower) countJoined(ctx context.Context, job *Job, pods []object) int
 	return r.joinedWorkers
 }
 
-// choose returns the pod to ask. It alternates between the pod that is most likely to answer, and one that has been missing for longer
-// than grace. A worker that trains over an old connection may be unable to open a new one; the answer in between then clears that pod.
+// choosePod returns the name of the pod to ask, and sets lastWasProbe. It alternates between the pod that is most likely to answer, and
+// one that has been missing for longer than grace. The reason is that a probe can fail in a pod that does train, over an old connection.
+// The other pod's answer then lists that worker, which resets its failed probes.
 func (r *roll) choose(pods []object, grace time.Duration) string {
-	overdue := slices.IndexFunc(pods, func(o object) bool {
-		since := r.pods[o.Metadata.Name].missingSince
+	overdue := slices.IndexFunc(pods, func(pod object) bool {
+		since := r.pods[pod.Metadata.Name].missingSince
 		return !since.IsZero() && time.Since(since) >= grace
 	})
 	// Probes end once a pod has been reported as cut off.
-	probes := overdue >= 0 && !r.lastWasProbe && r.cutOffPod == ""
-	r.lastWasProbe = probes
-	if probes {
+	isProbe := overdue >= 0 && !r.lastWasProbe && r.cutOffPod == ""
+	r.lastWasProbe = isProbe
+	if isProbe {
 		return pods[overdue].Metadata.Name
 	}
 	fewerFailures := func(a, b object) int { return r.pods[a.Metadata.Name].failures - r.pods[b.Metadata.Name].failures }
 	return slices.MinFunc(pods, fewerFailures).Metadata.Name
 }
 
-// callRoll asks one pod who has joined.
+// callRoll asks one pod who has joined, and updates r. A failure other than an unreachable leader says nothing about the pod, and is
+// ignored.
 func (f *Follower) callRoll(ctx context.Context, job *Job, r *roll, pods []object) {
 	name := r.choose(pods, looksOfGrace*f.Every)
+	// query runs kubectl. "worker" is the name of the container, and job.Out is the run's output folder.
 	text, err := query(ctx, f.Namespace, "exec", name, "-c", "worker", "--", "metrix", "status", job.Out, "--json")
 	if err != nil && slices.ContainsFunc(strings.Split(err.Error(), "\n"), cannotReachLeader) {
 		r.fail(name)
@@ -112,26 +119,28 @@ func (f *Follower) callRoll(ctx context.Context, job *Job, r *roll, pods []objec
 		return
 	}
 	members := trainers(status)
-	r.joinedWorkers = cmp.Or(len(members), r.joinedWorkers) // between two stages there are no members
-	for _, o := range pods {
-		isOfPod := func(m api.MemberStatus) bool { return strings.HasPrefix(m.Worker, o.Spec.Hostname+"-") }
-		a := r.pods[o.Metadata.Name]
-		// The pod that has answered is in contact, and so is each pod whose worker is a member. The latter keeps its failures, so that
-		// choose still prefers other pods.
+	r.joinedWorkers = cmp.Or(len(members), r.joinedWorkers) // Between two stages, such as a run and its refit, there are no members.
+	for _, pod := range pods {
+		// A worker's name begins with the host name of its pod.
+		isOfPod := func(m api.MemberStatus) bool { return strings.HasPrefix(m.Worker, pod.Spec.Hostname+"-") }
+		contact := r.pods[pod.Metadata.Name]
+		// The pod that has answered is in contact, and so is each pod whose worker is a member. The latter keeps its failedCalls, so
+		// that choosePod still prefers other pods.
 		switch {
-		case o.Metadata.Name == name:
-			*a = attendance{}
+		case pod.Metadata.Name == name:
+			*contact = attendance{}
 		case slices.ContainsFunc(members, isOfPod):
-			*a = attendance{failures: a.failures}
+			*contact = attendance{failures: contact.failures}
 		default:
-			a.miss()
+			contact.miss()
 		}
 	}
 }
 
+// cannotReachLeader reports whether a line of the output of metrix status says that the leader is unreachable.
 func cannotReachLeader(line string) bool { return event.Parse(line).Code == event.LeaderUnreachable }
 
-// trainers returns the members of the run that trains: the twin, the run itself or its refit.
+// runningMembers returns the members of the run that is training now: the twin without mixup, the run itself, or its refit.
 func trainers(s api.Status) []api.MemberStatus {
 	for _, r := range s.Runs {
 		if r.Phase == api.Running {

@@ -23,26 +23,29 @@ var ErrNewer = errors.New("a newer metrix is needed")
 
 const (
 	manifestName = "manifest.json"
-	extension    = ".safetensors"
+	extension    = ".safetensors" // of every file of tensors
 	maxManifest  = 16 << 20
-	maxFiles     = 64
+	maxFiles     = 64 // files of tensors in one checkpoint
 )
 
 // Manifest describes a checkpoint. Save fills in Format and Files.
 type Manifest struct {
 	Format     int               `json:"format"`
-	Run        string            `json:"run"`
-	RecipeHash string            `json:"recipe_hash"`
-	Recipe     string            `json:"recipe"` // canonical YAML
-	Step       int64             `json:"step"`   // optimizer steps applied
+	Run        string            `json:"run"`         // the run's ID
+	RecipeHash string            `json:"recipe_hash"` // with Seed, tells Save whether a stored checkpoint is of the same recipe
+	Recipe     string            `json:"recipe"`      // canonical YAML
+	Step       int64             `json:"step"`        // optimizer steps applied
 	Seed       uint64            `json:"seed"`
 	Metrics    json.RawMessage   `json:"metrics,omitempty"` // scores of the evaluation at this step
 	Files      map[string]File   `json:"files"`             // Files is indexed by file name, such as "model.safetensors".
-	Extra      map[string]string `json:"extra,omitempty"`
+	Extra      map[string]string `json:"extra,omitempty"`   // entries of other packages, which this one only stores; see TrainedOn and Engine
 
-	// Continues tells Save whether a run with another recipe reaches the same state at this step. It is nil if no other recipe does.
+	// The following fields are options of Save, and are not stored.
+
+	// Continues is called if the folder has a checkpoint of this step with another recipe, and gets that recipe's YAML. If it reports
+	// that both recipes reach the same state at this step, Save keeps that checkpoint. If it is nil or reports false, Save fails.
 	Continues func(recipe string) bool `json:"-"`
-	// Progress, if not nil, receives a copy of every tensor file while Save writes it.
+	// Progress, if not nil, receives the bytes of every tensor file while Save writes them, so that the caller can count them.
 	Progress io.Writer `json:"-"`
 }
 
@@ -50,11 +53,12 @@ type Manifest struct {
 // dataset.Split.ClassDigest.
 const TrainedOn = "classes"
 
-// Engine is the key in Manifest.Extra for the description of the compute engine xla (its version, hardware and libraries), if that
-// engine computed the checkpoint. Version 0.1.0 did not write the key. OtherEngine is the message for when xla resumes from a
-// checkpoint with another description, or none.
+// These constants serve to notice that the compute engine xla has changed since it computed a checkpoint.
 const (
-	Engine      = "engine"
+	// Engine is the key in Manifest.Extra for the description of xla: its version, hardware and libraries. Checkpoints of other engines
+	// lack it, and so do those of version 0.1.0.
+	Engine = "engine"
+	// OtherEngine is the message for when xla resumes from a checkpoint with another description, or none.
 	OtherEngine = "the checkpoint is of an earlier version of the engine xla, or of other hardware or libraries; training resumes from it, but rounds differently from here on"
 )
 
@@ -67,6 +71,8 @@ type File struct {
 // validGroup matches the allowed names of a group of tensors. The name becomes a file name.
 var validGroup = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,63}$`)
 
+// check validates a manifest, without a look at the files that it lists. Its errors begin with "its", since the caller names the
+// checkpoint.
 func (m *Manifest) check() error {
 	switch {
 	case m.Format > Format:
@@ -83,7 +89,7 @@ func (m *Manifest) check() error {
 		if !ok || !validGroup.MatchString(group) {
 			return fmt.Errorf("its manifest lists a file %q; names are letters, digits, '-' and '_' with %s", name, extension)
 		}
-		if f.Bytes < 0 || len(f.SHA256) != 2*sha256.Size {
+		if f.Bytes < 0 || len(f.SHA256) != 2*sha256.Size { // The hash has two hexadecimal digits for each byte.
 			return fmt.Errorf("its manifest gives %s the size %d and the hash %q", name, f.Bytes, f.SHA256)
 		}
 	}
@@ -99,6 +105,7 @@ func readManifest(folder string) (Manifest, error) {
 	return decodeManifest(src)
 }
 
+// decodeManifest parses and checks the JSON of a manifest.
 func decodeManifest(src []byte) (Manifest, error) {
 	// The format is decoded first, since a newer format may have other types under the same keys.
 	var version struct{ Format int }
@@ -107,7 +114,7 @@ func decodeManifest(src []byte) (Manifest, error) {
 	}
 	m := Manifest{Format: version.Format}
 	if m.Format > Format {
-		return Manifest{}, m.check()
+		return Manifest{}, m.check() // This gives the ErrNewer.
 	}
 	if err := json.Unmarshal(src, &m); err != nil {
 		return Manifest{}, fmt.Errorf("its %s is not a manifest: %w", manifestName, err)
@@ -115,15 +122,16 @@ func decodeManifest(src []byte) (Manifest, error) {
 	return m, m.check()
 }
 
-func readBounded(path string, most int64) ([]byte, error) {
+// readBounded reads a whole file, and fails if it has more than maxBytes bytes.
+func readBounded(path string, maxBytes int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close() //nolint:errcheck // nothing was written
-	src, err := io.ReadAll(io.LimitReader(f, most+1))
-	if err == nil && int64(len(src)) > most {
-		err = fmt.Errorf("%s is larger than %d bytes", path, most)
+	src, err := io.ReadAll(io.LimitReader(f, maxBytes+1))
+	if err == nil && int64(len(src)) > maxBytes {
+		err = fmt.Errorf("%s is larger than %d bytes", path, maxBytes)
 	}
 	return src, err
 }

@@ -13,7 +13,7 @@ import (
 // ManifestName is the file that makes a result complete.
 const ManifestName = "_manifest.json"
 
-// onceName is a file that earlier releases kept beside the parts.
+// onceName is a file that earlier releases kept beside the parts. It is known here only so that it is tolerated and cleaned up.
 const onceName = ".once"
 
 // MaxParts is the largest number of parts of a result.
@@ -32,22 +32,24 @@ func hashOf(text string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byt
 type kind string
 
 const (
-	partFile   kind = "part"
-	markFile   kind = "_begun"
-	intentFile kind = "_commit"
-	draftFile  kind = ".new" // a part that is being written to a disk
+	partFile   kind = "part"    // a finished part
+	markFile   kind = "_begun"  // the heartbeat of a task that works on a step
+	intentFile kind = "_commit" // shows that a task is about to write the manifest
+	draftFile  kind = ".new"    // a part that is being written to a disk
 )
 
-// part returns the file name of part i. ext begins with a dot.
+// partName returns the file name of part i. ext begins with a dot.
 func (p plan) part(i int, ext string) string {
 	return fmt.Sprintf("%s-%05d-of-%05d-%s%s", partFile, i, p.parts, p.hash, ext)
 }
 
-// mark returns the file name of a task's mark for a step. The steps of a job are its parts, and then its finish.
+// markName returns the file name of a task's mark for a step. The steps of a job are its parts, and then its finish, whose number is
+// p.parts.
 func (p plan) mark(step, rank int) string {
 	return fmt.Sprintf("%s-%05d-of-%05d-%s.%d", markFile, step, p.parts, p.hash, rank)
 }
 
+// newIntentName and newDraftName return random file names, so that no two tasks use the same. They create no file.
 func (p plan) newIntent() string { return fmt.Sprintf("%s-%s.%s", intentFile, p.hash, rand.Text()) }
 func (p plan) newDraft() string  { return fmt.Sprintf("%s-%s.%s.tmp", draftFile, p.hash, rand.Text()) }
 
@@ -59,13 +61,16 @@ type entry struct {
 	rank  int // the rank of the task that has left a mark
 }
 
-// parseEntry parses the name of a plan's file. It reports false for any other name.
+// parseEntry parses the name of a plan's file. It reports false for any other name. The names have these forms:
+//
+//	KIND-INDEX-of-COUNT-HASH.ENDING   a part or a mark
+//	KIND-HASH.ENDING                  an intent or a draft
 func parseEntry(name string) (entry, bool) {
 	const digits = "0123456789"
 	const minDigits, maxDigits = 5, 7 // of an index or a count
 	const hashDigits, maxEnding = 16, 16
-	first, rest, _ := strings.Cut(name, "-")
-	e := entry{kind: kind(first)}
+	prefix, rest, _ := strings.Cut(name, "-")
+	e := entry{kind: kind(prefix)}
 	if e.kind == partFile || e.kind == markFile {
 		var index, count string
 		index, rest, _ = strings.Cut(rest, "-of-")
@@ -73,7 +78,7 @@ func parseEntry(name string) (entry, bool) {
 		if !consistsOf(index, digits, minDigits, maxDigits) || !consistsOf(count, digits, minDigits, maxDigits) {
 			return entry{}, false
 		}
-		e.index, _ = strconv.Atoi(index)
+		e.index, _ = strconv.Atoi(index) // Both are a few digits, so neither conversion fails.
 		e.parts, _ = strconv.Atoi(count)
 	}
 	var ending string
@@ -103,9 +108,9 @@ func consistsOf(text, letters string, least, most int) bool {
 
 // state is what a listing says of one plan.
 type state struct {
-	finished   []bool // by part
-	missing    int    // the number of parts that are not finished
-	marks      []mark
+	finished   []bool         // for each part, whether the listing has its file
+	missing    int            // the number of parts that are not finished
+	marks      []mark         // the heartbeats of this plan's tasks, each with its file, its step and its task's rank
 	otherPlans map[string]int // for every other plan that has files, by its hash, how many of them are finished parts
 	unrelated  []string       // the files that belong to no plan
 }
@@ -135,7 +140,7 @@ func (p plan) stateOf(files []vfs.Entry) *state {
 	return s
 }
 
-// finish records that a part is finished.
+// setFinished records that a part is finished.
 func (s *state) finish(part int) {
 	if !s.finished[part] {
 		s.finished[part] = true
@@ -143,7 +148,8 @@ func (s *state) finish(part int) {
 	}
 }
 
-// due reports whether a step is still to be done and can begin. The finish can begin once no part is missing.
+// due reports whether a step can be worked on. A part is due until it is finished. The finish is due once no part is missing; the
+// state does not know whether it has been done.
 func (s *state) due(step int) bool {
 	if step == len(s.finished) { // The step after the last part is the finish.
 		return s.missing == 0

@@ -22,6 +22,9 @@ import (
 //
 // A frozenBackbone (features.go) has the whole network of a run on cached features. It is Training.backbone, which is nil for other runs.
 // Training.Steps then trains only the head, so the parameters of its state are those of the plain model's head.
+//
+// An engine.Blocks has nothing to do with inner blocks. It holds a network's values in flat arrays: Weights, and Buffers for the batch
+// norm statistics. Backbone.Of and Head.Of return the two parts of Weights, and Param.Slice that of one parameter, all as views.
 
 // headPrefix begins the names of the tensors of a head.
 const headPrefix = "embedding."
@@ -45,7 +48,7 @@ func newInnerModel(r *recipe.Recipe) (*innerModel, error) {
 	if err != nil {
 		return nil, err
 	}
-	lo, hi := network.StageRange(model.Head)
+	lo, hi := network.StageRange(model.Head) // This is the head's range among all weights.
 	return &innerModel{recipe: &innerRecipe, network: network, head: make([]float32, hi-lo)}, nil
 }
 
@@ -55,7 +58,7 @@ func (m *innerModel) isChosen() bool { return m != nil && !evaluate.IsZero(m.hea
 // weightsFrom assembles all weights of the inner model, from the plain model's backbone and m.head. The next call overwrites the result.
 func (m *innerModel) weightsFrom(plain *engine.Blocks) *engine.Blocks {
 	if m.blocks == nil {
-		m.blocks = engine.NewBlocks(m.network, 0)
+		m.blocks = engine.NewBlocks(m.network, 0) // 0 allocates no proxies.
 	}
 	// Both networks begin with the same parameters. In a transformer, the inner model then has a layer norm for each inner block.
 	// Those norms lie behind the parameters that are copied here.
@@ -70,7 +73,8 @@ func (m *innerModel) weightsFrom(plain *engine.Blocks) *engine.Blocks {
 	return m.blocks
 }
 
-// copyFinalNorm sets the weight or the bias of an inner block's layer norm to that of the backbone's final norm.
+// copyFinalNorm sets the weight or the bias of an inner block's layer norm to that of the backbone's final norm, which
+// a transformer calls "norm". The shared parameters must be in m.blocks already.
 func (m *innerModel) copyFinalNorm(dst model.Param) {
 	suffix := dst.Name[strings.LastIndex(dst.Name, "."):] // ".weight" or ".bias"
 	i := slices.IndexFunc(m.network.Params, func(p model.Param) bool { return p.Name == "norm"+suffix })
@@ -101,14 +105,14 @@ func (t *frozenBackbone) extractorNetwork() *model.Network {
 	return t.inner.network
 }
 
-// width is the number of features that are computed for an image.
+// featureWidth is the number of features that are computed for an image.
 func (t *frozenBackbone) width() int { return t.extractorNetwork().Features.Size() }
 
 // ChoseInnerBlocks reports whether the recipe leaves inner blocks to the head search, and the search has chosen them.
 func (t *Training) ChoseInnerBlocks() bool { return t.backbone != nil && t.backbone.inner.isChosen() }
 
 // SetHead gives the model the parameters of a head on cached features. A head with more parameters than the plain model's takes the
-// inner blocks, and setting it chooses the inner model.
+// inner blocks, and setting it chooses the inner model, which the run must then have. Setting a plain head does not undo that choice.
 func (t *Training) SetHead(params []float32) error {
 	state, err := t.Steps.State()
 	if err != nil {
@@ -117,7 +121,8 @@ func (t *Training) SetHead(params []float32) error {
 	plainHead := state.Params
 	if len(params) > len(plainHead) {
 		copy(t.backbone.inner.head, params)
-		// A worker that loads the checkpoint gets no plain head from it, and all workers must have the same state.
+		// The unused plain head is cleared. A checkpoint of the inner model lacks it, and a worker that loads one must end up with the
+		// same state as the others.
 		clear(plainHead)
 	} else {
 		copy(plainHead, params)
@@ -141,7 +146,7 @@ func (t *Training) RestoreInnerBlocks(stored []checkpoint.Tensor) {
 	t.backbone.loadBackbone(stored)
 }
 
-// storedHead returns the parameters of a checkpoint's head.
+// storedHead returns the parameters of a checkpoint's head as one flat array, in the order of its tensors.
 func storedHead(stored []checkpoint.Tensor) (head []float32) {
 	for _, tensor := range stored {
 		if strings.HasPrefix(tensor.Name, headPrefix) {
@@ -151,9 +156,10 @@ func storedHead(stored []checkpoint.Tensor) (head []float32) {
 	return head
 }
 
-// loadBackbone copies the stored tensors into the plain model, by name. It leaves the head as it is.
+// loadBackbone copies the stored tensors into the plain model, by name. It leaves the head as it is, and ignores tensors that the
+// plain model lacks, such as the norms of inner blocks.
 func (t *frozenBackbone) loadBackbone(stored []checkpoint.Tensor) {
-	for _, dst := range weights.Tensors(t.network, t.blocks.Weights, t.blocks.Buffers) {
+	for _, dst := range weights.Tensors(t.network, t.blocks.Weights, t.blocks.Buffers) { // The tensors are views.
 		i := slices.IndexFunc(stored, func(src checkpoint.Tensor) bool { return src.Name == dst.Name })
 		if i >= 0 && !strings.HasPrefix(dst.Name, headPrefix) {
 			copy(dst.Data, stored[i].Data)
