@@ -13,15 +13,17 @@ import (
 //
 // A split whose images come from a pack has originIndices, their indices in the pack. A split has a standIn if it replaces broken images:
 // a training split by others of the same class, drawn from a seed, and a test split by blank ones, which are not scored.
+// origin is the source of a split's files, and decoder turns them into pixels. poolIndices are a selection's indices in the pool.
 
 // Pool returns the images of both splits as one split, training images first. Classes with the same CanonicalLabel are merged.
-// Broken images are left out as in a test split. For a set from Divide or HoldOut, it returns the pool of the original set.
+// Broken images become blank, as in a test split. For a set from Divide or HoldOut, it returns the pool of the original set.
 func (s *Set) Pool() *Split {
 	if s.parent != nil {
 		return s.parent.Pool()
 	}
 	pool := &Split{Root: s.Train.Root, origin: s.Train.origin, originIndices: slices.Concat(s.Train.originIndices, s.Test.originIndices), decoder: s.Train.decoder}
 	pool.Images = slices.Grow(pool.Images, len(s.Train.Images)+len(s.Test.Images))
+	// If the splits have folders of their own, the paths of the pool are relative to the folder of the set.
 	if s.Train.Root != s.Test.Root {
 		pool.Root = s.Root
 	}
@@ -41,7 +43,8 @@ func (s *Set) Pool() *Split {
 	return pool
 }
 
-// mergeClasses adds those names to the split's classes that classByName lacks, and returns the class of each name.
+// mergeClasses adds those names to the split's classes that classByName lacks, and returns the class of each name. classByName has the
+// class of each canonical name, and is extended too.
 func (s *Split) mergeClasses(names []string, classByName map[string]int) []int {
 	classes := make([]int, len(names))
 	for k, name := range names {
@@ -70,10 +73,11 @@ func (s *Set) poolPrefix(poolRoot string, split *Split) string {
 	return rows.PartTest
 }
 
-// Select returns a split of the images with the given indices, in that order, and of their classes. It has no queries.
+// Select returns a split of the images with the given indices, in that order, and of their classes. It is not divided into queries
+// and a gallery. It shares the files of s.
 func (s *Split) Select(images []int) *Split {
 	out := &Split{Root: s.Root, CamerasAlone: s.CamerasAlone, origin: s.origin, decoder: s.decoder}
-	if s.standIn != nil {
+	if s.standIn != nil { // Only the settings are copied, since a standIn also records the replaced images by their indices.
 		out.standIn = &standIns{seed: s.standIn.seed, blank: s.standIn.blank}
 	}
 	out.Images = slices.Grow(out.Images, len(images))
@@ -115,6 +119,7 @@ func (s *Split) poolIndex(i int) int {
 
 // Place returns the index in Pool of image i of Train or Test.
 func (s *Set) Place(split *Split, i int) int {
+	// Only an undivided set has its test images after its training images. The splits of any other are selections from the pool.
 	if split == s.Test && s.parent == nil {
 		return len(s.Train.Images) + i
 	}
@@ -127,8 +132,8 @@ func (s *Set) Divide(train, test *Split) *Set {
 	out := *s
 	out.parent = s
 	out.Train, out.Test = new(*train), test
-	out.Halved = false
-	out.hasPoolPaths = true
+	out.Halved = false      // The splits are no longer the two halves of the classes.
+	out.hasPoolPaths = true // The images' paths are those of the pool, with its prefixes.
 	if s.Train.standIn != nil {
 		out.Train.standIn = &standIns{seed: s.Train.standIn.seed}
 		out.Test.standIn = &standIns{blank: true}
@@ -140,6 +145,7 @@ func (s *Set) Divide(train, test *Split) *Set {
 // classes, which are the last classes of train. Unlike a set that Divide returns, the result has a pool of its own.
 func (s *Set) WithSplits(train, test *Split, validation int) *Set {
 	out := *s
+	// Both splits are copied. Rest, the images of neither split, is dropped.
 	out.Train, out.Test, out.Rest = new(*train), new(*test), nil
 	out.Train.poolIndices, out.Test.poolIndices = nil, nil
 	out.Train.validationClasses = validation
@@ -150,9 +156,9 @@ func (s *Set) WithSplits(train, test *Split, validation int) *Set {
 func (s *Set) WithoutNotes() *Set {
 	out := *s
 	out.notes = nil
-	out.census = census{}
-	out.drawRefusal = nil
-	out.unlabelled = unlabelledRows{}
+	out.census = census{}             // These counts give the note on the images that were left out.
+	out.drawRefusal = nil             // This is the doubt that the set has a test split under another name.
+	out.unlabelled = unlabelledRows{} // This counts the rows without a label.
 	return &out
 }
 

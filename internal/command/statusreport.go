@@ -13,10 +13,15 @@ import (
 	"github.com/metrixml/metrix/internal/results/stage"
 )
 
+// This file has the output of metrix status. A pipe shows a line as its Prefix and Text, and a terminal as its Label and Short, or Text
+// if Short is empty. Details appear only in a pipe or with --verbose, and lines for output.Summary only on a terminal.
+
 // statusReport says what the runs are doing, and what needs attention. The leader and each worker's figures are details.
+// The nodes of s are the coordinators of its group, and the term is that of Raft.
 func statusReport(s api.Status) (lines output.Report) {
 	lines.Detailf("group %s: leader %s, term %d, %d node(s)", s.Group, s.Leader, s.Term, len(s.Nodes))
 	if len(s.Nodes) > 1 {
+		// The summary says how many coordinators answer, and how many more may fail.
 		lines.Add(output.Line{Label: "group", Text: api.QuorumSummary(s.Nodes)})
 	}
 	for _, text := range api.NodeWarnings(s.Nodes) {
@@ -29,11 +34,11 @@ func statusReport(s api.Status) (lines output.Report) {
 		lines.Add(output.Line{}.DetailIf(i == 0)) // An empty line precedes each run, but on a terminal not the first.
 		lines.Add(runLines(&r)...)
 		lines.Add(memberTable(&r)...)
-		// The warnings are made twice, in the same order: a terminal shows them with the workers' short names.
-		// EachTime keeps a terminal from dropping a warning that an earlier run has had, too.
-		abridged := runWarnings(withShortNames(r))
+		// The warnings are made twice, in the same order: a terminal shows them with the workers' short names. The section Facts
+		// keeps them beside their run, and EachTime keeps a terminal from dropping one that an earlier run has had, too.
+		shortWarnings := runWarnings(withShortNames(r))
 		for k, line := range runWarnings(&r) {
-			lines.Add(line.Abridged(abridged[k].Short).In(output.Facts).EachTime())
+			lines.Add(line.Abridged(shortWarnings[k].Short).In(output.Facts).EachTime())
 		}
 	}
 	return lines
@@ -47,6 +52,7 @@ func runLines(r *api.RunStatus) (lines output.Report) {
 	if progress := activity.String(); progress != "" {
 		doing += ": " + progress
 	}
+	// Since is when the phase began, and Reason is why the latest plan has replaced the one before.
 	heading := fmt.Sprintf("%s: %s since %s, generation %d (%s)", r.Run, r.Phase, r.Since.Format(time.DateTime), r.Generation, r.Reason)
 	lines.Add(output.Line{Label: "run", Prefix: "run ", Text: heading, Short: fmt.Sprintf("%s, %s", r.Run, doing)})
 	if activity.Stage != "" {
@@ -57,9 +63,11 @@ func runLines(r *api.RunStatus) (lines output.Report) {
 	} else {
 		lines.Add(output.Line{Label: "workers", Text: workersText(r), Audience: output.Summary})
 	}
+	// stepFigures are the loss and the throughput, as far as they are known.
 	figures := strings.Join(append([]string{fmt.Sprint(r.Step)}, stepFigures(r)...), ", ")
 	lines.Add(output.Line{Label: "step", Prefix: "  step ", Text: figures}.DetailIf(r.Step == 0))
 	if best := r.Best; best != nil {
+		// onImages gives a phrase such as " on test images".
 		score := fmt.Sprintf("Recall@1 %.2f%% at step %d%s", 100*best.RecallAt1, best.Step, onImages(best))
 		label := rankOf(best) // "best", or "last" for a run that selects no model
 		lines.Add(output.Line{Label: label, Prefix: "  " + label + " ", Text: score})
@@ -83,13 +91,14 @@ func memberTable(r *api.RunStatus) (lines output.Report) {
 		if m.Rank != api.NoRank {
 			rank = fmt.Sprint(m.Rank)
 		}
+		// waiting is the share of the worker's step that goes into communication, and Silence the seconds since its last heartbeat.
 		lines.Add(output.Aligned("  "+rank, "%s\t%s\t%d of %d\t%d\t%.0f\t%.0f %%\t%.1f s ago",
 			m.Worker, m.Host, m.Shards.Count, r.Shards, m.Progress.Step, m.Progress.ImagesPerSecond, 100*waiting(m), m.Silence))
 	}
 	return lines.Only(output.Detail)
 }
 
-// runWarnings name the workers that are slow, faulty or left out.
+// runWarnings name the workers that are slow, faulty or left out. The first argument of output.Warning is its prefix in a pipe.
 func runWarnings(r *api.RunStatus) (lines output.Report) {
 	if slow := slowest(r.Members); slow != "" {
 		lines.Add(output.Warning("  ", "the others wait for "+slow+"; with a lower --weight it would get fewer shards"))
@@ -105,13 +114,14 @@ func runWarnings(r *api.RunStatus) (lines output.Report) {
 		lines.Add(output.Warning("  Warning: ", text))
 	}
 	for _, a := range r.Absent {
+		// Absent lists the hosts whose workers must wait before they may join again.
 		text := fmt.Sprintf("LEFT OUT for %.0f s more: worker %s on %s: %s", a.Seconds, a.Worker, a.Host, a.Reason)
 		lines.Add(output.Warning("  ", text))
 	}
 	return lines
 }
 
-// startTime matches the end of a worker's default name, which its host and process id make redundant for people.
+// startTimeSuffix matches the time in nanoseconds that ends a worker's default name. For people, its host and process id are enough.
 var startTime = regexp.MustCompile(`-\d{19}\b`)
 
 // withShortNames returns a copy of a run's status in which the names of the workers lack their start time.

@@ -17,21 +17,23 @@ import (
 
 // Lister lists images, and remembers the files that it passes over.
 type Lister struct {
-	Tree FS
-	Root string
+	Tree FS     // Tree has the files, on a disk or in a bucket.
+	Root string // Root is the folder of the dataset.
 
-	Unread []string // Unread are the images in formats that are not read, below Root.
-	Denied []string // Denied are the folders that the user may not read.
-	Passed []string // Passed are the other files that may hold labels.
+	Unread []string // Unread are the images in formats that have no decoder, relative to Root.
+	Denied []string // Denied are the folders that the user may not read, relative to the root given to ListImages.
+	Passed []string // Passed are the files that are no images and may hold labels, with their full paths.
 }
 
-// ListImages returns the images at and below rel, relative to root, and notes those that cannot be read.
-// root need not be s.Root, to which the paths in Unread are relative.
+// ListImages returns the images in the folder root/rel and its subfolders, and adds to Unread, Denied and Passed. rel and the
+// returned paths are relative to root, with forward slashes, and rel is "." for root itself. root need not be s.Root.
 func (s *Lister) ListImages(root, rel string) ([]string, error) {
-	s.Tree.lookAhead(root, rel)
+	s.Tree.lookAhead(root, rel) // This only fills the cache of the scan with what listImages will ask for.
 	return s.listImages(root, rel)
 }
 
+// listImages is the recursion of ListImages. It follows links to folders. A subfolder that may not be read is recorded and skipped,
+// but for root itself that is an error.
 func (s *Lister) listImages(root, rel string) ([]string, error) {
 	if link := s.Tree.linkCycle(root, rel); link != "" {
 		return nil, errprefix.Dataset.Errorf("%s leads back to %s; remove this link", filepath.Join(root, rel), link)
@@ -45,17 +47,18 @@ func (s *Lister) listImages(root, rel string) ([]string, error) {
 		return nil, errprefix.Dataset.Errorf("list %s: %w", filepath.Join(root, rel), err)
 	}
 	var paths []string
-	listed := progress.Logged("entries of "+usertext.Line(filepath.Join(root, rel))+" listed", len(entries))
+	// If the folder takes long, its progress is logged.
+	countListed := progress.Logged("entries of "+usertext.Line(filepath.Join(root, rel))+" listed", len(entries))
 	for _, e := range entries {
-		listed(1)
-		if Hidden(e.Name()) {
+		countListed(1)
+		if Hidden(e.Name()) { // The name begins with a dot, or is one that file managers and archivers leave behind.
 			continue
 		}
-		p := path.Join(rel, e.Name())
-		file := filepath.Join(root, filepath.FromSlash(p))
+		entryRel := path.Join(rel, e.Name())
+		file := filepath.Join(root, filepath.FromSlash(entryRel))
 		mayBeLink := !e.Type().IsRegular()
 		if e.IsDir() || mayBeLink && s.Tree.IsFolder(file) {
-			below, err := s.listImages(root, p)
+			below, err := s.listImages(root, entryRel)
 			if err != nil {
 				return nil, err
 			}
@@ -67,7 +70,7 @@ func (s *Lister) listImages(root, rel string) ([]string, error) {
 		case !isImage:
 			s.Pass(file)
 		case readable:
-			paths = append(paths, p)
+			paths = append(paths, entryRel)
 		default:
 			belowRoot, err := filepath.Rel(s.Root, file)
 			if err != nil {
@@ -81,6 +84,7 @@ func (s *Lister) listImages(root, rel string) ([]string, error) {
 
 // linkCycle returns the folder above root/rel that root/rel is a link to, or "" if there is no such cycle.
 func (t FS) linkCycle(root, rel string) string {
+	// An ID identifies a folder, by whatever path it is reached.
 	here := t.Folders().ID(filepath.Join(root, rel))
 	if here == (dircache.ID{}) { // The identity of the folder is unknown.
 		return ""
@@ -101,16 +105,18 @@ var (
 	Documentation = regexp.MustCompile(`(?i)^(readme|licen[cs]e|copying|notice|dataset_info)`)
 )
 
-// Pass records a file that is no image, if it may hold labels.
+// Pass adds a file that is no image to s.Passed, if it may hold labels.
 func (s *Lister) Pass(file string) {
 	if name := filepath.Base(file); MayHoldLabels.MatchString(filepath.Ext(name)) && !Documentation.MatchString(name) && !Hidden(name) {
 		s.Passed = append(s.Passed, file)
 	}
 }
 
-// HoldsAnyImage is like HoldsImages for a folder or a link to one, but also recognises images without an extension.
+// HoldsAnyImage reports whether there is an image below a folder, or a link to one. Unlike HoldsImages, which goes by names alone, it
+// also recognises images without an extension.
 // A folder that cannot be listed completely counts as holding some.
 func (t FS) HoldsAnyImage(dir string) bool {
+	// The names are tried first, since that opens no file. The final separator makes HoldsImages enter dir even if it is a link.
 	if t.HoldsImages(dir + string(filepath.Separator)) {
 		return true
 	}
@@ -122,11 +128,13 @@ func (t FS) HoldsAnyImage(dir string) bool {
 // IsImage tells by the name of a file, or else by its first bytes, whether it is an image, and whether its format is read.
 func (t FS) IsImage(file string) (is, readable bool) {
 	if nameTells(file) {
+		// format is nil unless the extension is that of an image. Its Decode is nil if the format is known, but cannot be read.
 		format := codec.Named(file)
 		return format != nil, format != nil && format.Decode != nil
 	}
 	const noImage, unreadImage, readableImage = 0, 1, 2
-	// The scan caches the kind of each file. The second result says that the answer is valid, which it is not for an unreadable file.
+	// Sniff caches the kind of each file. The callback's second result says that the kind may be cached, which it may not if the file
+	// cannot be opened. Head then returns nil.
 	kind := t.Folders().Sniff(file, func() (byte, bool) {
 		head := t.Head(file)
 		switch format := codec.Sniff(head); {
@@ -140,7 +148,7 @@ func (t FS) IsImage(file string) (is, readable bool) {
 	return kind != noImage, kind == readableImage
 }
 
-// nameTells reports whether the name of a file says if it is an image.
+// nameTells reports whether the extension of a file says if it is an image: it is that of an image, or that of a usual label file.
 func nameTells(file string) bool {
 	return codec.Named(file) != nil || slices.Contains([]string{".cls", ".json", ".txt"}, filepath.Ext(file))
 }

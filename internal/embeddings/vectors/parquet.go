@@ -10,13 +10,15 @@ import (
 	"github.com/parquet-go/parquet-go"
 )
 
+// This file writes an index as a Parquet file. A Table has all that the index stores beside the vectors, with one entry for each row.
+
 // The fixed columns of a Parquet file. The box columns follow, if a row has a box, and then Table.Columns.
 const (
 	columnPath      = "path"
 	columnLabel     = "label"
 	columnSplit     = "split"
 	columnEmbedding = "embedding"
-	columnContent   = "content" // the key in hexadecimal; files of format 0 have none
+	columnContent   = "content" // the image's content hash (Key) in hexadecimal; files of format 0 have none
 )
 
 // BoxColumns names the four numbers of a Box, as a dataset's table does.
@@ -32,30 +34,33 @@ func isFixedColumn(name string) bool {
 }
 
 const (
-	parquetKey  = "metrix" // metadata key of the table without its columns
+	parquetKey  = "metrix" // key in the file's metadata, whose value is the JSON of the Table's fields that apply to all rows
 	parquetRows = 1 << 14  // rows of a row group, which is in memory as a whole while it is written
 )
 
-// orderedGroup is a parquet.Group whose columns keep the order in which they were added.
+// orderedGroup is a parquet.Group whose columns keep the order in which they were added. A plain Group sorts them by name.
 type orderedGroup struct {
 	parquet.Group
 	fields []parquet.Field
 }
 
+// add appends a column. The library makes a Field only as part of a Group, so it is taken from a Group of one column.
 func (g *orderedGroup) add(name string, node parquet.Node) {
 	g.Group[name] = node
 	g.fields = append(g.fields, parquet.Group{name: node}.Fields()...)
 }
 
+// Fields replaces the method of parquet.Group, from which a schema takes its columns.
 func (g *orderedGroup) Fields() []parquet.Field { return g.fields }
 
 // schemaOf returns the columns of the Parquet file of a table.
 func schemaOf(t *Table) *parquet.Schema {
 	g := &orderedGroup{Group: parquet.Group{}}
-	repetitive := parquet.Encoded(parquet.String(), &parquet.RLEDictionary)
+	// Columns with few distinct values are stored as indices into a dictionary.
+	dictionaryText := parquet.Encoded(parquet.String(), &parquet.RLEDictionary)
 	g.add(columnPath, parquet.String())
-	g.add(columnLabel, repetitive)
-	g.add(columnSplit, repetitive)
+	g.add(columnLabel, dictionaryText)
+	g.add(columnSplit, dictionaryText)
 	g.add(columnEmbedding, parquet.List(parquet.Leaf(parquet.FloatType)))
 	g.add(columnContent, parquet.String())
 	if t.Boxes != nil {
@@ -69,29 +74,31 @@ func schemaOf(t *Table) *parquet.Schema {
 			g.add(name, parquet.Int(64))
 			continue
 		}
-		g.add(name, repetitive)
+		g.add(name, dictionaryText)
 	}
 	return parquet.NewSchema("record", g)
 }
 
-// parquetSink is the sink of a .parquet file.
+// parquetSink implements sink: it takes the vectors in order, and writes each with its row of the table to a .parquet file.
 type parquetSink struct {
 	out   *parquet.GenericWriter[any]
 	table *Table
-	names []string // sorted names of table.Columns
-	dim   int
-	rows  []parquet.Row // buffer of write
+	names []string      // sorted names of table.Columns
+	dim   int           // length of a vector
+	rows  []parquet.Row // buffer of write, with room for the most rows of one call
 }
 
+// createParquet begins an index of the rows of t in f. t must not change until the sink is closed, and the caller closes f.
 func createParquet(f *os.File, t *Table, dim int) (sink, error) {
-	about, err := json.Marshal(t.withoutRows())
+	header, err := json.Marshal(t.withoutRows())
 	if err != nil {
 		return nil, err
 	}
-	out := parquet.NewGenericWriter[any](f, schemaOf(t), parquet.KeyValueMetadata(parquetKey, string(about)), parquet.MaxRowsPerRowGroup(parquetRows))
+	out := parquet.NewGenericWriter[any](f, schemaOf(t), parquet.KeyValueMetadata(parquetKey, string(header)), parquet.MaxRowsPerRowGroup(parquetRows))
 	return &parquetSink{out: out, table: t, names: t.ColumnNames(), dim: dim, rows: make([]parquet.Row, finishRows)}, nil
 }
 
+// write appends the vectors x, which belong to the rows of the table from first on. They must fit into p.rows.
 func (p *parquetSink) write(x []float32, first int) error {
 	rows := p.rows[:len(x)/p.dim]
 	for k := range rows {
@@ -104,7 +111,8 @@ func (p *parquetSink) write(x []float32, first int) error {
 // appendRow appends the values of row i, in the order of schemaOf.
 func (p *parquetSink) appendRow(row parquet.Row, i int, vector []float32) parquet.Row {
 	t, column := p.table, 0
-	// Parquet's definition level is 1 for a value that is present in an optional column, and otherwise 0.
+	// add appends the value of the next column. Level takes the repetition level, the definition level and the column's index.
+	// The definition level is 1 for a value that is present in an optional column, and otherwise 0.
 	add := func(v parquet.Value, definition int) {
 		row = append(row, v.Level(0, definition, column))
 		column++
@@ -119,6 +127,7 @@ func (p *parquetSink) appendRow(row parquet.Row, i int, vector []float32) parque
 	}
 	column++
 	addText(hex.EncodeToString(t.Contents[i][:]))
+	// A row that is a whole file has the zero Box, and gets four nulls.
 	for k := 0; t.Boxes != nil && k < len(Box{}); k++ {
 		if t.Boxes[i] == (Box{}) {
 			add(parquet.NullValue(), 0)
@@ -137,4 +146,5 @@ func (p *parquetSink) appendRow(row parquet.Row, i int, vector []float32) parque
 	return row
 }
 
+// close writes the last row group and the footer.
 func (p *parquetSink) close() error { return p.out.Close() }

@@ -11,9 +11,10 @@ import (
 // are not confined to the first step: they also follow head-only epochs, evaluations and changes of the world size.
 //
 // Compiling or loading a program evicts the CUDA graphs of all other programs. Their next run instantiates the graphs again, which
-// allocates device memory, and so counts as a first run too.
+// allocates device memory, and so counts as a first run too. A launch that is no first run is warm.
 type firstRuns struct {
-	// gate is locked by the launch of a collective. Compilations and first runs hold its read lock until they have ended.
+	// The launch of a collective holds the write lock of gate. Compilations and first runs hold the read lock until they have ended.
+	// A warm collective releases the gate while it still runs, so they also wait for collectiveEnds.
 	gate sync.RWMutex
 	// compilationsBefore maps each launch to the number of compilations that had ended before its latest first run, as an int64.
 	compilationsBefore sync.Map
@@ -21,7 +22,7 @@ type firstRuns struct {
 	compilationsBegun, compilationsEnded atomic.Int64 // numbers of compilations that have begun and ended
 	hasLink                              atomic.Bool  // there are collectives with other workers (link.go), even for a single device
 
-	mu             sync.Mutex
+	mu             sync.Mutex    // guards collectiveEnds
 	collectiveEnds []deviceEvent // the end events of the latest collective, by device
 }
 
@@ -34,8 +35,8 @@ type launch struct {
 
 // isWarm reports whether a launch has run since the latest compilation ended, with no compilation in progress.
 func (f *firstRuns) isWarm(l launch) bool {
-	// The value is nil for a launch that has never run, and so equals no number. Any compilation that was running at the launch, or has
-	// begun since, makes the two numbers differ.
+	// The launch is warm if the compilations that had ended before its first run are all that have ever begun. One that was running
+	// then, or has begun since, makes the two numbers differ. For a launch that has never run, the value is nil, which equals no number.
 	endedBeforeRun, _ := f.compilationsBefore.Load(l)
 	return endedBeforeRun == f.compilationsBegun.Load()
 }
@@ -56,11 +57,11 @@ func (c *client) beginCompiling() (end func(), err error) {
 // launchGuarded calls start, which launches a program and returns its results by device. It keeps first runs and collectives apart, as
 // firstRuns describes.
 func (c *client) launchGuarded(l launch, start func() ([][]handle, error)) ([][]handle, error) {
-	f, collective := &c.firstRuns, l.device == nil
+	f, isCollective := &c.firstRuns, l.device == nil
 	switch {
 	case !c.hasSeveralDevices() && !f.hasLink.Load(): // there are no collectives at all
 		return start()
-	case collective: // it takes the gate alone
+	case isCollective: // it takes the gate alone
 		f.gate.Lock()
 		defer f.gate.Unlock()
 	case f.isWarm(l): // an ordinary program needs no guard after its first run
@@ -70,8 +71,8 @@ func (c *client) launchGuarded(l launch, start func() ([][]handle, error)) ([][]
 		defer f.gate.RUnlock()
 	}
 	// The count is read before the launch, so that a compilation which ends meanwhile makes the next launch a first run again.
-	warm, compilations := f.isWarm(l), f.compilationsEnded.Load()
-	if !warm {
+	wasWarm, endedBeforeLaunch := f.isWarm(l), f.compilationsEnded.Load()
+	if !wasWarm {
 		if err := c.awaitCollective(); err != nil {
 			return nil, err
 		}
@@ -80,15 +81,16 @@ func (c *client) launchGuarded(l launch, start func() ([][]handle, error)) ([][]
 	if err != nil {
 		return nil, err
 	}
-	// A warm collective is not waited for. Its end is recorded for the next first run, which must wait for it.
-	if warm {
+	// Only a collective gets here warm, or a program that another goroutine has just warmed. It is not waited for.
+	// Its end is recorded for the next first run, which must wait for it.
+	if wasWarm {
 		return results, c.noteCollective(results)
 	}
-	// A first run holds the gate until it has ended on all devices.
+	// A first run holds the gate until it has ended on all devices. c.wait returns when a device has computed its first result.
 	for _, ofDevice := range results {
 		err = errors.Join(err, c.wait(ofDevice[0]))
 	}
-	f.compilationsBefore.Store(l, compilations)
+	f.compilationsBefore.Store(l, endedBeforeLaunch)
 	return results, err
 }
 
@@ -99,7 +101,7 @@ func (c *client) noteCollective(results [][]handle) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, end := range f.collectiveEnds {
-		c.destroy(eventDestroy, end.event)
+		c.destroy(eventDestroy, end.event) // eventDestroy and bufferReady, below, name functions of the plugin.
 	}
 	f.collectiveEnds = f.collectiveEnds[:0]
 	for _, ofDevice := range results {
@@ -108,12 +110,13 @@ func (c *client) noteCollective(results [][]handle) error {
 		if err != nil {
 			return err
 		}
+		// ownerOf is the client of the device that has the result.
 		f.collectiveEnds = append(f.collectiveEnds, deviceEvent{c.ownerOf(ofDevice[0]), ready.first})
 	}
 	return nil
 }
 
-// awaitCollective waits until all collectives have ended.
+// awaitCollective waits until all collectives that have been launched have ended. await destroys each event, so the list is emptied.
 func (c *client) awaitCollective() (err error) {
 	f := &c.firstRuns
 	f.mu.Lock()

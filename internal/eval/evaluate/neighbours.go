@@ -29,7 +29,8 @@ const (
 )
 
 // Neighbours finds the nearest neighbours of a sample of queries and of the worst queries, and draws them on one contact sheet.
-// rows has the embeddings of the whole split, and results has the result of each query.
+// rows has the embeddings of the whole split, and results has the result of each query. The queries are the first images of the
+// split, so a query has the same index in all three.
 func Neighbours(ctx context.Context, split *dataset.Split, rows retrieval.Rows, results []retrieval.Result, threads int) (*history.Neighbours, error) {
 	queries, gallery := Queries(split, rows)
 	spread, worst := chooseQueries(results)
@@ -37,43 +38,47 @@ func Neighbours(ctx context.Context, split *dataset.Split, rows retrieval.Rows, 
 	if len(chosen) == 0 {
 		return nil, errors.New("no test image has another one of its class")
 	}
-	first, err := split.Decode(chosen[0])
+	firstImage, err := split.Decode(chosen[0])
 	if err != nil {
 		return nil, err
 	}
 	// The sheet has a row for each query: the query, and then its neighbours. Small images get small tiles, judged by the first query.
-	side := min(history.Side, max(first.Bounds().Dx(), first.Bounds().Dy())+2*(gap+frame))
-	n := &history.Neighbours{Width: (1 + nearest) * side, Height: len(chosen) * side, Side: side}
-	sheet := image.NewRGBA(image.Rect(0, 0, n.Width, n.Height))
+	side := min(history.Side, max(firstImage.Bounds().Dx(), firstImage.Bounds().Dy())+2*(gap+frame))
+	shown := &history.Neighbours{Width: (1 + nearest) * side, Height: len(chosen) * side, Side: side}
+	sheet := image.NewRGBA(image.Rect(0, 0, shown.Width, shown.Height))
 	draw.Draw(sheet, sheet.Bounds(), image.White, image.Point{}, draw.Src)
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(max(threads, 1))
+	// The searches run one after the other, while the tiles are decoded and drawn in the background.
+	drawing, ctx := errgroup.WithContext(ctx)
+	drawing.SetLimit(max(threads, 1))
 	for row, q := range chosen {
+		// This searches for the queries [q, q+1), so near[0] has the neighbours of q.
 		near, err := retrieval.Search(ctx, queries, gallery, q, q+1, nearest, retrieval.Options{Threads: threads})
 		if err != nil {
-			return nil, errors.Join(err, g.Wait())
+			return nil, errors.Join(err, drawing.Wait())
 		}
-		found := history.Query{Class: disk.Text(split.Classes[rows.Labels[q]]), Worst: row >= len(spread)}
-		g.Go(func() error { return drawTile(sheet, side, row, 0, split, q, color.Black) })
-		for i, nb := range near[0] {
-			at := split.Gallery() + int(nb.Index) // the neighbour's index in the split
-			same := rows.Labels[at] == rows.Labels[q]
-			found.Near = append(found.Near, history.Match{Class: disk.Text(split.Classes[rows.Labels[at]]), Same: same, Similarity: nb.Score})
+		// disk.Text makes the name of a class valid UTF-8.
+		queryRow := history.Query{Class: disk.Text(split.Classes[rows.Labels[q]]), Worst: row >= len(spread)}
+		drawing.Go(func() error { return drawTile(sheet, side, row, 0, split, q, color.Black) })
+		for i, neighbour := range near[0] {
+			at := split.Gallery() + int(neighbour.Index) // the neighbour's index in the split
+			isSameClass := rows.Labels[at] == rows.Labels[q]
+			queryRow.Near = append(queryRow.Near, history.Match{Class: disk.Text(split.Classes[rows.Labels[at]]), Same: isSameClass, Similarity: neighbour.Score})
 			// The frame is red for another class, and green for the query's own.
 			border := color.RGBA{224, 49, 49, 255}
-			if same {
+			if isSameClass {
 				border = color.RGBA{43, 138, 62, 255}
 			}
-			g.Go(func() error { return drawTile(sheet, side, row, 1+i, split, at, border) })
+			drawing.Go(func() error { return drawTile(sheet, side, row, 1+i, split, at, border) })
 		}
-		n.Rows = append(n.Rows, found)
+		shown.Rows = append(shown.Rows, queryRow)
 	}
-	if err := g.Wait(); err != nil {
+	if err := drawing.Wait(); err != nil {
 		return nil, err
 	}
-	n.Sheet, err = compress(sheet)
-	n.Map = mapOf(split, rows)
-	return n, err
+	shown.Sheet, err = compress(sheet)
+	// The map is a scatter plot of some classes, on the first two principal components of their embeddings.
+	shown.Map = mapOf(split, rows)
+	return shown, err
 }
 
 // sheetBytes is the largest size of a sheet's JPEG. A worker's message holds a megabyte, and carries the sheet in base64.
@@ -93,11 +98,11 @@ func compress(sheet image.Image) ([]byte, error) {
 }
 
 // chooseQueries returns queries that are evenly spread, then the worst: those with the lowest average precision, and of
-// these the ones whose first match is the farthest.
+// these the ones whose first match is the farthest (FirstHit is its rank). A query may be in both lists.
 func chooseQueries(results []retrieval.Result) (spread, worst []int) {
 	var valid []int
 	for q, r := range results {
-		if r.Valid {
+		if r.Valid { // The gallery has an image of the query's class.
 			valid = append(valid, q)
 		}
 	}
@@ -111,8 +116,8 @@ func chooseQueries(results []retrieval.Result) (spread, worst []int) {
 	return spread, valid[:min(worstQueries, len(valid))]
 }
 
-// drawTile draws an image of the split with a frame into a row of the sheet. Tiles do not overlap, so several can be
-// drawn at once.
+// drawTile draws image i of the split, with a frame, at a row and a column of the sheet. side is the side of a tile in pixels.
+// Tiles do not overlap, so several can be drawn at once.
 func drawTile(sheet *image.RGBA, side, row, column int, split *dataset.Split, i int, border color.Color) error {
 	img, err := split.Decode(i)
 	if err != nil {

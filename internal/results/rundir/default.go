@@ -32,7 +32,8 @@ func Default(name string, resume bool) string {
 	}
 }
 
-// Own lists this user's runs among runs/NAME, runs/NAME-2 and so on, in that order. Some numbers may be missing.
+// Own lists this user's runs among runs/NAME, runs/NAME-2 and so on, in that order. Unlike Default, it looks beyond a missing number.
+// Holds reports whether a run was begun in a folder.
 func Own(name string) []string {
 	return slices.DeleteFunc(allNumbered(name), func(out string) bool { return !Holds(out) || !begunByUser(out) })
 }
@@ -52,14 +53,14 @@ func SkippedForOwner(name string, resume bool) string {
 
 // skippedNote words the note on skipped folders, and names the last few. It is empty if there are none.
 func skippedNote(skipped []string) string {
-	const most = 3
+	const mostNamed = 3
 	if len(skipped) == 0 {
 		return ""
 	}
 	last := skipped[len(skipped)-1]
-	names := usertext.Line(strings.Join(skipped[max(0, len(skipped)-most):], ", "))
-	if len(skipped) > most {
-		names += fmt.Sprintf(" and %d more", len(skipped)-most)
+	names := usertext.Line(strings.Join(skipped[max(0, len(skipped)-mostNamed):], ", "))
+	if len(skipped) > mostNamed {
+		names += fmt.Sprintf(" and %d more", len(skipped)-mostNamed)
 	}
 	if len(skipped) == 1 {
 		return fmt.Sprintf("%s is skipped, since it belongs to another user id. To use it, add --out %s", names, usertext.Quote(last))
@@ -70,6 +71,7 @@ func skippedNote(skipped []string) string {
 // allNumbered lists the default folders of a name that exist, in the order of their numbers.
 func allNumbered(name string) (folders []string) {
 	first := numbered(name, 1)
+	// disk.Fresh returns its argument, after making an NFS client see what other machines have created beside it.
 	entries, _ := os.ReadDir(filepath.Dir(disk.Fresh(first))) // a folder that cannot be read has no runs
 	found := map[int]string{}                                 // the folders by their numbers
 	for _, e := range entries {
@@ -78,7 +80,7 @@ func allNumbered(name string) (folders []string) {
 			found[1] = out
 			continue
 		}
-		// The comparison with numbered rejects other spellings of a number, such as NAME-02.
+		// The comparison with numberedFolder rejects other spellings of a number, such as NAME-02.
 		n, err := strconv.Atoi(strings.TrimPrefix(out, first+"-"))
 		if err == nil && n > 1 && numbered(name, n) == out {
 			found[n] = out
@@ -103,7 +105,7 @@ func DefaultOfSweep() (out, note string) {
 	}
 }
 
-// numbered returns the nth default folder of a name, from 1.
+// numberedFolder returns the nth default folder of a name, from 1: runs/NAME, then runs/NAME-2 and so on.
 func numbered(name string, n int) string {
 	out := filepath.Join(runsName, name)
 	if n == 1 {
@@ -119,6 +121,7 @@ func isFree(out string) bool {
 		return false
 	}
 	if isFolder := err == nil && info.IsDir(); isFolder {
+		// An empty folder is skipped only if it belongs to another user, and this one may not write to it.
 		return owner.CanWrite(out) || owner.Mine(out)
 	}
 	return true // Make creates the folder, or reports why it cannot
@@ -129,13 +132,13 @@ func begunByUser(out string) bool {
 	if owner.Mine(out) {
 		return true
 	}
-	entries, err := contents(out)
+	entries, err := contents(out) // This leaves out claims, the cluster file and unfinished files.
 	foreign := func(e fs.DirEntry) bool { return !owner.Mine(filepath.Join(out, e.Name())) }
 	return err == nil && len(entries) > 0 && !slices.ContainsFunc(entries, foreign)
 }
 
 // Take reserves a folder that Default has chosen for a run, and returns it. If another run has begun there since, it reserves
-// the next free folder.
+// the next free folder. name is the name that Default was given.
 func Take(out, name string) (string, error) {
 	for ; ; out = Default(name, false) {
 		if err := Make(out); err != nil {
@@ -148,7 +151,7 @@ func Take(out, name string) (string, error) {
 	}
 }
 
-// GiveBack removes a folder that Take has reserved, if nothing is in it.
+// GiveBack removes a folder that Take has reserved, if nothing is in it. Otherwise os.Remove fails, and the folder stays.
 func GiveBack(out string) {
 	_ = os.Remove(Coordinator(out))
 	_ = os.Remove(out)

@@ -23,6 +23,7 @@ const Absent = ""
 //
 // Only a store with conditional writes compares and writes atomically. In other stores, a write between the two is overwritten.
 func (f *Folder) PutIf(ctx context.Context, name string, content io.ReaderAt, size int64, version string) error {
+	// Every store gets this comparison. Only S3 then repeats it atomically with the write.
 	now, err := f.Look(ctx, name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -30,11 +31,12 @@ func (f *Folder) PutIf(ctx context.Context, name string, content io.ReaderAt, si
 	if now.Version != version { // Look gives a missing object the version Absent.
 		return f.explain("write", name, ErrChanged)
 	}
-	content = withProgress(ctx, content)
+	content = withProgress(ctx, content) // Reads of the content now report the progress of the upload, if ctx asks for that.
 	store, isS3 := f.store.(*s3Store)
 	if !isS3 {
 		return f.PutFrom(ctx, name, content, size)
 	}
+	// explain words an error for the user, and leaves nil as it is.
 	return f.explain("write", name, store.writeIf(ctx, newUpload(f.prefix+name, content, size), version))
 }
 
@@ -47,46 +49,48 @@ func (f *Folder) WriteIf(ctx context.Context, name string, content []byte, versi
 //
 // Stores differ in the dialect that they accept, which is the form of the condition: an ETag with quotes, one without, or no condition
 // at all (dialect.go). If the store refuses although the version matches, writeIf finds out its dialect and tries again. Each try is a
-// whole upload, since Amazon never completes a multipart upload that it has answered with 409.
+// whole upload, since Amazon never completes a multipart upload that it has answered with 409 (Conflict). s.tries is the most tries.
 func (s *s3Store) writeIf(ctx context.Context, u *upload, version string) (err error) {
 	u.replaces = version
 	u.conditional = true
 	// The first try uses the dialect that last worked for this kind of write: creating or replacing, in one request or in parts.
-	d := s.dialectOf(u.kind())
-	maybeTransient := false // If the refusal may have been a transient fault, the new dialect is not kept at once.
+	tried := s.dialectOf(u.kind())
+	// If the refusal may have been a transient fault, keepDialect keeps the new dialect only after several such writes in a row.
+	maybeTransient := false
 	for try := range s.tries {
 		var unexplained bool
-		unexplained, err = s.tryCondition(ctx, u, d)
+		unexplained, err = s.tryCondition(ctx, u, tried)
 		if err == nil {
-			s.keepDialect(u.kind(), d, maybeTransient)
+			s.keepDialect(u.kind(), tried, maybeTransient)
 			return nil
 		}
 		if !unexplained { // The error is not about the form of the condition.
 			return err
 		}
 		if rejectsConditions(err) { // The store does not know the header.
-			d = noConditions
+			tried = noConditions
 			continue
 		}
 		if statusOf(err) == http.StatusConflict && try == 0 { // Another request has interfered, so the same dialect gets a second try.
 			continue
 		}
-		maybeTransient = transient(statusOf(err))
+		maybeTransient = transient(statusOf(err)) // transient reports whether an HTTP status is worth a retry.
 		// findDialect tries the dialects on a probe, a tiny object in the same folder that no other process writes.
-		found, probeErr := s.findDialect(ctx, u)
+		foundDialect, probeErr := s.findDialect(ctx, u)
 		if errors.Is(probeErr, ErrChanged) || errors.Is(probeErr, fs.ErrNotExist) {
 			continue // A task that tidies the folder has deleted the probe, so nothing is learned and the dialect stays.
 		}
 		if probeErr != nil {
 			return probeErr
 		}
-		d = found
+		tried = foundDialect
 	}
 	return err
 }
 
 // tryCondition sends a conditional upload once. Its error is unexplained if the store has refused a condition that seems to hold.
 func (s *s3Store) tryCondition(ctx context.Context, u *upload, d dialect) (unexplained bool, err error) {
+	// condition gives the headers that, in this dialect, require the object to have the version u.replaces.
 	err = s.write(ctx, u, d.condition(u.replaces))
 	status := statusOf(err)
 	// Without an error status, from a busy store, or without a condition, the outcome says nothing about the dialect. Status 500 is not
@@ -98,15 +102,15 @@ func (s *s3Store) tryCondition(ctx context.Context, u *upload, d dialect) (unexp
 	}
 	// The store has refused the write. The object's present state tells whether this upload has arrived all the same, whether
 	// another writer has changed the object, or whether the condition holds and the refusal is unexplained.
-	o, headErr := s.head(ctx, u.name)
+	current, headErr := s.head(ctx, u.name)
 	switch {
 	case refused(headErr): // The store refuses this request too. The error of the write says more, since its response has a body.
 		return false, err
 	case headErr != nil:
 		return false, headErr
-	case u.hasWritten(o): // The client has repeated a request whose answer was lost.
+	case u.hasWritten(current): // The object is this upload's. The client has repeated a request whose answer was lost.
 		return false, nil
-	case aws.ToString(o.ETag) != u.replaces:
+	case aws.ToString(current.ETag) != u.replaces:
 		return false, ErrChanged
 	}
 	return true, err
