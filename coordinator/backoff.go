@@ -12,6 +12,8 @@ import (
 
 // backoffs is the leader's record of the hosts that have to wait before they join a run again, because their workers were
 // excluded or died soon after joining. The wait doubles each time that happens again. The zero value is ready.
+//
+// The leader excludes a worker if the ring breaks again and again because of it (admission.go). The record is not replicated.
 type backoffs struct {
 	mu    sync.Mutex
 	hosts map[runHost]*backoff
@@ -23,12 +25,13 @@ type runHost struct {
 	host string
 }
 
+// runHostOf returns the key of a member's host. A member that names no host counts as a host of its own.
 func runHostOf(id run.ID, m api.Member) runHost { return runHost{id, cmp.Or(m.Host, m.Worker)} }
 
 // backoff is the record of one host.
 type backoff struct {
-	worker, reason string    // whose fault the latest wait is, and why
-	excluded       bool      // the host was excluded for breaking the ring
+	worker, reason string    // the worker that has caused the latest wait, and the reason, for the run's status
+	excluded       bool      // the host was excluded for breaking the ring, before this wait or an earlier one
 	waitCount      int       // waits so far
 	began, until   time.Time // the latest wait
 }
@@ -37,10 +40,11 @@ const (
 	leftOutFor  = 30 * time.Second // first wait after an exclusion
 	diedFor     = time.Second      // first wait after an early death
 	longestWait = 10 * time.Minute
-	grace       = time.Minute // a worker that lives longer does not count as an early death
+	grace       = time.Minute // a death later than this after joining is not early; forgiven also waits this much longer
 )
 
-// leaveOut starts the backoff of a host that broke the ring, and returns its length. Several workers of the host count as one.
+// leaveOut starts the backoff of a host that broke the ring, and returns its length. If a host that was excluded is still
+// waiting, leaveOut returns the time that is left instead, so that several workers of the host count as one.
 func (b *backoffs) leaveOut(host runHost, worker, reason string, now time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -52,7 +56,8 @@ func (b *backoffs) leaveOut(host runHost, worker, reason string, now time.Time) 
 	return h.begin(worker, reason, leftOutFor, now)
 }
 
-// died starts the backoff of a host whose worker died soon after joining. Workers that die together count as one.
+// recordEarlyDeath starts the backoff of a host whose worker died soon after joining. It does nothing while the host is waiting, so
+// that workers that die together count as one.
 func (b *backoffs) died(host runHost, worker string, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -63,9 +68,9 @@ func (b *backoffs) died(host runHost, worker string, now time.Time) {
 
 // recordOf returns the backoff of a host, creating it if needed, and deletes all backoffs that are forgiven. The caller holds mu.
 func (b *backoffs) recordOf(host runHost, now time.Time) *backoff {
-	for host, h := range b.hosts {
+	for key, h := range b.hosts {
 		if h.forgiven(now) {
-			delete(b.hosts, host)
+			delete(b.hosts, key)
 		}
 	}
 	if b.hosts == nil {
@@ -91,7 +96,7 @@ func (h *backoff) begin(worker, reason string, base time.Duration, now time.Time
 // deleted, so that its next wait is the shortest again.
 func (h *backoff) forgiven(now time.Time) bool { return now.Sub(h.until) > h.until.Sub(h.began)+grace }
 
-// wait returns how long a host still has to wait.
+// remainingWait returns how long a host still has to wait.
 func (b *backoffs) wait(host runHost, now time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -101,7 +106,7 @@ func (b *backoffs) wait(host runHost, now time.Time) time.Duration {
 	return 0
 }
 
-// onTrial reports whether a host was excluded and is not forgiven yet.
+// onTrial reports whether a host was excluded and is not forgiven yet. One further break of the ring then excludes its worker again.
 func (b *backoffs) onTrial(host runHost, now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -109,7 +114,7 @@ func (b *backoffs) onTrial(host runHost, now time.Time) bool {
 	return h != nil && h.excluded && !h.forgiven(now)
 }
 
-// of lists the hosts that still have to wait before they join a run, for its status.
+// absencesOf lists the hosts that still have to wait before they join a run, for its status.
 func (b *backoffs) of(id run.ID, now time.Time) (all []api.Absence) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -25,7 +25,7 @@ const (
 	isaOpenBLAS = "OPENBLAS_CORETYPE"
 )
 
-// isaLevel is an ISA level.
+// isaLevel is one ISA level, with the names by which the two libraries know it. A recipe's engine.isa uses oneDNN's name.
 type isaLevel struct {
 	name      string // oneDNN's name for the level, in lower case
 	processor string // OpenBLAS's name for a processor that has the level
@@ -60,7 +60,8 @@ func supportedLevel(name string) (isaLevel, bool) {
 	return isaLevel{}, false
 }
 
-// highestISA returns the highest level that this machine has and that a precision uses, up to limit, which may be empty.
+// highestISA returns the highest level that this machine has and that a precision uses, up to the level named limit.
+// An empty or unknown limit limits nothing.
 // It returns auto on processors other than x86.
 func highestISA(precision, limit string) string {
 	highest := "auto"
@@ -94,7 +95,7 @@ func FixISA(e *recipe.Engine) {
 }
 
 // UseISA limits the libraries of this process to the ISA level of a run, unless the user has set their variables. The libraries must
-// not have started yet. A worker whose processor lacks the level is refused when it joins the run.
+// not have started yet. UseISA does nothing for auto, or if the processor lacks the level: such a worker is refused when it joins the run.
 func UseISA(name string) error {
 	level, supported := supportedLevel(name)
 	if !supported {
@@ -111,17 +112,18 @@ func UseISA(name string) error {
 	return nil
 }
 
-// UseISAInProgram is UseISA for a run inside another program, which may have started the libraries already. name may be auto.
+// UseISAInProgram is UseISA for a run inside another program, which may have started the libraries already. levelName is the run's
+// level, or auto. For a resumed run it is the stored level, and so may differ from r's engine.isa.
 // If a library then computes at another level, UseISAInProgram refuses the run, and leaves the environment as it was.
-func UseISAInProgram(r *recipe.Recipe, name string) error {
+func UseISAInProgram(r *recipe.Recipe, levelName string) error {
 	precision := r.Engine.Precision
-	ofNewRuns := newRunISA(precision)
-	if name == "auto" {
-		name = ofNewRuns
+	defaultLevelName := newRunISA(precision)
+	if levelName == "auto" {
+		levelName = defaultLevelName
 	}
-	level, supported := supportedLevel(name)
+	level, supported := supportedLevel(levelName)
 	// The libraries need no limit if the run has the level that they choose by themselves, and the environment does not lower it.
-	needsNoLimit := name == ofNewRuns && name == highestISA(precision, "")
+	needsNoLimit := levelName == defaultLevelName && levelName == highestISA(precision, "")
 	// A run on GPUs uses neither library, so it must not limit the program's later runs.
 	if !supported || needsNoLimit || IsGPU(r.Engine.Name) {
 		return nil
@@ -132,35 +134,36 @@ func UseISAInProgram(r *recipe.Recipe, name string) error {
 			addedVariables = append(addedVariables, variable)
 		}
 	}
-	if err := UseISA(name); err != nil {
+	if err := UseISA(levelName); err != nil {
 		return err
 	}
-	other := otherISAInUse(r, level)
-	if other == "" {
+	isaInUse := otherISAInUse(r, level)
+	if isaInUse == "" {
 		return nil
 	}
 	err := fmt.Errorf("the run computes with the instruction set %s, but this process already uses %s; start the program with %s=%s and %s=%s, "+
-		"or train the run in a process of its own", name, other, isaOneDNN, strings.ToUpper(name), isaOpenBLAS, level.processor)
+		"or train the run in a process of its own", levelName, isaInUse, isaOneDNN, strings.ToUpper(levelName), isaOpenBLAS, level.processor)
 	for _, variable := range addedVariables {
 		err = errors.Join(err, os.Unsetenv(variable))
 	}
-	return usererror.Mark(err)
+	return usererror.Mark(err) // The user must fix this error.
 }
 
 // otherISAInUse returns the instruction set of a library that does not keep to a run's level, or "". It starts the libraries that it
 // asks, which then read the variables that UseISA has set.
 func otherISAInUse(r *recipe.Recipe, level isaLevel) string {
 	// oneDNN is asked whatever the run's engine, because later runs take their level from its variable.
-	ofOneDNN := onednn.ISA()
+	ofOneDNN := onednn.ISA() // "" without oneDNN
 	// The levels of AVX-512 differ only in bf16, so any of them will do for another precision.
-	sameInF32 := r.Engine.Precision != "bf16" && strings.HasPrefix(ofOneDNN, "avx512") && strings.HasPrefix(level.name, "avx512")
-	if ofOneDNN != "" && ofOneDNN != level.name && !sameInF32 {
+	differsOnlyInBF16 := r.Engine.Precision != "bf16" && strings.HasPrefix(ofOneDNN, "avx512") && strings.HasPrefix(level.name, "avx512")
+	if ofOneDNN != "" && ofOneDNN != level.name && !differsOnlyInBF16 {
 		return ofOneDNN
 	}
 	// Expected names the engine that the recipe will get. Only gorgonia computes with OpenBLAS.
 	if Expected(r) != "gorgonia" {
 		return ""
 	}
+	// The engine's description names the processor whose kernels OpenBLAS has chosen. KernelsOf parses it, and gives "" without OpenBLAS.
 	ofOpenBLAS := gorgonia.KernelsOf(gorgonia.New().Description()).ISA
 	if ofOpenBLAS != "" && !strings.EqualFold(ofOpenBLAS, level.processor) {
 		return "OpenBLAS's kernels for " + ofOpenBLAS

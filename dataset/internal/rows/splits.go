@@ -8,6 +8,10 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 )
 
+// This file decides which part each split name means. NamedParts lists the five parts, and PartOther stands for a further split, which
+// is none of them. WordsOf(name) is the name without numbers and punctuation, with _ between its words. TrainAndVal matches a name such
+// as trainval.
+
 // The meaning of a split's name can depend on the other names of its dataset. Until all names are known, Row.Part holds the name
 // itself, with one of these prefixes.
 const (
@@ -17,9 +21,9 @@ const (
 
 // The levels of how plainly a name means a part, from the weakest.
 const (
-	inWords  = 1 + iota // test_seen, shop-test
-	withNoun            // image_test, test2
-	exactly             // test, Testing
+	inWords  = 1 + iota // One of the name's words means the part: test_seen, shop-test.
+	withNoun            // The part's name has only a usual noun or a number beside it: image_test, test2.
+	exactly             // The whole name means the part: test, Testing.
 )
 
 // meaningOf returns the part that a name suggests, and how plainly. It returns "" and 0 if the name suggests none.
@@ -48,14 +52,15 @@ type Splits map[string]string
 // A part goes to its plainest names, so test_blurred is the test split only if there is no test.
 func SplitsOf(names []string) Splits {
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
-	// namesByPart has the names that suggest each part, and plainest the highest level of plainness among them.
-	namesByPart, plainest := map[string][]string{}, map[string]int{}
+	// namesByPart has the names that suggest each part, and highestPlainness the highest level of plainness among them.
+	namesByPart, highestPlainness := map[string][]string{}, map[string]int{}
 	for _, name := range names {
 		part, plainness := meaningOf(name)
 		namesByPart[part] = append(namesByPart[part], name)
-		plainest[part] = max(plainest[part], plainness)
+		highestPlainness[part] = max(highestPlainness[part], plainness)
 	}
 	splits := Splits{}
+	// Every name is a further split, unless the last loop gives it a part.
 	for _, name := range names {
 		splits[name] = PartOther
 	}
@@ -63,16 +68,16 @@ func SplitsOf(names []string) Splits {
 	severalTrainOrVal := len(namesByPart[PartTrain])+len(namesByPart[PartVal]) > 1
 	// In VeRi-776 and Market-1501, image_test and bounding_box_test are the gallery. Such a dataset is recognised by having queries but no
 	// gallery, and by a noun in the name of its test or training split.
-	lacksGallery := plainest[PartQuery] > 0 && plainest[PartGallery] == 0
-	testIsGallery := lacksGallery && (plainest[PartTest] == withNoun || plainest[PartTrain] == withNoun)
+	lacksGallery := highestPlainness[PartQuery] > 0 && highestPlainness[PartGallery] == 0 // 0 means that no name suggests the part.
+	testIsGallery := lacksGallery && (highestPlainness[PartTest] == withNoun || highestPlainness[PartTrain] == withNoun)
 	for _, part := range NamedParts() {
 		plainestNames := slices.DeleteFunc(namesByPart[part], func(name string) bool {
 			_, plainness := meaningOf(name)
 			repeatsRows := severalTrainOrVal && TrainAndVal.MatchString(name)
-			return plainness < plainest[part] || repeatsRows
+			return plainness < highestPlainness[part] || repeatsRows
 		})
 		// Names such as val_query and test_query suggest one part, but are different splits, so none of them gets it.
-		if plainest[part] == inWords && !haveTheSameParts(plainestNames) {
+		if highestPlainness[part] == inWords && !haveTheSameParts(plainestNames) {
 			continue
 		}
 		if part == PartTest && testIsGallery {
@@ -88,23 +93,23 @@ func SplitsOf(names []string) Splits {
 // haveTheSameParts reports whether the words of some names mean the same parts, so that the splits may be joined. That is not so for
 // val_query and test_query.
 func haveTheSameParts(names []string) bool {
-	distinct := map[string]bool{}
+	combinations := map[string]bool{}
 	for _, name := range names {
-		parts := ""
+		partsInName := ""
 		for word := range strings.SplitSeq(WordsOf(name), "_") {
-			parts += PartOf(word)
+			partsInName += PartOf(word) // This adds nothing for a word that means no part, so test_a and test_b both give "test".
 		}
-		distinct[parts] = true
+		combinations[partsInName] = true
 	}
-	return len(distinct) < 2
+	return len(combinations) < 2
 }
 
-// Names returns the sorted names of a part.
+// Names returns the sorted names of the splits that have a part.
 func (s Splits) Names(part string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(s)), func(name string) bool { return s[name] != part })
 }
 
-// NoteJoined names the splits that share a part.
+// NoteJoined adds a note for the user about each part that several splits share.
 func (s Splits) NoteJoined(notes *phrase.Notes) {
 	for _, part := range NamedParts() {
 		if names := s.Names(part); len(names) > 1 {
@@ -113,10 +118,12 @@ func (s Splits) NoteJoined(notes *phrase.Notes) {
 	}
 }
 
-// AreSplits reports whether the distinct values of a column or a partition are splits: two of them must name different parts. With
-// usualKey, the key is a usual one for splits, and weaker evidence suffices. But mode=train beside mode=bus and mode=car never does.
+// AreSplits reports whether the distinct values of a column, or of a partition (folders named key=value), are splits. Two of them must
+// name different parts. usualKey says that the column or key has a name that is usual for splits, such as subset. Weaker evidence then
+// suffices, but mode=train beside mode=bus and mode=car never does.
 func AreSplits(values []string, usualKey bool) bool {
-	// suggestedParts has the parts that any value suggests, and plainParts those that a value names, and does not only have among its words.
+	// suggestedParts has the parts that any value suggests. plainParts has those that a value names plainly: above the level
+	// inWords, or as trainval does.
 	plainParts, suggestedParts := map[string]bool{}, map[string]bool{}
 	for _, value := range values {
 		part, plainness := meaningOf(value)
@@ -125,7 +132,7 @@ func AreSplits(values []string, usualKey bool) bool {
 			plainParts[part] = true
 		}
 	}
-	delete(suggestedParts, "")
+	delete(suggestedParts, "") // The values that suggest no part have entered this key.
 	if len(plainParts) > 1 {
 		return true
 	}

@@ -20,34 +20,37 @@ import (
 // This file has a Task's part in the election of the job's leader, and the beginning and the end of its leadership. Terms are numbered,
 // and each has at most one leader. t.folder is the rendezvous. t.leading is this task's own term, or nil. t.leader is what the leader that
 // the task has last reached has published. Task.Lead is the work of the job, which the leader runs on a goroutine.
+//
+// A job's group is the name by which workers address its coordinator on NATS. It and the certificates stay the same for all terms, so
+// that workers can reconnect to a new leader.
 
-// vote gives the election (rendezvous.Voter) an observation, and does what it decides. s is the state of the rendezvous, and
-// readErr is the error of reading it.
+// vote gives the election (rendezvous.Voter) an observation, and does what it decides. state is what the rendezvous holds,
+// and readErr is the error of reading it.
 //
 // Once the task has reached a leader, an election is a takeover, whose errors do not end the task. Before that, the winner is the job's
 // first leader, and makes its group and certificates.
-func (t *Task) vote(ctx context.Context, s rendezvous.State, readErr error) error {
-	o := rendezvous.Observation{At: time.Since(t.startTime), State: s, Unreadable: readErr != nil, Connected: t.connected()}
+func (t *Task) vote(ctx context.Context, state rendezvous.State, readErr error) error {
+	observation := rendezvous.Observation{At: time.Since(t.startTime), State: state, Unreadable: readErr != nil, Connected: t.connected()}
 	if t.leading != nil {
-		o.Leads = t.leading.term
+		observation.Leads = t.leading.term
 	}
 	// A task that cannot reach the leader looks at the leader's claim for signs of life.
-	if s.Leader != nil && !o.Connected {
-		leader, exists := t.claims.One(ctx, s.Leader.Claim)
-		o.Renewed, o.Gone = leader.Renewed, !exists
+	if state.Leader != nil && !observation.Connected {
+		leadersClaim, exists := t.claims.One(ctx, state.Leader.Claim)
+		observation.Renewed, observation.Gone = leadersClaim.Renewed, !exists
 	}
 	// NotBefore makes a task wait, so that task 0 can become the first leader. Once there has been a leader, that is over.
 	if t.hasReachedLeader {
 		t.voter.NotBefore = 0
 	}
 	var action rendezvous.Action
-	t.voter, action = t.voter.Next(o)
+	t.voter, action = t.voter.Next(observation) // Next changes nothing itself: it returns the voter's new state.
 	switch action {
-	case rendezvous.Resign:
+	case rendezvous.Resign: // This task leads, but a later term has begun.
 		t.Note(event.Mishap("another task has become the leader"))
 		t.resign()
-	case rendezvous.Stand:
-		err := t.stand(ctx, s.Term+1)
+	case rendezvous.Stand: // The job has no leader, or one that shows no sign of life.
+		err := t.stand(ctx, state.Term+1)
 		if isTakeover := t.hasReachedLeader; !isTakeover {
 			return err
 		}
@@ -69,20 +72,22 @@ func (t *Task) abandonTakeover(err error) {
 
 // stand stands for the next term, and begins to lead if it wins. To lose is no error. If it fails after it has won, t.leading stays set.
 func (t *Task) stand(ctx context.Context, term int) (err error) {
-	won, err := t.folder.Elect(term)
+	won, err := t.folder.Elect(term) // The first task that asks for a term wins it.
 	if !won {
 		return err
 	}
 	// A task that already has workers takes over a job that is training, and so does not wait for the tasks to arrive.
+	// assembled says that this wait is over, and arrived has the tasks that need not be awaited, by the names of their claims.
 	l := &leadership{
 		task: t, term: term, assembled: t.workers != nil, arrived: map[string]bool{t.claim.Name(): true},
 		stop: make(chan struct{}), claims: claim.NewObserver(claim.OnDisk(t.Out)),
 	}
 	l.cluster = &Cluster{job: l}
 	t.leading = l
-	if t.supervising() {
+	if t.supervising() { // The task has workers, whose run the new term inherits.
 		l.inheritedRun = t.workers.run.ID
 	}
+	// The record is what serve publishes to the other tasks.
 	l.record = rendezvous.Leader{Claim: t.claim.Name(), Group: t.leader.Group, Certificates: t.leader.Certificates, Training: l.assembled}
 	if t.hasReachedLeader { // the workers keep their group and certificates
 		l.arrived[t.leader.Claim] = true // Nobody is to wait for the lost leader.
@@ -92,6 +97,7 @@ func (t *Task) stand(ctx context.Context, term int) (err error) {
 		t.folder.RemoveOthers()
 		l.record.Group = "job-" + rand.Text()[:12]
 		l.record.Certificates = fmt.Sprintf("certificates-%d", l.term)
+		// Issue makes an authority, and a certificate for each role, in that folder of the rendezvous.
 		if err := credentials.Issue(t.folder.Path(l.record.Certificates)); err != nil {
 			return fmt.Errorf("the certificates of the job: %w", err)
 		}
@@ -99,6 +105,7 @@ func (t *Task) stand(ctx context.Context, term int) (err error) {
 	if err := l.serve(ctx); err != nil {
 		return err
 	}
+	// Closing l.stop asks Lead to stop, and l.cancel ends it at once. The task's loop receives its result from l.done.
 	ctx, l.cancel = context.WithCancel(ctx)
 	l.done = make(chan error, 1)
 	go func() { l.done <- t.Lead(ctx, l.stop, l.cluster) }()
@@ -108,33 +115,36 @@ func (t *Task) stand(ctx context.Context, term int) (err error) {
 // serve starts the NATS server on a free port, and the coordinator. It publishes their address in the output folder and, for the other
 // tasks, in the rendezvous.
 func (l *leadership) serve(ctx context.Context) error {
-	t, c := l.task, l.cluster
-	certs, err := credentials.Load(t.certificates(l.record, credentials.NATS), credentials.NATS)
+	task, cluster := l.task, l.cluster
+	certs, err := credentials.Load(task.certificates(l.record, credentials.NATS), credentials.NATS) // those of the role of the NATS server
 	if err != nil {
 		return err
 	}
-	if c.server, err = natsd.Start(natsd.Options{Host: t.ip.String(), TLS: certs.With(credentials.Worker)}); err != nil {
+	// The server admits only clients with the certificate of a worker.
+	if cluster.server, err = natsd.Start(natsd.Options{Host: task.ip.String(), TLS: certs.With(credentials.Worker)}); err != nil {
 		return err
 	}
-	if c.nc, err = c.server.Connect(); err != nil {
+	if cluster.nc, err = cluster.server.Connect(); err != nil {
 		return err
 	}
-	c.group = l.record.Group
-	l.record.Address = c.server.Address()
-	l.undo = rundir.NewUndo(t.Out, nil)
-	const volatile = true // The coordinator of a job keeps its state in memory.
-	if err := c.coordinate(ctx, t.Out, volatile); err != nil {
+	cluster.group = l.record.Group
+	l.record.Address = cluster.server.Address()
+	// The output folder's state is saved before the coordinator changes it, so that a refused resume can restore it.
+	l.undo = rundir.NewUndo(task.Out, nil)
+	const volatile = true                                               // The coordinator of a job keeps its state in memory.
+	if err := cluster.coordinate(ctx, task.Out, volatile); err != nil { // This starts the coordinator.
 		return err
 	}
-	tls, err := filepath.Abs(t.certificates(l.record, credentials.Worker))
-	inOutput := rundir.Cluster{NATS: c.server.URL(), Group: c.group, TLS: tls}
-	return errors.Join(err, inOutput.Publish(t.Out), t.folder.Publish(l.term, l.record))
+	// The file in the output folder tells other commands how to reach the run.
+	workerCertificates, err := filepath.Abs(task.certificates(l.record, credentials.Worker))
+	inOutput := rundir.Cluster{NATS: cluster.server.URL(), Group: cluster.group, TLS: workerCertificates}
+	return errors.Join(err, inOutput.Publish(task.Out), task.folder.Publish(l.term, l.record))
 }
 
 // handleLeadResult handles the return of Task.Lead. Unless the task was stopped, that is the end of the job. end ends this task,
 // and endAll tells the other tasks the job's outcome.
 func (t *Task) handleLeadResult(ctx context.Context, err error) {
-	t.leading.done = nil
+	t.leading.done = nil // A nil channel says that Lead no longer runs.
 	switch {
 	// Lead has completed the job, even if a signal came just then.
 	case err == nil && !t.jobHasOutcome:
@@ -150,11 +160,11 @@ func (t *Task) handleLeadResult(ctx context.Context, err error) {
 	}
 }
 
-// resign ends Lead and the servers.
+// resign ends Lead and the servers. t.leading must not be nil.
 func (t *Task) resign() {
 	l := t.leading
-	l.abort()
-	if l.working() {
+	l.abort()        // cancels Lead's context
+	if l.working() { // Lead's result has not been received yet. It is awaited and dropped.
 		<-l.done
 	}
 	if err := l.cluster.Close(); err != nil {

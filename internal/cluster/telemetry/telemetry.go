@@ -21,19 +21,20 @@ import (
 	"go.opentelemetry.io/otel/sdk/resource"
 )
 
-// Telemetry is a process's installed providers.
+// Telemetry holds what Install has set up for a process: OpenTelemetry's global providers of metrics and of traces.
 type Telemetry struct {
 	// Alive returns an error if this process should be restarted. Set it before Serve. If it is nil, the process is always alive.
 	Alive    func() error
 	metrics  http.Handler // serves the Prometheus text format
 	meters   *sdkmetric.MeterProvider
-	endSpans func()
+	endSpans func() // sends the pending spans
 }
 
 // Install sets the process's meter provider and, if an OTLP endpoint is configured, its tracer provider. service is "coordinator",
 // "worker" or "serve"; id tells instances apart. Telemetry never fails a process: warn gets a sentence for each problem, also from other
 // goroutines, until Shutdown has returned.
 func Install(ctx context.Context, service, id string, warn func(text string)) *Telemetry {
+	// This removes the entries that are not key=value from the environment variable, so it must precede resourceOf, which reads it.
 	dropMalformedPairs("OTEL_RESOURCE_ATTRIBUTES", warn)
 	res := resourceOf(ctx, service, id)
 	t := &Telemetry{endSpans: installTraces(ctx, res, warn)}
@@ -51,10 +52,10 @@ func newMeters(res *resource.Resource) (*sdkmetric.MeterProvider, http.Handler) 
 	return meters, promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
 }
 
-// resourceOf describes the process. What the variables OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES say has precedence.
+// resourceOf describes the process in metrics and traces. What the variables OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES say has precedence.
 func resourceOf(ctx context.Context, service, id string) *resource.Resource {
-	own := resource.WithAttributes(attribute.String("service.name", "metrix-"+service), attribute.String("service.instance.id", id))
-	res, _ := resource.New(ctx, own, resource.WithHost(), resource.WithFromEnv()) // even after an error, res has the valid attributes
+	defaults := resource.WithAttributes(attribute.String("service.name", "metrix-"+service), attribute.String("service.instance.id", id))
+	res, _ := resource.New(ctx, defaults, resource.WithHost(), resource.WithFromEnv()) // even after an error, res has the valid attributes
 	return res
 }
 
@@ -69,8 +70,8 @@ func (t *Telemetry) Metrics() http.Handler { return t.metrics }
 
 // Server answers probes and metric scrapes.
 type Server struct {
-	http.Server
-	done chan error
+	http.Server            // Its Addr is the address at which it listens, with the actual port.
+	done        chan error // receives the result of http.Server.Serve
 }
 
 // Serve listens on addr ("host:port", port 0 for any) and serves
@@ -78,7 +79,9 @@ type Server struct {
 //	/healthz  200 while Alive returns nil, else 503 and the reason
 //	/readyz   200 while ready returns nil, else 503 and the reason
 //	/metrics  the Prometheus text format
-//	/         the page, if it is not nil
+//	/         the page, such as a dashboard, if it is not nil
+//
+// A nil ready means always ready. Serve returns at once, and the caller must close the Server.
 func (t *Telemetry) Serve(addr string, ready func() error, page http.Handler) (*Server, error) {
 	mux := http.NewServeMux()
 	mux.Handle("/healthz", probe(t.Alive))
@@ -107,7 +110,7 @@ func probe(check func() error) http.HandlerFunc {
 	}
 }
 
-// Listen serves a handler on addr.
+// Listen serves a handler on addr, in the background, until the Server is closed.
 func Listen(addr string, h http.Handler) (*Server, error) {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
@@ -118,13 +121,13 @@ func Listen(addr string, h http.Handler) (*Server, error) {
 	return s, nil
 }
 
-// Close stops the server and waits for it.
+// Close stops the server, and gives running requests two seconds to end. It must be called only once.
 func (s *Server) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	err := s.Shutdown(ctx)
-	if e := <-s.done; !errors.Is(e, http.ErrServerClosed) {
-		err = errors.Join(err, e)
+	err := s.Shutdown(ctx) // This is the method of the embedded http.Server.
+	if serveErr := <-s.done; !errors.Is(serveErr, http.ErrServerClosed) {
+		err = errors.Join(err, serveErr)
 	}
 	return err
 }

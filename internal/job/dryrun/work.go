@@ -9,44 +9,48 @@ import (
 )
 
 // A leg is the part of the backward pass that one program computes, and whose gradients are summed while later legs compute. The xla
-// engine ends a leg once it has leastLeg gradients. The first layers, with about lastLeg parameters, get their own leg.
+// engine ends a leg once it has minLegGradients. The first layers, with up to maxLastLegGradients parameters, get their own leg, which
+// runs last. These constants must equal those of the same names in package xla.
 const (
 	leastLeg = 2 << 20
 	lastLeg  = 1 << 19
 )
 
-// stepOf describes a step of the plan for the model of package throughput, on GPUs that reach the given FLOP/s.
-func (d *Plan) stepOf(r *recipe.Recipe, n *model.Network, flops float64) throughput.Work {
-	rows := float64(d.Batch.Rows) / float64(d.Batch.Shards)
+// stepOf describes a step of the plan, on GPUs that reach the given FLOP/s. Package throughput estimates the step's time from that.
+// Compute is a GPU's seconds for a shard, and Launch the host's seconds to launch its kernels. Head and Proxies count gradients.
+func (d *Plan) stepOf(r *recipe.Recipe, network *model.Network, flops float64) throughput.Work {
+	shardRows := float64(d.Batch.Rows) / float64(d.Batch.Shards)
 	w := throughput.Work{
-		Shards: d.Batch.Shards, Compute: rows * imageSeconds(r, n, flops), Launch: shardSeconds(r, n),
+		Shards: d.Batch.Shards, Compute: shardRows * imageSeconds(r, network, flops), Launch: shardSeconds(r, network),
 		Proxies: float64(d.sampledProxyParams), Wire: r.Train.Wire,
 	}
-	// Of a worker's traffic, only the partners for mixup are needed here. Package throughput counts the rest, and what NCCL changes.
+	// traffic lists the bytes that a worker sends in a step, by kind. Only those of the partners for mixup are needed here.
+	// Package throughput counts the rest, and what NCCL changes.
 	const noNCCL = 0
-	fused := d.mixup(r).Fused
-	for _, sent := range d.traffic(r, n, fused, noNCCL) {
+	fused := d.mixup(r).Fused // The GPUs mix feature maps with all negatives.
+	for _, sent := range d.traffic(r, network, fused, noNCCL) {
 		if sent.What == partnersSent {
 			w.Exchanged = float64(sent.Bytes)
 		}
 	}
 	// Each row of a shard has its own embedding, and those of its mixes.
-	w.Embeddings = rows * float64(1+gatheredMixes(r, n, fused)) * float64(n.Dim)
-	n = withFrozen(r, n)
-	for _, p := range n.Params {
+	w.Embeddings = shardRows * float64(1+gatheredMixes(r, network, fused)) * float64(network.Dim)
+	network = withFrozen(r, network) // This marks the weights that the steps do not train, which have no gradients.
+	for _, p := range network.Params {
 		if p.Stage == model.Head && !p.Frozen {
 			w.Head += float64(p.Size)
 		}
 	}
-	w.Legs = legs(n)
+	w.Legs = legs(network)
 	return w
 }
 
 // legs cuts the backward pass of the backbone between its outermost layers. A layer's share of the time is the mean of its shares of the
-// multiplications and of the activations. Its share of the launches is its share of the parameter tensors.
+// multiplications and of the activations. Its share of the launches is its share of the parameter tensors. The legs are returned in
+// the order in which they run, and their Compute and Launch are these shares.
 func legs(n *model.Network) (all []throughput.Leg) {
 	blocks, whole := blocksOf(n)
-	// The blocks are visited from the last to the first. The parameters of a block have the indices b.first to end.
+	// The blocks are visited from the last to the first. The parameters of a block have the indices [b.firstParam, end).
 	end := len(n.Params)
 	var leg throughput.Leg
 	for i, b := range slices.Backward(blocks) {
@@ -57,7 +61,7 @@ func legs(n *model.Network) (all []throughput.Leg) {
 				leg.Gradients += float64(p.Size)
 			}
 		}
-		// The block has the offsets from low to high in the vector of all parameters. If the offset lastLeg is among them, the leg
+		// The block has the offsets from low to high in the vector of all parameters. If maxLastLegGradients is among them, the leg
 		// ends with this block, so that the layers before it get their own.
 		lastParam := n.Params[end-1]
 		low, high := n.Params[b.first].Offset, lastParam.Offset+lastParam.Size
@@ -73,8 +77,8 @@ func legs(n *model.Network) (all []throughput.Leg) {
 
 // block is an outermost layer of the backbone that has matrix products or convolutions, with the layers up to the next such one.
 type block struct {
-	first                        int // index of the block's first parameter in Network.Params
-	multiplications, activations float64
+	first                        int     // index of the block's first parameter in Network.Params
+	multiplications, activations float64 // for one image: the first layer's multiplications, and the values of its input and output
 }
 
 // blocksOf returns the blocks of a backbone, and their sum. The first block also has the parameters before its first product.
