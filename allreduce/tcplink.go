@@ -13,8 +13,11 @@ import (
 
 // link is the TCP connections between two ranks on different machines. The first connection carries headers and short frames. A long
 // payload is cut into a stripe for each connection, because one TCP stream, and the core that serves it, cannot fill a fast network.
+//
+// A goroutine (tcp.go) connects the link, calls read until it breaks, and then closes frames. A frame is a header of headerBytes,
+// followed by a payload.
 type link struct {
-	conns      []net.Conn  // valid once up is set
+	conns      []net.Conn  // valid once isUp is set
 	up         atomic.Bool // frames may be written
 	frames     chan []byte // frames from the peer; closed when no more will come
 	timeoutErr error       // the error if the link has timed out; valid once frames is closed
@@ -24,13 +27,13 @@ type link struct {
 const minStripedPayload = 96 << 10
 
 // connections is the number of connections that a rank opens to each peer. Links (tcp.go) is the configuration of all links, and
-// may be nil.
-func (l *Links) connections(world int) int {
+// may be nil. world is the number of ranks.
+func (config *Links) connections(world int) int {
 	switch {
-	case l == nil:
+	case config == nil:
 		return 1
-	case l.stripes > 0:
-		return l.stripes
+	case config.stripes > 0:
+		return config.stripes
 	}
 	return ConnectionsPerPeer(world, runtime.GOMAXPROCS(0))
 }
@@ -38,14 +41,14 @@ func (l *Links) connections(world int) int {
 // eachStripe calls do for the stripes of a payload, at the same time. An error breaks the link, which ends the other calls.
 // Stripe i belongs to connection i. A short or empty payload is one stripe. Both ends derive the stripes from the payload's length alone.
 func (l *link) eachStripe(payload []byte, do func(i int, stripe []byte) error) error {
-	n := len(l.conns)
+	stripeCount := len(l.conns)
 	if len(payload) < minStripedPayload {
-		n = 1
+		stripeCount = 1
 	}
 	// The error is recorded before the link is closed, so that it is the cause, and not what the closing makes of the other calls.
 	var firstErr atomic.Pointer[error]
-	_ = parallel(context.Background(), n, func(_ context.Context, i int) error {
-		err := do(i, payload[len(payload)*i/n:len(payload)*(i+1)/n])
+	_ = parallel(context.Background(), stripeCount, func(_ context.Context, i int) error {
+		err := do(i, payload[len(payload)*i/stripeCount:len(payload)*(i+1)/stripeCount])
 		if err != nil && firstErr.CompareAndSwap(nil, &err) {
 			l.close()
 		}
@@ -63,6 +66,7 @@ func (l *link) close() {
 	closeAll(l.conns)
 }
 
+// closeAll closes connections, and ignores their errors.
 func closeAll(conns []net.Conn) {
 	for _, conn := range conns {
 		_ = conn.Close() // the goroutines that read or write will notice
@@ -78,13 +82,13 @@ func (l *link) write(ctx context.Context, frame, body []byte) error {
 	}
 	return l.eachStripe(body, func(i int, stripe []byte) error {
 		var parts net.Buffers
-		if i == 0 {
+		if i == 0 { // The header, or a whole short frame, goes before the first stripe.
 			parts = append(parts, frame)
 		}
 		if len(stripe) > 0 {
 			parts = append(parts, stripe)
 		}
-		if conn, ok := l.conns[i].(*encrypted); ok { // This is a connection with TLS.
+		if conn, ok := l.conns[i].(*encrypted); ok { // With TLS, writeAll sends the encrypted parts together.
 			return conn.writeAll(parts)
 		}
 		_, err := parts.WriteTo(l.conns[i])
@@ -92,7 +96,7 @@ func (l *link) write(ctx context.Context, frame, body []byte) error {
 	})
 }
 
-// next returns the next frame, or nil when the peer has closed the link.
+// next waits for the next frame. Once the link is closed and has no more, it returns nil, with an error only after a timeout.
 func (l *link) next(ctx context.Context) ([]byte, error) {
 	select {
 	case frame, open := <-l.frames:
@@ -105,26 +109,29 @@ func (l *link) next(ctx context.Context) ([]byte, error) {
 	}
 }
 
-// read takes in frames until the link breaks. Credits bound how many wait in l.frames.
-func (l *link) read(p *pool) error {
+// read passes incoming frames to l.frames until the link breaks, and returns why. The frames' memory comes from buffers, whose size
+// is that of the longest frame allowed. The sender needs credits, so l.frames overflows only if it breaks the protocol.
+func (l *link) read(buffers *pool) error {
 	var header [headerBytes]byte
-	// in has a reader for each connection. The first is buffered, so that a short frame needs only one system call.
-	in := []io.Reader{bufio.NewReaderSize(l.conns[0], minSharedFrame)}
+	// readers has one for each connection. The first is buffered, so that a short frame needs only one system call. minSharedFrame
+	// serves here only as the size below which a frame is short.
+	readers := []io.Reader{bufio.NewReaderSize(l.conns[0], minSharedFrame)}
 	for _, conn := range l.conns[1:] {
-		in = append(in, conn)
+		readers = append(readers, conn)
 	}
 	for {
-		if _, err := io.ReadFull(in[0], header[:]); err != nil {
+		if _, err := io.ReadFull(readers[0], header[:]); err != nil {
 			return err
 		}
-		n := headerBytes + int(binary.LittleEndian.Uint32(header[sizeOffset:]))
-		if n > p.size {
-			return fmt.Errorf("a frame of %d bytes exceeds the negotiated limit of %d", n, p.size)
+		// The header has the length of the payload at sizeOffset.
+		frameBytes := headerBytes + int(binary.LittleEndian.Uint32(header[sizeOffset:]))
+		if frameBytes > buffers.size {
+			return fmt.Errorf("a frame of %d bytes exceeds the negotiated limit of %d", frameBytes, buffers.size)
 		}
-		frame := p.take(n)
+		frame := buffers.take(frameBytes)
 		copy(frame, header[:])
 		err := l.eachStripe(frame[headerBytes:], func(i int, stripe []byte) error {
-			_, err := io.ReadFull(in[i], stripe)
+			_, err := io.ReadFull(readers[i], stripe)
 			return err
 		})
 		if err != nil {

@@ -5,6 +5,9 @@ package onednn
 //
 // A partition is the axis along which a row is cut, and all steps of a section have the same one. A division is the partition that an
 // op could use, with what the builder needs to decide on it. A portion is the memory of a value that one part covers.
+//
+// A section is the work between two barriers, at which all workers wait for each other. The builder b collects its steps, and b.parts
+// is the number of parts that a row may be cut into. A value is a tensor of the graph. Heads are those of an attention layer.
 
 // The least work of a part. A smaller part costs more in waiting than it saves.
 const (
@@ -18,6 +21,7 @@ type partition struct {
 	count int64 // number of channels, pixels or heads
 }
 
+// These are the axes along which a row can be cut.
 const (
 	byChannels = 1 + iota
 	byPixels
@@ -31,7 +35,7 @@ func (p partition) divides() bool { return p.by != 0 }
 type division struct {
 	partition
 	needsNoBarrier bool // a part reads only the same part of its inputs, so it can follow the op that wrote them without a barrier
-	worthASection  bool // the op has enough work to begin a divided section for it
+	worthASection  bool // the op has enough work to justify the barrier of a new divided section
 }
 
 // divisible is an op that can be computed in parts. All other ops take whole rows.
@@ -39,15 +43,16 @@ type divisible interface{ division(b *builder) division }
 
 // admit prepares for an op's forward steps: it begins a new section if the current one divides rows in a way that does not suit the op.
 func (b *builder) admit(o op) {
-	if b.parts == 1 {
+	if b.parts == 1 { // This pass divides no rows.
 		return
 	}
-	if m, ok := o.(measureOp); ok && m.kind == ofRunning { // A norm with running statistics measures nothing, so this op has no steps.
+	// A measureOp computes the statistics of a norm. With running statistics there is nothing to compute, so it has no steps.
+	if m, ok := o.(measureOp); ok && m.kind == ofRunning {
 		return
 	}
 	var d division // The zero value is that of an op that takes whole rows.
-	if o, ok := o.(divisible); ok {
-		d = o.division(b)
+	if divisibleOp, ok := o.(divisible); ok {
+		d = divisibleOp.division(b)
 	}
 	current := b.section().partition
 	if d.needsNoBarrier && d.partition == current {
@@ -67,7 +72,8 @@ func (b *builder) admit(o op) {
 	}
 }
 
-// partitionOf is how the rows of a value are divided, if they can be. Images in the caller's layout (plain) cannot be.
+// partitionOf is how the rows of a value are divided, if they can be. A part must be contiguous, so the axis is the
+// outermost one of the value's layout. Images in the caller's layout (plain) cannot be divided.
 func partitionOf(v *value) partition {
 	switch {
 	case v.channelsLast:
@@ -83,7 +89,8 @@ func (b *builder) elementwise(y *value) division {
 	return division{partition: partitionOf(y), needsNoBarrier: true, worthASection: y.shape.Size() >= b.parts*leastValues}
 }
 
-// partChannels is what the channels of a part are a multiple of: whole blocks, and pairs of them for the kernel pointwise.
+// A part has a multiple of partChannels channels. It thus has whole blocks, which are the 8 or 16 channels that lie side by side in
+// memory. Blocks of 8 come in pairs, as the kernel pointwise needs them.
 const partChannels = 16
 
 // bounds returns the range of channels, pixels or heads of the part with the index part, out of parts. The range may be empty.
@@ -106,7 +113,7 @@ func (p partition) bounds(part, parts int) (lo, hi int64) {
 // portion is one part's share of a row of a value. It is contiguous in memory.
 type portion struct {
 	channel, pixel int64 // first channel and first pixel
-	// blocks and area are the portion's numbers of channel blocks and of pixels, and values is the number of its values.
+	// blocks and area are the portion's numbers of channel blocks and of pixels, and values counts the numbers in it.
 	blocks, area int64
 	values       int64
 	offset       uintptr // bytes from the start of the row
@@ -114,7 +121,7 @@ type portion struct {
 
 // portions divides a row of a value by a partition. It returns one portion for each part, or a single one for a whole row.
 func (b *builder) portions(v *value, cut partition) []portion {
-	block := int64(b.lib.block)
+	channelsPerBlock := int64(b.lib.block)
 	whole := portion{blocks: b.blocks(v), area: pixels(v), values: b.rowBytes(v) / b.size}
 	if !cut.divides() {
 		return []portion{whole}
@@ -128,17 +135,18 @@ func (b *builder) portions(v *value, cut partition) []portion {
 			p.area = hi - lo
 		} else {
 			p.channel = lo
-			p.blocks = (hi - lo) / block
+			p.blocks = (hi - lo) / channelsPerBlock
 		}
-		each := whole.values / cut.count // the values of one channel or pixel
-		p.values = (hi - lo) * each
-		p.offset = uintptr(lo * each * b.size) // b.size is the bytes of a value.
+		valuesEach := whole.values / cut.count // the values of one channel or pixel
+		p.values = (hi - lo) * valuesEach
+		p.offset = uintptr(lo * valuesEach * b.size) // b.bytesPerNumber is 4, or 2 in bfloat16.
 		list[i] = p
 	}
 	return list
 }
 
-// stepOver emits a step that computes a value: whole rows or, in a divided section, the portion of one row.
+// stepOver emits a step that computes a value: whole rows or, in a divided section, the portion of one row. do is not called
+// for an empty portion. w.part is the part that the worker is computing.
 func (b *builder) stepOver(v *value, do func(r *execution, w *worker, s span, p portion)) {
 	list := b.portions(v, b.section().partition)
 	b.step(func(r *execution, w *worker, s span) {
@@ -148,10 +156,10 @@ func (b *builder) stepOver(v *value, do func(r *execution, w *worker, s span, p 
 	})
 }
 
-// in returns the address of a portion of a buffer, or 0 if the buffer is nil.
-func (r *execution) in(w *worker, b *buffer, s span, p portion) uintptr {
-	if b == nil {
+// in returns the address of a portion of a buffer, in the first row of the span s. It returns 0 if the buffer is nil.
+func (r *execution) in(w *worker, buf *buffer, s span, p portion) uintptr {
+	if buf == nil {
 		return 0
 	}
-	return r.at(w, b, s) + p.offset
+	return r.at(w, buf, s) + p.offset
 }

@@ -17,6 +17,9 @@ import (
 //
 // A comparison's four factors scale the positive and the negative part of its loss, clean and mixed. The host computes them from the
 // labels, unless they depend on a count of non-zero summands (comparison.needsCounts). They are then zero until that count is known.
+//
+// An engine.Comparison is the caller's input: the batch, the step's mixup and the worker's shards. The type loss is one term as the
+// replica has prepared it, and its field host is the same term on the host.
 
 // newComparison returns the comparison of the replica's loss, with the comparisons of its further terms.
 func newComparison(r *replica, c engine.Comparison) *comparison {
@@ -31,44 +34,48 @@ func newComparison(r *replica, c engine.Comparison) *comparison {
 	return x
 }
 
-// sizeComparison is newComparison without the factors. That is enough to ask whether the comparison fits a device (comparison.fits).
+// comparisonWithoutFactors is like newComparison, but sets no factors. That is enough to ask whether the comparison fits a device
+// (comparison.fits).
 func sizeComparison(r *replica, c engine.Comparison) *comparison {
-	sum := r.loss.sum
+	lossSum := r.loss.sum
 	first := c
-	first.Batch = sum.FirstBatch(c.Batch)
+	// Each term sees its own part of the batch. A first term with proxies, for example, leaves the cross-batch memory to the others.
+	first.Batch = lossSum.FirstBatch(c.Batch)
 	x := compareTerm(r, r.loss, first)
-	for i, l := range r.loss.furtherTerms {
+	for i, termLoss := range r.loss.furtherTerms {
 		// A term that waits for the cross-batch memory does not count until the memory is in use.
-		if !sum.Counts(i) {
+		if !lossSum.Counts(i) {
 			continue
 		}
 		clean := c
-		clean.Batch = sum.Terms[i].Batch(c.Batch)
+		clean.Batch = lossSum.Terms[i].Batch(c.Batch)
 		clean.Mix = metrix.Mix{}
-		x.furtherTerms = append(x.furtherTerms, compareTerm(r, l, clean))
+		x.furtherTerms = append(x.furtherTerms, compareTerm(r, termLoss, clean))
 	}
 	return x
 }
 
-// copyFurtherTerms gives a device's copy of a comparison its own copies of the further terms.
+// copyFurtherTerms gives a device's copy of a comparison its own copies of the further terms. x is a shallow copy, so it
+// still shares them with the original.
 func (x *comparison) copyFurtherTerms() {
-	terms := x.furtherTerms
+	shared := x.furtherTerms
 	x.furtherTerms = nil
-	for _, term := range terms {
-		c := *term
+	for _, term := range shared {
+		termCopy := *term
 		// The terms share the device's uploaded vectors, and the first sum, that of the embeddings' gradients.
-		c.replica, c.uploads, c.sums = x.replica, x.uploads, x.sums[:1]
-		x.furtherTerms = append(x.furtherTerms, &c)
+		termCopy.replica, termCopy.uploads, termCopy.sums = x.replica, x.uploads, x.sums[:1]
+		x.furtherTerms = append(x.furtherTerms, &termCopy)
 	}
 }
 
 // termKey returns the key in x.uploads of a vector that differs between the terms, such as "second labels" for term 1.
+// The array needs a prefix for each term.
 func (x *comparison) termKey(name string) string {
 	return [1 + engine.MostTerms]string{"", "second ", "third "}[x.loss.term] + name
 }
 
-// countFurther calls comparison.countNonZeroTerms for each further term that is a mean over its non-zero summands. That counts these
-// summands, and sets the factors from them. comparisons has each device's copy of the first term's comparison.
+// countFurtherTerms calls comparison.countNonZeroTerms for each further term that is a mean over its non-zero summands. That counts
+// these summands, and sets the factors from them. comparisons has each device's copy of the first term's comparison.
 func countFurther(comparisons []*comparison) error {
 	for i, term := range comparisons[0].furtherTerms {
 		if !term.needsCounts {
@@ -86,7 +93,8 @@ func countFurther(comparisons []*comparison) error {
 }
 
 // addFurtherTerms evaluates the further terms for the anchors of a shard, and adds their gradients to the exact sums. It returns the
-// buffers with their values, by the number of the term. The first term and terms that add nothing have nil.
+// buffers with their values, by the number of the term. The first term and terms that add nothing have nil. The buffers are on
+// the device, and the caller frees them, also after an error.
 func (x *comparison) addFurtherTerms(shard int) (values []handle, err error) {
 	values = make([]handle, 1+engine.MostTerms)
 	for _, term := range x.furtherTerms {
@@ -120,7 +128,8 @@ func (s shardValue) value() engine.Value {
 }
 
 // reportLosses starts the download of the values that addAllTerms or addFurtherTerms has returned for the worker's shards.
-// losses[i] has the buffers of own shard i, and they arrive in values[i].
+// losses[i] has the buffers of own shard i, and they arrive in values[i] by the time that fusion.finish returns. The fused step takes
+// over the buffers.
 func (f *fusion) reportLosses(values []shardValue, losses [][]handle) (err error) {
 	for i, terms := range losses {
 		for term, value := range terms {
@@ -138,14 +147,15 @@ func (r *replica) LossOnHost() string {
 		return ""
 	}
 	var forms []metrix.Form
-	sum := engine.AsSum(r.training.Loss)
-	if sum != nil {
-		forms = append(forms, sum.First.Form())
-		for _, term := range sum.Terms {
+	lossSum := engine.AsSum(r.training.Loss)
+	if lossSum != nil {
+		forms = append(forms, lossSum.First.Form())
+		for _, term := range lossSum.Terms {
 			forms = append(forms, term.Form())
 		}
 	}
-	isSemiSupervised := sum == nil // AsSum accepts every supervised loss.
+	isSemiSupervised := lossSum == nil // AsSum accepts every supervised loss.
 	// If every term has a program, the only remaining reason is that a shard compared too many embeddings.
+	// WhyNoProgram returns a reason that holds for every batch, or "". TooManyTerms is a reason too, as a text.
 	return cmp.Or(mixpool.WhyNoProgram(isSemiSupervised, forms...), mixpool.TooManyTerms)
 }

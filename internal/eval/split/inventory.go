@@ -12,20 +12,20 @@ import (
 // Inventory is the identity of the data of a run. A dataset that was moved or packed has the same inventory.
 type Inventory struct {
 	digest      string          // hash of the dataset's index; see dataset.Set.Digest
-	annotations string          // hash of what the index says beyond digest; empty if it is unknown
-	images      []item          // in the order of the pool; empty if the run did not list them
+	annotations string          // hash of the groups and the validation split that the index declares; empty if unknown
+	images      []item          // in the order of the pool, then a catalogue's unlabelled ones; empty if not listed
 	validates   bool            // some of the images are for validation
 	file        *splitfile.File // the run's split.json; nil for the inventory of a dataset
 }
 
 // item is an image with the content hash of its file. The hash is 0 if the file was not read, or could not be.
 type item struct {
-	splitfile.Identity
-	sum uint64
+	splitfile.Identity // the image's path, label and box
+	sum                uint64
 }
 
-// takeInventory lists the labelled images of a dataset. catalogue says that a run takes it as one, which changes its digest.
-// Without sums, their contents are unknown.
+// takeInventory lists the labelled images of a dataset. catalogue says that a run takes the dataset as a catalogue, so the digest
+// also covers the unlabelled images. sums has the content hash of each image of the pool, or is nil if the files were not read.
 func takeInventory(set *dataset.Set, catalogue bool, sums []uint64) *Inventory {
 	pool := set.Pool()
 	v := &Inventory{digest: splitfile.DigestOf(set, catalogue), annotations: splitfile.AnnotationsOf(set), images: make([]item, len(pool.Images))}
@@ -38,7 +38,7 @@ func takeInventory(set *dataset.Set, catalogue bool, sums []uint64) *Inventory {
 	return v
 }
 
-// add appends stored images.
+// add appends images in the form in which split.json stores them.
 func (v *Inventory) add(images []splitfile.Image) {
 	v.images = slices.Grow(v.images, len(images))
 	for _, im := range images {
@@ -47,6 +47,7 @@ func (v *Inventory) add(images []splitfile.Image) {
 	}
 }
 
+// inventoryOf returns the inventory that a run's split.json records.
 func inventoryOf(f *splitfile.File) *Inventory {
 	v := &Inventory{digest: f.Digest, annotations: f.Annotations, file: f}
 	v.add(f.Images)
@@ -58,16 +59,17 @@ func inventoryOf(f *splitfile.File) *Inventory {
 // split.
 func ReadInventory(ctx context.Context, out string) (*Inventory, error) {
 	f, err := splitfile.Read(ctx, out)
-	if f == nil {
+	if f == nil { // err is nil if there is no such file.
 		return nil, err
 	}
 	return inventoryOf(f), nil
 }
 
-// Validates reports whether the run has validation images.
+// Validates reports whether the run has validation images. v may be nil.
 func (v *Inventory) Validates() bool { return v != nil && v.validates }
 
-// Unchecked says in a clause what cannot be compared because the run has not recorded it. It is empty if everything can.
+// Unchecked says in a clause what cannot be compared because the run has not recorded it. It is empty if everything can. The
+// caller puts the run's name before it. v may be nil.
 func (v *Inventory) Unchecked() string {
 	switch {
 	case v == nil:
@@ -78,6 +80,7 @@ func (v *Inventory) Unchecked() string {
 	return ""
 }
 
+// hasContents reports whether the content hash of any image is known.
 func (v *Inventory) hasContents() bool {
 	return slices.ContainsFunc(v.images, func(im item) bool { return im.sum != 0 })
 }
@@ -85,7 +88,7 @@ func (v *Inventory) hasContents() bool {
 // Depth says how closely a dataset is compared with an inventory.
 type Depth bool
 
-// The depths. Contents reads every file once, unless the dataset is a pack.
+// Names compares only the index. Contents also compares the content hashes. It reads every file once, unless the dataset is a pack.
 const (
 	Names    Depth = false
 	Contents Depth = true
@@ -93,11 +96,12 @@ const (
 
 // Compare returns how the dataset at a path, read as the inventory's run has read it, differs from that inventory. A nil inventory
 // gives no changes. If the index has changed, the files are hashed even at the depth Names, to tell a renamed image from a new one.
+// run must be the inventory of a run, as ReadInventory returns it.
 func (o *Opener) Compare(ctx context.Context, run *Inventory, path string, r *recipe.Recipe, depth Depth) (Changes, error) {
 	if run == nil {
 		return Changes{}, nil
 	}
-	set, err := o.AsRun(ctx, run, path, r)
+	set, err := o.AsRun(ctx, run, path, r) // The opener owns the set, and closes it.
 	if err != nil {
 		return Changes{}, err
 	}
@@ -110,7 +114,7 @@ func (o *Opener) Compare(ctx context.Context, run *Inventory, path string, r *re
 	}
 	// The inventory of a catalogue includes its unlabelled images. If the index is unchanged, the run's own decision counts.
 	catalogue := run.file.IsCatalogue() || (!run.file.Identifies(set) && isCatalogue(set, r))
-	now := takeInventory(set, catalogue, sums)
+	current := takeInventory(set, catalogue, sums)
 	if catalogue {
 		unlabelledDepth := Names
 		if sums != nil { // The labelled images were hashed, so these are too.
@@ -120,25 +124,26 @@ func (o *Opener) Compare(ctx context.Context, run *Inventory, path string, r *re
 		if err != nil {
 			return Changes{}, err
 		}
-		now.add(unlabelled)
+		current.add(unlabelled)
 	}
-	return run.Diff(now), nil
+	return run.Diff(current), nil
 }
 
 // ReadAlike reports whether two recipes find the same images, labels, splits and groups in the dataset at a path.
 func (o *Opener) ReadAlike(ctx context.Context, path string, a, b *recipe.Recipe) (bool, error) {
-	var indexes []string
+	var indexHashes []string
 	for _, r := range []*recipe.Recipe{a, b} {
 		set, err := o.Whole(ctx, path, r)
 		if err != nil {
 			return false, err
 		}
-		indexes = append(indexes, splitfile.DigestOf(set, isCatalogue(set, r))+splitfile.AnnotationsOf(set))
+		indexHashes = append(indexHashes, splitfile.DigestOf(set, isCatalogue(set, r))+splitfile.AnnotationsOf(set))
 	}
-	return indexes[0] == indexes[1], nil
+	return indexHashes[0] == indexHashes[1], nil
 }
 
 // Distinguish returns, for each inventory, the index of the first one that has the same data. Nil inventories equal only each other.
+// For example, the inventories A, B, A give 0, 1, 0.
 func Distinguish(all []*Inventory) []int {
 	first := make([]int, len(all))
 	for i, v := range all {

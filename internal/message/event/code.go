@@ -12,6 +12,8 @@ import (
 // Code identifies an event or an error across processes and versions. It travels as a tag at the end of a line, such as
 // " [metrix:unsaved=120]", in which the value after the = is the event's Subject. A worker's supervisor is the metrix train
 // process that has started it.
+//
+// An Event (event.go) has a Text, a Prefix that precedes it in its Line, and a Kind, which says how much attention it needs.
 type Code string
 
 // The codes of errors.
@@ -44,11 +46,11 @@ const (
 // The codes of what a pod tells metrix job. The refit trains the selected model again, with the held-out images. An incident is a
 // failure from which the run recovers by itself.
 const (
-	RunBegins   Code = "run"
-	TwinBegins  Code = "twin" // the twin is the same run without mixup
-	RefitBegins Code = "refit"
-	Progress    Code = "progress"
-	SetupNote   Code = "setup" // a note on the data or the recipe, which the runs of a sweep have in common; Subject is its Kind
+	RunBegins   Code = "run"      // the training of the run itself begins
+	TwinBegins  Code = "twin"     // the twin is the same run without mixup
+	RefitBegins Code = "refit"    // the refit begins
+	Progress    Code = "progress" // Text has figures such as the step and the loss; see OfProgress
+	SetupNote   Code = "setup"    // a note on the data or the recipe, which the runs of a sweep have in common; Subject is its Kind
 	Incident    Code = "incident"
 )
 
@@ -85,14 +87,14 @@ func (e Event) Figures() []string { return strings.Split(e.Text, figureSeparator
 
 // InPod returns the event as a pod writes it for metrix job. A remark or a warning without a code becomes a SetupNote.
 func (e Event) InPod() Event {
-	if e.Kind != Detail && e.Code == "" {
+	if e.Kind != Detail && e.Code == "" { // A Detail is the least important kind, and is written as it is.
 		e.Code = SetupNote
 		e.Subject = string(e.Kind)
 	}
 	return e
 }
 
-// FromPod turns a parsed SetupNote into an event for every reader, with the kind and the prefix that it had in the pod. The notes of
+// FromPod turns a parsed SetupNote back into an event with the kind and the prefix that it had in the pod. The notes of
 // pods of earlier releases have no kind, and are shown as they are.
 func (e Event) FromPod() Event {
 	restored := Info(e.Text)
@@ -100,7 +102,8 @@ func (e Event) FromPod() Event {
 		return restored
 	}
 	restored.Kind = Kind(e.Subject)
-	restored.Topic = NoteTopic
+	restored.Topic = NoteTopic // The topic makes a terminal show the event too.
+	// The pod has written the prefix and the text as one line, so they are separated again.
 	for _, prefix := range []string{notePrefix, warningPrefix} {
 		if text, found := strings.CutPrefix(e.Text, prefix); found {
 			restored.Prefix = prefix
@@ -121,11 +124,14 @@ func (e Event) Tagged() string {
 	return e.Line() + tagStart + string(e.Code) + "=" + url.QueryEscape(e.Subject) + "]"
 }
 
+// tagStart begins the tag that carries a code.
 const tagStart = " [metrix:"
 
+// tagPattern matches a tag at the end of a line. Its groups are the code and the subject, which is escaped as in a URL's query.
 var tag = regexp.MustCompile(regexp.QuoteMeta(tagStart) + `([a-z_]+)(?:=([\w.~%+-]+))?\]\s*$`)
 
-// Parse reads a line that Tagged has written. Any other line becomes the Text of an event without a code.
+// Parse reads a line that Tagged has written. Any other line becomes the Text of an event without a code. The line's prefix
+// stays part of Text.
 func Parse(line string) Event {
 	m := tag.FindStringSubmatch(line)
 	if m == nil {
@@ -138,9 +144,10 @@ func Parse(line string) Event {
 	return Event{Code: Code(m[1]), Subject: subject, Text: strings.TrimSuffix(line, m[0])}
 }
 
-// In reports whether a text quotes a tagged line with this code and no subject.
+// In reports whether a text contains the tag of this code, without a subject, at any position.
 func (c Code) In(text string) bool { return strings.Contains(text, Event{Code: c}.Tagged()) }
 
+// codedError is an error with the code and the subject that its event will have; see OfError.
 type codedError struct {
 	error
 	code    Code
@@ -152,7 +159,7 @@ func (e codedError) Unwrap() error { return e.error }
 // Mark gives an error the code, and leaves its message as it is.
 func (c Code) Mark(err error) error { return c.MarkAbout("", err) }
 
-// MarkAbout is Mark with a subject.
+// MarkAbout is like Mark, but also gives the error a subject. A nil error stays nil.
 func (c Code) MarkAbout(subject string, err error) error {
 	if err == nil || c == "" {
 		return err
@@ -163,6 +170,6 @@ func (c Code) MarkAbout(subject string, err error) error {
 // OfError returns an error as an event of one line, with the outermost code in the error's chain.
 func OfError(err error) Event {
 	var coded codedError
-	errors.As(err, &coded)
+	errors.As(err, &coded) // If there is none, the code and the subject stay empty.
 	return Event{Code: coded.code, Subject: coded.subject, Text: usererror.Sentence(err)}
 }

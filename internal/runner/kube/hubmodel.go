@@ -32,7 +32,8 @@ const podHubCache = "/tmp/.cache/huggingface/hub"
 const hubRemedy = "pods without internet get a model from this machine only with --wait, and with a dataset on this machine or on a --volume; " +
 	"otherwise put the folder that 'hf download NAME --local-dir FOLDER' makes in the bucket, and give its URL with --set model.pretrained=URL"
 
-// missingModel returns the model that a pod says it cannot download.
+// missingModel returns the model that a pod says it cannot download. errorLine is the pod's error, which may end in a tag with a code
+// and a subject, here the model's name. The result is false for any other error.
 func missingModel(errorLine string) (hub.Name, bool) {
 	e := event.Parse(errorLine)
 	if e.Code != event.ModelUnreachable {
@@ -49,9 +50,10 @@ func hubName(r Planned) (hub.Name, bool) {
 }
 
 // cachedModel returns the files that pods need of a model in this machine's Hugging Face cache, relative to the model's folder there.
-// Of the weight files, it takes the one with the given hash, and any shards. If hash is empty, it takes all of them.
+// Of the weight files, it takes the one whose SHA-256 is hash, and any shards. If hash is empty, it takes all of them.
 func cachedModel(ctx context.Context, name hub.Name, hash string) (tree, error) {
-	client := hub.New(name, nil)
+	client := hub.New(name, nil) // nil asks for no reports of progress.
+	// File returns a file's path in the cache, and downloads it if necessary. OpenCLIP models name their configuration differently.
 	config, err := client.File(ctx, "config.json")
 	if err != nil {
 		config, err = client.File(ctx, "open_clip_config.json")
@@ -62,10 +64,10 @@ func cachedModel(ctx context.Context, name hub.Name, hash string) (tree, error) 
 	// config is MODEL/snapshots/COMMIT/config.json, and the tree's root is MODEL.
 	snapshot := filepath.Dir(config)
 	commit := filepath.Base(snapshot)
-	t := tree{root: filepath.Dir(filepath.Dir(snapshot))}
+	files := tree{root: filepath.Dir(filepath.Dir(snapshot))}
 	found, err := os.ReadDir(snapshot)
 	if err != nil {
-		return t, err
+		return files, err
 	}
 	// OriginalsFile belongs to a model that metrix has exported. It is the only file that is needed from a subfolder.
 	candidates := []string{pretrained.OriginalsFile}
@@ -74,23 +76,24 @@ func cachedModel(ctx context.Context, name hub.Name, hash string) (tree, error) 
 	}
 	for _, candidate := range candidates {
 		file := path.Join("snapshots", commit, candidate)
-		if neededOfModel(t.root, file, hash) {
-			t.names = append(t.names, file)
+		if neededOfModel(files.root, file, hash) {
+			files.names = append(files.names, file)
 		}
 	}
-	if _, err := os.Stat(filepath.Join(t.root, "refs")); err == nil { // refs maps branches to commits
-		t.names = append(t.names, "refs")
+	if _, err := os.Stat(filepath.Join(files.root, "refs")); err == nil { // refs maps branches to commits
+		files.names = append(files.names, "refs")
 	}
 	// This machine has loaded the model without the optional files that it lacks. Empty .no_exist files tell an offline pod to do the same.
 	for _, optional := range append([]string{"config.json", "open_clip_config.json", "processor_config.json", "preprocessor_config.json"}, pretrained.OriginalsFiles()...) {
-		if !slices.Contains(t.names, path.Join("snapshots", commit, optional)) {
-			t.blank = append(t.blank, path.Join(".no_exist", commit, optional))
+		if !slices.Contains(files.names, path.Join("snapshots", commit, optional)) {
+			files.blank = append(files.blank, path.Join(".no_exist", commit, optional))
 		}
 	}
-	return t, nil
+	return files, nil
 }
 
-// neededOfModel reports whether a file below root describes the model, or holds the weights with the given hash.
+// isNeededByPods reports whether a file below root describes the model, or holds the weights with the given hash. The files of
+// originals, which an export of metrix may have, are always needed.
 func neededOfModel(root, file, hash string) bool {
 	name := path.Base(file)
 	info, err := os.Stat(filepath.Join(root, file))
@@ -110,7 +113,7 @@ func neededOfModel(root, file, hash string) bool {
 }
 
 // findHubModel completes an input, which is something of this machine that pods need a copy of. The copy becomes a Hugging Face cache
-// with only this model, so its root is the folder above MODEL.
+// with only this model, so its root is the folder above MODEL. hash is that of the weights.
 func (in *input) findHubModel(ctx context.Context, name hub.Name, hash string) error {
 	model, err := cachedModel(ctx, name, hash)
 	if err != nil {
@@ -123,7 +126,7 @@ func (in *input) findHubModel(ctx context.Context, name hub.Name, hash string) e
 		return all
 	}
 	in.files = tree{root: filepath.Dir(model.root), names: inCache(model.names), blank: inCache(model.blank)}
-	in.name = "hub-" + keyOf(name.String(), hash)
+	in.name = "hub-" + keyOf(name.String(), hash) // keyOf is a short hash, so the same model always gets the same folder.
 	return nil
 }
 
@@ -134,34 +137,34 @@ const mostModels = 32
 // cannot download, and asks again.
 func (s *Submission) askForPlan(ctx context.Context, pod *Temporary, order Order) (Answer, error) {
 	for {
-		a, err := pod.Ask(ctx, Question{Order: order})
-		name, missing := missingModel(a.Error)
-		if !missing {
-			return a, err
+		answer, err := pod.Ask(ctx, Question{Order: order})
+		name, isMissing := missingModel(answer.Error)
+		if !isMissing {
+			return answer, err
 		}
 		// A model is lent only with --wait, and only once, so that the loop ends if the copy does not help.
 		if !s.Wait || slices.Contains(s.lentModels, name) || len(s.lentModels) >= mostModels {
-			return a, fmt.Errorf("in the cluster, %w; %s", err, hubRemedy)
+			return answer, fmt.Errorf("in the cluster, %w; %s", err, hubRemedy)
 		}
 		s.lentModels = append(s.lentModels, name)
-		if failed := s.lend(ctx, pod, name); failed != nil {
-			return a, fmt.Errorf("the pods cannot download %s, and it cannot be copied from this machine: %w", name, failed)
+		if lendErr := s.lend(ctx, pod, name); lendErr != nil {
+			return answer, fmt.Errorf("the pods cannot download %s, and it cannot be copied from this machine: %w", name, lendErr)
 		}
 	}
 }
 
-// lend copies a model to the cache of a temporary pod.
+// lend copies a model to the Hugging Face cache of a temporary pod. It first downloads the model to this machine, if necessary.
 func (s *Submission) lend(ctx context.Context, pod *Temporary, name hub.Name) error {
 	s.Events.Infof("The pods cannot download %s, so they get it from this machine.", name)
-	n, err := pretrained.Find(ctx, name.String(), nil)
+	network, err := pretrained.Find(ctx, name.String(), nil)
 	if err != nil {
 		return err
 	}
 	// Find returns nil if the name is that of a local folder.
-	if n == nil {
+	if network == nil {
 		return errors.New("a folder of that name is in the way; run the command in another directory")
 	}
-	model, err := cachedModel(ctx, name, n.SHA256)
+	model, err := cachedModel(ctx, name, network.SHA256)
 	if err != nil {
 		return err
 	}

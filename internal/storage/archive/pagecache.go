@@ -7,15 +7,18 @@ import (
 
 // These are the limits of a pageCache. A single page may exceed the limits in bytes.
 const (
-	keptBytes  = 32 << 20  // Pages that nobody reads are dropped beyond this size.
+	keptBytes  = 32 << 20  // Pages that nobody reads are dropped while all pages together exceed this size.
 	keptPages  = 64        // Pages that nobody reads are also dropped beyond this number.
 	inUseBytes = 256 << 20 // A reader of another page waits if the pages in use would exceed this size.
 )
 
 // pageCache holds the Parquet pages that were decoded last. It reuses their buffers and limits how many pages are decoded at
 // once, so that memory depends on the size of a page and not on the number of readers. The zero value is ready.
+//
+// A page is the unit in which Parquet compresses a column. The type page only says where one lies, and its method memoryToDecode
+// returns the bytes that it needs. The type decoded has its contents (parquetpages.go).
 type pageCache struct {
-	mu        sync.Mutex
+	mu        sync.Mutex // mu guards all fields, and those of the slots except decoded.
 	changed   *sync.Cond // changed is signalled when a page has been decoded or released.
 	slots     []*slot    // slots are ordered from the least to the most recently used.
 	decodings int        // decodings counts the decoded pages, for tests.
@@ -23,20 +26,20 @@ type pageCache struct {
 
 // slot holds a decoded page.
 type slot struct {
-	page *page
-	// bytes is the memory that the slot counts for. ready says that the decoding has succeeded.
-	bytes   int64
-	readers int
-	ready   bool
-	decoded
+	page    *page
+	bytes   int64 // bytes is the memory that the slot counts for. Reused buffers may make it more than the page needs.
+	readers int   // readers counts the calls of use that hold the slot, including the one that decodes it.
+	ready   bool  // ready says that the decoding has succeeded.
+	decoded       // decoded is written only by the reader that has added the slot, before ready is set.
 }
 
 // use calls read with the decoded page p, which is valid until read returns. It may wait until other readers have returned.
+// read must not change the page, which other readers may share.
 func (c *pageCache) use(p *page, read func(*decoded)) error {
 	s, mustDecode := c.acquire(p)
 	defer c.release(s)
 	if mustDecode {
-		err := p.decode(&s.decoded)
+		err := p.decode(&s.decoded) // This runs without the lock. After an error, release removes the slot.
 		if err != nil {
 			return err
 		}
@@ -56,7 +59,7 @@ func (c *pageCache) holds(p *page) bool {
 	return slices.ContainsFunc(c.slots, func(s *slot) bool { return s.page == p && s.ready })
 }
 
-// acquire returns the slot of p, and reports whether the caller must decode p into it.
+// acquire returns the slot of p, and reports whether the caller must decode p into it. The caller must release the slot.
 func (c *pageCache) acquire(p *page) (s *slot, mustDecode bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -70,7 +73,7 @@ func (c *pageCache) acquire(p *page) (s *slot, mustDecode bool) {
 		if at >= 0 && c.slots[at].ready {
 			s = c.slots[at]
 			s.readers++
-			c.slots = append(slices.Delete(c.slots, at, at+1), s)
+			c.slots = append(slices.Delete(c.slots, at, at+1), s) // It is now the most recently used.
 			return s, false
 		}
 		_, inUse := c.bytes()
@@ -82,7 +85,7 @@ func (c *pageCache) acquire(p *page) (s *slot, mustDecode bool) {
 }
 
 // addSlot drops the unused slots that exceed the limits, oldest first. It then adds a slot for p, which reuses the buffers of
-// the largest dropped slot.
+// the largest dropped slot. The caller holds c.mu.
 func (c *pageCache) addSlot(p *page) *slot {
 	largest := new(slot) // the largest dropped slot; without buffers if none is dropped
 	for len(c.slots) > 0 {
@@ -114,7 +117,7 @@ func (c *pageCache) release(s *slot) {
 	c.changed.Broadcast()
 }
 
-// bytes returns the size of all slots, and of those that have readers.
+// totalBytes returns the size of all slots, and of those that have readers. The caller holds c.mu.
 func (c *pageCache) bytes() (all, inUse int64) {
 	for _, s := range c.slots {
 		all += s.bytes

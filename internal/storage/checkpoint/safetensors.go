@@ -11,6 +11,9 @@ import (
 	"slices"
 )
 
+// A safetensors file has three parts: the length of its header as 8 bytes, the header, and the values of all tensors without gaps.
+// Numbers are little-endian. The header is a JSON object with a span for each tensor's name. Its key metadataKey is reserved.
+
 // Tensor is a named array of float32 in row-major order. An empty shape is a single value.
 type Tensor struct {
 	Name  string
@@ -18,13 +21,13 @@ type Tensor struct {
 	Data  []float32
 }
 
-// Bounds on a safetensors header; a ResNet-50 with optimizer needs 40 KiB.
+// These constants limit the size of a header, and the dimensions of a tensor. A ResNet-50 with its optimizer has a header of 40 KiB.
 const (
 	maxHeader = 16 << 20
 	maxRank   = 16
 )
 
-// span is a tensor's entry in the header.
+// span is what the header says of a tensor: the type of its values, its shape, and where its data begins and ends.
 type span struct {
 	DType   string   `json:"dtype"`
 	Shape   []int64  `json:"shape"`
@@ -59,25 +62,26 @@ func WriteTensors(w io.Writer, tensors []Tensor) error {
 	return b.Flush()
 }
 
-// encodeHeader keeps the order of the tensors, which encoding a map would not, and pads with spaces
-// to a multiple of 8 as the format asks.
+// encodeHeader checks the tensors, and returns their header. It keeps their order, which encoding a map would not, and pads with
+// spaces to a multiple of 8 bytes, as the format asks.
 func encodeHeader(tensors []Tensor) ([]byte, error) {
 	header := []byte{'{'}
 	seen := map[string]bool{}
 	offset := int64(0)
 	for i, t := range tensors {
-		n, err := elements(t.Shape)
+		valueCount, err := elements(t.Shape)
 		if err != nil {
 			return nil, fmt.Errorf("tensor %q: %w", t.Name, err)
 		}
 		switch {
 		case t.Name == "" || t.Name == metadataKey || seen[t.Name]:
 			return nil, fmt.Errorf("tensor %d is named %q, which is empty, reserved or taken", i, t.Name)
-		case n != int64(len(t.Data)):
+		case valueCount != int64(len(t.Data)):
 			return nil, fmt.Errorf("tensor %q has shape %v for %d values", t.Name, t.Shape, len(t.Data))
 		}
 		seen[t.Name] = true
-		s := span{DType: "F32", Shape: []int64{}, Offsets: [2]int64{offset, offset + 4*n}}
+		// A value takes 4 bytes. Shape must not be nil, or an empty one would be written as null.
+		s := span{DType: "F32", Shape: []int64{}, Offsets: [2]int64{offset, offset + 4*valueCount}}
 		for _, d := range t.Shape {
 			s.Shape = append(s.Shape, int64(d))
 		}
@@ -86,14 +90,14 @@ func encodeHeader(tensors []Tensor) ([]byte, error) {
 		if err != nil {
 			return nil, fmt.Errorf("tensor %q: %w", t.Name, err)
 		}
-		entry, err := json.Marshal(s)
+		encoded, err := json.Marshal(s)
 		if err != nil {
 			return nil, fmt.Errorf("tensor %q: %w", t.Name, err)
 		}
 		if i > 0 {
 			header = append(header, ',')
 		}
-		header = append(append(append(header, name...), ':'), entry...)
+		header = append(append(append(header, name...), ':'), encoded...)
 	}
 	header = append(header, '}')
 	for len(header)%8 != 0 {
@@ -107,9 +111,10 @@ func encodeHeader(tensors []Tensor) ([]byte, error) {
 
 // ReadTensors reads a safetensors file of exactly size bytes from r, in the order of its data.
 // Types F32, F64, F16, BF16 and the integers are converted to float32. An error says what is wrong
-// with the file. Size must be the true size of r: it bounds what is allocated.
+// with the file. size must be the true size of r, since it bounds what is allocated.
 func ReadTensors(r io.Reader, size int64) ([]Tensor, error) { return readTensors(r, size, nil) }
 
+// readTensorsInto is like ReadTensors, but reads a tensor into dst[name] if that has the right length. dst may be nil.
 func readTensors(r io.Reader, size int64, dst map[string][]float32) ([]Tensor, error) {
 	b := bufio.NewReaderSize(r, 1<<20)
 	entries, err := readHeader(b, size)
@@ -128,23 +133,24 @@ func readTensors(r io.Reader, size int64, dst map[string][]float32) ([]Tensor, e
 	return tensors, nil
 }
 
-// readHeader reads the tensors of a header, in the order of their data.
+// readHeader reads the header of a file of size bytes, and returns an entry (a name with its span) for each tensor, in the order of
+// their data. decodeHeader checks that the data fills exactly the rest of the file.
 func readHeader(r io.Reader, size int64) ([]entry, error) {
-	var n uint64
-	if err := binary.Read(r, binary.LittleEndian, &n); err != nil {
+	var headerBytes uint64
+	if err := binary.Read(r, binary.LittleEndian, &headerBytes); err != nil {
 		return nil, fmt.Errorf("the file is shorter than the 8 bytes of a safetensors length")
 	}
-	if n > maxHeader {
+	if headerBytes > maxHeader {
 		return nil, errors.New("it does not begin like one")
 	}
-	header := make([]byte, n)
+	header := make([]byte, headerBytes)
 	if _, err := io.ReadFull(r, header); err != nil {
 		return nil, fmt.Errorf("the file ends inside its header")
 	}
-	return decodeHeader(header, size-8-int64(n))
+	return decodeHeader(header, size-8-int64(headerBytes))
 }
 
-// elements is the product of a shape, 1 for an empty one.
+// elementCount returns the product of a shape, which is 1 for an empty one. It refuses a shape that no tensor can have.
 func elements[T int | int64](shape []T) (int64, error) {
 	if len(shape) > maxRank {
 		return 0, fmt.Errorf("a shape of %d dimensions; at most %d are allowed", len(shape), maxRank)
