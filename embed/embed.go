@@ -25,11 +25,11 @@ import (
 
 // Embedder is an open network. It is safe for concurrent use; calls wait for each other.
 type Embedder struct {
-	network *trained.Network
-	encoder *trained.Encoder
-	engines []engine.Engine
-	notes   notes
-	idle    chan struct{} // a lock that holds a token while no call is embedding
+	network *trained.Network // describes the model, with its recipe and its threshold
+	encoder *trained.Encoder // has the weights, and computes on the engines
+	engines []engine.Engine  // one for each copy of the network; the Embedder closes them
+	notes   notes            // what Notes returns
+	idle    chan struct{}    // holds a token while no call is embedding; unlike a mutex, it lets a context end the wait
 }
 
 // Open opens a network. For a run of metrix, network is the folder of the run or of a checkpoint. For a pretrained model, it is
@@ -37,16 +37,18 @@ type Embedder struct {
 // are downloaded and cached, as Hugging Face's libraries do. The Embedder uses the GPUs that work, or else all cores.
 func Open(ctx context.Context, network string) (*Embedder, error) {
 	var openNotes notes
-	n, err := trained.Open(ctx, network, &openNotes)
+	opened, err := trained.Open(ctx, network, &openNotes)
 	if err != nil {
 		return nil, err
 	}
-	// A pretrained model without a run gets the precision that a new run of it would have on this machine's CPU.
-	if n.HasNoRun() {
-		devices.UseDefaultPrecision(n.Recipe, "")
+	// A pretrained model without a run gets the precision that a new run of it would have on this machine's CPU. The empty
+	// name leaves the recipe's engine as it is.
+	if opened.HasNoRun() {
+		devices.UseDefaultPrecision(opened.Recipe, "")
 	}
 	threads := runtime.GOMAXPROCS(0)
-	engines, placement, err := devices.OpenAll(n.Recipe, "auto", threads)
+	// The name "auto" asks for the fastest engine that works here.
+	engines, placement, err := devices.OpenAll(opened.Recipe, "auto", threads)
 	if err != nil {
 		return nil, err
 	}
@@ -54,9 +56,9 @@ func Open(ctx context.Context, network string) (*Embedder, error) {
 	if note := placement.Note(); note != "" {
 		openNotes.Note(note)
 	}
-	e := &Embedder{network: n, engines: engines, notes: openNotes, idle: make(chan struct{}, 1)}
+	e := &Embedder{network: opened, engines: engines, notes: openNotes, idle: make(chan struct{}, 1)}
 	e.idle <- struct{}{}
-	e.encoder, err = n.Encoder(engines, threads)
+	e.encoder, err = opened.Encoder(engines, threads)
 	if err != nil {
 		return nil, errors.Join(err, devices.CloseAll(engines))
 	}
@@ -67,11 +69,13 @@ func Open(ctx context.Context, network string) (*Embedder, error) {
 // had to be guessed, or why GPUs are not used. Show them to whoever has chosen the model.
 func (e *Embedder) Notes() []string { return slices.Clone(e.notes) }
 
-// notes is a hub.Progress that keeps the notes.
+// notes collects the remarks for the user while a network is opened. It implements hub.Progress, which trained.Open reports to.
 type notes []string
 
+// Note keeps a remark.
 func (n *notes) Note(text string) { *n = append(*n, text) }
 
+// Arrived ignores the progress of a download.
 func (*notes) Arrived(string, int64, int64) {}
 
 // Dim is the number of values of a vector.
@@ -92,18 +96,21 @@ func (e *Embedder) Predict(ctx context.Context, queries, gallery retrieval.Rows)
 	if queries.Dim != e.Dim() || gallery.Dim != e.Dim() || gallery.Len() == 0 || len(gallery.Labels) != gallery.Len() {
 		return nil, fmt.Errorf("embed: queries and gallery need rows of %d values, and the gallery at least one row, each with a label", e.Dim())
 	}
+	// Prediction names the rule: the class of the nearest image, or one that weighs several near images.
 	classifier := evaluate.NewClassifier(gallery, e.network.Recipe.Eval.Prediction)
-	queries.IDs, queries.Groups, queries.Episodes = nil, nil, nil // every row of the gallery counts
-	near, err := retrieval.Search(ctx, queries, gallery, 0, queries.Len(), classifier.Candidates(), retrieval.Options{})
+	// IDs, groups and episodes would hide rows of the gallery from a query, but here every row counts.
+	queries.IDs, queries.Groups, queries.Episodes = nil, nil, nil
+	// Each query in [0, Len) gets as many nearest rows as the rule needs, nearest first.
+	neighborsByQuery, err := retrieval.Search(ctx, queries, gallery, 0, queries.Len(), classifier.Candidates(), retrieval.Options{})
 	if err != nil {
 		return nil, err
 	}
-	chosen := make([]retrieval.Neighbor, len(near))
-	for q, list := range near {
-		if len(list) == 0 {
+	chosen := make([]retrieval.Neighbor, len(neighborsByQuery))
+	for q, neighbors := range neighborsByQuery {
+		if len(neighbors) == 0 {
 			return nil, fmt.Errorf("embed: query %d or the gallery holds NaN", q)
 		}
-		chosen[q] = classifier.Choose(queries.X[q*queries.Dim:][:queries.Dim], list, nil)
+		chosen[q] = classifier.Choose(queries.X[q*queries.Dim:][:queries.Dim], neighbors, nil) // The nil leaves no row out.
 	}
 	return chosen, nil
 }
@@ -119,8 +126,8 @@ func (e *Embedder) Threshold() (similarity float64, ok bool) {
 
 // EmbedContext is like Embed, but stops and returns the error of ctx if ctx ends first.
 func (e *Embedder) EmbedContext(ctx context.Context, images []image.Image) ([][]float32, error) {
-	for i, p := range images {
-		if p == nil || p.Bounds().Empty() {
+	for i, img := range images {
+		if img == nil || img.Bounds().Empty() {
 			return nil, fmt.Errorf("embed: image %d has no pixels", i)
 		}
 	}
@@ -133,13 +140,15 @@ func (e *Embedder) EmbedContext(ctx context.Context, images []image.Image) ([][]
 	// The delivery says how a decoded image is stored before the transform, such as shrunk to a fixed shorter side. Its seed only
 	// chooses replacements for broken training images, so 0 will do.
 	dim, delivery := e.Dim(), e.network.Recipe.Data.Delivery(0)
-	x, vectors := make([]float32, len(images)*dim), make([][]float32, len(images))
-	err := e.encoder.Embed(ctx, x, len(images), func(_ context.Context, pixels []float32, i int) error {
+	values, vectors := make([]float32, len(images)*dim), make([][]float32, len(images))
+	err := e.encoder.Embed(ctx, values, len(images), func(_ context.Context, pixels []float32, i int) error {
+		// Eval resizes, crops and normalises without augmentation. All of the encoder's embedders have the same transform.
 		e.encoder.Embedders[0].Transform.Eval(pixels, delivery.Picture(images[i]))
 		return nil
 	})
+	// The vectors share one array. Their capacity is limited, so that appending to one cannot overwrite the next.
 	for i := range vectors {
-		vectors[i] = x[i*dim : (i+1)*dim : (i+1)*dim]
+		vectors[i] = values[i*dim : (i+1)*dim : (i+1)*dim]
 	}
 	return vectors, err
 }

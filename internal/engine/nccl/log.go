@@ -13,15 +13,17 @@ import (
 	"syscall"
 )
 
-// NCCL has no function that names the network which it has chosen, or that returns more than its last warning. Only its log has these.
+// NCCL has no function that names the network which it has chosen, or that returns more than its last warning. Only its log has these,
+// so this file keeps that log and searches it.
 
+// These environment variables set the level of NCCL's log, the subsystems that it covers, and its file.
 const (
 	envLevel  = "NCCL_DEBUG"
 	envTopics = "NCCL_DEBUG_SUBSYS"
 	envFile   = "NCCL_DEBUG_FILE"
 )
 
-// Sockets is what NCCL calls the network that takes gradients through the hosts.
+// Sockets is the result of Network if NCCL uses TCP sockets, which take the gradients through the hosts' memory.
 const Sockets = "Socket"
 
 // KeepLog sends NCCL's log of its connections to an unlinked temporary file, unless the user has asked for that log. NCCL reads the
@@ -35,7 +37,7 @@ func KeepLog() error {
 	}
 	// NCCL_DEBUG_FILE names the unlinked file as /proc/ID/fd/N, with this process's ID. With /proc/self,
 	// a child process would open one of its own descriptors.
-	process, err := os.Readlink("/proc/self")
+	processID, err := os.Readlink("/proc/self")
 	if err != nil {
 		return err
 	}
@@ -47,12 +49,14 @@ func KeepLog() error {
 	if err := os.Remove(file.Name()); err != nil {
 		return err
 	}
-	descriptor, err := syscall.Dup(int(file.Fd())) // this descriptor stays open for the life of the process
+	// An os.File is closed when it is garbage-collected. The duplicate stays open for the life of the process, and keeps the file alive.
+	descriptor, err := syscall.Dup(int(file.Fd()))
 	if err != nil {
 		return err
 	}
 	syscall.CloseOnExec(descriptor)
-	for name, value := range map[string]string{envLevel: "INFO", envTopics: "INIT,NET", envFile: fmt.Sprintf("/proc/%s/fd/%d", process, descriptor)} {
+	// The subsystems INIT and NET log the chosen network and the use of GPUDirect RDMA.
+	for name, value := range map[string]string{envLevel: "INFO", envTopics: "INIT,NET", envFile: fmt.Sprintf("/proc/%s/fd/%d", processID, descriptor)} {
 		if err := os.Setenv(name, value); err != nil {
 			return err
 		}
@@ -88,7 +92,8 @@ func readLog(from int64) (log []byte, end int64) {
 	return log, from + int64(len(log))
 }
 
-// networkWords begin the log of a communicator, in a line that ends like " NCCL INFO Using network IB".
+// networkMarker precedes the name of the network. The log of each communicator begins with such a line,
+// which ends like " NCCL INFO Using network IB".
 const networkWords = " NCCL INFO Using network "
 
 // lastNetwork finds the last network that a log names.
@@ -101,7 +106,8 @@ func lastNetwork(log []byte) string {
 	return string(bytes.TrimSpace(name))
 }
 
-// LacksGPUDirect reports whether the log says that the latest communicator does not use GPUDirect RDMA.
+// LacksGPUDirect reports whether the log says that the latest communicator does not use GPUDirect RDMA, by which
+// network adapters read and write the GPUs' memory directly. Without a log, it reports false.
 func LacksGPUDirect() bool {
 	log, _ := readLog(0)
 	return lacksGPUDirect(log)
@@ -109,7 +115,7 @@ func LacksGPUDirect() bool {
 
 // lacksGPUDirect returns NCCL's own verdict on its rings: "GDR 0" in the line "Connected all rings" says that GPUDirect RDMA is off.
 // If NCCL has connected no rings, it is off if no adapter (HCA) supports it.
-// The lines about single pairs say nothing, since every node has GPUs and adapters that are far apart.
+// The lines about single pairs of a GPU and an adapter are ignored, since every node has pairs that are too far apart for it.
 func lacksGPUDirect(log []byte) bool {
 	// Only the log of the latest communicator counts.
 	log = log[max(0, bytes.LastIndex(log, []byte(networkWords))):]
@@ -127,21 +133,22 @@ type Warnings struct {
 }
 
 // CopyTo logs the warnings since its last call. Any goroutine may call it.
-func (w *Warnings) CopyTo(to *slog.Logger) {
-	const most = 50 // the first warnings name the cause
+func (w *Warnings) CopyTo(logger *slog.Logger) {
+	const maxWarnings = 50 // the first warnings name the cause
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var log []byte
 	log, w.copied = readLog(w.copied)
-	all := warningsIn(log)
-	for _, line := range all[:min(most, len(all))] {
-		to.Warn(line)
+	warnings := warningsIn(log)
+	for _, line := range warnings[:min(maxWarnings, len(warnings))] {
+		logger.Warn(line)
 	}
-	if len(all) > most {
-		to.Warn("NCCL has further warnings; NCCL_DEBUG=INFO shows all", "count", len(all)-most)
+	if len(warnings) > maxWarnings {
+		logger.Warn("NCCL has further warnings; NCCL_DEBUG=INFO shows all", "count", len(warnings)-maxWarnings)
 	}
 }
 
+// warningsIn returns the lines of a log that have the level WARN.
 func warningsIn(log []byte) (all []string) {
 	for line := range bytes.Lines(log) {
 		if bytes.Contains(line, []byte("NCCL WARN ")) {

@@ -15,14 +15,14 @@ import (
 
 // Status is the progress of a phase.
 type Status struct {
-	Stage       string // the run's stage; empty if it has not changed
-	What        string // what is counted, such as "images embedded"
-	Done, Total int    // both 0 if nothing is counted
-	Elapsed     time.Duration
-	Estimate    time.Duration // time left, where that does not follow from Elapsed
+	Stage       string        // the run's stage; empty if it has not changed
+	What        string        // what is counted, such as "images embedded"
+	Done, Total int           // both 0 if nothing is counted
+	Elapsed     time.Duration // time since the phase began
+	Estimate    time.Duration // time left, if the sender knows it; with 0, Left extrapolates from Elapsed
 	Shared      bool          // the counts cover only this worker's share
 
-	OfRun   bool          // the phase is one stage of a run
+	OfRun   bool          // the phase belongs to a run, so Left is not the time left of the whole work
 	RunLeft time.Duration // time left of the whole run; 0 if unknown
 }
 
@@ -46,7 +46,7 @@ func (s Status) String() string {
 	return strings.Trim(text+", "+s.LeftText(), ", ")
 }
 
-// LeftText says how much time is left, or is empty. In a run that is the time of the whole run, unless the text names the stage.
+// LeftText says how much time is left: of the whole run if that is known, and otherwise of this phase. It is empty if neither is known.
 func (s Status) LeftText() string {
 	switch {
 	case s.RunLeft > 0:
@@ -65,7 +65,7 @@ const showInterval = 100 * time.Millisecond
 // key is the context key of the function that shows phases.
 type key struct{}
 
-// With returns a context whose phases call show: with their first and their last status, and at most every showInterval in
+// With returns a context whose phases call show: at their first and their last count, and at most every showInterval in
 // between. The calls of one phase do not overlap. A nil show silences them.
 func With(ctx context.Context, show func(Status)) context.Context {
 	return context.WithValue(ctx, key{}, show)
@@ -90,15 +90,16 @@ func BeginShare(ctx context.Context, what string, total int) (add func(n int)) {
 func Part(ctx context.Context, add func(n int), n int) (part context.Context, end func()) {
 	var mu sync.Mutex
 	counted := 0
-	reach := func(done int) {
+	// advanceTo raises the number of this part's counted items to done. It never lowers it, as a second phase would.
+	advanceTo := func(done int) {
 		mu.Lock()
 		defer mu.Unlock()
 		more := max(done-counted, 0)
 		counted += more
-		add(more) // even 0 is a sign of life
+		add(more) // Even 0 lets the larger phase show a fresh status.
 	}
-	show := func(s Status) { reach(n * s.Done / max(s.Total, 1)) }
-	return With(ctx, show), func() { reach(n) }
+	show := func(s Status) { advanceTo(n * s.Done / max(s.Total, 1)) }
+	return With(ctx, show), func() { advanceTo(n) }
 }
 
 // showFunc returns the function that With has stored in the context, or nil.
@@ -107,9 +108,9 @@ func showFunc(ctx context.Context) func(Status) {
 	return show
 }
 
-// begin returns the counting function of a phase whose first status is s. Even if show is nil, that function calls advanceBy,
+// begin returns the counting function of a phase that begins with status. Even if show is nil, that function calls advanceBy,
 // which records for the whole process that work has advanced.
-func begin(show func(Status), s Status) (add func(n int)) {
+func begin(show func(Status), status Status) (add func(n int)) {
 	if show == nil {
 		return advanceBy
 	}
@@ -120,15 +121,15 @@ func begin(show func(Status), s Status) (add func(n int)) {
 		advanceBy(n)
 		mu.Lock()
 		defer mu.Unlock()
-		if s.Finished() {
+		if status.Finished() { // The last status has been shown already, or there is nothing to count.
 			return
 		}
-		s.Done = min(s.Done+n, s.Total)
+		status.Done = min(status.Done+n, status.Total)
 		now := time.Now()
-		if s.Finished() || now.Sub(shownAt) >= showInterval {
+		if status.Finished() || now.Sub(shownAt) >= showInterval {
 			shownAt = now
-			s.Elapsed = now.Sub(began)
-			show(s)
+			status.Elapsed = now.Sub(began)
+			show(status)
 		}
 	}
 }

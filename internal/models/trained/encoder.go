@@ -14,8 +14,9 @@ import (
 )
 
 // Encoder embeds images with several replicas of a network at once. Each replica computes one block, or batch, of images at a time.
+// A replica is an engine's copy of the network. Calls that embed must not overlap, since they share the replicas and their buffers.
 type Encoder struct {
-	Dim       int
+	Dim       int                                    // number of values of an embedding
 	Embedders []*evaluate.Embedder                   // one for each replica
 	Decode    func(data []byte) (*image.RGBA, error) // decodes images that belong to no dataset
 	// BatchInvariant says that an image's embedding has the same bits in any batch, so that images may be embedded in any order.
@@ -25,29 +26,32 @@ type Encoder struct {
 	anyBlockSize  bool // blocks may have any size, so that no replica is left idle at the end
 }
 
-// Encoder opens a replica on each engine. The replicas share one copy of the weights on the host. The Encoder must be closed.
+// Encoder opens a replica on each engine. The replicas share one copy of the weights on the host. engines must not be empty,
+// and threads is the number for all replicas together. The Encoder must be closed, and the engines stay the caller's.
 func (n *Network) Encoder(engines []engine.Engine, threads int) (*Encoder, error) {
+	// The delivery says how files are decoded and shrunk before the transform.
 	decode, err := n.Recipe.Data.Delivery(n.Recipe.Seed).DecodeFunc()
 	if err != nil {
 		return nil, err
 	}
-	r := *n.Recipe
+	recipeCopy := *n.Recipe
 	// The cut between backbone and head decides whether the pooling runs in the backbone's precision. It is set whether or not any
 	// features are cached, so that the embeddings do not depend on the cache.
 	if n.joinsCache(engines[0]) {
-		r.Model.Cut = model.AfterPooling
+		recipeCopy.Model.Cut = model.AfterPooling
 	}
-	network, err := r.NewNetwork()
+	network, err := recipeCopy.NewNetwork()
 	if err != nil {
 		return nil, err
 	}
-	hostWeights := engine.NewBlocks(network, 0)
+	hostWeights := engine.NewBlocks(network, 0) // Blocks are flat arrays here, not batches. The 0 leaves no room for proxies.
+	// Fill loads the model's weights and running statistics, and checks the origin of an export (see Identity).
 	if err := n.Fill(network, hostWeights.Weights, hostWeights.Buffers); err != nil {
 		return nil, err
 	}
 	// If the engine allows it, all replicas share one set of threads, so that a single image takes all cores.
-	if cpu, ok := engines[0].(engine.ThreadSharer); ok {
-		engines = slices.Repeat([]engine.Engine{cpu.Sharing(threads)}, len(engines))
+	if sharer, ok := engines[0].(engine.ThreadSharer); ok {
+		engines = slices.Repeat([]engine.Engine{sharer.Sharing(threads)}, len(engines))
 	}
 	threadsPerReplica := max(1, threads/len(engines))
 	engineName := engines[0].Name()
@@ -69,7 +73,7 @@ func (n *Network) Encoder(engines []engine.Engine, threads int) (*Encoder, error
 		e.onAccelerator = len(engine.Accelerators(replica)) > 0
 		e.Embedders = append(e.Embedders, &evaluate.Embedder{
 			Replica: replica, Network: network, Transform: n.Recipe.Data.Transform(), Threads: threadsPerReplica,
-			Cache: cache, Pixels: new([]float32),
+			Cache: cache, Pixels: new([]float32), // Pixels is a buffer that the embedder grows and reuses.
 		})
 	}
 	return e, nil
@@ -81,12 +85,13 @@ func (n *Network) joinsCache(eng engine.Engine) bool {
 	return n.HasNoRun() && featurecache.CanJoin(eng)
 }
 
-// openCache returns the cached features of the backbone, or nil.
-func (n *Network) openCache(network *model.Network, blocks *engine.Blocks, eng engine.Engine) *featurecache.Rows {
+// openCache returns the cache of the backbone's features, or nil if there is none. JoinRows finds a cache that other runs have
+// filled, and OpenRows the one that the model's own recipe asks for.
+func (n *Network) openCache(network *model.Network, hostWeights *engine.Blocks, eng engine.Engine) *featurecache.Rows {
 	if n.joinsCache(eng) {
-		return featurecache.JoinRows(featurecache.Folder(), n.Recipe, blocks, eng)
+		return featurecache.JoinRows(featurecache.Folder(), n.Recipe, hostWeights, eng)
 	}
-	return featurecache.OpenRows(featurecache.Folder(), n.Recipe, network, blocks, eng)
+	return featurecache.OpenRows(featurecache.Folder(), n.Recipe, network, hostWeights, eng)
 }
 
 // Close frees the replicas.
@@ -103,10 +108,12 @@ const maxBlocksPerCall = 8
 
 // Blocks divides n images among the replicas, and calls embed for each range [lo, hi). A block is a batch of up to
 // evaluate.BlockRows images. An accelerator gets several whole blocks in one call, which leaves its batches unchanged.
-func (e *Encoder) Blocks(ctx context.Context, n int, embed func(ctx context.Context, e *evaluate.Embedder, lo, hi int) error) error {
+// The replicas work in parallel. The first error cancels the context of the other calls, and is returned.
+func (e *Encoder) Blocks(ctx context.Context, n int, embed func(ctx context.Context, embedder *evaluate.Embedder, lo, hi int) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	bounds := e.rangeBounds(n)
+	// For starts a goroutine for each replica, and passes its number with the index of a range.
 	parallel.For(len(e.Embedders), len(bounds)-1, func(replica, i int) {
 		if err := embed(ctx, e.Embedders[replica], bounds[i], bounds[i+1]); err != nil {
 			stop(err)
@@ -135,7 +142,8 @@ func (e *Encoder) rangeBounds(n int) (bounds []int) {
 	return append(bounds, n)
 }
 
-// Embed writes the embeddings of n images to dst. load writes the pixels of image i, see evaluate.Embedder.
+// Embed writes the embeddings of n images to dst, which has n x Dim values. load writes the network's input for image i to
+// pixels, and is called from several goroutines.
 func (e *Encoder) Embed(ctx context.Context, dst []float32, n int, load func(ctx context.Context, pixels []float32, i int) error) error {
 	return e.Blocks(ctx, n, func(ctx context.Context, embedder *evaluate.Embedder, lo, hi int) error {
 		return embedder.EmbedEach(ctx, dst[lo*e.Dim:hi*e.Dim], hi-lo, func(ctx context.Context, pixels []float32, i int) error {
@@ -144,11 +152,12 @@ func (e *Encoder) Embed(ctx context.Context, dst []float32, n int, load func(ctx
 	})
 }
 
-// Prepare decodes and preprocesses an image that belongs to no dataset. data has the bytes of its file.
+// Prepare decodes and preprocesses an image that belongs to no dataset. data has the bytes of its file, and pixels receives
+// the network's input.
 func (e *Encoder) Prepare(pixels []float32, data []byte) error {
 	img, err := e.Decode(data)
 	if err == nil {
-		e.Embedders[0].Transform.Eval(pixels, img)
+		e.Embedders[0].Transform.Eval(pixels, img) // All embedders have the same transform. Eval applies it without augmentation.
 	}
 	return err
 }
