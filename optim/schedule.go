@@ -9,6 +9,8 @@ import (
 // warm-up included, so that "every 10 epochs" means the 10th, 20th, ... of the run.
 //
 // Each step makes one update, so step n follows n updates. A drop, or decay, multiplies the rate by Factor.
+// The schedule "step" drops at regular intervals, and "multistep" at the milestones. A warm-up scales down whatever rate is scheduled.
+// The methods take stepsPerEpoch to convert the fields that count epochs.
 type Schedule struct {
 	Name           string  // "constant", "step", "multistep" or "cosine"
 	Base           float64 // peak learning rate, > 0
@@ -61,14 +63,14 @@ func (s Schedule) Warmup(stepsPerEpoch int) int64 {
 	}
 	if s.WarmupLimitShare > 0 {
 		start := s.lastWarmupStart(stepsPerEpoch)
-		if drop, drops := s.nextDrop(start, stepsPerEpoch); drops {
+		if drop, hasDrop := s.nextDrop(start, stepsPerEpoch); hasDrop {
 			floor = min(floor, int64(s.WarmupLimitShare*float64(drop-start)))
 		}
 	}
 	return max(floor, stepsOf(s.WarmupEpochs, stepsPerEpoch))
 }
 
-// lastWarmupStart is the number of updates before the warm-up begins for the last time.
+// lastWarmupStart is the number of updates before the last warm-up begins: 0, or with WarmupAgain the end of the head-only epochs.
 func (s Schedule) lastWarmupStart(stepsPerEpoch int) int64 {
 	if !s.WarmupAgain {
 		return 0
@@ -78,8 +80,8 @@ func (s Schedule) lastWarmupStart(stepsPerEpoch int) int64 {
 
 // nextDrop returns the first number of updates above step after which the schedule "step" or "multistep" lowers the learning rate.
 // It ignores the length of the run.
-func (s Schedule) nextDrop(step int64, stepsPerEpoch int) (drop int64, drops bool) {
-	if s.Factor >= 1 {
+func (s Schedule) nextDrop(step int64, stepsPerEpoch int) (drop int64, found bool) {
+	if s.Factor >= 1 { // Such a factor does not lower the rate.
 		return 0, false
 	}
 	if s.Name == "step" {
@@ -97,15 +99,15 @@ func (s Schedule) nextDrop(step int64, stepsPerEpoch int) (drop int64, drops boo
 // DropInWarmup reports whether the learning rate drops before a warm-up of the run has ended. That warm-up begins after start updates,
 // and the rate drops after drop updates.
 func (s Schedule) DropInWarmup(stepsPerEpoch int) (start, drop int64, found bool) {
-	warmup, lastStart := s.Warmup(stepsPerEpoch), s.lastWarmupStart(stepsPerEpoch)
+	warmupSteps, lastStart := s.Warmup(stepsPerEpoch), s.lastWarmupStart(stepsPerEpoch)
 	// There may be two warm-ups: the one after the head-only epochs, and the one at the start, which ends where the other begins.
-	for _, start := range []int64{lastStart, 0} {
-		end := min(start+warmup, s.Total(stepsPerEpoch))
-		if start < lastStart {
+	for _, begin := range []int64{lastStart, 0} {
+		end := min(begin+warmupSteps, s.Total(stepsPerEpoch))
+		if begin < lastStart {
 			end = min(end, lastStart)
 		}
-		if drop, drops := s.nextDrop(start, stepsPerEpoch); drops && drop < end {
-			return start, drop, true
+		if next, hasDrop := s.nextDrop(begin, stepsPerEpoch); hasDrop && next < end {
+			return begin, next, true
 		}
 	}
 	return 0, 0, false
@@ -119,11 +121,11 @@ func (s Schedule) Total(stepsPerEpoch int) int64 {
 	return int64(s.Epochs) * int64(stepsPerEpoch)
 }
 
-// LR is the learning rate of the update that follows `step` updates. The first warm-up update has
-// 1/w of the rate, the w-th all of it.
+// LR is the learning rate of the update that follows `step` updates. In a warm-up of w steps, the first update has
+// 1/w of the scheduled rate, and the w-th all of it.
 func (s Schedule) LR(step int64, stepsPerEpoch int) float64 {
 	stepsPerEpoch = max(1, stepsPerEpoch)
-	warmup := s.Warmup(stepsPerEpoch)
+	warmupSteps := s.Warmup(stepsPerEpoch)
 	lr := s.Base
 	switch s.Name {
 	case "step":
@@ -136,17 +138,19 @@ func (s Schedule) LR(step int64, stepsPerEpoch int) float64 {
 			}
 		}
 	case "cosine":
-		if span := s.Total(stepsPerEpoch) - warmup; span > 0 && step > warmup {
-			progress := math.Min(1, float64(step-warmup)/float64(span))
+		// The rate falls from Base at the end of the first warm-up to MinLR at the end of the run. A second warm-up does not delay that.
+		if span := s.Total(stepsPerEpoch) - warmupSteps; span > 0 && step > warmupSteps {
+			progress := math.Min(1, float64(step-warmupSteps)/float64(span))
 			lr = s.MinLR + (s.Base-s.MinLR)*0.5*(1+math.Cos(math.Pi*progress))
 		}
 	}
+	// The warm-up scales the scheduled rate. With WarmupAgain, it starts over at the first step after the head-only epochs.
 	sinceWarmupStart := step
 	if s.WarmupAgain && !s.HeadOnly(step, stepsPerEpoch) {
 		sinceWarmupStart -= stepsOf(s.HeadOnlyEpochs, stepsPerEpoch)
 	}
-	if sinceWarmupStart < warmup {
-		lr *= float64(sinceWarmupStart+1) / float64(warmup)
+	if sinceWarmupStart < warmupSteps {
+		lr *= float64(sinceWarmupStart+1) / float64(warmupSteps)
 	}
 	return lr
 }

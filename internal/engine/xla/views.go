@@ -15,9 +15,13 @@ import (
 // plugin has ended the view.
 //
 // So the order of the calls is borrowStream once, and then for each buffer acquire, the other library's work, view and endLeases.
-// Each anonymous struct here is the arguments of a C function of the plugin, field by field.
+// link.go makes these calls.
+//
+// Each anonymous struct here is the arguments of a C function of the plugin, field by field, and also receives its results. The stream
+// extension's structs begin with their size in bytes. The others begin with a header, which call fills in, and end with room, which is
+// zeros for the fields of newer plugins. errorOf converts a C function's result to an error, and annotate adds the GPU's name to it.
 
-// extension is the header of each extension of a plugin's table.
+// extension is the header of an optional interface of a plugin. These interfaces form a linked list, and kind tells them apart.
 type extension struct {
 	size uintptr
 	kind int32
@@ -33,13 +37,13 @@ type streamExtension struct {
 // streamExtension returns the plugin's extension for streams, or nil if it has none, as the plugin for CPUs has not.
 func (p *plugin) streamExtension() *streamExtension {
 	const streamKind = 3 // the number by which PJRT identifies this extension
-	// An old plugin's table ends before the function for views, without which a stream is of no use.
+	// bufferView is the index of the function for views in the plugin's table. An old table ends before it, and a stream is then of no use.
 	if len(p.functions) <= int(bufferView) {
 		return nil
 	}
 	for e := p.extensions; e != nil; e = e.next {
 		if e.kind == streamKind {
-			return (*streamExtension)(unsafe.Pointer(e))
+			return (*streamExtension)(unsafe.Pointer(e)) // The extension's functions follow its header in memory.
 		}
 	}
 	return nil
@@ -49,7 +53,7 @@ func (p *plugin) streamExtension() *streamExtension {
 type stream struct {
 	*client
 	functions *streamExtension
-	id        uintptr
+	id        uintptr // the native stream, such as a CUstream, which the other library takes
 }
 
 // borrowStream asks the plugin for the stream that it lends on the client's device.
@@ -69,10 +73,10 @@ func (c *client) borrowStream() (stream, error) {
 	return s, c.annotate(c.errorOf(result))
 }
 
-// lease is a buffer whose memory has been lent to another library.
+// lease is a buffer whose memory has been lent to another library. The lease owns the buffer, and endLeases frees it.
 type lease struct {
 	buffer  handle
-	address uintptr
+	address uintptr     // where the buffer lies in the device's memory; set by acquire
 	isHeld  bool        // the plugin keeps the address valid
 	hasView atomic.Bool // a view of the buffer exists, or a queued program reads one
 }
@@ -88,29 +92,30 @@ func (s stream) acquire(x *lease) error {
 	if err := s.errorOf(result); err != nil {
 		return s.annotate(err)
 	}
-	// The hold keeps the buffer's address valid, until endLeases gives it up.
+	// The hold keeps the buffer's address valid, until endLeases gives it up. ask calls the plugin's function bufferHold for the buffer.
 	if _, err := s.ask(bufferHold, x.buffer); err != nil {
 		return s.annotate(err)
 	}
 	x.isHeld = true
-	place := struct {
+	addressArgs := struct {
 		header
 		buffer  handle
 		address uintptr
 		_       room
 	}{buffer: x.buffer}
-	err := call(s.plugin, bufferAddress, &place)
-	x.address = place.address
+	err := call(s.plugin, bufferAddress, &addressArgs)
+	x.address = addressArgs.address
 	return s.annotate(err)
 }
 
-// viewEnded is what the plugin calls, on any thread, when it is done with a view.
+// viewEnded returns the C callback that the plugin calls, on any thread, when it is done with a view. The callback gets the memory's
+// address and the lease. It is made only once, since purego never frees a callback.
 var viewEnded = sync.OnceValue(func() uintptr {
 	return purego.NewCallback(func(_ uintptr, x *lease) { x.hasView.Store(false) })
 })
 
 // view returns the memory of a lease as a vector of n elements. The vector is ready when the stream has done all work queued so far.
-// kind is the plugin's number for the type of the elements.
+// kind is the plugin's number for the type of the elements. The caller must free the vector, or else the lease never ends.
 func (s stream) view(x *lease, kind int32, n int) (handle, error) {
 	length := int64(n)
 	args := struct {
@@ -120,14 +125,15 @@ func (s stream) view(x *lease, kind int32, n int) (handle, error) {
 		dims     *int64
 		dimCount uintptr
 		kind     int32
-		layout   handle
+		layout   handle // nil for the default layout
 		device   handle
 		callback uintptr
-		argument *lease
+		argument *lease // what callback receives
 		stream   uintptr
-		buffer   handle
+		buffer   handle // the result
 		_        room
 	}{
+		// s.client is this package's object for one device, and its field client is the plugin's handle.
 		client: s.client.client, address: x.address, dims: &length, dimCount: 1, kind: kind, device: s.device,
 		callback: viewEnded(), argument: x, stream: s.id,
 	}
@@ -146,6 +152,7 @@ type leases struct {
 }
 
 // endLeases adds further leases to c.leases, and frees the buffers of all leases whose views have ended. The others wait for a later call.
+// The streams must have finished their work on the further leases.
 func (c *client) endLeases(further ...*lease) {
 	l := &c.leases
 	l.mu.Lock()
@@ -155,7 +162,7 @@ func (c *client) endLeases(further ...*lease) {
 			return false
 		}
 		if x.isHeld {
-			c.destroy(bufferUnhold, x.buffer)
+			c.destroy(bufferUnhold, x.buffer) // This only gives up the hold of acquire.
 		}
 		c.free(x.buffer)
 		return true

@@ -10,10 +10,14 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// mostListed limits the images that are listed only for the sake of the inventory, as every worker reads the list.
+// This file converts a Plan to split.json. Most fields keep their names, and splitfile.File, Folds and Fold explain each of them.
+// A dataset.Set is a whole dataset, and a dataset.Split is a list of images, such as the set's training or test images.
+
+// mostListed is the largest pool whose images split.json lists although the split does not need them. Such a list only lets a later
+// command tell which images have changed (Inventory). It is limited because every worker reads it.
 const mostListed = 1_000_000
 
-// roleNames returns the stored name of each Role.
+// roleNames returns the stored name of each Role, indexed by the Role.
 func roleNames() []string {
 	return []string{Trains: splitfile.Train, Validates: splitfile.Val, Tests: splitfile.Test}
 }
@@ -47,9 +51,15 @@ func Store(out string, plan *Plan) error {
 func Encode(plan *Plan) ([]byte, error) {
 	set, r := plan.Source()
 	f := splitfile.File{
+		// Digest hashes the dataset's index. Guessed counts the unlabelled images of a catalogue, which the digest then includes.
+		// Annotations hashes the groups and the validation split that the dataset declares.
 		Format: rundir.SplitFormat, Digest: splitfile.DigestOf(set, plan.Guessed > 0), Annotations: splitfile.AnnotationsOf(set),
+		// FirstHalf is where the set's test images begin in the pool. Reading is how the dataset was read.
 		DrawnBy: strings.Join(drawnBy(r), " "), FirstHalf: len(set.Train.Images), Reading: &plan.reading, Folds: plan.folds(),
+		// Grouped and Ungrouped are texts about related images. Settled says that near-duplicates no longer change the groups, and
+		// ByIndex that the split was decided without reading the files.
 		Grouped: plan.Grouped, Ungrouped: plan.Ungrouped, Settled: plan.Settled, Inherited: plan.Inherited, ByIndex: plan.Sums == nil,
+		// Hashes are full-length hashes, by which a head search caches features. Copy identifies the copy of the dataset that was split.
 		Hashes: plan.Hashes, Unlabelled: plan.unlabelled, Copy: plan.copyMark, Parent: (*splitfile.Parent)(plan.Parent),
 	}
 	// The list is needed for a drawn split, and for one that has used the files' contents. Otherwise it serves only the inventory.
@@ -61,13 +71,14 @@ func Encode(plan *Plan) ([]byte, error) {
 }
 
 // list returns the images of the pool in their stored form. It takes their annotations from the set, since the pool may have dropped
-// the declared groups. The pool has the set's training images and then its test images.
+// the groups that the dataset declares. The pool has the set's training images and then its test images.
 func (p *Plan) list() []splitfile.Image {
 	names, roles, sums := roleNames(), p.Roles(), p.KnownSums()
 	images := make([]splitfile.Image, 0, len(roles))
 	for _, part := range []*dataset.Split{p.set.Train, p.set.Test} {
 		for _, im := range part.Images {
-			i := len(images)
+			i := len(images) // the image's index in the pool
+			// Identity is the path, label and box. Group is the index of the first related image, and Super the super class.
 			images = append(images, splitfile.Image{
 				Identity: splitfile.Identify(p.Pool, i), Role: names[roles[i]], Group: p.Groups[i],
 				DeclaredGroup: im.Group, Camera: im.Camera, Super: im.Super, Episode: im.Episode,
@@ -80,18 +91,24 @@ func (p *Plan) list() []splitfile.Image {
 	return images
 }
 
-// folds returns the folds and the decisions of the plan in their stored form. PlacesOf encodes a list of indices.
+// folds returns the folds and the decisions of the plan in their stored form. PlacesOf compresses a list of indices in the pool.
 func (p *Plan) folds() *splitfile.Folds {
 	folds := &splitfile.Folds{
+		// Folded says that the run validates on its folds, and Bare that nearly all classes of a catalogue have one labelled image.
+		// Division says how Divide has chosen the images that the workers train on.
 		Protocol: p.Protocol, Given: p.Given, OwnValidation: p.OwnValidation, Folded: p.Folded, Bare: p.Bare, Division: p.division,
 		IgnoresGroups: !hasGroups(p.Pool) && (hasGroups(p.set.Train) || hasGroups(p.set.Test)),
+		// imageSums is set only if identical files are left out of the scores of given splits.
 		IgnoresCopies: p.imageSums != nil, GroupsBesideCameras: p.groupsBesideCameras,
+		// Refit is the data.refit for which Stages were planned. SeenQueries are queries that the initial model was fitted on.
 		Stages: Stages(p.recipe, p), Refit: p.recipe.Data.Refit, SeenQueries: splitfile.PlacesOf(p.seenQueries),
+		// Final trains the delivered model. A head search computes the features of Featured, and fits its head on Fitted.
 		Test: p.Test.stored(), Final: splitfile.PlacesOf(p.Final), Featured: splitfile.PlacesOf(p.Featured), Fitted: splitfile.PlacesOf(p.fitted),
 	}
 	for _, f := range p.Validation {
 		folds.Validation = append(folds.Validation, f.stored())
 	}
+	// A head search also has folds with known and new classes, on which it calibrates the threshold for "unknown".
 	if p.recipe.Searches() {
 		for _, f := range p.OpenSet() {
 			folds.OpenSet = append(folds.OpenSet, f.stored())
@@ -100,10 +117,12 @@ func (p *Plan) folds() *splitfile.Folds {
 	return folds
 }
 
+// hasGroups reports whether an image of s has a group that the dataset declares. Group is 0 for an image without one.
 func hasGroups(s *dataset.Split) bool {
 	return slices.ContainsFunc(s.Images, func(im dataset.Image) bool { return im.Group > 0 })
 }
 
+// stored returns the fold as split.json has it. Known, Copied, Fitted and WholeGallery are counts of images, not lists.
 func (f Fold) stored() splitfile.Fold {
 	return splitfile.Fold{
 		Train: splitfile.PlacesOf(f.Train), Queries: splitfile.PlacesOf(f.Queries), Gallery: splitfile.PlacesOf(f.Gallery),
@@ -112,7 +131,7 @@ func (f Fold) stored() splitfile.Fold {
 }
 
 // KnownSums returns the content hashes of the pool's files as the run has last read them, with 0 for an unknown one. It is nil if none
-// are known.
+// are known. The hashes of NoteSums take precedence over p.Sums, with which the split was decided.
 func (p *Plan) KnownSums() []uint64 {
 	if p.readHashes != nil {
 		return p.readHashes
@@ -140,6 +159,6 @@ func (p *Plan) NoteSums(divided *dataset.Set, sums []uint64) {
 	}
 	if !slices.Equal(hashes, p.KnownSums()) {
 		p.readHashes = hashes
-		p.Stored = false
+		p.Stored = false // The run's folder no longer has this plan.
 	}
 }

@@ -14,12 +14,15 @@ import (
 	"github.com/metrixml/metrix/retrieval"
 )
 
-// Row places a run in the table of its sweep. Unlike report.Row, it can be sent to a pod.
+// Row places a run in the table of its sweep. Unlike report.Row, it can be sent to a pod, as JSON. A sweep trains recipes at the
+// points of a grid of settings, with several seeds.
 type Row struct {
-	Name, File, Baseline string // Baseline is the Name of another row
-	Point                []report.Setting
-	Published            []retrieval.RecallAt
-	Warnings             []string
+	// Name is the recipe's name with the settings, and File the recipe's file. Baseline, if not empty, is the Name of the row with the
+	// same loss and without mixup.
+	Name, File, Baseline string
+	Point                []report.Setting     // the row's point of the grid
+	Published            []retrieval.RecallAt // the scores in the recipe's paper
+	Warnings             []string             // clauses about the row's data
 	Seed                 uint64
 
 	// These are the fields of report.Row. OfTable says that a built-in table has named the recipe, and Fidelity how closely the recipe
@@ -35,60 +38,63 @@ type Row struct {
 // rowOf returns the Row of one seed's run. It first removes published scores from row that do not apply to the job's dataset.
 func rowOf(j *job.Job, row *report.Row, seed uint64) *Row {
 	sweep.MatchPublished(row, j)
-	r := &Row{
+	portable := &Row{
 		Name: row.Name, File: row.File, Point: row.Point, Published: row.Published, Seed: seed, Warnings: slices.Clone(row.Warnings),
 		OfTable: row.OfTable, Fidelity: row.Fidelity, Overridden: row.Overridden, Chosen: row.Chosen, Kept: row.Kept,
 	}
 	if row.Baseline != nil {
-		r.Baseline = row.Baseline.Name
+		portable.Baseline = row.Baseline.Name
 	}
+	// Split is nil if the dataset is not available here. NotComparable has the notes on how it differs from the published benchmark.
 	if j.Split != nil {
-		r.Warnings = append(r.Warnings, j.Split.NotComparable()...)
+		portable.Warnings = append(portable.Warnings, j.Split.NotComparable()...)
 	}
-	return r
+	return portable
 }
 
 // Table writes the table of metrix sweep to the folder of some runs, which may be in an object store. The runs of one
-// Row.Name, one for each seed, share a row. A baseline must come before the rows that name it.
+// Row.Name, one for each seed, share a row. A baseline must come before the rows that name it. Every run must have a Row, and
+// must have finished or have a Failure.
 func Table(ctx context.Context, out string, runs []Planned, events event.Sink) (_ *report.Table, err error) {
-	// For an object store, OpenMirror sets out to the folder of a local copy.
-	stored, err := rundir.OpenMirror(ctx, &out)
+	// For an object store, OpenMirror sets out to the folder of a local copy, and Close uploads the table from there. For a folder on a
+	// disk, the mirror is nil, and Close does nothing.
+	mirror, err := rundir.OpenMirror(ctx, &out)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, stored.Close(ctx)) }()
+	defer func() { err = errors.Join(err, mirror.Close(ctx)) }()
 	var rows []*report.Row
-	named := map[string]*report.Row{}
+	rowByName := map[string]*report.Row{}
 	precisions := map[string]bool{} // the precisions that the pods of finished runs have chosen
-	for _, p := range runs {
-		row := named[p.Row.Name]
+	for _, entry := range runs {
+		row := rowByName[entry.Row.Name]
 		if row == nil {
 			row = &report.Row{
-				Name: p.Row.Name, File: p.Row.File, Point: p.Row.Point, Published: p.Row.Published,
-				Baseline: named[p.Row.Baseline], Steps: p.Outline.Steps, Warnings: slices.Clone(p.Row.Warnings),
-				OfTable: p.Row.OfTable, Fidelity: p.Row.Fidelity, Overridden: p.Row.Overridden, Chosen: p.Row.Chosen,
+				Name: entry.Row.Name, File: entry.Row.File, Point: entry.Row.Point, Published: entry.Row.Published,
+				Baseline: rowByName[entry.Row.Baseline], Steps: entry.Outline.Steps, Warnings: slices.Clone(entry.Row.Warnings),
+				OfTable: entry.Row.OfTable, Fidelity: entry.Row.Fidelity, Overridden: entry.Row.Overridden, Chosen: entry.Row.Chosen,
 			}
-			named[row.Name] = row
+			rowByName[row.Name] = row
 			rows = append(rows, row)
 		}
-		r, err := p.tableRun(ctx, filepath.Join(out, p.Folder))
+		loaded, err := entry.tableRun(ctx, filepath.Join(out, entry.Folder))
 		if err != nil {
 			return nil, err
 		}
-		row.Runs = append(row.Runs, r)
-		planned, err := p.recipe()
+		row.Runs = append(row.Runs, loaded)
+		plannedRecipe, err := entry.recipe()
 		if err != nil {
 			return nil, err
 		}
 		// AnyPrecision says that the pods have chosen the precision, so it is no difference from the plan.
-		if p.AnyPrecision {
-			planned.Engine.Precision = r.Recipe.Engine.Precision
+		if entry.AnyPrecision {
+			plannedRecipe.Engine.Precision = loaded.Recipe.Engine.Precision
 		}
-		// The row notes the keys in which a stored run keeps other values than a new run would have.
-		row.Keep(p.Row.Kept...)
-		row.Keep(job.DifferingKeys(r.Recipe, planned)...) // Only its pods may have seen the stored run.
-		if p.AnyPrecision && r.State == report.Finished {
-			precisions[r.Recipe.Engine.Precision] = true
+		// Keep adds to row.Kept, which lists the keys in which a stored run keeps other values than a new run would have.
+		row.Keep(entry.Row.Kept...)
+		row.Keep(job.DifferingKeys(loaded.Recipe, plannedRecipe)...) // The planning may have missed a stored run that the pods saw.
+		if entry.AnyPrecision && loaded.State == report.Finished {
+			precisions[loaded.Recipe.Engine.Precision] = true
 		}
 	}
 	if len(precisions) > 1 {
@@ -97,7 +103,7 @@ func Table(ctx context.Context, out string, runs []Planned, events event.Sink) (
 		}
 	}
 	// other is an earlier table in the folder with finished runs that the new table would lose. Keep copies it aside.
-	other, err := report.FindOtherTable(ctx, stored, out, rows)
+	other, err := report.FindOtherTable(ctx, mirror, out, rows)
 	if other != nil {
 		events.Noticef("%s", other.Note())
 		err = other.Keep(ctx)
@@ -109,7 +115,8 @@ func Table(ctx context.Context, out string, runs []Planned, events event.Sink) (
 	return table, table.Save(out)
 }
 
-// tableRun reads a run from its folder on this machine. The result of a failed Job is that of an earlier command, and does not count.
+// tableRun reads a run from out, its folder on this machine, which may be a copy of p.Out. If the run's Job has failed, nothing is read:
+// a result in the folder would be that of an earlier command.
 func (p Planned) tableRun(ctx context.Context, out string) (r *report.Run, err error) {
 	r = &report.Run{Seed: p.Row.Seed, Out: out, Place: p.Out, State: report.Failed, Failure: p.Failure}
 	if p.Failure != "" {

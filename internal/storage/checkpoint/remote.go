@@ -14,45 +14,50 @@ import (
 )
 
 // An object store has neither folders that can be renamed nor a disk to sync: there, a checkpoint exists once its
-// manifest does, which is written last and deleted first.
+// manifest does, which is written last and deleted first. A bucket.Folder is a run's folder in a store. dir and the names of objects
+// are slash-separated paths relative to it, and an address is the full name by which a user knows an object, such as s3://runs/a/b.
 
-// Publish copies a checkpoint, whose folder Save has returned, to the folder dir of a store. Of this checkpoint and the older ones
-// there, only the newest keep stay. Two writers cannot harm each other: what they write for a step is the same to the last bit.
-func Publish(ctx context.Context, to *bucket.Folder, dir, folder string, keep int) error {
-	m, err := readManifest(folder)
+// Publish copies the checkpoint in localFolder, which Save has returned, to the folder dir of a store. Of this checkpoint and the older
+// ones there, only the newest keep stay, and keep must be at least 1.
+// Two writers cannot harm each other: what they write for a step is the same to the last bit.
+func Publish(ctx context.Context, store *bucket.Folder, dir, localFolder string, keep int) error {
+	manifest, err := readManifest(localFolder)
 	if err != nil {
 		return err
 	}
 	var files []string
-	for file := range m.Files {
+	for file := range manifest.Files {
 		files = append(files, file)
 	}
+	// Files lists the files of tensors. The manifest is uploaded after them.
 	for _, file := range append(files, manifestName) {
-		if err := to.Put(ctx, path.Join(dir, folderName(m.Step), file), filepath.Join(folder, file)); err != nil {
+		if err := store.Put(ctx, path.Join(dir, folderName(manifest.Step), file), filepath.Join(localFolder, file)); err != nil {
 			return err
 		}
 	}
-	steps, objects, err := listPublished(ctx, to, dir)
+	steps, objects, err := listPublished(ctx, store, dir)
 	if err != nil {
 		return err
 	}
-	// Later steps neither count nor are deleted.
-	steps = slices.DeleteFunc(steps, func(step int64) bool { return step > m.Step })
+	// A run that was started over may find later steps. They neither count nor are deleted.
+	steps = slices.DeleteFunc(steps, func(step int64) bool { return step > manifest.Step })
 	if len(steps) <= keep {
 		return nil
 	}
-	// objects lists the manifests first, so an interrupted deletion leaves no manifest without its files.
+	// objects lists the manifests first, so an interrupted deletion leaves no manifest without its files. DeleteFunc only filters the
+	// list, and leaves the objects that are to be deleted in the store.
 	old := slices.DeleteFunc(objects, func(object string) bool {
 		oldestKept := steps[keep-1]
 		return stepOf(object) >= oldestKept
 	})
-	if err := to.Delete(ctx, old...); err != nil {
+	if err := store.Delete(ctx, old...); err != nil {
 		return fmt.Errorf("saved, but an old checkpoint could not be deleted: %w", err)
 	}
 	return nil
 }
 
-// stepOf returns the step of the checkpoint to which an object belongs, or -1. For dir/step-00000100/manifest.json it is 100.
+// stepOfObject returns the step of the checkpoint to which an object belongs, or -1.
+// For dir/step-00000100/manifest.json it is 100.
 func stepOf(object string) int64 {
 	if step, ok := StepOf(path.Base(path.Dir(object))); ok {
 		return step
@@ -62,8 +67,8 @@ func stepOf(object string) int64 {
 
 // listPublished lists the steps of the checkpoints in the folder dir of a store, newest first. It also lists their objects, manifests
 // first, including the objects of incomplete checkpoints.
-func listPublished(ctx context.Context, in *bucket.Folder, dir string) (steps []int64, objects []string, err error) {
-	listed, err := in.List(ctx, path.Join(dir, "step-"))
+func listPublished(ctx context.Context, store *bucket.Folder, dir string) (steps []int64, objects []string, err error) {
+	listed, err := store.List(ctx, path.Join(dir, "step-")) // List takes a prefix of names.
 	for _, o := range listed {
 		step := stepOf(o)
 		if step < 0 {
@@ -83,43 +88,43 @@ func listPublished(ctx context.Context, in *bucket.Folder, dir string) (steps []
 
 // Newest returns the address of the newest checkpoint in the folder dir of a store, if that checkpoint is later than step.
 // Otherwise it returns "". It looks only at the names of objects.
-func Newest(ctx context.Context, in *bucket.Folder, dir string, step int64) (address string, err error) {
-	steps, _, err := listPublished(ctx, in, dir)
+func Newest(ctx context.Context, store *bucket.Folder, dir string, step int64) (address string, err error) {
+	steps, _, err := listPublished(ctx, store, dir)
 	if len(steps) > 0 && steps[0] > step {
-		address = in.Address(path.Join(dir, folderName(steps[0])))
+		address = store.Address(path.Join(dir, folderName(steps[0])))
 	}
 	return address, err
 }
 
-// Fetch downloads a checkpoint from the folder dir of a store to the same folder below the local folder to, and returns its path
+// Fetch downloads a checkpoint from the folder dir of a store to the same folder below localRoot, and returns its path
 // there. It takes the newest checkpoint of the steps first to last whose files have the right hashes; the path is "" if there is
-// none. It also returns the newer checkpoints that it skipped.
-func Fetch(ctx context.Context, from *bucket.Folder, dir, to string, first, last int64) (folder string, skipped []Skipped, err error) {
+// none. It also returns the damaged checkpoints of later steps that it skipped. Nothing is left of a download that it does not take.
+func Fetch(ctx context.Context, store *bucket.Folder, dir, localRoot string, first, last int64) (folder string, skipped []Skipped, err error) {
 	// An error of the listing stays in err. It is treated with those of the first download, or returned at the end if there is none.
-	steps, objects, err := listPublished(ctx, from, dir)
+	steps, objects, err := listPublished(ctx, store, dir)
 	for _, step := range steps {
 		if step < first || step > last {
 			continue
 		}
 		name := path.Join(dir, folderName(step))
-		folder := filepath.Join(to, filepath.FromSlash(name))
+		folder := filepath.Join(localRoot, filepath.FromSlash(name))
 		for _, object := range slices.Backward(objects) { // The manifest is downloaded last.
 			if stepOf(object) == step {
-				err = errors.Join(err, from.Get(ctx, object, filepath.Join(folder, path.Base(object))))
+				err = errors.Join(err, store.Get(ctx, object, filepath.Join(folder, path.Base(object))))
 			}
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // A missing file is left to Verify.
 			return "", skipped, errors.Join(err, os.RemoveAll(folder))
 		}
 		err = nil
-		_, reason := Verify(folder)
-		if reason == nil {
+		_, verifyErr := Verify(folder) // Verify checks the files against the manifest's sizes and hashes.
+		if verifyErr == nil {
 			return folder, skipped, nil
 		}
-		if errors.Is(reason, ErrNewer) { // A newer release has written the checkpoint, so it is not damaged and must not be skipped.
-			return "", nil, errors.Join(fmt.Errorf("%s: %w", from.Address(name), reason), os.RemoveAll(folder))
+		if errors.Is(verifyErr, ErrNewer) { // A newer release has written the checkpoint, so it is not damaged and must not be skipped.
+			return "", nil, errors.Join(fmt.Errorf("%s: %w", store.Address(name), verifyErr), os.RemoveAll(folder))
 		}
-		skipped = append(skipped, Skipped{from.Address(name), reason})
+		skipped = append(skipped, Skipped{store.Address(name), verifyErr})
 		if err := os.RemoveAll(folder); err != nil {
 			return "", skipped, err
 		}

@@ -7,7 +7,7 @@ import (
 
 // Machine is what a machine has for the CUDA engine.
 type Machine struct {
-	// Driver is libcuda.so.1.
+	// Driver is libcuda.so.1. A Library has a Path if it was found, and a Problem if it is missing or cannot be used.
 	Driver Library `json:"driver"`
 	// CUDA is the newest version of CUDA that the driver supports, such as "12.8".
 	CUDA    string   `json:"cuda,omitempty"`
@@ -42,7 +42,7 @@ func (m *Machine) Problem() string {
 
 // Look loads and queries the driver, cuBLAS and cuDNN.
 func Look() *Machine {
-	m := &Machine{Devices: []Device{}}
+	m := &Machine{Devices: []Device{}} // Without GPUs, the JSON then has an empty list, and not null.
 	m.lookAtDriver()
 	m.CuBLAS = cublas() // cuBLAS is loaded first, because cuDNN needs it
 	m.CuDNN = cudnn()
@@ -62,10 +62,13 @@ func Devices() []Device {
 func Driver() (m *Machine, present bool) {
 	m = &Machine{}
 	m.lookAtDriver()
+	// A Path shows that the driver was loaded. lookAtDriver reports the lack of a GPU with exactly the text of initProblem(noDevice).
 	return m, m.Driver.Path != "" && m.Driver.Problem != initProblem(noDevice)
 }
 
-// driver holds the few functions of libcuda that this package calls.
+// driver holds the few functions of libcuda that this package calls. lookAtDriver gives their names in C. Each writes its
+// answer through its first argument, if it has an answer, and returns a CUresult. An ordinal is a GPU's position from 0, and a device is
+// the driver's handle for it.
 type driver struct {
 	init      func(flags uint32) int32
 	version   func(v *int32) int32
@@ -85,33 +88,35 @@ const (
 // lookAtDriver fills in Driver, CUDA and Devices. A failure becomes Driver.Problem. The GPUs of a driver that is too old are still
 // listed. Every function of the driver returns 0 for success.
 func (m *Machine) lookAtDriver() {
-	l, err := open(driverName)
+	library, err := open(driverName) // open loads the library, which then stays loaded.
 	if err != nil {
 		m.Driver.Problem = "no NVIDIA driver: " + err.Error() +
 			": install the driver, version 525 or newer; in a container, start it with its GPUs (docker run --gpus all, or nvidia.com/gpu in the pod's limits)"
 		return
 	}
-	m.Driver = l
+	m.Driver = library
 	var d driver
-	if err := l.bind(map[string]any{
+	// bind points each field of d at the C function of that name, and fails if the library lacks one.
+	if err := library.bind(map[string]any{
 		"cuInit": &d.init, "cuDriverGetVersion": &d.version, "cuDeviceGetCount": &d.count, "cuDeviceGet": &d.get,
 		"cuDeviceGetName": &d.name, "cuDeviceGetAttribute": &d.attribute, "cuDeviceTotalMem_v2": &d.memory,
 	}); err != nil {
 		m.Driver.Problem = err.Error() + ": it is too old or not NVIDIA's: install the driver, version 525 or newer"
 		return
 	}
-	var version, n int32
+	var version, gpuCount int32
+	// The version is asked first, since the driver tells it even if cuInit fails. Its notation is that of oldestCUDA.
 	if d.version(&version) == 0 {
 		m.CUDA = fmt.Sprintf("%d.%d", version/1000, version%1000/10)
 	}
-	code := d.init(0)
+	code := d.init(0) // The flags must be 0.
 	if code == 0 {
-		code = d.count(&n)
+		code = d.count(&gpuCount)
 	}
 	switch {
 	case code != 0:
 		m.Driver.Problem = initProblem(code)
-	case n == 0:
+	case gpuCount == 0:
 		m.Driver.Problem = initProblem(noDevice)
 	case version < oldestCUDA:
 		m.Driver.Problem = fmt.Sprintf("the NVIDIA driver serves CUDA %s: update it to version 525 or newer", m.CUDA)
@@ -119,11 +124,12 @@ func (m *Machine) lookAtDriver() {
 	if code != 0 {
 		return
 	}
-	for i := range n {
+	for i := range gpuCount {
 		m.Devices = append(m.Devices, d.device(i))
 	}
 }
 
+// describeDevice queries the GPU with that ordinal. If a query of a property fails, that property stays zero.
 func (d *driver) device(ordinal int32) Device {
 	var device, major, minor int32
 	var memory uint64
@@ -131,6 +137,7 @@ func (d *driver) device(ordinal int32) Device {
 	if d.get(&device, ordinal) != 0 {
 		return Device{Name: "does not answer"}
 	}
+	// The name is a C string. The last byte is left out, so that it always ends with a zero.
 	d.name(&name[0], int32(len(name)-1), device)
 	d.attribute(&major, capabilityMajor, device)
 	d.attribute(&minor, capabilityMinor, device)
@@ -139,7 +146,7 @@ func (d *driver) device(ordinal int32) Device {
 	return Device{string(text), fmt.Sprintf("%d.%d", major, minor), memory}
 }
 
-// Values of CUresult.
+// Values of CUresult, the driver's error codes. initProblem says what each means.
 const (
 	noDevice          = 100
 	deviceUnavailable = 46

@@ -19,8 +19,9 @@ import (
 )
 
 // objects is an HTTP handler for the S3 requests that metrix makes. It serves the bucket s3://runs from a local folder.
+// It checks no signatures. The ETag of an object is its version in the store, in hexadecimal.
 type objects struct {
-	store   bucket.Store
+	store   bucket.Store       // the folder, with a file for each object
 	mu      sync.Mutex         // mu guards uploads, and keeps an object from being replaced while it is loaded.
 	uploads map[string]*upload // uploads in progress, by ID
 }
@@ -30,6 +31,7 @@ type upload struct {
 	parts map[int][]byte // the content of each part, by part number from 1
 }
 
+// newObjects returns an empty bucket, whose folder is removed when the test ends.
 func newObjects(t *testing.T) *objects {
 	return &objects{store: bucket.OpenDir(t.TempDir()), uploads: map[string]*upload{}}
 }
@@ -49,6 +51,7 @@ func (s *objects) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// serve answers a request, or returns an error for ServeHTTP to answer with. A success without a body leaves w alone, which means 200.
 func (s *objects) serve(w http.ResponseWriter, r *http.Request) error {
 	content, err := io.ReadAll(r.Body)
 	if err != nil {
@@ -56,6 +59,7 @@ func (s *objects) serve(w http.ResponseWriter, r *http.Request) error {
 	}
 	switch query := r.URL.Query(); {
 	case query.Has("uploads"), query.Has("uploadId"):
+		// In S3, the parameter uploads begins a multipart upload, and uploadId continues one.
 		return s.multipart(w, r, content)
 	case r.Method == http.MethodPut:
 		s.mu.Lock()
@@ -69,11 +73,12 @@ func (s *objects) serve(w http.ResponseWriter, r *http.Request) error {
 	return s.read(w, r)
 }
 
+// storeObject creates or replaces the object that a request is about. The caller holds s.mu.
 func (s *objects) write(r *http.Request, content []byte) error {
 	return s.store.Write(r.Context(), nameOf(r), bytes.NewReader(content), int64(len(content)))
 }
 
-// multipart serves the requests of a multipart upload. One without an ID begins the upload, PUT adds a part, DELETE aborts
+// serveMultipart serves the requests of a multipart upload. One without an ID begins the upload, PUT adds a part, DELETE aborts
 // the upload, and any other request completes it.
 func (s *objects) multipart(w http.ResponseWriter, r *http.Request, content []byte) error {
 	s.mu.Lock()
@@ -99,6 +104,7 @@ func (s *objects) multipart(w http.ResponseWriter, r *http.Request, content []by
 	if r.Method == http.MethodDelete {
 		return nil
 	}
+	// The request's list of parts and their ETags is ignored. All uploaded parts are joined, so their numbers must have no gaps.
 	var whole []byte
 	for number := 1; number <= len(u.parts); number++ {
 		whole = append(whole, u.parts[number]...)
@@ -110,6 +116,7 @@ func (s *objects) multipart(w http.ResponseWriter, r *http.Request, content []by
 	return err
 }
 
+// serveList answers with all objects whose names begin with the request's prefix, on a single page.
 func (s *objects) list(w http.ResponseWriter, r *http.Request) error {
 	names, err := s.store.List(r.Context(), r.URL.Query().Get("prefix"))
 	if err != nil {
@@ -132,6 +139,7 @@ func (s *objects) list(w http.ResponseWriter, r *http.Request) error {
 	return xml.NewEncoder(w).Encode(list)
 }
 
+// serveObject answers a GET or HEAD request for an object.
 func (s *objects) read(w http.ResponseWriter, r *http.Request) error {
 	content, version, err := s.load(r)
 	if err != nil {
@@ -150,7 +158,7 @@ func (s *objects) load(r *http.Request) (content []byte, version string, err err
 	if err != nil {
 		return nil, "", err
 	}
-	reader, err := s.store.Read(r.Context(), nameOf(r), o.Version, 0, o.Size)
+	reader, err := s.store.Read(r.Context(), nameOf(r), o.Version, 0, o.Size) // 0 is the offset.
 	if err != nil {
 		return nil, "", err
 	}
