@@ -11,11 +11,21 @@ func knownArchitectures() []Architecture {
 	return append(slices.Clip(builtIn()), registered.All()...)
 }
 
+// builtIn returns the result of builtInArchitectures, which it computes once.
 var builtIn = sync.OnceValue(architectures)
 
-// architectures returns the built-in architectures.
-// The numbers are those of the published models: blocks of each stage for a ResNet; blocks and width for dinov3; patch, blocks and
-// width for siglip and clip, then clip's projection; width and blocks of each stage for convnext.
+// builtInArchitectures lists the architectures that ship with metrix. conv4 and vit4 are small networks for training from scratch.
+// The numbers of the others are those of the published models, and are passed as follows:
+//
+//	residual(name, kind of block, blocks of each stage)
+//	vit{...}.architecture(name, width)
+//	dinov3(name, blocks, width)
+//	clip(name, patch, blocks, width, dimension of the projection, activation)
+//	siglip(name, patch, blocks, width)
+//	convnext(name, width, blocks of each stage)
+//
+// The width is the channels of a token, or of a convolutional network's first stage, and patch is the side of a patch in pixels.
+// Least is the smallest side of an image. Norm and Width are defaults, which a Spec may override.
 func architectures() []Architecture {
 	residual := func(name string, newBlock block, blocks [4]int) Architecture {
 		return Architecture{Name: name, Least: 32, Norm: "batch", Width: 64, Layers: func(s Spec) ([]Layer, int) { return resnet(s, newBlock, blocks) }}
@@ -42,7 +52,8 @@ func architectures() []Architecture {
 	}
 }
 
-// conv4 is a small network for training from scratch on images of 32 to 96 pixels. With w = Width:
+// conv4 is a small network for training from scratch on images of 32 to 96 pixels. With w = Width, its layers are as
+// follows. "/ 2" is a stride of 2, and the last column is the side of the output:
 //
 //	conv1  3x3, 3  -> w           norm, ReLU, 2x2 max pool    Side/2
 //	conv2  3x3, w  -> 2w  / 2     norm, ReLU                  Side/4
@@ -52,6 +63,7 @@ func architectures() []Architecture {
 // At 48 pixels and w = 32 a forward pass takes 12.6 million multiply-adds.
 func conv4(s Spec) (backbone []Layer, channels int) {
 	w := s.Width
+	// conv returns convolution number i with its norm, which has 8 groups if it is a group norm.
 	conv := func(i, in, out, stride int) []Layer {
 		return []Layer{
 			&Conv{Name: fmt.Sprintf("conv%d", i), In: in, Out: out, Kernel: 3, Stride: stride, Pad: 1},
@@ -63,11 +75,12 @@ func conv4(s Spec) (backbone []Layer, channels int) {
 	backbone = append(backbone, &ReLU{})
 	backbone = append(backbone, conv(3, 2*w, 4*w, 2)...)
 	backbone = append(backbone, &ReLU{})
-	backbone = append(backbone, &Residual{Name: "block4", Main: conv(4, 4*w, 4*w, 1)}, &ReLU{})
+	backbone = append(backbone, &Residual{Name: "block4", Main: conv(4, 4*w, 4*w, 1)}, &ReLU{}) // No Shortcut means the identity.
 	return backbone, 4 * w
 }
 
-// block builds the main branch of one residual block, and returns it with its number of output channels.
+// block builds the main branch of one residual block, and returns it with its number of output channels. name is the
+// prefix of its layers' names, and in is its input channels. planes is torchvision's term for the channels of the 3x3 convolutions.
 type block func(s Spec, name string, in, planes, stride int) (main []Layer, out int)
 
 // resnet builds the backbone of a ResNet with torchvision's names and shapes (its stride is on the 3x3
@@ -80,6 +93,7 @@ func resnet(s Spec, newBlock block, blocks [4]int) (backbone []Layer, channels i
 		&ReLU{},
 		&MaxPool{Name: "maxpool", Kernel: 3, Stride: 2, Pad: 1},
 	}
+	// Each stage after the first doubles the channels, and its first block halves the side of the feature maps.
 	for stage, count := range blocks {
 		planes := s.Width << stage
 		for i := range count {
@@ -106,14 +120,16 @@ func (s Spec) resnetNorm(name string, channels int) Layer {
 	return s.normLayer(name, channels, groups)
 }
 
-func (s Spec) convNorm(name, norm string, in, out, kernel, stride int) []Layer {
+// convNorm returns a convolution without a bias, and the norm that follows it. The padding keeps the side if the stride is 1.
+func (s Spec) convNorm(convName, normName string, in, out, kernel, stride int) []Layer {
 	return []Layer{
-		&Conv{Name: name, In: in, Out: out, Kernel: kernel, Stride: stride, Pad: kernel / 2},
-		s.resnetNorm(norm, out),
+		&Conv{Name: convName, In: in, Out: out, Kernel: kernel, Stride: stride, Pad: kernel / 2},
+		s.resnetNorm(normName, out),
 	}
 }
 
-// downsample is the shortcut of a block: empty where the shapes agree.
+// downsample returns the shortcut of a block. It is empty, which means the identity, if the block keeps the shape. Otherwise it is a 1x1
+// convolution with a norm.
 func (s Spec) downsample(name string, in, out, stride int) []Layer {
 	if in == out && stride == 1 {
 		return nil

@@ -15,7 +15,7 @@ const (
 	MaxReason  = 2 << 10   // bytes of a reason; longer ones are cut by the client
 	MaxName    = 128       // bytes of a worker's or host's name
 	MaxPath    = 4 << 10   // bytes of a checkpoint's path
-	MaxShards  = 1 << 16
+	MaxShards  = 1 << 16   // shards of a run's batch
 )
 
 // Version is the newest version of the commands. A coordinator stops when it reads a command of a newer version than it knows,
@@ -26,18 +26,18 @@ const Version = 2
 // Op names what a Command does.
 type Op string
 
-// The commands. Expire comes from the leader alone and is refused from the wire.
+// These are the operations. OpExpire comes from the leader alone, and is refused from the wire.
 const (
-	OpCreate  Op = "create"
-	OpJoin    Op = "join"
-	OpLeave   Op = "leave"
-	OpRegroup Op = "regroup"
-	OpCommit  Op = "commit"
-	OpScore   Op = "score"
-	OpFinish  Op = "finish"
-	OpFail    Op = "fail"
-	OpExpire  Op = "expire"
-	OpRemove  Op = "remove" // since version 2
+	OpCreate  Op = "create"  // registers a run
+	OpJoin    Op = "join"    // makes a worker a member of a run
+	OpLeave   Op = "leave"   // ends a worker's membership
+	OpRegroup Op = "regroup" // asks for a new generation, since a member's ring has broken
+	OpCommit  Op = "commit"  // records a checkpoint that is completely written
+	OpScore   Op = "score"   // records an evaluation
+	OpFinish  Op = "finish"  // ends a run successfully
+	OpFail    Op = "fail"    // ends a run with an error
+	OpExpire  Op = "expire"  // ends the leases of members whose beats have stopped
+	OpRemove  Op = "remove"  // forgets a run that is over, which frees its name; since version 2
 )
 
 // Version returns the version of the commands that introduced this operation.
@@ -51,15 +51,15 @@ func (o Op) Version() int {
 // Command is one change of the replicated state. Which fields count depends on Op; a field's comment names the operations that use it.
 type Command struct {
 	ID         string         `json:"id"`                // unique; a repeated id changes nothing
-	Version    int            `json:"version,omitempty"` // stamped by the leader; before Version 1 there was none
+	Version    int            `json:"version,omitempty"` // set by the leader; 0 in commands from before versions existed
 	Op         Op             `json:"op"`
-	At         int64          `json:"at,omitempty"` // the leader's clock, milliseconds since 1970, stamped by the leader
-	Run        run.ID         `json:"run,omitempty"`
+	At         int64          `json:"at,omitempty"`         // the leader's clock, milliseconds since 1970, stamped by the leader
+	Run        run.ID         `json:"run,omitempty"`        // the run that the command changes
 	Spec       *Spec          `json:"spec,omitempty"`       // create
 	Member     *Member        `json:"member,omitempty"`     // join
 	Worker     string         `json:"worker,omitempty"`     // leave, regroup
-	Generation run.Generation `json:"generation,omitempty"` // regroup
-	Step       run.Step       `json:"step,omitempty"`       // finish
+	Generation run.Generation `json:"generation,omitempty"` // regroup: the generation that has failed
+	Step       run.Step       `json:"step,omitempty"`       // finish: the run's last step
 	Checkpoint *Checkpoint    `json:"checkpoint,omitempty"` // commit
 	Score      *Score         `json:"score,omitempty"`      // score
 	Reason     string         `json:"reason,omitempty"`     // leave, regroup, fail
@@ -70,10 +70,11 @@ type Command struct {
 type Lease struct {
 	Run    run.ID `json:"run"`
 	Worker string `json:"worker"`
-	Joined uint64 `json:"joined"` // number of the command that made the member
+	Joined uint64 `json:"joined"` // position of the join among all commands that were applied
 }
 
-// Beat says that a worker is alive and which plan it knows.
+// Beat is a heartbeat. It renews a worker's lease, and says which plan the worker knows and how far it has come. A plan's revision
+// grows with every change of the plan.
 type Beat struct {
 	Run      run.ID   `json:"run"`
 	Worker   string   `json:"worker"`
@@ -89,35 +90,36 @@ type Query struct {
 
 // These are the values of Query.What.
 const (
-	AskSpec   = "spec"
-	AskStatus = "status"
+	AskSpec   = "spec"   // the Spec with which Query.Run was created
+	AskStatus = "status" // the leader's view of all nodes and runs
 )
 
 // Reply answers a Command, a Beat or a Query.
 type Reply struct {
-	Error  *Error `json:"error,omitempty"`
+	Error  *Error `json:"error,omitempty"`  // nil on success
 	Leader string `json:"leader,omitempty"` // with CodeNotLeader: the node that may lead, if known
 	Wait   bool   `json:"wait,omitempty"`   // with CodeNotLeader: the node does lead, but the worker has to wait before it may join
-	Spec   Spec   `json:"spec,omitzero"`
-	Plan   *Plan  `json:"plan,omitempty"` // in a reply to a beat, if the worker knows another revision
-	Status Status `json:"status,omitzero"`
+	Spec   Spec   `json:"spec,omitzero"`    // in a reply to AskSpec
+	Plan   *Plan  `json:"plan,omitempty"`   // in a reply to a beat, if the worker knows another revision
+	Status Status `json:"status,omitzero"`  // in a reply to AskStatus
 }
 
-// Hello answers a client that looks for the leader.
+// Hello is a node's description of itself, with which it answers a client that looks for the leader. The log is that of Raft.
 type Hello struct {
-	ID      string   `json:"id"`
+	ID      string   `json:"id"`              // the node's id
 	Leading bool     `json:"leading"`         // the node leads and has applied all earlier entries
-	Empty   bool     `json:"empty"`           // the node holds no group's state, and no leader is adding it
+	Empty   bool     `json:"empty"`           // the node has no stored state of a group, and no leader is adding it to one
 	Nodes   []string `json:"nodes,omitempty"` // ids of the group's nodes; sent only by a leader
 
 	Version  int    `json:"version,omitempty"`  // newest command version that the node knows; 0 means 1
 	Instance string `json:"instance,omitempty"` // random id of the process; distinguishes two nodes with the same ID
-	Index    uint64 `json:"index,omitempty"`    // last log entry applied
-	Last     uint64 `json:"last,omitempty"`     // last log entry
+	Index    uint64 `json:"index,omitempty"`    // index of the last log entry that the node has applied
+	Last     uint64 `json:"last,omitempty"`     // index of the last entry in the node's log
 	Fault    string `json:"fault,omitempty"`    // message about a problem with the node's disk or certificate
 }
 
-// Admission asks the leader to change the group. A node asks for itself, with Open; an operator gives Address or Remove.
+// Admission asks the leader to add a node to the group, or to remove one. An operator sends it with Address or with Remove. A node that
+// wants to be added sends it twice about itself: without Open to have any old membership removed, and then with Open to be added.
 type Admission struct {
 	Node    string `json:"node"`
 	Open    bool   `json:"open,omitempty"`    // the node's raft port is open
@@ -125,8 +127,8 @@ type Admission struct {
 	Remove  bool   `json:"remove,omitempty"`  // removes the node from the group
 }
 
-// Decode reads a message from the wire or the log. It checks its form, not its meaning: that is
-// Command.Validate.
+// Decode reads a message from the wire or the log. It checks only its size and its JSON. Command.Validate checks the
+// meaning of a command.
 func Decode[T any](b []byte) (T, error) {
 	var v, zero T
 	if len(b) > MaxMessage {
@@ -138,7 +140,7 @@ func Decode[T any](b []byte) (T, error) {
 	return v, nil
 }
 
-// Encode writes a message.
+// Encode returns a message as JSON. It refuses one of more than MaxMessage bytes, which Decode would not accept.
 func Encode(v any) ([]byte, error) {
 	b, err := json.Marshal(v)
 	if err != nil {

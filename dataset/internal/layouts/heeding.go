@@ -12,9 +12,10 @@ import (
 
 // When the paths give the classes, a table or label files beside them can still add to them. Such a listing gives boxes, says which
 // images are related (groups and cameras), and marks images for testing. In this file, s is the survey with the classes of the
-// paths, and listed is the survey of the listing.
+// paths, and listed is the survey of the listing. A survey's items are its rows, whose paths are relative to its Root.
+// Cameras and groups are numbered from 1, with 0 for none. A row without a class name is unlabelled.
 
-// rowsByPath has the rows of a listing for each file. A file has several if it has several boxes.
+// rowsByPath has the rows of a listing for each file, by its path relative to s.Root. A file has several if it has several boxes.
 type rowsByPath map[string][]*rows.Row
 
 // first returns the first row of a file, or nil if the file is not listed.
@@ -25,19 +26,21 @@ func (b rowsByPath) first(file string) *rows.Row {
 	return b[file][0]
 }
 
-// applyListing takes the boxes, groups, cameras and test marks from a listing, which may be nil. Messages call the listing by name.
+// applyListing takes the boxes, groups, cameras and test marks from a listing, which may be nil. name is what messages call
+// the listing. A verbatim reading, which is that of release 0.7.0, ignores it.
 func (s *Survey) applyListing(r Reader, listed *Survey, name string) {
 	if listed == nil || r.Verbatim {
 		return
 	}
 	byPath := make(rowsByPath, len(listed.items))
-	folder := relativeThroughLinks(s.Root, listed.Root)
+	folder := relativeThroughLinks(s.Root, listed.Root) // leads from the root of s to that of the listing
 	for i, it := range listed.items {
 		file := path.Join(folder, it.Path)
 		byPath[file] = append(byPath[file], &listed.items[i])
 	}
 	// A run must not train on images that the listing marks for testing. testRowsErr says that it could, and testRowsIfDrawErr that it
-	// could if the dataset has no test split of its own. The first error of each kind is kept.
+	// could if the dataset has no test split of its own. Neither refuses the dataset; they only forbid drawing a test
+	// split from it. The first error of each kind is kept.
 	s.testRowsErr = cmp.Or(s.testRowsErr, s.trainsOnTestRows(listed, byPath, name), listed.testRowsErr)
 	s.testRowsIfDrawErr = cmp.Or(s.testRowsIfDrawErr, listed.testRowsIfDrawErr)
 	if !s.tookAnnotations { // Only the first listing that adds annotations counts.
@@ -45,9 +48,11 @@ func (s *Survey) applyListing(r Reader, listed *Survey, name string) {
 	}
 }
 
-// applyTableBesidePattern applies the table of a folder whose classes come from a pattern. root is the folder that the user gave.
+// applyTableBesidePattern applies the table of a folder whose classes a pattern takes from the file names.
+// root is the folder that the user gave.
 func (s *Survey) applyTableBesidePattern(r Reader, root string) {
-	listed, table, err := s.readOwnTables(r, root)
+	listed, table, err := s.readOwnTables(r, root) // table is its path, or "" if the folder has none.
+	// A table that cannot be read is no error. It only forbids drawing a test split, if it has a column that would affect the split.
 	s.checkUnreadable(r, err)
 	s.applyListing(r, listed, table)
 	if s.tookAnnotations {
@@ -58,6 +63,7 @@ func (s *Survey) applyTableBesidePattern(r Reader, root string) {
 // annotations says which kinds of information a listing adds to the rows of the paths.
 type annotations struct{ groups, cameras, boxes bool }
 
+// String names the kinds for a note, as in "groups and boxes".
 func (a annotations) String() string {
 	var names []string
 	if a.groups {
@@ -105,34 +111,37 @@ func (s *Survey) takeAnnotations(listed *Survey, byPath rowsByPath, name string)
 	if adds == (annotations{}) {
 		return
 	}
+	// classes has the classes of the paths by the canonical spelling of their names, so that a listed label need not match byte for byte.
 	classes := map[string]rows.Class{}
 	for _, class := range rows.ClassesOf(s.items) {
 		classes[rows.Canonical(class.Name)] = class
 	}
-	delete(classes, "")
+	delete(classes, "") // Unlabelled rows are no class.
 	items := make([]rows.Row, 0, len(s.items))
-	for _, it := range s.items {
-		if byPath[it.Path] == nil {
-			items = append(items, it)
+	for _, pathRow := range s.items {
+		if byPath[pathRow.Path] == nil {
+			items = append(items, pathRow)
 		}
-		for _, row := range byPath[it.Path] {
-			annotated := it
-			annotated.Box = row.Box
-			annotated.Cells, annotated.Line = row.Cells, row.Line // An index and a pack keep the names of groups and cameras as columns.
+		for _, listedRow := range byPath[pathRow.Path] {
+			annotated := pathRow
+			annotated.Box = listedRow.Box
+			// The row also takes its line in the listing and its other columns (Cells), in which an index of embeddings and a pack keep
+			// the names of groups and cameras.
+			annotated.Cells, annotated.Line = listedRow.Cells, listedRow.Line
 			if adds.groups {
-				annotated.Group = row.Group
+				annotated.Group = listedRow.Group
 			}
 			if adds.cameras {
-				annotated.Camera = row.Camera
+				annotated.Camera = listedRow.Camera
 			}
-			if class, exists := classes[rows.Canonical(row.Class.Name)]; exists && hasBox(annotated) {
+			if class, exists := classes[rows.Canonical(listedRow.Class.Name)]; exists && hasBox(annotated) {
 				annotated.Class = class
 			}
 			items = append(items, annotated)
 		}
 	}
 	s.items = items
-	s.Cells = listed.Cells
+	s.Cells = listed.Cells // Columns that are read on demand now come from the listing.
 	s.tookAnnotations = true
 	s.Notes.Add("the classes are those of the paths, and the %v those of %s", adds, name)
 	if unlisted == 0 {
@@ -145,8 +154,8 @@ func (s *Survey) takeAnnotations(listed *Survey, byPath rowsByPath, name string)
 	s.Notes.Add("%s missing in %s; add them, or they %s", phrase.Count(unlisted, "labelled image is", "labelled images are"), name, effect)
 }
 
-// addsBoxes reports whether a table has boxes, and loses nothing that the paths say. listed is the survey of the table, and byPaths that
-// of the same folder with the classes of its paths.
+// addsBoxes reports whether a table has boxes, and loses nothing that the paths say, so that it can be read in their place.
+// listed is the survey of the table, and byPaths that of the same folder with the classes of its paths.
 func (r Reader) addsBoxes(listed, byPaths *Survey) bool {
 	if r.Verbatim || !slices.ContainsFunc(listed.items, hasBox) {
 		return false

@@ -7,34 +7,39 @@ import (
 	"strings"
 )
 
-// The parameters that each route takes.
+// These are the parameters that each route takes.
 var (
+	// embeddingParameters are those of POST /v1/embeddings.
 	embeddingParameters = []string{"encoding_format", "dimensions", "model"}
-	searchParameters    = []string{"top", "class", "filter", "group_by", "threshold", "dimensions", "model"}
-	storedParameters    = []string{"path", "box", "top", "class", "filter", "group_by", "model"}
-	imageParameters     = []string{"path", "box", "large"}
+	// searchParameters are those of POST /v1/search, which searches with uploaded images.
+	searchParameters = []string{"top", "class", "filter", "group_by", "threshold", "dimensions", "model"}
+	// storedSearchParameters are those of GET /v1/search, which searches with a row of the index.
+	storedParameters = []string{"path", "box", "top", "class", "filter", "group_by", "model"}
+	// imageParameters are those of the route that shows the image of a row.
+	imageParameters = []string{"path", "box", "large"}
 	// clientParameters are accepted and have no effect. OpenAI's and Azure's clients send them, and jQuery sends "_" to bypass caches.
 	clientParameters = []string{"user", "api-version", "_"}
 )
 
-// question is a parsed request: its images and its parameters.
+// question is a parsed request: its images and its parameters. readQuestion makes it.
 type question struct {
-	Query
+	Query               // which hits a search is to return: Top, Classes, Filters and GroupBy
 	input      [][]byte // image files
-	model      string
-	format     string   // float or base64
+	model      string   // name of the expected model; a request is refused if the name ends in another model's hash
+	format     string   // encoding of the vectors in the answer: float or base64; empty for float
 	dimensions int      // expected length of the vectors; 0 for any
-	threshold  *float64 // overrides the model's threshold
+	threshold  *float64 // similarity below which the answer is "unknown"; nil for the model's own
 	path       string   // path of a row of the index
-	box        *Box     // box of that row
+	box        *Box     // region of the image that this row shows, as a file may have several rows; nil if not given
 	// large asks for an image that fills a screen instead of a thumbnail.
 	large bool
 
 	routeParameters []string          // parameters that the route accepts
-	singleValues    map[string]string // values of the single-valued parameters that were given
-	ignored         []string          // given parameters that the route does not accept
+	singleValues    map[string]string // texts of the single-valued parameters so far, to notice a conflicting repetition
+	ignored         []string          // given parameters that the route does not accept, which the response names
 }
 
+// knows reports whether the route takes a parameter, or accepts it without effect.
 func (q *question) knows(name string) bool {
 	return slices.Contains(q.routeParameters, name) || slices.Contains(clientParameters, name)
 }
@@ -51,7 +56,8 @@ func (q *question) unknown(name string) error {
 	return fmt.Errorf("%.100q is no parameter of this route, which takes %s%s", name, strings.Join(q.routeParameters, ", "), hint)
 }
 
-// set records the values of a parameter. Only class and filter can have several.
+// set records the values of a parameter. Only class and filter can have several; any other may be repeated only with the same
+// value. For a parameter that the route does not take, ignore adds it to q.ignored, or refuses it if it resembles one of the server's.
 func (q *question) set(name string, values ...string) error {
 	if !q.knows(name) {
 		return q.ignore(name)
@@ -82,7 +88,7 @@ func (q *question) set(name string, values ...string) error {
 	return nil
 }
 
-// setOne parses the value of a single-valued parameter.
+// setOne parses the value of a single-valued parameter into its field. The clientParameters match no case, and so have no effect.
 func (q *question) setOne(name, value string) (err error) {
 	switch name {
 	case "top":

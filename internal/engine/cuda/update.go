@@ -15,8 +15,13 @@ import (
 
 // This file has the methods of replica that sum the gradients of a step and update the weights. r.fixed has the GPU's memory for each
 // space. The space ofGrads has a float32 gradient for each weight. The space ofSums has their exact sums, as int64, and an overflow flag.
+//
+// r.blocks has the host's copies. Its Sums receives the gradients that are summed over all workers. r.deviceSums keeps track of which sums
+// the host has fetched from the GPU. An engine.Part is a range of the weights, which lie in the order backbone, head, proxies.
+// runNow runs the commands of a builder at once.
 
-// Begin implements engine.Replica. It clears the gradients and the sums for a new step.
+// Begin implements engine.Replica. It clears the gradients and the sums for a new step, on the host and on the GPU. Its
+// argument, the number of own shards, is not needed.
 func (r *replica) Begin(int) error {
 	if r.closed {
 		return errClosed
@@ -34,7 +39,8 @@ func (r *replica) Begin(int) error {
 	return nil
 }
 
-// addToExactSums adds the gradients of a stage to the exact sums, and clears the gradients for the next shard.
+// addToExactSums adds the gradients of a stage to the exact sums, and clears the gradients for the next shard. The caller
+// must have entered the device.
 func (r *replica) addToExactSums(s model.Stage) error {
 	lo, hi := r.network.StageRange(s)
 	n, gradients := int64(hi-lo), place{space: ofGrads, offset: floatBytes * int64(lo)}
@@ -54,7 +60,8 @@ func (r *replica) addToExactSums(s model.Stage) error {
 	return r.device.zero(r.fixed[ofGrads].Address+uintptr(gradients.offset), floatBytes*n)
 }
 
-// checkRange asks the GPU whether a summand has been too large for an exact sum.
+// checkRange asks the GPU whether a summand has been too large for an exact sum, and returns exact.ErrRange if so. The caller
+// must have entered the device.
 func (r *replica) checkRange() error {
 	flag := make([]int32, 1)
 	if err := r.device.download(bytesOf(flag), r.fixed[ofSums].Address+uintptr(r.overflowFlagOffset())); err != nil {
@@ -66,7 +73,8 @@ func (r *replica) checkRange() error {
 	return nil
 }
 
-// Reduce implements engine.Replica.
+// Reduce implements engine.Replica. It downloads the sums that a part needs, and calls sum to all-reduce them into Blocks.Sums. sum is
+// nil for a worker without peers, whose sums may then stay on the GPU.
 func (r *replica) Reduce(part engine.Part, sum func(engine.Summands) error) error {
 	return r.deviceSums.Reduce(r.blocks, r.training, part, sum, r.downloadSums)
 }
@@ -84,9 +92,13 @@ func (r *replica) downloadSums(s model.Stage, dst []int64) error {
 	return r.checkRange()
 }
 
-// Update implements engine.Replica. The host updates the weights if the GPU has no kernel for the update (replica.updatesOnGPU). Otherwise
-// the gradients that the host has reduced are uploaded. If the network's sums have never left the GPU (host.DeviceSums.Alone), only
-// the proxies' gradients are uploaded, and the GPU converts its own sums.
+// Update implements engine.Replica. It applies the optimiser with the learning rate lr, and with headOnly leaves the backbone as it is.
+// There are three cases:
+//
+//   - The GPU has no kernel for the update (!r.updatesOnGPU). The host updates the weights, which are uploaded before their next use.
+//   - The sums have been reduced on the host. All gradients are uploaded, and the GPU updates the weights.
+//   - The network's sums have never left the GPU (r.deviceSums.Alone). Only the proxies' gradients are uploaded, and the GPU converts
+//     its own sums to gradients before it updates the weights.
 func (r *replica) Update(lr float64, headOnly bool) error {
 	blocks, training := r.blocks, r.training
 	if r.closed {
@@ -97,6 +109,7 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 	}
 	// active is the range of the weights that this update changes.
 	active := host.Active(blocks, headOnly)
+	// ClipNorm scales the gradients in blocks.Sums. If the run clips by norm, the host has all of them, so Alone is false.
 	if err := host.ClipNorm(blocks, training, active); err != nil {
 		return err
 	}
@@ -104,10 +117,11 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 		return err
 	}
 	defer r.device.leave()
+	// uploadWeights does nothing unless the caller has written to Blocks since the last upload.
 	if err := r.uploadWeights(); err != nil {
 		return err
 	}
-	// The weights lie in the order backbone, head, proxies. onHost is the range of the active ones whose gradients the host has.
+	// onHost is the range of the active weights whose gradients the host has.
 	onHost := active
 	if r.deviceSums.Alone {
 		onHost.Lo = blocks.Proxies.Lo
@@ -117,6 +131,7 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 	}
 	commands := &builder{}
 	if r.deviceSums.Alone {
+		// No download has checked the overflow flag in this step, and the host has not clipped these gradients by value.
 		if err := r.checkRange(); err != nil {
 			return err
 		}
@@ -128,10 +143,10 @@ func (r *replica) Update(lr float64, headOnly bool) error {
 	if err := r.runNow(commands); err != nil {
 		return fmt.Errorf("cuda: updating: %w", err)
 	}
-	// The GPU now has newer weights than Blocks, and the copies that convolutions read are out of date.
+	// The GPU now has newer weights than Blocks, and the copies in cuDNN's layout that convolutions read are out of date.
 	r.gpuIsNewer = true
 	r.convWeightsCurrent = false
-	// The host updates the running statistics, and the GPU gets a copy.
+	// TakeTrained folds the step's batch statistics into the running statistics of the batch norms (Buffers). The GPU gets a copy.
 	host.TakeTrained(blocks, headOnly)
 	return r.device.upload(r.fixed[ofBuffers].Address, bytesOf(blocks.Buffers))
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // A worker with several GPUs checks that they can sum and copy among themselves. On a faulty machine the check can hang, so this
-// file limits each of its waits.
+// file limits each of its waits. The check goes through the phases below, and NCCL is the library that sums among the GPUs.
 
 // checkPhase is what the check of a worker's devices waits for.
 type checkPhase string
@@ -36,8 +36,8 @@ const (
 
 // patience has the timeout and the stop channel that bound the waits in the check of a worker's devices.
 type patience struct {
-	timeout time.Duration // 0 is no limit
-	stop    <-chan struct{}
+	timeout time.Duration   // 0 is no limit
+	stop    <-chan struct{} // closed when the worker is asked to stop; may be nil
 }
 
 // SetPatience gives the check of several devices a worker's --timeout, and the channel that stops the worker. It must be called
@@ -66,9 +66,12 @@ func (p patience) limit(phase checkPhase) time.Duration {
 	}
 }
 
-// watch calls check, which begins in the phase compilation and calls enter before each further wait. If a wait lasts too long, watch
-// returns an error and leaves check running, since nothing interrupts the plugin.
-// watch counts ticks, so that time pauses while the process is suspended. It logs progress, which keeps a supervisor from giving up first.
+// watch runs check on another goroutine, and returns its error. check begins in the phase compilation, and calls enter with each
+// further phase. If a phase lasts too long, or the worker is stopped, watch returns a hang. It then leaves check running, since
+// nothing can interrupt a call into the plugin.
+//
+// watch counts ticks instead of reading the clock, so the time during which the process is suspended does not count. It also logs
+// progress. The process that supervises the worker would otherwise take it for hung, and kill it before it can name the cause.
 func (p patience) watch(check func(enter func(checkPhase)) error) error {
 	entered := make(chan checkPhase)
 	ended := make(chan error, 1)
@@ -84,7 +87,7 @@ func (p patience) watch(check func(enter func(checkPhase)) error) error {
 	}()
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	report := progress.Log(slog.Default())
+	logProgress := progress.Log(slog.Default())
 	phase := compilation
 	var waited, elapsed time.Duration // the times since the phase began, and since the check began
 	for {
@@ -105,10 +108,12 @@ func (p patience) watch(check func(enter func(checkPhase)) error) error {
 		if waited >= stopGrace && p.stopped() {
 			return hang{fmt.Errorf("the worker was stopped while it waited for %s", phase)}
 		}
-		report(progress.Status{What: "checks of the GPUs done, waiting for " + string(phase), Total: 1, Elapsed: elapsed})
+		// The log reads as 0 of 1 checks done, followed by the phase.
+		logProgress(progress.Status{What: "checks of the GPUs done, waiting for " + string(phase), Total: 1, Elapsed: elapsed})
 	}
 }
 
+// stopped reports whether the worker has been asked to stop.
 func (p patience) stopped() bool {
 	select {
 	case <-p.stop:
@@ -118,12 +123,13 @@ func (p patience) stopped() bool {
 	}
 }
 
-// hang is a multidevice.ErrHung with its own message.
+// hang is an error that keeps its own message, and also matches multidevice.ErrHung. That tells the caller that a call is still running
+// on the devices, so they cannot even be closed, and the process must end.
 type hang struct{ error }
 
 func (h hang) Unwrap() []error { return []error{h.error, multidevice.ErrHung} }
 
-// overdue is the error of a wait that has reached its limit.
+// overdueError returns the error of a wait that has reached its limit. Mark adds a code for programs, and leaves the message as it is.
 func overdue(phase checkPhase, limit time.Duration) error {
 	if phase == firstSum || phase == peerCopies {
 		return hang{event.SumHung.Mark(fmt.Errorf("%s has hung for %v. %s", phase, limit, peerAdvice()))}
@@ -132,7 +138,8 @@ func overdue(phase checkPhase, limit time.Duration) error {
 	return hang{event.TimedOut.Mark(fmt.Errorf("%s has not ended within %v (--timeout); %s", phase, limit, advice))}
 }
 
-// peerAdvice names the usual cause of wrong or hanging transfers between GPUs, and the remedies that are left.
+// peerAdvice names the usual cause of wrong or hanging transfers between GPUs, and the remedies that are left. ACS (Access
+// Control Services) and an IOMMU can both break direct, peer-to-peer transfers. nccl.WithoutP2P is the setting that avoids them.
 func peerAdvice() string {
 	const cause = "The usual cause is PCIe's ACS or an IOMMU between the GPUs: "
 	if nccl.P2PDisabled() {
