@@ -14,12 +14,13 @@ import (
 	"github.com/metrixml/metrix/internal/message/errprefix"
 )
 
-// SynthConfig says what Synth makes. The same config gives the same set.
+// SynthConfig says what Synth makes. The same config gives the same set. writeSynth converts it to synth.Config,
+// so both must have the same fields in the same order.
 type SynthConfig struct {
 	Classes     int    `json:"classes"`      // training classes, at least 2
 	TestClasses int    `json:"test_classes"` // test classes; 0 means as many as Classes
 	Images      int    `json:"images"`       // most images of a class; a class has Images-2 to Images, and at least 2
-	Side        int    `json:"side"`         // width and height, pixels
+	Side        int    `json:"side"`         // width and height of an image, in pixels
 	Seed        uint64 `json:"seed"`         // seed of all random choices
 	// Layout is LayoutSOP (also ""), LayoutCUB, LayoutCars or LayoutInShop, which store the same images in different
 	// published layouts. LayoutFolder puts them into class folders below train and test.
@@ -53,32 +54,36 @@ func (c SynthConfig) Validate() error {
 	if c.Kind == SynthCharacters && c.Layout != "" && c.Layout != LayoutSOP && c.Layout != LayoutFolder {
 		return fmt.Errorf("synth: kind is %s; it needs layout %s or %s, not %s", c.Kind, LayoutSOP, LayoutFolder, c.Layout)
 	}
-	l, err := synth.LayoutOf(c.Layout)
-	if err == nil && l.Halves && c.TestClasses != 0 && c.TestClasses != c.Classes {
+	// LayoutOf refuses a layout that Synth cannot write. A layout with Halves has no list of test classes, but splits them in the middle.
+	layout, err := synth.LayoutOf(c.Layout)
+	if err == nil && layout.Halves && c.TestClasses != 0 && c.TestClasses != c.Classes {
 		err = fmt.Errorf("synth: test_classes is %d; it must be as many as classes, %d, in layout %s, whose first half "+
 			"of the classes trains", c.TestClasses, c.Classes, c.Layout)
 	}
 	return err
 }
 
-// synthVersion is raised whenever the same config would give other images.
+// synthVersion must be raised whenever the same config would give other images. Synth then refuses a folder of an earlier version.
 const synthVersion = 1
 
+// synthManifest is the name of the file with the manifest.
 const synthManifest = "synth.json"
 
-// hiddenSynthManifest is the manifest beside class folders, where a visible JSON file might hold labels.
+// hiddenSynthManifest replaces that name in LayoutFolder, where a visible JSON file could be taken for a file of labels.
 const hiddenSynthManifest = "." + synthManifest
 
-// manifest is the file in a finished synthetic set that records how the set was generated.
+// manifest is the file in a finished synthetic set that records how the set was generated. Synth keeps a set whose
+// manifest equals the one that it would write.
 type manifest struct {
 	Generator string      `json:"generator"`
 	Version   int         `json:"version"`
 	Config    SynthConfig `json:"config"`
 }
 
-// Synth makes, in dir, a set of photographs of products that do not exist, in the SOP layout or
-// another published one: class ids 1..Classes for training and the next TestClasses for test, spread
-// evenly over twelve super classes (vases, chairs, shoes, ...). Products of a super class look alike; the images of one
+// Synth generates a synthetic dataset in dir, in the layout of Stanford Online Products (SOP) or in another one. The class ids
+// 1..Classes train, and the next TestClasses test. With the default Kind, the images are photographs of products that do not exist,
+// spread evenly over twelve super classes (vases, chairs, shoes, ...).
+// Products of a super class look alike; the images of one
 // product differ in viewpoint, size, hue, light and background, so that neither raw pixels nor
 // colours tell the class: with 100 test classes of 6 to 8 images, the nearest neighbour by 16x16
 // pixels has Recall@1 0.05 and by colour histogram 0.04 (TestSynthIsHard measures both).
@@ -100,23 +105,24 @@ func Synth(ctx context.Context, dir string, cfg SynthConfig) error {
 	if cfg.Kind == SynthProducts {
 		cfg.Kind = ""
 	}
-	m := manifest{Generator: "metrix data synth", Version: synthVersion, Config: cfg}
-	if there, err := holdsSynth(dir, m); there || err != nil {
+	wanted := manifest{Generator: "metrix data synth", Version: synthVersion, Config: cfg}
+	if exists, err := holdsSynth(dir, wanted); exists || err != nil {
 		return err
 	}
-	err := listing.WriteFolder(dir, func(temp string) error { return writeSynth(ctx, temp, m) })
+	err := listing.WriteFolder(dir, func(temp string) error { return writeSynth(ctx, temp, wanted) })
 	if err == nil {
 		return nil
 	}
-	if there, other := holdsSynth(dir, m); there || other != nil { // another process was faster; its set is as good
-		return other
+	// Writing also fails if another process has filled dir first. If that has made the same set, checkErr is nil and Synth succeeds.
+	if exists, checkErr := holdsSynth(dir, wanted); exists || checkErr != nil {
+		return checkErr
 	}
 	return errprefix.Dataset.Errorf("synth %s: %w", dir, err)
 }
 
-// holdsSynth reports whether dir holds the finished synthetic set that m describes. It returns false if dir is absent or empty,
+// holdsSynth reports whether dir holds the finished synthetic set that wanted describes. It returns false if dir is absent or empty,
 // and an error if dir holds anything else.
-func holdsSynth(dir string, m manifest) (bool, error) {
+func holdsSynth(dir string, wanted manifest) (bool, error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0 {
 		return false, nil
@@ -124,22 +130,23 @@ func holdsSynth(dir string, m manifest) (bool, error) {
 	if err != nil {
 		return false, errprefix.Dataset.Errorf("synth: %s is not a folder that can be used: %w", dir, err)
 	}
-	var old manifest
-	b, err := os.ReadFile(filepath.Join(dir, synthManifest))
+	var stored manifest
+	text, err := os.ReadFile(filepath.Join(dir, synthManifest))
 	if errors.Is(err, fs.ErrNotExist) {
-		b, err = os.ReadFile(filepath.Join(dir, hiddenSynthManifest))
+		text, err = os.ReadFile(filepath.Join(dir, hiddenSynthManifest))
 	}
-	if err != nil || json.Unmarshal(b, &old) != nil || old.Generator != m.Generator {
+	if err != nil || json.Unmarshal(text, &stored) != nil || stored.Generator != wanted.Generator {
 		return false, errprefix.Dataset.Errorf("synth: %s holds files other than a synthetic dataset; give an "+
 			"empty or new folder", dir)
 	}
-	if old != m {
+	if stored != wanted {
 		return false, errprefix.Dataset.Errorf("synth: %s holds another synthetic dataset (%+v, version %d); "+
-			"remove it or give another folder", dir, old.Config, old.Version)
+			"remove it or give another folder", dir, stored.Config, stored.Version)
 	}
 	return true, nil
 }
 
+// writeSynth writes the images and the index files that m.Config describes into root, and then the manifest.
 func writeSynth(ctx context.Context, root string, m manifest) error {
 	if err := synth.Write(ctx, root, synth.Config(m.Config)); err != nil {
 		return err

@@ -19,9 +19,12 @@ const bins = 1 << 14
 //   - Searches (1:N open-set identification): a query gets the class of its nearest row if their similarity is at least the
 //     threshold. TAR is the share of queries that get their own class. FAR is the share that would get some class if their own
 //     were not in the gallery.
+//
+// A match of a query is a gallery row of its class. PairsAt serves the first task, and Searches and SearchesAt the second.
 type Verification struct {
 	// Genuine has, for each query with a match, the similarity of its nearest row, or -Inf if that row is of another class. Impostor
-	// has, for each query, the similarity of its nearest row of another class.
+	// has, for each query, the similarity of its nearest row of another class, or -Inf if there is none. Genuine skips the queries
+	// without a match, so the two are not indexed alike.
 	Genuine, Impostor []float32
 
 	same, other []int64 // histograms of the same-class pairs and of the other pairs
@@ -37,19 +40,22 @@ type OperatingPoint struct {
 // binOf returns the histogram bin of a similarity.
 func binOf(similarity float32) int { return min(max(int((similarity+1)*(bins/2)), 0), bins-1) }
 
-// Verify compares all queries with the gallery. Rows are left out as in Evaluate.
+// Verify compares all queries with the gallery. As in Evaluate, a row is left out for a query if both have the same ID or group,
+// or different episodes (Excluded).
 func Verify(ctx context.Context, queries, gallery Rows, opt Options) (*Verification, error) {
-	if err := checkLabelled(queries, gallery, 0, queries.Len()); err != nil {
+	if err := checkLabelled(queries, gallery, 0, queries.Len()); err != nil { // The range of queries is all of them.
 		return nil, err
 	}
 	n, noScore := queries.Len(), float32(math.Inf(-1))
-	opt = opt.fill(n)
+	opt = opt.fill(n) // fill sets the defaults, such as the size of a block.
 	v := &Verification{same: make([]int64, bins), other: make([]int64, bins), Impostor: slices.Repeat([]float32{noScore}, n)}
 	// nearestMatch has, for each query, the similarity of its nearest row of the same class.
 	nearestMatch := slices.Clone(v.Impostor)
 	var histogramLock sync.Mutex
+	// Blocks of queries run in parallel. Each writes only its own queries' elements, and counts in histograms of its own, which it
+	// adds to v's at its end.
 	err := opt.blocks(ctx, n, opt.queryBlock, func(lo, hi int) {
-		same, other := make([]int64, bins), make([]int64, bins)
+		blockSame, blockOther := make([]int64, bins), make([]int64, bins)
 		// sweep calls the function for each gallery row, with its similarities to the queries [lo, hi).
 		newScorer(opt, queries, consecutive(lo, hi)).sweep(ctx, gallery.X, func(row int, scores []float32) {
 			for k, s := range scores {
@@ -59,10 +65,10 @@ func Verify(ctx context.Context, queries, gallery Rows, opt Options) (*Verificat
 				}
 				if queries.Labels[q] == gallery.Labels[row] {
 					nearestMatch[q] = max(nearestMatch[q], s)
-					same[bin]++
+					blockSame[bin]++
 				} else {
 					v.Impostor[q] = max(v.Impostor[q], s)
-					other[bin]++
+					blockOther[bin]++
 				}
 			}
 		})
@@ -70,8 +76,8 @@ func Verify(ctx context.Context, queries, gallery Rows, opt Options) (*Verificat
 		histogramLock.Lock()
 		defer histogramLock.Unlock()
 		for bin := range bins {
-			v.same[bin] += same[bin]
-			v.other[bin] += other[bin]
+			v.same[bin] += blockSame[bin]
+			v.other[bin] += blockOther[bin]
 		}
 	})
 	if err != nil {
@@ -88,8 +94,8 @@ func Verify(ctx context.Context, queries, gallery Rows, opt Options) (*Verificat
 	return v, nil
 }
 
-// PairsAt returns the lowest threshold, in steps of 1/8192, at which the FAR of pairs is at most far.
-func (v *Verification) PairsAt(far float64) OperatingPoint {
+// PairsAt returns the lowest threshold, in steps of one bin, 1/8192, at which the FAR of pairs is at most maxFAR.
+func (v *Verification) PairsAt(maxFAR float64) OperatingPoint {
 	var samePairs, otherPairs float64
 	for bin := range v.same {
 		samePairs += float64(v.same[bin])
@@ -98,39 +104,41 @@ func (v *Verification) PairsAt(far float64) OperatingPoint {
 	// The threshold goes down bin by bin, as long as few enough pairs of other classes are accepted.
 	var trueAccepts, falseAccepts float64
 	bin := len(v.same)
-	for bin > 0 && falseAccepts+float64(v.other[bin-1]) <= far*otherPairs {
+	for bin > 0 && falseAccepts+float64(v.other[bin-1]) <= maxFAR*otherPairs {
 		bin--
 		trueAccepts += float64(v.same[bin])
 		falseAccepts += float64(v.other[bin])
 	}
+	// The threshold is the lower edge of the last accepted bin. Without pairs of a kind, its rate is 0.
 	return OperatingPoint{Threshold: float64(bin)/(bins/2) - 1, TAR: trueAccepts / max(samePairs, 1), FAR: falseAccepts / max(otherPairs, 1)}
 }
 
 // Searches returns the rates of searches with a threshold.
 func (v *Verification) Searches(threshold float64) OperatingPoint {
-	share := func(scores []float32) float64 {
-		n := 0
+	acceptedShare := func(scores []float32) float64 {
+		accepted := 0
 		for _, s := range scores {
 			if float64(s) >= threshold {
-				n++
+				accepted++
 			}
 		}
-		return float64(n) / float64(max(len(scores), 1))
+		return float64(accepted) / float64(max(len(scores), 1))
 	}
-	return OperatingPoint{Threshold: threshold, TAR: share(v.Genuine), FAR: share(v.Impostor)}
+	return OperatingPoint{Threshold: threshold, TAR: acceptedShare(v.Genuine), FAR: acceptedShare(v.Impostor)}
 }
 
-// SearchesAt returns the lowest threshold at which the FAR of searches is at most far.
-func (v *Verification) SearchesAt(far float64) OperatingPoint {
+// SearchesAt returns the lowest threshold at which the FAR of searches is at most maxFAR.
+func (v *Verification) SearchesAt(maxFAR float64) OperatingPoint {
 	sorted := descending(v.Impostor)
-	allowed := int(far * float64(len(v.Impostor))) // the number of impostors that may be accepted
+	allowed := int(maxFAR * float64(len(v.Impostor))) // the number of impostors that may be accepted
 	if allowed >= len(sorted) {
-		return v.Searches(-1)
+		return v.Searches(-1) // All impostors may be accepted, and -1 is the lowest similarity.
 	}
-	// The threshold lies just above the highest impostor that must be rejected.
+	// The threshold lies just above the highest impostor that must be rejected. The 2 only tells Nextafter32 to go upwards.
 	return v.Searches(max(-1, float64(math.Nextafter32(sorted[allowed], 2))))
 }
 
+// descending returns a sorted copy of x, the largest first.
 func descending(x []float32) []float32 {
 	return slices.SortedFunc(slices.Values(x), func(a, b float32) int { return cmp.Compare(b, a) })
 }

@@ -10,13 +10,14 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// description is what the configuration files of a pretrained model say.
+// description is what the configuration files of a pretrained model say. A Network (find.go) embeds it, so n.pixels and the like are
+// these fields. "transformers" is here the library of Hugging Face, and the Hub is huggingface.co.
 type description struct {
 	spec         model.Spec // Arch is empty if metrix does not have the architecture
 	modelType    string     // model_type of transformers
 	side         int        // side of the input that a transformer was trained with, or 0
-	positions    string     // the value of model.positions, see recipe.Model
-	notes        []string   // notes on the architecture
+	positions    string     // the value of model.positions: how position embeddings are interpolated to another size
+	notes        []string   // notes for the user on the architecture
 	modelRefusal error      // why metrix cannot compute the model as it is described
 
 	pixels        *pixels // the preprocessing; nil if the files do not give it
@@ -24,7 +25,7 @@ type description struct {
 }
 
 // loadConfig reads the configuration files once. It returns only errors in getting the files. Settings that metrix refuses are
-// recorded in the description, as modelRefusal and pixelsRefusal.
+// recorded in the description, as modelRefusal and pixelsRefusal. Later calls return the first one's error, which n.err keeps.
 func (n *Network) loadConfig(ctx context.Context) error {
 	if n.configLoaded {
 		return n.err
@@ -35,7 +36,8 @@ func (n *Network) loadConfig(ctx context.Context) error {
 		return n.err
 	}
 	if n.export != nil {
-		// An exported file has all that is needed. An exported folder also has metrix's tensors from before their conversion for timm.
+		// metrix export writes a single file (inFile) or a folder. The file has all that is needed. The folder's weights are converted
+		// for timm, and a further file has the originals, metrix's tensors from before the conversion.
 		if !n.export.inFile {
 			n.originals, n.err = n.findOriginals(ctx)
 		}
@@ -45,11 +47,11 @@ func (n *Network) loadConfig(ctx context.Context) error {
 	return n.err
 }
 
-// describe reads config.json, or open_clip_config.json where that is more useful. For a model that metrix has exported, it sets
+// describe reads config.json, or open_clip_config.json where config.json does not do. For a model that metrix has exported, it sets
 // n.export instead, and the description is empty.
 func (n *Network) describe(ctx context.Context) (d description, err error) {
 	// config is nil if the file does not exist. If it may exist but cannot be fetched now (unavailable), another file may do. So that
-	// error is returned only at the end.
+	// error is returned only at the end. n.file opens a file of the model, wherever that is.
 	config, configErr := n.read(ctx, n.file, "config.json")
 	if configErr != nil && !unavailable(configErr) {
 		return d, configErr
@@ -62,7 +64,8 @@ func (n *Network) describe(ctx context.Context) (d description, err error) {
 	if config != nil {
 		d, describesModel = describeConfig(config)
 	}
-	// OpenCLIP's own file is tried if config.json describes no usable model, or if the named file of weights is OpenCLIP's.
+	// OpenCLIP's own file is tried if config.json describes no usable model, or if the user has named a file of weights (namedFile),
+	// and it is OpenCLIP's.
 	if !describesModel || d.modelRefusal != nil || strings.HasPrefix(n.namedFile, "open_clip") {
 		openCLIPConfig, err := n.read(ctx, n.file, "open_clip_config.json")
 		if openCLIPConfig != nil {
@@ -82,12 +85,14 @@ func (n *Network) describe(ctx context.Context) (d description, err error) {
 	case config != nil && !describesModel && n.namedFile != "": // The file may have nothing to do with the weights beside it.
 		return description{notes: []string{"config.json beside the weights describes no model and is ignored"}}, nil
 	}
+	// d is empty if a model that is not on the Hub has no configuration, which is no error.
 	return d, nil
 }
 
-// findExport returns the description that metrix export has given the model, or nil. config is the text of config.json, or nil.
+// findExport returns what metrix export has recorded about the model, or nil if metrix has not exported it. config is the text
+// of config.json, or nil.
 func (n *Network) findExport(ctx context.Context, config []byte) (*Export, error) {
-	// The config.json of an exported folder describes only the first of weightFiles.
+	// The config.json of an exported folder describes only the file that is taken by default, the first of weightFiles.
 	if n.namedFile == "" || n.namedFile == weightFiles[0] {
 		export, err := parseExport(config)
 		if err != nil {
@@ -107,7 +112,7 @@ func (n *Network) findExport(ctx context.Context, config []byte) (*Export, error
 }
 
 // describeConfig reads config.json. timm's file has the field architecture, and that of transformers has model_type. ok is
-// false for a file that has neither.
+// false for a file that has neither, or cannot be parsed. d.modelRefusal then says so.
 func describeConfig(text []byte) (d description, ok bool) {
 	f, err := parseFields("config.json", text)
 	switch {
@@ -121,11 +126,11 @@ func describeConfig(text []byte) (d description, ok bool) {
 	return description{modelRefusal: errors.New("config.json has neither a model_type nor an architecture; give the file of weights itself")}, false
 }
 
-// sizeLetters maps the channels of a token to the size letter in an architecture's name. A tiny model is a small one with another
-// model.width.
+// sizeLetters maps the channels of a token to the size letter in an architecture's name. A tiny model, with 192 channels, is a
+// small one with another model.width.
 var sizeLetters = map[int]string{192: "s", 384: "s", 768: "b", 1024: "l"}
 
-// projections maps the channels of a token to the dimension of CLIP's embedding space.
+// clipDimensions maps the channels of a token to the dimension of CLIP's embedding space.
 var projections = map[int]int{768: 512, 1024: 768}
 
 // depth is the number of blocks of a vision transformer whose tokens have width channels: 24 in a large one, and otherwise 12.
@@ -136,13 +141,14 @@ func depth(width int) int {
 	return 12
 }
 
-// ofFamily returns the spec of a family's vision transformer, whether metrix has that architecture or not. For the
+// transformerSpec returns the spec of a family's vision transformer, whether metrix has that architecture or not. For the
 // family vit, patches of 16 pixels and a width of 768, the architecture is vit_b16.
-func ofFamily(name string, patch, width int) model.Spec {
-	return model.Spec{Arch: fmt.Sprintf("%s_%s%d", name, sizeLetters[width], patch), Width: width}
+func ofFamily(family string, patch, width int) model.Spec {
+	return model.Spec{Arch: fmt.Sprintf("%s_%s%d", family, sizeLetters[width], patch), Width: width}
 }
 
-// checkKnown returns spec if metrix has its architecture. Otherwise it refuses the field key, and returns an empty spec.
+// checkKnown returns spec if metrix has its architecture. Otherwise it returns an empty spec, and records a refusal in f, the
+// fields of the configuration file. key is the field that the refusal blames.
 func checkKnown(spec model.Spec, f fields, key string) model.Spec {
 	if _, ok := model.Find(spec.Arch); !ok {
 		f.refuse(key, "metrix does not compute a model of this form")

@@ -18,14 +18,16 @@ import (
 // ErrNone is returned by Find for a folder without any checkpoint: a fresh start.
 var ErrNone = errors.New("there is no checkpoint")
 
-// Skipped is a checkpoint that cannot be used, and why.
+// Skipped is a checkpoint that Find has passed over because it cannot be used, with the reason.
 type Skipped struct {
 	Path   string
 	Reason error
 }
 
+// stepName matches the name of a checkpoint's folder. At most 18 digits always fit an int64.
 var stepName = regexp.MustCompile(`^step-([0-9]{8,18})$`)
 
+// folderName returns the name of the checkpoint of the state after the given number of updates.
 func folderName(step int64) string { return fmt.Sprintf("step-%08d", step) }
 
 // StepOf returns the step in the name of a checkpoint's folder. ok is false for any other name.
@@ -35,7 +37,7 @@ func StepOf(name string) (step int64, ok bool) {
 		return 0, false
 	}
 	step, err := strconv.ParseInt(match[1], 10, 64)
-	return step, err == nil && folderName(step) == name
+	return step, err == nil && folderName(step) == name // A name with surplus zeros is refused, so that a step has only one folder.
 }
 
 // stepFolder is a folder with the name of a checkpoint.
@@ -44,9 +46,10 @@ type stepFolder struct {
 	step int64
 }
 
-// list returns the checkpoints of dir, newest first. It looks only at the names of their folders.
+// listStepFolders returns the checkpoints of dir, newest first. It looks only at the names of their folders. A dir that is missing,
+// or is no folder, has none.
 func list(dir string) ([]stepFolder, error) {
-	entries, err := os.ReadDir(disk.Fresh(dir))
+	entries, err := os.ReadDir(disk.Fresh(dir)) // Fresh returns the path, and makes an NFS client see what other machines have written.
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return nil, nil
 	}
@@ -65,21 +68,22 @@ func list(dir string) ([]stepFolder, error) {
 
 // Find returns the newest checkpoint of dir whose files are all there with the right hashes, and
 // the newer ones that it skipped. The error is ErrNone if dir holds no checkpoint at all, and ErrNewer
-// if a newer release has continued the run there. Find also fails if all checkpoints are unusable.
+// if a newer release has continued the run there; an older checkpoint is then not taken.
+// Find also fails if all checkpoints are unusable.
 func Find(dir string) (path string, skipped []Skipped, err error) {
 	found, err := list(dir)
 	if err != nil {
 		return "", nil, err
 	}
-	for _, s := range found {
-		err = s.verify()
+	for _, folder := range found {
+		err = folder.verify()
 		if err == nil {
-			return s.path, skipped, nil
+			return folder.path, skipped, nil
 		}
 		if errors.Is(err, ErrNewer) {
 			return "", nil, err
 		}
-		skipped = append(skipped, Skipped{s.path, err})
+		skipped = append(skipped, Skipped{folder.path, err})
 	}
 	if len(skipped) > 0 {
 		return "", skipped, fmt.Errorf("checkpoint: none of the %d checkpoints in %s is usable; the newest: %w", len(skipped), dir, skipped[0].Reason)
@@ -88,18 +92,20 @@ func Find(dir string) (path string, skipped []Skipped, err error) {
 }
 
 // After returns the newest checkpoint of dir that is later than step and whose files are all there with
-// the right hashes, or else "". It reads only the checkpoints whose folder names have a later step.
+// the right hashes, or else "". It reads only the checkpoints whose folder names have a later step. Unlike
+// Find, it skips unusable ones silently, also those of a newer release, and fails only if dir cannot be listed.
 func After(dir string, step int64) (path string, err error) {
 	found, err := list(dir)
-	for _, s := range found {
-		if s.step > step && s.verify() == nil {
-			return s.path, nil
+	for _, folder := range found {
+		if folder.step > step && folder.verify() == nil {
+			return folder.path, nil
 		}
 	}
 	return "", err
 }
 
-// verify calls Verify, and also checks that the manifest has the step in the folder's name.
+// verify reads all files of the checkpoint and compares them with its manifest (Verify). It also checks that the manifest has
+// the step in the folder's name.
 func (s stepFolder) verify() error {
 	m, err := Verify(s.path)
 	if err == nil && m.Step != s.step {
@@ -108,16 +114,16 @@ func (s stepFolder) verify() error {
 	return err
 }
 
-// complete reports whether a checkpoint looks whole: its manifest is valid and its files have their
-// sizes. It reads no data, so that saving stays cheap.
+// looksComplete reports whether a checkpoint has a valid manifest, and its files have their sizes. It serves the deletion of old
+// checkpoints (save.go). Unlike verify, it reads no data, so that saving stays cheap.
 func complete(s stepFolder) bool {
-	m, err := readManifest(s.path)
-	if err != nil || m.Step != s.step {
+	manifest, err := readManifest(s.path)
+	if err != nil || manifest.Step != s.step {
 		return false
 	}
-	for name, want := range m.Files {
+	for name, listed := range manifest.Files {
 		info, err := os.Stat(filepath.Join(s.path, name))
-		if err != nil || info.Size() != want.Bytes {
+		if err != nil || info.Size() != listed.Bytes {
 			return false
 		}
 	}
