@@ -6,6 +6,7 @@
 //
 // For each dataset, it prints a row: the number of images, the share of them that is joined with another file of its class as a
 // near-duplicate, the CPU time per image, and the share of artificial copies that are found. It makes each kind of copy of 100 images.
+// The search compares thumbnails, and joins the images that look alike into a group (package thumbnail).
 package main
 
 import (
@@ -27,7 +28,7 @@ import (
 	"github.com/metrixml/metrix/internal/numeric/thumbnail"
 )
 
-// copied is the number of images of which each kind of copy is made.
+// copiesPerKind is the number of images of which each kind of copy is made.
 const copied = 100
 
 // kind is a way to copy an image.
@@ -60,7 +61,7 @@ func main() {
 
 // measure prints the row of one dataset.
 func measure(ctx context.Context, path string, kinds []kind) error {
-	set, err := dataset.Reading{}.Open(path)
+	set, err := dataset.Reading{}.Open(path) // The zero Reading detects the layout.
 	if err != nil {
 		return err
 	}
@@ -69,27 +70,29 @@ func measure(ctx context.Context, path string, kinds []kind) error {
 	if err != nil {
 		return err
 	}
-	pool := set.Pool()
+	pool := set.Pool()       // The pool has the labelled images of both splits. hashes has their content hashes, in the same order.
 	joined := map[int]bool{} // indices of the images that have a near-duplicate
 	began := cpuTime()
-	for _, class := range pool.ByClass() {
-		thumbnails, err := pool.Thumbnails(ctx, class, func() {})
+	for _, classImages := range pool.ByClass() {
+		// The empty function takes the place of a progress callback.
+		thumbnails, err := pool.Thumbnails(ctx, classImages, func() {})
 		if err != nil {
 			return err
 		}
+		// Each pair has two near-duplicates, as indices in thumbnails.
 		pairs, err := thumbnail.Join(ctx, thumbnails)
 		if err != nil {
 			return err
 		}
 		for _, pair := range pairs {
-			a, b := class[pair[0]], class[pair[1]]
+			a, b := classImages[pair[0]], classImages[pair[1]]
 			if hashes[a] != hashes[b] { // Identical files do not count.
 				joined[a], joined[b] = true, true
 			}
 		}
 	}
-	n := float64(len(pool.Images))
-	fmt.Printf("| %s | %.0f | %.2f | %.2f |", filepath.Base(path), n, 100*float64(len(joined))/n, 1000*(cpuTime()-began).Seconds()/n)
+	total := float64(len(pool.Images))
+	fmt.Printf("| %s | %.0f | %.2f | %.2f |", filepath.Base(path), total, 100*float64(len(joined))/total, 1000*(cpuTime()-began).Seconds()/total)
 	for _, k := range kinds {
 		found, err := countFound(ctx, pool, k)
 		if err != nil {
@@ -101,6 +104,7 @@ func measure(ctx context.Context, path string, kinds []kind) error {
 	return nil
 }
 
+// cpuTime returns the CPU time that all threads of this process have used so far.
 func cpuTime() time.Duration {
 	var usage syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // The arguments are valid, so the call cannot fail.
@@ -137,7 +141,7 @@ func countFound(ctx context.Context, pool *dataset.Split, k kind) (found int, er
 		if err != nil {
 			return 0, err
 		}
-		found += len(pairs)
+		found += len(pairs) // Two thumbnails give one pair or none.
 	}
 	return found, nil
 }
@@ -145,9 +149,9 @@ func countFound(ctx context.Context, pool *dataset.Split, k kind) (found int, er
 // write stores this kind of copy of an image as a JPEG file.
 func (k kind) write(file string, img *image.RGBA) error {
 	margin := img.Rect.Max.Mul(k.crop).Add(image.Pt(50, 50)).Div(100) // rounded to the nearest pixel
-	part := image.Rectangle{Min: margin, Max: img.Rect.Max.Sub(margin)}
-	out := image.NewRGBA(image.Rectangle{Max: part.Size().Mul(k.scale).Div(100)})
-	draw.ApproxBiLinear.Scale(out, out.Rect, img, part, draw.Src, nil)
+	cropped := image.Rectangle{Min: margin, Max: img.Rect.Max.Sub(margin)}
+	out := image.NewRGBA(image.Rectangle{Max: cropped.Size().Mul(k.scale).Div(100)})
+	draw.ApproxBiLinear.Scale(out, out.Rect, img, cropped, draw.Src, nil)
 	f, err := os.Create(file)
 	if err != nil {
 		return err

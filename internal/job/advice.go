@@ -14,20 +14,22 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Advice is warnings about how a job fits its hardware. A task is one of the processes that a launcher such as srun starts.
+// This file warns of a job that does not suit its hardware. A task is one of the processes that a launcher such as srun starts.
 // Job.Planned is the hardware that the flags of a dry run describe, and its counts are 0 where they say nothing. So
 // cmp.Or(j.Planned.Workers, r.Workers) is the number of this task's workers. Job.Needs has the estimates that a dry run prints.
+// j.Target reports whether the workers have GPUs, and whether those support bf16. The capability engine.Compiles marks the xla engine.
+// The functions of package devices that give advice return "" if they have none.
 
 // target is the default of Request.Target: it reports whether the recipe runs on GPUs here, and whether they support bf16.
 // Only the xla engine computes on several devices, so a plan for several devices with engine auto also counts as a plan for GPUs.
-func (p Planned) target(r *recipe.Recipe) (gpus, bf16 bool) {
-	e, err := devices.Of(r, "")
-	plansSeveralGPUs := p.GPUs > 1 && err == nil && e.Name == engine.Auto
-	gpus = devices.OnGPU(r) || plansSeveralGPUs
-	return gpus, gpus && devices.HasBF16()
+func (p Planned) target(r *recipe.Recipe) (onGPUs, bf16 bool) {
+	settings, err := devices.Of(r, "")
+	plansSeveralGPUs := p.GPUs > 1 && err == nil && settings.Name == engine.Auto
+	onGPUs = devices.OnGPU(r) || plansSeveralGPUs
+	return onGPUs, onGPUs && devices.HasBF16()
 }
 
-// workers is the number of workers of all tasks.
+// workersOfAllTasks is the number of workers of all tasks together.
 func (j *Job) workers() int { return cmp.Or(j.Planned.Tasks*j.Planned.Workers, j.Recipe.Workers) }
 
 // Machine describes the hardware that a job has on this machine.
@@ -40,35 +42,36 @@ type Machine struct {
 
 // Advice returns warnings about how the job fits the machine: what keeps its GPUs waiting or, on a machine without GPUs,
 // that the job exceeds the memory.
-func (j *Job) Advice(ctx context.Context, on Machine) (all []string) {
+func (j *Job) Advice(ctx context.Context, machine Machine) (warnings []string) {
 	r := j.Recipe
-	gpus, _ := j.Target(r)
-	mayUseXLA := gpus || engine.Has(r.Engine.Name, engine.Compiles)
+	onGPUs, _ := j.Target(r)
+	mayUseXLA := onGPUs || engine.Has(r.Engine.Name, engine.Compiles)
 	if mayUseXLA && j.resumesEarlierXLA() {
-		all = []string{checkpoint.OtherEngine} // a warning that training rounds differently from here on
+		warnings = []string{checkpoint.OtherEngine} // a warning that training rounds differently from here on
 	}
-	host := j.Host(on)
-	all = append(all, j.Needs.OutOfMemory(host.Workers, host.Bytes)...)
+	host := j.Host(machine) // The zero Host has no known memory, and so gives no warning.
+	warnings = append(warnings, j.Needs.OutOfMemory(host.Workers, host.Bytes)...)
 	// A dry run with --devices plans for GPUs even on a machine without any, but only with an engine that can use several devices.
-	if gpus && !devices.OnGPU(r) {
-		all = append(all, "this plan is for GPUs with the xla engine, in "+r.Engine.Precision+", because of --devices; this machine cannot run it (see metrix doctor)")
-	} else if !gpus && j.Planned.GPUs > 0 && !engine.Has(r.Engine.Name, engine.SeveralDevices) {
-		all = append(all, "this plan ignores --devices; to plan for GPUs, add --set engine.name=xla")
+	if onGPUs && !devices.OnGPU(r) {
+		warnings = append(warnings, "this plan is for GPUs with the xla engine, in "+r.Engine.Precision+", because of --devices; this machine cannot run it (see metrix doctor)")
+	} else if !onGPUs && j.Planned.GPUs > 0 && !engine.Has(r.Engine.Name, engine.SeveralDevices) {
+		warnings = append(warnings, "this plan ignores --devices; to plan for GPUs, add --set engine.name=xla")
 	}
 	// Change warns if engine auto selects another engine here than the run has used so far.
 	if change := devices.Change(r); change != "" {
-		all = append(all, change)
+		warnings = append(warnings, change)
 	}
-	if slow := devices.SlowPrecision(r); slow != "" && !gpus {
-		all = append(all, slow)
+	if slow := devices.SlowPrecision(r); slow != "" && !onGPUs {
+		warnings = append(warnings, slow)
 	}
+	// UnusedGPUs says why the job will not use the GPUs that this machine has.
 	if unused := devices.UnusedGPUs(r).String(); unused != "" {
-		all = append(all, unused)
+		warnings = append(warnings, unused)
 	}
-	if !gpus {
-		return all
+	if !onGPUs {
+		return warnings
 	}
-	return append(all, j.adviceOnWaitingGPUs(ctx, on)...)
+	return append(warnings, j.adviceOnWaitingGPUs(ctx, machine)...)
 }
 
 // resumesEarlierXLA reports whether the job resumes from a checkpoint of an earlier version of the xla engine, which rounded differently.
@@ -76,26 +79,27 @@ func (j *Job) resumesEarlierXLA() bool {
 	if !j.Resume {
 		return false
 	}
-	_, m, _, err := rundir.Checkpoint(rundir.Checkpoints(j.Out))
-	return err == nil && m.Step > 0 && devices.IsEarlierXLA(m.Extra[checkpoint.Engine])
+	// The manifest of the newest checkpoint names the engine that has written it.
+	_, manifest, _, err := rundir.Checkpoint(rundir.Checkpoints(j.Out))
+	return err == nil && manifest.Step > 0 && devices.IsEarlierXLA(manifest.Extra[checkpoint.Engine])
 }
 
 // adviceOnWaitingGPUs warns of this machine's GPUs that get no work, and of a data loader that is too slow for the others.
-func (j *Job) adviceOnWaitingGPUs(ctx context.Context, on Machine) (all []string) {
+func (j *Job) adviceOnWaitingGPUs(ctx context.Context, machine Machine) (warnings []string) {
 	r := j.Recipe
 	localWorkers := cmp.Or(j.Planned.Workers, r.Workers)
-	perWorker, visible := on.Devices.GPUs(), devices.Visible()
+	perWorker, visible := machine.Devices.GPUs(), devices.Visible()
 	localGPUs := visible // A task is assumed to use all GPUs that it sees. AdviceForTasks warns of the idle ones later.
-	if !on.Tasks {
+	if !machine.Tasks {
 		localGPUs = localWorkers * perWorker
-		all = j.adviceOnGPUs(func(workers int) int { return cmp.Or(j.Planned.Tasks*j.Planned.Workers, workers) * perWorker })
+		warnings = j.adviceOnGPUs(func(workers int) int { return cmp.Or(j.Planned.Tasks*j.Planned.Workers, workers) * perWorker })
 		// j.Workers is the number that the request asked for, which may exceed that of the resolved recipe.
 		askedWorkers := max(localWorkers, j.Workers)
 		askedGPUs := askedWorkers * perWorker
 		// To ask for fewer GPUs than are visible is no fault if other tasks own the rest, or with cached features.
-		mayLeaveIdle := on.Shared || r.KeepsFeatures()
+		mayLeaveIdle := machine.Shared || r.KeepsFeatures()
 		if askedGPUs < visible && !mayLeaveIdle {
-			all = append(all, j.unaskedGPUs(askedWorkers, askedGPUs, visible))
+			warnings = append(warnings, j.unaskedGPUs(askedWorkers, askedGPUs, visible))
 		}
 	}
 	// The data loader feeds only the GPUs that have a shard. They must also exist, unless the plan is for another machine.
@@ -103,11 +107,12 @@ func (j *Job) adviceOnWaitingGPUs(ctx context.Context, on Machine) (all []string
 	if visible != 0 {
 		fedGPUs = min(fedGPUs, visible)
 	}
-	cores := cmp.Or(on.Cores, runtime.GOMAXPROCS(0))
+	cores := cmp.Or(machine.Cores, runtime.GOMAXPROCS(0))
 	if j.Purpose == DryRun && visible == 0 { // the plan is for another machine
 		cores = dryrun.UnknownCores
 	}
-	return append(all, dryrun.LoaderAdvice(cores, j.TimedLoading(ctx).Demand(r, localWorkers, fedGPUs))...)
+	// TimedLoading measures how long an image takes to load here, and Demand adds how many images per second the GPUs need.
+	return append(warnings, dryrun.LoaderAdvice(cores, j.TimedLoading(ctx).Demand(r, localWorkers, fedGPUs))...)
 }
 
 // AdviceForTasks returns the rest of Advice for a job of several tasks, once their total number of GPUs is known.
@@ -115,45 +120,45 @@ func (j *Job) AdviceForTasks(gpus int) []string {
 	return j.adviceOnGPUs(func(int) int { return gpus })
 }
 
-// adviceOnGPUs warns of idle GPUs and of settings that slow them down, if the job runs on GPUs (see GPUAdvice). count maps the number of
-// workers that the recipe asks for to the number of all GPUs.
-func (j *Job) adviceOnGPUs(count func(workers int) int) []string {
+// adviceOnGPUs warns of idle GPUs and of settings that slow them down, if the job runs on GPUs (see GPUAdvice). totalGPUs maps the number
+// of workers that the recipe asks for to the number of all GPUs.
+func (j *Job) adviceOnGPUs(totalGPUs func(workers int) int) []string {
 	advised := *j.Recipe
-	gpus, bf16 := j.Target(j.Recipe)
-	if !gpus {
+	onGPUs, bf16 := j.Target(j.Recipe)
+	if !onGPUs {
 		return nil
 	}
 	// GPUAdvice recommends bf16 to a recipe with f32. For GPUs without bf16, the copy claims to use it already, which silences that advice.
 	if !bf16 {
 		advised.Engine.Precision = "bf16"
 	}
-	return j.GPUAdvice(&advised, count)
+	return j.GPUAdvice(&advised, totalGPUs)
 }
 
 // SweepAdvice is Advice for the given number of concurrent runs like this job's. It omits advice on the data loader, and advice
 // that would change the recipe.
-func (j *Job) SweepAdvice(runs int) (all []string) {
+func (j *Job) SweepAdvice(runs int) (warnings []string) {
 	r, workers := j.Recipe, runs*j.Recipe.Workers
 	if change := devices.Change(r); change != "" {
-		all = append(all, change)
+		warnings = append(warnings, change)
 	}
 	if slow := devices.SlowPrecision(r); slow != "" {
-		all = append(all, slow)
+		warnings = append(warnings, slow)
 	}
 	if unused := devices.UnusedGPUs(r).String(); unused != "" {
-		all = append(all, unused)
+		warnings = append(warnings, unused)
 	}
 	if !devices.OnGPU(r) && j.Purpose != DryRun { // a dry run may plan for another machine, and prints the memory anyway
-		all = append(all, j.Needs.OutOfMemory(workers, machineBytes())...)
+		warnings = append(warnings, j.Needs.OutOfMemory(workers, machineBytes())...)
 	}
-	return all
+	return warnings
 }
 
 // Host describes this machine for the memory check. It returns the zero Host for a job with GPUs, the xla engine or several tasks,
 // since the plan's memory estimate is not calibrated for those.
-func (j *Job) Host(on Machine) dryrun.Host {
-	gpus, _ := j.Target(j.Recipe)
-	if gpus || engine.Has(j.Recipe.Engine.Name, engine.Compiles) || on.Tasks {
+func (j *Job) Host(machine Machine) dryrun.Host {
+	onGPUs, _ := j.Target(j.Recipe)
+	if onGPUs || engine.Has(j.Recipe.Engine.Name, engine.Compiles) || machine.Tasks {
 		return dryrun.Host{}
 	}
 	return dryrun.Host{Workers: cmp.Or(j.Planned.Workers, j.Recipe.Workers), Bytes: machineBytes()}
@@ -162,5 +167,5 @@ func (j *Job) Host(on Machine) dryrun.Host {
 // machineBytes is the memory that this process may use; 0 if that is unknown.
 func machineBytes() uint64 {
 	m := devices.ReadMachine(os.DirFS("/"))
-	return cmp.Or(m.LimitBytes, m.MemoryBytes)
+	return cmp.Or(m.LimitBytes, m.MemoryBytes) // LimitBytes is the limit of a container or a job, if there is one.
 }

@@ -15,15 +15,15 @@ import (
 type replica struct {
 	device   *device
 	network  *model.Network
-	blocks   *engine.Blocks
+	blocks   *engine.Blocks   // the caller's copy of the weights, statistics and optimizer, in the host's memory
 	training *engine.Training // nil for a replica that only embeds
 
 	// layout says where the copies of the weights lie that convolutions read; see copyConvWeights.
 	layout       *layout
-	memory       *lower.Pool         // pool of GPU memory
-	fixed        [spaces]lower.Piece // for each space, the memory that lasts as long as the replica, such as the parameters
-	programs     *lower.Cache[programKey, *program]
-	updatesOnGPU bool // the GPU, and not the host, updates the weights; host.Moves says whether it can
+	memory       *lower.Pool                        // pool of GPU memory
+	fixed        [spaces]lower.Piece                // for each space, the memory that lasts as long as the replica, such as the parameters
+	programs     *lower.Cache[programKey, *program] // the programs that have been built, for reuse
+	updatesOnGPU bool                               // the GPU, and not the host, updates the weights, which it does if host.Moves allows it
 
 	uploadedVersion    uint64 // the Blocks.Version that the GPU has; valid if hasUploaded is set
 	hasUploaded        bool
@@ -52,8 +52,9 @@ func open(d *device, c engine.Config, precision engine.Precision) (_ *replica, e
 			_ = r.memory.Close() // the first error is the one reported
 		}
 	}()
+	// The graphs are built only because that registers every convolution in the layout. allocateFixed needs their total size.
 	for _, s := range []model.Stage{model.Backbone, model.Head} {
-		if _, err := newGraph(r.layout, s, engine.Frozen); err != nil { // registers every convolution in the layout
+		if _, err := newGraph(r.layout, s, engine.Frozen); err != nil {
 			return nil, err
 		}
 	}
@@ -64,7 +65,8 @@ func open(d *device, c engine.Config, precision engine.Precision) (_ *replica, e
 func (r *replica) allocateFixed() (err error) {
 	b := r.blocks
 	// ofParams has Blocks.Weights, and ofWeights only the copies that convolutions read. ofBuffers has the running statistics, and
-	// ofStatistics those of a batch.
+	// ofStatistics those of a batch. ofGrads has the gradients of one shard, ofSums their exact sums over the shards, and ofMoments
+	// the optimizer's state.
 	sizes := map[space]int{ofParams: floatBytes * len(b.Weights), ofBuffers: floatBytes * len(b.Buffers), ofWeights: int(r.layout.bytes)}
 	if r.training != nil {
 		sizes[ofGrads] = sizes[ofParams]
@@ -83,7 +85,7 @@ func (r *replica) allocateFixed() (err error) {
 }
 
 // overflowFlagOffset returns the offset in ofSums of the flag which says that a summand was out of range. The flag follows the sums,
-// of which there is one for each parameter up to the end of the head.
+// of which there is one for each parameter up to the end of the head (Head.Hi), of exactBytes each.
 func (r *replica) overflowFlagOffset() int64 { return aligned(exactBytes * int64(r.blocks.Head.Hi)) }
 
 // uploadWeights uploads what the caller has written to Blocks, unless the GPU has that version. The caller must have entered the device.
@@ -92,11 +94,11 @@ func (r *replica) uploadWeights() error {
 	if r.hasUploaded && r.uploadedVersion == b.Version {
 		return nil
 	}
-	blocks := map[space][]float32{ofParams: b.Weights, ofBuffers: b.Buffers}
+	bySpace := map[space][]float32{ofParams: b.Weights, ofBuffers: b.Buffers}
 	if r.updatesOnGPU {
-		blocks[ofMoments] = b.Optimizer.Block()
+		bySpace[ofMoments] = b.Optimizer.Block()
 	}
-	for s, x := range blocks {
+	for s, x := range bySpace {
 		if err := r.device.upload(r.fixed[s].Address, bytesOf(x)); err != nil {
 			return err
 		}
@@ -123,6 +125,7 @@ func (r *replica) Fetch() error {
 	if err := r.device.download(bytesOf(b.Weights), r.fixed[ofParams].Address); err != nil {
 		return err
 	}
+	// The GPU is newer only if it has updated the weights, so it has the moments too.
 	if err := r.device.download(bytesOf(host.Moments(b)), r.fixed[ofMoments].Address); err != nil {
 		return err
 	}
@@ -130,11 +133,13 @@ func (r *replica) Fetch() error {
 	return nil
 }
 
-// copyConvWeights makes the copies of the weights that convolutions read, unless they are up to date.
+// copyConvWeights makes the copies of the weights that convolutions read, unless they are up to date. The caller must have
+// entered the device.
 func (r *replica) copyConvWeights() error {
 	if r.convWeightsCurrent {
 		return nil
 	}
+	// The builder only collects the commands that copy, so its graph needs nothing but the layout. runNow executes them.
 	b := &builder{graph: &graph{layout: r.layout}}
 	b.copyWeights()
 	err := r.runNow(b)
@@ -142,7 +147,7 @@ func (r *replica) copyConvWeights() error {
 	return err
 }
 
-// Close implements engine.Replica.
+// Close implements engine.Replica. It waits for the GPU's work, and frees the memory. It fetches nothing.
 func (r *replica) Close() error {
 	if r.closed {
 		return nil

@@ -10,8 +10,10 @@ import (
 // The host runs ahead of a link's sums, and may block anywhere in a step if a sum hangs. So a separate goroutine follows their events.
 // A sum is one all-reduce with NCCL. The tally counts it three times: as Queued by the host, as Offered once this worker's devices have
 // computed its summands, and as Ended. Package fabric compares these counts among the workers to find a hang.
+//
+// An event of the plugin marks the end of work on a device. pendingEvents is a list of them, for which its method await waits.
 
-// mostFollowed is how many sums the host may be ahead before it waits.
+// mostUncountedSums is how many sums the host may be ahead of the tally before it waits.
 const mostFollowed = 1024
 
 // queuedSum is a sum that the host has queued. summands has the events at which the devices have computed what they add, bytes is what
@@ -25,11 +27,11 @@ type queuedSum struct {
 
 // tallyKeeper keeps the tally of a link.
 type tallyKeeper struct {
-	queue     chan queuedSum
+	queue     chan queuedSum // addToTally sends to it, and link.Close closes it
 	uncounted sync.WaitGroup // the sums that are not counted yet
-	done      chan struct{}
+	done      chan struct{}  // closed when the goroutine has ended
 
-	mu    sync.Mutex
+	mu    sync.Mutex // guards tally
 	tally gpulink.Tally
 }
 
@@ -46,7 +48,8 @@ func newTallyKeeper() *tallyKeeper {
 	return k
 }
 
-// countSum counts one sum. It ignores the errors of the events, which the step reports.
+// countSum waits for one sum, and counts it. Its duration begins when its summands are ready, and the sum before it has ended.
+// countSum ignores the errors of the events, which the step reports.
 func (k *tallyKeeper) countSum(sum queuedSum) {
 	_ = sum.summands.await()
 	k.update(func(t *gpulink.Tally) { t.Offered++ })
@@ -87,7 +90,7 @@ func (l *link) Total() gpulink.Tally {
 // call reportResults with its results, or with nil after an error. The keeper counts no later sum until then.
 func (l *link) addToTally(summands []handle, bytes int64, mode sumMode) (reportResults func(results []handle) error, err error) {
 	// In a ring all-reduce, each of n devices sends 2 (n-1)/n times the size of the vector.
-	n := int64(l.ranks)
+	n := int64(l.ranks) // These are the devices of all workers.
 	sum := queuedSum{ends: make(chan pendingEvents, 1), bytes: 2 * bytes * (n - 1) / n, mode: mode}
 	sum.summands, err = l.readyEvents(summands)
 	if err != nil {
@@ -103,18 +106,18 @@ func (l *link) addToTally(summands []handle, bytes int64, mode sumMode) (reportR
 	}, nil
 }
 
-// readyEvents returns the events at which buffers are computed, by device.
+// readyEvents returns the events at which buffers are computed, by device. buffers[d] lies on the device of l.streams[d].
 func (l *link) readyEvents(buffers []handle) (all []deviceEvent, err error) {
 	for d, buffer := range buffers {
-		s := l.streams[d]
-		answer, err := s.ask(bufferReady, buffer) // answer.first is the event
+		onDevice := l.streams[d]
+		answer, err := onDevice.ask(bufferReady, buffer) // This calls the plugin's function bufferReady; answer.first is the event.
 		if err != nil {
 			for _, earlier := range all {
 				earlier.destroy(eventDestroy, earlier.event)
 			}
-			return nil, s.annotate(err)
+			return nil, onDevice.annotate(err) // This adds the name of the GPU.
 		}
-		all = append(all, deviceEvent{s.client, answer.first})
+		all = append(all, deviceEvent{onDevice.client, answer.first})
 	}
 	return all, nil
 }

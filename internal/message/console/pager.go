@@ -16,8 +16,9 @@ import (
 const readableWidth = 100
 
 // Page shows Markdown, wrapped to the terminal, in the pager that PAGER names or else in less. Without a pager, it writes the text.
+// It returns when the user has left the pager.
 func (c *Console) Page(markdown string) error {
-	width := max(leastText, min(readableWidth, c.width())-1) // The last column stays free.
+	width := max(leastText, min(readableWidth, c.width())-1) // The last column stays free; leastText is the narrowest width.
 	text := strings.Join(wrapMarkdown(markdown, width), "\n") + "\n"
 	command := strings.Fields(cmp.Or(os.Getenv("PAGER"), "less")) // empty if PAGER has only spaces
 	if len(command) > 0 && os.Getenv("TERM") != "dumb" {
@@ -25,7 +26,7 @@ func (c *Console) Page(markdown string) error {
 		pager.Stdin, pager.Stdout, pager.Stderr = strings.NewReader(text), c.out, os.Stderr
 		// With FX, less exits at once if the text fits. The user's own LESS comes later in the list, and so prevails.
 		pager.Env = append([]string{"LESS=FX"}, os.Environ()...)
-		if pager.Start() == nil {
+		if pager.Start() == nil { // A pager that cannot start, such as a missing one, is no error.
 			signal.Ignore(os.Interrupt) // the pager handles Ctrl-C
 			defer signal.Reset(os.Interrupt)
 			return pager.Wait()
@@ -54,8 +55,8 @@ func wrapMarkdown(markdown string, width int) (lines []string) {
 		}
 		block = ""
 	}
-	var fence string // the line that has opened a block of code; empty outside such a block
-	var code []string
+	var fence string  // the line that has opened a block of code; empty outside such a block
+	var code []string // the lines of that block so far
 	for line := range strings.SplitSeq(strings.TrimSuffix(markdown, "\n"), "\n") {
 		isFence := strings.HasPrefix(strings.TrimSpace(line), "```")
 		switch {
@@ -91,6 +92,7 @@ func wrapMarkdown(markdown string, width int) (lines []string) {
 }
 
 // wrapCode wraps shell commands, their output and help texts. Other code stays as it is, because a line break could change its meaning.
+// fence is the block's opening line. wrapCommands continues a long command after a backslash, so that a shell still takes it.
 func wrapCode(fence string, code []string, width int) []string {
 	switch fence {
 	case "```sh":
@@ -103,7 +105,8 @@ func wrapCode(fence string, code []string, width int) []string {
 	return code
 }
 
-// wrapTranscript wraps commands, which follow a prompt, and their output. Further lines of output are indented.
+// wrapTranscript wraps commands, which follow a prompt, and their output. Further lines of output are indented by
+// stackedIndent columns.
 func wrapTranscript(transcript []string, width int) (lines []string) {
 	for _, line := range transcript {
 		switch {

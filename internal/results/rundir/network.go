@@ -15,6 +15,12 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// A run's output folder RUN has its checkpoints in three places. Each checkpoint is a folder STEP, such as step-00000100.
+//
+//	RUN/checkpoints/STEP    the states from which training resumes: Checkpoints(RUN), or checkpointsName
+//	RUN/best/STEP           the best model: Best(RUN), or bestName
+//	RUN/refit/...           the output folder of the refit, with the same subfolders: Refit(RUN), or refitName
+
 // ModelFile is the file of a checkpoint that has the network.
 const ModelFile = "model"
 
@@ -47,21 +53,22 @@ func fetchCheckpoint(address string) (local string, err error) {
 	defer func() { err = errors.Join(err, store.Close()) }()
 	dirs := []string{"", path.Join(refitName, bestName), bestName, checkpointsName} // as in FindCheckpoint; "" is the folder itself
 	return firstOf(address, dirs, func(dir string) (string, []checkpoint.Skipped, error) {
+		// Copies is the local folder that caches the store's objects.
 		return checkpoint.Fetch(ctx, store, dir, store.Copies(), first, last)
 	})
 }
 
-// firstOf returns the newest checkpoint in the first of dirs that has a checkpoint. asked is the folder's name in errors.
-// newest returns the newest intact checkpoint of one folder, and the damaged ones that it has skipped. Any of those is an error here.
+// firstCheckpointIn returns the newest checkpoint in the first of dirs that has one. asked is the folder's name in errors. newest
+// returns the newest intact checkpoint of one folder, and the damaged ones that it has skipped. Any of those is an error here.
 func firstOf(asked string, dirs []string, newest func(dir string) (string, []checkpoint.Skipped, error)) (string, error) {
 	for _, dir := range dirs {
-		path, skipped, err := newest(dir)
+		found, skipped, err := newest(dir)
 		if len(skipped) > 0 {
 			return "", fmt.Errorf("%w; give another checkpoint", skipped[0].Reason)
 		}
-		hasNone := errors.Is(err, checkpoint.ErrNone) || path == "" && err == nil
+		hasNone := errors.Is(err, checkpoint.ErrNone) || found == "" && err == nil // Find says so in one way, Fetch in the other.
 		if !hasNone {
-			return path, err
+			return found, err
 		}
 	}
 	return "", fmt.Errorf("%s holds no checkpoint; give the folder of a run, of its checkpoints or of one checkpoint", asked)
@@ -79,7 +86,8 @@ func Checkpoint(folder string) (path string, m checkpoint.Manifest, r *recipe.Re
 	return path, m, r, err
 }
 
-// StoredRecipe returns the recipe of the run in an output folder from the run's own checkpoints, not from those of its refit.
+// StoredRecipe returns the recipe of the run in an output folder from the run's own checkpoints, not from those of its refit. out itself
+// is tried last, since it stands for the refit if there is one. If no place gives a recipe, the error is that of out.
 func StoredRecipe(out string) (r *recipe.Recipe, err error) {
 	for _, folder := range []string{vfs.Join(out, bestName), vfs.Join(out, checkpointsName), out} {
 		if _, _, r, err = Checkpoint(folder); err == nil {
@@ -100,13 +108,13 @@ func BeforeRefit(name string) string {
 
 // beforeRefitInStore is BeforeRefit for an object store. The name is replaced if its run has both a refit and a best model.
 func beforeRefitInStore(name string) string {
-	run := inRefit.ReplaceAllString(name, "")
+	runFolder := inRefit.ReplaceAllString(name, "")
 	for _, subfolder := range []string{refitName, bestName} {
-		if _, err := FindCheckpoint(vfs.Join(run, subfolder)); err != nil {
+		if _, err := FindCheckpoint(vfs.Join(runFolder, subfolder)); err != nil {
 			return name
 		}
 	}
-	return vfs.Join(run, bestName)
+	return vfs.Join(runFolder, bestName)
 }
 
 // beforeRefitOnDisk is BeforeRefit for a disk. The name is replaced if the checkpoint that it stands for lies in a refit.
@@ -119,7 +127,7 @@ func beforeRefitOnDisk(name string) string {
 	}
 	// resolved is like RUN/refit/best/STEP, and the tested model is RUN/best.
 	tested := Best(filepath.Join(resolved, "..", "..", ".."))
-	if Vacant(tested) {
+	if Vacant(tested) { // The folder is missing or empty.
 		return name
 	}
 	return tested
