@@ -6,9 +6,11 @@ import (
 	"golang.org/x/sys/cpu"
 )
 
-// The assembly checks no bounds, and needs counts above 0 that are multiples of its vector length. Each Go function checks the bounds,
-// gives it the whole vectors, and leaves the rest to the portable loop with the suffix Plain, which kernels.go documents.
-// An argument such as &dst[:n][0] is such a check: it panics if dst has no room for n elements.
+// This file selects the SIMD versions of the inner loops. The functions without a body are in assembly, and give the same bits as the
+// portable loops with the suffix Plain (kernels.go). They check no bounds, and need counts above 0 that are multiples of their vector
+// length: 8 for float32 arithmetic, and 4 for float64 with AVX2. So each Go function checks the bounds, gives the assembly the whole
+// vectors, and leaves the remaining elements to the portable loop. An argument such as &dst[:n][0] is such a check: it panics if dst
+// has no room for n elements.
 
 //go:noescape
 func spreadAVX2(dst *float32, stride int, src, next *float32, n int)
@@ -46,7 +48,8 @@ func addNegativesAVX2(dst, x *float64, y *float32, n int, scale float64)
 //go:noescape
 func radialsAVX2(sums *[4]float64, x, dy *quad, scale *[4]float64, n int)
 
-// vectorised is how many of n elements an AVX2 loop handles if its vectors have length elements. It is 0 without AVX2.
+// vectorised is how many of n elements an AVX2 loop handles if its vectors have length elements. It is 0 without AVX2. length must
+// be a power of two.
 func vectorised(n, length int) int {
 	if !cpu.X86.HasAVX2 {
 		return 0
@@ -54,8 +57,9 @@ func vectorised(n, length int) int {
 	return n &^ (length - 1)
 }
 
-// spread is spreadPlain with AVX2. It also prefetches as many floats of next as it copies. Both copy only whole pieces
-// of lanes floats, so nothing is left for the portable loop.
+// spread copies consecutive pieces of lanes floats from src to offsets in dst that are stride apart. lanes is the width of a panel of a
+// matrix product (gemm.go). The assembly also prefetches as many floats of next, which must not be empty. Both versions copy only
+// whole pieces, so nothing is left for the portable loop.
 func spread(dst []float32, stride int, src, next []float32) {
 	if vectorised(len(src), lanes) == 0 {
 		spreadPlain(dst, stride, src)
@@ -66,6 +70,7 @@ func spread(dst []float32, stride int, src, next []float32) {
 	spreadAVX2(&dst[0], stride, &src[0], &next[0], len(src))
 }
 
+// addTo adds src to the front of dst.
 func addTo(dst, src []float32) {
 	n := vectorised(len(src), 8)
 	if n > 0 {
@@ -74,14 +79,16 @@ func addTo(dst, src []float32) {
 	addToPlain(dst[n:], src[n:])
 }
 
-func logits(dst, s []float64, top, t, level float64) {
+// logits writes the logarithm of a softmax of the similarities s: (s - largest) / temperature - logSumExp.
+func logits(dst, s []float64, largest, temperature, logSumExp float64) {
 	n := vectorised(len(s), 4)
 	if n > 0 {
-		logitsAVX2(&dst[:n][0], &s[0], n, top, t, level)
+		logitsAVX2(&dst[:n][0], &s[0], n, largest, temperature, logSumExp)
 	}
-	logitsPlain(dst[n:], s[n:], top, t, level)
+	logitsPlain(dst[n:], s[n:], largest, temperature, logSumExp)
 }
 
+// scaleRow writes x times scale to dst.
 func scaleRow(dst, x []float32, scale float64) {
 	n := vectorised(len(x), 4)
 	if n > 0 {
@@ -90,6 +97,8 @@ func scaleRow(dst, x []float32, scale float64) {
 	scalePlain(dst[n:], x[n:], scale)
 }
 
+// tangent is the backward pass of the normalisation of a row x. It adds (dy - y radial) scale to dst, where scale is 1/|x|, y is x times
+// scale, and radial is the inner product of y and dy.
 func tangent(dst, dy, x []float32, scale, radial float64) {
 	n := vectorised(len(x), 4)
 	switch {
@@ -101,6 +110,7 @@ func tangent(dst, dy, x []float32, scale, radial float64) {
 	tangentPlain(dst[n:], dy[n:], x[n:], scale, radial)
 }
 
+// widen converts x to float64.
 func widen(dst []float64, x []float32) {
 	n := vectorised(len(x), 4)
 	if n > 0 {
@@ -109,6 +119,7 @@ func widen(dst []float64, x []float32) {
 	widenPlain(dst[n:], x[n:])
 }
 
+// addNarrowed adds the front of x, times scale and rounded to float32, to dst.
 func addNarrowed(dst []float32, x []float64, scale float64) {
 	n := vectorised(len(dst), 4)
 	if n > 0 {
@@ -117,6 +128,7 @@ func addNarrowed(dst []float32, x []float64, scale float64) {
 	addNarrowedPlain(dst[n:], x[n:], scale)
 }
 
+// addNegatives adds scale (1 - y) x to dst. y has the labels, so 1 - y is a candidate's weight as a negative.
 func addNegatives(dst, x []float64, y []float32, scale float64) {
 	n := vectorised(len(x), 4)
 	if n > 0 {
@@ -125,6 +137,7 @@ func addNegatives(dst, x []float64, y []float32, scale float64) {
 	addNegativesPlain(dst[n:], x[n:], y[n:], scale)
 }
 
+// radials returns the radial of tangent for four rows at once: the inner product of x[i] times scale[i] with dy[i].
 func radials(x, dy *quad, scale *[4]float64) (sums [4]float64) {
 	n := vectorised(len(x[0]), 4)
 	if n > 0 {
@@ -133,7 +146,7 @@ func radials(x, dy *quad, scale *[4]float64) (sums [4]float64) {
 		}
 		radialsAVX2(&sums, x, dy, scale, n)
 	}
-	radialsPlain(&sums, x, dy, scale, n)
+	radialsPlain(&sums, x, dy, scale, n) // Here n is the first column that is left.
 	return sums
 }
 
@@ -153,7 +166,8 @@ func expAgrees() bool {
 	return slices.Equal(want, got)
 }
 
-// exp replaces every element by its exponential. Where expAVX2 stops early, math.Exp takes the next 8 elements.
+// exp replaces every element by its exponential. Where expAVX2 stops early, at a very large or small argument, math.Exp
+// takes the next 8 elements, and expAVX2 then goes on.
 func exp(x []float64) {
 	for vectorExp && len(x) >= 8 {
 		done := expAVX2(&x[0], len(x)&^7) // The length is rounded down to a multiple of 8.

@@ -11,7 +11,8 @@ import (
 	"github.com/metrixml/metrix/internal/registry"
 )
 
-// Row is a loss that recipes can name, such as a row of the table in the package comment.
+// Row is a loss that recipes can name, such as a row of the table in the package comment. It has nothing to do with the rows of a
+// batch. NewForm makes a Form of it, which is the loss with values for its constants.
 type Row struct {
 	// Name is what a recipe calls it, in loss.form.
 	Name string
@@ -19,10 +20,11 @@ type Row struct {
 	Constants []Constant
 	// Reductions lists the reductions that the loss supports, its default first. Empty means MeanOverAnchors alone.
 	Reductions []Reduction
-	// Averaged has the constants whose default is different if the reduction is not MeanOverAnchors, with these defaults.
+	// Averaged has, by name, defaults that replace Constant.Default if the reduction is not MeanOverAnchors.
 	Averaged map[string]float64
 	// Preferred has the values that a recipe gets for constants that it does not set, where Constant.Default is not the best choice.
-	// Constant.Default must not change, since recipes that are written out in full rely on it.
+	// Constant.Default must not change, since recipes that are written out in full rely on it. Package recipe applies
+	// these values, and NewForm does not.
 	Preferred map[string]float64
 	// ProxyRate is the default learning rate of the proxies, as a multiple of the network's learning rate. 0 means 100.
 	ProxyRate float64
@@ -36,11 +38,14 @@ type Constant struct {
 	Default, Min, Max float64
 }
 
+// registeredRows has the losses that the program has added with Register.
 var registeredRows registry.List[Row]
 
-// Register adds a loss that recipes can name. Call it at the start of main. It panics if the name
-// is taken, except by a built-in loss of laterRows. That loss is replaced, so that a new built-in loss never breaks a program.
+// Register adds a loss that recipes can name. Call it at the start of main. It panics if the name is empty or taken. The
+// exception is the name of a loss that a later release has built in, such as sup_ap. The registered loss then replaces that one, so
+// that a new built-in loss never breaks a program.
 func Register(r Row) {
+	// The third argument lists the names that are taken. table has the original built-in losses, and laterRows the later ones.
 	registeredRows.Add("loss form", r.Name, namesOf(append(table(), registeredRows.All()...)), r)
 }
 
@@ -89,21 +94,21 @@ func NewFormReduced(name string, params map[string]float64, reduction string) (F
 	if row.Build == nil {
 		return Form{}, errprefix.Metrix.Errorf("loss form %s is registered without a Build function; give it one", name)
 	}
-	by, err := row.reduction(reduction)
+	chosen, err := row.reduction(reduction)
 	if err != nil {
 		return Form{}, err
 	}
-	constants, err := row.constants(params, by)
+	constants, err := row.constants(params, chosen)
 	if err != nil {
 		return Form{}, err
 	}
-	f := Form{Name: name, Reduction: by, Constants: constants}
+	f := Form{Name: name, Reduction: chosen, Constants: constants}
 	row.Build(&f, constants)
 	f.builtIn = !slices.Contains(namesOf(registeredRows.All()), name)
 	return f, nil
 }
 
-// reduction returns the reduction of that name, or the row's default for "".
+// reductionNamed returns the reduction of that name, or the row's default for "".
 func (r Row) reduction(name string) (Reduction, error) {
 	valid := r.Reductions
 	if len(valid) == 0 {
@@ -113,16 +118,17 @@ func (r Row) reduction(name string) (Reduction, error) {
 		return valid[0], nil
 	}
 	var names []string
-	for _, by := range valid {
-		if by.String() == name {
-			return by, nil
+	for _, candidate := range valid {
+		if candidate.String() == name {
+			return candidate, nil
 		}
-		names = append(names, by.String())
+		names = append(names, candidate.String())
 	}
 	return 0, errprefix.Metrix.Errorf("loss form %s cannot be reduced by %q; it can by %s", r.Name, name, strings.Join(names, ", "))
 }
 
-// constants merges params into the row's defaults.
+// constants returns the value of every constant: that of params, or else the default for the reduction by. It refuses unknown
+// names and values out of range.
 func (r Row) constants(params map[string]float64, by Reduction) (map[string]float64, error) {
 	values := map[string]float64{}
 	for _, c := range r.Constants {
@@ -145,7 +151,7 @@ func (r Row) constants(params map[string]float64, by Reduction) (map[string]floa
 	return values, nil
 }
 
-// list returns the row's constants with their defaults, for messages.
+// constantsText returns the row's constants with their defaults, for messages.
 func (r Row) list() string {
 	if len(r.Constants) == 0 {
 		return "none"

@@ -18,8 +18,9 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// newCompare builds the command metrix compare.
 func newCompare() *cobra.Command {
-	var page, out string
+	var page, out string // the file of the HTML page, and the folder of the table's files
 	var asJSON, verbose bool
 	cmd := &cobra.Command{
 		Use:   "compare RUN...",
@@ -49,22 +50,23 @@ that is clustered by class.`,
 			if err := identifyData(cmd.Context(), runs); err != nil {
 				return err
 			}
-			t := report.Tabulate(report.GroupSeeds(runs))
-			t.AddErrors()
+			// GroupSeeds makes one row of the runs that differ only in their seed. It needs the Data that identifyData has set.
+			table := report.Tabulate(report.GroupSeeds(runs))
+			table.AddErrors() // These are error bars: a row with a single run gets the standard error over its queries.
 			if out != "" {
-				if err := t.SaveDocuments(out); err != nil {
+				if err := table.SaveDocuments(out); err != nil {
 					return cli.Usage(fmt.Errorf("%w; choose another folder with --out", err))
 				}
 			}
 			// The Python package gets the table instead of any output; Announce reports whether it has sent it there.
 			// If the table cannot be encoded, printJSON reports the error.
-			if text, err := json.Marshal(t); err == nil && cli.Announce("table", string(text)) {
+			if text, err := json.Marshal(table); err == nil && cli.Announce("table", string(text)) {
 				return nil
 			}
 			if asJSON {
-				return printJSON(cmd.OutOrStdout(), t)
+				return printJSON(cmd.OutOrStdout(), table)
 			}
-			return showComparison(newPrinter(cmd, false).fitToScreen(verbose), runs, t, page, out)
+			return showComparison(newPrinter(cmd, false).fitToScreen(verbose), runs, table, page, out)
 		},
 	}
 	cmd.Flags().StringVar(&page, "page", "compare.html", "file of the page")
@@ -74,11 +76,13 @@ that is clustered by class.`,
 	return cmd
 }
 
-// showComparison writes the page of a table, and shows the table. out is the folder of its files, or empty.
-func showComparison(view output.Renderer, runs []report.Ran, t *report.Table, page, out string) error {
-	ranking := t.Ranking()
+// showComparison writes the page of a table, and shows the table, even if the page cannot be written. page is the path of the page. out
+// is the folder in which the table has been saved, or empty.
+func showComparison(view output.Renderer, runs []report.Ran, table *report.Table, page, out string) error {
+	ranking := table.Ranking()
+	// The keys in which the recipes differ come first, and then the scores. Ranking is the table as the commands show it.
 	lines := append(differenceLines(runs), rankingLines(ranking)...)
-	if err := t.WritePage(page, runs); err != nil {
+	if err := table.WritePage(page, runs); err != nil {
 		return errors.Join(view.Show(lines...), fmt.Errorf("the page could not be written: %w; choose another file with --page", err))
 	}
 	lines.Add(output.Field("page", page).In(output.Files))
@@ -100,16 +104,18 @@ func identifyData(ctx context.Context, runs []report.Ran) (err error) {
 			return err
 		}
 	}
-	numbers := map[int]int{} // number of each dataset, by the index of the first run that has it
+	datasetNumbers := map[int]int{} // number of each dataset, by the index of the first run that has it
 	// The datasets are compared with that of the first run that has an inventory.
 	reference := slices.IndexFunc(inventories, func(v *split.Inventory) bool { return v != nil })
+	// Distinguish gives, for each run, the index of the first run with the same data.
 	for i, firstWithSameData := range split.Distinguish(inventories) {
 		r, inventory := &runs[i], inventories[i]
+		// The recipe is consulted too, since a run may lack an inventory. The methods of a nil inventory may be called.
 		asksForValidation := r.Recipe.Data.Validation > 0 && r.Recipe.Data.Protocol != recipe.ProtocolTrain
 		r.Validates = inventory.Validates() || asksForValidation
 		// Of the warnings about the run's test, only those are shown that say its scores cannot be compared with others.
 		r.Warnings = storedtext.With(event.NotComparable, r.TestWarnings())
-		// Unchecked is a clause that says what the run has not recorded, and what therefore cannot be compared. It accepts nil.
+		// Unchecked is a clause that says what the run has not recorded, and what therefore cannot be compared.
 		if clause := inventory.Unchecked(); clause != "" && len(runs) > 1 {
 			r.Warnings = append(r.Warnings, "a run "+clause)
 		}
@@ -118,9 +124,9 @@ func identifyData(ctx context.Context, runs []report.Ran) (err error) {
 			continue
 		}
 		if firstWithSameData == i {
-			numbers[i] = len(numbers) + 1
+			datasetNumbers[i] = len(datasetNumbers) + 1
 		}
-		r.Data = fmt.Sprint("#", numbers[firstWithSameData])
+		r.Data = fmt.Sprint("#", datasetNumbers[firstWithSameData])
 		if firstWithSameData != reference {
 			changes := inventories[reference].Diff(inventories[firstWithSameData])
 			r.Warnings = append(r.Warnings, fmt.Sprintf("its dataset differs from that of %s: %v", runs[reference].Name, changes))

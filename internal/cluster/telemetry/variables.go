@@ -11,13 +11,14 @@ import (
 )
 
 // OpenTelemetry's SDK meets a malformed variable with an error, with a log line that does not name it, or with a panic. So the variables are
-// checked before it reads them.
+// checked before it reads them (traces.go). In their names, OTLP is the protocol by which spans go to a collector, and BSP is
+// the batch span processor, which queues them.
 
 // rule says which values some variables can have.
 type rule struct {
-	names []string
+	names []string // the environment variables; in a collector rule, in order of precedence
 	valid func(value string) bool
-	must  string // completes "it must be"
+	must  string // describes the valid values, and completes "it must be"
 }
 
 // exporterVariables returns the two names of an exporter variable: first the one for traces alone, which has precedence, then name itself.
@@ -35,7 +36,7 @@ func protocols() []string {
 	return []string{"OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "OTEL_EXPORTER_OTLP_PROTOCOL"}
 }
 
-// firstSet returns the name and the value of the first of some variables that is set, or two empty texts.
+// firstSet returns the name and the trimmed value of the first of some variables that is not blank, or two empty texts.
 func firstSet(names []string) (name, value string) {
 	for _, name := range names {
 		if value := strings.TrimSpace(os.Getenv(name)); value != "" {
@@ -74,7 +75,8 @@ func tuningRules() []rule {
 	}
 }
 
-// collectorProblem says why the variables name no collector that can be used; "" if they do.
+// collectorProblem describes the first broken collector rule, or returns "" if none is broken. Of the variables of a rule, it checks
+// only the one that takes effect.
 func collectorProblem() string {
 	for _, r := range collectorRules() {
 		if name, value := firstSet(r.names); name != "" && !r.valid(value) {
@@ -96,8 +98,8 @@ func dropMalformed(warn func(string)) {
 	}
 }
 
-// warnOfSwitches warns of the variables that are neither true nor false. They stay set, since an exporter without OTEL_EXPORTER_OTLP_INSECURE
-// may not encrypt.
+// warnOfBadBooleans warns of the Boolean variables that are neither true nor false. Such a value counts as false. It stays set, since
+// unsetting OTEL_EXPORTER_OTLP_INSECURE could let the exporter send without encryption.
 func warnOfSwitches(warn func(string)) {
 	isSwitch := inAnyCase("true", "false")
 	for _, name := range append(exporterVariables("OTEL_EXPORTER_OTLP_INSECURE"), "OTEL_SDK_DISABLED") {
@@ -107,7 +109,8 @@ func warnOfSwitches(warn func(string)) {
 	}
 }
 
-// dropMalformedPairs leaves only the entries of the form key=value in a variable that lists some. The warning has no value, which may be secret.
+// dropMalformedPairs rewrites a variable that is a list, so that it has only its entries of the form key=value. The warning does not
+// quote them, since they may be secret.
 func dropMalformedPairs(name string, warn func(string)) {
 	_, value := firstSet([]string{name})
 	entries := strings.Split(value, ",")
@@ -118,12 +121,14 @@ func dropMalformedPairs(name string, warn func(string)) {
 	}
 }
 
+// isPair reports whether an entry is key=value, with a key, and with valid percent-encoding in the value.
 func isPair(entry string) bool {
 	key, value, found := strings.Cut(entry, "=")
 	_, err := url.PathUnescape(value)
 	return found && strings.TrimSpace(key) != "" && err == nil
 }
 
+// isEndpoint reports whether a value is a URL with a host, or the address of a Unix socket.
 func isEndpoint(value string) bool {
 	u, err := url.Parse(value)
 	return err == nil && (u.Host != "" || u.Scheme == "unix")
@@ -133,6 +138,7 @@ func oneOf(values ...string) func(string) bool {
 	return func(value string) bool { return slices.Contains(values, value) }
 }
 
+// oneOfInAnyCase is like oneOf, but ignores the case of the value. values must be in lower case.
 func inAnyCase(values ...string) func(string) bool {
 	return func(value string) bool { return slices.Contains(values, strings.ToLower(value)) }
 }
@@ -150,6 +156,7 @@ func isShare(value string) bool {
 // largestCount bounds the sizes of the SDK's queues, which it allocates at once.
 const largestCount = 10_000_000
 
+// isCountFrom returns a test for a whole number from least to largestCount.
 func isCountFrom(least int) func(string) bool {
 	return func(value string) bool {
 		n, err := strconv.Atoi(value)

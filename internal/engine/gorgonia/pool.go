@@ -8,51 +8,58 @@ import (
 	gg "gorgonia.org/gorgonia"
 )
 
+// This file has the poolings with a maximum, and the L2 normalisation. Each method of assembler adds a layer to the graph, with the
+// input x, whose p.n rows have the shape in. p.unary makes the layer from two kernels. forward(y, x) writes the output y.
+// backward(dx, x, dy) overwrites dx with the gradient of the input, and may read what forward has left in captured variables.
+// dx is never nil here: a layer without parameters is frozen if its input is, and its backward kernel is then skipped.
+
 // maxPool adds a max pooling. The position of each maximum is kept for the backward pass.
 func (p assembler) maxPool(l *model.MaxPool, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	return p.maxOfWindows(l.Name, window{in: in, out: l.Output(in), kernel: l.Kernel, stride: l.Stride, pad: l.Pad}, x)
 }
 
-// maxOfWindows adds the maximum of each window, as far as that lies in the input.
+// maxOfWindows adds a layer that takes the maximum of each window. The part of a window that lies outside the input is ignored.
 func (p assembler) maxOfWindows(name string, w window, x *gg.Node) (*gg.Node, error) {
-	planeX, planeY := w.in.H*w.in.W, w.area()
+	inArea, outArea := w.in.H*w.in.W, w.area()
 	planes := p.n * w.in.C
-	argmax := make([]int32, planes*planeY)
+	argmax := make([]int32, planes*outArea) // for each output, the index of its maximum within the input plane
 	forward := func(y, x []float32) {
 		parallel.For(p.net.threads, planes, func(_, i int) {
-			w.maxPlane(y[i*planeY:(i+1)*planeY], argmax[i*planeY:(i+1)*planeY], x[i*planeX:(i+1)*planeX])
+			w.maxPlane(y[i*outArea:(i+1)*outArea], argmax[i*outArea:(i+1)*outArea], x[i*inArea:(i+1)*inArea])
 		})
 	}
 	backward := func(dx, _, dy []float32) {
 		parallel.For(p.net.threads, planes, func(_, i int) {
-			d := dx[i*planeX : (i+1)*planeX]
-			clear(d)
-			for j, from := range argmax[i*planeY : (i+1)*planeY] {
-				d[from] += dy[i*planeY+j]
+			dPlane := dx[i*inArea : (i+1)*inArea]
+			clear(dPlane)
+			for j, from := range argmax[i*outArea : (i+1)*outArea] {
+				dPlane[from] += dy[i*outArea+j]
 			}
 		})
 	}
 	return p.unary(name, x, w.out, forward, backward)
 }
 
-// maxPlane pools one channel of one image and notes where each maximum was.
+// maxPlane pools one channel of one image from x into y. It notes the index in x of each maximum in argmax. Of equal values,
+// the first wins.
 func (w window) maxPlane(y []float32, argmax []int32, x []float32) {
+	// The window of the output (oy, ox) is the rows [y0, y1) and the columns [x0, x1) of the input.
 	for oy := range w.out.H {
 		y0, y1 := max(0, oy*w.stride-w.pad), min(w.in.H, oy*w.stride-w.pad+w.kernel)
 		for ox := range w.out.W {
 			x0, x1 := max(0, ox*w.stride-w.pad), min(w.in.W, ox*w.stride-w.pad+w.kernel)
-			from := y0*w.in.W + x0
+			maxAt := y0*w.in.W + x0
 			for iy := y0; iy < y1; iy++ {
 				for j := iy*w.in.W + x0; j < iy*w.in.W+x1; j++ {
-					from = larger(x, from, j)
+					maxAt = larger(x, maxAt, j)
 				}
 			}
-			y[oy*w.out.W+ox], argmax[oy*w.out.W+ox] = x[from], int32(from)
+			y[oy*w.out.W+ox], argmax[oy*w.out.W+ox] = x[maxAt], int32(maxAt)
 		}
 	}
 }
 
-// larger returns j if x[j] > x[i], otherwise i. It selects an integer because the compiler does that
+// indexOfLarger returns j if x[j] > x[i], otherwise i. It selects an integer because the compiler does that
 // without a branch, which would be mispredicted half of the time.
 func larger(x []float32, i, j int) int {
 	if x[j] > x[i] {
@@ -95,8 +102,8 @@ func (p assembler) avgMaxPool(name string, x *gg.Node, in model.Shape) (*gg.Node
 // l2Norm adds the division of rows by their length. With y = x/|x|, dx = (dy - y (y.dy)) / |x|.
 func (p assembler) l2Norm(name string, x *gg.Node, in model.Shape) (*gg.Node, error) {
 	size := in.Size()
-	unit := make([]float32, p.n*size)
-	inverse := make([]float64, p.n)
+	unit := make([]float32, p.n*size) // a copy of y, which the backward kernel is not given
+	inverseLength := make([]float64, p.n)
 	forward := func(y, x []float32) {
 		for i := range p.n {
 			var sum float64
@@ -104,10 +111,10 @@ func (p assembler) l2Norm(name string, x *gg.Node, in model.Shape) (*gg.Node, er
 				sum += float64(v) * float64(v)
 			}
 			length := math.Sqrt(sum)
-			inverse[i] = 1 / length
+			inverseLength[i] = 1 / length
 			// A row that is too short to have a direction is divided by L2Eps instead, and gets no gradient.
 			if length < model.L2Eps {
-				inverse[i] = 0
+				inverseLength[i] = 0
 				length = model.L2Eps
 			}
 			for j, v := range x[i*size : (i+1)*size] {
@@ -118,13 +125,13 @@ func (p assembler) l2Norm(name string, x *gg.Node, in model.Shape) (*gg.Node, er
 	}
 	backward := func(dx, _, dy []float32) {
 		for i := range p.n {
-			y, d := unit[i*size:(i+1)*size], dy[i*size:(i+1)*size]
+			y, dyRow := unit[i*size:(i+1)*size], dy[i*size:(i+1)*size]
 			var dot float64
-			for j, v := range d {
+			for j, v := range dyRow {
 				dot += float64(v) * float64(y[j])
 			}
-			for j, v := range d {
-				dx[i*size+j] = float32((float64(v) - float64(y[j])*dot) * inverse[i])
+			for j, v := range dyRow {
+				dx[i*size+j] = float32((float64(v) - float64(y[j])*dot) * inverseLength[i])
 			}
 		}
 	}

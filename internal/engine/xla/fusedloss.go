@@ -9,7 +9,11 @@ import (
 
 // A fused step that mixes no images or feature maps runs the same programs as a step that is not fused, and so computes the same bits.
 // The embeddings and their gradients pass from one program to the next on the devices. The type fusion (fusion.go) is such a
-// step of one worker. The worker has Count shards, and its shard i is shard First+i of the batch.
+// step of one worker. The worker has Count shards, and its shard i is shard First+i of the batch. First, Count, Batch,
+// Rows, Maps and Head come from the embedded mixpool.Step.
+//
+// A tape is what a forward pass keeps for its backward pass. f.eachShard calls a function for each of the worker's shards, with the
+// comparison c of the shard's device, through which that device is reached. The handles that the function returns live until f.end.
 
 // FusesLoss implements mixpool.Device. It reports whether the loss has a program, and the comparison fits the device.
 func (a accelerator) FusesLoss(c engine.Comparison) bool {
@@ -18,12 +22,13 @@ func (a accelerator) FusesLoss(c engine.Comparison) bool {
 
 // fuseLoss is Fuse for a step that mixes no images or feature maps. It queues the head of each shard, the loss, the sum of the gradients
 // with respect to the embeddings, and the heads' backward passes. It returns the gradient with respect to each shard's feature maps.
-// finish waits for the shards' losses, and returns them.
+// The caller releases these. finish waits for the shards' losses, and returns them.
 func (a accelerator) fuseLoss(s mixpool.Step) (dMaps []engine.DeviceRows, finish func() ([]engine.Value, error), err error) {
 	f := a.newFusion(s)
 	const withPartners = false // no feature maps are mixed
+	// Each device gets its own copy of the comparison, with empty sums for the gradients.
 	f.copyToDevices(newComparison(f.replica, f.Comparison), withPartners)
-	defer f.end()
+	defer f.end() // This frees the temporary buffers, or defers that for those which are still in use.
 	heads := make([]*tape, s.Count)
 	defer releaseTapes(heads)
 	embeddings, err := f.forwardHeads(heads)
@@ -34,8 +39,8 @@ func (a accelerator) fuseLoss(s mixpool.Step) (dMaps []engine.DeviceRows, finish
 	if err != nil {
 		return nil, nil, err
 	}
-	// The gradients with respect to the embeddings are summed over all devices and workers. s.Rows receives the sums if
-	// they pass through the host.
+	// The gradients with respect to the embeddings are summed over all devices and workers. embeddingsSum selects them among
+	// the sums of a comparison. s.Rows receives the totals if they pass through the host. endTotals completes what startTotal begins.
 	dEmbeddings, err := f.startTotal("embedding gradients", embeddingsSum, s.Rows)
 	if err == nil {
 		err = f.endTotals(dEmbeddings)
@@ -59,7 +64,8 @@ func releaseTapes(tapes []*tape) {
 // forwardHeads launches the head for each of the worker's shards. It stores the tapes in heads, and returns each shard's embeddings.
 func (f *fusion) forwardHeads(heads []*tape) ([]handle, error) {
 	results, err := f.eachShard(func(i int, c *comparison) ([]handle, error) {
-		opt := f.Head(i)
+		opt := f.Head(i) // These are the options of the shard's forward pass.
+		// The tape keeps the embeddings on the device. Its input f.Maps[i] is the shard's feature maps, which are there already.
 		heads[i] = &tape{replica: c.replica, network: c.network, mode: opt.Mode, rows: f.shardRows, staysFused: true}
 		err := heads[i].forward(f.Maps[i].(*rows), opt)
 		return []handle{heads[i].embeddings}, err
@@ -67,7 +73,7 @@ func (f *fusion) forwardHeads(heads []*tape) ([]handle, error) {
 	if err != nil {
 		return nil, err
 	}
-	return column(results, 0), nil
+	return column(results, 0), nil // This takes each shard's only handle.
 }
 
 // backwardTapes launches the backward pass through each shard's head, and returns the gradients with respect to the feature maps.
@@ -78,18 +84,19 @@ func (f *fusion) backwardTapes(heads []*tape, dEmbeddings *rowSums) ([]engine.De
 		if err != nil {
 			return nil, err
 		}
-		// The pass reads the embeddings' gradient from DeviceOut, and stores the feature maps' gradient in DeviceMaps.
+		// The pass reads the embeddings' gradient from DeviceOut, and stores the feature maps' gradient in DeviceMaps. So it needs
+		// no gradient from the host (nil). Whole adds the head's gradients to the exact sums, since they are complete for this shard.
 		opt := engine.Backward{Stages: engine.HeadOnly, Whole: true, DeviceOut: &rows{on: c.client, values: dShard[0]}, DeviceMaps: &dMaps[i]}
 		_, err = c.Backward(heads[i], nil, opt)
-		return dShard, err
+		return dShard, err // Returning the buffer makes f.end free it.
 	})
 	return dMaps, err
 }
 
 // compareEmbeddings gathers the embeddings of the worker's shards, and starts their loss. It returns the loss of each shard, which is
 // still being downloaded: only fusion.finish may read the values.
-func (f *fusion) compareEmbeddings(shards []handle) (values []shardValue, err error) {
-	embeddings, err := f.gatherEmbeddings(shards)
+func (f *fusion) compareEmbeddings(shardEmbeddings []handle) (values []shardValue, err error) {
+	embeddings, err := f.gatherEmbeddings(shardEmbeddings) // The result has, for each device, those of the whole batch.
 	if err != nil {
 		return nil, err
 	}
@@ -102,6 +109,7 @@ func (f *fusion) compareEmbeddings(shards []handle) (values []shardValue, err er
 	if err := countFurther(f.comparisons); err != nil {
 		return nil, err
 	}
+	// addAllTerms launches every loss of the sum for the anchors of a shard, and adds its gradients to the comparison's sums.
 	losses, err := f.eachShard(func(i int, c *comparison) ([]handle, error) { return c.addAllTerms(f.First + i) })
 	if err != nil {
 		return nil, err
@@ -110,14 +118,16 @@ func (f *fusion) compareEmbeddings(shards []handle) (values []shardValue, err er
 	if f.amongDevices() {
 		err = downloadLater(f, f.Batch.Embeddings, embeddings[0])
 	}
-	values = make([]shardValue, f.Count)
+	values = make([]shardValue, f.Count) // reportLosses starts the downloads into these.
 	return values, errors.Join(err, f.reportLosses(values, losses))
 }
 
 // gradientOfShard returns the rows of the worker's shard i, as floats, from the exact sums of the gradients with respect to all
-// embeddings.
+// embeddings. The result is a single buffer on the device of c.
 func (f *fusion) gradientOfShard(c *comparison, i int, sums *rowSums) ([]handle, error) {
 	size := f.shardRows * f.Batch.Dim
+	// v.argument declares an input of the program by its type and length, and binds a buffer to it. programFor writes the program only
+	// the first time that it sees a key. fromUnits converts the integers of exact sums to floats.
 	v := newInvocation(c.client)
 	// Sums that were totalled through the host are not on the device, so the shard's part of them is uploaded.
 	if sums.onDevice == nil {
@@ -126,9 +136,9 @@ func (f *fusion) gradientOfShard(c *comparison, i int, sums *rowSums) ([]handle,
 	}
 	// Otherwise the program cuts the shard's part out of the sums of the whole batch, which are as long as f.Rows.
 	device := i % len(sums.onDevice) // shards go to the devices round-robin
-	all := v.argument("i64", len(f.Rows), sums.onDevice[device])
-	first := v.scalarArgument((f.First + i) * size)
+	batchSums := v.argument("i64", len(f.Rows), sums.onDevice[device])
+	first := v.scalarArgument((f.First + i) * size) // The offset is an argument, so that one program serves all shards.
 	return v.start(c.programFor(programKey{name: "gradient of a shard", sizes: [4]int{len(f.Rows), size}}, func() program {
-		return v.program(v.fromUnits(v.dynamicSlice(all, v.reshape(first), size)))
+		return v.program(v.fromUnits(v.dynamicSlice(batchSums, v.reshape(first), size)))
 	}))
 }

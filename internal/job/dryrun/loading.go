@@ -12,7 +12,7 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// Loading is what the data loader costs.
+// Loading is what the data loader costs. A raw pack is a copy of a dataset whose images are stored decoded, and so load fastest.
 type Loading struct {
 	Image  time.Duration    // one core's time to load an image; 0 if it was not timed
 	Packed bool             // the images are a raw pack
@@ -26,28 +26,31 @@ const typicalPixels = 123_000
 
 // One core's seconds for an image of typicalPixels. bench/model/README.md says how they were measured.
 const (
-	turboSeconds = 0.65e-3
-	goSeconds    = 3.4e-3
+	turboSeconds = 0.65e-3 // to decode it with libjpeg-turbo
+	goSeconds    = 3.4e-3  // to decode it in Go
 	readSeconds  = 0.15e-3 // to read its decoded pixels
 
 	// These times grow with the crop, and are for a crop of cropPixels.
 	cropPixels       = 224 * 224
-	cropSeconds      = 0.2e-3
-	colorSeconds     = 0.7e-3
+	cropSeconds      = 0.2e-3 // to make the crop
+	colorSeconds     = 0.7e-3 // for the colour jitter
 	operationSeconds = 1.1e-3 // for one operation of RandAugment
 )
 
 // LoadingOf describes the images of a run without timing them. If set is nil, the images are assumed to be typical photographs.
 func LoadingOf(r *recipe.Recipe, data Data, set *dataset.Set) Loading {
+	// Reading and Delivery say how the labels are found and how the images are decoded. The seed 0 does not matter for an estimate.
 	l := Loading{Pack: loader.ExactPack{Reading: r.Data.Reading(), Delivery: r.Data.Delivery(0)}, pixels: typicalPixels}
 	if set != nil { // Pack.Bytes stays 0; it is estimated below only for images that are not at hand.
 		_, l.Packed = set.Packed()
+		// decodedImageBytes is the mean size of an image in the loader's cache. That gives the size of the originals only if data.store
+		// does not resize them.
 		if !l.Packed && r.Data.Store == 0 && data.decodedImageBytes > 0 {
 			l.pixels = float64(data.decodedImageBytes) / decodedPixelBytes
 		}
 		return l
 	}
-	if side := r.Data.Synth.Side; r.Data.Synth.Classes > 0 && side > 0 {
+	if side := r.Data.Synth.Side; r.Data.Synth.Classes > 0 && side > 0 { // The images are generated squares.
 		l.pixels = float64(side * side)
 	}
 	storedPixels := l.pixels
@@ -59,7 +62,8 @@ func LoadingOf(r *recipe.Recipe, data Data, set *dataset.Set) Loading {
 	return l
 }
 
-// seconds is a core's time for an image of a recipe.
+// secondsPerImage is a core's time to load and augment an image of a recipe. It is the measured time if there is one, and otherwise
+// an estimate from the constants above.
 func (l Loading) seconds(r *recipe.Recipe) float64 {
 	if l.Image > 0 {
 		return l.Image.Seconds()
@@ -71,12 +75,12 @@ func (l Loading) seconds(r *recipe.Recipe) float64 {
 	case l.Pack.Delivery.Decoder == dataset.DecoderTurbo:
 		decoding = turboSeconds
 	}
-	t := r.Data.Transform()
-	cropping := cropSeconds + float64(t.Operations)*operationSeconds
-	if t.Color > 0 {
+	transform := r.Data.Transform()
+	cropping := cropSeconds + float64(transform.Operations)*operationSeconds
+	if transform.Color > 0 {
 		cropping += colorSeconds
 	}
-	crop := t.Bounds()
+	crop := transform.Bounds() // This is the width and the height of the network's input.
 	return (decoding+readSeconds)*l.pixels/typicalPixels + cropping*float64(crop.X*crop.Y)/cropPixels
 }
 
@@ -85,7 +89,7 @@ func (l Loading) cores(r *recipe.Recipe, n *model.Network, gpus int) int {
 	return int(math.Ceil(float64(gpus) * imagesPerSecond(r, n) * l.seconds(r)))
 }
 
-// faster is a clause that says how to load images faster, or empty.
+// speedRemedy is a clause that says how to load images faster, or empty for a raw pack. Pack.String recommends making such a pack.
 func (l Loading) faster() string {
 	switch {
 	case l.Packed:
@@ -99,7 +103,7 @@ func (l Loading) faster() string {
 // Demand is what the GPUs of a run ask of its data loader. It is zero if the loader was not timed.
 type Demand struct {
 	loading Loading
-	gpus    int
+	gpus    int     // number of busy GPUs; 0 for a run that trains later
 	images  float64 // images per second that all GPUs together train on
 	threads int     // threads that engine.threads allows the run; 0 without a limit
 }
@@ -125,7 +129,7 @@ const UnknownCores = math.MaxInt32
 // LoaderAdvice warns if the cores cannot load the images of some concurrent runs fast enough. It names a remedy if that is the same for
 // all runs. With UnknownCores, it says how many cores are needed, unless a single core can load all images.
 func LoaderAdvice(cores int, runs ...Demand) []string {
-	var neededCores, images, gpus float64
+	var neededCores, totalPerSecond, gpus float64
 	// threads is the most that engine.threads lets all runs use together. A run without that limit may use all cores.
 	var threads int
 	remedies := map[string]bool{} // the distinct ways to load faster; "" stands for a run that has none
@@ -137,23 +141,23 @@ func LoaderAdvice(cores int, runs ...Demand) []string {
 			continue
 		}
 		neededCores += d.Cores()
-		images += d.images
+		totalPerSecond += d.images
 		gpus += float64(d.gpus)
 		threads += cmp.Or(d.threads, cores)
 	}
 	usableCores := min(cores, threads)
-	enough := float64(usableCores) // there is no advice if the loader needs at most this many cores
+	coresWithoutAdvice := float64(usableCores) // A loader that needs at most this many gets no advice.
 	where := fmt.Sprintf(" here, and has %d", usableCores)
 	if usableCores == UnknownCores {
-		enough = gpus + 1 // one core to launch each GPU's kernels, and one to load
+		coresWithoutAdvice = gpus + 1 // one core to launch each GPU's kernels, and one to load
 		where = ""
 	}
-	if neededCores <= enough {
+	if neededCores <= coresWithoutAdvice {
 		return nil
 	}
-	millisecondsPerImage := 1e3 * (neededCores - gpus) / images // without the core that launches each GPU's programs
+	millisecondsPerImage := 1e3 * (neededCores - gpus) / totalPerSecond // without the core that launches each GPU's programs
 	text := fmt.Sprintf("the data loader takes %.2f ms of a core for an image, and an H100 trains on an estimated %.0f a second: it needs about %.0f cores for the GPUs%s",
-		millisecondsPerImage, images/gpus, math.Ceil(neededCores), where)
+		millisecondsPerImage, totalPerSecond/gpus, math.Ceil(neededCores), where)
 	for remedy := range remedies {
 		if len(remedies) == 1 && remedy != "" {
 			text += "; " + remedy

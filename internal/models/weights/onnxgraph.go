@@ -14,21 +14,22 @@ import (
 )
 
 const (
-	irVersion = 8
-	onnxOpset = 17
-	// maxProto is the longest message that protobuf's readers take.
+	irVersion = 8  // version of the ONNX file format
+	onnxOpset = 17 // version of ONNX's set of operators
+	// maxProtoBytes is the longest message that protobuf's readers take.
 	maxProto = math.MaxInt32
 )
 
-// graph is an ONNX graph under construction.
+// graph is an ONNX graph under construction. onnx.go translates the layers of a network with its methods. In ONNX, a node refers to
+// its inputs by name. So each method that adds something returns the name by which later nodes take it as an input.
 type graph struct {
 	network         *model.Network
-	params, buffers []float32
-	nodes           []*onnx.NodeProto
-	tensors         []*onnx.TensorProto
-	hasConstant     map[string]bool // names of the float constants that have been added
-	hasChannelsLast map[string]bool // names of feature maps whose channels come last
-	paddings        int             // model.Pad layers so far, one for each pooling of a network with inner blocks
+	params, buffers []float32           // the network's parameters and running statistics, each as one flat array
+	nodes           []*onnx.NodeProto   // the operations, in the order of their execution
+	tensors         []*onnx.TensorProto // the constants, which ONNX calls initializers
+	hasConstant     map[string]bool     // names of the float constants that have been added
+	hasChannelsLast map[string]bool     // by name, the feature maps that are N x H x W x C, and not N x C x H x W
+	paddings        int                 // number of model.Pad layers so far; it numbers the poolings of inner blocks (poolName)
 }
 
 // node adds an operation and returns the name of its output. If name is empty, the node gets a numbered name.
@@ -40,6 +41,7 @@ func (g *graph) node(op, name string, inputs []string, attributes ...*onnx.Attri
 	return name + "_out"
 }
 
+// floatAttribute, intAttribute and intsAttribute return a named attribute of a node, such as the strides of a convolution.
 func floatOf(name string, v float32) *onnx.AttributeProto {
 	return &onnx.AttributeProto{Name: name, Type: onnx.AttributeProto_FLOAT, F: v}
 }
@@ -60,7 +62,8 @@ func int64s(values []int) []int64 {
 	return out
 }
 
-// param adds a parameter as a constant, and returns its name. dims, if given, replace the parameter's shape.
+// param adds a parameter as a constant, and returns its name. ref is its index in Network.Params. dims, if given, replace the
+// parameter's shape.
 func (g *graph) param(ref model.Ref, dims ...int) string {
 	p := g.network.Params[ref]
 	if len(dims) == 0 {
@@ -75,7 +78,8 @@ func (g *graph) buffer(ref model.Ref) string {
 	return g.floats(b.Name, b.Slice(g.buffers), b.Shape...)
 }
 
-// floats adds a constant of float32 values, unless one of that name exists, and returns its name.
+// floatConstant adds a constant of float32 values, unless one of that name exists, and returns its name. data is not copied, and so
+// must stay unchanged until the graph is written.
 func (g *graph) floats(name string, data []float32, dims ...int) string {
 	if !g.hasConstant[name] {
 		g.hasConstant[name] = true
@@ -84,13 +88,15 @@ func (g *graph) floats(name string, data []float32, dims ...int) string {
 	return name
 }
 
-// ints adds a vector of integers as a constant, and returns its name.
+// intConstant adds a vector of integers as a constant, and returns its name. Unlike floatConstant, it does not look for one of that
+// name, so the name must be new.
 func (g *graph) ints(name string, data ...int) string {
 	g.tensors = append(g.tensors, &onnx.TensorProto{Name: name, Dims: []int64{int64(len(data))}, DataType: int32(onnx.TensorProto_INT64), Int64Data: int64s(data)})
 	return name
 }
 
-// batchedValue describes an input or output of the graph: a variable batch dimension, followed by extents.
+// batchedValue describes an input or output of the graph: a variable batch dimension, followed by extents. The result is a list
+// of one, since the graph has a single input and a single output.
 func batchedValue(name string, extents ...int) []*onnx.ValueInfoProto {
 	shape := &onnx.TensorShapeProto{Dim: []*onnx.TensorShapeProto_Dimension{{Value: &onnx.TensorShapeProto_Dimension_DimParam{DimParam: "N"}}}}
 	for _, d := range int64s(extents) {
@@ -100,7 +106,8 @@ func batchedValue(name string, extents ...int) []*onnx.ValueInfoProto {
 	return []*onnx.ValueInfoProto{{Name: name, Type: &onnx.TypeProto{Value: &onnx.TypeProto_TensorType{TensorType: tensor}}}}
 }
 
-// write writes the file.
+// write writes the ONNX file. Its input is a batch of images, and its output is their embeddings. The metadata are stored in the order
+// of their keys.
 func (g *graph) write(w io.Writer, metadata map[string]string) error {
 	in := g.network.Input
 	file := &onnx.ModelProto{
