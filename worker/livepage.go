@@ -21,15 +21,17 @@ import (
 type shown struct {
 	cfg               *Config
 	total             run.Step    // steps of the whole run
-	history           history.Run // the run's history; kept on every rank, since any may become rank 0
+	history           history.Run // the run's curves and scores; kept on every rank, since any may become rank 0
 	hasEarlierHistory bool        // history includes the steps from before this process
 	published         time.Time   // when history was last sent to the dashboard
 
-	best          *scoring.Selection // points to state.best
+	best          *scoring.Selection // tracks the best evaluation so far; it points into the trainer's state, which updates it
 	selectsOnTest bool               // the test images choose the best model
 	refits        bool               // a refit follows this run
 }
 
+// newShown returns the shown of a trainer, with an empty history. t.training.Evaluated says which images the evaluations score:
+// validation or test images.
 func newShown(t *trainer) shown {
 	// This result exists only to ask whether such evaluations select the model on the test images.
 	evaluated := scoring.Result{Final: &scoring.Evaluation{Images: t.training.Evaluated}}
@@ -44,6 +46,7 @@ const publishEvery = time.Second
 
 // loadEarlierHistory adds the history from before this process became rank 0, as soon as the stored step log has been read.
 func (t *trainer) loadEarlierHistory() {
+	// cfg.folder is the output folder. wholeLog joins its step log with the lines that are still in the state.
 	_, logWasRead := t.cfg.folder.StoredLog()
 	if t.shown.hasEarlierHistory || !logWasRead {
 		return
@@ -60,10 +63,10 @@ func (t *trainer) show(g *generation, rec scoring.StepRecord, sample *history.Ne
 		return
 	}
 	t.loadEarlierHistory()
-	t.out.addEvents(events(&rec, sample))
+	t.out.addEvents(events(&rec, sample)) // The events wait there until they are appended to TensorBoard's file.
 	if sample != nil {
 		if f, err := rundir.NeighboursFile(sample); err == nil { // a run can do without the file
-			t.addFile(f)
+			t.addFile(f) // The file becomes part of the state, and is stored with the next batch of writes.
 		}
 		t.shown.tell(api.NewsNeighbours, struct {
 			Run string `json:"run"`
@@ -75,52 +78,54 @@ func (t *trainer) show(g *generation, rec scoring.StepRecord, sample *history.Ne
 	}
 }
 
-// publish sends the run's history to the dashboard.
+// publishHistory sends the run's history to the dashboard.
 func (s *shown) publish() {
 	h := &s.history
 	h.Run, h.Folder, h.Total = string(s.cfg.Run), s.cfg.folder.Address(s.cfg.Out), int64(s.total)
 	// Kept is the model that the run has selected so far, if any.
 	h.Kept = nil
-	if hasBest := s.best.Best >= 0; hasBest {
+	if hasBest := s.best.Best >= 0; hasBest { // Best is a Recall@1, or -1 before any evaluation.
 		step := s.best.BestAt
 		isTrained := step > 0 // The initial model is not refitted.
 		h.Kept = &history.Kept{Step: int64(step), SelectedOnTest: s.selectsOnTest, Refit: s.refits && isTrained}
 	}
-	s.tell(api.NewsCourse, h)
+	s.tell(api.NewsCourse, h) // NewsCourse is the kind of message that carries the whole history.
 	s.published = time.Now()
 }
 
-// tell publishes news for the dashboard. A failure is only logged, since the run does not depend on it.
+// publishNews sends v to the dashboards over NATS, as a message of the kind news. A failure is only logged, since the run does not
+// depend on it.
 func (s *shown) tell(news string, v any) {
 	if err := s.cfg.Coordinator.Publish(s.cfg.Run, news, v); err != nil {
 		s.cfg.Logger.Debug("dashboard update not published", "news", news, "error", err)
 	}
 }
 
-// sample makes a picture of some queries of an evaluation with their neighbours. It returns nil after an error or a panic, neither of
-// which may end training.
-func (t *trainer) sample(ctx context.Context, split *dataset.Split, test retrieval.Rows, results []retrieval.Result) *history.Neighbours {
+// drawNeighbourSheet makes a picture of some queries of an evaluation with their neighbours. embeddings are those of the split, and
+// results has the result of each query. It returns nil after an error or a panic, neither of which may end training.
+func (t *trainer) sample(ctx context.Context, split *dataset.Split, embeddings retrieval.Rows, results []retrieval.Result) *history.Neighbours {
 	defer func() {
 		if p := recover(); p != nil {
 			t.log.Warn("no sample neighbours for this evaluation", "step", t.step, "panic", p)
 		}
 	}()
-	n, err := evaluate.Neighbours(ctx, split, test, results, t.cfg.Threads)
+	neighbours, err := evaluate.Neighbours(ctx, split, embeddings, results, t.cfg.Threads)
 	if err != nil {
 		t.log.Warn("no sample neighbours for this evaluation", "step", t.step, "error", err)
 		return nil
 	}
-	n.Step = int64(t.step)
-	return n
+	neighbours.Step = int64(t.step)
+	return neighbours
 }
 
-// events encodes a record as TensorBoard events.
+// recordEvents encodes a record of the step log as TensorBoard events. sample may be nil.
 func events(rec *scoring.StepRecord, sample *history.Neighbours) (b []byte) {
 	step := int64(rec.Step)
 	if l := rec.Loss; l != nil {
 		b = tfevents.Scalars(step, tfevents.Scalar{Tag: "loss/total", Value: l.Total}, tfevents.Scalar{Tag: "loss/clean", Value: l.Clean},
 			tfevents.Scalar{Tag: "loss/mixed", Value: l.Mixed}, tfevents.Scalar{Tag: "learning_rate", Value: rec.LearningRate},
 			tfevents.Scalar{Tag: "images_per_second", Value: rec.ImagesPerSecond})
+		// Second and Third are the further terms of a sum of losses.
 		if l.Second != nil {
 			b = append(b, tfevents.Scalars(step, tfevents.Scalar{Tag: "loss/second", Value: *l.Second})...)
 		}

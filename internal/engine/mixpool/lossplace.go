@@ -10,7 +10,8 @@ import (
 
 // This file decides whether the loss of a run is computed on its accelerators or on the host. A Setup describes the run. Its loss may
 // be a sum, whose first term is Setup.Loss, and whose other terms are Setup.Further. The type Terms is no list of such terms: it has
-// the sizes of one loss's comparisons.
+// the sizes of one loss's comparisons. The memory is the cross-batch memory, and s.LossShards is the number of ranges of anchors in
+// which the loss is evaluated.
 
 // Term is a term of a sum of losses, other than the first.
 type Term struct {
@@ -26,15 +27,16 @@ const TooManyTerms = "a shard of the loss compares too many embeddings for a GPU
 // needs the distances between positives and negatives. sup_ap counts only if it is the built-in loss, since a Go program that uses
 // metrix may have registered another loss under that newer name.
 func HasProgram(f metrix.Form) bool {
-	if _, isSum := f.PairLoss(); isSum {
+	if _, isSumOverPairs := f.PairLoss(); isSumOverPairs {
 		return true
 	}
 	listwise := []string{"nt_xent", "nt_xent_hyperbolic", "cosface", "arcface", "subcenter_arcface", "supcon", "smooth_ap", "recall_at_k", "triplet"}
 	known := slices.Contains(listwise, f.Name) || f.BuiltIn() && f.Name == "sup_ap"
+	// A program takes the numbers of its formula from Constants, so it cannot compute a form that has none.
 	return f.Constants != nil && known && f.Constants["swap"] == 0
 }
 
-// MinesFirst reports whether the program of a loss chooses the hardest triplets without forming all.
+// MinesFirst reports whether the program of a loss first chooses the hardest triplets, and so need not form them all.
 func MinesFirst(f metrix.Form) bool {
 	return f.Name == "triplet" && f.Constants["hard"] != 0
 }
@@ -57,7 +59,7 @@ func WhyNoProgram(semi bool, terms ...metrix.Form) string {
 	return ""
 }
 
-// whyLossOnHost is WhyNoProgram for all terms of the run's loss.
+// whyLossOnHost is WhyNoProgram for all terms of the run's loss. Unlike LossOnHost, it ignores whether the loss fits a device.
 func (s Setup) whyLossOnHost() string {
 	terms := []metrix.Form{s.Loss}
 	for _, t := range s.Further {
@@ -85,7 +87,7 @@ func (s Setup) LossOnHost() string {
 	return ""
 }
 
-// memoryOfFirst is the number of rows of the memory that the first term compares with.
+// memoryOfFirst is the number of rows of the memory that the first term compares with. A loss whose candidates are proxies uses none.
 func (s Setup) memoryOfFirst() int {
 	if s.Loss.Candidates == metrix.Proxy {
 		return 0
@@ -96,38 +98,41 @@ func (s Setup) memoryOfFirst() int {
 // furtherFit reports whether a Device has room for each further term, given the number of shards of the loss.
 func (s Setup) furtherFit(shards int) bool {
 	return !slices.ContainsFunc(s.Further, func(t Term) bool {
-		memory := s.Memory
+		memoryRows := s.Memory
 		if t.BatchOnly {
-			memory = 0
+			memoryRows = 0
 		}
-		return !s.cleanTerms(t.Form, memory).Fit(shards)
+		return !s.cleanTerms(t.Form, memoryRows).Fit(shards)
 	})
 }
 
-// cleanTerms returns the Terms of a loss without mixup. memory is the number of rows in the cross-batch memory. For a listwise loss,
+// cleanTerms returns the Terms of a loss without mixup. memoryRows is the size of the cross-batch memory. For a listwise loss,
 // Terms.Firsts is the number of positives that its program lists for each anchor: the rows of a class, with those in the memory.
-func (s Setup) cleanTerms(f metrix.Form, memory int) Terms {
-	t := Terms{Anchors: s.Rows, Candidates: s.Rows, Memory: PaddedMemory(memory)}
+func (s Setup) cleanTerms(f metrix.Form, memoryRows int) Terms {
+	// PaddedMemory rounds up to a power of two, as the programs do. Proxies take the place of the rows at one end, if at all.
+	t := Terms{Anchors: s.Rows, Candidates: s.Rows, Memory: PaddedMemory(memoryRows)}
 	switch {
 	case f.Anchors == metrix.Proxy:
 		t.Anchors = s.Proxies
 	case f.Candidates == metrix.Proxy:
 		t.Candidates = s.Proxies
-	case f.Listwise != nil && !f.Listwise.Soft && !MinesFirst(f): // The programs of other losses list no positives.
-		t.Firsts = s.listedPositives(memory)
+	// Soft marks the listwise losses that can be mixed. Only the programs of the other listwise losses list positives.
+	case f.Listwise != nil && !f.Listwise.Soft && !MinesFirst(f):
+		t.Firsts = s.listedPositives(memoryRows)
 	}
 	return t
 }
 
 // listedPositives estimates the rows of a class, in the batch and among the given number of rows in the cross-batch memory.
-func (s Setup) listedPositives(memory int) int {
-	if memory == 0 {
+// s.ClassRows is the rows of each class in the batch, and s.Classes the number of training classes.
+func (s Setup) listedPositives(memoryRows int) int {
+	if memoryRows == 0 {
 		return s.ClassRows
 	}
 	if s.Classes == 0 { // The number of classes is unknown, so a class's rows in the memory cannot be estimated.
 		return PaddedFirsts(s.ClassRows)
 	}
-	return PaddedFirsts(s.ClassRows + memory/s.Classes)
+	return PaddedFirsts(s.ClassRows + memoryRows/s.Classes)
 }
 
 // PaddedFirsts returns the next power of two above rows, the size of the largest class, so that few programs are needed. It is used if

@@ -24,7 +24,8 @@ import (
 // a library is loaded, such as libcublas.so.12 for the file libcublas.so.12.9.1.4.
 var nvidiaLibrary = regexp.MustCompile(`^(lib(?:cudart|nvrtc|nvrtc-builtins|nvJitLink|cublas|cublasLt|cusparse|cusolver|cufft|cupti|nccl|cudnn\w*)\.so\.\d+)[.\d]*$`)
 
-// bundledLibraries returns the paths of NVIDIA's libraries in the Python packages beside the plugin, by their names.
+// bundledLibraries returns the paths of NVIDIA's libraries in the Python packages beside the plugin, by their file names. p.root is
+// the folder of those packages. If several packages have a name, the first counts.
 func (p *Plugin) bundledLibraries() map[string]string {
 	paths := map[string]string{}
 	found, _ := filepath.Glob(filepath.Join(p.root, "nvidia", "*", "lib", "lib*.so.*"))
@@ -40,13 +41,16 @@ func (p *Plugin) bundledLibraries() map[string]string {
 // asks for them, because the first library that is loaded under a name serves all later requests.
 func (p *Plugin) Preload() {
 	for _, path := range loadingOrder(p.bundledLibraries(), neededBy) {
+		// Dlopen is dlopen(3) without cgo. The libraries stay loaded until the process ends.
 		_, _ = purego.Dlopen(path, purego.RTLD_NOW|purego.RTLD_GLOBAL) // the plugin reports any library that it lacks
 	}
 }
 
 // loadingOrder takes the paths of libraries by name, and orders them so that each library follows the libraries that it needs.
+// needs returns their names. Names that paths lacks are left to the loader.
 func loadingOrder(paths map[string]string, needs func(path string) []string) (order []string) {
 	pending := maps.Clone(paths)
+	// add appends a library after those that it needs. It takes the library out of pending first, so that a cycle ends.
 	var add func(name string)
 	add = func(name string) {
 		path, isPending := pending[name]
@@ -92,6 +96,7 @@ func checkLoadable(bundled map[string]string) error {
 		if err == nil {
 			continue
 		}
+		// A bare name makes the loader search, as it will for the plugin. If that fails too, the plugin reports the missing library.
 		if _, byNameErr := purego.Dlopen(name, purego.RTLD_NOW|purego.RTLD_LOCAL); byNameErr == nil {
 			return usererror.Mark(errprefix.XLA.Errorf("the system's %s would take the place of the one beside the plugin, which cannot be loaded; install the GPU packages again: %w", name, err))
 		}
@@ -103,11 +108,11 @@ func checkLoadable(bundled map[string]string) error {
 func checkMapped(bundled map[string]string) error {
 	mappings, _ := os.ReadFile("/proc/self/maps") // systems without this file have no such libraries
 	for line := range strings.Lines(string(mappings)) {
-		// A line ends with the path of the mapped file, if there is one. loaded is that path without its first slash.
-		_, loaded, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " /")
-		match := nvidiaLibrary.FindStringSubmatch(filepath.Base(loaded))
-		if match != nil && bundled[match[1]] != "" && !sameFile("/"+loaded, bundled[match[1]]) {
-			return usererror.Mark(errprefix.XLA.Errorf("this process has loaded /%s, which would mix with the libraries beside the plugin; remove it from LD_PRELOAD", loaded))
+		// A line ends with the path of the mapped file, if there is one. mappedPath is that path without its first slash.
+		_, mappedPath, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " /")
+		match := nvidiaLibrary.FindStringSubmatch(filepath.Base(mappedPath)) // match[1] is the name by which the library is loaded.
+		if match != nil && bundled[match[1]] != "" && !sameFile("/"+mappedPath, bundled[match[1]]) {
+			return usererror.Mark(errprefix.XLA.Errorf("this process has loaded /%s, which would mix with the libraries beside the plugin; remove it from LD_PRELOAD", mappedPath))
 		}
 	}
 	return nil
@@ -123,6 +128,8 @@ func (p *Plugin) checkCuBLAS(ordinals []int) error {
 	if strings.HasSuffix(filepath.Dir(p.Path), "cuda13") {
 		slices.Reverse(names)
 	}
+	// CuBLASVersion loads the first of the names that exists, so CheckCuBLAS asks for it only if a GPU may be affected. Mark makes an
+	// error one that the user must fix, and leaves nil as it is.
 	return usererror.Mark(gpudriver.CheckCuBLAS(ordinals, func() string { return gpudriver.CuBLASVersion(names...) }))
 }
 

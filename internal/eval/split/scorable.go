@@ -11,8 +11,11 @@ import (
 )
 
 // A fold gives no score if every model scores the same on it, for example because no query has a match that it may find (see Flaw).
+// p.Given says that the test split is the dataset's own. f.Fitted and f.Copied count the queries that were taken out of a fold, because
+// the initial model was fitted on them, or because they have an identical training file.
 
-// checkTest refuses a given test split that gives no score. The test of the protocol halves is not checked.
+// checkTest refuses a given test split that gives no score. It ignores groups. The test of the protocol halves, which is the
+// second half of the classes, is not checked.
 func (p *Plan) checkTest() error {
 	if !p.Given || Halves(p.recipe) {
 		return nil
@@ -30,6 +33,7 @@ func (p *Plan) checkScorableWithGroups() error {
 		return nil
 	}
 	// In a given test split, only the groups that the dataset declares hide images from each other. In validation, all groups do.
+	// Image.Group is the declared group, or 0 for none. p.Groups also has the groups that metrix has found, such as near-duplicates.
 	shareDeclaredGroup := func(a, b int) bool {
 		return p.Pool.Images[a].Group > 0 && p.Pool.Images[a].Group == p.Pool.Images[b].Group
 	}
@@ -37,7 +41,7 @@ func (p *Plan) checkScorableWithGroups() error {
 	if err := p.scorable(p.Test, "test split of "+p.set.Root, shareDeclaredGroup); err != nil && !isExempt {
 		return err
 	}
-	if p.validatesOnOwn() {
+	if p.validatesOnOwn() { // The first fold is then the dataset's own validation split.
 		shareGroup := func(a, b int) bool { return p.Groups[a] == p.Groups[b] }
 		if err := p.scorable(p.Validation[0], "validation split of "+p.set.Root, shareGroup); err != nil {
 			return err
@@ -71,21 +75,22 @@ func (p *Plan) checkDrawn() error {
 	if p.recipe.AsksForValidation() && len(p.Validation) > 0 {
 		drawn = append(drawn, p.Validation[0])
 	}
-	givesNoScore := func(f Fold) bool { return p.scorable(f, "", nil) != nil }
+	givesNoScore := func(f Fold) bool { return p.scorable(f, "", nil) != nil } // The error is not shown, so it needs no name.
 	if slices.ContainsFunc(drawn, givesNoScore) {
 		return fmt.Errorf("no held-out image of %s has a match from another camera, so it gives no score; add such images, or remove the cameras", p.set.Root)
 	}
 	return nil
 }
 
-// scorable refuses a fold on which every model scores the same. name is what the error calls the fold. related, which may be nil,
-// says which images do not find each other. If the plan has imageSums, identical images do not find each other either.
+// checkScorable refuses a fold on which every model scores the same. name is what the error calls the fold. related, which may be nil,
+// says which images do not find each other. If the plan has imageSums, the content hashes with 0 for an unknown one, identical images
+// do not find each other either.
 func (p *Plan) scorable(f Fold, name string, related func(a, b int) bool) error {
 	hides := func(q, g int) bool {
 		areIdentical := p.imageSums != nil && p.imageSums[q] != 0 && p.imageSums[q] == p.imageSums[g]
 		return areIdentical || related != nil && related(q, g)
 	}
-	flaw, _ := Flaw(p.Pool.Images, f, name, hides)
+	flaw, _ := Flaw(p.Pool.Images, f, name, hides) // A run has other remedies than those of Flaw.
 	if flaw == "" {
 		return nil
 	}
@@ -96,12 +101,13 @@ func (p *Plan) scorable(f Fold, name string, related func(a, b int) bool) error 
 	case len(f.Queries) == 0:
 		remedy = "remove it so that images are held out"
 	}
+	// The dataset's notes follow, since they may explain the flaw, for example by images that were left out.
 	return fmt.Errorf("%s, so it gives no score; %s", flaw, strings.Join(append([]string{remedy}, p.set.Notes()...), "; "))
 }
 
 // Flaw says why every model scores the same on a fold, and what would help. Both are empty if the fold gives a score. The fold's
-// indices refer to images. name is what the texts call the fold. related says which images of a class do not find each other,
-// apart from images of one camera.
+// indices refer to images. name is what the texts call the fold. related says which images of a class do not find each other.
+// Images of one camera never do, whatever it says.
 func Flaw(images []dataset.Image, f Fold, name string, related func(q, g int) bool) (flaw, remedy string) {
 	if len(f.Queries) == 0 && f.Fitted > 0 {
 		return "the initial model was fitted on every query of the " + name, "score other images"
@@ -122,6 +128,7 @@ func Flaw(images []dataset.Image, f Fold, name string, related func(q, g int) bo
 		query := images[q]
 		for _, g := range ofClass[query.Class] {
 			inGallery = true
+			// The gallery may list the query's image a second time, under another index.
 			if isQueryItself := g == q || images[g] == query; isQueryItself {
 				continue
 			}
@@ -135,16 +142,16 @@ func Flaw(images []dataset.Image, f Fold, name string, related func(q, g int) bo
 			}
 		}
 	}
-	none := "no image of the " + name + " has another of its class to find"
+	noMatch := "no image of the " + name + " has another of its class to find"
 	switch {
 	case !inGallery:
-		return none + ", as queries and gallery share no label", "give a class the same label in both"
+		return noMatch + ", as queries and gallery share no label", "give a class the same label in both"
 	case hiddenByCamera && hiddenByGroup:
-		return none + " from another camera and another group", "add such images"
+		return noMatch + " from another camera and another group", "add such images"
 	case hiddenByCamera:
-		return none + " from another camera", "add such images, or remove the cameras"
+		return noMatch + " from another camera", "add such images, or remove the cameras"
 	case hiddenByGroup:
-		return none + " that is of another group, and no copy", "add such images"
+		return noMatch + " that is of another group, and no copy", "add such images"
 	}
-	return none, "label at least two images of each class"
+	return noMatch, "label at least two images of each class"
 }

@@ -13,40 +13,43 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// File is a small file of the output that describes one step.
+// File is a small file of the output that describes one step. Several workers may write it, so the Writer first reads the stored
+// file, and keeps that if it is the newer one.
 type File struct {
-	Name string
-	Text []byte
+	Name string // the name in the output folder
+	Text []byte // the contents, as JSON or CSV
 }
 
 // NeighboursFile returns the file of an evaluation's sample neighbours.
 func NeighboursFile(n *history.Neighbours) (File, error) {
-	text, err := json.Marshal(neighboursJSON{n, neighboursFormat})
+	text, err := json.Marshal(neighboursJSON{n, neighboursFormat}) // The format is the version of the file.
 	return File{neighboursName, text}, err
 }
 
-// isForPeople reports whether a run can do without the file.
+// isDispensable reports whether a run can do without the file, since it only serves people: the sample neighbours, the analysis of
+// errors and the predictions.
 func (f File) isForPeople() bool {
 	return f.Name == neighboursName || f.Name == analysisName || f.Name == predictionsName
 }
 
-// writeFile stores a file, unless the stored file describes a later step. At the end of a run it replaces that too, since the run
-// may have been shortened.
+// writeFile stores a file, unless the stored file describes a later step. At the end of a run (p.Final) it replaces that too,
+// since the run may have been shortened.
 func (w *Writer) writeFile(f File, p Progress) error {
 	return w.replace(f, func(stored []byte) bool {
 		return !p.Final && describedStep(stored) > describedStep(f.Text)
 	})
 }
 
-// describedStep returns the step that a file names, or 0.
+// describedStep returns the key "step" of a file's JSON, or 0.
 func describedStep(text []byte) int64 {
 	var of struct{ Step int64 }
 	_ = json.Unmarshal(text, &of) // a CSV file or a damaged file names no step
 	return of.Step
 }
 
-// writeResult stores the result, unless another worker has stored the same result since this worker started. A refit may have
-// completed the stored result meanwhile. w.earlierResult is the text of result.json from when this worker started.
+// writeResult stores the result, unless another worker has stored one for the same model since this worker started. That one stays,
+// because a refit may have completed it meanwhile. w.earlierResult is the text of result.json from when this worker started.
+// writeResult changes r, through keepTimings and encodeResult.
 func (w *Writer) writeResult(r *scoring.Result) error {
 	w.keepTimings(r)
 	text, err := encodeResult(r)
@@ -76,27 +79,29 @@ func (w *Writer) keepTimings(r *scoring.Result) {
 	r.World, r.Generations = earlier.World, earlier.Generations
 }
 
-// encodeResult returns the text of result.json. It first sets r.Finished and r.Format.
+// encodeResult returns the text of result.json. It first sets r.Format, and r.Finished unless a stage, such as the refit, is pending.
 func encodeResult(r *scoring.Result) ([]byte, error) {
 	r.Finished, r.Format = r.Pending == "", resultFormat
 	text, err := json.MarshalIndent(r, "", "  ")
 	return append(text, '\n'), err
 }
 
-// replace stores a file, unless the stored file is equal or stays returns true for it.
-func (w *Writer) replace(f File, stays func(stored []byte) bool) (err error) {
+// replace stores a file, unless the stored file is equal or keepsStored returns true for it. A missing file counts as empty.
+func (w *Writer) replace(f File, keepsStored func(stored []byte) bool) (err error) {
 	// In an object store (w.remote), the write is conditional on the version that was read, and is repeated if another writer was faster.
 	for range writeTries {
 		stored, version, readErr := w.read(f.Name)
 		if readErr != nil {
 			return readErr
 		}
-		if string(stored) == string(f.Text) || stays(stored) {
+		if string(stored) == string(f.Text) || keepsStored(stored) {
 			return nil
 		}
 		if w.remote == nil {
+			// On a disk, the file is replaced atomically, but without a condition. The second argument names the file in errors.
 			return writeObject(filepath.Join(w.out, f.Name), f.Name, f.Text)
 		}
+		// With uploadCtx, the bytes that are sent count as progress.
 		err = w.remote.WriteIf(w.remote.uploadCtx, f.Name, f.Text, version)
 		if !errors.Is(err, bucket.ErrChanged) {
 			break
@@ -111,10 +116,11 @@ func (w *Writer) read(name string) (text []byte, version string, err error) {
 		return w.remote.read(name)
 	}
 	path := filepath.Join(w.out, name)
+	// While another writer replaces the step log, its lines are in a file of another name.
 	if name == logName {
 		path = currentLog(path)
 	}
-	text, err = os.ReadFile(disk.Fresh(path))
+	text, err = os.ReadFile(disk.Fresh(path)) // Fresh bypasses the caches of an NFS client.
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}

@@ -16,6 +16,9 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
+// The methods of Folder take names relative to the folder. f.prefix turns them into the names of f.store, and f.explain words an error
+// for the user, and leaves nil as it is.
+
 // List returns the names of the objects that begin with prefix, sorted. The names are slash-separated and relative to the folder.
 func (f *Folder) List(ctx context.Context, prefix string) ([]string, error) {
 	names, err := f.store.List(ctx, f.prefix+prefix)
@@ -25,7 +28,7 @@ func (f *Folder) List(ctx context.Context, prefix string) ([]string, error) {
 	return names, f.explain("list", prefix, err)
 }
 
-// Put uploads a local file as an object, whole or not at all.
+// Put uploads a local file as an object, whole or not at all. Unlike PutFrom, it reports its progress if ctx has WithUploadProgress.
 func (f *Folder) Put(ctx context.Context, name, path string) error {
 	file, size, err := disk.Open(path)
 	if err != nil {
@@ -40,7 +43,7 @@ func (f *Folder) PutFrom(ctx context.Context, name string, content io.ReaderAt, 
 	return f.explain("write", name, f.store.Write(ctx, f.prefix+name, content, size))
 }
 
-// Look returns the metadata of an object.
+// Look returns the size and the version of an object. If the object is missing, the error is an fs.ErrNotExist.
 func (f *Folder) Look(ctx context.Context, name string) (Object, error) {
 	o, err := f.store.Look(ctx, f.prefix+name)
 	return o, f.explain("read", name, err)
@@ -63,8 +66,8 @@ func (f *Folder) Get(ctx context.Context, name, path string) error {
 // versionTries is how often the read of an object starts, if the object is replaced each time.
 const versionTries = 5
 
-// oneVersion calls read with the current version of an object, which read must ask the store for. It starts again if the object is
-// replaced meanwhile, as the log and the result of a run are.
+// withCurrentVersion calls read with the metadata of an object. read must ask the store for exactly that version, so that it gets
+// ErrChanged if the object is replaced meanwhile, as the log and the result of a run are. withCurrentVersion then starts again.
 func (f *Folder) oneVersion(ctx context.Context, name string, read func(Object) error) error {
 	for try := 1; ; try++ {
 		o, err := f.Look(ctx, name)
@@ -79,13 +82,16 @@ func (f *Folder) oneVersion(ctx context.Context, name string, read func(Object) 
 
 // download writes the version o of an object to a local file, in concurrent ranges.
 func (f *Folder) download(ctx context.Context, name string, o Object, path string) error {
+	// Rewrite puts the file in place only when it is complete. If the disk is full, it frees space and calls the function again.
 	return disk.Rewrite(path, func(file *os.File) error {
 		g, ctx := errgroup.WithContext(ctx)
 		g.SetLimit(concurrentDownloads)
 		for at := int64(0); at < o.Size; at += downloadPartBytes {
 			g.Go(func() error {
 				err := f.fetch(ctx, name, o.Version, io.NewOffsetWriter(file, at), at, min(downloadPartBytes, o.Size-at))
-				if err == nil && at > 0 { // Small objects are no progress: a run that only polls them has stalled.
+				// Advance records that this process makes progress. The first part does not count, since a run that only polls
+				// small objects has stalled.
+				if err == nil && at > 0 {
 					progress.Advance()
 				}
 				return err
@@ -98,6 +104,7 @@ func (f *Folder) download(ctx context.Context, name string, o Object, path strin
 // Keep returns the path of a local copy of an object. It downloads the object unless its current version is already cached.
 func (f *Folder) Keep(ctx context.Context, name string) (path string, err error) {
 	err = f.oneVersion(ctx, name, func(o Object) error {
+		// Copies is this folder's place in the local cache. Each version has its own path there, so a file that exists is current.
 		path = filepath.Join(f.Copies(), "versions", url.PathEscape(o.Version), name)
 		if _, err := os.Stat(path); err == nil {
 			return nil
@@ -127,8 +134,8 @@ func (d *sliceWriter) Write(b []byte) (int, error) {
 	return n, nil
 }
 
-// fetch copies length bytes of an object from an offset on. If a connection breaks, it resumes at the first missing byte.
-// It gives up when a request delivers nothing.
+// fetch copies length bytes of a version of an object to dst, from an offset on. If a connection breaks, or the store delivers only a
+// part, it resumes at the first missing byte. So the error of a copy counts only if its request has delivered nothing.
 func (f *Folder) fetch(ctx context.Context, name, version string, dst io.Writer, offset, length int64) error {
 	for length > 0 {
 		r, err := f.store.Read(ctx, f.prefix+name, version, offset, length)

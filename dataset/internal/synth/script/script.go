@@ -26,7 +26,7 @@ type Character struct{ strokes []stroke }
 
 const grid = 4 // points in each direction
 
-// New designs a character of 4 to 7 strokes, most of them upright or level.
+// New designs a character of 4 to 7 strokes, most of them vertical or horizontal.
 func New(r *random.Rand) *Character {
 	c := &Character{}
 	for range 4 + r.IntN(4) {
@@ -53,26 +53,27 @@ func place(at [2]int) point {
 	return point{float64(at[0])*step - 1, float64(at[1])*step - 1}
 }
 
-// hand is how somebody writes. Its lengths are in coordinates that run from -1 to 1 across the image, or across the grid for miss.
+// hand is how somebody writes. Its lengths are in the image's coordinates, which run from -1 to 1. Only miss is in the grid's.
 type hand struct {
-	*random.Rand
+	*random.Rand              // draws by how much each end of a stroke misses the grid
 	level, upright float64    // half width of horizontal and of vertical lines
-	bend, miss     float64    // factor of all bends, greatest distance from the grid
+	bend, miss     float64    // factor of all bends; most by which a stroke's end is shifted along each axis
 	xx, xy, yx, yy float64    // linear map from the grid's square to the image
 	at             point      // position of the square's centre
 	ink, paper     [3]float64 // RGB, from 0 to 1
 }
 
+// newHand draws a hand. r.Range is uniform between its arguments. The order of the draws decides the images of a seed.
 func newHand(r *random.Rand) *hand {
 	h := &hand{Rand: r, bend: r.Range(-0.3, 1.6), miss: r.Range(0.02, 0.16)}
 	h.upright = r.Range(0.05, 0.15)
 	h.level = h.upright * r.Range(0.35, 1.1)
 	angle, lean := r.Range(-0.12, 0.12), r.Range(-0.3, 0.3)
-	wide, high := r.Range(0.5, 0.72), r.Range(0.5, 0.72)
-	// The linear map stretches by wide and high, then shears by lean, and then rotates by angle.
-	s, c := math.Sincos(angle)
-	h.xx, h.xy = wide*c, high*(lean*c-s)
-	h.yx, h.yy = wide*s, high*(lean*s+c)
+	scaleX, scaleY := r.Range(0.5, 0.72), r.Range(0.5, 0.72)
+	// The linear map stretches by scaleX and scaleY, then shears by lean, and then rotates by angle.
+	sin, cos := math.Sincos(angle)
+	h.xx, h.xy = scaleX*cos, scaleY*(lean*cos-sin)
+	h.yx, h.yy = scaleX*sin, scaleY*(lean*sin+cos)
 	h.at = point{r.Range(-0.1, 0.1), r.Range(-0.1, 0.1)}
 	for k := range h.ink {
 		h.ink[k], h.paper[k] = r.Range(0, 0.35), r.Range(0.75, 1)
@@ -82,7 +83,7 @@ func newHand(r *random.Rand) *hand {
 
 const pieces = 8 // straight segments of a stroke
 
-// write returns the polyline that the hand makes of a stroke.
+// polyline returns the points, in the image's coordinates, of the line that the hand makes of a stroke.
 func (h *hand) write(s stroke) (line [pieces + 1]point) {
 	jitter := func(p point) point { return point{p.x + h.Range(-h.miss, h.miss), p.y + h.Range(-h.miss, h.miss)} }
 	a, b := jitter(s.from), jitter(s.to)
@@ -107,29 +108,34 @@ func (c *Character) Photograph(side int, r *random.Rand) *image.RGBA {
 		}
 	}
 	img := image.NewRGBA(image.Rect(0, 0, side, side))
-	for i, a := range cover {
-		var v [3]uint8
-		for k := range v {
-			v[k] = uint8(255*(a*h.ink[k]+(1-a)*h.paper[k]) + 0.5)
+	// Each pixel blends the ink with the paper.
+	for i, inkShare := range cover {
+		var rgb [3]uint8
+		for k := range rgb {
+			rgb[k] = uint8(255*(inkShare*h.ink[k]+(1-inkShare)*h.paper[k]) + 0.5)
 		}
-		img.SetRGBA(i%side, i/side, color.RGBA{v[0], v[1], v[2], 255})
+		img.SetRGBA(i%side, i/side, color.RGBA{rgb[0], rgb[1], rgb[2], 255})
 	}
 	return img
 }
 
-// draw covers the pixels within half the line's width of the segment from a to b. Pixels at the edge are covered in part.
+// drawSegment covers the pixels within half the line's width of the segment from a to b. Pixels at the edge are covered
+// in part.
 func (h *hand) draw(cover []float64, side int, a, b point) {
 	dx, dy := b.x-a.x, b.y-a.y
 	length := math.Hypot(dx, dy)
 	if length == 0 {
 		return
 	}
+	// The width lies between that of a horizontal and that of a vertical line, by the slope of the segment.
 	halfWidth := h.level + (h.upright-h.level)*math.Abs(dy)/length
 	scale := float64(side) / 2 // pixels per unit of the coordinates
+	// pixel returns the row or column of a coordinate, clamped to the image.
 	pixel := func(v float64) int { return min(max(int(math.Floor((v+1)*scale)), 0), side-1) }
 	reach := halfWidth + 1/scale // one pixel more, for the soft edge
 	for py := pixel(min(a.y, b.y) - reach); py <= pixel(max(a.y, b.y)+reach); py++ {
 		for px := pixel(min(a.x, b.x) - reach); px <= pixel(max(a.x, b.x)+reach); px++ {
+			// x and y are the coordinates of the pixel's centre.
 			x, y := (float64(px)+0.5)/scale-1, (float64(py)+0.5)/scale-1
 			// t says where the nearest point of the segment lies, from 0 at a to 1 at b.
 			t := min(max(((x-a.x)*dx+(y-a.y)*dy)/(length*length), 0), 1)
