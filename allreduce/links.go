@@ -22,12 +22,12 @@ type peerLinks struct {
 	pool        *pool            // spare buffers for frames
 	run         uint64           // hash of the run id
 	chunkFloats int              // floats of a full chunk
-	pairWindow  int              // chunks that may be in flight to one peer if all ranks send to it
-	grantEvery  uint64           // consumed chunks for one credit frame, at most pairWindow
+	pairWindow  int              // chunks that may be in flight to one peer if all ranks send to it; cfg.Window is for a single sender
+	grantEvery  uint64           // a receiver sends a credit frame after this many consumed chunks; at most pairWindow
 
-	prev, next *peer // the same one if World == 2; nil if World == 1
+	prev, next *peer // the neighbours in the ring; the same one if World == 2, and nil if World == 1
 
-	mu    sync.Mutex
+	mu    sync.Mutex         // guards peers and stats
 	peers map[run.Rank]*peer // created on first use
 	stats Stats
 
@@ -38,7 +38,7 @@ type peerLinks struct {
 // newPeerLinks derives the chunk size and the windows from a valid cfg and the transport. It sends nothing.
 func newPeerLinks(cfg Config, t Transport) (*peerLinks, error) {
 	l := &peerLinks{cfg: cfg, transport: t, run: hash(cfg.Run), chunkFloats: cfg.ChunkBytes / floatBytes}
-	l.stats.Late = make([]time.Duration, cfg.World)
+	l.stats.Late = make([]time.Duration, cfg.World) // Late adds up how long this rank has waited for each other one.
 	if cfg.World == 1 {
 		return l, nil
 	}
@@ -56,7 +56,7 @@ func newPeerLinks(cfg Config, t Transport) (*peerLinks, error) {
 	// Credit is granted well before either window is used up.
 	l.grantEvery = uint64(max(1, min(cfg.Window/4, l.pairWindow/2)))
 	l.pool = &pool{maxSpare: 2 * cfg.Window, size: headerBytes + floatBytes*l.chunkFloats}
-	// A direct transport has a pool of its own, and wraps another transport.
+	// A direct transport has a pool of its own, which replaces the one above. It also wraps another transport, which is then base.
 	base := t
 	if l.direct != nil {
 		l.pool = l.direct.pool
@@ -86,8 +86,8 @@ func (l *peerLinks) peerAt(offset int) *peer {
 func (l *peerLinks) awaited() (rank run.Rank, waits bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for o := range l.cfg.World { // backwards around the ring, starting with the predecessor
-		rank = run.Rank(mod(int(l.cfg.Rank)-1-o, l.cfg.World))
+	for back := range l.cfg.World { // backwards around the ring, starting with the predecessor
+		rank = run.Rank(mod(int(l.cfg.Rank)-1-back, l.cfg.World))
 		p := l.peers[rank]
 		// A peer has two streams of chunks: main, and returned for the sums of a pipelined all-reduce.
 		if p != nil && (p.main.awaited.Load() || p.returned.awaited.Load()) {
@@ -97,8 +97,9 @@ func (l *peerLinks) awaited() (rank run.Rank, waits bool) {
 	return 0, false
 }
 
-// send completes h, writes it into the first bytes of frame and sends the frame. If body is not nil, it is appended on the
-// wire without a copy, which needs a TCP link; the caller keeps it.
+// send completes the header h, writes it into the first headerBytes of frame, and sends the frame, which then belongs to the transport.
+// The caller sets the fields that describe the message, including h.Sum, the payload's checksum. If body is not nil, it is appended on
+// the wire without a copy, and stays the caller's. That needs a direct transport with a TCP link to the peer.
 func (l *peerLinks) send(ctx context.Context, to *peer, frame, body []byte, h header) (err error) {
 	h.Run, h.Generation, h.Sender = l.run, l.cfg.Generation, uint32(l.cfg.Rank)
 	size := len(frame) + len(body) // taken first, since the transport owns the frame after Send
@@ -111,18 +112,19 @@ func (l *peerLinks) send(ctx context.Context, to *peer, frame, body []byte, h he
 	if err != nil {
 		return fmt.Errorf("send to rank %d: %w", to.rank, err)
 	}
-	l.count(func(s *Stats) {
+	l.count(func(s *Stats) { // count calls the function with l.stats.
 		s.FramesSent++
 		s.BytesSent += int64(size)
 	})
 	return nil
 }
 
-// abortTime bounds how long a failed rank tries to notify its peers. smallWorld bounds how many ranks it notifies without
-// having communicated with them: they may wait for it in an exchange that it has not begun. In larger worlds the remaining ranks
-// find out when all ranks are waiting, which saves a connection between every pair of ranks.
 const (
-	abortTime  = time.Second
+	// abortTime bounds how long a failed rank tries to notify its peers.
+	abortTime = time.Second
+	// smallWorld is the largest world in which a failed rank notifies all ranks, even those with which it has not communicated. They may
+	// wait for it in an exchange that it has not begun. In a larger world it notifies only its peers and the smallWorld - 1 ranks after
+	// it, which saves a connection between every pair of ranks. The rest find out when all ranks are waiting.
 	smallWorld = 64
 )
 
@@ -136,11 +138,12 @@ func (l *peerLinks) abort(ctx context.Context, err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTime)
 	defer cancel()
 	// If err is an abort from another rank, errors.As replaces cause by it, which keeps its origin and its reason.
+	// origin is the rank that failed first, and via the rank that sent the abort to this one.
 	cause := &abortError{origin: l.cfg.Rank, via: l.cfg.Rank, reason: err.Error()}
 	errors.As(err, &cause)
 	// Register the first ranks after this one as peers, so that they are notified too.
-	for o := 1; o < min(l.cfg.World, smallWorld); o++ {
-		l.peerAt(o)
+	for offset := 1; offset < min(l.cfg.World, smallWorld); offset++ {
+		l.peerAt(offset)
 	}
 	l.mu.Lock()
 	peers := slices.Collect(maps.Values(l.peers))

@@ -17,12 +17,12 @@ import (
 // and keeps its state in memory.
 type Config struct {
 	ID    string // permanent name of the node in its group, such as the pod's name
-	Group string // token in every subject; one NATS can carry several groups; empty: "default"
+	Group string // name of the group, which is part of every NATS subject, so that groups can share a server; empty means "default"
 	// NATS is the connection to the broker, which the caller closes. It should serve only the coordinator, and reconnect for ever.
 	NATS *nats.Conn
 
-	// RaftAddr is host:port where raft listens if there are peers. A host that is a name, not an IP address,
-	// means all interfaces, because at boot it may not resolve yet.
+	// RaftAddr is host:port where raft listens if there are peers. If the host is a name other than localhost, the node listens
+	// on all interfaces, because at boot the name may not resolve yet.
 	RaftAddr string
 	// Peers maps the id of each node of a new group, including this one, to its host:port. It must be the same on every node.
 	// Names are resolved again at every dial, so addresses may change. A leader admits the nodes in its Peers and the nodes
@@ -33,16 +33,19 @@ type Config struct {
 	DataDir string
 	// TLS configures both ends of the connections between nodes, and must make each end verify the other. nil means no encryption.
 	// That requires Insecure if other machines can reach RaftAddr, because any of them could destroy the group.
-	TLS      *tls.Config
+	TLS *tls.Config
+	// Insecure allows a raft port without TLS that other machines can reach.
 	Insecure bool
 	// Warning, if not nil, returns what an operator must attend to, such as a certificate that expires soon, or "". The node reports it
 	// in the status, unless its disk has a fault. It must be safe for concurrent use.
 	Warning func() string
 
-	// Rescue makes the node a group of its own with the state that it has, after it has ended with ErrRescue.
+	// Rescue makes the node a group of its own with the state that it has. Set it to restart a node that has ended with ErrRescue,
+	// which says that most nodes of its group have lost their data.
 	Rescue bool
 
-	// Lease is how long a member may send no beat before it is removed. It should be at least 3 times api.Interval. 0 means 1.2 s.
+	// Lease is how long a worker may send no beat before it is removed from its run. It should be at least 3 times api.Interval, the
+	// time between two beats. 0 means 1.2 s.
 	Lease time.Duration
 	// Heartbeat is raft's heartbeat timeout. A follower that hears no leader for 1-3 heartbeats starts an election, which times
 	// out after 5 heartbeats. 0 means 500 ms.
@@ -58,7 +61,7 @@ type Config struct {
 func (c Config) withDefaults() Config {
 	c.Group = cmp.Or(c.Group, "default")
 	c.Lease = cmp.Or(c.Lease, 1200*time.Millisecond)
-	c.Heartbeat = cmp.Or(c.Heartbeat, api.ElectionTimeout/api.HeartbeatsPerElection)
+	c.Heartbeat = cmp.Or(c.Heartbeat, api.ElectionTimeout/api.HeartbeatsPerElection) // 2.5 s / 5
 	if c.Logger == nil {
 		c.Logger = hclog.NewNullLogger()
 	}
@@ -101,12 +104,14 @@ func (c Config) validateMembership() error {
 	return nil
 }
 
-// exposed reports whether other machines can connect to this node's raft port without TLS, although Insecure is not set.
+// isExposed reports whether other machines can connect to this node's raft port without TLS, although Insecure is not set. A node
+// without peers opens no port, and a Listener is the caller's concern.
 func (c Config) exposed() bool {
 	if len(c.Peers) == 0 || c.Listener != nil || c.TLS != nil || c.Insecure {
 		return false
 	}
-	host, _, _ := net.SplitHostPort(bindAddress(c.RaftAddr)) // validateNetwork has checked the address
+	// bindAddress is where the node really listens. Its host is empty for all interfaces, which counts as exposed.
+	host, _, _ := net.SplitHostPort(bindAddress(c.RaftAddr)) // validateNetwork has checked the address.
 	return host != "localhost" && !net.ParseIP(host).IsLoopback()
 }
 

@@ -19,26 +19,27 @@ import (
 // warmUp is the number of initial all-reduces, which open connections and fill buffers, and are not timed.
 const warmUp = 2
 
-// result is what one all-reduce costs a rank.
+// result is what one all-reduce costs a rank. round fills it for a single all-reduce, without the hash, and measure summarises all rounds.
 type result struct {
 	seconds float64 // median elapsed time
 	cpu     float64 // mean CPU time, in seconds
-	sent    int64   // bytes sent
+	sent    int64   // bytes sent in the last round
 	hash    uint64  // hash of the summed gradients
 }
 
 // rank is one member of the ring.
 type rank struct {
-	options
-	cfg       allreduce.Config
+	options                    // the flags; r.nats, r.plaintext and r.rounds are -nats, -plaintext and -rounds
+	cfg       allreduce.Config // has this rank's number (Rank), and the number of ranks (World)
 	nc        *nats.Conn
 	ring      *allreduce.Ring
-	gradients *gradients
+	gradients *gradients // the synthetic gradients; an all-reduce leaves its result in their Sums
 }
 
 // takePart connects to the other ranks and measures. Without -nats, rank 0 also runs the NATS server, until all ranks have left.
+// With -nats, the gradients go through the server, which is then a process of its own. An error ends the program, so nothing is closed.
 func takePart(cfg allreduce.Config, o options) (_ result, err error) {
-	creds, err := o.load(credentials.Worker)
+	creds, err := o.load(credentials.Worker) // reads a worker's certificate from the folder -certificates
 	if err != nil {
 		return result{}, err
 	}
@@ -56,9 +57,9 @@ func takePart(cfg allreduce.Config, o options) (_ result, err error) {
 		return result{}, err
 	}
 	measured, err := r.measure(context.Background())
-	err = errors.Join(err, leave(r.nc))
+	err = errors.Join(err, leave(r.nc)) // leave tells the server that this rank no longer needs it.
 	if err == nil && ownServer != nil {
-		err = ownServer.wait()
+		err = ownServer.wait() // wait stops the server once all ranks have left.
 	}
 	return measured, err
 }
@@ -68,66 +69,69 @@ func (r *rank) join(creds *credentials.Credentials) (err error) {
 	if r.nc, err = connect(r.options, creds); err != nil {
 		return err
 	}
-	t, err := allreduce.NATS(r.nc, r.cfg)
+	transport, err := allreduce.NATS(r.nc, r.cfg)
 	if err != nil {
 		return err
 	}
 	if !r.nats {
-		t = allreduce.Direct(t, r.cfg, &allreduce.Links{NATS: r.nc, TLS: creds.With(credentials.Worker), Plaintext: r.plaintext, Logger: slog.Default()})
+		// Direct wraps the NATS transport, and uses it to set up shared memory or TCP connections to the other ranks.
+		transport = allreduce.Direct(transport, r.cfg, &allreduce.Links{NATS: r.nc, TLS: creds.With(credentials.Worker), Plaintext: r.plaintext, Logger: slog.Default()})
 	}
-	r.ring, err = allreduce.New(r.cfg, t)
+	r.ring, err = allreduce.New(r.cfg, transport)
 	return err
 }
 
 // measure runs all rounds, and summarises those after the warm-up.
-func (r *rank) measure(ctx context.Context) (all result, err error) {
+func (r *rank) measure(ctx context.Context) (summary result, err error) {
 	var times []float64
 	for i := range warmUp + r.rounds {
-		one, err := r.round(ctx, run.Step(i))
+		ofRound, err := r.round(ctx, run.Step(i))
 		if err != nil {
-			return all, err
+			return summary, err
 		}
 		if i >= warmUp {
-			times = append(times, one.seconds)
-			all.cpu += one.cpu / float64(r.rounds)
-			all.sent = one.sent
+			times = append(times, ofRound.seconds)
+			summary.cpu += ofRound.cpu / float64(r.rounds)
+			summary.sent = ofRound.sent
 		}
 	}
 	slices.Sort(times)
-	all.seconds = times[len(times)/2]
-	all.hash = xxh3.Hash(dtype.Bytes(r.gradients.Sums))
-	return all, nil
+	summary.seconds = times[len(times)/2]
+	summary.hash = xxh3.Hash(dtype.Bytes(r.gradients.Sums))
+	return summary, nil
 }
 
-// round measures one all-reduce. Its CPU time includes what this rank still does for slower ranks.
-func (r *rank) round(ctx context.Context, step run.Step) (one result, err error) {
-	r.gradients.refill()
+// round measures one all-reduce. Its CPU time includes what this rank still does for slower ranks. step numbers the round; like
+// the names of the barriers, it must be the same on all ranks.
+func (r *rank) round(ctx context.Context, step run.Step) (measured result, err error) {
+	r.gradients.refill() // The last all-reduce may have overwritten the gradients.
 	cpuBefore, err := r.cpuSeconds()
 	if err != nil {
-		return one, err
+		return measured, err
 	}
 	if err := r.ring.Barrier(ctx, step, "start"); err != nil {
-		return one, err
+		return measured, err
 	}
 	start, sentBefore := time.Now(), r.ring.Stats().BytesSent
 	if err := r.gradients.sum(ctx, r.ring, step); err != nil {
-		return one, err
+		return measured, err
 	}
-	one.seconds = time.Since(start).Seconds()
-	one.sent = r.ring.Stats().BytesSent - sentBefore
+	measured.seconds = time.Since(start).Seconds()
+	measured.sent = r.ring.Stats().BytesSent - sentBefore
 	if err := r.ring.Barrier(ctx, step, "end"); err != nil {
-		return one, err
+		return measured, err
 	}
 	cpuAfter, err := r.cpuSeconds()
-	one.cpu = cpuAfter - cpuBefore
-	return one, err
+	measured.cpu = cpuAfter - cpuBefore
+	return measured, err
 }
 
 // cpuSeconds returns the CPU time that counts for this rank. With -nats, rank 0 adds the CPU time of the server.
+// The function of the same name returns the time of this process, and serverCPUSeconds asks the server for its own.
 func (r *rank) cpuSeconds() (float64, error) {
 	if !r.nats || r.cfg.Rank != 0 {
 		return cpuSeconds(), nil
 	}
-	server, err := serverCPUSeconds(r.nc)
-	return server + cpuSeconds(), err
+	ofServer, err := serverCPUSeconds(r.nc)
+	return ofServer + cpuSeconds(), err
 }

@@ -12,6 +12,12 @@ import (
 	"github.com/metrixml/metrix/internal/machine/access"
 )
 
+// This file decides which requests the server answers. Three settings of the Config matter:
+//
+//   - Token and Public say who may call. With neither, only the server's own user and root may.
+//   - Hosts (--allow-host) lists the names by which the server may be addressed, besides localhost and IP addresses.
+//   - Origins (--allow-origin) lists the other sites whose pages may call the server from a browser.
+
 // normalize converts the user's token, prefix, hosts and origins to the form in which requests have them, or refuses them.
 func (c *Config) normalize() (err error) {
 	c.Token, err = access.CleanToken(c.Token)
@@ -28,9 +34,9 @@ func (c *Config) normalize() (err error) {
 		return fmt.Errorf("--path-prefix %q must be a plain path, such as /search", c.PathPrefix)
 	}
 	c.PathPrefix = prefix
-	c.Hosts, c.Origins = slices.Clone(c.Hosts), slices.Clone(c.Origins)
+	c.Hosts, c.Origins = slices.Clone(c.Hosts), slices.Clone(c.Origins) // The caller's slices must not change.
 	for i, host := range c.Hosts {
-		c.Hosts[i] = access.HostName(strings.TrimSpace(host))
+		c.Hosts[i] = access.HostName(strings.TrimSpace(host)) // in lower case, and without a port, brackets or a final dot
 		if c.Hosts[i] == "" || strings.ContainsAny(host, "/*") {
 			return fmt.Errorf("--allow-host %q must be the name of one host, such as search.example.com", host)
 		}
@@ -47,6 +53,7 @@ func parseOrigin(text string) (string, error) {
 		return text, nil
 	}
 	u, err := url.Parse(strings.ToLower(strings.TrimSuffix(text, "/")))
+	// The last condition refuses all that a URL may have besides its scheme and host, such as a path, a query or a user.
 	if err != nil || u.Host == "" || strings.Contains(u.Host, "*") || u.String() != u.Scheme+"://"+u.Host {
 		return "", fmt.Errorf("--allow-origin %q must be a scheme and a host, such as https://shop.example.com, or * for all", text)
 	}
@@ -62,13 +69,15 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		// comes before the token, which browsers do not send with it. Without a token, only a public server answers other users.
 		switch {
 		case isProbe(r):
-			s.probe(w, r)
+			s.probe(w, r) // answers the health check
 		case !s.answersTo(r):
 			refuse(w, http.StatusForbidden, fmt.Errorf("this server does not answer to the host %.100q; start it with --allow-host", access.HostName(r.Host)))
 		case r.Method == http.MethodOptions && r.Header.Get("Access-Control-Request-Method") != "":
 			s.preflight(w, r)
 		case s.config.Token != "" && !access.HasToken(r, s.config.Token):
+			// AskForToken sets the header that makes a browser ask for the token, and returns the error to send.
 			refuse(w, http.StatusUnauthorized, access.AskForToken(w))
+		// CallerOf finds who holds the other end of the connection. Owner is this process's user, or root.
 		case s.config.Token == "" && !s.config.Public && access.CallerOf(r) != access.Owner:
 			refuse(w, http.StatusForbidden, errors.New("this server answers only the user who has started it; for other users and their proxies, start it with --token"))
 		default:
@@ -88,16 +97,17 @@ func (s *Server) answersTo(r *http.Request) bool {
 	return len(s.config.Hosts) == 0 && (s.config.Token != "" || s.config.Public || r.TLS != nil)
 }
 
+// allowsOrigin reports whether pages of an origin may call the server. origin is the header Origin, which is empty if a request lacks it.
 func (s *Server) allowsOrigin(origin string) bool {
 	return origin != "" && (slices.Contains(s.config.Origins, origin) || slices.Contains(s.config.Origins, "*"))
 }
 
 // shareWithOrigins lets the pages of the allowed origins read responses (CORS), including refusals. Browsers hide the responses
-// from all other pages.
+// from all other pages. The handler must lie outside guard, so that guard's refusals and preflights get the header too.
 func (s *Server) shareWithOrigins(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if len(s.config.Origins) > 0 {
-			w.Header().Add("Vary", "Origin")
+			w.Header().Add("Vary", "Origin") // A cache must not give one origin's response to another.
 		}
 		if origin := r.Header.Get("Origin"); s.allowsOrigin(origin) {
 			w.Header().Set("Access-Control-Allow-Origin", origin)
@@ -115,6 +125,6 @@ func (s *Server) preflight(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Access-Control-Allow-Methods", "GET, POST")
 	w.Header().Set("Access-Control-Allow-Headers", r.Header.Get("Access-Control-Request-Headers"))
-	w.Header().Set("Access-Control-Max-Age", "600")
+	w.Header().Set("Access-Control-Max-Age", "600") // The browser may keep this answer for 600 seconds.
 	w.WriteHeader(http.StatusNoContent)
 }

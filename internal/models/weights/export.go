@@ -13,7 +13,7 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// Format is a kind of file that a network is exported to.
+// Format is a kind of file that a network is exported to. The empty Format means Safetensors.
 type Format string
 
 const (
@@ -26,12 +26,14 @@ const (
 
 // Model is a network with its values.
 type Model struct {
+	// Network describes the layers, and where each parameter and statistic lies in its block.
 	Network *model.Network
-	// Params and Buffers are the flat blocks, in the network's canonical order.
+	// Params and Buffers are the flat blocks of parameters and of running statistics, in the network's canonical order.
 	Params, Buffers []float32
 	// Metadata is written to an ONNX file's metadata_props, and to the header of a safetensors file.
 	Metadata map[string]string
-	// Extra has tensors that a safetensors file stores after the network's own. An ONNX file lacks them.
+	// Extra has tensors that a safetensors file stores after the network's own, such as those from before LoRA was merged.
+	// An ONNX file lacks them, and check does not look at them.
 	Extra []checkpoint.Tensor
 }
 
@@ -50,7 +52,8 @@ func (m Model) check() error {
 	return nil
 }
 
-// Tensors are the parameters and statistics of a network by name, as views of the two blocks.
+// Tensors are the parameters and statistics of a network by name, as views of the two blocks. They share the blocks' memory, so a change
+// to a tensor's Data changes the block.
 func Tensors(n *model.Network, params, buffers []float32) []checkpoint.Tensor {
 	out := make([]checkpoint.Tensor, 0, len(n.Params)+len(n.Buffers))
 	for _, p := range n.Params {
@@ -74,6 +77,7 @@ func write(w io.Writer, format Format, m Model) error {
 		return writeONNX(w, m)
 	}
 	if len(m.Metadata) > 0 {
+		// WriteTensors takes no metadata, so this writer adds it to the header as the file passes through.
 		w = &withMetadata{w: w, metadata: m.Metadata}
 	}
 	return checkpoint.WriteTensors(w, append(Tensors(m.Network, m.Params, m.Buffers), m.Extra...))
@@ -90,7 +94,9 @@ func Export(path string, format Format, m Model, overwrite bool) (err error) {
 			err = fmt.Errorf("weights: export to %s: %w", path, err)
 		}
 	}()
-	if !overwrite { // of two exports at once, the second must see the file of the first
+	// Claim keeps other commands from writing the path, and fails if one is doing so. Otherwise two exports at once could both find that
+	// the file does not exist, and one would replace the other's.
+	if !overwrite {
 		release, err := disk.Claim(path)
 		if err != nil {
 			return err
@@ -100,10 +106,11 @@ func Export(path string, format Format, m Model, overwrite bool) (err error) {
 	if err := checkWritable(path, overwrite); err != nil {
 		return err
 	}
+	// WriteOutput makes the temporary file f, and renames it if the function succeeds. A symbolic link at path usually stays.
 	return disk.WriteOutput(path, func(f *os.File) error { return errors.Join(write(f, format, m), f.Sync()) })
 }
 
-// checkWritable checks that path may become the exported file.
+// checkWritable refuses a path that is a folder, or that exists and may not be overwritten. It does not check permissions.
 func checkWritable(path string, overwrite bool) error {
 	info, err := os.Lstat(path)
 	switch {

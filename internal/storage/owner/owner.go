@@ -9,6 +9,9 @@ import (
 	"path/filepath"
 )
 
+// ids returns the numeric owner and group of a file. It, CanWrite and copyACL have a version for each platform. The functions of this
+// file that report something return false if a path cannot be examined.
+
 // Mine reports whether this user owns what is at a path. It does not follow a symbolic link.
 //
 // Some file systems record another owner than the user's ID, as NFS does for root and SMB for everybody. There, a file counts as
@@ -43,8 +46,9 @@ func probeFolder(parent string) fs.FileInfo {
 
 // Private reports whether a path is a folder of this user, not a link, and as closed to others as its file system allows.
 //
-// With fsGroup, Kubernetes opens all files of a volume to a group at each mount, and chmod -R may have let everybody read them.
-// Private restores the mode 0700 of such a folder, unless another user has put something into it, or everybody could write to it.
+// Private may change the folder's mode. With a pod's setting fsGroup, Kubernetes opens all files of a volume to a group at each mount,
+// and chmod -R may have let everybody read them. Private restores the mode 0700 of such a folder, unless another user has put something
+// into it, or everybody could write to it.
 func Private(path string) bool {
 	info, err := os.Lstat(path)
 	if err != nil || !info.IsDir() || !Mine(path) {
@@ -60,8 +64,8 @@ func Private(path string) bool {
 	}
 	// All bits of the group are cleared, and those by which others read and enter. If others may write, that bit stays, and the
 	// folder is refused.
-	closed := info.Mode() &^ 0o075
-	if closed.Perm() != 0o700 || !hasOneOwner(path) || os.Chmod(path, closed) != nil {
+	closedMode := info.Mode() &^ 0o075
+	if closedMode.Perm() != 0o700 || !hasOneOwner(path) || os.Chmod(path, closedMode) != nil {
 		return false
 	}
 	info, err = os.Lstat(path) // some file systems ignore a chmod
@@ -83,16 +87,17 @@ func hasOneOwner(folder string) bool {
 			return err
 		}
 		if user, _ := ids(info); user != owner {
-			return fs.ErrPermission
+			return fs.ErrPermission // Any error would do: it ends the walk.
 		}
 		return nil
 	}) == nil
 }
 
-// Shared reports whether a folder is a temporary one in which other users can put files, such as /tmp.
+// Shared reports whether a folder is a temporary one in which other users can put files, such as /tmp. Its group or others must be
+// able to write to it, and it must have the sticky bit or be the system's temporary folder.
 func Shared(folder string) bool {
 	info, err := os.Stat(folder)
-	if err != nil || info.Mode()&0o022 == 0 {
+	if err != nil || info.Mode()&0o022 == 0 { // 0o022 has the write bits of the group and of others.
 		return false
 	}
 	temporary, err := os.Stat(os.TempDir())
@@ -132,6 +137,8 @@ func Name(base, suffix string) string {
 	if _, err := os.Lstat(usual); err != nil {
 		return usual
 	}
+	// The usual path exists. It cannot be taken over if a stranger has put it into a shared folder, or if it is another user's and
+	// this user may not write it.
 	if Stranger(usual) || !CanWrite(usual) && !Mine(usual) {
 		return own
 	}
@@ -139,22 +146,24 @@ func Name(base, suffix string) string {
 }
 
 // Inherit gives an open file or folder the mode and the access control list of what is at a path, and also its owner and group
-// where this user may set them. If nothing is there, or the file system has no permissions, f stays as it is.
+// where this user may set them. f is meant to replace that. It stays as it is if nothing is there, if only one of the two is a folder,
+// or if the file system has no permissions. The setuid bit is not passed on.
 func Inherit(f *os.File, path string) {
 	old, errOld := os.Stat(path)
-	now, errNow := f.Stat()
-	if errors.Join(errOld, errNow) != nil || old.IsDir() != now.IsDir() {
+	current, errCurrent := f.Stat()
+	if errors.Join(errOld, errCurrent) != nil || old.IsDir() != current.IsDir() {
 		return
 	}
-	user, group := ids(old)
-	nowUser, nowGroup := ids(now)
+	oldUser, oldGroup := ids(old)
+	currentUser, currentGroup := ids(current)
 	// Each step is only attempted, so its error is ignored. An ID of -1 leaves the owner or the group as it is.
-	if group != nowGroup {
-		_ = f.Chown(-1, group) // Only a member of the group may do this.
+	// The owner comes last, since only a file's owner and root may change the rest.
+	if oldGroup != currentGroup {
+		_ = f.Chown(-1, oldGroup) // Only a member of the group may do this.
 	}
 	copyACL(f, path)
 	_ = f.Chmod(old.Mode() &^ fs.ModeSetuid)
-	if user != nowUser {
-		_ = f.Chown(user, -1) // Only root may do this.
+	if oldUser != currentUser {
+		_ = f.Chown(oldUser, -1) // Only root may do this.
 	}
 }
