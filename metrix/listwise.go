@@ -2,9 +2,9 @@ package metrix
 
 import "math"
 
-// Listwise is the loss of an anchor as one function of all its similarities at once, for losses
-// that are not sig+ of a sum plus sig- of a sum: those that weigh every positive against the
-// negatives. It is reduced, mixed, cut into ranges and differentiated like any other form.
+// Listwise is the loss of an anchor as one function of all its similarities at once. It is for losses that weigh every positive
+// against the negatives, and so do not fit the package comment's formula, which sums positives and negatives separately.
+// A Form with a Listwise is reduced, mixed, cut into ranges of anchors and differentiated like any other.
 type Listwise struct {
 	// Loss returns the loss of one anchor, 0 where there is nothing to compare, and how many of
 	// its terms are above zero (what MeanOverNonZero counts). It is called from several goroutines.
@@ -13,13 +13,13 @@ type Listwise struct {
 	Terms func(positives, negatives int) int
 	// Soft says that Loss has a meaning for labels between 0 and 1, so that it can be mixed.
 	Soft bool
-	// Between says that Loss needs Neighbors.Between.
+	// Between says that Loss also needs the similarities between positives and negatives (Neighbors.Between).
 	Between bool
 }
 
 // Neighbors is what one anchor is compared with.
 type Neighbors struct {
-	S []float64 // s(a, x)
+	S []float64 // similarity s(a, x) of the anchor a with each candidate x
 	Y []float32 // label of each x: 1 positive, 0 negative, and lambda for mixes
 	// Class is the class of the anchor. It is 0 if S has mixes.
 	Class int32
@@ -33,11 +33,12 @@ type Neighbors struct {
 	Between    func(p int) []float64
 	AddBetween func(p int, ds []float64)
 
-	shortfall float64  // 1 - s(a, a), which is above 0 for the mixes of a form with Form.Virtual
+	// With Form.Virtual, mixes join the batch as anchors, and can be shorter than 1. Their similarity with themselves then varies.
+	shortfall float64  // 1 - s(a, a); 0 for an anchor of unit length
 	dSelf     *float64 // receives dLoss/ds(a, a), unless s(a, a) is a constant
 }
 
-// self returns s(a, a).
+// self returns s(a, a), the anchor's similarity with itself.
 func (n Neighbors) self() float64 { return 1 - n.shortfall }
 
 // softplus returns log(1 + e^x) and its derivative, the logistic function of x.
@@ -50,9 +51,10 @@ func softplus(x float64) (y, dy float64) {
 	return math.Log1p(e), e / (1 + e)
 }
 
-// logSum returns log SUM_k w(y_k) e^{s_k / t}, minus infinity for a sum without weight. The weight of a label y is 1-y with
-// byComplement, and 1 with weightOne.
+// logSum returns log SUM_k w(y_k) e^{s_k / t}, minus infinity for a sum without weight. s has the similarities, y their
+// labels, and t is the temperature. The weight of a label y is 1-y with byComplement, and 1 with weightOne.
 func logSum(s []float64, y []float32, w weight, t float64) float64 {
+	// The largest similarity with a weight is subtracted from all, so that their exponentials do not overflow.
 	largest := math.Inf(-1)
 	for k, x := range s {
 		// The negation lets a NaN through, which max then passes on to the result.
@@ -66,7 +68,7 @@ func logSum(s []float64, y []float32, w weight, t float64) float64 {
 	var sum float64
 	var buffer chunk
 	for lo := 0; lo < len(s); lo += len(buffer) {
-		e := buffer.exp(s[lo:], largest, t, 0)
+		e := buffer.exp(s[lo:], largest, t, 0) // The 0 subtracts nothing further.
 		for k, label := range y[lo:][:len(e)] {
 			sum += w.of(label) * e[k]
 		}
@@ -77,11 +79,12 @@ func logSum(s []float64, y []float32, w weight, t float64) float64 {
 // chunk holds exponentials, which are computed many at a time.
 type chunk [256]float64
 
-// exp returns e^{(s_k - largest)/t - logSumExp} for the first elements of s, as many as the chunk holds.
+// exp returns e^{(s_k - largest)/t - logSumExp} for the first elements of s, as many as the chunk holds. The result is valid
+// until the next call. With largest 0 and the logSum of s, it is the softmax of s/t.
 func (c *chunk) exp(s []float64, largest, t, logSumExp float64) []float64 {
 	e := c[:min(len(c), len(s))]
-	logits(e, s[:len(e)], largest, t, logSumExp)
-	exp(e)
+	logits(e, s[:len(e)], largest, t, logSumExp) // It writes the exponents to e.
+	exp(e)                                       // It replaces each by its exponential.
 	return e
 }
 
@@ -94,11 +97,11 @@ func (w weight) of(y float32) float64 { return w.constant + w.slope*float64(y) }
 //
 // that is, -log of the softmax of each positive among itself and the negatives. A mix is compared
 // as a positive with weight y and is in the sum with weight 1-y. The terms of the loss are the positives. rho is applied to each
-// positive's similarity s_p first, for example to subtract a margin.
+// positive's similarity s_p first, for example to subtract a margin. t is the temperature.
 func softmaxOfPositives(t float64, rho Scalar) *Listwise {
 	return &Listwise{Soft: true, Terms: func(positives, _ int) int { return positives }, Loss: func(n Neighbors) (value float64, nonzero int) {
 		logSumExp := logSum(n.S, n.Y, byComplement, t)
-		if math.IsInf(logSumExp, -1) {
+		if math.IsInf(logSumExp, -1) { // The anchor has no negatives.
 			return 0, 0
 		}
 		// dLogSumExp sums the derivatives with respect to logSumExp. The last loop distributes it over the negatives by their softmax.
@@ -109,14 +112,14 @@ func softmaxOfPositives(t float64, rho Scalar) *Listwise {
 				continue
 			}
 			adjusted, slope := rho(s) // rho(s) and its derivative
-			l, dl := softplus(logSumExp - adjusted/t)
-			value += y * l
-			if l > 0 {
+			term, dTerm := softplus(logSumExp - adjusted/t)
+			value += y * term
+			if term > 0 {
 				nonzero++
 			}
 			if n.DS != nil {
-				n.DS[j] -= y * dl * slope / t
-				dLogSumExp += y * dl
+				n.DS[j] -= y * dTerm * slope / t
+				dLogSumExp += y * dTerm
 			}
 		}
 		var buffer chunk
@@ -142,15 +145,16 @@ func supervisedContrast(t float64) *Listwise {
 			labelSum += float64(n.Y[j])
 			weightedSum += float64(n.Y[j]) * s
 		}
-		if labelSum == 0 {
+		if labelSum == 0 { // The anchor has no positives.
 			return 0, 0
 		}
 		logSumExp := logSum(n.S, n.Y, weightOne, t)
 		value = logSumExp - weightedSum/labelSum/t
 		var buffer chunk
+		// The derivative is the candidate's softmax minus its share of the labels, divided by t. The loop does not run if DS is nil.
 		for lo := 0; lo < len(n.DS); lo += len(buffer) {
-			for k, e := range buffer.exp(n.S[lo:], 0, t, logSumExp) {
-				n.DS[lo+k] += (e - float64(n.Y[lo+k])/labelSum) / t
+			for k, softmax := range buffer.exp(n.S[lo:], 0, t, logSumExp) {
+				n.DS[lo+k] += (softmax - float64(n.Y[lo+k])/labelSum) / t
 			}
 		}
 		if value > 0 {

@@ -2,7 +2,7 @@ package metrix
 
 import "math"
 
-// coincident is the squared distance below which two unit rows count as equal: their
+// coincidentBelow is the squared distance below which two unit rows count as equal: their
 // distance is 0 and has no derivative.
 const coincident = 1e-9
 
@@ -20,22 +20,24 @@ func euclidean(s float64) (y, dy float64) {
 //
 //	SUM_p SUM_n phi( d(a,p) - min(d(a,n), d(p,n)) + m ),  phi = [x]+ or log(1 + e^x),
 //
-// where d(p,n) takes part only with swap, and the sums run over the triplets that miner keeps. The terms of the loss are the
-// triplets. It costs P x N per anchor. distance gives d for a similarity, and smooth selects the second phi.
+// where a is the anchor, p a positive, n a negative and m the margin. d(p,n) takes part only with swap, and the sums run over the
+// triplets that miner keeps. The terms of the loss are the triplets. An anchor costs its number of positives times that of its
+// negatives. distance gives d and its derivative for a similarity, and smooth selects the second phi.
+// The result is not Soft, so it gets no mixes, and Neighbors.Positives is always a count.
 func triplets(margin float64, distance Scalar, smooth, swap bool, miner tripletMiner) *Listwise {
-	phi := Hinge(1, 0)
+	phi := Hinge(1, 0) // With slope 1 and shift 0, this is max(0, x).
 	if smooth {
 		phi = softplus
 	}
 	return &Listwise{
-		Between: swap,
+		Between: swap, // It asks for the similarities between positives and negatives.
 		Terms:   miner.terms,
 		Loss: func(around Neighbors) (value float64, nonzero int) {
 			keep := miner.of(around, margin)
 			for p := range around.Positives {
-				v, k := tripletsOf(around, p, margin, distance, phi, keep)
-				value += v
-				nonzero += k
+				valueOfPositive, nonzeroOfPositive := tripletsOf(around, p, margin, distance, phi, keep)
+				value += valueOfPositive
+				nonzero += nonzeroOfPositive
 			}
 			return value, nonzero
 		},
@@ -44,8 +46,9 @@ func triplets(margin float64, distance Scalar, smooth, swap bool, miner tripletM
 
 // tripletMiner chooses triplets. The choice is not differentiated.
 type tripletMiner struct {
-	// of returns a predicate that says whether the triplet of positive p and negative n is kept. dp and dn are their distances
-	// from the anchor. Both p and n count from 0: around.S has the anchor's similarities with the positives, and then with the negatives.
+	// filterFor returns a predicate that says whether an anchor's triplet of positive p and negative n is kept. dp and dn are their
+	// distances from the anchor. around.S has the anchor's similarities with the positives, and then with the negatives. p and n each
+	// count from 0, so the negative is at around.S[around.Positives+n].
 	of func(around Neighbors, margin float64) func(p, n int, dp, dn float64) bool
 	// terms returns how many triplets an anchor has; nil if that does not follow from the labels.
 	terms func(positives, negatives int) int
@@ -110,23 +113,24 @@ func tripletsOf(around Neighbors, p int, margin float64, distance, phi Scalar, k
 				toNegative, slopeToNegative, swapped = fromPositive, slope, true
 			}
 		}
-		v, dv := phi(toPositive - toNegative + margin)
-		value += v
-		if v > 0 {
+		term, dTerm := phi(toPositive - toNegative + margin)
+		value += term
+		if term > 0 {
 			nonzero++
 		}
-		if around.DS == nil || dv == 0 {
+		if around.DS == nil || dTerm == 0 {
 			continue
 		}
-		around.DS[p] += dv * slopeToPositive
+		// By the chain rule, each similarity gets the derivative of phi times the slope of its distance, with that distance's sign.
+		around.DS[p] += dTerm * slopeToPositive
 		if swapped {
-			dBetween[j] -= dv * slopeToNegative
+			dBetween[j] -= dTerm * slopeToNegative
 		} else {
-			around.DS[around.Positives+j] -= dv * slopeToNegative
+			around.DS[around.Positives+j] -= dTerm * slopeToNegative
 		}
 	}
 	if around.DS != nil && between != nil {
-		around.AddBetween(p, dBetween)
+		around.AddBetween(p, dBetween) // It passes the gradient on to the embeddings of p and of the negatives.
 	}
 	return value, nonzero
 }

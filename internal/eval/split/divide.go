@@ -7,6 +7,8 @@ import (
 
 // In a Plan, Given says that the test split is the dataset's own, and OwnValidation says the same of the validation split. Inherited
 // says that the split is that of the run from which this one starts. Final has the images that the delivered model is trained on.
+// Test is the fold of the test, and Validation has the folds that divide Test.Train. A Fold lists its training images, its queries and
+// its gallery by their indices in Pool. p.set is the undivided dataset, whose training images come first in Pool.
 
 // division says which images the workers of a run get.
 type division = string
@@ -21,7 +23,7 @@ const (
 // run validates on the plan's folds, and leaves in Validation only what the run validates on. A head search has many folds, so it
 // gets the undivided set.
 func (p *Plan) Divide() (*dataset.Set, error) {
-	if p.division == "" {
+	if p.division == "" { // A run that has begun has stored its division.
 		if err := p.chooseDivision(); err != nil {
 			return nil, err
 		}
@@ -30,16 +32,17 @@ func (p *Plan) Divide() (*dataset.Set, error) {
 	case undivided:
 		return p.withCameraRule(p.set), nil
 	case byClasses:
-		// The held-out classes become the test split of the returned set. Their related images must not find each other.
+		// The held-out classes become the test split of the returned set. With markGroups, related images among
+		// them do not count as matches of each other.
 		train := p.Validation[0].Train
-		held := without(p.Test.Train, train)
-		set := p.set.HoldOutImages(train, held)
+		heldOut := without(p.Test.Train, train)
+		set := p.set.HoldOutImages(train, heldOut)
 		if p.recipe.GroupsNearDuplicates() && !p.OwnValidation {
-			p.markGroups(set.Test, held)
+			p.markGroups(set.Test, heldOut)
 		}
 		return p.withCameraRule(set), nil
 	}
-	// The division is byFold.
+	// The division is byFold. The workers evaluate the first validation fold, or the test if the run does not validate.
 	fold := p.Test
 	if p.Folded {
 		fold = p.Validation[0]
@@ -48,41 +51,43 @@ func (p *Plan) Divide() (*dataset.Set, error) {
 	if p.recipe.DeliversLast() {
 		fold.Train = p.Final
 	}
+	// p.Split makes a test split of the fold's queries and gallery. HeldOut marks that split as one for validation.
 	set := p.set.Divide(p.Pool.Select(fold.Train), p.Split(fold))
 	set.HeldOut = p.Folded
 	return set, nil
 }
 
 // withCameraRule returns the set with CamerasAlone set on its test images where Plan.Split would set it, so that both score alike.
-// CamerasAlone says that only an image's camera hides matches from it, and its group does not.
+// CamerasAlone says that only an image's camera hides matches from it, and its group does not. Both hide matches
+// only if the dataset itself declares both (groupsBesideCameras). The argument is not changed.
 func (p *Plan) withCameraRule(set *dataset.Set) *dataset.Set {
 	if p.groupsBesideCameras || !set.Test.HasGroupsBesideCameras() {
 		return set
 	}
-	own := *set
-	own.Test = new(*set.Test)
-	own.Test.CamerasAlone = true
-	return &own
+	setCopy := *set
+	setCopy.Test = new(*set.Test)
+	setCopy.Test.CamerasAlone = true
+	return &setCopy
 }
 
-// chooseDivision decides on what a new run validates.
+// chooseDivision decides on what a new run validates. It sets division and Folded, and drops the validation folds that the run will not use.
 func (p *Plan) chooseDivision() error {
 	r := p.recipe
 	// A head search validates on all folds itself, so its workers get the undivided set.
 	p.Folded, p.division = r.Searches(), undivided
 	if p.Folded {
-		p.sampleForSearch()
+		p.sampleForSearch() // It limits the search to a sample of the images, if model.search_images says so.
 		return nil
 	}
 	// The run validates if the recipe asks for it, if the set has a validation split, or if the split is inherited; but never with the
-	// protocol train.
+	// protocol train, whose scores are on the training images.
 	validates := (r.AsksForValidation() || p.OwnValidation || p.Inherited) && r.Data.Protocol != recipe.ProtocolTrain
 	// A run may do without a fold if its test split is given and shares no class with training, as in benchmarks.
 	if p.Given && len(p.set.ClassesInBoth()) == 0 && !p.Inherited {
 		if validates && p.canValidateEvenly() {
 			return p.validateEvenly()
 		}
-		// The set stays undivided, unless identical files change the test. The workers then need the plan's fold instead.
+		// The set stays undivided, unless identical files change the test (hasCopies). The workers then need the plan's fold instead.
 		if !validates && !p.hasCopies() {
 			p.Validation = nil
 			return nil
@@ -100,7 +105,8 @@ func (p *Plan) chooseDivision() error {
 // canValidateEvenly reports whether validateEvenly can take the place of a drawn validation fold.
 func (p *Plan) canValidateEvenly() bool {
 	if p.OwnValidation {
-		return p.Validation[0].Copied == 0 // Only the plan's fold leaves out the queries with an identical training file.
+		// Copied counts the queries with an identical training file, which only the plan's fold leaves out.
+		return p.Validation[0].Copied == 0
 	}
 	// Only a drawn fold keeps the bound of eval.held_out on the number of queries.
 	isLimited := len(p.Validation) > 0 && p.Validation[0].limited
@@ -120,22 +126,23 @@ func (p *Plan) validateEvenly() error {
 	if share == 0 && !p.OwnValidation {
 		share = 1.0 / validationParts
 	}
-	set, err := p.set.HoldOut(share)
+	set, err := p.set.HoldOut(share) // The held-out classes are the result's Test. A share of 0 takes the set's own validation split.
 	if err != nil {
 		return err
 	}
-	held := make([]int, len(set.Test.Images))
-	for i := range held {
-		held[i] = set.Place(set.Test, i)
+	heldOut := make([]int, len(set.Test.Images))
+	for i := range heldOut {
+		heldOut[i] = set.Place(set.Test, i) // Place returns the image's index in the pool.
 	}
-	p.Validation = []Fold{p.fold(without(p.Test.Train, held), held)}
+	// The only fold trains on the other training images, and has the held-out ones as its queries.
+	p.Validation = []Fold{p.fold(without(p.Test.Train, heldOut), heldOut)}
 	p.division = byClasses
 	return nil
 }
 
 // Trained returns the images that the batches of a run are drawn from, given the set that Plan.Divide returns.
 func Trained(set *dataset.Set, plan *Plan, r *recipe.Recipe) *dataset.Split {
-	if r.Searches() {
+	if r.Searches() { // A head search gets the undivided set. Fitted keeps the images of its sample, if it takes one.
 		return plan.Pool.Select(plan.Fitted(plan.Final))
 	}
 	return set.Train

@@ -18,14 +18,15 @@ import (
 )
 
 // Claim checks that an output folder can store checkpoints, and claims it for a run. If another run has the folder, the error
-// names its holder. out is the folder's name in messages. shares, if not nil, says which holders of another owner may use the
-// folder too.
+// names its holder. out is the folder's name in messages, and me describes this process to others. Holders with the same Owner as me
+// share the folder, and so do those for which shares, if not nil, returns true. The caller must release the claim.
 func Claim(ctx context.Context, folder *claim.Folder, out string, me claim.Holder, shares func(claim.Holder) bool) (*claim.Claim, error) {
-	if err := folder.Probe(ctx); err != nil {
+	if err := folder.Probe(ctx); err != nil { // Probe tests a write to an object store, and does nothing on a disk.
 		return nil, err
 	}
 	c, err := claim.Acquire(ctx, folder, me, shares)
 	var taken *claim.Taken
+	// usererror.Mark marks an error that the user must fix. An error after ctx has ended is returned as it is.
 	switch {
 	case errors.As(err, &taken):
 		return nil, usererror.Mark(activeRun{out, taken})
@@ -37,10 +38,10 @@ func Claim(ctx context.Context, folder *claim.Folder, out string, me claim.Holde
 	return c, err
 }
 
-// activeRun words a *claim.Taken for the user.
+// activeRunError tells the user that another run has claimed the output folder out.
 type activeRun struct {
 	out   string
-	taken *claim.Taken
+	taken *claim.Taken // its field By describes the holder
 }
 
 func (a activeRun) Unwrap() error { return a.taken }
@@ -55,8 +56,8 @@ func Writing(ctx context.Context, out string) *claim.Holder { return claim.OnDis
 
 // Cluster says how to reach the coordinators of a run. Its file lies in the output folder while the run is active.
 type Cluster struct {
-	NATS  string `json:"nats"`
-	Group string `json:"group"`
+	NATS  string `json:"nats"`          // URL of the NATS server
+	Group string `json:"group"`         // name of the coordinators' group on that server
 	TLS   string `json:"tls,omitempty"` // folder of a worker's certificates
 }
 
@@ -77,14 +78,14 @@ func Withdraw(out string) error {
 	return nil
 }
 
-// ReadCluster finds the cluster of an active run.
+// ReadCluster returns what the active run in the folder out has published.
 func ReadCluster(out string) (c Cluster, err error) {
 	if bucket.Is(out) {
 		return c, fmt.Errorf("%s is in an object store, which does not say where a run is active; give the NATS server with --nats", out)
 	}
 	path := filepath.Join(out, clusterName)
 	b, err := os.ReadFile(disk.Fresh(path))
-	if err != nil {
+	if err != nil { // leftIn ends the sentence with what the folder holds instead, such as a finished run.
 		return c, fmt.Errorf("no run is active in %s%s", out, leftIn(out))
 	}
 	if err := json.Unmarshal(b, &c); err != nil {
@@ -99,16 +100,18 @@ func OpenLog(out, worker string) (*os.File, error) {
 		return nil, err
 	}
 	path := filepath.Join(Logs(out), worker+".log")
+	// The log may be a link to that of another run, from which this folder was copied. Unshare then makes a private copy of it.
 	if err := disk.Unshare(path); err != nil {
 		return nil, err
 	}
 	return os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o666)
 }
 
-// coordinatorEntry matches the names of the files and folders that a coordinator keeps in its folder.
+// coordinatorEntry matches the names of the files and folders that a coordinator keeps in its folder: its Raft log, its
+// snapshots, and damaged state that it has set aside.
 var coordinatorEntry = regexp.MustCompile(`^(raft\.db|snapshots|damaged-[0-9T.]+)$`)
 
-// DropCoordinatorLog deletes what a coordinator has stored in an output folder.
+// DropCoordinatorLog deletes what a coordinator has stored in its subfolder of an output folder. Any other files there stay.
 func DropCoordinatorLog(out string) error {
 	entries, _ := os.ReadDir(Coordinator(out)) // a folder that cannot be read has nothing to delete
 	for _, e := range entries {

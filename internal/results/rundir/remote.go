@@ -17,21 +17,22 @@ import (
 )
 
 // remote is an output folder in an object store. The worker stages its files in a local folder of its own.
-// A nil *remote stands for an output folder on a disk. noteIdle, uploadLocalFiles and writable accept it, and do nothing.
+// A nil *remote stands for an output folder on a disk. noteIdle, uploadLocalFiles and checkWritable accept it, and do nothing.
 type remote struct {
-	Mirror    // has the local folder, and the store's operations: Look, Get, Put and Delete
-	ctx       context.Context
-	uploadCtx context.Context // like ctx, but the bytes that an upload sends count as progress
+	Mirror                    // has the local folder, and the store's operations: Look, Get, Put and Delete
+	ctx       context.Context // for requests to the store; cancel ends it
+	uploadCtx context.Context // like ctx, but an upload calls noteProgress as it sends bytes
 	cancel    context.CancelFunc
 	name      string // this worker's name
 
 	// patience is the timeout of small requests, which adapts to the store's speed.
 	patience     patience
-	lastProgress atomic.Pointer[time.Time] // when the store last took bytes; nil between the stages of a batch
-	downloads    atomic.Int32              // downloads in progress; the client ends a download that stalls
+	lastProgress atomic.Pointer[time.Time] // when the store last took bytes; nil while no upload is under way
+	downloads    atomic.Int32              // downloads in progress; the store's client ends one that stalls
 	uploaded     map[string]fs.FileInfo    // size and time of each file at its last upload by uploadLocalFiles
 
-	mayHaveTruncatedLog atomic.Bool // this writer may have overwritten a longer step log, see repairLog
+	// mayHaveTruncatedLog says that this writer may have overwritten a longer step log with its own; see repairLog.
+	mayHaveTruncatedLog atomic.Bool
 }
 
 // metadata returns the store's metadata of an object, which is zero if the object is missing.
@@ -52,13 +53,15 @@ func (store *remote) read(name string) (text []byte, version string, err error) 
 	return text, o.Version, err
 }
 
-// content downloads an object that metadata has described, or a later version.
+// content downloads the object that o describes. If another writer has replaced it since, the result is the later version. It is nil if o
+// is missing or empty.
 func (store *remote) content(name string, o bucket.Object) ([]byte, error) {
 	if o.Size == 0 {
 		return nil, nil
 	}
 	store.downloads.Add(1)
 	defer store.downloads.Add(-1)
+	// Get downloads only to a file, so the content passes through a temporary one in the local folder.
 	path := filepath.Join(store.local, "."+rand.Text())
 	if err := store.Get(store.ctx, name, path); err != nil {
 		return nil, err
@@ -67,11 +70,12 @@ func (store *remote) content(name string, o bucket.Object) ([]byte, error) {
 	return text, errors.Join(err, os.Remove(path))
 }
 
-// uploadPause is the longest pause that still counts as an upload in progress. The network's buffers must drain, and the store
-// must join the parts.
+// uploadPause is the longest pause that still counts as an upload in progress. After the last bytes were sent, the network's
+// buffers must still drain, and the store must join the parts of a large object.
 const uploadPause = time.Minute
 
-// Transferring reports whether an upload is making progress, or a download that a batch needs is under way.
+// Transferring reports whether an upload is making progress, or a download that a batch needs is under way. It is false for an
+// output folder on a disk.
 func (w *Writer) Transferring() bool {
 	if w.remote == nil {
 		return false
@@ -94,7 +98,7 @@ func (store *remote) noteIdle() {
 // eventFileBytes is the size at which an event file is complete. Until then, it is uploaded again as it grows.
 const eventFileBytes = 128 << 10
 
-// uploadLocalFiles uploads the split and TensorBoard's event files from the worker's local folder, if they have changed.
+// uploadLocalFiles uploads split.json and TensorBoard's event files from the worker's local folder, if they have changed.
 func (store *remote) uploadLocalFiles() error {
 	if store == nil {
 		return nil
@@ -131,13 +135,15 @@ func (store *remote) uploadLocalFiles() error {
 	return nil
 }
 
-// publish uploads a staged checkpoint or best model. keep is the number of them that stay in dir.
+// publish uploads the checkpoint or best model of a step, which must have been saved in the local folder. dir is checkpointsName or
+// bestName. Of this step and the older ones in dir, only the newest keep stay in the store.
 func (store *remote) publish(dir string, step int64, keep int) error {
 	return checkpoint.Publish(store.uploadCtx, store.Folder, dir, filepath.Join(store.local, stepName(dir, step)), keep)
 }
 
-// newest returns the name of the newest checkpoint that is later than step, or "".
+// newestInStore returns the name of the store's newest checkpoint that is later than step, or "".
 func (store *remote) newest(ctx context.Context, step int64) (name string, err error) {
+	// ask makes the request with the current timeout, and adapts that to the time that the request took.
 	err = store.patience.ask(ctx, func(ctx context.Context) (err error) {
 		name, err = checkpoint.Newest(ctx, store.Folder, checkpointsName, step)
 		return err
@@ -145,8 +151,8 @@ func (store *remote) newest(ctx context.Context, step int64) (name string, err e
 	return name, err
 }
 
-// writable checks that this worker may write to the store. Each worker uses an object name of its own, since stores throttle
-// writes to a single object.
+// checkWritable checks that this worker may write to the store, by uploading and deleting a small object.
+// Each worker uses an object name of its own, since stores throttle writes to a single object.
 func (store *remote) writable() error {
 	if store == nil {
 		return nil

@@ -29,17 +29,17 @@ import (
 //	{"path":"dog/1.jpg","label":"dog","split":"test","group":1,"sum":40961}]}
 type File struct {
 	Format      int    `json:"format"`                // Format is rundir.SplitFormat at the time of writing.
-	Digest      string `json:"digest"`                // Digest identifies the dataset's index.
+	Digest      string `json:"digest"`                // Digest is a hash of the dataset's index.
 	Annotations string `json:"annotations,omitempty"` // Annotations identifies the dataset's groups and its validation split.
 	// DrawnBy has the recipe's settings from which the folds follow, as key=value, separated by spaces. A run with other settings,
 	// such as the refit, takes only the images and groups.
 	DrawnBy   string   `json:"drawn_by"`
-	FirstHalf int      `json:"first_half"` // FirstHalf counts the images of dataset.Set.Train, which come first in Images.
-	Reading   *Reading `json:"reading,omitempty"`
-	// Grouped describes which related images were grouped, and Ungrouped which could not be.
+	FirstHalf int      `json:"first_half"`        // FirstHalf counts the images of dataset.Set.Train, which come first in Images.
+	Reading   *Reading `json:"reading,omitempty"` // Reading says how the dataset was read.
+	// Grouped describes for the user which related images were grouped, and Ungrouped which could not be.
 	Grouped   []string `json:"grouped,omitempty"`
 	Ungrouped []string `json:"ungrouped,omitempty"`
-	// Settled says that near-duplicates no longer change the groups.
+	// Settled says that the groups are final: near-duplicates that are found later do not change them.
 	Settled bool `json:"settled,omitempty"`
 	// Inherited says that the split comes from the run from which this one has started.
 	Inherited bool `json:"inherited,omitempty"`
@@ -49,10 +49,11 @@ type File struct {
 	// Copy identifies the copy of the dataset that was split: two machines compute the same number only if they share its files.
 	// It is 0 if that cannot be told, or if the dataset has splits.
 	Copy   uint64  `json:"copy,omitempty"`
-	Parent *Parent `json:"parent,omitempty"`
-	// Hashes has the hashes of the files, which spares the workers a pass over them.
+	Parent *Parent `json:"parent,omitempty"` // Parent is the run from which this one has started, if that is known.
+	// Hashes has the full-length content hashes of the files, by which a head search caches features. It spares the workers a pass
+	// over the files. Image.Sum has only 64 bits.
 	Hashes *filehash.Table `json:"file_hashes,omitempty"`
-	Folds  *Folds          `json:"folds,omitempty"`
+	Folds  *Folds          `json:"folds,omitempty"` // Folds has the test and validation folds, and the run's stages.
 	// Images are in the order of the pool (dataset.Set.Pool). A large dataset with given splits lists no images.
 	Images []Image `json:"images,omitempty"`
 	// Unlabelled are the images of a catalogue whose labels are guessed.
@@ -61,9 +62,9 @@ type File struct {
 
 // Reading says what was found at the path of a dataset.
 type Reading struct {
-	Layout string `json:"layout"`
+	Layout string `json:"layout"`           // Layout is the kind of dataset, such as "folder" (dataset.Set.Layout).
 	Table  string `json:"table,omitempty"`  // Table is the path of the chosen table, relative to the dataset's folder.
-	Halved bool   `json:"halved,omitempty"` // Halved says that the dataset has no splits.
+	Halved bool   `json:"halved,omitempty"` // Halved says that the dataset has no splits, so Set.Train is its first half by class name.
 	// Earlier says that an earlier release has begun the run. Only package earlier can read the dataset as that release did.
 	Earlier bool `json:"earlier,omitempty"`
 }
@@ -73,9 +74,9 @@ type Parent struct {
 	Recipe  string `json:"recipe"`  // Recipe is the parent's recipe in canonical form.
 	Classes string `json:"classes"` // Classes is the digest of the classes that the parent trains on.
 	Weights string `json:"weights"` // Weights is the SHA-256 of the parent's model file.
-	Step    int64  `json:"step"`
-	Folder  string `json:"folder"` // Folder is the subfolder with the parent's checkpoint, such as best.
-	Losses  string `json:"losses"` // Losses is rundir.LossDigest at that step. It is empty if the run had no log.
+	Step    int64  `json:"step"`    // Step is the training step of the parent's checkpoint.
+	Folder  string `json:"folder"`  // Folder is the subfolder with the parent's checkpoint, such as best.
+	Losses  string `json:"losses"`  // Losses hashes the logged losses up to Step (rundir.LossDigest); empty without a log.
 
 	// Images is the digest of all the parent's images, including the held-out ones. It is empty if that is unknown.
 	Images string `json:"images,omitempty"`
@@ -86,8 +87,8 @@ type Parent struct {
 // Identity is how the index of a dataset names an image.
 type Identity struct {
 	Path  string          `json:"path"`
-	Label string          `json:"label"`
-	Box   image.Rectangle `json:"box,omitzero"`
+	Label string          `json:"label"`        // Label is the name of the class, and is empty for an unlabelled image.
+	Box   image.Rectangle `json:"box,omitzero"` // Box is the image's bounding box within the file, if it has one.
 }
 
 // Identify returns the identity of image i of a split.
@@ -110,19 +111,20 @@ const (
 // Image is an image of a run.
 type Image struct {
 	Identity
-	Role  string `json:"split"`
-	Group int32  `json:"group"` // Group is the index of the first image that is related to this one.
+	Role  string `json:"split"` // Role is Train, Val or Test.
+	Group int32  `json:"group"` // Group is the index in File.Images of the first image of this one's group.
 	// Sum is the content hash of the image's file; 0 if it is unknown.
 	Sum uint64 `json:"sum,omitempty"`
 
 	// These fields are copied from dataset.Image. DeclaredGroup is the group that the dataset states, and Super the super class.
+	// Camera is for re-identification, and Episode for few-shot tests. Each is 0 if the dataset does not state it.
 	DeclaredGroup int `json:"declared_group,omitempty"`
 	Camera        int `json:"camera,omitempty"`
 	Super         int `json:"super,omitempty"`
 	Episode       int `json:"episode,omitempty"`
 }
 
-// Read returns the split.json of the run at an address, or nil if the run has none.
+// Read returns the split.json of a run, or nil if the run has none. out is the run's output folder, as a path or the URL of a bucket.
 func Read(ctx context.Context, out string) (*File, error) {
 	f := new(File)
 	err := rundir.ReadSplit(ctx, out, f)
@@ -141,5 +143,6 @@ func (f *File) Encode() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Each image begins with its path. The pattern cannot occur inside a string, where JSON escapes the quotes.
 	return append(bytes.ReplaceAll(text, []byte(`{"path":`), []byte("\n"+`{"path":`)), '\n'), nil
 }
