@@ -12,6 +12,10 @@ import (
 // newRunOutcome has made the decisions: o.choice says which model the run delivers, o.shortfall why training has not helped, and
 // o.finalFit on which images a head search has fitted its final model. o.allImages is a phrase such as "all 1200". The method Telling
 // of a table of scores returns its cells, without the recalls that are 100% in every row.
+//
+// Detailf and DetailTable append a line and a table that a terminal shows only with --verbose. The functions of package report return
+// a table as rows of cells, and nil rows if there is nothing to show. Scores are shares, which are printed as percentages.
+// The format %.16s shortens the hash of a model's parameters.
 
 // details returns the whole report, with all scores and models of the run.
 func (o *runOutcome) details() (lines output.Report) {
@@ -20,7 +24,7 @@ func (o *runOutcome) details() (lines output.Report) {
 	} else {
 		lines = o.trainingDetails()
 	}
-	// ScriptTerms words a table for scripts, and not for a terminal.
+	// SizeTable has the scores of the last model with fewer dimensions. ScriptTerms words it for scripts, and not for a terminal.
 	if caption, rows := report.SizeTable(o.result, output.ScriptTerms); rows != nil {
 		lines.Detailf("\n%s\n", caption)
 		lines.DetailTable(rows)
@@ -36,18 +40,19 @@ func (o *runOutcome) details() (lines output.Report) {
 	return lines
 }
 
-// testedLines say what the test scores are of, and what limits them.
-func testedLines(r *scoring.Result) (lines output.Report) {
-	t := r.Tested
-	if t == nil {
+// testedLines say what the test scores are of, and what limits them. They are empty if the result describes no test.
+func testedLines(result *scoring.Result) (lines output.Report) {
+	tested := result.Tested
+	if tested == nil {
 		return nil
 	}
-	lines.Detailf("\nTested: %s.", t.Description)
-	for _, text := range t.Sentences() {
+	lines.Detailf("\nTested: %s.", tested.Description)
+	// The sentences are about how the test images were chosen, the accuracy, the threshold for "unknown", and warnings.
+	for _, text := range tested.Sentences() {
 		lines.Detailf("%s", text)
 	}
 	// A model that has got no threshold (NoThreshold says why) is shown with the error rates of some thresholds to choose from.
-	if caption, rows := report.TradeOff(r); rows != nil && t.NoThreshold != "" {
+	if caption, rows := report.TradeOff(result); rows != nil && tested.NoThreshold != "" {
 		lines.Detailf("\n%s\n", caption)
 		lines.DetailTable(rows)
 	}
@@ -56,11 +61,11 @@ func testedLines(r *scoring.Result) (lines output.Report) {
 
 // searchDetails say what a head search (model.search) has validated and tested.
 func (o *runOutcome) searchDetails() (lines output.Report) {
-	head := o.result.Final.Chosen()
+	head := o.result.Final.Chosen() // Final is the last evaluation, which lists the candidate heads and marks the chosen one.
 	switch o.choice {
 	case guessesUnvalidated: // The head is fitted with guessed labels, and there are no queries.
 		lines.Detailf("\nThe head is not validated: %v.", head)
-	case headUnvalidated:
+	case headUnvalidated: // There are no queries to validate a head.
 		lines.Detailf("\nThere are too few images to validate a head, so the pretrained model is kept.")
 	default:
 		lines.Detailf("\nValidation, which selects the head (%d queries):\n", head.Queries())
@@ -103,12 +108,14 @@ func (o *runOutcome) trainingDetails() (lines output.Report) {
 	if o.stoppedEarly {
 		lines.Detailf("\nEarly stopping after %d of %d steps: the model did not improve in %d evaluations.", r.Steps, o.plannedSteps, o.patience)
 	}
+	// o.test has rows only if the evaluations above were on validation images.
 	if o.test.Rows != nil {
 		lines.Detailf("\nThese are validation scores. Test scores of the best models:\n")
 		lines.DetailTable(o.test.Telling())
 	}
 	lines.Add(testedLines(r)...)
 	lines.Detailf("\n%d steps, %.0f images/s; the last checkpoint has the parameters %.16s", r.Steps, r.ImagesPerSecond, r.ParameterHash)
+	// Replaced counts the images that took the place of corrupt ones.
 	if r.Replaced > 0 {
 		lines.Detailf("%d images in the batches replaced corrupt ones; the logs name the files", r.Replaced)
 	}
@@ -118,7 +125,7 @@ func (o *runOutcome) trainingDetails() (lines output.Report) {
 // shortfallDetails say why training has not helped. They are empty if it has.
 func (o *runOutcome) shortfallDetails() (lines output.Report) {
 	switch o.shortfall {
-	case summary.KeptEarlierRun:
+	case summary.KeptEarlierRun: // The run has started from the model of an earlier run, and delivers that model again.
 		// Margin is the lead over the initial model that an evaluation needs in order to be chosen.
 		lines.Detailf("\nTraining did not help: no evaluation led the initial model by a standard error (%.1f), so the model of the earlier run is kept as it was delivered.", 100*o.result.Best.Margin)
 		lines.Detailf("That model is not trained on any images or classes that you have added since. Search still finds them once they are in its index.")
@@ -134,15 +141,16 @@ func (o *runOutcome) shortfallDetails() (lines output.Report) {
 
 // choiceDetails name the delivered checkpoint. They are empty if it is the initial model, or if the evaluations have selected the last.
 func (o *runOutcome) choiceDetails() (lines output.Report) {
-	best := o.result.Best
+	best := o.result.Best // the evaluation of the selected checkpoint
 	switch o.choice {
 	case lastUnselected:
 		lines.Detailf("\nThe final model is the last checkpoint; no evaluation has selected it.")
+	// In the next two cases, the run's last step has replaced the trained head by a whitening, which was evaluated like any other step.
 	case whiteningHelped:
 		lines.Detailf("\nThe best model is that of the last step, which replaces the trained head by within-class whitening.")
 	case whiteningRejected:
 		lines.Detailf("\nThe best model is that of step %d, with a Recall@1 of %.1f. The last step tried within-class whitening, which did not help.", best.Step, 100*best.RecallAt1())
-	case earlierSelected:
+	case earlierSelected: // The evaluations have selected a checkpoint before the last.
 		lines.Detailf("\nThe best model is that of step %d, with a Recall@1 of %.1f and a MAP@R of %.1f.", best.Step, 100*best.RecallAt1(), 100*best.Metrics.MAPAtR)
 		if o.mixupMayHelp {
 			lines.Detailf("Recall@1 fell since then (overfitting). Embedding mixup often prevents that: --set mix.level=embed --set mix.weight=1")

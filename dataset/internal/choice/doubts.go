@@ -16,19 +16,26 @@ import (
 // Split names are read from the words in the paths of shards, so chance words can make a split. This file corrects that, and warns
 // where it is unsure. rows.Splits maps split names to their parts. A name is certain (rows.IsCertain) if it is that of a part, or one of
 // a few usual ones such as train_extra; any other only suggests its meaning. A hash is here a hexadecimal number or a UUID in a name.
+//
+// nameOf returns a shard's split name: the words of the file or folder name that names the split, without numbers. So train-3fa9c.tar
+// has the name train_fa_c, and without its hash the name train. notes.Doubt takes what a name suggests, and then a format that says
+// what is done. phrase.FirstOf lists a few paths and counts the others.
 
 // keepSeriesWhole keeps a shard with the others of its part if extra words in its name only suggest a further split: beside train.tar,
-// train_batch2.tar is for training too. A hash in a file name, such as train-3fa9c, must not make a further split either. splits has the
-// parts of the names as they are, and the parts in shards are changed in place. The result has the splits of the shards that were not
-// moved, by their names without hashes, for notes to name.
-func keepSeriesWhole(r columns.Naming, shards []Shard, splits rows.Splits, notes *phrase.Notes) rows.Splits {
+// train_batch2.tar is for training too. A hash in a file name, such as train-3fa9c, must not make a further split either.
+//
+// splits has the parts of the names with their hashes. To move a shard is to change its Part, in place. naming tells which Hive
+// partitions give a split. The result has the parts of the shards that were not moved, by their names without hashes, for later notes.
+func keepSeriesWhole(naming columns.Naming, shards []Shard, splits rows.Splits, notes *phrase.Notes) rows.Splits {
 	names := map[int]string{} // split name, without hashes, of each shard that has one, by its index
 	for i, s := range shards {
+		// An imageless shard has only labels, as train.csv.zip has, and is no split of its own.
 		if splits[nameOf(s)] != "" && !s.Imageless {
-			names[i] = nameWithoutHashes(r, s)
+			names[i] = nameWithoutHashes(naming, s)
 		}
 	}
 	// splitsWithoutHashes is what the splits would be without the letters of hashes, which can make one split look like many.
+	// SplitsOf gives each part to the plainest names that suggest it, and rows.PartOther to all other names.
 	splitsWithoutHashes := rows.SplitsOf(slices.Collect(maps.Values(names)))
 	// Each shard either is moved to a part, or stays as it is.
 	movedByPart := map[string][]string{}  // paths of the shards that were moved
@@ -70,34 +77,37 @@ func partToJoin(s Shard, name string, splits, splitsWithoutHashes rows.Splits) s
 	case rows.IsCertain(name) || namesCopy(name) || namesSplitsOnTheHub(s.Path):
 		return ""
 	}
-	// The name has further words, as train_batch2 has. The shard joins the part that it resembles.
+	// The name has further words, as train_batch2 has. The shard joins the part that it resembles, and stays if there is none.
 	return splits.PartBeside(name)
 }
 
 // lacksSplit reports whether a shard has images, but no split and no name that suggests one.
 func lacksSplit(s Shard) bool { return s.Split == "" && !s.Imageless && !namesSplit(s.Path) }
 
-// noteDoubtful warns of the shards that get a part, or are left out, only because of one word in their name. files has the paths of
-// the shards by split name. besideOthers says that some shards have no split.
-func noteDoubtful(splits rows.Splits, files map[string][]string, besideOthers bool, notes *phrase.Notes) {
-	names := slices.Sorted(maps.Keys(files))
+// noteDoubtful warns of the shards that get a part, or are left out, only because of one word in their name. pathsByName has the paths
+// of the shards by split name.
+func noteDoubtful(splits rows.Splits, pathsByName map[string][]string, someLackSplit bool, notes *phrase.Notes) {
+	names := slices.Sorted(maps.Keys(pathsByName))
 	// A name is normally doubtful only if a run has its training and test splits without it. If the splits lack one of
 	// these two (Suffice), and other shards have no split, every name that is not certain is doubtful.
 	doubtful := rows.Doubtful(names, nil) // nil: no further names are known to be splits
-	if besideOthers && !splits.Suffice() {
+	if someLackSplit && !splits.Suffice() {
 		doubtful = slices.DeleteFunc(slices.Clone(names), rows.IsCertain)
 	}
 	for _, name := range names {
 		switch {
+		// The shards are left out. PartMeant is the part that their name suggests by itself.
 		case splits[name] == rows.PartOther && !rows.IsCertain(name):
-			notes.Doubt(name+" may be a further split", ", and these shards are left out: %s; rename them if they belong to %s", phrase.FirstOf(files[name]), rows.PartMeant(name))
+			notes.Doubt(name+" may be a further split", ", and these shards are left out: %s; rename them if they belong to %s", phrase.FirstOf(pathsByName[name]), rows.PartMeant(name))
+		// The shards are used, but perhaps wrongly.
 		case slices.Contains(doubtful, name):
-			notes.Doubt(name+" may be the split "+splits[name], ", and these shards are read as that: %s; move them away if they are not", phrase.FirstOf(files[name]))
+			notes.Doubt(name+" may be the split "+splits[name], ", and these shards are read as that: %s; move them away if they are not", phrase.FirstOf(pathsByName[name]))
 		}
 	}
 }
 
 // namesSplitsOnTheHub reports whether a shard is in a form of the Hugging Face Hub, where each name is a split of its own.
+// The forms are a Parquet file, and a name such as train-00001-of-00004 (hubSeries).
 func namesSplitsOnTheHub(shard string) bool {
 	return archive.IsParquet(shard) || hubSeries.MatchString(shard)
 }
@@ -107,7 +117,8 @@ func namesCopy(name string) bool {
 	return slices.ContainsFunc(rows.OtherWords(name), func(word string) bool { return word == "copy" || word == "backup" })
 }
 
-// isPartition reports whether the split of a shard is the value of a Hive partition.
+// isPartition reports whether the split of a shard is the value of a Hive partition, as in split=train/0.parquet.
+// WordsOf drops numbers, punctuation and case.
 func isPartition(s Shard) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(allPartitionsIn(s.Path))), func(value string) bool {
 		return value != "" && rows.WordsOf(value) == rows.WordsOf(s.Split)
@@ -123,16 +134,17 @@ var (
 )
 
 // nameWithoutHashes is nameOf, except that it ignores UUIDs and hexadecimal numbers, whose letters would count as words.
-func nameWithoutHashes(r columns.Naming, s Shard) string {
+func nameWithoutHashes(naming columns.Naming, s Shard) string {
 	if isPartition(s) {
 		return nameOf(s)
 	}
-	bare := token.ReplaceAllStringFunc(uuid.ReplaceAllString(s.Path, "0"), func(piece string) string {
+	// Each hash becomes "0", which has no letters. A piece of decimal digits stays, since a split name ignores it anyway.
+	pathWithoutHashes := token.ReplaceAllStringFunc(uuid.ReplaceAllString(s.Path, "0"), func(piece string) string {
 		if strings.ContainsAny(piece, "abcdefABCDEF") && hash.MatchString(piece) {
 			return "0"
 		}
 		return piece
 	})
-	s.Split, _ = splitIn(r, bare)
+	s.Split, _ = splitIn(naming, pathWithoutHashes) // splitIn reads the split from a path. s is a copy of the caller's shard.
 	return nameOf(s)
 }

@@ -19,26 +19,29 @@ import (
 	"github.com/metrixml/metrix/internal/storage/archive"
 )
 
-// Images reads the original images of an index, so that pages can show them.
+// Images reads the original images of an index, so that pages can show them. They are files, perhaps inside archives, or lie in
+// a pack: a dataset that metrix data pack has stored in large files. A raw pack has decoded pixels in place of the original files.
 type Images struct {
-	table  *vectors.Table
+	table  *vectors.Table                         // the rows of the index: the path and the box of each image
 	Decode func(data []byte) (*image.RGBA, error) // decodes any image file, rotated by its EXIF orientation
 	pack   *dataset.Set                           // pack that holds the images; nil if they are files
-	order  []int                                  // order of the pack's rows; see dataset.Set.Order
+	order  []int                                  // for each row of the table, its position in the pack; nil if they are the same
 	files  archive.Tree                           // reads the images that are in no pack, also from inside archives
 
 	opening sync.Once // runs openPack, which sets pack and order
 }
 
 // OpenImages returns the images of a table. They may have been moved since they were embedded, and Image then fails.
+// Nothing is read yet. The caller must call Close.
 func OpenImages(t *vectors.Table) (*Images, error) {
+	// A Delivery says how image files are decoded. Pages always show images upright.
 	decode, err := dataset.Delivery{ExifRotation: dataset.RotationOn}.DecodeFunc()
 	if err != nil {
 		return nil, err
 	}
 	ims := &Images{table: t, Decode: decode}
-	// A table without BlackGrounds was written by a release up to 0.7.0. Its paths into zip files have the names as that release
-	// decoded them.
+	// BlackGrounds is about transparent images, and serves here only to recognise a table of a release up to 0.7.0, which lacks it.
+	// Such a table's paths into zip files have the names as that release decoded them, which GuessZipNames repeats.
 	if !t.BlackGrounds {
 		ims.files.ZipNames = earlier.GuessZipNames
 	}
@@ -50,18 +53,19 @@ func (ims *Images) openPack() {
 	// table.Data is the dataset that was embedded, and table.Reading says how it was read, if the index records that.
 	open := dataset.OpenPack
 	if r := ims.table.Reading; r != nil && r.Found == dataset.LayoutPack {
-		open = dataset.Reading{}.OpenImages // This includes the rows that have no label.
+		open = dataset.Reading{}.OpenImages // Unlike OpenPack, this includes the rows that have no label, as the set's Rest.
 	}
 	// If the data is no pack, or cannot be opened, ims.pack stays nil and the images are read as files.
 	if set, err := open(ims.table.Data); err == nil {
-		upright, _ := set.With(dataset.Delivery{ExifRotation: dataset.RotationOn}) // a raw pack stays as it is
+		// With returns the set with upright images. A raw pack cannot be rotated any more, and stays as it is despite the error.
+		upright, _ := set.With(dataset.Delivery{ExifRotation: dataset.RotationOn})
 		ims.pack = cmp.Or(upright, set)
 		ims.order = set.Order()
 	}
 }
 
-// findInPack returns the split of the pack that has row i, and the image's index in it. The split is nil if the pack has another image
-// there.
+// findInPack returns the split of the pack that has row i of the table, and the image's index in it. The split is nil if the pack has
+// another image there, or none.
 func (ims *Images) findInPack(i int) (*dataset.Split, int) {
 	// at counts the images of the training split, the test split and the rest, in that order.
 	at := i
@@ -69,13 +73,14 @@ func (ims *Images) findInPack(i int) (*dataset.Split, int) {
 		at = ims.order[i]
 	}
 	for _, split := range []*dataset.Split{ims.pack.Train, ims.pack.Test, ims.pack.Rest} {
-		if split == nil {
+		if split == nil { // Rest may be missing.
 			break
 		}
 		if at >= len(split.Images) {
 			at -= len(split.Images)
 			continue
 		}
+		// The pack may have been replaced since it was embedded. The image's path is relative to its split, and the table's to the pack.
 		if path.Join(split.Root, split.Images[at].Path) != path.Join(ims.pack.Root, ims.table.Paths[i]) {
 			return nil, 0
 		}
@@ -103,6 +108,7 @@ func (ims *Images) Image(i int) (*image.RGBA, error) {
 		}
 		return nil, fmt.Errorf("%s is another pack than the one whose images were embedded", ims.table.Data)
 	}
+	// File is the image's path on this machine, and MaxBytes limits the size that is read. An empty box stands for the whole image.
 	data, err := ims.files.ReadFile(ims.table.File(i), archive.MaxBytes)
 	if err != nil {
 		return nil, err
@@ -112,13 +118,13 @@ func (ims *Images) Image(i int) (*image.RGBA, error) {
 
 // shrink scales img down so that its longer side is at most side pixels.
 func shrink(img image.Image, side int) image.Image {
-	b := img.Bounds()
-	scale := float64(side) / float64(max(b.Dx(), b.Dy()))
+	bounds := img.Bounds()
+	scale := float64(side) / float64(max(bounds.Dx(), bounds.Dy()))
 	if scale >= 1 {
 		return img
 	}
-	small := image.NewRGBA(image.Rect(0, 0, max(1, int(float64(b.Dx())*scale)), max(1, int(float64(b.Dy())*scale))))
-	imagedraw.ApproxBiLinear.Scale(small, small.Bounds(), img, b, imagedraw.Src, nil)
+	small := image.NewRGBA(image.Rect(0, 0, max(1, int(float64(bounds.Dx())*scale)), max(1, int(float64(bounds.Dy())*scale))))
+	imagedraw.ApproxBiLinear.Scale(small, small.Bounds(), img, bounds, imagedraw.Src, nil)
 	return small
 }
 

@@ -11,6 +11,8 @@ import (
 // comparison on made-up values, a probe, shows whether another division of a convolution gives the same bits as one call for each row.
 //
 // c.base is the geometry of a convolution. Its flags, such as bf16 and bias, are 0 or 1, because it is passed to C.
+// A convPart computes a forward pass on a worker, from the addresses of the input, the weights, the bias and the output. The probes
+// hold all values as 16-bit words, of which a bfloat16 takes one and a float32 two.
 
 // probeKey identifies a division of a convolution: into calls for a number of rows, or into a number of parts of a row.
 type probeKey struct {
@@ -21,12 +23,14 @@ type probeKey struct {
 
 // hasBitsOfSingleRows reports whether compute, a forward pass over the given number of rows, gives the same bits as one call for each row.
 // parts is the number of parts into which compute divides a row, and serves only as a key under which the answer is remembered.
+// All convolutions of a network share these answers (c.probed), so each geometry and division is probed once.
 func (c *convolution) hasBitsOfSingleRows(compute convPart, rows, parts int) bool {
 	k := probeKey{base: c.base, rows: rows, parts: parts}
 	same, known := c.probed[k]
 	if !known {
 		const plainTerms, cancellingTerms = false, true
 		same = c.probe(compute, rows, plainTerms)
+		// An output in bfloat16 is rounded too coarsely to show another order, so it needs the stricter probe. Channels last gets it too.
 		if same && (c.base.channelsLast != 0 || c.base.bf16 != 0) {
 			same = c.probe(compute, rows, cancellingTerms)
 		}
@@ -35,58 +39,62 @@ func (c *convolution) hasBitsOfSingleRows(compute convPart, rows, parts int) boo
 	return same
 }
 
-// probe reports whether compute and one call for each row give the same bits on noise. With cancelling, the large terms of each sum
-// cancel, and the output shows their rounding error: otherwise an output in bfloat16 would hide it.
+// probe reports whether compute and one call for each row give the same bits on noise. It is false after any failure.
+// With cancelling, the large terms of each sum cancel, so that the output is mostly their rounding error, which depends on the order.
 func (c *convolution) probe(compute convPart, rows int, cancelling bool) bool {
 	w := &worker{}
 	defer w.release(c.lib)
+	// The probe has a worker of its own. equip allocates the scratch bytes that the forward primitives need, and no local memory.
 	if w.equip(c.lib, c.scratch[forward], 0) != nil {
 		return false
 	}
-	xRow, yRow := c.rowBytes()
-	// The last argument of probeValues is a seed.
-	x := probeValues(xRow*int64(rows), 1)
+	xStride, yStride := c.rowBytes()
+	// The last argument of probeValues is a seed. firstPrimitive is the primitive for one row, and convWeights the bytes of its weights.
+	x := probeValues(xStride*int64(rows), 1)
 	weights := probeValues(c.lib.convWeights(c.firstPrimitive[forward]), 2)
-	bias := probeValues(4*c.base.out, 3)
+	bias := probeValues(4*c.base.out, 3) // a float32 for each output channel
 	// Both outputs begin alike, because a convolution may add to its output's content.
-	want, got := probeValues(yRow*int64(rows), 4), probeValues(yRow*int64(rows), 4)
+	want, got := probeValues(yStride*int64(rows), 4), probeValues(yStride*int64(rows), 4)
 	if cancelling {
 		c.cancel(x, weights)
 		clear(bias)
 		clear(want)
 		clear(got)
 	}
-	var biasAt uintptr
+	var biasAt uintptr // 0 means no bias
 	if c.base.bias != 0 {
 		biasAt = addressOf(bias)
 	}
+	// The reference is one call for each row. A failure here or in compute is left in w.err.
 	for i := range uintptr(rows) {
-		w.runPrimitive(c, c.firstPrimitive[forward], addressOf(x)+i*uintptr(xRow), addressOf(weights), biasAt, addressOf(want)+i*uintptr(yRow))
+		w.runPrimitive(c, c.firstPrimitive[forward], addressOf(x)+i*uintptr(xStride), addressOf(weights), biasAt, addressOf(want)+i*uintptr(yStride))
 	}
 	compute(w, addressOf(x), addressOf(weights), biasAt, addressOf(got))
-	runtime.KeepAlive([][]uint16{x, weights, bias})
+	runtime.KeepAlive([][]uint16{x, weights, bias}) // Their addresses are integers, which the garbage collector does not follow.
 	return w.err == nil && slices.Equal(want, got)
 }
 
-// cancel makes all weights equal, and the second half of each pixel's channels the negative of the first, whose sizes vary widely.
-// A channel in the middle and those that fill the last block stay small.
+// makeTermsCancel changes x and weights so that the large terms of each sum add up to zero. All weights become equal. In each pixel,
+// the first half of the channels gets values of widely varying sizes, and the second half their negatives, in reverse order.
+// The middle one of an odd number of channels, and the padding of the last block, keep their small values.
 func (c *convolution) cancel(x, weights []uint16) {
 	const sign, exponentShift = 0x8000, 7 // of a bfloat16, which is also the upper half of a float32
+	// The word is 1 in bfloat16. Two of them are a float32 slightly above 1, which does as well.
 	one := uint16(math.Float32bits(1) >> 16)
 	for i := range weights {
 		weights[i] = one
 	}
 	words := 2 >> c.base.bf16 // 16-bit words of a value: 2 for a float32, and 1 for a bfloat16
 	top := words - 1          // the word that has the value's sign and exponent
-	in, area := int(c.base.in), int(c.base.height*c.base.width)
+	channels, pixels := int(c.base.in), int(c.base.height*c.base.width)
 	block := c.inputBlock()
 	rowBytes, _ := c.rowBytes()
 	for row := range slices.Chunk(x, int(rowBytes/2)) {
-		// A row is [channel block][pixel][channel]. channel returns it from the first pixel of channel i on.
-		channel := func(i int) []uint16 { return row[(i/block*area*block+i%block)*words:] }
-		for i := range in / 2 {
-			original, mirrored := channel(i), channel(in-1-i)
-			for at := 0; at < area*block*words; at += block * words { // from pixel to pixel
+		// A row is [channel block][pixel][channel]. fromChannel returns the rest of the row, from the first pixel of channel i on.
+		fromChannel := func(i int) []uint16 { return row[(i/block*pixels*block+i%block)*words:] }
+		for i := range channels / 2 {
+			original, mirrored := fromChannel(i), fromChannel(channels-1-i)
+			for at := 0; at < pixels*block*words; at += block * words { // from pixel to pixel
 				// This raises the value's exponent by a pseudo-random number below 32. The mirrored channel gets the same value, negated.
 				original[at+top] += (original[at+top] % 32) << exponentShift
 				copy(mirrored[at:], original[at:at+words])
@@ -96,7 +104,8 @@ func (c *convolution) cancel(x, weights []uint16) {
 	}
 }
 
-// inputBlock is the number of channels that lie side by side in the input.
+// inputBlock is the number of channels that lie side by side in the input: all of them with channels last, one in the
+// caller's C x H x W layout (plainInput), and otherwise a block of the blocked layout.
 func (c *convolution) inputBlock() int {
 	switch {
 	case c.base.channelsLast != 0:
@@ -113,7 +122,7 @@ func probeValues(bytes int64, seed uint64) []uint16 {
 	padding := -addressOf(all) % alignment // bytes up to the next aligned address
 	values := all[padding/2:][:bytes/2]
 	for i := range values {
-		seed = seed*6364136223846793005 + 1442695040888963407
+		seed = seed*6364136223846793005 + 1442695040888963407 // Knuth's linear congruential generator
 		// The sign, the exponent's lowest bit and the mantissa are random, and 0x3f00 is 0.5 in bfloat16.
 		values[i] = uint16(seed>>48)&0x80ff | 0x3f00
 	}
@@ -122,7 +131,7 @@ func probeValues(bytes int64, seed uint64) []uint16 {
 
 func addressOf(x []uint16) uintptr { return uintptr(unsafe.Pointer(&x[0])) }
 
-// rowBytes returns the sizes of a row of the input and of the output.
+// rowBytes returns the bytes of a row of the input (x) and of the output (y).
 func (c *convolution) rowBytes() (x, y int64) {
 	g, block := c.base, int64(c.lib.block)
 	size := int64(4 >> g.bf16) // bytes of a value

@@ -11,13 +11,14 @@ import (
 
 // XLA's plugin for GPUs copies memory that is not page-locked through a staging buffer of the same size. Staging buffers come from a
 // page-locked pool that never shrinks. So long vectors are page-locked in place, and devices copy them without the host's help.
+// To lock is here always to page-lock: the memory's pages then stay at their physical addresses. Only mu is a mutex.
 
 // area has the arguments of the plugin's functions lockMemory and unlockMemory: a range of host memory. Like all structures of
 // arguments, it begins with a header and ends with padding.
 type area struct {
 	header
-	client handle
-	data   handle
+	client handle  // the plugin's client object
+	data   handle  // the address of the first byte, which is no object of the plugin
 	size   uintptr // for lockMemory only
 	_      room
 }
@@ -41,9 +42,9 @@ func (a *lockedArea) contains(data handle, size uintptr) bool {
 }
 
 // lock page-locks a vector, unless it is part of a locked one. The memory stays locked until all its users have called unlock.
-// With a plugin that cannot lock memory, lock does nothing.
+// With a plugin that cannot lock memory, lock does nothing. A second call of the same unlock has no effect.
 func lock[E element](c *client, x []E) (unlock func()) {
-	// minor is the minor version of the plugin's PJRT interface.
+	// minor is the minor version of the plugin's PJRT interface, and lockingMinor the first that has lockMemory.
 	if c.minor < lockingMinor || len(x) == 0 {
 		return func() {}
 	}
@@ -65,7 +66,7 @@ func lock[E element](c *client, x []E) (unlock func()) {
 	return sync.OnceFunc(func() { c.unlockArea(a) })
 }
 
-// unlockArea unlocks an area if this was its last user.
+// unlockArea counts one user less, and unlocks the area if that was the last. A failure to unlock is ignored.
 func (c *client) unlockArea(a *lockedArea) {
 	l := &c.locks
 	l.mu.Lock()
@@ -78,11 +79,12 @@ func (c *client) unlockArea(a *lockedArea) {
 }
 
 // uploadLong copies a vector as long as the weights to the device, without a staging buffer. It waits for the copy.
+// The caller must free the buffer that it returns.
 func uploadLong[E element](c *client, x []E) (handle, error) {
 	unlock := lock(c, x)
 	defer unlock()
-	sent, done, err := startUpload(c, x)
-	return sent, cmp.Or(err, c.await(done))
+	buffer, copyEnded, err := startUpload(c, x) // copyEnded is an event. The vector stays locked until await has seen it.
+	return buffer, cmp.Or(err, c.await(copyEnded))
 }
 
 // The rest of this file locks images. An accelerator is a replica in its role as an engine.Accelerator.
@@ -97,7 +99,7 @@ const batchBuffers = 3
 // LockImages page-locks the images of a batch, if their memory has held a recent batch too. Locking memory for a single upload would
 // cost more than the copy that it saves.
 func (a accelerator) LockImages(x engine.Input) {
-	if x.Floats != nil {
+	if x.Floats != nil { // Images are either floats or bytes.
 		lockIfRecent(a.replica, x.Floats)
 	} else {
 		lockIfRecent(a.replica, x.Pixels)
@@ -107,6 +109,7 @@ func (a accelerator) LockImages(x engine.Input) {
 // lockIfRecent moves a vector to the end of the replica's list of recent batches, and page-locks it if it was already listed. It unlocks
 // the batch that drops out of the list. A listed batch whose unlock is nil has been seen only once, and is not locked.
 func lockIfRecent[E element](r *replica, x []E) {
+	// A batch is recognised by the address of its first element.
 	batch := lockedVector{at: unsafe.SliceData(x)}
 	if i := slices.IndexFunc(r.recentBatches, func(other lockedVector) bool { return other.at == batch.at }); i >= 0 {
 		batch = r.recentBatches[i]
@@ -119,14 +122,14 @@ func lockIfRecent[E element](r *replica, x []E) {
 	r.recentBatches = append(r.recentBatches, batch)
 }
 
-// keepBatches unlocks and forgets all but the n latest batches. At most the latest two are being uploaded, so older ones are safe
-// to unlock.
+// forgetOlderBatches unlocks and forgets all but the n latest batches. At most the latest two are being uploaded, so older ones are
+// safe to unlock.
 func (r *replica) keepBatches(n int) {
-	old := max(0, len(r.recentBatches)-n)
-	for _, x := range r.recentBatches[:old] {
+	excess := max(0, len(r.recentBatches)-n)
+	for _, x := range r.recentBatches[:excess] {
 		if x.unlock != nil {
 			x.unlock()
 		}
 	}
-	r.recentBatches = slices.Delete(r.recentBatches, 0, old)
+	r.recentBatches = slices.Delete(r.recentBatches, 0, excess)
 }

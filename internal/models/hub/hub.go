@@ -32,9 +32,9 @@ type Progress interface {
 
 // Client reads the files of one model. Its methods must not be called concurrently.
 type Client struct {
-	settings
-	name     Name
-	commit   string        // empty until it is known
+	settings               // from the environment: the cache folder, the server, the token, and whether to stay offline
+	name     Name          // the repository and the revision that was asked for: a branch, a tag or a commit
+	commit   string        // the commit that all files come from; empty until it is known
 	failure  error         // why only the cache is used from now on
 	backoff  time.Duration // wait before the first retry
 	progress Progress
@@ -43,7 +43,7 @@ type Client struct {
 // New returns a client with the settings of the environment. progress may be nil.
 func New(name Name, progress Progress) *Client {
 	c := &Client{settings: environment(), name: name, backoff: time.Second, progress: progress}
-	if name.IsPinned() {
+	if name.IsPinned() { // The revision is itself a commit.
 		c.commit = name.Revision
 	}
 	return c
@@ -56,6 +56,7 @@ func (c *Client) Name() Name { return Name{c.name.Repo, cmp.Or(c.commit, c.name.
 // may be cached, and the client looks for them only there.
 var ErrNotCached = errors.New("the file is not cached")
 
+// notCached is the reason that a file could not be fetched. It keeps that reason's text, and also matches ErrNotCached.
 type notCached struct{ error }
 
 func (e notCached) Is(target error) bool { return target == ErrNotCached }
@@ -66,6 +67,8 @@ func (e notCached) Unwrap() error { return e.error }
 // commit. If the server cannot be reached or refuses, that is the last commit that the cache knows. The error is an
 // fs.ErrNotExist if the model has no file of that name.
 func (c *Client) File(ctx context.Context, file string) (string, error) {
+	// cached returns a path if the cache has the file, and an fs.ErrNotExist if it records that the commit has none. It returns
+	// neither if it cannot tell, as while the commit is unknown.
 	if path, err := c.cached(c.commit, file); path != "" || err != nil {
 		return path, err
 	}
@@ -80,9 +83,11 @@ func (c *Client) Recheck(ctx context.Context, file string) (string, error) {
 		serverErr = fmt.Errorf("%s of %s is not in %s, and HF_HUB_OFFLINE forbids to fetch it; unset it, or give a folder that has the files", file, c.name, c.cache)
 	}
 	if serverErr == nil {
+		// retry repeats the function while the server answers that it is busy.
 		serverErr = c.retry(ctx, func() error {
 			err := c.bring(ctx, file)
-			// If the server is away, a file that the last known commit has in the cache needs no retry.
+			// ErrAway says that the server does not deliver now. A file that the cache has for the last known commit then needs no retry.
+			// lastCommit is c.commit, or else the commit that the cache has recorded for the branch or tag.
 			if path, _ := c.cached(c.lastCommit(), file); path != "" && errors.Is(err, ErrAway) {
 				c.commit = c.lastCommit()
 				return nil
@@ -90,7 +95,7 @@ func (c *Client) Recheck(ctx context.Context, file string) (string, error) {
 			return err
 		})
 	}
-	if serverErr != nil && ctx.Err() != nil {
+	if serverErr != nil && ctx.Err() != nil { // The caller has given up, which is no failure of the server.
 		return "", serverErr
 	}
 	// Whatever the server has done, the answer comes from the cache: the file, the record that it does not exist, or neither.
@@ -104,29 +109,31 @@ func (c *Client) Recheck(ctx context.Context, file string) (string, error) {
 		return "", knownAbsent
 	case serverErr == nil:
 		return "", fmt.Errorf("%s of %s has vanished from %s; repeat the command", file, c.name, c.cache)
-	case errors.Is(serverErr, fs.ErrNotExist):
+	case errors.Is(serverErr, fs.ErrNotExist): // The server has answered, so it is still asked for other files.
 		return "", serverErr
 	}
 	c.failure = serverErr
 	return "", notCached{serverErr}
 }
 
-// bring asks the server for a file, and fetches it unless it is cached. The first answer that names a commit fixes the client's.
-// remember writes that commit, or the absence of a file, to the cache.
+// bringToCache asks the server for a file, and fetches it unless it is cached. The first answer that names a commit sets c.commit.
+// remember writes a small file of the cache: c.ref is the path under refs/, and c.absence the path under .no_exist/.
 func (c *Client) bring(ctx context.Context, file string) error {
-	head, err := c.headRequest(ctx, file)
+	// A HEAD request returns the file's metadata. Even the answer for a missing file may name the commit.
+	meta, err := c.headRequest(ctx, file)
 	missing := errors.Is(err, fs.ErrNotExist)
 	if err != nil && !missing {
 		return err
 	}
-	if c.commit == "" && commitForm.MatchString(head.commit) {
-		c.commit = head.commit
+	if c.commit == "" && commitForm.MatchString(meta.commit) { // commitForm matches the hash of a commit.
+		c.commit = meta.commit
 		remember(c.ref(), c.commit)
 	}
 	if missing {
-		// An absence is recorded only if the server confirms it for this commit. A bare 404 may be a passing fault of a proxy.
-		ofThisCommit := c.commit != "" && head.commit == c.commit
-		if head.absent && ofThisCommit {
+		// An absence is recorded only if the server states it expressly (meta.absent), for this commit. A bare 404 may be a passing
+		// fault of a proxy.
+		ofThisCommit := c.commit != "" && meta.commit == c.commit
+		if meta.absent && ofThisCommit {
 			remember(c.absence(c.commit, file), "")
 		}
 		return err
@@ -134,5 +141,5 @@ func (c *Client) bring(ctx context.Context, file string) error {
 	if path, _ := c.cached(c.commit, file); path != "" {
 		return nil
 	}
-	return c.fetch(ctx, file, head)
+	return c.fetch(ctx, file, meta)
 }
