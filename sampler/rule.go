@@ -11,10 +11,10 @@ import (
 
 // Rule is a way to choose the classes of each batch. The images of these classes, and the length of an epoch, are as without a rule.
 type Rule struct {
-	// Name is the rule's value of batch.sampler.
+	// Name is the value of the recipe's key batch.sampler that selects the rule.
 	Name string
 	// Build prepares the rule for the training classes, or says why it does not suit them. A run can call it several times, such as
-	// for each fold of a head search.
+	// once for each fold of a cross-validation.
 	Build func(classes []Class) (Chooser, error)
 }
 
@@ -34,6 +34,7 @@ type Chooser func(seed uint64, step run.Step, n int) []int
 // ErrRule is wrapped by the error for a batch that a Rule has chosen wrongly. Every worker would get the same error.
 var ErrRule = errors.New("the sampler has failed")
 
+// registeredRules has the rules that Register has added.
 var registeredRules registry.List[Rule]
 
 // Register adds a rule to those that recipes can name. Call it in main, before anything else. It panics if the name is taken.
@@ -62,7 +63,8 @@ func (s *Sampler) Use(name string, labels []string) error {
 		return fmt.Errorf("the sampler %q is not registered with a Build function; call sampler.Register in main", name)
 	}
 	classes := make([]Class, len(s.classes))
-	// s.classes leaves out the classes without images. s.numbers has the index that each remaining class had in the argument of New.
+	// s.classes has the images of each class, but leaves out the classes without any. The rule's indices are those of s.classes.
+	// s.numbers has the index that each remaining class had in the argument of New, and so in labels.
 	for i, number := range s.numbers {
 		if number >= len(labels) {
 			return fmt.Errorf("the sampler %q needs the name of class %d, but there are %d labels", name, number, len(labels))
@@ -82,8 +84,8 @@ func (s *Sampler) Use(name string, labels []string) error {
 	return nil
 }
 
-// Check returns an error if the rule of Use chooses wrong classes for a step. Batch then returns a placeholder, so that a loader can
-// run ahead, and the run still ends at that very step.
+// Check returns an ErrRule if the rule of Use chooses invalid classes for a step, or other classes when it is asked twice. Batch cannot
+// fail, and returns a placeholder for invalid classes. So a loader can run ahead, and the run still ends at that very step.
 func (s *Sampler) Check(step run.Step) error {
 	if s.rule == nil {
 		return nil
@@ -106,14 +108,15 @@ type builtRule struct {
 	classes []Class
 }
 
-// ask returns the classes that the rule chooses for a step. An error is a clause without a subject, which Check completes.
+// chooseChecked returns the cfg.Classes classes that the rule chooses for a step. It turns an invalid choice or a panic of the user's
+// code into an error, which is a clause without a subject that Check completes.
 func (r *builtRule) ask(cfg Config, step run.Step) (_ []int, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			err = fmt.Errorf("panicked: %v", cause)
 		}
 	}()
-	chosen := slices.Clone(r.choose(cfg.Seed, step, cfg.Classes))
+	chosen := slices.Clone(r.choose(cfg.Seed, step, cfg.Classes)) // The rule may reuse its slice.
 	if len(chosen) != cfg.Classes {
 		return nil, fmt.Errorf("chose %d classes; it must choose batch.classes, which is %d", len(chosen), cfg.Classes)
 	}
@@ -130,13 +133,14 @@ func (r *builtRule) ask(cfg Config, step run.Step) (_ []int, err error) {
 	return chosen, nil
 }
 
-// walkRule fills plan, the rows of an epoch, with the rule's classes. cursors has one cursor for each class, whose visit fills the
-// rows of a slot with the class's next images. If the rule's choice for a step is invalid, the rows of that step stay zero.
+// walkRule fills plan, which has the labelled rows of all steps of an epoch, with the rule's classes. A slot is the place of one class
+// in a batch, and slotRows returns its rows in plan. cursors has one cursor for each class, whose visit fills rows with the class's
+// next images. If the rule's choice for a step is invalid, the rows of that step stay zero, which is the placeholder of Check.
 func (s *Sampler) walkRule(plan []pick, epoch int, cursors []cursor) {
-	for i := range s.StepsPerEpoch() {
-		chosen, _ := s.rule.ask(s.cfg, run.Step(epoch*s.StepsPerEpoch()+i)) // Check reports the error.
+	for stepInEpoch := range s.StepsPerEpoch() {
+		chosen, _ := s.rule.ask(s.cfg, run.Step(epoch*s.StepsPerEpoch()+stepInEpoch)) // Check reports the error.
 		for slot, class := range chosen {
-			cursors[class].visit(s.slotRows(plan, i, slot))
+			cursors[class].visit(s.slotRows(plan, stepInEpoch, slot))
 		}
 	}
 }

@@ -24,8 +24,8 @@ const (
 	ExitOK          = 0
 	ExitFailure     = 1
 	ExitUsage       = 64
-	ExitElsewhere   = 75 // the code of ErrElsewhere; a Job replaces the pod, and counts no failure
-	ExitInterrupted = 130
+	ExitElsewhere   = 75  // the code of ErrElsewhere; a Job replaces the pod, and counts no failure
+	ExitInterrupted = 130 // the code of ErrInterrupted, as shells report an end by SIGINT
 )
 
 // Usage marks err as an error that the user must fix; nil stays nil.
@@ -34,10 +34,11 @@ func Usage(err error) error { return usererror.Mark(err) }
 // Main runs a command with the process's arguments and returns its exit code. An error is printed
 // as one sentence.
 func Main(cmd *cobra.Command) int {
+	// GCPercent is lower than Go's default, since the heap is mostly large arrays of numbers, which cost the collector little.
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(GCPercent)
 	}
-	// If the Python package has started this process, the process stops when Python ends, and announces its error to it.
+	// Driven reports that metrix's Python package has started this process. followParent then makes it stop when Python ends.
 	if Driven() {
 		followParent()
 	}
@@ -62,14 +63,15 @@ func Execute(cmd *cobra.Command) error {
 	return err
 }
 
-// printError writes an error for a person at a terminal, or else with its code, for the process that reads the output.
+// printError writes an error to standard error. A terminal gets a formatted paragraph. Anything else gets one line, which begins with
+// the program's name and ends with the event's code, if it has one, for the process that reads it.
 func printError(cmd *cobra.Command, e event.Event) {
 	screen := console.Open(cmd.ErrOrStderr())
-	if screen == nil {
+	if screen == nil { // Standard error is no terminal.
 		fmt.Fprintln(cmd.ErrOrStderr(), errorPrefix(cmd.Name())+e.Tagged())
 		return
 	}
-	screen.Blank()
+	screen.Blank() // erases any line of progress on which the cursor stands
 	screen.Paragraph(console.Failure, "error", e.Text)
 }
 
@@ -83,7 +85,7 @@ func Prepare(cmd *cobra.Command) {
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return Usage(fmt.Errorf("%w; see '%s --help'", err, c.CommandPath()))
 	})
-	cmd.InitDefaultCompletionCmd() // Cobra would add it too late for the checks below.
+	cmd.InitDefaultCompletionCmd() // Cobra would add its subcommand completion only when it runs, too late for the calls below.
 	explainArgs(cmd)
 	requireFlags(cmd)
 	wrapHelp(cmd)
@@ -106,12 +108,13 @@ func explainArgs(cmd *cobra.Command) {
 	}
 }
 
-// requireFlags makes a missing flag of cmd or of a command below a usage error. It checks them just before cobra would.
+// requireFlags turns a missing required flag into a usage error, for cmd and all its subcommands. Cobra checks these flags after
+// PreRunE, with an error that cannot be marked. So the check is made at the end of PreRunE.
 func requireFlags(cmd *cobra.Command) {
-	before := cmd.PreRunE
+	ownPreRun := cmd.PreRunE
 	cmd.PreRunE = func(c *cobra.Command, args []string) error {
-		if before != nil {
-			if err := before(c, args); err != nil {
+		if ownPreRun != nil {
+			if err := ownPreRun(c, args); err != nil {
 				return err
 			}
 		}
@@ -144,7 +147,7 @@ var ErrInterrupted = errors.New("interrupted")
 // the end of that error's message.
 var ErrElsewhere = errors.New("the other workers continue")
 
-// Until cancels the context when ended is closed.
+// Until returns a context that ends with parent, or when ended is closed. The caller must call the returned function to release it.
 func Until(parent context.Context, ended <-chan struct{}) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(parent)
 	go func() {

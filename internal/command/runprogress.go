@@ -15,16 +15,17 @@ import (
 	"github.com/metrixml/metrix/internal/results/stage"
 )
 
-// runProgress shows one run: in the live line of a terminal, or else in a line now and then. It implements launch.Screen.
+// runProgress shows one run: in the live line of a terminal, which is redrawn in place, or else in a line now and then. It
+// implements launch.Screen, whose Update is called with each new status of the run.
 type runProgress struct {
-	view    *printer
-	beganAt time.Time
+	view    *printer  // the command's output; its console is nil without a terminal
+	beganAt time.Time // when the run began to be shown
 
 	// These fields describe the last line of progress, which a printer without a terminal writes.
 	lastLineAt time.Time
 	lastStep   int64           // its step, which is not written again during an evaluation
 	lastWork   string          // its text, if it was about long work other than steps
-	loggedWork map[string]bool // the kinds of work that have had a line
+	loggedWork map[string]bool // the kinds of work that have had a line, by progress.Status.What
 
 	// These are the last texts of their kinds, so that each is told only once.
 	score, fault, warning string
@@ -36,7 +37,7 @@ func (p *printer) progress() *runProgress {
 	return &runProgress{view: p, beganAt: time.Now(), loggedWork: map[string]bool{}}
 }
 
-// Update shows what the coordinator knows of the run.
+// Update shows what the coordinator knows of the run. s may be nil. s.Last is the latest evaluation, or nil if there has been none.
 func (r *runProgress) Update(s *api.RunStatus, totalSteps int64) {
 	if s == nil {
 		return
@@ -45,7 +46,7 @@ func (r *runProgress) Update(s *api.RunStatus, totalSteps int64) {
 		r.noteScore(s.Last)
 	}
 	r.noteProblems(s)
-	// Without a terminal, the first line of work comes after the delay firstLine, and lines are at least that far apart.
+	// Without a terminal, lines are at least firstLine apart, which is a few seconds.
 	if onTerminal := r.view.console != nil; onTerminal {
 		r.draw(s)
 	} else if time.Since(r.lastLineAt) >= firstLine {
@@ -53,7 +54,7 @@ func (r *runProgress) Update(s *api.RunStatus, totalSteps int64) {
 	}
 }
 
-// noteScore tells a new score.
+// noteScore prints the Recall@1 of the latest evaluation, unless its text is that of the one before.
 func (r *runProgress) noteScore(last *api.Score) {
 	score := fmt.Sprintf("R@1 %.1f%%", 100*last.RecallAt1)
 	// SampledFrom is the number of all queries, if the evaluation took only a sample of them.
@@ -61,19 +62,20 @@ func (r *runProgress) noteScore(last *api.Score) {
 	if json.Unmarshal(last.Metrics, &m) == nil && m.SampledFrom > 0 {
 		score += fmt.Sprintf(", standard error %.1f (%d of %d queries)", 100*m.StandardError(), m.Queries+m.Skipped, m.SampledFrom)
 	}
-	score += onImages(last)
+	score += onImages(last) // such as " on test images"
 	if score != r.score {
 		r.score = score
 		r.Note(event.Event{Text: fmt.Sprintf("step %d: %s", last.Step, score)})
 	}
 }
 
-// noteProblems tells new faults and warnings of the workers.
+// noteProblems prints what the workers report, if it has changed. A fault is a problem of a worker's machine, and is printed again if it
+// returns. A warning is about the model or the network.
 func (r *runProgress) noteProblems(s *api.RunStatus) {
 	fault := strings.Join(faults(s), "; ")
 	if fault != "" && fault != r.fault {
 		e := event.Event{Kind: event.Warning, Code: event.Incident, Prefix: "FAULT: ", Text: fault, Remedy: "Test that machine with `metrix doctor`."}
-		if s.Members[0].Progress.Unwritable { // The first member cannot write the output folder.
+		if s.Members[0].Progress.Unwritable { // It cannot write the output folder. A fault implies that there are members.
 			e.Remedy = "Free space there, or mount it again; training continues meanwhile."
 		}
 		r.Note(e)
@@ -83,7 +85,7 @@ func (r *runProgress) noteProblems(s *api.RunStatus) {
 		r.warning = text
 		e := event.Warn(text)
 		e.Code = event.Incident
-		e.Lasting = true
+		e.Lasting = true // The warning still holds after a resume.
 		r.Note(e)
 	}
 }
@@ -91,27 +93,29 @@ func (r *runProgress) noteProblems(s *api.RunStatus) {
 // draw sets the live line.
 func (r *runProgress) draw(s *api.RunStatus) {
 	// stage.Of derives the run's stage and the progress within it. A run that is in no stage is shown as writing its results.
-	now := stage.Of(s)
-	now.Stage = cmp.Or(now.Stage, progress.Writing)
+	current := stage.Of(s)
+	current.Stage = cmp.Or(current.Stage, progress.Writing)
 	var figures []string
-	if now.What == progress.Steps {
-		if s.Last != nil && now.Stage == progress.Training { // A refit's score is on its training images, so it is not shown.
+	// What says what the progress counts. The figures that follow the progress bar are shown only while it counts training steps.
+	if current.What == progress.Steps {
+		if s.Last != nil && current.Stage == progress.Training { // A refit's score is on its training images, so it is not shown.
 			figures = append(figures, fmt.Sprintf("R@1 %.1f", 100*s.Last.RecallAt1))
 		}
 		figures = append(figures, stepFigures(s)...)
 	}
-	r.view.live(now, figures...)
+	r.view.live(current, figures...)
 }
 
-// log writes a line if there is news.
+// logNews writes a line of progress to an output that is no terminal, if something has changed and a line is due.
 func (r *runProgress) log(s *api.RunStatus, totalSteps int64) {
-	// Doing describes long work other than training steps. Its line takes the place of the steps'.
+	// Doing describes long work other than training steps, such as an evaluation. Its line takes the place of the steps', but not
+	// within the delay firstLine after the start.
 	if len(s.Members) > 0 && s.Members[0].Progress.Doing != "" {
 		doing := usertext.Line(s.Members[0].Progress.Doing)
-		work := stage.Of(s).What
-		if time.Since(r.beganAt) >= firstLine && doing != r.lastWork && r.isDue(work) {
+		kind := stage.Of(s).What
+		if time.Since(r.beganAt) >= firstLine && doing != r.lastWork && r.isDue(kind) {
 			r.lastWork = doing
-			r.logLine(work, doing)
+			r.logLine(kind, doing)
 		}
 		return
 	}
@@ -121,8 +125,8 @@ func (r *runProgress) log(s *api.RunStatus, totalSteps int64) {
 	if !hasNews || !r.isDue(progress.Steps) {
 		return
 	}
-	if now := stage.Of(s); now.What == progress.Steps && now.Left() > 0 {
-		figures = append(figures, fmt.Sprintf("%v left", now.Left().Round(time.Second)))
+	if current := stage.Of(s); current.What == progress.Steps && current.Left() > 0 {
+		figures = append(figures, fmt.Sprintf("%v left", current.Left().Round(time.Second)))
 	}
 	r.lastStep = int64(s.Step)
 	r.logLine(progress.Steps, append([]string{fmt.Sprintf("step %d of %d", s.Step, totalSteps)}, figures...)...)
@@ -133,6 +137,7 @@ func (r *runProgress) isDue(work string) bool {
 	return !r.loggedWork[work] || time.Since(r.lastLineAt) >= lineInterval
 }
 
+// logLine writes a line of figures, and records that this kind of work has had one.
 func (r *runProgress) logLine(work string, figures ...string) {
 	r.loggedWork[work] = true
 	r.lastLineAt = time.Now()

@@ -12,10 +12,13 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/phrase"
 )
 
-// accountForImages compares the rows with the files below root; Survey.Tree has cached the contents of those folders. It counts the images
-// that are not rows, and notes the archives and folders that it does not open. table is the file that lists the rows, or "". labelled says
-// that the paths have labels too.
-func (s *Survey) accountForImages(root, table string, labelled bool) {
+// This file tells the user about images in a dataset's folder that are not rows, so that none is left out silently. A survey's items are
+// its rows. Its Tree is the file tree, which has cached the contents of the folders that were read for the rows.
+
+// accountForImages compares the rows with the files below root. It sets s.Omitted to the number of images that are not rows, and notes
+// the archives and folders that it does not open. table is the file that lists the rows, or "". pathsHaveLabels says that the paths
+// would give labels too.
+func (s *Survey) accountForImages(root, table string, pathsHaveLabels bool) {
 	l := &ledger{Survey: s, root: root, rowsIn: map[string][]int32{}}
 	l.index()
 	l.visit(".")
@@ -24,7 +27,8 @@ func (s *Survey) accountForImages(root, table string, labelled bool) {
 	// Unlisted images get a note only if there is a table. If their paths have labels, the table may be outdated, which is a doubt.
 	if table != "" && l.omitted > 0 {
 		unlisted := phrase.Count(l.omitted, "image is", "images are") + " left out, such as " + l.example
-		if labelled {
+		if pathsHaveLabels {
+			// Doubt joins a suspicion and what is done in spite of it, into one warning.
 			s.Notes.Doubt(table+" may be outdated", ", so it is used; since it does not list them, %s", unlisted)
 		} else {
 			s.Notes.Add("since no table lists them, %s", unlisted)
@@ -47,23 +51,24 @@ type ledger struct {
 	unopened []string // archives and folders whose images were not counted
 }
 
-// index fills rowsIn. Rows of one folder usually follow each other, so the folder's path is worked out only when it changes.
+// indexRowsByFolder fills rowsIn. Rows of one folder usually follow each other, so the folder's path is worked out only when
+// it changes.
 func (l *ledger) index() {
-	start := relativeThroughLinks(l.root, l.Survey.Root)
-	lastFolder := "/" // the folder of the row before, as its path has it; no relative path has this first value
-	folder := ""      // the same folder, relative to l.root
+	surveyRoot := relativeThroughLinks(l.root, l.Survey.Root) // relative to l.root
+	lastFolder := "/"                                         // the folder of the row before, as its path has it; no relative path has this first value
+	folder := ""                                              // the same folder, relative to l.root
 	for i, it := range l.items {
 		rowFolder, _ := path.Split(it.Path)
 		if rowFolder != lastFolder {
 			lastFolder = rowFolder
-			folder = path.Join(start, rowFolder)
+			folder = path.Join(surveyRoot, rowFolder)
 			l.addAbove(folder)
 		}
 		l.rowsIn[folder] = append(l.rowsIn[folder], int32(i))
 	}
 }
 
-// addAbove gives the folders above a folder their entries in rowsIn.
+// addAncestors gives the folders above a folder their entries in rowsIn. It stops at the first that has one, as those above it have too.
 func (l *ledger) addAbove(folder string) {
 	for path.Dir(folder) != folder {
 		folder = path.Dir(folder)
@@ -74,7 +79,7 @@ func (l *ledger) addAbove(folder string) {
 	}
 }
 
-// visit goes through a folder that leads to rows.
+// visit counts the omitted images in and below a folder that leads to rows, which means that it or a folder below it has some.
 func (l *ledger) visit(folder string) {
 	isRow := make(map[string]bool, len(l.rowsIn[folder]))
 	for _, i := range l.rowsIn[folder] {
@@ -95,6 +100,7 @@ func (l *ledger) visit(folder string) {
 			}
 			continue
 		}
+		// The entry is a folder or a link, a file with the extension of an image, or an archive.
 		mayHaveImages := !isFile || codec.Named(name) != nil || listing.IsImageArchive(name)
 		if mayHaveImages {
 			l.count(name)
@@ -102,8 +108,9 @@ func (l *ledger) visit(folder string) {
 	}
 }
 
-// count counts the images in a file or a folder that has no rows, and records the archives that are not opened.
+// countOmitted counts the images in a file or a folder that has no rows, and records the archives that are not opened.
 func (l *ledger) count(name string) {
+	// CountImages goes by names alone, and opens no archive. It gives up after many folders, and is then not complete.
 	images, archives, complete := l.Tree.CountImages(filepath.Join(l.root, name))
 	if images > 0 {
 		l.omitted += images
@@ -117,7 +124,8 @@ func (l *ledger) count(name string) {
 	}
 }
 
-// relativeThroughLinks is like relative, but follows links if the result would lead out of root, as it may for a table with absolute paths.
+// relativeThroughLinks returns the path from root to folder, with forward slashes. If that would lead out of root, as it may for a table
+// with absolute paths, it first resolves the symbolic links in both.
 func relativeThroughLinks(root, folder string) string {
 	rel := relative(root, folder)
 	if !strings.HasPrefix(rel, "..") {
@@ -135,6 +143,7 @@ func relativeThroughLinks(root, folder string) string {
 // beside query and gallery inside a folder test. parts has the folder of each part, relative to Root, or "" for a missing one.
 func (s *Survey) noteUnused(parts ...string) {
 	parts = slices.DeleteFunc(parts, func(p string) bool { return p == "" })
+	// names are the unused files and folders, and total is the number of their images.
 	var names []string
 	total := 0
 	folders := []string{"."} // The loop appends the folders that hold a part's folder.

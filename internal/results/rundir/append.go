@@ -9,15 +9,15 @@ import (
 	"time"
 )
 
-// Additions are what a step or an evaluation adds to the files that people follow. Progress has the worker's step and all its
-// lines of the step log, so a later one replaces an earlier one.
+// Additions are what a step or an evaluation adds to the files that people watch during a run. The Progress and the Split of later
+// additions replace the earlier ones, whereas Events accumulate.
 type Additions struct {
-	Progress
-	Events []byte // for TensorBoard
-	Split  []byte // the new text of the stored split, or nil
+	Progress        // the worker's step, and all its lines of the step log
+	Events   []byte // encoded records to append to TensorBoard's event file
+	Split    []byte // the new text of the stored split, or nil
 }
 
-// backlog has the additions that are not written yet.
+// backlog has the additions that are not written yet. Its Progress stays after a write, since the log skips the lines that it has.
 type backlog struct {
 	sync.Mutex
 	Additions
@@ -25,7 +25,7 @@ type backlog struct {
 	isWriting bool // a goroutine is writing the backlog
 }
 
-// MaxEvents bounds the bytes of events that are kept while the output folder cannot be written.
+// MaxEvents bounds the bytes of events that are kept while the output folder cannot be written. Later events are dropped.
 const MaxEvents = 16 << 20
 
 // After appending, a writer pauses for a multiple of the time that the append took, within limits. So a slow file server gets
@@ -60,11 +60,13 @@ func (w *Writer) Append(a Additions) {
 // AppendFails reports whether the last additions could not be written. A batch finds out why.
 func (w *Writer) AppendFails() bool { return w.appendFails.Load() }
 
-// appendAll writes the backlog until nothing new has come, or the writer is closed.
+// appendAll writes the backlog until nothing new has come, or the writer is closed. It runs on a goroutine of its own, of
+// which isWriting allows one at a time.
 func (w *Writer) appendAll() {
 	for w.backlog.takeNews() {
 		began := time.Now()
-		_ = w.withLog(func() error { return w.writeAdditions(w.backlog.peek().Progress, new(Receipt)) }) // see AppendFails
+		// The error and the receipt's warnings are dropped. AppendFails shows a failure, and the next batch reports its cause.
+		_ = w.withLog(func() error { return w.writeAdditions(w.backlog.peek().Progress, new(Receipt)) })
 		select {
 		case <-w.closed:
 			return
@@ -82,13 +84,15 @@ func (b *backlog) takeNews() bool {
 	return b.isWriting
 }
 
+// peek returns the additions, and leaves them in the backlog.
 func (b *backlog) peek() Additions {
 	b.Lock()
 	defer b.Unlock()
 	return b.Additions
 }
 
-// remove forgets what has been written.
+// forgetWritten drops additions that peek has returned, and keeps what has come since: further events, or another split. It must be
+// called within the same withLog as peek, so that written.Events is still the beginning of b.Events.
 func (b *backlog) remove(written Additions) {
 	b.Lock()
 	defer b.Unlock()
@@ -98,7 +102,8 @@ func (b *backlog) remove(written Additions) {
 	}
 }
 
-// withLog calls do with exclusive access to the step log and the event file.
+// withLog calls do with exclusive access to the step log and the event file. The lock is the channel logInUse, so that closing
+// the writer ends the wait for it.
 func (w *Writer) withLog(do func() error) error {
 	select {
 	case <-w.closed:
@@ -109,26 +114,26 @@ func (w *Writer) withLog(do func() error) error {
 	return do()
 }
 
-// writeAdditions writes the files of the backlog to the local folder, and merges lines into the step log. It must be called
-// inside withLog.
-func (w *Writer) writeAdditions(p Progress, r *Receipt) (err error) {
+// writeAdditions writes the backlog's split and events to the local folder, and merges the lines of progress into the step log. A failure
+// of the events is only a warning in the receipt. It must be called inside withLog.
+func (w *Writer) writeAdditions(progress Progress, receipt *Receipt) (err error) {
 	defer func() { w.appendFails.Store(err != nil) }()
 	// reachDisk does nothing, except in simulations of disk faults.
 	if err := w.reachDisk(); err != nil {
 		return err
 	}
-	a := w.backlog.peek()
-	if a.Split != nil {
-		if err := WriteSplit(w.out, a.Split); err != nil {
+	pending := w.backlog.peek()
+	if pending.Split != nil {
+		if err := WriteSplit(w.out, pending.Split); err != nil {
 			return err
 		}
 	}
-	err = w.log.write(p) // before the events, which may take all the room that a disk has left
-	if err := w.events.Append(a.Events); err != nil {
-		r.Warning = errors.Join(r.Warning, fmt.Errorf("the TensorBoard events could not be written: %w", err))
+	err = w.log.write(progress) // The log goes before the events, which may take all the room that a disk has left.
+	if err := w.events.Append(pending.Events); err != nil {
+		receipt.Warning = errors.Join(receipt.Warning, fmt.Errorf("the TensorBoard events could not be written: %w", err))
 		// The events stay in the backlog for the next attempt.
-		a.Events = nil
+		pending.Events = nil
 	}
-	w.backlog.remove(a)
+	w.backlog.remove(pending)
 	return err
 }

@@ -16,18 +16,18 @@ import (
 )
 
 // Undo remembers the files of an output folder that a command changes before its workers train. Only the workers can tell whether
-// they may resume the run, and by then the folder has the new recipe, and has lost its result. The caller must hold the folder's
-// claim throughout.
+// they may resume the run, and by then the folder has the new recipe, and has lost its result. So a command calls NewUndo
+// before it changes the folder, and After with its error. It must hold the folder's claim throughout.
 type Undo struct {
-	out      string
+	out      string              // the local output folder; with an object store, the local copy of it
 	stored   *Mirror             // nil unless the output folder is in an object store; Pull and remove accept a nil Mirror
 	files    map[string]keptFile // the earlier contents, by path
 	logSizes map[string]int64    // the sizes of the workers' logs
-	// progress is the fingerprint of the step log and the checkpoints (progressNow) from before the command.
+	// progressBefore is the progressFingerprint from before the command.
 	progress string
 }
 
-// workerLogs matches the logs of OpenLog, and none that a user keeps beside them.
+// workerLogs matches the files to which OpenLog sends the output of workers, and none that a user keeps beside them.
 const workerLogs = logsName + "/*worker-[0-9]*.log"
 
 // keptFile is a file as it was before the command.
@@ -42,12 +42,13 @@ type Undone struct{ error }
 func (u Undone) Unwrap() error { return u.error }
 
 // NewUndo saves the current state of an output folder. It returns nil if no run has begun there, or if this user cannot read one
-// of the files.
-func NewUndo(out string, stored *Mirror) *Undo {
+// of the files. After accepts that nil. mirror is nil unless the output is in an object store.
+func NewUndo(out string, mirror *Mirror) *Undo {
+	// A run has begun if it or its twin, which may train first, has a step log.
 	if !HasJournal(out) && !HasJournal(Twin(out)) {
 		return nil
 	}
-	u := &Undo{out: out, stored: stored, files: map[string]keptFile{}}
+	u := &Undo{out: out, stored: mirror, files: map[string]keptFile{}}
 	u.progress = u.progressNow()
 	u.logSizes = u.find(workerLogs)
 	for path := range u.replaceable() {
@@ -61,7 +62,8 @@ func NewUndo(out string, stored *Mirror) *Undo {
 	return u
 }
 
-// find returns the sizes of the files that match patterns, in the folders of the run, its twin and its refit.
+// sizesOfMatches returns the size of each file that matches one of the patterns, by its path. It looks in the folders of the run,
+// its twin and its refit.
 func (u *Undo) find(patterns ...string) map[string]int64 {
 	sizes := map[string]int64{}
 	for _, run := range []string{u.out, Twin(u.out), Refit(u.out)} {
@@ -79,8 +81,8 @@ func (u *Undo) find(patterns ...string) map[string]int64 {
 	return sizes
 }
 
-// replaceable returns the files that a command writes itself, with their sizes. They include the coordinator's Raft log, and the
-// files of its snapshots, which lie in coordinator/snapshots/ID/.
+// replaceableFiles returns the existing files that a command writes itself, as opposed to its workers. Callers need only the paths.
+// They include the coordinator's Raft log, and the files of its snapshots, which lie in coordinator/snapshots/ID/.
 func (u *Undo) replaceable() map[string]int64 {
 	patterns := []string{recipeName, splitName, resultName, NotesName}
 	if u.stored == nil { // a mirror does not fetch these files
@@ -89,14 +91,18 @@ func (u *Undo) replaceable() map[string]int64 {
 	return u.find(patterns...)
 }
 
-// progressNow returns a fingerprint that changes once a worker has written a step, an evaluation or a checkpoint.
+// progressFingerprint returns a text that changes once a worker has written a step, an evaluation or a checkpoint. It lists the paths
+// and sizes of the step log, its segments and the checkpoints' manifests; Sprint sorts a map by its keys.
 func (u *Undo) progressNow() string {
 	return fmt.Sprint(u.find(logName, segmentsName+"/*", checkpointsName+"/*/"+manifestName))
 }
 
-// After takes the changes back if the error cause has ended the command before any training. It does so after a refusal, which is
-// an error that the user must fix, and after the failure of a run that had already finished. In the second case the new worker
-// logs stay. It returns cause, as an Undone if the changes were taken back. The workers and the coordinator must have stopped.
+// After takes the command's changes back if it has failed with the error cause before any training. It does so in two cases:
+//
+//   - The error is a refusal, which the user must fix. The workers' logs are restored too.
+//   - The folder had a result, which any other failure should not destroy. The new logs stay, since they explain the failure.
+//
+// It returns cause, as an Undone if the changes were taken back. The workers and the coordinator must have stopped.
 func (u *Undo) After(ctx context.Context, cause error) error {
 	// After a claim.Taken, the folder belongs to another run, and must not be touched.
 	if u == nil || cause == nil || errors.As(cause, new(*claim.Taken)) {
@@ -125,7 +131,7 @@ func (u *Undo) After(ctx context.Context, cause error) error {
 func (u *Undo) restoreFiles(ctx context.Context) (err error) {
 	for path := range u.replaceable() {
 		if _, existed := u.files[path]; !existed {
-			err = errors.Join(err, u.stored.remove(ctx, path))
+			err = errors.Join(err, u.stored.remove(ctx, path)) // deletes the local file, and the object if there is a store
 		}
 	}
 	for path, saved := range u.files {
@@ -135,6 +141,7 @@ func (u *Undo) restoreFiles(ctx context.Context) (err error) {
 		}
 		err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o777), disk.WriteDurably(path, saved.content))
 		_ = os.Chmod(path, saved.mode) // not every file system has modes
+		// The object's name is the file's path below the mirror's local folder.
 		if m := u.stored; m != nil {
 			err = errors.Join(err, m.Put(ctx, bucket.Name(path, m.local), path))
 		}
