@@ -17,16 +17,17 @@ import (
 // A client is one device, and c.gpus are the clients of the worker's GPUs. c.ask puts a question about an object to the plugin, and
 // returns the answer in the field first: for bufferReady, a new event that happens when the buffer is computed or has failed.
 
-// exchangeWatch tracks the buffers that GPUs exchange with each other, until they have been computed.
+// exchangeWatch tracks the buffers that GPUs exchange with each other, until they have been computed. All clients of a worker
+// share one, as c.exchanges.
 type exchangeWatch struct {
-	mu      sync.Mutex
-	pending []deviceEvent
-	failure error // the first failure of a GPU
+	mu      sync.Mutex    // guards the other fields
+	pending []deviceEvent // for each watched buffer, the event of its completion and the client of its GPU
+	failure error         // the first failure of a GPU
 }
 
-// cardError is an error of one GPU.
+// gpuError is an error of one GPU.
 type cardError struct {
-	card string
+	card string // as in client.gpuName
 	error
 }
 
@@ -34,11 +35,13 @@ func (e cardError) Error() string { return fmt.Sprintf("%s has failed: %v", e.ca
 func (e cardError) Unwrap() error { return e.error }
 
 // annotate adds the name of this device, if it is a GPU, to an error of the plugin. It also adds advice if an allocation has failed.
+// An error that already names a GPU stays as it is.
 func (c *client) annotate(err error) error {
 	if err == nil || errors.As(err, new(cardError)) {
 		return err
 	}
-	// Held is the memory of the GPU that other processes have, which may be the cause.
+	// advise changes only the error of a failed allocation. It reads the allocator's statistics with memoryFigure. Held is the memory
+	// of the GPU that other processes have, which may be the cause.
 	err = advise(err, c.memoryFigure, c.budget.Held)
 	if c.gpuName == "" {
 		return err
@@ -46,12 +49,12 @@ func (c *client) annotate(err error) error {
 	return cardError{c.gpuName, err}
 }
 
-// ownerOf returns the client of the GPU that has a buffer.
+// ownerOf returns the client of the GPU that has a buffer. It returns c if there is only one, or if the plugin cannot tell.
 func (c *client) ownerOf(buffer handle) *client {
 	if len(c.gpus) < 2 {
 		return c
 	}
-	q, err := c.ask(bufferDevice, buffer)
+	q, err := c.ask(bufferDevice, buffer) // q.first is the buffer's device.
 	at := slices.IndexFunc(c.gpus, func(other *client) bool { return other.device == q.first })
 	if err != nil || at < 0 {
 		return c
@@ -59,13 +62,14 @@ func (c *client) ownerOf(buffer handle) *client {
 	return c.gpus[at]
 }
 
-// watchBuffers adds buffers, grouped by device, to the buffers that Failure checks, and then calls Failure.
+// watchBuffers adds buffers, grouped by device, to the buffers that Failure checks, and then calls Failure. No group
+// may be empty.
 func (c *client) watchBuffers(buffers ...[]handle) error {
 	// Only several GPUs can wait for each other.
 	if len(c.gpus) < 2 {
 		return nil
 	}
-	x := &c.exchanges
+	watch := &c.exchanges
 	for _, ofDevice := range buffers {
 		owner := c.ownerOf(ofDevice[0])
 		for _, buffer := range ofDevice {
@@ -73,9 +77,9 @@ func (c *client) watchBuffers(buffers ...[]handle) error {
 			if err != nil {
 				return owner.annotate(err)
 			}
-			x.mu.Lock()
-			x.pending = append(x.pending, deviceEvent{owner, q.first})
-			x.mu.Unlock()
+			watch.mu.Lock()
+			watch.pending = append(watch.pending, deviceEvent{owner, q.first})
+			watch.mu.Unlock()
 		}
 	}
 	return c.Failure()
@@ -83,32 +87,34 @@ func (c *client) watchBuffers(buffers ...[]handle) error {
 
 // Failure returns the error of a GPU for which others may be waiting, or nil. It does not block, and any goroutine may call it.
 func (c *client) Failure() error {
-	x := &c.exchanges
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	// A buffer that has been computed is no longer watched. Awaiting its event returns at once, with its error if it has failed.
-	x.pending = slices.DeleteFunc(x.pending, func(watched deviceEvent) bool {
+	watch := &c.exchanges
+	watch.mu.Lock()
+	defer watch.mu.Unlock()
+	// A buffer that has been computed is no longer watched. Awaiting its event destroys the event, and returns at once, with the
+	// error if the buffer has failed. watched.await is the method of the embedded client, so the error names the right GPU.
+	watch.pending = slices.DeleteFunc(watch.pending, func(watched deviceEvent) bool {
 		if !c.hasHappened(watched.event) {
 			return false
 		}
-		x.failure = cmp.Or(x.failure, watched.await(watched.event))
+		watch.failure = cmp.Or(watch.failure, watched.await(watched.event))
 		return true
 	})
-	return x.failure
+	return watch.failure
 }
 
-// noteFailure makes err what Failure returns, unless a GPU has failed before.
+// noteFailure makes err what Failure returns, unless a GPU has failed before. The link to other workers calls it if NCCL is stuck.
 func (c *client) noteFailure(err error) {
-	x := &c.exchanges
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.failure = cmp.Or(x.failure, err)
+	watch := &c.exchanges
+	watch.mu.Lock()
+	defer watch.mu.Unlock()
+	watch.failure = cmp.Or(watch.failure, err)
 }
 
-// slowCall is more time than a launch takes, unless it loads kernels or waits for memory.
+// slowCall is the time from which a launch counts as slow. A launch takes that long only if it loads kernels or waits for memory.
 const slowCall = time.Second
 
-// failedSlowly returns the error in the result of a call that has taken long, if that result has failed already. It does not wait.
+// errorOfSlowCall checks a launch on a GPU that started at began, and whose first result is the buffer result. If the launch was slow
+// and that buffer has failed already, it returns the error. It does not wait.
 // The early check saves time: the allocator waits ten seconds for memory before it fails, and each further call would wait as long.
 func (c *client) failedSlowly(began time.Time, result handle) error {
 	if c.gpuName == "" || time.Since(began) < slowCall {
@@ -126,7 +132,7 @@ func (c *client) failedSlowly(began time.Time, result handle) error {
 	return nil
 }
 
-// hasHappened reports whether await would return at once.
+// hasHappened reports whether await would return at once. It leaves the event alive. args mirrors the plugin's C struct.
 func (c *client) hasHappened(event handle) bool {
 	args := struct {
 		header
@@ -137,25 +143,26 @@ func (c *client) hasHappened(event handle) bool {
 	return call(c.plugin, eventIsReady, &args) == nil && args.ready
 }
 
-// forgiveNCCL clears the failure of a first collective if NCCL is missing or could not start. The GPUs then still work, each by itself.
+// forgiveNCCL is called with the error of the check that precedes the devices' first sum (joincheck.go). If its text blames NCCL, which
+// is then missing or could not start, the recorded failure is cleared. The GPUs still work, each by itself.
 func (c *client) forgiveNCCL(failure error) {
 	if !strings.Contains(failure.Error(), "NCCL") {
 		return
 	}
 	c.unwatch()
-	x := &c.exchanges
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.failure = nil
+	watch := &c.exchanges
+	watch.mu.Lock()
+	defer watch.mu.Unlock()
+	watch.failure = nil
 }
 
 // unwatch forgets all watched buffers.
 func (c *client) unwatch() {
-	x := &c.exchanges
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, watched := range x.pending {
+	watch := &c.exchanges
+	watch.mu.Lock()
+	defer watch.mu.Unlock()
+	for _, watched := range watch.pending {
 		c.destroy(eventDestroy, watched.event)
 	}
-	x.pending = nil
+	watch.pending = nil
 }

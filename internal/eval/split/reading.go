@@ -16,14 +16,19 @@ import (
 
 // A run that has begun reads its dataset only to find the files, and to notice changes. Layout detection may have another result by now,
 // as when a table has appeared beside the class folders. The layout and the table that the run has recorded then count.
+//
+// f is the run's split.json. f.Own returns the run's images in a set, or nil if it lacks some, and f.Identifies says that a set has
+// exactly the run's index. The annotations are a hash of the groups and of the validation split, which the index leaves out. The sets
+// belong to the Opener, and stay open until it is closed.
 
 // readingOf records how the set at a path was read: the layout and the table that were detected.
 func readingOf(set *dataset.Set, path string) splitfile.Reading {
-	found := splitfile.Reading{Layout: set.Layout, Halved: set.Halved}
+	reading := splitfile.Reading{Layout: set.Layout, Halved: set.Halved}
+	// A table is recorded only if it was found below path. If path is the table itself, nothing was detected.
 	if table, err := filepath.Rel(vfs.Abs(path), set.TableFile); err == nil && table != "." && filepath.IsLocal(table) {
-		found.Table = filepath.ToSlash(table)
+		reading.Table = filepath.ToSlash(table)
 	}
-	return found
+	return reading
 }
 
 // finding is a dataset as a run has read it.
@@ -33,13 +38,14 @@ type finding struct {
 	readsDifferently bool         // a new run would read the dataset differently
 }
 
-// AsRun is like Whole, for the run of an inventory, which may be nil. If the dataset still has the run's images, they are read as the run
-// has read them.
-func (o *Opener) AsRun(ctx context.Context, run *Inventory, path string, r *recipe.Recipe) (*dataset.Set, error) {
-	if run == nil {
+// AsRun returns the undivided dataset at a path, including images that were added after the run began. If it still has the images of
+// the run that the inventory describes, it is read as that run has read it. Otherwise, or if the inventory is nil, it is read as the
+// recipe says (Whole).
+func (o *Opener) AsRun(ctx context.Context, inventory *Inventory, path string, r *recipe.Recipe) (*dataset.Set, error) {
+	if inventory == nil {
 		return o.Whole(ctx, path, r)
 	}
-	found, err := o.find(ctx, run.file, path, r)
+	found, err := o.find(ctx, inventory.file, path, r)
 	return found.set, err
 }
 
@@ -47,7 +53,7 @@ func (o *Opener) AsRun(ctx context.Context, run *Inventory, path string, r *reci
 // It is nil for most runs, and for other datasets. The caller closes it.
 func AsScored(ctx context.Context, out, path string, r *recipe.Recipe) *dataset.Set {
 	stored, _ := storedSplit(ctx, out, r) // A caller that needs the split meets the error itself.
-	// Only a split that an earlier release has stored can have been read differently.
+	// Only the splits that an earlier release has stored (earlier.Reads) are considered here.
 	if stored == nil || !earlier.Reads(stored) {
 		return nil
 	}
@@ -65,6 +71,7 @@ func AsScored(ctx context.Context, out, path string, r *recipe.Recipe) *dataset.
 // find looks for the images of a run at a path, and caches the result. If they are not there, the result is the dataset as the recipe
 // reads it.
 func (o *Opener) find(ctx context.Context, f *splitfile.File, path string, r *recipe.Recipe) (finding, error) {
+	// The key has all that the result depends on: the path, the recipe's way of reading, and what identifies the run's data.
 	key := fmt.Sprintf("%q %#v %s %s %q %+v", vfs.Abs(path), r.Data.Reading(), f.Digest, f.Annotations, f.DrawnBy, f.Reading)
 	if known, ok := o.found.Load(key); ok {
 		return known.(finding), nil
@@ -75,7 +82,8 @@ func (o *Opener) find(ctx context.Context, f *splitfile.File, path string, r *re
 	switch {
 	// After an error from a bucket, no other reading is tried.
 	case bucket.Is(path) && err != nil:
-	// The images of a split that an earlier release has stored are looked for as that release read the dataset.
+	// The images of a split that an earlier release has stored are looked for as that release read the dataset. read is
+	// the dataset in that reading, and own the run's images in it, or nil.
 	case earlier.Reads(f):
 		if read, own := earlier.Find(ctx, o.read, vfs.Abs(path), f, r); read != nil {
 			found = finding{set: read, runsImages: own, readsDifferently: own != nil && read != set}
@@ -86,11 +94,11 @@ func (o *Opener) find(ctx context.Context, f *splitfile.File, path string, r *re
 			found.runsImages = f.Own(set)
 		}
 		// The recorded layout is tried if the run's images were not found, or if they were, but with other annotations, such as groups.
-		// Own returns the run's images in a set, or nil, and Identifies says that a set has exactly the run's index.
 		if found.runsImages == nil || f.Identifies(set) && splitfile.AnnotationsOf(set) != f.Annotations {
 			found = o.findAsDetected(ctx, f, path, r, found)
 		}
-		// The images are all the run's own, but in other halves, since the run has kept those of its parent (see halvedAsParent).
+		// With Halves, the first half of the sorted classes trains. A run that starts from another keeps that run's halves (halvedAsParent).
+		// Its index then differs from the set's although no image was added, and the set with the run's halves is taken.
 		if Halves(r) && found.runsImages != nil && !f.Identifies(found.set) && countImages(found.runsImages) == countImages(found.set) {
 			found.set = found.runsImages
 		}
@@ -98,6 +106,7 @@ func (o *Opener) find(ctx context.Context, f *splitfile.File, path string, r *re
 	if found.set == nil {
 		return found, err
 	}
+	// A cancelled search may have missed the images, so its result is not cached.
 	if err := ctx.Err(); err != nil {
 		return finding{}, err
 	}
@@ -117,7 +126,7 @@ func (o *Opener) findAsDetected(ctx context.Context, f *splitfile.File, path str
 	default:
 		reading.Layout = f.Reading.Layout
 	}
-	set, err := o.read(ctx, path, reading, false)
+	set, err := o.read(ctx, path, reading, false) // With false, it refuses a dataset on which no run could train.
 	if err != nil {
 		return fallback
 	}

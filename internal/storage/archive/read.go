@@ -13,16 +13,20 @@ import (
 	"github.com/metrixml/metrix/internal/storage/prefetch"
 )
 
+// A plain file is here a regular file or a member of an archive, as opposed to a folder, a pipe or a device. A file is damaged
+// (ErrDamaged) if its own content is at fault, and not the disk or this machine.
+
 // Open opens a plain file, on disk or in an archive, and returns its size. A member's checksum is compared when it is read to its end.
 func (t *Tree) Open(name string) (io.ReadCloser, int64, error) {
 	f, size, _, err := t.open(name, anyFits)
 	return f, size, err
 }
 
+// anyFits is the memory check of callers that have no limit on their memory.
 func anyFits(int64) bool { return true }
 
-// open is like Open, but also returns the metadata of a file on disk (nil for a member). If it must decode a Parquet page, it
-// first asks fits whether the page fits in memory.
+// open is like Open, but also returns the metadata of a file on disk (nil for a member). If that is not nil, the reader is an *os.File.
+// A Parquet file is compressed in pages, and a member's whole page must be decoded. open first asks fits whether there is memory for it.
 func (t *Tree) open(name string, fits func(bytes int64) bool) (io.ReadCloser, int64, fs.FileInfo, error) {
 	// A path that may lead into an archive is looked up. If it turns out to be no member, it is opened on disk below.
 	if !t.isOnDisk(name) {
@@ -31,14 +35,15 @@ func (t *Tree) open(name string, fits func(bytes int64) bool) (io.ReadCloser, in
 			return nil, 0, nil, err
 		}
 		if m, ok := info.(*member); ok && !m.IsDir() {
-			if needed := m.workingMemory(); needed > 0 && !fits(needed) {
+			if needed := m.workingMemory(); needed > 0 && !fits(needed) { // needed is 0 unless a page must be decoded.
 				return nil, 0, nil, ErrNoRoom
 			}
 			f, size, err := m.open()
 			return f, size, nil, err
 		}
 	}
-	// While folders are being scanned, their cached listings may show that the file is missing, or the scan may be cancelled.
+	// While a dataset is searched for, the tree caches the listings of folders (BeginScan). knownError fails without asking the disk if
+	// these show that the file is missing, or if the search was cancelled. "open" names the operation in that error.
 	if err := t.knownError("open", name); err != nil {
 		return nil, 0, nil, err
 	}
@@ -61,11 +66,11 @@ func (t *Tree) isOnDisk(name string) bool {
 	return t == nil || (t.remote == nil && t.merged == nil)
 }
 
-// openPlain is like disk.Open, but skips the stat of the path, which costs a request to a file server. The flags keep the
-// opening of a pipe from blocking.
+// openPlain is like disk.Open, but skips the stat of the path, which costs a request to a file server. It checks that the file is
+// regular only after opening it. So the flags keep the opening of a pipe from blocking, and a terminal from becoming the process's own.
 func openPlain(name string) (*os.File, fs.FileInfo, error) {
 	f, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOCTTY, 0)
-	if errors.Is(err, syscall.EAGAIN) { // Another program, such as Samba, must first give up its lease.
+	if errors.Is(err, syscall.EAGAIN) { // Another program, such as Samba, must first give up its lease. disk.Open waits for that.
 		f, _, err = disk.Open(name)
 	}
 	if err != nil {
@@ -91,9 +96,9 @@ func setBlocking(f *os.File) error {
 	if err != nil {
 		return err
 	}
-	var failure error
-	err = conn.Control(func(fd uintptr) { failure = syscall.SetNonblock(int(fd), false) })
-	return errors.Join(err, failure)
+	var flagErr error
+	err = conn.Control(func(fd uintptr) { flagErr = syscall.SetNonblock(int(fd), false) })
+	return errors.Join(err, flagErr)
 }
 
 // ErrNoRoom says that a file was not read, because its reader has no memory for it.
@@ -127,12 +132,14 @@ func (t *Tree) ReadIfFits(name string, limit int64, fits func(bytes int64) bool)
 		return data, nil, err
 	}
 	data := make([]byte, size)
-	// The gauge gets the time of the opening and of the read, without that of the allocation.
+	// The gauge learns from the time of each read whether the storage is slow enough for prefetching. Observe takes the start of the
+	// read, which is evaluated here: it is set back by the time of the opening, so that only the allocation is left out.
 	defer t.Gauge().Observe(time.Now().Add(-openingTime), len(data))
 	// A file that is shorter by now is not reported as damaged, since another worker may read it whole.
 	if _, err := io.ReadFull(f, data); err != nil {
 		return nil, nil, err
 	}
+	// The metadata is read again, so that the caller can tell if the file has changed during the read.
 	info, err = statAgain(f.(*os.File), info)
 	return data, info, err
 }
@@ -146,7 +153,7 @@ func readToChecksum(f io.Reader, size int64) ([]byte, error) {
 	if int64(n) >= size && readCleanly {
 		return data[:size], nil
 	}
-	return nil, damaged(err)
+	return nil, damaged(err) // This marks the error as ErrDamaged, unless the disk has caused it.
 }
 
 // Gauge returns the gauge that observes the tree's disk reads. It returns nil for a nil Tree.
@@ -157,5 +164,6 @@ func (t *Tree) Gauge() *prefetch.Gauge {
 	return &t.gauge
 }
 
-// Readers returns how many files may be prefetched at a time, in addition to the archives that stay open.
+// Readers returns how many files may be prefetched at a time, in addition to the archives that stay open. Both are limited by
+// maxOpenFiles, a share of the files that the process may open.
 func Readers() int { return int(min(prefetch.Readers, maxOpenFiles())) }

@@ -1,5 +1,6 @@
-// Command unrun fails if a test has passed in no pass of CI, unless .ci/unrun.txt says why it cannot. It looks at whole tests, and not
-// at subtests. A pass of CI is one call of go test.
+// Command unrun fails if a test has not succeeded in any pass of CI, unless .ci/unrun.txt says why it cannot. So no test is skipped
+// everywhere without notice. It looks at whole tests, and not at subtests. A pass of CI is one call of go test. Run it in the root of
+// the repository:
 //
 //	go run ./internal/testenv/unrun FOLDER
 //
@@ -24,8 +25,8 @@ import (
 )
 
 const (
-	module   = "github.com/metrixml/metrix/"
-	listFile = ".ci/unrun.txt"
+	module   = "github.com/metrixml/metrix/" // cut from an import path to give a path in the repository
+	listFile = ".ci/unrun.txt"               // the excuses: patterns for the tests that CI cannot run
 )
 
 func main() {
@@ -40,14 +41,15 @@ func main() {
 
 // check lists the tests that passed nowhere, according to the events in a folder. It fails if one of them has no excuse.
 func check(folder string) error {
-	list, err := os.ReadFile(listFile)
+	excusesText, err := os.ReadFile(listFile)
 	if err != nil {
 		return err
 	}
-	excuses, err := parseExcuses(string(list))
+	excuses, err := parseExcuses(string(excusesText))
 	if err != nil {
 		return fmt.Errorf("%s: %w", listFile, err)
 	}
+	// Tests that act as two users skip themselves with this reason. It is an excuse only on a machine that cannot run them.
 	if !canBeTwoUsers() {
 		excuses = append(excuses, regexp.MustCompile("a test with two users needs root"))
 	}
@@ -55,11 +57,12 @@ func check(folder string) error {
 	if err != nil {
 		return err
 	}
-	seen, err := readOutcomes(os.DirFS(folder))
+	// results says which tests have passed, and why others were skipped. unrun returns a line for each test that passed nowhere.
+	results, err := readOutcomes(os.DirFS(folder))
 	if err != nil {
 		return fmt.Errorf("%s: %w", folder, err)
 	}
-	excused, unexcused := seen.unrun(tests, excuses)
+	excused, unexcused := results.unrun(tests, excuses)
 	fmt.Printf("Of %d tests, %d passed nowhere for a listed reason:\n", len(tests), len(excused))
 	for _, line := range excused {
 		fmt.Println("  " + line)
@@ -89,6 +92,7 @@ func parseExcuses(text string) (all []*regexp.Regexp, err error) {
 }
 
 // canBeTwoUsers reports whether this machine lets a process act as the second user of tests, and give that user a file.
+// testenv.Colleague is that user's id and group id. The probe runs the command true under that id, with setpriv.
 func canBeTwoUsers() bool {
 	file, err := os.CreateTemp("", "metrix-owner")
 	if err != nil {
@@ -96,16 +100,19 @@ func canBeTwoUsers() bool {
 	}
 	defer os.Remove(file.Name())
 	defer file.Close()
-	colleague := fmt.Sprint("--reuid=", testenv.Colleague)
-	return file.Chown(testenv.Colleague, testenv.Colleague) == nil && exec.Command("setpriv", colleague, "true").Run() == nil
+	asColleague := fmt.Sprint("--reuid=", testenv.Colleague)
+	return file.Chown(testenv.Colleague, testenv.Colleague) == nil && exec.Command("setpriv", asColleague, "true").Run() == nil
 }
 
 // allTests names the tests and fuzz targets of this module for this system, with those behind the tag gpu, as "package.TestName".
+// The package is its folder, relative to the root of the repository.
 func allTests() ([]string, error) {
+	// The format prints each test file as its import path and its name. With -e, go list goes on after an error in a package, and with
+	// -find it resolves no dependencies.
 	const format = `{{range .TestGoFiles}}{{$.ImportPath}}/{{.}} {{end}}{{range .XTestGoFiles}}{{$.ImportPath}}/{{.}} {{end}}`
-	list := exec.Command("go", "list", "-e", "-find", "-tags=gpu", "-f", format, "./...")
-	list.Stderr = os.Stderr
-	files, err := list.Output()
+	goList := exec.Command("go", "list", "-e", "-find", "-tags=gpu", "-f", format, "./...")
+	goList.Stderr = os.Stderr
+	files, err := goList.Output()
 	if err != nil {
 		return nil, fmt.Errorf("listing the test files: %w", err)
 	}
