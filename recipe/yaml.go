@@ -11,7 +11,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/textfile"
 )
 
-// maxSource is how many bytes are read at most. A recipe has about 2 KiB.
+// maxSourceBytes is how many bytes are read at most. A recipe has about 2 KiB.
 const maxSource = 64 << 10
 
 // parseYAML reads the subset of YAML that recipes use: one document of mappings, lists and scalars. file names the source in
@@ -20,8 +20,10 @@ func parseYAML(file string, src []byte) (*yaml.Node, error) {
 	if len(src) > maxSource {
 		return nil, tooLarge(file, int64(len(src)))
 	}
+	// Decode converts the source to UTF-8. Its error tells the user to save the file in another encoding. That would not help with an
+	// override, whose invalid text is left for the parser to refuse.
 	text, err := textfile.Decode(file, src)
-	if err != nil && !isOverride(file) { // An override has no file to save, and the parser refuses it.
+	if err != nil && !isOverride(file) {
 		return nil, err
 	}
 	var first, second yaml.Node
@@ -41,10 +43,11 @@ func parseYAML(file string, src []byte) (*yaml.Node, error) {
 	if !errors.Is(err, io.EOF) {
 		return nil, syntaxError(file, text, err)
 	}
-	root := first.Content[0]
+	root := first.Content[0] // A document node has exactly one child.
 	return root, check(file, root)
 }
 
+// tooLarge is the error for a source of more than maxSourceBytes.
 func tooLarge(file string, bytes int64) error {
 	return fmt.Errorf("%s: the recipe has %d bytes; at most %d are read", file, bytes, maxSource)
 }
@@ -53,6 +56,7 @@ func tooLarge(file string, bytes int64) error {
 // leave in a source, since the library does not.
 func syntaxError(file, source string, err error) error {
 	text := strings.TrimPrefix(err.Error(), "yaml: ")
+	// The library begins most errors with "line N: ". The line stays 0 for the others.
 	var line int
 	if _, err := fmt.Sscanf(text, "line %d:", &line); err == nil {
 		_, text, _ = strings.Cut(text, ": ")
@@ -63,7 +67,7 @@ func syntaxError(file, source string, err error) error {
 // strayCharacters returns the remedy for the first line that has something which is hard to see and is no YAML, or "".
 func strayCharacters(source string) string {
 	for i, line := range strings.Split(source, "\n") {
-		line, _, _ = strings.Cut(line, "#")
+		line, _, _ = strings.Cut(line, "#") // Comments may hold anything.
 		switch start := strings.TrimLeft(line, " "); {
 		case strings.HasPrefix(start, "\t"):
 			return fmt.Sprintf("; indent line %d with spaces, not with a tab", i+1)
@@ -76,7 +80,7 @@ func strayCharacters(source string) string {
 	return ""
 }
 
-// at names a line of a file. Lines mean nothing in an override.
+// at names a line of a file, as file:line. It returns only file if the line is 0, for unknown, or if file is an override.
 func at(file string, line int) string {
 	if line == 0 || isOverride(file) {
 		return file
@@ -84,19 +88,19 @@ func at(file string, line int) string {
 	return fmt.Sprintf("%s:%d", file, line)
 }
 
-// check refuses keys that are given twice, and anchors, aliases and tags: they make a file mean something else than it
-// shows, and aliases can expand without bound.
+// refuseYAMLFeatures refuses, in n and below it, keys that are given twice, and anchors, aliases and tags. These make a file mean
+// something other than it shows, and aliases can expand without bound.
 func check(file string, n *yaml.Node) error {
 	if n.Kind == yaml.AliasNode || n.Anchor != "" || n.Style&yaml.TaggedStyle != 0 {
 		return fmt.Errorf("%s: recipes do not use YAML's anchors, aliases and tags; write the value out", at(file, n.Line))
 	}
-	lines := map[string]int{} // the line of each key so far
+	lineOfKey := map[string]int{}
 	for i, inner := range n.Content {
 		if n.Kind == yaml.MappingNode && i%2 == 0 { // A mapping has its keys and values in turn.
-			if first, twice := lines[inner.Value]; twice {
-				return fmt.Errorf("%s: %s is given twice, first at %s", at(file, inner.Line), quote(inner.Value), at(file, first))
+			if firstLine, twice := lineOfKey[inner.Value]; twice {
+				return fmt.Errorf("%s: %s is given twice, first at %s", at(file, inner.Line), quote(inner.Value), at(file, firstLine))
 			}
-			lines[inner.Value] = inner.Line
+			lineOfKey[inner.Value] = inner.Line
 		}
 		if err := check(file, inner); err != nil {
 			return err
@@ -124,7 +128,7 @@ func show(n *yaml.Node) string {
 	return quote(n.Value)
 }
 
-// quote shows text bare if it reads as one word, else in quotes.
+// quote formats text for an error: bare if it is one word of printable ASCII, and otherwise in quotes.
 func quote(text string) string {
 	if text == "" || strings.ContainsFunc(text, func(r rune) bool {
 		return r <= ' ' || r > '~' || r == '"' || r == ','
@@ -134,10 +138,11 @@ func quote(text string) string {
 	return clip(text)
 }
 
+// clip shortens a long text for an error, without cutting a character in two.
 func clip(s string) string {
-	const most = 80
-	if len(s) <= most {
+	const mostBytes = 80
+	if len(s) <= mostBytes {
 		return s
 	}
-	return strings.ToValidUTF8(s[:most], "") + "…"
+	return strings.ToValidUTF8(s[:mostBytes], "") + "…"
 }

@@ -18,7 +18,7 @@ import (
 // NoGPU begins the sentence of Placement.Unused.
 const NoGPU = "no GPU is used"
 
-// Placement says where an engine computes.
+// Placement says where an engine computes. Engine is the name of the engine, and Precision is such as f32 or bf16.
 type Placement struct {
 	Engine, Precision string
 	GPUs              []int // indices among the visible GPUs; empty on the CPU
@@ -29,10 +29,10 @@ type Placement struct {
 // Note returns the warning to show beside the device, or "".
 func (p Placement) Note() string { return p.Unused }
 
-// IsGPU reports whether the named engine computes on GPUs on this machine.
+// IsGPU reports whether the named engine computes on GPUs on this machine. xla does only if its plugin for GPUs is installed.
 func IsGPU(name string) bool { return name == "cuda" || name == "xla" && Accelerated() }
 
-// newPlacement returns the Placement of an engine that was opened on the given devices.
+// newPlacement returns the Placement of an engine that was opened on the given devices. They count only if they are GPUs.
 func newPlacement(name, precision string, devices ...int) Placement {
 	p := Placement{Engine: name, Precision: precision}
 	if !IsGPU(name) {
@@ -47,6 +47,7 @@ func (p Placement) Device() string {
 	if len(p.GPUs) == 0 {
 		return "the CPU"
 	}
+	// probe.Devices lists the visible GPUs of NVIDIA. The first GPU's model stands for all.
 	if all, first := probe.Devices(), p.GPUs[0]; 0 <= first && first < len(all) {
 		return fmt.Sprintf("%s (%s)", GPUsText(p.GPUs), all[first].Name)
 	}
@@ -62,11 +63,13 @@ func GPUsText(numbers []int) string {
 	return "GPUs " + list
 }
 
+// String returns a clause such as "computing on the CPU with onednn in f32".
 func (p Placement) String() string {
 	return fmt.Sprintf("computing on %s with %s in %s", p.Device(), p.Engine, p.Precision)
 }
 
-// Log writes the placement, and its Note if there is one, to a worker's log.
+// Log writes the placement, and its Note if there is one, to a worker's log. Attr marks each record as an event, which a
+// supervisor recognises by its code.
 func (p Placement) Log(log *slog.Logger) {
 	log.Info(p.String(), event.Device.Attr(""))
 	if note := p.Note(); note != "" {
@@ -93,8 +96,8 @@ func (n NonUse) String() string {
 
 // UnusedGPUs returns Placement.Unused for a recipe, as far as that is known without opening an engine.
 func UnusedGPUs(r *recipe.Recipe) NonUse {
-	e, err := Of(r, "")
-	if err != nil || e.Name == "cuda" || e.Name == "xla" { // these engines fail rather than fall back
+	e, err := Of(r, "")                                    // e has the recipe's engine settings; the empty name overrides nothing.
+	if err != nil || e.Name == "cuda" || e.Name == "xla" { // These engines fail rather than fall back to the CPU.
 		return NonUse{}
 	}
 	return whyUnused(r, r.Engine.Name, e.Name, nil)
@@ -102,36 +105,37 @@ func UnusedGPUs(r *recipe.Recipe) NonUse {
 
 // whyUnused explains why an engine computes on the CPU. asked is the requested engine, and chosen is what Of has made of it:
 // Of may replace auto by an engine that can compute the network.
-// skipped lists the engines that Find passed over, if it was called.
+// Find, which opens an engine, passes over those that cannot be used. skipped lists them, and is nil if Find was not called.
 func whyUnused(r *recipe.Recipe, asked, chosen string, skipped []Skipped) NonUse {
 	if list, set := os.LookupEnv(EnvVisible); set && (list == "" || list == "-1") {
-		return NonUse{} // the user has hidden them
+		return NonUse{} // The user has hidden the GPUs, with CUDA_VISIBLE_DEVICES.
 	}
-	m, seemsToHaveGPU := probe.Driver() // m.Devices are the GPUs that NVIDIA's driver lists.
-	plugin, pluginErr := xla.Look()
-	forNVIDIA := pluginErr == nil && isForNVIDIA(plugin)
-	idle := func(format string, args ...any) NonUse {
-		return NonUse{Reason: fmt.Sprintf(format, args...), GPUs: len(m.Devices)}
+	machine, seemsToHaveGPU := probe.Driver() // Devices are the GPUs that NVIDIA's driver lists.
+	plugin, pluginErr := xla.Look()           // This finds the plugin on the disk, and does not load it.
+	hasNVIDIAPlugin := pluginErr == nil && isForNVIDIA(plugin)
+	// workingButIdle explains GPUs that the driver lists, and that could be used.
+	workingButIdle := func(format string, args ...any) NonUse {
+		return NonUse{Reason: fmt.Sprintf(format, args...), GPUs: len(machine.Devices)}
 	}
 	// The first case that applies is the explanation.
 	switch {
 	// The driver lists no GPU, although its state or an installed plugin for NVIDIA suggests that there is one.
-	case len(m.Devices) == 0 && asked == "auto" && (seemsToHaveGPU || forNVIDIA):
-		return NonUse{Reason: m.Driver.Problem}
+	case len(machine.Devices) == 0 && asked == "auto" && (seemsToHaveGPU || hasNVIDIAPlugin):
+		return NonUse{Reason: machine.Driver.Problem}
 	// The driver lists no GPU, so there is nothing to explain unless an engine for GPUs has failed.
-	case len(m.Devices) == 0:
+	case len(machine.Devices) == 0:
 		return whySkipped(skipped)
 	case isGorgoniaGraph(r):
-		return idle("the architecture %s is a Gorgonia graph; build it from the layers of package model to use them", r.Model.Arch)
+		return workingButIdle("the architecture %s is a Gorgonia graph; build it from the layers of package model to use them", r.Model.Arch)
 	case asked != "auto":
-		return idle("the engine is set to %s; set it to auto to use them", asked)
-	// The engine cuda needs no plugin, so only skipped can say why it is not used.
+		return workingButIdle("the engine is set to %s; set it to auto to use them", asked)
+	// This build has the engine cuda. It needs no plugin, so only skipped can say why it is not used.
 	case cuda.Built && chosen == "auto":
 		return whySkipped(skipped)
 	case pluginErr != nil:
-		return idle("%v", pluginErr)
+		return workingButIdle("%v", pluginErr)
 	case !plugin.Accelerates():
-		return idle("XLA's plugin %s is the one for the CPU; install that for GPUs (see 'metrix help docs/guides/gpu.md'), and unset %s",
+		return workingButIdle("XLA's plugin %s is the one for the CPU; install that for GPUs (see 'metrix help docs/guides/gpu.md'), and unset %s",
 			plugin.Path, xla.EnvPlugin)
 	}
 	return whySkipped(skipped)

@@ -2,7 +2,8 @@
 // A search is the part of an evaluation that ranks a gallery of embeddings for each query.
 //
 // A query's matches are the gallery rows of its class. For each match, the host gives a window, a range of similarities. The GPU counts
-// the rows of other classes whose similarity to the query lies above the window, and those whose similarity lies in it.
+// the rows of other classes whose similarity to the query lies above the window, and those whose similarity lies in it. A window is as
+// wide as the GPU's rounding error, so the rows above it certainly precede the match. The host scores the rows in it itself.
 package gpurank
 
 import (
@@ -27,9 +28,10 @@ var ErrNoRoom = errors.New("the GPU has no room for the gallery")
 // ID or group has the similarity -Inf. Count and Similarities run the same program, and wait for it. Only one goroutine at a time may
 // use a Gallery.
 type Gallery interface {
-	// Count writes a Tally for each window of a block.
+	// Count writes a Tally for each window of a block, in the order of Block.Lower.
 	Count(dst []Tally, b Block) error
-	// Similarities writes the similarities of the first Shown queries of a block to all gallery rows.
+	// Similarities writes the similarities of the first Shown queries of a block to all gallery rows. The host needs them for
+	// a window with more than two rows, since a Tally names only the first and the last.
 	Similarities(dst []float32, b Block) error
 	// Release frees the rows.
 	Release()
@@ -39,16 +41,16 @@ type Gallery interface {
 // Tally, since only the rows of other classes are counted.
 type Rows struct {
 	X      []float32 // Shape.Dim values for each row
-	Labels []int32
-	IDs    []int64
-	Groups []int64
+	Labels []int32   // the class of each row
+	IDs    []int64   // identifies each image, so that a query does not find itself
+	Groups []int64   // the group of related images to which each row belongs; without groups, the IDs
 }
 
 // Block is a block of Shape.Queries queries, each with Shape.Matches windows of similarities. The windows run from Lower to Upper,
 // and include both ends.
 type Block struct {
 	Rows
-	Lower, Upper []float32
+	Lower, Upper []float32 // [Shape.Queries][Shape.Matches]
 }
 
 // Tally has the number of gallery rows above a window (Above) and in it (Near), and the indices of the first and the last row in it.
@@ -65,9 +67,9 @@ type Shape struct {
 
 // Queries returns the number of queries in a block. A block's similarities take 64 MiB, unless the gallery is small or very large.
 func (s Shape) Queries() int {
-	const similarities, most = 1 << 24, 256
-	fitting := similarities / s.Gallery / Shown * Shown // rounded down to a multiple of Shown
-	return min(most, max(Shown, fitting))
+	const similaritiesPerBlock, mostQueries = 1 << 24, 256
+	fitting := similaritiesPerBlock / s.Gallery / Shown * Shown // rounded down to a multiple of Shown
+	return min(mostQueries, max(Shown, fitting))
 }
 
 // Bytes returns the device memory that a search needs: the rows with their labels and IDs, a block's similarities before and after
@@ -75,9 +77,10 @@ func (s Shape) Queries() int {
 func (s Shape) Bytes() int64 {
 	const allowance = 64 << 20
 	// A row has a label of 4 bytes, and an ID and a group of 8 bytes each.
-	rows := int64(s.Gallery+s.Queries()) * int64(4*s.Dim+4+8+8)
-	forEachRow := 4*(2*s.Queries()+Shown) + s.Queries()*s.Matches
-	return rows + int64(s.Gallery)*int64(forEachRow) + allowance
+	embeddingBytes := int64(s.Gallery+s.Queries()) * int64(4*s.Dim+4+8+8)
+	// A gallery row has two floats for each query of the block, one for each that is returned, and a byte for each window.
+	bytesPerGalleryRow := 4*(2*s.Queries()+Shown) + s.Queries()*s.Matches
+	return embeddingBytes + int64(s.Gallery)*int64(bytesPerGalleryRow) + allowance
 }
 
 const (
@@ -95,7 +98,7 @@ type Search struct {
 	Shape
 	Queries  int  // number of all queries; Shape.Queries is that of one block
 	Episodes bool // the evaluation has episodes of few-shot classification
-	OnGPU    bool // see Device.IsGPU
+	OnGPU    bool // the device is a real GPU, and no plugin for the CPU (Device.IsGPU)
 }
 
 // EnvPlace names the environment variable that overrides whether an engine with accelerators ranks on the host or on a device.
@@ -106,7 +109,7 @@ type Place string
 
 // The places. Results do not depend on them.
 const (
-	Fastest  Place = ""
+	Fastest  Place = "" // the default: WhyOnHost decides
 	OnHost   Place = "host"
 	OnDevice Place = "device" // even if the device is a CPU, or the search is small
 )
@@ -127,6 +130,7 @@ func (s Search) WhyOnHost(wanted Place) string {
 	empty := s.Queries == 0 || s.Gallery == 0
 	small := int64(s.Queries)*int64(s.Gallery) < leastPairs
 	// The program has Dim values for each gallery row, and compares the row with each window of at least Shown queries.
+	// Neither array may have more elements than an int32 counts.
 	exceedsInt32 := int64(s.Gallery)*int64(max(s.Dim, Shown*s.Matches)) > math.MaxInt32
 	switch {
 	case wanted == OnHost:

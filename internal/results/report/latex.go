@@ -23,7 +23,8 @@ const latexOpening = `% It needs \usepackage{booktabs}. With \usepackage{graphic
 \providecommand{\resizebox}[3]{#3}
 `
 
-// latexOtherScripts precedes a table that uses \metrixtext.
+// latexOtherScripts precedes a table that uses \metrixtext{character}{code point}, which latexText writes for a character of another
+// script. It prints the code point, unless the document has its own definition.
 const latexOtherScripts = `% pdfLaTeX lacks some characters of the names. If your font has them, define \newcommand{\metrixtext}[2]{#1} in the preamble.
 \providecommand{\metrixtext}[2]{#2}
 `
@@ -43,6 +44,7 @@ func (t *Table) latex() []byte {
 	}
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "\\caption{%s}\n", latexText(t.latexCaption()))
+	// The box shrinks the table to the width of the line if it is wider. Without graphicx, latexOpening makes it do nothing.
 	b.WriteString("\\smallskip\n\\resizebox{\\ifdim\\width>\\linewidth\\linewidth\\else\\width\\fi}{!}{%\n")
 	fmt.Fprintf(&b, "\\begin{tabular}{%s}\n\\toprule\n%s \\\\\n\\midrule\n", alignment, strings.Join(titles, " & "))
 	for i := range t.Rows {
@@ -53,7 +55,7 @@ func (t *Table) latex() []byte {
 		b.WriteString(strings.Join(cells, " & ") + " \\\\\n")
 	}
 	b.WriteString("\\bottomrule\n\\end{tabular}}\n\\end{table}\n")
-	for _, note := range append(t.Notes(), t.Result) {
+	for _, note := range append(t.Notes(), t.Result) { // t.Result is the verdict in words.
 		b.WriteString("% " + latexText(note) + "\n")
 	}
 	opening := latexMark + latexOpening
@@ -63,6 +65,8 @@ func (t *Table) latex() []byte {
 	return append([]byte(opening), b.Bytes()...)
 }
 
+// latexCaption returns the caption, not yet escaped. It explains the columns and the bold row, and names any rows whose checkpoints the
+// test images have selected. t.BestBy names the images whose Recall@1 has ranked the rows, such as validation, or is empty.
 func (t *Table) latexCaption() string {
 	sentences := t.captionOf(inLaTeX)
 	if t.BestBy != "" {
@@ -73,16 +77,17 @@ func (t *Table) latexCaption() string {
 
 // latexCell writes one cell of a row. In the best row, the text cells and the score that has chosen the row are bold.
 func (t *Table) latexCell(c column, r *tableRow) string {
-	cell := c.of(r)
+	cell := c.of(r) // Its value and its deviation over the seeds are already formatted.
 	text := cell.value
 	switch {
 	case text == "":
 		return "--"
 	case c.isText:
 		text = latexText(text)
-	case text[0] == '-' || text[0] == '+':
+	case text[0] == '-' || text[0] == '+': // In math mode, a minus is a minus sign and no hyphen.
 		text = "$" + text + "$"
 	}
+	// A column of Recall@1 names the images that it was measured on, so it can be compared with t.BestBy.
 	if r.Best && (c.isText || c.ranks == t.BestBy) {
 		text = `\textbf{` + text + "}"
 	}
@@ -114,8 +119,9 @@ var latexAccents = map[rune]string{
 func latexText(text string) string {
 	var b strings.Builder
 	var previous rune
+	// NFC joins each letter with its accents. NFD splits one such character again, into a letter and its combining accents.
 	for _, r := range norm.NFC.String(usertext.Line(text)) {
-		parts := []rune(norm.NFD.String(string(r)))
+		decomposed := []rune(norm.NFD.String(string(r)))
 		switch {
 		case latexSymbols[r] != "":
 			b.WriteString(latexSymbols[r])
@@ -123,8 +129,8 @@ func latexText(text string) string {
 			b.WriteString("{}" + string(r))
 		case r <= unicode.MaxASCII:
 			b.WriteRune(r)
-		case len(parts) == 2 && parts[0] <= unicode.MaxASCII && latexAccents[parts[1]] != "":
-			fmt.Fprintf(&b, `\%s{%c}`, latexAccents[parts[1]], parts[0])
+		case len(decomposed) == 2 && decomposed[0] <= unicode.MaxASCII && latexAccents[decomposed[1]] != "":
+			fmt.Fprintf(&b, `\%s{%c}`, latexAccents[decomposed[1]], decomposed[0])
 		default:
 			fmt.Fprintf(&b, `\metrixtext{%c}{[%U]}`, r, r)
 		}

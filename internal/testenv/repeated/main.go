@@ -19,34 +19,34 @@ import (
 )
 
 func main() {
-	at := slices.Index(os.Args, "--")
-	if at < 0 {
+	separator := slices.Index(os.Args, "--")
+	if separator < 0 {
 		log.Fatal("usage: repeated FOLDERS OF BOTH PASSES... -- FOLDERS OF THE PLAIN PASS ALONE...")
 	}
-	names, err := repeated(os.Args[1:at], os.Args[at+1:])
+	names, err := repeated(os.Args[1:separator], os.Args[separator+1:])
 	if err != nil {
 		log.Fatal(err)
 	}
 	fmt.Println(strings.Join(names, "\n"))
 }
 
-// repeated returns the names of the tests to skip. go test skips a name in all packages, so a name is returned only if no package
-// needs its test of that name in the plain pass.
+// skippableTests returns the names of the tests to skip. both has the folders that both passes test, and plainOnly the others.
+// go test skips a name in all packages, so a name is returned only if no package needs its test of that name in the plain pass.
 func repeated(both, plainOnly []string) ([]string, error) {
 	neededInPlainPass := map[string]bool{}
 	for i, dir := range slices.Concat(both, plainOnly) {
 		isPlainOnly := i >= len(both)
-		uses, err := readUses(dir)
+		folderUses, err := readUses(dir)
 		if err != nil {
 			return nil, err
 		}
 		// A test that reaches one of these names may run differently in the two passes: testing.Short, testenv.Long and
 		// testenv.UnderRace.
-		differsByPass := uses.reaching("Short", "Long", "UnderRace")
+		differsByPass := folderUses.reaching("Short", "Long", "UnderRace")
 		// All tests of a folder are needed if the race pass leaves it out, or if code that runs before any test differs.
-		setUpDiffers := differsByPass["TestMain"] || differsByPass["init"] || differsByPass["_"] // "_" is that of var _ = f().
+		setUpDiffers := differsByPass["TestMain"] || differsByPass["init"] || differsByPass["_"] // var _ = f() declares "_".
 		keepsAll := isPlainOnly || setUpDiffers
-		for name := range uses {
+		for name := range folderUses {
 			if name != "TestMain" && (strings.HasPrefix(name, "Test") || strings.HasPrefix(name, "Fuzz")) {
 				neededInPlainPass[name] = neededInPlainPass[name] || keepsAll || differsByPass[name]
 			}
@@ -65,6 +65,7 @@ func repeated(both, plainOnly []string) ([]string, error) {
 // Scopes are ignored, which at worst makes a test run twice.
 type uses map[string][]string
 
+// raceConstraint matches a build constraint that mentions the tag race, with or without a negation.
 var raceConstraint = regexp.MustCompile(`(?m)^//go:build.*race`)
 
 // readUses parses the test files of a folder. All declarations of a file with a build constraint on race count as using UnderRace.
@@ -87,7 +88,7 @@ func readUses(dir string) (uses, error) {
 		if err != nil {
 			return nil, err
 		}
-		var implied []string
+		var implied []string // the names that all declarations of the file count as using
 		if raceConstraint.Match(source) {
 			implied = []string{"UnderRace"}
 		}
@@ -105,17 +106,18 @@ func (u uses) reaching(names ...string) map[string]bool {
 	found := map[string]bool{}
 	for i := 0; i < len(names); i++ { // names is a queue, which grows in the loop.
 		found[names[i]] = true
-		for user, used := range u {
-			if !found[user] && slices.Contains(used, names[i]) {
-				found[user] = true
-				names = append(names, user)
+		for declaredName, usedNames := range u {
+			if !found[declaredName] && slices.Contains(usedNames, names[i]) {
+				found[declaredName] = true
+				names = append(names, declaredName)
 			}
 		}
 	}
 	return found
 }
 
-// declared returns the names that a top-level declaration declares. For a method, they include its receiver's type.
+// declaredNames returns the names that a top-level declaration declares. For a method, they include its receiver's
+// type, so that a test which uses the type counts as using all its methods.
 func declared(declaration ast.Decl) (names []string) {
 	switch d := declaration.(type) {
 	case *ast.FuncDecl:
@@ -123,7 +125,7 @@ func declared(declaration ast.Decl) (names []string) {
 			names = identifiers(d.Recv.List[0].Type)
 		}
 		names = append(names, d.Name.Name)
-	case *ast.GenDecl:
+	case *ast.GenDecl: // This declares types, constants, variables or imports.
 		for _, spec := range d.Specs {
 			switch s := spec.(type) {
 			case *ast.TypeSpec:
