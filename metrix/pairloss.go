@@ -8,10 +8,13 @@ import (
 // PairLoss is the generalised loss as data, which the host and the engine xla both evaluate and differentiate:
 //
 //	l(a) = Outer( Positive over the positives of a + Negative over its negatives )
+//
+// A Form has the same loss as Go functions, which cannot run on a GPU. In the notation of the package comment, Outer is tau, an
+// Aggregate is sigma, and a Term is rho.
 type PairLoss struct {
 	Positive, Negative PairSum
 	Outer              Outer
-	// Mine selects the pairs with MultiSimilarityMiner(Epsilon).
+	// Mine keeps only the hard pairs, which MultiSimilarityMiner selects with the margin Epsilon.
 	Mine    bool
 	Epsilon float64
 }
@@ -57,17 +60,17 @@ const (
 
 // SetPairLoss sets Tau, Positive, Negative and Miner of a form from data. Unlike a form of arbitrary functions, it then runs on GPUs, too.
 func (f *Form) SetPairLoss(l PairLoss) {
-	f.pairs = &l
+	f.pairs = &l // The method PairLoss returns this.
 	f.Positive, f.Negative = l.Positive.part(), l.Negative.part()
 	f.Miner = nil
 	// OuterIdentity is not in the map, because a nil Tau is the identity.
-	f.Tau = map[Outer]Scalar{OuterHinge: Hinge(1, 0), OuterSoftplus: softplus}[l.Outer]
+	f.Tau = map[Outer]Scalar{OuterHinge: Hinge(1, 0), OuterSoftplus: softplus}[l.Outer] // Hinge(1, 0) is max(x, 0).
 	if l.Mine {
 		f.Miner = MultiSimilarityMiner(l.Epsilon)
 	}
 }
 
-// part returns the functions that the data describes, each with its derivative.
+// toPart returns the functions Rho and Sigma that the data describes. Each returns its value and its derivative.
 func (s PairSum) part() Part {
 	// The line serves both TermLinear and TermExp, because the Rho of an Exponential part is the exponent.
 	p := Part{Rho: Line(s.Slope, s.Shift), Exponential: s.Term == TermExp, Sigma: Identity}
@@ -78,7 +81,7 @@ func (s PairSum) part() Part {
 		p.Rho = hinge
 	case TermDistanceHinge:
 		p.Rho = func(similarity float64) (float64, float64) {
-			distance, dDistance := euclidean(similarity)
+			distance, dDistance := euclidean(similarity) // The distance of unit rows is sqrt(2 - 2 similarity).
 			y, dy := hinge(distance)
 			return y, dy * dDistance
 		}
@@ -100,7 +103,7 @@ func (s PairSum) part() Part {
 // PairLoss returns the data that SetPairLoss was given. It reports false if there is no such data, or if functions of the form have
 // been replaced since. It detects a replacement by comparing the functions' values at some points.
 func (f Form) PairLoss() (PairLoss, bool) {
-	if f.pairs == nil || f.Listwise != nil {
+	if f.pairs == nil || f.Listwise != nil { // A Listwise takes the place of the two parts.
 		return PairLoss{}, false
 	}
 	var rebuilt Form
@@ -131,8 +134,9 @@ func (f Form) valuesAt(s float64) (v formValues) {
 		v.parts[i].sigma, _ = p.Sigma(Sum{Value: math.Exp(8 * s)})
 		v.parts[i].exponential = p.Exponential
 	}
-	v.tau, _ = f.tau(32 * s)
+	v.tau, _ = f.tau(32 * s) // The method tau is Tau, or the identity if that is nil.
 	if f.Miner != nil {
+		// The arguments stand for the least and the greatest similarity of the positives, and then of the negatives.
 		v.positivesBelow, v.negativesAbove = f.Miner(s, s+0.5, s-0.25, s+0.125)
 	}
 	return v

@@ -15,14 +15,14 @@ import (
 // A worker that cannot read its images leaves the run to the workers that can, and joins again when its images are back. The run
 // fails only if no worker that can read them is left or arrives in time (stranded.go).
 
-// An absent worker checks its images again after a pause. The pause doubles from firstAbsence to lastAbsence, as long as the worker
-// comes back without completing a step.
+// An absent worker, one that has left for want of images, checks its images again after a pause. The pause is the same throughout
+// one absence. It doubles for the next absence if the worker has come back without completing a step.
 const (
 	firstAbsence = time.Second
 	lastAbsence  = 5 * time.Minute
 )
 
-// imageError returns the error of an image that kept this worker from its part; nil if none did.
+// imageError returns the error of an image file that err wraps, or nil if there is none.
 func imageError(err error) *dataset.FileError {
 	var image *dataset.FileError
 	errors.As(err, &image)
@@ -31,8 +31,8 @@ func imageError(err error) *dataset.FileError {
 
 // imageFailure wraps the error of an image with the message with which the run fails.
 type imageFailure struct {
-	error
-	text string
+	error        // the original error, which errors.As still finds
+	text  string // the message that replaces its own
 }
 
 func (f imageFailure) Error() string { return f.text }
@@ -47,17 +47,18 @@ func (c *Config) nameImageFirst(err error) error {
 	if errors.As(cause, &path) {
 		cause = path.Err // without the file's name again
 	}
-	if image.Broken {
+	if image.Broken { // The file was read, but is no valid image.
 		doing = "decoded"
 	}
 	return imageFailure{err, fmt.Sprintf("%s cannot be %s on host %s: %v", image.File, doing, c.Host, cause)}
 }
 
-// hasTrained reports whether this worker's images have been accepted as the run's. From then on they must not change.
+// hasTrained reports whether this worker's images have been accepted as the run's. That is so once it has begun to train in some
+// generation. From then on, the images must not change.
 func (m *member) hasTrained() bool { return m.trainer.generations > 0 }
 
 // readableAgain reports whether the image of an error can be used again. Once the worker has trained, the image must also have its
-// old content.
+// old content. cause must have an imageError.
 func (m *member) readableAgain(cause error) bool {
 	failure, images := imageError(cause), m.cfg.images
 	if m.hasTrained() {
@@ -65,26 +66,28 @@ func (m *member) readableAgain(cause error) bool {
 			if images.File(i) != failure.File {
 				continue
 			}
-			err := images.Usable(i)
+			err := images.Usable(i) // This also fails if the file has changed since training began.
 			// An image that has its old content and cannot be decoded was broken before, and is so for all workers.
 			isOnlyBroken := imageError(err) != nil && imageError(err).Broken
 			return err == nil || isOnlyBroken
 		}
 	}
-	return failure.Mended()
+	return failure.Mended() // This checks the file without regard to its old content.
 }
 
-// sitOut leaves the run until the images can be read again. over says that the run ended first.
+// sitOut leaves the run until the images can be read again. cause is the error of the image. If over is false and err is nil, the caller
+// joins again. over says that the run has ended first, or that this worker has failed it.
 func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error) (over bool, err error) {
 	if m.trainer.step > m.absentAt { // The worker has completed a step since its last absence.
 		m.absences = 0
 	}
-	const mostDoublings = 10 // These exceed lastAbsence, and cannot overflow.
+	const mostDoublings = 10 // So many doublings exceed the longest pause, and cannot overflow.
 	pause := min(firstAbsence<<min(m.absences, mostDoublings), lastAbsence)
 	m.absences++
 	m.absentAt = m.trainer.step
 	m.log.Error("this worker cannot read its images; it leaves the run to the others, and joins again when it can", "host", m.cfg.Host, "next try in", pause, "error", cause)
-	// The cause is truncated, so that the event's code fits in api.MaxReason.
+	// The reason for leaving ends with the code NoImages, which the other workers find in the reason of the next plan. The cause is
+	// truncated, so that the code fits in api.MaxReason. stepAside ends the membership, but the plans keep coming.
 	reason := fmt.Sprintf("it cannot read its images on host %s: %.400v", m.cfg.Host, cause)
 	m.stepAside(ctx, event.Event{Code: event.NoImages, Text: reason}.Tagged())
 	retries := time.NewTicker(pause)
@@ -99,12 +102,12 @@ func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error)
 			case !ok: // The plans have ended.
 				return false, m.leave(ctx, ctx.Err())
 			case plan.Phase.Over():
-				return m.ended(plan)
+				return m.ended(plan) // The error is nil unless the run has failed.
 			case len(plan.Members) > 0: // Others train on, so this worker must write no checkpoint of its old state.
 				giveUp = nil
 				m.leaveOutput(plan)
 			case giveUp == nil && event.NoImages.In(plan.Reason): // the last member left for the same reason
-				patience := m.strand(ctx, cause) // strand also saves a checkpoint.
+				patience := m.strand(ctx, cause) // strand saves a checkpoint, and returns how much longer the run waits.
 				giveUp = time.After(patience)
 			}
 			continue
@@ -120,7 +123,7 @@ func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error)
 		}
 		if m.readableAgain(cause) {
 			m.log.Info("the images can be read again; joining the run")
-			// The unreadable files are hashed again. A worker that has not trained yet hashes all files again.
+			// This resets the hashing, so that the unreadable files will be hashed again, or all files if the worker has not trained yet.
 			return false, m.cfg.images.rehash(ctx, m.hasTrained())
 		}
 	}

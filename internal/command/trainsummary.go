@@ -25,25 +25,27 @@ import (
 // trainReport is the object that train --json prints.
 type trainReport struct {
 	*scoring.Result
-	Recipe string `json:"recipe_hash"`
+	Recipe string `json:"recipe_hash"` // the hash of the recipe
 	// WithoutMixing is the result of the twin: the same run without mixup, which a recipe's key compare asks for.
 	WithoutMixing *scoring.Result `json:"without_mixing,omitempty"`
-	Report        string          `json:"report"`
+	Report        string          `json:"report"` // the address of the report page; empty if it could not be written
 	Summary       *summary.Run    `json:"summary"`
 }
 
-// conclusionStyle says what takes the place of the whole report of a run. With the zero value, nothing does.
+// conclusionStyle says how the result of a run is shortened or replaced. The zero value shows all of it.
 type conclusionStyle struct {
-	json    io.Writer // json gets one object in place of the details, unless it is nil.
+	json    io.Writer // json, if not nil, gets a trainReport, which takes the place of the details.
 	inSweep bool      // inSweep gives the run one line on a terminal.
 }
 
-// conclude writes the report page of a job, and shows its result. jobRuns and trainingErr are what Execute has returned: the job's runs, of
-// which the last is the recipe's own and an earlier one its twin, and the error with which training has ended, or nil.
+// conclude writes the report page of a job, and shows its result. jobRuns and trainingErr are what Job.Execute has returned. The last of
+// jobRuns is the recipe's own run, and an earlier one is its twin. If trainingErr is not nil, conclude only writes and names the page,
+// and returns that error.
 func (p *printer) conclude(ctx context.Context, j *job.Job, jobRuns []job.Run, trainingErr error, style conclusionStyle) error {
 	if len(jobRuns) == 0 {
 		return trainingErr
 	}
+	// The live line is the line of progress on a terminal. clear removes it.
 	p.live(progress.Status{Stage: progress.Writing, What: "the report"})
 	defer p.clear()
 	folders := begunFolders(jobRuns)
@@ -53,6 +55,7 @@ func (p *printer) conclude(ctx context.Context, j *job.Job, jobRuns []job.Run, t
 		p.reportFailure(ctx, j, own, folders, trainingErr)
 		return trainingErr
 	}
+	// j.Stored mirrors the output folder if that is in an object store, and own.Out is then its local copy. A nil Stored may be called.
 	localPage, _, pageErr := report.WriteOwn(ctx, j.Stored, own.Out, folders)
 	page := j.Stored.Address(localPage) // the page's URL if the output is in an object store, and otherwise its path
 	if interrupted {
@@ -64,29 +67,29 @@ func (p *printer) conclude(ctx context.Context, j *job.Job, jobRuns []job.Run, t
 	// The run has finished.
 	if pageErr != nil {
 		page = "" // No page is named below.
-		e := event.Advice(fmt.Sprint("the report could not be written: ", pageErr))
-		e.Remedy = "Repeat the command with --resume to write it."
-		p.Send(e)
+		advice := event.Advice(fmt.Sprint("the report could not be written: ", pageErr))
+		advice.Remedy = "Repeat the command with --resume to write it."
+		p.Send(advice)
 	}
-	runs, err := report.ReadOwn(ctx, j.Stored, folders)
+	storedRuns, err := report.ReadOwn(ctx, j.Stored, folders)
 	if err != nil {
 		return fmt.Errorf("the run is finished, but its results cannot be read: %w", err)
 	}
-	own.Result = amended(own.Result, runs)
-	// The run had finished before this command, and has not been lengthened since.
+	own.Result = amended(own.Result, storedRuns) // own is a copy, so jobRuns stays as it is.
+	// The user is told that nothing was trained if the run had finished before this command, and has no more steps now.
 	if earlier := j.Earlier.Result; earlier != nil && earlier.Steps == own.Result.Steps {
 		text := j.Earlier.NothingTrained(j.Stored.Address(own.Out))
 		p.Send(event.Event{Topic: "resume", Prefix: "\n", Text: text})
-		cli.Announce("warning", text)
+		cli.Announce("warning", text) // This tells the Python package, if that is the caller.
 	}
-	outcome := report.Summarize(runs)
-	if err := p.showResult(ctx, j, own, runs, outcome, page, style); err != nil {
+	runSummary := report.Summarize(storedRuns)
+	if err := p.showResult(ctx, j, own, storedRuns, runSummary, page, style); err != nil {
 		return err
 	}
 	if style.json == nil {
 		return nil
 	}
-	object := trainReport{Result: own.Result, Recipe: own.Recipe.Hash(), Report: page, Summary: outcome}
+	object := trainReport{Result: own.Result, Recipe: own.Recipe.Hash(), Report: page, Summary: runSummary}
 	if hasTwin := len(jobRuns) > 1; hasTwin {
 		object.WithoutMixing = jobRuns[0].Result
 	}
@@ -116,7 +119,7 @@ func (p *printer) showResult(ctx context.Context, j *job.Job, own job.Run, runs 
 	case style.json != nil && showsDetails:
 		return p.Show(append(testedLines(own.Result), verdictLine(s))...)
 	}
-	lines, err := runReport(own, j.Outline(), runs, s)
+	lines, err := runReport(own, j.Outline(), runs, s) // The lines have the warnings, the scores and the models.
 	if err != nil {
 		return err
 	}
@@ -128,7 +131,8 @@ func (p *printer) showResult(ctx context.Context, j *job.Job, own job.Run, runs 
 	return p.Show(append(rest, verdictLine(s))...)
 }
 
-// amended returns a copy of a result with the current threshold of the last run's model, and that run's description of its test.
+// withCurrentThreshold returns a copy of a result, updated from the last of runs, which were read from their folders. It gets the
+// current threshold of that run's model, and the run's description of its test (Tested) if it has one.
 func amended(result *scoring.Result, runs []report.Ran) *scoring.Result {
 	updated, current := *result, runs[len(runs)-1].Result()
 	updated.Tested = cmp.Or(current.Tested, result.Tested)

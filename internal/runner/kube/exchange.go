@@ -16,7 +16,8 @@ import (
 )
 
 // A Temporary is an idle pod that sees the cluster's volumes. In an exchange, kubectl exec starts metrix in that pod, which reads a
-// Question as JSON from its input, and writes a reply. Ask repeats the exchange if the connection breaks.
+// Question as JSON from its input, and writes a reply. Ask repeats the exchange if the connection breaks. The pod's side is
+// Serve (inpod.go).
 
 const (
 	// silenceTimeout limits the time without any data from a pod. After a laptop has slept, its connections are dead without an error.
@@ -25,10 +26,12 @@ const (
 	linkTries = 9
 	// podTries takes the place of linkTries if the pod was reached and has failed, or if the user may not exec into it.
 	podTries = 3
-	// mostPauseIntervals limits the pause between two attempts, which doubles from one Pods.interval.
+	// mostPauseIntervals limits the pause between two attempts. The pause is counted in intervals between two polls of the cluster, and
+	// doubles from one.
 	mostPauseIntervals = 30
 )
 
+// errSilent is the cause with which the watchdog ends an exchange.
 var errSilent = fmt.Errorf("nothing has arrived for %v", silenceTimeout)
 
 // permanentError is an error that a retry would only repeat.
@@ -36,7 +39,8 @@ type permanentError struct{ error }
 
 func (f permanentError) Unwrap() error { return f.error }
 
-// Ask sends a question to the pod, with retries, and returns the answer. An answer with an error may also have a Text.
+// Ask sends a question to the pod, with retries, and returns the answer. If the pod reports an error, the answer is returned
+// with it, since its Text may have notes for the user.
 func (t *Temporary) Ask(ctx context.Context, q Question) (a Answer, err error) {
 	err = t.persist(ctx, func() (bool, error) {
 		a, err = t.ask(ctx, q, nil)
@@ -45,16 +49,18 @@ func (t *Temporary) Ask(ctx context.Context, q Question) (a Answer, err error) {
 	return a, err
 }
 
-// ask asks once. body, if not nil, writes what follows the question.
+// askOnce sends a question without retries. body, if not nil, writes what follows the question. An error that the pod reports is
+// permanent.
 func (t *Temporary) ask(ctx context.Context, q Question, body func(io.Writer) error) (a Answer, err error) {
 	err = t.exchange(ctx, q, body, func(r io.Reader) error { return json.NewDecoder(r).Decode(&a) })
 	if err == nil && a.Error != "" {
-		err = permanentError{errors.New(event.Parse(a.Error).Text)}
+		err = permanentError{errors.New(event.Parse(a.Error).Text)} // Parse separates the text from an event's code.
 	}
 	return a, err
 }
 
-// persist retries an attempt until it succeeds, and replaces the pod if it was lost. An attempt that made progress resets the retry count.
+// withRetries repeats an attempt until it succeeds, fails with a permanentError, or has failed too often in a row. An attempt that
+// has advanced, such as by copying some pieces, resets that count and is repeated at once. A lost pod is replaced.
 func (t *Temporary) persist(ctx context.Context, attempt func() (advanced bool, err error)) error {
 	for tries := 1; ; tries++ {
 		advanced, err := attempt()
@@ -80,39 +86,43 @@ func (t *Temporary) persist(ctx context.Context, attempt func() (advanced bool, 
 				return err
 			}
 		}
-		if err := t.revive(ctx); err != nil {
+		if err := t.revive(ctx); err != nil { // This starts the pod again if it is known to be gone.
 			return err
 		}
 	}
 }
 
 // exchange runs Serve in the pod, and sends it q, followed by what body writes; body may be nil. read consumes the reply. exchange
-// closes the pod's input only after that, and ends kubectl if the pod is silent.
+// closes the pod's input only after that, since Serve then ends, and Kubernetes drops the output that is still on its way. It ends
+// kubectl if the pod is silent.
 func (t *Temporary) exchange(ctx context.Context, q Question, body func(io.Writer) error, read func(io.Reader) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	// afterFunc is time.AfterFunc, except in tests. Every read and write restarts the watchdog.
 	watchdog := t.afterFunc(silenceTimeout, func() { cancel(errSilent) })
 	defer watchdog.Stop()
+	// command prepares kubectl, and extends the watchdog while the user signs in. explain words an error of kubectl for people.
+	// "worker" is the name of the container.
 	cmd, explain := command(ctx, watchdog, t.job.Namespace, "exec", "-i", t.name, "-c", "worker", "--", "metrix", "job", "--in-pod", "-")
-	in, err := cmd.StdinPipe()
+	toPod, err := cmd.StdinPipe()
 	if err != nil {
 		return err
 	}
-	out, err := cmd.StdoutPipe()
+	fromPod, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
 	}
 	if err != nil {
 		return permanentError{explain(err)}
 	}
-	stopClosing := context.AfterFunc(ctx, func() { _ = out.Close() }) // a child of kubectl may keep the pipe open
+	stopClosing := context.AfterFunc(ctx, func() { _ = fromPod.Close() }) // a child of kubectl may keep the pipe open
 	defer stopClosing()
 	alive := func() { watchdog.Reset(silenceTimeout) }
 
 	var writer sync.WaitGroup
 	// An error of the connection is worth a retry. Any other error, in writing here or in reading below, is permanent.
 	writer.Go(func() {
-		request := &watched{pipe: in, alive: alive}
+		request := &watched{pipe: toPod, alive: alive}
 		err := json.NewEncoder(request).Encode(q)
 		if err == nil && body != nil {
 			err = body(request)
@@ -121,21 +131,22 @@ func (t *Temporary) exchange(ctx context.Context, q Question, body func(io.Write
 			cancel(permanentError{err})
 		}
 	})
-	reply := &watched{source: out, alive: alive}
+	reply := &watched{source: fromPod, alive: alive}
 	err = read(reply)
 	if err != nil && !reply.broken {
 		cancel(permanentError{unreadable(err)})
 	}
-	_ = in.Close() // this also ends the writer goroutine
+	_ = toPod.Close() // this also ends the writer goroutine
 	writer.Wait()
 	exitErr := explain(cmd.Wait())
 	if err == nil { // the reply is complete, however kubectl has ended
 		return nil
 	}
+	// The cause is a permanent error from above, errSilent, or that of the caller's context. It says more than the exit of kubectl.
 	return cmp.Or(context.Cause(ctx), exitErr, errors.New("the reply has ended early"))
 }
 
-// unreadable explains an error in reading a reply, unless the error comes from this machine's disk.
+// unreadableReply explains an error in reading a reply, unless the error comes from this machine's disk.
 func unreadable(err error) error {
 	if errors.As(err, new(*fs.PathError)) {
 		return err
@@ -143,12 +154,12 @@ func unreadable(err error) error {
 	return fmt.Errorf("the reply of the temporary pod cannot be read; it needs an image of this version of metrix: %w", err)
 }
 
-// watched is one direction of the connection to a pod: a pipe to write, or a source to read. It reports every sign of life.
+// watched is one direction of the connection to a pod: either pipe is set, for writing, or source, for reading.
 type watched struct {
 	pipe   io.Writer
 	source io.Reader
-	alive  func()
-	broken bool // the connection itself has failed, and not the code that uses it
+	alive  func() // is called after every read or write
+	broken bool   // the connection itself has failed, and not the code that uses it
 }
 
 func (w *watched) Write(p []byte) (int, error) { return w.note(w.pipe.Write(p)) }

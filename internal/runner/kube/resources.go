@@ -12,7 +12,8 @@ import (
 
 // This file chooses the memory, the cores and the disk of a Job's pods. j.Memory, j.CPU and j.Disk begin with the values of the flags,
 // and are empty or 0 without them. j.Needs has the estimates of the dry run for one pod. In Kubernetes, a request is what a pod is
-// guaranteed, and a limit is the most that it may use.
+// guaranteed, and a limit is the most that it may use. j.Memory and j.CPU become the requests, j.MemoryLimit and j.CPULimit the limits,
+// and j.DiskGiB the size of the disk. j.Events takes the notes for the user.
 
 // gpuRuntimeGiB is an allowance for the host memory of CUDA and XLA's compiler, for each GPU. It is not measured.
 const gpuRuntimeGiB = 4
@@ -23,7 +24,7 @@ const leastMemoryGiB = 2
 // gib converts bytes to GiB, and rounds up.
 func gib(bytes int64) int { return int((bytes + 1<<30 - 1) >> 30) }
 
-// amount returns the value of a Kubernetes quantity, such as 500m or 8Gi, or 0 if the text is not one.
+// parseQuantity returns the value of a Kubernetes quantity, such as 500m or 8Gi, or 0 if the text is not one.
 func amount(text string) float64 {
 	m := quantity.FindStringSubmatch(text)
 	if m == nil {
@@ -33,14 +34,15 @@ func amount(text string) float64 {
 	factors := map[string]float64{
 		"": 1, "m": 1e-3, "k": 1e3, "M": 1e6, "G": 1e9, "T": 1e12, "Ki": 1 << 10, "Mi": 1 << 20, "Gi": 1 << 30, "Ti": 1 << 40,
 	}
-	n, _ := strconv.ParseFloat(number, 64)
+	n, _ := strconv.ParseFloat(number, 64) // The pattern has matched only digits and a point.
 	return n * factors[suffix]
 }
 
 // plusAQuarter adds a safety margin to an estimate.
 func plusAQuarter(bytes int64) int64 { return bytes * 5 / 4 }
 
-// withMargin is the memory of a pod whose worker needs an estimated number of bytes, with a margin and the GPUs' allowance.
+// withMargin is the memory of a pod whose worker needs an estimated number of bytes, with a margin and the GPUs' allowance. It is
+// a Kubernetes quantity, such as 6Gi.
 func (j *Job) withMargin(bytes int64) string {
 	const spareBytes = 512 << 20
 	workerGiB := max(leastMemoryGiB, gib(plusAQuarter(bytes)+spareBytes))
@@ -62,8 +64,11 @@ func (j *Job) chooseResources() error {
 
 // chooseMemory sets the request and the limit of a pod's memory. It refuses a --memory that is too small even with all workers.
 func (j *Job) chooseMemory() error {
-	// The memory of a worker is Alone while it has the whole batch, Share once all workers have joined, and Sized with as many GPUs as
-	// the batch was sized for.
+	// There are three estimates of a worker's host memory:
+	//
+	//	Alone   while it has the whole batch
+	//	Share   once all workers have joined
+	//	Sized   if the run has as many GPUs as batch.gpus says
 	needs := j.Needs
 	safeMemory := j.withMargin(needs.Alone)
 	// A worker has the whole batch only until others join. So without --memory, it requests Sized, and Alone is only its limit.
@@ -72,11 +77,11 @@ func (j *Job) chooseMemory() error {
 		j.MemoryLimit = safeMemory
 	}
 	j.Memory = cmp.Or(j.Memory, safeMemory)
-	const leastShareOfEstimate = 0.75 // the estimate is up to 15 % too high
-	switch memory := amount(cmp.Or(j.MemoryLimit, j.Memory)); {
-	case memory < leastShareOfEstimate*float64(needs.Share):
+	const leastShareOfEstimate = 0.75 // The estimate can be 15 % too high, so only far less is refused.
+	switch allowedBytes := amount(cmp.Or(j.MemoryLimit, j.Memory)); {
+	case allowedBytes < leastShareOfEstimate*float64(needs.Share):
 		return fmt.Errorf("--memory is %s, but a worker of %s needs about %s; give --memory %s", j.Memory, j.Run, usertext.Bytes(needs.Share), safeMemory)
-	case memory < float64(needs.Alone):
+	case allowedBytes < float64(needs.Alone):
 		j.Events.Noticef("a worker that trains alone, as the first one does, needs about %s; --memory %s is safe", usertext.Bytes(needs.Alone), safeMemory)
 	}
 	return nil
@@ -84,6 +89,8 @@ func (j *Job) chooseMemory() error {
 
 // chooseCores sets the request and the limit of a pod's cores, and says if GPUs may wait for them.
 func (j *Job) chooseCores() {
+	// Cores is what a pod should request, MostCores what it can use if they are idle, and BusyCores what the data loader needs to keep
+	// the GPUs busy. FasterLoader is a clause on how to need fewer, or empty.
 	needs := j.Needs
 	// --cpu is both the limit and the request. The limit is set first, while j.CPU still has only the flag's value.
 	j.CPULimit = cmp.Or(j.CPU, fmt.Sprint(max(needs.Cores, needs.MostCores)))
@@ -98,7 +105,7 @@ func (j *Job) chooseCores() {
 	}
 }
 
-// sayPrecision says how the first pod will choose the precision, if the recipe leaves that to it.
+// sayPrecision says how the first pod will choose the precision, if the recipe leaves that to it (AnyPrecision).
 func (j *Job) sayPrecision() {
 	switch {
 	case j.AnyPrecision && j.GPUs > 0:
@@ -111,7 +118,7 @@ func (j *Job) sayPrecision() {
 // The default size of a pod's disk, before it grows to hold a run's files.
 const (
 	leastDiskGiB          = 2
-	leastDiskWithCacheGiB = 10 // the most that GKE Autopilot gives an ordinary pod
+	leastDiskWithCacheGiB = 10 // for data in an object store; the most that GKE Autopilot gives an ordinary pod
 )
 
 // chooseDisk sets the size of a pod's disk, which holds the images that are cached from an object store, and what the run writes.
@@ -125,7 +132,7 @@ func (j *Job) chooseDisk() {
 	} else {
 		// The cache holds the images, up to its usual limit, and the disk grows to hold the cache and the output.
 		defaultGiB := leastDiskGiB
-		if bucket.Is(j.Data) {
+		if bucket.Is(j.Data) { // The dataset is in an object store.
 			defaultGiB = leastDiskWithCacheGiB
 		}
 		j.CacheGiB = max(defaultGiB/2, min(imagesGiB, gib(bucket.CacheBytes)))
@@ -149,10 +156,10 @@ func (j *Job) sayResources() {
 	for _, fit := range needs.GPUFit {
 		j.Events.Fieldf("GPU fit", "%s", fit)
 	}
-	for _, field := range j.Nodes.Fields() {
+	for _, field := range j.Nodes.Fields() { // A field is a label and a text. A nil Nodes has none.
 		j.Events.Send(event.Field(field[0], field[1]))
 	}
-	if j.Time != nil {
+	if j.Time != nil { // There is an estimate of the time only for pods with GPUs.
 		j.Events.Fieldf("time", "%v", j.Time)
 	}
 }

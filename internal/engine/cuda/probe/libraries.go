@@ -25,27 +25,27 @@ type Library struct {
 	// Problem says in a sentence what is missing and how to get it. It is empty if nothing is missing.
 	Problem string `json:"problem,omitempty"`
 
-	handle uintptr
+	handle uintptr // the loader's handle; 0 if the library was not found
 }
 
 // onlyLoaded is Linux's RTLD_NOLOAD, with which Dlopen succeeds only for a library that the process has already loaded.
 const onlyLoaded = 4
 
-// open returns a library that has one of the names. It prefers one that the process has already loaded, unless METRIX_CUDA_LIBS is
-// set. Otherwise it loads the first that it can, which then stays loaded. The error comes from the first file that exists and cannot
-// be loaded, or else from the first name.
+// open returns a library that has one of the names, which are the versions of one library in order of preference. It takes one that
+// the process has already loaded, unless METRIX_CUDA_LIBS is set. Otherwise it loads the first that it can, which then stays loaded.
+// The error is that of the first file that exists and cannot be loaded, or else that of the loader's search for the first name.
 func open(names ...string) (Library, error) {
 	runtime.LockOSThread() // the loader keeps its message for the thread that it failed on
 	defer runtime.UnlockOSThread()
-	// If an engine has loaded cuBLAS 13, the system's cuBLAS 12 is not the one in use.
+	// A loaded library comes first, since it is the one in use. An engine may have loaded cuBLAS 13, say, although the system has 12.
 	for _, name := range names {
 		handle, err := purego.Dlopen(name, purego.RTLD_NOW|purego.RTLD_GLOBAL|onlyLoaded)
 		if err == nil && os.Getenv(EnvLibraries) == "" {
 			return Library{Path: name, handle: handle}, nil
 		}
 	}
-	// broken is the first error of a file that exists, and absent the first of the loader's own search for a bare name.
-	var broken, absent error
+	// brokenErr is the first error of a file that exists, and absentErr the first of the loader's own search for a bare name.
+	var brokenErr, absentErr error
 	for _, name := range names {
 		for _, path := range places(name) {
 			handle, err := purego.Dlopen(path, purego.RTLD_NOW|purego.RTLD_GLOBAL)
@@ -53,20 +53,20 @@ func open(names ...string) (Library, error) {
 				return Library{Path: path, handle: handle}, nil
 			}
 			if _, statErr := os.Stat(path); statErr == nil {
-				broken = cmp.Or(broken, err)
+				brokenErr = cmp.Or(brokenErr, err)
 			} else if path == name {
-				absent = cmp.Or(absent, err)
+				absentErr = cmp.Or(absentErr, err)
 			}
 		}
 	}
-	return Library{}, cmp.Or(broken, absent)
+	return Library{}, cmp.Or(brokenErr, absentErr)
 }
 
 // driverName is the driver's library. It belongs to the kernel module, and so is never taken from METRIX_CUDA_LIBS. Only the
 // loader's own search finds it, as in internal/engine/cuda/driver.
 const driverName = "libcuda.so.1"
 
-// places returns the paths at which a library is tried: in the folders of METRIX_CUDA_LIBS, and then its bare name for the loader.
+// searchPaths returns the paths at which a library is tried: in the folders of METRIX_CUDA_LIBS, and then its bare name for the loader.
 func places(name string) []string {
 	if name == driverName {
 		return []string{name}
@@ -92,7 +92,8 @@ func (l Library) Function(name string) uintptr {
 	return address
 }
 
-// bind binds the Go function variables in targets to the library's functions of those names. The error names a missing function.
+// bind makes Go function variables call the library. targets has a pointer to each variable, by the name of its C function. The error
+// names a missing function.
 func (l Library) bind(targets map[string]any) error {
 	for name, target := range targets {
 		address := l.Function(name)
@@ -104,7 +105,7 @@ func (l Library) bind(targets map[string]any) error {
 	return nil
 }
 
-// cudnn finds cuDNN and asks for its version.
+// cudnn finds cuDNN and asks for its version, which stays empty if the library does not tell it.
 func cudnn() Library {
 	l, err := open("libcudnn.so.9", "libcudnn.so.8")
 	if err != nil {
@@ -126,21 +127,21 @@ func cudnnVersion(v uint64) string {
 	return fmt.Sprintf("%d.%d.%d", v/10000, v/100%100, v%100)
 }
 
-// cublas finds cuBLAS and asks for its version.
+// cublas finds cuBLAS and asks for its version, which stays empty if the library does not tell it.
 func cublas() Library {
 	l, err := open("libcublas.so.12", "libcublas.so.13")
 	if err != nil {
 		l.Problem = missing("cuBLAS 12 or 13", "nvidia-cublas-cu12", err)
 		return l
 	}
-	var property func(kind int32, value *int32) int32
-	if l.bind(map[string]any{"cublasGetProperty": &property}) != nil {
+	var getProperty func(kind int32, value *int32) int32
+	if l.bind(map[string]any{"cublasGetProperty": &getProperty}) != nil {
 		return l
 	}
 	// The properties 0, 1 and 2 are the major version, the minor version and the patch level.
 	var parts [3]int32
 	for i := range parts {
-		if property(int32(i), &parts[i]) != 0 {
+		if getProperty(int32(i), &parts[i]) != 0 { // The status 0 is success.
 			return l
 		}
 	}
@@ -148,7 +149,7 @@ func cublas() Library {
 	return l
 }
 
-// missing formats the Problem of a library that cannot be loaded. wheel is the Python package that contains the library.
+// problemText formats the Problem of a library that cannot be loaded. wheel is the Python package that contains the library.
 func missing(what, wheel string, err error) string {
 	reason := strings.ReplaceAll(err.Error(), "\n", "; ")
 	return fmt.Sprintf("%s: %s: install it, or name the folder of pip's %s in %s", what, reason, wheel, EnvLibraries)
