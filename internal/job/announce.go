@@ -17,6 +17,10 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
+// The receiver p is a job that is being prepared. p.Images is its dataset and p.Split the dataset's split; both are nil if the job is only
+// planned and its dataset is not available here. p.Needs is the plan that a dry run prints, and p.Fault says why the real run could not
+// start. p.Begun is the stored recipe of a resumed run. p.Events takes all that the user is told.
+
 // announce checks the initial model, and says what the job will do. A dry run prints its plan, Needs, instead. A supervised
 // worker says nothing, since the process that leads its run does. metrix job and a standalone worker tell only notes and warnings.
 func (p *preparation) announce(ctx context.Context) error {
@@ -28,7 +32,7 @@ func (p *preparation) announce(ctx context.Context) error {
 	// A dry run of train or sweep.
 	case p.Purpose == DryRun:
 		p.tryToBegin()
-		p.planWarnings(ctx)
+		p.planWarnings(ctx) // adds the warnings to p.Needs
 		return nil
 	// A dry run of metrix job that has a plan. It has none if the number of images is unknown.
 	case p.Previews && p.Needs != nil:
@@ -36,25 +40,26 @@ func (p *preparation) announce(ctx context.Context) error {
 		return nil
 	// metrix job, or a standalone worker.
 	case p.Purpose != Train:
-		p.tellOfData()
-		p.tellWarnings(ctx)
+		p.tellOfData()      // how the dataset was read
+		p.tellWarnings(ctx) // the warnings about the recipe
 		return nil
 	}
 	// This process leads a real run.
-	r, plan := p.Recipe, p.Split
-	p.sendDetails("data", plan.Contents(p.Images))
+	r, dataSplit := p.Recipe, p.Split
+	p.sendDetails("data", dataSplit.Contents(p.Images))
 	if r.Data.Protocol != recipe.ProtocolAll {
-		p.sendDetails("test", plan.String())
+		p.sendDetails("test", dataSplit.String())
 	}
-	p.sendDetails("grouped", plan.Grouped...)
-	p.send(event.Event{Topic: "sampled", Prefix: "sampled    "}, plan.Sampled()...)
-	p.sendDetails("stages", strings.Join(split.Stages(r, plan), ", "))
+	p.sendDetails("grouped", dataSplit.Grouped...) // which related images the split keeps together
+	// Sampled says where the recipe's size limits have taken effect. Unlike the details around it, a terminal shows this too.
+	p.send(event.Event{Topic: "sampled", Prefix: "sampled    "}, dataSplit.Sampled()...)
+	p.sendDetails("stages", strings.Join(split.Stages(r, dataSplit), ", "))
 	p.tellOfData()
-	if !r.Searches() {
-		p.sendDetails("schedule", p.Needs.Schedule(output.ScriptTerms))
-		p.sendDetails("delivers", p.Needs.Delivers())
+	if !r.Searches() { // A head search has a fixed schedule of its own.
+		p.sendDetails("schedule", p.Needs.Schedule(output.ScriptTerms)) // in the terms of pipes, which scripts read
+		p.sendDetails("delivers", p.Needs.Delivers())                   // which model the run will deliver
 	}
-	p.tellInitialModel(ctx)
+	p.tellInitialModel(ctx) // This speaks only for a resumed run, and the next call only for a new one.
 	if err := p.sayStart(); err != nil {
 		return err
 	}
@@ -62,8 +67,8 @@ func (p *preparation) announce(ctx context.Context) error {
 	return nil
 }
 
-// tryToBegin sets the Fault of a dry run if the real run could not start on this machine. Without images it could not start anyway,
-// so the fault then becomes mere advice.
+// checkThatRunCanBegin sets the Fault of a dry run if the real run could not start on this machine. Without images it could not start
+// anyway, so the fault then becomes mere advice.
 func (p *preparation) tryToBegin() {
 	if p.Fault == nil {
 		_, err := tryPretrained(p.Recipe, p.Recipe.Model)
@@ -75,34 +80,36 @@ func (p *preparation) tryToBegin() {
 	}
 }
 
-// sayStart checks that a new run can start from its initial model, and says which of that model's weights the run takes.
+// checkAndTellStart checks that a new run can start from its initial model, and says which of that model's weights the run takes.
 func (p *preparation) sayStart() error {
 	r := p.Recipe
 	if p.Resume || p.Begun != nil || r.Model.Pretrained == "" {
 		return nil
 	}
-	// start may be an earlier state of the initial model, such as the one before its refit, which has not seen the held-out images.
-	start, _ := split.Start(r, p.Split, p.Images.HeldOut)
-	loaded, err := tryPretrained(r, start)
-	if errors.Is(err, hub.ErrAway) { // a Kubernetes Job may retry
+	// initialModel may be an earlier state of the model that the recipe names, such as the one before its refit, which has not seen the
+	// held-out images.
+	initialModel, _ := split.Start(r, p.Split, p.Images.HeldOut)
+	loaded, err := tryPretrained(r, initialModel)
+	if errors.Is(err, hub.ErrAway) { // The model's server is away. That is no error of the user's, so a Kubernetes Job may retry.
 		return err
 	}
 	if err != nil {
 		return usererror.Mark(err)
 	}
-	// Proxies is nil unless the run can take over the proxies of the initial model. It also notes that in loaded.Report.
+	// Proxies is nil unless the run can take over the proxies of the initial model. It also notes that in loaded.Report, which
+	// says what was loaded. It takes the training images, and the number of values that the new run's proxies have.
 	proxiesClause := ""
 	if loaded.Proxies(r, split.Trained(p.Images, p.Split, r), p.Needs.Proxies) != nil {
 		proxiesClause = "; the proxies are kept"
 	}
-	p.Events.Detailf("Starting from %s: %s%s", start.Pretrained, loaded.Report, proxiesClause)
+	p.Events.Detailf("Starting from %s: %s%s", initialModel.Pretrained, loaded.Report, proxiesClause)
 	return nil
 }
 
 // useISA limits the compute libraries of a training process to the run's instruction set (engine.isa). It must run before
 // a later step of Prepare initialises the libraries.
 func (p *preparation) useISA(context.Context) error {
-	if !p.TrainsHere {
+	if !p.TrainsHere { // The workers are other processes.
 		return nil
 	}
 	level := p.Recipe.Engine.ISA
@@ -117,7 +124,7 @@ func (p *preparation) useISA(context.Context) error {
 // checkEngine refuses an engine that this machine lacks, unless the plan is for GPUs elsewhere.
 func (p *preparation) checkEngine() error {
 	workersHaveGPUs, _ := p.Target(p.Recipe)
-	if workersHaveGPUs && !devices.Accelerated() {
+	if workersHaveGPUs && !devices.Accelerated() { // This machine has no plugin for GPUs.
 		return nil
 	}
 	return devices.Check(p.Recipe)
@@ -141,11 +148,13 @@ func (p *preparation) sendFit(text string) {
 	p.sendDetails("images", text)
 }
 
-// tryPretrained makes sure that a new run can start from the weights of a model, by loading them into blocks that it discards.
-func tryPretrained(r *recipe.Recipe, m recipe.Model) (start trained.Loaded, err error) {
+// tryPretrained makes sure that a new run can start from the weights of a model, by loading them into arrays that it discards.
+// The result is zero if m names no initial model.
+func tryPretrained(r *recipe.Recipe, m recipe.Model) (loaded trained.Loaded, err error) {
 	network, err := r.NewNetwork()
 	if err != nil || m.Pretrained == "" {
-		return start, err
+		return loaded, err
 	}
+	// The empty name chooses the model's final head, not an earlier one.
 	return trained.Begin(m, network, make([]float32, network.NumParams()), make([]float32, network.NumBuffers()), "")
 }

@@ -13,9 +13,12 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
+// This file finds the images that a table of labels names. The receiver t is the tree of files, on a disk or in a bucket, in which a path
+// may also lead into an archive.
+
 // Locate returns the absolute path, with forward slashes, of the file that a table means by name. A relative name begins in the folder
 // base. If no file has exactly this name, it tries Windows separators, the other Unicode normal form of accents (macOS decomposes them),
-// and the escapes of disk.Text, such as M%FCnchen.jpg.
+// and the escapes of disk.Text, such as M%FCnchen.jpg. If nothing is found, it returns the path as the name spells it.
 func (t FS) Locate(base, name string) string {
 	abs := func(p string) string {
 		p = filepath.ToSlash(p)
@@ -36,26 +39,27 @@ func (t FS) Locate(base, name string) string {
 			return p
 		}
 	}
-	return disk.Find(plain)
+	return disk.Find(plain) // Find undoes the escapes if that leads to a file, and otherwise returns plain.
 }
 
 // CompletePaths completes paths that are ids without an extension, or that begin in a folder of images beside the table, such as
 // train_images for train.csv. Files that are not found keep their paths, and are missing later. base is the table's folder, and table
-// is its name without the extension.
+// is its name without the extension. The paths are changed in place.
 func (t FS) CompletePaths(paths []*string, base, table string) {
 	c := newCompleter(t, base, table)
-	const sample = 8 // A sample keeps a table of complete paths, or of missing files, to a few disk accesses.
-	first := paths[:min(sample, len(paths))]
+	const sampleSize = 8 // A sample keeps a table of complete paths, or of missing files, to a few disk accesses.
+	sample := paths[:min(sampleSize, len(paths))]
 	// The paths stay as they are if any of the sample exists already, or if none of it can be completed.
 	exists := func(p *string) bool { return t.IsFile(t.Locate(base, *p)) }
-	if slices.ContainsFunc(first, exists) {
+	if slices.ContainsFunc(sample, exists) {
 		return
 	}
 	canBeCompleted := func(p *string) bool { return c.complete(*p) != "" }
-	if !slices.ContainsFunc(first, canBeCompleted) {
+	if !slices.ContainsFunc(sample, canBeCompleted) {
 		return
 	}
-	// complete has just moved the folder that worked to the front. One listing of it answers for all rows.
+	// complete has just moved the folder that worked to the front. ListTogether caches its listing, which then answers
+	// for all rows.
 	t.ListTogether(base, c.folders[:1])
 	for _, p := range paths {
 		*p = cmp.Or(c.complete(*p), *p)
@@ -65,9 +69,9 @@ func (t FS) CompletePaths(paths []*string, base, table string) {
 // completer tries combinations of a folder, levels of subfolders and an extension around the name of a file.
 type completer struct {
 	tree                FS
-	base                string // folder of the table
-	folders, extensions []string
-	depths              []int // levels of folders named after an id's first characters, as in Google Landmarks: a/b/c/abc123.jpg
+	base                string   // folder of the table
+	folders, extensions []string // the candidates, in the order in which they are tried; "" stands for none
+	depths              []int    // levels of folders named after an id's first characters, as in Google Landmarks: a/b/c/abc123.jpg
 }
 
 // newCompleter returns the completer for a table in the folder base. table is its name without the extension.
@@ -103,20 +107,20 @@ func (c *completer) complete(name string) string {
 	return ""
 }
 
-// Finds reports whether a path in a table leads to a file, as it is or as CompletePaths completes it.
-func (t FS) Finds(table, name string) bool {
-	dir := Absolute(filepath.Dir(table))
-	t.CompletePaths([]*string{&name}, dir, strings.TrimSuffix(filepath.Base(table), filepath.Ext(table)))
+// Finds reports whether a path in a table leads to a file, as it is or as CompletePaths completes it. tableFile is the table's own path.
+func (t FS) Finds(tableFile, name string) bool {
+	dir := Absolute(filepath.Dir(tableFile))
+	t.CompletePaths([]*string{&name}, dir, strings.TrimSuffix(filepath.Base(tableFile), filepath.Ext(tableFile)))
 	return t.IsFile(t.Locate(dir, name))
 }
 
-// CommonFolder makes the paths of the rows relative to the deepest folder that holds every image, and returns that folder. So the index
-// and the table may lie anywhere, and paths never lead out of the root.
+// CommonFolder makes the paths of the rows relative to the deepest folder that holds every image, and returns that folder, or "" without
+// rows. It becomes the dataset's root, so the table may lie anywhere, and no path leads out of the root. Relative paths begin in base.
 func (t FS) CommonFolder(items []rows.Row, base string) string {
 	root := ""
 	for i := range items {
 		items[i].Path = t.Locate(base, items[i].Path)
-		root = rows.FolderAbove(root, items[i].Path)
+		root = rows.FolderAbove(root, items[i].Path) // the deepest folder that holds both root and the file
 	}
 	for i := range items {
 		items[i].Path = strings.Clone(strings.TrimPrefix(items[i].Path[len(root):], "/")) // A clone lets the memory of the long path be freed.

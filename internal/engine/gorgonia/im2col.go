@@ -2,7 +2,11 @@ package gorgonia
 
 import "github.com/metrixml/metrix/model"
 
-// window is the geometry of a convolution over rows of one shape.
+// This file has im2col, which lays out an image's patches as the columns of a matrix, and its transpose col2im for the backward pass.
+// The methods are called columns and image. Along an axis, the kernel's position k at the output position o sees the input position
+// o*stride - pad + k. A plane is one channel of the image. A "row" in the names below is a row of the matrix, not an image.
+
+// window is the geometry of a convolution: the shapes of one image's input and output, and the square kernel's side, stride and padding.
 type window struct {
 	in, out             model.Shape
 	kernel, stride, pad int
@@ -17,24 +21,25 @@ func (w window) area() int { return w.out.H * w.out.W }
 // pointwise says that the columns of an image are the image itself.
 func (w window) pointwise() bool { return w.kernel == 1 && w.stride == 1 && w.pad == 0 }
 
-// inside returns the range [lo, hi) of output positions along one axis at which the kernel's position k falls into the input, and not
-// into the padding. n and out are the lengths of the input and the output along that axis.
-func (w window) inside(k, n, out int) (lo, hi int) {
-	if first := w.pad - k; first > 0 {
-		lo = (first + w.stride - 1) / w.stride
+// insideRange returns the range [lo, hi) of output positions along one axis at which the kernel's position k falls into the input, and
+// not into the padding. The range may be empty.
+func (w window) inside(k, inLength, outLength int) (lo, hi int) {
+	// The input position is within [0, inLength) if o*stride is from leastOffset to mostOffset. lo rounds up, and hi rounds down.
+	if leastOffset := w.pad - k; leastOffset > 0 {
+		lo = (leastOffset + w.stride - 1) / w.stride
 	}
-	hi = out
-	if last := n - 1 + w.pad - k; last < 0 {
+	hi = outLength
+	if mostOffset := inLength - 1 + w.pad - k; mostOffset < 0 {
 		hi = 0
 	} else {
-		hi = min(hi, last/w.stride+1)
+		hi = min(hi, mostOffset/w.stride+1)
 	}
 	return min(lo, hi), hi
 }
 
 // tap is one position of the kernel, in any channel.
 type tap struct {
-	y0, y1, x0, x1 int // the output positions at which the tap falls into the input
+	y0, y1, x0, x1 int // the output positions [y0, y1) x [x0, x1) at which the tap falls into the input
 	first          int // the index in a channel of the input that the tap sees at (y0, x0)
 }
 
@@ -54,11 +59,11 @@ func (w window) tapAt(k int) (t tap) {
 // the value that tap (ky, kx) of channel c sees at each output position. A convolution is then one
 // product of the weight and cols.
 func (w window) columns(cols, x []float32) {
-	taps, area, plane := w.kernel*w.kernel, w.area(), w.in.H*w.in.W
+	taps, area, planeSize := w.kernel*w.kernel, w.area(), w.in.H*w.in.W
 	for k := range taps {
 		t := w.tapAt(k)
 		for c := range w.in.C {
-			w.columnRow(cols[(c*taps+k)*area:][:area], x[c*plane:][:plane], &t)
+			w.columnRow(cols[(c*taps+k)*area:][:area], x[c*planeSize:][:planeSize], &t)
 		}
 	}
 }
@@ -66,7 +71,7 @@ func (w window) columns(cols, x []float32) {
 // columnRow writes to dst what the tap t sees of one channel at each output position, with zeros for the padding.
 func (w *window) columnRow(dst, plane []float32, t *tap) {
 	width, stride := w.out.W, w.stride
-	if stride == 1 && width == w.in.W && t.y1 > 0 {
+	if stride == 1 && width == w.in.W && t.y1 > 0 { // y1 is 0 for a tap that sees only padding.
 		shiftedRow(dst, plane, width, t)
 		return
 	}
@@ -84,14 +89,18 @@ func (w *window) columnRow(dst, plane []float32, t *tap) {
 	}
 }
 
-// shiftedRow is columnRow for a convolution that keeps the width. One copy shifts the whole plane, and the padding is cleared afterwards.
+// shiftedRow is columnRow for a convolution with stride 1 that keeps the width. Input and output positions then differ by a constant,
+// so one copy shifts the whole plane. The padding is cleared afterwards.
 func shiftedRow(dst, plane []float32, width int, t *tap) {
+	// lo is the first output position at which the tap sees the input, and hi is just behind the last.
 	lo, hi := t.y0*width+t.x0, (t.y1-1)*width+t.x1
 	clear(dst[:lo])
 	copy(dst[lo:hi], plane[t.first:])
 	clear(dst[hi:])
-	for padding := t.x1 - t.x0; padding < width; padding++ {
-		for i := lo + padding; i < hi; i += width {
+	// Counted from lo, each line has x1 - x0 right values. The rest of its width belongs to the padding, but has got values from the
+	// edges of the input. Each such column is cleared in all lines.
+	for column := t.x1 - t.x0; column < width; column++ {
+		for i := lo + column; i < hi; i += width {
 			dst[i] = 0
 		}
 	}
@@ -101,11 +110,11 @@ func shiftedRow(dst, plane []float32, width int, t *tap) {
 // from, in the order of the taps. x is overwritten.
 func (w window) image(x, cols []float32) {
 	clear(x)
-	taps, area, plane := w.kernel*w.kernel, w.area(), w.in.H*w.in.W
+	taps, area, planeSize := w.kernel*w.kernel, w.area(), w.in.H*w.in.W
 	for k := range taps {
 		t := w.tapAt(k)
 		for c := range w.in.C {
-			w.imageRow(x[c*plane:][:plane], cols[(c*taps+k)*area:][:area], &t)
+			w.imageRow(x[c*planeSize:][:planeSize], cols[(c*taps+k)*area:][:area], &t)
 		}
 	}
 }

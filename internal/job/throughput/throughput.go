@@ -35,7 +35,7 @@ type Work struct {
 	Exchanged     float64 // bytes of images and feature maps that a worker sends for mixup
 	Head, Proxies float64 // numbers of gradients of the head and of the proxies
 	Legs          []Leg   // the backbone's backward pass, from its last layer to its first
-	Wire          string  // train.wire
+	Wire          string  // train.wire, the format in which gradients travel between workers
 }
 
 // Leg is a part of the backward pass.
@@ -49,7 +49,7 @@ type Cluster struct {
 	Nodes      int
 	Workers    int     // workers of each node
 	GPUs       int     // GPUs of each worker
-	Cores      float64 // cores of a node that are free for the all-reduce
+	Cores      float64 // cores of a node that are free for the all-reduce; Costs.Loaded takes all cores here
 	OtherCores float64 // cores of a node that launch kernels and load images
 	Gbit       float64 // Gbit/s that a node sends
 	NCCL       bool    // the link is InfiniBand or RoCE, and steps use --transport nccl if their wire is exact
@@ -63,8 +63,9 @@ func Within(gpus int, values float64) float64 {
 	return 2 * sumBytes * values * float64(gpus-1) / float64(gpus) / nvlink
 }
 
-// OneNode is the time of a step on the GPUs of a single worker, given their time for their shards, the values that they all-reduce, and the
-// host's time for each GPU. The three collectives overlap with nothing, but are launched ahead.
+// OneNode is the time of a step on the GPUs of a single worker. compute is a GPU's time for its shards, values the number of integers
+// that the GPUs all-reduce, and host the time of a GPU's host thread. A step has three collectives. They overlap with no computation, but
+// the host launches them ahead, so the slower of the GPUs and the host decides.
 func OneNode(gpus int, compute, values, host float64) float64 {
 	if gpus == 1 {
 		return max(compute, host)
@@ -73,58 +74,61 @@ func OneNode(gpus int, compute, values, host float64) float64 {
 }
 
 // The methods below apply the model. Their receiver, Costs (costs.go), has the inputs that depend on metrix's code. A step combines
-// these with a Work and a Cluster.
+// these with a Work and a Cluster, and its method seconds is the model itself (step.go).
 
 // Seconds is the time of a step, if the data loader keeps up.
-func (k Costs) Seconds(w Work, c Cluster) float64 { return step{k, w, c}.seconds() }
+func (costs Costs) Seconds(work Work, cluster Cluster) float64 {
+	return step{costs, work, cluster}.seconds()
+}
 
 // Loaded is the time of a step including the data loader. loading is the CPU seconds for the step's images, on all nodes together.
-// Here c.Cores counts all cores of a node. The loader and the launches take as many as they need, and the all-reduce gets the rest.
-func (k Costs) Loaded(w Work, c Cluster, loading float64) float64 {
+// Here cluster.Cores counts all cores of a node. The loader and the launches take as many as they need, and the all-reduce gets the rest.
+func (costs Costs) Loaded(work Work, cluster Cluster, loading float64) float64 {
 	const bisections = 40
-	nodeCores := c.Cores
+	nodeCores := cluster.Cores
 	// otherSeconds is a node's CPU seconds for loading and launching.
-	otherSeconds := (loading + float64(w.Shards)*w.Launch) / float64(c.Nodes)
+	otherSeconds := (loading + float64(work.Shards)*work.Launch) / float64(cluster.Nodes)
 	// A single worker has no all-reduce through the hosts, so the other work gets all cores.
-	if c.Nodes*c.Workers == 1 {
-		return max(k.Seconds(w, c), otherSeconds/nodeCores)
+	if cluster.Nodes*cluster.Workers == 1 {
+		return max(costs.Seconds(work, cluster), otherSeconds/nodeCores)
 	}
 	// With NCCL, the other work gets the cores that NCCL's own threads (proxyCores) leave, but at least half.
-	if (step{k, w, c}).usesNCCL() {
-		otherCores := max(nodeCores/2, nodeCores-float64(c.proxyCores()))
-		return max(k.Seconds(w, c), otherSeconds/otherCores)
+	if (step{costs, work, cluster}).usesNCCL() {
+		otherCores := max(nodeCores/2, nodeCores-float64(cluster.proxyCores()))
+		return max(costs.Seconds(work, cluster), otherSeconds/otherCores)
 	}
-	// A bisection finds the division of the cores at which the step and the other work take equally long. few and many are its bounds
-	// on the cores for the all-reduce.
-	few, many := 0.0, nodeCores
+	// A bisection finds the division of the cores at which the step and the other work take equally long. tooFew and enough are its
+	// bounds on the cores for the all-reduce.
+	tooFew, enough := 0.0, nodeCores
 	for range bisections {
-		c.Cores = (few + many) / 2
-		c.OtherCores = nodeCores - c.Cores
-		if k.Seconds(w, c) > otherSeconds/c.OtherCores {
-			few = c.Cores
+		cluster.Cores = (tooFew + enough) / 2
+		cluster.OtherCores = nodeCores - cluster.Cores
+		if costs.Seconds(work, cluster) > otherSeconds/cluster.OtherCores {
+			tooFew = cluster.Cores
 		} else {
-			many = c.Cores
+			enough = cluster.Cores
 		}
 	}
-	return max(k.Seconds(w, c), otherSeconds/c.OtherCores)
+	return max(costs.Seconds(work, cluster), otherSeconds/cluster.OtherCores)
 }
 
 // Busy is the share of a step in which the GPUs compute, from 0 to 1, if the data loader keeps up.
-func (k Costs) Busy(w Work, c Cluster) float64 {
-	return float64(w.Shards) * w.Compute / float64(c.allGPUs()) / k.Seconds(w, c)
+func (costs Costs) Busy(work Work, cluster Cluster) float64 {
+	return float64(work.Shards) * work.Compute / float64(cluster.allGPUs()) / costs.Seconds(work, cluster)
 }
 
 // Cores is the smallest number of cores per node for the all-reduce with which a step is about as fast as with unlimited cores.
-func (k Costs) Cores(w Work, c Cluster) int {
+func (costs Costs) Cores(work Work, cluster Cluster) int {
 	const most, tolerance = 1024, 0.02
-	if (step{k, w, c}).usesNCCL() {
-		return c.proxyCores() // the cores of NCCL's own threads
+	if (step{costs, work, cluster}).usesNCCL() {
+		return cluster.proxyCores() // the cores of NCCL's own threads
 	}
-	c.Cores = most
-	enough := (1 - tolerance) * k.Busy(w, c)
-	c.Cores = 1
-	for c.Cores < most && k.Busy(w, c) < enough {
-		c.Cores++
+	// most stands for unlimited cores.
+	cluster.Cores = most
+	enough := (1 - tolerance) * costs.Busy(work, cluster)
+	cluster.Cores = 1
+	for cluster.Cores < most && costs.Busy(work, cluster) < enough {
+		cluster.Cores++
 	}
-	return int(c.Cores)
+	return int(cluster.Cores)
 }

@@ -8,30 +8,33 @@ import (
 	"github.com/metrixml/metrix/run"
 )
 
-// NewEvaluation summarises the results of queries. The first `known` queries are of classes that were trained on.
-func NewEvaluation(step run.Step, results []retrieval.Result, queries retrieval.Rows, known int, recall []int) *Evaluation {
-	e := &Evaluation{Step: step, Metrics: summarize(results, queries, 0, recall)}
-	if known > 0 && known < len(results) {
-		e.Known = new(summarize(results[:known], queries, 0, recall))
-		e.New = new(summarize(results[known:], queries, known, recall))
+// This file computes the scores of an evaluation with their standard errors.
+
+// NewEvaluation summarises the results of queries, one for each. The first knownCount queries are of classes that were trained on. If
+// there are both kinds, Known and New have the metrics of each. recallKs lists the values K of Recall@K.
+func NewEvaluation(step run.Step, results []retrieval.Result, queries retrieval.Rows, knownCount int, recallKs []int) *Evaluation {
+	e := &Evaluation{Step: step, Metrics: summarize(results, queries, 0, recallKs)}
+	if knownCount > 0 && knownCount < len(results) {
+		e.Known = new(summarize(results[:knownCount], queries, 0, recallKs))
+		e.New = new(summarize(results[knownCount:], queries, knownCount, recallKs))
 	}
 	return e
 }
 
 // summarize is retrieval.Summarize plus the figures that need the queries' classes and groups, such as standard errors.
-// results[0] belongs to the row first of queries.
-func summarize(results []retrieval.Result, queries retrieval.Rows, first int, recall []int) retrieval.Metrics {
-	m := retrieval.Summarize(results, recall)
+// results[0] belongs to the row firstRow of queries.
+func summarize(results []retrieval.Result, queries retrieval.Rows, firstRow int, recallKs []int) retrieval.Metrics {
+	m := retrieval.Summarize(results, recallKs)
 	var hits, precisions []Observation
 	for i, r := range results {
-		if r.Valid {
-			o := Observe(queries, first+i)
-			// FirstHit is the rank of the query's first match, and AP its average precision at R.
+		if r.Valid { // The gallery has a match for the query.
+			o := Observe(queries, firstRow+i)
+			// FirstHit is the rank of the query's first match, from 1, and AP its average precision at R.
 			hits = append(hits, o.Is(r.FirstHit == 1))
 			precisions = append(precisions, Observation{o.Class, o.Group, float64(r.AP)})
 		}
 	}
-	m.RecallError = NewRate(hits).StandardError
+	m.RecallError = NewRate(hits).StandardError // the standard error of Recall@1
 	m.MAPAtRError = standardError(precisions)
 	classes := clusters(hits, byClass)
 	for _, c := range classes {
@@ -74,9 +77,9 @@ func (o Observation) Is(yes bool) Observation {
 
 // Rate is how often something happened among some queries.
 type Rate struct {
-	Count         int     `json:"count"`
-	Of            int     `json:"of"`
-	Classes       int     `json:"classes"`
+	Count         int     `json:"count"`          // the queries in which it happened
+	Of            int     `json:"of"`             // all queries
+	Classes       int     `json:"classes"`        // the classes among all queries
 	StandardError float64 `json:"standard_error"` // standard error of Count / Of
 }
 
@@ -91,12 +94,12 @@ func NewRate(all []Observation) Rate {
 		r.Count += int(c.sum)
 		r.Classes++
 	}
-	p := float64(r.Count+1) / float64(r.Of+2)
-	r.StandardError = max(math.Sqrt(p*(1-p)/float64(r.Of)), standardError(all))
+	smoothedRate := float64(r.Count+1) / float64(r.Of+2)
+	r.StandardError = max(math.Sqrt(smoothedRate*(1-smoothedRate)/float64(r.Of)), standardError(all))
 	return r
 }
 
-// Share is Count / Of.
+// Share is Count / Of, or 0 without queries.
 func (r Rate) Share() float64 { return float64(r.Count) / float64(max(r.Of, 1)) }
 
 func (r Rate) String() string {
@@ -104,7 +107,7 @@ func (r Rate) String() string {
 }
 
 // standardError returns the standard error of the observations' mean. It is the largest of three cluster-robust estimates, with
-// queries, groups and classes as the independent units.
+// queries, groups and classes as the independent units. Such an estimate allows for observations of one unit being correlated.
 func standardError(all []Observation) (largest float64) {
 	for _, unit := range []unitOf{byQuery, byGroup, byClass} {
 		largest = max(largest, clusteredError(all, unit))

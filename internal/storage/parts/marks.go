@@ -15,37 +15,42 @@ import (
 	"github.com/metrixml/metrix/internal/storage/vfs"
 )
 
+// The receiver w is one task's state while it runs a job (job.go). The steps 0 to w.Parts-1 of the job are its parts, and the step
+// w.Parts is its finish. w.turn knows this task's Rank, and whether it is Alone, in which case no other task needs its marks.
+// w.folder.protocol has the operations that differ between a disk and a bucket. A state is what one listing of the folder shows.
+
 // mark is the heartbeat file of a task for a step. A beat is beatBytes random characters. The file's size tells its meaning, so
 // that a listing is enough:
 //
 //	empty        the task has left the step
 //	a beat       it works on the step, as long as the file changes
-//	longer       its finish has failed; after a beat follow byUser or byOther, and the error
+//	longer       its finish has failed; after a beat follow userErrorTag or otherErrorTag, and the error
 //
 // For example, "ZK4TQ7MB2XWD5RHA!the disk is full" is a failure that the user must fix.
 type mark struct {
-	vfs.Entry
-	step, rank int
+	vfs.Entry      // the file's Name, and its Object, which has its Size and Version
+	step, rank int // the step, and the rank of the task
 }
 
 const (
 	beatBytes    = 16
 	beatInterval = 3 * time.Second // Some stores take one write a second to a name.
 	byUser       = "!"             // The error is one that the user must fix.
-	byOther      = " "
+	byOther      = " "             // The error is of any other kind.
 )
 
 func newBeat() string { return rand.Text()[:beatBytes] }
 
-// mark writes this task's mark for a step; w is the task's state while it runs the job (job.go). The steps 0 to Parts-1 are the parts, and
-// the step Parts is the finish.
+// writeOwnMark writes this task's mark for a step. It lists the file in w.recentFiles, since the job may have been published and
+// cleaned up meanwhile, and the task must then delete the file itself.
 func (w *work) mark(ctx context.Context, step int, content string) error {
 	name := w.plan.mark(step, w.turn.Rank)
 	w.recentFiles = append(w.recentFiles, name)
 	return w.folder.protocol.writeMark(ctx, name, content)
 }
 
-// beat renews the mark of a step and calls check every beatInterval, until stop is called.
+// startBeating renews the mark of a step and calls check every beatInterval, on a goroutine, until stop is called. With check, the
+// caller can find out that the step is no longer needed. The first beat comes after one interval. stop waits for the goroutine.
 func (w *work) beat(ctx context.Context, step int, check func(context.Context)) (stop func()) {
 	if w.turn.Alone() {
 		return func() {}
@@ -76,22 +81,23 @@ func (w *work) giveUp(ctx context.Context, step int, why error) {
 	content := ""
 	othersMayTry := step < w.Parts || ctx.Err() != nil || errors.Is(why, bucket.ErrAway)
 	if !othersMayTry {
-		kind := byOther
+		tag := byOther
 		if usererror.Is(why) {
-			kind = byUser
+			tag = byUser
 		}
-		content = newBeat() + kind + why.Error()
+		content = newBeat() + tag + why.Error()
 	}
+	// The mark is written even if ctx has ended.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), beatInterval)
 	defer cancel()
 	_ = w.mark(ctx, step, content) // Without the mark, the others wait until this task seems dead.
 }
 
-// failureOfFinish returns the error of a finish that has failed since this task began, or nil. s is a listing of the folder.
-func (w *work) failureOfFinish(ctx context.Context, s *state) error {
+// failureOfFinish returns the error of a finish that has failed since this task began, or nil.
+func (w *work) failureOfFinish(ctx context.Context, listing *state) error {
 	const mostBytes = 1 << 20
-	for _, m := range s.marks {
-		// A failure that was there at this task's start is left from an earlier command.
+	for _, m := range listing.marks {
+		// Only a failure is longer than a beat. One that was there at this task's start (w.initial) is left from an earlier command.
 		if m.Size <= beatBytes || slices.Contains(w.initial.marks, m) {
 			continue
 		}
@@ -99,9 +105,9 @@ func (w *work) failureOfFinish(ctx context.Context, s *state) error {
 		if err != nil || len(text) <= beatBytes { // The mark's task has started again.
 			continue
 		}
-		kind, message := text[beatBytes], text[beatBytes+1:]
+		tag, message := text[beatBytes], text[beatBytes+1:]
 		err = fmt.Errorf("task %d has failed: %s", m.rank, message)
-		if kind == byUser[0] {
+		if tag == byUser[0] {
 			return usererror.Mark(err)
 		}
 		return err
@@ -109,16 +115,17 @@ func (w *work) failureOfFinish(ctx context.Context, s *state) error {
 	return nil
 }
 
-// readMarks looks up the size and the version of each mark for which the listing has not given them, unless its step is done.
-func (w *work) readMarks(ctx context.Context, s *state) (err error) {
-	for i, m := range s.marks {
+// readMarks looks up the size and the version of each mark for which the listing has not given them, unless its step is done. It
+// enters them in listing.marks. A mark that has vanished meanwhile is no error.
+func (w *work) readMarks(ctx context.Context, listing *state) (err error) {
+	for i, m := range listing.marks {
 		if m.Version != "" {
 			continue
 		}
-		if isPart := m.step < w.Parts; isPart && s.finished[m.step] {
+		if isPart := m.step < w.Parts; isPart && listing.finished[m.step] {
 			continue
 		}
-		s.marks[i].Object, err = w.folder.protocol.look(ctx, m.Name)
+		listing.marks[i].Object, err = w.folder.protocol.look(ctx, m.Name)
 		if err != nil && !isGone(err) {
 			return err
 		}
