@@ -54,7 +54,7 @@ func sendSummands(ctx context.Context, l *peerLinks, c *call, sentSignals []chan
 // receiveSummands receives the integers of this rank's segment from all other ranks. Each chunk is summed in a separate task,
 // which then calls onSummed with the chunk's index and range of elements. The sums are complete only after tasks.wait.
 func receiveSummands(ctx context.Context, l *peerLinks, c *call, tasks *tasks, onSummed func(k int, x span)) error {
-	chunks := c.chunks(int(l.cfg.Rank))
+	chunks := c.numChunks(int(l.cfg.Rank))
 	coresPerChunk := runtime.GOMAXPROCS(0) / chunks // The chunks are summed concurrently. This may be 0, which counts as 1.
 	for k := range chunks {
 		x, _ := c.chunkAt(int(l.cfg.Rank), k)
@@ -72,7 +72,7 @@ func receiveSummands(ctx context.Context, l *peerLinks, c *call, tasks *tasks, o
 		}
 		// compute waits for a free core and starts the sum there, so that this loop can receive the next chunk meanwhile.
 		err = tasks.compute(func() error {
-			if err := c.finish(x, messages, coresPerChunk); err != nil {
+			if err := c.sumAndFinishChunk(x, messages, coresPerChunk); err != nil {
 				return err
 			}
 			for i, m := range messages {
@@ -102,14 +102,14 @@ func allToAllGather(ctx context.Context, l *peerLinks, c *call) error {
 		})
 	}
 	receive := func(ctx context.Context) error { return receiveSegments(ctx, l, c, nil) }
-	return both(ctx, send, receive) // The two run concurrently.
+	return sendAndReceive(ctx, send, receive) // The two run concurrently.
 }
 
 // receiveSegments receives the floats of every other rank's segment. If sentSignals is not nil, a chunk overwrites its elements only
 // once sendSummands has sent them. The floats go into c.values.
 func receiveSegments(ctx context.Context, l *peerLinks, c *call, sentSignals []chan struct{}) error {
 	return forEachPeer(ctx, l, func(ctx context.Context, from *peer) error {
-		for k := range c.chunks(int(from.rank)) {
+		for k := range c.numChunks(int(from.rank)) {
 			x, _ := c.chunkAt(int(from.rank), k)
 			m, err := receiveChunkAt(ctx, l, from, c, x, k)
 			if err == nil && sentSignals != nil {
@@ -139,12 +139,12 @@ func sendSegment(ctx context.Context, l *peerLinks, to *peer, c *call, segment i
 	}
 	// floats is not nil if the elements are stored as float32, and can be sent as they are. Some summands are, and the receiver then
 	// converts them to integers. Only other summands have to be packed.
-	floats, _ := c.inPlace(c.segments[segment])
+	floats, _ := c.bytesInPlace(c.segments[segment])
 	sendsIntegers := c.summands != nil && floats == nil
 	if sendsIntegers && l.direct.linked(to.rank) {
 		return packAndSend(ctx, l, to, c, segment, onSent)
 	}
-	for k := range c.chunks(segment) {
+	for k := range c.numChunks(segment) {
 		x, _ := c.chunkAt(segment, k)
 		// This encodes this rank's elements x as one chunk, and sends it once the peer has given credit.
 		if err := l.sendOwn(ctx, to, c, x); err != nil {
@@ -166,12 +166,12 @@ func packAndSend(ctx context.Context, l *peerLinks, to *peer, c *call, segment i
 	pack := func(k int) ([]byte, error) {
 		x, _ := c.chunkAt(segment, k)
 		frame := l.pool.take(headerBytes + c.payloadBytes(x.len())) // The header is filled in when the frame is sent.
-		packedBytes, _, err := c.load(frame[headerBytes:], x, asPacked)
+		packedBytes, _, err := c.writePayload(frame[headerBytes:], x, asPacked)
 		return frame[:headerBytes+packedBytes], err
 	}
 	// inOrder runs up to packers calls of pack at a time, and hands over their frames in order. The 0 says that a frame has no flags
 	// for its encoding, as is right for packed integers.
-	return inOrder(c.chunks(segment), packers, pack, func(frame []byte) error {
+	return inOrder(c.numChunks(segment), packers, pack, func(frame []byte) error {
 		if err := l.sendChunk(ctx, to, c, frame, 0); err != nil {
 			return err
 		}
@@ -202,7 +202,7 @@ const minSummandsPerCore = 96 * scratchInts
 
 // sumAndFinishChunk sums the elements x over all messages and passes the sums to c.summands.Finish. The sums lack this rank's own
 // summands. It uses at most max(1, cores) goroutines, which call Finish concurrently for different elements.
-func (c *call) finish(x span, messages []message, cores int) error {
+func (c *call) sumAndFinishChunk(x span, messages []message, cores int) error {
 	parts := max(1, min(cores, x.len()*len(messages)/minSummandsPerCore))
 	// The parts begin at multiples of scratchInts, since packed integers can only be skipped in whole blocks.
 	partStart := func(i int) int {

@@ -68,7 +68,7 @@ func TestAChunkIsSummedAlikeOnSeveralCores(t *testing.T) {
 	for _, cores := range []int{0, 1, 3} {
 		sums := make(vector, n)
 		c.summands = sums
-		require.NoError(t, c.finish(span{0, n}, []message{m, m}, cores))
+		require.NoError(t, c.sumAndFinishChunk(span{0, n}, []message{m, m}, cores))
 		require.True(t, slices.EqualFunc(sums, theirs, func(sum, x int64) bool { return sum == 2*x }), "%d cores", cores)
 	}
 }

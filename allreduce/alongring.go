@@ -24,7 +24,7 @@ func ringPass(ctx context.Context, l *peerLinks, c *call) error {
 		return nil
 	}
 	queue := make(chan []byte, ringDepth(l.cfg)) // the frames to forward; their headers are written when they are sent
-	return both(ctx,
+	return sendAndReceive(ctx,
 		func(ctx context.Context) error { return sendHops(ctx, l, l.next, c, queue) },
 		func(ctx context.Context) error { return receiveHops(ctx, l, l.prev, c, queue) })
 }
@@ -34,7 +34,7 @@ func ringDepth(cfg Config) int { return max(1, cfg.Window/2) }
 
 // sendAndReceive runs send on a new goroutine and receive on the calling one. If one of them fails, it cancels the context of the
 // other. It returns when both have returned, with the error that tells the most.
-func both(ctx context.Context, send, receive func(ctx context.Context) error) error {
+func sendAndReceive(ctx context.Context, send, receive func(ctx context.Context) error) error {
 	inner, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	sendResult := make(chan error, 1)
@@ -69,15 +69,15 @@ func sendHops(ctx context.Context, l *peerLinks, successor *peer, c *call, queue
 	if err := l.handshake(ctx, successor); err != nil {
 		return err
 	}
-	for g := range c.groups() {
+	for g := range c.numGroups() {
 		if c.ownSegment != noSegment {
-			for _, chunk := range c.group(c.ownSegment, g) {
+			for _, chunk := range c.chunksOfGroup(c.ownSegment, g) {
 				if err := l.sendOwn(ctx, successor, c, chunk); err != nil { // This encodes the rank's own elements, and waits for credit.
 					return err
 				}
 			}
 		}
-		for range c.forwards(g) {
+		for range c.forwardedChunks(g) {
 			select {
 			case frame := <-queue:
 				// This waits for credit, and writes the header. The 0 says that the payload needs no flags for its encoding.
@@ -93,11 +93,11 @@ func sendHops(ctx context.Context, l *peerLinks, successor *peer, c *call, queue
 }
 
 // forwardedChunks is the number of chunks of group g that a rank passes on.
-func (c *call) forwards(g int) int {
+func (c *call) forwardedChunks(g int) int {
 	n := 0
 	for _, h := range c.hops {
 		if h.forward {
-			n += len(c.group(h.segment, g))
+			n += len(c.chunksOfGroup(h.segment, g))
 		}
 	}
 	return n
@@ -111,9 +111,9 @@ func receiveHops(ctx context.Context, l *peerLinks, predecessor *peer, c *call, 
 	// With c.timesFirstWait, the wait for the first chunk counts in Stats.Late, since it shows how much later the predecessor has
 	// entered the collective. The waits for later chunks never do.
 	countsAsLate := c.timesFirstWait
-	for g := range c.groups() {
+	for g := range c.numGroups() {
 		for _, h := range c.hops {
-			for _, chunk := range c.group(h.segment, g) {
+			for _, chunk := range c.chunksOfGroup(h.segment, g) {
 				received, err := l.receiveChunk(ctx, predecessor, c, chunk.len(), countsAsLate)
 				if err != nil {
 					return fmt.Errorf("receive from rank %d: %w", predecessor.rank, err)

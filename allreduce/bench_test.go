@@ -177,11 +177,11 @@ func BenchmarkPack(b *testing.B) {
 	for i := range x {
 		x[i] = int64(math.Ldexp(1e-3*r.Norm(), 44))
 	}
-	c := &call{summands: vector(x), chunkLen: packedInts(1 << 20)}
+	c := &call{summands: vector(x), chunkLen: intsThatFit(1 << 20)}
 	payload := make([]byte, c.payloadBytes(c.chunkLen))
 	for b.Loop() {
 		for lo := 0; lo+c.chunkLen <= len(x); lo += c.chunkLen {
-			n, _, err := c.load(payload, span{lo, lo + c.chunkLen}, asPacked)
+			n, _, err := c.writePayload(payload, span{lo, lo + c.chunkLen}, asPacked)
 			require.NoError(b, err)
 			checksum(payload[:n])
 		}
@@ -193,7 +193,7 @@ func BenchmarkPack(b *testing.B) {
 // received. It reports the median for a value of each rank, which other programs on the machine hardly change.
 func BenchmarkChunk(b *testing.B) {
 	const world, chunks = 4, 128 // the chunks make a vector that exceeds the caches
-	r, chunk := random.Of(1, random.Test), packedInts(1<<20)
+	r, chunk := random.Of(1, random.Test), intsThatFit(1<<20)
 	x := make([]int64, chunk)
 	for i := range x {
 		x[i] = int64(math.Ldexp(1e-3*r.Norm(), 44))
@@ -201,7 +201,7 @@ func BenchmarkChunk(b *testing.B) {
 	own, sums := &call{summands: vector(slices.Repeat(x, chunks))}, vector(slices.Repeat(x, chunks))
 	frames := make([]message, 4*world)
 	pack := func(m *message, part span) {
-		n, _, err := own.load(m.frame[headerBytes:cap(m.frame)], part, asPacked)
+		n, _, err := own.writePayload(m.frame[headerBytes:cap(m.frame)], part, asPacked)
 		require.NoError(b, err)
 		m.frame = m.frame[:headerBytes+n]
 	}

@@ -12,7 +12,7 @@ import (
 //
 // In this file, l is one rank's links to all its peers, p is one peer, and c is the collective in progress. A stream holds the
 // counters between this rank and p. Its sent and received count all chunks, and are the sequence numbers. For flow control, the
-// sender counts sentInWindow. The receiver counts consumed, and reports it in a credit frame, which sets the sender's acked.
+// sender counts creditedSent. The receiver counts consumed, and reports it in a credit frame, which sets the sender's acked.
 // A form is the flags in a header that tell the stream, and how the payload is encoded and carried.
 
 // sendOwn encodes this rank's elements in the range x and sends them to p as one chunk. It takes the path with the fewest copies.
@@ -21,7 +21,7 @@ func (l *peerLinks) sendOwn(ctx context.Context, p *peer, c *call, x span) error
 		return err
 	}
 	// Elements that are stored in their wire format go out in place, if there is a TCP link to p.
-	if body, form := c.inPlace(x); body != nil && l.direct.linked(p.rank) {
+	if body, form := c.bytesInPlace(x); body != nil && l.direct.linked(p.rank) {
 		return l.sendBody(ctx, p, c, x, body, form)
 	}
 	// Otherwise they are written into memory shared with p, where integers stay plain int64.
@@ -31,7 +31,7 @@ func (l *peerLinks) sendOwn(ctx context.Context, p *peer, c *call, x span) error
 		layout = asPacked
 		frame = l.pool.take(headerBytes + c.payloadBytes(x.len()))
 	}
-	n, form, err := c.load(frame[headerBytes:], x, layout)
+	n, form, err := c.writePayload(frame[headerBytes:], x, layout)
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (l *peerLinks) sendData(ctx context.Context, p *peer, c *call, frame, body 
 	}
 	s.sent++
 	if !c.creditFree {
-		s.sentInWindow++
+		s.creditedSent++
 	}
 	return nil
 }
@@ -82,13 +82,13 @@ func (l *peerLinks) sendData(ctx context.Context, p *peer, c *call, frame, body 
 // awaitCredit waits until the window has room for one more chunk to p. A call that is exempt from flow control never waits.
 func (l *peerLinks) awaitCredit(ctx context.Context, p *peer, c *call) error {
 	s := p.stream(c.stream)
-	for !c.creditFree && s.sentInWindow-s.acked >= uint64(c.window) {
+	for !c.creditFree && s.creditedSent-s.acked >= uint64(c.window) {
 		m, err := l.receive(ctx, p, s.credits)
 		if err != nil {
 			return fmt.Errorf("wait for credit of rank %d: %w", p.rank, err)
 		}
-		if m.Sequence <= s.acked || m.Sequence > s.sentInWindow {
-			return fmt.Errorf("rank %d says it has consumed %d chunks after it said %d, of %d sent", p.rank, m.Sequence, s.acked, s.sentInWindow)
+		if m.Sequence <= s.acked || m.Sequence > s.creditedSent {
+			return fmt.Errorf("rank %d says it has consumed %d chunks after it said %d, of %d sent", p.rank, m.Sequence, s.acked, s.creditedSent)
 		}
 		s.acked = m.Sequence
 	}

@@ -46,13 +46,13 @@ type directTransport struct {
 	peers          []directPeer // by rank
 	pool           *pool        // spare buffers for frames, which the ring uses too
 
-	ctx     context.Context // context of the links, which Close cancels
-	end     context.CancelFunc
-	running sync.WaitGroup // goroutines of the links
+	ctx            context.Context // context of the links, which Close cancels
+	cancelLinks    context.CancelFunc
+	linkGoroutines sync.WaitGroup // goroutines of the links
 
-	mu     sync.Mutex // guards the next two fields
-	users  int        // calls that are between enter and leave
-	closed bool
+	mu          sync.Mutex // guards the next two fields
+	activeCalls int        // calls that are between enter and leave
+	closed      bool
 }
 
 // directPeer is what this rank shares with another.
@@ -63,7 +63,7 @@ type directPeer struct {
 	laneAccepted atomic.Bool // the peer has opened out
 
 	link           atomic.Pointer[link] // nil until a link is being set up; it carries frames only while it is up
-	sending        sync.Mutex           // held while a frame is sent
+	sendMu         sync.Mutex           // held while a frame is sent
 	sendsOnLink    bool                 // this rank's frames go through the link; guarded by sendMu
 	receivesOnLink bool                 // the peer's frames come through the link; owned by the receiving goroutine
 }
@@ -79,7 +79,7 @@ const minSharedFrame = 8 << 10
 func Direct(below Transport, cfg Config, links *Links) Transport {
 	direct := &directTransport{Transport: below, cfg: cfg, links: links, minSharedBytes: minSharedFrame, peers: make([]directPeer, cfg.World)}
 	direct.pool = &pool{maxSpare: 4 * cfg.Window, size: direct.slotBytes()}
-	direct.ctx, direct.end = context.WithCancel(context.Background())
+	direct.ctx, direct.cancelLinks = context.WithCancel(context.Background())
 	return direct
 }
 
@@ -103,7 +103,7 @@ func (t *directTransport) enter() error {
 	if t.closed {
 		return ErrClosed
 	}
-	t.users++
+	t.activeCalls++
 	return nil
 }
 
@@ -114,14 +114,14 @@ func (t *directTransport) leave() {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.users--
-	if t.users == 0 && t.closed {
-		t.free()
+	t.activeCalls--
+	if t.activeCalls == 0 && t.closed {
+		t.closeLanes()
 	}
 }
 
 // closeLanes closes all lanes. No call may be using them any more.
-func (t *directTransport) free() {
+func (t *directTransport) closeLanes() {
 	for i := range t.peers {
 		t.peers[i].out.close()
 		t.peers[i].in.close()
@@ -180,7 +180,7 @@ func (t *directTransport) linked(to run.Rank) bool {
 		return false
 	}
 	l := t.peers[to].link.Load()
-	return l != nil && l.up.Load()
+	return l != nil && l.isUp.Load()
 }
 
 // encrypted reports whether frames to a peer go through an encrypted link, in which they need no checksum.
@@ -209,8 +209,8 @@ func (t *directTransport) sendParts(ctx context.Context, to run.Rank, frame, bod
 	}
 	defer t.leave()
 	p := &t.peers[to]
-	p.sending.Lock()
-	defer p.sending.Unlock()
+	p.sendMu.Lock()
+	defer p.sendMu.Unlock()
 	peerLink := p.link.Load()
 	// An offer precedes each hello, until the peer has accepted the lane or a link is being set up.
 	if isHello(frame) && !p.laneAccepted.Load() && peerLink == nil {
@@ -218,7 +218,7 @@ func (t *directTransport) sendParts(ctx context.Context, to run.Rank, frame, bod
 			return err
 		}
 	}
-	if peerLink != nil && peerLink.up.Load() {
+	if peerLink != nil && peerLink.isUp.Load() {
 		sent, err := t.sendLink(ctx, to, peerLink, frame, body)
 		if sent || err != nil {
 			return err
@@ -284,9 +284,9 @@ func (t *directTransport) Receive(ctx context.Context, from run.Rank) ([]byte, e
 		// Only a note of a chunk yields a frame. After any other, the loop waits for the next message.
 		switch control.Kind {
 		case noteOffer:
-			err = t.answer(p, from, control)
+			err = t.handleOffer(p, from, control)
 		case noteAnswer:
-			t.answered(p, control)
+			t.handleAnswer(p, control)
 		case noteListening: // The peer is on another machine, and waits for this rank to connect.
 			t.connect(p, from, control)
 		case noteFollow: // The peer's further frames come through the link.
@@ -320,7 +320,7 @@ func (t *directTransport) offer(ctx context.Context, to run.Rank) error {
 	}
 	// The fields of a note are reused. In an offer, Port is the number of connections that this rank would open, Slot is the
 	// number of slots of the lane, and Bytes is the size of a slot.
-	n := note{Kind: noteOffer, Token: p.token, Host: t.links.host(), Port: uint32(t.links.connections(t.cfg.World))}
+	n := note{Kind: noteOffer, Token: p.token, Host: t.links.ownIP(), Port: uint32(t.links.connections(t.cfg.World))}
 	if p.out != nil {
 		n.Place = p.out.place // the process ID and the file descriptor by which the peer opens the lane
 		n.Slot = uint64(p.out.slots)
@@ -333,7 +333,7 @@ func (t *directTransport) offer(ctx context.Context, to run.Rank) error {
 // handleOffer opens the lane of the offer n, and confirms that to the peer. If the peer is on another machine, the higher of the two
 // ranks listens for a link instead. The answer must not be lost, since nothing repeats it. The peer already receives from below, as it
 // has sent the offer, and the answer is sent under t.ctx, so that the end of Receive's context does not stop it.
-func (t *directTransport) answer(p *directPeer, from run.Rank, n note) error {
+func (t *directTransport) handleOffer(p *directPeer, from run.Rank, n note) error {
 	p.mu.Lock()
 	if p.in == nil {
 		p.in, _ = openLane(n.Place, n.Token, n.Slot, n.Bytes) // This fails if the peer is on another machine.
@@ -347,7 +347,7 @@ func (t *directTransport) answer(p *directPeer, from run.Rank, n note) error {
 }
 
 // handleAnswer records that the peer has opened this rank's lane. It ignores an answer with another token.
-func (t *directTransport) answered(p *directPeer, n note) {
+func (t *directTransport) handleAnswer(p *directPeer, n note) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.out != nil && p.out.token == n.Token {
@@ -368,14 +368,14 @@ func (t *directTransport) fetch(p *directPeer, n note) ([]byte, error) {
 // Close ends the calls in progress and the links. The shared memory is released when the last call has returned.
 func (t *directTransport) Close() error {
 	err := t.Transport.Close()
-	t.end()
-	t.running.Wait()
+	t.cancelLinks()
+	t.linkGoroutines.Wait()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.closed {
 		t.closed = true
-		if t.users == 0 {
-			t.free()
+		if t.activeCalls == 0 {
+			t.closeLanes()
 		}
 	}
 	return err

@@ -241,7 +241,7 @@ func TestAFrameGoesBelowWholeIfItsLinkFailsToTakeIt(t *testing.T) {
 	near, far := net.Pipe()
 	require.NoError(t, far.Close())
 	broken := &link{conns: []net.Conn{near}}
-	broken.up.Store(true)
+	broken.isUp.Store(true)
 	d.peers[1].link.Store(broken)
 	d.peers[1].sendsOnLink = true
 

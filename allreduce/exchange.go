@@ -42,13 +42,13 @@ const exchangeWindows = 4
 func (r *Ring) Exchange(ctx context.Context, step run.Step, phase string, send, recv [][]float32, wire Wire) error {
 	own, world := int(r.cfg.Rank), r.cfg.World
 	leg := func(x []float32) *call { // leg returns the call that sends all of x to one rank, or receives it from one
-		c := r.call(opExchange, step, phase, wire.size(), wire, len(x))
+		c := r.newCall(opExchange, step, phase, wire.size(), wire, len(x))
 		c.values, c.wire, c.window = x, wire, r.links.pairWindow
 		c.setOneSegment(len(x))
 		return c
 	}
 	// This call carries no data. It only names the exchange in errors and reports wrong arguments.
-	c := r.call(opExchange, step, phase, wire.size())
+	c := r.newCall(opExchange, step, phase, wire.size())
 	if len(send) != world || len(recv) != world || len(send[own]) != len(recv[own]) {
 		c.argsErr = fmt.Errorf("%d vectors to send and %d to receive do not fit %d ranks, or those of rank %d differ", len(send), len(recv), world, own)
 	}
@@ -58,7 +58,7 @@ func (r *Ring) Exchange(ctx context.Context, step run.Step, phase string, send, 
 	return r.do(ctx, c, func(ctx context.Context, l *peerLinks, _ *call) error {
 		copy(recv[own], send[own])
 		wire.round(recv[own])
-		return both(ctx, func(ctx context.Context) error {
+		return sendAndReceive(ctx, func(ctx context.Context) error {
 			for o := 1; o < world; o++ {
 				to := l.peerAt(o)
 				out := leg(send[to.rank])

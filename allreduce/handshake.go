@@ -17,9 +17,9 @@ func (l *peerLinks) handshake(ctx context.Context, p *peer) error {
 	case <-ctx.Done():
 		return fmt.Errorf("meet rank %d: %w", p.rank, context.Cause(ctx))
 	}
-	if !p.greeted {
+	if !p.handshakeDone {
 		p.handshakeErr = l.exchangeHellos(ctx, p)
-		p.greeted = p.handshakeErr == nil || ctx.Err() == nil // an ended context says nothing about p
+		p.handshakeDone = p.handshakeErr == nil || ctx.Err() == nil // an ended context says nothing about p
 	}
 	if p.handshakeErr != nil {
 		return fmt.Errorf("meet rank %d: %w", p.rank, p.handshakeErr)

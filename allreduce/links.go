@@ -20,7 +20,7 @@ type peerLinks struct {
 	transport   Transport        // may be nil if World == 1
 	direct      *directTransport // transport, if it is a directTransport; otherwise nil
 	pool        *pool            // spare buffers for frames
-	run         uint64           // hash of the run id
+	runHash     uint64           // hash of the run id
 	chunkFloats int              // floats of a full chunk
 	pairWindow  int              // chunks that may be in flight to one peer if all ranks send to it; cfg.Window is for a single sender
 	grantEvery  uint64           // a receiver sends a credit frame after this many consumed chunks; at most pairWindow
@@ -37,7 +37,7 @@ type peerLinks struct {
 
 // newPeerLinks derives the chunk size and the windows from a valid cfg and the transport. It sends nothing.
 func newPeerLinks(cfg Config, t Transport) (*peerLinks, error) {
-	l := &peerLinks{cfg: cfg, transport: t, run: hash(cfg.Run), chunkFloats: cfg.ChunkBytes / floatBytes}
+	l := &peerLinks{cfg: cfg, transport: t, runHash: hash(cfg.Run), chunkFloats: cfg.ChunkBytes / floatBytes}
 	l.stats.Late = make([]time.Duration, cfg.World) // Late adds up how long this rank has waited for each other one.
 	if cfg.World == 1 {
 		return l, nil
@@ -101,7 +101,7 @@ func (l *peerLinks) awaited() (rank run.Rank, waits bool) {
 // The caller sets the fields that describe the message, including h.Sum, the payload's checksum. If body is not nil, it is appended on
 // the wire without a copy, and stays the caller's. That needs a direct transport with a TCP link to the peer.
 func (l *peerLinks) send(ctx context.Context, to *peer, frame, body []byte, h header) (err error) {
-	h.Run, h.Generation, h.Sender = l.run, l.cfg.Generation, uint32(l.cfg.Rank)
+	h.Run, h.Generation, h.Sender = l.runHash, l.cfg.Generation, uint32(l.cfg.Rank)
 	size := len(frame) + len(body) // taken first, since the transport owns the frame after Send
 	encodeHeader(frame, h, size-headerBytes)
 	if body == nil {

@@ -24,18 +24,18 @@ import (
 // Frames leave through publish and arrive through admit (confined.go). publish adds the ID of this machine to a hello, which is the
 // frame of a handshake. If ConfinedNATS has made the transport, admit refuses a hello from another machine unless the connection has TLS.
 type natsTransport struct {
-	nc       *nats.Conn
-	cfg      Config
-	status   chan nats.Status // delivers a value when the connection is lost
-	failed   chan struct{}    // closed once err is set
-	failOnce sync.Once
-	err      error       // the first failure; it may be read only after failed is closed
-	pool     *pool       // takes sent frames for reuse; nil until the ring sets it (links.go)
-	machine  string      // an ID that all processes with the same loopback interface share
-	refused  func(error) // is told when admit refuses a peer; nil unless ConfinedNATS made the transport
+	nc             *nats.Conn
+	cfg            Config
+	connectionLost chan nats.Status // delivers a value when the connection is lost
+	failed         chan struct{}    // closed once err is set
+	failOnce       sync.Once
+	err            error       // the first failure; it may be read only after failed is closed
+	pool           *pool       // takes sent frames for reuse; nil until the ring sets it (links.go)
+	machine        string      // an ID that all processes with the same loopback interface share
+	refused        func(error) // is told when admit refuses a peer; nil unless ConfinedNATS made the transport
 
-	mu   sync.Mutex              // guards the map below
-	from map[run.Rank]*natsInbox // the inbox of each sender
+	mu            sync.Mutex              // guards the map below
+	inboxOfSender map[run.Rank]*natsInbox // the inbox of each sender
 }
 
 // natsInbox is the subscription to one peer's frames, with the messages that have arrived.
@@ -59,12 +59,12 @@ func NATS(nc *nats.Conn, cfg Config) (Transport, error) {
 		return nil, errors.New("ring: the NATS connection is nil; open one with nats.Connect")
 	}
 	t := &natsTransport{
-		nc:      nc,
-		cfg:     cfg,
-		machine: thisMachine(),
-		from:    map[run.Rank]*natsInbox{},
-		status:  nc.StatusChanged(nats.DISCONNECTED, nats.RECONNECTING, nats.CLOSED),
-		failed:  make(chan struct{}),
+		nc:             nc,
+		cfg:            cfg,
+		machine:        thisMachine(),
+		inboxOfSender:  map[run.Rank]*natsInbox{},
+		connectionLost: nc.StatusChanged(nats.DISCONNECTED, nats.RECONNECTING, nats.CLOSED),
+		failed:         make(chan struct{}),
 	}
 	if err := t.subscribe(); err != nil {
 		call := fmt.Sprintf("subscribe rank %d to its peers at %s", cfg.Rank, strings.Join(nc.Servers(), ", "))
@@ -98,7 +98,7 @@ func (t *natsTransport) subscribe() error {
 func (t *natsTransport) inbox(from run.Rank) (*natsInbox, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if in := t.from[from]; in != nil {
+	if in := t.inboxOfSender[from]; in != nil {
 		return in, nil
 	}
 	select {
@@ -112,7 +112,7 @@ func (t *natsTransport) inbox(from run.Rank) (*natsInbox, error) {
 		return nil, err
 	}
 	in := &natsInbox{messages, sub.StatusChanged(nats.SubscriptionSlowConsumer), sub}
-	t.from[from] = in
+	t.inboxOfSender[from] = in
 	return in, nil
 }
 
@@ -127,7 +127,7 @@ func (t *natsTransport) Send(ctx context.Context, to run.Rank, frame []byte) err
 	select {
 	case <-t.failed:
 		return t.err
-	case s := <-t.status:
+	case s := <-t.connectionLost:
 		return t.fail(disconnected(s))
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -169,7 +169,7 @@ func (t *natsTransport) Receive(ctx context.Context, from run.Rank) ([]byte, err
 			return nil, t.fail(errors.New("the subscription was closed with its connection"))
 		}
 		return nil, t.fail(fmt.Errorf("rank %d sent more than the %d frames that fit its queue", from, peerQueue))
-	case s := <-t.status:
+	case s := <-t.connectionLost:
 		return nil, t.fail(disconnected(s))
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
@@ -195,11 +195,11 @@ func (t *natsTransport) fail(err error) error {
 // transport has failed before.
 func (t *natsTransport) Close() error {
 	t.fail(ErrClosed)
-	t.nc.RemoveStatusListener(t.status)
+	t.nc.RemoveStatusListener(t.connectionLost)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var errs []error
-	for _, in := range t.from {
+	for _, in := range t.inboxOfSender {
 		err := in.sub.Unsubscribe()
 		if err != nil && !errors.Is(err, nats.ErrConnectionClosed) && !errors.Is(err, nats.ErrBadSubscription) {
 			errs = append(errs, fmt.Errorf("ring: unsubscribe: %w", err))

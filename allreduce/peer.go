@@ -16,17 +16,17 @@ import (
 // the same peer: for the chunks and for the credits of each stream. The goroutine that holds the reading token reads from the
 // transport, and puts each frame into the queue for its kind and stream.
 type peer struct {
-	rank    run.Rank
-	reading chan struct{} // the reading token: a lock that is full while a goroutine reads from the transport
-	hellos  chan message  // the frames of the handshake
-	heard   bool          // a hello has arrived; guarded by reading
+	rank         run.Rank
+	reading      chan struct{} // the reading token: a lock that is full while a goroutine reads from the transport
+	hellos       chan message  // the frames of the handshake
+	helloArrived bool          // a hello has arrived; guarded by reading
 
 	main     stream // all other chunks
 	returned stream // the sums of a pipelined all-reduce, which travel beside the summands of later chunks
 
-	handshaking  chan struct{} // a lock that is full during the handshake
-	greeted      bool          // the handshake has a result; guarded by handshaking
-	handshakeErr error         // the result of the handshake; guarded by handshaking
+	handshaking   chan struct{} // a lock that is full during the handshake
+	handshakeDone bool          // the handshake has a result; guarded by handshaking
+	handshakeErr  error         // the result of the handshake; guarded by handshaking
 }
 
 // stream is the chunks between this rank and a peer that share sequence numbers and a window, in both directions.
@@ -42,7 +42,7 @@ type stream struct {
 
 	// Only the goroutine that sends to the peer uses these fields.
 	sent         uint64 // data frames sent, which is the next sequence number
-	sentInWindow uint64 // all frames sent so far that need credit
+	creditedSent uint64 // all frames sent so far that need credit
 	acked        uint64 // those of them that the peer has reported as consumed
 
 	// Only the goroutine that receives from the peer uses these fields.
@@ -114,7 +114,7 @@ func (l *peerLinks) receive(ctx context.Context, p *peer, queue chan message) (m
 		}
 		var err error
 		if len(queue) == 0 { // otherwise the previous holder of the token has queued a frame
-			err = l.read(ctx, p)
+			err = l.readOneFrame(ctx, p)
 		}
 		<-p.reading
 		if err != nil {
@@ -124,7 +124,7 @@ func (l *peerLinks) receive(ctx context.Context, p *peer, queue chan message) (m
 }
 
 // readOneFrame waits for the next frame of p, and puts it into its queue. It drops a stale frame. The caller holds the reading token.
-func (l *peerLinks) read(ctx context.Context, p *peer) error {
+func (l *peerLinks) readOneFrame(ctx context.Context, p *peer) error {
 	frame, err := l.transport.Receive(ctx, p.rank)
 	if err != nil {
 		return err
@@ -134,11 +134,11 @@ func (l *peerLinks) read(ctx context.Context, p *peer) error {
 		return err
 	}
 	// A peer repeats its hello for ever if the answer is lost. A watchdog must not take that for progress.
-	isRepeatedHello := m.Kind == kindHello && p.heard
+	isRepeatedHello := m.Kind == kindHello && p.helloArrived
 	if !isRepeatedHello {
 		l.count(func(s *Stats) { s.FramesReceived++ })
 	}
-	p.heard = p.heard || m.Kind == kindHello
+	p.helloArrived = p.helloArrived || m.Kind == kindHello
 	if stale {
 		l.recycle(p, frame) // The frame's buffer returns to the pool, or to shared memory.
 		return nil
@@ -164,7 +164,7 @@ func (l *peerLinks) validate(p *peer, frame []byte) (m message, stale bool, err 
 	switch {
 	case err != nil:
 		return message{}, false, err
-	case h.Run != l.run: // Both are hashes of the run id.
+	case h.Run != l.runHash: // Both are hashes of the run id.
 		return message{}, false, fmt.Errorf("frame belongs to another run than %s", l.cfg.Run)
 	case h.Generation < l.cfg.Generation:
 		return message{}, true, nil

@@ -49,8 +49,8 @@ func (r *Ring) AllReduceBuckets(ctx context.Context, step run.Step, phase string
 	}
 	// A call describes one collective: its segments, its chunks and its format. This one only wraps the buckets, each of which has calls of
 	// its own. do refuses a second collective meanwhile, and ends the ring after an error.
-	c := r.call(opAllReduce, step, phase, integerBytes)
-	c.pipelined = true
+	c := r.newCall(opAllReduce, step, phase, integerBytes)
+	c.wrapsBuckets = true
 	return r.do(ctx, c, func(ctx context.Context, l *peerLinks, _ *call) error {
 		p := &pipeline{tasks: newTasks(ctx)}
 		// fail records an error, unless it is nil, and stops the tasks. wait returns the first error once they all have ended.
@@ -166,7 +166,7 @@ type summedChunk struct {
 // newFlight prepares the two calls of a bucket. If the bucket's arguments are wrong, summands.argsErr says why.
 func (r *Ring) newFlight(step run.Step, phase string, b Bucket) *flight {
 	// The arguments after the size of an element are hashed into the frames, so that ranks which disagree on them get an error.
-	summandsCall := r.call(opAllReduce, step, phase, integerBytes, b.Wire, b.Parts, r.cfg.Apart)
+	summandsCall := r.newCall(opAllReduce, step, phase, integerBytes, b.Wire, b.Parts, r.cfg.Apart)
 	summandsCall.window = r.links.pairWindow // the smaller window, since all ranks send to each peer at once
 	summandsCall.setSegments(b.Parts, r.cfg.World, len(b.Sums))
 	// The call for the returning sums is a copy, taken before the summands are set, so it has the same chunks but carries floats.
@@ -179,13 +179,13 @@ func (r *Ring) newFlight(step run.Step, phase string, b Bucket) *flight {
 	if summandsCall.argsErr != nil {
 		return f
 	}
-	f.own = make([]summedChunk, summandsCall.chunks(int(r.cfg.Rank)))
+	f.own = make([]summedChunk, summandsCall.numChunks(int(r.cfg.Rank)))
 	for k := range f.own {
 		f.own[k].ready = make(chan struct{})
 	}
 	// Each channel has room for all chunks of its rank's segment, so that sending summands never blocks on it.
 	for rank := range r.cfg.World {
-		f.sent = append(f.sent, make(chan struct{}, summandsCall.chunks(rank)))
+		f.sent = append(f.sent, make(chan struct{}, summandsCall.numChunks(rank)))
 	}
 	return f
 }

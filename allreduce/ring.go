@@ -81,7 +81,7 @@ func (r *Ring) attempt(ctx context.Context, c *call, work algorithm) error {
 		return err
 	}
 	defer r.links.direct.leave()
-	if !c.pipelined {
+	if !c.wrapsBuckets {
 		r.links.begin()
 		defer r.links.end()
 	}

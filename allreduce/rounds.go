@@ -29,20 +29,20 @@ import (
 
 // round is one round of recursive doubling. A rank receives from the rank that is distance positions before it. ranksBefore and
 // ranksAfter are the numbers of ranks whose data it has before and after the round, including itself.
-type round struct{ distance, known, after int }
+type round struct{ distance, ranksBefore, ranksAfter int }
 
 // segmentCount is the number of segments that a rank sends in the round, and that it receives.
-func (r round) segmentCount() int { return r.after - r.known }
+func (r round) segmentCount() int { return r.ranksAfter - r.ranksBefore }
 
 // ownLeftOut is 1 if the sender leaves out its own data in the round, and otherwise 0.
-func (r round) ownLeftOut() int { return r.known - r.distance }
+func (r round) ownLeftOut() int { return r.ranksBefore - r.distance }
 
 // roundsOf returns the rounds of an all-gather in a world, the same for all ranks.
 func roundsOf(world int) []round {
 	var rounds []round
 	// The rounds are found from the last to the first, by halving the number of ranks that a round must reach.
 	for n := world; n > 1; n = (n + 1) / 2 {
-		rounds = append(rounds, round{distance: n / 2, known: (n + 1) / 2, after: n})
+		rounds = append(rounds, round{distance: n / 2, ranksBefore: (n + 1) / 2, ranksAfter: n})
 	}
 	slices.Reverse(rounds)
 	return rounds
@@ -155,7 +155,7 @@ func (d *doubling) allGather(ctx context.Context, l *peerLinks, c *call) error {
 		if err != nil {
 			return err
 		}
-		receivedPieces, elements := segmentsUpTo(l.cfg, c, -r.known, r.segmentCount())
+		receivedPieces, elements := segmentsUpTo(l.cfg, c, -r.ranksBefore, r.segmentCount())
 		err = receiveRound(ctx, l, c, -r.distance, elements, i == 0, func(payload []byte) error {
 			for _, x := range receivedPieces {
 				c.wire.unpack(c.values[x.lo:x.hi], payload)
@@ -177,7 +177,7 @@ func (d *doubling) reduceScatter(ctx context.Context, l *peerLinks, c *call) err
 	}
 	// sums starts with this rank's summands of the other segments. Its own segment starts at zero, because Finish expects the
 	// sums over the other ranks only.
-	sums, own := d.vectors(c)[0], c.segments[l.cfg.Rank]
+	sums, own := d.scratchVectors(c)[0], c.segments[l.cfg.Rank]
 	clear(sums[own.lo:own.hi])
 	for _, others := range []span{{0, own.lo}, {own.hi, len(sums)}} {
 		if others.len() > 0 {
@@ -188,7 +188,7 @@ func (d *doubling) reduceScatter(ctx context.Context, l *peerLinks, c *call) err
 	}
 	for i, r := range slices.Backward(d.rounds) {
 		// The segments that allGather receives in this round are sent, and the other way round.
-		sentPieces, elements := segmentsUpTo(l.cfg, c, -r.known, r.segmentCount())
+		sentPieces, elements := segmentsUpTo(l.cfg, c, -r.ranksBefore, r.segmentCount())
 		err := sendRound(ctx, l, c, -r.distance, elements, func(payload []byte) (at int) {
 			for _, x := range sentPieces {
 				at += packIntegers(payload[at:], sums[x.lo:x.hi])
@@ -200,7 +200,7 @@ func (d *doubling) reduceScatter(ctx context.Context, l *peerLinks, c *call) err
 		}
 		receivedPieces, elements := segmentsUpTo(l.cfg, c, -r.ownLeftOut(), r.segmentCount())
 		err = receiveRound(ctx, l, c, r.distance, elements, i == len(d.rounds)-1, func(payload []byte) error {
-			return addAll(payload, sums, receivedPieces)
+			return addPackedToRanges(payload, sums, receivedPieces)
 		})
 		if err != nil {
 			return err
@@ -216,7 +216,7 @@ func (d *doubling) allReduce(ctx context.Context, l *peerLinks, c *call) error {
 	}
 	// own has this rank's summands, and sums the sums over the ranks that it knows so far. others is the difference of the two.
 	all := span{0, c.segments[l.cfg.World-1].hi}
-	vectors := d.vectors(c)
+	vectors := d.scratchVectors(c)
 	own, sums, others := vectors[0], vectors[1], vectors[2]
 	if err := c.summands.Load(own, 0); err != nil {
 		return err
@@ -233,7 +233,7 @@ func (d *doubling) allReduce(ctx context.Context, l *peerLinks, c *call) error {
 		if err != nil {
 			return err
 		}
-		err = receiveRound(ctx, l, c, -r.distance, all.hi, i == 0, func(payload []byte) error { return addAll(payload, sums, []span{all}) })
+		err = receiveRound(ctx, l, c, -r.distance, all.hi, i == 0, func(payload []byte) error { return addPackedToRanges(payload, sums, []span{all}) })
 		if err != nil {
 			return err
 		}
@@ -244,7 +244,7 @@ func (d *doubling) allReduce(ctx context.Context, l *peerLinks, c *call) error {
 }
 
 // scratchVectors returns three uninitialised vectors as long as the summands of c. The next call returns the same memory.
-func (d *doubling) vectors(c *call) (vectors [3][]int64) {
+func (d *doubling) scratchVectors(c *call) (vectors [3][]int64) {
 	n := c.segments[len(c.segments)-1].hi
 	d.scratch = slices.Grow(d.scratch[:0], 3*n)
 	for i := range vectors {
@@ -261,7 +261,7 @@ func subtract(dst, a, b []int64) {
 }
 
 // addPackedToRanges adds the packed integers of a payload to the given ranges of sums, in order. The payload must have no others.
-func addAll(payload []byte, sums []int64, ranges []span) (err error) {
+func addPackedToRanges(payload []byte, sums []int64, ranges []span) (err error) {
 	for _, x := range ranges {
 		payload, err = addPacked(sums[x.lo:x.hi], payload) // It returns the rest of the payload.
 		if err != nil {

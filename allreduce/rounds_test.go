@@ -28,7 +28,7 @@ func TestRoundsReachEverybody(t *testing.T) {
 			before := slices.Clone(known)
 			for r := range known {
 				from := mod(r-s.distance, world)
-				known[r] = append(slices.Clone(known[r]), before[from][s.known-s.distance:]...)
+				known[r] = append(slices.Clone(known[r]), before[from][s.ranksBefore-s.distance:]...)
 			}
 		}
 		for r, have := range known {

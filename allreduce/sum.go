@@ -15,10 +15,10 @@ import (
 // A sum has three stages. The ranks agree on the digits that any summand uses, which are two or three for usual gradients. They add up
 // those digits by a reduce-scatter. Each rank then rounds its part of the elements, and an all-gather shares the results.
 const (
-	digitBits    = 40
-	mostDigits   = 7       // digits that cover all 277 bits
-	mostSummands = 1 << 22 // limit for all ranks together, so that no sum of digits overflows
-	sumPiece     = 1 << 18 // elements that are summed at a time, which bounds the memory
+	digitBits        = 40
+	mostDigits       = 7       // digits that cover all 277 bits
+	mostSummands     = 1 << 22 // limit for all ranks together, so that no sum of digits overflows
+	elementsPerPiece = 1 << 18 // elements that are summed at a time, which bounds the memory
 )
 
 // Sum writes to dst the sum of the summands of all ranks, element by element. A rank may give any number of summands, each as
@@ -33,9 +33,9 @@ func (r *Ring) Sum(ctx context.Context, step run.Step, phase string, dst []float
 	if err != nil {
 		return err
 	}
-	sums := make([]int64, min(len(dst), sumPiece)*digits.count)
-	for lo := 0; lo < len(dst); lo += sumPiece {
-		piece := dst[lo:min(lo+sumPiece, len(dst))]
+	sums := make([]int64, min(len(dst), elementsPerPiece)*digits.count)
+	for lo := 0; lo < len(dst); lo += elementsPerPiece {
+		piece := dst[lo:min(lo+elementsPerPiece, len(dst))]
 		sums = sums[:len(piece)*digits.count]
 		clear(sums)
 		for _, x := range summands {
@@ -68,7 +68,7 @@ func (r *Ring) sumDigits(ctx context.Context, step run.Step, phase string, dst [
 	}
 	ownRank := int(r.cfg.Rank)
 	for i := firstElement(ownRank); i < firstElement(ownRank+1); i++ {
-		dst[i] = digits.round(sums[i*digits.count:][:digits.count])
+		dst[i] = digits.toFloat32(sums[i*digits.count:][:digits.count])
 	}
 	return r.AllGather(ctx, step, phase, dst, parts)
 }
@@ -172,7 +172,7 @@ func (d digitRange) add(sums []int64, x []float32) {
 
 // toFloat32 returns the value of the summed digits of one element. It first carries, so that the magnitude of each digit is at most half
 // a unit of the next. No digit can then cancel a higher one, and float64 is precise enough for their sum.
-func (d digitRange) round(sums []int64) float32 {
+func (d digitRange) toFloat32(sums []int64) float32 {
 	value, carry := 0.0, int64(0)
 	for k, sum := range sums {
 		sum += carry

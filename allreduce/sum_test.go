@@ -71,7 +71,7 @@ func TestSumIsTheExactSumOnAnyNumberOfRanks(t *testing.T) {
 
 func TestSumOfSeveralPiecesOfZerosAndOfNothing(t *testing.T) {
 	all := ringsInMemory(t, 3)
-	long, twice := make([]float32, sumPiece+2), make([]float32, sumPiece+2)
+	long, twice := make([]float32, elementsPerPiece+2), make([]float32, elementsPerPiece+2)
 	for i := range long {
 		long[i], twice[i] = float32(i), float32(2*i)
 	}
@@ -106,7 +106,7 @@ func TestSumReportsBadValuesOnAllRanksAndLeavesTheRingUsable(t *testing.T) {
 func TestSumRefusesRanksWithDifferentLengths(t *testing.T) {
 	var ranks sync.WaitGroup
 	for rank, ring := range ringsInMemory(t, 2) {
-		ranks.Go(func() { assert.Error(t, ring.Sum(t.Context(), 0, "test", make([]float32, rank*sumPiece), nil)) })
+		ranks.Go(func() { assert.Error(t, ring.Sum(t.Context(), 0, "test", make([]float32, rank*elementsPerPiece), nil)) })
 	}
 	ranks.Wait()
 }

@@ -28,7 +28,7 @@ func linked(srv *natsd.Server, change ...func(*Links)) opener {
 	return func(t testing.TB, cfgs []Config) []Transport {
 		all := openNATS(srv, false)(t, cfgs)
 		for i, tr := range all {
-			links := &Links{NATS: tr.(*natsTransport).nc, connectTimeout: time.Minute, stripes: 4}
+			links := &Links{NATS: tr.(*natsTransport).nc, connectTimeout: time.Minute, connectionsPerPeer: 4}
 			for _, f := range change {
 				f(links)
 			}
@@ -48,7 +48,7 @@ func linkUp(t testing.TB, all []*Ring) {
 		for _, r := range all {
 			for _, p := range r.links.peers {
 				l := r.links.direct.peers[p.rank].link.Load()
-				up = up && l != nil && l.up.Load()
+				up = up && l != nil && l.isUp.Load()
 			}
 		}
 	}
@@ -232,7 +232,7 @@ func TestLinkThatBreaks(t *testing.T) {
 	}
 	cut.mu.Unlock()
 	for _, r := range all { // else what is sent before a rank notices is lost, and the generation with it
-		for l := r.links.direct.peers[r.links.next.rank].link.Load(); l.up.Load(); {
+		for l := r.links.direct.peers[r.links.next.rank].link.Load(); l.isUp.Load(); {
 			runtime.Gosched()
 		}
 	}

@@ -18,7 +18,7 @@ import (
 // followed by a payload.
 type link struct {
 	conns      []net.Conn  // valid once isUp is set
-	up         atomic.Bool // frames may be written
+	isUp       atomic.Bool // frames may be written
 	frames     chan []byte // frames from the peer; closed when no more will come
 	timeoutErr error       // the error if the link has timed out; valid once frames is closed
 }
@@ -32,8 +32,8 @@ func (config *Links) connections(world int) int {
 	switch {
 	case config == nil:
 		return 1
-	case config.stripes > 0:
-		return config.stripes
+	case config.connectionsPerPeer > 0:
+		return config.connectionsPerPeer
 	}
 	return ConnectionsPerPeer(world, runtime.GOMAXPROCS(0))
 }
@@ -62,7 +62,7 @@ func (l *link) eachStripe(payload []byte, do func(i int, stripe []byte) error) e
 
 // close breaks the link.
 func (l *link) close() {
-	l.up.Store(false)
+	l.isUp.Store(false)
 	closeAll(l.conns)
 }
 

@@ -93,7 +93,7 @@ func (a *admission) checkCommandVersion(cmd Command) error {
 // if the run is not running. look passes the run's record under a read lock. If the run does not exist, it calls nothing, and
 // State.Apply answers the command.
 func (a *admission) reviewJoin(cmd Command) (reply api.Reply, answered bool) {
-	a.fsm.look(cmd.Run, func(r *record) { reply = a.refusalOfJoin(r, cmd.Member) })
+	a.fsm.withRecord(cmd.Run, func(r *record) { reply = a.refusalOfJoin(r, cmd.Member) })
 	return reply, reply.Error != nil
 }
 
@@ -109,7 +109,7 @@ func (a *admission) refusalOfJoin(r *record, joiner *api.Member) api.Reply {
 	if err := a.checkFrameVersion(r, joiner); err != nil {
 		return refuse(err)
 	}
-	remainingBackoff := a.backoffs.wait(runHostOf(r.Spec.Run, *joiner), time.Now())
+	remainingBackoff := a.backoffs.remainingWait(runHostOf(r.Spec.Run, *joiner), time.Now())
 	isMember := r.index(joiner.Worker) >= 0 // A member only repeats its join, and is not delayed.
 	if remainingBackoff == 0 || r.Phase != api.Running || isMember {
 		return api.Reply{}
@@ -159,7 +159,7 @@ func (a *admission) reviewRegroup(cmd Command) {
 // worker that it waits for. Both are empty if the command is stale, or not from a member.
 func (a *admission) brokenRing(cmd Command, now time.Time) (ring []api.Member, waitsFor map[string]string) {
 	waitsFor = map[string]string{}
-	a.fsm.look(cmd.Run, func(r *record) {
+	a.fsm.withRecord(cmd.Run, func(r *record) {
 		if r.index(cmd.Worker) < 0 || r.Phase != api.Running || r.Generation != cmd.Generation {
 			return
 		}
@@ -209,7 +209,7 @@ func (a *admission) prepareBackoff(leaving []api.Lease, now time.Time) (startBac
 	}
 	var earlyExits []exit
 	for _, l := range leaving {
-		a.fsm.look(l.Run, func(r *record) {
+		a.fsm.withRecord(l.Run, func(r *record) {
 			i := r.index(l.Worker)
 			if i >= 0 && r.Phase == api.Running && len(r.Members) > 1 && a.leases.age(r.lease(i), now) < grace {
 				earlyExits = append(earlyExits, exit{runHostOf(l.Run, r.Members[i].Member), l.Worker})
@@ -218,14 +218,14 @@ func (a *admission) prepareBackoff(leaving []api.Lease, now time.Time) (startBac
 	}
 	return func() {
 		for _, e := range earlyExits {
-			a.backoffs.died(e.runHost, e.worker, now)
+			a.backoffs.recordEarlyDeath(e.runHost, e.worker, now)
 		}
 	}
 }
 
 // expireLeases proposes the removal of all members whose leases have expired, in one command.
 func (a *admission) expireLeases(now time.Time) {
-	lapsed := a.leases.lapsed(a.fsm.members(), now)
+	lapsed := a.leases.lapsed(a.fsm.allLeases(), now)
 	if len(lapsed) == 0 {
 		return
 	}

@@ -47,7 +47,7 @@ func TestLeftOut(t *testing.T) {
 		absent := node.Status().Runs[0].Absent
 		require.Len(t, absent, 1)
 		require.Equal(t, "host-c", absent[0].Host)
-		require.InDelta(t, leftOutFor.Seconds(), absent[0].Seconds, 10)
+		require.InDelta(t, firstWaitAfterExclusion.Seconds(), absent[0].Seconds, 10)
 
 		back := api.Member{Worker: "c-again", Host: "host-c"}
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
@@ -102,25 +102,25 @@ func TestAbsences(t *testing.T) {
 	now := time.Unix(1000, 0)
 	var a backoffs
 	here := runHost{"r", "here"}
-	for _, want := range []time.Duration{diedFor, 2 * diedFor, 4 * diedFor} {
-		a.died(here, "w", now)
-		a.died(here, "v", now)
-		require.Equal(t, want, a.wait(here, now))
-		require.Zero(t, a.wait(runHost{"other", "here"}, now))
+	for _, want := range []time.Duration{firstWaitAfterDeath, 2 * firstWaitAfterDeath, 4 * firstWaitAfterDeath} {
+		a.recordEarlyDeath(here, "w", now)
+		a.recordEarlyDeath(here, "v", now)
+		require.Equal(t, want, a.remainingWait(here, now))
+		require.Zero(t, a.remainingWait(runHost{"other", "here"}, now))
 		now = now.Add(want)
-		require.Zero(t, a.wait(here, now))
+		require.Zero(t, a.remainingWait(here, now))
 	}
-	require.Empty(t, a.of("r", now))
+	require.Empty(t, a.absencesOf("r", now))
 	require.False(t, a.onTrial(here, now))
 	now = now.Add(2 * grace)
-	require.Equal(t, leftOutFor, a.leaveOut(here, "w", "why", now), "what was before is forgiven")
-	require.Equal(t, 2*leftOutFor, a.leaveOut(here, "w", "why", now.Add(leftOutFor)))
-	require.True(t, a.onTrial(here, now.Add(3*leftOutFor)))
+	require.Equal(t, firstWaitAfterExclusion, a.leaveOut(here, "w", "why", now), "what was before is forgiven")
+	require.Equal(t, 2*firstWaitAfterExclusion, a.leaveOut(here, "w", "why", now.Add(firstWaitAfterExclusion)))
+	require.True(t, a.onTrial(here, now.Add(3*firstWaitAfterExclusion)))
 	for range 20 {
-		now = now.Add(a.wait(here, now))
+		now = now.Add(a.remainingWait(here, now))
 		a.leaveOut(here, "w", "why", now)
 	}
-	require.Equal(t, longestWait, a.wait(here, now))
+	require.Equal(t, longestWait, a.remainingWait(here, now))
 }
 
 // TestRoomForAnotherRun: a group that is full of runs that nobody trains ends the one left longest for a new one. An operator
@@ -174,7 +174,7 @@ func TestWorkersOfAHostShareOneBackoff(t *testing.T) {
 	t.Parallel()
 	var b backoffs
 	for _, worker := range []string{"a", "b", "c", "d"} {
-		require.Equal(t, leftOutFor, b.leaveOut(runHost{"r", "host"}, worker, "", time.Unix(1000, 0)))
+		require.Equal(t, firstWaitAfterExclusion, b.leaveOut(runHost{"r", "host"}, worker, "", time.Unix(1000, 0)))
 	}
 }
 
@@ -213,7 +213,7 @@ func TestOnlyAWorkerThatDiesSoonAfterJoiningDelaysItsHost(t *testing.T) {
 			b.freeze()
 			a.until("b is gone", world(1))
 			elapse(time.Millisecond) // The delay begins after the plan is out.
-			wait := c.nodes["n0"].service.admission.backoffs.wait(runHost{"demo", "here"}, time.Now())
+			wait := c.nodes["n0"].service.admission.backoffs.remainingWait(runHost{"demo", "here"}, time.Now())
 			require.Equal(t, delayed, wait > 0, "after %v", lived)
 		})
 	}
@@ -241,7 +241,7 @@ func TestAHostThatIsLeftOutIsToldToWait(t *testing.T) {
 func TestAHostOnTrialIsLeftOutWithTheNextBrokenGeneration(t *testing.T) {
 	for counted, remaining := range map[bool]int{false: 1, true: 2} {
 		simulate(t, 1, func(t *testing.T, c *cluster) {
-			node := onTrialAfter(c, leftOutFor)
+			node := onTrialAfter(c, firstWaitAfterExclusion)
 			plan, _ := node.consensus.fsm.plan("demo")
 			if counted { // before the host was on trial
 				node.service.admission.breakdowns.recordBreak("demo", plan.Generation, nil, time.Now())
@@ -272,7 +272,7 @@ func TestTheOldestRunThatIsOverIsForgotten(t *testing.T) {
 
 func TestAStrangersRequestToRegroupLeavesNobodyOut(t *testing.T) {
 	simulate(t, 1, func(t *testing.T, c *cluster) {
-		node := onTrialAfter(c, leftOutFor)
+		node := onTrialAfter(c, firstWaitAfterExclusion)
 		plan, _ := node.consensus.fsm.plan("demo")
 		require.ErrorIs(t, c.client().Regroup(c.ctx(), "demo", "z", plan.Generation, "stalled"), api.ErrNotMember)
 		require.True(t, c.agreed(members("demo", 2)))

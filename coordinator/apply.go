@@ -131,7 +131,7 @@ func (r *record) drop(cmd Command, seq uint64, why string, gone func(member) boo
 		r.Revision++
 		return true
 	}
-	r.settle(names(workers)+" "+why, ifRingChanges, cmd, seq)
+	r.settle(workersText(workers)+" "+why, ifRingChanges, cmd, seq)
 	return true
 }
 

@@ -37,10 +37,10 @@ type backoff struct {
 }
 
 const (
-	leftOutFor  = 30 * time.Second // first wait after an exclusion
-	diedFor     = time.Second      // first wait after an early death
-	longestWait = 10 * time.Minute
-	grace       = time.Minute // a death later than this after joining is not early; forgiven also waits this much longer
+	firstWaitAfterExclusion = 30 * time.Second // first wait after an exclusion
+	firstWaitAfterDeath     = time.Second      // first wait after an early death
+	longestWait             = 10 * time.Minute
+	grace                   = time.Minute // a death later than this after joining is not early; forgiven also waits this much longer
 )
 
 // leaveOut starts the backoff of a host that broke the ring, and returns its length. If a host that was excluded is still
@@ -53,16 +53,16 @@ func (b *backoffs) leaveOut(host runHost, worker, reason string, now time.Time) 
 		return h.until.Sub(now).Round(time.Second)
 	}
 	h.excluded = true
-	return h.begin(worker, reason, leftOutFor, now)
+	return h.begin(worker, reason, firstWaitAfterExclusion, now)
 }
 
 // recordEarlyDeath starts the backoff of a host whose worker died soon after joining. It does nothing while the host is waiting, so
 // that workers that die together count as one.
-func (b *backoffs) died(host runHost, worker string, now time.Time) {
+func (b *backoffs) recordEarlyDeath(host runHost, worker string, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if h := b.recordOf(host, now); !h.until.After(now) {
-		h.begin(worker, "its workers end soon after they have joined; see their logs", diedFor, now)
+		h.begin(worker, "its workers end soon after they have joined; see their logs", firstWaitAfterDeath, now)
 	}
 }
 
@@ -97,7 +97,7 @@ func (h *backoff) begin(worker, reason string, base time.Duration, now time.Time
 func (h *backoff) forgiven(now time.Time) bool { return now.Sub(h.until) > h.until.Sub(h.began)+grace }
 
 // remainingWait returns how long a host still has to wait.
-func (b *backoffs) wait(host runHost, now time.Time) time.Duration {
+func (b *backoffs) remainingWait(host runHost, now time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if h := b.hosts[host]; h != nil {
@@ -115,7 +115,7 @@ func (b *backoffs) onTrial(host runHost, now time.Time) bool {
 }
 
 // absencesOf lists the hosts that still have to wait before they join a run, for its status.
-func (b *backoffs) of(id run.ID, now time.Time) (all []api.Absence) {
+func (b *backoffs) absencesOf(id run.ID, now time.Time) (all []api.Absence) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for host, h := range b.hosts {

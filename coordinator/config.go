@@ -106,7 +106,7 @@ func (c Config) validateMembership() error {
 
 // isExposed reports whether other machines can connect to this node's raft port without TLS, although Insecure is not set. A node
 // without peers opens no port, and a Listener is the caller's concern.
-func (c Config) exposed() bool {
+func (c Config) isExposed() bool {
 	if len(c.Peers) == 0 || c.Listener != nil || c.TLS != nil || c.Insecure {
 		return false
 	}
@@ -127,7 +127,7 @@ func (c Config) validateNetwork() error {
 			return fmt.Errorf("coordinator %s: %w", c.ID, err)
 		}
 	}
-	if c.exposed() {
+	if c.isExposed() {
 		return fmt.Errorf("coordinator %s: other machines can connect to %s, and any of them could destroy the group: "+
 			"give certificates (--tls, made by metrix certs), or --insecure if you trust all of them", c.ID, c.RaftAddr)
 	}

@@ -16,11 +16,11 @@ import (
 
 // consensus is this node's raft instance, with its storage, its transport and the state machine that it replicates.
 type consensus struct {
-	cfg    Config
-	log    hclog.Logger
-	life   *lifecycle       // ends the node's goroutines
-	fsm    *fsm             // the replicated State, to which raft applies the log
-	writes *diskwatch.Watch // times the store's writes, which shows a slow or stalled disk
+	cfg       Config
+	log       hclog.Logger
+	life      *lifecycle       // ends the node's goroutines
+	fsm       *fsm             // the replicated State, to which raft applies the log
+	diskWatch *diskwatch.Watch // times the store's writes, which shows a slow or stalled disk
 
 	// start sets the following fields. After its failure, some of them are nil.
 	raft      *raft.Raft
@@ -39,7 +39,7 @@ func (c *consensus) start(admitted *atomic.Bool) error {
 	var err error
 	// Peers includes this node. If the store is damaged, a node with other nodes starts empty and catches up from them.
 	hasOtherNodes := len(c.cfg.Peers) > 1
-	c.store, err = openStore(c.cfg.DataDir, hasOtherNodes, c.writes, c.log)
+	c.store, err = openStore(c.cfg.DataDir, hasOtherNodes, c.diskWatch, c.log)
 	if err != nil {
 		return err
 	}

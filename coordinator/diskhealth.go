@@ -35,7 +35,7 @@ const (
 // diskFault returns the state of the disk, and a message with the fault and its remedy. A single node needs no votes, so its
 // disk is never too slow.
 func (c *consensus) diskFault() (diskState, string) {
-	health := c.writes.Health()
+	health := c.diskWatch.Health()
 	timeout := c.cfg.electionTimeout()
 	// The cases go from the worst to the mildest. Pending is how long the current write has taken so far, and Typical is the median of
 	// the last writes. A disk whose writes are always slow has stalled only if this one takes far longer than usual.
@@ -55,7 +55,7 @@ func (c *consensus) diskFault() (diskState, string) {
 
 // stalled reports whether this node must leave the lead to the others. Raft would not notice, since its heartbeats bypass the disk.
 func (c *consensus) stalled() bool {
-	if c.writes.Health().Pending <= stallTimeouts*c.cfg.electionTimeout() { // the usual case, for every beat of a worker
+	if c.diskWatch.Health().Pending <= stallTimeouts*c.cfg.electionTimeout() { // the usual case, for every beat of a worker
 		return false
 	}
 	state, _ := c.diskFault()
@@ -89,7 +89,7 @@ func (c *consensus) logDiskFaults() {
 // longer reported once it is over.
 func (c *consensus) probeDisk() {
 	for clock.Sleep(c.life.ctx, probeInterval) == nil {
-		health := c.writes.Health()
+		health := c.diskWatch.Health()
 		electing := c.raft.State() == raft.Candidate // A probe would delay the votes.
 		if health.Idle < idleProbe {
 			continue

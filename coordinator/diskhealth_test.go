@@ -262,7 +262,7 @@ func TestOnlyNodesOfAGroupProbeAnIdleDisk(t *testing.T) {
 	for size, probes := range map[int]bool{1: false, 3: true} {
 		simulate(t, size, func(t *testing.T, c *cluster) {
 			elapse(4 * idleProbe)
-			require.Equal(t, probes, c.nodes["n0"].consensus.writes.Health().Idle < 2*idleProbe, "%d node(s)", size)
+			require.Equal(t, probes, c.nodes["n0"].consensus.diskWatch.Health().Idle < 2*idleProbe, "%d node(s)", size)
 		})
 	}
 }

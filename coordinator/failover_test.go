@@ -177,13 +177,13 @@ func TestANodeThatEndsAnswersAllQueuedRequests(t *testing.T) {
 		require.NoError(t, node.Close())
 		for range 64 {
 			for range 3 {
-				node.service.work <- &nats.Msg{}
+				node.service.commandsAndQueries <- &nats.Msg{}
 				node.service.inbox <- &nats.Msg{}
 			}
 			node.service.serveWork()
 			node.service.serveInbox()
 			node.life.running.Wait()
-			require.Empty(t, node.service.work)
+			require.Empty(t, node.service.commandsAndQueries)
 			require.Empty(t, node.service.inbox)
 		}
 	})

@@ -16,9 +16,9 @@ import (
 // fsm is the state machine that raft drives (raft.FSM). It guards a State with a lock, so that the other parts of the node can read it
 // meanwhile. Raft calls Apply, Snapshot and Restore one at a time. A record is one run in the State.
 type fsm struct {
-	applied func() // called after every applied command and every restore, without the lock; may be nil
+	onChange func() // called after every applied command and every restore, without the lock; may be nil
 	// onTooNew is called once, when the log has a command that is too new for this program. It makes the node fail.
-	refused func(error)
+	onTooNew func(error)
 
 	stopped atomic.Bool // the log has had such a command, so the state no longer follows the log
 
@@ -35,7 +35,7 @@ func (f *fsm) Apply(entry *raft.Log) any {
 	// A command that is too new stops the state for good. Skipping the entry would make this node differ from the others.
 	if cmd.Version > api.Version && !f.stopped.Load() {
 		f.stopped.Store(true)
-		f.refused(fmt.Errorf("coordinator: log entry %d is a command of version %d, and this program knows versions up to %d: start a newer one", entry.Index, cmd.Version, api.Version))
+		f.onTooNew(fmt.Errorf("coordinator: log entry %d is a command of version %d, and this program knows versions up to %d: start a newer one", entry.Index, cmd.Version, api.Version))
 	}
 	if f.stopped.Load() {
 		return Result{Err: api.Errorf(api.CodeInvalid, "this coordinator is too old for its log")}
@@ -48,8 +48,8 @@ func (f *fsm) Apply(entry *raft.Log) any {
 
 // notify calls onChange, if it is set.
 func (f *fsm) notify() {
-	if f.applied != nil {
-		f.applied()
+	if f.onChange != nil {
+		f.onChange()
 	}
 }
 
@@ -93,7 +93,7 @@ func (f *fsm) spec(id run.ID) (api.Spec, bool) {
 }
 
 // withRecord calls see with the record of a run, if the run exists. see runs under the read lock: it must not change the record or block.
-func (f *fsm) look(id run.ID, see func(*record)) {
+func (f *fsm) withRecord(id run.ID, see func(*record)) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	if r := f.state.find(id); r != nil {
@@ -123,7 +123,7 @@ func (f *fsm) runToEvict(newcomer run.ID) (id run.ID) {
 }
 
 // allLeases returns the lease of every member of every run.
-func (f *fsm) members() []api.Lease {
+func (f *fsm) allLeases() []api.Lease {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.state.Leases()
@@ -146,7 +146,7 @@ func (f encodedState) Release() {}
 // lookUpBeat finds what the answer to a beat needs. It returns the sender's lease, or an error if the run is unknown or the sender is no
 // member of it. It also returns the run's plan if that is news: the sender knows another revision, or is no member. planIsHeld
 // suppresses the plan, since the leader is delaying its publication (heldplans.go).
-func (f *fsm) lookup(b api.Beat, planIsHeld bool) (lease api.Lease, isMember bool, plan *api.Plan, err *api.Error) {
+func (f *fsm) lookUpBeat(b api.Beat, planIsHeld bool) (lease api.Lease, isMember bool, plan *api.Plan, err *api.Error) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	r := f.state.find(b.Run)

@@ -43,7 +43,7 @@ func (s *service) beat(data []byte) api.Reply {
 		return refuse(err)
 	}
 	isPlanHeld := s.proposer.held.contains(b.Run) // A plan that the leader holds back (heldplans.go) is not returned.
-	lease, isMember, plan, refusal := s.consensus.fsm.lookup(b, isPlanHeld)
+	lease, isMember, plan, refusal := s.consensus.fsm.lookUpBeat(b, isPlanHeld)
 	if isMember {
 		s.admission.recordBeat(lease, b, time.Now())
 	}

@@ -39,7 +39,7 @@ func (l *leadership) run() {
 	for {
 		select {
 		case <-l.life.ctx.Done():
-			l.service.drain(l.service.changes)
+			l.service.redirectQueued(l.service.nodeChanges)
 			return
 		case leader := <-l.consensus.raft.LeaderCh():
 			// After any change the node stops serving, since even a node that leads again must first catch up with the log.
@@ -47,8 +47,8 @@ func (l *leadership) run() {
 			if leader {
 				l.becomeLeader()
 			}
-		case m := <-l.service.changes: // a request to add or remove a coordinator
-			l.service.serve(m, l.membership.change)
+		case m := <-l.service.nodeChanges: // a request to add or remove a coordinator
+			l.service.answerIfLeading(m, l.membership.answerChange)
 		case now := <-ticker.C:
 			l.lastTick.Store(&now)
 			l.tick(time.Now())

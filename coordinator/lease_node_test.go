@@ -91,7 +91,7 @@ func TestABeatGetsAPlanOnlyIfThatIsNewsAndNotHeldBack(t *testing.T) {
 		{api.Beat{Run: "demo", Worker: "z", Revision: now.Revision}, true},
 	} {
 		for _, held := range []bool{false, true} {
-			_, _, plan, _ := f.lookup(test.beat, held)
+			_, _, plan, _ := f.lookUpBeat(test.beat, held)
 			require.Equal(t, test.news && !held, plan != nil, "%+v, held %v", test.beat, held)
 		}
 	}

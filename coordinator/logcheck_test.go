@@ -204,7 +204,7 @@ func TestALogThatIsCutOffAnywhereIsDamaged(t *testing.T) {
 
 func TestAPageEndsWithItsFurtherPages(t *testing.T) {
 	const size, id, further = 64, 2, 1
-	p := pages{file: make([]byte, 8*size), size: size, visited: map[uint64]bool{}}
+	p := pages{file: make([]byte, 8*size), pageBytes: size, visited: map[uint64]bool{}}
 	binary.NativeEndian.PutUint64(p.file[id*size:], id)
 	binary.NativeEndian.PutUint32(p.file[id*size+12:], further)
 	page, err := p.visit(id)

@@ -67,9 +67,9 @@ func checkPages(path string) error {
 		if tx.Size() > int64(len(file)) {
 			return fmt.Errorf("it has %d of its %d bytes", len(file), tx.Size())
 		}
-		p := pages{file: file[:tx.Size()], size: uint64(db.Info().PageSize), visited: map[uint64]bool{}}
+		p := pages{file: file[:tx.Size()], pageBytes: uint64(db.Info().PageSize), visited: map[uint64]bool{}}
 		// bbolt writes the two meta pages in turn, so the transaction's number says which is current.
-		meta := file[uint64(tx.ID()%metaPages)*p.size+headerSize:] // bbolt has verified its checksum
+		meta := file[uint64(tx.ID()%metaPages)*p.pageBytes+headerSize:] // bbolt has verified its checksum
 		if err := cmp.Or(p.checkTree(uint64At(meta, metaRootAt), 0), p.checkFreeList(uint64At(meta, metaFreeListAt))); err != nil {
 			return err
 		}
@@ -83,9 +83,9 @@ func checkPages(path string) error {
 
 // pages is a bbolt file, of which each page may be visited once.
 type pages struct {
-	file    []byte
-	size    uint64          // bytes per page
-	visited map[uint64]bool // by page id; a second link to a page is damage, such as a cycle
+	file      []byte
+	pageBytes uint64          // bytes per page
+	visited   map[uint64]bool // by page id; a second link to a page is damage, such as a cycle
 }
 
 // These functions read a number at a byte offset. All return uint64, so that sums of offsets and sizes cannot overflow.
@@ -94,21 +94,23 @@ func uint32At(b []byte, at uint64) uint64 { return uint64(binary.NativeEndian.Ui
 func uint64At(b []byte, at uint64) uint64 { return binary.NativeEndian.Uint64(b[at:]) }
 
 // hasPage reports whether the file has a page with this id, other than a meta page.
-func (p pages) has(id uint64) bool { return id >= metaPages && id < uint64(len(p.file))/p.size }
+func (p pages) hasPage(id uint64) bool {
+	return id >= metaPages && id < uint64(len(p.file))/p.pageBytes
+}
 
 // visit marks a page as visited, and returns it together with its overflow pages.
 func (p pages) visit(id uint64) ([]byte, error) {
-	if !p.has(id) || p.visited[id] {
+	if !p.hasPage(id) || p.visited[id] {
 		return nil, fmt.Errorf("a link to page %d is wrong", id)
 	}
 	p.visited[id] = true
-	page := p.file[id*p.size:]
+	page := p.file[id*p.pageBytes:]
 	overflowPages := uint32At(page, pageOverflowAt)
 	// A page begins with its own id.
-	if uint64At(page, 0) != id || !p.has(id+overflowPages) {
+	if uint64At(page, 0) != id || !p.hasPage(id+overflowPages) {
 		return nil, fmt.Errorf("the header of page %d is wrong", id)
 	}
-	return page[:(1+overflowPages)*p.size], nil
+	return page[:(1+overflowPages)*p.pageBytes], nil
 }
 
 // checkTree checks the page id, and all that is below it. depth is the number of nodes above it.
@@ -195,7 +197,7 @@ func (p pages) checkFreeList(id uint64) error {
 		return errPage
 	}
 	for i := range count {
-		if free := uint64At(list, 8*i); !p.has(free) || p.visited[free] {
+		if free := uint64At(list, 8*i); !p.hasPage(free) || p.visited[free] {
 			return fmt.Errorf("page %d cannot be free", free)
 		}
 	}

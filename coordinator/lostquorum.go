@@ -51,7 +51,7 @@ func (c *consensus) recoverCluster(config *raft.Config, transport raft.Transport
 		term = 0
 	}
 	var refused error
-	scratch := &fsm{refused: func(err error) { refused = err }}
+	scratch := &fsm{onTooNew: func(err error) { refused = err }}
 	self := raft.Server{ID: raft.ServerID(c.cfg.ID), Address: c.address}
 	err = raft.RecoverCluster(config, scratch, c.store.logs, c.store.stable, c.store.snapshots, transport, raft.Configuration{Servers: []raft.Server{self}})
 	err = errors.Join(refused, err)

@@ -36,7 +36,7 @@ type membership struct {
 	admitted atomic.Bool                 // this node takes part in raft: it is a member, or the leader is adding it
 	accepted atomic.Bool                 // this node's membership was committed, so a leader that omits it has removed it
 	heard    atomic.Pointer[[]api.Hello] // the answers to this node's last probe; nil unless it leads
-	invited  map[string]string           // nodes that may join besides the peers, id to host:port; used only by change
+	invited  map[string]string           // nodes that may join besides the peers, id to host:port; used only by answerChange
 }
 
 // start checks the stored group against the configuration. It bootstraps a single node at once, and lets a node with peers

@@ -85,7 +85,7 @@ func TestAddAndRemove(t *testing.T) {
 func TestNewerCommands(t *testing.T) {
 	t.Parallel()
 	var refused error
-	f := fsm{refused: func(err error) { refused = err }}
+	f := fsm{onTooNew: func(err error) { refused = err }}
 	entry := func(version int, id run.ID) *raft.Log {
 		return &raft.Log{Index: 7, Data: encode(t, Command{ID: string(id), Version: version, Op: api.OpCreate, Run: id, Spec: &api.Spec{Run: id, Hash: "h", Shards: 1}})}
 	}

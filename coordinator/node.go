@@ -54,14 +54,14 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 func newNode(ctx context.Context, cfg Config, metrics instruments) *Node {
 	log := cfg.Logger.Named(cfg.ID)
 	life := newLifecycle(ctx)
-	c := &consensus{cfg: cfg, log: log, life: life, fsm: &fsm{applied: cfg.applied, refused: life.fail}, writes: diskwatch.New(ctx)}
+	c := &consensus{cfg: cfg, log: log, life: life, fsm: &fsm{onChange: cfg.applied, onTooNew: life.fail}, diskWatch: diskwatch.New(ctx)}
 	m := &membership{cfg: cfg, log: log, life: life, consensus: c, instance: rand.Text(), invited: map[string]string{}}
 	p := &proposer{cfg: cfg, log: log, consensus: c, metrics: metrics}
 	// Admission control asks the other coordinators for their versions through membership.
 	a := &admission{log: log, fsm: c.fsm, proposer: p, discover: m.discoverAll, leases: newLeases(cfg.Lease)}
 	s := &service{
 		cfg: cfg, log: log, life: life, consensus: c, membership: m, proposer: p, admission: a,
-		inbox: make(chan *nats.Msg, 4096), work: make(chan *nats.Msg, 1024), changes: make(chan *nats.Msg, 64),
+		inbox: make(chan *nats.Msg, 4096), commandsAndQueries: make(chan *nats.Msg, 1024), nodeChanges: make(chan *nats.Msg, 64),
 	}
 	l := &leadership{cfg: cfg, log: log, life: life, consensus: c, membership: m, proposer: p, admission: a, service: s}
 	now := time.Now()
@@ -76,7 +76,7 @@ func (n *Node) start() (err error) {
 		return err
 	}
 	n.life.running.Go(n.leadership.run)
-	n.life.running.Go(n.membership.probe)
+	n.life.running.Go(n.membership.probeGroup)
 	if n.consensus.store.disk != nil {
 		n.life.running.Go(n.consensus.logDiskFaults)
 		n.life.running.Go(n.consensus.probeDisk)
@@ -123,7 +123,7 @@ func (n *Node) Ready() error {
 // Alive returns an error if this process should be restarted: its leadership loop or a write to its disk has been stuck for a
 // minute, as when the disk hangs.
 func (n *Node) Alive() error {
-	stalledFor := max(time.Since(*n.leadership.lastTick.Load()), n.consensus.writes.Health().Pending)
+	stalledFor := max(time.Since(*n.leadership.lastTick.Load()), n.consensus.diskWatch.Health().Pending)
 	if stalledFor > time.Minute {
 		return fmt.Errorf("this coordinator has been stalled for %v; its disk may hang", stalledFor.Round(time.Second))
 	}

@@ -181,11 +181,11 @@ func TestBounds(t *testing.T) {
 	}
 	require.ErrorIs(t, apply(Command{Op: api.OpJoin, Run: "more", Member: &api.Member{Worker: "x"}}).Err, api.ErrConflict)
 
-	for range 2 * maxRemember {
+	for range 2 * maxRememberedIDs {
 		apply(Command{Op: api.OpScore, Run: "more", Score: &api.Score{}})
 	}
-	require.Len(t, s.answers.order, maxRemember)
-	require.Len(t, s.answers.answers, maxRemember)
+	require.Len(t, s.answers.order, maxRememberedIDs)
+	require.Len(t, s.answers.answers, maxRememberedIDs)
 	again := throughSnapshot(t, &s)
 	require.Equal(t, s.answers.order, again.answers.order)
 	require.True(t, again.Apply(Command{ID: fmt.Sprint(n), Op: api.OpScore, Run: "more", Score: &api.Score{}}).Repeated)

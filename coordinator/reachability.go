@@ -18,7 +18,7 @@ import (
 // probeGroup runs until the node ends. While the node leads, it asks who is there, and keeps the answers in m.heard for faultOf.
 // A leader that reaches only a minority through NATS transfers leadership. It waits twice as long before each further transfer,
 // because the others may be no better connected.
-func (m *membership) probe() {
+func (m *membership) probeGroup() {
 	var inMinoritySince time.Time // zero unless this leader is in a minority
 	patience := m.cfg.Lease       // how long it may stay so before it hands over; at first as long as a worker may be silent
 	for {

@@ -67,7 +67,7 @@ func TestALeaderGoesOnProbingAfterNATSHasRefusedToSend(t *testing.T) {
 		m.cfg.NATS = ended
 		var returned atomic.Bool
 		own.life.running.Go(func() {
-			m.probe()
+			m.probeGroup()
 			returned.Store(true)
 		})
 		elapse(3 * probeInterval)

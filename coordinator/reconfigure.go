@@ -19,7 +19,7 @@ import (
 //
 // An operator's request has Address, which invites a node, or Remove. A node without a log asks for itself twice: first without
 // Open, while its raft port is closed, to have any old membership removed, and then with Open, to be added as a voter.
-func (m *membership) change(data []byte) api.Reply {
+func (m *membership) answerChange(data []byte) api.Reply {
 	request, err := api.Decode[api.Admission](data)
 	if err == nil && m.consensus.stream == nil { // A single node has no network transport for raft.
 		err = errors.New("the leader was started without --peers and --raft-addr, so its group cannot change")

@@ -113,7 +113,7 @@ func (r *record) settle(reason string, when newGeneration, cmd Command, seq uint
 		r.enter(api.Waiting, cmd, seq)
 		r.Spec.MinWorkers = 1 // the run has begun, so the first worker to return continues it
 	}
-	if err := r.assign(); err != nil {
+	if err := r.assignRanks(); err != nil {
 		r.enter(api.Failed, cmd, seq)
 		reason = err.Error()
 	}
@@ -129,7 +129,7 @@ func (r *record) settle(reason string, when newGeneration, cmd Command, seq uint
 
 // assignRanks gives ranks and shards to the members that train, and takes them from the others. Only a running run has ranks. They go
 // to the first members, at most one for each shard, which assignRanks reorders by host.
-func (r *record) assign() error {
+func (r *record) assignRanks() error {
 	world := 0 // the number of ranks
 	if r.Phase == api.Running {
 		world = min(len(r.Members), r.Spec.Shards)
@@ -196,7 +196,7 @@ func waitingFor(reason string, missing int) string {
 }
 
 // workersText formats a list of workers for a message.
-func names(workers []string) string {
+func workersText(workers []string) string {
 	if len(workers) == 1 {
 		return "worker " + workers[0]
 	}

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	maxWorking    = 64          // commands and queries answered at once
-	drainPatience = time.Second // how long the NATS server may take to confirm that it sends no more
+	maxConcurrentRequests = 64          // commands and queries answered at once
+	drainPatience         = time.Second // how long the NATS server may take to confirm that it sends no more
 )
 
 // service is the node's API on NATS. It dispatches requests to their handlers (handlers.go) if this node leads, and redirects
@@ -35,10 +35,10 @@ type service struct {
 	proposer   *proposer   // commits commands; used by the handlers
 	admission  *admission  // tracks the workers' leases; used by the handlers
 
-	inbox   chan *nats.Msg // find, echo and beat: answered from memory
-	work    chan *nats.Msg // command and query: may wait for a commit
-	changes chan *nats.Msg // admit: read by the loop in leadership.go, which also empties it at the end
-	subs    []*nats.Subscription
+	inbox              chan *nats.Msg // find, echo and beat: answered from memory
+	commandsAndQueries chan *nats.Msg // command and query: may wait for a commit
+	nodeChanges        chan *nats.Msg // admit: read by the loop in leadership.go, which also empties it at the end
+	subs               []*nats.Subscription
 	// lastEcho is when an echo last returned from NATS. The node sets it at its start, so it is never nil. The leader judges the leases
 	// at this time, so that a worker does not lose its lease for beats that this node has not received or handled.
 	lastEcho atomic.Pointer[time.Time]
@@ -52,9 +52,9 @@ func (s *service) start() error {
 		api.SubjectFind(group):            s.inbox,
 		api.Subject(group, id, "echo"):    s.inbox, // queued behind the beats that arrived earlier
 		api.Subject(group, id, "beat"):    s.inbox,
-		api.Subject(group, id, "admit"):   s.changes,
-		api.Subject(group, id, "command"): s.work,
-		api.Subject(group, id, "query"):   s.work,
+		api.Subject(group, id, "admit"):   s.nodeChanges,
+		api.Subject(group, id, "command"): s.commandsAndQueries,
+		api.Subject(group, id, "query"):   s.commandsAndQueries,
 	} {
 		sub, err := s.cfg.NATS.ChanSubscribe(subject, channel)
 		if err != nil {
@@ -93,7 +93,7 @@ func (s *service) serveInbox() {
 	for {
 		select {
 		case <-s.life.ctx.Done():
-			s.drain(s.inbox)
+			s.redirectQueued(s.inbox)
 			return
 		case m := <-s.inbox:
 			switch m.Subject {
@@ -103,7 +103,7 @@ func (s *service) serveInbox() {
 			case api.SubjectFind(s.cfg.Group):
 				s.respond(m, s.membership.hello())
 			default: // Beats are the only other messages in the inbox.
-				s.serve(m, s.beat)
+				s.answerIfLeading(m, s.beat)
 			}
 		}
 	}
@@ -112,25 +112,25 @@ func (s *service) serveInbox() {
 // serveWork answers each command or query on a goroutine of its own. It takes a slot before it takes a message, so that at most
 // maxConcurrentRequests are in progress and the others stay in the channel.
 func (s *service) serveWork() {
-	slots := make(chan struct{}, maxWorking)
+	slots := make(chan struct{}, maxConcurrentRequests)
 	for {
 		select {
 		case <-s.life.ctx.Done():
-			s.drain(s.work)
+			s.redirectQueued(s.commandsAndQueries)
 			return
 		case slots <- struct{}{}:
 		}
 		select {
 		case <-s.life.ctx.Done():
-			s.drain(s.work)
+			s.redirectQueued(s.commandsAndQueries)
 			return
-		case m := <-s.work:
+		case m := <-s.commandsAndQueries:
 			s.life.running.Go(func() {
 				defer func() { <-slots }()
 				if m.Subject == api.Subject(s.cfg.Group, s.cfg.ID, "command") {
-					s.serve(m, s.command)
+					s.answerIfLeading(m, s.command)
 				} else {
-					s.serve(m, s.query)
+					s.answerIfLeading(m, s.query)
 				}
 			})
 		}
@@ -138,7 +138,7 @@ func (s *service) serveWork() {
 }
 
 // redirectQueued redirects the requests that are still queued when the node ends. Discovery requests get no answer.
-func (s *service) drain(messages chan *nats.Msg) {
+func (s *service) redirectQueued(messages chan *nats.Msg) {
 	for {
 		select {
 		case m := <-messages:
@@ -152,7 +152,7 @@ func (s *service) drain(messages chan *nats.Msg) {
 }
 
 // answerIfLeading answers a message if this node leads, and redirects its sender otherwise.
-func (s *service) serve(m *nats.Msg, answer func(data []byte) api.Reply) {
+func (s *service) answerIfLeading(m *nats.Msg, answer func(data []byte) api.Reply) {
 	if s.consensus.leading() {
 		s.respond(m, answer(m.Data))
 	} else {

@@ -10,9 +10,9 @@ import (
 
 // These limits bound the replicated state. At a limit, a command is rejected or the oldest entry is dropped.
 const (
-	maxRuns     = 256  // runs kept; a new one takes the place of the run that has been over longest
-	maxMembers  = 1024 // members of one run
-	maxRemember = 4096 // command ids remembered
+	maxRuns          = 256  // runs kept; a new one takes the place of the run that has been over longest
+	maxMembers       = 1024 // members of one run
+	maxRememberedIDs = 4096 // command ids remembered
 )
 
 // Command is one change of the state, as it stands in the log.
@@ -143,7 +143,7 @@ func (s *State) forgetOldest() bool {
 func (s *State) remove(r *record) Result {
 	if len(r.Members) > 0 || !r.Phase.Over() {
 		return Result{Err: api.Errorf(api.CodeMembers, "run %s is %s and has %s; it can be removed when it is over and nobody is in it any more",
-			r.Spec.Run, r.Phase, names(r.workers()))}
+			r.Spec.Run, r.Phase, workersText(r.workers()))}
 	}
 	s.runs = slices.DeleteFunc(s.runs, func(other *record) bool { return other == r })
 	return Result{}

@@ -40,7 +40,7 @@ func (s *service) status() api.Status {
 			m.Progress, m.Silence = progress, silence.Seconds()
 		}
 		summarize(&rs)
-		rs.Absent = s.admission.backoffs.of(r.Spec.Run, now)
+		rs.Absent = s.admission.backoffs.absencesOf(r.Spec.Run, now)
 		rs.Best, room = fit(rs.Best, room)
 		rs.Last, room = fit(rs.Last, room)
 		status.Runs = append(status.Runs, rs)

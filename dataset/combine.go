@@ -103,11 +103,11 @@ func combine(names []string, sets []*Set, note func(format string, args ...any))
 // expects: validation rows come last, whereas queries and the unlabelled rows for training come first.
 func (c *combination) buildSplits() {
 	origin := &union{} // The three splits share one source, which reads each image from its original set.
-	c.set.Train = c.split(origin, rows.PartTrain, rows.PartVal)
+	c.set.Train = c.buildSplit(origin, rows.PartTrain, rows.PartVal)
 	c.set.Train.validationClasses = len(rows.ClassesOf(c.byPart[rows.PartVal]))
-	c.set.Test = c.split(origin, rows.PartQuery, rows.PartGallery, rows.PartTest)
+	c.set.Test = c.buildSplit(origin, rows.PartQuery, rows.PartGallery, rows.PartTest)
 	c.set.Test.QueryImages = len(c.byPart[rows.PartQuery])
-	c.set.Rest = c.split(origin, partUnlabelled, partRest)
+	c.set.Rest = c.buildSplit(origin, partUnlabelled, partRest)
 	c.set.Rest.unlabelledForTraining = len(c.byPart[partUnlabelled])
 	// Rest records the part that each row had in its own dataset, since its position does not tell that.
 	for _, row := range slices.Concat(c.byPart[partUnlabelled], c.byPart[partRest]) {
@@ -225,7 +225,7 @@ func (c *combination) partsOf(s *Set, row imageRef, part string) []string {
 }
 
 // buildSplit builds a split from the rows of the given parts, and adds their original images to origin.
-func (c *combination) split(origin *union, parts ...string) *Split {
+func (c *combination) buildSplit(origin *union, parts ...string) *Split {
 	var items []rows.Row
 	first := len(origin.rows)
 	for _, part := range parts {

@@ -46,7 +46,7 @@ func (s *Set) holdsWebP() bool {
 // isWebP reports whether the contents of the image are WebP. It reads the header, unless the table of file hashes has the answer.
 func (r imageRef) isWebP() bool {
 	tree, _ := r.split.source().(fileTree)
-	if entry, known := tree.known(r.split.File(r.index)); known {
+	if entry, known := tree.knownEntry(r.split.File(r.index)); known {
 		return entry.WebP
 	}
 	format, _ := r.split.source().header(r.split, r.index)

@@ -64,7 +64,7 @@ type Spread struct {
 }
 
 // rangeText formats the range from the smallest to the largest count, or a single number if they are equal.
-func (s Spread) ends() string {
+func (s Spread) rangeText() string {
 	if s.Min == s.Max {
 		return strconv.Itoa(s.Min)
 	}
@@ -72,15 +72,15 @@ func (s Spread) ends() string {
 }
 
 // perClassText formats the spread as numbers of images per class.
-func (s Spread) images() string {
+func (s Spread) perClassText() string {
 	if s.Min == s.Max {
 		return phrase.Count(s.Min, "image", "images") + " a class"
 	}
-	return fmt.Sprintf("%s images a class, %.2f on average", s.ends(), s.Mean)
+	return fmt.Sprintf("%s images a class, %.2f on average", s.rangeText(), s.Mean)
 }
 
 // spreadOf returns the smallest, the mean and the largest of some counts.
-func spread(counts []int) Spread {
+func spreadOf(counts []int) Spread {
 	if len(counts) == 0 {
 		return Spread{}
 	}
@@ -106,7 +106,7 @@ func (c Contents) plus(d Contents) Contents {
 
 // contents returns the counts of the split except Bytes, which would need the files.
 func (s *Split) contents() Contents {
-	c := Contents{Classes: len(s.Classes), Images: len(s.Images), PerClass: spread(s.perClass())}
+	c := Contents{Classes: len(s.Classes), Images: len(s.Images), PerClass: spreadOf(s.perClass())}
 	c.Query, c.Gallery = s.queryCounts()
 	return c
 }
@@ -136,12 +136,12 @@ func Describe(ctx context.Context, set *Set) (*Info, error) {
 		return nil, errNoSet
 	}
 	// Unread is copied into an empty list, so that JSON shows [] and not null.
-	info := &Info{Name: set.Name, Root: set.Root, Layout: set.Layout, Halved: set.Halved, Unread: append([]string{}, set.Unread...), Notes: set.remarks()}
+	info := &Info{Name: set.Name, Root: set.Root, Layout: set.Layout, Halved: set.Halved, Unread: append([]string{}, set.Unread...), Notes: set.notesExceptUnread()}
 	// Faint samples a few images for 16-bit files that come out nearly black.
 	if text := set.Faint(); text != "" {
 		info.Notes = append(info.Notes, text)
 	}
-	files, err := measure(ctx, everyImage(set.Train, set.Test)) // The results are in this order: Train, and then Test.
+	files, err := measureFiles(ctx, everyImage(set.Train, set.Test)) // The results are in this order: Train, and then Test.
 	if err != nil {
 		return nil, errprefix.Dataset.Errorf("describe %s: %w", set.Root, err)
 	}
@@ -165,7 +165,7 @@ func countSupers(splits ...*Split) int {
 // measureFiles returns the file size of each image, and the width and height of at most packfile.MaxSampled images of each split.
 // A pass is a list of images, each given by its split and its index there. Verify shares the type fileCheck, of which measureFiles
 // sets only the fields bytes, which is -1 for a missing file, and size, which is zero for an image that is not sampled.
-func measure(ctx context.Context, images pass) ([]fileCheck, error) {
+func measureFiles(ctx context.Context, images pass) ([]fileCheck, error) {
 	files := make([]fileCheck, len(images))
 	countMeasured := progress.Begin(ctx, "files measured", len(files))
 	err := images.each(ctx, statWorkers, func(k int) error { // statWorkers files are measured at once.
@@ -184,7 +184,7 @@ func measure(ctx context.Context, images pass) ([]fileCheck, error) {
 // describeSplit summarises a split. files has the result of measureFiles for each of its images.
 func describeSplit(s *Split, files []fileCheck) SplitInfo {
 	// inText makes the class names valid UTF-8, as JSON requires.
-	info := SplitInfo{Contents: s.contents(), Names: inText(s.Classes), Validation: s.validationClasses, Histogram: histogram(s.perClass())}
+	info := SplitInfo{Contents: s.contents(), Names: escapedNames(s.Classes), Validation: s.validationClasses, Histogram: histogram(s.perClass())}
 	info.Supers = countSupers(s)
 	var widths, heights []int
 	for _, f := range files {
@@ -198,8 +198,8 @@ func describeSplit(s *Split, files []fileCheck) SplitInfo {
 		}
 	}
 	info.Sampled = len(widths)
-	info.Width = spread(widths)
-	info.Height = spread(heights)
+	info.Width = spreadOf(widths)
+	info.Height = spreadOf(heights)
 	return info
 }
 
@@ -234,24 +234,24 @@ func (t fileTree) fileSize(file string) int64 {
 func (i *Info) String() string {
 	var b, findings strings.Builder
 	fmt.Fprintf(&b, "%s (%s layout, %s)\n", i.Name, i.Layout, i.Root)
-	list(&findings, i.Unread, layouts.UnreadImage, layouts.UnreadImages)
+	writeList(&findings, i.Unread, layouts.UnreadImage, layouts.UnreadImages)
 	describeNotes(&findings, i.Notes)
 	if hasNoLabels(i.Train.Names, i.Test.Names) {
 		all := i.Train.plus(i.Test.Contents)
 		return fmt.Sprintf("%swithout labels: %s, %s\n%s", &b, phrase.Count(all.Images, "image", "images"), usertext.Bytes(all.Bytes), &findings)
 	}
 	if i.Halved {
-		i.whole().describe(&b, noSplits)
+		i.joinHalves().describe(&b, noSplits)
 		return b.String() + findings.String()
 	}
 	i.Train.describe(&b, "train")
 	i.Test.describe(&b, "test")
-	describeWhole(&b, findings.String())
+	writeWholeDataset(&b, findings.String())
 	return b.String()
 }
 
 // joinHalves returns Train and Test as one split, for a set without given splits.
-func (i *Info) whole() *SplitInfo {
+func (i *Info) joinHalves() *SplitInfo {
 	s, t := i.Train, i.Test
 	var sizes []int // the number of images of each class, recovered from the histograms
 	for _, bin := range slices.Concat(s.Histogram, t.Histogram) {
@@ -279,9 +279,9 @@ func (s *SplitInfo) describe(b *strings.Builder, name string) {
 		fmt.Fprintf(b, "  %s missing; `metrix data verify` names %s\n", phrase.Count(s.Missing, "file is", "files are"), phrase.Word(s.Missing, "it", "them"))
 	}
 	if s.Sampled > 0 {
-		fmt.Fprintf(b, "  %s pixels wide, %s high (%s sampled)\n", s.Width.ends(), s.Height.ends(), phrase.Count(s.Sampled, "image", "images"))
+		fmt.Fprintf(b, "  %s pixels wide, %s high (%s sampled)\n", s.Width.rangeText(), s.Height.rangeText(), phrase.Count(s.Sampled, "image", "images"))
 	}
-	fmt.Fprintf(b, "  %s:\n", s.PerClass.images())
+	fmt.Fprintf(b, "  %s:\n", s.PerClass.perClassText())
 	const longestBar = 40 // characters
 	mostClasses := 1
 	for _, bin := range s.Histogram {

@@ -74,7 +74,7 @@ func (s *Set) Faint() string {
 func faintNotes(s *Split, name string, checks []fileCheck) []string {
 	var paths []string
 	for i := range checks {
-		if checks[i].faint != "" {
+		if checks[i].faintReason != "" {
 			paths = append(paths, s.Images[i].Path)
 		}
 	}

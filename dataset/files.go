@@ -65,8 +65,8 @@ func NewFiles(ctx context.Context, set *Set) (*Set, *Files, error) {
 		tree, isFileTree := files.split.source().(fileTree)
 		// If ctx has a table of known file hashes, the files are looked up in it, so that they need not be read again.
 		if table := filehash.From(ctx); isFileTree && table != nil {
-			tree.hashes = cmp.Or(tree.hashes, new(atomic.Pointer[filehash.Table]))
-			tree.hashes.Store(table)
+			tree.hashTable = cmp.Or(tree.hashTable, new(atomic.Pointer[filehash.Table]))
+			tree.hashTable.Store(table)
 			files.split.origin = tree // tree is a copy of the split's source, and now replaces it.
 		}
 	}
@@ -184,7 +184,7 @@ func (files *splitFiles) contentHash(i int) (_ uint64, err error) {
 	var sum [sha256.Size]byte
 	var mark listing.Mark
 	if tree, isFileTree := files.split.source().(fileTree); isFileTree {
-		sum, mark, err = tree.hash(files.split, i)
+		sum, mark, err = tree.sumAndMark(files.split, i)
 	} else {
 		sum, err = files.split.source().sum(files.split, i)
 	}
@@ -209,7 +209,7 @@ func (files *splitFiles) check(i int, data []byte, mark listing.Mark) error {
 	if markIsKnown && mark == files.marks[i] {
 		return nil
 	}
-	return files.compare(i, data, mark)
+	return files.compareContents(i, data, mark)
 }
 
 // checkBroken is like check, for data that cannot be decoded. It tells a changed file from one that was always broken. It compares
@@ -218,12 +218,12 @@ func (files *splitFiles) checkBroken(i int, data []byte) error {
 	if files == nil || files.marks == nil {
 		return nil
 	}
-	return files.compare(i, data, listing.MarkAt(files.split.File(i)))
+	return files.compareContents(i, data, listing.MarkAt(files.split.File(i)))
 }
 
 // compareContents returns errChanged if data does not have the content hash of image i. If no hash is known yet and the file was not
 // written to, it records the hash of data. A file that was written to before it was ever hashed counts as changed.
-func (files *splitFiles) compare(i int, data []byte, mark listing.Mark) error {
+func (files *splitFiles) compareContents(i int, data []byte, mark listing.Mark) error {
 	hash := sha256.Sum256(data)
 	if files.hashes[i].Load() == 0 && files.marks[i].Unwritten(mark) {
 		files.hashes[i].CompareAndSwap(0, shortHash(hash[:]))

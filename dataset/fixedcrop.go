@@ -11,7 +11,7 @@ import (
 func (t *Transform) trainingView(w, h int, r *random.Rand) view {
 	size := t.Bounds()
 	if !t.FixedCrop {
-		return view{area: t.crop(w, h, r), full: size, window: image.Rectangle{Max: size}}
+		return view{area: t.randomCrop(w, h, r), full: size, window: image.Rectangle{Max: size}}
 	}
 	v := t.centreView(w, h)
 	// The window is drawn within the padded image. It is then clipped to the real pixels, and place says where these lie in the result.

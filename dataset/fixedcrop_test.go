@@ -21,7 +21,7 @@ func TestAFixedCropIsAWindowOfTheResizedAndPaddedImage(t *testing.T) {
 	}
 	for fit, full := range map[string]image.Point{FitCrop: {15, 10}, FitSqueeze: {10, 10}} {
 		whole := Transform{Size: full.Y, Width: full.X, Fit: FitSqueeze, Filter: FilterExact, Mean: [3]float32{0.5, 0.25, 0}, Std: [3]float32{1, 1, 1}}
-		resized := make([]float32, 3*whole.area())
+		resized := make([]float32, 3*whole.pixelCount())
 		whole.Eval(resized, img)
 		for _, padding := range []int{0, 2, 9} {
 			crop := whole

@@ -25,10 +25,10 @@ import (
 
 // notesExceptUnread returns the set's notes, except those on unread images and denied folders. They are the notes recorded when it was
 // opened, then those on placeholder labels, on unlabelled rows and on why no test split can be drawn, and last the total left out.
-func (s *Set) remarks() []string {
+func (s *Set) notesExceptUnread() []string {
 	notes := slices.Concat(
 		s.notes.Texts(),
-		s.placeholderLabels(),
+		s.placeholderNotes(),
 		// A catalogue is a set with unlabelled images and mostly small classes, which gets a different note on its unlabelled rows.
 		[]string{s.unlabelled.note(s.isCatalogue()), s.noteUndrawable(), s.leftOutNote()}, // each is "" if it does not apply
 	)
@@ -43,7 +43,7 @@ func (s *Set) LeftOut() string { return strings.Join(s.Notes(), "; ") }
 
 // Notes returns the sentences that the user should read about an opened set, each on one line.
 func (s *Set) Notes() []string {
-	notes := s.remarks()
+	notes := s.notesExceptUnread()
 	// Unread has the images in unsupported formats. phrase.Count joins a number with the singular or the plural of a phrase.
 	if len(s.Unread) > 0 {
 		notes = append(notes, fmt.Sprintf("%s (%s is the first; `metrix data info` names the others)", phrase.Count(len(s.Unread), layouts.UnreadImage, layouts.UnreadImages), s.Unread[0]))
@@ -105,7 +105,7 @@ func (s *Set) checkLabels() error {
 }
 
 // escapedNames percent-encodes the bytes of names that are not UTF-8. JSON would replace all of them by the same character.
-func inText(names []string) []string {
+func escapedNames(names []string) []string {
 	texts := slices.Clone(names)
 	for i, name := range names {
 		texts[i] = disk.Text(name)
@@ -114,7 +114,7 @@ func inText(names []string) []string {
 }
 
 // placeholderNotes returns one note, or none, on the first label that looks like a placeholder for a missing value (rows.IsPlaceholder).
-func (s *Set) placeholderLabels() []string {
+func (s *Set) placeholderNotes() []string {
 	// A set that was opened for embedding needs none, since the notes of an index of a table include this note already.
 	if s.Train == nil || s.Test == nil || s.forEmbedding {
 		return nil
@@ -183,13 +183,13 @@ func (s *Set) noteSlowReads(tree listing.FS) {
 		s.note("the Parquet files use %s with large pages, and training decompresses a page for each image; `metrix data pack` makes that unnecessary", codec)
 	}
 	// Holder splits a path into the archive that holds the file and the path inside it, which is empty for a plain file.
-	if file, inside, _, _ := archive.Holder(s.anyFile()); inside != "" && archive.IsGzip(file) {
+	if file, inside, _, _ := archive.Holder(s.firstTestFile()); inside != "" && archive.IsGzip(file) {
 		s.note("gzip has no random access, so every process decompresses %s to a temporary file; `metrix data pack` makes that unnecessary", filepath.Base(file))
 	}
 }
 
 // firstTestFile returns the path of the first test image, which shows how the set is stored. It is "" for a set without test images.
-func (s *Set) anyFile() string {
+func (s *Set) firstTestFile() string {
 	if s.Test == nil || len(s.Test.Images) == 0 {
 		return ""
 	}

@@ -50,9 +50,9 @@ func isPack(tree listing.FS, dir string) bool {
 // The embedded packFile reads the bytes of all images as if they were one file. A large pack stores them in several files, its parts.
 type pack struct {
 	packFile
-	images   []packfile.Stored // where each image is stored, training images first
-	combined bool              // whether the pack combines several datasets
-	parts    []int64           // bytes of the images and thumbnails of each part; see packfile.Header.Parts
+	images          []packfile.Stored // where each image is stored, training images first
+	combined        bool              // whether the pack combines several datasets
+	bytesOfEachPart []int64           // bytes of the images and thumbnails of each part; see packfile.Header.Parts
 	// ahead reads the images that Split.Prefetch announces. gauge measures how long reads take, from which ahead decides whether that
 	// is worth while.
 	gauge prefetch.Gauge
@@ -127,7 +127,7 @@ func openPackFiles(path string) (*Set, error) {
 	if err != nil {
 		return nil, errprefix.Dataset.Errorf("open pack %s: %w", path, err)
 	}
-	set, err := index.open(path, imageFile, size)
+	set, err := index.buildSet(path, imageFile, size)
 	if err != nil {
 		return nil, errors.Join(errprefix.Dataset.Errorf("open pack %s: %w; copy it again, or pack the files again", path, err),
 			imageFile.Close())
@@ -157,7 +157,7 @@ func whyNoPack(path string, missing error) error {
 }
 
 // buildSet builds the set that the index describes. The images of the index must fill the size bytes of src.
-func (x *packIndex) open(path string, src packFile, size int64) (*Set, error) {
+func (x *packIndex) buildSet(path string, src packFile, size int64) (*Set, error) {
 	for _, folder := range x.Folders { // These are the root folders of each split's original files.
 		if folder != "" && !filepath.IsLocal(folder) {
 			return nil, fmt.Errorf("the folder %q leads out of the dataset", phrase.Clip(folder))
@@ -227,12 +227,12 @@ func (x *packIndex) newSet(path string) *Set {
 func (x *packIndex) openSplits(path string, src packFile, size int64) (splits [3]*Split, imagesEnd int64, err error) {
 	p := newPack(src)
 	p.combined = x.Datasets != nil
-	p.parts = x.Parts
+	p.bytesOfEachPart = x.Parts
 	p.images = make([]packfile.Stored, 0, len(x.Train.stored)+len(x.Test.stored)+len(x.rest.stored))
 	origin := x.source(p)
 	for k, inIndex := range []packSplit{x.Train, x.Test, x.rest} {
 		mayBeEmpty := k == restIndex || x.Untrainable
-		s, err := inIndex.open(mayBeEmpty)
+		s, err := inIndex.toSplit(mayBeEmpty)
 		if err != nil {
 			return splits, 0, err
 		}
@@ -269,7 +269,7 @@ func (x *packIndex) source(p *pack) source {
 func checkPackedPath(name string) error { return rows.CheckPath(strings.ReplaceAll(name, `\`, "_")) }
 
 // toSplit checks a split of an index and converts it to a Split. It allocates Split.originIndices, which the caller fills.
-func (x *packSplit) open(mayBeEmpty bool) (*Split, error) {
+func (x *packSplit) toSplit(mayBeEmpty bool) (*Split, error) {
 	s := &Split{
 		Images: x.images, Classes: x.Classes, validationClasses: x.Validation, QueryImages: x.QueryImages, rowsWithoutPart: x.rowsWithoutPart,
 		parts: x.parts, unlabelledForTraining: x.unlabelledForTraining, originIndices: make([]int, len(x.images)),
@@ -348,7 +348,7 @@ func (p *rawPack) view(s *Split, i int, use func(raster.Pixels)) error {
 		}
 		defer p.buffers.Put(buf)
 		*buf = raster.Grow(*buf, int(im.Bytes()))
-		if err := p.fill(*buf, s, i); err != nil {
+		if err := p.readVerified(*buf, s, i); err != nil {
 			return err
 		}
 		stored.data = *buf
@@ -361,11 +361,11 @@ func (p *rawPack) view(s *Split, i int, use func(raster.Pixels)) error {
 var errDamaged = errors.New("its pixels are damaged; copy the pack again, or pack the files again")
 
 // readVerified reads the bytes of image i into dst, which must have their length, and compares them with their checksum.
-func (p *pack) fill(dst []byte, s *Split, i int) (err error) {
+func (p *pack) readVerified(dst []byte, s *Split, i int) (err error) {
 	defer p.gauge.Observe(time.Now(), len(dst))
 	im := p.images[s.originIndices[i]]
 	// The reader of a pack in a bucket caches what it downloads, and is given the checksum test to apply itself.
-	if remote := s.remote(); remote != nil {
+	if remote := s.bucketReader(); remote != nil {
 		err = remote.Read(dst, im.Offset, im.Matches)
 	} else {
 		_, err = p.ReadAt(dst, im.Offset)
@@ -400,7 +400,7 @@ func (p *pack) fetch(request readRequest, fits func(bytes int64) bool) (readResu
 		return readResult{}, archive.ErrNoRoom
 	}
 	data := make([]byte, size)
-	return readResult{data: data}, p.fill(data, request.split, request.index)
+	return readResult{data: data}, p.readVerified(data, request.split, request.index)
 }
 
 // sum returns the SHA-256 that the index has for the original file of image i.

@@ -26,9 +26,9 @@ type packContents struct {
 	images      []packfile.Stored // stored image of each row; zero for an unusable row
 	corrections []string          // what is read differently from the first release; see Set.Corrections
 
-	parts []int64 // bytes of the images in each file of a pack in parts; nil for other packs
+	partBytes []int64 // bytes of the images in each file of a pack in parts; nil for other packs
 	// sourceHash identifies the data and the options of a pack in parts, so that a repeated command recognises its own pack.
-	source string
+	sourceHash string
 }
 
 // exceedsSplits reports whether a result of Set.withAllRows has rows outside its two splits, or cells of other columns.
@@ -176,7 +176,7 @@ func (c packContents) header() packfile.Header {
 	h := packfile.Header{
 		Version: packfile.EncodedVersion, Name: set.Name, Digest: set.Digest(), Layout: cmp.Or(set.packedLayout, set.Layout),
 		Resampling: packfile.StoreVersion, Corrections: c.corrections, Halved: set.Halved, Untrainable: !set.isTrainable(),
-		Datasets: set.datasets, Parts: c.parts, Source: c.source, Rules: packfile.Rules, Warnings: set.warnings,
+		Datasets: set.datasets, Parts: c.partBytes, Source: c.sourceHash, Rules: packfile.Rules, Warnings: set.warnings,
 		Undrawable: packfile.UndrawableText(set.drawRefusal), TestRows: set.MarksTestRows(), Pattern: set.pattern,
 	}
 	if !c.Encoded {
@@ -228,7 +228,7 @@ func (c packContents) writeSplitJSON(w *indexWriter, s *Split, stored []packfile
 // inText returns a copy of the split whose class names and paths are valid UTF-8, as JSON requires.
 func (s *Split) inText() *Split {
 	out := *s
-	out.Classes = inText(s.Classes) // This function, like disk.Text below, escapes the invalid bytes.
+	out.Classes = escapedNames(s.Classes) // This function, like disk.Text below, escapes the invalid bytes.
 	if !slices.ContainsFunc(s.Images, func(im Image) bool { return !utf8.ValidString(im.Path) }) {
 		return &out
 	}

@@ -91,13 +91,13 @@ func readPackIndex(dir string) (*packIndex, error) {
 func (x *packIndex) read(dir, name string) error {
 	// The compressed list may grow at most by this factor, which bounds the memory for a damaged file.
 	const maxExpansion = 256
-	src, size, err := openSource(dir, name)
+	src, size, err := openPackFile(dir, name)
 	if err != nil {
 		return err
 	}
 	defer src.Close() //nolint:errcheck // nothing was written
 	// progress.Reading reports the bytes that have been read, for the progress display.
-	in := &failingReader{Reader: progress.Reading(io.NewSectionReader(src, 0, size), name, size)}
+	in := &errorKeepingReader{Reader: progress.Reading(io.NewSectionReader(src, 0, size), name, size)}
 	var text io.Reader = bufio.NewReaderSize(in, 1<<20)
 	maxTextBytes := size
 	if name == packfile.ListFile {
@@ -131,13 +131,13 @@ func (x *packIndex) read(dir, name string) error {
 }
 
 // errorKeepingReader remembers an error of the disk or the network, so that it is not mistaken for a damaged index.
-type failingReader struct {
+type errorKeepingReader struct {
 	io.Reader
 	err error
 }
 
 // Read implements io.Reader.
-func (r *failingReader) Read(p []byte) (int, error) {
+func (r *errorKeepingReader) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
 	if err != nil && err != io.EOF {
 		r.err = err

@@ -42,7 +42,7 @@ func (x *packIndex) openPieces(dir string) (Pieces, error) {
 	if err != nil {
 		return nil, nil // Opening the whole pack reports the error.
 	}
-	pieces, piecesBytes, err := openSource(dir, packfile.PiecesFile)
+	pieces, piecesBytes, err := openPackFile(dir, packfile.PiecesFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, images.Close()
 	}
@@ -52,7 +52,7 @@ func (x *packIndex) openPieces(dir string) (Pieces, error) {
 	p := &PackPieces{packIndex: x, dir: dir, pieces: pieces, images: images, imageBytes: imageBytes}
 	// The offsets of the header must fit the file. The summary lies before the first piece.
 	if x.Pieces[0] > 0 && slices.IsSorted(x.Pieces) && x.Pieces[p.Len()] == piecesBytes {
-		err = p.decode(0, x.Pieces[0], p.decodeSummary)
+		err = p.decodeRange(0, x.Pieces[0], p.decodeSummary)
 	} else {
 		err = p.damaged(errors.New("it is not that of " + packfile.AboutFile))
 	}
@@ -76,7 +76,7 @@ func (p *PackPieces) damaged(why error) error {
 
 // decodeRange calls read with the stream of records in the bytes [start, end) of packfile.PiecesFile. read need not check for errors:
 // a record.Reader keeps its first fault, and Close returns it.
-func (p *PackPieces) decode(start, end int64, read func(*record.Reader)) error {
+func (p *PackPieces) decodeRange(start, end int64, read func(*record.Reader)) error {
 	data := make([]byte, end-start)
 	if _, err := p.pieces.ReadAt(data, start); err != nil {
 		return errprefix.Dataset.Errorf("%w", err)
@@ -102,7 +102,7 @@ func (p *PackPieces) decodeSummary(r *record.Reader) {
 // Read returns a piece as the test split of a set, which must not be closed, and the index of each row in the whole dataset. The set
 // shares p's open file, so it is valid until p is closed.
 func (p *PackPieces) Read(piece int) (set *Set, rowIndices []int, err error) {
-	err = p.decode(p.Pieces[piece], p.Pieces[piece+1], func(r *record.Reader) { set, rowIndices = p.decodePiece(r) })
+	err = p.decodeRange(p.Pieces[piece], p.Pieces[piece+1], func(r *record.Reader) { set, rowIndices = p.decodePiece(r) })
 	return set, rowIndices, err
 }
 

@@ -33,7 +33,7 @@ func (c packContents) writeInRanges(ctx context.Context, dir string) (trainable 
 		// All ranges but the last are as long as the first.
 		w.present = present[part*len(ranges[0]):]
 		givenOrder := span(len(w.rows)) // 0, 1, 2 and so on, since the rows are in their final order already
-		if err := w.store(ctx, out, givenOrder); err != nil {
+		if err := w.writeImages(ctx, out, givenOrder); err != nil {
 			return nil, err
 		}
 		partIndex := &packfile.PartIndex{Images: w.images, Bytes: w.size}
@@ -44,7 +44,7 @@ func (c packContents) writeInRanges(ctx context.Context, dir string) (trainable 
 		return indexParts(ctx, finished, index)
 	}
 	// id identifies what determines the parts, and options what else determines the pack's index.
-	pack := partedPack{parts: len(ranges), id: id, options: c.hashOfRows(), write: write, finish: finish}
+	pack := partedPack{numParts: len(ranges), id: id, options: c.hashOfRows(), write: write, finish: finish}
 	return pack.do(ctx, dir, c.PackOptions)
 }
 

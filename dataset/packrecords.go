@@ -21,7 +21,7 @@ import (
 
 // readRecords calls decode on a records file of a pack. Unless wantSHA256 is empty, the file must have that hash.
 func readRecords(dir, name, wantSHA256 string, decode func(*record.Reader)) error {
-	src, size, err := openSource(dir, name)
+	src, size, err := openPackFile(dir, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s is missing; copy the whole folder of the pack", name)
 	}
@@ -30,7 +30,7 @@ func readRecords(dir, name, wantSHA256 string, decode func(*record.Reader)) erro
 	}
 	defer src.Close() //nolint:errcheck // nothing was written
 	hash := sha256.New()
-	in := &failingReader{Reader: progress.Reading(io.NewSectionReader(src, 0, size), name, size)}
+	in := &errorKeepingReader{Reader: progress.Reading(io.NewSectionReader(src, 0, size), name, size)}
 	if wantSHA256 != "" {
 		in.Reader = io.TeeReader(in.Reader, hash)
 	}

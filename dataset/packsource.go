@@ -22,12 +22,12 @@ import (
 type packFile = vfs.LargeFile
 
 // openPackFile opens one file of the pack at dir, which is on a disk or in a bucket.
-func openSource(dir, name string) (src packFile, size int64, err error) {
+func openPackFile(dir, name string) (src packFile, size int64, err error) {
 	return vfs.OpenLarge(context.Background(), dir, name)
 }
 
 // bucketReader returns the reader of the split's pack if the pack is in an object store, and nil otherwise.
-func (s *Split) remote() (r *bucket.Reader) {
+func (s *Split) bucketReader() (r *bucket.Reader) {
 	if p := s.pack(); p != nil {
 		r, _ = p.packFile.(*bucket.Reader)
 	}
@@ -46,7 +46,7 @@ func (s *Split) pack() *pack {
 // LimitCache limits the bytes that this machine caches of a pack in an object store. Call it before any image is read.
 // It does nothing for other sets.
 func (s *Set) LimitCache(bytes int64) {
-	if r := s.Train.remote(); r != nil {
+	if r := s.Train.bucketReader(); r != nil {
 		r.Limit(bytes)
 	}
 }
@@ -160,11 +160,11 @@ func (w *packWriter) reload(row int) (data []byte, err error) {
 	// The bytes come from the spool if there is one, from the file for an encoded pack, and by decoding again for a raw pack.
 	switch {
 	case w.spool != nil:
-		data, err = w.fetch(row)
+		data, err = w.storedBytes(row)
 	case w.Encoded:
 		data, err = s.source().read(s, i)
 	default:
-		data, _, err = w.load(row)
+		data, _, err = w.loadFromSet(row)
 	}
 	if err != nil {
 		return nil, err

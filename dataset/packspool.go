@@ -33,7 +33,7 @@ func (w *packWriter) fillSpool(ctx context.Context, dir string) (err error) {
 	w.spool = &spool{file: file, offsets: make([]int64, len(images))}
 	var end atomic.Int64
 	return images.readEach(ctx, w.threads(), wantBytes, func(image int) error {
-		data, entry, err := w.load(image)
+		data, entry, err := w.loadFromSet(image)
 		if err != nil {
 			return err
 		}

@@ -25,7 +25,7 @@ func appendThumbnails(x *packfile.PartIndex, out io.Writer, all []packfile.Thumb
 // and any other pack in packfile.ThumbnailsFile.
 func (p *pack) readThumbnails(ctx context.Context, images pass, thumbnails []thumbnail.Thumbnail, done func()) error {
 	// The parts are read as one joined file. p.parts has the size of each, and partEnds the offset at which it ends.
-	partEnds := slices.Clone(p.parts)
+	partEnds := slices.Clone(p.bytesOfEachPart)
 	for k := 1; k < len(partEnds); k++ {
 		partEnds[k] += partEnds[k-1]
 	}
@@ -54,7 +54,7 @@ func (p *pack) readThumbnails(ctx context.Context, images pass, thumbnails []thu
 		}
 		dir := images[0].split.Root
 		if part < len(partEnds) {
-			size := p.parts[part]
+			size := p.bytesOfEachPart[part]
 			err = packfile.ReadThumbnails(io.NewSectionReader(p, partEnds[part]-size, size), take)
 		} else {
 			err = readThumbnailsFile(dir, take)
@@ -68,7 +68,7 @@ func (p *pack) readThumbnails(ctx context.Context, images pass, thumbnails []thu
 
 // readThumbnailsFile calls take with each thumbnail of a pack without parts. A pack that lacks the file has no thumbnails.
 func readThumbnailsFile(dir string, take func(*packfile.Thumbnail)) error {
-	src, size, err := openSource(dir, packfile.ThumbnailsFile)
+	src, size, err := openPackFile(dir, packfile.ThumbnailsFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -182,9 +182,9 @@ func newPackWriter(c packContents, rows pass) *packWriter {
 
 // loadFromSet returns the bytes that the pack stores for an image, and its entry without the offset. Both are empty if the image is
 // left out. It also sets the row's thumbnail. Several goroutines may call it for different rows.
-func (w *packWriter) load(row int) ([]byte, packfile.Stored, error) {
+func (w *packWriter) loadFromSet(row int) ([]byte, packfile.Stored, error) {
 	split, inSplit := w.rows[row].split, w.rows[row].index
-	img, data, thumb, err := w.decode(row)
+	img, data, thumb, err := w.decodeRow(row)
 	wasPresent := element(w.present, row) // false if present is nil
 	if errors.Is(err, fs.ErrNotExist) && wasPresent {
 		return nil, packfile.Stored{}, fmt.Errorf("%s has vanished since the command began; check that this machine still has the data, and repeat it", split.File(inSplit))
@@ -215,7 +215,7 @@ func (w *packWriter) hasThumbnail(row int) bool {
 }
 
 // decodeRow returns the decoded image of a row and the bytes of its file. It makes the thumbnail only if the row has none yet.
-func (w *packWriter) decode(row int) (img *image.RGBA, data []byte, t thumbnail.Thumbnail, err error) {
+func (w *packWriter) decodeRow(row int) (img *image.RGBA, data []byte, t thumbnail.Thumbnail, err error) {
 	s, i := w.rows[row].split, w.rows[row].index
 	if w.hasThumbnail(row) {
 		img, data, err = s.decodeFile(i, nil) // Without a scratch buffer, img has memory of its own.
@@ -248,11 +248,11 @@ func (w *packWriter) countLoaded() {
 
 // storedBytes returns the bytes that the pack stores for an image. They come from the spool, whose filling has already set the entry
 // in w.images. Without a spool, it loads the image and sets its entry.
-func (w *packWriter) fetch(row int) (data []byte, err error) {
+func (w *packWriter) storedBytes(row int) (data []byte, err error) {
 	if w.spool != nil {
 		return w.spool.read(row, w.images[row].Bytes())
 	}
-	data, w.images[row], err = w.load(row)
+	data, w.images[row], err = w.loadFromSet(row)
 	if err == nil {
 		w.countLoaded()
 	}
@@ -264,7 +264,7 @@ func (w *packWriter) write(ctx context.Context, out io.Writer, dir string) error
 	// fillSpool does nothing unless the source is slow to read in the order of the pack.
 	err := w.fillSpool(ctx, dir)
 	if err == nil {
-		err = w.store(ctx, out, w.storageOrder())
+		err = w.writeImages(ctx, out, w.storageOrder())
 	}
 	if err != nil {
 		return err
@@ -307,7 +307,7 @@ func (c packContents) storageOrder() []int {
 const imagesPerThread = 8
 
 // writeImages writes the images of the rows to out, in the given order. It loads a chunk of them in parallel, and then writes that.
-func (w *packWriter) store(ctx context.Context, out io.Writer, order []int) error {
+func (w *packWriter) writeImages(ctx context.Context, out io.Writer, order []int) error {
 	threads := w.threads()
 	chunkSize := imagesPerThread * threads
 	data := make([][]byte, chunkSize)
@@ -321,7 +321,7 @@ func (w *packWriter) store(ctx context.Context, out io.Writer, order []int) erro
 			if w.spool == nil {
 				ahead.Reach(start + k)
 			}
-			data[k], err = w.fetch(chunk[k])
+			data[k], err = w.storedBytes(chunk[k])
 			return err
 		})
 		if err != nil {

@@ -53,7 +53,7 @@ func writeSamples(b *testing.B, s *Split, t *Transform) {
 		i, r := n/2*len(s.Images)/100, random.Of(uint64(n), random.Test)
 		img, err := s.Decode(i)
 		require.NoError(b, err)
-		crop, dst := t.crop(img.Rect.Dx(), img.Rect.Dy(), r), make([]float32, 3*t.area())
+		crop, dst := t.randomCrop(img.Rect.Dx(), img.Rect.Dy(), r), make([]float32, 3*t.pixelCount())
 		require.NoError(b, cache.Train(dst, i, t, random.Of(uint64(n), random.Test)))
 		all = append(all, map[string]any{
 			"file": s.File(i), "crop": []int{crop.Min.Y, crop.Min.X, crop.Dy(), crop.Dx()}, "flip": r.Float64() < t.Flip, "values": dtype.Bytes(dst),

@@ -90,7 +90,7 @@ func (p pass) prefetch(goal readGoal) (release func()) {
 		// A row of a combined set refers to an image of one of the original sets.
 		row = row.original()
 		// pack is nil unless the image is in a pack, and remote is nil unless that pack is in a bucket.
-		pack, remote := row.split.pack(), row.split.remote()
+		pack, remote := row.split.pack(), row.split.bucketReader()
 		if tree, _ := row.split.origin.(fileTree); tree.ahead != nil { // The image is a plain file, or in an archive.
 			requests[tree.ahead] = append(requests[tree.ahead], readRequest{row, goal})
 			continue

@@ -330,7 +330,7 @@ func FuzzPackRecords(f *testing.F) {
 		x := &packIndex{Header: packfile.Header{Version: packfile.RecordsVersion}}
 		x.decodeRecords(stream(t, images))
 		x.Digest = (&Set{Train: &Split{Images: x.Train.images, Classes: x.Train.Classes}, Test: &Split{Images: x.Test.images, Classes: x.Test.Classes}}).Digest()
-		set, err := x.open("pack", nil, 3)
+		set, err := x.buildSet("pack", nil, 3)
 		if err != nil {
 			return
 		}

@@ -56,7 +56,7 @@ type ScanVisitor func(images *Set, out io.Writer) (faults map[int]error, err err
 var ErrWhole = errors.New(event.Event{Code: event.WholeShards, Text: "the shards must be opened as a whole"}.Tagged())
 
 // imagesPerVisit is the number of images that a visitor gets at a time, which keeps several GPUs busy.
-const scannedImages = 4096
+const imagesPerVisit = 4096
 
 // Len returns the number of shards.
 func (s *ShardPieces) Len() int { return len(s.Shards) }
@@ -74,7 +74,7 @@ func (s *ShardPieces) Scan(ctx context.Context, shard int, f *os.File, visit Sca
 		take := func(index *packfile.PartIndex, names []string, files [][]byte) error {
 			return s.visitBatch(shard, index, names, files, out, visit)
 		}
-		index, err := packfile.ScanShard(ctx, s.Place, s.Shards[shard], shard, scannedImages, take)
+		index, err := packfile.ScanShard(ctx, s.Place, s.Shards[shard], shard, imagesPerVisit, take)
 		if err != nil {
 			return nil, err
 		}

@@ -48,13 +48,13 @@ type fileTree struct {
 	// hashTable points to the table of file hashes, and is shared by the copies of a set. It may be nil, and so may the table, which
 	// NewFiles stores. The table records the hash of every file that is read, and may keep its contents. Its keys are made of a file's
 	// path and mark (its size, times and inode), so a changed file is not found in it.
-	hashes *atomic.Pointer[filehash.Table]
-	ahead  *prefetcher // calls fetch in the background for the images of Split.Prefetch; may be nil
+	hashTable *atomic.Pointer[filehash.Table]
+	ahead     *prefetcher // calls fetch in the background for the images of Split.Prefetch; may be nil
 }
 
 // newFileTree returns a tree that can prefetch, and has no table of hashes yet. The zero fileTree works too, without prefetching.
 func newFileTree(files listing.FS) fileTree {
-	t := fileTree{FS: files, hashes: new(atomic.Pointer[filehash.Table])}
+	t := fileTree{FS: files, hashTable: new(atomic.Pointer[filehash.Table])}
 	t.ahead = prefetch.NewPool(files.Gauge(), archive.Readers(), t.fetch)
 	return t
 }
@@ -68,18 +68,18 @@ func (t fileTree) Close() error {
 func (t fileTree) size(s *Split, i int) int64 { return t.fileSize(s.File(i)) }
 
 func (t fileTree) read(s *Split, i int) ([]byte, error) {
-	file, err := t.load(readRequest{imageRef: imageRef{s, i}})
+	file, err := t.takeOrFetch(readRequest{imageRef: imageRef{s, i}})
 	return file.data, err
 }
 
 func (t fileTree) sum(s *Split, i int) ([sha256.Size]byte, error) {
-	sum, _, err := t.hash(s, i)
+	sum, _, err := t.sumAndMark(s, i)
 	return sum, err
 }
 
 // sumAndMark is like sum, but also returns the mark of the file: its size, times and inode, which show whether it has changed.
-func (t fileTree) hash(s *Split, i int) ([sha256.Size]byte, listing.Mark, error) {
-	file, err := t.load(readRequest{imageRef{s, i}, wantHash})
+func (t fileTree) sumAndMark(s *Split, i int) ([sha256.Size]byte, listing.Mark, error) {
+	file, err := t.takeOrFetch(readRequest{imageRef{s, i}, wantHash})
 	// The entry is the record of the file in the table of hashes. Without one, the result has only the contents.
 	if file.entry != nil {
 		return file.entry.Hash, file.mark, nil
@@ -89,7 +89,7 @@ func (t fileTree) hash(s *Split, i int) ([sha256.Size]byte, listing.Mark, error)
 
 // takeOrFetch returns a file as it was prefetched, or else fetches it. It adds the file to the table of hashes. A request names an
 // image by its split and index, and wants the file's bytes. If its goal is wantHash, the result may have an entry in place of data.
-func (t fileTree) load(request readRequest) (file readResult, err error) {
+func (t fileTree) takeOrFetch(request readRequest) (file readResult, err error) {
 	file, found := t.ahead.Take(request)
 	if !found && request.goal == wantHash {
 		// A file that was prefetched whole gives its hash too.
@@ -102,8 +102,8 @@ func (t fileTree) load(request readRequest) (file readResult, err error) {
 	// keep its contents.
 	if file.key != (filehash.Key{}) {
 		file.entry = new(entryOf(file.data))
-		t.hashes.Load().Put(file.key, *file.entry)
-		t.hashes.Load().Keep(file.key, file.data)
+		t.hashTable.Load().Put(file.key, *file.entry)
+		t.hashTable.Load().Keep(file.key, file.data)
 	}
 	return file, err
 }
@@ -152,7 +152,7 @@ func entryOf(data []byte) filehash.Entry {
 }
 
 // knownEntry returns the entry of a file in the table of hashes, if it has one.
-func (t fileTree) known(file string) (filehash.Entry, bool) {
+func (t fileTree) knownEntry(file string) (filehash.Entry, bool) {
 	table, key, _ := t.tableOf(file)
 	if table == nil {
 		return filehash.Entry{}, false
@@ -164,7 +164,7 @@ func (t fileTree) known(file string) (filehash.Entry, bool) {
 // or if the file is missing.
 func (t fileTree) tableOf(file string) (*filehash.Table, filehash.Key, listing.Mark) {
 	var mark listing.Mark
-	if t.hashes != nil && t.hashes.Load() != nil {
+	if t.hashTable != nil && t.hashTable.Load() != nil {
 		// The gauge is told how long the request for the mark takes. That request reads 0 bytes.
 		defer t.Gauge().Observe(time.Now(), 0)
 		mark = listing.MarkAt(file)
@@ -172,13 +172,13 @@ func (t fileTree) tableOf(file string) (*filehash.Table, filehash.Key, listing.M
 	if mark == (listing.Mark{}) {
 		return nil, filehash.Key{}, mark
 	}
-	return t.hashes.Load(), filehash.KeyOf(file, mark.Size, mark.Modified, mark.Changed, mark.Inode), mark
+	return t.hashTable.Load(), filehash.KeyOf(file, mark.Size, mark.Modified, mark.Changed, mark.Inode), mark
 }
 
 // readMarked returns the stored bytes of image i, and the mark that its file had then. The mark is zero for a pack.
 func (s *Split) readMarked(i int) ([]byte, listing.Mark, error) {
 	if tree, isFile := s.source().(fileTree); isFile {
-		file, err := tree.load(readRequest{imageRef: imageRef{s, i}})
+		file, err := tree.takeOrFetch(readRequest{imageRef: imageRef{s, i}})
 		return file.data, file.mark, err
 	}
 	data, err := s.source().read(s, i)

@@ -39,7 +39,7 @@ func (r Reading) Table(ctx context.Context, path string) (table []byte, notes []
 	// remedy is what the user must give a row so that it is used. It includes a split if the other rows have one.
 	remedy := "a label"
 	for k, row := range images {
-		rowLines := header.lines(row, disk.Text(row.image().Path), all.Rows[k].Part)
+		rowLines := header.linesOfRow(row, disk.Text(row.image().Path), all.Rows[k].Part)
 		if all.LeftOut[k] {
 			leftOutRows++
 			for _, line := range rowLines {

@@ -56,7 +56,7 @@ func (s *Set) Table(r *Report) ([]byte, error) {
 		if set.Halved && row.split != set.Rest {
 			part = "" // The set has no splits of its own.
 		}
-		lines = append(lines, header.lines(row, disk.Text(file), part)...) // Text percent-encodes bytes that are not UTF-8.
+		lines = append(lines, header.linesOfRow(row, disk.Text(file), part)...) // Text percent-encodes bytes that are not UTF-8.
 	}
 	return usertext.CSV(lines)
 }
@@ -175,7 +175,7 @@ func (h *tableHeader) addOther(name string, isBox bool, others []string) {
 
 // linesOfRow returns the output lines of a row: one for each line that lists the image in its original table, or else a single line.
 // file is the image's absolute path, and part the value of the column split.
-func (h *tableHeader) lines(row imageRef, file, part string) [][]string {
+func (h *tableHeader) linesOfRow(row imageRef, file, part string) [][]string {
 	im := row.image()
 	line := make([]string, len(h.names))
 	// The first three columns are always the path, the label and the split.

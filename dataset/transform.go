@@ -69,7 +69,7 @@ func (t *Transform) Resized() image.Point {
 }
 
 // pixelCount is the number of pixels of the result.
-func (t *Transform) area() int { return t.Bounds().X * t.Size }
+func (t *Transform) pixelCount() int { return t.Bounds().X * t.Size }
 
 // Train writes a randomly cropped, flipped and coloured version of img to dst, which has
 // 3*Size*Width floats. Randomness comes from r alone.
@@ -86,17 +86,17 @@ func (t *Transform) train(dst []float32, src raster.Pixels, r *random.Rand) {
 	v := t.trainingView(src.W, src.H, r) // This draws the crop: with randomCrop, unless FixedCrop is set.
 	v.flip = r.Float64() < t.Flip
 	tint := augment.DrawTint(r, t.Color)
-	table := t.levels(tint)
+	table := t.levelsFor(tint)
 	if t.Operations > 0 {
 		// RandAugment works on values of 0..255, so the resize leaves them as they are. RandAugment applies the table at its end.
-		t.resize(dst, src, v, &asBytes)
+		t.resize(dst, src, v, &identityLevels)
 		augment.RandAugment(dst, t.Bounds(), r, t.Operations, t.Magnitude, table)
 	} else {
 		t.resize(dst, src, v, &table)
 	}
 	// The table has applied only the tint's brightness. Recolour changes the contrast and the saturation, and then normalises.
 	if tint != augment.PlainTint {
-		tint.Recolour(dst[:3*t.area()], t.Mean, t.Std)
+		tint.Recolour(dst[:3*t.pixelCount()], t.Mean, t.Std)
 	}
 	if t.Erase > 0 && r.Float64() < t.Erase {
 		augment.Erase(dst, t.Bounds().X, t.Size, r)
@@ -105,7 +105,7 @@ func (t *Transform) train(dst []float32, src raster.Pixels, r *random.Rand) {
 
 // eval is Eval for pixels from any source.
 func (t *Transform) eval(dst []float32, src raster.Pixels) {
-	table := t.levels(augment.PlainTint)
+	table := t.levelsFor(augment.PlainTint)
 	t.resize(dst, src, t.centreView(src.W, src.H), &table)
 }
 
@@ -134,7 +134,7 @@ type levels [3][256]float32
 
 // levelsFor returns the lookup table that normalises samples for the network. For any tint but PlainTint, the table applies only
 // the tint's brightness, and Recolour normalises later.
-func (t *Transform) levels(tint augment.Tint) (l levels) {
+func (t *Transform) levelsFor(tint augment.Tint) (l levels) {
 	for c := range l {
 		mean, scale := t.Mean[c], 1/t.Std[c]
 		for v := range l[c] {
@@ -152,7 +152,7 @@ func (t *Transform) levels(tint augment.Tint) (l levels) {
 
 // resize writes a view of src to the three planes of dst. table converts the resized values to floats.
 func (t *Transform) resize(dst []float32, src raster.Pixels, v view, table *levels) {
-	stride, planeSize := t.Bounds().X, t.area()
+	stride, planeSize := t.Bounds().X, t.pixelCount()
 	// With FixedCrop, the window may cover only some of the result, or none. The remainder is black padding.
 	if t.isPadded(v) {
 		table.blacken(dst, planeSize)
@@ -164,7 +164,7 @@ func (t *Transform) resize(dst []float32, src raster.Pixels, v view, table *leve
 	if v.flip {
 		left = stride - left - width
 	}
-	resampler := t.rows(src, v)
+	resampler := t.startResampler(src, v)
 	defer resampler.Release()
 	for y := range v.window.Dy() {
 		at := (v.place.Y+y)*stride + left
@@ -188,7 +188,7 @@ func (l *levels) lookUp(r, g, b []float32, line []byte, flip bool) {
 
 // startResampler takes a resampler from the pool, and prepares it for a view. Its method At then computes the rows of the window, from
 // the top down, each valid until the next call. The caller must release it.
-func (t *Transform) rows(src raster.Pixels, v view) *raster.Resampler {
+func (t *Transform) startResampler(src raster.Pixels, v view) *raster.Resampler {
 	rs := raster.Resamplers.Get().(*raster.Resampler)
 	// For FilterBilinear and "", the map gives nil, which selects the default bilinear filter.
 	rs.Start(raster.Filters[t.Filter], src, v.area, v.full, v.window)
@@ -197,7 +197,7 @@ func (t *Transform) rows(src raster.Pixels, v view) *raster.Resampler {
 
 // randomCrop draws the part of a w x h image to keep. It tries ten times to draw a share of the area and an aspect ratio that fit
 // the image, and then falls back to the largest centred crop of an allowed ratio.
-func (t *Transform) crop(w, h int, r *random.Rand) image.Rectangle {
+func (t *Transform) randomCrop(w, h int, r *random.Rand) image.Rectangle {
 	area := float64(w) * float64(h)
 	logMinRatio, logMaxRatio := math.Log(t.Ratio[0]), math.Log(t.Ratio[1])
 	for range 10 {
@@ -295,7 +295,7 @@ func fit(img *image.RGBA, side int) *image.RGBA {
 }
 
 // identityLevels is the identity table, which leaves samples at 0..255.
-var asBytes = func() (l levels) {
+var identityLevels = func() (l levels) {
 	for c := range l {
 		for v := range l[c] {
 			l[c][v] = float32(v)

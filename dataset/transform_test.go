@@ -82,7 +82,7 @@ func TestCropFollowsItsRanges(t *testing.T) {
 	const w, h, n = 400, 300, 4000
 	var share, logRatio, x, y float64
 	for i := range uint64(n) {
-		c := tr.crop(w, h, random.Of(2, random.Augment, i))
+		c := tr.randomCrop(w, h, random.Of(2, random.Augment, i))
 		require.True(t, c.In(image.Rect(0, 0, w, h)), "%v", c)
 		a := float64(c.Dx()*c.Dy()) / (w * h)
 		r := float64(c.Dx()) / float64(c.Dy())
@@ -118,7 +118,7 @@ func TestCropFallsBack(t *testing.T) {
 		{30, 300, image.Rect(0, 130, 30, 170)},
 		{1, 1000, image.Rect(0, 499, 1, 500)},
 	} {
-		require.Equal(t, c.want, tr.crop(c.w, c.h, random.Of(1, random.Test)))
+		require.Equal(t, c.want, tr.randomCrop(c.w, c.h, random.Of(1, random.Test)))
 	}
 }
 

@@ -30,12 +30,12 @@ func (s *Split) EvalBytes(dst []byte, i int, t *Transform) error {
 // is its position in dst. What it leaves of dst is black.
 func (t *Transform) resizeBytes(dst []byte, src raster.Pixels, v view) {
 	if t.isPadded(v) {
-		clear(dst[:3*t.area()])
+		clear(dst[:3*t.pixelCount()])
 	}
 	if v.window.Empty() {
 		return
 	}
-	resampler := t.rows(src, v)
+	resampler := t.startResampler(src, v)
 	defer resampler.Release()
 	for y := range v.window.Dy() {
 		at := (v.place.Y+y)*t.Bounds().X + v.place.X

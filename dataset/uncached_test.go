@@ -39,7 +39,7 @@ func TestCropsOfUncachedImagesEqualThoseOfWholeImages(t *testing.T) {
 		require.NoError(t, err)
 		s := files.Pool()
 		s.Images[0].Box = image.Rect(5, 50, 60, 90)
-		cache, want, got := s.Cache(0), make([]float32, 3*tr.area()), make([]float32, 3*tr.area())
+		cache, want, got := s.Cache(0), make([]float32, 3*tr.pixelCount()), make([]float32, 3*tr.pixelCount())
 		for n := range uint64(80) {
 			img, err := s.Decode(int(n % 4))
 			require.NoError(t, err)

@@ -91,8 +91,8 @@ func Verify(ctx context.Context, set *Set, publishedLayout string) (*Report, err
 	// The lists are empty instead of nil, so that they are never null in JSON. inText, like disk.Text below, percent-encodes the bytes of
 	// a name that are not UTF-8.
 	r := &Report{
-		Name: set.Name, Root: set.Root, Layout: set.Layout, Unread: append([]string{}, set.Unread...), Notes: set.remarks(),
-		ClassesInBoth: inText(set.ClassesInBoth()), Differences: []string{}, halved: set.Halved, benchmark: set.IsBenchmark(),
+		Name: set.Name, Root: set.Root, Layout: set.Layout, Unread: append([]string{}, set.Unread...), Notes: set.notesExceptUnread(),
+		ClassesInBoth: escapedNames(set.ClassesInBoth()), Differences: []string{}, halved: set.Halved, benchmark: set.IsBenchmark(),
 		unlabelled: hasNoLabels(set.Train.Classes, set.Test.Classes),
 	}
 	if publishedLayout != "" {
@@ -177,7 +177,7 @@ func findDuplicates(set *Set, checks []fileCheck) []Duplicate {
 		}
 		filesByHash[hash] = append(filesByHash[hash], FileRef{splitName, disk.Text(row.label()), disk.Text(row.image().Path)})
 	}
-	return duplicates(hashes, filesByHash)
+	return groupsOfDuplicates(hashes, filesByHash)
 }
 
 // Leaks reports whether the set is a benchmark and has classes in both splits, although its test classes must be unseen.
@@ -191,12 +191,12 @@ func (s *SplitReport) usable() bool { return len(s.Missing) == 0 && len(s.Unread
 
 // fileCheck is the outcome for one file.
 type fileCheck struct {
-	bytes   int64
-	sum     string      // SHA-256 in hexadecimal; "" if it was not read
-	missing bool        // The file does not exist. It then has a reason too.
-	reason  string      // why the file cannot be used; "" if it can
-	faint   string      // why the image is nearly black, see Split.Faint; "" for most
-	size    image.Point // width and height of the whole file's image; zero if it was not decoded
+	bytes       int64
+	sum         string      // SHA-256 in hexadecimal; "" if it was not read
+	missing     bool        // The file does not exist. It then has a reason too.
+	reason      string      // why the file cannot be used; "" if it can
+	faintReason string      // why the image is nearly black, see Split.Faint; "" for most
+	size        image.Point // width and height of the whole file's image; zero if it was not decoded
 }
 
 // checkImages returns the outcome for each image.
@@ -228,7 +228,7 @@ func (s *Split) check(i int) fileCheck {
 		c.reason = err.Error()
 	} else {
 		c.size = img.Bounds().Size()
-		c.faint = faint(img, func() ([]byte, error) { return data, nil }) // It asks for the file's bytes only if the image is dark.
+		c.faintReason = faint(img, func() ([]byte, error) { return data, nil }) // It asks for the file's bytes only if the image is dark.
 	}
 	return c
 }
@@ -280,7 +280,7 @@ func (s *Set) ClassesInBoth() []string {
 }
 
 // groupsOfDuplicates returns the groups of two or more files that have the same content hash, in the order of hashes.
-func duplicates(hashes []string, filesByHash map[string][]FileRef) []Duplicate {
+func groupsOfDuplicates(hashes []string, filesByHash map[string][]FileRef) []Duplicate {
 	out := []Duplicate{}
 	for _, hash := range hashes {
 		files := filesByHash[hash]

@@ -35,7 +35,7 @@ func (r *Report) String() string {
 		r.Train.describe(&b, "train")
 		r.Test.describe(&b, "test")
 		r.Rest.describeRest(&b)
-		describeWhole(&b, r.findings())
+		writeWholeDataset(&b, r.findings())
 	}
 	if r.Published != "" && len(r.Differences) == 0 { // Published names the benchmark that the counts were compared with.
 		fmt.Fprintf(&b, "the counts are those of %s\n", r.Published)
@@ -68,16 +68,16 @@ func (r *Report) verdict(all SplitReport) string {
 // findings formats the findings that concern no single split.
 func (r *Report) findings() string {
 	var b strings.Builder
-	list(&b, r.Unread, layouts.UnreadImage, layouts.UnreadImages) // the images in formats that are not supported
-	if r.Leaks() {                                                // The set is a benchmark, whose test classes must be unseen.
-		list(&b, r.ClassesInBoth, "class in both splits; a test class must not be trained on", "classes in both splits; a test class must not be trained on")
+	writeList(&b, r.Unread, layouts.UnreadImage, layouts.UnreadImages) // the images in formats that are not supported
+	if r.Leaks() {                                                     // The set is a benchmark, whose test classes must be unseen.
+		writeList(&b, r.ClassesInBoth, "class in both splits; a test class must not be trained on", "classes in both splits; a test class must not be trained on")
 	} else {
-		list(&b, r.ClassesInBoth, "class in both splits, which is tested as a known class", "classes in both splits, which are tested as known classes")
+		writeList(&b, r.ClassesInBoth, "class in both splits, which is tested as a known class", "classes in both splits, which are tested as known classes")
 	}
 	describeNotes(&b, r.Notes)
 	r.describeDuplicates(&b)
 	if r.Published != "" {
-		list(&b, r.Differences, "difference from "+r.Published+" as published", "differences from "+r.Published+" as published")
+		writeList(&b, r.Differences, "difference from "+r.Published+" as published", "differences from "+r.Published+" as published")
 	}
 	return b.String()
 }
@@ -91,7 +91,7 @@ func hasNoLabels(train, test []string) bool {
 const noSplits = "no given splits"
 
 // writeWholeDataset writes any findings under a heading, so that they do not seem to be those of the last split.
-func describeWhole(b *strings.Builder, findings string) {
+func writeWholeDataset(b *strings.Builder, findings string) {
 	if findings != "" {
 		b.WriteString("whole dataset:\n" + findings)
 	}
@@ -110,7 +110,7 @@ func (s *SplitReport) plus(t SplitReport) SplitReport {
 // describe writes the section of a split under its name: its counts, its queries and gallery, and its faults.
 func (s *SplitReport) describe(b *strings.Builder, name string) {
 	fmt.Fprintf(b, "%-6s %s, %s, %s; %s\n", name+":", phrase.Count(s.Classes, "class", "classes"), phrase.Count(s.Images, "image", "images"),
-		usertext.Bytes(s.Bytes), s.PerClass.images())
+		usertext.Bytes(s.Bytes), s.PerClass.perClassText())
 	describeQueries(b, s.Query, s.Gallery)
 	s.describeFaults(b)
 }
@@ -128,13 +128,13 @@ func (s *SplitReport) describeRest(b *strings.Builder) {
 
 // describeFaults lists the missing files, the unreadable ones, and the classes with a single image.
 func (s *SplitReport) describeFaults(b *strings.Builder) {
-	list(b, s.Missing, "missing file", "missing files")
+	writeList(b, s.Missing, "missing file", "missing files")
 	bad := make([]string, len(s.Unreadable))
 	for i, f := range s.Unreadable {
 		bad[i] = f.Path + ": " + f.Reason
 	}
-	list(b, bad, "unreadable file", "unreadable files")
-	list(b, s.Single, "class with a single image, which has no positive pair", "classes with a single image, which have no positive pair")
+	writeList(b, bad, "unreadable file", "unreadable files")
+	writeList(b, s.Single, "class with a single image, which has no positive pair", "classes with a single image, which have no positive pair")
 }
 
 // describeDuplicates lists the groups of identical files, one on each line. If the set has given splits, the heading counts the groups
@@ -152,7 +152,7 @@ func (r *Report) describeDuplicates(b *strings.Builder) {
 	if !r.halved {
 		ending += fmt.Sprintf(", %d of them across the splits", acrossSplits)
 	}
-	list(b, lines, "group"+ending, "groups"+ending)
+	writeList(b, lines, "group"+ending, "groups"+ending)
 }
 
 // nameCopies names a few of some files with equal content, among them one of each split, as in "train a/1.jpg = test b/7.jpg".
@@ -195,7 +195,7 @@ func describeNotes(b *strings.Builder, notes []string) {
 
 // writeList writes a heading and up to maxNamed items below it, or nothing if there are no items. The heading is their number,
 // followed by the text one or several.
-func list(b *strings.Builder, items []string, one, several string) {
+func writeList(b *strings.Builder, items []string, one, several string) {
 	if len(items) == 0 {
 		return
 	}

@@ -25,11 +25,11 @@ import (
 
 // Embedder is an open network. It is safe for concurrent use; calls wait for each other.
 type Embedder struct {
-	network *trained.Network // describes the model, with its recipe and its threshold
-	encoder *trained.Encoder // has the weights, and computes on the engines
-	engines []engine.Engine  // one for each copy of the network; the Embedder closes them
-	notes   notes            // what Notes returns
-	idle    chan struct{}    // holds a token while no call is embedding; unlike a mutex, it lets a context end the wait
+	network   *trained.Network // describes the model, with its recipe and its threshold
+	encoder   *trained.Encoder // has the weights, and computes on the engines
+	engines   []engine.Engine  // one for each copy of the network; the Embedder closes them
+	notes     notes            // what Notes returns
+	idleToken chan struct{}    // holds a token while no call is embedding; unlike a mutex, it lets a context end the wait
 }
 
 // Open opens a network. For a run of metrix, network is the folder of the run or of a checkpoint. For a pretrained model, it is
@@ -56,8 +56,8 @@ func Open(ctx context.Context, network string) (*Embedder, error) {
 	if note := placement.Note(); note != "" {
 		openNotes.Note(note)
 	}
-	e := &Embedder{network: opened, engines: engines, notes: openNotes, idle: make(chan struct{}, 1)}
-	e.idle <- struct{}{}
+	e := &Embedder{network: opened, engines: engines, notes: openNotes, idleToken: make(chan struct{}, 1)}
+	e.idleToken <- struct{}{}
 	e.encoder, err = opened.Encoder(engines, threads)
 	if err != nil {
 		return nil, errors.Join(err, devices.CloseAll(engines))
@@ -132,11 +132,11 @@ func (e *Embedder) EmbedContext(ctx context.Context, images []image.Image) ([][]
 		}
 	}
 	select {
-	case <-e.idle:
+	case <-e.idleToken:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	defer func() { e.idle <- struct{}{} }()
+	defer func() { e.idleToken <- struct{}{} }()
 	// The delivery says how a decoded image is stored before the transform, such as shrunk to a fixed shorter side. Its seed only
 	// chooses replacements for broken training images, so 0 will do.
 	dim, delivery := e.Dim(), e.network.Recipe.Data.Delivery(0)

@@ -183,7 +183,7 @@ func (b Batch) checkHasProxies(f *Form) error {
 
 // checkRangeAndGradient checks the arguments that select one share of the loss. It refuses a range [lo, hi) that is not within the
 // anchors, and buffers that are too short for the gradients. An empty range computes nothing, and so is always accepted.
-func checkShare(f *Form, grad Gradient, b Batch, mix Mix, lo, hi int) error {
+func checkRangeAndGradient(f *Form, grad Gradient, b Batch, mix Mix, lo, hi int) error {
 	if lo == hi {
 		return nil
 	}

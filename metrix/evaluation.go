@@ -45,7 +45,7 @@ type evaluation struct {
 	differentiate         bool       // gradients are wanted
 	classMixes            []classMix // how each class is mixed, by class number
 
-	share                      float64 // 1 / anchors of the global batch: the weight of one anchor in the mean
+	anchorShare                float64 // 1 / anchors of the global batch: the weight of one anchor in the mean
 	cleanFactors, mixedFactors factors
 	cleanTerms, mixedTerms     []float64 // each anchor's share of the clean and of the mixed loss, by index in layout.anchors
 	// network is the state for mixed rows that went through the network (Mix.Rows).
@@ -128,7 +128,7 @@ func (e *worker) viewOf(own layoutClass, i int) view {
 		positives = addSpan(positives, candidates+r.lo, candidates+r.hi)
 		at = candidates + r.hi
 	}
-	negatives = addSpan(negatives, at, candidates+e.memory)
+	negatives = addSpan(negatives, at, candidates+e.memoryRowCount)
 	e.viewPositives, e.viewNegatives = positives, negatives
 	v.positives, v.negatives = positives, negatives
 	v.h = e.h.row(row)
@@ -147,7 +147,7 @@ func addSpan(s []span, lo, hi int) []span {
 }
 
 // spansBefore returns the runs of s that begin before a column. The runs must be in ascending order, and none may cross the column.
-func before(s []span, column int) []span {
+func spansBefore(s []span, column int) []span {
 	for i, r := range s {
 		if r.lo >= column {
 			return s[:i]
@@ -157,7 +157,7 @@ func before(s []span, column int) []span {
 }
 
 // columnsIn returns the number of columns in all runs of s.
-func total(s []span) (n int) {
+func columnsIn(s []span) (n int) {
 	for _, r := range s {
 		n += r.hi - r.lo
 	}
@@ -220,8 +220,8 @@ func (e *worker) cleanTerm(v view, scale float64) float64 {
 	}
 	// The argument after the labels says how a label weighs a term: byLabel weighs it by y. negativeWeight weighs it by 1 - y, or
 	// by 1 with AllInDenominator.
-	pos := e.positive.clean(&f.Positive, p, y, byLabel, keptPos)
-	neg := e.negative.clean(&f.Negative, others, yOthers, f.negativeWeight(), keptNeg)
+	pos := e.positive.cleanSum(&f.Positive, p, y, byLabel, keptPos)
+	neg := e.negative.cleanSum(&f.Negative, others, yOthers, f.negativeWeight(), keptNeg)
 	value, cPos, cNeg := e.combine(e.cleanFactors, pos, neg) // cPos and cNeg are the derivatives with respect to pos and neg.
 	value *= scale
 	if !e.differentiate {
@@ -243,7 +243,7 @@ func (e *worker) cleanTerm(v view, scale float64) float64 {
 
 // cleanSum returns SUM w(y) rho(s) over the similarities s with the labels y, with the rho of the part p. kept is the extent, from the
 // least to the greatest, of the similarities whose weight is not zero. t keeps the single terms and their slopes, for addSlope.
-func (t *terms) clean(p *Part, s []float64, y []float32, w weight, kept extent) Sum {
+func (t *terms) cleanSum(p *Part, s []float64, y []float32, w weight, kept extent) Sum {
 	if kept.empty() {
 		return Sum{}
 	}
@@ -258,8 +258,8 @@ func (e *evaluation) combine(by factors, pos, neg Sum) (value, cPos, cNeg float6
 	sigPos, dSigPos := e.form.Positive.Sigma(pos)
 	sigNeg, dSigNeg := e.form.Negative.Sigma(neg)
 	outer, dOuter := e.form.tau(by.positive*sigPos + by.negative*sigNeg)
-	dOuter *= e.share
-	return outer * e.share, dOuter * by.positive * dSigPos, dOuter * by.negative * dSigNeg
+	dOuter *= e.anchorShare
+	return outer * e.anchorShare, dOuter * by.positive * dSigPos, dOuter * by.negative * dSigNeg
 }
 
 // labels returns the labels of clean pairs: ones for the positives, followed by zeros for the negatives. It overwrites sc.y.

@@ -124,14 +124,14 @@ func (w *buffers) addTiles(dst matrix, a strided, panels []float32, inner int) {
 	whole := 0 // the number of columns in whole tiles, which the kernel adds straight to dst
 	if dst.rows == tileRows {
 		whole = dst.cols / lanes * lanes
-		w.addTile(dst, &rows, a.colStride, panels[:whole*inner], inner)
+		w.runKernel(dst, &rows, a.colStride, panels[:whole*inner], inner)
 	}
 	if whole == dst.cols {
 		return
 	}
-	rest := claim(&w.tile, tileRows, padded(dst.cols-whole)) // This is a scratch matrix in the memory of w.tile.
+	rest := reuseMatrix(&w.tile, tileRows, padded(dst.cols-whole)) // This is a scratch matrix in the memory of w.tile.
 	clear(rest.data)
-	w.addTile(rest, &rows, a.colStride, panels[whole*inner:], inner)
+	w.runKernel(rest, &rows, a.colStride, panels[whole*inner:], inner)
 	for i := range dst.rows {
 		addTo(dst.row(i)[whole:], rest.row(i)[:dst.cols-whole])
 	}
@@ -139,7 +139,7 @@ func (w *buffers) addTiles(dst matrix, a strided, panels []float32, inner int) {
 
 // runKernel runs the micro-kernel on tileRows rows of a, whose elements are step apart, and adds the products to dst. With w.fused,
 // each multiply-add is rounded once instead of twice.
-func (w *buffers) addTile(dst matrix, a *[tileRows][]float32, step int, panels []float32, inner int) {
+func (w *buffers) runKernel(dst matrix, a *[tileRows][]float32, step int, panels []float32, inner int) {
 	if w.fused {
 		fusedTile(dst.data, dst.stride, a, step, panels, inner)
 	} else {
@@ -169,7 +169,7 @@ func (t *team) innerProducts(dst matrix, a, b selection, symmetric bool) {
 		}
 		for i := 0; i < wantedRows; i += groupLanes {
 			width := min(groupLanes, padded(a.rows-i))
-			block := claim(&t.buffers[thread].tile, blockRows, width) // This is a scratch matrix of the thread.
+			block := reuseMatrix(&t.buffers[thread].tile, blockRows, width) // This is a scratch matrix of the thread.
 			panelProducts(block, b, lo, hi, t.panels[i*dim:][:width*dim])
 			// block has a row for each row of b and a column for each row of a, so it is transposed into dst.
 			for lane := range min(width, wantedRows-i) {

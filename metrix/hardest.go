@@ -27,10 +27,10 @@ func easier(a, b hit) bool {
 // the scratch, and is valid until the next call.
 func (e *worker) mixedNegatives(v view) []span {
 	partners := e.partnersOf(&e.scratch, v.layoutClass)
-	e.mixable = common(e.mixable[:0], partners, v.negatives)
+	e.mixable = appendIntersection(e.mixable[:0], partners, v.negatives)
 	negatives := e.mixable
 	k := e.mix.Hardest
-	if k <= 0 || k >= total(negatives) {
+	if k <= 0 || k >= columnsIn(negatives) {
 		return negatives
 	}
 	e.hardest = e.hardest[:0]

@@ -13,7 +13,7 @@ func ntXentHyperbolic() Row {
 	return Row{
 		Name: "nt_xent_hyperbolic",
 		// A constant is its name, its default, and its least and greatest value.
-		Constants:  []Constant{positive("temperature", 0.2), {"curvature", 0.1, 1e-6, 100}, {"radius", 2.3, 1e-3, 100}},
+		Constants:  []Constant{positiveConstant("temperature", 0.2), {"curvature", 0.1, 1e-6, 100}, {"radius", 2.3, 1e-3, 100}},
 		Reductions: []Reduction{MeanOverTerms, MeanOverAnchors, MeanOverNonZero},
 		Build: func(f *Form, c map[string]float64) {
 			f.Listwise = mapSimilarities(nearness(c["curvature"], c["radius"]), softmaxOfPositives(c["temperature"], Line(1, 0)))
@@ -31,7 +31,7 @@ func nearness(c, r float64) Scalar {
 	q = min(q, 1-2e-3) // the same distance from the boundary as the authors keep
 	return func(s float64) (y, dy float64) {
 		// The distance of equal rows is 0, and has no derivative.
-		if 2-2*s < coincident {
+		if 2-2*s < coincidentBelow {
 			return 0, 0
 		}
 		denominator := 1 - 2*q*s + q*q

@@ -42,8 +42,8 @@ type layout struct {
 	rangeClasses []layoutClass // the classes of the range's anchors, by class number
 	rangeRows    int           // number of candidates in those classes
 
-	memory int    // number of rows in the cross-batch memory; they keep their order, after the candidates
-	runs   []span // the memory rows of rangeClasses, class by class, as runs
+	memoryRowCount int    // number of rows in the cross-batch memory; they keep their order, after the candidates
+	runs           []span // the memory rows of rangeClasses, class by class, as runs
 
 	classNumbers map[int32]int // label -> class number, with the classes of the range's anchors first
 
@@ -107,14 +107,14 @@ func (l *layout) countAnchors(anchors []int32, anchorsAreCandidates bool) {
 			continue // a proxy without rows
 		}
 		l.anchorCounts[number]++
-		if l.size(number)+l.memoryCounts[number] > ownRows {
+		if l.candidateCount(number)+l.memoryCounts[number] > ownRows {
 			l.anchorsWithPositive++
 		}
 	}
 }
 
 // candidateCount returns the number of candidates of class number n. It is valid after sortCandidates, when counts holds end positions.
-func (l *layout) size(n int) int {
+func (l *layout) candidateCount(n int) int {
 	if n == 0 {
 		return l.counts[0]
 	}
@@ -147,7 +147,7 @@ func (l *layout) sortCandidates(candidates []int32, classesInRange int) {
 // sortMemory counts the memory rows of every class, and lists those of each of rangeClasses as runs. In the worst case
 // every memory row is a run.
 func (l *layout) sortMemory(memory []int32) {
-	l.memory = len(memory)
+	l.memoryRowCount = len(memory)
 	l.memoryCounts = resize(l.memoryCounts, len(l.counts))
 	clear(l.memoryCounts)
 	l.runs = l.runs[:0]

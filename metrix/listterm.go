@@ -10,8 +10,8 @@ package metrix
 // cleanList returns the anchor's share of the clean loss of a Listwise and adds its gradient.
 func (e *worker) cleanList(v view) float64 {
 	n := e.neighbors(v)
-	// e.share is 1 over the number of anchors, and the factor turns that mean into the form's reduction.
-	scale := e.share * e.cleanFactors.positive
+	// e.anchorShare is 1 over the number of anchors, and the factor turns that mean into the form's reduction.
+	scale := e.anchorShare * e.cleanFactors.positive
 	if e.differentiate {
 		n.DS = e.c[:len(n.S)]
 		clear(n.DS)
@@ -114,7 +114,7 @@ func (e *worker) listOf(s []float64, y []float32) (value float64, slope []float6
 		clear(n.DS)
 	}
 	value, _ = e.form.Listwise.Loss(n)
-	scale := e.share * e.mixedFactors.positive
+	scale := e.anchorShare * e.mixedFactors.positive
 	for i := range n.DS {
 		n.DS[i] *= scale * e.mix.Weight
 	}

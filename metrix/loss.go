@@ -73,8 +73,8 @@ func (l *Loss) Prepare(ctx context.Context, b Batch, mix Mix) (func(grad Gradien
 		return nil, err
 	}
 	return func(grad Gradient, lo, hi int) (Value, error) {
-		// checkShare refuses a range outside the anchors, and buffers in grad that are too short.
-		if err := checkShare(&l.form, grad, b, mix, lo, hi); err != nil {
+		// checkRangeAndGradient refuses a range outside the anchors, and buffers in grad that are too short.
+		if err := checkRangeAndGradient(&l.form, grad, b, mix, lo, hi); err != nil {
 			return Value{}, err
 		}
 		return evaluate(grad, lo, hi)
@@ -171,7 +171,7 @@ func (l *Loss) evaluate(grad Gradient, b Batch, mix Mix, lo, hi int) Value {
 	e.groupNegatives(b.Labels)    // lists the columns of each group, if the form divides the classes into groups
 	e.network.arrange(l, grad, b) // sorts the mixes that have gone through the network (Mix.Rows), if there are any
 	l.compare()
-	l.reduce() // sets the factors of the reduction
+	l.setFactors() // sets the factors of the reduction
 	// rangeClasses are the classes of the anchors of the range. A worker is the scratch memory of one thread.
 	l.team.each(len(e.rangeClasses), func(thread, i int) { e.workers[thread].evaluateClass(e.rangeClasses[i]) })
 	if e.differentiate {
@@ -185,8 +185,8 @@ func (l *Loss) evaluate(grad Gradient, b Batch, mix Mix, lo, hi int) Value {
 func (l *Loss) compare() {
 	e, r := &l.e, &l.rows
 	mixesEmbeddings := e.mix.Weight > 0 && e.mix.Rows == nil
-	// The columns are the batch's candidates, which e.order lists by class, and then the e.memory rows of the cross-batch memory.
-	columns := len(e.order) + e.memory
+	// The columns are the batch's candidates, which e.order lists by class, and then the e.memoryRowCount rows of the cross-batch memory.
+	columns := len(e.order) + e.memoryRowCount
 	e.mixableColumns = len(e.order)
 	if e.mix.Memory {
 		e.mixableColumns = columns
@@ -195,56 +195,56 @@ func (l *Loss) compare() {
 	// g is needed if the anchors are themselves candidates, and for the lengths of mixes. It has rows only for the
 	// e.rangeRows candidates in the classes of the range's anchors.
 	if e.anchorsAreCandidates || mixesEmbeddings {
-		e.g = claim(&e.gStore, e.rangeRows, columns)
+		e.g = reuseMatrix(&e.gStore, e.rangeRows, columns)
 		// gram fills the candidates' columns with the products of the first rangeRows candidates with all. similarities(dst, a, b) writes
 		// a b^T, here to the memory's columns.
 		l.team.gram(e.g, r.candidates)
 		l.team.similarities(e.g.columns(len(e.order), columns), r.candidates.head(e.rangeRows), r.memory.all())
-		e.dg = e.gradientOf(&e.dgStore, e.rangeRows, columns)
+		e.dg = e.zeroedGradient(&e.dgStore, e.rangeRows, columns)
 	}
 	// If the anchors are candidates, g already has their similarities.
 	e.h, e.dh = e.g, e.dg
 	if !e.anchorsAreCandidates {
-		e.h = claim(&e.hStore, len(e.anchors), columns)
+		e.h = reuseMatrix(&e.hStore, len(e.anchors), columns)
 		l.team.similarities(e.h, r.anchors, r.candidates)
 		l.team.similarities(e.h.columns(len(e.order), columns), r.anchors, r.memory.all())
-		e.dh = e.gradientOf(&e.dhStore, len(e.anchors), columns)
+		e.dh = e.zeroedGradient(&e.dhStore, len(e.anchors), columns)
 	}
 	e.cleanTerms, e.mixedTerms = resize(e.cleanTerms, len(e.anchors)), resize(e.mixedTerms, len(e.anchors))
-	e.sizeWorkers(l.team.threads(), max(columns, e.network.widest)) // A worker also holds the similarities to the mixes of Mix.Rows.
+	e.sizeWorkers(l.team.threads(), max(columns, e.network.mostRowsOfClass)) // A worker also holds the similarities to the mixes of Mix.Rows.
 	if mixesEmbeddings {
-		e.claimMixes()
+		e.sizeMixMatrices()
 		// prepareMixes fills these matrices for the rows of one class.
 		l.team.each(len(e.rangeClasses), func(thread, i int) { l.prepareMixes(&e.workers[thread].scratch, e.rangeClasses[i]) })
 	}
 }
 
 // reuseMatrix returns a dense matrix backed by *store, which it grows if necessary. The contents are unspecified.
-func claim(store *[]float32, rows, columns int) matrix {
+func reuseMatrix(store *[]float32, rows, columns int) matrix {
 	*store = resize(*store, rows*columns)
 	return dense(*store, rows, columns)
 }
 
 // zeroedGradient is like reuseMatrix but zeroes the matrix. It returns an empty matrix if no gradient is wanted.
-func (e *evaluation) gradientOf(store *[]float32, rows, columns int) matrix {
+func (e *evaluation) zeroedGradient(store *[]float32, rows, columns int) matrix {
 	if !e.differentiate {
 		return matrix{}
 	}
-	m := claim(store, rows, columns)
+	m := reuseMatrix(store, rows, columns)
 	clear(m.data)
 	return m
 }
 
 // sizeMixMatrices sizes the matrices first and second, which have the coefficients of each mixed pair's two partners, and lambda. Unless
 // lambda differs among the pairs (Mix.PerPair, Mix.Draws), it needs a single row, which is filled here.
-func (e *evaluation) claimMixes() {
-	e.first = claim(&e.firstStore, e.rangeRows, e.mixableColumns)
-	e.second = claim(&e.secondStore, e.rangeRows, e.mixableColumns)
+func (e *evaluation) sizeMixMatrices() {
+	e.first = reuseMatrix(&e.firstStore, e.rangeRows, e.mixableColumns)
+	e.second = reuseMatrix(&e.secondStore, e.rangeRows, e.mixableColumns)
 	if e.mix.PerPair != nil || e.mix.Draws != nil {
-		e.lambda = claim(&e.lambdaStore, e.rangeRows, e.mixableColumns)
+		e.lambda = reuseMatrix(&e.lambdaStore, e.rangeRows, e.mixableColumns)
 		return
 	}
-	e.lambda = claim(&e.lambdaStore, 1, e.mixableColumns)
+	e.lambda = reuseMatrix(&e.lambdaStore, 1, e.mixableColumns)
 	for j := range e.lambda.data {
 		e.lambda.data[j] = float32(e.mix.Lambda)
 	}

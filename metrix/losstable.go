@@ -31,11 +31,11 @@ func laterRows() []Row { return []Row{supAP()} }
 
 // positiveConstant declares a constant that is a slope or a temperature. Below 1e-6, a float32 similarity carries no information.
 // A Constant literal is the name, the default, and the least and greatest value.
-func positive(name string, value float64) Constant { return Constant{name, value, 1e-6, 1e6} }
+func positiveConstant(name string, value float64) Constant { return Constant{name, value, 1e-6, 1e6} }
 
 // shiftConstant declares a constant that is a margin or an offset of similarities, and flagConstant one that is 0 (the default) or 1.
-func shift(name string, value float64) Constant { return Constant{name, value, -10, 10} }
-func flag(name string) Constant                 { return Constant{name, 0, 0, 1} }
+func shiftConstant(name string, value float64) Constant { return Constant{name, value, -10, 10} }
+func flagConstant(name string) Constant                 { return Constant{name, 0, 0, 1} }
 
 // contrastive has rho+ = m+ - s and rho- = [s-m]+, with m+ = positive_margin and m = margin. hinge = 1 makes rho+ = [m+ - s]+.
 // By default, m+ = 0, and the loss sums over pairs and averages over anchors. The other reductions give the other common variant: the
@@ -43,7 +43,7 @@ func flag(name string) Constant                 { return Constant{name, 0, 0, 1}
 func contrastive() Row {
 	return Row{
 		Name:       "contrastive",
-		Constants:  []Constant{shift("margin", 0.5), shift("positive_margin", 0), flag("hinge")},
+		Constants:  []Constant{shiftConstant("margin", 0.5), shiftConstant("positive_margin", 0), flagConstant("hinge")},
 		Reductions: []Reduction{MeanOverAnchors, MeanOverNonZero, MeanOverTerms},
 		Averaged:   map[string]float64{"positive_margin": 1, "hinge": 1},
 		Build: func(f *Form, c map[string]float64) {
@@ -62,7 +62,7 @@ func contrastive() Row {
 func contrastiveEuclidean() Row {
 	return Row{
 		Name:       "contrastive_euclidean",
-		Constants:  []Constant{shift("margin", 0.5)},
+		Constants:  []Constant{shiftConstant("margin", 0.5)},
 		Reductions: []Reduction{MeanOverNonZero, MeanOverAnchors, MeanOverTerms},
 		Build: func(f *Form, c map[string]float64) {
 			// TermDistanceHinge is [slope (d - shift)]+, on the distance d in place of the similarity.
@@ -79,7 +79,7 @@ func contrastiveEuclidean() Row {
 func multiSimilarity() Row {
 	return Row{
 		Name:      "multi_similarity",
-		Constants: []Constant{positive("beta", 18), positive("gamma", 75), shift("margin", 0.77), flag("miner"), shift("epsilon", 0.1)},
+		Constants: []Constant{positiveConstant("beta", 18), positiveConstant("gamma", 75), shiftConstant("margin", 0.77), flagConstant("miner"), shiftConstant("epsilon", 0.1)},
 		Preferred: map[string]float64{"beta": 2, "gamma": 50, "margin": 0.5},
 		Build: func(f *Form, c map[string]float64) {
 			b, g, m := c["beta"], c["gamma"], c["margin"]
@@ -96,7 +96,7 @@ func multiSimilarity() Row {
 func binomialDeviance() Row {
 	return Row{
 		Name:      "binomial_deviance",
-		Constants: []Constant{positive("beta", 2), positive("gamma", 50), shift("margin", 0.5)},
+		Constants: []Constant{positiveConstant("beta", 2), positiveConstant("gamma", 50), shiftConstant("margin", 0.5)},
 		Preferred: map[string]float64{"beta": 4, "gamma": 4},
 		Build: func(f *Form, c map[string]float64) {
 			b, g, m := c["beta"], c["gamma"], c["margin"]
@@ -109,7 +109,7 @@ func binomialDeviance() Row {
 func liftedStructure() Row {
 	return Row{
 		Name:      "lifted_structure",
-		Constants: []Constant{shift("margin", 1)},
+		Constants: []Constant{shiftConstant("margin", 1)},
 		Build: func(f *Form, c map[string]float64) {
 			f.SetPairLoss(PairLoss{
 				Positive: PairSum{TermExp, -1, 0, AggregateLog, 1}, Negative: PairSum{TermExp, 1, c["margin"], AggregateLog, 1}, Outer: OuterHinge,
@@ -123,7 +123,7 @@ func liftedStructure() Row {
 func nca() Row {
 	return Row{
 		Name:      "nca",
-		Constants: []Constant{positive("temperature", 1), flag("all")},
+		Constants: []Constant{positiveConstant("temperature", 1), flagConstant("all")},
 		Preferred: map[string]float64{"temperature": 0.1},
 		Build: func(f *Form, c map[string]float64) {
 			slope := 1 / c["temperature"]
@@ -138,7 +138,7 @@ func nca() Row {
 func proxyAnchor() Row {
 	return Row{
 		Name:      "proxy_anchor",
-		Constants: []Constant{positive("alpha", 32), shift("delta", 0.1)},
+		Constants: []Constant{positiveConstant("alpha", 32), shiftConstant("delta", 0.1)},
 		Build: func(f *Form, c map[string]float64) {
 			a, d := c["alpha"], c["delta"]
 			f.Anchors = Proxy
@@ -153,7 +153,7 @@ func proxyAnchor() Row {
 func proxyNCA() Row {
 	return Row{
 		Name:      "proxy_nca",
-		Constants: []Constant{positive("temperature", 1.0/9), flag("all")},
+		Constants: []Constant{positiveConstant("temperature", 1.0/9), flagConstant("all")},
 		Preferred: map[string]float64{"temperature": 1.0 / 18},
 		ProxyRate: 1, // The proxies learn at the network's rate, and not at 100 times that rate.
 		Build: func(f *Form, c map[string]float64) {
@@ -169,7 +169,7 @@ func proxyNCA() Row {
 func triplet() Row {
 	return Row{
 		Name:       "triplet",
-		Constants:  []Constant{shift("margin", 0.05), flag("cosine"), flag("smooth"), flag("swap"), flag("hard"), flag("semihard")},
+		Constants:  []Constant{shiftConstant("margin", 0.05), flagConstant("cosine"), flagConstant("smooth"), flagConstant("swap"), flagConstant("hard"), flagConstant("semihard")},
 		Reductions: []Reduction{MeanOverNonZero, MeanOverAnchors, MeanOverTerms},
 		Build: func(f *Form, c map[string]float64) {
 			distance, miner := Scalar(euclidean), everyTriplet()
@@ -191,7 +191,7 @@ func triplet() Row {
 func ntXent() Row {
 	return Row{
 		Name:       "nt_xent",
-		Constants:  []Constant{positive("temperature", 0.07)},
+		Constants:  []Constant{positiveConstant("temperature", 0.07)},
 		Reductions: []Reduction{MeanOverTerms, MeanOverAnchors, MeanOverNonZero},
 		Build:      func(f *Form, c map[string]float64) { f.Listwise = softmaxOfPositives(c["temperature"], Line(1, 0)) },
 	}
@@ -201,7 +201,7 @@ func ntXent() Row {
 func supCon() Row {
 	return Row{
 		Name:       "supcon",
-		Constants:  []Constant{positive("temperature", 0.1)},
+		Constants:  []Constant{positiveConstant("temperature", 0.1)},
 		Reductions: []Reduction{MeanOverNonZero, MeanOverAnchors},
 		Build: func(f *Form, c map[string]float64) {
 			f.Listwise = supervisedContrast(c["temperature"])
@@ -218,7 +218,7 @@ func supCon() Row {
 func recallAtK() Row {
 	return Row{
 		Name:      "recall_at_k",
-		Constants: []Constant{positive("rank_temperature", 1), flag("by_k"), positive("temperature", 0.01), flag("count_query")},
+		Constants: []Constant{positiveConstant("rank_temperature", 1), flagConstant("by_k"), positiveConstant("temperature", 0.01), flagConstant("count_query")},
 		Build: func(f *Form, c map[string]float64) {
 			f.Listwise = smoothRecall(c["rank_temperature"], c["by_k"] != 0, c["temperature"], c["count_query"] != 0)
 			f.Virtual = true // Mixes within a class join the batch as further rows, which is this loss's only mixup.
@@ -230,7 +230,7 @@ func recallAtK() Row {
 func smoothAP() Row {
 	return Row{
 		Name:      "smooth_ap",
-		Constants: []Constant{positive("temperature", 0.01)},
+		Constants: []Constant{positiveConstant("temperature", 0.01)},
 		Build:     func(f *Form, c map[string]float64) { f.Listwise = smoothPrecision(c["temperature"]) },
 	}
 }

@@ -20,7 +20,7 @@ type marginSoftmax struct {
 func softmaxWithMargin(name string, margin Constant, rho func(margin float64) Scalar) Row {
 	return Row{
 		Name:      name,
-		Constants: []Constant{positive("scale", 64), margin, flag("average_mixes")},
+		Constants: []Constant{positiveConstant("scale", 64), margin, flagConstant("average_mixes")},
 		Preferred: map[string]float64{"average_mixes": 1},
 		ProxyRate: 1,
 		Build: func(f *Form, c map[string]float64) {

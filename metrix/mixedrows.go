@@ -39,12 +39,12 @@ func (m *MixedRows) Operator() Operator {
 // e.rangeClasses[n], if that exists. e.anchors lists the range's A anchors, by class. The index i of an anchor is its position there,
 // and e.anchors[i].index its number in the whole batch.
 type network struct {
-	rows           *MixedRows // nil if the evaluation has no such mixes
-	exampleAnchors bool       // the anchors are examples and not proxies, so First may be the anchor itself
-	dim            int        // length of an embedding
-	order          []int32    // indices of the mixed rows, sorted by the class of First, for the classes of the range
-	widest         int        // the largest number of mixed rows of one class
-	usedPairs      int        // number of pairs of an anchor of the whole batch and a mixed row that it uses, for a mean over terms
+	rows            *MixedRows // nil if the evaluation has no such mixes
+	exampleAnchors  bool       // the anchors are examples and not proxies, so First may be the anchor itself
+	dim             int        // length of an embedding
+	order           []int32    // indices of the mixed rows, sorted by the class of First, for the classes of the range
+	mostRowsOfClass int        // the largest number of mixed rows of one class
+	usedPairs       int        // number of pairs of an anchor of the whole batch and a mixed row that it uses, for a mean over terms
 
 	anchors    matrix    // the anchors' rows: the caller's embeddings, or the unit proxies
 	mixedGrad  []float32 // the caller's Gradient.Mixed
@@ -68,7 +68,7 @@ func (net *network) arrange(l *Loss, grad Gradient, b Batch) {
 		anchorRows = l.rows.proxies // These are scaled to unit length.
 	}
 	net.anchors = dense(anchorRows, len(anchorRows)/b.Dim, b.Dim)
-	net.sort(e, b.Labels)
+	net.sortByClass(e, b.Labels)
 	if e.differentiate { // Gradients are wanted.
 		net.anchorGrad = resize(net.anchorGrad, len(e.anchors)*b.Dim)
 		clear(net.anchorGrad)
@@ -77,7 +77,7 @@ func (net *network) arrange(l *Loss, grad Gradient, b Batch) {
 
 // sortByClass is a stable counting sort of the mixed rows by the class of First. Each class of the range's anchors gets its rows as
 // net.order[mixLo:mixHi]. It also counts net.usedPairs, over all classes.
-func (net *network) sort(e *evaluation, labels []int32) {
+func (net *network) sortByClass(e *evaluation, labels []int32) {
 	net.classOfRow = resize(net.classOfRow, len(net.rows.First))
 	// The first pass counts the rows of each class in its mixHi, which starts at 0. A class without a number has no anchors.
 	for v, first := range net.rows.First {
@@ -97,7 +97,7 @@ func (net *network) sort(e *evaluation, labels []int32) {
 	for classNumber := range e.rangeClasses {
 		class := &e.rangeClasses[classNumber]
 		count := class.mixHi
-		net.widest = max(net.widest, count)
+		net.mostRowsOfClass = max(net.mostRowsOfClass, count)
 		class.mixLo, class.mixHi = start, start
 		start += count
 	}
@@ -125,7 +125,7 @@ func (net *network) usersOfRow(e *evaluation, n int) int {
 
 // rowsUsedBy lists the mixed rows that anchor i uses, in their order. class is the anchor's class. s has their similarities to
 // the anchor, and y their labels. The results use e's scratch, and are valid until the next call.
-func (net *network) row(e *worker, class layoutClass, i int) (used []int32, s []float64, y []float32) {
+func (net *network) rowsUsedBy(e *worker, class layoutClass, i int) (used []int32, s []float64, y []float32) {
 	anchorIndex := int32(e.anchors[i].index)
 	anchorRow := net.anchors.row(int(anchorIndex))
 	used = e.used[:0]
@@ -137,14 +137,16 @@ func (net *network) row(e *worker, class layoutClass, i int) (used []int32, s []
 		}
 		n := len(used)
 		used = append(used, v)
-		e.s[n], e.y[n] = dot64(anchorRow, net.mixed(v)), net.rows.Lambda[v]
+		e.s[n], e.y[n] = dot64(anchorRow, net.mixedEmbedding(v)), net.rows.Lambda[v]
 	}
 	e.used = used
 	return used, e.s[:len(used)], e.y[:len(used)]
 }
 
 // mixedEmbedding returns the embedding of mixed row v.
-func (net *network) mixed(v int32) []float32 { return net.rows.Embeddings[int(v)*net.dim:][:net.dim] }
+func (net *network) mixedEmbedding(v int32) []float32 {
+	return net.rows.Embeddings[int(v)*net.dim:][:net.dim]
+}
 
 // dot64 returns the inner product of two rows in float64, where products of float32 are exact, so
 // that every processor gives the same bits.
@@ -163,7 +165,7 @@ func dot64(a, b []float32) float64 {
 // no lock.
 func (e *worker) networkTerm(class layoutClass, i int) float64 {
 	net := &e.network
-	used, s, y := net.row(e, class, i)
+	used, s, y := net.rowsUsedBy(e, class, i)
 	value, slope := e.mixesOf(s, y)
 	if slope == nil {
 		return value
@@ -173,7 +175,7 @@ func (e *worker) networkTerm(class layoutClass, i int) float64 {
 	clear(e.rowGrad)
 	for j, v := range used {
 		c := slope[j]
-		for k, x := range net.mixed(v) {
+		for k, x := range net.mixedEmbedding(v) {
 			e.rowGrad[k] += c * float64(x)
 		}
 		if net.mixedGrad != nil {
@@ -219,7 +221,7 @@ func (e *worker) mixesOf(s []float64, y []float32) (value float64, slope []float
 }
 
 // anchorGradientMatrix returns anchorGrad, in the order of e.anchors. It has no rows if no mixes went through the network.
-func (net *network) gradient() matrix {
+func (net *network) anchorGradientMatrix() matrix {
 	if net.rows == nil {
 		return matrix{}
 	}

@@ -92,19 +92,19 @@ func (r *rows) mixSquaredLength(i, j int, lam float64) (sum float64) {
 // mixes is M(a): the first rows of its pairs, and the negatives each of them is mixed with. Its fields first and second are these
 // columns, whereas the evaluation's matrices of the same names are their weights.
 type mixes struct {
-	view   // the anchor; it provides h and dh
-	first  []span
-	second []span
-	anchor bool // the first row is the anchor itself, so s(a, a) is the constant 1
+	view          // the anchor; it provides h and dh
+	first         []span
+	second        []span
+	firstIsAnchor bool // the first row is the anchor itself, so s(a, a) is the constant 1
 }
 
 // pairsOf returns M(a) for the pair type of the anchor's class: P(a) x N(a) or {a} x N(a).
 func (e *worker) pairsOf(v view) mixes {
 	// The columns from len(e.order) on are memory rows, whose positives are never mixed. mixedNegatives may keep only the hardest
 	// negatives. Its result is valid until its next call.
-	m := mixes{view: v, first: before(v.positives, len(e.order)), second: e.mixedNegatives(v)}
+	m := mixes{view: v, first: spansBefore(v.positives, len(e.order)), second: e.mixedNegatives(v)}
 	if e.mixesAnchor(v.layoutClass.number) {
-		m.anchor = true
+		m.firstIsAnchor = true
 		m.first = []span{{v.self, v.self + 1}} // self is the anchor's own column.
 	}
 	return m
@@ -154,7 +154,7 @@ func (e *worker) each(m mixes, visit func(p int, n span, s []float64, y []float3
 	for _, firsts := range m.first {
 		for p := firsts.lo; p < firsts.hi; p++ {
 			similarity := 1.0 // s(a, p)
-			if !m.anchor {
+			if !m.firstIsAnchor {
 				similarity = float64(m.h[p])
 			}
 			lambda := e.lambda.row(min(p, e.lambda.rows-1)) // e.lambda has a single row if the step has one lambda.
@@ -193,7 +193,7 @@ func (e *evaluation) backward(m mixes, p int, n span, c, s []float64) {
 		dAnchorSecond[j] += float32(slope * b)
 		dFirstSecond[j] -= float32(slope * s[j] * a * b)
 	}
-	if !m.anchor { // s(a, a) is a constant, and has no gradient.
+	if !m.firstIsAnchor { // s(a, a) is a constant, and has no gradient.
 		m.dh[p] += float32(dAnchorFirst)
 	}
 }

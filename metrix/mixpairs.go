@@ -72,7 +72,7 @@ func ChooseNegatives(b Batch, c PairChoice, first, end int) ([]int32, error) {
 		if lo >= hi {
 			return
 		}
-		s := claim(&scores[thread], hi-lo, rowsPerBlock) // a matrix in the thread's memory
+		s := reuseMatrix(&scores[thread], hi-lo, rowsPerBlock) // a matrix in the thread's memory
 		teams[thread].similarities(s, x.rowRange(lo, hi).all(), x.rowRange(blockLo, blockHi).all())
 		for i := lo; i < hi; i++ {
 			chooseRow(chosen[(i-first)*c.Hardest:][:c.Hardest], &scratches[thread], b, i, blockLo, s.row(i-lo))

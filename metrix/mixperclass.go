@@ -189,7 +189,7 @@ func (e *evaluation) partnersOf(sc *scratch, class layoutClass) []span {
 }
 
 // appendIntersection appends to dst the columns that are in both lists of runs.
-func common(dst, a, b []span) []span {
+func appendIntersection(dst, a, b []span) []span {
 	for _, x := range a {
 		for _, y := range b {
 			dst = addSpan(dst, max(x.lo, y.lo), min(x.hi, y.hi))

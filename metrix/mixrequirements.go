@@ -34,7 +34,7 @@ func (f Form) LeastMix() (per string, mixes int) {
 func (f Form) learnsFrom(y ...float32) bool {
 	f.Tau = nil // ignores tau, which has a slope somewhere even if it is flat here
 	// A minimal evaluation of one anchor with the weight 1 is enough for mixesOf, which returns the mixed loss and its slope.
-	e := evaluation{form: &f, mix: Mix{Weight: 1}, share: 1, mixedFactors: factors{1, 1}, differentiate: true}
+	e := evaluation{form: &f, mix: Mix{Weight: 1}, anchorShare: 1, mixedFactors: factors{1, 1}, differentiate: true}
 	s := make([]float64, len(y))
 	for i := range s {
 		s[i] = 0.5 / float64(i+1)

@@ -61,7 +61,7 @@ const (
 // SetPairLoss sets Tau, Positive, Negative and Miner of a form from data. Unlike a form of arbitrary functions, it then runs on GPUs, too.
 func (f *Form) SetPairLoss(l PairLoss) {
 	f.pairs = &l // The method PairLoss returns this.
-	f.Positive, f.Negative = l.Positive.part(), l.Negative.part()
+	f.Positive, f.Negative = l.Positive.toPart(), l.Negative.toPart()
 	f.Miner = nil
 	// OuterIdentity is not in the map, because a nil Tau is the identity.
 	f.Tau = map[Outer]Scalar{OuterHinge: Hinge(1, 0), OuterSoftplus: softplus}[l.Outer] // Hinge(1, 0) is max(x, 0).
@@ -71,7 +71,7 @@ func (f *Form) SetPairLoss(l PairLoss) {
 }
 
 // toPart returns the functions Rho and Sigma that the data describes. Each returns its value and its derivative.
-func (s PairSum) part() Part {
+func (s PairSum) toPart() Part {
 	// The line serves both TermLinear and TermExp, because the Rho of an Exponential part is the exponent.
 	p := Part{Rho: Line(s.Slope, s.Shift), Exponential: s.Term == TermExp, Sigma: Identity}
 	scale := cmp.Or(s.Scale, 1)

@@ -7,15 +7,15 @@ package metrix
 // The receiver e is the evaluation of one batch, or a worker, which is one of its threads (evaluation.go). A mix.Weight of 0 means no mixup.
 // mix.Rows is set if the mixes come out of the network, and nil if embeddings are mixed.
 //
-// Classes are numbered densely. e.anchorCounts has the number of anchors of each class in the whole batch, and e.size(class) that of its
-// candidates; len(e.order) counts all candidates. e.memory is the number of rows in the cross-batch memory, and e.memoryCounts has
+// Classes are numbered densely. e.anchorCounts has the number of anchors of each class in the whole batch, and e.candidateCount(class) that of its
+// candidates; len(e.order) counts all candidates. e.memoryRowCount is the number of rows in the cross-batch memory, and e.memoryCounts has
 // them by class. e.anchorsAreCandidates is true unless the form has proxies. The range is the anchors that this evaluation covers.
 
 // Factors returns the factors of the sums before the outermost function, for callers that compute the loss elsewhere. Their order is
 // clean positive, clean negative, mixed positive, mixed negative. They follow from the labels, so they are not available for a
 // form whose reduction is MeanOverNonZero.
 func (l *Loss) Factors(b Batch, mix Mix) [4]float64 {
-	if l.form.Reduction == MeanOverAnchors && !l.form.MeanOverPresent && !l.form.averages(mix) {
+	if l.form.Reduction == MeanOverAnchors && !l.form.MeanOverPresent && !l.form.averagesMixTerms(mix) {
 		return [4]float64{1, 1, 1, 1}
 	}
 	e := &l.e
@@ -23,13 +23,13 @@ func (l *Loss) Factors(b Batch, mix Mix) [4]float64 {
 	e.form, e.mix, e.lo, e.hi, e.differentiate = &l.form, mix, 0, 0, false
 	l.sort(b)
 	e.network.arrange(l, Gradient{}, b) // This counts the pairs of mix.Rows. No gradient is wanted.
-	l.reduce()
+	l.setFactors()
 	return [4]float64{e.cleanFactors.positive, e.cleanFactors.negative, e.mixedFactors.positive, e.mixedFactors.negative}
 }
 
 // CountsMixes reports whether Loss.Factors depends on the pairs in mix.Rows. If not, these may be left empty.
 func (f Form) CountsMixes(mix Mix) bool {
-	return f.Reduction == MeanOverTerms || (f.Reduction == MeanOverAnchors && f.averages(mix))
+	return f.Reduction == MeanOverTerms || (f.Reduction == MeanOverAnchors && f.averagesMixTerms(mix))
 }
 
 // termCounts has a number of terms for each part of the clean and of the mixed loss. A Listwise has only the positive parts.
@@ -46,9 +46,9 @@ const (
 // setFactors sets e.cleanFactors and e.mixedFactors, each of which has a factor for the positive and for the negative part. A factor
 // is 1 for the mean over all anchors. With MeanOverPresent, the positive one is anchors/present, where an anchor is present if it has a
 // positive, or in the mixed loss a mix. It is anchors/terms for a mean over the terms, or over the strictly positive terms.
-func (l *Loss) reduce() {
+func (l *Loss) setFactors() {
 	e := &l.e
-	anchors := 1 / e.share // the number of anchors of the global batch
+	anchors := 1 / e.anchorShare // the number of anchors of the global batch
 	e.cleanFactors, e.mixedFactors = factors{1, 1}, factors{1, 1}
 	if l.form.MeanOverPresent {
 		e.cleanFactors.positive = ratio(anchors, e.anchorsWithPositive)
@@ -78,7 +78,7 @@ func (l *Loss) reduce() {
 
 // averagesMixTerms reports whether the mixed loss is a mean over its terms, whatever the Reduction is. That is so for a Listwise with
 // averagesMixes that has several terms for each anchor.
-func (f *Form) averages(mix Mix) bool {
+func (f *Form) averagesMixTerms(mix Mix) bool {
 	return f.averagesMixes && mix.Weight > 0 && f.Listwise != nil && f.Listwise.Terms != nil
 }
 
@@ -104,10 +104,10 @@ func (e *evaluation) anchorsWithMix() (n int) {
 // number of first partners times that of the negatives. At the input and feature levels every row of the batch is the first partner
 // of some mix, if it has a negative (ChoosePairs).
 func (e *evaluation) pairCount(class int) int {
-	firsts, negatives := e.size(class), len(e.order)-e.size(class)
+	firsts, negatives := e.candidateCount(class), len(e.order)-e.candidateCount(class)
 	// A class may be mixed only with a block of rows (Mix.Blocks), which includes its own. An empty block stands for all rows.
 	if block := e.classMixes[class].block; block.lo < block.hi {
-		negatives = block.hi - block.lo - e.size(class)
+		negatives = block.hi - block.lo - e.candidateCount(class)
 	}
 	// The first partners are the anchor alone, or else the candidates of its class, without the anchor if it is one of them.
 	switch {
@@ -117,7 +117,7 @@ func (e *evaluation) pairCount(class int) int {
 		firsts--
 	}
 	if e.mix.Memory { // The rows of other classes in the cross-batch memory are negatives too.
-		negatives += e.memory - e.memoryCounts[class]
+		negatives += e.memoryRowCount - e.memoryCounts[class]
 	}
 	if e.mix.Hardest > 0 { // Only so many of the most similar negatives are mixed.
 		negatives = min(negatives, e.mix.Hardest)
@@ -139,9 +139,9 @@ func (e *evaluation) countTerms() (n termCounts) {
 		self = 1
 	}
 	for class, anchors := range e.anchorCounts {
-		inBatch, inMemory := e.size(class), e.memoryCounts[class]
+		inBatch, inMemory := e.candidateCount(class), e.memoryCounts[class]
 		positives := inBatch + inMemory - self
-		negatives := len(e.order) - inBatch + e.memory - inMemory
+		negatives := len(e.order) - inBatch + e.memoryRowCount - inMemory
 		positiveTerms, negativeTerms := terms(positives, negatives)
 		n[cleanPositive] += anchors * positiveTerms
 		n[cleanNegative] += anchors * negativeTerms
@@ -187,7 +187,7 @@ func (e *worker) countClass(class layoutClass) {
 		// pairs (pairsOf). A Listwise needs all of the latter at once (collect), and other forms take them piece by piece (each).
 		switch {
 		case e.mix.Rows != nil:
-			_, s, y := e.network.row(e, class, i)
+			_, s, y := e.network.rowsUsedBy(e, class, i)
 			e.countMixes(s, y)
 		case f.Listwise != nil:
 			s, y := e.collect(e.pairsOf(v))

@@ -94,7 +94,7 @@ func NewFormReduced(name string, params map[string]float64, reduction string) (F
 	if row.Build == nil {
 		return Form{}, errprefix.Metrix.Errorf("loss form %s is registered without a Build function; give it one", name)
 	}
-	chosen, err := row.reduction(reduction)
+	chosen, err := row.reductionNamed(reduction)
 	if err != nil {
 		return Form{}, err
 	}
@@ -109,7 +109,7 @@ func NewFormReduced(name string, params map[string]float64, reduction string) (F
 }
 
 // reductionNamed returns the reduction of that name, or the row's default for "".
-func (r Row) reduction(name string) (Reduction, error) {
+func (r Row) reductionNamed(name string) (Reduction, error) {
 	valid := r.Reductions
 	if len(valid) == 0 {
 		valid = []Reduction{MeanOverAnchors}
@@ -140,7 +140,7 @@ func (r Row) constants(params map[string]float64, by Reduction) (map[string]floa
 	for _, name := range slices.Sorted(maps.Keys(params)) {
 		i := slices.IndexFunc(r.Constants, func(c Constant) bool { return c.Name == name })
 		if i < 0 {
-			return nil, errprefix.Metrix.Errorf("loss form %s has no parameter %q; it has %s", r.Name, name, r.list())
+			return nil, errprefix.Metrix.Errorf("loss form %s has no parameter %q; it has %s", r.Name, name, r.constantsText())
 		}
 		c, v := r.Constants[i], params[name]
 		if math.IsNaN(v) || v < c.Min || v > c.Max {
@@ -152,7 +152,7 @@ func (r Row) constants(params map[string]float64, by Reduction) (map[string]floa
 }
 
 // constantsText returns the row's constants with their defaults, for messages.
-func (r Row) list() string {
+func (r Row) constantsText() string {
 	if len(r.Constants) == 0 {
 		return "none"
 	}

@@ -13,12 +13,12 @@ type rows struct {
 	candidates, anchors selection // unit rows; anchors is unused where anchors are candidates
 	memory              matrix    // the caller's Batch.Memory, not a copy
 
-	labels  []int32   // class of each proxy
-	proxies []float32 // the proxies, normalised to unit length
-	scales  []float64 // 1 / norm of each raw proxy
+	proxyLabels []int32   // class of each proxy
+	proxies     []float32 // the proxies, normalised to unit length
+	scales      []float64 // 1 / norm of each raw proxy
 
-	anchorIndex []int     // the row of each anchor in the batch, or among the proxies
-	result      []float32 // the memory behind the result of backwardRows
+	anchorIndex  []int     // the row of each anchor in the batch, or among the proxies
+	productStore []float32 // the memory behind the result of backwardRows
 }
 
 // normalizeProxies normalises the proxies of a batch, once for all its ranges.
@@ -41,15 +41,15 @@ func (l *Loss) sort(b Batch) {
 	e.anchorsAreCandidates = !l.form.UsesProxies()
 	anchorLabels, candidateLabels := b.Labels, b.Labels
 	// Batch.Classes counts the proxies. A class may have several (Form.Centers), which are adjacent.
-	r.labels = resize(r.labels, b.Classes())
-	for proxy := range r.labels {
-		r.labels[proxy] = int32(proxy / max(l.form.Centers, 1))
+	r.proxyLabels = resize(r.proxyLabels, b.Classes())
+	for proxy := range r.proxyLabels {
+		r.proxyLabels[proxy] = int32(proxy / max(l.form.Centers, 1))
 	}
 	if l.form.Anchors == Proxy {
-		anchorLabels = r.labels
+		anchorLabels = r.proxyLabels
 	}
 	if l.form.Candidates == Proxy {
-		candidateLabels = r.labels
+		candidateLabels = r.proxyLabels
 	}
 	e.classOf, e.sampled = anchorLabels, b.Sampled // Sampled lists the classes of a step with Partial FC, and is nil otherwise.
 	lo, hi := e.lo, e.hi                           // This is the range of anchors that the layout is built for.
@@ -65,8 +65,8 @@ func (l *Loss) sort(b Batch) {
 	}
 	// build makes the layout: e.order has the candidate at each position, and e.anchors has the anchors [lo, hi).
 	e.build(anchorLabels, candidateLabels, b.MemoryLabels, lo, hi, e.anchorsAreCandidates)
-	e.arrangeMixes(b.Labels)                 // This gives each class of the layout its lambda and its type of pairs.
-	e.share = 1 / float64(len(anchorLabels)) // This is one anchor's weight in the mean over the batch.
+	e.arrangeMixes(b.Labels)                       // This gives each class of the layout its lambda and its type of pairs.
+	e.anchorShare = 1 / float64(len(anchorLabels)) // This is one anchor's weight in the mean over the batch.
 }
 
 // orderByClass sets e.byClass, which lists the rows class by class, or is nil without Batch.ByClass. All ranges of a batch share it,
@@ -141,7 +141,7 @@ func (l *Loss) backward(grad Gradient, b Batch) {
 	}
 	// byMixes is the anchors' gradient from mixed rows that went through the network, and may be empty. Where the anchors are
 	// candidates, backwardCandidates has added the rest of their gradient already.
-	byMixes := e.network.gradient()
+	byMixes := e.network.anchorGradientMatrix()
 	if !e.anchorsAreCandidates {
 		da := l.backwardRows(e.dh)
 		if l.form.Anchors == Proxy { // adds both gradients first, since their sum goes back through the normalisation
@@ -157,7 +157,7 @@ func (l *Loss) backward(grad Gradient, b Batch) {
 // valid until the next call.
 func (l *Loss) backwardRows(d matrix) matrix {
 	r := &l.rows
-	result := claim(&r.result, d.rows, r.memory.cols) // memory.cols is Batch.Dim, even without memory rows.
+	result := reuseMatrix(&r.productStore, d.rows, r.memory.cols) // memory.cols is Batch.Dim, even without memory rows.
 	clear(result.data)
 	// multiply adds to result. The columns of d for the candidates come first, and those for the memory rows follow.
 	l.team.multiply(result, d.strided(), r.candidates)
@@ -186,7 +186,7 @@ func (l *Loss) backwardCandidates(addGradient destination) {
 	// These are the rows [R, N). lo and hi count from R.
 	l.team.blocks(len(e.order)-rangeRows, blockRows, func(thread, lo, hi int) {
 		scratch := &l.team.buffers[thread]
-		dx := claim(&scratch.block, hi-lo, top.cols)
+		dx := reuseMatrix(&scratch.block, hi-lo, top.cols)
 		clear(dx.data)
 		if rangeRows > 0 {
 			scratch.multiply(dx, e.dg.transposed().from(rangeRows+lo, 0), r.candidates.head(rangeRows))

@@ -54,7 +54,7 @@ const (
 
 // newSoftmax32 returns nil for a form that needs the general evaluation.
 func newSoftmax32(f Form, threads int) *softmax32 {
-	if !f.Float32 || f.softmax == nil || f.Reduction != MeanOverAnchors || !inFloat32(f.softmax.scale) {
+	if !f.Float32 || f.softmax == nil || f.Reduction != MeanOverAnchors || !hasSafeMagnitude(f.softmax.scale) {
 		return nil
 	}
 	s := &softmax32{margin: *f.softmax, team: newTeam(threads)}
@@ -65,7 +65,7 @@ func newSoftmax32(f Form, threads int) *softmax32 {
 }
 
 // hasSafeMagnitude reports whether x lies between leastMagnitude and mostMagnitude. It is false for NaN.
-func inFloat32(x float64) bool { return x > leastMagnitude && x < mostMagnitude }
+func hasSafeMagnitude(x float64) bool { return x > leastMagnitude && x < mostMagnitude }
 
 // takesSoftmax32 reports whether softmax32 can evaluate a batch: it has no mix and no memory, at least two proxies, and a proxy for
 // every label.
@@ -104,9 +104,9 @@ func (s *softmax32) evaluate(ctx context.Context, grad Gradient, b Batch, lo, hi
 func (s *softmax32) forward() {
 	proxies, width := s.proxies(), padded(s.anchors.rows) // width is the number of anchors, rounded up to whole vectors.
 	blocks := (proxies.rows + blockRows - 1) / blockRows
-	s.terms = claim(&s.termsStore, proxies.rows, width)
-	s.tops = claim(&s.topsStore, blocks, width)
-	s.weights = claim(&s.weightsStore, blocks, width)
+	s.terms = reuseMatrix(&s.termsStore, proxies.rows, width)
+	s.tops = reuseMatrix(&s.topsStore, blocks, width)
+	s.weights = reuseMatrix(&s.weightsStore, blocks, width)
 	s.inverseNorms = resize(s.inverseNorms, proxies.rows)
 	s.target = resize(s.target, s.anchors.rows)
 	s.operand.pack(s.transposedAnchors(width))
@@ -133,7 +133,7 @@ func invertNorms(dst []float32, w matrix) {
 	clear(dst)
 	for i := range dst {
 		squared := float64(dot32(w.row(i), w.row(i)))
-		if inFloat32(squared) {
+		if hasSafeMagnitude(squared) {
 			dst[i] = float32(inverseRoot(squared))
 		}
 	}
@@ -141,7 +141,7 @@ func invertNorms(dst []float32, w matrix) {
 
 // transposedAnchors returns the anchors as columns, padded with zeros to width columns.
 func (s *softmax32) transposedAnchors(width int) matrix {
-	t := claim(&s.transposedStore, s.anchors.cols, width)
+	t := reuseMatrix(&s.transposedStore, s.anchors.cols, width)
 	clear(t.data)
 	for i := range s.anchors.rows {
 		for k, v := range s.anchors.row(i) {
@@ -227,7 +227,7 @@ func (s *softmax32) backward(grad Gradient) {
 	// partClasses is the number of classes in a part, which has whole blocks. It does not depend on the number of threads.
 	partClasses := max(leastPartBlocks, (blocks+mostParts-1)/mostParts) * blockRows
 	// parts has a row for each part, with that part's sum of dX. The rows are added in order at the end.
-	parts := claim(&s.partsStore, (proxies.rows+partClasses-1)/partClasses, len(grad.Embeddings))
+	parts := reuseMatrix(&s.partsStore, (proxies.rows+partClasses-1)/partClasses, len(grad.Embeddings))
 	s.operand.pack(s.anchors)
 	s.team.blocks(proxies.rows, partClasses, func(thread, first, end int) {
 		threadBuffers, partSum := &s.team.buffers[thread], parts.row(first/partClasses)
@@ -265,7 +265,7 @@ func (s *softmax32) differentiate(lo, hi int) {
 func (s *softmax32) backwardProxies(dst []float32, threadBuffers *buffers, lo, hi int) {
 	proxies := s.proxies()
 	for c := lo; c < hi; c += tileRows {
-		d := claim(&threadBuffers.block, min(tileRows, hi-c), proxies.cols)
+		d := reuseMatrix(&threadBuffers.block, min(tileRows, hi-c), proxies.cols)
 		clear(d.data)
 		threadBuffers.multiplyPacked(d, s.terms.strided().from(c, 0), &s.operand) // d = G X
 		for i := range d.rows {

@@ -11,7 +11,7 @@ func subCenterArcFace() Row {
 		Name: "subcenter_arcface",
 		Constants: []Constant{
 			// A constant is its name, its default, and its least and greatest value.
-			positive("scale", 64), {"margin", 0.5, 0, 1.5}, {"margin_spread", 0, 0, 1.5}, {"centers", 1, 1, 100},
+			positiveConstant("scale", 64), {"margin", 0.5, 0, 1.5}, {"margin_spread", 0, 0, 1.5}, {"centers", 1, 1, 100},
 		},
 		Preferred: map[string]float64{"centers": 3},
 		ProxyRate: 1,

@@ -6,7 +6,7 @@ func supAP() Row {
 	return Row{
 		Name: "sup_ap",
 		// A constant is its name, its default, and its least and greatest value.
-		Constants: []Constant{positive("temperature", 0.01), {"rho", 100, 0, 1e6}, {"delta", 0.05, 0, 2}, {"offset", 1.44, 0, 1e6}},
+		Constants: []Constant{positiveConstant("temperature", 0.01), {"rho", 100, 0, 1e6}, {"delta", 0.05, 0, 2}, {"offset", 1.44, 0, 1e6}},
 		Build: func(f *Form, c map[string]float64) {
 			f.Listwise = boundedPrecision(stepFromAbove(c["temperature"], c["rho"], c["delta"], c["offset"]))
 		},

@@ -4,12 +4,12 @@ import "math"
 
 // coincidentBelow is the squared distance below which two unit rows count as equal: their
 // distance is 0 and has no derivative.
-const coincident = 1e-9
+const coincidentBelow = 1e-9
 
 // euclidean is the distance sqrt(2 - 2s) of unit rows with the similarity s, and its derivative.
 func euclidean(s float64) (y, dy float64) {
 	squared := 2 - 2*s
-	if squared < coincident {
+	if squared < coincidentBelow {
 		return 0, 0
 	}
 	d := math.Sqrt(squared)
@@ -33,7 +33,7 @@ func triplets(margin float64, distance Scalar, smooth, swap bool, miner tripletM
 		Between: swap, // It asks for the similarities between positives and negatives.
 		Terms:   miner.terms,
 		Loss: func(around Neighbors) (value float64, nonzero int) {
-			keep := miner.of(around, margin)
+			keep := miner.filterFor(around, margin)
 			for p := range around.Positives {
 				valueOfPositive, nonzeroOfPositive := tripletsOf(around, p, margin, distance, phi, keep)
 				value += valueOfPositive
@@ -49,7 +49,7 @@ type tripletMiner struct {
 	// filterFor returns a predicate that says whether an anchor's triplet of positive p and negative n is kept. dp and dn are their
 	// distances from the anchor. around.S has the anchor's similarities with the positives, and then with the negatives. p and n each
 	// count from 0, so the negative is at around.S[around.Positives+n].
-	of func(around Neighbors, margin float64) func(p, n int, dp, dn float64) bool
+	filterFor func(around Neighbors, margin float64) func(p, n int, dp, dn float64) bool
 	// terms returns how many triplets an anchor has; nil if that does not follow from the labels.
 	terms func(positives, negatives int) int
 }
@@ -57,7 +57,7 @@ type tripletMiner struct {
 // everyTriplet keeps all triplets.
 func everyTriplet() tripletMiner {
 	return tripletMiner{
-		of: func(Neighbors, float64) func(p, n int, dp, dn float64) bool {
+		filterFor: func(Neighbors, float64) func(p, n int, dp, dn float64) bool {
 			return func(int, int, float64, float64) bool { return true }
 		},
 		terms: func(positives, negatives int) int { return positives * negatives },
@@ -68,7 +68,7 @@ func everyTriplet() tripletMiner {
 // the first candidate.
 func hardestTriplet() tripletMiner {
 	return tripletMiner{
-		of: func(around Neighbors, _ float64) func(p, n int, dp, dn float64) bool {
+		filterFor: func(around Neighbors, _ float64) func(p, n int, dp, dn float64) bool {
 			farthest, nearest := 0, around.Positives // indices into around.S
 			for i, s := range around.S {
 				if i < around.Positives && s < around.S[farthest] {
@@ -86,7 +86,7 @@ func hardestTriplet() tripletMiner {
 // semihardTriplets keeps negatives that are farther than the positive, but by no more than the margin (Schroff,
 // Kalenichenko, Philbin 2015).
 func semihardTriplets() tripletMiner {
-	return tripletMiner{of: func(_ Neighbors, margin float64) func(p, n int, dp, dn float64) bool {
+	return tripletMiner{filterFor: func(_ Neighbors, margin float64) func(p, n int, dp, dn float64) bool {
 		return func(_, _ int, dp, dn float64) bool { return dn > dp && dn-dp <= margin }
 	}}
 }

@@ -19,8 +19,8 @@ type builder struct {
 	stage           Stage // the stage of the layers that are being assembled
 	params, buffers []Param
 	hasName         map[string]bool // the names of all parameters and buffers so far
-	numParams       int             // size of the parameters so far, which is the offset of the next
-	numBuffers      int             // size of the buffers so far, which is the offset of the next
+	paramFloats     int             // size of the parameters so far, which is the offset of the next
+	bufferFloats    int             // size of the buffers so far, which is the offset of the next
 	// drops, external and tokens become the fields Drops, External and Tokens of the Network.
 	drops    []float64 // the probability of stochastic depth of each residual block that has one
 	external bool      // the network has an External layer
@@ -36,11 +36,11 @@ func Assemble(name string, input Shape, backbone, head []Layer) (*Network, error
 		return nil, errprefix.Model.Errorf("%s: the input shape %v must be at least 1 in each extent", name, input)
 	}
 	b := &builder{hasName: map[string]bool{}}
-	features, err := b.layers(Backbone, backbone, input)
+	features, err := b.assembleLayers(Backbone, backbone, input)
 	if err != nil {
 		return nil, errprefix.Model.Errorf("%s: %w", name, err)
 	}
-	out, err := b.layers(Head, head, features)
+	out, err := b.assembleLayers(Head, head, features)
 	if err != nil {
 		return nil, errprefix.Model.Errorf("%s: %w", name, err)
 	}
@@ -54,13 +54,13 @@ func Assemble(name string, input Shape, backbone, head []Layer) (*Network, error
 }
 
 // assembleLayers assembles a list of layers of stage s, and returns the shape of its output.
-func (b *builder) layers(s Stage, layers []Layer, in Shape) (Shape, error) {
+func (b *builder) assembleLayers(s Stage, layers []Layer, in Shape) (Shape, error) {
 	b.stage = s
 	for i, l := range layers {
 		if l == nil {
 			return in, fmt.Errorf("layer %d of the %v is nil", i, s)
 		}
-		out, err := b.layer(l, in)
+		out, err := b.assembleLayer(l, in)
 		if err != nil {
 			return in, err
 		}
@@ -70,7 +70,7 @@ func (b *builder) layers(s Stage, layers []Layer, in Shape) (Shape, error) {
 }
 
 // assembleLayer checks one layer against its input shape, lays out its parameters, and returns the shape of its output.
-func (b *builder) layer(l Layer, in Shape) (Shape, error) {
+func (b *builder) assembleLayer(l Layer, in Shape) (Shape, error) {
 	if err := l.assemble(b, in); err != nil {
 		return in, err
 	}
@@ -95,13 +95,13 @@ const (
 // Zero or One, or a normal distribution that is scaled by the fan-out (Kaiming) or has the deviation 0.02 (Small). Errors go to b.err.
 func (b *builder) param(name string, start Start, decay bool, shape ...int) Ref {
 	size := b.declare(name, shape)
-	if b.numParams+size > maxFloats {
+	if b.paramFloats+size > maxFloats {
 		b.err = cmp.Or(b.err, fmt.Errorf("parameter %s makes the network larger than %d floats", name, maxFloats))
 	}
 	b.params = append(b.params, Param{
-		Name: name, Shape: shape, Offset: b.numParams, Size: size, Stage: b.stage, Decay: decay, Start: start,
+		Name: name, Shape: shape, Offset: b.paramFloats, Size: size, Stage: b.stage, Decay: decay, Start: start,
 	})
-	b.numParams += size
+	b.paramFloats += size
 	return Ref(len(b.params) - 1)
 }
 
@@ -109,9 +109,9 @@ func (b *builder) param(name string, start Start, decay bool, shape ...int) Ref 
 func (b *builder) buffer(name string, start Start, size int) Ref {
 	b.declare(name, []int{size})
 	b.buffers = append(b.buffers, Param{
-		Name: name, Shape: []int{size}, Offset: b.numBuffers, Size: size, Stage: b.stage, Start: start,
+		Name: name, Shape: []int{size}, Offset: b.bufferFloats, Size: size, Stage: b.stage, Start: start,
 	})
-	b.numBuffers += size
+	b.bufferFloats += size
 	return Ref(len(b.buffers) - 1)
 }
 
@@ -216,11 +216,11 @@ func (r *Residual) assemble(b *builder, in Shape) error {
 		b.drops = append(b.drops, r.Drop)
 	}
 	// Both branches take the block's input, and their outputs are added. An empty shortcut passes the input on.
-	mainShape, err := b.layers(b.stage, r.Main, in)
+	mainShape, err := b.assembleLayers(b.stage, r.Main, in)
 	if err != nil {
 		return err
 	}
-	shortcutShape, err := b.layers(b.stage, r.Shortcut, in)
+	shortcutShape, err := b.assembleLayers(b.stage, r.Shortcut, in)
 	if err != nil {
 		return err
 	}

@@ -172,7 +172,7 @@ func (s Spec) checkSupported(a Architecture) error {
 // stages they belong to ("layer3" is after the last of "layer3.0", "layer3.1" and so on).
 func (s Spec) Cuts() []string {
 	s = s.withDefaults()
-	backbone, _ := s.layers()
+	backbone, _ := s.architectureLayers()
 	var cuts []string
 	for _, l := range backbone {
 		name := label(l) // the layer's Name
@@ -233,7 +233,7 @@ func startsBlock(l Layer) bool {
 
 // splitAtCut splits the layers after the last one that has the given name, or belongs to the stage of that name. Layers up to the start of
 // the next block stay in the backbone.
-func cut(layers []Layer, name string) (backbone, rest []Layer) {
+func splitAtCut(layers []Layer, name string) (backbone, rest []Layer) {
 	end := len(layers)
 	for i, l := range layers {
 		if layerName := label(l); layerName != name && !strings.HasPrefix(layerName, name+".") {
@@ -254,9 +254,9 @@ func Build(spec Spec) (*Network, error) {
 		return nil, err
 	}
 	spec = spec.withDefaults()
-	layers, _ := spec.layers()
-	backbone, head := layers, spec.head()
-	poolLayers := len(spec.pool()) // The head begins with these.
+	layers, _ := spec.architectureLayers()
+	backbone, head := layers, spec.headLayers()
+	poolLayers := len(spec.poolingLayers()) // The head begins with these.
 	switch {
 	case spec.InnerBlocks: // The backbone includes the pooling.
 		backbone = spec.innerBackbone()
@@ -266,7 +266,7 @@ func Build(spec Spec) (*Network, error) {
 		head = head[poolLayers:]
 	case spec.Cut != "":
 		var afterCut []Layer
-		backbone, afterCut = cut(layers, spec.Cut)
+		backbone, afterCut = splitAtCut(layers, spec.Cut)
 		head = append(afterCut, head...)
 	}
 	// Assemble checks the shapes, and lays the parameters out.
@@ -328,20 +328,20 @@ func (s Spec) Pooled() int {
 
 // pooledWithoutInnerBlocks is the number of features that the pooling layers alone give. It passes a map of one pixel through them.
 func (s Spec) pooledWithoutInnerBlocks() int {
-	_, channels := s.layers()
+	_, channels := s.architectureLayers()
 	out := Shape{channels, 1, 1}
-	for _, l := range s.pool() {
+	for _, l := range s.poolingLayers() {
 		out = l.Output(out)
 	}
 	return out.C
 }
 
 // poolingLayers returns the layers that make a vector of the last layer's features.
-func (s Spec) pool() []Layer {
+func (s Spec) poolingLayers() []Layer {
 	a, _ := Find(s.Arch)
 	switch {
 	case s.usesPublishedPool():
-		_, channels := s.layers()
+		_, channels := s.architectureLayers()
 		return a.Pool(s, channels)
 	case a.Patch > 0: // A vision transformer takes its class token, the mean of its patches, or both. The other cases pool a feature map.
 		return []Layer{&PoolTokens{Skip: s.prefixTokens(), Class: s.Pool != "mean", Mean: s.Pool == "mean" || s.Pool == "both"}}
@@ -364,7 +364,7 @@ func (s Spec) usesPublishedPool() bool {
 // prefixTokens is the number of tokens before the patches: the class token, if there is one, and the registers. A backbone without a
 // Tokens layer is assumed to have a class token.
 func (s Spec) prefixTokens() int {
-	backbone, _ := s.layers()
+	backbone, _ := s.architectureLayers()
 	for _, l := range backbone {
 		if t, ok := l.(*Tokens); ok {
 			return t.Before()
@@ -374,7 +374,7 @@ func (s Spec) prefixTokens() int {
 }
 
 // headLayers returns the layers that follow the architecture's last: the pooling, those that Spec.Head names, and the L2 norm.
-func (s Spec) head() []Layer {
+func (s Spec) headLayers() []Layer {
 	pooled := s.Pooled()
 	plainNorm := &LayerNorm{Name: "embedding_norm", Channels: pooled, Eps: NormEps, Plain: true} // with PyTorch's epsilon
 	linear := embeddingLayer(pooled, s.Dim)
@@ -396,7 +396,7 @@ func (s Spec) head() []Layer {
 	default: // "linear" or ""
 		middle = []Layer{linear}
 	}
-	return slices.Concat(s.pool(), middle, []Layer{&L2Norm{}})
+	return slices.Concat(s.poolingLayers(), middle, []Layer{&L2Norm{}})
 }
 
 // embeddingLayer is the linear layer from the pooled features to an embedding of dim values.
@@ -406,7 +406,7 @@ func embeddingLayer(features, dim int) Layer {
 
 // architectureLayers returns the layers from the image to the pooling, and the output channels of the last layer. Each call makes new
 // layers. An unknown architecture has none.
-func (s Spec) layers() (backbone []Layer, channels int) {
+func (s Spec) architectureLayers() (backbone []Layer, channels int) {
 	a, ok := Find(s.Arch)
 	if !ok {
 		return nil, 0

@@ -27,7 +27,7 @@ type innerMean struct {
 // innerMeans returns the vectors of Spec.InnerBlocks in the order of their layers, or nil if the architecture has none.
 func (s Spec) innerMeans() []innerMean {
 	a, _ := Find(s.Arch)
-	layers, channels := s.layers()
+	layers, channels := s.architectureLayers()
 	if a.Patch > 0 { // Only a vision transformer has patches.
 		return transformerMeans(layers, channels)
 	}
@@ -88,11 +88,11 @@ func (s Spec) innerWidth() (width int) {
 func (s Spec) innerBackbone() []Layer {
 	a, _ := Find(s.Arch)
 	isTransformer := a.Patch > 0
-	layers, _ := s.layers()
+	layers, _ := s.architectureLayers()
 	// The output is the pooled features followed by the means. Each branch is padded with zeros to that whole length, so that
 	// adding the branches concatenates them. The Residuals are nested from the last mean to the first, and laterValues counts the
 	// values of the later means. s.Pooled is the whole length, with the means.
-	backbone := slices.Concat(layers, s.pool(), []Layer{&Pad{After: s.innerWidth()}})
+	backbone := slices.Concat(layers, s.poolingLayers(), []Layer{&Pad{After: s.innerWidth()}})
 	laterValues := 0
 	for index, mean := range slices.Backward(s.innerMeans()) {
 		pool := &PoolTokens{Mean: true}

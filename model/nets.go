@@ -12,7 +12,7 @@ func knownArchitectures() []Architecture {
 }
 
 // builtIn returns the result of builtInArchitectures, which it computes once.
-var builtIn = sync.OnceValue(architectures)
+var builtIn = sync.OnceValue(builtInArchitectures)
 
 // builtInArchitectures lists the architectures that ship with metrix. conv4 and vit4 are small networks for training from scratch.
 // The numbers of the others are those of the published models, and are passed as follows:
@@ -26,7 +26,7 @@ var builtIn = sync.OnceValue(architectures)
 //
 // The width is the channels of a token, or of a convolutional network's first stage, and patch is the side of a patch in pixels.
 // Least is the smallest side of an image. Norm and Width are defaults, which a Spec may override.
-func architectures() []Architecture {
+func builtInArchitectures() []Architecture {
 	residual := func(name string, newBlock block, blocks [4]int) Architecture {
 		return Architecture{Name: name, Least: 32, Norm: "batch", Width: 64, Layers: func(s Spec) ([]Layer, int) { return resnet(s, newBlock, blocks) }}
 	}

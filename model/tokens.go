@@ -30,10 +30,10 @@ type Tokens struct {
 }
 
 // Before is the number of tokens before the patches.
-func (t *Tokens) Before() int { return t.class() + t.Registers }
+func (t *Tokens) Before() int { return t.classTokens() + t.Registers }
 
 // classTokens is the number of class tokens, 1 or 0.
-func (t *Tokens) class() int {
+func (t *Tokens) classTokens() int {
 	if t.Classless {
 		return 0
 	}
@@ -157,7 +157,7 @@ func (t *Tokens) assemble(b *builder, in Shape) error {
 		t.Register = b.param("reg_token", Small, noDecay, 1, t.Registers, in.C)
 	}
 	if !t.Unplaced {
-		t.Position = b.param("pos_embed", Small, noDecay, 1, t.class()+in.H*in.W, in.C)
+		t.Position = b.param("pos_embed", Small, noDecay, 1, t.classTokens()+in.H*in.W, in.C)
 	}
 	return nil
 }

@@ -109,7 +109,7 @@ func (s *resolution) fitBase(key string) {
 	case "batch.shards":
 		s.Batch.Shards = b.Shards
 	default: // The key is batch.classes.
-		s.remarkIfStated(key, s.smallerThan(s.Batch.Classes))
+		s.remarkIfStated(key, s.fewerClassesRemark(s.Batch.Classes))
 		s.Batch.Classes = b.Classes
 	}
 }
@@ -137,13 +137,13 @@ func (s *resolution) whyFewerClasses() string {
 }
 
 // fewerClassesRemark is the remark for a batch that has fewer classes than the given, stated number.
-func (s *resolution) smallerThan(statedClasses int) string {
+func (s *resolution) fewerClassesRemark(statedClasses int) string {
 	return fmt.Sprintf("%s, so batches are smaller than those of the recipe (%d classes)", s.whyFewerClasses(), statedClasses)
 }
 
 // batchMayHaveChanged reports whether the shards may have been chosen for another batch than the run has. The rules then make them
 // fit. Otherwise shards that do not divide the batch are the user's mistake, and validation refuses them.
-func (s *resolution) otherBatch() bool {
+func (s *resolution) batchMayHaveChanged() bool {
 	b, base := s.Batch, s.base.Batch
 	// If the batch takes about all classes of the data, the data may have set its size.
 	takesAllClasses := s.trainingClasses() > 0 && b.Classes+max(1, b.SuperClasses) > s.trainingClasses()
@@ -165,7 +165,7 @@ func (r *Recipe) microFits() bool {
 
 // microDoesNotFit is the condition of fitMicro.
 func (s *resolution) microDoesNotFit(string) bool {
-	return s.Batch.Micro > 0 && !s.microFits() && s.otherBatch()
+	return s.Batch.Micro > 0 && !s.microFits() && s.batchMayHaveChanged()
 }
 
 // fitMicro lowers batch.micro to the largest size that divides the batch. If the micro-batch is smaller than any shard can be, it
@@ -182,12 +182,12 @@ func (s *resolution) fitMicro(string) {
 // hasOwnMicro reports whether batch.micro divides the batch, and either it or the batch differs from the base recipe's. It then
 // decides batch.shards.
 func (s *resolution) hasOwnMicro(string) bool {
-	return s.microFits() && (s.Batch.Micro != s.base.Batch.Micro || s.otherBatch())
+	return s.microFits() && (s.Batch.Micro != s.base.Batch.Micro || s.batchMayHaveChanged())
 }
 
 // shardsDoNotFit is the condition of fitShards.
 func (s *resolution) shardsDoNotFit(string) bool {
-	return s.Batch.Micro == 0 && !s.divides(s.Batch.Shards) && s.otherBatch()
+	return s.Batch.Micro == 0 && !s.divides(s.Batch.Shards) && s.batchMayHaveChanged()
 }
 
 // fitShards lowers batch.shards to the next number that divides the batch, however few rows a shard then has.
@@ -244,7 +244,7 @@ const (
 
 // defaultShards returns the default of batch.shards for the batch so far.
 func (s *resolution) defaultShards() int {
-	shards, _ := s.usualShards()
+	shards, _ := s.defaultShardsAndReason()
 	return shards
 }
 
@@ -259,19 +259,19 @@ func (s *resolution) defaultShardsOf(b Batch) int {
 
 // shardsOrigin tells the user where the default of batch.shards comes from.
 func (s *resolution) shardsOrigin(string) string {
-	_, why := s.usualShards()
+	_, why := s.defaultShardsAndReason()
 	return "default: " + why
 }
 
 // defaultShardsAndReason returns the default of batch.shards, and the reason for it.
-func (s *resolution) usualShards() (shards int, why string) {
+func (s *resolution) defaultShardsAndReason() (shards int, why string) {
 	if s.KeepsFeatures() && !s.microFits() {
 		return s.shardsOf(cachedShards, 1), "a few, for cached features"
 	}
 	if forHardware, reason := s.shardsForHardware(); reason != "" {
 		return forHardware, reason
 	}
-	if rows := s.cpuShardRows(); rows > 0 {
+	if rows := s.leastShardRowsOnCPU(); rows > 0 {
 		return s.shardsOf(s.Batch.Classes, rows), fmt.Sprintf("at least %d images each, for a large model on CPUs", rows)
 	}
 	return s.Batch.Classes, "one for each class"
@@ -303,7 +303,7 @@ func (s *resolution) shardsForHardware() (shards int, why string) {
 }
 
 // leastShardRowsOnCPU is the least number of images of a shard on CPUs, or 0 if small shards will do.
-func (s *resolution) cpuShardRows() int {
+func (s *resolution) leastShardRowsOnCPU() int {
 	if s.KeepsFeatures() || s.Mix.Partners == "shard" { // With partners from the same shard, larger shards would change what is mixed.
 		return 0
 	}

@@ -76,7 +76,7 @@ func (s *resolution) batchSizeRules() []rule {
 		},
 		{
 			key: "batch.images", value: "more if the classes run out, up to their mean size", when: whenSized,
-			applies: s.sizesImages, set: s.sizeImages,
+			applies: s.imagesFollowGPUs, set: s.sizeImages,
 			replaces: anyValue, change: sized,
 		},
 		// rows is the number of images in the batch. baseRows is that of the base batch, fitted to the data but not sized for GPUs.
@@ -128,7 +128,7 @@ func (s *resolution) shardRules() []rule {
 		},
 		{
 			key: "batch.micro", value: "the next lower one of which each GPU gets equally many", when: whenSized,
-			applies: s.sizesMicro, set: s.sizeMicro,
+			applies: s.microFollowsGPUs, set: s.sizeMicro,
 			replaces: anyValue, change: sized,
 		},
 		// The gradient cache keeps the activations of only one shard in memory at a time.

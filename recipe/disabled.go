@@ -19,24 +19,24 @@ import (
 const headOnlyStatistics = "schedule.head_only_statistics"
 
 // disabledGroup is a group of keys that have no effect because of the value of another key.
-type disabled struct {
+type disabledGroup struct {
 	keys   string // the paths of the keys, separated by spaces; a path that ends in a dot stands for all keys of a section
 	cause  string // the key whose value turns them off
 	reason string // continues "it has no effect, since"
 }
 
 // disabledList collects groups of disabled keys. If a key is in several groups, the first gives the reason.
-type disabledList []disabled
+type disabledList []disabledGroup
 
 // add adds a group if its condition holds. keys are separated by spaces. The last arguments format the group's reason.
 func (l *disabledList) add(holds bool, keys, cause, format string, args ...any) {
 	if holds {
-		*l = append(*l, disabled{keys, cause, fmt.Sprintf(format, args...)})
+		*l = append(*l, disabledGroup{keys, cause, fmt.Sprintf(format, args...)})
 	}
 }
 
 // disabledKeys lists the combinations in which a valid recipe does not use a key. What cannot work at all is refused instead (validate.go).
-func (s *resolution) disabledKeys() []disabled {
+func (s *resolution) disabledKeys() []disabledGroup {
 	return slices.Concat(s.disabledInOptimization(), s.disabledInSchedule(), s.disabledInMemoryAndTerms(),
 		s.disabledInModelAndData(), s.disabledInSemi(), s.disabledInMixup())
 }
@@ -149,11 +149,11 @@ func (s *resolution) disabledInMixup() (found disabledList) {
 // Ignores reports whether a key has no effect because of the value of another key. It is for metrix's own commands, like Resolve.
 func (r *Recipe) Ignores(key string) bool {
 	s := resolution{Recipe: r} // It has no layers, so groups that depend on whether a key is stated are left out.
-	return slices.ContainsFunc(s.disabledKeys(), func(d disabled) bool { return d.has(key) })
+	return slices.ContainsFunc(s.disabledKeys(), func(d disabledGroup) bool { return d.has(key) })
 }
 
 // has reports whether a key belongs to the group. The cause never does, even if its section is listed, as mix.level is with "mix.".
-func (d disabled) has(key string) bool {
+func (d disabledGroup) has(key string) bool {
 	return key != d.cause && slices.ContainsFunc(strings.Fields(d.keys), func(listed string) bool {
 		return key == listed || strings.HasSuffix(listed, ".") && strings.HasPrefix(key, listed)
 	})
@@ -166,7 +166,7 @@ func (s *resolution) withoutEffect() map[string]string {
 	groups, reasons := s.disabledKeys(), map[string]string{}
 	defaults := Default()
 	for key, statement := range s.statements { // A statement says which layer has set the key last, and of which kind that is.
-		groupIndex := slices.IndexFunc(groups, func(d disabled) bool { return d.has(key) })
+		groupIndex := slices.IndexFunc(groups, func(d disabledGroup) bool { return d.has(key) })
 		if groupIndex < 0 { // The key has an effect.
 			continue
 		}

@@ -26,7 +26,7 @@ type batchKeys struct{ classes, images, micro, shards bool }
 // batchData counts the training data. What is unknown is zero.
 type batchData struct {
 	classes, images int   // Both are totals: images is not counted per class.
-	supers          []int // the number of classes of each super class
+	superSizes      []int // the number of classes of each super class
 }
 
 // sizeBatch gives every GPU shards like those of the base: with more classes while the data has them, and then with more images of
@@ -63,12 +63,12 @@ func (d batchData) usableGPUs(gpus int) int {
 // fills reports whether a batch of classes classes can be drawn equally from supers super classes. Like the sampler, it pools small
 // super classes.
 func (d batchData) fills(classes, supers int) bool {
-	if supers == 0 || len(d.supers) == 0 {
+	if supers == 0 || len(d.superSizes) == 0 {
 		return true
 	}
 	classesPerSuper := classes / supers
 	filledSupers, pooledClasses := 0, 0
-	for _, size := range d.supers {
+	for _, size := range d.superSizes {
 		switch {
 		case size >= classesPerSuper:
 			filledSupers++

@@ -19,7 +19,7 @@ func TestTheSamplerAcceptsEverySizedBatch(t *testing.T) {
 		var classes [][]int
 		for super := range 1 + draw.IntN(8) {
 			size := 1 + draw.IntN(256>>draw.IntN(6))
-			data.supers = append(data.supers, size)
+			data.superSizes = append(data.superSizes, size)
 			for range size {
 				supers = append(supers, super)
 				classes = append(classes, []int{len(classes)})
@@ -46,7 +46,7 @@ func TestTheSamplerAcceptsEverySizedBatch(t *testing.T) {
 		require.NoError(t, refusal(sized), "seed %d", seed)
 		require.Zero(t, sized.Classes%sized.Shards+q.unlabelled%sized.Shards+sized.Classes%max(1, b.SuperClasses), "seed %d", seed)
 
-		data.supers = nil
+		data.superSizes = nil
 		if unaware := sizeBatch(q, data, gpus); refusal(unaware) == nil {
 			require.Equal(t, unaware, sized, "seed %d: super classes change only a batch that would be refused", seed)
 		}

@@ -113,7 +113,7 @@ func adviceCanBeFollowed(t *testing.T, r sizedRun) {
 	if gpus == 8 { // the notes are the same for any number
 		advice = slices.AppendSeq(advice, maps.Values(r.notes()))
 	}
-	if r.idleGPUs(gpus) != "" {
+	if r.describeIdleGPUs(gpus) != "" {
 		fit, err := FitGPUs(r.command.path, r.command.set, r.command.facts, func(int) int { return gpus })
 		require.NoError(t, err)
 		advice = append(advice, fit.Idle+"; "+fit.Remedy)

@@ -38,10 +38,14 @@ func (s *resolution) followsGPUs(key string) bool {
 }
 
 // imagesFollowGPUs is the condition for batch.images. A run on cached features keeps the size of its batch.
-func (s *resolution) sizesImages(key string) bool { return !s.KeepsFeatures() && s.followsGPUs(key) }
+func (s *resolution) imagesFollowGPUs(key string) bool {
+	return !s.KeepsFeatures() && s.followsGPUs(key)
+}
 
 // microFollowsGPUs is the condition for batch.micro, where 0 means that the batch is not given by micro-batches.
-func (s *resolution) sizesMicro(key string) bool { return s.Batch.Micro > 0 && s.followsGPUs(key) }
+func (s *resolution) microFollowsGPUs(key string) bool {
+	return s.Batch.Micro > 0 && s.followsGPUs(key)
+}
 
 // batchRequest describes the batch as the rules have decided it so far. Its base is the batch that batch.gpus enlarges: that of the
 // built-in recipe, or else of the first file.
@@ -54,7 +58,7 @@ func (s *resolution) batchRequest(open batchKeys) batchRequest {
 
 // batchData returns the counts of the training data, which are 0 where they are unknown.
 func (s *resolution) batchData() batchData {
-	return batchData{classes: s.knownClasses(), images: s.knownImages(), supers: s.knownSupers()}
+	return batchData{classes: s.knownClasses(), images: s.knownImages(), superSizes: s.knownSupers()}
 }
 
 // hasLoweredClasses reports whether the user has asked for more classes than the data has.
@@ -121,7 +125,7 @@ func (s *resolution) remarkOnGPUs(usable int, limit string) {
 // sizeClasses sets batch.classes, with a remark if the data has too few classes or cannot be counted.
 func (s *resolution) sizeClasses(key string) {
 	// The best number of classes depends on whether the later rules may change the images and the shards.
-	open := batchKeys{classes: true, images: s.sizesImages("batch.images"), shards: s.followsGPUs("batch.shards")}
+	open := batchKeys{classes: true, images: s.imagesFollowGPUs("batch.images"), shards: s.followsGPUs("batch.shards")}
 	s.Batch.Classes = s.sizedBatch(open).Classes
 	// The remark of an earlier rule is about the value that has just been replaced.
 	delete(s.remarks, key)

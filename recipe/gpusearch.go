@@ -52,7 +52,7 @@ const fewerClassesTries = 8
 func (z batchSearch) find() sizing {
 	found := z.withFewestStated()
 	// Classes that were lowered to fit the data have been replaced too.
-	if !z.classesWereLowered && z.agrees(found.Batch) {
+	if !z.classesWereLowered && z.keepsStatedValues(found.Batch) {
 		return found
 	}
 	// The second search takes the values that were found as the stated ones.
@@ -80,10 +80,10 @@ func (z batchSearch) withFewestStated() sizing {
 		if !opensMore {
 			continue
 		}
-		found := z.opening(open).search()
+		found := z.withOpenKeys(open).search()
 		// Only a key that is still stated may have been replaced. The keys that were opened must have come out as they are stated.
 		stillStated := batchKeys{classes: !open.classes, images: !open.images, micro: !open.micro, shards: !open.shards}
-		if stillStated.covers(z.replaced(found.Batch)) {
+		if stillStated.covers(z.replacedKeys(found.Batch)) {
 			return found
 		}
 	}
@@ -111,7 +111,7 @@ func (k batchKeys) covers(other batchKeys) bool {
 }
 
 // withOpenKeys returns the search with a larger set of open keys, as if those keys had not been stated.
-func (z batchSearch) opening(open batchKeys) batchSearch {
+func (z batchSearch) withOpenKeys(open batchKeys) batchSearch {
 	// An open Micro is the upper limit of the micro-batch, so the stated value must give way to that of the base batch.
 	if open.micro && !z.open.micro {
 		z.Micro = z.base.Micro
@@ -121,7 +121,7 @@ func (z batchSearch) opening(open batchKeys) batchSearch {
 }
 
 // replacedKeys returns the stated keys for which a batch has another value.
-func (q batchRequest) replaced(b Batch) batchKeys {
+func (q batchRequest) replacedKeys(b Batch) batchKeys {
 	return batchKeys{
 		classes: !q.open.classes && b.Classes != q.Classes, images: !q.open.images && b.Images != q.Images,
 		micro: !q.open.micro && b.Micro != q.Micro, shards: !q.open.shards && b.Shards != q.Shards,
@@ -129,26 +129,26 @@ func (q batchRequest) replaced(b Batch) batchKeys {
 }
 
 // keepsStatedValues reports whether a batch has all stated values.
-func (q batchRequest) agrees(b Batch) bool { return q.replaced(b) == batchKeys{} }
+func (q batchRequest) keepsStatedValues(b Batch) bool { return q.replacedKeys(b) == batchKeys{} }
 
 // search returns the batch without a flaw that keeps the most GPUs busy. If the stated values allow none, it returns the batch
 // of sizeBatch.
 func (z batchSearch) search() sizing {
 	arithmetic, usableGPUs := z.arithmeticBatch()
 	// If even the arithmetic has to replace a stated value, the candidates may do so too.
-	mustKeepStated := z.agrees(arithmetic)
+	mustKeepStated := z.keepsStatedValues(arithmetic)
 	// The fallback is the first sound batch for all usable GPUs whose shards they cannot share equally. It is as fast as a batch for
 	// fallbackGPUs would be, so fewer GPUs are not tried. For example, 6 shards take two turns on 4 GPUs, as they do on 3.
 	// fallbackGPUs is 0 until there is such a batch.
 	fallback, fallbackGPUs := arithmetic, 0
 	for gpus := usableGPUs; gpus > fallbackGPUs; gpus-- {
 		for b := range z.candidates(gpus) {
-			breaksStated := mustKeepStated && !z.agrees(b)
+			breaksStated := mustKeepStated && !z.keepsStatedValues(b)
 			if breaksStated || z.flaw(b, gpus) != "" {
 				continue
 			}
 			if b.Shards%gpus == 0 {
-				return z.explain(b, gpus)
+				return z.sizingOf(b, gpus)
 			}
 			if gpus == usableGPUs && fallbackGPUs == 0 {
 				fallback = b
@@ -157,13 +157,13 @@ func (z batchSearch) search() sizing {
 			}
 		}
 	}
-	return z.explain(fallback, usableGPUs)
+	return z.sizingOf(fallback, usableGPUs)
 }
 
 // arithmeticBatch returns the batch of sizeBatch for as many GPUs as the data has classes for, and that number of GPUs.
 func (z batchSearch) arithmeticBatch() (b Batch, usableGPUs int) {
 	usableGPUs = z.data.usableGPUs(z.gpus)
-	return z.cut(sizeBatch(z.batchRequest, z.data, usableGPUs), usableGPUs), usableGPUs
+	return z.cutIntoShards(sizeBatch(z.batchRequest, z.data, usableGPUs), usableGPUs), usableGPUs
 }
 
 // flaw says what is wrong with a batch for the given number of GPUs. It is empty for a sound batch.
@@ -190,7 +190,7 @@ func (z batchSearch) candidates(gpus int) iter.Seq[Batch] {
 		for _, classes := range z.classCounts(gpus) {
 			request.Classes = classes
 			for b := sizeBatch(request, z.data, gpus); ; b.Images-- {
-				b = z.cut(b, gpus)
+				b = z.cutIntoShards(b, gpus)
 				if !yield(b) {
 					return
 				}
@@ -227,7 +227,7 @@ func (z batchSearch) classCounts(gpus int) []int {
 
 // cutIntoShards returns a batch with the classes and images of b, and chooses its Micro and Shards for the given number of GPUs.
 // It keeps stated values, unless they do not divide the batch; the rules of resolution would replace those too.
-func (q batchRequest) cut(b Batch, gpus int) Batch {
+func (q batchRequest) cutIntoShards(b Batch, gpus int) Batch {
 	q.Classes, q.Images = b.Classes, b.Images
 	if q.Micro > 0 && (q.open.micro || !q.recipe().microFits()) {
 		// microFor(n) returns the largest micro-batch, up to q.Micro, of which n GPUs get equally many, or else q.Micro itself.
@@ -244,7 +244,7 @@ func (q batchRequest) cut(b Batch, gpus int) Batch {
 
 // sizingOf returns the sizing of a batch that was sized for gpus GPUs, with the limit that keeps it from using all of batch.gpus
 // equally.
-func (z batchSearch) explain(b Batch, gpus int) sizing {
+func (z batchSearch) sizingOf(b Batch, gpus int) sizing {
 	if b.Shards%z.gpus == 0 {
 		return sizing{Batch: b, gpus: z.gpus}
 	}

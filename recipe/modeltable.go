@@ -19,7 +19,7 @@ import (
 // what has happened to the stated value, and why.
 //
 // These functions recur: setTo gives a key a constant, and takeFromModel the initial model's value. modelHas says that the initial
-// model has a value for the key. backboneHas also needs the same model.arch as that model, and inputHas the same data.size. s.Data and
+// model has a value for the key. sameBackboneHas also needs the same model.arch as that model, and sameInputSizeHas the same data.size. s.Data and
 // s.Model are the sections of the recipe, as the earlier rows have left them.
 //
 // The parent run is the one that --from names. A raw pack is a dataset in one file whose images are already decoded.
@@ -58,7 +58,7 @@ func (s *resolution) readingRules() []rule {
 		{
 			key: "data.pattern data.label data.layout data.protocol", value: "the parent run's",
 			when:    "`--from` names a run on the same images",
-			applies: s.parentReads, set: s.readAsParent, source: s.parentOrigin,
+			applies: s.inheritsReading, set: s.readAsParent, source: s.parentOrigin,
 		},
 		{
 			key: "data.store data.exif_rotation", value: "the initial model's", when: "metrix has trained it",
@@ -100,7 +100,7 @@ func (s *resolution) backboneRules() []rule {
 		},
 		{
 			key: inheritedModelKeys(), value: "the initial model's", when: "`model.arch` is that model's",
-			applies: s.backboneHas, set: s.takeFromModel, source: s.modelOrigin,
+			applies: s.sameBackboneHas, set: s.takeFromModel, source: s.modelOrigin,
 		},
 		{
 			// Without antialiasing, a smaller grid of patches would skip most of a transformer's position embeddings.
@@ -109,7 +109,7 @@ func (s *resolution) backboneRules() []rule {
 		},
 		{
 			key: "data.width", value: "the initial model's", when: "`data.size` is that model's",
-			applies: s.inputHas, set: s.takeFromModel, source: s.modelOrigin,
+			applies: s.sameInputSizeHas, set: s.takeFromModel, source: s.modelOrigin,
 		},
 		{
 			key: "data.fit", value: "`squeeze`",
@@ -142,13 +142,13 @@ func (s *resolution) backboneRules() []rule {
 		},
 		{
 			key: "model.batchnorm", value: "`frozen`", when: whenPretrained + " with batch norm",
-			applies: func(string) bool { return s.pretrained() && s.Model.Norm == "batch" }, set: s.setTo("frozen"),
+			applies: func(string) bool { return s.hasFineTuningDefaults() && s.Model.Norm == "batch" }, set: s.setTo("frozen"),
 		},
 		{
 			// KeepsFeatures says that the backbone is frozen, and its features are cached.
 			key: "model.batchnorm model.lora model.drop_path", value: "the initial model's",
 			when:    "`model.arch` is that model's, and the backbone is trained",
-			applies: func(key string) bool { return s.backboneHas(key) && !s.KeepsFeatures() },
+			applies: func(key string) bool { return s.sameBackboneHas(key) && !s.KeepsFeatures() },
 			set:     s.takeFromModel,
 			source:  s.modelOrigin,
 		},

@@ -29,7 +29,7 @@ type Recipe struct {
 // Default returns the recipe in which every key has its default.
 func Default() *Recipe {
 	s := newResolution(Facts{})
-	s.decide()
+	s.applyRules()
 	return s.Recipe
 }
 

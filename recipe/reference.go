@@ -50,7 +50,7 @@ func Reference() []Section {
 				subsections = append(subsections, f)
 				continue
 			}
-			found[at].Keys = append(found[at].Keys, f.explain(path, comments[variable(s, f.value)]))
+			found[at].Keys = append(found[at].Keys, f.explain(path, comments[goFieldName(s, f.value)]))
 		}
 		for _, f := range subsections {
 			visit(f.value.(section), join(path, f.key))
@@ -63,7 +63,7 @@ func Reference() []Section {
 // explain makes the explanation of a field in a section. It shows the usual names of the key and its value, and adds the released
 // names, which stored recipes use, if they differ.
 func (f field) explain(sectionPath, meaning string) Key {
-	k := Key{join(sectionPath, f.shownKey()), f.shownValue(), meaning, f.valid()}
+	k := Key{join(sectionPath, f.shownKey()), f.shownValue(), meaning, f.describeValid()}
 	if f.usualKey != "" {
 		k.Meaning += ". Also called " + join(sectionPath, f.key) + ", as in a run's recipe.yaml"
 	}
@@ -139,7 +139,7 @@ func schemaOf(s section, comments map[string]string) schema {
 			keys[f.key] = schemaOf(sub, comments)
 			continue
 		}
-		property := schema{"description": comments[variable(s, f.value)] + " (" + f.valid() + ")", "default": f.value}
+		property := schema{"description": comments[goFieldName(s, f.value)] + " (" + f.describeValid() + ")", "default": f.value}
 		switch f.value.(type) {
 		case *string:
 			property["type"] = "string"
@@ -161,7 +161,7 @@ func schemaOf(s section, comments map[string]string) schema {
 }
 
 // goFieldName names the Go field of a section that value points to, as "Type.Field". That is its key in the result of commentsOf.
-func variable(s section, value any) string {
+func goFieldName(s section, value any) string {
 	v := reflect.ValueOf(s).Elem()
 	for _, f := range reflect.VisibleFields(v.Type()) {
 		if v.FieldByIndex(f.Index).Addr().Interface() == value {

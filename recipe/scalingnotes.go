@@ -19,7 +19,7 @@ import (
 // scalingNotes collects those notes.
 type scalingNotes struct {
 	*resolution
-	byPath map[string]string // the note of each key; a later note replaces an earlier one
+	noteOfKey map[string]string // the note of each key; a later note replaces an earlier one
 }
 
 // notesOnScaling returns, by key, a note on each value that keeps the recipe from following its batch size.
@@ -28,7 +28,7 @@ func (s *resolution) notesOnScaling() map[string]string {
 	// A head search is never scaled, and a resolved recipe needs no notes at its own size.
 	isResolvedAtOwnSize := s.baseIsResolved() && s.rows() == s.base.rows()
 	if s.Searches() || isResolvedAtOwnSize {
-		return n.byPath
+		return n.noteOfKey
 	}
 	// An optimizer.lr_batch_size of 0 turns all scaling off.
 	if key := "optimizer.lr_batch_size"; s.Optimizer.LRBatchSize == 0 && n.isForOtherSize(key) {
@@ -45,14 +45,14 @@ func (s *resolution) notesOnScaling() map[string]string {
 		n.noteWarmup()
 		n.noteMixupDraws()
 	}
-	return n.byPath
+	return n.noteOfKey
 }
 
 // noteIfInFile adds a note if a file has set the key last. Whoever overrides a key is taken to know its effect.
 // consequence is a clause, and remedy an override, key=value. The note calls the key by its usual name, which usualPath gives.
 func (n scalingNotes) noteIfInFile(key, consequence, remedy string) {
 	if n.statedBy(fromFile, key) {
-		n.byPath[key] = fmt.Sprintf("the recipe file sets %s to %s, so %s; --set %s changes that", usualPath(n.Recipe, key), n.value(key), consequence, remedy)
+		n.noteOfKey[key] = fmt.Sprintf("the recipe file sets %s to %s, so %s; --set %s changes that", usualPath(n.Recipe, key), n.value(key), consequence, remedy)
 	}
 }
 
@@ -94,14 +94,14 @@ func (n scalingNotes) noteLearningRate() {
 	isUsersRate := (inExtendingFile || n.statedBy(fromOverride, rateKey)) && !n.isOfBuiltIn(rateKey)
 	knowsOfScaling := n.stated(scalingKey) || n.statedBy(fromOverride, baseSizeKey)
 	if isUsersRate && !knowsOfScaling {
-		n.byPath[rateKey] = fmt.Sprintf("optimizer.lr is the rate for a batch of %d, and is scaled to %.3g for %d; --set optimizer.lr_scaling=none uses it as it is",
+		n.noteOfKey[rateKey] = fmt.Sprintf("optimizer.lr is the rate for a batch of %d, and is scaled to %.3g for %d; --set optimizer.lr_scaling=none uses it as it is",
 			o.LRBatchSize, n.peakLR(), n.rows())
 	}
 	// A first file that gives batch.gpus, the classes and the rate together has probably chosen the rate for that batch.
 	// baseIsSized says that the file has the same batch.gpus as the run.
 	seemsChosenForBatch := n.baseIsSized() && n.inBase(rateKey) && n.inBase("batch.classes")
 	if seemsChosenForBatch && !n.stated(baseSizeKey) {
-		n.byPath[rateKey] = fmt.Sprintf("the recipe file has batch.gpus, so optimizer.lr is the rate for the default batch of %d, and is scaled to %.3g for %d; "+
+		n.noteOfKey[rateKey] = fmt.Sprintf("the recipe file has batch.gpus, so optimizer.lr is the rate for the default batch of %d, and is scaled to %.3g for %d; "+
 			"if it was chosen for that batch, add --set optimizer.lr_batch_size=%[3]d", o.LRBatchSize, n.peakLR(), n.rows())
 	}
 }
@@ -197,7 +197,7 @@ func (n scalingNotes) noteWarmup() {
 	isNewRun := n.facts.Begun == nil
 	// A rule sets this limit only for a warm-up of that length.
 	if inLaterLayer && isNewRun && n.isReplaced("schedule.warmup_limit_share") {
-		n.byPath[key] = fmt.Sprintf("schedule.warmup_steps is %d, like the warm-up that scaling adds, so it takes at most half of the steps before a drop of the rate; "+
+		n.noteOfKey[key] = fmt.Sprintf("schedule.warmup_steps is %d, like the warm-up that scaling adds, so it takes at most half of the steps before a drop of the rate; "+
 			"--set schedule.warmup_limit_share=0 lifts that limit", n.Schedule.WarmupSteps)
 	}
 }

@@ -78,10 +78,10 @@ const uncountedTuning = "the images cannot be counted from here, so the batch do
 // tunesOnSmallClasses reports whether the run fine-tunes on many classes, most of which would have to repeat images to fill their
 // part of the usual batch. If the images cannot be counted, it leaves a remark.
 func (s *resolution) tunesOnSmallClasses(key string) bool {
-	if s.fineTuned() && s.imagesAreElsewhere() && key == "batch.images" {
+	if s.fineTunesBackbone() && s.imagesAreElsewhere() && key == "batch.images" {
 		s.remarks[key] = uncountedTuning
 	}
-	if !s.fineTuned() || len(s.classSizes()) < manyClasses {
+	if !s.fineTunesBackbone() || len(s.classSizes()) < manyClasses {
 		return false
 	}
 	sizes := slices.Sorted(slices.Values(s.classSizes()))

@@ -52,30 +52,30 @@ func (s *resolution) apply(l layer, from layerKind) error {
 	if err := s.section(s.Recipe, "", l.root); err != nil {
 		return err
 	}
-	s.layers++ // the number of this layer
+	s.layerCount++ // the number of this layer
 	// A layer can take back a statement, by the value auto or by replacing a whole section. The decoder has then removed the key from
 	// s.statedAt, and s.statements must follow. A pin of a single key takes back nothing, so it skips this scan, since pins are many.
 	if from != fromPin || l.replacedSection != "" {
 		maps.DeleteFunc(s.statements, func(key string, _ statement) bool { return !s.stated(key) })
 	}
 	for _, key := range s.layerKeys {
-		s.statements[key] = statement{source: from, layer: s.layers, rows: s.rows(), classes: s.Batch.Classes}
+		s.statements[key] = statement{source: from, layer: s.layerCount, rows: s.rows(), classes: s.Batch.Classes}
 	}
 	// Every stated number of classes is remembered, also one that a later layer replaces.
 	if slices.Contains(s.layerKeys, "batch.classes") {
 		s.statedClasses = append(s.statedClasses, s.Batch.Classes)
 	}
 	// The loss may be a sum. Its first term is in the section loss itself, and termPaths are the sections of the further ones.
-	s.params = s.withLayer(s.params, "loss", s.Loss.first(), from)
+	s.params = s.appendLayerParams(s.params, "loss", s.Loss.firstTerm(), from)
 	for _, path := range termPaths() {
-		s.termParams[path] = s.withLayer(s.termParams[path], path, *s.Loss.termAt(path), from)
+		s.termParams[path] = s.appendLayerParams(s.termParams[path], path, *s.Loss.termAt(path), from)
 	}
 	return nil
 }
 
 // appendLayerParams appends the hyperparameters that the current layer has for the loss in the section at path to those of the earlier
 // layers. loss is that section as just decoded. The decoder makes a new map for each layer, so loss.Params has this layer's values only.
-func (s *resolution) withLayer(earlier []statedParams, path string, loss Term, from layerKind) []statedParams {
+func (s *resolution) appendLayerParams(earlier []statedParams, path string, loss Term, from layerKind) []statedParams {
 	// If an override replaces the whole section, the earlier hyperparameters go with it.
 	if s.replacedSection == "loss" || s.replacedSection == path {
 		earlier = nil
@@ -162,8 +162,8 @@ func (in input) tellChosen() {
 	if in.facts.Chosen == nil {
 		return
 	}
-	s, err := in.stack(in.files) // applies the files and the overrides, without any rule
-	if err != nil {              // input.resolve meets the same error, and reports it.
+	s, err := in.stackLayers(in.files) // applies the files and the overrides, without any rule
+	if err != nil {                    // input.resolve meets the same error, and reports it.
 		return
 	}
 	for key := range s.byKey {

@@ -19,8 +19,8 @@ func ParseStored(file string, src []byte) (*Recipe, error) {
 	if err != nil {
 		return nil, err
 	}
-	// stack decodes the file without applying any rule. anyNames accepts the names that this program has not registered.
-	s, err := input{}.stack([]layer{{file: file, root: root, anyNames: true}})
+	// stackLayers decodes the file without applying any rule. anyNames accepts the names that this program has not registered.
+	s, err := input{}.stackLayers([]layer{{file: file, root: root, anyNames: true}})
 	if err != nil {
 		return nil, err
 	}

@@ -19,7 +19,7 @@ func (s *resolution) lossRules() []rule {
 	return []rule{
 		{
 			key: "loss.form", value: "`supcon`", when: whenFineTuned,
-			applies: func(string) bool { return s.fineTuned() }, set: s.setTo("supcon"),
+			applies: func(string) bool { return s.fineTunesBackbone() }, set: s.setTo("supcon"),
 		},
 		{
 			key: "loss.form", value: "`supcon`", when: whenLargeSearch,
@@ -63,7 +63,7 @@ func (s *resolution) lossRules() []rule {
 		{
 			key: "model.search", value: "`auto`",
 			when:    whenFineTuned + ", the head is `residual`, all images are labelled, and batch norm is not `live`",
-			applies: func(string) bool { return s.fineTuned() && s.canWhiten() && !s.hasLiveBatchNorm() }, set: s.setTo("auto"),
+			applies: func(string) bool { return s.fineTunesBackbone() && s.canWhiten() && !s.hasLiveBatchNorm() }, set: s.setTo("auto"),
 		},
 		{
 			key: "model.search", value: "`whitening` or `none` in place of `auto`",
@@ -132,7 +132,7 @@ func (s *resolution) learningRateRules() []rule {
 			key:     "optimizer.trunk_lr_scale",
 			value:   "such that a pretrained backbone's learning rate does not grow beyond 4 times its default",
 			when:    whenLarger + ", `optimizer.lr_scaling` is `auto`, and the optimizer is Adam",
-			applies: s.limitsBackboneRate, set: s.limitBackboneRate,
+			applies: s.backboneRateIsTooHigh, set: s.limitBackboneRate,
 			replaces: baseValue, change: scaledToBatch,
 		},
 		// Adam's betas and optimizer.average, the decay of the weights' moving average, apply once per step. Raised to the power of
@@ -182,13 +182,13 @@ func (s *resolution) learningRateRules() []rule {
 		{
 			key: "schedule.warmup_limit_epochs", value: "a fifth of `train.epochs`",
 			when:    whenLarger + ", `schedule.warmup_steps` is 100, and `train.steps` is 0",
-			applies: s.limitsWarmup, set: s.limitWarmup,
+			applies: s.needsWarmupEpochLimit, set: s.limitWarmup,
 			replaces: baseValue, change: scaledToBatch,
 		},
 		{
 			key: "schedule.warmup_limit_share", value: "0.5 in place of 0",
 			when:    whenLarger + ", `schedule.warmup_steps` is that of the scaling, and the learning rate drops in steps",
-			applies: s.endsWarmupBeforeDrop, set: func(string) { s.Schedule.WarmupLimitShare = warmupShare },
+			applies: s.warmupMayOutlastDrop, set: func(string) { s.Schedule.WarmupLimitShare = warmupShare },
 			replaces: baseValue, change: scaledToBatch,
 		},
 		// Groups of negatives keep multi-similarity's hardest negative as hard as in the base batch (negativegroups.go).

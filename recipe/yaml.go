@@ -12,12 +12,12 @@ import (
 )
 
 // maxSourceBytes is how many bytes are read at most. A recipe has about 2 KiB.
-const maxSource = 64 << 10
+const maxSourceBytes = 64 << 10
 
 // parseYAML reads the subset of YAML that recipes use: one document of mappings, lists and scalars. file names the source in
 // errors, and is the path of a file or an override, "--set ...". An empty source gives an empty mapping.
 func parseYAML(file string, src []byte) (*yaml.Node, error) {
-	if len(src) > maxSource {
+	if len(src) > maxSourceBytes {
 		return nil, tooLarge(file, int64(len(src)))
 	}
 	// Decode converts the source to UTF-8. Its error tells the user to save the file in another encoding. That would not help with an
@@ -44,12 +44,12 @@ func parseYAML(file string, src []byte) (*yaml.Node, error) {
 		return nil, syntaxError(file, text, err)
 	}
 	root := first.Content[0] // A document node has exactly one child.
-	return root, check(file, root)
+	return root, refuseYAMLFeatures(file, root)
 }
 
 // tooLarge is the error for a source of more than maxSourceBytes.
 func tooLarge(file string, bytes int64) error {
-	return fmt.Errorf("%s: the recipe has %d bytes; at most %d are read", file, bytes, maxSource)
+	return fmt.Errorf("%s: the recipe has %d bytes; at most %d are read", file, bytes, maxSourceBytes)
 }
 
 // syntaxError rewrites an error of the YAML library as "file:line: ...". It also names stray characters that editors and web pages
@@ -90,7 +90,7 @@ func at(file string, line int) string {
 
 // refuseYAMLFeatures refuses, in n and below it, keys that are given twice, and anchors, aliases and tags. These make a file mean
 // something other than it shows, and aliases can expand without bound.
-func check(file string, n *yaml.Node) error {
+func refuseYAMLFeatures(file string, n *yaml.Node) error {
 	if n.Kind == yaml.AliasNode || n.Anchor != "" || n.Style&yaml.TaggedStyle != 0 {
 		return fmt.Errorf("%s: recipes do not use YAML's anchors, aliases and tags; write the value out", at(file, n.Line))
 	}
@@ -102,7 +102,7 @@ func check(file string, n *yaml.Node) error {
 			}
 			lineOfKey[inner.Value] = inner.Line
 		}
-		if err := check(file, inner); err != nil {
+		if err := refuseYAMLFeatures(file, inner); err != nil {
 			return err
 		}
 	}

@@ -89,7 +89,7 @@ type clusterer struct {
 
 // run draws the centroids, and iterates until no row changes its cluster.
 func (c *clusterer) run(ctx context.Context, seed uint64) error {
-	if err := c.seed(ctx, seed); err != nil {
+	if err := c.drawCentroids(ctx, seed); err != nil {
 		return err
 	}
 	c.augmented = Rows{Dim: c.rows.Dim + 1, X: make([]float32, 0, len(c.rows.X)+c.rows.Len())}
@@ -110,7 +110,7 @@ func (c *clusterer) run(ctx context.Context, seed uint64) error {
 
 // drawCentroids draws the centroids by k-means++: the first uniformly among the rows, each other one with a
 // probability in proportion to the squared distance to the nearest centroid so far.
-func (c *clusterer) seed(ctx context.Context, seed uint64) error {
+func (c *clusterer) drawCentroids(ctx context.Context, seed uint64) error {
 	n, dim := c.rows.Len(), c.rows.Dim
 	generator := random.Of(seed, random.Cluster) // Its numbers depend only on the seed and on their purpose, clustering.
 	// nearest keeps, in squared, each row's squared distance to the nearest centroid so far. addCentroid updates it (distances.go).
@@ -182,7 +182,7 @@ func (c *clusterer) iterate(ctx context.Context) error {
 			if len(members[int32(j)]) == 0 {
 				continue
 			}
-			c.rows.mean(mean, members[int32(j)])
+			c.rows.writeMean(mean, members[int32(j)])
 			for d, v := range mean {
 				c.centroids[j*dim+d] = float32(v)
 			}

@@ -154,18 +154,18 @@ func groups[T cmp.Ordered](labels []T) iter.Seq2[T, []int32] {
 // track follows the ranks of one query's matches, the gallery rows of its class, while the gallery streams by.
 // The gallery is never sorted: only the matches are, and every other row is counted in the gap between two of them.
 type track struct {
-	matches []ranks.Match // nearest first
-	ahead   []int32       // rowsInGap[i] counts the other rows between match i-1 and match i
-	live    int           // number of matches that can still count: the first, and the matches within rank R
-	total   int           // sum of rowsInGap[:live]
-	full    bool          // all matches count, as mAP needs
+	matches        []ranks.Match // nearest first
+	rowsInGap      []int32       // rowsInGap[i] counts the other rows between match i-1 and match i
+	live           int           // number of matches that can still count: the first, and the matches within rank R
+	rowsInLiveGaps int           // sum of rowsInGap[:live]
+	full           bool          // all matches count, as mAP needs
 }
 
 // begin sorts the matches, which must be complete, and makes all of them live.
 func (t *track) begin() {
 	slices.SortFunc(t.matches, ranks.Compare)
 	t.live = len(t.matches)
-	t.ahead = make([]int32, t.live)
+	t.rowsInGap = make([]int32, t.live)
 }
 
 // floor is the score of the last live match. A row with a lower score changes no rank that counts. Without matches, no row does.
@@ -190,19 +190,19 @@ func (t *track) count(index int32, score float32) {
 	if behind == t.live {
 		return
 	}
-	t.ahead[behind]++
-	t.total++
+	t.rowsInGap[behind]++
+	t.rowsInLiveGaps++
 	// The last live match has the rank live+rowsInLiveGaps. Once that exceeds R, the match no longer counts. The first match always
 	// stays, for FirstHit.
-	for !t.full && t.live > 1 && t.live+t.total > len(t.matches) {
+	for !t.full && t.live > 1 && t.live+t.rowsInLiveGaps > len(t.matches) {
 		t.live--
-		t.total -= int(t.ahead[t.live])
+		t.rowsInLiveGaps -= int(t.rowsInGap[t.live])
 	}
 }
 
 // result computes the query's scores from the counts. ranks.Scores must have the same fields as Result.
 func (t *track) result() Result {
-	return Result(ranks.Measure(t.ahead[:t.live], len(t.matches), t.full))
+	return Result(ranks.Measure(t.rowsInGap[:t.live], len(t.matches), t.full))
 }
 
 // ranker evaluates a block of queries sorted by label, on one goroutine. q is a query's position in the block, and block[q] its index
@@ -252,7 +252,7 @@ func (r *ranker) sweep(ctx context.Context) {
 func (r *ranker) countRow(first, row int, scores []float32) {
 	for q, floor := range r.floors[first:][:len(scores)] {
 		if scores[q] >= floor {
-			r.count(first+q, row, scores[q])
+			r.countForQuery(first+q, row, scores[q])
 		}
 	}
 }
@@ -277,7 +277,7 @@ func (r *ranker) findMatches(first, last int, rows []int32) {
 }
 
 // countForQuery records a gallery row for query q of the block, unless the row is a match or is excluded for the query.
-func (r *ranker) count(q, row int, score float32) {
+func (r *ranker) countForQuery(q, row int, score float32) {
 	i := r.block[q]
 	if r.queries.Labels[i] == r.gallery.Labels[row] || Excluded(&r.queries, &r.gallery, i, int32(row)) {
 		return

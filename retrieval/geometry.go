@@ -53,7 +53,7 @@ func MeasureGeometry(ctx context.Context, test, train Rows, mixedTest, mixedTrai
 	if err != nil {
 		return g, err
 	}
-	toTraining, err := nearest(ctx, test, train, opt)
+	toTraining, err := nearestDistances(ctx, test, train, opt)
 	if err != nil {
 		return g, err
 	}
@@ -67,7 +67,7 @@ func MeasureGeometry(ctx context.Context, test, train Rows, mixedTest, mixedTrai
 		g.AlignmentMixed, g.UniformityMixed = &mixedAlignment, &mixedUniformity
 	}
 	if mixedTrain.Rows.Len() > 0 {
-		toMixes, err := nearest(ctx, test, mixedTrain.Rows, opt)
+		toMixes, err := nearestDistances(ctx, test, mixedTrain.Rows, opt)
 		if err != nil {
 			return g, err
 		}
@@ -121,7 +121,7 @@ func alignment(rows Rows, mixed Mixed) (float64, error) {
 
 // spread returns the sum of squared distances of some rows to their mean, which it leaves in centre.
 func (r Rows) spread(members []int32, centre []float64) (sum float64) {
-	r.mean(centre, members)
+	r.writeMean(centre, members)
 	for _, i := range members {
 		sum += distanceTo(centre, r.row(int(i)))
 	}
@@ -129,7 +129,7 @@ func (r Rows) spread(members []int32, centre []float64) (sum float64) {
 }
 
 // writeMean writes the mean of some rows to dst.
-func (r Rows) mean(dst []float64, members []int32) {
+func (r Rows) writeMean(dst []float64, members []int32) {
 	clear(dst)
 	for _, i := range members {
 		for k, v := range r.row(int(i)) {
@@ -181,7 +181,7 @@ func uniformity(ctx context.Context, rows Rows, opt Options) (float64, error) {
 // nearestDistances returns the squared Euclidean distance of each query to the nearest reference row, leaving out
 // rows of the query's own ID. The nearest is found by inner product, ties to the earlier row, and its
 // distance then summed from the differences, in float64.
-func nearest(ctx context.Context, queries, reference Rows, opt Options) ([]float64, error) {
+func nearestDistances(ctx context.Context, queries, reference Rows, opt Options) ([]float64, error) {
 	// Search takes the range of queries, here all, and the number of neighbours, here one.
 	found, err := Search(ctx, queries, reference, 0, queries.Len(), 1, opt)
 	squared := make([]float64, len(found))

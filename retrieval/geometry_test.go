@@ -141,7 +141,7 @@ func TestGeometryDependsOnRowsAlone(t *testing.T) {
 // A query does not count as its own nearest row.
 func TestNearestLeavesTheQueryOut(t *testing.T) {
 	rows := Rows{Dim: 2, X: []float32{1, 0, 0, 1, -1, 0}, IDs: []int64{7, 8, 9}}
-	d, err := nearest(t.Context(), rows, rows, Options{})
+	d, err := nearestDistances(t.Context(), rows, rows, Options{})
 	require.NoError(t, err)
 	require.Equal(t, []float64{2, 2, 2}, d)
 }

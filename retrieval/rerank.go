@@ -57,7 +57,7 @@ func newReranking(ctx context.Context, queries, gallery Rows, opt Options) (*rer
 	r := &reranking{galleryRows: gallery.Len(), rowOf: rowOf, farthest: farthest, v: make([][]entry, n), inverted: make([][]entry, n)}
 	unaveraged := make([][]entry, n)
 	for i := range n {
-		unaveraged[i] = r.weigh(all, i, expanded(nearest, int32(i)))
+		unaveraged[i] = r.unaveragedV(all, i, expandedNeighbours(nearest, int32(i)))
 	}
 	for i := range n {
 		r.v[i] = average(unaveraged, nearest[i][:min(rerankK2, len(nearest[i]))])
@@ -143,7 +143,7 @@ func union(queries, gallery Rows) (all Rows, rowOf []int32) {
 }
 
 // reciprocalNeighbours returns R(i, k), as defined at the top of this file.
-func reciprocal(nearest [][]Neighbor, i int32, k int) (set []int32) {
+func reciprocalNeighbours(nearest [][]Neighbor, i int32, k int) (set []int32) {
 	top := func(i int32) []Neighbor { return nearest[i][:min(k+1, len(nearest[i]))] }
 	for _, j := range top(i) {
 		if slices.ContainsFunc(top(j.Index), func(n Neighbor) bool { return n.Index == i }) {
@@ -154,11 +154,11 @@ func reciprocal(nearest [][]Neighbor, i int32, k int) (set []int32) {
 }
 
 // expandedNeighbours returns R*(i), in ascending order.
-func expanded(nearest [][]Neighbor, i int32) []int32 {
-	base := reciprocal(nearest, i, rerankK1)
+func expandedNeighbours(nearest [][]Neighbor, i int32) []int32 {
+	base := reciprocalNeighbours(nearest, i, rerankK1)
 	set := slices.Clone(base)
 	for _, j := range base {
-		theirs, shared := reciprocal(nearest, j, rerankK1/2), 0
+		theirs, shared := reciprocalNeighbours(nearest, j, rerankK1/2), 0
 		for _, k := range theirs {
 			if slices.Contains(base, k) {
 				shared++
@@ -173,7 +173,7 @@ func expanded(nearest [][]Neighbor, i int32) []int32 {
 }
 
 // unaveragedV returns V_i before it is averaged over the nearest rows. set is R*(i).
-func (r *reranking) weigh(all Rows, i int, set []int32) []entry {
+func (r *reranking) unaveragedV(all Rows, i int, set []int32) []entry {
 	out, sum := make([]entry, len(set)), float32(0)
 	for n, j := range set {
 		var similarity float64

@@ -64,7 +64,7 @@ func (r *ranker) countQuery(q, first int, scores []float32) {
 	floor := r.floors[q] // the floor only rises, so a stale value misses no row
 	for j, score := range scores {
 		if score >= floor {
-			r.count(q, first+j, score)
+			r.countForQuery(q, first+j, score)
 		}
 	}
 }

@@ -50,7 +50,7 @@ func (s *Sampler) setEpochBySize() error {
 		base = min(cfg.BaseClasses, eligibleClasses)
 	}
 	s.steps = max(1, int(math.Round(float64(s.typicalPass(base)*base)/float64(cfg.Classes))))
-	s.passes = 1
+	s.passesPerEpoch = 1
 	return nil
 }
 

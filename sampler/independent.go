@@ -12,7 +12,7 @@ func (s *Sampler) drawIndependent(plan []pick, epoch int) {
 	for i := range s.StepsPerEpoch() {
 		step := run.Step(epoch*s.StepsPerEpoch() + i)
 		r := random.Of(s.cfg.Seed, random.FreshBatch, uint64(step))
-		rows := plan[i*s.labelled():]
+		rows := plan[i*s.labelledPerBatch():]
 		for slot, class := range s.drawClasses(step, r) {
 			images := s.classes[class]
 			for k := range s.cfg.Images {
@@ -28,7 +28,7 @@ func (s *Sampler) drawIndependent(plan []pick, epoch int) {
 // that stores only the entries that it has changed.
 func (s *Sampler) drawClasses(step run.Step, r *random.Rand) []int {
 	if s.rule != nil {
-		chosen, _ := s.rule.ask(s.cfg, step) // Check reports the error.
+		chosen, _ := s.rule.chooseChecked(s.cfg, step) // Check reports the error.
 		return chosen
 	}
 	chosen := make([]int, s.cfg.Classes)

@@ -46,7 +46,7 @@ func TestEachDrawDependsOnEachOfItsKeys(t *testing.T) {
 		{"order of a shard's classes", "seed epoch pass shard", func(k keys) any {
 			const perShard = classes / 3
 			s := with(k, Config{Shards: 3, Classes: classes, Images: 1})
-			plan := make([]pick, s.passes*classes)
+			plan := make([]pick, s.passesPerEpoch*classes)
 			cursors := make([]cursor, perShard)
 			for class := range cursors {
 				cursors[class] = cursor{class: class, size: 1}
@@ -66,7 +66,7 @@ func TestEachDrawDependsOnEachOfItsKeys(t *testing.T) {
 		}},
 		{"order of the unlabelled images", "seed round", func(k keys) any {
 			var order []int
-			for _, item := range with(k, Config{Shards: 1, Classes: 1, Images: 1, Unlabelled: classes}).withoutLabel(run.Step(k["round"])) {
+			for _, item := range with(k, Config{Shards: 1, Classes: 1, Images: 1, Unlabelled: classes}).unlabelledItems(run.Step(k["round"])) {
 				order = append(order, item.Image)
 			}
 			return order
@@ -115,6 +115,6 @@ func TestEachDrawDependsOnEachOfItsKeys(t *testing.T) {
 
 // longPlan is the plan of an epoch of six steps.
 func (s *Sampler) longPlan(epoch int) []pick {
-	s.setEpoch(6)
+	s.cutEpochTo(6)
 	return s.newPlan(epoch)
 }

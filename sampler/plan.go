@@ -7,7 +7,7 @@ import (
 )
 
 // A plan is here the labelled rows of all steps of one epoch, and has nothing to do with the coordinator's plans. An epoch has
-// Sampler.passes passes of Sampler.steps steps each. A step has P slots, each of which one class fills with K rows.
+// Sampler.passesPerEpoch passes of Sampler.steps steps each. A step has P slots, each of which one class fills with K rows.
 
 // pick is a labelled row of a plan: the index-th image of a class. use counts the earlier uses of that image in the epoch.
 type pick struct{ class, index, use int32 }
@@ -16,7 +16,7 @@ type pick struct{ class, index, use int32 }
 // each slot, and fill its rows from that class's cursor. Independent batches, a registered rule, classes by size and super classes
 // each have their own way to fill the plan. Otherwise the classes are dealt to the shards, and each shard is walked by itself.
 func (s *Sampler) newPlan(epoch int) []pick {
-	plan := make([]pick, s.steps*s.passes*s.labelled())
+	plan := make([]pick, s.steps*s.passesPerEpoch*s.labelledPerBatch())
 	if s.cfg.Independent {
 		s.drawIndependent(plan, epoch)
 		return plan
@@ -42,7 +42,7 @@ func (s *Sampler) newPlan(epoch int) []pick {
 	// deal divides the classes among the shards, by their sizes. A hand is the classes of one shard. A class stays in its hand for
 	// the whole epoch, so its visits come in the order of the steps although the shards are walked one after the other.
 	hands := deal(s.cfg.Seed, epoch, sizes, s.cfg.Shards)
-	for pass := range s.passes {
+	for pass := range s.passesPerEpoch {
 		for shard, hand := range hands {
 			s.walk(plan, epoch, pass, shard, hand, cursors)
 		}
@@ -66,7 +66,7 @@ func (s *Sampler) walk(plan []pick, epoch, pass, shard int, hand []int, cursors 
 
 // slotRows returns the K rows of a plan that one class fills. step counts from the start of the epoch, and a step has P slots.
 func (s *Sampler) slotRows(plan []pick, step, slot int) []pick {
-	return plan[step*s.labelled()+slot*s.cfg.Images:][:s.cfg.Images]
+	return plan[step*s.labelledPerBatch()+slot*s.cfg.Images:][:s.cfg.Images]
 }
 
 // cursor walks through the images of one class during an epoch, round by round. A round uses every

@@ -90,9 +90,9 @@ func (s *Sampler) Check(step run.Step) error {
 	if s.rule == nil {
 		return nil
 	}
-	chosen, err := s.rule.ask(s.cfg, step)
+	chosen, err := s.rule.chooseChecked(s.cfg, step)
 	if err == nil {
-		again, _ := s.rule.ask(s.cfg, step) // A failure is a different result too.
+		again, _ := s.rule.chooseChecked(s.cfg, step) // A failure is a different result too.
 		if slices.Equal(chosen, again) {
 			return nil
 		}
@@ -110,7 +110,7 @@ type builtRule struct {
 
 // chooseChecked returns the cfg.Classes classes that the rule chooses for a step. It turns an invalid choice or a panic of the user's
 // code into an error, which is a clause without a subject that Check completes.
-func (r *builtRule) ask(cfg Config, step run.Step) (_ []int, err error) {
+func (r *builtRule) chooseChecked(cfg Config, step run.Step) (_ []int, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			err = fmt.Errorf("panicked: %v", cause)
@@ -138,7 +138,7 @@ func (r *builtRule) ask(cfg Config, step run.Step) (_ []int, err error) {
 // next images. If the rule's choice for a step is invalid, the rows of that step stay zero, which is the placeholder of Check.
 func (s *Sampler) walkRule(plan []pick, epoch int, cursors []cursor) {
 	for stepInEpoch := range s.StepsPerEpoch() {
-		chosen, _ := s.rule.ask(s.cfg, run.Step(epoch*s.StepsPerEpoch()+stepInEpoch)) // Check reports the error.
+		chosen, _ := s.rule.chooseChecked(s.cfg, run.Step(epoch*s.StepsPerEpoch()+stepInEpoch)) // Check reports the error.
 		for slot, class := range chosen {
 			cursors[class].visit(s.slotRows(plan, stepInEpoch, slot))
 		}

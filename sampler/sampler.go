@@ -64,15 +64,15 @@ type Item struct {
 // Sampler computes global batches. It is safe for concurrent use. Inside it, a class is an index into the field classes; only
 // Item.Class has the caller's numbers.
 type Sampler struct {
-	cfg        Config
-	classes    [][]int    // images of each class that is not empty
-	numbers    []int      // index that each of these classes had in the argument of New
-	unlabelled []int      // images without a label
-	supers     [][]int    // classes of each super class, if batches are balanced over super classes
-	steps      int        // steps per pass
-	passes     int        // including a last pass that is cut short
-	cut        int        // steps that are left out of the last pass
-	rule       *builtRule // the registered Rule that chooses the classes (rule.go); nil for the built-in sampling
+	cfg            Config
+	classes        [][]int    // images of each class that is not empty
+	numbers        []int      // index that each of these classes had in the argument of New
+	unlabelled     []int      // images without a label
+	supers         [][]int    // classes of each super class, if batches are balanced over super classes
+	steps          int        // steps per pass
+	passesPerEpoch int        // including a last pass that is cut short
+	stepsCutOff    int        // steps that are left out of the last pass
+	rule           *builtRule // the registered Rule that chooses the classes (rule.go); nil for the built-in sampling
 
 	plans  recent[[]pick] // cached plans, by epoch; a plan has the labelled rows of all steps of its epoch
 	rounds recent[[]int]  // orders of the unlabelled images, by round
@@ -125,41 +125,41 @@ func (s *Sampler) setEpochLength(images, numClasses int) error {
 		visitsPerPass = s.steps * cfg.Classes
 	}
 	// An epoch has as many passes as show about every image once.
-	s.passes = max(1, int(math.Round(float64(images)/float64(visitsPerPass*cfg.Images))))
+	s.passesPerEpoch = max(1, int(math.Round(float64(images)/float64(visitsPerPass*cfg.Images))))
 	if cfg.BySize != "" {
 		if err := s.setEpochBySize(); err != nil {
 			return err
 		}
 	}
 	if cfg.EpochByImages {
-		s.setEpoch(max(1, images/s.labelled()))
+		s.cutEpochTo(max(1, images/s.labelledPerBatch()))
 	}
 	// An epoch of BySize is one pass over the groups, and is lengthened only if EpochByImages has replaced that length.
 	lengthens := cfg.FullEpochs && (cfg.BySize == "" || cfg.EpochByImages)
-	epochRows := s.StepsPerEpoch() * s.labelled()
+	epochRows := s.StepsPerEpoch() * s.labelledPerBatch()
 	if lengthens && 10*epochRows < 9*images { // fewer rows than nine tenths of the images
-		s.setEpoch(ceilDiv(images, s.labelled()))
+		s.cutEpochTo(ceilDiv(images, s.labelledPerBatch()))
 	}
 	return nil
 }
 
 // cutEpochTo sets the length of an epoch in steps. The epoch gets as many passes as it needs, and the last one is cut short.
-func (s *Sampler) setEpoch(steps int) {
-	s.passes = ceilDiv(steps, s.steps)
-	s.cut = s.steps*s.passes - steps
+func (s *Sampler) cutEpochTo(steps int) {
+	s.passesPerEpoch = ceilDiv(steps, s.steps)
+	s.stepsCutOff = s.steps*s.passesPerEpoch - steps
 }
 
 // StepsPerEpoch returns the number of steps in every epoch, >= 1.
-func (s *Sampler) StepsPerEpoch() int { return s.steps*s.passes - s.cut }
+func (s *Sampler) StepsPerEpoch() int { return s.steps*s.passesPerEpoch - s.stepsCutOff }
 
 // Epoch returns the epoch of a step, counted from 0.
 func (s *Sampler) Epoch(step run.Step) int { return int(step / run.Step(s.StepsPerEpoch())) }
 
 // Rows returns the number of rows of a global batch, P*K + U.
-func (s *Sampler) Rows() int { return s.labelled() + s.cfg.Unlabelled }
+func (s *Sampler) Rows() int { return s.labelledPerBatch() + s.cfg.Unlabelled }
 
 // labelledPerBatch returns the number of labelled rows in a global batch, P*K.
-func (s *Sampler) labelled() int { return s.cfg.Classes * s.cfg.Images }
+func (s *Sampler) labelledPerBatch() int { return s.cfg.Classes * s.cfg.Images }
 
 // Batch returns the global batch of a step: Rows items, ordered by shard. Within a shard the labelled items come first, by
 // class and then by draw, followed by the unlabelled items. Shard i owns the items [i*Rows/S, (i+1)*Rows/S). The slice
@@ -168,14 +168,14 @@ func (s *Sampler) Batch(step run.Step) []Item {
 	epoch := s.Epoch(step)
 	// newPlan (plan.go) lists the labelled rows of an epoch, step by step. Each is a pick: a class, the index of an image in that
 	// class, and the number of the image's earlier uses.
-	firstPick := int(step%run.Step(s.StepsPerEpoch())) * s.labelled()
-	picks := s.plans.get(epoch, s.newPlan)[firstPick:][:s.labelled()]
+	firstPick := int(step%run.Step(s.StepsPerEpoch())) * s.labelledPerBatch()
+	picks := s.plans.get(epoch, s.newPlan)[firstPick:][:s.labelledPerBatch()]
 	if s.cfg.Spread {
 		picks = s.spread(step, picks) // This reorders a copy, and leaves the cached plan as it is.
 	}
-	unlabelled := s.withoutLabel(step)
+	unlabelled := s.unlabelledItems(step)
 	items := make([]Item, 0, s.Rows())
-	labelledPerShard, unlabelledPerShard := s.labelled()/s.cfg.Shards, len(unlabelled)/s.cfg.Shards
+	labelledPerShard, unlabelledPerShard := s.labelledPerBatch()/s.cfg.Shards, len(unlabelled)/s.cfg.Shards
 	for shard := range s.cfg.Shards {
 		for _, p := range picks[shard*labelledPerShard : (shard+1)*labelledPerShard] {
 			items = append(items, Item{Image: s.classes[p.class][p.index], Class: s.numbers[p.class], Epoch: epoch, Use: int(p.use)})
@@ -186,7 +186,7 @@ func (s *Sampler) Batch(step run.Step) []Item {
 }
 
 // unlabelledItems returns the unlabelled items of a step.
-func (s *Sampler) withoutLabel(step run.Step) []Item {
+func (s *Sampler) unlabelledItems(step run.Step) []Item {
 	items := make([]Item, s.cfg.Unlabelled)
 	if len(items) == 0 {
 		return nil

@@ -109,8 +109,8 @@ func TestAPassShowsEveryClassOnceBeforeAnyTwice(t *testing.T) {
 		if s.supers != nil {
 			return // see TestBatchesAreBalancedOverSuperClasses
 		}
-		perPass := s.StepsPerEpoch() / s.passes
-		for pass := range 2 * s.passes {
+		perPass := s.StepsPerEpoch() / s.passesPerEpoch
+		for pass := range 2 * s.passesPerEpoch {
 			owner := map[int]int{}
 			for shard := range sc.cfg.Shards {
 				visits := map[int]int{}
@@ -161,7 +161,7 @@ func TestUseCountsTheUsesOfAnImageInItsEpoch(t *testing.T) {
 func TestAutomaticPassesCoverTheImages(t *testing.T) {
 	s, err := New(Config{Seed: 1, Shards: 4, Classes: 8, Images: 4}, training(1, 32, 8, 8), nil)
 	require.NoError(t, err)
-	require.Equal(t, 2, s.passes)
+	require.Equal(t, 2, s.passesPerEpoch)
 	require.Equal(t, 8, s.StepsPerEpoch())
 	seen := map[int]int{}
 	for step := range s.StepsPerEpoch() {
@@ -176,7 +176,7 @@ func TestAutomaticPassesCoverTheImages(t *testing.T) {
 	classes := training(9, 40, 1, 11)
 	s, err = New(Config{Seed: 2, Shards: 4, Classes: 8, Images: 3}, classes, nil)
 	require.NoError(t, err)
-	s.passes = 4
+	s.passesPerEpoch = 4
 	seen = map[int]int{}
 	for step := range s.StepsPerEpoch() {
 		for _, it := range s.Batch(run.Step(step)) {

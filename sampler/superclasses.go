@@ -65,7 +65,7 @@ func (s *Sampler) groupBySuperClass(numClasses int) error {
 // wraps around, and gives the next c of them to each step that it is dealt to. A class's cursor fills in its next images.
 func (s *Sampler) walkSupers(plan []pick, epoch int, cursors []cursor) {
 	classesPerSuper := s.cfg.Classes / s.cfg.SuperClasses
-	for pass := range s.passes {
+	for pass := range s.passesPerEpoch {
 		orders := make([][]int, len(s.supers))
 		next := make([]int, len(s.supers)) // how many classes each super class has given in this pass
 		for i, classes := range s.supers {

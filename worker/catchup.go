@@ -140,7 +140,7 @@ const (
 // they have not trained yet, it retries while the store is unreachable, for as long as a worker may make no progress (patience.hangs).
 func (t *trainer) loadPatiently(ctx context.Context, reachedStep run.Step) (err error) {
 	// Loading shows no progress of its own. busyFor begins at once, and its result, which ends it, is deferred.
-	defer t.progress.busyFor(longestLoad, t.cfg.patience.every())()
+	defer t.progress.busyFor(longestLoad, t.cfg.patience.watchdogInterval())()
 	deadline := time.Now().Add(t.cfg.patience.hangs)
 	for {
 		if reachedStep == noStep {

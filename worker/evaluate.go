@@ -32,7 +32,7 @@ func (t *trainer) evaluate(ctx context.Context, g *generation) (e *scoring.Evalu
 		}
 		scores.Images, scores.Prediction = t.training.Evaluated, t.cfg.Recipe.Eval.Prediction
 		if g.Rank == 0 {
-			neighbours = t.sample(ctx, test.Split, test.Rows, results)
+			neighbours = t.drawNeighbourSheet(ctx, test.Split, test.Rows, results)
 		}
 		queries = rundir.NewQueries(t.step, test.Split, test.Rows, results)
 		// isAnalysed picks the evaluation whose embeddings rank 0 keeps for the report's error analysis.

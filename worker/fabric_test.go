@@ -139,7 +139,7 @@ func TestWorkersAgreeOnNCCL(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			nccl.Fault(t, "hang", nth)
 			log := train(t, func(first, second *Config) {
-				first.patience.sums, second.patience.sums = 2*time.Second, 2*time.Second
+				first.patience.ncclSum, second.patience.ncclSum = 2*time.Second, 2*time.Second
 				regrouped(first, 5)
 				second.OnStep = at(4, func() { nccl.Fault(t, "GetUniqueId", 1) })
 			})
@@ -150,7 +150,7 @@ func TestWorkersAgreeOnNCCL(t *testing.T) {
 	}
 	t.Run("a worker that hangs in a step leaves, although it answers the others", func(t *testing.T) {
 		log := train(t, func(first, second *Config) {
-			first.patience = patience{hangs: 3 * time.Second, sums: time.Second, lost: time.Minute}
+			first.patience = patience{hangs: 3 * time.Second, ncclSum: time.Second, lostFrames: time.Minute}
 			second.patience = first.patience
 			var due atomic.Bool
 			hang := func(mode engine.Mode) {

@@ -48,7 +48,7 @@ func (t *trainer) finish(ctx context.Context, g *generation) error {
 	// What remains is rank 0's alone: the last update of the dashboard, removing the features that were saved for a resume, and
 	// sending the queued notes before the coordinator is told that the run is over.
 	t.loadEarlierHistory()
-	t.shown.publish()
+	t.shown.publishHistory()
 	t.training.DeleteSavedFeatures(ctx)
 	t.out.notes.settle(lastNotes)
 	replyCtx, cancel := context.WithTimeout(ctx, t.cfg.patience.finishReply)

@@ -52,7 +52,7 @@ func (o *output) launch(writes outbox.Writes) error {
 	s := o.state
 	// Progress has the step and the lines of the step log, and Keep is the number of checkpoints to keep. Delivers demands that the
 	// best model is loadable afterwards, and WholeLog that the log is one file.
-	b := rundir.Batch{Progress: s.reached(), BestAt: -1, Keep: s.cfg.Recipe.Train.Keep, Delivers: writes.Has(outbox.Delivery), WholeLog: o.wholeLog}
+	b := rundir.Batch{Progress: s.reached(), BestAt: -1, Keep: s.cfg.Recipe.Train.Keep, Delivers: writes.Has(outbox.Delivery), WholeLog: o.mustMergeLog}
 	f := &flight{step: s.step, hasCheckpoint: writes.Has(outbox.Checkpoint), staged: make(chan struct{}), done: make(chan struct{})}
 	// s.best.Best is -1 until an evaluation has selected a model. BestAt is that model's step, and -1 in a batch without one.
 	if s.best.Best >= 0 {
@@ -99,13 +99,13 @@ func (o *output) launchCheckpoint(f *flight, writes outbox.Writes, b rundir.Batc
 	for _, tensor := range sampledTensors(views) {
 		sampledBytes += 4 * int64(len(tensor))
 	}
-	valueCount := valuesOf(contents) // the number of float32 values in the checkpoint
+	valueCount := floatCountOf(contents) // the number of float32 values in the checkpoint
 	copiesState := outbox.CopiesState(sampledBytes)
 	if copiesState {
 		if valueCount > len(o.copyBuffer) {
 			o.copyBuffer = bulk.Make[float32](valueCount)
 		}
-		copyTo(contents, o.copyBuffer, s.cfg.Threads) // The checkpoint's tensors now point into the buffer.
+		copyIntoBuffer(contents, o.copyBuffer, s.cfg.Threads) // The checkpoint's tensors now point into the buffer.
 	}
 	f.sizeMiB = 4 * valueCount >> 20
 	// The writer of the checkpoint reports its progress to this callback, in MiB.
@@ -116,7 +116,7 @@ func (o *output) launchCheckpoint(f *flight, writes outbox.Writes, b rundir.Batc
 	b.Checkpoint = contents
 	// The parameter hash covers the network's parameters, which are the first tensors of the model's file, and the proxies.
 	parameterTensors := len(s.training.Whole(views).Network.Params)
-	o.storeInBackground(f, writes, b, hashedOf(contents.Files[rundir.ModelFile], parameterTensors))
+	o.storeInBackground(f, writes, b, hashedTensors(contents.Files[rundir.ModelFile], parameterTensors))
 	if !copiesState {
 		// awaitStaged shows the progress, but gives up on a disk that hangs. The batch still refers to the live state, so training must
 		// go on waiting. The watchdog deals with that hang.
@@ -174,7 +174,7 @@ func (o *output) awaitStaged() {
 	}
 	addProgress := o.viewer.beginWriting("MiB of the checkpoint written", f.sizeMiB)
 	defer addProgress(f.sizeMiB) // Reaching the total ends the phase, however the wait ends.
-	ticker := time.NewTicker(min(100*time.Millisecond, timeouts.every()))
+	ticker := time.NewTicker(min(100*time.Millisecond, timeouts.watchdogInterval()))
 	defer ticker.Stop()
 	for shownMiB := int64(0); !f.hangs(timeouts.hangs); {
 		select {

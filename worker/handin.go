@@ -82,7 +82,7 @@ func (o *output) flush(ctx context.Context, deadline time.Time) error {
 func (o *output) awaitBriefly(ctx context.Context) (idle time.Duration) {
 	const wait = 100 * time.Millisecond
 	o.awaitStaged() // The wait for this machine's disk counts as progress.
-	o.rest(ctx, wait)
+	o.awaitFlightOrPause(ctx, wait)
 	if o.state.cfg.folder.Transferring() {
 		return 0
 	}
@@ -111,9 +111,9 @@ func (o *output) completeLog() error {
 	if !o.owesLog || o.fault != "" || o.state.empty {
 		return nil
 	}
-	o.wholeLog = true
+	o.mustMergeLog = true
 	// After the batch in flight, one more batch merges the segments of the step log.
-	if err := errors.Join(o.append(), o.awaitFlight()); err != nil {
+	if err := errors.Join(o.appendLiveFiles(), o.awaitFlight()); err != nil {
 		return err
 	}
 	return errors.Join(o.launch(outbox.Log), o.awaitFlight())

@@ -58,7 +58,7 @@ func meeting(t *testing.T, transport allreduce.Transport, rank, world int) *gene
 	cfg.Run, cfg.Generation, cfg.Rank, cfg.World = "tiny", 3, run.Rank(rank), world
 	ring, err := allreduce.New(cfg, transport)
 	require.NoError(t, err)
-	return &generation{Place: &step.Place{Rank: cfg.Rank, World: world}, ring: ring, joined: context.Background()}
+	return &generation{Place: &step.Place{Rank: cfg.Rank, World: world}, ring: ring, untilJoin: context.Background()}
 }
 
 // A generation may end at any frame of a handover: every rank still holds a whole state then, its own or

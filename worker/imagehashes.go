@@ -62,7 +62,7 @@ type checkpointImages struct {
 // saveHashes adds the hashes of the images to a checkpoint. It waits until all images are hashed, and adds nothing if the worker is
 // stopped first.
 func (im *imageFiles) saveHashes(m *checkpoint.Manifest, files map[string][]checkpoint.Tensor) {
-	hashes, err := im.hashes(im.ctx)
+	hashes, err := im.awaitHashes(im.ctx)
 	if err != nil {
 		return
 	}
@@ -82,7 +82,7 @@ func (im *imageFiles) loadHashes(m checkpoint.Manifest, files map[string][]check
 
 // unpackedHashes waits until all images are hashed, and returns their hashes. It returns nil if the worker is stopped first.
 func (im *imageFiles) unpackedHashes() []uint64 {
-	hashes, _ := im.hashes(im.ctx) // The hashes are empty after an error.
+	hashes, _ := im.awaitHashes(im.ctx) // The hashes are empty after an error.
 	return hashes.unpack()
 }
 
@@ -99,7 +99,7 @@ func (s *state) checkImages(ctx context.Context) error {
 	if !hashingHasBegun && stored.identity != 0 && stored.identity == im.Identity() {
 		im.Adopt(stored.hashes.unpack())
 	}
-	own, err := im.hashes(ctx)
+	own, err := im.awaitHashes(ctx)
 	if err != nil {
 		return err
 	}

@@ -71,14 +71,14 @@ func (im *imageFiles) close() {
 }
 
 // beginHashing starts to hash all images in the background, unless a pass has already been started. It returns that pass.
-func (im *imageFiles) begin() *hashPass { return im.beginAfter(func() {}) }
+func (im *imageFiles) beginHashing() *hashPass { return im.beginAfter(func() {}) }
 
 // beginShared is beginHashing for a run with the given number of workers, which may let one of them hash for all. That is not worth the
 // wait for fewer than leastShared images, and a head search has its hashes already.
 func (im *imageFiles) beginShared(c *Config, workers int) {
 	planHasHashes := c.Plan != nil && c.Plan.Hashes != nil
 	if im.hasHashedBefore || workers < 2 || im.Len() < leastShared || planHasHashes {
-		im.begin()
+		im.beginHashing()
 		return
 	}
 	// share returns when the images have their hashes, or when no other worker will provide them.
@@ -103,8 +103,8 @@ func (im *imageFiles) beginAfter(prepare func()) *hashPass {
 }
 
 // awaitHashes waits until all images are hashed, and returns their hashes. It begins a pass if need be.
-func (im *imageFiles) hashes(ctx context.Context) (imageHashes, error) {
-	pass := im.begin()
+func (im *imageFiles) awaitHashes(ctx context.Context) (imageHashes, error) {
+	pass := im.beginHashing()
 	select {
 	case <-pass.done:
 		return pass.hashes, pass.err
@@ -119,7 +119,7 @@ func (im *imageFiles) hashes(ctx context.Context) (imageHashes, error) {
 
 // resetHashing waits for the present pass and forgets it, so that a new one can begin. With keepsHashes, that pass hashes only the files
 // that could not be read. Otherwise Refresh forgets all hashes, and records the files' metadata anew. No image may be in use.
-func (im *imageFiles) rehash(ctx context.Context, keepsHashes bool) error {
+func (im *imageFiles) resetHashing(ctx context.Context, keepsHashes bool) error {
 	if im.hashPass != nil {
 		<-im.hashPass.done
 	}

@@ -143,18 +143,18 @@ func TestAMissingImageIsNoOtherPicture(t *testing.T) {
 	require.NoError(t, cfg.openImages(t.Context()))
 	im, s, file := cfg.images, state{cfg: cfg, method: usesAllImages{}}, cfg.Data.Test.File(0)
 	defer im.close()
-	begun, err := im.hashes(t.Context())
+	begun, err := im.awaitHashes(t.Context())
 	require.NoError(t, err)
 
 	require.NoError(t, os.Rename(file, file+".away"))
-	require.NoError(t, im.rehash(t.Context(), false))
+	require.NoError(t, im.resetHashing(t.Context(), false))
 	im.stored = checkpointImages{hashes: begun, step: 1}
 	require.ErrorIs(t, s.checkImages(t.Context()), fs.ErrNotExist)
 
-	im.stored.hashes, err = im.hashes(t.Context())
+	im.stored.hashes, err = im.awaitHashes(t.Context())
 	require.NoError(t, err)
 	require.NoError(t, os.Rename(file+".away", file))
-	require.NoError(t, im.rehash(t.Context(), false))
+	require.NoError(t, im.resetHashing(t.Context(), false))
 	require.NoError(t, s.checkImages(t.Context()))
 }
 

@@ -33,7 +33,7 @@ const logEvery = 30 * time.Second
 func (t *trainer) evaluationDue() bool { return !t.evaluated && t.times.evaluates(t.step) }
 
 // evaluateAndRecord runs an evaluation on all ranks, adds the outcome to the state, and has rank 0 store and report it.
-func (t *trainer) evaluation(ctx context.Context, g *generation) error {
+func (t *trainer) evaluateAndRecord(ctx context.Context, g *generation) error {
 	// Only rank 0 gets sampleNeighbours: a few queries with their nearest images, for people to see.
 	e, queryScores, sampleNeighbours, err := t.evaluate(ctx, g)
 	if err != nil {
@@ -44,7 +44,7 @@ func (t *trainer) evaluation(ctx context.Context, g *generation) error {
 	t.log.Info("evaluated", "step", t.step, "Recall@1", round3(recall), "MAP@R", round3(e.Metrics.MAPAtR), "queries", e.Metrics.Queries,
 		"standard error", round3(e.Metrics.StandardError()), "seconds", e.Seconds)
 	isBest := t.best.Offer(t.cfg.Recipe, e) // also records e if it is the best so far
-	rec := t.record(g, nil, e)
+	rec := t.nextLogRecord(g, nil, e)
 	// The line of the step log and the scores of each query join the state, from which any rank 0 can write them.
 	if err := errors.Join(t.addLine(rec), t.addEvaluatedQueries(queryScores, e, isBest)); err != nil {
 		return err
@@ -62,7 +62,7 @@ func (t *trainer) evaluation(ctx context.Context, g *generation) error {
 	if t.step > 0 {
 		t.out.box.Add(outbox.Checkpoint)
 	}
-	if err := t.deliver(g); err != nil { // Rank 0 begins the writes.
+	if err := t.beginDueWrites(g); err != nil { // Rank 0 begins the writes.
 		return err
 	}
 	if g.Rank != 0 {
@@ -125,7 +125,7 @@ func (t *trainer) afterStep(ctx context.Context, g *generation, outcome step.Out
 	}
 
 	// The step gets its line in the step log, which the dashboard and TensorBoard show too.
-	t.last = t.record(g, &outcome, nil)
+	t.last = t.nextLogRecord(g, &outcome, nil)
 	if err := t.addLine(t.last); err != nil {
 		return err
 	}
@@ -164,13 +164,13 @@ func (t *trainer) recordOutputFault(ctx context.Context) {
 }
 
 // report updates the progress that this worker's heartbeats carry to the coordinator.
-func (t *trainer) report() { t.tell("") }
+func (t *trainer) report() { t.reportDoing("") }
 
 // reportDoing is like report, and adds a description of long work other than steps. The description lasts until the next report.
 //
 // Fault and Warning each get the first of several messages that is not empty. The faults are that the output folder cannot be written,
 // and that this worker's state has differed from the others'. t.hostLoss is the warning that the host computes the loss.
-func (t *trainer) tell(doing string) {
+func (t *trainer) reportDoing(doing string) {
 	t.onProgress(api.Progress{
 		Step: t.step, Loss: api.Real(t.lastLoss.Total), ImagesPerSecond: t.rate.perSecond(), Phases: t.phases.ofGeneration(),
 		Late: t.lateShare, Fault: cmp.Or(t.out.fault, t.faultSuspicion),
@@ -182,7 +182,7 @@ func (t *trainer) tell(doing string) {
 // nextLogRecord returns the line of the step log for a step (outcome) or for an evaluation (e); the other one is nil. It must be called
 // once for each line, since a line counts the bytes sent since the previous one, and only a generation's first line says why that
 // generation began. It also updates t.lateShare.
-func (t *trainer) record(g *generation, outcome *step.Outcome, e *scoring.Evaluation) scoring.StepRecord {
+func (t *trainer) nextLogRecord(g *generation, outcome *step.Outcome, e *scoring.Evaluation) scoring.StepRecord {
 	rec := scoring.StepRecord{
 		Step: t.step, Epoch: t.sampler.Epoch(max(t.step-1, 0)), Generation: uint64(g.number), Workers: g.World,
 		Reason: g.reason, Evaluation: e,
@@ -212,8 +212,8 @@ func (t *trainer) record(g *generation, outcome *step.Outcome, e *scoring.Evalua
 		previousRank := (int(g.Rank) + g.World - 1) % g.World
 		t.lateShare = stats.Late[previousRank].Seconds() / time.Since(g.began).Seconds()
 	}
-	rec.SentBytes, rec.SentFrames = stats.BytesSent-g.sent.BytesSent, stats.FramesSent-g.sent.FramesSent
-	g.sent = stats
+	rec.SentBytes, rec.SentFrames = stats.BytesSent-g.recordedStats.BytesSent, stats.FramesSent-g.recordedStats.FramesSent
+	g.recordedStats = stats
 	t.instruments.RingBytes.Add(context.Background(), rec.SentBytes)
 	return rec
 }

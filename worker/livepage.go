@@ -23,7 +23,7 @@ type shown struct {
 	total             run.Step    // steps of the whole run
 	history           history.Run // the run's curves and scores; kept on every rank, since any may become rank 0
 	hasEarlierHistory bool        // history includes the steps from before this process
-	published         time.Time   // when history was last sent to the dashboard
+	publishedAt       time.Time   // when history was last sent to the dashboard
 
 	best          *scoring.Selection // tracks the best evaluation so far; it points into the trainer's state, which updates it
 	selectsOnTest bool               // the test images choose the best model
@@ -63,23 +63,23 @@ func (t *trainer) show(g *generation, rec scoring.StepRecord, sample *history.Ne
 		return
 	}
 	t.loadEarlierHistory()
-	t.out.addEvents(events(&rec, sample)) // The events wait there until they are appended to TensorBoard's file.
+	t.out.addEvents(recordEvents(&rec, sample)) // The events wait there until they are appended to TensorBoard's file.
 	if sample != nil {
 		if f, err := rundir.NeighboursFile(sample); err == nil { // a run can do without the file
 			t.addFile(f) // The file becomes part of the state, and is stored with the next batch of writes.
 		}
-		t.shown.tell(api.NewsNeighbours, struct {
+		t.shown.publishNews(api.NewsNeighbours, struct {
 			Run string `json:"run"`
 			*history.Neighbours
 		}{string(t.cfg.Run), sample})
 	}
-	if rec.Evaluation != nil || time.Since(t.shown.published) >= publishEvery {
-		t.shown.publish()
+	if rec.Evaluation != nil || time.Since(t.shown.publishedAt) >= publishEvery {
+		t.shown.publishHistory()
 	}
 }
 
 // publishHistory sends the run's history to the dashboard.
-func (s *shown) publish() {
+func (s *shown) publishHistory() {
 	h := &s.history
 	h.Run, h.Folder, h.Total = string(s.cfg.Run), s.cfg.folder.Address(s.cfg.Out), int64(s.total)
 	// Kept is the model that the run has selected so far, if any.
@@ -89,13 +89,13 @@ func (s *shown) publish() {
 		isTrained := step > 0 // The initial model is not refitted.
 		h.Kept = &history.Kept{Step: int64(step), SelectedOnTest: s.selectsOnTest, Refit: s.refits && isTrained}
 	}
-	s.tell(api.NewsCourse, h) // NewsCourse is the kind of message that carries the whole history.
-	s.published = time.Now()
+	s.publishNews(api.NewsCourse, h) // NewsCourse is the kind of message that carries the whole history.
+	s.publishedAt = time.Now()
 }
 
 // publishNews sends v to the dashboards over NATS, as a message of the kind news. A failure is only logged, since the run does not
 // depend on it.
-func (s *shown) tell(news string, v any) {
+func (s *shown) publishNews(news string, v any) {
 	if err := s.cfg.Coordinator.Publish(s.cfg.Run, news, v); err != nil {
 		s.cfg.Logger.Debug("dashboard update not published", "news", news, "error", err)
 	}
@@ -103,7 +103,7 @@ func (s *shown) tell(news string, v any) {
 
 // drawNeighbourSheet makes a picture of some queries of an evaluation with their neighbours. embeddings are those of the split, and
 // results has the result of each query. It returns nil after an error or a panic, neither of which may end training.
-func (t *trainer) sample(ctx context.Context, split *dataset.Split, embeddings retrieval.Rows, results []retrieval.Result) *history.Neighbours {
+func (t *trainer) drawNeighbourSheet(ctx context.Context, split *dataset.Split, embeddings retrieval.Rows, results []retrieval.Result) *history.Neighbours {
 	defer func() {
 		if p := recover(); p != nil {
 			t.log.Warn("no sample neighbours for this evaluation", "step", t.step, "panic", p)
@@ -119,7 +119,7 @@ func (t *trainer) sample(ctx context.Context, split *dataset.Split, embeddings r
 }
 
 // recordEvents encodes a record of the step log as TensorBoard events. sample may be nil.
-func events(rec *scoring.StepRecord, sample *history.Neighbours) (b []byte) {
+func recordEvents(rec *scoring.StepRecord, sample *history.Neighbours) (b []byte) {
 	step := int64(rec.Step)
 	if l := rec.Loss; l != nil {
 		b = tfevents.Scalars(step, tfevents.Scalar{Tag: "loss/total", Value: l.Total}, tfevents.Scalar{Tag: "loss/clean", Value: l.Clean},

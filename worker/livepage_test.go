@@ -86,7 +86,7 @@ func TestWhatPeopleSee(t *testing.T) {
 func TestTensorBoardNamesScoresAfterTheirImages(t *testing.T) {
 	tr := &trainer{}
 	tr.training = &method.Training{Evaluated: "validation"}
-	written := string(events(&scoring.StepRecord{Evaluation: &scoring.Evaluation{Images: tr.training.Evaluated}}, nil))
+	written := string(recordEvents(&scoring.StepRecord{Evaluation: &scoring.Evaluation{Images: tr.training.Evaluated}}, nil))
 	require.Contains(t, written, "validation/map_at_r")
 	require.NotContains(t, written, "test/")
 	tr.showTest(&scoring.Evaluation{})

@@ -23,7 +23,7 @@ func (t *trainer) showPhases() func(phase.Status) {
 		case s.Finished() || s.Elapsed < time.Second: // The heartbeats carry no description of the phase.
 			t.report()
 		default: // The heartbeats describe the phase, until the next report.
-			t.tell(s.String())
+			t.reportDoing(s.String())
 		}
 	}
 }

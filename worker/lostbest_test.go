@@ -44,7 +44,7 @@ func TestTheBestModelIsLostWithItsWorker(t *testing.T) {
 	defer die()
 	evaluated, joined := make(chan struct{}), make(chan struct{})
 	first, heir := c.config("run", "w0", r, out), c.config("run", "w1", r, out)
-	first.patience.writes = time.Hour
+	first.patience.unwritableOutput = time.Hour
 	heir.OnStep = at(2, func() { t.Error("the heir repeats a step") })
 	first.OnStep = at(3, sync.OnceFunc(func() { close(evaluated) }))
 	heir.Logger = slog.New(onMessage{slog.DiscardHandler, "generation begins", sync.OnceFunc(func() { close(joined) })})

@@ -140,7 +140,7 @@ func TestWhatCountsAsWaitingForTheNetwork(t *testing.T) {
 func TestWhatCountsAsWaitingForNCCL(t *testing.T) {
 	const ms = time.Millisecond
 	tr, _ := timed(100 * ms)
-	tr.addSums(gpulink.Tally{Queued: 4, Bytes: 50e6, Busy: 900 * ms, Blocked: 300 * ms}, 100*ms)
+	tr.addNCCLTally(gpulink.Tally{Queued: 4, Bytes: 50e6, Busy: 900 * ms, Blocked: 300 * ms}, 100*ms)
 	require.Equal(t, stepTraffic{seconds: 1, waited: 0.4, busy: 0.9, bytes: 50e6, nccl: true}, tr.recent[0])
 
 	tr.steps = firstComparison
@@ -148,7 +148,7 @@ func TestWhatCountsAsWaitingForNCCL(t *testing.T) {
 	require.InDelta(t, 0.4, tr.recent[0].waited, 1e-6, "although the worker was never idle")
 
 	overRing, _ := timed(600 * ms)
-	overRing.addSums(gpulink.Tally{}, 600*ms)
+	overRing.addNCCLTally(gpulink.Tally{}, 600*ms)
 	require.Equal(t, stepTraffic{seconds: 1, waited: 0.6, busy: 0.8, bytes: 30e6}, overRing.recent[0])
 
 	var log bytes.Buffer

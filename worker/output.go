@@ -32,9 +32,9 @@ type output struct {
 	fault      string    // why the folder cannot be written; empty if it can
 	laterStep  run.Step  // step of a stored checkpoint that is later than the state; 0 if none was seen
 
-	events   []byte // TensorBoard events that the folder has not taken yet
-	wholeLog bool   // the run stops or fails, so the segments in which the step log was stored must be merged into it
-	owesLog  bool   // as far as it knows, this worker wrote last, and so must complete the step log
+	events       []byte // TensorBoard events that the folder has not taken yet
+	mustMergeLog bool   // the run stops or fails, so the segments in which the step log was stored must be merged into it
+	owesLog      bool   // as far as it knows, this worker wrote last, and so must complete the step log
 }
 
 // outputViewer is what output needs of the trainer.
@@ -62,7 +62,7 @@ func (o *output) deliver(statesCompared bool) error {
 	if statesCompared && o.box.Due().Has(outbox.Checkpoint) {
 		o.clearWayForCheckpoint()
 	}
-	if err := o.collect(); err != nil {
+	if err := o.takeOutcome(); err != nil {
 		return err
 	}
 	if o.box.Pauses(time.Now()) { // After a failure, the outbox pauses before the next attempt.
@@ -84,7 +84,7 @@ func (o *output) deliver(statesCompared bool) error {
 	if writes.Has(outbox.Checkpoint) {
 		o.state.noteHashes()
 	}
-	if err := o.append(); err != nil || writes == 0 {
+	if err := o.appendLiveFiles(); err != nil || writes == 0 {
 		return err
 	}
 	return o.launch(writes) // This sets o.flight (flight.go).
@@ -113,7 +113,7 @@ func (o *output) clearWayForCheckpoint() {
 
 // appendLiveFiles hands the folder the files that users follow during a run: the step log, the TensorBoard events and, once, the
 // split. The folder writes them in the background.
-func (o *output) append() (err error) {
+func (o *output) appendLiveFiles() (err error) {
 	s := o.state
 	additions := rundir.Additions{Progress: s.reached(), Events: o.events} // Progress says how far the run has come.
 	if plan := s.training.Plan; plan != nil && !plan.Stored {              // This plan is the data split, not a coordinator's plan.
@@ -127,7 +127,7 @@ func (o *output) append() (err error) {
 
 // takeOutcome ends the batch in flight, if that is done. It tells the state and the outbox what has been stored, and reports a fault
 // or the recovery from one. Its only error is rundir.ErrBestLost.
-func (o *output) collect() error {
+func (o *output) takeOutcome() error {
 	f := o.flight
 	if f == nil || !isClosed(f.done) {
 		return nil
@@ -163,7 +163,7 @@ func (o *output) collect() error {
 // follow makes a rank other than 0 track the writes that rank 0 has yet to store, so that it can make them if it becomes rank 0. It
 // clears the fault, since only rank 0 reports faults.
 func (o *output) follow(unstored outbox.Writes) {
-	_ = o.collect() // A batch may be left from when this worker was rank 0. Its error is dropped, as the successor owes those writes.
+	_ = o.takeOutcome() // A batch may be left from when this worker was rank 0. Its error is dropped, as the successor owes those writes.
 	o.box.Follow(time.Now(), unstored)
 	o.owesLog = false
 	o.setFault("")
@@ -180,7 +180,7 @@ func (o *output) takeLaterStep() run.Step {
 }
 
 // awaitFlightOrPause waits for the batch in flight, at most for the time limit. Without such a batch, it waits for the whole limit.
-func (o *output) rest(ctx context.Context, limit time.Duration) {
+func (o *output) awaitFlightOrPause(ctx context.Context, limit time.Duration) {
 	var done <-chan struct{}
 	if o.flight != nil {
 		done = o.flight.done

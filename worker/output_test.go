@@ -52,7 +52,7 @@ func TestAFolderThatCannotBeWritten(t *testing.T) {
 	ctx, leave := context.WithCancel(context.Background())
 	defer leave()
 	first, second := c.config("run", "w0", r, out), c.config("run", "w1", r, out)
-	first.patience, second.patience = patience{writes: time.Hour}, patience{writes: time.Hour} // so that w0 is there at step 12
+	first.patience, second.patience = patience{unwritableOutput: time.Hour}, patience{unwritableOutput: time.Hour} // so that w0 is there at step 12
 	first.OnStep = func(s run.Step, _ scoring.Loss) {
 		switch s {
 		case 3: // a file in its place: not even root can write there
@@ -105,7 +105,7 @@ func TestAFolderThatRank0CannotWrite(t *testing.T) {
 	mount := filepath.Join(t.TempDir(), "mount")
 	require.NoError(t, os.Symlink(out, mount))
 	first, second := c.config("run", "w0", r, mount), c.config("run", "w1", r, out)
-	first.patience = patience{writes: time.Millisecond}
+	first.patience = patience{unwritableOutput: time.Millisecond}
 	first.Logger = slog.New(onEvaluated{Handler: slog.DiscardHandler, step: wantResult.Best.Step, once: new(sync.Once), f: func() {
 		assert.NoError(t, blockFolder(mount))
 	}})
@@ -131,7 +131,7 @@ func TestAFullDiskWithoutACoordinator(t *testing.T) {
 	var workers []<-chan outcome
 	for _, name := range []string{"w0", "w1"} {
 		cfg := c.config("run", name, r, out)
-		cfg.patience = patience{writes: time.Nanosecond, finishReply: time.Millisecond, result: time.Millisecond}
+		cfg.patience = patience{unwritableOutput: time.Nanosecond, finishReply: time.Millisecond, result: time.Millisecond}
 		cfg.OnStep = func(s run.Step, _ scoring.Loss) {
 			switch {
 			case name == "w0" && s == 3:

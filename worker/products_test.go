@@ -36,13 +36,13 @@ func TestProductsAreHandedOver(t *testing.T) {
 func TestALongRunKeepsItsUnstoredLines(t *testing.T) {
 	t.Parallel()
 	var s state
-	for s.step = trimEvery; s.step <= 2*keptSteps; s.step += trimEvery {
+	for s.step = trimEvery; s.step <= 2*keptStoredSteps; s.step += trimEvery {
 		require.NoError(t, s.addLine(scoring.StepRecord{Step: s.step}))
 	}
 	require.True(t, s.lines.Has(trimEvery, false))
 	s.loggedStep = s.step
 	require.NoError(t, s.addLine(scoring.StepRecord{Step: s.step}))
-	require.Len(t, s.lines, keptSteps/trimEvery+1)
+	require.Len(t, s.lines, keptStoredSteps/trimEvery+1)
 }
 
 // A checkpoint of an earlier release has no lines, and may say that its step is evaluated although the log has lost that line.

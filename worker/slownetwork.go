@@ -27,8 +27,8 @@ const (
 )
 
 const (
-	slowShare = 1. / 3  // fraction of a step spent waiting, above which the network is slow
-	fewBytes  = 1 << 20 // bytes per step below which latency dominates, and compression does not help
+	slowWaitingShare = 1. / 3  // fraction of a step spent waiting, above which the network is slow
+	fewBytes         = 1 << 20 // bytes per step below which latency dominates, and compression does not help
 )
 
 // stepTraffic is what a worker has measured of a step.
@@ -51,8 +51,8 @@ type traffic struct {
 
 	// The following are running totals as they were after the last step. A step's own figures are differences from them.
 	totalTime, waited time.Duration   // total time and total waiting up to the last step
-	ring              allreduce.Stats // the ring's statistics
-	sums              gpulink.Tally   // NCCL's count of its all-reduces
+	ringStats         allreduce.Stats // the ring's statistics
+	ncclTally         gpulink.Tally   // NCCL's count of its all-reduces
 	clock             idletime.Clock  // the process's processor times after the last step, if the next step is timed
 }
 
@@ -61,24 +61,24 @@ func (t *traffic) observe(p *phases, ring allreduce.Stats) (due bool) {
 	// gather, scatter and reduce are the phases of communication: for the embeddings, their gradients, and the weights' gradients.
 	// They also contain computation, so the waiting is limited to the time in which the ring was busy.
 	totalTime, waited := p.sum(), p.total["gather"]+p.total["scatter"]+p.total["reduce"]
-	busy := ring.Busy - t.ring.Busy
+	busy := ring.Busy - t.ringStats.Busy
 	dropped := max(0, len(t.recent)+1-timedSteps) // The oldest step makes room for this one.
 	t.recent = append(t.recent[dropped:], stepTraffic{
 		seconds: float32((totalTime - t.totalTime).Seconds()),
 		waited:  float32(min(busy, waited-t.waited).Seconds()),
 		busy:    float32(busy.Seconds()),
-		bytes:   float32(ring.BytesSent - t.ring.BytesSent),
+		bytes:   float32(ring.BytesSent - t.ringStats.BytesSent),
 	})
-	t.totalTime, t.waited, t.ring = totalTime, waited, ring
+	t.totalTime, t.waited, t.ringStats = totalTime, waited, ring
 	t.steps++
 	return t.steps%comparisonEvery == firstComparison
 }
 
 // addNCCLTally takes NCCL's tally after the last observed step. waited is that step's time in the phases of communication, which
 // include the wait for the last all-reduces. Earlier all-reduces count as far as the GPUs could not compute during them.
-func (t *traffic) addSums(now gpulink.Tally, waited time.Duration) {
-	before := t.sums
-	t.sums = now
+func (t *traffic) addNCCLTally(now gpulink.Tally, waited time.Duration) {
+	before := t.ncclTally
+	t.ncclTally = now
 	// The step has not used NCCL, so the ring's figures stand.
 	if now.Queued == before.Queued {
 		return
@@ -135,7 +135,7 @@ func (t *trainer) watchNetwork(ctx context.Context, g *generation) error {
 	waitedBefore := g.traffic.waited
 	due := g.traffic.observe(t.phases, g.ring.Stats())
 	if g.fabric != nil { // The fabric is NCCL's direct connection between the workers' GPUs.
-		g.traffic.addSums(g.fabric.Total(), g.traffic.waited-waitedBefore)
+		g.traffic.addNCCLTally(g.fabric.Total(), g.traffic.waited-waitedBefore)
 	}
 	g.traffic.discountWork(idletime.Now)
 	if !due {
@@ -172,7 +172,7 @@ func (w *networkWatch) judge(log *slog.Logger, s stepTraffic, remedy string) {
 		warned = &w.ofNCCL
 		advice = remedy + seeNCCLGuide
 	}
-	if *warned || s.waited <= slowShare*s.seconds {
+	if *warned || s.waited <= slowWaitingShare*s.seconds {
 		return
 	}
 	*warned = true

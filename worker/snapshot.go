@@ -128,7 +128,7 @@ func (s *state) checkpointOf(views step.State) (*rundir.Contents, error) {
 }
 
 // floatCountOf is the number of floats in a checkpoint.
-func valuesOf(c *rundir.Contents) (n int) {
+func floatCountOf(c *rundir.Contents) (n int) {
 	for _, tensors := range c.Files {
 		for _, t := range tensors {
 			n += len(t.Data)
@@ -139,7 +139,7 @@ func valuesOf(c *rundir.Contents) (n int) {
 
 // copyIntoBuffer replaces the views of the state by copies in buffer, which has at least floatCountOf(c) floats. The buffer must stay
 // untouched while c is in use.
-func copyTo(c *rundir.Contents, buffer []float32, threads int) {
+func copyIntoBuffer(c *rundir.Contents, buffer []float32, threads int) {
 	const piece = 1 << 20 // floats that a thread copies at a time
 	var from, to [][]float32
 	for _, tensors := range c.Files {
@@ -155,7 +155,7 @@ func copyTo(c *rundir.Contents, buffer []float32, threads int) {
 
 // hashedTensors returns the tensors that the parameter hash covers: the parameters and the proxies, but no batch norm statistics. The
 // parameters are the first paramTensors tensors of a model.
-func hashedOf(model []checkpoint.Tensor, paramTensors int) []checkpoint.Tensor {
+func hashedTensors(model []checkpoint.Tensor, paramTensors int) []checkpoint.Tensor {
 	hashed := slices.Clone(model[:paramTensors])
 	for _, t := range model[paramTensors:] {
 		if t.Name == proxiesName {

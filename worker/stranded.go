@@ -82,7 +82,7 @@ func (im *imageFiles) mayComeBack(cause error) bool {
 
 // wasHashed reports whether the hashing of all images has ended, and could read a file. It starts the hashing if that has not begun.
 func (im *imageFiles) wasHashed(file string) bool {
-	pass := im.begin()
+	pass := im.beginHashing()
 	select {
 	case <-pass.done:
 	default:

@@ -18,8 +18,8 @@ import (
 // An absent worker, one that has left for want of images, checks its images again after a pause. The pause is the same throughout
 // one absence. It doubles for the next absence if the worker has come back without completing a step.
 const (
-	firstAbsence = time.Second
-	lastAbsence  = 5 * time.Minute
+	firstImageCheckPause = time.Second
+	maxImageCheckPause   = 5 * time.Minute
 )
 
 // imageError returns the error of an image file that err wraps, or nil if there is none.
@@ -82,7 +82,7 @@ func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error)
 		m.absences = 0
 	}
 	const mostDoublings = 10 // So many doublings exceed the longest pause, and cannot overflow.
-	pause := min(firstAbsence<<min(m.absences, mostDoublings), lastAbsence)
+	pause := min(firstImageCheckPause<<min(m.absences, mostDoublings), maxImageCheckPause)
 	m.absences++
 	m.absentAt = m.trainer.step
 	m.log.Error("this worker cannot read its images; it leaves the run to the others, and joins again when it can", "host", m.cfg.Host, "next try in", pause, "error", cause)
@@ -102,10 +102,10 @@ func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error)
 			case !ok: // The plans have ended.
 				return false, m.leave(ctx, ctx.Err())
 			case plan.Phase.Over():
-				return m.ended(plan) // The error is nil unless the run has failed.
+				return m.outcomeOf(plan) // The error is nil unless the run has failed.
 			case len(plan.Members) > 0: // Others train on, so this worker must write no checkpoint of its old state.
 				giveUp = nil
-				m.leaveOutput(plan)
+				m.markOutsider(plan)
 			case giveUp == nil && event.NoImages.In(plan.Reason): // the last member left for the same reason
 				patience := m.strand(ctx, cause) // strand saves a checkpoint, and returns how much longer the run waits.
 				giveUp = time.After(patience)
@@ -124,7 +124,7 @@ func (m *member) sitOut(ctx context.Context, plans <-chan api.Plan, cause error)
 		if m.readableAgain(cause) {
 			m.log.Info("the images can be read again; joining the run")
 			// This resets the hashing, so that the unreadable files will be hashed again, or all files if the worker has not trained yet.
-			return false, m.cfg.images.rehash(ctx, m.hasTrained())
+			return false, m.cfg.images.resetHashing(ctx, m.hasTrained())
 		}
 	}
 }

@@ -24,28 +24,28 @@ import (
 
 // patience has a worker's timeouts. The watchdog uses the first three.
 type patience struct {
-	hangs       time.Duration // time without own progress, after which the worker leaves the run until it continues
-	stuck       time.Duration // further wait for a call that ignores its context; then Run returns, so that the process can be replaced
-	lost        time.Duration // time in which all ranks wait for each other; then frames were lost, and the ranks meet again
-	writes      time.Duration // time in which rank 0 cannot write the output folder; then a worker that can write replaces it
-	otherReader time.Duration // wait for a worker that can read the images that this one cannot; then the run fails
-	finishReply time.Duration // wait for a coordinator's answer, once the result is written
-	sums        time.Duration // wait for an NCCL all-reduce that has all its inputs; zero means package fabric's default
-	result      time.Duration // interval between checks for the written result, while no coordinator announces it
+	hangs            time.Duration // time without own progress, after which the worker leaves the run until it continues
+	stuck            time.Duration // further wait for a call that ignores its context; then Run returns, so that the process can be replaced
+	lostFrames       time.Duration // time in which all ranks wait for each other; then frames were lost, and the ranks meet again
+	unwritableOutput time.Duration // time in which rank 0 cannot write the output folder; then a worker that can write replaces it
+	otherReader      time.Duration // wait for a worker that can read the images that this one cannot; then the run fails
+	finishReply      time.Duration // wait for a coordinator's answer, once the result is written
+	ncclSum          time.Duration // wait for an NCCL all-reduce that has all its inputs; zero means package fabric's default
+	result           time.Duration // interval between checks for the written result, while no coordinator announces it
 }
 
 // orDefault returns p with defaults in place of zero values.
 func (p patience) orDefault() patience {
 	return patience{
 		hangs: cmp.Or(p.hangs, 5*time.Minute), stuck: cmp.Or(p.stuck, 5*time.Minute),
-		lost: cmp.Or(p.lost, 1500*time.Millisecond), writes: cmp.Or(p.writes, 5*time.Second),
+		lostFrames: cmp.Or(p.lostFrames, 1500*time.Millisecond), unwritableOutput: cmp.Or(p.unwritableOutput, 5*time.Second),
 		otherReader: cmp.Or(p.otherReader, 3*time.Second), finishReply: cmp.Or(p.finishReply, 30*time.Second), result: cmp.Or(p.result, 5*time.Second),
-		sums: p.sums,
+		ncclSum: p.ncclSum,
 	}
 }
 
 // watchdogInterval returns the interval between the watchdog's checks.
-func (p patience) every() time.Duration { return min(p.hangs, p.lost) / 10 }
+func (p patience) watchdogInterval() time.Duration { return min(p.hangs, p.lostFrames) / 10 }
 
 var (
 	errHangs = errors.New("this worker made no progress")
@@ -88,7 +88,7 @@ type watch struct {
 // measure returns for how long there was no progress, frames included, and whether this worker waits for others in the ring.
 // It must be called at every check, since it notes when the count has changed.
 func (w *watch) measure(now time.Time) (silence time.Duration, waits bool) {
-	count := w.work()
+	count := w.workCount()
 	if ring := w.progress.ring.Load(); ring != nil {
 		count += ring.Stats().FramesReceived
 		waits = ring.Busy() // A collective is running.
@@ -100,7 +100,7 @@ func (w *watch) measure(now time.Time) (silence time.Duration, waits bool) {
 }
 
 // workCount counts all progress but frames.
-func (w *watch) work() int64 { return w.progress.done.Load() + w.images.hashedCount.Load() }
+func (w *watch) workCount() int64 { return w.progress.done.Load() + w.images.hashedCount.Load() }
 
 // discountNCCLPolls corrects the results of measure while the workers poll each other about NCCL all-reduces. The frames of those polls
 // are no progress.
@@ -109,7 +109,7 @@ func (w *watch) discountNCCLPolls(now time.Time, silence time.Duration, waits bo
 	if nccl := w.progress.fabric.Load(); nccl != nil {
 		isPolling, waitsForOthers = nccl.Watched() // The second result says that this worker has done its part.
 	}
-	count := w.work()
+	count := w.workCount()
 	// The time without own progress runs only while the workers poll, and this one waits for no all-reduce.
 	mayHang := isPolling && !waitsForOthers
 	if w.ownChangedAt.IsZero() || count != w.ownCount || !mayHang {
@@ -139,7 +139,7 @@ func (m *member) checkProgress(ctx context.Context, w *watch, now time.Time, pla
 	// The limit for lost frames grows with the generations in a row that broke without a step,
 	// since a link may be so slow that a frame takes longer.
 	const mostLostDoublings, mostHangDoublings = 3, 10
-	limits.lost <<= min(m.failedGenerations, mostLostDoublings)
+	limits.lostFrames <<= min(m.failedGenerations, mostLostDoublings)
 	if plan.World() == 1 { // No other worker can take over, so each hang doubles the limit until a very long step succeeds.
 		limits.hangs <<= min(w.progress.hangCount, mostHangDoublings)
 	}
@@ -159,7 +159,7 @@ func (m *member) checkProgress(ctx context.Context, w *watch, now time.Time, pla
 			m.stepAside(ctx, fmt.Sprintf("it made no progress for %v; its GPU or a disk may hang", limits.hangs))
 			end(errHangs)
 		// Only rank 0 asks the coordinator whether all ranks wait, and then ends the generation.
-		case plan.World() > 1 && rank == 0 && unanswered >= limits.lost && m.allWait(ctx, plan, limits.lost):
+		case plan.World() > 1 && rank == 0 && unanswered >= limits.lostFrames && m.allWait(ctx, plan, limits.lostFrames):
 			end(errLost)
 		}
 	}

@@ -27,7 +27,7 @@ func TestAWorkerThatHangsLeavesUntilItGoesOn(t *testing.T) {
 		<-back
 	})
 	forwards := 0
-	second.patience = patience{hangs: 300 * time.Millisecond, lost: time.Minute}
+	second.patience = patience{hangs: 300 * time.Millisecond, lostFrames: time.Minute}
 	second.Engine = hooked{second.Engine, func(mode engine.Mode) {
 		if mode != engine.Train {
 			return

@@ -18,7 +18,7 @@ import (
 func (t *trainer) findWriter(generationCtx context.Context, g *generation, votes []vote) {
 	isSeeking := votes[0].says(seeksWriter)
 	if g.Rank != 0 {
-		t.probe.keepUp(isSeeking, t.cfg.patience.writes, t.cfg.folder.Probe)
+		t.probe.keepUp(isSeeking, t.cfg.patience.unwritableOutput, t.cfg.folder.Probe)
 		return
 	}
 	successor := firstToSay(votes, canWrite)

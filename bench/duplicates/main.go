@@ -29,7 +29,7 @@ import (
 )
 
 // copiesPerKind is the number of images of which each kind of copy is made.
-const copied = 100
+const copiesPerKind = 100
 
 // kind is a way to copy an image.
 type kind struct {
@@ -98,7 +98,7 @@ func measure(ctx context.Context, path string, kinds []kind) error {
 		if err != nil {
 			return err
 		}
-		fmt.Printf(" %d |", 100*found/copied)
+		fmt.Printf(" %d |", 100*found/copiesPerKind)
 	}
 	fmt.Println()
 	return nil
@@ -120,8 +120,8 @@ func countFound(ctx context.Context, pool *dataset.Split, k kind) (found int, er
 	defer os.RemoveAll(folder)
 	// A split with a single file, which each copy overwrites, gives the copies their thumbnails.
 	scratch := &dataset.Split{Root: folder, Images: []dataset.Image{{Path: "copy.jpg"}}}
-	for n := range copied {
-		i := n * len(pool.Images) / copied
+	for n := range copiesPerKind {
+		i := n * len(pool.Images) / copiesPerKind
 		img, err := pool.Decode(i)
 		if err != nil {
 			return 0, err

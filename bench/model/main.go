@@ -24,7 +24,7 @@ func cluster(nodes int, gbit float64) throughput.Cluster {
 
 // workOn returns the work of a step on the given number of nodes. wire is train.wire, the format in which gradients are sent: exact,
 // short or byte.
-func (n network) with(wire string, nodes, shardsPerGPU int) throughput.Work {
+func (n network) workOn(wire string, nodes, shardsPerGPU int) throughput.Work {
 	w := n.Work
 	w.Wire = wire
 	w.Shards = shardsPerGPU * nodes * gpus
@@ -36,30 +36,30 @@ func networks() []network { return []network{resNet(), smallShards(), proxyAncho
 
 // The inputs of the estimate for fine-tuning DINOv2 ViT-S/14. The units are images, seconds and bytes.
 const (
-	training, validation = 20000, 5000     // numbers of images
-	rows, dim            = 64, 384         // images of a shard, and the embedding's dimension
-	weights              = 21.6e6 + 0.15e6 // parameters of the backbone and of the head
-	shardOnGPU           = 16.1e-3         // a GPU's time for the forward and backward pass of a shard
-	shardOnHost          = 84e-3 / gpus    // the host's time for each GPU in a step
-	block                = 32              // images that a GPU embeds at a time
-	blockOnHost          = 4.0e-3 / gpus   // CPU time for a block, which the GPU waits for
-	search               = 30e-3           // time of an evaluation's search, on the host
-	state                = 12 * weights    // bytes of the weights and Adam's two moments, 4 bytes each
-	memory               = 25e9            // bandwidth of the copy for the checkpoint and the best model
+	trainingImages, validationImages = 20000, 5000      // numbers of images
+	shardRows, dim                   = 64, 384          // images of a shard, and the embedding's dimension
+	weightCount                      = 21.6e6 + 0.15e6  // parameters of the backbone and of the head
+	shardOnGPU                       = 16.1e-3          // a GPU's time for the forward and backward pass of a shard
+	shardOnHost                      = 84e-3 / gpus     // the host's time for each GPU in a step
+	blockRows                        = 32               // images that a GPU embeds at a time
+	blockOnHost                      = 4.0e-3 / gpus    // CPU time for a block, which the GPU waits for
+	searchSeconds                    = 30e-3            // time of an evaluation's search, on the host
+	stateBytes                       = 12 * weightCount // bytes of the weights and Adam's two moments, 4 bytes each
+	copyBandwidth                    = 25e9             // bandwidth of the copy for the checkpoint and the best model
 )
 
 // fineTuning returns the GPUs' busy time and the total time of some epochs, including the evaluation and checkpoint that follow them.
 func fineTuning(epochs float64) (busy, whole float64) {
 	// The state is downloaded from a GPU. The host then copies it for the checkpoint, and a third of it, the weights, for the best model.
 	// throughput.Bus is the bandwidth between a GPU and the host, and throughput.Backward the backward pass's share of a shard's time.
-	const downloadSeconds, copySeconds = state / throughput.Bus, state * 4 / 3 / memory
-	steps := epochs * training / (gpus * rows)                          // with one shard for each GPU
-	blocks := math.Ceil(float64(validation) / (gpus * block))           // of each GPU in the evaluation
-	blockOnGPU := (1 - throughput.Backward) * shardOnGPU * block / rows // a GPU's time for a block
+	const downloadSeconds, copySeconds = stateBytes / throughput.Bus, stateBytes * 4 / 3 / copyBandwidth
+	steps := epochs * trainingImages / (gpus * shardRows)                        // with one shard for each GPU
+	blocks := math.Ceil(float64(validationImages) / (gpus * blockRows))          // of each GPU in the evaluation
+	blockOnGPU := (1 - throughput.Backward) * shardOnGPU * blockRows / shardRows // a GPU's time for a block
 	// The third argument is the number of values that the GPUs exchange: the gradients and the embeddings.
-	stepSeconds := throughput.OneNode(gpus, shardOnGPU, weights+gpus*rows*dim, shardOnHost)
+	stepSeconds := throughput.OneNode(gpus, shardOnGPU, weightCount+gpus*shardRows*dim, shardOnHost)
 	busy = steps*shardOnGPU + blocks*blockOnGPU
-	whole = steps*stepSeconds + blocks*(blockOnHost+blockOnGPU) + search + downloadSeconds + copySeconds
+	whole = steps*stepSeconds + blocks*(blockOnHost+blockOnGPU) + searchSeconds + downloadSeconds + copySeconds
 	return busy, whole
 }
 
@@ -78,7 +78,9 @@ func main() {
 // printOneNode prints the GPUs' busy time on a single node, which needs no link, so its speed is given as 0. throughput.Measured has the
 // measured costs of this release, and Busy is the share of a step in which the GPUs compute.
 func printOneNode(out io.Writer) {
-	busy := func(n network) float64 { return 100 * throughput.Measured().Busy(n.with("exact", 1, 1), cluster(1, 0)) }
+	busy := func(n network) float64 {
+		return 100 * throughput.Measured().Busy(n.workOn("exact", 1, 1), cluster(1, 0))
+	}
 	fmt.Fprintf(out, "On a single node, the ResNet-50 keeps the GPUs %.0f %% busy, and %.0f %% with 65 images.\n", busy(resNet()), busy(smallShards()))
 }
 
@@ -89,7 +91,7 @@ func printLinks(out io.Writer) {
 		for _, nodes := range []int{2, 4} {
 			for _, gbit := range []float64{100, 25, 10} {
 				busy := func(wire string, shardsPerGPU int) float64 {
-					return 100 * throughput.Measured().Busy(n.with(wire, nodes, shardsPerGPU), cluster(nodes, gbit))
+					return 100 * throughput.Measured().Busy(n.workOn(wire, nodes, shardsPerGPU), cluster(nodes, gbit))
 				}
 				fmt.Fprintf(out, "| %s | %d | %.0f | %.0f | %.0f | %.0f | %.0f |\n", n.name, nodes, gbit, busy("exact", 1), busy("short", 1), busy("byte", 1), busy("byte", 2))
 			}
@@ -98,8 +100,8 @@ func printLinks(out io.Writer) {
 }
 
 // speedUp returns the speed of a step on several nodes, relative to the same batch on one node.
-func (n network) speed(nodes int, gbit float64) float64 {
-	costs, work := throughput.Measured(), n.with("exact", nodes, 1)
+func (n network) speedUp(nodes int, gbit float64) float64 {
+	costs, work := throughput.Measured(), n.workOn("exact", nodes, 1)
 	return costs.Seconds(work, cluster(1, 0)) / costs.Seconds(work, cluster(nodes, gbit))
 }
 
@@ -108,7 +110,7 @@ func printSpeeds(out io.Writer) {
 	fmt.Fprintln(out, "| model | nodes | 100 Gbit/s | 25 Gbit/s | 10 Gbit/s |\n|---|---|---|---|---|")
 	for _, n := range networks() {
 		for _, nodes := range []int{2, 4} {
-			fmt.Fprintf(out, "| %s | %d | %.1f | %.1f | %.1f |\n", n.name, nodes, n.speed(nodes, 100), n.speed(nodes, 25), n.speed(nodes, 10))
+			fmt.Fprintf(out, "| %s | %d | %.1f | %.1f | %.1f |\n", n.name, nodes, n.speedUp(nodes, 100), n.speedUp(nodes, 25), n.speedUp(nodes, 10))
 		}
 	}
 }
@@ -122,7 +124,7 @@ func printCores(out io.Writer) {
 			c := cluster(4, 100)
 			for _, freeCores := range []float64{8, 16, 32, cores} {
 				c.Cores = freeCores
-				fmt.Fprintf(out, " %.0f |", 100*throughput.Measured().Busy(n.with(wire, 4, 1), c))
+				fmt.Fprintf(out, " %.0f |", 100*throughput.Measured().Busy(n.workOn(wire, 4, 1), c))
 			}
 			fmt.Fprintln(out)
 		}
@@ -134,7 +136,7 @@ func printCores(out io.Writer) {
 func (n network) busyOnFabric(gbit, freeCores float64, nccl bool) float64 {
 	c := cluster(4, gbit)
 	c.Cores, c.NCCL = freeCores, nccl
-	return 100 * throughput.Measured().Busy(n.with("exact", 4, 1), c)
+	return 100 * throughput.Measured().Busy(n.workOn("exact", 4, 1), c)
 }
 
 // printNCCL compares the transports on InfiniBand or RoCE.

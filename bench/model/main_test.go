@@ -46,13 +46,13 @@ func TestTheAssumptionsStay(t *testing.T) {
 	} {
 		c.Launch = 147e-3 / 8
 		for i, gbit := range []float64{100, 25, 10} {
-			require.InDelta(t, c.want[i], 100*released.Busy(c.with(c.wire, 4, 1), cluster(4, gbit)), 0.5, "%s, %s, %v Gbit/s", c.name, c.wire, gbit)
+			require.InDelta(t, c.want[i], 100*released.Busy(c.workOn(c.wire, 4, 1), cluster(4, gbit)), 0.5, "%s, %s, %v Gbit/s", c.name, c.wire, gbit)
 		}
 	}
 }
 
 func TestASecondNodeSpeedsUpTheRecipeOfTheREADME(t *testing.T) {
-	require.GreaterOrEqual(t, smallShards().speed(2, 100), 1.2)
+	require.GreaterOrEqual(t, smallShards().speedUp(2, 100), 1.2)
 }
 
 func TestNCCLKeepsTheGPUsBusyWithFewCores(t *testing.T) {

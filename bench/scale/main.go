@@ -39,7 +39,7 @@ func main() {
 	debug.SetGCPercent(400) // This one process collects the garbage of all members.
 	dir, err := os.MkdirTemp("", "metrix-scale-")
 	if err == nil {
-		b := &bench{dir: dir, members: *members, verbose: *verbose, steps: make(chan time.Time, 1<<16), cancel: map[int]func(){}}
+		b := &bench{dir: dir, members: *members, verbose: *verbose, stepTimes: make(chan time.Time, 1<<16), killMember: map[int]func(){}}
 		interrupted := make(chan os.Signal, 1)
 		signal.Notify(interrupted, os.Interrupt, syscall.SIGTERM)
 		go func() { b.giveUp(fmt.Errorf("%v", <-interrupted)) }()
@@ -70,9 +70,9 @@ type bench struct {
 	recipe       *recipe.Recipe
 	data         *dataset.Set
 	running      sync.WaitGroup // the goroutines of the members
-	steps        chan time.Time // times at which members finish steps; buffered, so that many are kept between two readings
+	stepTimes    chan time.Time // times at which members finish steps; buffered, so that many are kept between two readings
 	// killMember has a function for each member, by its number, that ends it without notice, as a power cut does.
-	cancel map[int]func()
+	killMember map[int]func()
 
 	mu         sync.Mutex     // guards the two fields below
 	generation run.Generation // the newest generation of which a member has heard
@@ -110,18 +110,18 @@ func (b *bench) measure(coordinatorProgram string) error {
 
 	// All members but the last join first, so that the first measurement covers a single join.
 	for i := range b.members - 1 {
-		b.start(i)
+		b.startMember(i)
 	}
 	for n := 0; n < b.members-1; time.Sleep(100 * time.Millisecond) {
 		if n, err = joined(ctx, client); err != nil {
 			return err
 		}
 	}
-	b.report("last join to a plan, and to the first step", func() { b.start(b.members - 1) })
-	b.report("one member lost to a plan, and to the next step", b.cancel[b.members/2])
-	b.report("one join to a plan, and to the next step", func() { b.start(b.members) })
+	b.timeEvent("last join to a plan, and to the first step", func() { b.startMember(b.members - 1) })
+	b.timeEvent("one member lost to a plan, and to the next step", b.killMember[b.members/2])
+	b.timeEvent("one join to a plan, and to the next step", func() { b.startMember(b.members) })
 
-	for _, end := range b.cancel {
+	for _, end := range b.killMember {
 		end()
 	}
 	b.running.Wait()
@@ -143,14 +143,14 @@ func (b *bench) stopCoordinators() error {
 
 // timeEvent causes an event, and prints how long it takes until a member hears of a new generation, and until a step is done in it.
 // It skips the queued steps that had ended before the new generation was heard of.
-func (b *bench) report(what string, event func()) {
+func (b *bench) timeEvent(what string, event func()) {
 	b.mu.Lock()
 	earlierGeneration := b.generation
 	b.mu.Unlock()
 	start := time.Now()
 	event()
 	for {
-		stepEnd := <-b.steps
+		stepEnd := <-b.stepTimes
 		b.mu.Lock()
 		generation, firstHeard := b.generation, b.firstHeard
 		b.mu.Unlock()
@@ -213,14 +213,14 @@ train: {steps: 1000000, eval_every_epochs: 0}
 
 // startMember starts member i on a goroutine. It has one NATS connection for the coordinators and one for the ring.
 // If the member ends without having been killed, the whole program fails.
-func (b *bench) start(i int) {
+func (b *bench) startMember(i int) {
 	ctx, cancel := context.WithCancel(context.Background())
 	control, err := nats.Connect(b.nats.URL(), nats.Timeout(time.Minute)) // The timeout is long because the machine is busy.
 	ring, err2 := nats.Connect(b.nats.URL(), nats.Timeout(time.Minute))
 	if err = errors.Join(err, err2); err != nil {
 		b.giveUp(err)
 	}
-	b.cancel[i] = func() {
+	b.killMember[i] = func() {
 		control.Close()
 		ring.Close()
 		cancel()
@@ -237,7 +237,7 @@ func (b *bench) start(i int) {
 		// A worker calls Connect for each generation, which is how the bench learns of a new plan. Direct sends the frames through shared
 		// memory or TCP where it can, and otherwise over NATS.
 		Connect: func(rc allreduce.Config) (allreduce.Transport, error) {
-			b.hear(rc.Generation)
+			b.noteGeneration(rc.Generation)
 			t, err := allreduce.NATS(ring, rc)
 			if err != nil {
 				return nil, err
@@ -246,7 +246,7 @@ func (b *bench) start(i int) {
 		},
 		OnStep: func(run.Step, scoring.Loss) {
 			select {
-			case b.steps <- time.Now():
+			case b.stepTimes <- time.Now():
 			default: // Nobody is reading, so the time is dropped.
 			}
 		},
@@ -260,7 +260,7 @@ func (b *bench) start(i int) {
 }
 
 // noteGeneration records when the first member hears of a generation.
-func (b *bench) hear(g run.Generation) {
+func (b *bench) noteGeneration(g run.Generation) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if g > b.generation {

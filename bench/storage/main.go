@@ -109,7 +109,7 @@ func report(phases []*phase) {
 	}
 	fmt.Println("\nderived for SOP, at 1 ms for each request:")
 	fmt.Printf("%8.1f s to list it as class folders\n", sopClasses*seconds[listing])
-	fmt.Printf("%8.1f s before the first step\n", sopImages*seconds[looking]+sampled*seconds[sampling]+sopTest*seconds[evaluation])
+	fmt.Printf("%8.1f s before the first step\n", sopImages*seconds[readingMetadata]+sampled*seconds[sampling]+sopTest*seconds[evaluation])
 	fmt.Printf("%8.1f s to hash it\n", sopImages*seconds[hashing])
 	fmt.Printf("%8.0f images/s in training\n", 1/seconds[training])
 }

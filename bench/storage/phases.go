@@ -25,12 +25,12 @@ import (
 
 // These are the names of the phases from which SOP's figures follow.
 const (
-	listing    = "listing class folders"
-	looking    = "metadata of all images"
-	sampling   = "sample for WebP"
-	evaluation = "evaluation"
-	hashing    = "hashing"
-	training   = "training"
+	listing         = "listing class folders"
+	readingMetadata = "metadata of all images"
+	sampling        = "sample for WebP"
+	evaluation      = "evaluation"
+	hashing         = "hashing"
+	training        = "training"
 )
 
 // tracedSide is the side, in pixels, of the tiny images that the traced phases decode, and tracedThreads threads decode them.
@@ -73,7 +73,7 @@ func runPhases(ctx context.Context, folder string) error {
 		run   func() error
 	}{
 		{listing, classes, func() error { return open(folder) }},
-		{looking, images, func() (err error) {
+		{readingMetadata, images, func() (err error) {
 			set, files, err = dataset.NewFiles(ctx, set)
 			return err
 		}},

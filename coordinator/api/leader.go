@@ -17,14 +17,14 @@ import (
 // A refusal is an *Error with which the leader has answered. It is final, whereas most other errors are worth another attempt.
 
 const (
-	findWindow     = 250 * time.Millisecond // how long the first node may take to say whether it leads
-	findSettle     = 30 * time.Millisecond  // how long the other nodes may take after the first answer
-	attemptTimeout = 500 * time.Millisecond // how long a leader may take to answer before it is asked again
-	lateAnswer     = 30 * time.Second       // how long the answer to an earlier attempt still counts
-	backoffMin     = 10 * time.Millisecond  // the first pause between attempts; it doubles up to backoffMax
-	backoffMax     = 100 * time.Millisecond
-	joinWaitPause  = time.Second // pause between the requests of a worker that has to wait before it may join
-	nodesToName    = 9           // how many nodes an error lists
+	findWindow      = 250 * time.Millisecond // how long the first node may take to say whether it leads
+	findGrace       = 30 * time.Millisecond  // how long the other nodes may take after the first answer
+	attemptTimeout  = 500 * time.Millisecond // how long a leader may take to answer before it is asked again
+	lateAnswerLimit = 30 * time.Second       // how long the answer to an earlier attempt still counts
+	backoffMin      = 10 * time.Millisecond  // the first pause between attempts; it doubles up to backoffMax
+	backoffMax      = 100 * time.Millisecond
+	joinWaitPause   = time.Second // pause between the requests of a worker that has to wait before it may join
+	nodesToName     = 9           // how many nodes an error lists
 )
 
 var errNoConnection = errors.New("coordinator: the NATS connection is nil; open one with nats.Connect")
@@ -49,7 +49,7 @@ func (c *Client) ask(ctx context.Context, what string, kind string, message any)
 	defer cancel()
 	var lastErr error
 	for pause := backoffMin; ; pause = min(2*pause, backoffMax) {
-		reply, err := q.try(ctx)
+		reply, err := q.startAndAwait(ctx)
 		var refusal *Error
 		switch {
 		case err == nil:
@@ -87,7 +87,7 @@ type outcome struct {
 
 // startAndAwait starts one attempt, and waits for it for attemptTimeout. Unlike Client.askOnce, it leaves a slow attempt running,
 // and returns the late answer to an earlier attempt if one has come. Only the goroutine of ask calls it.
-func (q *question) try(ctx context.Context) (Reply, error) {
+func (q *question) startAndAwait(ctx context.Context) (Reply, error) {
 	if len(q.decided) > 0 { // This goroutine alone receives from decided, so the next line cannot block.
 		o := <-q.decided
 		return o.reply, o.err
@@ -99,7 +99,7 @@ func (q *question) try(ctx context.Context) (Reply, error) {
 	// A success or a refusal decides the whole question, even if it comes late. Any other failure concerns only this attempt.
 	failed := make(chan outcome, 1)
 	q.attempts.Go(func() {
-		reply, err := q.client.request(ctx, node, q.kind, q.payload, lateAnswer)
+		reply, err := q.client.request(ctx, node, q.kind, q.payload, lateAnswerLimit)
 		isRefusal := errors.As(err, new(*Error))
 		results := failed
 		if err == nil || isRefusal {
@@ -133,7 +133,7 @@ func errRetry(node string, err error) error { return fmt.Errorf("ask coordinator
 
 // askOnce asks the leader once, looking for it first if it is not known. A refusal is an *Error. Beats use it (watch.go), since
 // the next beat takes the place of a retry.
-func (c *Client) try(ctx context.Context, kind string, payload []byte) (Reply, error) {
+func (c *Client) askOnce(ctx context.Context, kind string, payload []byte) (Reply, error) {
 	node, err := c.find(ctx)
 	if err != nil {
 		return Reply{}, err
@@ -200,7 +200,7 @@ func (c *Client) find(ctx context.Context) (string, error) {
 			return false // No further answer is needed.
 		}
 		if len(responders) == 0 { // The first answer shortens the wait for the others.
-			time.AfterFunc(findSettle, cancel)
+			time.AfterFunc(findGrace, cancel)
 		}
 		responders = append(responders, hello.ID)
 		if hello.Fault != "" { // The node reports a problem with its disk or its certificate.
@@ -212,7 +212,7 @@ func (c *Client) find(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("look for the leader of group %s: %w", c.group, err)
 	}
 	if node == "" {
-		return "", c.leaderless(responders, faults)
+		return "", c.noLeaderError(responders, faults)
 	}
 	c.replaceLeader("", node)
 	return node, nil
@@ -254,7 +254,7 @@ func Greet(ctx context.Context, nc *nats.Conn, group string, heard func(Hello) b
 
 // noLeaderError returns the error for a search that found no leader. responders has the nodes that answered, and faults what
 // they reported.
-func (c *Client) leaderless(responders, faults []string) error {
+func (c *Client) noLeaderError(responders, faults []string) error {
 	if len(responders) == 0 {
 		return fmt.Errorf("no coordinator of group %s answers on %s: check that one runs there with the same group", c.group, strings.Join(c.nc.Servers(), ", "))
 	}

@@ -75,7 +75,7 @@ func (c *Client) beat(ctx context.Context, box *mailbox, b Beat) {
 	}
 	limited, cancel := context.WithTimeout(ctx, beatPatience)
 	defer cancel()
-	reply, err := c.try(limited, "beat", payload)
+	reply, err := c.askOnce(limited, "beat", payload)
 	switch {
 	// The coordinators have lost or removed the run. A plan without members makes the worker notice.
 	case errors.Is(err, ErrUnknownRun):

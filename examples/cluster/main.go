@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	steps    = 400              // the length of each of the two runs
-	patience = 20 * time.Minute // the limit for the whole demo
+	steps       = 400              // the length of each of the two runs
+	demoTimeout = 20 * time.Minute // the limit for the whole demo
 )
 
 // recipeFlags shorten recipes/demo.yaml, and leave out its comparison with a run without mixup. Every worker gets them.
@@ -63,7 +63,7 @@ func inTemporaryFolder(programs string) error {
 
 // demo trains the recipe twice, with faults and without, and compares the models. All logs and other files go to dir.
 func demo(ctx context.Context, programs, dir string) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, demoTimeout)
 	defer cancel()
 	// If a process fails without having been killed, the cluster calls fail, which ends every wait with that error.
 	ctx, fail := context.WithCancelCause(ctx)

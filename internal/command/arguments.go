@@ -32,7 +32,7 @@ func suggestFlags(cmd *cobra.Command) {
 		var unknown *pflag.NotExistError
 		if errors.As(err, &unknown) {
 			// pflag's error lacks the flag's value, so that is taken from os.Args.
-			hint = meantFlag(c, unknown.GetSpecifiedName(), typedValue(os.Args, unknown.GetSpecifiedName()))
+			hint = flagHint(c, unknown.GetSpecifiedName(), typedValue(os.Args, unknown.GetSpecifiedName()))
 		}
 		// An invalid value of --resume is taken for a path, as in --resume=runs/a.
 		var invalid *pflag.InvalidValueError
@@ -96,7 +96,7 @@ func batchSettings(size int) []string {
 }
 
 // flagHint returns the hint that is appended to the error for an unknown flag, or "". name has no dashes in front.
-func meantFlag(c *cobra.Command, name, value string) string {
+func flagHint(c *cobra.Command, name, value string) string {
 	settings := recipe.Elsewhere(name) // the recipe's settings for what other tools call by that name, if any
 	if c.Flags().Lookup("set") != nil && len(settings) > 0 {
 		return " (did you mean --set " + strings.Join(withValue(settings, value), " --set ") + "?)"
@@ -151,7 +151,7 @@ func runOf(path string) string {
 }
 
 // checkModelFirst checks the order of the arguments: the model comes first, then the images. Its error shows the corrected command.
-func networkFirst(c *cobra.Command, args []string) error {
+func checkModelFirst(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
@@ -173,10 +173,10 @@ func networkFirst(c *cobra.Command, args []string) error {
 		}
 		return wrongOrder(c, args[0]+" holds embeddings", append([]string{model}, args[1:]...), flags)
 	// There are images but no model. That is not judged for a command with --index, such as serve, which may take no images.
-	case len(args) == 1 && !takesIndex && job.IsImages(args[0]) && !holdsNetwork(args[0]):
+	case len(args) == 1 && !takesIndex && job.IsImages(args[0]) && !holdsModel(args[0]):
 		return wrongOrder(c, "which model should embed "+args[0]+"?", []string{job.ExampleNetwork, args[0]}, flags)
 	// The images precede the model. holdsModel(args[1]) comes last, because in a correct call it would list the folder of the images.
-	case len(args) == 2 && job.IsImages(args[0]) && !holdsNetwork(args[0]) && holdsNetwork(args[1]):
+	case len(args) == 2 && job.IsImages(args[0]) && !holdsModel(args[0]) && holdsModel(args[1]):
 		return wrongOrder(c, args[1]+" holds a model and no images", []string{args[1], args[0]}, flags)
 	}
 	return nil
@@ -192,7 +192,7 @@ func wrongOrder(c *cobra.Command, problem string, args, flags []string) error {
 }
 
 // holdsModel reports whether a folder has a checkpoint or the files of a pretrained model. It does not look into an object store.
-func holdsNetwork(folder string) bool {
+func holdsModel(folder string) bool {
 	if bucket.Is(folder) {
 		return false
 	}
@@ -204,7 +204,7 @@ func holdsNetwork(folder string) bool {
 // ordered returns a check of a command's arguments that runs checkModelFirst, and then check.
 func ordered(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
-		if err := networkFirst(c, args); err != nil {
+		if err := checkModelFirst(c, args); err != nil {
 			return err
 		}
 		return check(c, args)

@@ -49,10 +49,10 @@ images get their predicted class instead of being dropped.`,
   metrix train recipe.yaml --data audit/clean.csv`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: cli.Interruptible(func(cmd *cobra.Command, args []string) error {
-			// Without --checkpoint, the first argument must be the model. If it is evidently something else, networkFirst's error shows
+			// Without --checkpoint, the first argument must be the model. If it is evidently something else, checkModelFirst's error shows
 			// the corrected command.
 			if o.checkpoint == "" {
-				if err := networkFirst(cmd, args); err != nil {
+				if err := checkModelFirst(cmd, args); err != nil {
 					return cli.Usage(err)
 				}
 			}

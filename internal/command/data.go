@@ -143,7 +143,7 @@ func verify(cmd *cobra.Command, dir string, reading dataset.Reading, benchmark, 
 		return err
 	}
 	if tableFile != "" {
-		if err := writeClean(cmd, set, report, tableFile); err != nil {
+		if err := writeUsableTable(cmd, set, report, tableFile); err != nil {
 			return cli.Usage(err)
 		}
 		// The written table omits broken images, so only a leak still fails: a benchmark that has classes in both splits.
@@ -194,7 +194,7 @@ func hasNoLabels(set *dataset.Set) bool { return slices.Equal(set.Pool().Classes
 
 // writeUsableTable writes a table of a set's images, without those that the report calls missing or unreadable. It refuses an existing
 // file. Its closing hint goes to standard error (the true of newPrinter), since standard output may hold the report as JSON.
-func writeClean(cmd *cobra.Command, set *dataset.Set, report *dataset.Report, file string) error {
+func writeUsableTable(cmd *cobra.Command, set *dataset.Set, report *dataset.Report, file string) error {
 	err := writeNewTable(file, func() ([]byte, error) { return set.Table(report) })
 	if err != nil {
 		return err
@@ -236,7 +236,7 @@ func newDataInfo() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return show(cmd, asJSON, dataInfo{info, defaultSplit(set)})
+		return show(cmd, asJSON, dataInfo{info, describeDefaultSplit(set)})
 	})
 	return cmd
 }
@@ -251,7 +251,7 @@ func (i dataInfo) String() string { return i.Info.String() + "metrix train " + i
 
 // describeDefaultSplit says how metrix train DIR would split the dataset, in words that follow "metrix train". A run may move a few
 // images, if it finds duplicates in the files.
-func defaultSplit(set *dataset.Set) string {
+func describeDefaultSplit(set *dataset.Set) string {
 	if len(set.Train.Images) == 0 || len(set.Test.Images) == 0 || slices.Contains(slices.Concat(set.Train.Classes, set.Test.Classes), "") {
 		return "refuses it: it lacks labels or a split, so it can only be embedded"
 	}

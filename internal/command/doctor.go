@@ -132,7 +132,7 @@ func tryXLA(precision string, device int, log io.Writer) error {
 	if !devices.Accelerated() { // No XLA plugin for GPUs is installed.
 		return devices.TryXLA(precision, device)
 	}
-	err := logTrial(context.Background(), precision, device, log)
+	err := runTrialInChild(context.Background(), precision, device, log)
 	if err == nil || errors.Is(err, errHangs) {
 		return err
 	}
@@ -145,12 +145,12 @@ var errHangs = errors.New("the GPU or its driver may hang, see nvidia-smi")
 
 // tryGPU is runTrialInChild without a log.
 func tryGPU(ctx context.Context, precision string, device int) error {
-	return logTrial(ctx, precision, device, io.Discard)
+	return runTrialInChild(ctx, precision, device, io.Discard)
 }
 
 // runTrialInChild runs the trial in a child process, and copies its standard error to log. If the program's own file cannot be found,
 // the trial runs in this process.
-func logTrial(ctx context.Context, precision string, device int, log io.Writer) error {
+func runTrialInChild(ctx context.Context, precision string, device int, log io.Writer) error {
 	exe, err := os.Executable()
 	if err != nil {
 		return devices.TryXLA(precision, device)
@@ -174,18 +174,18 @@ func logTrial(ctx context.Context, precision string, device int, log io.Writer) 
 
 // trialLines is a writer that prefixes each line of the trial, so that the trial's crash is not taken for a crash of this process.
 type trialLines struct {
-	to     io.Writer
-	within bool // whether the last write ended within a line
+	to        io.Writer
+	isMidLine bool // whether the last write ended within a line
 }
 
 // Write implements io.Writer. The trial goes on if its lines cannot be written.
 func (t *trialLines) Write(b []byte) (int, error) {
 	for part := range bytes.Lines(b) {
-		if !t.within {
+		if !t.isMidLine {
 			fmt.Fprint(t.to, "trial: ")
 		}
 		fmt.Fprintf(t.to, "%s", part)
-		t.within = part[len(part)-1] != '\n'
+		t.isMidLine = part[len(part)-1] != '\n'
 	}
 	return len(b), nil
 }

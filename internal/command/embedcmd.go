@@ -84,7 +84,7 @@ folder of parts (docs/guides/large.md).`,
 }
 
 // errRetryInF32 says that an unfinished index cannot be continued in bf16, which was chosen as a pretrained model's default.
-var errBegunOtherwise = errors.New("it was begun with other settings")
+var errRetryInF32 = errors.New("it was begun with other settings")
 
 // embed writes the index. If an earlier release or another processor has begun the index in f32, it is continued in f32.
 // The names of the index's parts contain only a hash of the precision, so only a failed attempt in bf16 reveals that case.
@@ -92,7 +92,7 @@ func (o *embedOptions) embed(cmd *cobra.Command, model, images string) error {
 	inF32 := *o // This copy comes first, since write changes o.
 	inF32.precision = "f32"
 	err := o.write(cmd, model, images)
-	if !errors.Is(err, errBegunOtherwise) {
+	if !errors.Is(err, errRetryInF32) {
 		return err
 	}
 	stderrEvents(cmd).Noticef("the unfinished %s cannot be continued in bf16, so f32 is tried.", o.out)
@@ -156,9 +156,9 @@ func (o *embedOptions) write(cmd *cobra.Command, model, images string) error {
 	choseBF16 := o.choseBF16(e, settingsIndex)
 	// An unfinished index of this model in f32 is continued in f32, instead of being begun again.
 	if choseBF16 && vectors.CanResume(target.Address, e.Maker, e.Dim, "f32") {
-		return errBegunOtherwise
+		return errRetryInF32
 	}
-	update, err := o.updateOf(cmd, e, old)
+	update, err := o.decideUpdate(cmd, e, old)
 	if err != nil {
 		return cli.Usage(err)
 	}
@@ -169,7 +169,7 @@ func (o *embedOptions) write(cmd *cobra.Command, model, images string) error {
 		o.configurePieces(cmd, view, e, pieces, func() (indexer.Source, error) { return o.openSource(cmd, model, images, old) })
 		err = pieces.Write(progress.watch(ctx), e, progress, target, update)
 	} else {
-		if err := deliverSource(cmd, view, e, &source); err != nil {
+		if err := prepareDecoding(cmd, view, e, &source); err != nil {
 			return progress.interrupted(err)
 		}
 		source.SkipBroken = o.skipBroken
@@ -177,7 +177,7 @@ func (o *embedOptions) write(cmd *cobra.Command, model, images string) error {
 	}
 	// ErrOther says that the unfinished parts of the index were written with other settings, perhaps in f32.
 	if choseBF16 && errors.Is(err, parts.ErrOther) {
-		return errBegunOtherwise
+		return errRetryInF32
 	}
 	if err != nil {
 		return progress.interrupted(err)
@@ -197,14 +197,14 @@ func (o *embedOptions) configurePieces(cmd *cobra.Command, view *printer, e *enc
 		if err != nil {
 			return source, cli.Usage(err)
 		}
-		err = deliverSource(cmd, view, e, &source)
+		err = prepareDecoding(cmd, view, e, &source)
 		return source, err
 	}
 }
 
 // decideUpdate decides from the flags whether the old index is updated, replaced or protected. old is nil if there is none. A nil
 // Update writes a new index.
-func (o *embedOptions) updateOf(cmd *cobra.Command, e *encoder.Encoder, old *vectors.Table) (*indexer.Update, error) {
+func (o *embedOptions) decideUpdate(cmd *cobra.Command, e *encoder.Encoder, old *vectors.Table) (*indexer.Update, error) {
 	switch {
 	// Only one of several tasks gets here, since readOldIndex refuses a task that works alone. The indexer returns Refusal, unless the
 	// existing index is the very one that this task would write, which the other tasks have just completed.
@@ -237,7 +237,7 @@ func (o *embedOptions) updateOf(cmd *cobra.Command, e *encoder.Encoder, old *vec
 
 // prepareDecoding replaces source.Set by a view that decodes the images as the model needs them. It prints notes on images that are
 // left out or heavily cropped.
-func deliverSource(cmd *cobra.Command, view *printer, e *encoder.Encoder, source *indexer.Source) error {
+func prepareDecoding(cmd *cobra.Command, view *printer, e *encoder.Encoder, source *indexer.Source) error {
 	set, err := e.Deliver(source.Set)
 	if err != nil {
 		return cli.Usage(err)

@@ -36,7 +36,7 @@ func (o *evalOptions) calibration(r *indexReport, rows searchInput) (scoring.Cal
 	c.Errors = *searches.Effect(threshold)
 	if accepted := c.Errors.Accepted; accepted.Share() > evaluate.MostAccepted {
 		return c, fmt.Errorf("no threshold is stored: the calibrated one, %.4f, would accept %v %s, so the model keeps what it had. "+
-			"Train on images like these, or store a threshold that rejects more correct matches with --calibrate --threshold X", threshold, accepted, r.impostors())
+			"Train on images like these, or store a threshold that rejects more correct matches with --calibrate --threshold X", threshold, accepted, r.impostorsWord())
 	}
 	return c, nil
 }
@@ -53,7 +53,7 @@ func (o *evalOptions) store(ctx context.Context, cmd *cobra.Command, r *indexRep
 		stderrEvents(cmd).Warnf("the run's report still has the earlier threshold, since it cannot be written: %v", err)
 	}
 	if c.Errors.Accepted.Share() > evaluate.MostAccepted {
-		text := fmt.Sprintf(`the stored threshold accepts %v %s, so do not rely on the answer "unknown"`, c.Errors.Accepted, r.impostors())
+		text := fmt.Sprintf(`the stored threshold accepts %v %s, so do not rely on the answer "unknown"`, c.Errors.Accepted, r.impostorsWord())
 		stderrEvents(cmd).Warnf("%s.", text)
 		o.announce("warning", text)
 	}

@@ -80,10 +80,10 @@ in, which must not contain the queries.`,
   metrix eval --embeddings query.safetensors --gallery gallery.safetensors --json`,
 		Args: cobra.MaximumNArgs(2),
 		RunE: cli.Interruptible(func(cmd *cobra.Command, args []string) error {
-			// The arguments stand for --checkpoint and --data. If the model is among them, it must come first: networkFirst refuses the
+			// The arguments stand for --checkpoint and --data. If the model is among them, it must come first: checkModelFirst refuses the
 			// other order. takeArgs then sets the two flags from the arguments.
 			if o.checkpoint == "" && o.embeddings == "" {
-				if err := networkFirst(cmd, args); err != nil {
+				if err := checkModelFirst(cmd, args); err != nil {
 					return cli.Usage(err)
 				}
 			}
@@ -141,7 +141,7 @@ func (o *evalOptions) check(cmd *cobra.Command) error {
 	case o.checkpoint == "" || o.data == "":
 		return errors.New("nothing to evaluate: give a checkpoint and the folder of the images (metrix eval runs/demo photos), or --embeddings")
 	case o.index != "":
-		return o.checkIndex()
+		return o.checkIndexFlags()
 	case o.calibrate:
 		return errors.New("--calibrate needs --index, because a threshold holds only for the index that is searched")
 	}
@@ -209,7 +209,7 @@ func (o *evalOptions) measureDataset(ctx context.Context, cmd *cobra.Command) er
 	// all and seed are for the clustering of --nmi. datasetOf divides the scores of a combined set, and rule predicts a query's class.
 	searched := searchInput{
 		queries: queries, gallery: gallery, all: embedded, seenQueries: choice.Known, datasetOf: choice.Dataset,
-		threshold: threshold, source: source, seed: r.Seed, rule: r.Eval.Prediction,
+		threshold: threshold, thresholdSource: source, seed: r.Seed, predictionRule: r.Eval.Prediction,
 	}
 	if report.scores, err = o.measure(ctx, searched); err != nil {
 		return err
@@ -300,9 +300,9 @@ func (o *evalOptions) measureEmbeddings(ctx context.Context, cmd *cobra.Command)
 	searched := searchInput{queries: queries, gallery: gallery, all: queries, seed: clusterSeed}
 	network := found.Network
 	if network != nil {
-		searched.rule = network.Recipe.Eval.Prediction
+		searched.predictionRule = network.Recipe.Eval.Prediction
 	}
-	searched.threshold, searched.source = o.thresholdOf(network)
+	searched.threshold, searched.thresholdSource = o.thresholdOf(network)
 	if report.scores, err = o.measure(ctx, searched); err != nil {
 		return err
 	}

@@ -41,7 +41,7 @@ type indexReport struct {
 func (r *indexReport) simulatesImpostors() bool { return r.Strangers == 0 }
 
 // impostorsWord returns the word for the report's impostors, which says whether they are simulated.
-func (r *indexReport) impostors() string {
+func (r *indexReport) impostorsWord() string {
 	if r.simulatesImpostors() {
 		return "simulated impostors"
 	}
@@ -49,7 +49,7 @@ func (r *indexReport) impostors() string {
 }
 
 // checkIndexFlags refuses flags that say nothing about searches in an index, or that contradict --calibrate.
-func (o *evalOptions) checkIndex() error {
+func (o *evalOptions) checkIndexFlags() error {
 	switch {
 	case o.geometry || o.nmi:
 		return errors.New("--geometry and --nmi describe one dataset, and no search in an index: leave them out, or --index")
@@ -103,7 +103,7 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 			if err := o.store(ctx, cmd, &r, network, newThreshold); err != nil {
 				return err
 			}
-			input.threshold, input.source = network.Threshold(), network.ThresholdSource()
+			input.threshold, input.thresholdSource = network.Threshold(), network.ThresholdSource()
 		}
 	}
 	// Without --recall, the K of Recall@K are those of the model's recipe.
@@ -152,9 +152,9 @@ func (o *evalOptions) searchIndex(ctx context.Context, embedder *encoder.Encoder
 	// Known counts the queries whose class the index has. The other queries are the impostors.
 	input = searchInput{
 		queries: search.Queries, gallery: search.Gallery, indexedQueries: search.Known,
-		rule: embedder.Network.Recipe.Eval.Prediction, inIndex: true,
+		predictionRule: embedder.Network.Recipe.Eval.Prediction, inIndex: true,
 	}
-	input.threshold, input.source = o.thresholdOf(embedder.Network) // --threshold takes precedence over the model's.
+	input.threshold, input.thresholdSource = o.thresholdOf(embedder.Network) // --threshold takes precedence over the model's.
 	// predict searches each query twice: with its class in the gallery, and without it, as a simulated impostor.
 	input.searches, err = o.predict(ctx, input)
 	return input, err
@@ -162,7 +162,7 @@ func (o *evalOptions) searchIndex(ctx context.Context, embedder *encoder.Encoder
 
 // addThresholdErrors adds the error rates of the searches, at the model's threshold and at others.
 func (r *indexReport) addThresholdErrors(input searchInput) {
-	r.ThresholdSource = input.source
+	r.ThresholdSource = input.thresholdSource
 	// If no query is a real impostor, the searches of queries without their own class stand in for impostors.
 	input.searches.UseStandIns()
 	r.TradeOff = input.searches.TradeOff()

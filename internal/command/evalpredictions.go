@@ -49,7 +49,7 @@ func (o *evalOptions) writePredictions(ctx context.Context, cmd *cobra.Command, 
 		return nil
 	}
 	opt := retrieval.Options{Threads: o.threads, Progress: progress.Begin(ctx, "predictions listed", rows.queries.Len())}
-	table, err := evaluate.Predictions(ctx, rows.queries, rows.gallery, names, rows.rule, rows.threshold, opt)
+	table, err := evaluate.Predictions(ctx, rows.queries, rows.gallery, names, rows.predictionRule, rows.threshold, opt)
 	if err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ type tarAtFAR struct {
 
 // predict predicts the class of every query twice: with the query's class in the gallery, and without it.
 func (o *evalOptions) predict(ctx context.Context, rows searchInput) (*evaluate.Searches, error) {
-	s := &evaluate.Searches{Rule: rows.rule, All: true}
+	s := &evaluate.Searches{Rule: rows.predictionRule, All: true}
 	// The index has the class of no query, so all queries are impostors.
 	if rows.inIndex && rows.indexedQueries == 0 {
 		return s, s.AddStrangers(ctx, rows.queries, rows.gallery, o.threads)
@@ -41,13 +41,13 @@ func (o *evalOptions) measureRates(ctx context.Context, s *scores, rows searchIn
 		fars = []float64{0.001, 0.01, 0.1}
 	}
 	// retrieval.Verify judges a query by its nearest image. A rule that scores a class by several images needs searches of its own.
-	if rows.searches == nil && evaluate.Averages(rows.rule) && len(fars) > 0 {
+	if rows.searches == nil && evaluate.Averages(rows.predictionRule) && len(fars) > 0 {
 		if rows.searches, err = o.predict(ctx, rows); err != nil {
 			return err
 		}
 	}
 	if rows.searches != nil {
-		s.Prediction, s.Accuracy = rows.rule, new(rows.searches.Accuracy())
+		s.Prediction, s.Accuracy = rows.predictionRule, new(rows.searches.Accuracy())
 	}
 	if len(fars) == 0 {
 		return nil

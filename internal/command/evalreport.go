@@ -116,7 +116,7 @@ func (r *indexReport) errorRates() (rates []errorRate) {
 			{Rate: effect.Lost, label: "correct matches rejected", verb: "rejects", object: "correct matches"},
 		}
 	}
-	return append(rates, errorRate{Rate: effect.Accepted, label: "strangers accepted", verb: "accepts", object: r.impostors()})
+	return append(rates, errorRate{Rate: effect.Accepted, label: "strangers accepted", verb: "accepts", object: r.impostorsWord()})
 }
 
 // thresholdLines have the errors at the model's threshold and at others.
@@ -218,9 +218,9 @@ func (s scores) apartFromHidden() string {
 
 // metricLines have the table of the retrieval metrics, and the mean over classes where large classes decide Recall@1.
 func (s scores) metricLines(terms output.Terms) (lines output.Report) {
-	table := report.ScoreTable{Columns: s.Metrics, Rows: s.rows("", terms)}
+	table := report.ScoreTable{Columns: s.Metrics, Rows: s.tableRows("", terms)}
 	if s.Reranked != nil { // --rerank adds the scores after k-reciprocal re-ranking.
-		table.Rows = append(table.Rows, s.Reranked.rows("re-ranked", terms)...)
+		table.Rows = append(table.Rows, s.Reranked.tableRows("re-ranked", terms)...)
 	}
 	lines.Add(output.Gap(output.Scores))
 	// Telling leaves out the columns of Recall@K, such as R@1000 of a small set, that are 100 % in every row.
@@ -240,7 +240,7 @@ func (s scores) metricLines(terms output.Terms) (lines output.Report) {
 }
 
 // tableRows returns the rows that the scores have in the table. terms has the words for seen and unseen classes.
-func (s scores) rows(title string, terms output.Terms) []report.ScoreRow {
+func (s scores) tableRows(title string, terms output.Terms) []report.ScoreRow {
 	return report.Rows(title, &scoring.Evaluation{Metrics: s.Metrics, Known: s.Known, New: s.New, Datasets: s.Datasets}, terms)
 }
 

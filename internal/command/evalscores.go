@@ -54,9 +54,9 @@ type searchInput struct {
 	queries, gallery, all retrieval.Rows
 	seenQueries           int                      // number of queries of classes in the training split; they come first
 	threshold             *float64                 // threshold for "unknown"; nil if there is none
-	source                *scoring.ThresholdSource // where the threshold comes from
+	thresholdSource       *scoring.ThresholdSource // where the threshold comes from
 	seed                  uint64                   // seed for the initial centroids of NMI, which clusters all rows
-	rule                  string                   // the model's prediction rule; empty for the nearest image
+	predictionRule        string                   // the model's prediction rule; empty for the nearest image
 	datasetOf             func(query int) string   // names a query's dataset in a combined pack; may be nil
 
 	// inIndex says that the gallery is an index (--index). The fields below describe the searches in it.
@@ -66,7 +66,7 @@ type searchInput struct {
 }
 
 // retrievalScores measures the retrieval metrics, with k-reciprocal re-ranking if rerank is set.
-func (o *evalOptions) rank(ctx context.Context, input searchInput, rerank bool) (s scores, err error) {
+func (o *evalOptions) retrievalScores(ctx context.Context, input searchInput, rerank bool) (s scores, err error) {
 	start, opt := time.Now(), retrieval.Options{Threads: o.threads, MAP: o.mAP, Rerank: rerank}
 	if rerank {
 		// Re-ranking first searches all rows twice among themselves, so it counts each query three times.
@@ -115,19 +115,19 @@ func (input searchInput) hidesMatches(results []retrieval.Result) bool {
 
 // measure computes all scores that the flags ask for. NMI is only prepared, and the caller computes it with finishNMI.
 func (o *evalOptions) measure(ctx context.Context, input searchInput) (s scores, err error) {
-	if s, err = o.rank(ctx, input, false); err != nil {
+	if s, err = o.retrievalScores(ctx, input, false); err != nil {
 		return s, err
 	}
 	if o.rerank {
 		s.Reranked = new(scores)
-		if *s.Reranked, err = o.rank(ctx, input, true); err != nil {
+		if *s.Reranked, err = o.retrievalScores(ctx, input, true); err != nil {
 			return s, err
 		}
 	}
 	if o.nmi {
 		s.computeNMI = o.lazyNMI(ctx, input)
 	}
-	s.ThresholdSource = input.source
+	s.ThresholdSource = input.thresholdSource
 	err = o.measureRates(ctx, &s, input) // This fills in the accuracy, and the true and false accept rates.
 	return s, err
 }

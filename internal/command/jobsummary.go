@@ -151,7 +151,7 @@ func (p *printer) summaries(ctx context.Context, runs []kube.Planned) error {
 		if own.Result, err = rundir.FetchResult(ctx, r.Out); err != nil {
 			return err
 		}
-		own.Result = amended(own.Result, ran)
+		own.Result = withCurrentThreshold(own.Result, ran)
 		p.events().Infof("\n%s: %s", r.ID, r.Title)
 		s := report.Summarize(ran)
 		lines, err := runReport(own, r.Outline, ran, s)

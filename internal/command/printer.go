@@ -157,26 +157,26 @@ func show(cmd *cobra.Command, asJSON bool, report fmt.Stringer) error {
 
 // forGoroutine returns a printer for one of several goroutines, which writes whole lines behind a prefix. They all share outputLock.
 // If p has the renderer for terminals, the result is p itself: that renderer leaves out the details that a prefix would tell apart.
-func (p *printer) beside(outputLock *sync.Mutex, prefix string) *printer {
+func (p *printer) forGoroutine(outputLock *sync.Mutex, prefix string) *printer {
 	if !p.Shows(output.Detail) {
 		return p
 	}
-	return logPrinter(&prefixed{to: p.out, screen: outputLock, prefix: prefix})
+	return logPrinter(&prefixed{to: p.out, sharedLock: outputLock, prefix: prefix})
 }
 
 // prefixed writes whole lines behind a prefix, under a lock that all writers of the output share. It keeps back an unfinished line.
 type prefixed struct {
-	to           io.Writer
-	screen       *sync.Mutex
-	prefix, rest string
+	to                     io.Writer
+	sharedLock             *sync.Mutex
+	prefix, unfinishedLine string
 }
 
 // Write writes the lines that b completes. It leaves out empty lines, unless there is no prefix.
 func (w *prefixed) Write(b []byte) (_ int, err error) {
-	w.screen.Lock()
-	defer w.screen.Unlock()
-	lines := strings.Split(w.rest+string(b), "\n")
-	w.rest = lines[len(lines)-1]
+	w.sharedLock.Lock()
+	defer w.sharedLock.Unlock()
+	lines := strings.Split(w.unfinishedLine+string(b), "\n")
+	w.unfinishedLine = lines[len(lines)-1]
 	for _, line := range lines[:len(lines)-1] {
 		if err == nil && (line != "" || w.prefix == "") {
 			_, err = fmt.Fprintln(w.to, w.prefix+line)

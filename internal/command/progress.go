@@ -38,10 +38,10 @@ type counter struct {
 	what  string // what is counted, such as "images"
 	stage string // stage of a run, which stays in the live line between two phases; may be empty
 
-	mu       sync.Mutex // held by show and Line, which several goroutines may call
-	counting bool       // false between two phases
-	began    time.Time  // the time of the first call of Count
-	due      time.Time  // when the next line is due
+	mu         sync.Mutex // held by show and Line, which several goroutines may call
+	counting   bool       // false between two phases
+	began      time.Time  // the time of the first call of Count
+	nextLineAt time.Time  // when the next line is due
 }
 
 // watch returns a context that carries c.show. Work that gets the context reports its phases to that function.
@@ -67,7 +67,7 @@ func (c *counter) show(s progress.Status) {
 	// A new phase gets its first line when it has lasted firstLine.
 	if !c.counting || s.What != c.what {
 		c.what = s.What
-		c.due = time.Now().Add(firstLine - s.Elapsed)
+		c.nextLineAt = time.Now().Add(firstLine - s.Elapsed)
 	}
 	c.counting = !s.Finished()
 	s.Stage = c.stage
@@ -80,8 +80,8 @@ func (c *counter) show(s progress.Status) {
 	// An unfinished phase is drawn on a terminal, and is otherwise written as a line if one is due.
 	case c.view.console != nil:
 		c.view.live(s)
-	case time.Now().Compare(c.due) >= 0:
-		c.due = time.Now().Add(lineInterval)
+	case time.Now().Compare(c.nextLineAt) >= 0:
+		c.nextLineAt = time.Now().Add(lineInterval)
 		c.view.Send(event.Event{Code: event.Progress, Prefix: "  ", Text: s.String()})
 	}
 }
@@ -171,7 +171,7 @@ func rankOf(s *api.Score) string {
 
 // scoreImagesPhrase names the images of a score, such as " on test images", with a leading space. It is empty for the score of an
 // earlier release, whose metrics do not say.
-func onImages(s *api.Score) string {
+func scoreImagesPhrase(s *api.Score) string {
 	var reported scoring.Reported
 	if json.Unmarshal(s.Metrics, &reported) != nil || reported.Images == "" {
 		return ""

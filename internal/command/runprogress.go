@@ -22,13 +22,13 @@ type runProgress struct {
 	beganAt time.Time // when the run began to be shown
 
 	// These fields describe the last line of progress, which a printer without a terminal writes.
-	lastLineAt time.Time
-	lastStep   int64           // its step, which is not written again during an evaluation
-	lastWork   string          // its text, if it was about long work other than steps
-	loggedWork map[string]bool // the kinds of work that have had a line, by progress.Status.What
+	lastLineAt   time.Time
+	lastStep     int64           // its step, which is not written again during an evaluation
+	lastWorkText string          // its text, if it was about long work other than steps
+	loggedWork   map[string]bool // the kinds of work that have had a line, by progress.Status.What
 
 	// These are the last texts of their kinds, so that each is told only once.
-	score, fault, warning string
+	lastScore, lastFault, lastWarning string
 }
 
 // progress begins to show a run, which is starting.
@@ -50,7 +50,7 @@ func (r *runProgress) Update(s *api.RunStatus, totalSteps int64) {
 	if onTerminal := r.view.console != nil; onTerminal {
 		r.draw(s)
 	} else if time.Since(r.lastLineAt) >= firstLine {
-		r.log(s, totalSteps)
+		r.logNews(s, totalSteps)
 	}
 }
 
@@ -62,9 +62,9 @@ func (r *runProgress) noteScore(last *api.Score) {
 	if json.Unmarshal(last.Metrics, &m) == nil && m.SampledFrom > 0 {
 		score += fmt.Sprintf(", standard error %.1f (%d of %d queries)", 100*m.StandardError(), m.Queries+m.Skipped, m.SampledFrom)
 	}
-	score += onImages(last) // such as " on test images"
-	if score != r.score {
-		r.score = score
+	score += scoreImagesPhrase(last) // such as " on test images"
+	if score != r.lastScore {
+		r.lastScore = score
 		r.Note(event.Event{Text: fmt.Sprintf("step %d: %s", last.Step, score)})
 	}
 }
@@ -73,16 +73,16 @@ func (r *runProgress) noteScore(last *api.Score) {
 // returns. A warning is about the model or the network.
 func (r *runProgress) noteProblems(s *api.RunStatus) {
 	fault := strings.Join(faults(s), "; ")
-	if fault != "" && fault != r.fault {
+	if fault != "" && fault != r.lastFault {
 		e := event.Event{Kind: event.Warning, Code: event.Incident, Prefix: "FAULT: ", Text: fault, Remedy: "Test that machine with `metrix doctor`."}
 		if s.Members[0].Progress.Unwritable { // It cannot write the output folder. A fault implies that there are members.
 			e.Remedy = "Free space there, or mount it again; training continues meanwhile."
 		}
 		r.Note(e)
 	}
-	r.fault = fault
-	if text := modelWarning(s); text != "" && text != r.warning {
-		r.warning = text
+	r.lastFault = fault
+	if text := modelWarning(s); text != "" && text != r.lastWarning {
+		r.lastWarning = text
 		e := event.Warn(text)
 		e.Code = event.Incident
 		e.Lasting = true // The warning still holds after a resume.
@@ -107,14 +107,14 @@ func (r *runProgress) draw(s *api.RunStatus) {
 }
 
 // logNews writes a line of progress to an output that is no terminal, if something has changed and a line is due.
-func (r *runProgress) log(s *api.RunStatus, totalSteps int64) {
+func (r *runProgress) logNews(s *api.RunStatus, totalSteps int64) {
 	// Doing describes long work other than training steps, such as an evaluation. Its line takes the place of the steps', but not
 	// within the delay firstLine after the start.
 	if len(s.Members) > 0 && s.Members[0].Progress.Doing != "" {
 		doing := usertext.Line(s.Members[0].Progress.Doing)
 		kind := stage.Of(s).What
-		if time.Since(r.beganAt) >= firstLine && doing != r.lastWork && r.isDue(kind) {
-			r.lastWork = doing
+		if time.Since(r.beganAt) >= firstLine && doing != r.lastWorkText && r.isDue(kind) {
+			r.lastWorkText = doing
 			r.logLine(kind, doing)
 		}
 		return

@@ -21,7 +21,7 @@ import (
 )
 
 // removalTimeout limits the removal of one run together with its refits, which waits for their workers to end.
-const removalTime = 15 * time.Second
+const removalTimeout = 15 * time.Second
 
 // newRuns returns the command that lists and removes the runs that the coordinators know.
 func newRuns() *cobra.Command {
@@ -116,7 +116,7 @@ func removeRefit(ctx context.Context, c *api.Client, refitID, parentID run.ID) e
 // all has all runs of the group. The refits go first, because removeRefit needs the run's spec. Client.Remove ends a run that is not
 // over, with the given reason, and waits until its workers have left.
 func removeRun(ctx context.Context, c *api.Client, id run.ID, all []api.RunStatus, namedByUser []string) error {
-	ctx, cancel := context.WithTimeout(ctx, removalTime)
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
 	defer cancel()
 	for _, r := range all {
 		if !mayBeRefitOf(r.Run, id) || slices.Contains(namedByUser, string(r.Run)) {
@@ -145,8 +145,8 @@ func printRuns(out io.Writer, runs []api.RunStatus) error {
 	for _, r := range runs {
 		best := "-"
 		if r.Best != nil {
-			best = fmt.Sprintf("%.2f%%%s", 100*r.Best.RecallAt1, onImages(r.Best)) // The suffix is a text such as " on test images".
-			if r.Best.Replaces {                                                   // The run delivers its latest model whatever it scores, so this is the last score.
+			best = fmt.Sprintf("%.2f%%%s", 100*r.Best.RecallAt1, scoreImagesPhrase(r.Best)) // The suffix is a text such as " on test images".
+			if r.Best.Replaces {                                                            // The run delivers its latest model whatever it scores, so this is the last score.
 				best += " (last)"
 			}
 		}

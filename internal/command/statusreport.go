@@ -67,8 +67,8 @@ func runLines(r *api.RunStatus) (lines output.Report) {
 	figures := strings.Join(append([]string{fmt.Sprint(r.Step)}, stepFigures(r)...), ", ")
 	lines.Add(output.Line{Label: "step", Prefix: "  step ", Text: figures}.DetailIf(r.Step == 0))
 	if best := r.Best; best != nil {
-		// onImages gives a phrase such as " on test images".
-		score := fmt.Sprintf("Recall@1 %.2f%% at step %d%s", 100*best.RecallAt1, best.Step, onImages(best))
+		// scoreImagesPhrase gives a phrase such as " on test images".
+		score := fmt.Sprintf("Recall@1 %.2f%% at step %d%s", 100*best.RecallAt1, best.Step, scoreImagesPhrase(best))
 		label := rankOf(best) // "best", or "last" for a run that selects no model
 		lines.Add(output.Line{Label: label, Prefix: "  " + label + " ", Text: score})
 	}
@@ -122,17 +122,17 @@ func runWarnings(r *api.RunStatus) (lines output.Report) {
 }
 
 // startTimeSuffix matches the time in nanoseconds that ends a worker's default name. For people, its host and process id are enough.
-var startTime = regexp.MustCompile(`-\d{19}\b`)
+var startTimeSuffix = regexp.MustCompile(`-\d{19}\b`)
 
 // withShortNames returns a copy of a run's status in which the names of the workers lack their start time.
 func withShortNames(r api.RunStatus) *api.RunStatus {
 	r.Members = slices.Clone(r.Members)
 	for i, m := range r.Members {
-		r.Members[i].Worker = startTime.ReplaceAllString(m.Worker, "")
+		r.Members[i].Worker = startTimeSuffix.ReplaceAllString(m.Worker, "")
 	}
 	r.Absent = slices.Clone(r.Absent)
 	for i, a := range r.Absent {
-		r.Absent[i].Worker = startTime.ReplaceAllString(a.Worker, "")
+		r.Absent[i].Worker = startTimeSuffix.ReplaceAllString(a.Worker, "")
 	}
 	return &r
 }

@@ -240,7 +240,7 @@ func (o *sweepOptions) trainRuns(cmd *cobra.Command, rows []*report.Row, stored 
 	defer closePage()
 	// view.beside makes a printer for one of several goroutines, which puts a prefix before its lines. All of them share this lock.
 	var screen sync.Mutex
-	o.Events = view.beside(&screen, "").Send
+	o.Events = view.forGoroutine(&screen, "").Send
 	allRuns, unfinishedRuns := len(rows)*o.Seeds, o.Left(rows)
 	switch {
 	case unfinishedRuns == 0:
@@ -259,7 +259,7 @@ func (o *sweepOptions) trainRuns(cmd *cobra.Command, rows []*report.Row, stored 
 		runner, runView := o.Runner, view
 		runner.Settings = share
 		if share.Beside {
-			runView = view.beside(&screen, "["+name+"] ")
+			runView = view.forGoroutine(&screen, "["+name+"] ")
 		}
 		runs, err := runner.Execute(ctx, stop, j, runView)
 		// conclude writes the run's report page and shows its result, in one line on a terminal. It returns the run's error.

@@ -76,7 +76,7 @@ func (o *runOutcome) digest() (lines output.Report) {
 		lines.Add(output.FromEvent(event.Event{Kind: event.Warning, Text: w.Text, Remedy: w.Remedy}))
 	}
 	lines.Add(output.Gap(output.Scores))
-	if text := o.selection(); text != "" {
+	if text := o.selectionText(); text != "" {
 		lines.Add(scoreLine("selected", "%s", text))
 	}
 	label := "scores" // Only the table's first line has a label.
@@ -155,7 +155,7 @@ func (p *printer) timeFineTuning(ctx context.Context, j *job.Job, own job.Run) *
 
 // selectionText describes the model that the scores belong to, and how it was selected. o.Model names that model: by its head after a head
 // search, and otherwise by its step, as in "step 300". The result is empty if there is nothing to say.
-func (o *runOutcome) selection() string {
+func (o *runOutcome) selectionText() string {
 	switch {
 	case o.choice == headValidated:
 		return "Validation, which selects the head, chose: " + o.Model

@@ -75,7 +75,7 @@ func (p *printer) conclude(ctx context.Context, j *job.Job, jobRuns []job.Run, t
 	if err != nil {
 		return fmt.Errorf("the run is finished, but its results cannot be read: %w", err)
 	}
-	own.Result = amended(own.Result, storedRuns) // own is a copy, so jobRuns stays as it is.
+	own.Result = withCurrentThreshold(own.Result, storedRuns) // own is a copy, so jobRuns stays as it is.
 	// The user is told that nothing was trained if the run had finished before this command, and has no more steps now.
 	if earlier := j.Earlier.Result; earlier != nil && earlier.Steps == own.Result.Steps {
 		text := j.Earlier.NothingTrained(j.Stored.Address(own.Out))
@@ -133,7 +133,7 @@ func (p *printer) showResult(ctx context.Context, j *job.Job, own job.Run, runs 
 
 // withCurrentThreshold returns a copy of a result, updated from the last of runs, which were read from their folders. It gets the
 // current threshold of that run's model, and the run's description of its test (Tested) if it has one.
-func amended(result *scoring.Result, runs []report.Ran) *scoring.Result {
+func withCurrentThreshold(result *scoring.Result, runs []report.Ran) *scoring.Result {
 	updated, current := *result, runs[len(runs)-1].Result()
 	updated.Tested = cmp.Or(current.Tested, result.Tested)
 	updated.Threshold = current.Threshold

@@ -32,7 +32,7 @@ import (
 // launched is the entry point of metrix train. It trains alone, or as one task of the job that the environment or --tasks describes.
 // arg is the recipe or the images.
 func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
-	launcherJob, err := o.detect(cmd)
+	launcherJob, err := o.detectJob(cmd)
 	if err != nil {
 		return cli.Usage(err)
 	}
@@ -76,7 +76,7 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 		return nil
 	case o.worksAsTask(launcherJob):
 		if !o.dryRun {
-			return o.asTask(cmd, launcherJob, mustBeNew, view, aside)
+			return o.trainAsTask(cmd, launcherJob, mustBeNew, view, aside)
 		}
 		// A dry run only plans for the tasks.
 		o.Planned.Tasks, o.Planned.Workers = launcherJob.Size, o.workersOf(launcherJob)
@@ -208,7 +208,7 @@ func (o *trainOptions) printers(cmd *cobra.Command) (view, aside *printer) {
 
 // detectJob returns the job of which this process is a task. In a pod, it also sets the flags that the command line lacks from
 // variables such as METRIX_OUT.
-func (o *trainOptions) detect(cmd *cobra.Command) (rendezvous.Job, error) {
+func (o *trainOptions) detectJob(cmd *cobra.Command) (rendezvous.Job, error) {
 	if o.inPod {
 		return rendezvous.InPod(), cli.FromEnvironment(cmd)
 	}
@@ -222,7 +222,7 @@ func (o *trainOptions) detect(cmd *cobra.Command) (rendezvous.Job, error) {
 
 // trainAsTask runs this process as one task of a job. The tasks meet in the output folder, and their leader runs train.
 // mustBeNew comes from decideResume.
-func (o *trainOptions) asTask(cmd *cobra.Command, launcherJob rendezvous.Job, mustBeNew bool, view, aside *printer) error {
+func (o *trainOptions) trainAsTask(cmd *cobra.Command, launcherJob rendezvous.Job, mustBeNew bool, view, aside *printer) error {
 	switch {
 	case o.Out == "" || bucket.Is(o.Out):
 		return cli.Usage(fmt.Errorf("the %d tasks of this job find each other in their output folder: give --out a folder on a file system that they share, or train alone with --tasks 1", launcherJob.Size))

@@ -67,7 +67,7 @@ func SumsAmongGPUs(engineName string) bool {
 func Kinds() (kinds []string) {
 	for i, d := range probe.Devices() {
 		kind := fmt.Sprint(d.Name, " ", d.MemoryBytes)
-		if isInstance(d) {
+		if isMIGInstance(d) {
 			kind += fmt.Sprint(", instance ", i)
 		}
 		kinds = append(kinds, kind)
@@ -78,7 +78,7 @@ func Kinds() (kinds []string) {
 // isMIGInstance reports whether a visible GPU is a MIG instance. From driver 570 on, a process can see several instances. The
 // variable EnvVisible usually lists them (listedInstances), and then every GPU counts as one. But in a container,
 // only the GPU's name may tell.
-func isInstance(d probe.Device) bool {
+func isMIGInstance(d probe.Device) bool {
 	return strings.Contains(d.Name, " MIG ") || len(listedInstances()) > 0
 }
 
@@ -107,7 +107,7 @@ func OpenDevices(r *recipe.Recipe, engineName string, device int, count Count, d
 		log.Warn(fmt.Sprintf("using %d of the %d GPUs of --devices, because batch.shards is %[1]d", shards, count))
 		numbers = numbers[:shards]
 	}
-	if len(numbers) > 1 && slices.ContainsFunc(probe.Devices(), isInstance) {
+	if len(numbers) > 1 && slices.ContainsFunc(probe.Devices(), isMIGInstance) {
 		log.Warn("NCCL cannot sum among the MIG instances of one card; give each its own worker, with --workers in place of --devices", event.GPUProblem.Attr(""))
 	}
 	plugin, err = budgeted(plugin, demand, numbers...) // This sets how much of the GPUs' free memory the plugin takes.

@@ -30,7 +30,9 @@ func (p Planned) target(r *recipe.Recipe) (onGPUs, bf16 bool) {
 }
 
 // workersOfAllTasks is the number of workers of all tasks together.
-func (j *Job) workers() int { return cmp.Or(j.Planned.Tasks*j.Planned.Workers, j.Recipe.Workers) }
+func (j *Job) workersOfAllTasks() int {
+	return cmp.Or(j.Planned.Tasks*j.Planned.Workers, j.Recipe.Workers)
+}
 
 // Machine describes the hardware that a job has on this machine.
 type Machine struct {

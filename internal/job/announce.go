@@ -31,7 +31,7 @@ func (p *preparation) announce(ctx context.Context) error {
 		return nil
 	// A dry run of train or sweep.
 	case p.Purpose == DryRun:
-		p.tryToBegin()
+		p.checkThatRunCanBegin()
 		p.planWarnings(ctx) // adds the warnings to p.Needs
 		return nil
 	// A dry run of metrix job that has a plan. It has none if the number of images is unknown.
@@ -60,7 +60,7 @@ func (p *preparation) announce(ctx context.Context) error {
 		p.sendDetails("delivers", p.Needs.Delivers())                   // which model the run will deliver
 	}
 	p.tellInitialModel(ctx) // This speaks only for a resumed run, and the next call only for a new one.
-	if err := p.sayStart(); err != nil {
+	if err := p.checkAndTellStart(); err != nil {
 		return err
 	}
 	p.tellWarnings(ctx)
@@ -69,7 +69,7 @@ func (p *preparation) announce(ctx context.Context) error {
 
 // checkThatRunCanBegin sets the Fault of a dry run if the real run could not start on this machine. Without images it could not start
 // anyway, so the fault then becomes mere advice.
-func (p *preparation) tryToBegin() {
+func (p *preparation) checkThatRunCanBegin() {
 	if p.Fault == nil {
 		_, err := tryPretrained(p.Recipe, p.Recipe.Model)
 		p.Fault = cmp.Or(err, p.checkEngine())
@@ -81,7 +81,7 @@ func (p *preparation) tryToBegin() {
 }
 
 // checkAndTellStart checks that a new run can start from its initial model, and says which of that model's weights the run takes.
-func (p *preparation) sayStart() error {
+func (p *preparation) checkAndTellStart() error {
 	r := p.Recipe
 	if p.Resume || p.Begun != nil || r.Model.Pretrained == "" {
 		return nil

@@ -49,7 +49,7 @@ func (j *Job) duration(ctx context.Context, on Machine, findPace func(*dryrun.Sp
 	}
 	speed := dryrun.Speed{Cores: cmp.Or(on.Cores, runtime.GOMAXPROCS(0))}
 	if r.Engine.Threads > 0 {
-		speed.Cores = min(speed.Cores, r.Engine.Threads*j.workers())
+		speed.Cores = min(speed.Cores, r.Engine.Threads*j.workersOfAllTasks())
 	}
 	loadingErr := j.measureLoading(ctx, &speed, network)
 	paceErr := findPace(&speed, network)

@@ -57,10 +57,10 @@ func CheckFinished(ctx context.Context, q Request, out string) (err error) {
 	}
 	earlier, err := p.Recall(ctx, out)
 	if err != nil {
-		return p.blame(err)
+		return p.markUserError(err)
 	}
 	if !earlier.Changes.None() {
-		return p.blame(earlier.Changes.Refusal(p.Data, out, AnotherName))
+		return p.markUserError(earlier.Changes.Refusal(p.Data, out, AnotherName))
 	}
 	p.send(event.Note(""), earlier.Note)
 	return nil
@@ -77,11 +77,11 @@ func (p *preparation) recall(ctx context.Context) error {
 	}
 	earlier, err := p.Recall(ctx, p.Out)
 	if err != nil {
-		return p.blame(err)
+		return p.markUserError(err)
 	}
 	imagesIntact := earlier.Changes.OnlyAdded() // This also holds if nothing has changed.
 	if earlier.Result != nil && !imagesIntact {
-		return p.blame(earlier.Changes.Refusal(p.Data, p.Stored.Address(p.Out), split.RestoreOrRestart))
+		return p.markUserError(earlier.Changes.Refusal(p.Data, p.Stored.Address(p.Out), split.RestoreOrRestart))
 	}
 	p.Earlier = earlier
 	p.send(event.Note(""), earlier.Note)

@@ -26,7 +26,7 @@ func (j *Job) Estimate(at dryrun.Layout, loading dryrun.Loading) *dryrun.Estimat
 	if j.Needs == nil {
 		return nil
 	}
-	if !j.estimatesLikely() {
+	if !j.needsLikelyRecipe() {
 		return j.Needs.Estimate(j.Recipe, at, loading)
 	}
 	likely := j.likelyPlan(at)
@@ -37,7 +37,7 @@ func (j *Job) Estimate(at dryrun.Layout, loading dryrun.Loading) *dryrun.Estimat
 }
 
 // needsLikelyRecipe reports whether GPU estimates must use the recipe Likely, because Recipe was resolved for CPUs.
-func (j *Job) estimatesLikely() bool {
+func (j *Job) needsLikelyRecipe() bool {
 	onGPUs, _ := j.Target(j.Recipe)
 	return !onGPUs && j.Likely != nil
 }
@@ -48,8 +48,8 @@ func (j *Job) likelyPlan(at dryrun.Layout) *dryrun.Alternative {
 	if j.imageSummary != nil {
 		return j.imageSummary.likely[at.Nodes*at.Workers]
 	}
-	// alternative makes a plan like Needs for another recipe, on the same data.
-	planned, err := j.alternative(j.Likely, at)
+	// planAlternative makes a plan like Needs for another recipe, on the same data.
+	planned, err := j.planAlternative(j.Likely, at)
 	if err != nil {
 		return nil
 	}

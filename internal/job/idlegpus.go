@@ -23,7 +23,7 @@ import (
 // divide evenly among them. batch.micro is the number of images in a shard.
 func (j *Job) GPUAdvice(r *recipe.Recipe, totalGPUs func(workers int) int) []string {
 	// fit.Idle says why GPUs are idle, and is "" if none is. fit.Remedy says how to use them, and fit.Set has its overrides.
-	fit := j.fit(totalGPUs)
+	fit := j.fitOfGPUs(totalGPUs)
 	warnings := r.AdviceOnGPUSpeed() // These hold for any number of GPUs.
 
 	// The advice on shards is about idle GPUs too, or else about shards with too few images (TooSmall). If it repeats fit.Idle, it is
@@ -38,7 +38,7 @@ func (j *Job) GPUAdvice(r *recipe.Recipe, totalGPUs func(workers int) int) []str
 	if fit.Idle == "" {
 		return warnings
 	}
-	caveat, overrides := j.toFit(fit, max(1, j.Planned.GPUs))
+	caveat, overrides := j.checkRemedyMemory(fit, max(1, j.Planned.GPUs))
 	// The verdict of a dry run recommends the overrides only if there are fewer shards than GPUs.
 	if overrides != nil && r.Batch.Shards < fit.GPUs {
 		j.planRemedy(nil, overrides) // No other flag is needed.
@@ -82,7 +82,7 @@ func (j *Job) smallestCard() gpumemory.Card {
 // checkRemedyMemory checks that the remedy for idle GPUs fits in GPU memory; perWorker is the number of GPUs of a worker. If the
 // remedy's shards are too large, caveat is a clause to append to the remedy. overrides has every override of the remedy. It is nil
 // if nothing fits, or if there is nothing to check.
-func (j *Job) toFit(fit recipe.GPUFit, perWorker int) (caveat string, overrides []string) {
+func (j *Job) checkRemedyMemory(fit recipe.GPUFit, perWorker int) (caveat string, overrides []string) {
 	if fit.Set == nil || j.Needs == nil { // There is no override to check, or no estimate of the memory.
 		return "", nil
 	}
@@ -110,7 +110,7 @@ func (j *Job) toFit(fit recipe.GPUFit, perWorker int) (caveat string, overrides 
 
 // fitOfGPUs finds out whether the recipe's shards keep the GPUs busy; checkRemedyMemory deals with their memory. The result has only
 // the number of GPUs if the recipe was resolved elsewhere, or cannot be resolved again.
-func (j *Job) fit(totalGPUs func(workers int) int) recipe.GPUFit {
+func (j *Job) fitOfGPUs(totalGPUs func(workers int) int) recipe.GPUFit {
 	if j.fitGPUs != nil {
 		fit, err := j.fitGPUs(totalGPUs)
 		if err == nil {
@@ -124,12 +124,12 @@ func (j *Job) fit(totalGPUs func(workers int) int) recipe.GPUFit {
 // gives the plan's verdict a remedy, if there is one that helps.
 func (j *Job) unaskedGPUs(workers, askedGPUs, visible int) string {
 	text := fmt.Sprintf("%d of the %d GPUs of this machine are idle; ", visible-askedGPUs, visible)
-	fit := j.fit(func(int) int { return visible })
+	fit := j.fitOfGPUs(func(int) int { return visible })
 	// The dataset is too small to be worth all GPUs, and Remedy says so.
 	if fit.TooSmall {
 		return text + fit.Remedy
 	}
-	caveat, overrides := j.toFit(fit, visible)
+	caveat, overrides := j.checkRemedyMemory(fit, visible)
 	if workers <= 1 { // Of several workers, each would take all GPUs.
 		allDevices := []string{"--devices all"}
 		shards := j.Recipe.Batch.Shards

@@ -29,8 +29,8 @@ import (
 
 // A command may name images (a folder, a table or a pack) in place of a recipe. It then uses one of these built-in recipes.
 const (
-	onFeatures = "features" // chooses a head on cached features
-	allLayers  = "finetune" // fine-tunes all layers of the model that --from names
+	featuresRecipe = "features" // chooses a head on cached features
+	finetuneRecipe = "finetune" // fine-tunes all layers of the model that --from names
 )
 
 // IsImages reports whether an argument names images and not a recipe. Every data file counts as images, even a broken one, so that
@@ -113,10 +113,10 @@ func (p *preparation) takeImages(ctx context.Context) error {
 	p.Set = append([]string{"name=" + strconv.Quote(RunName(path))}, p.Set...) // The user's overrides follow, and so prevail.
 	p.namedByImages = true                                                     // This records that the first override is not the user's.
 	if p.From != "" {
-		p.File = allLayers
+		p.File = finetuneRecipe
 		return nil
 	}
-	p.File = onFeatures
+	p.File = featuresRecipe
 	return p.checkImagesEarly(ctx, path)
 }
 
@@ -137,7 +137,7 @@ func (p *preparation) checkImagesEarly(ctx context.Context, path string) error {
 	// Open fails if the images cannot be split. With Estimated, it decodes none of them.
 	_, _, err = p.Datasets.Open(ctx, split.Source{Data: path, Estimated: true}, r)
 	if err != nil && ctx.Err() == nil {
-		return withoutTraining(p.Datasets.WithListings(ctx), err, path) // With that context, no folder is listed again.
+		return withSearchHint(p.Datasets.WithListings(ctx), err, path) // With that context, no folder is listed again.
 	}
 	return ctx.Err()
 }
@@ -156,7 +156,7 @@ func namesBeside(path string) []string {
 const ExampleNetwork = "facebook/dinov2-small"
 
 // withSearchHint extends the error for images that cannot be trained on with a hint that they can be searched without training.
-func withoutTraining(ctx context.Context, err error, path string) error {
+func withSearchHint(ctx context.Context, err error, path string) error {
 	if bucket.Is(path) { // A remote dataset's shards would be downloaded only for this hint.
 		return err
 	}

@@ -28,11 +28,11 @@ func TestWhatTrainTakes(t *testing.T) {
 		err = p.takeImages(t.Context())
 		return p, said, err
 	}
-	for arg, want := range map[string]string{"icons": onFeatures, "icons/": onFeatures, "demo": "demo", "glyphs": "glyphs", "recipes/icons.yaml": "recipes/icons.yaml"} {
+	for arg, want := range map[string]string{"icons": featuresRecipe, "icons/": featuresRecipe, "demo": "demo", "glyphs": "glyphs", "recipes/icons.yaml": "recipes/icons.yaml"} {
 		p, _, err := take(arg, "")
 		require.NoError(t, err)
 		require.Equal(t, want, p.File)
-		require.Equal(t, want == onFeatures, p.Data == arg)
+		require.Equal(t, want == featuresRecipe, p.Data == arg)
 	}
 	for arg, want := range map[string]string{"icons": "recipes/icons.yaml is the recipe", "glyphs": "recipes/glyphs.yaml", "demo": "^$"} {
 		_, said, _ := take(arg, "")

@@ -114,7 +114,7 @@ func Execute(ctx context.Context, j *Job, train Trainer) ([]Run, error) {
 	// wasCalibrated says that metrix eval --calibrate has stored a threshold in the resumed run's model. Training may replace that model.
 	wasCalibrated := j.noteCalibration(ctx)
 	for i := range runs {
-		runs[i].Result, err = j.run(ctx, runs[i], train)
+		runs[i].Result, err = j.trainRun(ctx, runs[i], train)
 		if err != nil || runs[i].Result == nil { // Without a result, other processes carry on with the job.
 			return runs, err
 		}
@@ -135,7 +135,7 @@ func Execute(ctx context.Context, j *Job, train Trainer) ([]Run, error) {
 
 // trainRun trains one run, and first stores the split if the run has not begun. A worker stores nothing here: among standalone workers
 // only rank 0 may write, and it does so later. r.Out is a local folder, and j.Stored.Address gives its place for other processes.
-func (j *Job) run(ctx context.Context, r Run, train Trainer) (*scoring.Result, error) {
+func (j *Job) trainRun(ctx context.Context, r Run, train Trainer) (*scoring.Result, error) {
 	isWorker := j.Purpose == Work
 	if !isWorker && !HasBegun(r.Out) {
 		if err := split.Store(r.Out, j.Split); err != nil {
@@ -179,7 +179,7 @@ func (j *Job) refit(ctx context.Context, own *Run, train Trainer) error {
 	}
 	var refit *scoring.Result
 	if due != nil {
-		refit, err = j.run(ctx, *due, train)
+		refit, err = j.trainRun(ctx, *due, train)
 		if err != nil || refit == nil { // Without a result, other processes carry on with the refit.
 			return err
 		}

@@ -21,8 +21,8 @@ import (
 // A worker whose images are in a store that is away may try again; one with other unreadable images need not.
 func TestAStoreMayComeBack(t *testing.T) {
 	p := newPreparation(Request{Purpose: Work})
-	require.Equal(t, cli.ExitFailure, cli.ExitCode(p.blame(fmt.Errorf("images: %w", bucket.ErrAway))))
-	require.Equal(t, cli.ExitUsage, cli.ExitCode(p.blame(fs.ErrNotExist)))
+	require.Equal(t, cli.ExitFailure, cli.ExitCode(p.markUserError(fmt.Errorf("images: %w", bucket.ErrAway))))
+	require.Equal(t, cli.ExitUsage, cli.ExitCode(p.markUserError(fs.ErrNotExist)))
 }
 
 // photos writes files, which need not be images, for some classes.

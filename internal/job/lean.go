@@ -18,7 +18,7 @@ func (j *Job) WithoutImages() *Job {
 	}
 	kept := &imageSummary{untimed: j.untimedLoading(), likely: map[int]*dryrun.Alternative{}}
 	for _, workers := range []int{1, j.Recipe.Workers} {
-		if _, known := kept.likely[workers]; !known && j.estimatesLikely() {
+		if _, known := kept.likely[workers]; !known && j.needsLikelyRecipe() {
 			kept.likely[workers] = j.likelyPlan(dryrun.Layout{Nodes: 1, Workers: workers})
 		}
 	}

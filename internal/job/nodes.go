@@ -44,7 +44,7 @@ func (j *Job) Nodes(at dryrun.Layout, loading dryrun.Loading) *dryrun.Nodes {
 	if at.Nodes < 2 || j.Needs == nil || j.Recipe.KeepsFeatures() {
 		return nil
 	}
-	own, err := j.alternative(j.Recipe, at)
+	own, err := j.planAlternative(j.Recipe, at)
 	if err != nil { // This is not expected, since Prepare has made the same plan without an error.
 		return nil
 	}
@@ -67,7 +67,7 @@ func (j *Job) alternatives(own dryrun.Alternative) (all []dryrun.Alternative) {
 	// Another gives all GPUs of a node to one worker, if the engine can compute on several.
 	if at.Workers > 1 && engine.HasOnGPUs(j.Recipe.Engine.Name, engine.SeveralDevices) {
 		joined := dryrun.Layout{Nodes: at.Nodes, Workers: 1, GPUs: at.Workers * at.GPUs, Cores: at.Cores, NCCL: at.NCCL}
-		if a, err := j.alternative(j.Recipe, joined); err == nil {
+		if a, err := j.planAlternative(j.Recipe, joined); err == nil {
 			a.Flags = fmt.Sprintf("--devices %d with one task and one worker on each node", joined.GPUs)
 			all = append(all, a)
 		}
@@ -84,7 +84,7 @@ func (j *Job) alternatives(own dryrun.Alternative) (all []dryrun.Alternative) {
 		if err != nil { // the overrides conflict with the recipe
 			continue
 		}
-		a, err := j.alternative(r, at)
+		a, err := j.planAlternative(r, at)
 		// Overrides are not recommended if they add a flaw to the plan, or do not fit even the largest of the common GPUs.
 		if err != nil || own.Plan.HasNewFlaw(own.Recipe, a.Plan, a.Recipe) || !own.Plan.WouldFit(r, at.GPUs, largestCard) {
 			continue
@@ -146,7 +146,7 @@ func (j *Job) largerBatch(gpus int) []string {
 }
 
 // planAlternative plans a recipe for the job's data and a layout. The result has a copy of r with the layout's workers, and no Flags.
-func (j *Job) alternative(r *recipe.Recipe, at dryrun.Layout) (dryrun.Alternative, error) {
+func (j *Job) planAlternative(r *recipe.Recipe, at dryrun.Layout) (dryrun.Alternative, error) {
 	placed := *r
 	placed.Workers = min(at.Nodes*at.Workers, r.Batch.Shards) // further workers are spares
 	a := dryrun.Alternative{Recipe: &placed, Layout: at}

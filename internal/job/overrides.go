@@ -45,7 +45,7 @@ func (j *Job) OnlyAmends(ctx context.Context) bool {
 	}
 	requestedEval, storedEval := j.Recipe.Eval, storedRecipe.Eval
 	statesThreshold := requestedEval.Threshold != 0 || storedEval.Threshold != 0
-	changesRule := requestedEval.Prediction != storedEval.Prediction || requestedEval.Prediction != ruleOf(result)
+	changesRule := requestedEval.Prediction != storedEval.Prediction || requestedEval.Prediction != thresholdRuleOf(result)
 	amends := statesThreshold || changesRule
 	// With nothing to amend, the workers start and repeat the test. The exception is a run of an earlier release whose test
 	// would now give other scores.
@@ -64,7 +64,9 @@ func (j *Job) OnlyAmends(ctx context.Context) bool {
 
 // thresholdRuleOf returns the prediction rule (eval.prediction) for which a run has found its own threshold. The results of earlier
 // releases name none, and took the nearest image. result.Best must not be nil.
-func ruleOf(result *scoring.Result) string { return cmp.Or(result.Best.Prediction, evaluate.Nearest) }
+func thresholdRuleOf(result *scoring.Result) string {
+	return cmp.Or(result.Best.Prediction, evaluate.Nearest)
+}
 
 // DeliverOverrides stores the request's eval.threshold and eval.recall in the model of the finished run at the address out.
 // A resumed run does not rewrite its best checkpoint, which may therefore have older values. The model keeps its prediction rule,
@@ -98,7 +100,7 @@ func (q Request) deliver(ctx context.Context, out string, result *scoring.Result
 	var threshold *float64 // nil for none
 	if stated := wanted.Threshold; stated != 0 {
 		threshold = &stated
-	} else if rule == ruleOf(result) {
+	} else if rule == thresholdRuleOf(result) {
 		threshold = scoring.CalibratedThreshold(result) // This is the run's own threshold, not that of --calibrate.
 	}
 	// Follow stores the three values in the checkpoint. A threshold of metrix eval --calibrate stays, unless the run's rule or threshold

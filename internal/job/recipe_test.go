@@ -44,14 +44,14 @@ func TestDefaultsFollowAnOverrideWithoutANote(t *testing.T) {
 
 func TestAnOverrideThatDepartsFromTheEarlierRunGetsANote(t *testing.T) {
 	q := request(t)
-	q.File, q.From = allLayers, earlierRun(t, "model: {arch: conv4}\ndata: {size: 32, width: 16}")
+	q.File, q.From = finetuneRecipe, earlierRun(t, "model: {arch: conv4}\ndata: {size: 32, width: 16}")
 	_, said := resolved(t, q, "data.size=64")
 	require.Contains(t, said, "data.width is 0 instead of 16")
 }
 
 func TestFromKeepsTheBackboneRateOfFineTuning(t *testing.T) {
 	q := request(t)
-	q.File, q.From = allLayers, earlierRun(t, "model: {arch: vit_s14, pretrained: some/model}\ndata: {size: 28}")
+	q.File, q.From = finetuneRecipe, earlierRun(t, "model: {arch: vit_s14, pretrained: some/model}\ndata: {size: 28}")
 	for set, want := range map[string]float64{"seed=1": 0.01, "optimizer.lr=5e-4": 0.01} {
 		r, _ := resolved(t, q, set)
 		require.Equal(t, want, r.Optimizer.BackboneLRScale, set)

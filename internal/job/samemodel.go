@@ -42,7 +42,7 @@ type initialModel struct {
 
 	found             *recipe.ModelFacts // nil until describe has recognised the model
 	hasInitialWeights bool               // found has the weights from which the run began
-	missing           bool               // the model's files are gone, so found is built from the run's recipe
+	isDeleted         bool               // the model's files are gone, so found is built from the run's recipe
 }
 
 // otherModel is the error of a command that names another initial model than the run's.
@@ -76,7 +76,7 @@ func (m *initialModel) describe(name string) (_ *recipe.ModelFacts, err error) {
 // other defaults. The recipe of a deleted model is unknown, so findInPlace substitutes the run's own, which always names one.
 func (m *initialModel) describeAsTrainedFromScratch(name string) (*recipe.ModelFacts, error) {
 	found, err := m.describe(name)
-	if err != nil || !m.missing {
+	if err != nil || !m.isDeleted {
 		return found, err
 	}
 	other := *found
@@ -115,7 +115,7 @@ func (m *initialModel) findInPlace(name string) error {
 	case err != nil:
 		return err
 	case current == nil:
-		m.missing = true
+		m.isDeleted = true
 		// The run's own recipe stands in for that of the deleted model.
 		return m.accept(&recipe.ModelFacts{Name: storedName, Recipe: m.begun, Checkpoint: true}, otherWeights)
 	case !isParent && isEarlierStep(current.Name, storedName):

@@ -36,7 +36,7 @@ type Resolved struct {
 // defaults are overrides that the command adds to a new run; the user's overrides take precedence over them.
 func ResolveStored(ctx context.Context, q Request, defaults []string, stored *recipe.Recipe, out string) (Resolved, error) {
 	if stored == nil {
-		return resolveOwn(ctx, q, defaults)
+		return resolveWithDefaults(ctx, q, defaults)
 	}
 	// Only the events of the version that is returned, fresh or kept, are sent.
 	fresh, sendFreshEvents, freshErr := resolveFresh(ctx, q, defaults, stored)
@@ -47,10 +47,10 @@ func ResolveStored(ctx context.Context, q Request, defaults []string, stored *re
 	namesOtherModel := false
 	if name := q.namedModel(ctx); name != "" {
 		// keepsModel also accepts a name that stands for a later state of the run's initial model.
-		isRunsModel := (hasFresh && fresh.mayBeginLike(stored)) || q.keepsModel(ctx, name, stored, out)
+		isRunsModel := (hasFresh && fresh.mayShareInitialModel(stored)) || q.keepsModel(ctx, name, stored, out)
 		namesOtherModel = !isRunsModel
 	}
-	if namesOtherModel || (hasFresh && fresh.isThatOf(stored)) {
+	if namesOtherModel || (hasFresh && fresh.equalsStored(stored)) {
 		sendFreshEvents()
 		return fresh, freshErr
 	}
@@ -64,8 +64,8 @@ func ResolveStored(ctx context.Context, q Request, defaults []string, stored *re
 	if hasFresh && stored.Model.Parent != "" && stored.Model.Parent == fresh.Recipe.Model.Parent {
 		resumed.Begun.Model.Pretrained = fresh.Recipe.Model.Pretrained
 	}
-	kept, err := resolveOwn(ctx, resumed, nil) // The stored values take the place of the command's defaults too.
-	if err != nil {                            // The command describes another run, which the check of the output folder refuses.
+	kept, err := resolveWithDefaults(ctx, resumed, nil) // The stored values take the place of the command's defaults too.
+	if err != nil {                                     // The command describes another run, which the check of the output folder refuses.
 		sendFreshEvents()
 		return fresh, cmp.Or(freshErr, ctx.Err())
 	}
@@ -83,10 +83,10 @@ func ResolveStored(ctx context.Context, q Request, defaults []string, stored *re
 func resolveFresh(ctx context.Context, q Request, defaults []string, stored *recipe.Recipe) (fresh Resolved, sendEvents func(), err error) {
 	quiet, sendEvents := q.holdingEvents()
 	quiet.OnlyChecks = true // This skips the search for near-duplicates.
-	fresh, err = resolveOwn(ctx, quiet, defaults)
-	if stored.GroupsNearDuplicates() && (err != nil || !fresh.isThatOf(stored)) {
+	fresh, err = resolveWithDefaults(ctx, quiet, defaults)
+	if stored.GroupsNearDuplicates() && (err != nil || !fresh.equalsStored(stored)) {
 		quiet, sendEvents = q.holdingEvents()
-		fresh, err = resolveOwn(ctx, quiet, defaults)
+		fresh, err = resolveWithDefaults(ctx, quiet, defaults)
 	}
 	// The result gets back the caller's values of the fields that were changed above.
 	fresh.OnlyChecks = q.OnlyChecks
@@ -96,7 +96,7 @@ func resolveFresh(ctx context.Context, q Request, defaults []string, stored *rec
 
 // resolveWithDefaults resolves a request on top of some default overrides. It sets Request.OwnKeys to the recipe's comment line that
 // lists the keys which the user has stated. The defaults are not listed there, although they are overrides too.
-func resolveOwn(ctx context.Context, q Request, defaults []string) (Resolved, error) {
+func resolveWithDefaults(ctx context.Context, q Request, defaults []string) (Resolved, error) {
 	stated := keysOf(q.Set)
 	q.Set = slices.Concat(defaults, q.Set)
 	p := newPreparation(q)
@@ -128,13 +128,13 @@ func (q Request) holdingEvents() (held Request, release func()) {
 
 // mayShareInitialModel reports whether a stored run may have begun from the initial model of r. Model.Parent is that model's hash.
 // A run that has an initial model but has not stored its hash may have begun from any.
-func (r Resolved) mayBeginLike(stored *recipe.Recipe) bool {
+func (r Resolved) mayShareInitialModel(stored *recipe.Recipe) bool {
 	storedModel := stored.Model
 	return storedModel.Pretrained != "" && (storedModel.Parent == "" || storedModel.Parent == r.Recipe.Model.Parent)
 }
 
 // equalsStored reports whether r, resolved as a new run, has the stored recipe. Keys that a Kubernetes Job leaves to its pods do not count.
-func (r Resolved) isThatOf(stored *recipe.Recipe) bool {
+func (r Resolved) equalsStored(stored *recipe.Recipe) bool {
 	adapted := *stored
 	// adapted takes r's value for each key that does not count. Pods with GPUs choose the engine and its precision. Pods may also choose
 	// the precision on a CPU, and the image decoder. Target reports whether the workers have GPUs.

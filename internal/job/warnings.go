@@ -34,7 +34,7 @@ func (p *preparation) planWarnings(ctx context.Context) {
 	for _, e := range p.warningsBesidePlan(ctx) {
 		p.Needs.Advice = append(p.Needs.Advice, e.Text)
 	}
-	if spares := p.Spares(p.workers()); spares != "" {
+	if spares := p.Spares(p.workersOfAllTasks()); spares != "" {
 		p.Needs.Advice = append(p.Needs.Advice, spares)
 	}
 	if p.Split != nil && !p.Split.SinceParent.None() {

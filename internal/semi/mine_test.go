@@ -9,7 +9,7 @@ import (
 // As in the paper's figure: of four neighbours, the two of greater affinity are pulled, and the others pushed.
 func TestHalvesOfTheNeighbourhoodMakeTriplets(t *testing.T) {
 	mine := func(labels ...int32) []triplet {
-		a := &affinities{labels: labels, width: 1, mass: make([]float64, 5),
+		a := &affinities{labels: labels, classCount: 1, mass: make([]float64, 5),
 			reach: []float64{0.5, 0.1, 0.7, 0.4, 0.6}} // F[0,j] is reach[j]
 		return a.mine([][]int32{{1, 2, 3, 4}}, false)
 	}
@@ -18,7 +18,7 @@ func TestHalvesOfTheNeighbourhoodMakeTriplets(t *testing.T) {
 	require.Equal(t, []triplet{{0, 2, 4}}, mine(7, 7, 7, 7, -1), "1 is not pushed away from 3, which is of the class")
 	require.Equal(t, []triplet{{0, 4, 2}}, mine(7, 8, 8, 8, -1), "only 4 can be pulled")
 
-	a := &affinities{labels: []int32{-1, -1, -1, -1}, width: 1, mass: make([]float64, 4), reach: []float64{0.5, 0.1, 0.7, 0.4}}
+	a := &affinities{labels: []int32{-1, -1, -1, -1}, classCount: 1, mass: make([]float64, 4), reach: []float64{0.5, 0.1, 0.7, 0.4}}
 	odd := a.mine([][]int32{{1, 2, 3}}, false)
 	require.Equal(t, []triplet{{0, 2, 1}}, odd, "the middle one is left out")
 	require.Empty(t, a.mine([][]int32{{1, 2, 3}}, true), "no affinity is below 0")

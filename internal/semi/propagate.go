@@ -8,15 +8,15 @@ import (
 )
 
 // propagationTolerance is the bound on the relative error that decides how many iterations propagate makes.
-const truncation = 1e-12
+const propagationTolerance = 1e-12
 
 // affinities holds the affinities of all pairs of N rows, from -1 (different) to 1 (the same). The N x N matrix F is never
 // formed. Its entries follow from a matrix H of N x C numbers, C being the classes that have labels in the batch; see propagate.
 type affinities struct {
-	labels []int32   // the class of each row; negative if it is unknown
-	width  int       // C, the number of columns of reach
-	reach  []float64 // H, N x C: how much of the labels of each class arrives at a row
-	mass   []float64 // N: the sum of each row of reach
+	labels     []int32   // the class of each row; negative if it is unknown
+	classCount int       // C, the number of columns of reach
+	reach      []float64 // H, N x C: how much of the labels of each class arrives at a row
+	mass       []float64 // N: the sum of each row of reach
 }
 
 // propagate carries what the labels say about pairs of labelled rows along the graph to all pairs:
@@ -44,17 +44,17 @@ func propagate(g *graph, labels []int32, gamma float64, threads int) *affinities
 			columns[label] = len(columns)
 		}
 	}
-	a.width = len(columns)
-	source := make([]float64, n*a.width) // (1-gamma) Y
+	a.classCount = len(columns)
+	source := make([]float64, n*a.classCount) // (1-gamma) Y
 	for i, label := range labels {
 		if label >= 0 {
-			source[i*a.width+columns[label]] = 1 - gamma
+			source[i*a.classCount+columns[label]] = 1 - gamma
 		}
 	}
-	a.reach = solve(g, source, a.width, gamma, threads)
+	a.reach = solve(g, source, a.classCount, gamma, threads)
 	a.mass = make([]float64, n)
 	for i := range n {
-		for _, h := range a.reach[i*a.width : (i+1)*a.width] {
+		for _, h := range a.reach[i*a.classCount : (i+1)*a.classCount] {
 			a.mass[i] += h
 		}
 	}
@@ -68,7 +68,7 @@ func iterations(gamma float64) int {
 		return 0
 	}
 	rate := gamma / (1 + math.Sqrt(1-gamma*gamma))
-	return int(math.Ceil(math.Log(truncation/2) / math.Log(rate)))
+	return int(math.Ceil(math.Log(propagationTolerance/2) / math.Log(rate)))
 }
 
 // solve returns x with (I - gamma S) x = b. Both are row-major matrices of width columns, with a row for each row of the graph. It
@@ -121,7 +121,7 @@ func (a *affinities) between(i, j int) float64 {
 // propagated returns F[i,j], also where both labels are known. It costs C multiply-adds.
 func (a *affinities) propagated(i, j int) float64 {
 	var sameClassSum float64
-	reachI, reachJ := a.reach[i*a.width:(i+1)*a.width], a.reach[j*a.width:(j+1)*a.width]
+	reachI, reachJ := a.reach[i*a.classCount:(i+1)*a.classCount], a.reach[j*a.classCount:(j+1)*a.classCount]
 	for c := range reachI {
 		sameClassSum += float64(reachI[c] * reachJ[c])
 	}

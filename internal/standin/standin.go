@@ -65,8 +65,8 @@ type Machine struct {
 	// PipCuDNN is the file of the cuDNN beside the plugin.
 	PipCuDNN string
 	// NCCL is the path at which the machine has NCCL. It is a link to the stand-in for the driver.
-	NCCL  string
-	trace string // the file to which the stand-ins append a line "EVENT PROCESS VALUE" for each event
+	NCCL      string
+	traceFile string // the file to which the stand-ins append a line "EVENT PROCESS VALUE" for each event
 }
 
 // New builds the stand-ins with the C compiler. Their GPUs pass a worker's check of its sums and copies, as testdata/sums.c explains.
@@ -81,11 +81,11 @@ func NewFaulty(t testing.TB) *Machine { return newMachine(t, "faults.c") }
 func newMachine(t testing.TB, driver string) *Machine {
 	installed, dir := Packages(t), t.TempDir()
 	system, packages := filepath.Join(dir, "system"), filepath.Join(dir, "packages")
-	m := &Machine{trace: filepath.Join(dir, "trace"), PipCuDNN: filepath.Join(packages, "nvidia/cudnn/lib/libcudnn.so.9")}
+	m := &Machine{traceFile: filepath.Join(dir, "trace"), PipCuDNN: filepath.Join(packages, "nvidia/cudnn/lib/libcudnn.so.9")}
 	m.NCCL = filepath.Join(system, "libnccl.so.2")
 	// The variables make a process load the stand-ins and the plugin from these folders, tell the stand-ins where to write the trace,
 	// and keep caches in the temporary folder. The empty METRIX_CUDA_LIBS hides any real CUDA libraries that the caller has named.
-	m.Env = []string{"LD_LIBRARY_PATH=" + system, "METRIX_XLA_PLUGIN=" + packages, "STANDIN_TRACE=" + m.trace, "XDG_CACHE_HOME=" + dir, "METRIX_CUDA_LIBS="}
+	m.Env = []string{"LD_LIBRARY_PATH=" + system, "METRIX_XLA_PLUGIN=" + packages, "STANDIN_TRACE=" + m.traceFile, "XDG_CACHE_HOME=" + dir, "METRIX_CUDA_LIBS="}
 	// A worker checks its GPUs with one short sum and the long ones. That many sums must come out right.
 	m.Env = append(m.Env, unoptimized, fmt.Sprint("STANDIN_RIGHT_SUMS=", 1+len(gpulink.LongSums())))
 	plugins, _ := filepath.Glob(filepath.Join(installed, "jax_plugins/*/*plugin*.so"))
@@ -106,7 +106,7 @@ func newMachine(t testing.TB, driver string) *Machine {
 }
 
 // nvidiaFunctionName matches the names of the functions of NVIDIA's libraries, such as cuInit or ncclAllReduce.
-var function = regexp.MustCompile(`^(cu|cuda|__cuda|cublas|cudnn|nccl|nvml)[A-Z]\w*$`)
+var nvidiaFunctionName = regexp.MustCompile(`^(cu|cuda|__cuda|cublas|cudnn|nccl|nvml)[A-Z]\w*$`)
 
 // functionsOf lists the functions of NVIDIA's libraries that a plugin looks up by name. It finds them among the plugin's string
 // constants.
@@ -117,7 +117,7 @@ func functionsOf(t testing.TB, plugin string) (names []string) {
 	constants, err := file.Section(".rodata").Data()
 	require.NoError(t, err)
 	for text := range bytes.SplitSeq(constants, []byte{0}) {
-		if len(text) > 4 && function.Match(text) {
+		if len(text) > 4 && nvidiaFunctionName.Match(text) {
 			names = append(names, string(text))
 		}
 	}
@@ -166,9 +166,9 @@ type Trace map[string][][]int
 
 // Trace returns what has happened since the last call. It fails the test if nothing has, because the file is then missing.
 func (m *Machine) Trace(t testing.TB) Trace {
-	text, err := os.ReadFile(m.trace)
+	text, err := os.ReadFile(m.traceFile)
 	require.NoError(t, err)
-	require.NoError(t, os.Remove(m.trace))
+	require.NoError(t, os.Remove(m.traceFile))
 	type eventOfProcess struct {
 		event   string
 		process int

@@ -18,7 +18,7 @@ func FuzzHubConfigs(f *testing.F) {
 	f.Fuzz(func(t *testing.T, readme, file string) {
 		configs, _ := parseHubConfigs([]byte(readme))
 		for _, c := range configs {
-			require.LessOrEqual(t, len(c.choose([]Shard{{Path: file}})), 1)
+			require.LessOrEqual(t, len(c.listedShards([]Shard{{Path: file}})), 1)
 		}
 		splitIn(columns.Naming{}, file)
 		PartitionsIn(file)

@@ -23,7 +23,7 @@ import (
 
 // checkLake refuses a folder that is a table of a data lake. Only its log knows which of its files are current.
 func (c *Chooser) checkLake(folder string) error {
-	dir := c.file(folder)
+	dir := c.fullPath(folder)
 	snapshot := c.newestSnapshot(filepath.Join(dir, "metadata"))
 	deltaLog := filepath.Join(dir, "_delta_log")
 	var kind, export string

@@ -104,7 +104,7 @@ func parseHubConfigs(readme []byte) ([]hubConfig, error) {
 
 // listedShards returns those of the shards that the configuration lists. Each has only its Path, and the Split that the configuration
 // declares, which is empty for bare patterns.
-func (c hubConfig) choose(shards []Shard) []Shard {
+func (c hubConfig) listedShards(shards []Shard) []Shard {
 	splits := c.Files
 	if len(splits) == 0 {
 		splits = hubSplits{{Patterns: patterns{"**"}}} // The paths name the splits then.
@@ -166,7 +166,7 @@ func (s *Chooser) applyHubConfigs(shards []Shard) ([]Shard, error) {
 		return nil, errprefix.Dataset.Errorf("the configs in %s cannot be read: %w; correct them, or give the folder of one configuration", file, err)
 	}
 	// A configuration that matches no shard was not downloaded.
-	configs = slices.DeleteFunc(configs, func(c hubConfig) bool { return len(c.choose(shards)) == 0 })
+	configs = slices.DeleteFunc(configs, func(c hubConfig) bool { return len(c.listedShards(shards)) == 0 })
 	if len(configs) == 0 {
 		return shards, nil
 	}
@@ -182,7 +182,7 @@ func (s *Chooser) applyHubConfigs(shards []Shard) ([]Shard, error) {
 		return nil, errprefix.Dataset.Errorf("%s has several configurations (%s); give the folder of one, or mark one in %s with `default: true`",
 			s.Dir, phrase.FirstOf(downloadedNames), HubReadme)
 	}
-	chosen := configs[0].choose(shards)
+	chosen := configs[0].listedShards(shards)
 	unlisted := len(shards) - len(chosen)
 	switch {
 	case len(downloadedNames) > 1:

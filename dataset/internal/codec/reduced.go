@@ -40,12 +40,12 @@ type component struct {
 
 // frame is what the segments before the first scan say.
 type frame struct {
-	size        image.Point
-	progressive bool
-	components  []component
-	quantizers  [4]int         // step of the DC coefficient in each quantisation table
-	tables      [2][4]*huffman // by kind (0 for DC and 1 for AC coefficients), and by number
-	interval    int            // restartInterval counts the MCUs between two restart markers, or is 0.
+	size            image.Point
+	progressive     bool
+	components      []component
+	quantizers      [4]int         // step of the DC coefficient in each quantisation table
+	tables          [2][4]*huffman // by kind (0 for DC and 1 for AC coefficients), and by number
+	restartInterval int            // restartInterval counts the MCUs between two restart markers, or is 0.
 }
 
 // DecodeBlockMeans decodes a JPEG file to one pixel for each block, from the DC coefficients alone, and returns the file's own size too.
@@ -62,7 +62,7 @@ func DecodeBlockMeans(data []byte, leastSide int) (*image.RGBA, image.Point) {
 		}
 		segment, rest := data[4:end], data[end:]
 		if marker == markScan { // Only the first scan is decoded.
-			if f.components == nil || !f.scan(segment, rest) {
+			if f.components == nil || !f.decodeFirstScan(segment, rest) {
 				break
 			}
 			return f.pixels(), f.size
@@ -97,7 +97,7 @@ func (f *frame) readSegment(marker byte, segment []byte) bool {
 		return len(segment) == 0
 	case markInterval:
 		if len(segment) == 2 {
-			f.interval = int(binary.BigEndian.Uint16(segment))
+			f.restartInterval = int(binary.BigEndian.Uint16(segment))
 		}
 		return len(segment) == 2
 	case markAdobe:
@@ -151,7 +151,7 @@ func (f *frame) readTables(segment []byte) bool {
 }
 
 // blocksPerUnit returns the size of an MCU in each direction, in blocks of the component with the finest sampling.
-func (f *frame) unit() (across, down int) {
+func (f *frame) blocksPerUnit() (across, down int) {
 	for _, c := range f.components {
 		across = max(across, c.across)
 		down = max(down, c.down)
@@ -161,7 +161,7 @@ func (f *frame) unit() (across, down int) {
 
 // decodeFirstScan decodes the first scan, which must have all components, and reports whether it has succeeded. coded is the rest of
 // the file. In a progressive file, the scan has only the high bits of the DC coefficients.
-func (f *frame) scan(header, coded []byte) bool {
+func (f *frame) decodeFirstScan(header, coded []byte) bool {
 	// The header has the number of components, an ID and the table numbers for each, the first and the last coefficient of the scan,
 	// and the number of low bits that it leaves out.
 	n := len(f.components)
@@ -173,7 +173,7 @@ func (f *frame) scan(header, coded []byte) bool {
 	if firstCoefficient != 0 || lowBits > 3 {
 		return false
 	}
-	across, down := f.unit()
+	across, down := f.blocksPerUnit()
 	columns, rows := ceilDiv(f.size.X, BlockSide*across), ceilDiv(f.size.Y, BlockSide*down) // of MCUs
 	// An MCU takes at least one bit, so this test keeps a short file from causing a large allocation.
 	if columns*rows > 8*len(coded) {
@@ -202,7 +202,7 @@ func (f *frame) decodeUnits(in *bits, columns, rows int, lowBits uint8) bool {
 	// lastDC has the previous DC coefficient of each component, since the file codes differences. A restart marker resets it.
 	var lastDC [3]int64
 	for unit := range columns * rows {
-		if f.interval > 0 && unit%f.interval == 0 {
+		if f.restartInterval > 0 && unit%f.restartInterval == 0 {
 			in.align() // The data before a restart marker is padded to a whole byte.
 			lastDC = [3]int64{}
 		}
@@ -234,7 +234,7 @@ func (f *frame) decodeUnits(in *bits, columns, rows int, lowBits uint8) bool {
 // pixels converts the means to RGB, with one pixel for each block. Subsampled components are repeated.
 func (f *frame) pixels() *image.RGBA {
 	img := image.NewRGBA(image.Rect(0, 0, ceilDiv(f.size.X, BlockSide), ceilDiv(f.size.Y, BlockSide)))
-	across, down := f.unit()
+	across, down := f.blocksPerUnit()
 	out := img.Pix
 	for y := range img.Rect.Dy() {
 		for x := range img.Rect.Dx() {

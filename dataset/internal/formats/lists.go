@@ -44,11 +44,11 @@ func LooksLikeTable(tree listing.FS, file string) bool {
 	}
 	r := &Request{Tree: tree}
 	// A score above 1 means a header of several cells that names the column of paths.
-	return r.findHeader(leadingLines).score > 1 || r.findList(leadingLines, file) >= 0 || isRow(leadingLines[0])
+	return r.findHeader(leadingLines).score > 1 || r.findList(leadingLines, file) >= 0 || isRowWithImage(leadingLines[0])
 }
 
 // isRowWithImage reports whether a line has an image as one of its cells, and is neither a comment nor YAML.
-func isRow(line string) bool {
+func isRowWithImage(line string) bool {
 	cells := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(",;|\t", r) })
 	return !isBlankOrComment(line) && !isYAML(line) && slices.ContainsFunc(cells, HasImageExtension)
 }

@@ -20,7 +20,7 @@ import (
 // would give labels too.
 func (s *Survey) accountForImages(root, table string, pathsHaveLabels bool) {
 	l := &ledger{Survey: s, root: root, rowsIn: map[string][]int32{}}
-	l.index()
+	l.indexRowsByFolder()
 	l.visit(".")
 	s.Omitted = l.omitted
 	s.Unopened = len(l.unopened) > 0
@@ -53,7 +53,7 @@ type ledger struct {
 
 // indexRowsByFolder fills rowsIn. Rows of one folder usually follow each other, so the folder's path is worked out only when
 // it changes.
-func (l *ledger) index() {
+func (l *ledger) indexRowsByFolder() {
 	surveyRoot := relativeThroughLinks(l.root, l.Survey.Root) // relative to l.root
 	lastFolder := "/"                                         // the folder of the row before, as its path has it; no relative path has this first value
 	folder := ""                                              // the same folder, relative to l.root
@@ -62,14 +62,14 @@ func (l *ledger) index() {
 		if rowFolder != lastFolder {
 			lastFolder = rowFolder
 			folder = path.Join(surveyRoot, rowFolder)
-			l.addAbove(folder)
+			l.addAncestors(folder)
 		}
 		l.rowsIn[folder] = append(l.rowsIn[folder], int32(i))
 	}
 }
 
 // addAncestors gives the folders above a folder their entries in rowsIn. It stops at the first that has one, as those above it have too.
-func (l *ledger) addAbove(folder string) {
+func (l *ledger) addAncestors(folder string) {
 	for path.Dir(folder) != folder {
 		folder = path.Dir(folder)
 		if _, known := l.rowsIn[folder]; known {
@@ -103,13 +103,13 @@ func (l *ledger) visit(folder string) {
 		// The entry is a folder or a link, a file with the extension of an image, or an archive.
 		mayHaveImages := !isFile || codec.Named(name) != nil || listing.IsImageArchive(name)
 		if mayHaveImages {
-			l.count(name)
+			l.countOmitted(name)
 		}
 	}
 }
 
 // countOmitted counts the images in a file or a folder that has no rows, and records the archives that are not opened.
-func (l *ledger) count(name string) {
+func (l *ledger) countOmitted(name string) {
 	// CountImages goes by names alone, and opens no archive. It gives up after many folders, and is then not complete.
 	images, archives, complete := l.Tree.CountImages(filepath.Join(l.root, name))
 	if images > 0 {

@@ -24,9 +24,9 @@ type AllRows struct {
 	reader       Reader
 	hasPath      map[string]bool     // paths of Rows
 	folderLabels map[string][]string // up to two labels of the dataset's own rows in each folder; two show that the rows disagree
-	classes      map[string]bool     // labels of the dataset's own rows
+	ownLabels    map[string]bool     // labels of the dataset's own rows
 	// labelsArePaths says that the labels are paths of folders, such as shoes/boots, as in the layout Nested.
-	nested bool
+	labelsArePaths bool
 }
 
 // ListAll returns the rows of the dataset at the path name, and then its other images, whose labels are guessed from their folders.
@@ -35,7 +35,7 @@ func (r Reader) ListAll(name string) (*AllRows, error) {
 	// The rows are to keep their further columns, and the split names that mean no part. r is a copy, so the caller's stays as it is.
 	r.KeepsCells = true
 	r.keepsSplitNames = true
-	all := &AllRows{reader: r, hasPath: map[string]bool{}, classes: map[string]bool{}, folderLabels: map[string][]string{}}
+	all := &AllRows{reader: r, hasPath: map[string]bool{}, ownLabels: map[string]bool{}, folderLabels: map[string][]string{}}
 	root := listing.Absolute(name)
 	survey, err := r.Read(root)
 	isTable := r.IsTable(root) // A Parquet file counts as a table too.
@@ -43,7 +43,7 @@ func (r Reader) ListAll(name string) (*AllRows, error) {
 	// encoding or rounded labels (isMiswritten). Any other folder is still listed, by its files alone.
 	switch {
 	case err == nil:
-		all.nested = survey.Layout == Nested
+		all.labelsArePaths = survey.Layout == Nested
 		refusal := survey.Check()
 		all.addSurvey(survey, refusal != nil)
 		all.Notes.Join(survey.rowNotes...) // Only these notes hold for every use of the rows.
@@ -97,7 +97,7 @@ func (all *AllRows) addSurvey(survey *Survey, refused bool) {
 		// Aside is the role of the rows that a run does not use. If the whole dataset is refused, that role marks no row.
 		setAside := role == roles.Aside && !refused
 		all.add(row, row.LeftOut || setAside)
-		all.classes[row.Class.Name] = true
+		all.ownLabels[row.Class.Name] = true
 		folder := path.Dir(row.Path)
 		if labels := all.folderLabels[folder]; len(labels) < 2 && !slices.Contains(labels, row.Class.Name) {
 			all.folderLabels[folder] = append(labels, row.Class.Name)
@@ -135,7 +135,7 @@ func (all *AllRows) labelOf(root, image string) string {
 	// No label is guessed if the folder's rows disagree, or if the folder is the root, an archive, a split or that of unlabelled images.
 	case len(labels) > 1, folder == ".", archive.Is(name), rows.PartOfFolder(name) != "", rows.IsUnlabelledFolder(name):
 		return ""
-	case all.nested:
+	case all.labelsArePaths:
 		return all.nestedLabel(folder)
 	}
 	return name
@@ -145,7 +145,7 @@ func (all *AllRows) labelOf(root, image string) string {
 // a label, extra/shoes/boots gets it.
 func (all *AllRows) nestedLabel(folder string) string {
 	for end := folder; end != ""; _, end, _ = strings.Cut(end, "/") {
-		if all.classes[end] {
+		if all.ownLabels[end] {
 			return end
 		}
 	}

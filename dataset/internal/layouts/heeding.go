@@ -162,5 +162,5 @@ func (r Reader) addsBoxes(listed, byPaths *Survey) bool {
 	}
 	return byPaths.assignment().Halved && // The paths give no test split.
 		listed.countClasses() >= byPaths.countClasses() &&
-		len(listed.lacking(byPaths)) == 0 // The table lists every image that the paths label.
+		len(listed.unlistedImagesOf(byPaths)) == 0 // The table lists every image that the paths label.
 }

@@ -94,7 +94,7 @@ func (r Reader) readView(dir string, archiveCount int) (*Survey, error) {
 	// A repeated table is refused before the view is read, if the labels may come from it: the user has named a column, or has left
 	// it to the reader to find the labels.
 	tableAt := slices.IndexFunc(repeated, choice.IsTableName)
-	mayReadTable := r.detects() || r.Label != ""
+	mayReadTable := r.detectsLabels() || r.Label != ""
 	if tableAt >= 0 && mayReadTable {
 		return nil, r.errRepeated(dir, repeated[tableAt])
 	}
@@ -222,7 +222,7 @@ func (s *Survey) leaveView(view, realTree listing.FS, dir string) {
 
 	// Corrections names the rules by which this dataset is read differently from the first release, and a run records them. Archives
 	// have always been read with the rule for split folders, so for them it is no correction, and no run has recorded it.
-	s.Corrections = slices.DeleteFunc(s.Corrections, func(name string) bool { return name == splitFolders })
+	s.Corrections = slices.DeleteFunc(s.Corrections, func(name string) bool { return name == splitFoldersCorrection })
 }
 
 // listArchive returns an archive below dir with its files.

@@ -126,7 +126,7 @@ func FuzzLabeller(f *testing.F) {
 		if err != nil {
 			return
 		}
-		items, left := l.label(".", paths)
+		items, left := l.labelledRows(".", paths)
 		require.LessOrEqual(t, len(items)+len(left), len(paths))
 		if other != nil {
 			require.NotEqual(t, l.describe(paths), other.describe(paths))

@@ -50,7 +50,7 @@ func (rel Relations) Of(path, label string, cell func(column string) string) (ca
 // inPattern returns the camera and the group that the pattern finds. It uses the longest end of the path in which the pattern finds label.
 func (rel Relations) inPattern(path, label string) (camera, group string) {
 	for more := true; more; _, path, more = strings.Cut(path, "/") {
-		if rows.Canonical(rel.pattern.class(path)) == rows.Canonical(label) {
+		if rows.Canonical(rel.pattern.classOfPath(path)) == rows.Canonical(label) {
 			return rel.pattern.capture(path, "camera"), rel.pattern.groupName(path)
 		}
 	}

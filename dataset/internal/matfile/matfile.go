@@ -84,7 +84,7 @@ func Read(r io.Reader) (vars map[string]any, err error) {
 		}
 	}()
 	vars = map[string]any{}
-	for _, e := range p.split(b[headerBytes:]) {
+	for _, e := range p.splitElements(b[headerBytes:]) {
 		if e.typ == typeCompressed {
 			e = p.unpack(e.data)
 		}
@@ -107,7 +107,7 @@ type element struct {
 }
 
 // splitElements cuts data into its elements, which share its memory.
-func (p *parser) split(b []byte) (elements []element) {
+func (p *parser) splitElements(b []byte) (elements []element) {
 	for len(b) > 0 {
 		// A tag has two words of 4 bytes: the type and the length n. The data is b[begin:begin+n], and the next tag starts at end.
 		typ, begin, n := p.order.Uint32(b), 8, int(p.order.Uint32(b[4:]))
@@ -137,7 +137,7 @@ func (p *parser) unpack(b []byte) element {
 	if err != nil || p.bytesLeft < 0 {
 		panic(errDamaged)
 	}
-	return p.split(data)[0]
+	return p.splitElements(data)[0]
 }
 
 // matrix reads a matrix. Its parts are the flags (0), the dimensions (1) and the name (2), and then its content. The flags have 8 bytes,
@@ -146,7 +146,7 @@ func (p *parser) matrix(e element, depth int) (name string, value any) {
 	if e.typ != typeMatrix || depth > maxDepth {
 		panic(errDamaged)
 	}
-	parts := p.split(e.data)
+	parts := p.splitElements(e.data)
 	if len(parts) < 4 || len(parts[0].data) != 8 {
 		return "", nil // empty, or of a class with other parts
 	}

@@ -31,8 +31,8 @@ type merger struct {
 	header  Header     // the pack's header, which the merger completes
 	headers headerList // the distinct lists of column names that rows have
 	// usableSummary summarises the rows whose images could be decoded.
-	usable Summary
-	copies CopyCounter // counts identical images
+	usableSummary Summary
+	copies        CopyCounter // counts identical images
 
 	// byClass has all rows in the order of the pack, and byOffset the usable ones in the order of their images.
 	byClass, byOffset *record.Spill[*sortedRow]
@@ -110,7 +110,7 @@ func (m *merger) spillCells() *record.Spill[Row] {
 	}
 	// used is an earlier row whose memory may be reused. UpTo reads a number and checks its range.
 	s.Decode = func(r *record.Reader, used Row) Row {
-		return Row{Line: r.Int(), Cells: EncodedCells{names: m.headers.at(r.UpTo(len(m.headers.names))), text: r.Bytes(used.Cells.text)}}
+		return Row{Line: r.Int(), Cells: EncodedCells{names: m.headers.namesOf(r.UpTo(len(m.headers.names))), text: r.Bytes(used.Cells.text)}}
 	}
 	m.spills = append(m.spills, s)
 	return s
@@ -151,7 +151,7 @@ func (m *merger) add(run *sortedRun, start int64) {
 	for _, row := range run.sorted {
 		row.header = packNumbers[row.header]
 		// Place counts the usable rows, and Offset the bytes. Both were local to the shard.
-		row.Place += m.usable.Rows
+		row.Place += m.usableSummary.Rows
 		row.Stored.Offset += start
 		role, class := m.roleOf(row) // This is the role before any halving.
 		// FolderAbove widens a root until it holds the row. The rest has a root of its own if a run can use the dataset (no Refusal).
@@ -167,10 +167,10 @@ func (m *merger) add(run *sortedRun, start int64) {
 		labels = append(labels, class)
 	}
 	// The run's summary joins that of the pack: the number of rows, whether any has a box, and the longest cell of each column.
-	m.usable.Rows += run.Usable.Rows
-	m.usable.Boxes = m.usable.Boxes || run.Usable.Boxes
+	m.usableSummary.Rows += run.Usable.Rows
+	m.usableSummary.Boxes = m.usableSummary.Boxes || run.Usable.Boxes
 	for name, value := range run.Usable.Longest {
-		keepLongest(&m.usable, name, value)
+		keepLongest(&m.usableSummary, name, value)
 	}
 	m.similar.AddSorted(slices.Values(rows.SimilarEntries(labels)))
 	if m.Assignment.Halved {
@@ -186,7 +186,7 @@ func (m *merger) add(run *sortedRun, start int64) {
 
 // findLastTrainingClass sets lastTrainingClass, the last class of the training half. For a set that is not halved, labels is empty,
 // and nothing happens.
-func (m *merger) halve(ctx context.Context) {
+func (m *merger) findLastTrainingClass(ctx context.Context) {
 	// The labels come sorted, with repeats from several runs. The list keeps each once, and counts them.
 	distinct := classList{names: m.spillTexts(nil)}
 	for label := range m.labels.All(ctx) {
@@ -221,7 +221,7 @@ func (m *merger) finalizeRow(row *sortedRow) (r roles.Role) {
 
 // divide merges the runs into a list for each role.
 func (m *merger) divide(ctx context.Context) {
-	m.halve(ctx)
+	m.findLastTrainingClass(ctx)
 	m.setFolders()
 	countSorted := progress.Begin(ctx, "rows sorted", m.CountRows())
 	for row := range m.byClass.All(ctx) {
@@ -270,11 +270,11 @@ func (m *merger) addToRole(row *sortedRow) {
 		row.Class = m.classes[r].number(row.Label)
 	}
 	// A camera restricts which rows may be compared with each other.
-	m.usable.Restricted = m.usable.Restricted || row.Camera > 0
+	m.usableSummary.Restricted = m.usableSummary.Restricted || row.Camera > 0
 	m.copies.Add(row.Stored, row.Box, row.Label)
 	list.usableCount++
-	list.cells.Add(m.unpack(row))       // unpack gives the cells their column names.
-	row.Cells.text = row.Cells.text[:0] // The cells are in list.cells now.
-	row.Label = ""                      // The class number stands for the label.
+	list.cells.Add(m.withCellNames(row)) // unpack gives the cells their column names.
+	row.Cells.text = row.Cells.text[:0]  // The cells are in list.cells now.
+	row.Label = ""                       // The class number stands for the label.
 	list.spill.Add(row)
 }

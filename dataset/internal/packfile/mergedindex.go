@@ -70,7 +70,7 @@ func (m *Merging) Merge(ctx context.Context, tell func(...string), unusable func
 	notes.Tally(len(m.Unread), layouts.UnreadImage, layouts.UnreadImages, " ("+phrase.FirstOf(m.Unread)+")")
 	tell(notes.Texts()...)
 	tell(NoteUndrawable(m.Undrawable))
-	if err := cmp.Or(builder.err(), builder.omit(tell, unusable)); err != nil {
+	if err := cmp.Or(builder.err(), builder.reportUnusable(tell, unusable)); err != nil {
 		return err
 	}
 	copiesNote, err := builder.copies.Note(ctx) // The note counts identical images, and is empty without any.
@@ -83,7 +83,7 @@ func (m *Merging) Merge(ctx context.Context, tell func(...string), unusable func
 }
 
 // reportUnusable reports the images that are left out. It fails if a run needs them and unusable returns an error.
-func (m *merger) omit(tell func(...string), unusable func(first string, why error, images int) error) error {
+func (m *merger) reportUnusable(tell func(...string), unusable func(first string, why error, images int) error) error {
 	var first *sortedRow // the first unusable row, in the order of the roles
 	// needed counts the unusable images that a run would train on or score. There are none if a run refuses the dataset anyway.
 	needed := 0
@@ -100,10 +100,10 @@ func (m *merger) omit(tell func(...string), unusable func(first string, why erro
 	if err := unusable(file, errors.New(first.fault), needed); err != nil && needed > 0 {
 		return err
 	}
-	if m.usable.Rows == 0 {
+	if m.usableSummary.Rows == 0 {
 		return fmt.Errorf("none of its images can be read, such as %s", file)
 	}
-	omitted := NoteUnusable(m.CountRows()-m.usable.Rows, first.Path)
+	omitted := NoteUnusable(m.CountRows()-m.usableSummary.Rows, first.Path)
 	m.header.Warnings = append(m.header.Warnings, omitted)
 	tell(omitted)
 	return nil
@@ -144,7 +144,7 @@ func (m *merger) holdsWebP() bool {
 
 // rowsOfRoles returns the usable rows and the classes of the roles from first to last, inclusive. They are read from the spills
 // whenever the result is iterated, so it is valid only until the merger is closed.
-func (m *merger) split(ctx context.Context, first, last roles.Role) (s SplitRows) {
+func (m *merger) rowsOfRoles(ctx context.Context, first, last roles.Role) (s SplitRows) {
 	var names []*record.Spill[string]
 	// Adjacent roles may share one list of classes, which must count only once.
 	for _, list := range slices.Compact(slices.Clone(m.classes[first : last+1])) {
@@ -187,9 +187,9 @@ func inTurn[T any](ctx context.Context, lists []*record.Spill[T]) iter.Seq[T] {
 }
 
 // withCellNames returns a sorted row as a Row. A sorted row has only the number of its list of column names, which is looked up here.
-func (m *merger) unpack(sorted *sortedRow) Row {
+func (m *merger) withCellNames(sorted *sortedRow) Row {
 	row := sorted.Row
-	row.Cells.names = m.headers.at(sorted.header)
+	row.Cells.names = m.headers.namesOf(sorted.header)
 	return row
 }
 
@@ -201,9 +201,9 @@ func (m *merger) splits(ctx context.Context) [3]SplitRows {
 		lastTested = roles.Aside
 	}
 	splits := [3]SplitRows{
-		m.split(ctx, roles.Train, roles.Val),
-		m.split(ctx, roles.Query, lastTested),
-		m.split(ctx, lastTested+1, roles.Aside), // With Partless, no role is left for the rest.
+		m.rowsOfRoles(ctx, roles.Train, roles.Val),
+		m.rowsOfRoles(ctx, roles.Query, lastTested),
+		m.rowsOfRoles(ctx, lastTested+1, roles.Aside), // With Partless, no role is left for the rest.
 	}
 	if m.Partless {
 		splits[testSplit].Partless = m.byRole[roles.Aside].usableCount
@@ -224,7 +224,7 @@ func (m *merger) completeHeader(splits [3]SplitRows) {
 	header.Untrainable = m.Refusal != nil || splits[trainSplit].RowCount == 0 || lacksGallery
 	header.Digest = DigestOf("", splits[trainSplit], splits[testSplit]) // "" says that the splits were not drawn from another set.
 	// Corrections names what is read differently from the first release: here, that several spellings of a label are one class.
-	if len(m.alike) > 0 {
+	if len(m.canonicalOf) > 0 {
 		header.Corrections = []string{layouts.Alike}
 	}
 	if m.holdsWebP() {
@@ -258,12 +258,12 @@ func (m *merger) write(ctx context.Context, put PutFile) error {
 			if prefix != "." {
 				row.Path = path.Join(prefix, row.Path)
 			}
-			if !yield(m.unpack(row)) {
+			if !yield(m.withCellNames(row)) {
 				return
 			}
 		}
 	}
-	if err := header.WriteRecords(putChecked, splits, m.usable, byOffset); err != nil {
+	if err := header.WriteRecords(putChecked, splits, m.usableSummary, byOffset); err != nil {
 		return err
 	}
 	return header.WriteAbout(putChecked)

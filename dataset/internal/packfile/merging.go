@@ -33,8 +33,8 @@ type Merging struct {
 	runs     []shardRun
 	// Labels with the same canonical form (rows.Canonical) are spellings of one class. spellings lists them by that form, for the labels
 	// that are trained on or scored. It has only the forms of which some spelling is not canonical.
-	spellings map[string][]string
-	alike     map[string]string // canonical form of each label that has several spellings
+	spellings   map[string][]string
+	canonicalOf map[string]string // canonical form of each label that has several spellings
 }
 
 // shardRun describes the run of one shard, and says how to read its rows.
@@ -107,7 +107,7 @@ func (f *ShardFolder) Prepare(ctx context.Context, finished FinishedParts, purpo
 // findSpellings finds the labels that are different spellings of one class. It reads rows only if a label is not in canonical form.
 func (m *Merging) findSpellings(ctx context.Context) error {
 	m.spellings = map[string][]string{}
-	m.alike = map[string]string{}
+	m.canonicalOf = map[string]string{}
 	// The forms to track are those of a shard's OddLabels, the labels that are not canonical. They begin without spellings.
 	for _, r := range m.runs {
 		for _, label := range r.Shard.OddLabels {
@@ -129,8 +129,8 @@ func (m *Merging) findSpellings(ctx context.Context) error {
 			m.spellings[canonical] = append(earlier, label)
 			// A class with only one spelling keeps it, so the first spelling enters canonicalOf only when another follows.
 			if len(earlier) > 0 {
-				m.alike[earlier[0]] = canonical
-				m.alike[label] = canonical
+				m.canonicalOf[earlier[0]] = canonical
+				m.canonicalOf[label] = canonical
 			}
 		}
 	})
@@ -141,7 +141,7 @@ func (m *Merging) findSpellings(ctx context.Context) error {
 func (m *Merging) roleOf(row *sortedRow) (roles.Role, string) {
 	role, label := m.Assignment.Of(row.Part, row.Label)
 	if role < roles.Unlabelled {
-		label = cmp.Or(m.alike[label], label)
+		label = cmp.Or(m.canonicalOf[label], label)
 	}
 	return role, label
 }
@@ -234,7 +234,7 @@ func (m *Merging) PartBytes() []int64 {
 func (m *Merging) describe(ctx context.Context, r *shardRun) (*sortedRun, error) {
 	run := &sortedRun{}
 	// open passes the sections of the part to decodeAbout, which fills in the description alone.
-	if err := m.finished.open(ctx, r.part, run.decodeAbout); err != nil {
+	if err := m.finished.withSections(ctx, r.part, run.decodeAbout); err != nil {
 		return nil, err
 	}
 	// The stored run is of no use if it needs another schema, or was made with other options or in another version of the format.
@@ -250,10 +250,10 @@ func (m *Merging) describe(ctx context.Context, r *shardRun) (*sortedRun, error)
 func (m *Merging) load(ctx context.Context, r *shardRun, spare []*sortedRow) (*sortedRun, error) {
 	if !r.isStale {
 		run := &sortedRun{runAbout: r.runAbout, sorted: spare[:0]}
-		return run, m.finished.open(ctx, r.part, run.decodeRows)
+		return run, m.finished.withSections(ctx, r.part, run.decodeRows)
 	}
 	// The stored run is stale, so the rows are parsed and sorted anew from the listing that the part also stores.
-	partIndex, err := m.finished.read(ctx, r.part)
+	partIndex, err := m.finished.readPartIndex(ctx, r.part)
 	if err != nil {
 		return nil, err
 	}

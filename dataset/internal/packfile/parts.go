@@ -144,7 +144,7 @@ type FinishedParts struct {
 }
 
 // withSections opens the part with the given index in Names, calls use with its sections, and closes it again.
-func (p FinishedParts) open(ctx context.Context, part int, use func(sections) error) error {
+func (p FinishedParts) withSections(ctx context.Context, part int, use func(sections) error) error {
 	file, err := p.Folder.Read(ctx, p.Names[part])
 	if err != nil {
 		return err
@@ -161,8 +161,8 @@ func (p FinishedParts) open(ctx context.Context, part int, use func(sections) er
 }
 
 // readPartIndex returns the PartIndex of a part, with offsets from the start of that part.
-func (p FinishedParts) read(ctx context.Context, part int) (x *PartIndex, err error) {
-	err = p.open(ctx, part, func(s sections) (err error) {
+func (p FinishedParts) readPartIndex(ctx context.Context, part int) (x *PartIndex, err error) {
+	err = p.withSections(ctx, part, func(s sections) (err error) {
 		x, err = decodePart(s)
 		return err
 	})
@@ -176,7 +176,7 @@ func (p FinishedParts) ReadAll(ctx context.Context) ([]*PartIndex, []int64, erro
 	countDone := progress.Begin(ctx, "parts indexed", len(all))
 	err := parallel.Each(ctx, min(16, 2*runtime.GOMAXPROCS(0)), len(all), func(i int) (err error) {
 		defer countDone(1)
-		all[i], err = p.read(ctx, i)
+		all[i], err = p.readPartIndex(ctx, i)
 		return err
 	})
 	if err != nil {

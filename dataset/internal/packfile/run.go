@@ -124,7 +124,7 @@ func (h *headerList) number(names []string) int {
 }
 
 // namesOf returns the list of names that has a number, or nil for 0.
-func (h *headerList) at(number int) []string {
+func (h *headerList) namesOf(number int) []string {
 	if number == 0 {
 		return nil
 	}

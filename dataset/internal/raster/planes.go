@@ -122,7 +122,7 @@ func (p *Planes) LookUp(to func(channel, v int) int) {
 }
 
 // histograms returns how often each channel has each value.
-func (p *Planes) count() (counts [3][256]int) {
+func (p *Planes) histograms() (counts [3][256]int) {
 	for c, plane := range p.Planes {
 		for _, v := range plane {
 			counts[c][v]++
@@ -134,7 +134,7 @@ func (p *Planes) count() (counts [3][256]int) {
 // Stretch makes the least value of each channel 0 and the largest 255, and leaves a constant channel as it is. It ignores
 // its argument, as Equalize does.
 func (p *Planes) Stretch(float64) {
-	counts := p.count()
+	counts := p.histograms()
 	var scale, offset [3]float64
 	for c := range counts {
 		lo, hi := 0, 255
@@ -157,7 +157,7 @@ func (p *Planes) Stretch(float64) {
 // Equalize makes all values of a channel about equally frequent. Like Stretch, it ignores its argument, which only gives it the
 // signature of the other operations of RandAugment.
 func (p *Planes) Equalize(float64) {
-	counts := p.count()
+	counts := p.histograms()
 	// As in Pillow, a value v becomes the number of pixels below v, divided by step and rounded. step is the number of pixels for
 	// each of the 255 steps of the result, where the pixels with the largest value do not count.
 	var step, below [3]int

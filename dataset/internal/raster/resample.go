@@ -29,14 +29,14 @@ const (
 // A caller takes a Resampler from Resamplers, calls Start for an image and At for each row, and then Release. A tap is one source pixel
 // that contributes to a result.
 type Resampler struct {
-	src   Pixels // the area that is resized; its Step is the bytes of a pixel, 3 or 4, and its Stride those of a row
-	x, y  Taps
-	width int      // width of the result
-	line  []byte   // the current result row, padded to a multiple of 8 pixels
-	ring  []byte   // y.N source rows that are resized along x, each as long as line; row s is at s mod y.N
-	next  int      // first source row that is not in the ring yet
-	rows  [][]byte // rows of the ring, in the order of the current weights
-	last  []byte   // padded copy of the source row that ends its buffer, since convolveX may read a byte more
+	src           Pixels // the area that is resized; its Step is the bytes of a pixel, 3 or 4, and its Stride those of a row
+	x, y          Taps
+	width         int      // width of the result
+	line          []byte   // the current result row, padded to a multiple of 8 pixels
+	ring          []byte   // y.N source rows that are resized along x, each as long as line; row s is at s mod y.N
+	nextSourceRow int      // first source row that is not in the ring yet
+	rows          [][]byte // rows of the ring, in the order of the current weights
+	paddedLastRow []byte   // padded copy of the source row that ends its buffer, since convolveX may read a byte more
 }
 
 // Resamplers is a pool of *Resampler. They hold scratch memory and nothing that could change a result.
@@ -54,7 +54,7 @@ func (r *Resampler) Start(f *filter, src Pixels, area image.Rectangle, full imag
 	r.src = src
 	r.src.Pix = src.Pix[area.Min.Y*src.Stride+area.Min.X*src.Step:]
 	r.src.W, r.src.H = area.Dx(), area.Dy()
-	r.width, r.next = window.Dx(), 0
+	r.width, r.nextSourceRow = window.Dx(), 0
 	paddedWidth := (r.width + 7) &^ 7 // the next multiple of 8 pixels, which the vector code needs
 	r.x.Set(f, r.src.W, full.X, window.Min.X, window.Min.X+paddedWidth)
 	r.y.Set(f, r.src.H, full.Y, window.Min.Y, window.Max.Y)
@@ -69,17 +69,17 @@ func (r *Resampler) At(y int) []byte {
 	for k := range r.rows {
 		srcY := int(r.y.First[y]) + k
 		r.rows[k] = r.ring[srcY%r.y.N*len(r.line):][:len(r.line)]
-		if srcY < r.next { // an earlier call has put the row into the ring
+		if srcY < r.nextSourceRow { // an earlier call has put the row into the ring
 			continue
 		}
 		row := r.src.Pix[srcY*r.src.Stride:]
 		// convolveX reads 4 bytes of each pixel, which the last row of an image with 3-byte pixels lacks.
 		if len(row) == 3*r.src.W {
-			r.last = append(append(r.last[:0], row...), 0)
-			row = r.last
+			r.paddedLastRow = append(append(r.paddedLastRow[:0], row...), 0)
+			row = r.paddedLastRow
 		}
 		convolveX(r.rows[k], row, r.src.Step, &r.x) // This resizes the source row along x, into the ring.
-		r.next = srcY + 1
+		r.nextSourceRow = srcY + 1
 	}
 	convolveY(r.line, r.rows, r.y.of(y)) // This writes the weighted sum of the rows to line.
 	return r.line[:4*r.width]

@@ -53,7 +53,7 @@ func (id *identity) firstToExpire(chain []*x509.Certificate) *x509.Certificate {
 }
 
 // ownFirstToExpire returns the certificate that expires first, among this process's own and its authorities.
-func (c *Credentials) nextToExpire() *x509.Certificate {
+func (c *Credentials) ownFirstToExpire() *x509.Certificate {
 	id := c.currentIdentity() // This reads the files again, so a renewal is noticed.
 	chain := []*x509.Certificate{id.certificate.Leaf}
 	// Certificate has the encoded chain, whose first entry is the leaf.
@@ -90,7 +90,7 @@ func (c *Credentials) Warning() string {
 	if c == nil {
 		return ""
 	}
-	return warningOf(c.nextToExpire(), "the "+string(c.role)+" certificate")
+	return warningOf(c.ownFirstToExpire(), "the "+string(c.role)+" certificate")
 }
 
 // ServerWarning is Warning for the certificate with which a NATS server has answered. It sees the certificate of the handshake, so
@@ -108,7 +108,7 @@ func (c *Credentials) Watch(warn func(text string, args ...any)) (stop func(), e
 	if c == nil {
 		return func() {}, nil
 	}
-	gauges, err := c.observe()
+	gauges, err := c.registerGauges()
 	if err != nil {
 		return nil, fmt.Errorf("metrics of the certificate: %w", err)
 	}
@@ -137,7 +137,7 @@ func (c *Credentials) Watch(warn func(text string, args ...any)) (stop func(), e
 }
 
 // registerGauges registers the two gauges of Watch: when the certificate expires, and whether that is near.
-func (c *Credentials) observe() (metric.Registration, error) {
+func (c *Credentials) registerGauges() (metric.Registration, error) {
 	m := otel.Meter("github.com/metrixml/metrix/internal/cluster/credentials")
 	expiryGauge, errExpiry := m.Int64ObservableGauge("metrix.certificate.expiry", metric.WithUnit("s"),
 		metric.WithDescription("Unix time at which the certificate of this process or its authority expires."))
@@ -147,7 +147,7 @@ func (c *Credentials) observe() (metric.Registration, error) {
 		return nil, err
 	}
 	return m.RegisterCallback(func(_ context.Context, o metric.Observer) error {
-		o.ObserveInt64(expiryGauge, c.nextToExpire().NotAfter.Unix())
+		o.ObserveInt64(expiryGauge, c.ownFirstToExpire().NotAfter.Unix())
 		isNear := int64(0)
 		if c.Warning() != "" {
 			isNear = 1

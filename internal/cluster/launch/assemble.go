@@ -53,7 +53,7 @@ func (l *leadership) awaitTasks(ctx context.Context, stage Stage, note func(stri
 	hasNotedWait := false
 	for !l.assembled {
 		tasks := l.recordArrivals(ctx)
-		decision, message := l.task.assembly(stage, len(l.arrived), hosts(tasks), time.Since(startTime))
+		decision, message := l.task.decideAssembly(stage, len(l.arrived), hosts(tasks), time.Since(startTime))
 		switch decision {
 		case giveUp:
 			return errors.New(message)
@@ -94,7 +94,7 @@ const sharedFolder = "the same --out, on a volume that they share"
 //   - A launcher such as srun starts all tasks at once, so a task that is missing after Timeout is an error.
 //   - The pods of a Kubernetes job may stay pending (Job.Queued). After a while, the others begin without them.
 //   - The pods of an elastic job come and go (Job.Elastic). It waits only for the pods that start together.
-func (t *Task) assembly(stage Stage, arrived int, hostList string, waited time.Duration) (assemblyStep, string) {
+func (t *Task) decideAssembly(stage Stage, arrived int, hostList string, waited time.Duration) (assemblyStep, string) {
 	job := t.Job
 	// Size is the launcher's number of tasks. An elastic job has the Size 1, and asks for Least pods instead.
 	wanted := max(job.Size, job.Least)

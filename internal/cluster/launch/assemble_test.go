@@ -41,7 +41,7 @@ func TestWhenAJobBeginsWithoutAllItsTasks(t *testing.T) {
 		"elastic and finished":        {of(elastic, Timeout, false), Finished, 1, 0, begin, ""},
 		"a pod of metrix job":         {of(rendezvous.InPod(), Timeout, false), New, 1, 0, begin, ""},
 	} {
-		step, text := c.task.assembly(c.stage, c.arrived, "host", c.waited)
+		step, text := c.task.decideAssembly(c.stage, c.arrived, "host", c.waited)
 		assert.Equal(t, c.want, step, name)
 		assert.Contains(t, text, c.says, name)
 		assert.Equal(t, c.says == "", text == "", name)

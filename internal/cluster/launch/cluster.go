@@ -92,7 +92,7 @@ func Start(ctx context.Context, o Options) (_ *Cluster, err error) {
 	}
 	// NewUndo remembers the folder's state, so it must precede the coordinator and Publish, which write there.
 	c.undo = rundir.NewUndo(o.Out, o.Stored)
-	if err := c.coordinate(ctx, o.Out, o.Volatile || !disk.Lockable(o.Out)); err != nil {
+	if err := c.startCoordinator(ctx, o.Out, o.Volatile || !disk.Lockable(o.Out)); err != nil {
 		return nil, err
 	}
 	// Publish writes the address into the folder, where commands such as metrix status find it. End withdraws it.
@@ -102,7 +102,7 @@ func Start(ctx context.Context, o Options) (_ *Cluster, err error) {
 
 // startCoordinator starts the coordinator and sets c.Client. The coordinator's Raft log is not essential: without it, a run continues
 // from its checkpoints. With volatile, the state is kept in memory, and any log in the output folder is dropped.
-func (c *Cluster) coordinate(ctx context.Context, out string, volatile bool) (err error) {
+func (c *Cluster) startCoordinator(ctx context.Context, out string, volatile bool) (err error) {
 	cfg := coordinator.Config{ID: "local", Group: c.group, DataDir: rundir.Coordinator(out), NATS: c.nc}
 	if volatile {
 		if err := rundir.DropCoordinatorLog(out); err != nil { // the old log would be out of date for a later start
@@ -117,7 +117,7 @@ func (c *Cluster) coordinate(ctx context.Context, out string, volatile bool) (er
 	// If no system call has failed, the disk works, and the log is damaged beyond repair. The coordinator then starts without it.
 	systemFailed := errors.As(err, new(syscall.Errno))
 	if err != nil && !volatile && !systemFailed {
-		return c.coordinate(ctx, out, true)
+		return c.startCoordinator(ctx, out, true)
 	}
 	c.Client = api.Dial(c.nc, c.group)
 	return err

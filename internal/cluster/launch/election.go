@@ -36,7 +36,7 @@ func (t *Task) vote(ctx context.Context, state rendezvous.State, readErr error) 
 	}
 	// A task that cannot reach the leader looks at the leader's claim for signs of life.
 	if state.Leader != nil && !observation.Connected {
-		leadersClaim, exists := t.claims.One(ctx, state.Leader.Claim)
+		leadersClaim, exists := t.claimObserver.One(ctx, state.Leader.Claim)
 		observation.Renewed, observation.Gone = leadersClaim.Renewed, !exists
 	}
 	// NotBefore makes a task wait, so that task 0 can become the first leader. Once there has been a leader, that is over.
@@ -131,8 +131,8 @@ func (l *leadership) serve(ctx context.Context) error {
 	l.record.Address = cluster.server.Address()
 	// The output folder's state is saved before the coordinator changes it, so that a refused resume can restore it.
 	l.undo = rundir.NewUndo(task.Out, nil)
-	const volatile = true                                               // The coordinator of a job keeps its state in memory.
-	if err := cluster.coordinate(ctx, task.Out, volatile); err != nil { // This starts the coordinator.
+	const volatile = true                                                     // The coordinator of a job keeps its state in memory.
+	if err := cluster.startCoordinator(ctx, task.Out, volatile); err != nil { // This starts the coordinator.
 		return err
 	}
 	// The file in the output folder tells other commands how to reach the run.

@@ -35,7 +35,7 @@ const (
 	// leastPatience is the time that workers get to start and to stop, however short Timeout is.
 	leastPatience = time.Minute
 	// stoppingMessage is what a user reads after Ctrl-C.
-	stopping = "writing a checkpoint and stopping; press Ctrl-C again to stop at once"
+	stoppingMessage = "writing a checkpoint and stopping; press Ctrl-C again to stop at once"
 )
 
 // ErrFailed says that a run has ended with a fault that every worker would meet again, such as a loss that is not finite.
@@ -59,7 +59,7 @@ func (t *Run) follow(ctx context.Context, stop, ended <-chan struct{}, c *Cluste
 		case <-ctx.Done():
 			return interrupted(ctx)
 		case <-stop:
-			show.Note(event.About("stopping", stopping))
+			show.Note(event.About("stopping", stoppingMessage))
 			return ErrStopped
 		case <-ended:
 			return nil
@@ -85,7 +85,7 @@ func (t *Run) follow(ctx context.Context, stop, ended <-chan struct{}, c *Cluste
 		case time.Since(lastCheck) >= time.Second:
 			lastCheck = time.Now()
 			tasks := c.job.tasks(ctx, t)
-			if latest := reportsOf(tasks); latest != reportCount {
+			if latest := sumProgressReports(tasks); latest != reportCount {
 				reportCount = latest
 				lastSignOfLife = time.Now()
 			}
@@ -125,7 +125,7 @@ func (t *Run) checkWorkers(ctx context.Context, c *Cluster, spec api.Spec, statu
 }
 
 // sumProgressReports adds up the tasks' counts of progress reports. The sum changes while workers are preparing.
-func reportsOf(tasks []claim.Holder) (n int64) {
+func sumProgressReports(tasks []claim.Holder) (n int64) {
 	for _, task := range tasks {
 		n += task.Progress
 	}

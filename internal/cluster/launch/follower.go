@@ -33,12 +33,12 @@ type follower struct {
 
 	announcements chan *nats.Msg // gets a message whenever a task has written to the rendezvous
 
-	data         string          // the folder of images that Task.Prepare returned
-	workers      *workers        // nil before the first assignment
-	workersDone  <-chan struct{} // workers.done; nil once the task has handled their end
-	reportedLoss *loss           // the loss of workers that was last reported in the claim
-	reports      int64           // the count of the workers' progress reports that was last written to the claim
-	retired      bool            // the workers died too often, and are not replaced
+	data             string          // the folder of images that Task.Prepare returned
+	workers          *workers        // nil before the first assignment
+	workersDone      <-chan struct{} // workers.done; nil once the task has handled their end
+	reportedLoss     *loss           // the loss of workers that was last reported in the claim
+	reportedProgress int64           // the count of the workers' progress reports that was last written to the claim
+	retired          bool            // the workers died too often, and are not replaced
 }
 
 // connected reports whether the NATS connection to a leader is up at this moment.
@@ -60,7 +60,7 @@ func (t *Task) follow(ctx, waiting context.Context, s rendezvous.State) error {
 		t.connectErr = t.connect(*l)
 	}
 	if !t.connected() {
-		return t.overdue(s)
+		return t.checkLeaderTimeout(s)
 	}
 	if s.Leader == nil || s.Leader.Assignment == nil || t.retired {
 		return nil
@@ -78,7 +78,7 @@ func (t *Task) follow(ctx, waiting context.Context, s rendezvous.State) error {
 }
 
 // checkLeaderTimeout returns an error if the task has reached no leader for Timeout. A Timeout of 0 is no limit.
-func (t *Task) overdue(s rendezvous.State) error {
+func (t *Task) checkLeaderTimeout(s rendezvous.State) error {
 	if t.Timeout == 0 || time.Since(t.lastConnected) < t.Timeout {
 		return nil
 	}
@@ -153,13 +153,13 @@ func (t *Task) start(ctx, waiting context.Context, a rendezvous.Assignment) erro
 		t.splitGPUs()
 	}
 	own := t.share()
-	own.id = t.claim.Name()      // This prefix keeps the workers' names in the run apart from those of other tasks.
-	own.ports = t.ports()        // the offset of each worker's HTTP port
-	own.quiet = t.leading == nil // Only the leader says what the workers compute with.
+	own.namePrefix = t.claim.Name() // This prefix keeps the workers' names in the run apart from those of other tasks.
+	own.ports = t.ports()           // the offset of each worker's HTTP port
+	own.quiet = t.leading == nil    // Only the leader says what the workers compute with.
 	// Without a rank from the launcher, the host and the process id keep the names of the workers' logs apart.
 	if t.Job.Rank < 0 {
 		host, _ := os.Hostname()
-		own.name = fmt.Sprintf("%.64s-%d-", filepath.Base(host), os.Getpid())
+		own.logPrefix = fmt.Sprintf("%.64s-%d-", filepath.Base(host), os.Getpid())
 	}
 	run := &Run{Settings: t.Settings, ID: a.Run, Recipe: r, Data: t.data, Out: filepath.Join(t.Out, a.Out)}
 	// The workers' messages go to the user with this task's name before them.
@@ -179,7 +179,7 @@ func (t *Task) start(ctx, waiting context.Context, a rendezvous.Assignment) erro
 
 // share returns this task's share of the workers: how many it runs, their local ranks on the node, and the prefix of their names.
 func (t *Task) share() share {
-	return share{count: t.Workers, first: t.Job.LocalRank * t.Workers, shared: t.Job.LocalSize > 1, name: fmt.Sprintf("task-%d-", t.Job.Rank)}
+	return share{count: t.Workers, first: t.Job.LocalRank * t.Workers, shared: t.Job.LocalSize > 1, logPrefix: fmt.Sprintf("task-%d-", t.Job.Rank)}
 }
 
 // dismiss asks the workers to stop.
@@ -195,8 +195,8 @@ func (t *Task) report() {
 	if w == nil {
 		return
 	}
-	if w.lost.Load() != t.reportedLoss || w.reports.Load() != t.reports {
-		t.reports = w.reports.Load()
+	if w.lost.Load() != t.reportedLoss || w.reports.Load() != t.reportedProgress {
+		t.reportedProgress = w.reports.Load()
 		t.reportedLoss = w.lost.Load()
 		t.claim.Update(func(h *claim.Holder) {
 			// The claim is reset to all workers alive, and describe then enters the progress and any loss.

@@ -30,7 +30,7 @@ import (
 // A MIG instance is a partition of an NVIDIA GPU that counts as a GPU of its own.
 type placement struct {
 	gpus        []devices.GPU // the GPUs that the workers can take; nil if their UUIDs are unknown
-	cards       *claim.Cards  // the plan as it appears in the claim; nil if gpus is nil
+	gpuPlan     *claim.Cards  // the plan as it appears in the claim; nil if gpus is nil
 	assignsGPUs bool          // each worker is told its GPUs, and does not derive them from its local rank
 
 	joined []int // the GPUs of the only worker, if Settings.JoiningGPUs has given them; otherwise nil
@@ -74,9 +74,9 @@ func (s *Settings) place(ctx context.Context, own share) {
 	// The plan is settled from the start if the user has chosen the GPUs through the environment. NodeGPUs is the number of GPUs
 	// that the launcher gives the whole node, and JoinsGPUs says that the task gives all its GPUs to one worker by default.
 	countFromEnvironment := s.Devices == "" && perWorker > 1
-	p.cards = &claim.Cards{OnNode: s.NodeGPUs, Joined: s.JoinsGPUs, Settled: userNamedGPU || countFromEnvironment}
+	p.gpuPlan = &claim.Cards{OnNode: s.NodeGPUs, Joined: s.JoinsGPUs, Settled: userNamedGPU || countFromEnvironment}
 	for _, gpu := range p.gpus {
-		p.cards.UUIDs = append(p.cards.UUIDs, gpu.UUID)
+		p.gpuPlan.UUIDs = append(p.gpuPlan.UUIDs, gpu.UUID)
 	}
 	// Each worker takes consecutive GPUs from its first one, wrapping round if there are too few.
 	for worker := range own.count {
@@ -85,7 +85,7 @@ func (s *Settings) place(ctx context.Context, own share) {
 			first = s.firstGPU(own, worker, perWorker)
 		}
 		for offset := range perWorker {
-			p.cards.Takes = append(p.cards.Takes, (first+offset)%len(p.gpus))
+			p.gpuPlan.Takes = append(p.gpuPlan.Takes, (first+offset)%len(p.gpus))
 		}
 	}
 
@@ -121,16 +121,16 @@ func (p placement) passOverBusy() {
 	var free []int
 	for gpu := range p.gpus {
 		if devices.Busy(gpu) {
-			p.cards.Busy = append(p.cards.Busy, gpu)
+			p.gpuPlan.Busy = append(p.gpuPlan.Busy, gpu)
 		} else {
 			free = append(free, gpu)
 		}
 	}
 	if len(free) == 0 {
-		p.cards.Busy = nil
+		p.gpuPlan.Busy = nil
 		return
 	}
-	p.cards.Takes = free[:1]
+	p.gpuPlan.Takes = free[:1]
 }
 
 // env returns the variables that give worker i its GPUs; workers is the number of workers. It returns nil if the worker derives them.
@@ -142,8 +142,8 @@ func (p placement) env(i, workers int) []string {
 	if !p.assignsGPUs {
 		return nil
 	}
-	perWorker := len(p.cards.Takes) / workers
-	takes := p.cards.Takes[i*perWorker : (i+1)*perWorker]
+	perWorker := len(p.gpuPlan.Takes) / workers
+	takes := p.gpuPlan.Takes[i*perWorker : (i+1)*perWorker]
 	if instance := p.gpus[takes[0]].Instance; instance != "" {
 		// The worker sees only its MIG instance, which is then its device 0.
 		return []string{devices.EnvVisible + "=" + instance, envDevice + "=0"}
@@ -189,11 +189,11 @@ func (c *Cluster) GPUs(ctx context.Context) int {
 // settle fixes this task's GPUs at its first assignment. Later assignments use the same GPUs.
 func (t *Task) settle(ctx context.Context, a rendezvous.Assignment, r *recipe.Recipe) {
 	// A Task embeds Settings, and so has the fields of placement. A claim's Devices is the number of GPUs of each worker.
-	if t.cards == nil || t.gpusSettled || !devices.TakesGPUs(r) {
+	if t.gpuPlan == nil || t.gpusSettled || !devices.TakesGPUs(r) {
 		return
 	}
 	t.gpusSettled = true
-	me := claim.Holder{Name: t.claim.Name(), Workers: t.Workers, Devices: t.GPUsPerWorker, Cards: t.cards}
+	me := claim.Holder{Name: t.claim.Name(), Workers: t.Workers, Devices: t.GPUsPerWorker, Cards: t.gpuPlan}
 	me.Host, _ = os.Hostname() // the host appears only in messages
 	// The assignment lists the tasks that were there at the leader's division. A later task divides for itself, among the present claims.
 	takes, isInDivision := a.GPUs[me.Name]
@@ -214,7 +214,7 @@ func (t *Task) settle(ctx context.Context, a rendezvous.Assignment, r *recipe.Re
 	}
 	t.Workers = me.Workers
 	t.GPUsPerWorker = me.Devices
-	t.cards = me.Cards
+	t.gpuPlan = me.Cards
 	// If the division has named the GPUs, the workers can no longer derive them from their local ranks.
 	t.assignsGPUs = t.assignsGPUs || len(takes) > 0
 	t.claim.Update(func(h *claim.Holder) {
@@ -247,7 +247,7 @@ func (t *Task) ports() (ports []int) {
 
 // otherTasks returns the other tasks of this job that are certainly alive. It returns nil if any claim does not list its GPUs.
 func (t *Task) otherTasks(ctx context.Context) (others []claim.Holder) {
-	all, _ := t.claims.All(ctx) // without the claims, the task keeps its own plan
+	all, _ := t.claimObserver.All(ctx) // without the claims, the task keeps its own plan
 	// This drops the claims of other jobs, this task's own, and those whose process is probably dead.
 	all = slices.DeleteFunc(all, func(s claim.Seen) bool { return s.Owner != t.Job.ID || s.Name == t.claim.Name() || s.Outdated() })
 	for _, s := range all {

@@ -96,14 +96,14 @@ func TestAWorkerThatHangsIsReplaced(t *testing.T) {
 	w := newWorkers(run, c, share{count: 1}, func(e event.Event) { notes = append(notes, e.Line()) })
 	defer close(w.done)
 	require.NoError(t, w.start(0))
-	w.watch(t.Context(), time.Hour)
+	w.killHungWorkers(t.Context(), time.Hour)
 	w.live[0].joined = true
-	w.watch(t.Context(), time.Minute)
+	w.killHungWorkers(t.Context(), time.Minute)
 	require.Empty(t, notes)
-	w.watch(t.Context(), time.Second)
+	w.killHungWorkers(t.Context(), time.Second)
 	require.Contains(t, notes[0], "starting a new worker")
 	w.live[0].joined = true
-	w.watch(t.Context(), time.Hour)
+	w.killHungWorkers(t.Context(), time.Hour)
 	require.Empty(t, w.live)
 	require.ErrorContains(t, w.err, "worker-1 has made no progress")
 	require.ErrorIs(t, w.err, ErrNoRestarts)
@@ -189,7 +189,7 @@ func TestAWorkerWhoseFirstSumHangsStartsOnceMoreWithoutP2P(t *testing.T) {
 		require.Error(t, p.cmd.Run())
 		fmt.Fprintln(p.tail, event.Event{Code: event.SumHung, Text: "it has hung"}.Tagged())
 		w.live = []*process{p}
-		w.exited(t.Context(), p)
+		w.handleExit(t.Context(), p)
 	}
 	supervisor := func(restarts int) *workers {
 		run.Restarts = restarts
@@ -224,7 +224,7 @@ func TestTheCodeOfAnErrorDecidesOnARestart(t *testing.T) {
 		require.Error(t, p.cmd.Run())
 		fmt.Fprintln(p.tail, e.Tagged())
 		w.live = []*process{p}
-		w.exited(t.Context(), p)
+		w.handleExit(t.Context(), p)
 		require.Len(t, w.live, restarted, e.Text)
 		w.killAll()
 	}

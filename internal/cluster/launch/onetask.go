@@ -20,7 +20,7 @@ type oneTask struct {
 // tasks describes this process as the only task.
 func (j *oneTask) tasks(_ context.Context, t *Run) []claim.Holder {
 	host, _ := os.Hostname() // the host appears only in messages
-	me := claim.Holder{Host: host, Workers: t.Recipe.Workers, GPUs: t.GPUs, Cards: t.cards}
+	me := claim.Holder{Host: host, Workers: t.Recipe.Workers, GPUs: t.GPUs, Cards: t.gpuPlan}
 	if j.workers != nil {
 		j.workers.describe(&me)
 	}

@@ -17,5 +17,5 @@ func TestTheProgressOfAWorkerReachesTheLeader(t *testing.T) {
 	progress.Log(log)(progress.Status{What: "shards listed", Done: 1, Total: 9, Elapsed: time.Minute})
 	var task claim.Holder
 	w.describe(&task)
-	require.EqualValues(t, 1, reportsOf([]claim.Holder{task}))
+	require.EqualValues(t, 1, sumProgressReports([]claim.Holder{task}))
 }

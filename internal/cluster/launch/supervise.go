@@ -27,7 +27,7 @@ import (
 // which a Mishap is a failure that need not end the run. w.run.Stored.Address turns a local path into the one that the user knows.
 
 // exitGrace is how long a worker may take to exit once its run is over, or it was killed.
-const grace = 10 * time.Second
+const exitGrace = 10 * time.Second
 
 // begin starts the workers and returns. A goroutine supervises them until none is left or ctx ends, and then closes w.done.
 func (w *workers) begin(ctx context.Context) error {
@@ -71,7 +71,7 @@ func (w *workers) supervise(ctx context.Context, checkpoints <-chan os.Signal) {
 		case <-ctx.Done():
 			return
 		case p := <-w.exits:
-			w.exited(ctx, p)
+			w.handleExit(ctx, p)
 		case <-dismissed:
 			dismissed = nil // the closed channel would be selected again and again
 			w.terminate()
@@ -80,7 +80,7 @@ func (w *workers) supervise(ctx context.Context, checkpoints <-chan os.Signal) {
 				_ = p.cmd.Process.Signal(syscall.SIGUSR1) // harmless if the process has ended
 			}
 		case <-tick.C:
-			w.watch(ctx, interval)
+			w.killHungWorkers(ctx, interval)
 		}
 	}
 }
@@ -107,7 +107,7 @@ func (w *workers) terminate() {
 // killHungWorkers kills workers that do not exit, and workers that have dropped out of a run that nobody trains. Each call counts as
 // one interval, instead of reading the clock, so that the timeouts pause while this process is suspended.
 // p.overdue counts how long a worker has been expected to exit or to rejoin. A Timeout of 0 is no limit.
-func (w *workers) watch(ctx context.Context, interval time.Duration) {
+func (w *workers) killHungWorkers(ctx context.Context, interval time.Duration) {
 	status := w.cluster.status(ctx, w.run.ID)
 	stranded := w.noteStranding(status)
 	for _, p := range slices.Clone(w.live) {
@@ -119,7 +119,7 @@ func (w *workers) watch(ctx context.Context, interval time.Duration) {
 		switch limit := w.run.Timeout; {
 		// The run is over, so the worker should exit. It needs no replacement.
 		case status != nil && status.Phase.Over():
-			if p.overdue > grace {
+			if p.overdue > exitGrace {
 				p.kill()
 				w.drop(p)
 			}
@@ -156,7 +156,7 @@ func (w *workers) noteStranding(status *api.RunStatus) bool {
 
 // handleExit handles a worker process that has ended. The worker is replaced, unless it succeeded, the run has failed, or a replacement
 // would fail in the same way.
-func (w *workers) exited(ctx context.Context, p *process) {
+func (w *workers) handleExit(ctx context.Context, p *process) {
 	if !slices.Contains(w.live, p) { // killHungWorkers has already dropped the process
 		return
 	}
@@ -233,7 +233,7 @@ func (w *workers) replace(p *process, how string) {
 	if !w.stopped && w.restarts == 0 {
 		why = ErrNoRestarts
 	}
-	w.lose(p, how, why)
+	w.recordLoss(p, how, why)
 }
 
 // retryWithoutP2P replaces a worker whose first all-reduce among its GPUs has hung by one without peer-to-peer transfers. That uses
@@ -249,11 +249,11 @@ func (w *workers) retryWithoutP2P(p *process, how string) {
 			return
 		}
 	}
-	w.lose(p, how, nil)
+	w.recordLoss(p, how, nil)
 }
 
 // recordLoss records a worker that is not replaced. why says why it is not, and may be nil. The loss of the last worker sets w.err.
-func (w *workers) lose(p *process, how string, why error) {
+func (w *workers) recordLoss(p *process, how string, why error) {
 	w.note(event.Mishap(how))
 	failure := fmt.Errorf("%s; its log is %s", how, w.run.Stored.Address(p.log))
 	if why != nil {
@@ -276,7 +276,7 @@ func (w *workers) killAll() {
 	for _, p := range w.live {
 		p.kill()
 	}
-	for limit := time.After(grace); len(w.live) > 0; {
+	for limit := time.After(exitGrace); len(w.live) > 0; {
 		select {
 		case p := <-w.exits:
 			w.drop(p)

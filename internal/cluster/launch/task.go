@@ -52,7 +52,7 @@ type Task struct {
 	cameLate       bool              // the job was already training when this task came
 	ip             netip.Addr        // the address at which other tasks reach this one
 	claim          *claim.Claim      // this task's own claim, whose name also identifies the task in the rendezvous
-	claims         *claim.Observer   // reads the claims of all tasks
+	claimObserver  *claim.Observer   // reads the claims of all tasks
 	startTime      time.Time
 
 	initialClaim claim.Holder // this task's claim as it was on arrival
@@ -100,14 +100,14 @@ func (t *Task) Do(ctx context.Context, stop <-chan struct{}) (err error) {
 // openRendezvous finds the folder in which the tasks meet, and notes what it holds before this task arrives.
 func (t *Task) openRendezvous(ctx context.Context) {
 	t.folder = rendezvous.In(t.Out, t.Job)
-	t.claims = claim.NewObserver(claim.OnDisk(t.Out))
+	t.claimObserver = claim.NewObserver(claim.OnDisk(t.Out))
 	t.startTime = time.Now()
 	t.lastConnected = t.startTime
 	t.announcements = make(chan *nats.Msg, 1)
 	t.stateOnArrival, _ = t.folder.Read() // The first task finds no folder.
 	// A leader's entry may be left from a job that has died, so it counts only if the leader's claim is still being renewed.
 	if leader := t.stateOnArrival.Leader; leader != nil && leader.Training {
-		leadersClaim, exists := t.claims.One(ctx, leader.Claim)
+		leadersClaim, exists := t.claimObserver.One(ctx, leader.Claim)
 		t.cameLate = exists && !leadersClaim.Outdated()
 	}
 	// Task 0, whose output users look at, gets the first chance to lead.
@@ -120,12 +120,12 @@ func (t *Task) openRendezvous(ctx context.Context) {
 func (t *Task) claimOutput(untilStop context.Context) (err error) {
 	// share describes this task's workers. place stores the plan of their GPUs in t.cards, which stays nil if there is nothing to plan.
 	t.place(untilStop, t.share())
-	if t.cards != nil {
-		t.cards.Rank = t.Job.Rank
-		t.cards.Flexible = t.Flexible
+	if t.gpuPlan != nil {
+		t.gpuPlan.Rank = t.Job.Rank
+		t.gpuPlan.Flexible = t.Flexible
 	}
 	// Claims with the same Owner may share the folder. The nil below admits no other owner beside this job.
-	t.initialClaim = claim.Holder{Owner: t.Job.ID, Command: command, Workers: t.Workers, GPUs: t.GPUs, Devices: t.GPUsPerWorker, Cards: t.cards}
+	t.initialClaim = claim.Holder{Owner: t.Job.ID, Command: command, Workers: t.Workers, GPUs: t.GPUs, Devices: t.GPUsPerWorker, Cards: t.gpuPlan}
 	t.claim, err = rundir.Claim(untilStop, claim.OnDisk(t.Out), t.Out, t.initialClaim, nil)
 	if err != nil && untilStop.Err() != nil {
 		return cli.ErrInterrupted
@@ -149,7 +149,7 @@ func (t *Task) loop(ctx, untilStop context.Context, stop <-chan struct{}) error 
 		case <-t.workersDone:
 			t.handleWorkersEnd(ctx)
 		case <-t.announcements: // A task has said over NATS that it has written to the rendezvous.
-			t.pollUntil = time.Now().Add(eagerness)
+			t.pollUntil = time.Now().Add(eagerReadTime)
 		case err := <-t.leading.outcome(): // Lead has returned.
 			t.handleLeadResult(ctx, err)
 		case <-tick.C:
@@ -176,10 +176,10 @@ func interrupted(ctx context.Context) error {
 
 const (
 	// idleReadInterval is how often a connected task with workers reads the rendezvous, in case it has missed an announcement.
-	restInterval = 10 * time.Second
+	idleReadInterval = 10 * time.Second
 	// eagerReadTime is how long a task reads the rendezvous at every tick after an announcement or a lost connection, because a
 	// network file system shows changes late.
-	eagerness = 2 * time.Second
+	eagerReadTime = 2 * time.Second
 )
 
 // isTimeToRead reports whether it is time to read the rendezvous.
@@ -187,9 +187,9 @@ func (t *Task) isTimeToRead() bool {
 	// The task reads at every tick while it has no leader, or waits for an assignment. It keeps that up for a little longer.
 	awaitsAssignment := func() bool { return !t.supervising() && !t.retired }
 	if !t.connected() || awaitsAssignment() {
-		t.pollUntil = time.Now().Add(eagerness)
+		t.pollUntil = time.Now().Add(eagerReadTime)
 	}
-	return time.Now().Before(t.pollUntil) || time.Since(t.lastRead) >= restInterval
+	return time.Now().Before(t.pollUntil) || time.Since(t.lastRead) >= idleReadInterval
 }
 
 // readRendezvous reads the rendezvous, and does what follows from it.
@@ -200,7 +200,7 @@ func (t *Task) readRendezvous(ctx, untilStop context.Context) {
 	if errors.Is(readErr, fs.ErrNotExist) && !t.hasReachedLeader {
 		_ = t.folder.Arrive(t.claim.Name())
 	}
-	if o, ok := t.outcome(s); ok {
+	if o, ok := t.findJobOutcome(s); ok {
 		t.leading.abort()
 		t.end(errorOf(o))
 		t.jobHasOutcome = true
@@ -218,7 +218,7 @@ func (t *Task) readRendezvous(ctx, untilStop context.Context) {
 
 // findJobOutcome returns how another task has ended the job, if one has. If the job's id is not unique, outcomes from before this
 // task arrived belong to an earlier job.
-func (t *Task) outcome(s rendezvous.State) (rendezvous.Outcome, bool) {
+func (t *Task) findJobOutcome(s rendezvous.State) (rendezvous.Outcome, bool) {
 	for _, name := range s.Outcomes {
 		if !t.Job.Unique && slices.Contains(t.stateOnArrival.Outcomes, name) {
 			continue
@@ -276,7 +276,7 @@ func (t *Task) awaitSiblings(ctx context.Context) {
 		return
 	}
 	wanted := len(t.stateOnArrival.Tasks) + t.Job.Size // the tasks that were there before may be of an earlier job
-	for time.Since(t.startTime) < siblingTimeout && t.arrived() < wanted && ctx.Err() == nil {
+	for time.Since(t.startTime) < siblingTimeout && t.countArrived() < wanted && ctx.Err() == nil {
 		time.Sleep(pollInterval)
 	}
 }
@@ -302,7 +302,7 @@ func (t *Task) endAll(ctx context.Context, err error) {
 }
 
 // countArrived counts the tasks that have arrived, including any that have left. It returns 0 if the folder cannot be read.
-func (t *Task) arrived() int {
+func (t *Task) countArrived() int {
 	s, _ := t.folder.Read()
 	return len(s.Tasks)
 }
@@ -336,7 +336,7 @@ func (t *Task) leave(ctx context.Context, why error) error {
 	}
 	// Withdraw removes the file with the cluster's address. If it stays behind, that is harmless: it leads to no run.
 	_ = rundir.Withdraw(t.Out)
-	if !t.Job.Unique || t.arrived() >= t.Job.Size {
+	if !t.Job.Unique || t.countArrived() >= t.Job.Size {
 		t.folder.Remove()
 	}
 	return why

@@ -24,11 +24,11 @@ import (
 // share is the part of a run's workers that this process supervises. A worker's slot is its local rank, from first to first+count-1.
 // A task is one of the processes of a job, each of which has a share; the leading task also has the coordinator.
 type share struct {
-	count, first int    // number of workers, and the first worker's local rank, which determines its GPU
-	shared       bool   // other processes have workers on this machine
-	quiet        bool   // this task does not say what the workers compute with, since the leading task does
-	name, id     string // prefixes of the workers' logs, and of their names in the run, which differ from other processes'
-	ports        []int  // what each worker adds to the port of envHTTP; nil for its slot
+	count, first          int    // number of workers, and the first worker's local rank, which determines its GPU
+	shared                bool   // other processes have workers on this machine
+	quiet                 bool   // this task does not say what the workers compute with, since the leading task does
+	logPrefix, namePrefix string // prefixes of the workers' logs, and of their names in the run, which differ from other processes'
+	ports                 []int  // what each worker adds to the port of envHTTP; nil for its slot
 }
 
 // port is what the worker in a slot adds to the port of envHTTP.
@@ -131,7 +131,7 @@ func newWorkers(r *Run, c *Cluster, own share, note func(event.Event)) *workers 
 // start starts one more worker. Its slot determines which of the machine's GPUs it takes. The only worker on a machine takes a
 // free GPU.
 func (w *workers) start(slot int) error {
-	name := fmt.Sprintf("%sworker-%d", w.name, w.startedCount)
+	name := fmt.Sprintf("%sworker-%d", w.logPrefix, w.startedCount)
 	env := slices.Clone(w.env)
 	inShare := slot - w.first // the worker's index among those of this process
 	// Three things can choose the worker's GPU, and a later one overrides an earlier one. First, the worker derives it from its local
@@ -235,4 +235,6 @@ func nextAddress(addr string, n int) string {
 }
 
 // instance is the unique name under which the worker with a local name joins the run. Without a prefix, the group's name serves.
-func (w *workers) instance(name string) string { return cmp.Or(w.id, w.cluster.group) + "." + name }
+func (w *workers) instance(name string) string {
+	return cmp.Or(w.namePrefix, w.cluster.group) + "." + name
+}

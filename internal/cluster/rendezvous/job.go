@@ -85,7 +85,7 @@ func Detect(getenv func(string) string, tasks int) (Job, error) {
 	}
 	// --tasks replaces the launcher's job, unless that is valid and has just this fixed number of tasks.
 	if tasks != 0 && (tasks != j.Size || j.Elastic || e.err != nil) {
-		return e.byHand(j, tasks), nil
+		return e.startedSeparately(j, tasks), nil
 	}
 	if e.err != nil {
 		return j, fmt.Errorf("%w; correct that, or give the number of tasks with --tasks", e.err)
@@ -104,7 +104,7 @@ func (j Job) Alone() Job {
 
 // startedSeparately returns a job of the given number of separately started commands, which are not the tasks of the launcher's job.
 // Each command keeps the share of its node that it has in the launcher's job.
-func (e *environment) byHand(launched Job, tasks int) Job {
+func (e *environment) startedSeparately(launched Job, tasks int) Job {
 	j := launched.Alone()
 	j.Size = tasks
 	j.Requeues = j.Requeues || tasks > 1
@@ -158,7 +158,7 @@ func (e *environment) id(launcher string, names ...string) string {
 
 // readRanks reads a task's ranks and the job's sizes from the named variables. If the number of tasks on the node is missing, each
 // task has one GPU, as is the custom, and the node is taken to have just enough tasks for this task's local rank.
-func (e *environment) ranks(j *Job, sizeVar, rankVar, localSizeVar, localRankVar string) {
+func (e *environment) readRanks(j *Job, sizeVar, rankVar, localSizeVar, localRankVar string) {
 	j.Size, j.Rank = e.number(sizeVar, 1), e.number(rankVar, 0)
 	j.LocalSize, j.LocalRank = e.number(localSizeVar, 1), e.number(localRankVar, 0)
 	if j.LocalSize == 0 && j.Size > 1 && e.getenv(localRankVar) != "" {
@@ -172,13 +172,13 @@ func (e *environment) ranks(j *Job, sizeVar, rankVar, localSizeVar, localRankVar
 // mpirun fills j from the variables of mpirun, whose names depend on the implementation of MPI.
 func (e *environment) mpirun(j *Job, sizeVar, rankVar, localSizeVar, localRankVar string) {
 	j.Launcher, j.ID = MPI, e.id(MPI, "SLURM_JOB_ID", "PMIX_NAMESPACE")
-	e.ranks(j, sizeVar, rankVar, localSizeVar, localRankVar)
+	e.readRanks(j, sizeVar, rankVar, localSizeVar, localRankVar)
 }
 
 // torchrun fills j from the variables of torchrun.
 func (e *environment) torchrun(j *Job) {
 	j.Launcher, j.ID = Torchrun, e.id(Torchrun, "TORCHELASTIC_RUN_ID", "MASTER_PORT") // nodes may spell MASTER_ADDR differently
-	e.ranks(j, "WORLD_SIZE", "RANK", "LOCAL_WORLD_SIZE", "LOCAL_RANK")
+	e.readRanks(j, "WORLD_SIZE", "RANK", "LOCAL_WORLD_SIZE", "LOCAL_RANK")
 	if n := e.number("SLURM_CPUS_PER_TASK", 1); n > 0 { // Slurm gave these CPUs to torchrun as a whole
 		j.CPUs = max(1, n/j.LocalSize)
 	}

@@ -104,7 +104,7 @@ func (f Folder) Read() (s State, err error) {
 		}
 	}
 	// The file is missing until the winner has published it. The text is then empty, and Leader stays nil.
-	text, err := os.ReadFile(disk.Fresh(filepath.Join(f.term(s.Term), leaderName)))
+	text, err := os.ReadFile(disk.Fresh(filepath.Join(f.termFolder(s.Term), leaderName)))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return State{}, err
 	}
@@ -122,7 +122,7 @@ func parseLeader(text []byte) *Leader {
 }
 
 // termFolder returns the path of the folder of term n.
-func (f Folder) term(n int) string { return f.Path(termPrefix + strconv.Itoa(n)) }
+func (f Folder) termFolder(n int) string { return f.Path(termPrefix + strconv.Itoa(n)) }
 
 // Path returns the path of a name in the folder.
 func (f Folder) Path(name string) string { return filepath.Join(string(f), name) }
@@ -138,7 +138,7 @@ func (f Folder) Arrive(task string) error {
 // Elect reports whether this task is the first that asks to lead in a term. It does not create the Folder, which would end up on
 // the bare mount point if the file system is not mounted.
 func (f Folder) Elect(term int) (won bool, err error) {
-	err = os.Mkdir(f.term(term), 0o700)
+	err = os.Mkdir(f.termFolder(term), 0o700)
 	if errors.Is(err, fs.ErrExist) {
 		return false, nil
 	}
@@ -147,11 +147,13 @@ func (f Folder) Elect(term int) (won bool, err error) {
 
 // Publish tells the other tasks who leads in a term, which this task must have won. A later call replaces the Leader.
 func (f Folder) Publish(term int, l Leader) error {
-	return write(filepath.Join(f.term(term), leaderName), l)
+	return writePrivateJSON(filepath.Join(f.termFolder(term), leaderName), l)
 }
 
 // End tells all tasks to end. task is the name of the caller, and becomes part of the name of the file.
-func (f Folder) End(task string, o Outcome) error { return write(f.Path(outcomePrefix+task), o) }
+func (f Folder) End(task string, o Outcome) error {
+	return writePrivateJSON(f.Path(outcomePrefix+task), o)
+}
 
 // Outcome reads one of the outcomes that State.Outcomes names.
 func (f Folder) Outcome(name string) (o Outcome, err error) {
@@ -163,7 +165,7 @@ func (f Folder) Outcome(name string) (o Outcome, err error) {
 }
 
 // writePrivateJSON writes v to a file that only the user can read. The file appears whole or not at all.
-func write(path string, v any) error {
+func writePrivateJSON(path string, v any) error {
 	if err := disk.WritePrivate(path, func(file *os.File) error { return json.NewEncoder(file).Encode(v) }); err != nil {
 		return fmt.Errorf("the other tasks cannot be reached through the output folder: %w", err)
 	}

@@ -108,7 +108,7 @@ func scrapeAll(t *testing.T) string {
 		record(t, "Gauge", "metrix.coordinator."+found[1], "", found[2])
 	}
 	scraped := httptest.NewRecorder()
-	tel.metrics.ServeHTTP(scraped, httptest.NewRequest("GET", "/metrics", nil))
+	tel.metricsHandler.ServeHTTP(scraped, httptest.NewRequest("GET", "/metrics", nil))
 	return scraped.Body.String()
 }
 

@@ -24,10 +24,10 @@ import (
 // Telemetry holds what Install has set up for a process: OpenTelemetry's global providers of metrics and of traces.
 type Telemetry struct {
 	// Alive returns an error if this process should be restarted. Set it before Serve. If it is nil, the process is always alive.
-	Alive    func() error
-	metrics  http.Handler // serves the Prometheus text format
-	meters   *sdkmetric.MeterProvider
-	endSpans func() // sends the pending spans
+	Alive          func() error
+	metricsHandler http.Handler // serves the Prometheus text format
+	meterProvider  *sdkmetric.MeterProvider
+	endSpans       func() // sends the pending spans
 }
 
 // Install sets the process's meter provider and, if an OTLP endpoint is configured, its tracer provider. service is "coordinator",
@@ -38,8 +38,8 @@ func Install(ctx context.Context, service, id string, warn func(text string)) *T
 	dropMalformedPairs("OTEL_RESOURCE_ATTRIBUTES", warn)
 	res := resourceOf(ctx, service, id)
 	t := &Telemetry{endSpans: installTraces(ctx, res, warn)}
-	t.meters, t.metrics = newMeters(res)
-	otel.SetMeterProvider(t.meters)
+	t.meterProvider, t.metricsHandler = newMeters(res)
+	otel.SetMeterProvider(t.meterProvider)
 	return t
 }
 
@@ -62,11 +62,11 @@ func resourceOf(ctx context.Context, service, id string) *resource.Resource {
 // Shutdown sends the pending spans, for a few seconds at most.
 func (t *Telemetry) Shutdown() {
 	t.endSpans()
-	_ = t.meters.Shutdown(context.Background()) // nothing is pending, since metrics are only scraped
+	_ = t.meterProvider.Shutdown(context.Background()) // nothing is pending, since metrics are only scraped
 }
 
 // Metrics answers with the metrics in the Prometheus text format, for a process that has an HTTP server of its own.
-func (t *Telemetry) Metrics() http.Handler { return t.metrics }
+func (t *Telemetry) Metrics() http.Handler { return t.metricsHandler }
 
 // Server answers probes and metric scrapes.
 type Server struct {
@@ -86,7 +86,7 @@ func (t *Telemetry) Serve(addr string, ready func() error, page http.Handler) (*
 	mux := http.NewServeMux()
 	mux.Handle("/healthz", probe(t.Alive))
 	mux.Handle("/readyz", probe(ready))
-	mux.Handle("/metrics", t.metrics)
+	mux.Handle("/metrics", t.metricsHandler)
 	if page != nil {
 		mux.Handle("/", page)
 	}

@@ -58,7 +58,7 @@ func TestMetricsAndProbesAreServed(t *testing.T) {
 }
 
 func TestAddressInUseIsASentence(t *testing.T) {
-	tel := &Telemetry{metrics: http.NotFoundHandler()}
+	tel := &Telemetry{metricsHandler: http.NotFoundHandler()}
 	s, err := tel.Serve("127.0.0.1:0", nil, nil)
 	require.NoError(t, err)
 	defer s.Close()

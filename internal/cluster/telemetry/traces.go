@@ -37,7 +37,7 @@ func installTraces(ctx context.Context, res *resource.Resource, warn func(string
 		return func() {}
 	}
 	dropMalformed(warn)
-	warnOfSwitches(warn)
+	warnOfBadBooleans(warn)
 	for _, name := range exporterVariables("OTEL_EXPORTER_OTLP_HEADERS") {
 		dropMalformedPairs(name, warn)
 	}

@@ -16,9 +16,9 @@ import (
 
 // rule says which values some variables can have.
 type rule struct {
-	names []string // the environment variables; in a collector rule, in order of precedence
-	valid func(value string) bool
-	must  string // describes the valid values, and completes "it must be"
+	names       []string // the environment variables; in a collector rule, in order of precedence
+	valid       func(value string) bool
+	requirement string // describes the valid values, and completes "it must be"
 }
 
 // exporterVariables returns the two names of an exporter variable: first the one for traces alone, which has precedence, then name itself.
@@ -65,8 +65,8 @@ func tuningRules() []rule {
 		"OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT", "OTEL_SPAN_EVENT_COUNT_LIMIT", "OTEL_SPAN_LINK_COUNT_LIMIT", "OTEL_EVENT_ATTRIBUTE_COUNT_LIMIT",
 		"OTEL_LINK_ATTRIBUTE_COUNT_LIMIT"}
 	return []rule{
-		{[]string{"OTEL_TRACES_EXPORTER"}, inAnyCase("otlp", "none"), "otlp or none"},
-		{[]string{"OTEL_TRACES_SAMPLER"}, inAnyCase(samplers...), "one of " + strings.Join(samplers, ", ")},
+		{[]string{"OTEL_TRACES_EXPORTER"}, oneOfInAnyCase("otlp", "none"), "otlp or none"},
+		{[]string{"OTEL_TRACES_SAMPLER"}, oneOfInAnyCase(samplers...), "one of " + strings.Join(samplers, ", ")},
 		{[]string{"OTEL_TRACES_SAMPLER_ARG"}, isShare, "a number from 0 to 1"},
 		{exporterVariables("OTEL_EXPORTER_OTLP_COMPRESSION"), oneOf("gzip", "none"), "gzip or none"},
 		{append(exporterVariables("OTEL_EXPORTER_OTLP_TIMEOUT"), "OTEL_BSP_EXPORT_TIMEOUT"), isCountFrom(0), "a number of milliseconds"},
@@ -80,7 +80,7 @@ func tuningRules() []rule {
 func collectorProblem() string {
 	for _, r := range collectorRules() {
 		if name, value := firstSet(r.names); name != "" && !r.valid(value) {
-			return fmt.Sprintf("%s must be %s", name, r.must)
+			return fmt.Sprintf("%s must be %s", name, r.requirement)
 		}
 	}
 	return ""
@@ -91,7 +91,7 @@ func dropMalformed(warn func(string)) {
 	for _, r := range tuningRules() {
 		for _, name := range r.names {
 			if _, value := firstSet([]string{name}); value != "" && !r.valid(value) {
-				warn(fmt.Sprintf("%s is ignored, because it must be %s", name, r.must))
+				warn(fmt.Sprintf("%s is ignored, because it must be %s", name, r.requirement))
 				_ = os.Unsetenv(name) // fails only for a malformed name
 			}
 		}
@@ -100,8 +100,8 @@ func dropMalformed(warn func(string)) {
 
 // warnOfBadBooleans warns of the Boolean variables that are neither true nor false. Such a value counts as false. It stays set, since
 // unsetting OTEL_EXPORTER_OTLP_INSECURE could let the exporter send without encryption.
-func warnOfSwitches(warn func(string)) {
-	isSwitch := inAnyCase("true", "false")
+func warnOfBadBooleans(warn func(string)) {
+	isSwitch := oneOfInAnyCase("true", "false")
 	for _, name := range append(exporterVariables("OTEL_EXPORTER_OTLP_INSECURE"), "OTEL_SDK_DISABLED") {
 		if _, value := firstSet([]string{name}); value != "" && !isSwitch(value) {
 			warn(name + " counts as false, because it must be true or false")
@@ -139,7 +139,7 @@ func oneOf(values ...string) func(string) bool {
 }
 
 // oneOfInAnyCase is like oneOf, but ignores the case of the value. values must be in lower case.
-func inAnyCase(values ...string) func(string) bool {
+func oneOfInAnyCase(values ...string) func(string) bool {
 	return func(value string) bool { return slices.Contains(values, strings.ToLower(value)) }
 }
 

@@ -60,7 +60,7 @@ func (p *Process) conclude(ctx, waiting context.Context, q job.Request, isPrepar
 	if !isWritten && !isPrepared {
 		_, _ = job.Prepare(waiting, q) // The report then lacks only the warnings.
 	}
-	if err := p.report(ctx, q, result, isWritten); err != nil {
+	if err := p.writeAndLogReport(ctx, q, result, isWritten); err != nil {
 		p.log.Warn("the run is finished, but its report is missing; start a worker again to write it", "result", vfs.Join(p.Out, rundir.ResultFile("")), "reason", err)
 	}
 }
@@ -81,7 +81,7 @@ func (p *Process) awaitReport(ctx, waiting context.Context, result *scoring.Resu
 }
 
 // writeAndLogReport writes the report unless it is written, and logs its warnings, its verdict and its scores.
-func (p *Process) report(ctx context.Context, q job.Request, result *scoring.Result, isWritten bool) (err error) {
+func (p *Process) writeAndLogReport(ctx context.Context, q job.Request, result *scoring.Result, isWritten bool) (err error) {
 	// If the output folder is in an object store, OpenMirror replaces out by a local copy, which Discard deletes. Otherwise mirror is nil,
 	// and its methods can still be called.
 	out := p.Out

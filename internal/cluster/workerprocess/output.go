@@ -29,7 +29,7 @@ func (p *Process) supervised() bool { return p.inHostProgram || cli.Supervised()
 
 // claimFolder returns the place that holds the claims on the output folder. store is that folder if it is in an object store, and
 // otherwise nil.
-func (p *Process) claims(store *bucket.Folder) *claim.Folder {
+func (p *Process) claimFolder(store *bucket.Folder) *claim.Folder {
 	if store != nil {
 		return claim.InStore(store, "") // The empty path means the folder itself.
 	}
@@ -40,8 +40,8 @@ func (p *Process) claims(store *bucket.Folder) *claim.Folder {
 func (p *Process) isAbandoned(ctx context.Context, store *bucket.Folder) bool {
 	ctx, cancel := context.WithTimeout(ctx, reportPatience)
 	defer cancel()
-	holder := p.claims(store).Active(ctx)    // If all claims look outdated, Active waits to see whether one is renewed.
-	return holder == nil && ctx.Err() == nil // After a timeout, it is not known whether there is a holder.
+	holder := p.claimFolder(store).Active(ctx) // If all claims look outdated, Active waits to see whether one is renewed.
+	return holder == nil && ctx.Err() == nil   // After a timeout, it is not known whether there is a holder.
 }
 
 // claim claims the output folder for the run, and leaves the address of its coordinators there. It waits only until waiting ends. The
@@ -51,7 +51,7 @@ func (p *Process) claim(ctx, waiting context.Context, client *api.Client, store 
 	if p.supervised() {
 		return ctx, func() {}, nil
 	}
-	folder := p.claims(store)
+	folder := p.claimFolder(store)
 	if store == nil {
 		_ = os.MkdirAll(p.Out, 0o777) // the claim reports any error
 	}

@@ -82,7 +82,7 @@ type Process struct {
 	engine        engine.Engine // nil until it is opened
 	gpus          []int         // the GPUs that the engine has opened
 	datasets      *split.Opener // opens the dataset and its split
-	images        string        // the dataset that resolve has found: Data, or File if that names a dataset
+	foundDataset  string        // the dataset that resolve has found: Data, or File if that names a dataset
 
 	notes       *rundir.Notes // the warnings and other events that a standalone worker has logged, kept for the report
 	trainsRefit bool          // this worker trains the refit, which has no warnings of its own
@@ -98,7 +98,7 @@ func (p *Process) Work(ctx context.Context) error {
 		p.log = slog.New(event.Forward(p.log.Handler(), os.Stderr))
 		event.ForwardDefault(os.Stderr)
 	}
-	p.name()
+	p.fillInNames()
 	// The garbage collector is tuned while the worker runs, unless the user has set it. Go gets seven eighths of a container's memory.
 	if os.Getenv("GOGC") == "" {
 		previous := debug.SetGCPercent(cli.GCPercent)
@@ -124,25 +124,25 @@ func (p *Process) Work(ctx context.Context) error {
 	// connections is nil until connectAndTrain has reached NATS, and the readiness probe fails until then.
 	var connections atomic.Pointer[[2]*nats.Conn]
 	// The server has the metrics and the probes. If it cannot listen at optionalAddress, the worker does without it.
-	server, err := p.serve(tel, func() error { return connected(connections.Load()) }, optionalAddress())
+	server, err := p.serve(tel, func() error { return checkConnected(connections.Load()) }, optionalAddress())
 	if err != nil {
 		return cli.Usage(err)
 	}
 	if server != nil {
 		defer server.Close()
 	}
-	return p.work(ctx, stop, &connections)
+	return p.connectAndTrain(ctx, stop, &connections)
 }
 
 // WorkInside is Work for a supervised worker in the process of another program. Closing stop takes the place of a signal.
 func (p *Process) WorkInside(ctx context.Context, stop <-chan struct{}, log *slog.Logger) error {
 	p.log, p.inHostProgram = log, true
-	p.name()
-	return p.work(ctx, stop, new(atomic.Pointer[[2]*nats.Conn]))
+	p.fillInNames()
+	return p.connectAndTrain(ctx, stop, new(atomic.Pointer[[2]*nats.Conn]))
 }
 
 // fillInNames gives p.Host and p.Name their defaults if they are empty.
-func (p *Process) name() {
+func (p *Process) fillInNames() {
 	host, err := os.Hostname() // in a container, this is the container's name
 	if err != nil {
 		host = "unknown"
@@ -154,7 +154,7 @@ func (p *Process) name() {
 // connectAndTrain connects to NATS, and takes part in the run and in its refit. It publishes its two connections in connections, for
 // the readiness probe. The control connection is for the coordinators and the other for the ring, so that heartbeats do not queue
 // behind gradients.
-func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *atomic.Pointer[[2]*nats.Conn]) error {
+func (p *Process) connectAndTrain(ctx context.Context, stop <-chan struct{}, connections *atomic.Pointer[[2]*nats.Conn]) error {
 	certs, err := credentials.Load(p.TLS, credentials.Worker)
 	if err != nil {
 		return cli.Usage(err)
@@ -223,7 +223,7 @@ func (p *Process) work(ctx context.Context, stop <-chan struct{}, connections *a
 }
 
 // checkConnected is the readiness probe: it returns an error unless both NATS connections are up. The worker need not be in a run.
-func connected(connections *[2]*nats.Conn) error {
+func checkConnected(connections *[2]*nats.Conn) error {
 	if connections == nil {
 		return errors.New("waiting for NATS")
 	}

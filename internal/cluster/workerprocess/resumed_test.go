@@ -18,13 +18,13 @@ func TestASupervisedWorkerTakesTheKeysThatTheHashLacks(t *testing.T) {
 	p := Process{Out: t.TempDir(), inHostProgram: true}
 	require.NoError(t, rundir.WriteRecipe(p.Out, written))
 
-	got, err := p.asResumed(t.Context(), first)
+	got, err := p.preferRecipeOfFolder(t.Context(), first)
 	require.NoError(t, err)
 	written.Engine.ISA = "avx2"
 	require.Equal(t, written, got)
 
 	first.Seed++
-	got, err = p.asResumed(t.Context(), first)
+	got, err = p.preferRecipeOfFolder(t.Context(), first)
 	require.NoError(t, err)
 	require.Same(t, first, got, "the folder has the recipe of another run")
 }

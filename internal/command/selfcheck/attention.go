@@ -80,7 +80,7 @@ func (c *checker) timeAttention(ctx context.Context, overrides string) (imagesPe
 	const name = "attention"
 	const training = " batch.classes=8 batch.shards=1 optimizer.lr=1e-5 train.eval_every_steps=0 train.checkpoint_every_steps=1000"
 	defer os.RemoveAll(filepath.Join(c.dir, name))
-	log, err := c.steps(ctx, name, attentionSteps, overrides+training)
+	log, err := c.trainAndReadLog(ctx, name, attentionSteps, overrides+training)
 	if err != nil {
 		return 0, "", err
 	}

@@ -42,7 +42,7 @@ func (c *checker) copies(ctx context.Context) (string, error) {
 // transfers, so the parameter hash does not reveal them.
 func (c *checker) checkTransfers(name string) error {
 	logs, err := c.readLogs(name)
-	if wrong := cmp.Or(logged(logs, event.WrongSum), logged(logs, event.WrongPeerCopy)); wrong != "" {
+	if wrong := cmp.Or(loggedMessage(logs, event.WrongSum), loggedMessage(logs, event.WrongPeerCopy)); wrong != "" {
 		c.evidence.peerFault = true
 		return errors.New(wrong)
 	}
@@ -58,7 +58,7 @@ func (c *checker) recompute(ctx context.Context) (string, error) {
 	usual := c.env
 	c.env = append([]string{gpumemory.EnvRecompute + "=1"}, usual...) // The variable does not affect a run without the gradient cache.
 	defer func() { c.env = usual }()
-	text, err := c.reproduce(ctx, "recompute", "a run that recomputes its activations", runSteps, "--set=batch.gradient_cache=on")
+	text, err := c.compareWithUndisturbed(ctx, "recompute", "a run that recomputes its activations", runSteps, "--set=batch.gradient_cache=on")
 	if err != nil {
 		return "", err
 	}

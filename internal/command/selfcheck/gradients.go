@@ -31,14 +31,14 @@ func (c *checker) transformer(ctx context.Context) (string, error) {
 // compare compares the loss and gradient of each trial with those of a CPU engine in f32. The first trial is also compared in the
 // precision of training. Rounding can flip a ReLU or a maximum, so gradients have a larger tolerance than losses.
 func (c *checker) compare(ctx context.Context, check string, trials ...trial) (string, error) {
-	if c.reference == "" {
+	if c.referenceEngine == "" {
 		return "there is no second engine to compare with", errSkipped
 	}
 	inF32, err := c.compareIn(ctx, check, "f32", trials, stepErrors{loss: 1e-4, gradient: 1e-2})
 	if err != nil {
 		return "", err
 	}
-	text := "relative error against " + c.reference + inF32
+	text := "relative error against " + c.referenceEngine + inF32
 	if c.Engine.Precision == "f32" {
 		return text, nil
 	}
@@ -58,7 +58,7 @@ func (c *checker) compareIn(ctx context.Context, check, precision string, trials
 	for _, t := range trials {
 		name := check + "-" + precision + "-" + t.level
 		set := "loss.form=" + t.loss + " mix.level=" + t.level + " " + t.more
-		wantLoss, want, err := c.gradient(ctx, "reference-"+name, set+" engine.precision=f32 engine.name="+c.reference)
+		wantLoss, want, err := c.gradient(ctx, "reference-"+name, set+" engine.precision=f32 engine.name="+c.referenceEngine)
 		if err != nil {
 			return "", err
 		}
@@ -70,7 +70,7 @@ func (c *checker) compareIn(ctx context.Context, check, precision string, trials
 		worst.gradient = max(worst.gradient, relativeError(got, want))
 		if !(worst.loss <= tolerance.loss && worst.gradient <= tolerance.gradient) { // The negation also catches NaN.
 			return "", fmt.Errorf("%s with %s mixup in %s differs from %s: the relative error is %.2g for the loss (tolerance %g), and %.2g for the gradient (tolerance %g)",
-				t.loss, t.level, precision, c.reference, worst.loss, tolerance.loss, worst.gradient, tolerance.gradient)
+				t.loss, t.level, precision, c.referenceEngine, worst.loss, tolerance.loss, worst.gradient, tolerance.gradient)
 		}
 	}
 	return fmt.Sprintf("; in %s: loss %.2g, gradient %.2g", precision, worst.loss, worst.gradient), nil
@@ -78,7 +78,7 @@ func (c *checker) compareIn(ctx context.Context, check, precision string, trials
 
 // gradient trains one step of SGD, after which the momentum buffer is the gradient.
 func (c *checker) gradient(ctx context.Context, name, set string) (loss float64, gradient []float32, err error) {
-	log, err := c.steps(ctx, name, 1, set+" optimizer.name=sgd optimizer.momentum=0.9 optimizer.weight_decay=0 batch.classes=4 batch.shards=2")
+	log, err := c.trainAndReadLog(ctx, name, 1, set+" optimizer.name=sgd optimizer.momentum=0.9 optimizer.weight_decay=0 batch.classes=4 batch.shards=2")
 	if err != nil {
 		return 0, nil, err
 	}

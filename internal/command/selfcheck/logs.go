@@ -55,7 +55,7 @@ func (e *excerpt) add(line string) {
 
 // anonymisedLines returns the excerpt's lines for the report, cut to longestLine. The function anonymise removes the given names from
 // them, and also the folders of paths, network addresses and UUIDs.
-func (e *excerpt) anonymise(names []string) (lines []string) {
+func (e *excerpt) anonymisedLines(names []string) (lines []string) {
 	all := slices.Clone(e.first)
 	if e.omitted > 0 {
 		all = append(all, fmt.Sprintf("(%d lines are left out)", e.omitted))
@@ -85,16 +85,16 @@ type evidence struct {
 
 // processLog is a writer for the log of one process. XLA's lines go to the excerpt that all processes share.
 type processLog struct {
-	excerpt           // the process's own lines
-	of      *evidence // the evidence that this log is a part of
-	name    string    // the log's name in the report
-	partial []byte    // the line that has not ended yet, cut to longestRawLine
+	excerpt                  // the process's own lines
+	sharedEvidence *evidence // the evidence that this log is a part of
+	name           string    // the log's name in the report
+	partial        []byte    // the line that has not ended yet, cut to longestRawLine
 }
 
 // newProcessLog returns the writer for the log of a further process. Only one of the writers may be used at a time. The caller calls
 // flush at the end, for a last line without a line break.
-func (e *evidence) writer(name string) *processLog {
-	p := &processLog{of: e, name: name}
+func (e *evidence) newProcessLog(name string) *processLog {
+	p := &processLog{sharedEvidence: e, name: name}
 	e.processes = append(e.processes, p)
 	return p
 }
@@ -115,12 +115,12 @@ func (p *processLog) Write(b []byte) (int, error) {
 func (p *processLog) flush() {
 	line := strings.TrimSpace(string(p.partial))
 	p.partial = p.partial[:0]
-	p.of.driverError = cmp.Or(p.of.driverError, driverErrorName.FindString(line))
+	p.sharedEvidence.driverError = cmp.Or(p.sharedEvidence.driverError, driverErrorName.FindString(line))
 	if event.Parse(line).Code == event.SumHung { // A sum among the worker's GPUs has hung.
-		p.of.peerFault = true
+		p.sharedEvidence.peerFault = true
 	}
 	if xlaLogLine.MatchString(line) {
-		p.of.xla.add(line)
+		p.sharedEvidence.xla.add(line)
 	} else if line != "" {
 		p.add(line)
 	}
@@ -133,7 +133,7 @@ func (e *evidence) addWorkers(out string) {
 		if err != nil {
 			continue
 		}
-		p := e.writer(filepath.Base(path))
+		p := e.newProcessLog(filepath.Base(path))
 		_, _ = io.Copy(p, file)
 		p.flush()
 		_ = file.Close()
@@ -153,11 +153,11 @@ func workerLogs(out string) (paths []string) {
 
 // logs returns the excerpts of all logs that are not empty, for the report. names are the words that must not appear in them.
 func (e *evidence) logs(names []string) (logs []Log) {
-	if lines := e.xla.anonymise(names); lines != nil {
+	if lines := e.xla.anonymisedLines(names); lines != nil {
 		logs = append(logs, Log{"XLA", lines})
 	}
 	for _, p := range e.processes {
-		if lines := p.anonymise(names); lines != nil {
+		if lines := p.anonymisedLines(names); lines != nil {
 			logs = append(logs, Log{p.name, lines})
 		}
 	}
@@ -194,7 +194,7 @@ func findEvent(log []byte, code event.Code) (_ event.Event, found bool) {
 //
 //	time=... level=WARN msg="MESSAGE" event=CODE
 //	2025/01/31 12:00:00 WARN MESSAGE event=CODE
-func logged(log []byte, code event.Code) string {
+func loggedMessage(log []byte, code event.Code) string {
 	// The first group is a quoted message, and the second a plain one.
 	record := regexp.MustCompile(`(?m)(?: msg=(".*")|^\S+ \S+ WARN (.*)) event=` + string(code) + `$`).FindSubmatch(log)
 	if record == nil {

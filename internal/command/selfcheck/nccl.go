@@ -22,7 +22,7 @@ func (c *checker) nccl(ctx context.Context) (string, error) {
 		what = "a run on 2 workers of 2 GPUs with --transport nccl"
 		flags = append(flags, "--devices=2")
 	}
-	same, err := c.reproduce(ctx, "nccl", what, runSteps, flags...)
+	same, err := c.compareWithUndisturbed(ctx, "nccl", what, runSteps, flags...)
 	if err != nil {
 		return "", fmt.Errorf("%w; leave out --transport nccl", err)
 	}
@@ -31,7 +31,7 @@ func (c *checker) nccl(ctx context.Context) (string, error) {
 		return "", err
 	}
 	// declined is the workers' reason for using a slower transport, and bandwidth their report on NCCL. Each is "" if it was not logged.
-	declined, bandwidth := logged(logs, event.SlowTransport), logged(logs, event.Bandwidth)
+	declined, bandwidth := loggedMessage(logs, event.SlowTransport), loggedMessage(logs, event.Bandwidth)
 	switch {
 	case declined != "" && !devices.Accelerated(): // Without a plugin for GPUs, that is no fault.
 		return "--transport nccl needs xla on two NVIDIA GPUs", errSkipped
@@ -49,7 +49,7 @@ func (c *checker) nccl(ctx context.Context) (string, error) {
 // repeatedStep returns the first failure of NCCL within a step that a worker has logged. The workers repeat such a step, so the hash
 // of the parameters does not show it.
 func repeatedStep(log []byte) error {
-	failure := logged(log, event.BrokenSums)
+	failure := loggedMessage(log, event.BrokenSums)
 	if failure == "" {
 		return nil
 	}

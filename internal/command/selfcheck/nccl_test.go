@@ -17,7 +17,7 @@ func FuzzLogged(f *testing.F) {
 	f.Add("a \"quoted\" event=bandwidth\nline")
 	f.Add(fabric.ErrBroken.Error())
 	f.Fuzz(func(t *testing.T, message string) {
-		logged([]byte(message), event.Bandwidth)
+		loggedMessage([]byte(message), event.Bandwidth)
 		if !strings.Contains(message, " ") { // slog quotes sentences
 			return
 		}
@@ -25,7 +25,7 @@ func FuzzLogged(f *testing.F) {
 		log := slog.New(slog.NewTextHandler(&text, nil))
 		log.Info("another line", event.Network.Attr(""))
 		log.Info(message, event.Bandwidth.Attr(""))
-		require.Equal(t, message, logged(text.Bytes(), event.Bandwidth))
+		require.Equal(t, message, loggedMessage(text.Bytes(), event.Bandwidth))
 		require.NoError(t, repeatedStep(text.Bytes()))
 		log.Info(message, event.BrokenSums.Attr(""))
 		require.EqualError(t, repeatedStep(text.Bytes()), "a step was repeated, because "+message)

@@ -25,7 +25,7 @@ func (c *checker) metrix(ctx context.Context, kill func() bool, args ...string) 
 	var cause crash.Cause
 	cmd := exec.CommandContext(ctx, c.Program, args...)
 	c.evidence = new(evidence)
-	log := c.evidence.writer("metrix " + args[0])
+	log := c.evidence.newProcessLog("metrix " + args[0])
 	defer log.flush()
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &out, io.MultiWriter(&cause, log), time.Second
 	cmd.Env = c.environment()

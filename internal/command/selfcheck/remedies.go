@@ -64,7 +64,7 @@ func (c *checker) tryRemedies(ctx context.Context, failed check, peerFault bool)
 	for i, r := range c.remediesFor(peerFault) {
 		setting = r.setting()
 		// Other options amount to another engine, so the repetition reuses no run of the first try.
-		again := &checker{Options: c.Options, reference: c.reference, hashes: map[int64]string{}, env: []string{r.variable + "=" + r.value}}
+		again := &checker{Options: c.Options, referenceEngine: c.referenceEngine, hashes: map[int64]string{}, env: []string{r.variable + "=" + r.value}}
 		again.dir = filepath.Join(c.dir, fmt.Sprint("remedy-", i))
 		if err := os.Mkdir(again.dir, 0o700); err != nil {
 			return "", err
@@ -88,9 +88,9 @@ func (c *checker) tryRemedies(ctx context.Context, failed check, peerFault bool)
 // repeatAlone runs a single check. If that compares with the run of an earlier check, the earlier check runs first.
 func (c *checker) repeatAlone(ctx context.Context, one check) Check {
 	if one.prerequisite != nil {
-		if before := c.run(ctx, check{name: one.name, run: one.prerequisite}); before.Verdict == "failed" {
+		if before := c.runCheck(ctx, check{name: one.name, run: one.prerequisite}); before.Verdict == "failed" {
 			return before
 		}
 	}
-	return c.run(ctx, one)
+	return c.runCheck(ctx, one)
 }

@@ -84,7 +84,7 @@ cd %[1]s && : >worker-0.log
 case "$NCCL_P2P_DISABLE $*" in 0*--devices*) %[3]s ;; esac
 `, rundir.Logs("."), rundir.ResultFile("."), fault), 0o700))
 		devices := check{name: "devices", run: (*checker).devices}
-		require.Equal(t, "failed", c.run(t.Context(), devices).Verdict)
+		require.Equal(t, "failed", c.runCheck(t.Context(), devices).Verdict)
 		setting, err := c.tryRemedies(t.Context(), devices, c.evidence.peerFault)
 		require.NoError(t, err)
 		require.Equal(t, "NCCL_P2P_DISABLE=1", setting)
@@ -108,7 +108,7 @@ mkdir -p "$6/%[1]s" && cd "$6/%[1]s"
 echo "metrix: a worker has failed" >&2
 exit 1
 `, rundir.Logs(".")), 0o700))
-	result := c.publishable(c.run(t.Context(), check{name: "repeat", run: (*checker).repeat}))
+	result := c.publishable(c.runCheck(t.Context(), check{name: "repeat", run: (*checker).repeat}))
 	require.Equal(t, "CUDA_ERROR_ECC_UNCORRECTABLE", result.DriverError)
 	require.Contains(t, result.Detail, result.DriverError)
 	require.Equal(t, Log{"XLA", []string{"E0104 18:00:00.1  12 cuda.cc:7] UUID in .../logs: CUDA_ERROR_ECC_UNCORRECTABLE"}}, result.Logs[0])

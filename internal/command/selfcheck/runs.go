@@ -35,7 +35,7 @@ const runSteps = 20
 
 // trainAndReadLog trains n steps with overrides of the recipe, which are separated by spaces. It returns the step log, without the
 // evaluations.
-func (c *checker) steps(ctx context.Context, name string, n int64, overrides string) ([]scoring.StepRecord, error) {
+func (c *checker) trainAndReadLog(ctx context.Context, name string, n int64, overrides string) ([]scoring.StepRecord, error) {
 	var flags []string
 	for _, setting := range strings.Fields(overrides) {
 		flags = append(flags, "--set="+setting)
@@ -92,7 +92,7 @@ func (c *checker) train(ctx context.Context, name string, steps int64, shouldKil
 
 // compareWithUndisturbed trains a run, and compares its parameter hash with that of an undisturbed run of one worker on one device.
 // what describes the run in the result.
-func (c *checker) reproduce(ctx context.Context, name, what string, steps int64, flags ...string) (_ string, err error) {
+func (c *checker) compareWithUndisturbed(ctx context.Context, name, what string, steps int64, flags ...string) (_ string, err error) {
 	if c.hashes[steps] == "" { // No undisturbed run of this length has been trained yet.
 		if c.hashes[steps], err = c.train(ctx, "before-"+name, steps, nil); err != nil {
 			return "", err
@@ -120,7 +120,7 @@ func (c *checker) repeat(ctx context.Context) (_ string, err error) {
 		return "", err
 	}
 	defer c.compileAfresh("repeat")() // The cache changes now, and is restored on return.
-	return c.reproduce(ctx, "repeat", "a second run", runSteps)
+	return c.compareWithUndisturbed(ctx, "repeat", "a second run", runSteps)
 }
 
 // compileAfresh gives the commands an empty cache folder (XDG_CACHE_HOME), until done is called. It does so only for an engine that
@@ -155,7 +155,7 @@ func (c *checker) resume(ctx context.Context) (string, error) {
 	resumedAt := checkpointStep()
 	const leastFurtherSteps = 5
 	what := fmt.Sprintf("a run that was killed and resumed from step %d", resumedAt)
-	return c.reproduce(ctx, "resume", what, max(runSteps, resumedAt+leastFurtherSteps), "--resume")
+	return c.compareWithUndisturbed(ctx, "resume", what, max(runSteps, resumedAt+leastFurtherSteps), "--resume")
 }
 
 // devices compares one GPU with all. Without GPUs, two workers or two virtual devices take their place.
@@ -170,7 +170,7 @@ func (c *checker) devices(ctx context.Context) (string, error) {
 	if engine.Has(c.Engine.Name, engine.SeveralDevices) { // One worker of this engine can drive several devices.
 		kind = "devices"
 	}
-	text, err := c.reproduce(ctx, "devices", fmt.Sprintf("a run on %d %s", n, kind), runSteps, "--"+kind, fmt.Sprint(n))
+	text, err := c.compareWithUndisturbed(ctx, "devices", fmt.Sprintf("a run on %d %s", n, kind), runSteps, "--"+kind, fmt.Sprint(n))
 	if err != nil {
 		return "", err
 	}

@@ -35,15 +35,15 @@ type Options struct {
 // other, and the first one replaces Engine by the engine and precision that it has found.
 type checker struct {
 	Options
-	report    Report
-	dir       string           // temporary folder of the runs
-	reference string           // name of a second engine, on the CPU, to compare with
-	hashes    map[int64]string // hashes of the final weights of runs without faults or variations, by their number of steps
-	speedHash string           // hash of the final weights of the check speed, which the check resnet50 must reproduce
-	cache     string           // XDG_CACHE_HOME of the commands; empty for the user's
-	env       []string         // further environment variables of the commands
-	evidence  *evidence        // logs of the last command, and the faults that they show; never nil once a check has run
-	peakBytes int64            // peak resident memory of the last command's largest process
+	report          Report
+	dir             string           // temporary folder of the runs
+	referenceEngine string           // name of a second engine, on the CPU, to compare with
+	hashes          map[int64]string // hashes of the final weights of runs without faults or variations, by their number of steps
+	speedHash       string           // hash of the final weights of the check speed, which the check resnet50 must reproduce
+	cache           string           // XDG_CACHE_HOME of the commands; empty for the user's
+	env             []string         // further environment variables of the commands
+	evidence        *evidence        // logs of the last command, and the faults that they show; never nil once a check has run
+	peakBytes       int64            // peak resident memory of the last command's largest process
 }
 
 // errSkipped is returned by a check that has nothing to compare here.
@@ -61,7 +61,7 @@ type check struct {
 // checks returns all checks in the order in which they run. The first must pass, since the others need its engine.
 func checks() []check {
 	return []check{
-		{name: "engine", run: (*checker).engine},
+		{name: "engine", run: (*checker).findEngine},
 		{name: "gradients", run: (*checker).gradients},
 		{name: "transformer", run: (*checker).transformer},
 		{name: "repeat", run: (*checker).repeat},
@@ -105,7 +105,7 @@ func (c *checker) runAll(ctx context.Context, all []check) error {
 		if err := c.report.write(c.File); err != nil {
 			return err
 		}
-		result := c.run(ctx, one)
+		result := c.runCheck(ctx, one)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -144,7 +144,7 @@ func (c *checker) runAll(ctx context.Context, all []check) error {
 
 // runCheck runs a check. The failure of an optional check becomes a warning. If the check fails, the result also
 // names any driver error in the logs of its last command.
-func (c *checker) run(ctx context.Context, one check) Check {
+func (c *checker) runCheck(ctx context.Context, one check) Check {
 	c.evidence = new(evidence)
 	result := judge(ctx, one.name, func(ctx context.Context) (string, error) { return one.run(c, ctx) })
 	if result.Verdict != "failed" {
@@ -213,7 +213,7 @@ func judge(ctx context.Context, name string, run func(context.Context) (string, 
 
 // findEngine finds the engine that training would use, and sets c.Engine and c.referenceEngine for the other checks. It fails if
 // engine auto leaves a GPU unused, since the other checks would then not test the GPU.
-func (c *checker) engine(ctx context.Context) (string, error) {
+func (c *checker) findEngine(ctx context.Context) (string, error) {
 	out, err := c.metrix(ctx, nil, "doctor", "--json", "--engine", c.Engine.Name, "--precision", cmp.Or(c.Engine.Precision, "f32"))
 	var found devices.Report
 	if unreadable := json.Unmarshal(out, &found); unreadable != nil {
@@ -238,7 +238,7 @@ func (c *checker) engine(ctx context.Context) (string, error) {
 				cmp.Or(reason, found.Engines[0].Reason))
 		}
 	}
-	c.reference = found.Reference() // empty if there is no engine to compare with
+	c.referenceEngine = found.Reference() // empty if there is no engine to compare with
 	c.Engine = recipe.Engine{Name: found.Used, Precision: cmp.Or(c.Engine.Precision, found.UsualPrecision())}
 	c.report.Precision = c.Engine.Precision
 	return fmt.Sprintf("%s in %s on %s", found.Used, c.Engine.Precision, found.Device), nil

@@ -28,7 +28,7 @@ func (c *checker) trainResNet(ctx context.Context, name string) (_ *Speed, hash 
 	if !devices.IsGPU(c.Engine.Name) {
 		s, shards, steps = &Speed{BatchSize: 10, ImageSize: 32}, 1, 3
 	}
-	log, err := c.steps(ctx, name, int64(steps), fmt.Sprintf("model.arch=resnet50 model.width=64 model.dim=512 loss.form=multi_similarity optimizer.lr=1e-4 "+
+	log, err := c.trainAndReadLog(ctx, name, int64(steps), fmt.Sprintf("model.arch=resnet50 model.width=64 model.dim=512 loss.form=multi_similarity optimizer.lr=1e-4 "+
 		"train.eval_every_steps=0 train.checkpoint_every_steps=1000 data.size=%d data.resize=%[1]d batch.classes=%d batch.images=5 batch.shards=%d", s.ImageSize, s.BatchSize/5, shards))
 	if err != nil {
 		return nil, "", err

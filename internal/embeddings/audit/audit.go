@@ -76,7 +76,7 @@ func (a *Audit) addClasses(h *half, names []string) error {
 		}
 		a.classOf[i] = c
 		a.classes[c].images = append(a.classes[c].images, i)
-		for k, v := range a.row(i) {
+		for k, v := range a.embeddingOf(i) {
 			a.classes[c].sum[k] += v
 		}
 	}
@@ -96,10 +96,10 @@ func classNames(labels []string) []string {
 }
 
 // embeddingOf returns the embedding of image i, without copying it.
-func (a *Audit) row(i int) []float32 { return a.set.X[i*a.set.Dim : (i+1)*a.set.Dim] }
+func (a *Audit) embeddingOf(i int) []float32 { return a.set.X[i*a.set.Dim : (i+1)*a.set.Dim] }
 
 // searchOptions returns the options of a search that shows its progress under the title what.
-func (a *Audit) options(ctx context.Context, what string, queries int) retrieval.Options {
+func (a *Audit) searchOptions(ctx context.Context, what string, queries int) retrieval.Options {
 	return retrieval.Options{Threads: a.threads, Progress: progress.Begin(ctx, what, queries)}
 }
 
@@ -165,7 +165,7 @@ func (a *Audit) rivals(ctx context.Context, h half) (all []rival, err error) {
 	const nearestClasses = 2 // At most one of them is the image's own.
 	// near has the nearest classes of each image, the nearest first. A neighbour's Index is its place in h.classes, and its Score the cosine.
 	// The arguments 0 and Len() are the range of the queries.
-	near, err := retrieval.Search(ctx, images, means, 0, images.Len(), nearestClasses, a.options(ctx, "images compared with classes", images.Len()))
+	near, err := retrieval.Search(ctx, images, means, 0, images.Len(), nearestClasses, a.searchOptions(ctx, "images compared with classes", images.Len()))
 	if err != nil {
 		return nil, err
 	}
@@ -176,7 +176,7 @@ func (a *Audit) rivals(ctx context.Context, h half) (all []rival, err error) {
 		if at < 0 || len(own.images) < 2 {
 			continue
 		}
-		score := float64(list[at].Score) - cosineWithoutItself(own.sum, a.row(i))
+		score := float64(list[at].Score) - cosineWithoutItself(own.sum, a.embeddingOf(i))
 		all = append(all, rival{image: i, class: h.classes[list[at].Index], score: score})
 	}
 	return all, nil
@@ -203,7 +203,7 @@ func sureThreshold(margins []float64) float64 {
 
 // nearest returns the n images of a list that are most similar to image i, without i itself.
 func (a *Audit) nearest(i int, images []int, n int) []int {
-	return a.mostSimilar(slices.DeleteFunc(slices.Clone(images), func(k int) bool { return k == i }), a.row(i), n)
+	return a.mostSimilar(slices.DeleteFunc(slices.Clone(images), func(k int) bool { return k == i }), a.embeddingOf(i), n)
 }
 
 // Pair is two classes whose images are as similar to each other as the images within a class are.
@@ -230,7 +230,7 @@ func (a *Audit) Pairs(ctx context.Context, withEvidence, evidenceImages int) ([]
 		means.X = append(means.X, unit(c.sum)...)
 		means.IDs = append(means.IDs, int64(i))
 	}
-	near, err := retrieval.Search(ctx, means, means, 0, len(a.classes), pairCandidates, a.options(ctx, "classes compared", len(a.classes)))
+	near, err := retrieval.Search(ctx, means, means, 0, len(a.classes), pairCandidates, a.searchOptions(ctx, "classes compared", len(a.classes)))
 	if err != nil {
 		return nil, err
 	}
@@ -272,7 +272,7 @@ func (a *Audit) mostSimilar(images []int, x []float32, n int) []int {
 	// best is kept sorted by descending score. Each image is inserted in its place, and the list is cut back to n.
 	best, scores := []int{}, []float64{}
 	for _, i := range images {
-		score, at := dot(a.row(i), x), len(best)
+		score, at := dot(a.embeddingOf(i), x), len(best)
 		for at > 0 && score > scores[at-1] {
 			at--
 		}

@@ -23,16 +23,16 @@ type Copy struct {
 // Two images are candidates for a Copy if one is among the copyNeighbours nearest neighbours of the other. Their thumbnails
 // are then compared.
 const (
-	copyNear       = 5
-	copySimilarity = 0.9   // least cosine of the two candidates' embeddings
-	copyDifference = 0.005 // largest difference of the thumbnails, as a share of their variance
-	copySide       = 16    // side of a thumbnail, in pixels
+	copyNeighbours    = 5
+	minCopySimilarity = 0.9   // least cosine of the two candidates' embeddings
+	maxCopyDifference = 0.005 // largest difference of the thumbnails, as a share of their variance
+	thumbnailSide     = 16    // side of a thumbnail, in pixels
 )
 
 // Copies returns the copies, the most similar first. load decodes image i; images that it cannot decode are left out.
 func (a *Audit) Copies(ctx context.Context, load func(i int) (*image.RGBA, error)) ([]Copy, error) {
 	// A large set is searched approximately, since comparing all pairs would take too long.
-	near, err := a.neighbours(ctx, copyNear, a.set.Len() <= exactImages) // The last argument asks for an exact search.
+	near, err := a.neighbours(ctx, copyNeighbours, a.set.Len() <= exactImages) // The last argument asks for an exact search.
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func (a *Audit) Copies(ctx context.Context, load func(i int) (*image.RGBA, error
 	}
 	for _, c := range toCompare {
 		c.Difference = difference(thumbnails[c.Images[0]], thumbnails[c.Images[1]])
-		if c.Difference <= copyDifference {
+		if c.Difference <= maxCopyDifference {
 			copies = append(copies, c)
 		}
 	}
@@ -70,7 +70,7 @@ func (a *Audit) copyCandidates(near [][]retrieval.Neighbor) map[Copy]bool {
 	for i, list := range near {
 		for _, n := range list {
 			other := int(n.Index)
-			if n.Score >= copySimilarity && (a.classOf[i] != a.classOf[other] || isTraining(i) != isTraining(other)) {
+			if n.Score >= minCopySimilarity && (a.classOf[i] != a.classOf[other] || isTraining(i) != isTraining(other)) {
 				pairs[Copy{Images: [2]int{min(i, other), max(i, other)}}] = true
 			}
 		}
@@ -95,7 +95,7 @@ func (a *Audit) thumbnails(ctx context.Context, pairs []Copy, load func(i int) (
 		if err != nil {
 			return nil // The image cannot be read, which is no evidence of a copy. It gets no thumbnail.
 		}
-		tiny := image.NewRGBA(image.Rect(0, 0, copySide, copySide))
+		tiny := image.NewRGBA(image.Rect(0, 0, thumbnailSide, thumbnailSide))
 		imagedraw.BiLinear.Scale(tiny, tiny.Rect, img, img.Rect, imagedraw.Src, nil)
 		for p, v := range tiny.Pix {
 			// Every fourth sample is alpha.

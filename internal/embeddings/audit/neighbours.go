@@ -34,7 +34,7 @@ func (a *Audit) neighbours(ctx context.Context, k int, exact bool) ([][]retrieva
 		rows.IDs[i] = int64(i)
 	}
 	if exact {
-		return retrieval.Search(ctx, rows, rows, 0, n, k, a.options(ctx, "images searched for duplicates", n))
+		return retrieval.Search(ctx, rows, rows, 0, n, k, a.searchOptions(ctx, "images searched for duplicates", n))
 	}
 	equals := a.equals()
 	blocks, err := a.cells(ctx, rows, equals)
@@ -75,7 +75,7 @@ func nearestOf(list []retrieval.Neighbor, k int) []retrieval.Neighbor {
 // equals groups the images whose vectors are equal. The entry of a group's first image lists the group; other entries are nil.
 func (a *Audit) equals() [][]int32 {
 	keys := make([]vectors.Key, a.set.Len())
-	parallel.For(a.threads, len(keys), func(_, i int) { keys[i] = vectors.KeyOf(dtype.Bytes(a.row(i))) })
+	parallel.For(a.threads, len(keys), func(_, i int) { keys[i] = vectors.KeyOf(dtype.Bytes(a.embeddingOf(i))) })
 	equals, firstImages := make([][]int32, len(keys)), map[vectors.Key]int{}
 	for i, key := range keys {
 		if _, seen := firstImages[key]; !seen {
@@ -124,7 +124,7 @@ func (a *Audit) cells(ctx context.Context, rows retrieval.Rows, equals [][]int32
 	}
 	centroids := rows.Select(centroidImages)
 	centroids.IDs = nil // Without IDs, an image that is a centroid finds itself, and so is in its own cell.
-	nearest, err := retrieval.Search(ctx, rows, centroids, 0, n, probes, a.options(ctx, "images indexed", n))
+	nearest, err := retrieval.Search(ctx, rows, centroids, 0, n, probes, a.searchOptions(ctx, "images indexed", n))
 	if err != nil {
 		return nil, err
 	}

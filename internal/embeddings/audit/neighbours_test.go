@@ -27,11 +27,11 @@ func TestTheInvertedFileFindsNearDuplicates(t *testing.T) {
 		set.X = append(set.X, unit(x)...)
 	}
 	a := &Audit{set: set, threads: 2}
-	near, err := a.neighbours(t.Context(), copyNear, false)
+	near, err := a.neighbours(t.Context(), copyNeighbours, false)
 	require.NoError(t, err)
 	found := 0
 	for i, list := range near {
-		require.Len(t, list, copyNear)
+		require.Len(t, list, copyNeighbours)
 		require.False(t, slices.ContainsFunc(list[1:], func(x retrieval.Neighbor) bool { return x == list[0] || int(x.Index) == i }))
 		if int(list[0].Index) == i^1 {
 			found++
@@ -68,12 +68,12 @@ func TestPlaceholdersFillNoCell(t *testing.T) {
 	for _, b := range blocks {
 		require.Less(t, len(b.cell), n/10)
 	}
-	near, err := a.neighbours(t.Context(), copyNear, false)
+	near, err := a.neighbours(t.Context(), copyNeighbours, false)
 	require.NoError(t, err)
-	exact, err := a.neighbours(t.Context(), copyNear, true)
+	exact, err := a.neighbours(t.Context(), copyNeighbours, true)
 	require.NoError(t, err)
 	for i := 0; i < n; i += 2 {
-		require.Len(t, near[i], copyNear)
+		require.Len(t, near[i], copyNeighbours)
 		for k, want := range exact[i] {
 			require.Equal(t, want.Index, near[i][k].Index)
 		}

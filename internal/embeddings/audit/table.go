@@ -72,7 +72,7 @@ func (r *Report) Table(index *vectors.Set, datasetCSV []byte, relabel bool, audi
 			if candidates == nil { // The image could not be read.
 				continue
 			}
-			image = mostAlike(index, candidates, label, split)
+			image = bestMatchingRow(index, candidates, label, split)
 			// An audited image is listed with the label and the split under which it was audited.
 			label, split = index.Labels[image], index.Splits[image]
 		}
@@ -170,7 +170,7 @@ func rowsByPlace(index *vectors.Set, audited []*dataset.Split) (map[place][]int,
 
 // bestMatchingRow chooses among the rows of one place. It prefers a row with the given label and split, then one with the label alone,
 // and otherwise takes the first.
-func mostAlike(index *vectors.Set, rows []int, label, split string) int {
+func bestMatchingRow(index *vectors.Set, rows []int, label, split string) int {
 	match := func(i int) int {
 		switch {
 		case index.Labels[i] != label:

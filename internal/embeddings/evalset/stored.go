@@ -84,7 +84,7 @@ func Read(ctx context.Context, file, galleryFile, which string, threads int) (qu
 		return queries, gallery, notes, errors.New("--gallery and --embeddings are the same file, so every query would find itself: leave out --gallery")
 	}
 	classes := classNumbers{} // Both files share these numbers, so that equal labels match.
-	stored, err := notes.read(file, which, classes)
+	stored, err := notes.readNormalised(file, which, classes)
 	if err != nil {
 		return queries, gallery, notes, err
 	}
@@ -103,7 +103,7 @@ func Read(ctx context.Context, file, galleryFile, which string, threads int) (qu
 			notes.Gallery = fmt.Sprintf("the same %d rows, which are compared with each other; --gallery searches another file instead", stored.rows.Len())
 		}
 	} else {
-		storedGallery, err := notes.read(galleryFile, which, classes)
+		storedGallery, err := notes.readNormalised(galleryFile, which, classes)
 		if err == nil {
 			err = stored.checkGallery(file, storedGallery, galleryFile)
 		}
@@ -123,7 +123,7 @@ func Read(ctx context.Context, file, galleryFile, which string, threads int) (qu
 }
 
 // readNormalised calls readStored, and normalises the rows to unit length. If that changes them, it notes the file in n.
-func (n *Notes) read(path, which string, classes classNumbers) (*storedRows, error) {
+func (n *Notes) readNormalised(path, which string, classes classNumbers) (*storedRows, error) {
 	s, err := readStored(path, which, classes)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -227,7 +227,7 @@ func readStored(path, which string, classes classNumbers) (storedRows, error) {
 // chooseVectors returns the vectors of the split that --split names. The default is the test images, or all images if there are
 // no test images. Images without a class cannot be scored and are left out, as are those marked in the column left_out.
 func chooseVectors(set *vectors.Set, which string, classes classNumbers) (s storedRows, err error) {
-	candidates := withoutLeftOut(&set.Table, bySplit(set.Splits))
+	candidates := withoutLeftOut(&set.Table, rowsSortedBySplit(set.Splits))
 	if err := checkSplit(which); err != nil {
 		return s, err
 	}
@@ -304,7 +304,7 @@ func nameOf(t *vectors.Table, row int) evaluate.Name {
 
 // rowsSortedBySplit returns the row indices of a file, sorted by split: train, val, query, gallery and then the others. The file
 // itself may be in the order of the dataset's table.
-func bySplit(splits []string) []int {
+func rowsSortedBySplit(splits []string) []int {
 	order := map[string]int{"train": -4, "val": -3, "query": -2, "gallery": -1} // Any other split has 0, and comes last.
 	rows := indexRange(0, len(splits))
 	slices.SortStableFunc(rows, func(a, b int) int { return order[splits[a]] - order[splits[b]] })
@@ -313,7 +313,7 @@ func bySplit(splits []string) []int {
 
 // seenRowsWarning returns a warning if the model that made a file was trained on some of the given rows of its table, or may have
 // been. Otherwise it returns "".
-func warnOfSeenRows(t *vectors.Table, rows []int) string {
+func seenRowsWarning(t *vectors.Table, rows []int) string {
 	if !filepath.IsAbs(t.Checkpoint) { // This is the name of a published model.
 		return ""
 	}
@@ -334,7 +334,7 @@ func warnOfSeenRows(t *vectors.Table, rows []int) string {
 	}
 	// A checkpoint's record has the hashes of the images that its model has seen, and Among counts the matches.
 	if record, _ := split.ReadRecord(t.Checkpoint); record != nil && record.Seen.Among(sums) > 0 {
-		return fmt.Sprintf(seenImages, record.Seen.Among(sums), len(rows))
+		return fmt.Sprintf(seenImagesFormat, record.Seen.Among(sums), len(rows))
 	}
 	// The rows of bounding boxes and of raw packs lack the hashes of their files, so the images may have been seen all the same.
 	if shared := trained.ClassesOf(manifest).Among(slices.Collect(maps.Keys(labels))); len(shared) > 0 {

@@ -172,7 +172,7 @@ func (n *Notes) arrange(ctx context.Context, s storedSearch) (queries, gallery r
 	n.remark(kept.String()) // counts the queries that were left out; an empty remark is ignored
 	// If the model's record has recognised some queries, no seen one is left. Otherwise the model may still have seen some.
 	if kept.Fitted == 0 {
-		n.remark(warnOfSeenRows(&q.table, pick(q.tableRows, q.at)))
+		n.remark(seenRowsWarning(&q.table, pick(q.tableRows, q.at)))
 	}
 	n.remark(sentence(evaluate.CopiesIn(test, sums))) // counts the queries with an identical file in the gallery
 	n.Cameras = test.HasCameras()

@@ -28,14 +28,14 @@ func asksForUnseen(which string) bool { return which == "" || which == splitTest
 
 // imagesToScore returns the images that --split names, with the model that is scored on them. Queries that the model has seen are left
 // out. Identical files do not count as matches of each other, except in a published dataset, which is scored as its authors do.
-func (c choice) scored(ctx context.Context, which string) (Images, error) {
+func (c choice) imagesToScore(ctx context.Context, which string) (Images, error) {
 	c, images, err := c.withModel(ctx, which)
 	if err != nil {
 		return Images{}, err
 	}
 	images.Network = c.network
 	images.published = c.set.IsPublished()
-	sumsBefore, exposure, err := c.hash(ctx, images)
+	sumsBefore, exposure, err := c.hashesAndExposure(ctx, images)
 	if err != nil {
 		return Images{}, err
 	}
@@ -97,7 +97,7 @@ func (c choice) withModel(ctx context.Context, which string) (choice, Images, er
 
 // hashesAndExposure returns the content hashes of the images, and those of the training images whose copies must not be scored. It reads
 // no file twice. The exposure is empty for a published benchmark, and for a split that is not the dataset's own.
-func (c choice) hash(ctx context.Context, images Images) (sums []uint64, exposure split.Exposure, err error) {
+func (c choice) hashesAndExposure(ctx context.Context, images Images) (sums []uint64, exposure split.Exposure, err error) {
 	if images.training == nil || images.published { // training is nil unless the split is the dataset's own.
 		sums, err = hashSplit(ctx, images.Split)
 		return sums, exposure, err

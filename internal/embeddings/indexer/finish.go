@@ -32,22 +32,22 @@ func (p *inParts) finish(ctx context.Context, folder *parts.Folder, m *parts.Man
 	case p.update.hasOld():
 		p.finalTable, err = vectors.TableOfParts(ctx, folder, m)
 	default:
-		p.rows, err = vectors.CountRows(ctx, folder, m)
+		p.finalRows, err = vectors.CountRows(ctx, folder, m)
 	}
 	if p.finalTable != nil {
-		p.rows = p.finalTable.Len()
+		p.finalRows = p.finalTable.Len()
 	}
 	// A refusal condemns the parts, and discardRefused deletes them later. After any other error, they stay.
 	var refusal error
 	switch {
-	case errors.Is(err, vectors.ErrNoRows), err == nil && p.rows == 0:
-		refusal = fmt.Errorf("none of the %d images can be read", p.total)
+	case errors.Is(err, vectors.ErrNoRows), err == nil && p.finalRows == 0:
+		refusal = fmt.Errorf("none of the %d images can be read", p.totalRows)
 	case err != nil:
 		return err
 	default:
 		// guard refuses an index in which too many images are unreadable, or from which too many old rows would vanish.
-		unreadable := p.total - p.rows
-		refusal = p.guard(p.finalTable, unreadable, p.total)
+		unreadable := p.totalRows - p.finalRows
+		refusal = p.guard(p.finalTable, unreadable, p.totalRows)
 	}
 	if refusal != nil {
 		p.refusedParts = m.Parts

@@ -28,18 +28,18 @@ type Progress interface {
 // An Update describes the index that exists already, whose table is Update.Old. It either keeps that index's vectors, or it is a rebuild
 // (Update.Replaces), which embeds all images anew. This file calls the methods of update and scans even if they are nil.
 type indexing struct {
-	show    Progress
-	encoder *encoder.Encoder
-	set     *dataset.Set
-	target  *vectors.Target // where the index is written
-	update  *Update         // may be nil
-	images  []setImage
-	table   vectors.Table    // rows of the index; a key is zero if the image has not been read yet, or cannot be read
-	partial *vectors.Partial // the vectors that are known so far, by key
-	threads int
-	remote  bool // the images are in a pack in a bucket
-	raw     bool // the images are in a raw pack, so reading a key reads the pixels
-	ordered bool // the images are the rows of a table or of shards, so a user may join the embeddings to them by position
+	show               Progress
+	encoder            *encoder.Encoder
+	set                *dataset.Set
+	target             *vectors.Target // where the index is written
+	update             *Update         // may be nil
+	images             []setImage
+	table              vectors.Table    // rows of the index; a key is zero if the image has not been read yet, or cannot be read
+	partial            *vectors.Partial // the vectors that are known so far, by key
+	threads            int
+	inRemotePack       bool // the images are in a pack in a bucket
+	inRawPack          bool // the images are in a raw pack, so reading a key reads the pixels
+	joinableByPosition bool // the images are the rows of a table or of shards, so a user may join the embeddings to them by position
 
 	pieces *Pieces // nil unless the images are read one piece at a time
 	scans  *scans  // nil unless the scans of shards have the vectors of all images
@@ -94,8 +94,8 @@ func (w *indexing) useSource(source Source) (err error) {
 		w.table.Precision = w.update.Old.Precision
 	}
 	w.set = source.Set
-	w.remote = bucket.Is(source.Data) && source.Layout == dataset.LayoutPack
-	_, w.raw = source.Packed()
+	w.inRemotePack = bucket.Is(source.Data) && source.Layout == dataset.LayoutPack
+	_, w.inRawPack = source.Packed()
 	w.broken = nil
 	w.vanished = map[string]bool{}
 	return err
@@ -137,7 +137,7 @@ func (w *indexing) write(ctx context.Context, source Source) error {
 		return err
 	}
 	// Order is nil unless the rows have an order that the user knows. That matters only if rows are missing.
-	w.ordered = len(w.missing) > 0 && source.Order() != nil
+	w.joinableByPosition = len(w.missing) > 0 && source.Order() != nil
 	w.reportLeftOut()
 	return nil
 }
@@ -148,7 +148,7 @@ func (w *indexing) reportLeftOut() {
 	if len(w.missing) > 0 {
 		show.Line("%d images cannot be read and are left out, such as %s", len(w.missing), w.missing[0])
 	}
-	if len(w.missing) > 0 && w.ordered {
+	if len(w.missing) > 0 && w.joinableByPosition {
 		show.Line("The rows of the skipped images are dropped, so join the embeddings to the table by path and not by position.")
 	}
 	if w.reembedded > 0 {
@@ -185,7 +185,7 @@ func (w *indexing) reportWritten(rows int, table *vectors.Table) {
 	if u := w.update; u.hasOld() && u.Replaces && rows < u.Old.Len() {
 		w.show.Line("That is %d fewer than the index had before.", u.Old.Len()-rows)
 	}
-	w.update.tell(w.show, table) // This reports how the table differs from the old one.
+	w.update.reportChanges(w.show, table) // This reports how the table differs from the old one.
 }
 
 // rate is the number of images that this task has embedded per second.
@@ -202,7 +202,7 @@ func (w *indexing) embedAll(ctx context.Context) error {
 			return err
 		}
 		todo = slices.DeleteFunc(todo, w.lacksKey) // These images cannot be read.
-		if err := w.checkUpdate(); err != nil {
+		if err := w.completeAndCheckUpdate(); err != nil {
 			return err
 		}
 	}
@@ -232,8 +232,8 @@ func (w *indexing) hasVector(row int) bool { return w.partial.Has(w.table.Conten
 
 // completeAndCheckUpdate completes the table, whose keys were read, with the rows that an update keeps. These are the images that exist
 // but cannot be read now, which get their old keys. It refuses an update that looks like an accident.
-func (w *indexing) checkUpdate() error {
-	w.keptUnreadable = w.update.keep(&w.table, w.unreadableNow, w.set)
+func (w *indexing) completeAndCheckUpdate() error {
+	w.keptUnreadable = w.update.keepUnreadable(&w.table, w.unreadableNow, w.set)
 	if w.keptUnreadable > 0 {
 		w.show.Line("%d images cannot be read now and keep their embeddings.", w.keptUnreadable)
 		// BlackGrounds says that no vector stems from a transparent image that was read as blank. The kept vectors could not be checked, so

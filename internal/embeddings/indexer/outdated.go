@@ -46,7 +46,7 @@ func (w *indexing) onBlack(ctx context.Context, rows []int) (found []int, err er
 // forgetOutdated drops the outdated vectors of the given rows from the partial file, so that their images are embedded again.
 // There is nothing to do for the scans of shards, which have already replaced their outdated vectors, nor for a raw pack.
 func (w *indexing) forgetOutdated(ctx context.Context, rows []int) error {
-	if !w.hasOutdated() || w.scans != nil || w.raw {
+	if !w.hasOutdated() || w.scans != nil || w.inRawPack {
 		return nil
 	}
 	slices.Sort(w.unreadableNow)

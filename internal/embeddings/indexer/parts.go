@@ -27,15 +27,15 @@ import (
 // inParts is an indexing while it writes its parts. p.indexing and p are the same task, so their fields are shared.
 type inParts struct {
 	*indexing
-	count int // number of parts
-	total int // number of rows in all parts, including images that cannot be read
+	count     int // number of parts
+	totalRows int // number of rows in all parts, including images that cannot be read
 	// rowsOf returns the rows of the table that belong to a part, and their positions in the whole index. If the images are read one
 	// piece at a time, it may first replace the table by that of the part's piece.
 	rowsOf func(part int) (rows, positions []int, err error)
 
 	// These fields are set once all parts are written (finish.go).
 	finished     bool           // this task has found all parts, and checked them
-	rows         int            // number of rows of the finished index
+	finalRows    int            // number of rows of the finished index
 	finalTable   *vectors.Table // table of the finished index, if it was read
 	refusedParts []string       // names of the parts, if this task has found that they must not be published
 }
@@ -65,10 +65,10 @@ func (w *indexing) writeParts(ctx context.Context) (err error) {
 		if err := w.loadOld(ctx); err != nil {
 			return err
 		}
-		if err := w.checkUpdate(); err != nil {
+		if err := w.completeAndCheckUpdate(); err != nil {
 			return err
 		}
-		// checkUpdate has refused an update that looks like an accident. It may also have added the old rows and keys of images that cannot
+		// completeAndCheckUpdate has refused an update that looks like an accident. It may also have added the old rows and keys of images that cannot
 		// be read now, so the hash is taken again.
 		id = planOfUpdate(id, &w.table)
 	}
@@ -76,7 +76,7 @@ func (w *indexing) writeParts(ctx context.Context) (err error) {
 		order = append(order, row)
 	}
 	rowsOfPart := slices.Collect(slices.Chunk(order, partRows(len(w.images))))
-	p := &inParts{indexing: w, count: len(rowsOfPart), total: len(order)}
+	p := &inParts{indexing: w, count: len(rowsOfPart), totalRows: len(order)}
 	// The table has all rows, so a row's number is also its position in the index.
 	p.rowsOf = func(part int) (rows, positions []int, err error) { return rowsOfPart[part], rowsOfPart[part], nil }
 	return p.run(ctx, id)
@@ -135,8 +135,8 @@ func (p *inParts) run(ctx context.Context, id string) (err error) {
 // report tells the user that the index is complete. Only the task that has finished it knows its size.
 func (p *inParts) report(outcome parts.Outcome) {
 	if p.finished {
-		p.reportWritten(p.rows, p.finalTable)
-		if lost := p.total - p.rows; lost > len(p.missing) { // Other tasks have left out images, too.
+		p.reportWritten(p.finalRows, p.finalTable)
+		if lost := p.totalRows - p.finalRows; lost > len(p.missing) { // Other tasks have left out images, too.
 			p.show.Line("In all parts, %d images could not be read and are left out; --update tries them again.", lost)
 		}
 	}
@@ -149,7 +149,7 @@ func (p *inParts) report(outcome parts.Outcome) {
 // tasks turn out not to share their output folder, it joins this task's parts into one file (mayBecomeFile).
 func (p *inParts) do(ctx context.Context, id string) (parts.Outcome, error) {
 	target := p.target
-	job := p.job(id)
+	job := p.partsJob(id)
 	if !target.InParts() {
 		// These parts are temporary. With the version of the existing index in the ID, no later job reuses their names.
 		job.ID += target.Version()
@@ -194,18 +194,18 @@ func (p *inParts) mayBecomeFile() bool {
 
 // partsJob returns the parts.Job with the given ID, which says where the parts go and how they are published. Replaces is the manifest of
 // an existing index in parts. Supersede lets the job delete other jobs' unfinished parts. Setting Published makes the parts temporary.
-func (w *indexing) job(id string) parts.Job {
+func (w *indexing) partsJob(id string) parts.Job {
 	target := w.target
 	job := parts.Job{Address: target.Folder, ID: id, Ext: vectors.PartExtension, Replaces: target.Manifest,
 		Supersede: w.deletesOthers(), Note: w.show.Line}
 	if !target.InParts() {
-		job.Published = w.published()
+		job.Published = w.publishedCallback()
 	}
 	return job
 }
 
 // publishedCallback returns Job.Published for a job whose parts end up in the index file. It reports whether a task has written that file.
-func (w *indexing) published() func(context.Context) (bool, error) {
+func (w *indexing) publishedCallback() func(context.Context) (bool, error) {
 	plan := w.table.Plan // The table may be replaced while the job calls the callback.
 	return func(ctx context.Context) (bool, error) { return w.target.Published(ctx, plan) }
 }
@@ -231,7 +231,7 @@ func (w *indexing) changesRows() bool {
 // in case its last task was killed before it did so.
 func (w *indexing) completeAlready(ctx context.Context, id string) error {
 	if w.target.Task.Rank == 0 {
-		w.job(id).Tidy(ctx)
+		w.partsJob(id).Tidy(ctx)
 	}
 	w.show.Line("%s is complete already.", w.target.Address)
 	return nil

@@ -65,7 +65,7 @@ func (w *indexing) lookahead(rows []int, reads int) *lookahead {
 		bytes += length
 		next.hi++
 		count := next.hi - next.lo
-		isFull := bytes >= announcedBytes || (!w.remote && count == announcedImages)
+		isFull := bytes >= announcedBytes || (!w.inRemotePack && count == announcedImages)
 		if isFull || next.hi == len(rows) {
 			l.lists = append(l.lists, next)
 			next.lo = next.hi
@@ -142,7 +142,7 @@ func (a *announcement) release() {
 
 // readsForKey returns how often an image is read to get its key. The index of a pack of encoded images has the keys already.
 func (w *indexing) readsForKey(row int) int {
-	if w.images[row].packed && !w.raw {
+	if w.images[row].packed && !w.inRawPack {
 		return 0
 	}
 	return 1

@@ -41,7 +41,7 @@ func (w *indexing) writeShards(ctx context.Context, shards *dataset.ShardPieces)
 	// parts.
 	job := &parts.Job{
 		Address: target.Scans(), ID: w.pieces.vectorsID(w.encoder), Parts: shards.Len(), Ext: ".scan",
-		Published: w.published(), Supersede: w.deletesOthers(), Note: w.show.Line,
+		Published: w.publishedCallback(), Supersede: w.deletesOthers(), Note: w.show.Line,
 	}
 	fewLocalShards := shards.Len() < target.Task.Count && !bucket.Is(w.pieces.source.Data)
 	switch {

@@ -101,7 +101,7 @@ func (u *Update) keepPaths(t *vectors.Table) {
 
 // reportChanges tells the user how t differs from the old index. For an index that is replaced, it reports only relabelled images,
 // which a user may not expect.
-func (u *Update) tell(show Progress, t *vectors.Table) {
+func (u *Update) reportChanges(show Progress, t *vectors.Table) {
 	if !u.hasOld() {
 		return
 	}
@@ -123,7 +123,7 @@ func (u *Update) tell(show Progress, t *vectors.Table) {
 // keepUnreadable gives the images that exist but cannot be read now their old keys, and so their old embeddings, and returns their
 // number. These images are the rows of t in unreadableNow, and the old rows in folders that the set could not list, which are appended
 // to t.
-func (u *Update) keep(t *vectors.Table, unreadableNow []int, set *dataset.Set) (kept int) {
+func (u *Update) keepUnreadable(t *vectors.Table, unreadableNow []int, set *dataset.Set) (kept int) {
 	if !u.keepsVectors() || len(unreadableNow)+len(set.Denied) == 0 {
 		return 0
 	}

@@ -126,7 +126,7 @@ func (p *pair) check(q *question) error {
 	asked := modelID.FindString(q.model)
 	switch {
 	case asked != "" && !p.answersTo(asked):
-		return m.isNot(q.model)
+		return m.otherModelError(q.model)
 	case q.dimensions != 0 && q.dimensions != m.Dim:
 		return badRequest{fmt.Errorf("dimensions is %d, and the embeddings of this model have %d values: leave it out", q.dimensions, m.Dim)}
 	}
@@ -134,7 +134,7 @@ func (p *pair) check(q *question) error {
 }
 
 // otherModelError returns the error for a request that names another model.
-func (m *model) isNot(name string) error {
+func (m *model) otherModelError(name string) error {
 	return notFound{fmt.Errorf("this server has the model %s, not %.200q", m.Name, name)}
 }
 
@@ -182,7 +182,7 @@ func (s *Server) models(r *http.Request, _ *question) (any, error) {
 func (s *Server) oneModel(r *http.Request, _ *question) (any, error) {
 	p := s.shelf.current(r.Context())
 	if id := r.PathValue("id"); !p.answersTo(modelID.FindString(id)) {
-		return nil, p.model.isNot(id)
+		return nil, p.model.otherModelError(id)
 	}
 	return s.card(p), nil
 }

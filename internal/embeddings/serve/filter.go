@@ -25,7 +25,7 @@ type plan struct {
 	// predicts says that the search also predicts a class, which needs an index with labels.
 	predicts bool
 	// hasMultiValueMatch says that some condition is met by one value of a cell with several (cells.go).
-	byLine bool
+	hasMultiValueMatch bool
 }
 
 // condition is a filter on one column. A row meets it if its cell has one of the wanted values. A column numbers its distinct
@@ -35,8 +35,8 @@ type condition struct {
 	column  *column
 	allowed bitset // codes of the cells that meet the condition
 	// codes lists the members of allowed, and matchCount counts the rows that have them.
-	codes []int32
-	rows  int
+	codes      []int32
+	matchCount int
 
 	values     map[string]bool // wanted values, in their normal form
 	exactCodes map[int32]bool  // codes of the cells that equal a wanted value as a whole
@@ -58,16 +58,16 @@ func (x *Index) plan(q Query) (*plan, error) {
 		if _, known := slices.BinarySearch(x.names, x.labels.normal(class)); !known {
 			return nil, fmt.Errorf("the index has no class %.100q; %s", class, x.someClasses(class))
 		}
-		p.allow(x.labels, class)
+		p.allowValue(x.labels, class)
 	}
 	for _, filter := range q.Filters {
 		c, value, err := x.parseFilter(filter)
 		if err != nil {
 			return nil, err
 		}
-		p.allow(c, value)
+		p.allowValue(c, value)
 	}
-	slices.SortStableFunc(p.conditions, func(a, b *condition) int { return cmp.Compare(a.rows, b.rows) })
+	slices.SortStableFunc(p.conditions, func(a, b *condition) int { return cmp.Compare(a.matchCount, b.matchCount) })
 	if q.GroupBy == "" {
 		return p, nil
 	}
@@ -117,7 +117,7 @@ func (x *Index) someClasses(near string) string {
 }
 
 // allowValue adds a wanted value to the condition on column c, which it creates if necessary.
-func (p *plan) allow(c *column, value string) {
+func (p *plan) allowValue(c *column, value string) {
 	at := slices.IndexFunc(p.conditions, func(other *condition) bool { return other.column == c })
 	if at < 0 {
 		at = len(p.conditions)
@@ -129,20 +129,20 @@ func (p *plan) allow(c *column, value string) {
 	// The value is met by the cell that equals it, and by the cells that hold it among several values, such as ["41","42"].
 	if code, ok := c.codeOf[value]; ok {
 		cond.exactCodes[code] = true
-		cond.allow(code)
+		cond.allowCode(code)
 	}
 	for _, code := range c.cellsWithValue[value] {
-		cond.allow(code)
-		p.byLine = true
+		cond.allowCode(code)
+		p.hasMultiValueMatch = true
 	}
 }
 
 // allowCode lets the cells with a code meet the condition.
-func (c *condition) allow(code int32) {
+func (c *condition) allowCode(code int32) {
 	if !c.allowed.has(code) {
 		c.allowed.add(code)
 		c.codes = append(c.codes, code)
-		c.rows += len(c.column.rows(code))
+		c.matchCount += len(c.column.rows(code))
 	}
 }
 
@@ -155,7 +155,7 @@ func (p *plan) matches(row int32) bool {
 	}
 	// A row may merge several lines of the dataset's table, which gives it cells with several values. With several conditions, one of
 	// its lines must meet them all.
-	return !p.byLine || len(p.conditions) == 1 || p.oneLinePasses(row)
+	return !p.hasMultiValueMatch || len(p.conditions) == 1 || p.oneLinePasses(row)
 }
 
 // maxRows returns an upper bound on the number of matching rows. all is the number of rows in the index.
@@ -163,7 +163,7 @@ func (p *plan) maxRows(all int) int {
 	if len(p.conditions) == 0 {
 		return all
 	}
-	return p.conditions[0].rows
+	return p.conditions[0].matchCount
 }
 
 // matchingRows lists the rows that match, ascending. The plan must have a condition. The list is never nil.
@@ -176,7 +176,7 @@ func (p *plan) matchingRows() []int32 {
 			marked.add(row)
 		}
 	}
-	rows := make([]int32, 0, strictest.rows)
+	rows := make([]int32, 0, strictest.matchCount)
 	for i, word := range marked {
 		for ; word != 0; word &= word - 1 { // Each round clears the lowest bit.
 			row := int32(64*i + bits.TrailingZeros64(word))

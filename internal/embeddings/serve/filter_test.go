@@ -72,7 +72,7 @@ func plainHits(t *testing.T, set *vectors.Set, vector []float32, q Query) (hits 
 }
 
 func TestFiltersAndGroupsAreThoseOfAPlainSearch(t *testing.T) {
-	set := catalogue(3*threadRows, 4, 40, 5)
+	set := catalogue(3*leastRowsPerThread, 4, 40, 5)
 	index := NewIndex(set, evaluate.Nearest)
 	var all []search
 	var want [][]retrieval.Neighbor

@@ -26,7 +26,7 @@ var otherNames = strings.Fields(`k n limit count maxresults numresults classes c
 func resemblesOurs(name string) bool {
 	words := strings.FieldsFunc(strings.ToLower(name), func(r rune) bool { return !unicode.IsLetter(r) })
 	joined := strings.Join(words, "")
-	for _, ours := range slices.Concat(embeddingParameters, searchParameters, storedParameters, imageParameters) {
+	for _, ours := range slices.Concat(embeddingParameters, searchParameters, storedSearchParameters, imageParameters) {
 		if slices.Contains(words, ours) || withinOneTypo(joined, strings.ReplaceAll(ours, "_", "")) {
 			return true
 		}

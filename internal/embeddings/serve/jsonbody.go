@@ -31,7 +31,7 @@ const (
 // of such a parameter. ignore notes or refuses any other parameter. addImage appends an image file to the field input, up to a limit.
 type jsonBody struct {
 	*question
-	items       int // number of names and values decoded so far; see maxItems
+	stringsRead int // number of names and values decoded so far; see maxItems
 	columnBytes int // bytes of column names so far; see maxColumnBytes
 }
 
@@ -93,7 +93,7 @@ func (b *jsonBody) eachMember(object []byte, visit func(name string, value []byt
 			quotedName = item
 			continue
 		}
-		name, err := b.text(quotedName)
+		name, err := b.decodeString(quotedName)
 		if err != nil {
 			return err
 		}
@@ -106,10 +106,10 @@ func (b *jsonBody) eachMember(object []byte, visit func(name string, value []byt
 }
 
 // decodeString decodes a JSON string other than an image, and counts it against the limits.
-func (b *jsonBody) text(quoted []byte) (text string, err error) {
-	b.items++
+func (b *jsonBody) decodeString(quoted []byte) (text string, err error) {
+	b.stringsRead++
 	switch {
-	case b.items > maxItems:
+	case b.stringsRead > maxItems:
 		return "", fmt.Errorf("the body has more than %d names and values", maxItems)
 	case len(quoted) > maxTextBytes:
 		return "", errLongText
@@ -150,7 +150,7 @@ func (b *jsonBody) setTexts(name, prefix string, value []byte) error {
 		if b.columnBytes > maxColumnBytes {
 			return fmt.Errorf("the filters repeat more than %d MiB of column names; send fewer values", maxColumnBytes>>20)
 		}
-		text, err := b.text(item)
+		text, err := b.decodeString(item)
 		if err != nil {
 			return err
 		}

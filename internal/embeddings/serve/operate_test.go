@@ -186,7 +186,7 @@ func TestARenewedCertificateIsLoaded(t *testing.T) {
 
 func TestThumbnailsAreCachedWithinABoundAndWaitForQueries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cache := newThumbnails(2 * (100 + entryBytes))
+		cache := newThumbnails(2 * (100 + entryOverheadBytes))
 		var queries activity
 		made := ""
 		get := func(tag string) time.Duration {

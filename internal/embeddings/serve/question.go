@@ -14,7 +14,7 @@ var (
 	// searchParameters are those of POST /v1/search, which searches with uploaded images.
 	searchParameters = []string{"top", "class", "filter", "group_by", "threshold", "dimensions", "model"}
 	// storedSearchParameters are those of GET /v1/search, which searches with a row of the index.
-	storedParameters = []string{"path", "box", "top", "class", "filter", "group_by", "model"}
+	storedSearchParameters = []string{"path", "box", "top", "class", "filter", "group_by", "model"}
 	// imageParameters are those of the route that shows the image of a row.
 	imageParameters = []string{"path", "box", "large"}
 	// clientParameters are accepted and have no effect. OpenAI's and Azure's clients send them, and jQuery sends "_" to bypass caches.

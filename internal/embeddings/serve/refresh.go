@@ -20,13 +20,13 @@ import (
 // which is empty for a server that only embeds. Pinned says that the first model is kept for good.
 //
 // s.now is the live pair, and its field from has the versions that it was read from. The mutex s.loading is held while files are read,
-// and guards s.lastAttempt, s.retry and s.smallVersion. s.put makes a model and an index the live pair, and changes nothing if it fails.
+// and guards s.lastAttempt, s.retry and s.smallVersion. s.makeLive makes a model and an index the live pair, and changes nothing if it fails.
 // A Maker is the hashes of a model and of its preprocessing, which both an encoder and an index have.
 
 const (
 	// smallIndexBytes is the size up to which a local index loads in milliseconds. The next request then loads a changed index itself,
 	// and never sees the old one.
-	smallIndex = 16 << 20
+	smallIndexBytes = 16 << 20
 
 	pollInterval       = time.Second
 	bucketPollInterval = 5 * time.Second  // each request to a store has a price
@@ -123,12 +123,12 @@ func (s *Shelf) load(ctx context.Context, latest versions) (err error) {
 	if err != nil {
 		return err
 	}
-	oldMismatch := s.match(old.model.Encoder, index)
+	oldMismatch := s.checkMatch(old.model.Encoder, index)
 	oldModelMatches := oldMismatch == nil
 	// The live model is kept if it has made the index, is unchanged at the origin, and was opened for the index's precision.
 	// A pinned model is never opened again, so it is kept whatever the precision, and a mismatch with it is final.
 	if oldModelMatches && !modelChanged && (s.origin.Pinned || old.hasPrecisionOf(index)) {
-		return s.put(old.model, index, latest)
+		return s.makeLive(old.model, index, latest)
 	}
 	if s.origin.Pinned {
 		return oldMismatch
@@ -137,7 +137,7 @@ func (s *Shelf) load(ctx context.Context, latest versions) (err error) {
 	// The origin's model cannot go live, but the live model has made the new index. That index goes live, and the error still
 	// marks the pair as stale.
 	if err != nil && oldModelMatches && indexChanged {
-		return cmp.Or(s.put(old.model, index, versions{old.from.model, latest.index}), err)
+		return cmp.Or(s.makeLive(old.model, index, versions{old.from.model, latest.index}), err)
 	}
 	return err
 }
@@ -155,11 +155,11 @@ func (s *Shelf) loadModel(ctx context.Context, set *vectors.Set, latest versions
 		return mismatch{fmt.Errorf("the model %s is gone", s.origin.Model)}
 	}
 	// openModel refuses a model that fails the given check. Unless the model goes live, it must be closed here.
-	m, err := s.openModel(ctx, set, func(e *encoder.Encoder) error { return s.match(e, set) })
+	m, err := s.openModel(ctx, set, func(e *encoder.Encoder) error { return s.checkMatch(e, set) })
 	if err != nil {
 		return err
 	}
-	if err := s.put(m, set, latest); err != nil {
+	if err := s.makeLive(m, set, latest); err != nil {
 		return errors.Join(err, m.close())
 	}
 	return nil
@@ -167,7 +167,7 @@ func (s *Shelf) loadModel(ctx context.Context, set *vectors.Set, latest versions
 
 // checkMatch returns a mismatch unless the model e has made the index set. Without an index (set is nil), the clients store the
 // embeddings, and new ones must be comparable with those. So then only a model with the live model's Maker matches.
-func (s *Shelf) match(e *encoder.Encoder, set *vectors.Set) error {
+func (s *Shelf) checkMatch(e *encoder.Encoder, set *vectors.Set) error {
 	switch {
 	case set == nil && e.Maker != s.now.Load().model.Maker:
 		return mismatch{fmt.Errorf("%s is now the model %s, whose embeddings cannot be compared with those that clients have stored; "+
@@ -201,7 +201,7 @@ func (s *Shelf) markStale(ctx context.Context, why error) {
 // else is left to refresh.
 func (s *Shelf) reloadSmallIndex(ctx context.Context) {
 	info, err := os.Stat(s.origin.Index)
-	if err != nil || info.IsDir() || info.Size() > smallIndex || fileVersion(info) == s.now.Load().from.index {
+	if err != nil || info.IsDir() || info.Size() > smallIndexBytes || fileVersion(info) == s.now.Load().from.index {
 		return
 	}
 	if !s.loading.TryLock() { // Another goroutine is loading, and this request does not wait for it.
@@ -215,7 +215,7 @@ func (s *Shelf) reloadSmallIndex(ctx context.Context) {
 	}
 	s.smallVersion = latest
 	set, err := vectors.Fetch(ctx, s.origin.Index)
-	if err == nil && s.match(old.model.Encoder, set) == nil && old.hasPrecisionOf(set) {
-		_ = s.put(old.model, set, versions{old.from.model, latest}) // refresh meets the same error, and reports it
+	if err == nil && s.checkMatch(old.model.Encoder, set) == nil && old.hasPrecisionOf(set) {
+		_ = s.makeLive(old.model, set, versions{old.from.model, latest}) // refresh meets the same error, and reports it
 	}
 }

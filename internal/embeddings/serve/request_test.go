@@ -59,7 +59,7 @@ func TestWhatWouldBeIgnoredIsRefused(t *testing.T) {
 	}
 	_, err := ask(embeddingParameters, "class=a", "picture")
 	require.ErrorContains(t, err, `"class" is no parameter`)
-	_, err = ask(storedParameters, "box=1,2,3", "picture")
+	_, err = ask(storedSearchParameters, "box=1,2,3", "picture")
 	require.ErrorContains(t, err, "XMIN,YMIN,XMAX,YMAX")
 }
 

@@ -17,8 +17,8 @@ type search struct {
 }
 
 const (
-	scanQueries = 128  // searches that share a pass over the rows
-	threadRows  = 1024 // the fewest rows that are worth a thread
+	searchesPerScan    = 128  // searches that share a pass over the rows
+	leastRowsPerThread = 1024 // the fewest rows that are worth a thread
 	// gatherCost is roughly how many times longer a row takes to score if it must first be gathered into a contiguous block.
 	gatherCost = 4
 )
@@ -48,7 +48,7 @@ func (x *Index) answer(ctx context.Context, all []search, threads int) ([]Found,
 		if gathers {
 			among = group[0].plan.matchingRows()
 		}
-		for block := range slices.Chunk(group, scanQueries) {
+		for block := range slices.Chunk(group, searchesPerScan) {
 			foundInBlock, err := x.scan(ctx, block, among, threads)
 			if err != nil {
 				return nil, err
@@ -77,14 +77,14 @@ func (x *Index) scan(ctx context.Context, all []search, among []int32, threads i
 		rowCount = len(among)
 	}
 	// parts has the rankings of every search, for each part of the rows.
-	parts := make([][]rankings, max(1, min(threads, rowCount/threadRows)))
+	parts := make([][]rankings, max(1, min(threads, rowCount/leastRowsPerThread)))
 	err := parallel.Each(ctx, threads, len(parts), func(part int) (err error) {
 		// run.Part divides the rows evenly. The index of the part poses as a rank.
 		from, to := run.Part(rowCount, run.Rank(part), len(parts))
 		if among == nil {
-			parts[part], err = x.rank(ctx, all, queries, from, to, nil)
+			parts[part], err = x.rankRows(ctx, all, queries, from, to, nil)
 		} else {
-			parts[part], err = x.rank(ctx, all, queries, 0, x.Len(), among[from:to])
+			parts[part], err = x.rankRows(ctx, all, queries, 0, x.Len(), among[from:to])
 		}
 		return err
 	})
@@ -106,7 +106,7 @@ func (x *Index) scan(ctx context.Context, all []search, among []int32, threads i
 
 // rankRows ranks the rows [from, to) for each search. If listed is not nil, it ranks only the listed rows, which count from row from.
 // queries has the vectors of all, in the same order.
-func (x *Index) rank(ctx context.Context, all []search, queries retrieval.Rows, from, to int, listed []int32) ([]rankings, error) {
+func (x *Index) rankRows(ctx context.Context, all []search, queries retrieval.Rows, from, to int, listed []int32) ([]rankings, error) {
 	ranked := make([]rankings, len(all))
 	// floors[q] is the score that a row must beat to enter either ranking of search q.
 	floors := make([]float32, len(all))

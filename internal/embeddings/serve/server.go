@@ -56,7 +56,7 @@ func NewServer(c Config) (*Server, error) {
 	if err := c.normalize(); err != nil {
 		return nil, err
 	}
-	s := &Server{config: c, loaded: make(chan struct{}), mismatched: make(chan struct{}), thumbnails: newThumbnails(thumbnailBytes), refusals: &boundedLog{to: c.Log}}
+	s := &Server{config: c, loaded: make(chan struct{}), mismatched: make(chan struct{}), thumbnails: newThumbnails(thumbnailCacheBytes), refusals: &boundedLog{to: c.Log}}
 	s.searches = newQueue[search, Found](evaluate.BlockRows) // the most searches of one batch
 	return s, s.instruments.register(s)
 }
@@ -106,7 +106,7 @@ func (s *Server) Handler() http.Handler {
 		"GET /v1/models":         jsonHandler(nil, s.models),
 		"GET /v1/models/{id...}": jsonHandler(nil, s.oneModel),
 		"POST /v1/search":        s.withIndex(jsonHandler(searchParameters, s.search)),
-		"GET /v1/search":         s.withIndex(jsonHandler(storedParameters, s.searchStored)),
+		"GET /v1/search":         s.withIndex(jsonHandler(storedSearchParameters, s.searchStored)),
 		"GET /images/{number}":   s.withIndex(s.image),
 		"GET /{$}":               s.withIndex(s.page),
 		"GET /page/overview":     s.withIndex(s.pageOverview),

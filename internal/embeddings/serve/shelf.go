@@ -98,7 +98,7 @@ func OpenShelf(ctx context.Context, origin Origin, threads int) (*Shelf, error) 
 	if err != nil {
 		return nil, err
 	}
-	if err := s.put(m, set, latest); err != nil {
+	if err := s.makeLive(m, set, latest); err != nil {
 		return nil, errors.Join(err, m.close())
 	}
 	s.lastAttempt = latest
@@ -130,7 +130,7 @@ func (s *Shelf) openModel(ctx context.Context, set *vectors.Set, check func(*enc
 
 // makeLive makes a model and an index, which may be nil, the live pair. from has the versions of their files. m may be the live model.
 // A replaced model is freed once its requests have ended. After an error, the live pair is unchanged.
-func (s *Shelf) put(m *model, set *vectors.Set, from versions) (err error) {
+func (s *Shelf) makeLive(m *model, set *vectors.Set, from versions) (err error) {
 	next := &pair{model: m, from: from}
 	if set != nil {
 		next.index, err = newCollection(set, m.Encoder)

@@ -286,7 +286,7 @@ func TestASmallIndexIsLoadedByTheNextRequestAndTheOldOneFreed(t *testing.T) {
 	runtime.GC()
 	require.Nil(t, old.Value())
 
-	const rows, dim = 256, smallIndex / 4 / 256
+	const rows, dim = 256, smallIndexBytes / 4 / 256
 	table := vectors.Table{Maker: e.Maker, Paths: slices.Repeat([]string{"a.png"}, rows), Labels: make([]string, rows), Splits: make([]string, rows), Contents: slices.Repeat([]vectors.Key{{1}}, rows)}
 	p, err := vectors.Begin(shelf.origin.Index, table.Maker, dim, "f32")
 	require.NoError(t, err)

@@ -19,13 +19,13 @@ import (
 )
 
 const (
-	thumbnailBytes = 64 << 20 // size of the cache
-	entryBytes     = 256      // overhead of a cached thumbnail, besides its JPEG file
+	thumbnailCacheBytes = 64 << 20 // size of the cache
+	entryOverheadBytes  = 256      // overhead of a cached thumbnail, besides its JPEG file
 	// thumbnailPatience is how long a thumbnail waits for a moment without queries. A server that is never idle must still show its page.
 	thumbnailPatience = 2 * time.Second
 	// maxWaitingThumbnails is how many thumbnails may wait for their turn. The server limits the bytes of all requests in progress,
 	// and more thumbnails would leave none for queries.
-	waitingThumbnails = 512
+	maxWaitingThumbnails = 512
 )
 
 // image responds with a scaled copy of an image of the index: a thumbnail or, with large=1, one that fills a screen.
@@ -137,7 +137,7 @@ func (t *thumbnails) get(ctx context.Context, tag string, queries *activity, ren
 		return file, nil
 	}
 	defer t.waiting.Add(-1)
-	if t.waiting.Add(1) > waitingThumbnails {
+	if t.waiting.Add(1) > maxWaitingThumbnails {
 		return nil, errBusy
 	}
 	// The patience runs from here, so the wait for the turn counts towards it. It ends only the wait for the queries.
@@ -178,10 +178,10 @@ func (t *thumbnails) add(entry thumbnail) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.byTag[entry.tag] = t.recent.PushFront(entry)
-	t.freeBytes -= len(entry.file) + entryBytes
+	t.freeBytes -= len(entry.file) + entryOverheadBytes
 	for t.freeBytes < 0 {
 		oldest := t.recent.Remove(t.recent.Back()).(thumbnail)
 		delete(t.byTag, oldest.tag)
-		t.freeBytes += len(oldest.file) + entryBytes
+		t.freeBytes += len(oldest.file) + entryOverheadBytes
 	}
 }

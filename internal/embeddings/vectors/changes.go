@@ -123,7 +123,7 @@ type matchKey struct {
 }
 
 // comparableLabel is the label of row i in the form in which labels are compared.
-func (t *Table) class(i int) string { return dataset.CanonicalLabel(t.Labels[i]) }
+func (t *Table) comparableLabel(i int) string { return dataset.CanonicalLabel(t.Labels[i]) }
 
 // Match returns for each row of old the row of now that it has become, or -1. No row of now is matched twice, and those without a key
 // are never matched.
@@ -138,10 +138,12 @@ func Match(old, now *Table) []int {
 			return matchKey{RowID: RowID{Place: t.Place(i)}, content: t.content(i)}
 		},
 		// A box was redrawn: the path is the same, if possible with the label.
-		func(t *Table, i int) matchKey { return matchKey{RowID: RowID{Place: t.Place(i)}, label: t.class(i)} },
+		func(t *Table, i int) matchKey {
+			return matchKey{RowID: RowID{Place: t.Place(i)}, label: t.comparableLabel(i)}
+		},
 		func(t *Table, i int) matchKey { return matchKey{RowID: RowID{Place: t.Place(i)}} },
 		// A file has moved: the key is the same, if possible with the label.
-		func(t *Table, i int) matchKey { return matchKey{content: t.content(i), label: t.class(i)} },
+		func(t *Table, i int) matchKey { return matchKey{content: t.content(i), label: t.comparableLabel(i)} },
 		func(t *Table, i int) matchKey { return matchKey{content: t.content(i)} },
 	}
 	// Each round pairs the rows that are still unmatched and have the same matchKey, in the order of the rows.

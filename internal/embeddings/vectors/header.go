@@ -88,13 +88,13 @@ func headerOfParquet(f io.ReaderAt, size int64) (text []byte, err error) {
 // because its quotes would be escaped.
 func headerOfNumPy(f io.ReaderAt) ([]byte, error) {
 	const maxHeaderBytes = 16 << 10
-	vectors, err := readArray(f, 0)
+	vectors, err := readArrayHeader(f, 0)
 	if err != nil {
 		return nil, err
 	}
 	// The second array follows the vectors. It holds the bytes of the JSON, so its rows are its length.
-	vectorBytes := vectors.width * vectors.rows * vectors.dim
-	table, err := readArray(f, vectors.start+vectorBytes)
+	vectorBytes := vectors.typeNumber * vectors.rows * vectors.dim
+	table, err := readArrayHeader(f, vectors.start+vectorBytes)
 	if err != nil {
 		return nil, err
 	}

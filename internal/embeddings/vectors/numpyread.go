@@ -31,15 +31,15 @@ var (
 
 // array is where and how a file holds an array of up to two dimensions.
 type array struct {
-	kind      string // NumPy's letter for the element type, such as f
-	width     int64  // number after that letter: the bytes of a number, or the characters of a string
-	fortran   bool   // whether the columns are contiguous instead of the rows
-	rows, dim int64  // 1 and 0 where the array has fewer dimensions
-	start     int64  // offset of the values in the file
+	kind       string // NumPy's letter for the element type, such as f
+	typeNumber int64  // number after that letter: the bytes of a number, or the characters of a string
+	fortran    bool   // whether the columns are contiguous instead of the rows
+	rows, dim  int64  // 1 and 0 where the array has fewer dimensions
+	start      int64  // offset of the values in the file
 }
 
 // readArrayHeader reads the header of the array at an offset, in any version of NumPy's format.
-func readArray(f io.ReaderAt, offset int64) (a array, err error) {
+func readArrayHeader(f io.ReaderAt, offset int64) (a array, err error) {
 	const magic, maxHeaderBytes = "\x93NUMPY", 1 << 16
 	var prefix [12]byte
 	if _, err := f.ReadAt(prefix[:], offset); err != nil {
@@ -69,30 +69,30 @@ func readArray(f io.ReaderAt, offset int64) (a array, err error) {
 		return n
 	}
 	return array{
-		kind: string(typeMatch[2]), width: number(typeMatch[3], 0), fortran: numpyFortran.Match(header),
+		kind: string(typeMatch[2]), typeNumber: number(typeMatch[3], 0), fortran: numpyFortran.Match(header),
 		rows: number(shape[1], 1), dim: number(shape[2], 0), start: offset + prefixBytes + length,
 	}, nil
 }
 
 // floatsPerBlock is how many values are read, or given to a visitor, at a time.
-const visitFloats = 1 << 18
+const floatsPerBlock = 1 << 18
 
 // readNumPy reads an index from a .npy file of size bytes, and returns it with its number of vectors. If visit is not nil, the vectors
 // go to it in blocks instead of into Set.X, with their keys, which are the content hashes of their images (Set.Contents).
 func readNumPy(f io.ReaderAt, size int64, visit visitor) (*Set, int, error) {
-	a, err := readArray(f, 0)
+	a, err := readArrayHeader(f, 0)
 	if err != nil {
 		return nil, 0, err
 	}
-	if isFloat := a.kind == "f" && (a.width == 2 || a.width == 4 || a.width == 8); !isFloat {
-		return nil, 0, fmt.Errorf("its embeddings have the type %s%d; save them as float32", a.kind, a.width)
+	if isFloat := a.kind == "f" && (a.typeNumber == 2 || a.typeNumber == 4 || a.typeNumber == 8); !isFloat {
+		return nil, 0, fmt.Errorf("its embeddings have the type %s%d; save them as float32", a.kind, a.typeNumber)
 	}
-	if a.rows < 1 || a.dim < 1 || a.rows > size/(a.width*a.dim) {
+	if a.rows < 1 || a.dim < 1 || a.rows > size/(a.typeNumber*a.dim) {
 		return nil, 0, fmt.Errorf("it says that it has %d embeddings of %d values, and it has %d bytes", a.rows, a.dim, size)
 	}
 	s, n := &Set{Dim: int(a.dim)}, int(a.rows)
 	// The second array begins where the values of the first end.
-	err = readNumPyTable(&s.Table, f, a.start+a.width*a.rows*a.dim, size)
+	err = readNumPyTable(&s.Table, f, a.start+a.typeNumber*a.rows*a.dim, size)
 	// check fails unless the table names a model and has n entries in each column. The vectors then stay unread, but its error is
 	// not returned: the caller must check the table itself.
 	if err != nil || s.check(n) != nil {
@@ -110,7 +110,7 @@ func readNumPy(f io.ReaderAt, size int64, visit visitor) (*Set, int, error) {
 }
 
 // blockRows is the number of rows that are read at a time.
-func (a array) blockRows() int { return max(1, visitFloats/int(a.dim)) }
+func (a array) blockRows() int { return max(1, floatsPerBlock/int(a.dim)) }
 
 // visitRows gives the rows of an array of floats to visit, with their keys. An index without keys has nothing to visit.
 // All blocks share one buffer, so visit must copy what it keeps.
@@ -151,12 +151,12 @@ func (a array) readRows(dst []float32, f io.ReaderAt, first int) error {
 
 // readValues fills dst with consecutive values of an array of floats. first counts values, in the order of the file.
 func (a array) readValues(dst []float32, f io.ReaderAt, first int64) error {
-	offset := a.start + first*a.width
-	if a.width == 4 {
+	offset := a.start + first*a.typeNumber
+	if a.typeNumber == 4 {
 		_, err := f.ReadAt(dtype.Bytes(dst), offset) // Bytes views dst as bytes, so float32 is read in place.
 		return err
 	}
-	valueBytes, decode := dtype.Of(fmt.Sprint("F", 8*a.width)) // F16 or F64
+	valueBytes, decode := dtype.Of(fmt.Sprint("F", 8*a.typeNumber)) // F16 or F64
 	raw := make([]byte, len(dst)*valueBytes)
 	if _, err := f.ReadAt(raw, offset); err != nil {
 		return err
@@ -173,13 +173,13 @@ func readNumPyTable(t *Table, f io.ReaderAt, offset, size int64) error {
 	if offset == size {
 		return errors.New("it has only embeddings, and lacks the second array, which names their images and their model (metrix help docs/reference/outputs.md)")
 	}
-	a, err := readArray(f, offset)
+	a, err := readArrayHeader(f, offset)
 	if err != nil {
 		return err
 	}
 	// Integers (the kinds u and i) must have one byte. The characters of a string have one byte in the kind S, and four in the kind U.
-	elementBytes := map[string]int64{"u": 1, "i": 1, "S": a.width, "U": 4 * a.width}[a.kind] // 0 for any other kind
-	hasWideIntegers, isMatrix := elementBytes < a.width, a.dim != 0
+	elementBytes := map[string]int64{"u": 1, "i": 1, "S": a.typeNumber, "U": 4 * a.typeNumber}[a.kind] // 0 for any other kind
+	hasWideIntegers, isMatrix := elementBytes < a.typeNumber, a.dim != 0
 	if elementBytes == 0 || hasWideIntegers || isMatrix || a.rows > size/elementBytes {
 		return errors.New("its second array is no JSON text; save that as uint8")
 	}
@@ -193,7 +193,7 @@ func readNumPyTable(t *Table, f io.ReaderAt, offset, size int64) error {
 	if err := json.Unmarshal(text, t); err != nil {
 		return err
 	}
-	t.fillIn() // Other programs may leave out the labels and the splits, which then get empty entries.
+	t.fillMissingColumns() // Other programs may leave out the labels and the splits, which then get empty entries.
 	return nil
 }
 

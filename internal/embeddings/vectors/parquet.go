@@ -34,8 +34,8 @@ func isFixedColumn(name string) bool {
 }
 
 const (
-	parquetKey  = "metrix" // key in the file's metadata, whose value is the JSON of the Table's fields that apply to all rows
-	parquetRows = 1 << 14  // rows of a row group, which is in memory as a whole while it is written
+	parquetKey   = "metrix" // key in the file's metadata, whose value is the JSON of the Table's fields that apply to all rows
+	rowGroupRows = 1 << 14  // rows of a row group, which is in memory as a whole while it is written
 )
 
 // orderedGroup is a parquet.Group whose columns keep the order in which they were added. A plain Group sorts them by name.
@@ -94,8 +94,8 @@ func createParquet(f *os.File, t *Table, dim int) (sink, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := parquet.NewGenericWriter[any](f, schemaOf(t), parquet.KeyValueMetadata(parquetKey, string(header)), parquet.MaxRowsPerRowGroup(parquetRows))
-	return &parquetSink{out: out, table: t, names: t.ColumnNames(), dim: dim, rows: make([]parquet.Row, finishRows)}, nil
+	out := parquet.NewGenericWriter[any](f, schemaOf(t), parquet.KeyValueMetadata(parquetKey, string(header)), parquet.MaxRowsPerRowGroup(rowGroupRows))
+	return &parquetSink{out: out, table: t, names: t.ColumnNames(), dim: dim, rows: make([]parquet.Row, rowsPerCopy)}, nil
 }
 
 // write appends the vectors x, which belong to the rows of the table from first on. They must fit into p.rows.

@@ -109,7 +109,7 @@ func (t *Table) readColumns(file *parquet.File) error {
 	if t.Paths == nil {
 		return fmt.Errorf("it has no rows, or no column %q", columnPath)
 	}
-	t.fillIn() // Missing labels and splits become empty ones.
+	t.fillMissingColumns() // Missing labels and splits become empty ones.
 	// This column has each image's Key, the hash of its contents, in hexadecimal. A file may lack it.
 	for _, cell := range fixedColumns[columnContent] {
 		var key Key
@@ -204,7 +204,7 @@ type embeddingReader struct {
 }
 
 // endRow checks the row that was just read; the first row sets the dimension. It hands the buffer to the visitor when that has
-// visitFloats values, and after the last row.
+// floatsPerBlock values, and after the last row.
 func (r *embeddingReader) endRow() error {
 	s := r.set
 	if r.rows == 0 {
@@ -218,7 +218,7 @@ func (r *embeddingReader) endRow() error {
 	}
 	r.rows++
 	r.rowLength = 0
-	isDue := len(s.X) >= visitFloats || r.rows >= s.Len()
+	isDue := len(s.X) >= floatsPerBlock || r.rows >= s.Len()
 	if r.visit == nil || !isDue {
 		return nil
 	}

@@ -35,7 +35,7 @@ type Partial struct {
 	indexPath   string            // path of the index that Finish writes
 	partialPath string            // path of the file that collects the rows
 	maker       Maker             // identifies the network and the preprocessing
-	kind        format            // NumPy or Parquet, by the extension of indexPath
+	indexFormat format            // NumPy or Parquet, by the extension of indexPath
 	dim         int               // number of values of a vector
 	file        *os.File          // the open partial file
 	id          [sha256.Size]byte // hash at the start of the file; see partialID
@@ -45,9 +45,9 @@ type Partial struct {
 	// may be those of blank images (see Table.BlackGrounds).
 	Outdated bool
 
-	mu   sync.Mutex  // guards the fields below; methods that read rows back do not lock, and must not overlap with Add
-	rows map[Key]int // index in the file of each key's row
-	next int         // index of the next row; above len(rowOfKey) if a key is in the file twice, or was forgotten
+	mu       sync.Mutex  // guards the fields below; methods that read rows back do not lock, and must not overlap with Add
+	rowOfKey map[Key]int // index in the file of each key's row
+	nextRow  int         // index of the next row; above len(rowOfKey) if a key is in the file twice, or was forgotten
 }
 
 // Begin creates the partial file for the index at path, or resumes an existing one of the same network and precision.
@@ -106,7 +106,7 @@ const partialSuffix = ".partial"
 func newPartial(path string, m Maker, dim int, precision string) (*Partial, error) {
 	kind, err := formatOf(path)
 	id := partialID(m, dim, precision)
-	return &Partial{indexPath: path, partialPath: vfs.WorkName(path, partialSuffix), maker: m, kind: kind, dim: dim, id: id, rows: map[Key]int{}}, err
+	return &Partial{indexPath: path, partialPath: vfs.WorkName(path, partialSuffix), maker: m, indexFormat: kind, dim: dim, id: id, rowOfKey: map[Key]int{}}, err
 }
 
 // partialID hashes what decides the vectors: the Maker, the dimension and the precision, in that order. Earlier releases left out
@@ -146,8 +146,8 @@ func (p *Partial) loadKeys() error {
 		if !hasValidChecksum(row) {
 			return nil // Add will overwrite the file from this row on.
 		}
-		p.rows[Key(row)] = p.next // The conversion takes the first bytes of the row. A later row replaces an earlier one of its key.
-		p.next++
+		p.rowOfKey[Key(row)] = p.nextRow // The conversion takes the first bytes of the row. A later row replaces an earlier one of its key.
+		p.nextRow++
 	}
 }
 
@@ -161,29 +161,29 @@ func hasValidChecksum(row []byte) bool {
 func (p *Partial) Len() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.rows)
+	return len(p.rowOfKey)
 }
 
 // Clear forgets all rows. It is only for a Partial from Target.Scratch.
 func (p *Partial) Clear() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	clear(p.rows)
-	p.next = 0
+	clear(p.rowOfKey)
+	p.nextRow = 0
 }
 
 // Forget drops the vector of an image, so that Add accepts a new one.
 func (p *Partial) Forget(k Key) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.rows, k)
+	delete(p.rowOfKey, k)
 }
 
 // Has reports whether p has the vector of an image.
 func (p *Partial) Has(k Key) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	_, ok := p.rows[k]
+	_, ok := p.rowOfKey[k]
 	return ok
 }
 
@@ -192,15 +192,15 @@ func (p *Partial) Add(keys []Key, x []float32) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// scratch.Writer empties metrix's cache and retries if the disk is full.
-	atNextRow := io.NewOffsetWriter(scratch.Writer{File: p.file}, p.offset(p.next))
-	out := bufio.NewWriterSize(atNextRow, min(len(keys), finishRows)*p.rowSize())
+	atNextRow := io.NewOffsetWriter(scratch.Writer{File: p.file}, p.offset(p.nextRow))
+	out := bufio.NewWriterSize(atNextRow, min(len(keys), rowsPerCopy)*p.rowSize())
 	var row []byte
 	for i, k := range keys {
-		if _, ok := p.rows[k]; ok {
+		if _, ok := p.rowOfKey[k]; ok {
 			continue
 		}
-		p.rows[k] = p.next
-		p.next++
+		p.rowOfKey[k] = p.nextRow
+		p.nextRow++
 		row = append(append(row[:0], k[:]...), dtype.Bytes(x[i*p.dim:(i+1)*p.dim])...)
 		row = binary.LittleEndian.AppendUint32(row, crc32.ChecksumIEEE(row))
 		if _, err := out.Write(row); err != nil {
@@ -213,7 +213,7 @@ func (p *Partial) Add(keys []Key, x []float32) error {
 // Drain writes the rows to out, and forgets them. It is only for a Partial from Target.Scratch. No row may be added meanwhile.
 func (p *Partial) Drain(out io.Writer) error {
 	defer p.Clear()
-	_, err := io.Copy(out, io.NewSectionReader(p.file, p.offset(0), p.offset(p.next)-p.offset(0)))
+	_, err := io.Copy(out, io.NewSectionReader(p.file, p.offset(0), p.offset(p.nextRow)-p.offset(0)))
 	return err
 }
 
@@ -283,7 +283,7 @@ func (p *Partial) Close() error {
 }
 
 // rowsPerCopy is how many rows are copied at a time.
-const finishRows = 1024
+const rowsPerCopy = 1024
 
 // Finish writes the index atomically, and removes and closes the partial file. The index has the images of t in their order,
 // except for the images without a vector, whose paths Finish returns.
@@ -291,7 +291,7 @@ func (p *Partial) Finish(t Table) (missing []string, err error) {
 	defer p.file.Close()
 	// WriteOutput replaces the index with the new file only if the function succeeds.
 	err = disk.WriteOutput(p.indexPath, func(f *os.File) (err error) {
-		missing, err = p.copyTo(f, t)
+		missing, err = p.writeEmbedded(f, t)
 		if err == nil && len(missing) == t.Len() {
 			err = fmt.Errorf("none of the %d images can be read", t.Len())
 		}
@@ -306,17 +306,17 @@ func (p *Partial) Finish(t Table) (missing []string, err error) {
 }
 
 // writeEmbedded writes to f an index of the images that have a vector, and returns the paths of the others.
-func (p *Partial) copyTo(f *os.File, all Table) (missing []string, err error) {
+func (p *Partial) writeEmbedded(f *os.File, all Table) (missing []string, err error) {
 	embedded := all.withoutRows()      // This is the header alone.
 	embedded.Format = Format           // Format is the version of the files that this package writes.
 	for i, key := range all.Contents { // Contents has the key of each image.
-		if _, ok := p.rows[key]; ok {
+		if _, ok := p.rowOfKey[key]; ok {
 			embedded.Append(all.Row(i))
 		} else {
 			missing = append(missing, all.Paths[i])
 		}
 	}
-	return missing, p.write(f, p.kind, &embedded)
+	return missing, p.write(f, p.indexFormat, &embedded)
 }
 
 // write writes an index with the rows of t to f, and takes their vectors from the partial file, which must have them all.
@@ -325,15 +325,15 @@ func (p *Partial) write(f *os.File, fileFormat format, t *Table) error {
 	if err != nil {
 		return err
 	}
-	pending := make([]float32, 0, finishRows*p.dim) // the vectors that wait to be written
+	pending := make([]float32, 0, rowsPerCopy*p.dim) // the vectors that wait to be written
 	row := make([]byte, p.rowSize())
 	written := 0 // the number of rows in out, and so the row of t at which pending begins
 	for i, key := range t.Contents {
-		if err := p.reread(row, p.offset(p.rows[key]), key[:]); err != nil {
+		if err := p.reread(row, p.offset(p.rowOfKey[key]), key[:]); err != nil {
 			return err
 		}
 		if !hasValidChecksum(row) {
-			return p.overwritten()
+			return p.overwrittenError()
 		}
 		pending = pending[:len(pending)+p.dim]
 		// dtype.Bytes is a view of the floats, so this fills the new end of pending. The checksum does not fit, and is left out.
@@ -364,12 +364,12 @@ func (p *Partial) checkID(id [sha256.Size]byte) error {
 func (p *Partial) reread(dst []byte, offset int64, prefix []byte) error {
 	_, err := p.file.ReadAt(dst, offset)
 	if errors.Is(err, io.EOF) || err == nil && !bytes.HasPrefix(dst, prefix) {
-		return p.overwritten()
+		return p.overwrittenError()
 	}
 	return err
 }
 
 // overwrittenError returns the error for a partial file that no longer has what this process wrote.
-func (p *Partial) overwritten() error {
+func (p *Partial) overwrittenError() error {
 	return fmt.Errorf("%s was damaged or changed by another command, so %s is left as it was; repeat this one when no other writes it", p.partialPath, p.indexPath)
 }

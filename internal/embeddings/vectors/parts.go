@@ -28,7 +28,7 @@ const PartExtension = ".parquet"
 const orderColumn = "_row"
 
 // maxPreloadBytes is the size up to which a part in a bucket is fetched with one request.
-const partBytes = 2 << 30
+const maxPreloadBytes = 2 << 30
 
 // WritePart writes the given rows of the table all to f as a part, with the vectors that p has collected. Rows without a vector are left
 // out. All parts of a table have the same columns. indexPositions[k] is the position of rows[k] in the whole index.
@@ -219,7 +219,7 @@ func readPart(ctx context.Context, folder *parts.Folder, name string, visit visi
 		return nil, err
 	}
 	defer file.Close()
-	content, err := file.Preload(partBytes) // Parquet makes many small reads, each of which would be a request to a bucket.
+	content, err := file.Preload(maxPreloadBytes) // Parquet makes many small reads, each of which would be a request to a bucket.
 	if err != nil {
 		return nil, err
 	}

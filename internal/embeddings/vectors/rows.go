@@ -106,7 +106,7 @@ func (t *Table) Append(r Row) {
 		t.Columns[name] = append(cells, "")
 	}
 	for name, text := range r.Columns {
-		name = freeName(name, r.Columns)
+		name = storedColumnName(name, r.Columns)
 		if t.Columns == nil {
 			t.Columns = map[string][]string{}
 		}
@@ -143,7 +143,7 @@ func (t *Table) Grow(n int) {
 
 // storedColumnName returns the name under which a further column is stored. A Parquet index has fixed columns for the path, label,
 // split, embedding, content hash and box. The name of one of these gets the suffix _1, repeatedly while rowCells has such a column.
-func freeName(name string, rowCells map[string]string) string {
+func storedColumnName(name string, rowCells map[string]string) string {
 	for clashes := isFixedColumn(name); clashes; {
 		name += "_1"
 		_, clashes = rowCells[name]

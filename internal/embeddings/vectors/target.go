@@ -45,10 +45,10 @@ type Target struct {
 	// Manifest is the manifest of the index in parts that OpenTarget found, or nil.
 	Manifest *parts.Manifest
 
-	release func()     // ends the claim that keeps other commands from writing the file; nil without a claim
-	parent  vfs.Folder // the folder that holds the file, on a disk or in a bucket
-	name    string     // name of the file in parent
-	version string     // what fileVersion returned in OpenTarget; empty if there was no file
+	releaseClaim     func()     // ends the claim that keeps other commands from writing the file; nil without a claim
+	parent           vfs.Folder // the folder that holds the file, on a disk or in a bucket
+	name             string     // name of the file in parent
+	foundFileVersion string     // what fileVersion returned in OpenTarget; empty if there was no file
 }
 
 // OpenTarget finds what is at a path or an address. A task that works alone keeps other commands from writing that path, until Close.
@@ -59,7 +59,7 @@ func OpenTarget(ctx context.Context, address string, task parts.Task) (t *Target
 	}
 	t.parent, t.name, err = vfs.OpenParent(ctx, t.Address)
 	if err == nil && t.onDisk() && task.Alone() {
-		t.release, err = disk.Claim(t.Address)
+		t.releaseClaim, err = disk.Claim(t.Address)
 	}
 	if err != nil {
 		return nil, err
@@ -77,11 +77,11 @@ func (t *Target) onDisk() bool { return t.parent.Store() == nil }
 // survey finds what exists at Address, and chooses Folder. An existing index keeps its form. A new index is in parts if it is
 // Parquet and tasks share it.
 func (t *Target) survey(ctx context.Context) (err error) {
-	t.version, err = t.fileVersion(ctx)
+	t.foundFileVersion, err = t.fileVersion(ctx)
 	if err != nil {
 		return err
 	}
-	t.Exists = t.version != ""
+	t.Exists = t.foundFileVersion != ""
 	if !t.onDisk() || !t.Task.Alone() { // The work is done in parts. Unless Folder is changed below, they are joined into one file.
 		t.Folder = vfs.WorkName(t.Address, stagedSuffix)
 	}
@@ -128,7 +128,7 @@ func (t *Target) Old(ctx context.Context) (*Table, error) {
 // Changed reports whether the file was written since OpenTarget.
 func (t *Target) Changed(ctx context.Context) (bool, error) {
 	version, err := t.fileVersion(ctx)
-	return err == nil && version != t.version, err
+	return err == nil && version != t.foundFileVersion, err
 }
 
 // Published reports whether the index with the given plan, a hash of its model and its images, was completed since OpenTarget.
@@ -160,7 +160,7 @@ func (t *Target) Version() string {
 	if t.Manifest != nil {
 		return t.Manifest.ID + t.Manifest.Commit // Commit is random, and tells two manifests with the same ID apart.
 	}
-	return t.version
+	return t.foundFileVersion
 }
 
 // Scans is the address of the folder of scans; see scansSuffix.
@@ -202,12 +202,12 @@ func (t *Target) Scratch(m Maker, dim int) (*Partial, error) {
 func (t *Target) Publish(ctx context.Context, p *Partial, table Table) error {
 	// fill writes the new file under a temporary name. Its check comes last, directly before the file is put in place.
 	fill := func(f *os.File) error {
-		// copyTo leaves out the rows for which p has no vector. Their paths, which it returns, are not needed here.
-		if _, err := p.copyTo(f, table); err != nil {
+		// writeEmbedded leaves out the rows for which p has no vector. Their paths, which it returns, are not needed here.
+		if _, err := p.writeEmbedded(f, table); err != nil {
 			return err
 		}
 		if t.onDisk() {
-			if err := t.claimFor(f); err != nil {
+			if err := t.syncAndClaim(f); err != nil {
 				return err
 			}
 		}
@@ -216,7 +216,7 @@ func (t *Target) Publish(ctx context.Context, p *Partial, table Table) error {
 	switch {
 	case !t.onDisk():
 		// t.foundFileVersion is the object's size, a space and the store's own version. UploadIf fails if the object no longer has that.
-		_, version, _ := strings.Cut(t.version, " ")
+		_, version, _ := strings.Cut(t.foundFileVersion, " ")
 		return vfs.UploadIf(ctx, t.parent.Store(), t.name, version, fill)
 	case t.InParts():
 		return t.replaceFolder(ctx, fill)
@@ -226,10 +226,10 @@ func (t *Target) Publish(ctx context.Context, p *Partial, table Table) error {
 
 // syncAndClaim syncs the new file, and keeps other tasks from publishing their files until Close. A task that works alone has had
 // that claim since OpenTarget.
-func (t *Target) claimFor(f *os.File) error {
+func (t *Target) syncAndClaim(f *os.File) error {
 	err := f.Sync()
-	if err == nil && t.release == nil {
-		t.release, err = disk.Claim(t.Address)
+	if err == nil && t.releaseClaim == nil {
+		t.releaseClaim, err = disk.Claim(t.Address)
 	}
 	return err
 }
@@ -296,8 +296,8 @@ func asideOf(address string) string {
 
 // Close lets other commands write the file.
 func (t *Target) Close() {
-	if t.release != nil {
-		t.release()
+	if t.releaseClaim != nil {
+		t.releaseClaim()
 	}
 	_ = t.parent.Close() // Publish has reported what was written.
 }

@@ -107,7 +107,7 @@ func (t *Table) File(i int) string {
 }
 
 // fillMissingColumns gives empty labels and splits to a table that another program has saved without them.
-func (t *Table) fillIn() {
+func (t *Table) fillMissingColumns() {
 	if t.Labels == nil {
 		t.Labels = make([]string, t.Len())
 	}

@@ -124,7 +124,7 @@ func TestBeginGoesOnAfterARepeatedKey(t *testing.T) {
 	p, err := Begin(path, sample().Maker, 2, "f32")
 	require.NoError(t, err)
 	require.NoError(t, p.Add([]Key{{1}}, x))
-	clear(p.rows)
+	clear(p.rowOfKey)
 	require.NoError(t, p.Add([]Key{{1}, {2}}, []float32{1, 0, 0, 1}))
 	require.NoError(t, p.Close())
 	require.Empty(t, write(t, path, nil, nil, z))

@@ -188,7 +188,7 @@ func (b *builder) addGradient(v *value, d *buffer) {
 		return
 	}
 	if other := v.gradient; other != nil {
-		sum, n := b.temporary(v.bytes(b.rows)), v.size(b.rows)
+		sum, n := b.temporary(v.bytes(b.rows)), v.numElements(b.rows)
 		b.launch(kernelFor("add", v), kernels.Each(n), sum, d, other, n) // sum = d + other, for n elements
 		d = sum
 	}

@@ -41,12 +41,12 @@ type algorithmPerf struct {
 // convPlan holds cuDNN's descriptors of a convolution, and the algorithm of each direction once it is chosen. The arrays are
 // indexed by direction.
 type convPlan struct {
-	shape     convShape
-	x, w, y   uintptr    // descriptors of the layer's input, weights and output; the gradient of each has the same descriptor
-	conv      [3]uintptr // a descriptor for each direction, since each has its own math type
-	chosen    [3]bool
-	algorithm [3]int32
-	workspace [3]int64 // bytes of scratch memory that the algorithm needs
+	shape                     convShape
+	x, w, y                   uintptr    // descriptors of the layer's input, weights and output; the gradient of each has the same descriptor
+	conv                      [3]uintptr // a descriptor for each direction, since each has its own math type
+	chosen                    [3]bool
+	algorithm                 [3]int32
+	workspaceBytesByDirection [3]int64 // bytes of scratch memory that the algorithm needs
 }
 
 // maxPlans bounds the number of cached plans, whose descriptors take a few hundred bytes each.
@@ -140,7 +140,7 @@ func (p *convPlan) operands(direction int) [3]uintptr {
 }
 
 // directionNames has the name of each direction, for messages.
-var directions = [...]string{"forward", "data", "weights"}
+var directionNames = [...]string{"forward", "data", "weights"}
 
 // largestWorkspace is the most bytes of workspace that an algorithm may need, unless no algorithm needs so little.
 const largestWorkspace = 1 << 30
@@ -164,7 +164,7 @@ func (p *convPlan) choose(lib *dnn, direction int) error {
 	if best == nil {
 		// Refused is the kind of failure in which a library has refused a call.
 		return &Error{Refused, fmt.Sprintf("%s: cuDNN %d has no deterministic algorithm for this convolution (%s of %+v): use f32, or a newer cuDNN",
-			lib.device.name, lib.version, directions[direction], p.shape)}
+			lib.device.name, lib.version, directionNames[direction], p.shape)}
 	}
 	// The descriptor gets the math type of the chosen algorithm. In true single precision that must be fmaMath, since defaultMath would
 	// allow TF32.
@@ -174,7 +174,7 @@ func (p *convPlan) choose(lib *dnn, direction int) error {
 	if err := lib.check(call(lib.f.setMath, p.conv[direction], uintptr(best.math)), "setting the math of a convolution"); err != nil {
 		return err
 	}
-	status = call(lib.f.workspace[direction], lib.handle, descriptors[0], descriptors[1], p.conv[direction], descriptors[2], uintptr(best.algorithm), uintptr(unsafe.Pointer(&p.workspace[direction])))
+	status = call(lib.f.workspace[direction], lib.handle, descriptors[0], descriptors[1], p.conv[direction], descriptors[2], uintptr(best.algorithm), uintptr(unsafe.Pointer(&p.workspaceBytesByDirection[direction])))
 	if err := lib.check(status, "asking for a workspace"); err != nil {
 		return err
 	}
@@ -216,6 +216,6 @@ func (p *convPlan) run(lib *dnn, c *convCall, x, w, y, workspace uintptr) error 
 	// cuDNN computes out = one * result + zero * out, and takes both factors by address.
 	one, zero := uintptr(unsafe.Pointer(&lib.oneAndZero[0])), uintptr(unsafe.Pointer(&lib.oneAndZero[1]))
 	status := call(lib.f.run[c.direction], lib.handle, one, descriptors[0], a, descriptors[1], b, p.conv[c.direction],
-		uintptr(p.algorithm[c.direction]), workspace, uintptr(p.workspace[c.direction]), zero, descriptors[2], out)
-	return lib.check(status, "layer %s, %s", c.layer, directions[c.direction])
+		uintptr(p.algorithm[c.direction]), workspace, uintptr(p.workspaceBytesByDirection[c.direction]), zero, descriptors[2], out)
+	return lib.check(status, "layer %s, %s", c.layer, directionNames[c.direction])
 }

@@ -26,15 +26,15 @@ var ptx string
 // device is a GPU with what all its replicas share: the driver's context, the stream, the kernels and the handle of cuDNN.
 // A goroutine must call enter before it uses the device, so only one uses it at a time.
 type device struct {
-	mu        sync.Mutex // held from enter to leave
-	gpu       cu.Device
-	context   cu.CUContext
-	name      string // the GPU's name in messages, with its number
-	model     string // NVIDIA's name of the product
-	version   string // the newest CUDA version that the driver supports
-	stream    cu.Stream
-	module    cu.Module          // ptx, as the driver has loaded it
-	functions map[string]uintptr // the kernels of module that have been looked up, by name
+	mu            sync.Mutex // held from enter to leave
+	gpu           cu.Device
+	context       cu.CUContext
+	name          string // the GPU's name in messages, with its number
+	model         string // NVIDIA's name of the product
+	cudaVersion   string // the newest CUDA version that the driver supports
+	stream        cu.Stream
+	module        cu.Module          // ptx, as the driver has loaded it
+	kernelHandles map[string]uintptr // the kernels of module that have been looked up, by name
 	// launchKernel is the address of cuLaunchKernel. It is called directly, because the wrapper in gorgonia.org/cu copies only eight
 	// bytes of each parameter.
 	launchKernel uintptr
@@ -92,7 +92,7 @@ func streamHandle(s cu.Stream) uintptr { return uintptr(unsafe.Pointer(s.C())) }
 // openDevice prepares the GPU with a given number for use. It retains the GPU's primary context, the one that the driver shares
 // within a process, until close. machine has the driver, the libraries and the GPUs that were found on this host.
 func openDevice(precision engine.Precision, number int, machine *probe.Machine) (*device, error) {
-	d := &device{launchKernel: machine.Driver.Function("cuLaunchKernel"), functions: map[string]uintptr{}, version: machine.CUDA}
+	d := &device{launchKernel: machine.Driver.Function("cuLaunchKernel"), kernelHandles: map[string]uintptr{}, cudaVersion: machine.CUDA}
 	if err := d.identify(number, machine.Devices); err != nil {
 		return nil, err
 	}
@@ -186,8 +186,8 @@ func (d *device) free(address uintptr) error {
 }
 
 // kernelHandle returns the driver's handle of a kernel, for launchKernel. The caller must have entered the device.
-func (d *device) function(name string) (uintptr, error) {
-	if f, ok := d.functions[name]; ok {
+func (d *device) kernelHandle(name string) (uintptr, error) {
+	if f, ok := d.kernelHandles[name]; ok {
 		return f, nil
 	}
 	fn, err := d.module.Function(name)
@@ -195,6 +195,6 @@ func (d *device) function(name string) (uintptr, error) {
 		return 0, d.check(err, "finding the kernel %s", name)
 	}
 	f := *(*uintptr)(unsafe.Pointer(&fn)) // a cu.Function is the driver's handle and nothing else
-	d.functions[name] = f
+	d.kernelHandles[name] = f
 	return f, nil
 }

@@ -52,7 +52,7 @@ func (e *Engine) Name() string { return "cuda" }
 // Description names what the bits of a result depend on: the GPU model, the versions and the precision.
 func (e *Engine) Description() string {
 	d := e.device
-	return fmt.Sprintf("cuda: %s, CUDA %s, cuDNN %d, %s", d.model, d.version, d.dnn.version, e.precision)
+	return fmt.Sprintf("cuda: %s, CUDA %s, cuDNN %d, %s", d.model, d.cudaVersion, d.dnn.version, e.precision)
 }
 
 // Close releases the GPU. The engine's replicas must be closed first.

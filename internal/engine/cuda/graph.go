@@ -25,10 +25,10 @@ type value struct {
 func (v *value) area() int { return v.shape.H * v.shape.W }
 
 // numElements is the number of elements of n rows, including the padding of the channels.
-func (v *value) size(n int) int64 { return int64(n) * int64(v.area()) * int64(v.channels) }
+func (v *value) numElements(n int) int64 { return int64(n) * int64(v.area()) * int64(v.channels) }
 
 // bytes is the size of n rows in bytes.
-func (v *value) bytes(n int) int64 { return v.size(n) * elementSize(v.bf16) }
+func (v *value) bytes(n int) int64 { return v.numElements(n) * elementSize(v.bf16) }
 
 // elementSize is the size in bytes of a bfloat16, or else of a float32.
 func elementSize(bf16 bool) int64 {
@@ -66,12 +66,12 @@ func newGraph(l *layout, stage model.Stage, mode engine.Mode) (*graph, error) {
 	g.in = g.newValue(l.model.StageInput(stage), g.bf16)
 	g.in.isImage = stage == model.Backbone
 	// Only a convolution reads an image with padded channels.
-	if c, ok := first(layers).(*model.Conv); ok && g.in.isImage {
+	if c, ok := firstLayer(layers).(*model.Conv); ok && g.in.isImage {
 		g.in.channels = paddedChannels(c.In, g.bf16)
 	}
 	// importOp and exportOp convert between the caller's plain floats and the stage's element type and layout.
 	g.ops = append(g.ops, &importOp{g.in})
-	out, err := g.layers(layers, g.in)
+	out, err := g.addLayers(layers, g.in)
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +103,7 @@ func paddedChannels(c int, bf16 bool) int {
 }
 
 // firstLayer returns the first layer, or nil if there is none.
-func first(layers []model.Layer) model.Layer {
+func firstLayer(layers []model.Layer) model.Layer {
 	if len(layers) == 0 {
 		return nil
 	}
@@ -119,20 +119,20 @@ func (g *graph) newValue(s model.Shape, bf16 bool) *value {
 
 // addLayers adds a list of layers with the input x, and returns their output. A ReLU that follows a norm or a residual block is fused
 // with it. The methods below likewise append ops to g.ops, and return the output.
-func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
+func (g *graph) addLayers(layers []model.Layer, x *value) (*value, error) {
 	for i := 0; i < len(layers); i++ {
-		_, reluFollows := first(layers[i+1:]).(*model.ReLU)
+		_, reluFollows := firstLayer(layers[i+1:]).(*model.ReLU)
 		fusesReLU := false
 		var err error
 		switch l := layers[i].(type) {
 		case *model.BatchNorm, *model.GroupNorm:
 			fusesReLU = reluFollows
-			x = g.norm(l, x, nil, fusesReLU) // nil says that no shortcut is added.
+			x = g.addNorm(l, x, nil, fusesReLU) // nil says that no shortcut is added.
 		case *model.Residual:
 			fusesReLU = reluFollows
-			x, err = g.residual(l, x, fusesReLU)
+			x, err = g.addResidual(l, x, fusesReLU)
 		default:
-			x = g.layer(l, x)
+			x = g.addLayer(l, x)
 		}
 		if err != nil {
 			return nil, err
@@ -145,15 +145,15 @@ func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 }
 
 // addLayer adds a layer that is not fused with another. The global pooling and the L2 normalisation always give float32.
-func (g *graph) layer(l model.Layer, x *value) (y *value) {
+func (g *graph) addLayer(l model.Layer, x *value) (y *value) {
 	var o op
 	switch l := l.(type) {
 	case *model.Conv:
-		return g.conv(l, x)
+		return g.addConv(l, x)
 	case *model.Linear: // a convolution of a single pixel, whose channels are all values of a row
-		return g.conv(l.Conv(), g.flatten(x))
+		return g.addConv(l.Conv(), g.flatten(x))
 	case *model.ReLU:
-		return g.relu(x)
+		return g.addReLU(x)
 	case *model.MaxPool:
 		y = g.newValue(l.Output(x.shape), x.bf16)
 		o = &maxPoolOp{l: l, x: x, y: y}
@@ -174,7 +174,7 @@ func (g *graph) layer(l model.Layer, x *value) (y *value) {
 }
 
 // addConv adds a convolution. It reads a copy of its weights in the type and the channels of x, which weightsOf reserves.
-func (g *graph) conv(l *model.Conv, x *value) *value {
+func (g *graph) addConv(l *model.Conv, x *value) *value {
 	y := g.newValue(l.Output(x.shape), x.bf16)
 	// The gradient with respect to the weights needs the input.
 	x.isSaved = true
@@ -193,7 +193,7 @@ func (g *graph) flatten(x *value) *value {
 }
 
 // addNorm adds a norm. The norm also adds shortcut to its output, unless that is nil, and then applies a ReLU if relu is set.
-func (g *graph) norm(l model.Layer, x, shortcut *value, relu bool) *value {
+func (g *graph) addNorm(l model.Layer, x, shortcut *value, relu bool) *value {
 	y := g.newValue(x.shape, x.bf16)
 	// The backward pass needs x, and takes the mask of the ReLU from y.
 	x.isSaved, y.isSaved = true, relu
@@ -202,7 +202,7 @@ func (g *graph) norm(l model.Layer, x, shortcut *value, relu bool) *value {
 }
 
 // addResidual adds both branches of a block. If the main branch ends in a norm, the sum and the ReLU are fused with that norm.
-func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error) {
+func (g *graph) addResidual(l *model.Residual, x *value, relu bool) (*value, error) {
 	main := l.Main
 	var finalNorm model.Layer // nil unless the main branch ends in a norm
 	if n := len(main); n > 0 {
@@ -211,11 +211,11 @@ func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error)
 			main, finalNorm = main[:n-1], main[n-1]
 		}
 	}
-	y, err := g.layers(main, x)
+	y, err := g.addLayers(main, x)
 	if err != nil {
 		return nil, err
 	}
-	shortcut, err := g.layers(l.Shortcut, x) // An empty shortcut gives x itself.
+	shortcut, err := g.addLayers(l.Shortcut, x) // An empty shortcut gives x itself.
 	if err != nil {
 		return nil, err
 	}
@@ -224,18 +224,18 @@ func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error)
 		return nil, fmt.Errorf("layer %s adds branches of different types: this engine computes it in f32 only", l.Name)
 	}
 	if finalNorm != nil {
-		return g.norm(finalNorm, y, shortcut, relu), nil
+		return g.addNorm(finalNorm, y, shortcut, relu), nil
 	}
 	sum := g.newValue(y.shape, y.bf16)
 	g.ops = append(g.ops, &addOp{a: y, b: shortcut, y: sum})
 	if relu {
-		return g.relu(sum), nil
+		return g.addReLU(sum), nil
 	}
 	return sum, nil
 }
 
 // addReLU adds a ReLU that is not fused. Its backward pass takes the mask from the output, which is therefore saved.
-func (g *graph) relu(x *value) *value {
+func (g *graph) addReLU(x *value) *value {
 	y := g.newValue(x.shape, x.bf16)
 	y.isSaved = true
 	g.ops = append(g.ops, &reluOp{x, y})

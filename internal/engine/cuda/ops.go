@@ -107,12 +107,12 @@ func (o *flattenOp) backward(b *builder) {
 type reluOp struct{ x, y *value }
 
 func (o *reluOp) forward(b *builder) {
-	n := o.x.size(b.rows)
+	n := o.x.numElements(b.rows)
 	b.launch(kernelFor("relu", o.x), kernels.Each(n), b.allocateValue(o.y), o.x.buf, n)
 }
 
 func (o *reluOp) backward(b *builder) {
-	dy, n := b.takeGradient(o.y), o.y.size(b.rows)
+	dy, n := b.takeGradient(o.y), o.y.numElements(b.rows)
 	if o.x.isImage {
 		return
 	}
@@ -125,7 +125,7 @@ func (o *reluOp) backward(b *builder) {
 type addOp struct{ a, b, y *value }
 
 func (o *addOp) forward(b *builder) {
-	n := o.y.size(b.rows)
+	n := o.y.numElements(b.rows)
 	b.launch(kernelFor("add", o.y), kernels.Each(n), b.allocateValue(o.y), o.a.buf, o.b.buf, n)
 }
 
@@ -161,8 +161,8 @@ func (o *maxPoolOp) window(b *builder) kernels.Window {
 
 func (o *maxPoolOp) forward(b *builder) {
 	y := b.allocateValue(o.y)
-	o.argmax = b.saveForBackward(o.y.size(b.rows))
-	b.launch(kernelFor("maxpool", o.x), kernels.Each(o.y.size(b.rows)), y, o.argmax, o.x.buf, o.window(b))
+	o.argmax = b.saveForBackward(o.y.numElements(b.rows))
+	b.launch(kernelFor("maxpool", o.x), kernels.Each(o.y.numElements(b.rows)), y, o.argmax, o.x.buf, o.window(b))
 }
 
 func (o *maxPoolOp) backward(b *builder) {
@@ -171,7 +171,7 @@ func (o *maxPoolOp) backward(b *builder) {
 		return
 	}
 	dx := b.temporary(o.x.bytes(b.rows))
-	b.launch(kernelFor("maxpool_backward", o.x), kernels.Each(o.x.size(b.rows)), dx, dy, o.argmax, o.window(b))
+	b.launch(kernelFor("maxpool_backward", o.x), kernels.Each(o.x.numElements(b.rows)), dx, dy, o.argmax, o.window(b))
 	b.addGradient(o.x, dx)
 }
 
@@ -183,8 +183,8 @@ type avgMaxOp struct {
 
 func (o *avgMaxOp) forward(b *builder) {
 	y := b.allocateValue(o.y)
-	o.argmax = b.saveForBackward(indexBytes * o.y.size(b.rows))
-	b.launch(kernelFor("avgmax", o.x), kernels.Each(o.y.size(b.rows)), y, o.argmax, o.x.buf, int32(b.rows), int32(o.x.area()), int32(o.x.channels))
+	o.argmax = b.saveForBackward(indexBytes * o.y.numElements(b.rows))
+	b.launch(kernelFor("avgmax", o.x), kernels.Each(o.y.numElements(b.rows)), y, o.argmax, o.x.buf, int32(b.rows), int32(o.x.area()), int32(o.x.channels))
 }
 
 func (o *avgMaxOp) backward(b *builder) {
@@ -193,20 +193,20 @@ func (o *avgMaxOp) backward(b *builder) {
 		return
 	}
 	dx := b.temporary(o.x.bytes(b.rows))
-	b.launch(kernelFor("avgmax_backward", o.x), kernels.Each(o.x.size(b.rows)), dx, dy, o.argmax, int32(b.rows), int32(o.x.area()), int32(o.x.channels))
+	b.launch(kernelFor("avgmax_backward", o.x), kernels.Each(o.x.numElements(b.rows)), dx, dy, o.argmax, int32(b.rows), int32(o.x.area()), int32(o.x.channels))
 	b.addGradient(o.x, dx)
 }
 
 // l2Op divides rows by their L2 norms, which it saves for the backward pass. Its rows are float32 vectors, so its kernels have no variants.
 type l2Op struct {
-	x, y    *value
-	lengths *buffer
+	x, y     *value
+	rowNorms *buffer
 }
 
 func (o *l2Op) forward(b *builder) {
 	y := b.allocateValue(o.y)
-	o.lengths = b.saveForBackward(floatBytes * int64(b.rows))
-	b.launch("l2norm", kernels.Warps(b.rows), y, o.lengths, o.x.buf, int32(b.rows), int32(o.x.channels), float32(model.L2Eps))
+	o.rowNorms = b.saveForBackward(floatBytes * int64(b.rows))
+	b.launch("l2norm", kernels.Warps(b.rows), y, o.rowNorms, o.x.buf, int32(b.rows), int32(o.x.channels), float32(model.L2Eps))
 }
 
 func (o *l2Op) backward(b *builder) {
@@ -215,6 +215,6 @@ func (o *l2Op) backward(b *builder) {
 		return
 	}
 	dx := b.temporary(o.x.bytes(b.rows))
-	b.launch("l2norm_backward", kernels.Warps(b.rows), dx, dy, o.y.buf, o.lengths, int32(b.rows), int32(o.x.channels), float32(model.L2Eps))
+	b.launch("l2norm_backward", kernels.Warps(b.rows), dx, dy, o.y.buf, o.rowNorms, int32(b.rows), int32(o.x.channels), float32(model.L2Eps))
 	b.addGradient(o.x, dx)
 }

@@ -114,7 +114,7 @@ func (t *tape) forward(x engine.Input, stages []model.Stage, opt engine.Forward)
 		if err != nil {
 			return err
 		}
-		defer e.end()
+		defer e.releaseSlab()
 		if err := e.runAfter(previous, x); err != nil {
 			return err
 		}
@@ -247,7 +247,7 @@ func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backwar
 		if err != nil {
 			return nil, err
 		}
-		defer e.end()
+		defer e.releaseSlab()
 		err = e.runAfter(previous, engine.Input{Floats: dOut})
 		if err == nil && opt.Whole {
 			// The shard is complete, so its gradients are added to the exact sums.

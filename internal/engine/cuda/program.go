@@ -58,7 +58,7 @@ func (p *program) checkRows() error {
 		}
 	}
 	for _, v := range p.graph.values {
-		if v.size(p.rows) >= most {
+		if v.numElements(p.rows) >= most {
 			return fmt.Errorf("%d rows of %v are too many for one call: use fewer", p.rows, v.shape)
 		}
 	}

@@ -69,14 +69,14 @@ func (r *replica) chooseAlgorithms(p *pass) error {
 		if err != nil {
 			return err
 		}
-		p.workspaceBytes = max(p.workspaceBytes, plan.workspace[c.direction]) // A direction is the forward pass or one of the gradients.
+		p.workspaceBytes = max(p.workspaceBytes, plan.workspaceBytesByDirection[c.direction]) // A direction is the forward pass or one of the gradients.
 	}
 	p.hasAlgorithms = true
 	return nil
 }
 
 // releaseSlab returns the execution's slab to the pool.
-func (x *execution) end() { x.memory.Put(x.slab) }
+func (x *execution) releaseSlab() { x.memory.Put(x.slab) }
 
 // runNow immediately runs the commands of b, which belong to no program and need no buffers. So there is no tape, and no slab
 // to release.
@@ -134,7 +134,7 @@ type scratch struct {
 // launch starts a kernel.
 func (x *execution) launch(l *launch) error {
 	d := x.device
-	kernelHandle, err := d.function(l.kernel)
+	kernelHandle, err := d.kernelHandle(l.kernel)
 	if err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ func (q query) project(latent, weight, bias []float32) {
 }
 
 // attentionWeights returns one head's attention weight for each pixel, given the head's keys as channels x area.
-func (q query) weights(head int, keys []float32) []float64 {
+func (q query) attentionWeights(head int, keys []float32) []float64 {
 	headChannels := q.channels / q.heads // channels of a head
 	// p first has the scaled products of query and keys, which the next two loops turn into their softmax. Subtracting the
 	// largest keeps Exp from overflowing.
@@ -93,7 +93,7 @@ func (p assembler) attentionPool(l *model.AttentionPool, x *gg.Node, in model.Sh
 	forward := func(y, x []float32) {
 		q.project(p.net.param(l.Latent), p.net.param(l.Q), p.net.param(l.B))
 		eachHead(x, func(head, outAt int, keys, values []float32, _ int) {
-			weights := q.weights(head, keys)
+			weights := q.attentionWeights(head, keys)
 			for i := range headChannels {
 				var sum float64
 				for t, w := range weights {
@@ -108,7 +108,7 @@ func (p assembler) attentionPool(l *model.AttentionPool, x *gg.Node, in model.Sh
 		// dq is the gradient with respect to each row's query. The gradients of the parameters follow from it.
 		dq := make([]float32, p.n*c)
 		eachHead(x, func(head, outAt int, keys, values []float32, _ int) {
-			ds := q.scoreGradient(q.weights(head, keys), values, dy[outAt:][:headChannels])
+			ds := q.scoreGradient(q.attentionWeights(head, keys), values, dy[outAt:][:headChannels])
 			for i := range headChannels {
 				var sum float64
 				for t, d := range ds {
@@ -123,7 +123,7 @@ func (p assembler) attentionPool(l *model.AttentionPool, x *gg.Node, in model.Sh
 			return
 		}
 		eachHead(x, func(head, outAt int, keys, values []float32, keysAt int) {
-			weights, dy := q.weights(head, keys), dy[outAt:][:headChannels]
+			weights, dy := q.attentionWeights(head, keys), dy[outAt:][:headChannels]
 			for t, ds := range q.scoreGradient(weights, values, dy) {
 				for i := range headChannels {
 					dx[keysAt+i*area+t] = float32(ds * q.vector[head*headChannels+i]) // the key

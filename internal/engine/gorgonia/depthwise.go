@@ -15,8 +15,8 @@ func (p assembler) depthwise(l *model.Depthwise, x *gg.Node, in model.Shape) (*g
 	lines := func(tap int, do func(from, to, n int)) {
 		ky, kx := tap/l.Kernel, tap%l.Kernel
 		// The tap falls into the input, and not into the padding, for the output pixels [y0, y1) x [x0, x1).
-		y0, y1 := w.inside(ky, in.H, in.H)
-		x0, x1 := w.inside(kx, in.W, in.W)
+		y0, y1 := w.insideRange(ky, in.H, in.H)
+		x0, x1 := w.insideRange(kx, in.W, in.W)
 		for y := y0; y < y1 && x0 < x1; y++ {
 			inY, inX := y+ky-w.pad, x0+kx-w.pad
 			do(inY*in.W+inX, y*in.W+x0, x1-x0)

@@ -62,17 +62,17 @@ func (l *library) Description() string {
 }
 
 // Open implements engine.Engine.
-func (l *library) Open(c engine.Config) (engine.Replica, error) { return host.Open(c, l.open) }
+func (l *library) Open(c engine.Config) (engine.Replica, error) { return host.Open(c, l.openNetwork) }
 
 // openNetwork prepares a network that computes in place on the blocks of mem. Its programs are built when they are first needed.
-func (l *library) open(m *model.Network, mem *host.Memory, threads int) (host.Net, error) {
+func (l *library) openNetwork(m *model.Network, mem *host.Memory, threads int) (host.Net, error) {
 	if err := errors.Join(l.checkRegistered(m.Backbone), l.checkRegistered(m.Head)); err != nil {
 		return nil, fmt.Errorf("gorgonia: opening %s: %w", m.Name, err)
 	}
 	threads = max(1, threads)
 	return &network{
 		model: m, mem: mem, threads: threads, blas: l.blas, custom: l.custom,
-		scratches: make([][]float32, threads), idle: map[key][]*program{},
+		scratches: make([][]float32, threads), idlePrograms: map[key][]*program{},
 	}, nil
 }
 
@@ -103,9 +103,9 @@ type network struct {
 	blas    gemm
 	custom  map[string]Builder // see library.custom
 
-	arena     arena              // a pool of float buffers for activations
-	scratches [][]float32        // a buffer for each worker of parallel.For
-	idle      map[key][]*program // the programs that no tape is using
+	arena        arena              // a pool of float buffers for activations
+	scratches    [][]float32        // a buffer for each worker of parallel.For
+	idlePrograms map[key][]*program // the programs that no tape is using
 }
 
 // maxKeys bounds the number of keys whose programs are cached. A run needs two stages in two modes, each with two numbers of rows,
@@ -144,7 +144,7 @@ func (net *network) Forward(stage model.Stage, mode engine.Mode, x []float32, n 
 	}
 	t := &tape{p: p}
 	// The factors of stochastic depth are copied, because the backward pass needs those of this forward pass.
-	p.keep = slices.Clone(net.mem.Keep)
+	p.depthFactors = slices.Clone(net.mem.Keep)
 	if mode != engine.Eval { // The backward pass reads the input, but the caller may reuse x after this call.
 		t.x = net.arena.get(len(x))
 		copy(t.x, x)
@@ -159,8 +159,8 @@ func (net *network) Forward(stage model.Stage, mode engine.Mode, x []float32, n 
 
 // acquire takes an idle program for k, or builds one.
 func (net *network) acquire(k key) (*program, error) {
-	if list := net.idle[k]; len(list) > 0 {
-		net.idle[k] = list[:len(list)-1]
+	if list := net.idlePrograms[k]; len(list) > 0 {
+		net.idlePrograms[k] = list[:len(list)-1]
 		return list[len(list)-1], nil
 	}
 	// A new program may need buffers of other sizes, so the idle buffers are dropped.
@@ -171,10 +171,10 @@ func (net *network) acquire(k key) (*program, error) {
 // giveBack caches a program for the next forward pass with the same key. A key beyond maxKeys empties the cache first.
 func (net *network) giveBack(p *program) {
 	p.reset() // This returns the program's buffers to the arena.
-	if net.idle[p.key] == nil && len(net.idle) == maxKeys {
-		clear(net.idle)
+	if net.idlePrograms[p.key] == nil && len(net.idlePrograms) == maxKeys {
+		clear(net.idlePrograms)
 	}
-	net.idle[p.key] = append(net.idle[p.key], p)
+	net.idlePrograms[p.key] = append(net.idlePrograms[p.key], p)
 }
 
 // Backward implements host.Net. dOut is the gradient of the tape's output. ready, if not nil, is called with each range of the gradients

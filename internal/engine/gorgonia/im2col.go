@@ -23,7 +23,7 @@ func (w window) pointwise() bool { return w.kernel == 1 && w.stride == 1 && w.pa
 
 // insideRange returns the range [lo, hi) of output positions along one axis at which the kernel's position k falls into the input, and
 // not into the padding. The range may be empty.
-func (w window) inside(k, inLength, outLength int) (lo, hi int) {
+func (w window) insideRange(k, inLength, outLength int) (lo, hi int) {
 	// The input position is within [0, inLength) if o*stride is from leastOffset to mostOffset. lo rounds up, and hi rounds down.
 	if leastOffset := w.pad - k; leastOffset > 0 {
 		lo = (leastOffset + w.stride - 1) / w.stride
@@ -39,19 +39,19 @@ func (w window) inside(k, inLength, outLength int) (lo, hi int) {
 
 // tap is one position of the kernel, in any channel.
 type tap struct {
-	y0, y1, x0, x1 int // the output positions [y0, y1) x [x0, x1) at which the tap falls into the input
-	first          int // the index in a channel of the input that the tap sees at (y0, x0)
+	y0, y1, x0, x1  int // the output positions [y0, y1) x [x0, x1) at which the tap falls into the input
+	firstInputIndex int // the index in a channel of the input that the tap sees at (y0, x0)
 }
 
 // tapAt returns the tap with the row-major index k. It is zero if the tap sees padding only.
 func (w window) tapAt(k int) (t tap) {
 	ky, kx := k/w.kernel, k%w.kernel
-	t.y0, t.y1 = w.inside(ky, w.in.H, w.out.H)
-	t.x0, t.x1 = w.inside(kx, w.in.W, w.out.W)
+	t.y0, t.y1 = w.insideRange(ky, w.in.H, w.out.H)
+	t.x0, t.x1 = w.insideRange(kx, w.in.W, w.out.W)
 	if t.y0 == t.y1 || t.x0 == t.x1 {
 		return tap{}
 	}
-	t.first = (t.y0*w.stride-w.pad+ky)*w.in.W + t.x0*w.stride - w.pad + kx
+	t.firstInputIndex = (t.y0*w.stride-w.pad+ky)*w.in.W + t.x0*w.stride - w.pad + kx
 	return t
 }
 
@@ -78,7 +78,7 @@ func (w *window) columnRow(dst, plane []float32, t *tap) {
 	clear(dst)
 	for oy := t.y0; oy < t.y1; oy++ {
 		line := dst[oy*width+t.x0 : oy*width+t.x1]
-		at := t.first + (oy-t.y0)*stride*w.in.W
+		at := t.firstInputIndex + (oy-t.y0)*stride*w.in.W
 		if stride == 1 {
 			copy(line, plane[at:])
 			continue
@@ -95,7 +95,7 @@ func shiftedRow(dst, plane []float32, width int, t *tap) {
 	// lo is the first output position at which the tap sees the input, and hi is just behind the last.
 	lo, hi := t.y0*width+t.x0, (t.y1-1)*width+t.x1
 	clear(dst[:lo])
-	copy(dst[lo:hi], plane[t.first:])
+	copy(dst[lo:hi], plane[t.firstInputIndex:])
 	clear(dst[hi:])
 	// Counted from lo, each line has x1 - x0 right values. The rest of its width belongs to the padding, but has got values from the
 	// edges of the input. Each such column is cleared in all lines.
@@ -124,7 +124,7 @@ func (w *window) imageRow(plane, src []float32, t *tap) {
 	width, stride := w.out.W, w.stride
 	for oy := t.y0; oy < t.y1; oy++ {
 		line := src[oy*width+t.x0 : oy*width+t.x1]
-		at := t.first + (oy-t.y0)*stride*w.in.W
+		at := t.firstInputIndex + (oy-t.y0)*stride*w.in.W
 		if stride == 1 {
 			dst := plane[at : at+len(line)]
 			for i, v := range line {

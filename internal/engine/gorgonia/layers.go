@@ -149,7 +149,7 @@ func (p assembler) back(name string, x *gg.Node, run func(dx []float32, values [
 // unary adds an op with one input, and its backward pass (see back). backward computes dx from x and dy, and may use what forward left
 // in captured variables. learned lists the parameters that both functions read in place.
 func (p assembler) unary(name string, x *gg.Node, out model.Shape, forward func(y, x []float32), backward func(dx, x, dy []float32), learned ...model.Ref) (*gg.Node, error) {
-	o := &op{name: name, out: p.rows(out), learned: learned}
+	o := &op{name: name, out: p.batchShape(out), learned: learned}
 	o.run = func(y []float32, in [][]float32) error {
 		forward(y, in[0])
 		return nil

@@ -18,7 +18,7 @@ func open(t testing.TB, l *library, m *model.Network) (*network, *host.Memory) {
 		Buffers: make([]float32, m.NumBuffers()), BufferSums: make([]float32, m.NumBuffers()),
 	}
 	m.Init(mem.Params, mem.Buffers, 1)
-	net, err := l.open(m, mem, 2)
+	net, err := l.openNetwork(m, mem, 2)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, net.Close()) })
 	return net.(*network), mem
@@ -39,7 +39,7 @@ func TestArenaIsReused(t *testing.T) {
 	const n = 8
 	x := noise(random.Of(1, random.Test), n*m.Input.Size())
 	nodes := func(net *network) (floats int) {
-		for _, list := range net.idle {
+		for _, list := range net.idlePrograms {
 			for _, p := range list {
 				for _, o := range p.ops {
 					floats += o.out.TotalSize()
@@ -73,7 +73,7 @@ func TestProgramsAreBounded(t *testing.T) {
 		require.NoError(t, err)
 		tape.Release()
 	}
-	assert.Len(t, net.idle, maxKeys)
+	assert.Len(t, net.idlePrograms, maxKeys)
 }
 
 // Several networks may be built and run at the same time, each by one goroutine.

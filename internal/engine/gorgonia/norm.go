@@ -21,16 +21,16 @@ import (
 // Gorgonia's BatchNorm has no gradient in evaluation mode and keeps its statistics where the caller
 // cannot fold them over workers, so it is not used.
 type norm struct {
-	p        assembler   // the program that the layer is part of; p.n is its number of rows
-	name     string      // the name of the layer
-	w, b     model.Ref   // the weight and the bias of each channel
-	shape    model.Shape // the shape of one row
-	area     int         // the number of values in a plane
-	kind     normKind
-	groups   int       // number of groups, for groupKind
-	mean     model.Ref // the buffer of the running mean, for batchKind and fixedKind
-	variance model.Ref // the buffer of the running variance, likewise
-	relu     bool      // a ReLU follows, and is computed in the same pass
+	p               assembler   // the program that the layer is part of; p.n is its number of rows
+	name            string      // the name of the layer
+	w, b            model.Ref   // the weight and the bias of each channel
+	shape           model.Shape // the shape of one row
+	area            int         // the number of values in a plane
+	kind            normKind
+	groups          int       // number of groups, for groupKind
+	runningMean     model.Ref // the buffer of the running mean, for batchKind and fixedKind
+	runningVariance model.Ref // the buffer of the running variance, likewise
+	relu            bool      // a ReLU follows, and is computed in the same pass
 
 	mu, inv []float32 // the mean and the inverse deviation of each plane, set by forward
 
@@ -59,7 +59,7 @@ func (p assembler) batchNorm(l *model.BatchNorm, x *gg.Node, in model.Shape, rel
 	if p.mode == engine.Train && p.net.model.Live(l) {
 		kind = batchKind
 	}
-	return p.norm(&norm{name: l.Name, w: l.W, b: l.B, kind: kind, mean: l.Mean, variance: l.Var, relu: relu}, x, in)
+	return p.norm(&norm{name: l.Name, w: l.W, b: l.B, kind: kind, runningMean: l.Mean, runningVariance: l.Var, relu: relu}, x, in)
 }
 
 // norm completes layer for inputs of the shape in, and adds it to the graph as one operation on x.
@@ -68,7 +68,7 @@ func (p assembler) norm(layer *norm, x *gg.Node, in model.Shape) (*gg.Node, erro
 	layer.mu, layer.inv = make([]float32, p.n*in.C), make([]float32, p.n*in.C)
 	layer.sumDy, layer.sumDyXhat = make([]float32, p.n*in.C), make([]float32, p.n*in.C)
 	// out is the shape of the output, and learned lists the parameters on which it depends. diff adds the backward pass to the graph.
-	o := &op{name: layer.name, out: p.rows(in), run: layer.forward, learned: []model.Ref{layer.w, layer.b}}
+	o := &op{name: layer.name, out: p.batchShape(in), run: layer.forward, learned: []model.Ref{layer.w, layer.b}}
 	o.diff = func(inputs gg.Nodes, y, dy *gg.Node) (gg.Nodes, error) {
 		// p.back adds an op for the gradient with respect to its second argument. That op calls layer.backward with the values of
 		// the last three arguments.
@@ -79,7 +79,7 @@ func (p assembler) norm(layer *norm, x *gg.Node, in model.Shape) (*gg.Node, erro
 }
 
 // eachPlane calls do for every plane, over the threads. i is the index of the plane, and [lo, hi) is the range of its values.
-func (n *norm) planes(do func(i, channel, lo, hi int)) {
+func (n *norm) eachPlane(do func(i, channel, lo, hi int)) {
 	parallel.For(n.p.net.threads, n.p.n*n.shape.C, func(_, i int) {
 		do(i, i%n.shape.C, i*n.area, (i+1)*n.area)
 	})
@@ -88,10 +88,10 @@ func (n *norm) planes(do func(i, channel, lo, hi int)) {
 // forward computes y from in[0], the only input of the op. It leaves mu and inv for backward.
 func (n *norm) forward(y []float32, in [][]float32) error {
 	x, w, b := in[0], n.p.net.param(n.w), n.p.net.param(n.b)
-	if err := n.statistics(x); err != nil {
+	if err := n.setStatistics(x); err != nil {
 		return err
 	}
-	n.planes(func(i, c, lo, hi int) {
+	n.eachPlane(func(i, c, lo, hi int) {
 		scale := w[c] * n.inv[i]
 		shift := b[c] - n.mu[i]*scale
 		dst, src := y[lo:hi], x[lo:hi]
@@ -109,10 +109,10 @@ func (n *norm) forward(y []float32, in [][]float32) error {
 }
 
 // setStatistics sets mu and inv of every plane. A live batch norm also adds to the sums for its running statistics.
-func (n *norm) statistics(x []float32) error {
+func (n *norm) setStatistics(x []float32) error {
 	C := n.shape.C
 	if n.kind == fixedKind {
-		mean, variance := n.p.net.buffer(n.mean), n.p.net.buffer(n.variance)
+		mean, variance := n.p.net.buffer(n.runningMean), n.p.net.buffer(n.runningVariance)
 		for i := range n.mu {
 			n.mu[i] = mean[i%C]
 			n.inv[i] = float32(1 / math.Sqrt(float64(variance[i%C])+model.NormEps))
@@ -124,7 +124,7 @@ func (n *norm) statistics(x []float32) error {
 	}
 	// The dot product of a plane with itself is the sum of its squares.
 	sums := make([]sumAndDot, n.p.n*C)
-	n.planes(func(i, _, lo, hi int) { sums[i] = dotSums(x[lo:hi], x[lo:hi]) })
+	n.eachPlane(func(i, _, lo, hi int) { sums[i] = dotSums(x[lo:hi], x[lo:hi]) })
 	// members are the planes of one set. For a batch norm, setIndex is the channel.
 	for setIndex, members := range n.sets() {
 		var sum, squares float64
@@ -141,8 +141,8 @@ func (n *norm) statistics(x []float32) error {
 		// bufferSum adds up the statistics of the forward passes. The engine's caller folds these sums into the running statistics,
 		// which have the unbiased variance.
 		if n.kind == batchKind {
-			n.p.net.bufferSum(n.mean)[setIndex] += float32(mean)
-			n.p.net.bufferSum(n.variance)[setIndex] += float32(variance * valueCount / (valueCount - 1))
+			n.p.net.bufferSum(n.runningMean)[setIndex] += float32(mean)
+			n.p.net.bufferSum(n.runningVariance)[setIndex] += float32(variance * valueCount / (valueCount - 1))
 		}
 	}
 	return nil
@@ -188,7 +188,7 @@ func (n *norm) sets() []planeSet {
 // are fixed. Behind a ReLU dy counts only where y > 0.
 func (n *norm) backward(dx []float32, from [][]float32) {
 	x, y, dy := from[0], from[1], from[2]
-	n.planes(func(i, _, lo, hi int) {
+	n.eachPlane(func(i, _, lo, hi int) {
 		var s sumAndDot
 		if n.relu {
 			s = gatedSums(x[lo:hi], y[lo:hi], dy[lo:hi])
@@ -266,7 +266,7 @@ func gatedSums(x, y, d []float32) sumAndDot {
 // inputGrad computes dx = a dy + b x + c with three numbers per plane. Behind a ReLU, gate takes dy as 0 where y is not above 0.
 func (n *norm) inputGrad(dx, x, y, dy []float32) {
 	coef := n.coefficients(n.p.net.param(n.w))
-	n.planes(func(i, _, lo, hi int) {
+	n.eachPlane(func(i, _, lo, hi int) {
 		a, b, c := coef[i][0], coef[i][1], coef[i][2]
 		dst, x, y, dy := dx[lo:hi], x[lo:hi], y[lo:hi], dy[lo:hi]
 		if !n.relu {

@@ -38,12 +38,12 @@ type op struct {
 
 	// inputs has the op that computes each input, or nil if the input is not an op. inputTypes and inputValues have Gorgonia's type
 	// of each input and its values in the present run. buf is the output, while it is borrowed from the arena.
-	inputs []*op
-	types  []hm.Type
-	uses   int // number of consumers; if negative, the output is kept until the program is reset
-	left   int // consumers that have yet to run in this pass
-	buf    []float32
-	views  [][]float32
+	inputs      []*op
+	inputTypes  []hm.Type
+	uses        int // number of consumers; if negative, the output is kept until the program is reset
+	pendingUses int // consumers that have yet to run in this pass
+	buf         []float32
+	inputValues [][]float32
 }
 
 // apply adds o to the graph, and returns its node. children are the nodes of its inputs.
@@ -54,15 +54,15 @@ func (p assembler) apply(o *op, children ...*gg.Node) (*gg.Node, error) {
 	for _, c := range children {
 		producer, _ := c.Op().(*op) // It is nil for an input of the graph, and for Gorgonia's own operations.
 		o.inputs = append(o.inputs, producer)
-		o.types = append(o.types, c.Type())
+		o.inputTypes = append(o.inputTypes, c.Type())
 	}
-	o.views = make([][]float32, len(children))
+	o.inputValues = make([][]float32, len(children))
 	node, err := gg.ApplyOp(o, children...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", o.name, err)
 	}
 	p.ops = append(p.ops, o)
-	o.idle = p.idle // SymDiff sets p.idle while it adds the backward pass of a frozen node.
+	o.idle = p.addsIdleOps // SymDiff sets p.idle while it adds the backward pass of a frozen node.
 	// The node needs no gradient if neither its own parameters nor anything before it is trained.
 	trainedBefore := slices.ContainsFunc(children, func(c *gg.Node) bool { return !p.frozen[c] })
 	p.frozen[node] = !p.net.model.Trains(o.learned...) && !trainedBefore
@@ -77,30 +77,30 @@ func (o *op) Do(values ...gg.Value) (gg.Value, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", o.name, err)
 		}
-		o.views[i] = x
+		o.inputValues[i] = x
 	}
 	o.release() // The op may still hold its output of an earlier run.
 	// An idle op still needs an output of the right shape, for Gorgonia to pass on.
 	o.buf = o.p.net.arena.get(o.out.TotalSize())
-	o.left = o.uses
+	o.pendingUses = o.uses
 	y := o.buf
 	if !o.idle {
-		if err := o.run(y, o.views); err != nil {
+		if err := o.run(y, o.inputValues); err != nil {
 			return nil, err
 		}
 	}
-	o.consume()
+	o.releaseInputs()
 	return tensor.New(tensor.WithShape(o.out...), tensor.WithBacking(y)), nil
 }
 
 // releaseInputs tells the inputs that this op has run. An input whose last consumer it was returns its buffer to the arena.
-func (o *op) consume() {
+func (o *op) releaseInputs() {
 	for _, in := range o.inputs {
 		if in == nil || in.uses < 0 {
 			continue
 		}
-		in.left--
-		if in.left == 0 {
+		in.pendingUses--
+		if in.pendingUses == 0 {
 			in.release()
 		}
 	}
@@ -128,13 +128,13 @@ func floats(v gg.Value) ([]float32, error) {
 }
 
 // Arity is the number of inputs.
-func (o *op) Arity() int { return len(o.types) }
+func (o *op) Arity() int { return len(o.inputTypes) }
 
 // Type is the function type that Gorgonia unifies with the inputs' types.
 func (o *op) Type() hm.Type {
 	out := gg.TensorType{Dims: len(o.out), Of: tensor.Float32}
 	// The limit on the capacity makes append copy the types.
-	return hm.NewFnType(append(o.types[:len(o.types):len(o.types)], out)...)
+	return hm.NewFnType(append(o.inputTypes[:len(o.inputTypes):len(o.inputTypes)], out)...)
 }
 
 // InferShape returns the output's shape.
@@ -166,7 +166,7 @@ func (o *op) Hashcode() uint32 {
 func (o *op) String() string { return o.name }
 
 // DiffWRT says by which inputs the op can be differentiated: all or none.
-func (o *op) DiffWRT(int) []bool { return slices.Repeat([]bool{o.diff != nil}, len(o.types)) }
+func (o *op) DiffWRT(int) []bool { return slices.Repeat([]bool{o.diff != nil}, len(o.inputTypes)) }
 
 // SymDiff lets the op build its own gradient.
 func (o *op) SymDiff(in gg.Nodes, out, grad *gg.Node) (gg.Nodes, error) {
@@ -174,7 +174,7 @@ func (o *op) SymDiff(in gg.Nodes, out, grad *gg.Node) (gg.Nodes, error) {
 		return nil, fmt.Errorf("%s cannot be differentiated", o.name)
 	}
 	// The ops that diff adds for a frozen node must be in the graph, but compute nothing.
-	o.p.idle = o.p.frozen[out]
-	defer func() { o.p.idle = false }()
+	o.p.addsIdleOps = o.p.frozen[out]
+	defer func() { o.p.addsIdleOps = false }()
 	return o.diff(in, out, grad)
 }

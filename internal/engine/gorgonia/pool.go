@@ -51,7 +51,7 @@ func (w window) maxPlane(y []float32, argmax []int32, x []float32) {
 			maxAt := y0*w.in.W + x0
 			for iy := y0; iy < y1; iy++ {
 				for j := iy*w.in.W + x0; j < iy*w.in.W+x1; j++ {
-					maxAt = larger(x, maxAt, j)
+					maxAt = indexOfLarger(x, maxAt, j)
 				}
 			}
 			y[oy*w.out.W+ox], argmax[oy*w.out.W+ox] = x[maxAt], int32(maxAt)
@@ -61,7 +61,7 @@ func (w window) maxPlane(y []float32, argmax []int32, x []float32) {
 
 // indexOfLarger returns j if x[j] > x[i], otherwise i. It selects an integer because the compiler does that
 // without a branch, which would be mispredicted half of the time.
-func larger(x []float32, i, j int) int {
+func indexOfLarger(x []float32, i, j int) int {
 	if x[j] > x[i] {
 		i = j
 	}

@@ -34,20 +34,20 @@ type program struct {
 	graph *gg.ExprGraph
 	x     *gg.Node // the stage's input
 
-	tapped gg.Nodes          // the parameters of a user's layers (custom.go), whose gradients Gorgonia must derive
-	frozen map[*gg.Node]bool // nodes that depend on nothing trained, and so need no gradient
-	idle   bool              // set while the backward ops of a frozen node are added; they will compute nothing
-	ops    []*op             // this package's operations in the graph; assembler.apply adds them
-	vm     gg.VM             // Gorgonia's tape machine
-	dx     *op               // computes the gradient with respect to the input, if there is a backward pass
+	tapped      gg.Nodes          // the parameters of a user's layers (custom.go), whose gradients Gorgonia must derive
+	frozen      map[*gg.Node]bool // nodes that depend on nothing trained, and so need no gradient
+	addsIdleOps bool              // set while the backward ops of a frozen node are added; they will compute nothing
+	ops         []*op             // this package's operations in the graph; assembler.apply adds them
+	vm          gg.VM             // Gorgonia's tape machine
+	dx          *op               // computes the gradient with respect to the input, if there is a backward pass
 
 	// out is the output of the forward pass; the caller must not use it after reset.
 	// dOut and ready are the arguments of backward, and are set only while it runs.
-	out    []float32
-	paused bool // the forward pass has reached the pause
-	dOut   []float32
-	ready  func(lo, hi int)
-	keep   []float32 // factors of stochastic depth, set before forward; see engine.Forward.Keep
+	out          []float32
+	paused       bool // the forward pass has reached the pause
+	dOut         []float32
+	ready        func(lo, hi int)
+	depthFactors []float32 // factors of stochastic depth, set before forward; see engine.Forward.Keep
 }
 
 // errPause stops the machine after the forward pass. It is no failure.
@@ -78,8 +78,8 @@ func (net *network) buildProgram(k key, salt uint32) (p *program, err error) {
 	p = &program{key: k, salt: salt, net: net, graph: gg.NewGraph(), frozen: map[*gg.Node]bool{}}
 	inputShape := net.model.StageInput(k.stage)
 	// The input has 4 dimensions: rows, channels, height and width.
-	p.x = gg.NewTensor(p.graph, gg.Float32, 4, gg.WithShape(p.rows(inputShape)...), gg.WithName("x"))
-	p.frozen[p.x] = !p.wantsInput()
+	p.x = gg.NewTensor(p.graph, gg.Float32, 4, gg.WithShape(p.batchShape(inputShape)...), gg.WithName("x"))
+	p.frozen[p.x] = !p.wantsInputGradient()
 	// The assembler adds the ops of the stage's layers to the graph. y is the node of their output.
 	y, _, err := assembler{p}.layers(net.model.Layers(k.stage), p.x, inputShape)
 	if err != nil {
@@ -100,7 +100,7 @@ func (net *network) buildProgram(k key, salt uint32) (p *program, err error) {
 }
 
 // batchShape returns the shape of the program's n rows, if each row has the shape s.
-func (p *program) rows(s model.Shape) tensor.Shape { return tensor.Shape{p.n, s.C, s.H, s.W} }
+func (p *program) batchShape(s model.Shape) tensor.Shape { return tensor.Shape{p.n, s.C, s.H, s.W} }
 
 // differentiate puts the pause after the output, and has Gorgonia derive the gradients with respect to the input and to
 // all parameters of a user's graph. This package's ops add the gradients of their own parameters as they run.
@@ -118,18 +118,18 @@ func (p *program) differentiate(y *gg.Node) error {
 	if err != nil {
 		return err
 	}
-	return p.collect(grads[0]) // The first gradient is that of p.x. The ops of a user's parameters add the others themselves.
+	return p.keepInputGradient(grads[0]) // The first gradient is that of p.x. The ops of a user's parameters add the others themselves.
 }
 
 // wantsInputGradient reports whether backward returns a gradient. The head passes one back to the backbone, whose own input, the
 // images, needs none.
-func (p *program) wantsInput() bool { return p.stage == model.Head }
+func (p *program) wantsInputGradient() bool { return p.stage == model.Head }
 
 // keepInputGradient ends the graph in an op that holds the gradient with respect to the input.
-func (p *program) collect(dx *gg.Node) error {
+func (p *program) keepInputGradient(dx *gg.Node) error {
 	p.dx = &op{name: "input'", out: dx.Shape()} // The prime marks an op of the backward pass.
 	p.dx.run = func(dst []float32, in [][]float32) error {
-		if p.wantsInput() {
+		if p.wantsInputGradient() {
 			copy(dst, in[0])
 		}
 		return nil
@@ -225,7 +225,7 @@ func (p *program) backward(dOut []float32, ready func(lo, hi int)) ([]float32, e
 	p.dOut, p.ready = dOut, ready
 	err := p.vm.RunAll()
 	p.dOut, p.ready = nil, nil
-	if err != nil || !p.wantsInput() {
+	if err != nil || !p.wantsInputGradient() {
 		return nil, err
 	}
 	return p.dx.buf, nil

@@ -24,7 +24,7 @@ func gate(d, y float32) float32 {
 
 // relu adds max(x, 0). The backward pass takes the sign from the output.
 func (p assembler) relu(name string, x *gg.Node, shape model.Shape) (*gg.Node, error) {
-	o := &op{name: name, out: p.rows(shape)}
+	o := &op{name: name, out: p.batchShape(shape)}
 	o.run = func(y []float32, in [][]float32) error {
 		spans(p.net.threads, len(y), func(lo, hi int) {
 			src := in[0][lo:hi]
@@ -53,7 +53,7 @@ func (p assembler) reluBack(name string, x, y, dy *gg.Node) (gg.Nodes, error) {
 // add adds the sum of two branches, followed by a ReLU if asked for: one pass over memory instead of
 // two.
 func (p assembler) add(name string, a, b *gg.Node, shape model.Shape, relu bool) (*gg.Node, error) {
-	o := &op{name: name, out: p.rows(shape)}
+	o := &op{name: name, out: p.batchShape(shape)}
 	o.run = func(y []float32, in [][]float32) error {
 		spans(p.net.threads, len(y), func(lo, hi int) {
 			dst, a, b := y[lo:hi], in[0][lo:hi], in[1][lo:hi]

@@ -32,7 +32,7 @@ func (p assembler) tokens(l *model.Tokens, x *gg.Node, in model.Shape) (*gg.Node
 		}
 	}
 	// learned lists the parameters on which the output depends. run is the forward pass, and values[0] is its input, x.
-	o := &op{name: "tokens", out: p.rows(l.Output(in)), learned: refs}
+	o := &op{name: "tokens", out: p.batchShape(l.Output(in)), learned: refs}
 	o.run = func(y []float32, values [][]float32) error {
 		parallel.For(p.net.threads, p.n*in.C, func(_, plane int) {
 			dst, c := y[plane*allTokens:][:allTokens], plane%in.C
@@ -192,15 +192,15 @@ func (p assembler) pad(l *model.Pad, x *gg.Node, in model.Shape) (*gg.Node, erro
 }
 
 // drop adds stochastic depth: it multiplies each row by its factor, which is 0 if the row skips the residual branch. branch is the
-// index of that branch among those that can be dropped. p.keep has the factors as [branch][row], or is nil for all ones. It is set
+// index of that branch among those that can be dropped. p.depthFactors has the factors as [branch][row], or is nil for all ones. It is set
 // before each forward pass, from engine.Forward.Keep.
 func (p assembler) drop(branch int, x *gg.Node, shape model.Shape) (*gg.Node, error) {
 	size := shape.Size()
 	multiply := func(dst, src []float32) {
 		for i := range p.n {
 			factor := float32(1)
-			if p.keep != nil {
-				factor = p.keep[branch*p.n+i]
+			if p.depthFactors != nil {
+				factor = p.depthFactors[branch*p.n+i]
 			}
 			for j, v := range src[i*size:][:size] {
 				dst[i*size+j] = factor * v

@@ -33,7 +33,7 @@ func bind(library string, functions map[string]any) bool {
 
 // initDriver initialises the driver, which may be repeated, and must precede any other call of it. It returns the number of GPUs, or the
 // driver's error code. Both are 0 without a driver.
-func start() (gpus int, code int32) {
+func initDriver() (gpus int, code int32) {
 	var initialize func(flags uint32) int32
 	var count func(n *int32) int32
 	if !bind(driverName, map[string]any{"cuInit": &initialize, "cuDeviceGetCount": &count}) {
@@ -52,7 +52,7 @@ func start() (gpus int, code int32) {
 
 // Count initialises the driver, and returns the number of GPUs. It is 0 if the driver is missing or fails.
 func Count() int {
-	gpus, _ := start()
+	gpus, _ := initDriver()
 	return gpus
 }
 
@@ -73,7 +73,7 @@ func GPUs() []GPU {
 		device := int32(i)
 		var nameBuffer [128]byte
 		if hasNames && getName(&nameBuffer[0], int32(len(nameBuffer)-1), device) == 0 {
-			gpus[i].Name = terminated(nameBuffer[:])
+			gpus[i].Name = fromCString(nameBuffer[:])
 		}
 		var id [16]byte
 		if hasUUIDs && getUUID(&id, device) == 0 && id != [16]byte{} {
@@ -97,16 +97,16 @@ func withoutRepeatedUUIDs(gpus []GPU) []GPU {
 }
 
 // fromCString returns the text before the first zero byte.
-func terminated(text []byte) string {
+func fromCString(text []byte) string {
 	text, _, _ = bytes.Cut(text, []byte{0})
 	return string(text)
 }
 
 // These are values of CUdevice_attribute in cuda.h.
 const (
-	integrated      = 18  // 1 if the GPU shares the memory of the host
-	capabilityMajor = 75  // the major number of the compute capability
-	hasVMM          = 102 // 1 if the GPU supports virtual memory management
+	attributeIntegrated = 18  // 1 if the GPU shares the memory of the host
+	capabilityMajor     = 75  // the major number of the compute capability
+	attributeHasVMM     = 102 // 1 if the GPU supports virtual memory management
 )
 
 // attributeOf returns an attribute of a GPU, and whether the driver has reported it.
@@ -134,8 +134,8 @@ func anyGPU(attribute, value int32) bool {
 
 // VMMFails reports whether XLA cannot allocate with virtual memory management (VMM) here. Virtual GPUs lack VMM. Under WSL 2,
 // workstation GPUs cannot map the memory that XLA creates with VMM, and allocations fail from 4 GiB on.
-func VMMFails() bool { return anyGPU(hasVMM, 0) || underWSL() && Count() > 0 }
+func VMMFails() bool { return anyGPU(attributeHasVMM, 0) || underWSL() && Count() > 0 }
 
 // SharesHostMemory reports whether a GPU uses the memory of the host. The free memory that the driver reports then leaves out the
 // host's page cache, although that could be reclaimed.
-func SharesHostMemory() bool { return anyGPU(integrated, 1) }
+func SharesHostMemory() bool { return anyGPU(attributeIntegrated, 1) }

@@ -15,7 +15,7 @@ func Memory(gpu int) gpumemory.Occupancy {
 
 // memory is Memory with the driver's error code.
 func memory(gpu int) (m gpumemory.Occupancy, code int32) {
-	gpus, code := start()
+	gpus, code := initDriver()
 	var retain func(context *uintptr, device int32) int32
 	var release func(device int32) int32
 	var enter func(context uintptr) int32

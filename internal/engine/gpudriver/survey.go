@@ -21,7 +21,7 @@ type Survey struct {
 // Ask returns a Survey. It creates a context on every GPU, so a broken GPU can make it hang.
 func Ask() Survey {
 	s := Survey{GPUs: GPUs(), Version: version()}
-	_, failure := start()
+	_, failure := initDriver()
 	for i := range s.GPUs {
 		m, code := memory(i)
 		s.FreeBytes = append(s.FreeBytes, m.Free)
@@ -57,7 +57,7 @@ func version() string {
 		}
 		var text [96]byte
 		if ask(&text[0], uint32(len(text)-1)) == 0 && text[0] != 0 {
-			return terminated(text[:])
+			return fromCString(text[:])
 		}
 	}
 	for _, file := range []string{"/proc/driver/nvidia/version", "/proc/self/maps"} {

@@ -67,7 +67,7 @@ type Batch struct {
 }
 
 // globalRows is the number of rows of the global batch.
-func (b Batch) size() int { return b.Classes*b.ClassRows + b.Unlabelled }
+func (b Batch) globalRows() int { return b.Classes*b.ClassRows + b.Unlabelled }
 
 // Term is a named part of an estimate.
 type Term struct {
@@ -100,13 +100,13 @@ func (r Run) Terms() []Term {
 		{"optimizer", moments * trainedBytes},
 		{"EMA", when(r.EMA, trainedBytes)},
 		{"padding", padding(weightBytes) + moments*padding(trainedBytes) + when(r.EMA, padding(trainedBytes))},
-		{"images and feature maps", r.rowBytes()},
+		{"images and feature maps", r.imageAndMapBytes()},
 		{"libraries", libraryBytes},
 	}
 	// The three phases are the forward and backward passes, the update, and an evaluation. Only the largest counts.
 	// If some weights are frozen, the update works on a copy of the trained ones.
 	phases := [][]Term{
-		r.passes(p),
+		r.peakOfPasses(p),
 		{{"gradients", r.updateBytes(p)}, {"trained weights without the frozen", when(trainedBytes < weightBytes, trainedBytes)}},
 		{{"evaluation", r.workspace(p, EvaluatedRows)}},
 	}
@@ -118,11 +118,11 @@ func (r Run) Terms() []Term {
 func padding(bytes int64) int64 { return min(bytes, splitBytes) / 2 }
 
 // BatchBytes returns the part of the estimate that depends on mixup and loss: the images, the feature maps and the loss's own memory.
-func (r Run) BatchBytes() int64 { return r.rowBytes() + r.lossBytes() }
+func (r Run) BatchBytes() int64 { return r.imageAndMapBytes() + r.lossBytes() }
 
 // peakOfPasses returns the terms at the peak of the forward and backward passes. The first backward pass frees activations while its
 // gradients grow.
-func (r Run) passes(p *pass) []Term {
+func (r Run) peakOfPasses(p *pass) []Term {
 	rows := int64(r.Rows)
 	heldImages := rows * int64(r.Shards*(1+r.MixedImages)) // images whose activations are held at the same time
 	if r.Recompute {                                       // Only one shard is held at a time: its own images, or its mixed ones.
@@ -183,7 +183,7 @@ func (r Run) workspace(p *pass, rows int64) int64 {
 }
 
 // imageAndMapBytes returns the size of the images and feature maps that stay on the GPU.
-func (r Run) rowBytes() int64 {
+func (r Run) imageAndMapBytes() int64 {
 	const (
 		batches      = 2 // the current batch and the next
 		ofMixedImage = 3 // both partners and the mix
@@ -207,13 +207,13 @@ func (r Run) rowBytes() int64 {
 func (r Run) lossBytes() int64 {
 	dim := r.Network.Dim
 	// A candidate is what an anchor is compared with: a row of the batch, a row of the cross-batch memory, or a proxy.
-	candidates := int64(r.size() + r.Remembered + r.Proxies/dim)
+	candidates := int64(r.globalRows() + r.Remembered + r.Proxies/dim)
 	bytes := candidates * int64(pairBytes*r.Rows+candidateBytes*dim)
 	bytes += r.groupedBytes()
 	if !r.MixesAll {
 		return bytes
 	}
-	partners := r.size()
+	partners := r.globalRows()
 	if r.WithinShards {
 		partners = r.Rows
 	}

@@ -51,7 +51,7 @@ const LastResort = "use a smaller model or data.size, or train fewer weights wit
 // the recipe's number of rows in a shard. Only shard counts that divide both the classes and the unlabelled rows are tried.
 func (r Run) Micro(limit int64) int {
 	// r.Rows counts the rows of one shard, r.Shards the shards of this GPU, and allShards those of the global batch.
-	batchRows := r.size()
+	batchRows := r.globalRows()
 	gpuRows := r.Rows * r.Shards
 	for allShards := batchRows/r.Rows + 1; allShards <= r.Classes; allShards++ {
 		if r.Classes%allShards != 0 || r.Unlabelled%allShards != 0 {

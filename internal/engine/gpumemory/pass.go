@@ -70,7 +70,7 @@ func (r Run) SavedOnCPU() int64 {
 }
 
 // bytesOf returns the size of an activation.
-func (p *pass) bytes(x *value) int64 { return p.elementBytes * int64(x.Size()) }
+func (p *pass) bytesOf(x *value) int64 { return p.elementBytes * int64(x.Size()) }
 
 // layers counts some layers in turn, and returns the last output.
 func (p *pass) layers(layers []model.Layer, x *value) *value {
@@ -101,21 +101,21 @@ func (p *pass) layer(l model.Layer, x *value) *value {
 		extraSaved, tempBytes = p.attention(l, x)
 	case *model.ReLU:
 		needed = []*value{y}
-		fusedBytes = p.bytes(x)
+		fusedBytes = p.bytesOf(x)
 	case *model.MaxPool:
 		needed = []*value{x, y}
-		fusedBytes = p.bytes(x)
+		fusedBytes = p.bytesOf(x)
 	case *model.Tokens, *model.PoolTokens, *model.Rotary, *model.Pad:
 		needed = nil // The backward pass of these layers needs no activation.
 	default:
 		needed = []*value{x}
 	}
-	p.scratch = max(p.scratch, p.bytes(x)+p.bytes(y)+tempBytes)
+	p.scratch = max(p.scratch, p.bytesOf(x)+p.bytesOf(y)+tempBytes)
 	if y.needsGradient {
 		p.savedBytes += extraSaved
-		p.outputBytes += p.bytes(y) - fusedBytes
+		p.outputBytes += p.bytesOf(y) - fusedBytes
 		p.save(needed)
-		p.count(weights)
+		p.countWeights(weights)
 	} else {
 		// The frozen layers come first, so the maximum so far is theirs.
 		p.frozenScratch = p.scratch
@@ -128,7 +128,7 @@ func (p *pass) layer(l model.Layer, x *value) *value {
 func (p *pass) attention(l *model.Attention, x *value) (saved, scratch int64) {
 	// The channels of x are the queries, the keys and the values, and each pixel is a token. Fused attention stores no scores.
 	if p.fusedAttention && CanFuseHeads(x.C/3/l.Heads) {
-		return p.bytes(x), fusedWorkspace * p.bytes(x)
+		return p.bytesOf(x), fusedWorkspace * p.bytesOf(x)
 	}
 	tokens := int64((x.H*x.W + TokenMultiple - 1) / TokenMultiple * TokenMultiple)
 	scores := int64(l.Heads) * tokens * tokens
@@ -142,13 +142,13 @@ func (p *pass) save(values []*value) {
 	for _, x := range values {
 		if !x.isSaved {
 			x.isSaved = true
-			p.savedBytes += p.bytes(x)
+			p.savedBytes += p.bytesOf(x)
 		}
 	}
 }
 
 // countWeights adds the weights of a layer that the backward pass reaches to the tally.
-func (p *pass) count(weights []model.Ref) {
+func (p *pass) countWeights(weights []model.Ref) {
 	for _, ref := range weights {
 		if ref == model.None {
 			continue

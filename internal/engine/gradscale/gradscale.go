@@ -29,13 +29,13 @@ const (
 	// UnitExponent is the binary exponent of one quantisation step after scaling, which is the smallest positive number of FP8 E4M3.
 	UnitExponent = -9
 	// largestFP8 is the largest number of FP8 E4M3.
-	largest = 448
+	largestFP8 = 448
 	// resolution is the quantisation step, as a fraction of the size of a shard's gradient.
 	resolution = 1. / 8
 	// warmUpdates is the number of updates after which the second moment is a usable scale.
 	warmUpdates = 3
 	// leastStepPerEpsilon is the smallest quantisation step, as a fraction of Adam's epsilon. Smaller gradients hardly move a weight.
-	belowEps = 1. / 64
+	leastStepPerEpsilon = 1. / 64
 
 	bias = 127 // exponent bias of a float32
 )
@@ -75,8 +75,8 @@ func Of(blocks *engine.Blocks, training *engine.Training, part engine.Part) Scal
 	// is the largest summand that they allow.
 	return Scale{
 		Shift: int32(bias + math.Ilogb(factor*math.Sqrt2) + clippingExponent(blocks)),
-		Least: int32(bias + math.Ilogb(max(exact.Unit, training.Optimizer.Eps*belowEps))),
-		Limit: float32(math.Floor(math.Ldexp(min(largest, exact.Max(training.Shards)), -UnitExponent))),
+		Least: int32(bias + math.Ilogb(max(exact.Unit, training.Optimizer.Eps*leastStepPerEpsilon))),
+		Limit: float32(math.Floor(math.Ldexp(min(largestFP8, exact.Max(training.Shards)), -UnitExponent))),
 		Range: float32(exact.Max(training.Shards)),
 	}
 }

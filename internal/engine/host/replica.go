@@ -24,9 +24,9 @@ func Open(c engine.Config, open func(network *model.Network, mem *Memory, thread
 		mem.Grads, mem.BufferSums = b.Params().Of(b.Sums), b.Statistics.Of(b.Sums)
 	}
 	r := &replica{mem: mem, blocks: b, network: c.Network, training: c.Training, threads: c.Threads}
-	r.open = func(n *model.Network) (Net, error) { return open(n, mem, c.Threads) }
+	r.openNet = func(n *model.Network) (Net, error) { return open(n, mem, c.Threads) }
 	var err error
-	r.net, err = r.open(c.Network)
+	r.net, err = r.openNet(c.Network)
 	return r, err
 }
 
@@ -44,7 +44,7 @@ type replica struct {
 	training *engine.Training // nil for a replica that only embeds
 	threads  int
 
-	open func(*model.Network) (Net, error) // opens a further Net on mem
+	openNet func(*model.Network) (Net, error) // opens a further Net on mem
 	// Rows of pooled features skip the head's global pooling, and enter pooledNet. Both fields are set on first use.
 	pooling   *mixpool.Pooling
 	pooledNet Net // the head after its pooling
@@ -52,7 +52,7 @@ type replica struct {
 	ownShards    int       // number of this worker's shards in the step
 	backboneSums []int64   // exact sums of the backbone's gradients; empty with a single shard
 	shardEnded   [2]bool   // for each stage, whether its gradients in Blocks.Sums are a complete shard's, which the next shard may overwrite
-	pixels       []float32 // images that were given as bytes, as floats; each Forward overwrites them
+	imageFloats  []float32 // images that were given as bytes, as floats; each Forward overwrites them
 }
 
 // Begin implements engine.Replica. It zeroes the exact sums for a step in which this worker computes so many shards.
@@ -148,7 +148,7 @@ func (r *replica) netFor(opt engine.Forward) (_ Net, row model.Shape, err error)
 		if r.pooling == nil {
 			return nil, row, errors.New("the head does not take pooled features")
 		}
-		r.pooledNet, err = r.open(r.pooling.Rest)
+		r.pooledNet, err = r.openNet(r.pooling.Rest)
 	}
 	return r.pooledNet, r.pooling.Rest.Features, err
 }
@@ -159,11 +159,11 @@ func (r *replica) asFloats(x engine.Input, n int) []float32 {
 		return x.Floats
 	}
 	size := n * r.network.Input.Size()
-	if cap(r.pixels) < size {
-		r.pixels = make([]float32, size)
+	if cap(r.imageFloats) < size {
+		r.imageFloats = make([]float32, size)
 	}
-	convertImages(r.pixels[:size], x, r.network.Input, r.threads)
-	return r.pixels[:size]
+	convertImages(r.imageFloats[:size], x, r.network.Input, r.threads)
+	return r.imageFloats[:size]
 }
 
 // Compare implements engine.Replica. It evaluates the loss of the worker's shards; nil selects the run's own loss, Training.Loss.

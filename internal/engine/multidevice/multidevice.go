@@ -131,10 +131,10 @@ type replica struct {
 	backbone engine.Part    // the backbone's range of the weights
 
 	// mu guards syncedVersion, readyDeviceCounts, sumLaunched and timedOut while the devices' passes run concurrently.
-	mu            sync.Mutex
-	syncedVersion uint64              // Version of blocks that all members have
-	busyDevices   int                 // number of devices that have shards in this step
-	readyDevices  map[engine.Part]int // for each part of the backbone, how many devices have completed its gradients
+	mu                sync.Mutex
+	syncedVersion     uint64              // Version of blocks that all members have
+	devicesWithShards int                 // number of devices that have shards in this step
+	readyDeviceCounts map[engine.Part]int // for each part of the backbone, how many devices have completed its gradients
 
 	// In its last backward pass, a device may wait after each part until the sum of that part is launched; see partReady.
 	sumLaunched map[engine.Part]chan struct{} // closed when the sum of a part is launched
@@ -195,9 +195,9 @@ func (r *replica) syncMembers() {
 
 // Begin implements engine.Replica. It resets the state of the step, and deals the worker's ownShards shards to the devices.
 func (r *replica) Begin(ownShards int) error {
-	r.readyDevices, r.statisticsMerged = map[engine.Part]int{}, false
+	r.readyDeviceCounts, r.statisticsMerged = map[engine.Part]int{}, false
 	r.sumLaunched, r.timedOut = map[engine.Part]chan struct{}{}, false
-	r.busyDevices = min(ownShards, len(r.members))
+	r.devicesWithShards = min(ownShards, len(r.members))
 	for i, m := range r.members {
 		// Device i has the shards i, i + devices, and so on.
 		m.shards = (ownShards - i + len(r.members) - 1) / len(r.members)
@@ -272,11 +272,11 @@ func (r *replica) sumsDuringBackward() bool { return r.joint != nil && r.joint.S
 func (r *replica) countReadyDevice(part engine.Part, ready func(lo, hi int)) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.readyDevices[part]++
-	if r.readyDevices[part] < r.busyDevices {
+	r.readyDeviceCounts[part]++
+	if r.readyDeviceCounts[part] < r.devicesWithShards {
 		return nil
 	}
-	if r.readyDevices[part] == r.busyDevices { // The channel must be closed only once.
+	if r.readyDeviceCounts[part] == r.devicesWithShards { // The channel must be closed only once.
 		defer close(r.launchedChannel(part))
 	}
 	if r.sumsDuringBackward() {

@@ -67,36 +67,36 @@ type Communicator struct {
 	library *Library // NCCL's functions; check turns their result codes into errors
 	options Options
 
-	failed     context.Context         // a latch for the first error: it is cancelled with that error as its cause
+	failure    context.Context         // a latch for the first error: it is cancelled with that error as its cause
 	fail       context.CancelCauseFunc // sets that latch, which starts the abort; later errors are dropped
 	abortEnded chan struct{}           // closed when the abort has returned, or is stuck
 	stuckErr   error                   // set before abortEnded is closed, if the abort is stuck
 
-	mu    sync.Mutex // NCCL allows one call at a time, and none after the abort
-	ranks []uintptr  // the ncclComm_t of each local rank; 0 before Connect and after the abort
+	mu          sync.Mutex // NCCL allows one call at a time, and none after the abort
+	rankHandles []uintptr  // the ncclComm_t of each local rank; 0 before Connect and after the abort
 }
 
 // Open returns a communicator that is not connected yet. Its Close must be called.
 func (l *Library) Open(o Options) *Communicator {
-	c := &Communicator{library: l, options: o, abortEnded: make(chan struct{}), ranks: make([]uintptr, len(o.Streams))}
-	c.failed, c.fail = context.WithCancelCause(context.Background())
+	c := &Communicator{library: l, options: o, abortEnded: make(chan struct{}), rankHandles: make([]uintptr, len(o.Streams))}
+	c.failure, c.fail = context.WithCancelCause(context.Background())
 	// One goroutine polls until something fails, and then aborts. That abort can hang, so another goroutine times it from the failure on.
 	ranksFreed := make(chan struct{})
 	go func() {
 		defer close(ranksFreed)
-		c.watch()
-		c.abort()
+		c.pollUntilFailure()
+		c.freeRanks()
 	}()
-	context.AfterFunc(c.failed, func() { c.awaitAbort(ranksFreed) })
+	context.AfterFunc(c.failure, func() { c.awaitAbort(ranksFreed) })
 	return c
 }
 
 // Connect numbers this process's ranks from first on, and waits for all other ranks. totalRanks counts those of all
 // processes, each of which must pass the same id.
 func (c *Communicator) Connect(id ID, first, totalRanks int) error {
-	return c.group("ncclCommInitRankScalable", func(d int) int32 {
+	return c.callAsGroup("ncclCommInitRankScalable", func(d int) int32 {
 		// The 1 is the number of IDs.
-		return c.library.initRank(&c.ranks[d], int32(totalRanks), int32(first+d), 1, &id, nonBlocking())
+		return c.library.initRank(&c.rankHandles[d], int32(totalRanks), int32(first+d), 1, &id, nonBlocking())
 	})
 }
 
@@ -104,14 +104,14 @@ func (c *Communicator) Connect(id ID, first, totalRanks int) error {
 // AllReduce returns when the kernels are in their streams. All processes must make the same calls.
 func (c *Communicator) AllReduce(addresses []uintptr, n int, kind Kind) error {
 	const sum = 0 // ncclSum, a value of ncclRedOp_t
-	return c.group("ncclAllReduce", func(d int) int32 {
-		return c.library.allReduce(addresses[d], addresses[d], uintptr(n), kind, sum, c.ranks[d], c.options.Streams[d])
+	return c.callAsGroup("ncclAllReduce", func(d int) int32 {
+		return c.library.allReduce(addresses[d], addresses[d], uintptr(n), kind, sum, c.rankHandles[d], c.options.Streams[d])
 	})
 }
 
 // callAsGroup makes a call for each local rank, as one NCCL group, and waits until NCCL has carried the calls out. call returns NCCL's
 // result code, and name is for errors. The result is the communicator's first error, or nil.
-func (c *Communicator) group(name string, call func(d int) int32) error {
+func (c *Communicator) callAsGroup(name string, call func(d int) int32) error {
 	c.issue(name, call)
 	for began := time.Now(); c.poll(); {
 		if time.Since(began) < spinTime {
@@ -120,7 +120,7 @@ func (c *Communicator) group(name string, call func(d int) int32) error {
 			time.Sleep(spinTime)
 		}
 	}
-	return context.Cause(c.failed)
+	return context.Cause(c.failure)
 }
 
 // issue makes the calls of a group. It stays on one thread, because a group belongs to a thread.
@@ -129,7 +129,7 @@ func (c *Communicator) issue(name string, call func(d int) int32) {
 	defer runtime.UnlockOSThread()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.failed.Err() != nil {
+	if c.failure.Err() != nil {
 		return
 	}
 	l := c.library
@@ -138,7 +138,7 @@ func (c *Communicator) issue(name string, call func(d int) int32) {
 		c.fail(err)
 		return
 	}
-	for d := 0; d < len(c.ranks) && err == nil; d++ {
+	for d := 0; d < len(c.rankHandles) && err == nil; d++ {
 		err = c.options.Contexts.enter(d) // It makes the rank's CUDA context current on this thread.
 		if err == nil {
 			err = l.check(name, call(d))
@@ -153,14 +153,14 @@ func (c *Communicator) issue(name string, call func(d int) int32) {
 
 // poll records any error of the local ranks. It reports whether a call is still in progress and nothing has failed.
 func (c *Communicator) poll() (busy bool) {
-	if c.failed.Err() != nil { // a stuck abort may be holding the lock
+	if c.failure.Err() != nil { // a stuck abort may be holding the lock
 		return false
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, rank := range c.ranks {
+	for _, rank := range c.rankHandles {
 		// A rank is 0 before Connect, and after the abort.
-		if rank == 0 || c.failed.Err() != nil {
+		if rank == 0 || c.failure.Err() != nil {
 			continue
 		}
 		// code is the result of the query itself, and state that of the rank's asynchronous work. check takes inProgress for no error.
@@ -171,13 +171,13 @@ func (c *Communicator) poll() (busy bool) {
 		}
 		busy = busy || state == inProgress
 	}
-	return busy && c.failed.Err() == nil
+	return busy && c.failure.Err() == nil
 }
 
 // Err returns the first error so far. If it returns nil, none of the kernels that have ended was aborted in this process.
 func (c *Communicator) Err() error {
 	c.poll()
-	return context.Cause(c.failed)
+	return context.Cause(c.failure)
 }
 
 // Abort begins to end all kernels, and makes cause the communicator's error unless it already has one. It does not wait.
@@ -191,12 +191,12 @@ func (c *Communicator) Close() error {
 }
 
 // pollUntilFailure polls for errors, and returns once the communicator has failed, was aborted or was closed.
-func (c *Communicator) watch() {
+func (c *Communicator) pollUntilFailure() {
 	ticker := time.NewTicker(watchEvery)
 	defer ticker.Stop()
 	for {
 		select {
-		case <-c.failed.Done():
+		case <-c.failure.Done():
 			return
 		case <-ticker.C:
 			c.poll()
@@ -206,18 +206,18 @@ func (c *Communicator) watch() {
 
 // freeRanks aborts and frees all local ranks, and releases their CUDA contexts. It frees them one after the other, because they share
 // the thread that carries out their last group.
-func (c *Communicator) abort() {
+func (c *Communicator) freeRanks() {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for d, rank := range c.ranks {
+	for d, rank := range c.rankHandles {
 		if rank == 0 {
 			continue
 		}
 		_ = c.options.Contexts.enter(d) // the abort is all that can be tried, even on a GPU that has failed
 		c.library.abort(rank)           // the rank is gone, whatever this call returns
-		c.ranks[d] = 0
+		c.rankHandles[d] = 0
 	}
 	c.options.Contexts.close()
 }

@@ -94,15 +94,15 @@ func readLog(from int64) (log []byte, end int64) {
 
 // networkMarker precedes the name of the network. The log of each communicator begins with such a line,
 // which ends like " NCCL INFO Using network IB".
-const networkWords = " NCCL INFO Using network "
+const networkMarker = " NCCL INFO Using network "
 
 // lastNetwork finds the last network that a log names.
 func lastNetwork(log []byte) string {
-	at := bytes.LastIndex(log, []byte(networkWords))
+	at := bytes.LastIndex(log, []byte(networkMarker))
 	if at < 0 {
 		return ""
 	}
-	name, _, _ := bytes.Cut(log[at+len(networkWords):], []byte("\n"))
+	name, _, _ := bytes.Cut(log[at+len(networkMarker):], []byte("\n"))
 	return string(bytes.TrimSpace(name))
 }
 
@@ -118,7 +118,7 @@ func LacksGPUDirect() bool {
 // The lines about single pairs of a GPU and an adapter are ignored, since every node has pairs that are too far apart for it.
 func lacksGPUDirect(log []byte) bool {
 	// Only the log of the latest communicator counts.
-	log = log[max(0, bytes.LastIndex(log, []byte(networkWords))):]
+	log = log[max(0, bytes.LastIndex(log, []byte(networkMarker))):]
 	if _, verdict, found := bytes.Cut(log, []byte(" NCCL INFO Connected all rings, ")); found {
 		verdict, _, _ = bytes.Cut(verdict, []byte("\n"))
 		return bytes.Contains(verdict, []byte("GDR 0"))
@@ -128,8 +128,8 @@ func lacksGPUDirect(log []byte) bool {
 
 // Warnings copies NCCL's warnings to the log of a worker. The zero value starts at the first warning.
 type Warnings struct {
-	mu     sync.Mutex
-	copied int64 // bytes of NCCL's log that have been read
+	mu        sync.Mutex
+	bytesRead int64 // bytes of NCCL's log that have been read
 }
 
 // CopyTo logs the warnings since its last call. Any goroutine may call it.
@@ -138,7 +138,7 @@ func (w *Warnings) CopyTo(logger *slog.Logger) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var log []byte
-	log, w.copied = readLog(w.copied)
+	log, w.bytesRead = readLog(w.bytesRead)
 	warnings := warningsIn(log)
 	for _, line := range warnings[:min(maxWarnings, len(warnings))] {
 		logger.Warn(line)

@@ -89,7 +89,7 @@ func FuzzLastNetwork(f *testing.F) {
 
 func TestOnlyTheLogSaysThatGPUDirectIsOff(t *testing.T) {
 	const (
-		begin    = "a:1:2 [0]" + networkWords + "IB\n"
+		begin    = "a:1:2 [0]" + networkMarker + "IB\n"
 		rings    = "a:1:2 [0] NCCL INFO Connected all rings, use ring PXN 0 GDR "
 		disabled = "a:1:2 [0] NCCL INFO NET/IB : GPU Direct RDMA Disabled for HCA 0 'mlx5_0'\n"
 		enabled  = "a:1:2 [0] NCCL INFO NET/IB : GPU Direct RDMA Enabled for HCA 1 'mlx5_1'\n"

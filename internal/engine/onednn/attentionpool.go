@@ -13,10 +13,10 @@ type attentionPoolOp struct {
 
 func (g *graph) attentionPool(l *model.AttentionPool, x *value) *value {
 	out := l.Output(x.shape)
-	o := &attentionPoolOp{l: l, x: x, y: g.value(out), query: make([]float32, out.C)}
+	o := &attentionPoolOp{l: l, x: x, y: g.newValue(out), query: make([]float32, out.C)}
 	o.scratch = g.net.lib.scratchOf("attention", o.numbers(1))
 	// The query is the same for all rows: the learned latent vector times the weight Q, plus the bias.
-	g.before = append(g.before, func(net *network) {
+	g.weightPreparations = append(g.weightPreparations, func(net *network) {
 		latent, weight := net.param(l.Latent), net.param(l.Q)
 		copy(o.query, net.param(l.B))
 		for i := range o.query {

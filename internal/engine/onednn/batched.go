@@ -20,11 +20,11 @@ type batchedOp struct {
 }
 
 const (
-	taskChannels = 64  // channels that a task writes
-	slabChannels = 128 // SLAB of the shim: input channels of a task of the weight gradient
-	taskPixels   = 512 // pixels of a task, so that their slab of channels stays in the L2 cache
-	taskTiles    = 128 // Winograd tiles of a task, for the same reason
-	points       = 36  // points of a Winograd tile, 6 x 6
+	taskChannels  = 64  // channels that a task writes
+	slabChannels  = 128 // SLAB of the shim: input channels of a task of the weight gradient
+	taskPixels    = 512 // pixels of a task, so that their slab of channels stays in the L2 cache
+	taskTiles     = 128 // Winograd tiles of a task, for the same reason
+	pointsPerTile = 36  // points of a Winograd tile, 6 x 6
 )
 
 // Transforms of the kernel batched_transform.
@@ -55,7 +55,7 @@ func (o *batchedOp) tiles() int64 {
 	down, across := (g.height+3)/4, (g.width+3)/4
 	tiles := down * across
 	// These are the multiplications for each pair of channels. The direct method leaves out those by the padding.
-	winograd, direct := points*tiles, (3*g.height-2)*(3*g.width-2)
+	winograd, direct := pointsPerTile*tiles, (3*g.height-2)*(3*g.width-2)
 	if 4*winograd > 3*direct {
 		return 0
 	}
@@ -76,7 +76,7 @@ func (c *convolution) refreshBatched(w *worker, net *network) {
 	}
 	if c.base.packed != 0 {
 		// Packed weights are bfloat16, of 2 bytes each. The 0 of find selects the kernel for single precision, in which it reads them.
-		w.err = c.reserve(forward, 2*c.weights)
+		w.err = c.reserve(forward, 2*c.weightCount)
 		if w.err != nil {
 			return
 		}
@@ -106,7 +106,7 @@ func (c *convolution) batchedWeights(net *network) uintptr {
 func (o *batchedOp) forward(b *builder) {
 	x := o.toPoints(b, inputToPoints, o.x, b.read(o.x))
 	o.beginTasks(b, x)
-	o.convolve(b, forward, x, o.y, func() *buffer { return b.write(o.y) })
+	o.emitConvolution(b, forward, x, o.y, func() *buffer { return b.write(o.y) })
 }
 
 // backward first emits the steps that prepare what the tasks read. The tasks of the weight gradient and of the input gradient
@@ -136,7 +136,7 @@ func (o *batchedOp) backward(b *builder) {
 		b.newSectionInPieces() // This ends the section of the tasks, as emitConvolution does otherwise.
 		return
 	}
-	b.giveGradient(o.x, o.convolve(b, backwardData, dyForData, o.x, func() *buffer { return b.temporary(b.rowBytes(o.x)) }))
+	b.giveGradient(o.x, o.emitConvolution(b, backwardData, dyForData, o.x, func() *buffer { return b.temporary(b.rowBytes(o.x)) }))
 }
 
 // input returns x for the weight gradient. If the op that produced x would recompute it only in its own backward pass, as GELU does,
@@ -175,7 +175,7 @@ func (o *batchedOp) kernel() string {
 // emitConvolution emits the tasks that compute the value target (direction forward) or its gradient (backwardData), and ends their
 // section. source is their input, from toPoints. It calls allocateResult for the output buffer, and returns that buffer. With Winograd's
 // method the output is written one section later, so it is allocated only then.
-func (o *batchedOp) convolve(b *builder, direction int, source *buffer, target *value, allocateResult func() *buffer) *buffer {
+func (o *batchedOp) emitConvolution(b *builder, direction int, source *buffer, target *value, allocateResult func() *buffer) *buffer {
 	if o.tiles() == 0 {
 		y := allocateResult()
 		o.dataTasks(b, direction, source, y, target)
@@ -192,7 +192,9 @@ func (o *batchedOp) convolve(b *builder, direction int, source *buffer, target *
 }
 
 // pointBytes is the size of the points of one row of a value. Points are always float32.
-func (o *batchedOp) pointBytes(v *value) int64 { return points * o.tiles() * int64(v.shape.C) * 4 }
+func (o *batchedOp) pointBytes(v *value) int64 {
+	return pointsPerTile * o.tiles() * int64(v.shape.C) * 4
+}
 
 // toPoints returns the buffer that the tasks read for a value or its gradient: x itself, or its Winograd transform.
 func (o *batchedOp) toPoints(b *builder, whichTransform int64, v *value, x *buffer) *buffer {
@@ -295,7 +297,7 @@ func (c *convolution) weightsByBlocks(b *builder, section int, kernel uintptr, w
 		}
 	}
 	// The gradients of the weights and the bias are reported as complete after the next section.
-	b.afters[section+1] = append(b.afters[section+1], func(r *execution) { r.report(c.w, c.b) })
+	b.futureAfters[section+1] = append(b.futureAfters[section+1], func(r *execution) { r.report(c.w, c.b) })
 }
 
 // weightRanges returns the ranges of input and output channels into which the weight gradient is cut. Each pair is a task.

@@ -39,17 +39,17 @@ type section struct {
 type builder struct {
 	g *graph
 	// n is the number of rows of the call.
-	n        int
-	workers  int
-	parts    int      // number of parts that a row may be divided into
-	lib      *library // the shim, which has the C kernels
-	bf16     int      // 1 if activations are bfloat16, otherwise 0
-	size     int64    // bytes of one number of an activation
-	sections []*section
-	slab     []*buffer                               // the buffers that are not on the tape
-	extras   map[int][]func(r *execution, w *worker) // extra tasks of future sections, by section index
-	afters   map[int][]func(r *execution)            // section.after of future sections, by section index
-	tape     int64                                   // bytes of the tape so far
+	n              int
+	workers        int
+	parts          int      // number of parts that a row may be divided into
+	lib            *library // the shim, which has the C kernels
+	bf16           int      // 1 if activations are bfloat16, otherwise 0
+	bytesPerNumber int64    // bytes of one number of an activation
+	sections       []*section
+	slabBuffers    []*buffer                               // the buffers that are not on the tape
+	futureTasks    map[int][]func(r *execution, w *worker) // extra tasks of future sections, by section index
+	futureAfters   map[int][]func(r *execution)            // section.after of future sections, by section index
+	tapeBytesSoFar int64                                   // bytes of the tape so far
 	// scratch is the largest number of bytes of a worker's scratch memory that any kernel so far needs.
 	scratch int64
 	err     error // a kernel is missing; finish returns this error
@@ -75,9 +75,9 @@ func (b *builder) section() *section { return b.sections[b.now()] }
 // newSection begins a new section, with the tasks and functions that were added for it in advance.
 func (b *builder) newSection() {
 	i := len(b.sections)
-	b.sections = append(b.sections, &section{maxRows: b.n, parts: 1, extra: b.extras[i], after: b.afters[i]})
-	delete(b.extras, i)
-	delete(b.afters, i)
+	b.sections = append(b.sections, &section{maxRows: b.n, parts: 1, extra: b.futureTasks[i], after: b.futureAfters[i]})
+	delete(b.futureTasks, i)
+	delete(b.futureAfters, i)
 }
 
 // later adds an extra task to the current section or to a future one.
@@ -86,7 +86,7 @@ func (b *builder) later(sectionIndex int, do func(r *execution, w *worker)) {
 		b.task(do)
 		return
 	}
-	b.extras[sectionIndex] = append(b.extras[sectionIndex], do)
+	b.futureTasks[sectionIndex] = append(b.futureTasks[sectionIndex], do)
 }
 
 // task adds an extra task to the current section.
@@ -123,7 +123,7 @@ func (b *builder) after(do func(r *execution)) {
 // and the sections, First to Last, in which it is used.
 func (b *builder) temporary(rowBytes int64) *buffer {
 	t := &buffer{row: rowBytes, Span: lower.Span{Bytes: rowBytes * int64(b.n), First: b.now(), Last: b.now()}}
-	b.slab = append(b.slab, t)
+	b.slabBuffers = append(b.slabBuffers, t)
 	return t
 }
 
@@ -132,8 +132,8 @@ func (b *builder) keep(rowBytes int64) *buffer {
 	if b.g.mode == engine.Eval {
 		return b.temporary(rowBytes)
 	}
-	t := &buffer{row: rowBytes, onTape: true, Span: lower.Span{Bytes: rowBytes * int64(b.n), At: b.tape}}
-	b.tape += aligned(t.Bytes)
+	t := &buffer{row: rowBytes, onTape: true, Span: lower.Span{Bytes: rowBytes * int64(b.n), At: b.tapeBytesSoFar}}
+	b.tapeBytesSoFar += aligned(t.Bytes)
 	return t
 }
 
@@ -173,9 +173,9 @@ func pixels(v *value) int64 { return int64(v.shape.H * v.shape.W) }
 // channels last have no padding.
 func (b *builder) rowBytes(v *value) int64 {
 	if v.plain || v.channelsLast {
-		return int64(v.shape.Size()) * b.size
+		return int64(v.shape.Size()) * b.bytesPerNumber
 	}
-	return b.blocks(v) * int64(b.lib.block) * pixels(v) * b.size
+	return b.blocks(v) * int64(b.lib.block) * pixels(v) * b.bytesPerNumber
 }
 
 // giveGradient adds a contribution to the gradient with respect to a value, unless the value is frozen.
@@ -235,7 +235,7 @@ func (b *builder) takeGradient(v *value) *buffer {
 
 // join emits dst = x0 + x1, for buffers with the shape of v. x1 may be nil. If mask is not nil, dst is zero wherever mask is not above 0.
 func (b *builder) join(dst, x0, x1 *buffer, mask *buffer, v *value) {
-	numbersPerRow, joinKernel := b.rowBytes(v)/b.size, b.kernel("join")
+	numbersPerRow, joinKernel := b.rowBytes(v)/b.bytesPerNumber, b.kernel("join")
 	for _, operand := range []*buffer{dst, x0, x1, mask} {
 		if operand != nil {
 			operand.Use(b.now())
@@ -296,43 +296,43 @@ func rowsPerCall(c *convolution, direction, n int, rowBytes int64) int {
 
 // pass is the forward or the backward pass of a program.
 type pass struct {
-	sections []*section
-	slab     int64 // bytes of the slab that the sections share
-	local    int64 // bytes of each worker's local buffers
-	scratch  int64 // bytes that oneDNN needs in each worker
+	sections   []*section
+	slabBytes  int64 // bytes of the slab that the sections share
+	localBytes int64 // bytes of each worker's local buffers
+	scratch    int64 // bytes that oneDNN needs in each worker
 }
 
 // finish makes the primitives that the sections need, and assigns the buffers their offsets.
 func (b *builder) finish() (*pass, error) {
 	b.emitPostponed(b.now() + 1) // The weight gradients that still wait get a section after the last.
 	// Tasks and functions may have been added for sections beyond the last one. Those sections are made now.
-	for len(b.extras) > 0 || len(b.afters) > 0 {
+	for len(b.futureTasks) > 0 || len(b.futureAfters) > 0 {
 		b.newSection()
 	}
 	for _, s := range b.sections {
-		if err := b.divide(s); err != nil {
+		if err := b.cutIntoSpans(s); err != nil {
 			return nil, err
 		}
 	}
 	// lower.Plan, at the end, gives each buffer its offset. Buffers whose lives do not overlap may share memory. It returns the bytes
 	// that they need together.
 	var local, inSlab []*lower.Span
-	for _, t := range b.slab {
+	for _, t := range b.slabBuffers {
 		// A buffer that only one section uses is local: each worker needs room for just the span that it computes.
 		// That requires a buffer that consists of rows, and a section that has spans.
 		if t.First == t.Last && t.row > 0 && len(b.sections[t.First].spans) > 0 {
 			t.local = true
-			t.Bytes = t.row * b.sections[t.First].largest()
+			t.Bytes = t.row * b.sections[t.First].largestSpanRows()
 			local = append(local, &t.Span)
 		} else {
 			inSlab = append(inSlab, &t.Span)
 		}
 	}
-	return &pass{sections: b.sections, slab: lower.Plan(inSlab, alignment), local: lower.Plan(local, alignment), scratch: b.scratch}, b.err
+	return &pass{sections: b.sections, slabBytes: lower.Plan(inSlab, alignment), localBytes: lower.Plan(local, alignment), scratch: b.scratch}, b.err
 }
 
 // cutIntoSpans cuts the rows of a section into spans, and makes the primitives of its convolutions for them.
-func (b *builder) divide(s *section) error {
+func (b *builder) cutIntoSpans(s *section) error {
 	if len(s.steps) == 0 {
 		return nil
 	}
@@ -340,7 +340,7 @@ func (b *builder) divide(s *section) error {
 	s.spans = spans(b.n, b.spanRows(s))
 	for _, c := range s.convs {
 		for _, piece := range s.spans {
-			if err := b.prepare(c, s.direction, piece); err != nil {
+			if err := b.preparePrimitive(c, s.direction, piece); err != nil {
 				return err
 			}
 		}
@@ -349,7 +349,7 @@ func (b *builder) divide(s *section) error {
 }
 
 // preparePrimitive makes the primitive of a convolution for the number of rows of a span, and raises b.scratch to what it needs.
-func (b *builder) prepare(c *convolution, direction int, s span) error {
+func (b *builder) preparePrimitive(c *convolution, direction int, s span) error {
 	err := c.prepare(direction, s.hi-s.lo)
 	b.scratch = max(b.scratch, c.scratch[direction])
 	if err == nil && b.g.mode != engine.Eval { // Eval mode takes one row at a time.
@@ -360,7 +360,7 @@ func (b *builder) prepare(c *convolution, direction int, s span) error {
 }
 
 // largestSpanRows is the largest number of rows of a span.
-func (s *section) largest() (rows int64) {
+func (s *section) largestSpanRows() (rows int64) {
 	for _, piece := range s.spans {
 		rows = max(rows, piece.rows())
 	}
@@ -371,8 +371,8 @@ func (s *section) largest() (rows int64) {
 func (g *graph) builder(n int) *builder {
 	bf16 := g.net.precision(g.stage) // 1 or 0, so 4 >> bf16 is the 2 or 4 bytes of a number
 	b := &builder{
-		g: g, n: n, workers: len(g.net.workers), parts: 1, lib: g.net.lib, bf16: bf16, size: 4 >> bf16,
-		extras: map[int][]func(*execution, *worker){}, afters: map[int][]func(*execution){},
+		g: g, n: n, workers: len(g.net.workers), parts: 1, lib: g.net.lib, bf16: bf16, bytesPerNumber: 4 >> bf16,
+		futureTasks: map[int][]func(*execution, *worker){}, futureAfters: map[int][]func(*execution){},
 	}
 	b.newSection()
 	return b

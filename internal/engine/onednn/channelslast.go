@@ -76,7 +76,7 @@ func (g *graph) inLayout(x *value, channelsLast bool) *value {
 		return x
 	// The first reader that needs the other layout adds the copy, and later ones share it.
 	case x.reordered == nil:
-		y := g.value(x.shape)
+		y := g.newValue(x.shape)
 		y.channelsLast = channelsLast
 		x.reordered = g.add(&reorderOp{x, y}, y, nil, x)
 	}
@@ -85,7 +85,7 @@ func (g *graph) inLayout(x *value, channelsLast bool) *value {
 
 // like returns a new value with the shape and the layout of x.
 func (g *graph) like(x *value) *value {
-	y := g.value(x.shape)
+	y := g.newValue(x.shape)
 	y.channelsLast = x.channelsLast
 	return y
 }

@@ -9,7 +9,7 @@ import (
 // classTokenLayers returns cheaper layers of both stages for calls that return no feature maps, or nil if there is nothing to save. If
 // the head takes only the class token, the other tokens are not needed after the last attention, so later layers compute one token.
 func classTokenLayers(m *model.Network) [][]model.Layer {
-	pool, ok := first(m.Head).(*model.PoolTokens)
+	pool, ok := firstLayer(m.Head).(*model.PoolTokens)
 	if !ok || pool.Mean {
 		return nil
 	}

@@ -65,13 +65,13 @@ type convolution struct {
 	parts  map[geometry]uintptr // primitives for parts of a row; 0 where there is none
 	probed map[probeKey]bool    // whether a primitive has given the bits of a call for one row; shared by the network's convolutions
 
-	packed  [2]lower.Piece // the packed weights, which only the directions forward and backwardData read
-	fresh   [2]bool        // packed has been filled, from the parameters of version
-	version [2]uint64      // the value of net.mem.Version at that time
-	factor  []float32      // fold's factor for each output channel
-	offset  []float32      // the bias after folding
-	scaled  []float32      // weights times factor; usually set only during refresh
-	weights int64          // number of weights
+	packed      [2]lower.Piece // the packed weights, which only the directions forward and backwardData read
+	fresh       [2]bool        // packed has been filled, from the parameters of version
+	version     [2]uint64      // the value of net.mem.Version at that time
+	factor      []float32      // fold's factor for each output channel
+	offset      []float32      // the bias after folding
+	scaled      []float32      // weights times factor; usually set only during refresh
+	weightCount int64          // number of weights
 }
 
 // taps returns the number of positions in the window of the convolution.
@@ -160,8 +160,8 @@ func (c *convolution) refresh(w *worker, net *network, d int) {
 	// With a folded layer, the scaled weights go to a buffer that the worker lends, if no kernel reads them once they are packed.
 	readsScaledInPlace := c.batched && c.base.packed == 0
 	if c.fold != nil && !readsScaledInPlace {
-		w.scaled = slices.Grow(w.scaled[:0], int(c.weights))
-		c.scaled = w.scaled[:c.weights]
+		w.scaled = slices.Grow(w.scaled[:0], int(c.weightCount))
+		c.scaled = w.scaled[:c.weightCount]
 		defer func() { c.scaled = nil }()
 	}
 	if c.batched {
@@ -209,7 +209,7 @@ func (c *convolution) refold(w *worker, net *network) {
 		c.offset = make([]float32, c.base.out)
 	}
 	if c.scaled == nil {
-		c.scaled = make([]float32, c.weights)
+		c.scaled = make([]float32, c.weightCount)
 	}
 	// The folded layer computes scale y + shift from each output channel y.
 	scale, shift := net.factors(c.fold)
@@ -221,7 +221,7 @@ func (c *convolution) refold(w *worker, net *network) {
 	}
 	// The kernel scale takes the addresses of the result, the weights and the factors. Its numbers are the output channels, and the weights
 	// of each.
-	w.run(c.lib.find("scale", 0), [10]uintptr{floats(c.scaled), floats(net.param(c.w)), floats(c.factor)}, [8]int64{c.base.out, c.weights / c.base.out})
+	w.run(c.lib.find("scale", 0), [10]uintptr{floats(c.scaled), floats(net.param(c.w)), floats(c.factor)}, [8]int64{c.base.out, c.weightCount / c.base.out})
 }
 
 // bias returns the address of the bias for the forward pass, or 0 if there is none. With a folded layer, refresh must have run.

@@ -26,15 +26,15 @@ func (g *graph) conv(l *model.Conv, rest []model.Layer, x *value) (y *value, abs
 	var foldedLayer model.Layer
 	relu := false
 	if g.mode == engine.Eval {
-		if bn, ok := first(rest).(*model.BatchNorm); ok {
+		if bn, ok := firstLayer(rest).(*model.BatchNorm); ok {
 			foldedLayer, absorbed = bn, 1
 		}
-		if _, ok := first(rest[absorbed:]).(*model.ReLU); ok {
+		if _, ok := firstLayer(rest[absorbed:]).(*model.ReLU); ok {
 			relu = true
 			absorbed++
 		}
 	}
-	y = g.value(l.Output(x.shape))
+	y = g.newValue(l.Output(x.shape))
 	base := g.geometry(x, y)
 	base.kernelHeight, base.kernelWidth = int64(l.Kernel), int64(l.Kernel)
 	base.stride, base.pad = int64(l.Stride), int64(l.Pad)
@@ -45,7 +45,7 @@ func (g *graph) conv(l *model.Conv, rest []model.Layer, x *value) (y *value, abs
 
 // linear adds a linear layer, as a convolution whose window is the whole image. With l.Each, the window is one pixel.
 func (g *graph) linear(l *model.Linear, x *value) (*value, error) {
-	y := g.value(l.Output(x.shape))
+	y := g.newValue(l.Output(x.shape))
 	base := g.geometry(x, y)
 	base.kernelHeight, base.kernelWidth, base.stride = int64(x.shape.H), int64(x.shape.W), 1
 	if l.Each {
@@ -146,13 +146,13 @@ func (o *convOp) backwardData(b *builder, dy *buffer) {
 // rowsPerWeightPiece returns the most rows in one piece of a weight gradient over n rows. Each piece is summed by itself, and the pieces
 // are added in order, so the cut decides the rounding and depends only on n. There are at most eight pieces. The limit is never below
 // two rows, since every piece costs a pass over the weights.
-func weightRows(n int) int { return max((n+7)/8, 2) }
+func rowsPerWeightPiece(n int) int { return max((n+7)/8, 2) }
 
 // backwardWeights emits the weight gradient as extra tasks of a later section, in which dy, the gradient with respect to the output,
 // is complete. The section after that adds up the pieces.
 func (o *convOp) backwardWeights(b *builder, dy *buffer) {
 	c, x := o.c, b.forwardValue(o.x) // x is the input, from the tape or recomputed.
-	rowPieces := spans(b.n, weightRows(b.n))
+	rowPieces := spans(b.n, rowsPerWeightPiece(b.n))
 	// There are three ways: our matrix products, a kernel of ours whose tasks are ranges of output channels, or else oneDNN by pieces of rows.
 	if suitsMatmulWeights(c.base) {
 		o.weightsByMatmul(b, x, dy)
@@ -172,7 +172,7 @@ func (o *convOp) backwardWeights(b *builder, dy *buffer) {
 			o.weightsByPieces(b, section, x, dy, rowPieces)
 		}
 		// After the section that follows, the gradients are complete and are reported.
-		b.afters[section+1] = append(b.afters[section+1], func(r *execution) { r.report(c.w, c.b) })
+		b.futureAfters[section+1] = append(b.futureAfters[section+1], func(r *execution) { r.report(c.w, c.b) })
 	})
 }
 
@@ -180,7 +180,7 @@ func (o *convOp) backwardWeights(b *builder, dy *buffer) {
 func (o *convOp) weightsByPieces(b *builder, section int, x, dy *buffer, rowPieces []span) {
 	c := o.c
 	for _, s := range rowPieces {
-		if err := b.prepare(c, backwardWeights, s); err != nil { // This makes oneDNN's primitive for the piece's number of rows.
+		if err := b.preparePrimitive(c, backwardWeights, s); err != nil { // This makes oneDNN's primitive for the piece's number of rows.
 			b.err = err
 			return
 		}
@@ -192,7 +192,7 @@ func (o *convOp) weightsByPieces(b *builder, section int, x, dy *buffer, rowPiec
 	partials := &buffer{Span: lower.Span{Bytes: stride * int64(len(rowPieces)), First: section, Last: section + 1}}
 	biasStride := aligned(c.base.out * 4)
 	biases := &buffer{Span: lower.Span{Bytes: biasStride * int64(len(rowPieces)), First: section, Last: section + 1}}
-	b.slab = append(b.slab, partials, biases)
+	b.slabBuffers = append(b.slabBuffers, partials, biases)
 	for i, s := range rowPieces {
 		b.later(section, func(r *execution, w *worker) {
 			whole := span{}
@@ -221,7 +221,7 @@ func (o *convOp) addUp(b *builder, section int, partials *buffer, stride int64, 
 	c := o.c
 	// convBlocked is 1 if the kernel unpack knows the layout of the partial gradients. unpack then converts and adds them in one pass.
 	if c.lib.convBlocked(c.firstPrimitive[backwardWeights]) == 0 {
-		o.addUpUnknown(b, section, partials, stride, count)
+		o.addUpOpaqueLayout(b, section, partials, stride, count)
 		return
 	}
 	channelsPerBlock := int64(b.lib.block)
@@ -238,10 +238,10 @@ func (o *convOp) addUp(b *builder, section int, partials *buffer, stride int64, 
 
 // addUpOpaqueLayout is addUp for a layout of the weights that only oneDNN knows. For each piece, lib.pack converts the gradient to the
 // plain layout, and the kernel fold adds it to the caller's.
-func (o *convOp) addUpUnknown(b *builder, section int, partials *buffer, stride int64, count int) {
+func (o *convOp) addUpOpaqueLayout(b *builder, section int, partials *buffer, stride int64, count int) {
 	c := o.c
-	plain := &buffer{Span: lower.Span{Bytes: c.weights * 4, First: section, Last: section}}
-	b.slab = append(b.slab, plain)
+	plain := &buffer{Span: lower.Span{Bytes: c.weightCount * 4, First: section, Last: section}}
+	b.slabBuffers = append(b.slabBuffers, plain)
 	fold := b.kernel("fold")
 	b.later(section, func(r *execution, w *worker) {
 		whole := span{}
@@ -252,7 +252,7 @@ func (o *convOp) addUpUnknown(b *builder, section int, partials *buffer, stride 
 				w.fail(c.name, status)
 				return
 			}
-			w.run(fold, [10]uintptr{r.at(w, plain, whole), floats(r.net.grad(c.w))}, [8]int64{c.weights, 1, 0})
+			w.run(fold, [10]uintptr{r.at(w, plain, whole), floats(r.net.grad(c.w))}, [8]int64{c.weightCount, 1, 0})
 		}
 	})
 }

@@ -22,7 +22,7 @@ func (o *convOp) division(b *builder) division {
 		// With channels last, a part reads only its own pixels of the input, so it needs no barrier before it.
 		needsNoBarrier: g.channelsLast != 0,
 		// A part is worth a section if it has at least leastProducts multiplications. Each weight takes one for each pixel.
-		worthASection: o.c.weights*pixels(o.y) >= int64(b.parts)*leastProducts,
+		worthASection: o.c.weightCount*pixels(o.y) >= int64(b.parts)*leastProducts,
 	}
 	if !cut.divides() {
 		return division{}
@@ -67,13 +67,13 @@ func (o *convOp) libraryParts(b *builder, cut partition) (parts []convPart) {
 			parts = append(parts, func(*worker, uintptr, uintptr, uintptr, uintptr) {})
 			continue
 		}
-		primitive := c.part(p)
+		primitive := c.partPrimitive(p)
 		if primitive == 0 {
 			return nil
 		}
 		// These are the byte offsets of the part's first pixel in the input, and of its first output channel in the packed weights.
 		// b.size is the bytes of an activation, and p.offset is the byte offset in the output.
-		inputOffset, weightOffset := uintptr(p.pixel*c.base.in*b.size), uintptr(weightBytes/c.base.out*p.channel)
+		inputOffset, weightOffset := uintptr(p.pixel*c.base.in*b.bytesPerNumber), uintptr(weightBytes/c.base.out*p.channel)
 		parts = append(parts, func(w *worker, x, weights, bias, y uintptr) {
 			if bias != 0 {
 				bias += uintptr(4 * p.channel) // The bias has a float32 for each channel.
@@ -96,7 +96,7 @@ func (o *convOp) libraryParts(b *builder, cut partition) (parts []convPart) {
 
 // partPrimitive returns the primitive for a portion of the output, or 0 if that primitive could not use the whole convolution's packed
 // weights. c.parts remembers the answer for each shape, and owns the primitives.
-func (c *convolution) part(p portion) uintptr {
+func (c *convolution) partPrimitive(p portion) uintptr {
 	g, whole := c.base, c.firstPrimitive[forward] // g is a copy, which becomes the part's shape.
 	var like uintptr                              // the primitive whose layout of the weights is required, or 0
 	g.rows = 1

@@ -12,13 +12,13 @@ type depthwiseOp struct {
 
 // depthwise adds a depthwise convolution of x to the graph.
 func (g *graph) depthwise(l *model.Depthwise, x *value) *value {
-	o := &depthwiseOp{l: l, x: x, y: g.value(x.shape)}
+	o := &depthwiseOp{l: l, x: x, y: g.newValue(x.shape)}
 	block := g.net.lib.block
 	paddedChannels := (l.Channels + block - 1) / block * block
 	size := paddedChannels * (1 + l.Kernel*l.Kernel)
 	o.table, o.flippedTable, o.tableGrad = make([]float32, size), make([]float32, size), make([]float32, size)
 	// The tables are filled before each forward pass. The flipped one has the taps in reverse order, and no bias.
-	g.before = append(g.before, func(net *network) {
+	g.weightPreparations = append(g.weightPreparations, func(net *network) {
 		taps, bias := net.param(l.W), net.param(l.B)
 		n := l.Kernel * l.Kernel
 		for c := range l.Channels {
@@ -94,7 +94,7 @@ func (o *depthwiseOp) backward(b *builder) {
 		})
 	}
 	// Once that section has ended, the table of gradients is added to the parameters' gradients.
-	b.afters[next] = append(b.afters[next], func(r *execution) {
+	b.futureAfters[next] = append(b.futureAfters[next], func(r *execution) {
 		dw, db, n := r.net.grad(o.l.W), r.net.grad(o.l.B), o.l.Kernel*o.l.Kernel
 		for c := range db {
 			db[c] += o.tableGrad[o.at(b.lib.block, c, 0)]

@@ -13,11 +13,11 @@ import (
 
 // opener is the engine.Engine of this package. It opens networks in one precision.
 type opener struct {
-	lib          *library // the loaded shim, with the version of oneDNN and the instruction set
-	precision    engine.Precision
-	channelsLast bool // backbones keep their activations with channels last, see ChannelsLast
-	paired       bool // our own kernels multiply in bfloat16, see Paired
-	shared       int  // threads of all replicas together; 0 without Sharing
+	lib           *library // the loaded shim, with the version of oneDNN and the instruction set
+	precision     engine.Precision
+	channelsLast  bool // backbones keep their activations with channels last, see ChannelsLast
+	paired        bool // our own kernels multiply in bfloat16, see Paired
+	sharedThreads int  // threads of all replicas together; 0 without Sharing
 	// busy counts the forward passes in progress in the replicas that share threads. It is nil without Sharing.
 	busy *atomic.Int32
 }
@@ -45,7 +45,7 @@ var (
 // few images uses all of them.
 func (e *opener) Sharing(threads int) engine.Engine {
 	sharing := *e
-	sharing.shared = threads
+	sharing.sharedThreads = threads
 	sharing.busy = new(atomic.Int32)
 	return &sharing
 }
@@ -85,12 +85,12 @@ func (e *opener) describe(version, isa string) string {
 
 // Open implements engine.Engine. Package host provides the replica, with its loss, sums and optimiser. This package only computes the
 // network's passes, as a host.Net.
-func (e *opener) Open(c engine.Config) (engine.Replica, error) { return host.Open(c, e.open) }
+func (e *opener) Open(c engine.Config) (engine.Replica, error) { return host.Open(c, e.openNetwork) }
 
 // openNetwork prepares a network, with one worker for each thread. mem has the caller's weights, gradients and statistics, which the
 // network uses in place. It builds each stage's graph once, so that a layer that oneDNN cannot compute fails here. The programs, which
 // depend on the number of rows, are built on first use.
-func (e *opener) open(m *model.Network, mem *host.Memory, threads int) (host.Net, error) {
+func (e *opener) openNetwork(m *model.Network, mem *host.Memory, threads int) (host.Net, error) {
 	if err := lower.Check(m); err != nil {
 		return nil, fmt.Errorf("onednn: opening %s: %w", m.Name, err)
 	}
@@ -99,7 +99,7 @@ func (e *opener) open(m *model.Network, mem *host.Memory, threads int) (host.Net
 	net := &network{
 		lib: e.lib, model: m, mem: mem, bf16: e.precision == engine.BF16, memory: lower.NewPool(page, e.lib.take, e.lib.give),
 		channelsLast: e.channelsLast, paired: e.paired, busy: e.busy,
-		l2Eps: []float64{model.L2Eps}, classTokenLayers: classTokenLayers(m), programs: lower.NewCache[key, *program](), convs: map[convKey]*convolution{},
+		l2Epsilon: []float64{model.L2Eps}, classTokenLayers: classTokenLayers(m), programs: lower.NewCache[key, *program](), convs: map[convKey]*convolution{},
 	}
 	// Attention weights underflow, and denormal numbers are slow to multiply. The wrapper, a function of the shim, calls each kernel with
 	// them flushed to zero. That changes the rounding, so it is used only with the batched or paired kernels, which round differently
@@ -114,7 +114,7 @@ func (e *opener) open(m *model.Network, mem *host.Memory, threads int) (host.Net
 	}
 	// With Sharing, the threads of the other replicas are this network's spare workers. Without it, the count is negative, and the
 	// loop does not run.
-	for range e.shared - threads {
+	for range e.sharedThreads - threads {
 		net.spare = append(net.spare, &worker{wrapper: wrapper})
 	}
 	// The trial graphs are built in the mode Frozen, which has a backward pass and uses the running statistics.

@@ -68,7 +68,7 @@ func TestFrozenLayersTakeNoBackward(t *testing.T) {
 	b := engine.NewBlocks(m, 0)
 	m.Init(b.Weights, b.Buffers, 1)
 	mem := &host.Memory{Params: b.Weights, Grads: make([]float32, len(b.Weights)), Buffers: b.Buffers, BufferSums: make([]float32, len(b.Buffers)), Version: &b.Version}
-	opened, err := e.open(m, mem, 1)
+	opened, err := e.openNetwork(m, mem, 1)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, opened.Close()) }()
 	const rows = 16

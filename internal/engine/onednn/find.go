@@ -39,7 +39,7 @@ const (
 const howTo = `install it with: apt-get install libdnnl-dev gcc; without root, run "make install" in metrix's source folder, which fetches it, or install the wheel`
 
 // findOnce calls find the first time, and returns that result ever after.
-var found = sync.OnceValues(find)
+var findOnce = sync.OnceValues(find)
 
 // Find returns the engine in a precision, or an error that says what is missing and how to get it. It
 // refuses bfloat16 on a processor without AVX-512, which cannot even emulate it at a fair speed.
@@ -52,7 +52,7 @@ func Find(p engine.Precision) (engine.Engine, error) {
 	if !slices.Contains([]engine.Precision{"", engine.F32, engine.TF32, engine.BF16}, p) {
 		return nil, fmt.Errorf("onednn: there is no precision %q: use f32 or bf16", p)
 	}
-	lib, err := found()
+	lib, err := findOnce()
 	if err != nil {
 		return nil, err
 	}
@@ -114,9 +114,9 @@ func cachePath() (string, error) {
 
 const (
 	// compileTimeout is the timeout of the compiler, which takes minutes on a busy machine.
-	compileTime = 15 * time.Minute
+	compileTimeout = 15 * time.Minute
 	// lockTimeout bounds the wait for another process's compiler, which may have been stopped.
-	lockTime = 5 * time.Minute
+	lockTimeout = 5 * time.Minute
 )
 
 // compile builds the shim at path, unless that file exists.
@@ -151,7 +151,7 @@ func buildOnce(path string, build func(path string) error) error {
 	defer lock.Close()
 	// The lock is held until the file is closed. A file system without locks is never busy.
 	began := time.Now()
-	for time.Since(began) < lockTime {
+	for time.Since(began) < lockTimeout {
 		if _, busy := disk.TryLock(lock); !busy {
 			break
 		}
@@ -175,7 +175,7 @@ func runScript(argument string) error {
 	if err := os.CopyFS(dir, source); err != nil {
 		return fmt.Errorf("onednn: unpacking the shim's source: %w", err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), compileTime)
+	ctx, cancel := context.WithTimeout(context.Background(), compileTimeout)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, "sh", filepath.Join(dir, "shim", "build.sh"), argument).CombinedOutput()
 	switch {

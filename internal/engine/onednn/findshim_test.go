@@ -19,7 +19,7 @@ import (
 )
 
 func TestAnotherProgramTakesTheInstalledShim(t *testing.T) {
-	working, err := found()
+	working, err := findOnce()
 	if err != nil {
 		t.Skip(err)
 	}

@@ -109,7 +109,7 @@ func (g *graph) lastReader(v *value) op {
 func (net *network) factors(l model.Layer) (a, b []float64) {
 	scale, ok := l.(*model.Scale)
 	if !ok {
-		return net.running(l.(*model.BatchNorm))
+		return net.runningCoefficients(l.(*model.BatchNorm))
 	}
 	for _, w := range net.param(scale.W) {
 		a = append(a, float64(w))

@@ -13,7 +13,7 @@ type gemOp struct {
 }
 
 func (g *graph) gem(l *model.GeM, x *value) *value {
-	o := &gemOp{l: l, x: x, y: g.value(l.Output(x.shape)), eps: []float32{model.GeMEps}}
+	o := &gemOp{l: l, x: x, y: g.newValue(l.Output(x.shape)), eps: []float32{model.GeMEps}}
 	x.keep = true
 	return g.add(o, o.y, []model.Ref{l.P}, x)
 }

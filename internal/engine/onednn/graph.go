@@ -45,16 +45,16 @@ type node struct {
 // graph is a stage, which is the backbone or the head, as a list of ops in the order of the forward pass. Its methods that are named
 // after a layer, such as conv, relu and gem, lie in other files. Each adds that layer's ops, and returns its output.
 type graph struct {
-	net     *network
-	stage   model.Stage
-	mode    engine.Mode
-	ops     []node
-	values  []*value             // all values that newValue has made
-	norms   []*norm              // the stage's norms, which measure adds
-	convs   []*convolution       // the stage's convolutions
-	before  []func(net *network) // run at the start of each forward pass, to prepare weights
-	in, out *value               // the stage's input and output
-	image   *value               // equals in if its only reader is a first convolution of few channels; otherwise nil
+	net                *network
+	stage              model.Stage
+	mode               engine.Mode
+	ops                []node
+	values             []*value             // all values that newValue has made
+	norms              []*norm              // the stage's norms, which measure adds
+	convs              []*convolution       // the stage's convolutions
+	weightPreparations []func(net *network) // run at the start of each forward pass, to prepare weights
+	in, out            *value               // the stage's input and output
+	image              *value               // equals in if its only reader is a first convolution of few channels; otherwise nil
 }
 
 // newGraph translates the layers of a stage into ops. With classTokenOnly, it takes the layers of classTokenLayers, which compute
@@ -69,13 +69,13 @@ func (net *network) newGraph(stage model.Stage, mode engine.Mode, classTokenOnly
 			in = model.Shape{C: in.C, H: 1, W: 1} // The head then gets only the class token.
 		}
 	}
-	g.in = g.value(in)
+	g.in = g.newValue(in)
 	g.in.frozen = stage == model.Backbone // The images need no gradient.
 	// An importOp converts the caller's rows, of the shape in, to the stage's precision and layout. An exportOp converts the output
 	// back to plain floats. Neither has an output value or parameters in the graph.
 	load := &importOp{x: g.in, from: in}
 	// A first convolution of the images reads them as patches if its windows do not overlap, and otherwise in the caller's layout.
-	if c, ok := first(layers).(*model.Conv); ok && g.in.frozen && c.In <= fewChannels {
+	if c, ok := firstLayer(layers).(*model.Conv); ok && g.in.frozen && c.In <= fewChannels {
 		g.image = g.in
 		if c.Kernel == c.Stride && c.Pad == 0 {
 			layers = g.patches(c, layers[1:])
@@ -85,7 +85,7 @@ func (net *network) newGraph(stage model.Stage, mode engine.Mode, classTokenOnly
 		}
 	}
 	g.add(load, nil, nil)
-	out, err := g.layers(layers, g.in)
+	out, err := g.addLayers(layers, g.in)
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +137,7 @@ func (g *graph) patches(c *model.Conv, rest []model.Layer) []model.Layer {
 const fewChannels = 3
 
 // firstLayer returns the first of some layers, or nil if there is none.
-func first(layers []model.Layer) model.Layer {
+func firstLayer(layers []model.Layer) model.Layer {
 	if len(layers) == 0 {
 		return nil
 	}
@@ -145,7 +145,7 @@ func first(layers []model.Layer) model.Layer {
 }
 
 // newValue adds a value in the blocked layout to the graph.
-func (g *graph) value(s model.Shape) *value {
+func (g *graph) newValue(s model.Shape) *value {
 	v := &value{shape: s}
 	g.values = append(g.values, v)
 	return v
@@ -162,9 +162,9 @@ func (g *graph) add(o op, y *value, learned []model.Ref, from ...*value) *value 
 
 // addLayers adds a list of layers with the input x, and returns their output. A ReLU is fused into the layer before it where that layer
 // supports it. A norm becomes two ops: measure adds the one that collects its statistics, and normalise the one that applies them.
-func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
+func (g *graph) addLayers(layers []model.Layer, x *value) (*value, error) {
 	for i := 0; i < len(layers); i++ {
-		_, reluFollows := first(layers[i+1:]).(*model.ReLU)
+		_, reluFollows := firstLayer(layers[i+1:]).(*model.ReLU)
 		// used counts the layers that this turn consumes: layers[i], and those that are fused into it.
 		used := 1
 		if !g.acceptsChannelsLast(layers[i], x) {
@@ -218,7 +218,7 @@ func (g *graph) layers(layers []model.Layer, x *value) (*value, error) {
 		case *model.AttentionPool:
 			x = g.attentionPool(l, x)
 		case *model.Attention:
-			x = g.attention(l, first(layers[i+1:]), x) // The next layer may need only the class token.
+			x = g.attention(l, firstLayer(layers[i+1:]), x) // The next layer may need only the class token.
 		case *model.PoolTokens:
 			x = g.poolTokens(l, x)
 		case *model.Pad:
@@ -248,11 +248,11 @@ func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error)
 	// The branch's last norm is split off, so that it can add the shortcut, unless rows can skip the branch or a convolution absorbs it.
 	main := l.Main
 	var lastNorm model.Layer
-	if endsInNorm(main) && !canDrop && !g.folds(main) {
+	if endsInNorm(main) && !canDrop && !g.foldsLastNorm(main) {
 		lastNorm = main[len(main)-1]
 		main = main[:len(main)-1]
 	}
-	y, err := g.layers(main, x)
+	y, err := g.addLayers(main, x)
 	if err != nil {
 		return nil, err
 	}
@@ -261,7 +261,7 @@ func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error)
 	if lastNorm != nil {
 		measuredNorm = g.measure(lastNorm, y)
 	}
-	shortcut, err := g.layers(l.Shortcut, x)
+	shortcut, err := g.addLayers(l.Shortcut, x)
 	if err != nil {
 		return nil, err
 	}
@@ -275,7 +275,7 @@ func (g *graph) residual(l *model.Residual, x *value, relu bool) (*value, error)
 	fusesReLU := relu && g.mode == engine.Eval && !y.channelsLast
 	var sumOp op = &joinOp{a: y, b: shortcut, y: sum, relu: fusesReLU}
 	if canDrop {
-		sumOp = &dropOp{at: l.DropAt, x: y, other: shortcut, y: sum} // It scales each row of y by its factor before it adds.
+		sumOp = &dropOp{dropIndex: l.DropAt, x: y, other: shortcut, y: sum} // It scales each row of y by its factor before it adds.
 	}
 	g.add(sumOp, sum, nil, y, shortcut)
 	if relu && !fusesReLU {
@@ -297,7 +297,7 @@ func endsInNorm(layers []model.Layer) bool {
 }
 
 // foldsLastNorm says whether a branch ends in a convolution and a batch norm that conv will fold into its weights.
-func (g *graph) folds(layers []model.Layer) bool {
+func (g *graph) foldsLastNorm(layers []model.Layer) bool {
 	if g.mode != engine.Eval || len(layers) < 2 {
 		return false
 	}

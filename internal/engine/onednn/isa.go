@@ -7,7 +7,7 @@ import (
 
 // ISA returns the instruction set with which oneDNN computes in this process, or "" without oneDNN. It starts the library.
 func ISA() string {
-	lib, err := found()
+	lib, err := findOnce()
 	if err != nil {
 		return ""
 	}

@@ -25,7 +25,7 @@ type network struct {
 	spare            []*worker       // extra workers for calls with few rows, see Sharing
 	busy             *atomic.Int32   // number of forward passes in progress in the networks that share the spare threads; may be nil
 	memory           *lower.Pool     // this engine's own memory for activations: tapes and slabs
-	l2Eps            []float64       // holds only model.L2Eps, which kernels take by its address
+	l2Epsilon        []float64       // holds only model.L2Eps, which kernels take by its address
 
 	programs *lower.Cache[key, *program] // the programs that have been built
 	convs    map[convKey]*convolution    // the convolutions, which programs share with their packed weights
@@ -77,7 +77,7 @@ func (net *network) layer(name string, w, bias model.Ref, fold model.Layer, base
 	}
 	c := &convolution{
 		lib: net.lib, name: name, w: w, b: bias, fold: fold, base: base,
-		weights: int64(net.model.Params[w].Size), probed: net.probed,
+		weightCount: int64(net.model.Params[w].Size), probed: net.probed,
 	}
 	// A batched layer takes many rows together with our own kernels, perhaps as a matrix product. These round differently, so the
 	// model must allow them, unless the products are in bfloat16. They exist only for the blocked layout.
@@ -131,10 +131,10 @@ func (net *network) forward(k key, x []float32) (*tape, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := p.enoughRows(); err != nil {
+	if err := p.checkEnoughRows(); err != nil {
 		return nil, err
 	}
-	if err := net.refresh(p); err != nil {
+	if err := net.refreshPackedWeights(p); err != nil {
 		return nil, err
 	}
 	t, err := net.newTape(p)
@@ -144,9 +144,9 @@ func (net *network) forward(k key, x []float32) (*tape, error) {
 	call := &execution{net: net, p: p, n: k.n, tape: t, x: x, out: t.out}
 	// Norms with running statistics, and layer scales, set their coefficients on the tape, since these do not depend on the rows.
 	for _, norm := range p.graph.norms {
-		norm.begin(call)
+		norm.setFixedCoefficients(call)
 	}
-	for _, prepareWeights := range p.graph.before {
+	for _, prepareWeights := range p.graph.weightPreparations {
 		prepareWeights(net)
 	}
 	if err := call.run(p.forward); err != nil {
@@ -158,7 +158,7 @@ func (net *network) forward(k key, x []float32) (*tape, error) {
 
 // refreshPackedWeights packs again the weights of those convolutions of a program whose parameters have changed. Packed weights are a
 // copy in the layout that a kernel reads.
-func (net *network) refresh(p *program) error {
+func (net *network) refreshPackedWeights(p *program) error {
 	// Weights are packed for the forward pass, and in training also for the input gradient. Each direction of a layer is one task.
 	directions := 2
 	if p.mode == engine.Eval {
@@ -178,7 +178,7 @@ func (net *network) refresh(p *program) error {
 }
 
 // checkEnoughRows refuses batch statistics over a single value, whose unbiased variance does not exist.
-func (p *program) enoughRows() error {
+func (p *program) checkEnoughRows() error {
 	for _, norm := range p.graph.norms {
 		if norm.kind == ofBatch && int64(p.n)*norm.area < 2 { // area is the number of pixels of a row.
 			return fmt.Errorf("batch norm %s sees one value per channel: use more rows in a call, or frozen batch norm", norm.bn.Name)
@@ -244,9 +244,9 @@ func (net *network) newTape(p *program) (*tape, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &tape{p: p, keep: net.keep(p), memory: memory, out: make([]float32, p.n*p.graph.out.shape.Size())}
+	t := &tape{p: p, keep: net.dropFactors(p), memory: memory, out: make([]float32, p.n*p.graph.out.shape.Size())}
 	for _, norm := range p.graph.norms {
-		size := norm.floatsFor(p.n)
+		size := norm.coefficientCount(p.n)
 		t.norms = append(t.norms, affine{
 			a: make([]float32, size), b: make([]float32, size), mean: make([]float32, size), inverse: make([]float64, size),
 		})

@@ -36,19 +36,19 @@ const (
 // It also computes a layer scale. bn is set only for a batch norm, scale only for a layer scale, and groups only for a group norm.
 // index is its place in graph.norms, and so in tape.norms and program.sums. area is the number of pixels of a row.
 type norm struct {
-	bn           *model.BatchNorm
-	scale        *model.Scale
-	groups       int
-	kind         int       // ofRunning, ofBatch or ofGroups; a layer scale counts as ofRunning
-	w, b         model.Ref // the layer's weight and bias; the bias is model.None for a layer scale
-	x, y         *value    // input and output
-	other        *value    // the value that is added to the output, or nil
-	relu         bool      // whether a ReLU follows the sum
-	index        int
-	statsSection int // section that collects the statistics
-	channels     int // padded to whole blocks
-	area         int64
-	blocks       int64 // blocks of channels in a row
+	bn                 *model.BatchNorm
+	scale              *model.Scale
+	groups             int
+	kind               int       // ofRunning, ofBatch or ofGroups; a layer scale counts as ofRunning
+	weightRef, biasRef model.Ref // the layer's weight and bias; the bias is model.None for a layer scale
+	x, y               *value    // input and output
+	other              *value    // the value that is added to the output, or nil
+	relu               bool      // whether a ReLU follows the sum
+	index              int
+	statsSection       int // section that collects the statistics
+	channels           int // padded to whole blocks
+	area               int64
+	blocks             int64 // blocks of channels in a row
 }
 
 // affine has the coefficients of y = a x + b, and the statistics behind them. A norm's forward pass saves it in tape.norms for the
@@ -68,14 +68,14 @@ func (g *graph) newNorm(l model.Layer, x *value) *norm {
 	n := &norm{x: x, index: len(g.norms)}
 	switch l := l.(type) {
 	case *model.BatchNorm:
-		n.bn, n.w, n.b = l, l.W, l.B
+		n.bn, n.weightRef, n.biasRef = l, l.W, l.B
 		if g.mode == engine.Train && g.net.model.Live(l) { // Otherwise kind keeps its zero value, ofRunning.
 			n.kind = ofBatch
 		}
 	case *model.GroupNorm:
-		n.groups, n.kind, n.w, n.b = l.Groups, ofGroups, l.W, l.B
+		n.groups, n.kind, n.weightRef, n.biasRef = l.Groups, ofGroups, l.W, l.B
 	case *model.Scale: // a batch norm whose statistics are 0 and 1
-		n.scale, n.w, n.b = l, l.W, model.None
+		n.scale, n.weightRef, n.biasRef = l, l.W, model.None
 	}
 	return n
 }
@@ -101,7 +101,7 @@ func (g *graph) normalise(n *norm, other *value, relu bool) *value {
 		inputs = append(inputs, other)
 		n.y.keep, n.y.readByProducer = relu, relu
 	}
-	return g.add(n, n.y, []model.Ref{n.w, n.b}, inputs...)
+	return g.add(n, n.y, []model.Ref{n.weightRef, n.biasRef}, inputs...)
 }
 
 // stride is the number of coefficients from row to row. It is 0 if all rows share theirs.
@@ -113,7 +113,7 @@ func (n *norm) stride() int64 {
 }
 
 // coefficientCount returns the number of coefficients for the given number of rows.
-func (n *norm) floatsFor(rows int) int {
+func (n *norm) coefficientCount(rows int) int {
 	if n.kind == ofGroups {
 		return rows * n.channels
 	}
@@ -121,7 +121,7 @@ func (n *norm) floatsFor(rows int) int {
 }
 
 // runningCoefficients computes a and b of y = a x + b, for a batch norm with running statistics.
-func (net *network) running(l *model.BatchNorm) (a, b []float64) {
+func (net *network) runningCoefficients(l *model.BatchNorm) (a, b []float64) {
 	w, shift := net.param(l.W), net.param(l.B)
 	mean, variance := net.buffer(l.Mean), net.buffer(l.Var)
 	a, b = make([]float64, l.Channels), make([]float64, l.Channels)
@@ -134,18 +134,18 @@ func (net *network) running(l *model.BatchNorm) (a, b []float64) {
 
 // setFixedCoefficients sets the coefficients that do not depend on the rows: those of a norm with running statistics, or of a layer
 // scale. The network calls it before a forward pass.
-func (n *norm) begin(r *execution) {
+func (n *norm) setFixedCoefficients(r *execution) {
 	if n.kind != ofRunning {
 		return
 	}
 	saved := &r.tape.norms[n.index]
 	if n.bn == nil { // a layer scale
-		for c, w := range r.net.param(n.w) {
+		for c, w := range r.net.param(n.weightRef) {
 			saved.a[c], saved.inverse[c] = w, 1
 		}
 		return
 	}
-	a, b := r.net.running(n.bn)
+	a, b := r.net.runningCoefficients(n.bn)
 	for c := range a {
 		saved.a[c], saved.b[c] = float32(a[c]), float32(b[c])
 		saved.mean[c] = r.net.buffer(n.bn.Mean)[c]
@@ -203,7 +203,7 @@ func (n *norm) combine(work *sums, first, step, count int) (mean, squares float6
 // combineBatch computes the statistics and the coefficients of each channel over all rows.
 func (n *norm) combineBatch(r *execution) {
 	work, saved := &r.p.sums[n.index], &r.tape.norms[n.index]
-	w, shift := r.net.param(n.w), r.net.param(n.b)
+	w, shift := r.net.param(n.weightRef), r.net.param(n.biasRef)
 	meanSum, varSum := r.net.bufferSum(n.bn.Mean), r.net.bufferSum(n.bn.Var)
 	valueCount := float64(r.n) * float64(n.area) // values of a channel in all r.n rows
 	for c := range n.bn.Channels {
@@ -225,7 +225,7 @@ func (saved *affine) set(i int, mean, variance float64, w, shift float32) {
 // combineGroups computes the statistics and the coefficients of each group of each row.
 func (n *norm) combineGroups(r *execution, rows span) {
 	work, saved := &r.p.sums[n.index], &r.tape.norms[n.index]
-	w, shift := r.net.param(n.w), r.net.param(n.b)
+	w, shift := r.net.param(n.weightRef), r.net.param(n.biasRef)
 	groupChannels := len(w) / n.groups
 	for row := rows.lo; row < rows.hi; row++ {
 		for group := range n.groups {
@@ -370,7 +370,7 @@ func (n *norm) inputGradBuffer(b *builder, g *buffer) *buffer {
 }
 
 // channelTotals returns the sums of channel c over all rows.
-func (n *norm) total(work *sums, rows, c int) (s1, s2 float64) {
+func (n *norm) channelTotals(work *sums, rows, c int) (s1, s2 float64) {
 	for i := c; i < rows*n.channels; i += n.channels {
 		s1 += float64(work.s1[i])
 		s2 += float64(work.s2[i])
@@ -383,8 +383,8 @@ func (n *norm) total(work *sums, rows, c int) (s1, s2 float64) {
 func (n *norm) differentiate(r *execution) {
 	work, saved := &r.p.sums[n.index], &r.tape.norms[n.index]
 	valueCount := float64(r.n) * float64(n.area)
-	for c := range r.net.param(n.w) {
-		s1, s2 := n.total(work, r.n, c)
+	for c := range r.net.param(n.weightRef) {
+		s1, s2 := n.channelTotals(work, r.n, c)
 		if n.kind == ofBatch {
 			a := float64(saved.a[c])
 			work.b[c] = float32(-a * saved.inverse[c] * saved.inverse[c] * s2 / valueCount)
@@ -392,21 +392,21 @@ func (n *norm) differentiate(r *execution) {
 		}
 		r.addNormGradient(n, c, s1, s2*saved.inverse[c])
 	}
-	r.report(n.w, n.b)
+	r.report(n.weightRef, n.biasRef)
 }
 
 // addNormGradient adds to the gradients of channel c's bias, if the layer has one, and of its weight.
 func (r *execution) addNormGradient(n *norm, c int, dBias, dWeight float64) {
-	r.net.grad(n.w)[c] += float32(dWeight)
-	if n.b != model.None {
-		r.net.grad(n.b)[c] += float32(dBias)
+	r.net.grad(n.weightRef)[c] += float32(dWeight)
+	if n.biasRef != model.None {
+		r.net.grad(n.biasRef)[c] += float32(dBias)
 	}
 }
 
 // differentiateGroups computes the coefficients sums.b and sums.c of the input gradient, for each row of a span.
 func (n *norm) differentiateGroups(r *execution, _ *worker, rows span) {
 	work, saved := &r.p.sums[n.index], &r.tape.norms[n.index]
-	w := r.net.param(n.w)
+	w := r.net.param(n.weightRef)
 	groupChannels := len(w) / n.groups
 	valueCount := float64(groupChannels) * float64(n.area)
 	for row := rows.lo; row < rows.hi; row++ {
@@ -429,7 +429,7 @@ func (n *norm) differentiateGroups(r *execution, _ *worker, rows span) {
 // addGroupGradients adds the gradients of a group norm's weight and bias, summed over all rows.
 func (n *norm) addGroupGradients(r *execution) {
 	work, saved := &r.p.sums[n.index], &r.tape.norms[n.index]
-	for c := range r.net.param(n.w) {
+	for c := range r.net.param(n.weightRef) {
 		var dBias, dWeight float64
 		for i := c; i < r.n*n.channels; i += n.channels {
 			dBias += float64(work.s1[i])
@@ -437,5 +437,5 @@ func (n *norm) addGroupGradients(r *execution) {
 		}
 		r.addNormGradient(n, c, dBias, dWeight)
 	}
-	r.report(n.w, n.b)
+	r.report(n.weightRef, n.biasRef)
 }

@@ -135,14 +135,14 @@ func (o *joinOp) backward(b *builder) {
 // dropOp is stochastic depth: it multiplies the rows of a branch by the factors of engine.Forward.Keep, and adds another branch:
 // y = factor * x + other.
 type dropOp struct {
-	at          int // index of the branch in model.Network.Drops
+	dropIndex   int // index of the branch in model.Network.Drops
 	x, other, y *value
 }
 
 // dropFactors returns the factors of stochastic depth for one call, which its tape stores as tape.keep. For each branch and row, one
 // channel block is filled with the factor. A block of zeros for each row follows. The factors come from engine.Forward.Keep by way
 // of net.mem.Keep, and are 1 without it. The name Keep has nothing to do with kept values.
-func (net *network) keep(p *program) []float32 {
+func (net *network) dropFactors(p *program) []float32 {
 	drops, block := len(net.model.Drops), net.lib.block
 	if drops == 0 || p.mode == engine.Eval {
 		return nil
@@ -174,7 +174,7 @@ func (o *dropOp) forward(b *builder) {
 	x, other, y, affine := b.read(o.x), b.read(o.other), b.write(o.y), b.kernel("affine")
 	b.step(func(r *execution, w *worker, s span) {
 		w.run(affine, [10]uintptr{
-			r.at(w, y, s), r.at(w, x, s), r.at(w, other, s), o.factors(r, o.at, s), o.factors(r, len(r.net.model.Drops), s),
+			r.at(w, y, s), r.at(w, x, s), r.at(w, other, s), o.factors(r, o.dropIndex, s), o.factors(r, len(r.net.model.Drops), s),
 		}, o.numbers(b, s))
 	})
 }
@@ -186,7 +186,7 @@ func (o *dropOp) backward(b *builder) {
 	dy.shared = true
 	dx := b.temporary(dy.row)
 	b.step(func(r *execution, w *worker, s span) {
-		w.run(slope, [10]uintptr{r.at(w, dx, s), r.at(w, dy, s), 0, o.factors(r, o.at, s)}, o.numbers(b, s))
+		w.run(slope, [10]uintptr{r.at(w, dx, s), r.at(w, dy, s), 0, o.factors(r, o.dropIndex, s)}, o.numbers(b, s))
 	})
 	b.giveGradient(o.x, dx)
 	b.giveGradient(o.other, dy)
@@ -204,8 +204,8 @@ type kernelOp struct {
 	notes                *buffer                               // set by forward, for backward
 	recomputesInBackward bool                                  // the backward kernel can also recompute y, with the same bits
 	recomputed           *buffer                               // the buffer into which the backward kernel recomputes y
-	bytes                func(b *builder) int64                // bytes of a row's notes
-	kernel               string                                // name of the forward kernel; the backward kernel's has the suffix _back
+	noteBytes            func(b *builder) int64                // bytes of a row's notes
+	kernelName           string                                // name of the forward kernel; the backward kernel's has the suffix _back
 	numbers              func(b *builder, rows int64) [8]int64 // integer arguments of both kernels
 }
 
@@ -227,12 +227,12 @@ func (g *graph) globalMax(x *value) *value {
 
 // maxOfWindows adds a max pooling with the output shape out. The last windows may reach beyond the input.
 func (g *graph) maxOfWindows(l *model.MaxPool, x *value, out model.Shape) *value {
-	in, y := x.shape, g.value(out)
+	in, y := x.shape, g.newValue(out)
 	return g.add(&maxPoolOp{&kernelOp{
 		x: x, y: y,
-		// The notes are one byte for each output: the index of the maximum in its window. b.size is the bytes of one activation.
-		bytes:  func(b *builder) int64 { return b.rowBytes(y) / b.size },
-		kernel: "maxpool",
+		// The notes are one byte for each output: the index of the maximum in its window. b.bytesPerNumber is the bytes of one activation.
+		noteBytes:  func(b *builder) int64 { return b.rowBytes(y) / b.bytesPerNumber },
+		kernelName: "maxpool",
 		numbers: func(b *builder, rows int64) [8]int64 {
 			return [8]int64{rows * b.blocks(x), int64(in.H), int64(in.W), int64(out.H), int64(out.W),
 				int64(l.Kernel), int64(l.Stride), int64(l.Pad)}
@@ -246,15 +246,15 @@ type maxPoolOp struct{ *kernelOp }
 func (o *maxPoolOp) division(b *builder) division { return b.elementwise(o.x) }
 
 func (o *maxPoolOp) forward(b *builder) {
-	x, y, kernel := b.read(o.x), b.write(o.y), b.kernel(o.kernel)
-	o.notes = b.keepFor(o.y, o.bytes(b))
+	x, y, kernel := b.read(o.x), b.write(o.y), b.kernel(o.kernelName)
+	o.notes = b.keepFor(o.y, o.noteBytes(b))
 	// p is a portion of the output. The input's portions have the same channels but more pixels, and w.part selects among them.
 	inputs := b.portions(o.x, b.section().partition)
 	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
 		numbers := o.numbers(b, s.rows())
 		numbers[0] = s.rows() * p.blocks // the channel blocks of this portion, in place of those of whole rows
 		// The notes have one byte for each value, so the portion's offset in bytes is divided by the size of a value.
-		notes := r.at(w, o.notes, s) + p.offset/uintptr(b.size)
+		notes := r.at(w, o.notes, s) + p.offset/uintptr(b.bytesPerNumber)
 		w.run(kernel, [10]uintptr{r.in(w, y, s, p), r.in(w, x, s, inputs[w.part]), notes}, numbers)
 	})
 }
@@ -262,22 +262,22 @@ func (o *maxPoolOp) forward(b *builder) {
 // avgMax adds a global pooling that is the mean plus the maximum. Its notes are the position of each channel's maximum, in 4 bytes.
 func (g *graph) avgMax(x *value) *value {
 	return g.addKernelOp(&kernelOp{
-		x: x, y: g.value(model.Shape{C: x.shape.C, H: 1, W: 1}),
-		bytes:   func(b *builder) int64 { return b.blocks(x) * int64(b.lib.block) * 4 },
-		kernel:  "avgmax",
-		numbers: func(b *builder, rows int64) [8]int64 { return [8]int64{rows * b.blocks(x), pixels(x)} },
+		x: x, y: g.newValue(model.Shape{C: x.shape.C, H: 1, W: 1}),
+		noteBytes:  func(b *builder) int64 { return b.blocks(x) * int64(b.lib.block) * 4 },
+		kernelName: "avgmax",
+		numbers:    func(b *builder, rows int64) [8]int64 { return [8]int64{rows * b.blocks(x), pixels(x)} },
 	})
 }
 
 // l2 adds an L2 normalisation. Its backward pass reads the output, and a note of 8 bytes for each row.
 func (g *graph) l2(x *value) *value {
-	y := g.value(x.shape)
+	y := g.newValue(x.shape)
 	y.keep, y.readByProducer = true, true
 	return g.addKernelOp(&kernelOp{
 		x: x, y: y,
-		bytes:   func(*builder) int64 { return 8 },
-		kernel:  "l2",
-		numbers: func(b *builder, rows int64) [8]int64 { return [8]int64{rows, b.rowBytes(x) / b.size} },
+		noteBytes:  func(*builder) int64 { return 8 },
+		kernelName: "l2",
+		numbers:    func(b *builder, rows int64) [8]int64 { return [8]int64{rows, b.rowBytes(x) / b.bytesPerNumber} },
 	})
 }
 
@@ -287,12 +287,12 @@ func (g *graph) addKernelOp(o *kernelOp) *value { return g.add(o, o.y, nil, o.x)
 // which backward passes y and x. l2Eps is the epsilon of the L2 normalisation. keepFor puts the notes on the tape, unless y is frozen.
 func (o *kernelOp) forward(b *builder) {
 	x, y := b.read(o.x), b.write(o.y)
-	o.notes = b.keepFor(o.y, o.bytes(b))
+	o.notes = b.keepFor(o.y, o.noteBytes(b))
 	b.scratch = max(b.scratch, o.scratch)
-	kernel := b.kernel(o.kernel)
+	kernel := b.kernel(o.kernelName)
 	b.step(func(r *execution, w *worker, s span) {
 		w.run(kernel, [10]uintptr{
-			r.at(w, y, s), r.at(w, x, s), r.at(w, o.notes, s), floats(r.net.l2Eps), 0, 0, w.scratch.Address, floats(o.table),
+			r.at(w, y, s), r.at(w, x, s), r.at(w, o.notes, s), floats(r.net.l2Epsilon), 0, 0, w.scratch.Address, floats(o.table),
 		}, o.numbers(b, s.rows()))
 	})
 }
@@ -301,9 +301,9 @@ func (o *kernelOp) forward(b *builder) {
 // it is the variant for the layout of the op's input.
 func (b *builder) kernelOf(o *kernelOp, suffix string) uintptr {
 	if o.anyLayout {
-		return b.kernel(o.kernel + suffix)
+		return b.kernel(o.kernelName + suffix)
 	}
-	return b.kernelFor(o.kernel+suffix, o.x)
+	return b.kernelFor(o.kernelName+suffix, o.x)
 }
 
 // recomputeInto restores the output in the buffer y during the backward pass, if it was not kept. It leaves that to the op's backward
@@ -318,7 +318,7 @@ func (o *kernelOp) recomputeInto(b *builder, y *buffer) {
 
 // recompute runs the forward kernel again, into y. It writes no notes.
 func (o *kernelOp) recompute(b *builder, y *buffer) {
-	kernel := b.kernel(o.kernel)
+	kernel := b.kernel(o.kernelName)
 	b.step(func(r *execution, w *worker, s span) {
 		w.run(kernel, [10]uintptr{r.at(w, y, s), r.at(w, o.x.buf, s)}, o.numbers(b, s.rows()))
 	})
@@ -337,7 +337,7 @@ func (o *kernelOp) backward(b *builder) {
 	b.scratch = max(b.scratch, o.scratch)
 	b.step(func(r *execution, w *worker, s span) {
 		w.run(kernel, [10]uintptr{
-			r.at(w, dx, s), r.at(w, dy, s), r.at(w, o.notes, s), floats(r.net.l2Eps), r.at(w, y, s), r.at(w, x, s), w.scratch.Address, floats(o.table),
+			r.at(w, dx, s), r.at(w, dy, s), r.at(w, o.notes, s), floats(r.net.l2Epsilon), r.at(w, y, s), r.at(w, x, s), w.scratch.Address, floats(o.table),
 			r.at(w, o.recomputed, s),
 		}, o.numbers(b, s.rows()))
 	})

@@ -17,8 +17,8 @@ const (
 
 // partition says how the steps of a section divide a row. The zero value leaves it whole.
 type partition struct {
-	by    int   // byChannels, byPixels or byHeads; 0 for whole rows
-	count int64 // number of channels, pixels or heads
+	cutAxis int   // byChannels, byPixels or byHeads; 0 for whole rows
+	count   int64 // number of channels, pixels or heads
 }
 
 // These are the axes along which a row can be cut.
@@ -29,7 +29,7 @@ const (
 )
 
 // divides reports whether the partition cuts a row at all.
-func (p partition) divides() bool { return p.by != 0 }
+func (p partition) divides() bool { return p.cutAxis != 0 }
 
 // division is how an op can be computed in parts.
 type division struct {
@@ -98,7 +98,7 @@ func (p partition) bounds(part, parts int) (lo, hi int64) {
 	// A part is a whole number of units. For channels, a unit is what a task of the batched kernels writes (taskChannels), if those
 	// divide evenly among the parts.
 	unit := int64(1)
-	if p.by == byChannels {
+	if p.cutAxis == byChannels {
 		unit = partChannels
 		if p.count%(taskChannels*int64(parts)) == 0 {
 			unit = taskChannels
@@ -122,7 +122,7 @@ type portion struct {
 // portions divides a row of a value by a partition. It returns one portion for each part, or a single one for a whole row.
 func (b *builder) portions(v *value, cut partition) []portion {
 	channelsPerBlock := int64(b.lib.block)
-	whole := portion{blocks: b.blocks(v), area: pixels(v), values: b.rowBytes(v) / b.size}
+	whole := portion{blocks: b.blocks(v), area: pixels(v), values: b.rowBytes(v) / b.bytesPerNumber}
 	if !cut.divides() {
 		return []portion{whole}
 	}
@@ -130,7 +130,7 @@ func (b *builder) portions(v *value, cut partition) []portion {
 	for i := range list {
 		p := whole
 		lo, hi := cut.bounds(i, b.parts)
-		if cut.by == byPixels {
+		if cut.cutAxis == byPixels {
 			p.pixel = lo
 			p.area = hi - lo
 		} else {
@@ -139,7 +139,7 @@ func (b *builder) portions(v *value, cut partition) []portion {
 		}
 		valuesEach := whole.values / cut.count // the values of one channel or pixel
 		p.values = (hi - lo) * valuesEach
-		p.offset = uintptr(lo * valuesEach * b.size) // b.bytesPerNumber is 4, or 2 in bfloat16.
+		p.offset = uintptr(lo * valuesEach * b.bytesPerNumber) // b.bytesPerNumber is 4, or 2 in bfloat16.
 		list[i] = p
 	}
 	return list

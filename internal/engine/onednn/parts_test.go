@@ -19,7 +19,7 @@ func opened(t testing.TB, e engine.Engine, m *model.Network, threads int) *netwo
 	for i, v := range noise(len(b.Weights)) {
 		b.Weights[i] += 0.01 * v
 	}
-	net, err := e.(*opener).open(m, &host.Memory{Params: b.Weights, Buffers: b.Buffers, Version: &b.Version}, threads)
+	net, err := e.(*opener).openNetwork(m, &host.Memory{Params: b.Weights, Buffers: b.Buffers, Version: &b.Version}, threads)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, net.Close()) })
 	return net.(*network)
@@ -112,7 +112,7 @@ func TestProbeSeesTheOrderOfSumsInBF16(t *testing.T) {
 
 		bytes, _ := c.rowBytes()
 		x, block := probeValues(bytes, 1), 16*16*c.inputBlock()
-		c.cancel(x, nil)
+		c.makeTermsCancel(x, nil)
 		fromX := func(w *worker, _, weights, bias, y uintptr) { same(w, addressOf(x), weights, bias, y) }
 		require.True(t, c.probe(fromX, 1, true), "%d channels", in)
 		second := slices.Clone(x[block : 2*block])
@@ -129,7 +129,7 @@ func TestPartsCoverARow(t *testing.T) {
 			for part := range parts {
 				lo, hi := p.bounds(part, parts)
 				require.Equal(t, end, lo)
-				require.True(t, p.by != byChannels || hi%partChannels == 0)
+				require.True(t, p.cutAxis != byChannels || hi%partChannels == 0)
 				end = hi
 			}
 			require.Equal(t, p.count, end)

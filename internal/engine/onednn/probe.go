@@ -56,7 +56,7 @@ func (c *convolution) probe(compute convPart, rows int, cancelling bool) bool {
 	// Both outputs begin alike, because a convolution may add to its output's content.
 	want, got := probeValues(yStride*int64(rows), 4), probeValues(yStride*int64(rows), 4)
 	if cancelling {
-		c.cancel(x, weights)
+		c.makeTermsCancel(x, weights)
 		clear(bias)
 		clear(want)
 		clear(got)
@@ -77,7 +77,7 @@ func (c *convolution) probe(compute convPart, rows int, cancelling bool) bool {
 // makeTermsCancel changes x and weights so that the large terms of each sum add up to zero. All weights become equal. In each pixel,
 // the first half of the channels gets values of widely varying sizes, and the second half their negatives, in reverse order.
 // The middle one of an odd number of channels, and the padding of the last block, keep their small values.
-func (c *convolution) cancel(x, weights []uint16) {
+func (c *convolution) makeTermsCancel(x, weights []uint16) {
 	const sign, exponentShift = 0x8000, 7 // of a bfloat16, which is also the upper half of a float32
 	// The word is 1 in bfloat16. Two of them are a float32 slightly above 1, which does as well.
 	one := uint16(math.Float32bits(1) >> 16)

@@ -52,7 +52,7 @@ func (net *network) newProgram(k key) (*program, error) {
 	if p.forward, err = b.finish(); err != nil {
 		return nil, err
 	}
-	p.tapeBytes = b.tape // The builder has added up the buffers that the backward pass reads.
+	p.tapeBytes = b.tapeBytesSoFar // The builder has added up the buffers that the backward pass reads.
 	for _, norm := range g.norms {
 		size := k.n * norm.channels
 		p.sums = append(p.sums, sums{make([]float32, size), make([]float32, size), make([]float32, size), make([]float32, size)})
@@ -127,11 +127,11 @@ func (r *execution) at(w *worker, b *buffer, s span) uintptr {
 func (r *execution) run(work *pass) error {
 	net := r.net
 	for _, w := range r.p.workers {
-		if err := w.equip(net.lib, work.scratch, work.local); err != nil { // This grows the worker's memory if necessary.
+		if err := w.equip(net.lib, work.scratch, work.localBytes); err != nil { // This grows the worker's memory if necessary.
 			return err
 		}
 	}
-	slab, err := net.memory.Get(inPages(work.slab)) // The pool lends the slab. inPages rounds a large size up to huge pages.
+	slab, err := net.memory.Get(inPages(work.slabBytes)) // The pool lends the slab. inPages rounds a large size up to huge pages.
 	if err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (r *execution) run(work *pass) error {
 		return r.runAsTeam(work.sections)
 	}
 	for _, s := range work.sections {
-		if err := r.section(s); err != nil {
+		if err := r.runSection(s); err != nil {
 			return err
 		}
 	}
@@ -150,8 +150,8 @@ func (r *execution) run(work *pass) error {
 
 // runSection computes the tasks of a section in parallel, and then concludes it. A section has spans of rows, each of which goes through
 // all its steps, and extra tasks that run beside these. Its parts is the number of parts of a row, which is 1 unless rows are divided.
-func (r *execution) section(s *section) error {
-	err := parallel(r.p.freeWorkers(), s.tasks(), func(w *worker, i int) { r.task(s, w, i) })
+func (r *execution) runSection(s *section) error {
+	err := parallel(r.p.freeWorkers(), s.taskCount(), func(w *worker, i int) { r.runTask(s, w, i) })
 	if err == nil {
 		r.conclude(s)
 	}
@@ -159,11 +159,11 @@ func (r *execution) section(s *section) error {
 }
 
 // taskCount counts the extra work of a section and the parts of its spans.
-func (s *section) tasks() int { return len(s.extra) + len(s.spans)*s.parts }
+func (s *section) taskCount() int { return len(s.extra) + len(s.spans)*s.parts }
 
 // runTask computes task i of a section. The extra tasks come first. Each further task takes one part of one span through all steps.
 // The steps read their part from w.part, and leave an error in w.err, where parallel finds it.
-func (r *execution) task(s *section, w *worker, i int) {
+func (r *execution) runTask(s *section, w *worker, i int) {
 	if i < len(s.extra) {
 		s.extra[i](r, w)
 		return

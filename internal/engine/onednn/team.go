@@ -34,7 +34,7 @@ func (r *execution) runAsTeam(sections []*section) error {
 	t.opened.L = new(sync.Mutex)
 	mostTasks := 1
 	for _, s := range sections {
-		mostTasks = max(mostTasks, s.tasks())
+		mostTasks = max(mostTasks, s.taskCount())
 	}
 	workers := r.p.freeWorkers()
 	workers = workers[:min(len(workers), mostTasks, runtime.GOMAXPROCS(0))] // A worker that polls must not keep another from computing.
@@ -57,15 +57,15 @@ func (t *team) work(number int) {
 			return
 		}
 		s, p := t.sections[at], &t.progress[at]
-		for i := p.take(); i < s.tasks(); i = p.take() {
+		for i := p.take(); i < s.taskCount(); i = p.take() {
 			if w.err == nil {
-				t.r.task(s, w, i)
+				t.r.runTask(s, w, i)
 			}
 			if w.err != nil {
 				t.failed.Store(true)
 			}
 			// Whoever completes the last task ends the section. After an error, tasks are still counted, so that the section does end.
-			if int(p.done.Add(1)) == s.tasks() {
+			if int(p.done.Add(1)) == s.taskCount() {
 				t.finish(at)
 			}
 		}
@@ -84,7 +84,7 @@ func (t *team) finish(at int) {
 
 // open lets the workers begin a section, or the next one that has tasks.
 func (t *team) open(at int) {
-	for ; at < len(t.sections) && t.sections[at].tasks() == 0; at++ {
+	for ; at < len(t.sections) && t.sections[at].taskCount() == 0; at++ {
 		t.r.conclude(t.sections[at])
 	}
 	t.opened.L.Lock()

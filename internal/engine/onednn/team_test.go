@@ -32,7 +32,7 @@ func TestATeamEndsASectionBeforeItBeginsTheNext(t *testing.T) {
 			assert.Equal(t, i, concluded)
 			done.Add(1)
 		})
-		tasks += s.tasks()
+		tasks += s.taskCount()
 		want := tasks
 		s.after = append(s.after, func(*execution) {
 			assert.EqualValues(t, want, done.Load())

@@ -17,7 +17,7 @@ import (
 // just a portion p of a row. b.after runs once, when the current section is done. r.at is the address of a buffer's rows for a span,
 // r.in that of a portion, and floats that of a slice. w.run calls a C kernel with addresses and integers; see the shim for their order.
 
-// noNotes is kernelOp.bytes for an op that saves no notes.
+// noNotes is kernelOp.noteBytes for an op that saves no notes.
 func noNotes(*builder) int64 { return 0 }
 
 // geluOp is a kernelOp whose forward pass can be divided or fused.
@@ -30,7 +30,7 @@ func (o *geluOp) division(b *builder) division { return b.elementwise(o.y) }
 
 // forward takes the two coefficients from o.numbers, and replaces the number of values by that of the portion.
 func (o *geluOp) forward(b *builder) {
-	x, y, kernel, numbers := b.read(o.x), b.write(o.y), b.kernel(o.kernel), o.numbers(b, 1)
+	x, y, kernel, numbers := b.read(o.x), b.write(o.y), b.kernel(o.kernelName), o.numbers(b, 1)
 	b.stepOver(o.y, func(r *execution, w *worker, s span, p portion) {
 		w.run(kernel, [10]uintptr{r.in(w, y, s, p), r.in(w, x, s, p)}, [8]int64{p.values * s.rows(), numbers[1], numbers[2]})
 	})
@@ -40,12 +40,14 @@ func (o *geluOp) forward(b *builder) {
 func (g *graph) gelu(l *model.GELU, x *value) *value {
 	// A kernel's numbers are integers, so the coefficients of the approximation are passed as their bits. Slope is 0 for the exact GELU.
 	slope, cube := int64(math.Float32bits(float32(l.Slope))), int64(math.Float32bits(float32(l.Cube)))
-	// The first number is the count of values: b.size is the bytes of one.
+	// The first number is the count of values: b.bytesPerNumber is the bytes of one.
 	o := &kernelOp{
 		x: x, y: g.like(x), readsInput: true, anyLayout: true,
 		recomputesInBackward: l.Slope == 0, // the backward kernel would round the approximation differently
-		kernel:               "gelu",
-		numbers:              func(b *builder, rows int64) [8]int64 { return [8]int64{rows * b.rowBytes(x) / b.size, slope, cube} },
+		kernelName:           "gelu",
+		numbers: func(b *builder, rows int64) [8]int64 {
+			return [8]int64{rows * b.rowBytes(x) / b.bytesPerNumber, slope, cube}
+		},
 	}
 	x.keep, o.y.recomputer = true, o // The input stays on the tape, and the op recomputes its output from it.
 	return g.add(&geluOp{o, l.Slope == 0}, o.y, nil, x)
@@ -92,9 +94,9 @@ func (g *graph) attention(l *model.Attention, next model.Layer, x *value) *value
 		return [8]int64{rows, int64(out.C), pixels(x), int64(l.Heads), queries, 7: g.paired()}
 	}
 	o := &kernelOp{
-		x: x, y: g.value(out), readsInput: true,
-		kernel:  "attention",
-		numbers: func(_ *builder, rows int64) [8]int64 { return numbers(rows) },
+		x: x, y: g.newValue(out), readsInput: true,
+		kernelName: "attention",
+		numbers:    func(_ *builder, rows int64) [8]int64 { return numbers(rows) },
 	}
 	o.scratch = g.net.lib.scratchOf("attention", numbers(1))
 	o.y.channelsLast = x.channelsLast
@@ -118,8 +120,8 @@ func (g *graph) rotary(l *model.Rotary, x *value) *value {
 		}
 	}
 	return g.addKernelOp(&kernelOp{
-		x: x, y: g.value(x.shape), bytes: noNotes, table: table,
-		kernel: "rotary",
+		x: x, y: g.newValue(x.shape), noteBytes: noNotes, table: table,
+		kernelName: "rotary",
 		numbers: func(_ *builder, rows int64) [8]int64 {
 			return [8]int64{rows, int64(x.shape.C), pixels(x), int64(l.Heads), int64(l.Skip)}
 		},
@@ -130,8 +132,8 @@ func (g *graph) rotary(l *model.Rotary, x *value) *value {
 // the first Skip (Mean), or both.
 func (g *graph) poolTokens(l *model.PoolTokens, x *value) *value {
 	return g.addKernelOp(&kernelOp{
-		x: x, y: g.value(l.Output(x.shape)), bytes: noNotes,
-		kernel: "pool_tokens",
+		x: x, y: g.newValue(l.Output(x.shape)), noteBytes: noNotes,
+		kernelName: "pool_tokens",
 		numbers: func(_ *builder, rows int64) [8]int64 {
 			return [8]int64{rows, int64(x.shape.C), pixels(x), int64(l.Skip), int64(asInt(l.Class)), int64(asInt(l.Mean))}
 		},
@@ -148,13 +150,13 @@ type tokensOp struct {
 
 // tokens adds a tokensOp.
 func (g *graph) tokens(l *model.Tokens, x *value) *value {
-	o := &tokensOp{l: l, x: x, y: g.value(l.Output(x.shape))}
+	o := &tokensOp{l: l, x: x, y: g.newValue(l.Output(x.shape))}
 	return g.add(o, o.y, []model.Ref{l.Class, l.Register, l.Position}, x)
 }
 
 // eachLearnedValue calls do for every learned value, together with its entry in the table. block is the number of channels in a block,
 // and view returns either the weights or the gradients of a parameter.
-func (o *tokensOp) each(block int, view func(model.Ref) []float32, do func(learned, table *float32)) {
+func (o *tokensOp) eachLearnedValue(block int, view func(model.Ref) []float32, do func(learned, table *float32)) {
 	// skip counts the tokens before the patches: class tokens, and then registers. Registers have no position embedding.
 	channels, tokens, skip := o.l.Channels, o.y.shape.H, o.l.Before()
 	classTokens := skip - o.l.Registers
@@ -197,7 +199,7 @@ func (o *tokensOp) forward(b *builder) {
 		reusable = b.g.mode == engine.Eval // a backward pass writes over the table
 		version = *r.net.mem.Version
 		clear(o.table)
-		o.each(block, r.net.param, func(learned, table *float32) { *table += *learned })
+		o.eachLearnedValue(block, r.net.param, func(learned, table *float32) { *table += *learned })
 	})
 	b.newSection()
 	x, y, add := b.read(o.x), b.write(o.y), b.kernel("tokens")
@@ -228,8 +230,8 @@ func (o *tokensOp) backward(b *builder) {
 		})
 	}
 	// When those tasks are done, the table is added to the parameters' gradients, and report tells the caller that these are complete.
-	b.afters[nextSection] = append(b.afters[nextSection], func(r *execution) {
-		o.each(b.lib.block, r.net.grad, func(learned, table *float32) { *learned += *table })
+	b.futureAfters[nextSection] = append(b.futureAfters[nextSection], func(r *execution) {
+		o.eachLearnedValue(b.lib.block, r.net.grad, func(learned, table *float32) { *learned += *table })
 		r.report(o.l.Class, o.l.Register, o.l.Position)
 	})
 }

@@ -48,7 +48,7 @@ func (c *convolution) probeVectors(direction, rows int) bool {
 	w := &worker{}
 	defer w.release(c.lib)
 	// The kernels read the primitive's weights, so these must have no padding.
-	if c.lib.convWeights(c.firstPrimitive[direction]) != 4*c.weights {
+	if c.lib.convWeights(c.firstPrimitive[direction]) != 4*c.weightCount {
 		return false
 	}
 	if err := w.equip(c.lib, c.scratch[direction], 0); err != nil {
@@ -59,7 +59,7 @@ func (c *convolution) probeVectors(direction, rows int) bool {
 	// The first turn computes with oneDNN and the second with our kernels, from equal noise. The last argument of probeValues is a seed.
 	for i := range results {
 		x, y := probeValues(4*g.in*int64(rows), 1), probeValues(4*g.out*int64(rows), 2)
-		weights, bias := probeValues(4*c.weights, 3), probeValues(4*g.out, 4)
+		weights, bias := probeValues(4*c.weightCount, 3), probeValues(4*g.out, 4)
 		var biasAt uintptr // 0 stands for no bias.
 		if g.bias != 0 && direction != backwardData {
 			biasAt = addressOf(bias)
@@ -88,7 +88,7 @@ func (c *convolution) probeVectors(direction, rows int) bool {
 // addPrimitiveGradient adds oneDNN's weight gradient over some rows to dw, in the plain layout, and overwrites db with the bias gradient.
 func (w *worker) addPrimitiveGradient(c *convolution, rows int, x, dw uintptr, db []uint16, dy uintptr) {
 	g := c.base
-	blocked := probeValues(4*c.weights, 5) // This aligned memory gets the gradient in oneDNN's blocked layout.
+	blocked := probeValues(4*c.weightCount, 5) // This aligned memory gets the gradient in oneDNN's blocked layout.
 	clear(db)
 	var dbAt uintptr
 	if g.bias != 0 {
@@ -121,7 +121,7 @@ func (o *convOp) weightsByVectors(b *builder, spans []span) bool {
 		return false
 	}
 	for _, s := range spans {
-		if err := b.prepare(c, backwardWeights, s); err != nil {
+		if err := b.preparePrimitive(c, backwardWeights, s); err != nil {
 			return false
 		}
 		if !c.usesVectors[backwardWeights][s.hi-s.lo] {

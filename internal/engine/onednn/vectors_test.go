@@ -25,7 +25,7 @@ func withVectors(t *testing.T) *opener {
 func TestVectorsPassTheirProbe(t *testing.T) {
 	lib := withVectors(t).lib
 	for _, shape := range []struct{ in, out, bias int64 }{{384, 384, 1}, {16, 32, 0}, {1040, 272, 1}} {
-		c := &convolution{lib: lib, weights: shape.in * shape.out, probed: map[probeKey]bool{}}
+		c := &convolution{lib: lib, weightCount: shape.in * shape.out, probed: map[probeKey]bool{}}
 		c.base = geometry{
 			in: shape.in, out: shape.out, bias: shape.bias,
 			height: 1, width: 1, outHeight: 1, outWidth: 1, kernelHeight: 1, kernelWidth: 1, stride: 1,

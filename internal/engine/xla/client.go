@@ -357,7 +357,7 @@ func (c *client) await(event handle) error {
 }
 
 // awaitBuffer waits until a buffer has been computed.
-func (c *client) wait(buffer handle) error {
+func (c *client) awaitBuffer(buffer handle) error {
 	q, err := c.ask(bufferReady, buffer) // q.first is the event of the buffer's completion.
 	if err != nil {
 		return err

@@ -19,7 +19,7 @@ func (r *replica) clipFactor(active engine.Part) (float32, error) {
 	// If the host has not sent the packed gradients as floats, they are made from the device's own sums.
 	if r.reducedGradients == nil {
 		u := &update{invocation: newInvocation(r.client), replica: r}
-		results, err := u.invocation.run(u.gradients(active))
+		results, err := u.invocation.run(u.summedGradients(active))
 		if err != nil {
 			return 0, err
 		}

@@ -27,7 +27,7 @@ type comparison struct {
 	paddedMemory        int               // rows of the cross-batch memory, with padding
 	rowsOfClass         map[int32][]int32 // the rows of each class, if rows are candidates
 	// rowsPerClass, if not 0, says that the classes are numbered in order and have this many rows each, so labels need no upload.
-	classRows int
+	rowsPerClass int
 	// order, if not nil, is the order in which programs take the rows. Batch.Labels and Mix.Draws are already in that order.
 	order          classorder.Order
 	blockOf        []int32         // each row's block among Mix.Blocks; nil if the blocks are ranges of rows

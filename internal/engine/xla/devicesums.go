@@ -216,7 +216,7 @@ func allReduceProgram(devices int, summands ...summand) program {
 
 // allReduceCompleteSums all-reduces, in one collective, the sums that are complete and have not been split into shares. Each device then
 // has the whole of each such sum in its integers.
-func (g *gradients) sumEverywhere() error {
+func (g *gradients) allReduceCompleteSums() error {
 	var indices []int // the index in g.sums of each summand
 	var summands []summand
 	arguments := make([][]handle, len(g.allDevices))
@@ -300,7 +300,7 @@ func (g *gradients) Spread(headOnly bool) (err error) {
 	// Otherwise the gradients have stayed on the devices, which now sum them, unless a link has done so already.
 	// checkAllRanges fails if a summand was out of range. Its arguments would be further vectors to check.
 	if g.link == nil {
-		if err := errors.Join(g.sumEverywhere(), g.checkAllRanges(nil, nil)); err != nil {
+		if err := errors.Join(g.allReduceCompleteSums(), g.checkAllRanges(nil, nil)); err != nil {
 			return err
 		}
 	}

@@ -26,18 +26,18 @@ type exchangeWatch struct {
 }
 
 // gpuError is an error of one GPU.
-type cardError struct {
-	card string // as in client.gpuName
+type gpuError struct {
+	nameOfGPU string // as in client.gpuName
 	error
 }
 
-func (e cardError) Error() string { return fmt.Sprintf("%s has failed: %v", e.card, e.error) }
-func (e cardError) Unwrap() error { return e.error }
+func (e gpuError) Error() string { return fmt.Sprintf("%s has failed: %v", e.nameOfGPU, e.error) }
+func (e gpuError) Unwrap() error { return e.error }
 
 // annotate adds the name of this device, if it is a GPU, to an error of the plugin. It also adds advice if an allocation has failed.
 // An error that already names a GPU stays as it is.
 func (c *client) annotate(err error) error {
-	if err == nil || errors.As(err, new(cardError)) {
+	if err == nil || errors.As(err, new(gpuError)) {
 		return err
 	}
 	// advise changes only the error of a failed allocation. It reads the allocator's statistics with memoryFigure. Held is the memory
@@ -46,7 +46,7 @@ func (c *client) annotate(err error) error {
 	if c.gpuName == "" {
 		return err
 	}
-	return cardError{c.gpuName, err}
+	return gpuError{c.gpuName, err}
 }
 
 // ownerOf returns the client of the GPU that has a buffer. It returns c if there is only one, or if the plugin cannot tell.
@@ -116,7 +116,7 @@ const slowCall = time.Second
 // errorOfSlowCall checks a launch on a GPU that started at began, and whose first result is the buffer result. If the launch was slow
 // and that buffer has failed already, it returns the error. It does not wait.
 // The early check saves time: the allocator waits ten seconds for memory before it fails, and each further call would wait as long.
-func (c *client) failedSlowly(began time.Time, result handle) error {
+func (c *client) errorOfSlowCall(began time.Time, result handle) error {
 	if c.gpuName == "" || time.Since(began) < slowCall {
 		return nil
 	}

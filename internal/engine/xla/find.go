@@ -45,7 +45,7 @@ func (p *Plugin) WithBudget(b gpumemory.Budget) *Plugin {
 func Look() (*Plugin, error) {
 	place := os.Getenv(EnvPlugin)
 	if place == "" {
-		for _, root := range roots() {
+		for _, root := range searchRoots() {
 			if _, empty := rootsWithoutPlugin.Load(root); empty {
 				continue
 			}
@@ -100,7 +100,7 @@ func pluginIn(root string) *Plugin {
 
 // searchRoots returns the folders of Python packages in which Look searches, in order: the folder xla beside this program, the one
 // beside the metrix that a shell would start, and the packages of the shell's Python, of ~/.local and of /usr/local.
-func roots() (folders []string) {
+func searchRoots() (folders []string) {
 	folders = append(installed.BesideProgram("xla"), installed.BesideMetrix("xla")...)
 	if python, err := exec.LookPath("python3"); err == nil {
 		// The program is PREFIX/bin/python3, and PythonPackages looks below PREFIX.
@@ -117,15 +117,15 @@ func roots() (folders []string) {
 }
 
 // packageFoldersByPython caches the answers of askPython by the path of the program. Each takes a tenth of a second.
-var pythons sync.Map
+var packageFoldersByPython sync.Map
 
 // askPython asks a Python where its packages are. With pyenv, asdf and mise, the python3 in PATH is a shim that starts
 // another Python, and no packages lie beside the shim.
 func askPython(python string) (folders []string) {
-	if known, ok := pythons.Load(python); ok {
+	if known, ok := packageFoldersByPython.Load(python); ok {
 		return known.([]string)
 	}
-	defer func() { pythons.Store(python, folders) }()
+	defer func() { packageFoldersByPython.Store(python, folders) }()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	// The script imports nothing from the working directory. It prints the folders of pure and of compiled packages, which are

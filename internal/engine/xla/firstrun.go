@@ -88,7 +88,7 @@ func (c *client) launchGuarded(l launch, start func() ([][]handle, error)) ([][]
 	}
 	// A first run holds the gate until it has ended on all devices. c.wait returns when a device has computed its first result.
 	for _, ofDevice := range results {
-		err = errors.Join(err, c.wait(ofDevice[0]))
+		err = errors.Join(err, c.awaitBuffer(ofDevice[0]))
 	}
 	f.compilationsBefore.Store(l, endedBeforeLaunch)
 	return results, err

@@ -41,7 +41,7 @@ func (a accelerator) fuseMixup(s mixpool.Step) (dMaps []engine.DeviceRows, finis
 	f := a.newFusion(s)
 	// Each device gets a copy of the comparison, with exact sums for the gradients. It needs one for the partners only if mixes
 	// cross shards. end frees the buffers of the step.
-	f.copyToDevices(f.mixupComparison(), f.crossesShards())
+	f.copyComparisonToDevices(f.mixupComparison(), f.crossesShards())
 	defer f.end()
 	maps := make([]handle, s.Count)
 	for i, x := range s.Maps {
@@ -53,7 +53,7 @@ func (a accelerator) fuseMixup(s mixpool.Step) (dMaps []engine.DeviceRows, finis
 	}
 	// The losses arrive here by downloads, for each shard and term. They are valid only once finish has waited for these.
 	losses := make([]shardValue, s.Count)
-	if err := f.compareFurther(losses); err != nil {
+	if err := f.launchFurtherTerms(losses); err != nil {
 		return nil, nil, err
 	}
 	mixups, err := f.mixShards(maps, partners)
@@ -97,7 +97,7 @@ func (f *fusion) mixShards(maps, partners []handle) (mixups []mixupResult, err e
 	}
 	// launchShard serves both stages. It runs the program that only counts while needsCounts is set, and afterwards sees the new counts.
 	if f.comparisons[0].needsCounts {
-		counts, err = f.countTerms(launchShard)
+		counts, err = f.countSummands(launchShard)
 		if err != nil {
 			return nil, err
 		}
@@ -119,12 +119,12 @@ func (f *fusion) mixShards(maps, partners []handle) (mixups []mixupResult, err e
 
 // launchFurtherTerms launches the terms of a sum of losses that follow the first (lossterms.go), and starts to download their values
 // into values, by shard. These terms see no mixes. Their gradients go into the same exact sums as those of the first term.
-func (f *fusion) compareFurther(values []shardValue) error {
+func (f *fusion) launchFurtherTerms(values []shardValue) error {
 	if len(f.comparisons[0].furtherTerms) == 0 {
 		return nil
 	}
-	// countFurther is like stage 3, for each further term that is a mean over its non-zero summands.
-	if err := countFurther(f.comparisons); err != nil {
+	// countFurtherTerms is like stage 3, for each further term that is a mean over its non-zero summands.
+	if err := countFurtherTerms(f.comparisons); err != nil {
 		return err
 	}
 	losses, err := f.eachShard(func(i int, c *comparison) ([]handle, error) { return c.addFurtherTerms(f.First + i) })
@@ -187,7 +187,7 @@ func (f *fusion) backwardHeads(maps []handle, mixups []mixupResult) ([]engine.De
 
 // countSummands launches stage 3, and returns the counts of all shards [N, termKinds], by device. launchShard runs the program that only
 // counts as long as comparison.needsCounts is set, which countSummands then clears.
-func (f *fusion) countTerms(launchShard func(i int, c *comparison) ([]handle, error)) ([]handle, error) {
+func (f *fusion) countSummands(launchShard func(i int, c *comparison) ([]handle, error)) ([]handle, error) {
 	shardCounts, err := f.eachShard(launchShard)
 	if err != nil {
 		return nil, err
@@ -214,7 +214,7 @@ func (f *fusion) mixupComparison() *comparison {
 	// Without proxies only the equality of labels matters, so the programs can number the classes themselves, from the number
 	// of rows that each class has.
 	if !x.hasProxies() {
-		x.classRows = f.ClassRows
+		x.rowsPerClass = f.ClassRows
 	}
 	// If the rows of a class are not adjacent, the programs take the rows in the order of their classes.
 	x.orderByClass()

@@ -17,7 +17,7 @@ import (
 
 // FusesLoss implements mixpool.Device. It reports whether the loss has a program, and the comparison fits the device.
 func (a accelerator) FusesLoss(c engine.Comparison) bool {
-	return a.loss != nil && sizeComparison(a.replica, c).fits()
+	return a.loss != nil && comparisonWithoutFactors(a.replica, c).fits()
 }
 
 // fuseLoss is Fuse for a step that mixes no images or feature maps. It queues the head of each shard, the loss, the sum of the gradients
@@ -27,7 +27,7 @@ func (a accelerator) fuseLoss(s mixpool.Step) (dMaps []engine.DeviceRows, finish
 	f := a.newFusion(s)
 	const withPartners = false // no feature maps are mixed
 	// Each device gets its own copy of the comparison, with empty sums for the gradients.
-	f.copyToDevices(newComparison(f.replica, f.Comparison), withPartners)
+	f.copyComparisonToDevices(newComparison(f.replica, f.Comparison), withPartners)
 	defer f.end() // This frees the temporary buffers, or defers that for those which are still in use.
 	heads := make([]*tape, s.Count)
 	defer releaseTapes(heads)
@@ -66,7 +66,7 @@ func (f *fusion) forwardHeads(heads []*tape) ([]handle, error) {
 	results, err := f.eachShard(func(i int, c *comparison) ([]handle, error) {
 		opt := f.Head(i) // These are the options of the shard's forward pass.
 		// The tape keeps the embeddings on the device. Its input f.Maps[i] is the shard's feature maps, which are there already.
-		heads[i] = &tape{replica: c.replica, network: c.network, mode: opt.Mode, rows: f.shardRows, staysFused: true}
+		heads[i] = &tape{replica: c.replica, network: c.network, mode: opt.Mode, rows: f.shardRows, keepsEmbeddingsOnDevice: true}
 		err := heads[i].forward(f.Maps[i].(*rows), opt)
 		return []handle{heads[i].embeddings}, err
 	})
@@ -100,13 +100,13 @@ func (f *fusion) compareEmbeddings(shardEmbeddings []handle) (values []shardValu
 	if err != nil {
 		return nil, err
 	}
-	// A loss that is a mean over its non-zero terms must count them first. countFurther does the same for the further losses of a sum.
+	// A loss that is a mean over its non-zero terms must count them first. countFurtherTerms does the same for the further losses of a sum.
 	if first := f.comparisons[0]; first.needsCounts {
 		if err := first.countNonZeroTerms(f.comparisons); err != nil {
 			return nil, err
 		}
 	}
-	if err := countFurther(f.comparisons); err != nil {
+	if err := countFurtherTerms(f.comparisons); err != nil {
 		return nil, err
 	}
 	// addAllTerms launches every loss of the sum for the anchors of a shard, and adds its gradients to the comparison's sums.
@@ -115,7 +115,7 @@ func (f *fusion) compareEmbeddings(shardEmbeddings []handle) (values []shardValu
 		return nil, err
 	}
 	// Embeddings that have not passed through the host are downloaded, since the caller expects them in Batch.Embeddings.
-	if f.amongDevices() {
+	if f.exchangesWithoutHost() {
 		err = downloadLater(f, f.Batch.Embeddings, embeddings[0])
 	}
 	values = make([]shardValue, f.Count) // reportLosses starts the downloads into these.

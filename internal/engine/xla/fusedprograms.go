@@ -35,7 +35,7 @@ import (
 // newHeadProgram begins a program for a shard, with the weights and running statistics as its first arguments. shard is the index in
 // the batch, and not among the worker's shards. Both results write into that program: the lowering writes the layers of the head, and
 // the shardLoss writes the loss and collects the arguments.
-func (f *fusion) newHead(c *comparison, shard int) (*lowering, *shardLoss) {
+func (f *fusion) newHeadProgram(c *comparison, shard int) (*lowering, *shardLoss) {
 	l := newLowering(f.network, f.precision, stageKey{stage: model.Head, mode: engine.Frozen, rows: f.shardRows}, len(f.blocks.Weights))
 	v := &invocation{builder: &l.builder, device: c.client, arguments: []handle{c.weights, c.buffers}}
 	// The anchors of the batch are divided evenly among the shards.
@@ -78,7 +78,7 @@ func (f *fusion) runHeadProgram(s *shardLoss, name string, takesCounts bool, wri
 
 // embed launches the head on the feature maps of a shard. Its only result is the embeddings.
 func (f *fusion) embed(c *comparison, shard int, maps handle) ([]handle, error) {
-	l, s := f.newHead(c, shard)
+	l, s := f.newHeadProgram(c, shard)
 	x := s.argument("f32", f.shardRows*f.network.Features.Size(), maps)
 	return f.runHeadProgram(s, "embed", withoutCounts, func() []tensor {
 		y, _, err := l.layers(f.network.Head, l.featureMaps(x, f.shardRows))
@@ -103,7 +103,7 @@ type mixupArguments struct {
 // the shard's feature maps from its own mixes, and the gradient of the head's parameters if there are any. With c.needsCounts, it only
 // returns termKinds values for each row of the shard: the counts in the first row, and zeros in the others.
 func (f *fusion) mixAndCompare(c *comparison, shard int, maps, partners, counts handle) ([]handle, error) {
-	l, s := f.newHead(c, shard)
+	l, s := f.newHeadProgram(c, shard)
 	mapFloats, batchRows := f.network.Features.Size(), f.Batch.Size()
 	in := mixupArguments{maps: s.argument("f32", f.shardRows*mapFloats, maps), first: s.scalarArgument(shard * f.shardRows)}
 	if f.crossesShards() {
@@ -291,7 +291,7 @@ func (s *shardLoss) lambdasOfShard(m int) (all []float32) {
 // gradients from the shard's own mixes. dEmbeddings and dPartners are the exact sums of the gradients with respect to the embeddings
 // and the feature maps of the whole batch. It returns the whole gradient with respect to the shard's feature maps.
 func (f *fusion) backwardHead(c *comparison, shard int, maps handle, mixup mixupResult, dEmbeddings, dPartners handle) (handle, error) {
-	l, s := f.newHead(c, shard)
+	l, s := f.newHeadProgram(c, shard)
 	mapFloats, batchRows := f.network.Features.Size(), f.Batch.Size()
 	// The gradient has up to three sources: the shard's clean embeddings (byEmbeddings), its own mixes (byMixes), and the mixes that
 	// take its rows as partners (byPartners). byMixes has the same entries as the results: the feature maps, and the head's parameters.

@@ -55,7 +55,7 @@ func (a accelerator) newFusion(s mixpool.Step) *fusion {
 // copyComparisonToDevices fills f.comparisons with a copy of the comparison for each device, and uploads nothing yet. Each copy gets
 // empty sums for the gradients with respect to, in this order: the embeddings, the proxies if the loss has any, and the feature maps
 // of the whole batch if withPartners is set, since any image may then be a partner of a mix.
-func (f *fusion) copyToDevices(original *comparison, withPartners bool) {
+func (f *fusion) copyComparisonToDevices(original *comparison, withPartners bool) {
 	for _, device := range f.Devices {
 		c := *original
 		c.replica, c.uploads = device.(accelerator).replica, map[string]vector{}
@@ -103,7 +103,7 @@ func downloadLater[E element](f *fusion, to []E, from handle) error {
 // worker, and its device's comparison. The result has do's buffers by shard. They live until fusion.end.
 func (f *fusion) eachShard(do func(i int, c *comparison) ([]handle, error)) ([][]handle, error) {
 	results := make([][]handle, f.Count)
-	err := eachDevice(f.comparisons, func(d int, c *comparison) (err error) {
+	err := onEachDevice(f.comparisons, func(d int, c *comparison) (err error) {
 		for i := d; i < f.Count && err == nil; i += len(f.comparisons) {
 			c.reportProgress() // This tells the watchdog that the step does not hang.
 			results[i], err = do(i, c)
@@ -125,7 +125,7 @@ func column(results [][]handle, at int) (handles []handle) {
 
 // exchangesWithoutHost reports whether the devices exchange rows directly. Without a link, that needs a single worker that has one
 // device, or joined devices with equally many shards.
-func (f *fusion) amongDevices() bool {
+func (f *fusion) exchangesWithoutHost() bool {
 	if f.link != nil {
 		return true
 	}
@@ -154,7 +154,7 @@ func (f *fusion) gatherBatch(what string, shards []handle, width int, onHost []f
 	switch {
 	case f.link != nil:
 		return f.gatherOverLink(shards, f.shardRows*width)
-	case f.amongDevices(): // a single worker, since there is no link
+	case f.exchangesWithoutHost(): // a single worker, since there is no link
 		return f.gatherAmongDevices(shards, f.shardRows*width)
 	}
 	return f.gatherThroughHost(what, shards, width, onHost)

@@ -112,7 +112,7 @@ func (g *gradients) startCollectives(enter func(checkPhase)) error {
 		minusOne, err := v.run(v.do("negate", uploadArgument(v, []int32{1})))
 		arguments[d] = minusOne
 		if err == nil {
-			err = peer.wait(minusOne[0])
+			err = peer.awaitBuffer(minusOne[0])
 		}
 		if err != nil {
 			return fmt.Errorf("%w: %w", multidevice.ErrUnusable, err)

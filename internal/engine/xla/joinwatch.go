@@ -103,7 +103,7 @@ func (p patience) watch(check func(enter func(checkPhase)) error) error {
 		waited += time.Second
 		elapsed += time.Second
 		if limit := p.limit(phase); limit > 0 && waited >= limit {
-			return overdue(phase, limit)
+			return overdueError(phase, limit)
 		}
 		if waited >= stopGrace && p.stopped() {
 			return hang{fmt.Errorf("the worker was stopped while it waited for %s", phase)}
@@ -130,7 +130,7 @@ type hang struct{ error }
 func (h hang) Unwrap() []error { return []error{h.error, multidevice.ErrHung} }
 
 // overdueError returns the error of a wait that has reached its limit. Mark adds a code for programs, and leaves the message as it is.
-func overdue(phase checkPhase, limit time.Duration) error {
+func overdueError(phase checkPhase, limit time.Duration) error {
 	if phase == firstSum || phase == peerCopies {
 		return hang{event.SumHung.Mark(fmt.Errorf("%s has hung for %v. %s", phase, limit, peerAdvice()))}
 	}

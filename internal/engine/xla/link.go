@@ -65,7 +65,7 @@ func (a accelerator) NewLink(devices []engine.Accelerator) (gpulink.Link, error)
 	if err != nil {
 		return nil, err
 	}
-	options.Contexts, err = l.contexts()
+	options.Contexts, err = l.retainContexts()
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func (a accelerator) NewLink(devices []engine.Accelerator) (gpulink.Link, error)
 }
 
 // retainContexts retains the CUDA contexts of the devices. It returns nil if they are not GPUs.
-func (l *link) contexts() (*nccl.Contexts, error) {
+func (l *link) retainContexts() (*nccl.Contexts, error) {
 	if l.gpuName == "" {
 		return nil, nil
 	}
@@ -128,7 +128,7 @@ func (l *link) sumFromHost(summands [][]int64) (sums [][]int64, err error) {
 	vectors := make([]handle, len(l.devices))
 	defer func() { l.free(vectors...) }()
 	for d, peer := range l.devices {
-		vectors[d], err = copyOf(peer.client, summands[d])
+		vectors[d], err = uploadThroughProgram(peer.client, summands[d])
 		if err != nil {
 			return nil, err
 		}
@@ -144,7 +144,7 @@ func (l *link) sumFromHost(summands [][]int64) (sums [][]int64, err error) {
 }
 
 // uploadThroughProgram uploads x and negates it twice on the device, so that it is the result of a program as all other summands are.
-func copyOf(c *client, x []int64) (handle, error) {
+func uploadThroughProgram(c *client, x []int64) (handle, error) {
 	program := newInvocation(c)
 	results, err := program.run(program.do("negate", program.do("negate", uploadArgument(program, x))))
 	if err != nil {
@@ -190,7 +190,7 @@ func (l *link) zeros(n int) (all []handle, err error) {
 		}
 		l.free(results[1]) // The program returns the vector and its largest magnitude, which is not needed here.
 		all = append(all, results[0])
-		if err := l.wait(results[0]); err != nil {
+		if err := l.awaitBuffer(results[0]); err != nil {
 			return all, err
 		}
 	}

@@ -81,7 +81,7 @@ func TestAFirstRunWaitsForTheSumsOfALink(t *testing.T) {
 	require.NoError(t, <-connected)
 	require.NoError(t, <-connected)
 	add := func(w linked) (handle, error) {
-		own, err := copyOf(w.link.client, make([]int64, n))
+		own, err := uploadThroughProgram(w.link.client, make([]int64, n))
 		sums := []handle{own}
 		if err == nil {
 			err = allReduceOver[int64](w.link, sums, n, blocking)

@@ -146,7 +146,7 @@ func (l *link) fetchLargest(d int, x *exactSum) (err error) {
 func (f *fusion) gatherOverLink(ownShards []handle, shardSize int) ([]handle, error) {
 	batch, total := make([]handle, len(f.comparisons)), shardSize*f.training.Shards
 	defer func() { f.temporaries = append(f.temporaries, batch...) }()
-	err := eachDevice(f.comparisons, func(d int, c *comparison) error {
+	err := onEachDevice(f.comparisons, func(d int, c *comparison) error {
 		call := newInvocation(c.client)
 		var offsets, shards []tensor
 		// The worker's shards go to its devices in turn, and its shard i is shard f.First+i of the batch.
@@ -176,7 +176,7 @@ func (f *fusion) gatherOverLink(ownShards []handle, shardSize int) ([]handle, er
 // totalOverLink gives every device the sum over the devices of all workers, as totalAmongDevices does for a single worker. sums has
 // each device's own sum of the rows' gradients. The result has each device's integers, which still belong to its sum.
 func (f *fusion) totalOverLink(sums []*exactSum) (totals []handle, err error) {
-	err = eachDevice(f.comparisons, func(d int, c *comparison) error { return c.ensureIntegers(sums[d]) })
+	err = onEachDevice(f.comparisons, func(d int, c *comparison) error { return c.ensureIntegers(sums[d]) })
 	if err == nil {
 		err = f.link.allReduceSum(sums, blocking)
 	}

@@ -14,7 +14,7 @@ import (
 // An event of the plugin marks the end of work on a device. pendingEvents is a list of them, for which its method await waits.
 
 // mostUncountedSums is how many sums the host may be ahead of the tally before it waits.
-const mostFollowed = 1024
+const mostUncountedSums = 1024
 
 // queuedSum is a sum that the host has queued. summands has the events at which the devices have computed what they add, bytes is what
 // a device sends, and mode says whether the devices can compute meanwhile.
@@ -37,7 +37,7 @@ type tallyKeeper struct {
 
 // newTallyKeeper starts a goroutine, which counts the sums in the order of queue. Once queue is closed and empty, it closes done.
 func newTallyKeeper() *tallyKeeper {
-	k := &tallyKeeper{queue: make(chan queuedSum, mostFollowed), done: make(chan struct{})}
+	k := &tallyKeeper{queue: make(chan queuedSum, mostUncountedSums), done: make(chan struct{})}
 	go func() {
 		defer close(k.done)
 		for sum := range k.queue {

@@ -28,7 +28,7 @@ func (t terms) listedPositives() (similarities, cube tensor, toTerms backwardFun
 // smoothRanks returns the smooth rank of each positive p, 1 + SUM_{x != p} w_x sigma((s_x - s_p)/temperature), as [anchors][positives].
 // It does so once for each tensor of weights w, [anchors][candidates], which must be 1 for positives. back takes the gradients with
 // respect to the ranks, which must be 0 where t.positiveColumns lists nothing, and returns the gradient with respect to t.s.
-func (t terms) ranks(temperature float64, weights ...tensor) (ranks []tensor, back func(d ...tensor) tensor) {
+func (t terms) smoothRanks(temperature float64, weights ...tensor) (ranks []tensor, back func(d ...tensor) tensor) {
 	positives, cube, toTerms := t.listedPositives()
 	forEachPositive := func(x tensor) tensor { return t.broadcast(x, cube, 0, 2) }
 	gap := t.do("subtract", forEachPositive(t.s), t.broadcast(positives, cube, 0, 1)) // s_x - s_p
@@ -58,15 +58,15 @@ func (t terms) ranks(temperature float64, weights ...tensor) (ranks []tensor, ba
 
 // countPositives returns the number of each anchor's positives, and a mask, [anchors][positives], that is 1 where t.positiveColumns
 // lists a positive and 0 where it has padding. Both are f64.
-func (t terms) positives() (count, listed tensor) {
+func (t terms) countPositives() (count, listed tensor) {
 	return t.sumPerAnchor(t.label), t.convert("f64", t.compare("GE", t.positiveColumns, t.literal(t.positiveColumns, "0")))
 }
 
 // smoothPrecision is the loss Smooth-AP: 1 - (1/|P|) SUM_p r+_p / r_p, with the ranks r+ among the positives P and r among all candidates.
 func smoothPrecision(temperature float64) formula {
 	return func(t terms, factors [2]tensor) (tensor, backwardFunc) {
-		count, listed := t.positives()
-		ranks, toTerms := t.ranks(temperature, t.label, t.member)
+		count, listed := t.countPositives()
+		ranks, toTerms := t.smoothRanks(temperature, t.label, t.member)
 		amongPositives, amongAll := ranks[0], ranks[1] // [anchors][positives]
 		// An anchor counts only if it has a positive besides itself.
 		hasPositive := t.compare("GT", count, t.constant(count, 1))
@@ -87,7 +87,7 @@ func smoothPrecision(temperature float64) formula {
 // negative, and H is stepFromAbove. c has the loss's constants.
 func boundedPrecision(c map[string]float64) formula {
 	return func(t terms, factors [2]tensor) (tensor, backwardFunc) {
-		count, listed := t.positives()
+		count, listed := t.countPositives()
 		positives, cube, toTerms := t.listedPositives()
 		forEachPositive := func(x tensor) tensor { return t.broadcast(x, cube, 0, 2) }
 		// gap is s_x - s_p. positiveRank is r+_p, which is exact, and rank adds the smooth count of the negatives ahead of p.
@@ -128,12 +128,12 @@ func (t terms) stepFromAbove(x tensor, c map[string]float64) (y, slope tensor) {
 // the anchor itself counts in the ranks.
 func smoothRecall(rankTemperature float64, byK bool, similarityTemperature float64, countsQuery bool) formula {
 	return func(t terms, factors [2]tensor) (tensor, backwardFunc) {
-		count, listed := t.positives()
+		count, listed := t.countPositives()
 		candidates := t.member
 		if countsQuery {
 			candidates = t.do("add", candidates, t.convert("f32", t.isAnchor)) // isAnchor marks the anchor's own column.
 		}
-		ranks, toTerms := t.ranks(similarityTemperature, candidates)
+		ranks, toTerms := t.smoothRanks(similarityTemperature, candidates)
 		r, zero := ranks[0], t.constant(count, 0) // r is [anchors][positives], and zero is [anchors].
 		hasPositive := t.compare("GT", count, zero)
 		// y, the loss, starts at 1, and each k subtracts its share of the recall.

@@ -118,13 +118,13 @@ func lockIfRecent[E element](r *replica, x []E) {
 			batch.unlock = lock(r.client, x)
 		}
 	}
-	r.keepBatches(batchBuffers - 1) // leaves room for this batch
+	r.forgetOlderBatches(batchBuffers - 1) // leaves room for this batch
 	r.recentBatches = append(r.recentBatches, batch)
 }
 
 // forgetOlderBatches unlocks and forgets all but the n latest batches. At most the latest two are being uploaded, so older ones are
 // safe to unlock.
-func (r *replica) keepBatches(n int) {
+func (r *replica) forgetOlderBatches(n int) {
 	excess := max(0, len(r.recentBatches)-n)
 	for _, x := range r.recentBatches[:excess] {
 		if x.unlock != nil {

@@ -38,7 +38,7 @@ type formula func(t terms, factors [2]tensor) (tensor, backwardFunc)
 //	f.Outer(factors[0] pairSum(f.Positive, label) + factors[1] pairSum(f.Negative, member - label))
 //
 // f.Outer is a hinge, a softplus, or else the identity. With allInDenominator, the second sum takes all members, including the positives.
-func pairSums(f metrix.PairLoss, allInDenominator bool) formula {
+func pairLossFormula(f metrix.PairLoss, allInDenominator bool) formula {
 	return func(t terms, factors [2]tensor) (tensor, backwardFunc) {
 		negativeWeights := t.member
 		if !allInDenominator {
@@ -94,7 +94,7 @@ func (t terms) pairSum(f metrix.PairSum, w tensor) (tensor, backwardFunc) {
 		rhoDerivative = rho
 		factoredExponent = t.convert("f64", greatest)
 	}
-	y, aggregateDerivative := t.sigma(f, t.sumPerAnchor(t.do("multiply", w, rho)), factoredExponent)
+	y, aggregateDerivative := t.applyAggregate(f, t.sumPerAnchor(t.do("multiply", w, rho)), factoredExponent)
 	return y, func(d tensor) tensor {
 		// The chain rule multiplies first by the factors that an anchor's candidates share, and then by those of each candidate.
 		d = t.broadcast(t.convert("f32", t.scale(t.do("multiply", d, aggregateDerivative), f.Slope)), x, 0)
@@ -116,7 +116,7 @@ func (t terms) distance(s tensor) (d, derivative tensor) {
 
 // nonZeroPairTerms returns a function that writes the masks of the positive and the negative pairs whose hinge is above zero. A loss
 // that averages over its non-zero terms counts them.
-func termsAbove(f metrix.PairLoss) func(t terms) (positive, negative tensor) {
+func nonZeroPairTerms(f metrix.PairLoss) func(t terms) (positive, negative tensor) {
 	maskOf := func(t terms, part metrix.PairSum, w tensor) tensor {
 		s := t.s
 		if part.Term == metrix.TermDistanceHinge {
@@ -132,7 +132,7 @@ func termsAbove(f metrix.PairLoss) func(t terms) (positive, negative tensor) {
 
 // applyAggregate writes y = f.Scale f.Aggregate(x) for x = sum e^top, where top is the exponent that was factored out of the sum.
 // f.Aggregate is log x, log(1 + x), or else x itself, and an f.Scale of 0 means 1. dy is the derivative of y with respect to sum.
-func (t terms) sigma(f metrix.PairSum, sum, top tensor) (y, dy tensor) {
+func (t terms) applyAggregate(f metrix.PairSum, sum, top tensor) (y, dy tensor) {
 	scale, zero := t.constant(sum, cmp.Or(f.Scale, 1)), t.constant(sum, 0)
 	switch f.Aggregate {
 	case metrix.AggregateLog:

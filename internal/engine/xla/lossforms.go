@@ -21,7 +21,7 @@ type form struct {
 // formOf returns the form of a loss. Its formula is nil if there is no program for the loss.
 func formOf(f metrix.Form) form {
 	if l, ok := f.PairLoss(); ok {
-		return form{formula: pairSums(l, f.AllInDenominator), nonZeroTerms: termsAbove(l), usesMiner: l.Mine, epsilon: l.Epsilon}
+		return form{formula: pairLossFormula(l, f.AllInDenominator), nonZeroTerms: nonZeroPairTerms(l), usesMiner: l.Mine, epsilon: l.Epsilon}
 	}
 	if !mixpool.HasProgram(f) {
 		return form{}

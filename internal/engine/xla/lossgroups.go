@@ -70,7 +70,7 @@ func (x *comparison) slotTables() []int32 {
 // slotTables gives the comparison's slot tables to the program. If the labels need no upload, the tables are the same in every step,
 // and become constants.
 func (s *shardLoss) slotTables() tensor {
-	if s.comparison.classRows == 0 {
+	if s.comparison.rowsPerClass == 0 {
 		return batchArgument(s, s.comparison.termKey("slots"), (*comparison).slotTables)
 	}
 	tables := s.comparison.slotTables()

@@ -30,9 +30,9 @@ func (s *shardLoss) compareMixes(labels tensor) {
 	case s.writeMixes != nil: // a fused step mixes feature maps within the program
 		s.writeMixes(labels)
 	case x.Mix.Rows != nil: // the host has the embeddings of mixed images or feature maps
-		s.compareMixed(s.givenMixes())
+		s.compareMixedRows(s.givenMixes())
 	case x.firstRowCount > 0: // embeddings are mixed, unless no anchor has a first row
-		s.comparePairs()
+		s.compareEmbeddingMixes()
 	}
 }
 
@@ -53,7 +53,7 @@ type embeddingMixes struct {
 // and a negative n,
 //
 //	s(a, mix(p, n)) = firstWeight h[a, p] + secondWeight h[a, n]
-func (s *shardLoss) comparePairs() {
+func (s *shardLoss) compareEmbeddingMixes() {
 	x := s.comparison
 	m := x.candidateCount() // the number of columns that may be second rows
 	if x.Mix.Memory {       // The negatives in the cross-batch memory are mixed too.
@@ -89,12 +89,12 @@ func (s *shardLoss) comparePairs() {
 	member := s.convert("f32", s.do("and", mixable, s.compare("GE", firstIndices, s.literal(firstIndices, "0"))))
 	var dSimilarities tensor
 	s.mixedLoss, dSimilarities = s.evaluate(terms{builder: s.builder, s: e.similarities, label: s.do("multiply", member, lambda), member: member}, mixedPart)
-	s.backwardPairs(e, dSimilarities)
+	s.backwardEmbeddingMixes(e, dSimilarities)
 }
 
 // backwardEmbeddingMixes is the backward pass of compareEmbeddingMixes. The gradient goes to h directly, and to the
 // candidates through the lengths of the mixes.
-func (s *shardLoss) backwardPairs(e embeddingMixes, dSimilarities tensor) {
+func (s *shardLoss) backwardEmbeddingMixes(e embeddingMixes, dSimilarities tensor) {
 	x, m := s.comparison, e.columns.dims[0]
 	dhFirst := s.do("multiply", dSimilarities, e.firstWeight)
 	dhSecond := s.do("multiply", dSimilarities, e.secondWeight)
@@ -222,7 +222,7 @@ func (s *shardLoss) givenMixes() mixedRows {
 
 // compareMixedRows compares anchors with the embeddings of mixed images or feature maps. An anchor is compared with the mixes whose
 // first row is of its class. It sets s.mixedLoss, s.dAnchors and s.dMixed.
-func (s *shardLoss) compareMixed(m mixedRows) {
+func (s *shardLoss) compareMixedRows(m mixedRows) {
 	similar := s.matmul(s.anchors.rows, m.rows, 1, 1)                                                  // [anchors][mixes], like all masks below
 	ofFirst, ofSecond := s.broadcast(m.firstClass, similar, 1), s.broadcast(m.secondClass, similar, 1) // the classes of a mix's two rows
 	// A mix counts for an anchor if its first row is of the anchor's class, and its second row is not.
@@ -242,14 +242,14 @@ func (s *shardLoss) compareMixed(m mixedRows) {
 // uses the proxies of these classes, whichever shard computes their clean loss.
 func (s *shardLoss) compareWithOwnClasses(m mixedRows, classes tensor) {
 	if s.comparison.loss.Anchors == metrix.Example { // The anchors are rows of the batch.
-		s.compareMixed(m)
+		s.compareMixedRows(m)
 		return
 	}
 	// A copy of s, whose anchors are the proxies of the classes, writes into the same program. Its results are then copied back.
 	// allAnchors has all proxies, and a side is rows with their classes. counts is set only in a program that counts the non-zero terms.
 	ofClasses := *s
 	ofClasses.anchorCount, ofClasses.anchors = classes.size(), side{s.indexSelect(s.allAnchors, classes), classes}
-	ofClasses.compareMixed(m)
+	ofClasses.compareMixedRows(m)
 	// The gradient goes back to all proxies by a product with a one-hot matrix, because a scatter has no fixed order.
 	shape := tensor{dims: []int{ofClasses.anchorCount, s.allAnchors.dims[0]}}
 	oneHot := s.convert("f32", s.compare("EQ", s.broadcast(classes, shape, 0), s.iota(shape, 1)))

@@ -45,11 +45,11 @@ type shardLoss struct {
 	shard                    int         // index of the shard in the batch
 	script                   *script     // the script that is being recorded
 
-	numbers          tensor // the scalars that change with the step, as one vector; see lambdaIndex
-	anchors, columns side   // the shard's anchors, and all candidates with the cross-batch memory
-	firstIndex       tensor // firstAnchor as an argument, so that shards share the program
-	anchorIndices    tensor // indices of the anchors in the batch
-	h, negativeMask  tensor // [anchors][columns]: the similarities, and a mask of the negatives
+	numbers           tensor // the scalars that change with the step, as one vector; see lambdaIndex
+	anchors, columns  side   // the shard's anchors, and all candidates with the cross-batch memory
+	firstAnchorTensor tensor // firstAnchor as an argument, so that shards share the program
+	anchorIndices     tensor // indices of the anchors in the batch
+	h, negativeMask   tensor // [anchors][columns]: the similarities, and a mask of the negatives
 
 	cleanLoss, mixedLoss  tensor // the clean and the mixed loss
 	dh                    tensor // gradient with respect to h
@@ -94,8 +94,8 @@ const noClass = math.MinInt32
 // with respect to proxies and mixed rows if there are any. A program that only counts returns the termKinds counts instead.
 func (s *shardLoss) write() []tensor {
 	s.readNumbers()
-	s.firstIndex = s.reshape(s.recordArgument(func(s *shardLoss) tensor { return s.scalarArgument(s.firstAnchor) }))
-	rows, rowsBackward := s.rows()
+	s.firstAnchorTensor = s.reshape(s.recordArgument(func(s *shardLoss) tensor { return s.scalarArgument(s.firstAnchor) }))
+	rows, rowsBackward := s.rowsOfBatch()
 	batchSide := side{rows, s.labels()}
 	anchors, candidates := batchSide, batchSide
 	var proxiesBackward backwardFunc
@@ -113,7 +113,7 @@ func (s *shardLoss) write() []tensor {
 	if s.comparison.needsCounts {
 		return []tensor{s.joinCounts()}
 	}
-	return s.results(rowsBackward, proxiesBackward)
+	return s.writeBackward(rowsBackward, proxiesBackward)
 }
 
 // readNumbers sets s.numbers. For a mean over the non-zero terms, the program may compute the factors itself. Each is then the number of
@@ -134,8 +134,8 @@ func (s *shardLoss) readNumbers() {
 // setSides takes the shard's anchors from all anchors, appends the memory to the candidates, and begins both gradients at zero.
 func (s *shardLoss) setSides(anchors, candidates side) {
 	s.allAnchors = anchors.rows
-	s.anchors = side{s.dynamicSlice(anchors.rows, s.firstIndex, s.anchorCount), s.dynamicSlice(anchors.labels, s.firstIndex, s.anchorCount)}
-	s.anchorIndices = s.do("add", s.iota(s.anchors.labels, 0), s.broadcast(s.firstIndex, s.anchors.labels))
+	s.anchors = side{s.dynamicSlice(anchors.rows, s.firstAnchorTensor, s.anchorCount), s.dynamicSlice(anchors.labels, s.firstAnchorTensor, s.anchorCount)}
+	s.anchorIndices = s.do("add", s.iota(s.anchors.labels, 0), s.broadcast(s.firstAnchorTensor, s.anchors.labels))
 	s.columns = s.withMemory(candidates)
 	s.dAnchors = s.constant(s.anchors.rows, 0)
 	s.dCandidates = s.constant(candidates.rows, 0)
@@ -151,7 +151,7 @@ func (s *shardLoss) joinCounts() tensor {
 }
 
 // writeBackward writes the backward pass from the similarities to the rows and the proxies, and returns the flat results of write.
-func (s *shardLoss) results(rowsBackward, proxiesBackward backwardFunc) []tensor {
+func (s *shardLoss) writeBackward(rowsBackward, proxiesBackward backwardFunc) []tensor {
 	compared := s.comparison
 	// h is anchors times columns transposed, so the gradient of each side is dh times the other side.
 	s.dAnchors = s.do("add", s.dAnchors, s.matmul(s.dh, s.columns.rows, 1, 0))
@@ -160,7 +160,7 @@ func (s *shardLoss) results(rowsBackward, proxiesBackward backwardFunc) []tensor
 
 	// The gradient of the shard's anchors is placed among zeros for the other anchors, at the row of the first anchor and column 0.
 	zeros := s.constant(s.allAnchors, 0)
-	dAnchorSide := s.op("dynamic_update_slice", "", "f32", zeros.dims, zeros, s.dAnchors, s.firstIndex, s.literal(s.firstIndex, "0"))
+	dAnchorSide := s.op("dynamic_update_slice", "", "f32", zeros.dims, zeros, s.dAnchors, s.firstAnchorTensor, s.literal(s.firstAnchorTensor, "0"))
 	if s.dAllAnchors.exists() { // writeMixes has added to the gradient of the anchors of all shards.
 		dAnchorSide = s.do("add", dAnchorSide, s.dAllAnchors)
 	}
@@ -185,7 +185,7 @@ func (s *shardLoss) results(rowsBackward, proxiesBackward backwardFunc) []tensor
 
 // rowsOfBatch returns the rows of the batch, with the backward pass. If the batch is enlarged by mixes within a class, classMixes lists
 // each of its rows as a mix of two embeddings. A matrix product then makes them, because the backward pass would otherwise be a scatter.
-func (s *shardLoss) rows() (tensor, backwardFunc) {
+func (s *shardLoss) rowsOfBatch() (tensor, backwardFunc) {
 	x, b := s.comparison, s.comparison.Batch
 	rows := s.reshape(batchArgument(s, "rows", func(x *comparison) []float32 { return x.Batch.Embeddings }), len(b.Embeddings)/b.Dim, b.Dim)
 	// With an order, the program takes the rows class by class, and their gradients go back to the order of the batch.
@@ -243,7 +243,7 @@ func (s *shardLoss) proxies() (side, backwardFunc) {
 // labels returns the labels of the batch.
 func (s *shardLoss) labels() tensor {
 	// Classes that are numbered in order and equally large need no upload.
-	if rowsPerClass := s.comparison.classRows; rowsPerClass > 0 {
+	if rowsPerClass := s.comparison.rowsPerClass; rowsPerClass > 0 {
 		rows := s.iota(tensor{dims: []int{s.comparison.Batch.Size()}}, 0)
 		return s.do("divide", rows, s.literal(rows, fmt.Sprint(rowsPerClass)))
 	}

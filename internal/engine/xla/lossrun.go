@@ -122,17 +122,17 @@ func (x *comparison) evaluate() ([]engine.Value, error) {
 	if err := x.uploadEmbeddings(comparisons); err != nil {
 		return nil, err
 	}
-	// A loss that is a mean over its non-zero terms needs their number first. countFurther counts them for the further losses.
+	// A loss that is a mean over its non-zero terms needs their number first. countFurtherTerms counts them for the further losses.
 	if x.needsCounts {
 		if err := x.countNonZeroTerms(comparisons); err != nil {
 			return nil, err
 		}
 	}
-	if err := countFurther(comparisons); err != nil {
+	if err := countFurtherTerms(comparisons); err != nil {
 		return nil, err
 	}
 	values := make([]engine.Value, x.Count)
-	err := eachDevice(comparisons, func(d int, c *comparison) error { return c.evaluateDeviceShards(values, d, len(comparisons)) })
+	err := onEachDevice(comparisons, func(d int, c *comparison) error { return c.evaluateDeviceShards(values, d, len(comparisons)) })
 	// Each sum is added up over the devices, and its download begins.
 	for i, onHost := range x.hostGradientSums() {
 		if err == nil {
@@ -217,7 +217,7 @@ func (x *comparison) uploadEmbeddings(comparisons []*comparison) error {
 }
 
 // onEachDevice calls do concurrently for all devices, once each has the present weights.
-func eachDevice(comparisons []*comparison, do func(device int, c *comparison) error) error {
+func onEachDevice(comparisons []*comparison, do func(device int, c *comparison) error) error {
 	errs := make([]error, len(comparisons))
 	runDevice := func(d int) {
 		errs[d] = comparisons[d].uploadWeights()
@@ -238,7 +238,7 @@ func eachDevice(comparisons []*comparison, do func(device int, c *comparison) er
 // loss a mean over these terms.
 func (x *comparison) countNonZeroTerms(comparisons []*comparison) error {
 	counts := make([][termKinds]int64, len(comparisons))
-	err := eachDevice(comparisons, func(d int, c *comparison) (err error) {
+	err := onEachDevice(comparisons, func(d int, c *comparison) (err error) {
 		for shard := d; shard < x.shards && err == nil; shard += len(comparisons) {
 			err = c.addShardCounts(&counts[d], shard)
 		}

@@ -23,7 +23,7 @@ import (
 
 // newComparison returns the comparison of the replica's loss, with the comparisons of its further terms.
 func newComparison(r *replica, c engine.Comparison) *comparison {
-	x := sizeComparison(r, c)
+	x := comparisonWithoutFactors(r, c)
 	for _, term := range append([]*comparison{x}, x.furtherTerms...) {
 		var factors [4]float64
 		if !term.needsCounts {
@@ -36,7 +36,7 @@ func newComparison(r *replica, c engine.Comparison) *comparison {
 
 // comparisonWithoutFactors is like newComparison, but sets no factors. That is enough to ask whether the comparison fits a device
 // (comparison.fits).
-func sizeComparison(r *replica, c engine.Comparison) *comparison {
+func comparisonWithoutFactors(r *replica, c engine.Comparison) *comparison {
 	lossSum := r.loss.sum
 	first := c
 	// Each term sees its own part of the batch. A first term with proxies, for example, leaves the cross-batch memory to the others.
@@ -76,7 +76,7 @@ func (x *comparison) termKey(name string) string {
 
 // countFurtherTerms calls comparison.countNonZeroTerms for each further term that is a mean over its non-zero summands. That counts
 // these summands, and sets the factors from them. comparisons has each device's copy of the first term's comparison.
-func countFurther(comparisons []*comparison) error {
+func countFurtherTerms(comparisons []*comparison) error {
 	for i, term := range comparisons[0].furtherTerms {
 		if !term.needsCounts {
 			continue

@@ -55,7 +55,7 @@ func (a accelerator) Reserve(passes, rows int, bytes int64) bool {
 		v := newInvocation(a.client)
 		results, err := v.run(v.broadcast(uploadArgument(v, []float32{0}), tensor{dims: []int{pieceFloats, 1}}, 1))
 		pieces = append(pieces, results...)
-		if err != nil || a.wait(results[0]) != nil {
+		if err != nil || a.awaitBuffer(results[0]) != nil {
 			return false
 		}
 	}

@@ -417,7 +417,7 @@ func (b *builder) concat(dimension int, x ...tensor) tensor {
 }
 
 // precisionAttribute returns the attribute that gives both operands of a product or a convolution the builder's precision.
-func (b *builder) precisions() string {
+func (b *builder) precisionAttribute() string {
 	return strings.ReplaceAll("precision_config = [#stablehlo<precision P>, #stablehlo<precision P>]", "P", b.precision)
 }
 
@@ -429,7 +429,7 @@ func (b *builder) dot(dtype string, batchDims int, x, y tensor, i, j int) tensor
 	dims, _ := otherDims(x, []int{i})
 	restOfY, _ := otherDims(y, append([]int{j}, batch...))
 	attributes := fmt.Sprintf("{dot_dimension_numbers = #stablehlo.dot<lhs_batching_dimensions = %v, rhs_batching_dimensions = %[1]v, lhs_contracting_dimensions = [%d], rhs_contracting_dimensions = [%d]>, %s}",
-		"["+commaSeparated(batch, func(i int) string { return fmt.Sprint(i) })+"]", i, j, b.precisions())
+		"["+commaSeparated(batch, func(i int) string { return fmt.Sprint(i) })+"]", i, j, b.precisionAttribute())
 	return b.op("dot_general", attributes, dtype, append(dims, restOfY...), x, y)
 }
 
@@ -468,7 +468,7 @@ func (b *builder) convolveGroups(x, w tensor, order string, window convWindow, f
 		fmt.Sprintf("dimension_numbers = #stablehlo.conv<%s>", order),
 		fmt.Sprintf("feature_group_count = %d : i64", featureGroups),
 		fmt.Sprintf("batch_group_count = %d : i64", batchGroups),
-		b.precisions(),
+		b.precisionAttribute(),
 	}
 	return b.op("convolution", "{"+strings.Join(attributes, ", ")+"}", x.dtype, dims, x, w)
 }

@@ -20,15 +20,15 @@ import (
 // programs that read it have been launched. The type rows (rows.go) is a buffer of images or feature maps, and the field rows a number.
 type tape struct {
 	*replica
-	network  *model.Network // the replica's network, or only its head after the pooling
-	mode     engine.Mode
-	rows     int          // the number of rows on the device, including any padding
-	hostMaps bool         // the pass took feature maps from the host, or returned them to it
-	stages   [2]stageTape // by model.Stage; hides replica.stages, which caches the programs
-	outputs  [2][]float32 // by model.Stage: the feature maps and the embeddings, if they were downloaded
+	network       *model.Network // the replica's network, or only its head after the pooling
+	mode          engine.Mode
+	rows          int          // the number of rows on the device, including any padding
+	hasMapsOnHost bool         // the pass took feature maps from the host, or returned them to it
+	stages        [2]stageTape // by model.Stage; hides replica.stages, which caches the programs
+	outputs       [2][]float32 // by model.Stage: the feature maps and the embeddings, if they were downloaded
 
-	staysFused bool   // the pass belongs to a fused step (fusedloss.go), and downloads nothing
-	embeddings handle // set only with keepsEmbeddingsOnDevice; the caller frees them
+	keepsEmbeddingsOnDevice bool   // the pass belongs to a fused step (fusedloss.go), and downloads nothing
+	embeddings              handle // set only with keepsEmbeddingsOnDevice; the caller frees them
 }
 
 // stageTape is what a forward pass through a stage has left besides its output. stage is nil if the tape holds nothing of that stage.
@@ -48,12 +48,12 @@ func (t *tape) Maps() []float32 { return t.outputs[model.Backbone] }
 
 // Release implements engine.Tape.
 func (t *tape) Release() {
-	t.release(model.Backbone)
-	t.release(model.Head)
+	t.releaseStage(model.Backbone)
+	t.releaseStage(model.Head)
 }
 
 // releaseStage frees what the tape holds of a stage, and gives its copy of the programs back for other tapes.
-func (t *tape) release(s model.Stage) {
+func (t *tape) releaseStage(s model.Stage) {
 	t.free(t.stages[s].batchStatistics)
 	t.free(slices.Collect(maps.Values(t.stages[s].savedValues))...)
 	if record := t.stages[s]; record.stage != nil {
@@ -75,7 +75,7 @@ const evalRowMultiple = gpumemory.EvaluatedRows
 // Forward implements engine.Replica. x has n rows, on the host unless x.Device is set. opt.Maps asks for the feature maps on the host.
 func (r *replica) Forward(x engine.Input, n int, opt engine.Forward) (engine.Tape, error) {
 	takesHostMaps := x.Device == nil && opt.Stages == engine.HeadOnly
-	t := &tape{replica: r, network: r.network, mode: opt.Mode, rows: n, hostMaps: takesHostMaps || opt.Maps}
+	t := &tape{replica: r, network: r.network, mode: opt.Mode, rows: n, hasMapsOnHost: takesHostMaps || opt.Maps}
 	// Pooled rows have already passed the global pooling with which the head begins, so they go only through the rest of the head.
 	if opt.Pooled {
 		pooling := mixpool.Of(r.network)
@@ -150,7 +150,7 @@ func (t *tape) forward(x *rows, opt engine.Forward) error {
 			*opt.DeviceMaps = t.asRows(values)
 			temporary = nil
 		}
-		if t.staysFused {
+		if t.keepsEmbeddingsOnDevice {
 			t.embeddings = values
 			temporary = nil
 		} else if s == model.Head || opt.Maps {
@@ -171,7 +171,7 @@ func (t *tape) forward(x *rows, opt engine.Forward) error {
 	}
 	// No backward pass goes through a frozen backbone, so its saved values are freed at once.
 	if opt.Still {
-		t.release(model.Backbone)
+		t.releaseStage(model.Backbone)
 	}
 	return err
 }
@@ -291,7 +291,7 @@ func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backwar
 		if err != nil {
 			return nil, err
 		}
-		t.release(s)
+		t.releaseStage(s)
 	}
 	// Only a pass through the head alone gives the gradient with respect to the feature maps: on the device if the caller asks for that,
 	// or on the host if the forward pass had its feature maps there.
@@ -302,7 +302,7 @@ func (t *tape) backward(stages []model.Stage, dOut []float32, opt engine.Backwar
 	case opt.DeviceMaps != nil:
 		*opt.DeviceMaps = t.asRows(d)
 		temporary = nil
-	case t.hostMaps:
+	case t.hasMapsOnHost:
 		dMaps = make([]float32, t.rows*t.network.Features.Size())
 		err = download(t.client, dMaps, d)
 	}

@@ -80,7 +80,7 @@ func (s *shardLoss) suitsPairType(first, like tensor) tensor {
 		}
 		return s.compare(relation, s.broadcast(s.anchorIndices, like, 0), s.broadcast(first, like, 1))
 	}
-	_, types := s.draws(s.firstIndex, s.anchorCount)
+	_, types := s.draws(s.firstAnchorTensor, s.anchorCount)
 	wantsPositives := s.compare("NE", types, s.constant(types, float64(metrix.AnchorNegative)))
 	itself := s.compare("EQ", s.broadcast(s.anchorIndices, like, 0), s.broadcast(first, like, 1))
 	// A mix suits if it begins with the anchor or the anchor wants positives, but not both.

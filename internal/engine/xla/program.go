@@ -254,7 +254,7 @@ func (c *client) execute(p program, device handle, arguments ...[]handle) ([][]h
 		results, err := c.launch(loaded, p.results, device, arguments)
 		if err == nil {
 			// A launch that has taken long may have failed for lack of memory, which only its result shows.
-			err = c.failedSlowly(began, results[0][0])
+			err = c.errorOfSlowCall(began, results[0][0])
 		}
 		return results, c.annotate(err) // This adds the GPU's name to an error, and advice if memory was short.
 	})

@@ -85,9 +85,9 @@ func (g *gradients) deviceGradientsEnd() int {
 
 // proxyBlock is a vector on the device whose last part belongs to the proxies.
 type proxyBlock struct {
-	device *handle   // the replica's field that holds the vector, which SendProxies replaces
-	size   int       // length of the whole vector
-	onHost []float32 // the host's copy of the proxies' part
+	deviceVector *handle   // the replica's field that holds the vector, which SendProxies replaces
+	size         int       // length of the whole vector
+	onHost       []float32 // the host's copy of the proxies' part
 }
 
 // proxyBlocks returns the proxyBlock of the weights, and that of each moment of the optimiser if the proxies are trained.
@@ -125,7 +125,7 @@ func (r *replica) FetchProxies() (err error) {
 func (r *replica) downloadProxies(block proxyBlock) error {
 	b := &builder{function: &function{}}
 	proxies := b.part(b.input("f32", block.size), engine.Part{Lo: block.size - len(block.onHost), Hi: block.size})
-	part, err := r.runSingle(b.program(proxies), *block.device)
+	part, err := r.runSingle(b.program(proxies), *block.deviceVector)
 	if err != nil {
 		return err
 	}
@@ -141,15 +141,15 @@ func (r *replica) SendProxies() error {
 	for _, block := range r.proxyBlocks() {
 		// The program writes the uploaded proxies over the end of the vector, in place. Its only result, number 0, is the new vector.
 		v := newInvocation(r.client)
-		whole := v.argument("f32", block.size, *block.device)
+		whole := v.argument("f32", block.size, *block.deviceVector)
 		v.donate(whole, 0)
 		results, err := v.run(v.overwrite(whole, block.size-len(block.onHost), uploadArgument(v, block.onHost)))
 		if err != nil {
 			// The vector was donated to the failed program, so the device's state is lost.
 			return r.markLost(err)
 		}
-		r.free(*block.device)
-		*block.device = results[0]
+		r.free(*block.deviceVector)
+		*block.deviceVector = results[0]
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import "github.com/metrixml/metrix/internal/engine/gpurank"
 
 // gallery implements gpurank.Gallery. It holds the gallery's embeddings (values), labels, IDs and groups on a device.
 type gallery struct {
-	on                          *client
+	deviceClient                *client
 	shape                       gpurank.Shape
 	values, labels, ids, groups handle
 }
@@ -24,16 +24,16 @@ func (a accelerator) Hold(shape gpurank.Shape, rows gpurank.Rows) (_ gpurank.Gal
 	if !a.hasRoom(shape.Bytes()) {
 		return nil, gpurank.ErrNoRoom
 	}
-	g := &gallery{on: a.client, shape: shape}
-	g.values, err = uploadLong(g.on, rows.X) // uploadLong is for large vectors, and needs no staging buffer.
+	g := &gallery{deviceClient: a.client, shape: shape}
+	g.values, err = uploadLong(g.deviceClient, rows.X) // uploadLong is for large vectors, and needs no staging buffer.
 	if err == nil {
-		g.labels, err = upload(g.on, rows.Labels)
+		g.labels, err = upload(g.deviceClient, rows.Labels)
 	}
 	if err == nil {
-		g.ids, err = upload(g.on, rows.IDs)
+		g.ids, err = upload(g.deviceClient, rows.IDs)
 	}
 	if err == nil {
-		g.groups, err = upload(g.on, rows.Groups)
+		g.groups, err = upload(g.deviceClient, rows.Groups)
 	}
 	if err != nil {
 		g.Release()
@@ -44,7 +44,7 @@ func (a accelerator) Hold(shape gpurank.Shape, rows gpurank.Rows) (_ gpurank.Gal
 
 // Release implements gpurank.Gallery. It frees the buffers on the device, also after an incomplete upload.
 func (g *gallery) Release() {
-	g.on.free(g.values, g.labels, g.ids, g.groups)
+	g.deviceClient.free(g.values, g.labels, g.ids, g.groups)
 	g.values, g.labels, g.ids, g.groups = nil, nil, nil, nil
 }
 
@@ -73,7 +73,7 @@ const talliesResult, similaritiesResult = 0, 1
 // search runs the program for a block, and downloads one of its results.
 func search[E element](g *gallery, dst []E, result int, block gpurank.Block) (err error) {
 	defer nameStage(&err, "ranking")
-	searchCall := newInvocation(g.on)
+	searchCall := newInvocation(g.deviceClient)
 	// The arguments are in the order of searchProgram's inputs.
 	searchCall.arguments = []handle{g.values, g.labels, g.ids, g.groups}
 	uploadArgument(searchCall, block.X)
@@ -83,12 +83,12 @@ func search[E element](g *gallery, dst []E, result int, block gpurank.Block) (er
 	uploadArgument(searchCall, block.Lower)
 	uploadArgument(searchCall, block.Upper)
 	// programFor writes the program only once for each key, so the key has the shape, on which the text depends.
-	results, err := searchCall.start(g.on.programFor(programKey{name: "search", more: g.shape}, func() program { return searchProgram(g.shape) }))
+	results, err := searchCall.start(g.deviceClient.programFor(programKey{name: "search", more: g.shape}, func() program { return searchProgram(g.shape) }))
 	if err != nil {
 		return err
 	}
-	defer g.on.free(results...)
-	return download(g.on, dst, results[result])
+	defer g.deviceClient.free(results...)
+	return download(g.deviceClient, dst, results[result])
 }
 
 // searchProgram returns the program that compares a block of queries with a gallery. Shape.Bytes counts the arrays that XLA keeps for it.

@@ -183,7 +183,7 @@ func (r *replica) Close() error {
 	for _, x := range r.lockedVectors {
 		x.unlock()
 	}
-	r.keepBatches(0) // It unlocks all of recentBatches.
+	r.forgetOlderBatches(0) // It unlocks all of recentBatches.
 	r.freeImageSlots()
 	// These are the small buffers: the table of groups, the latest range check, and the latest update's hyperparameters.
 	r.free(r.groups.table, r.latestLargest, r.hyperparameters)

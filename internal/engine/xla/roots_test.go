@@ -26,6 +26,6 @@ func TestPythonImportsNothingFromTheWorkingDirectory(t *testing.T) {
 	}
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.WriteFile("sysconfig.py", []byte("def get_path(name): return '/planted'\n"), 0o666))
-	pythons.Delete(python)
+	packageFoldersByPython.Delete(python)
 	require.NotContains(t, askPython(python), "/planted")
 }

@@ -8,7 +8,7 @@ import (
 // In a fused step (type fusion), the loss of each shard has a gradient for every row of the batch. Each device sums these over its own
 // shards, in an exactSum. This file adds up those sums into a total, in one of three ways:
 //
-//   - If the devices exchange rows without the host (amongDevices), an all-reduce leaves the total on every device.
+//   - If the devices exchange rows without the host (exchangesWithoutHost), an all-reduce leaves the total on every device.
 //   - Otherwise, joined devices reduce-scatter it, and each downloads its share to the host.
 //   - Otherwise the host downloads the sum of each device, and adds them itself.
 //
@@ -31,7 +31,7 @@ func (f *fusion) startTotal(what string, index int, onHost []int64) (x *rowSums,
 		sums[d] = c.sums[index]
 	}
 	x = &rowSums{what: what, onHost: onHost}
-	if f.amongDevices() {
+	if f.exchangesWithoutHost() {
 		x.onDevice, err = f.totalAmongDevices(sums)
 		return x, err
 	}

@@ -45,7 +45,7 @@ func (s *shardLoss) outline(more any) outline {
 	o := outline{
 		ownAnchors: s.anchorCount, anchors: x.anchorCount,
 		rows: x.Batch.Size(), values: len(x.Batch.Embeddings), candidates: x.candidateCount(),
-		memory: x.paddedMemory, classRows: x.classRows, firsts: x.firstRowCount, enlarged: len(x.classMixes),
+		memory: x.paddedMemory, classRows: x.rowsPerClass, firsts: x.firstRowCount, enlarged: len(x.classMixes),
 		term: x.loss.term, counting: x.needsCounts,
 		ordered: x.order != nil, listsBlocks: x.blockOf != nil, grouped: x.grouping,
 		mixes: mix.Weight != 0, perPair: mix.PerPair != nil, mixesMemory: mix.Memory, givenRows: mix.Rows != nil,

@@ -211,7 +211,7 @@ func (r *replica) addGradients(part engine.Part, floats handle, whole bool) erro
 	if !whole {
 		return nil
 	}
-	return r.endShard(x)
+	return r.addShardToSums(x)
 }
 
 // endLegs ends a shard's backward pass, whose legs were given to addGradients with whole unset.
@@ -227,12 +227,12 @@ func (r *replica) endLegs(legs []leg) error {
 	if len(all) == 0 {
 		return nil
 	}
-	return r.endShard(all...)
+	return r.addShardToSums(all...)
 }
 
 // addShardToSums adds the gradients of a whole shard, which are in shardFloats, to some sums of one stage. The caller holds the lock.
 // The first sum's part stands for all of them where the stage matters.
-func (r *replica) endShard(all ...*exactSum) error {
+func (r *replica) addShardToSums(all ...*exactSum) error {
 	g, part := r.gradients, all[0].part
 	for _, x := range all {
 		// If gradient scaling is on, scaleShard rounds x.shardFloats to its quantisation steps (scaled.go). Otherwise it does nothing.

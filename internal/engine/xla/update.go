@@ -118,12 +118,12 @@ func (r *replica) markLost(cause error) error {
 // Later steps skip writeProgram and only repeat the requests, each with its own update. The parameter u of a request therefore hides
 // the receiver on purpose: whatever changes between steps must be read from that parameter.
 type update struct {
-	*invocation              // writes the program, and collects its arguments; it has the methods for tensors, such as do, part and constant
-	*replica                 // has the state: weights, moments, averages, sums, groups, blocks and training
-	firstGroup  int          // index of the first group that is updated
-	moves       []optim.Move // the updates of the groups from firstGroup on
-	clip        float32      // factor of the gradients, if they are clipped by norm
-	group       tensor       // the index of each weight's group
+	*invocation                // writes the program, and collects its arguments; it has the methods for tensors, such as do, part and constant
+	*replica                   // has the state: weights, moments, averages, sums, groups, blocks and training
+	firstGroup    int          // index of the first group that is updated
+	moves         []optim.Move // the updates of the groups from firstGroup on
+	clip          float32      // factor of the gradients, if they are clipped by norm
+	groupOfWeight tensor       // the index of each weight's group
 
 	// table has the hyperparameters of the groups, such as their learning rates, one kind after the other. It is the program's first
 	// argument, and is uploaded once the program is written. For SGD with two groups it is rate 0, rate 1, decay 0, decay 1, and zeros.
@@ -152,7 +152,7 @@ func (u *update) writeProgram(active engine.Part) []tensor {
 	trainedCount := u.trainedParts.size() // the length of a packed vector
 	activePacked := engine.Part{Lo: trainedCount - trainedIn(u.training, active).size(), Hi: trainedCount}
 	index := u.recordArgument(func(u *update) tensor { return u.groups.argument(u.invocation) })
-	u.group = u.groups.groupOfEachWeight(u.builder, index, activePacked)
+	u.groupOfWeight = u.groups.groupOfEachWeight(u.builder, index, activePacked)
 	weights := u.recordArgument(func(u *update) tensor { return u.argument("f32", weightCount, u.weights) })
 
 	// state has the packed weights, and then the moments; it becomes the program's results. To donate an argument to the result with a
@@ -178,7 +178,7 @@ func (u *update) writeProgram(active engine.Part) []tensor {
 	if u.training.Optimizer.Name == "sgd" {
 		rule = u.sgd
 	}
-	gradients := u.gradients(active)
+	gradients := u.summedGradients(active)
 	if u.training.ClipNorm > 0 {
 		clip := u.recordArgument(func(u *update) tensor { return uploadArgument(u.invocation, []float32{u.clip}) })
 		// reshape without dimensions makes a scalar, which broadcast repeats to the shape of the gradients.
@@ -208,7 +208,7 @@ func (u *update) movingAverage(weights tensor, resultIndex int) tensor {
 
 // summedGradients returns the packed gradients of the active weights, summed over all workers. Unless reducedGradients has them, they
 // are put together from the device's exact sums. Each of u.sums covers one range of the weights, its part.
-func (u *update) gradients(active engine.Part) tensor {
+func (u *update) summedGradients(active engine.Part) tensor {
 	b := u.blocks
 	if u.reducedGradients != nil {
 		n := trainedIn(u.training, active).size()
@@ -301,7 +301,7 @@ func (u *update) perWeight(hyperparameter func(optim.Move) float32) tensor {
 		u.fillTable(section.Lo, hyperparameter)
 		return tensor{}
 	})
-	return u.indexSelect(u.part(u.tableArgument, section), u.group)
+	return u.indexSelect(u.part(u.tableArgument, section), u.groupOfWeight)
 }
 
 // fillTable writes a hyperparameter of each updated group to the table, in the section that begins at the index at. A section

@@ -46,7 +46,7 @@ type analyser struct {
 
 // Analyse returns the analysis of an evaluation. It does not depend on the number of threads.
 func (s *Scored) Analyse(ctx context.Context, threads int) (*history.Analysis, error) {
-	a := &analyser{Scored: s, classes: s.byClass(), album: album{split: s.Split}, threads: max(threads, 1)}
+	a := &analyser{Scored: s, classes: s.queriesByClass(), album: album{split: s.Split}, threads: max(threads, 1)}
 	analysis := &history.Analysis{Step: s.Step, Images: s.Images, Classes: len(a.classes)}
 	for _, c := range a.classes {
 		analysis.Queries += len(c.queries)
@@ -87,7 +87,7 @@ func (s *Scored) Analyse(ctx context.Context, threads int) (*history.Analysis, e
 func (s *Scored) classOf(image int32) int { return s.Split.Images[image].Class }
 
 // queriesByClass returns the classes that have scored queries. It leaves out the others, so an index is not the number of a class.
-func (s *Scored) byClass() []class {
+func (s *Scored) queriesByClass() []class {
 	all := make([]class, len(s.Split.Classes))
 	for q, r := range s.Results {
 		// A result is not valid if the gallery has no match for the query. FirstHit is the rank of its first match, from 1.

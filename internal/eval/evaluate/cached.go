@@ -88,7 +88,7 @@ func (e *Embedder) EmbedSource(ctx context.Context, dst []float32, n int, from S
 		for block := range slices.Chunk(features, BlockRows*width) {
 			headOnly := engine.Forward{Mode: engine.Eval, Stages: engine.HeadOnly}
 			// This runs the forward pass, and writes e.Width() values for each row of the block.
-			if err := e.block(dst[at*e.Width():], engine.Input{Floats: block}, len(block)/width, headOnly); err != nil {
+			if err := e.embedBlock(dst[at*e.Width():], engine.Input{Floats: block}, len(block)/width, headOnly); err != nil {
 				return err
 			}
 			at += BlockRows

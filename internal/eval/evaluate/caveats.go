@@ -23,7 +23,7 @@ type caveat struct {
 }
 
 // caveatsOfClauses returns a caveat for each clause, all with the same code and remedy.
-func caveats(code, remedy string, clauses []string) (all []caveat) {
+func caveatsOfClauses(code, remedy string, clauses []string) (all []caveat) {
 	for _, clause := range clauses {
 		all = append(all, caveat{code: code, clause: clause, remedy: remedy})
 	}
@@ -70,10 +70,10 @@ func (f *Findings) leaks(plan *split.Plan, result *scoring.Tested) (all []caveat
 			remedy: "For scores that hold on new recordings, name " + how,
 		})
 	}
-	all = append(all, caveats("seen_queries", "Add images that it has not seen.", seenQueries(plan))...)
+	all = append(all, caveatsOfClauses("seen_queries", "Add images that it has not seen.", seenQueries(plan))...)
 	// f.Before has the files that the initial model had seen before this run. split.Leaks returns clauses if validation or test
 	// images are among them. It covers drawn splits and benchmarks; in a user's own split, such queries are not scored (seenQueries).
-	return append(all, caveats("seen_before", "Score other images with `metrix eval RUN IMAGES`.", split.Leaks(f.Before, plan))...)
+	return append(all, caveatsOfClauses("seen_before", "Score other images with `metrix eval RUN IMAGES`.", split.Leaks(f.Before, plan))...)
 }
 
 // seenQueries returns clauses that count the queries which are not scored because the initial model was fitted on them.
@@ -93,7 +93,7 @@ func seenQueries(plan *split.Plan) (clauses []string) {
 }
 
 // fewClassesOrGroups is the number of held-out classes or groups below which their spread, and so the standard error, is poorly known.
-const fewUnits = 10
+const fewClassesOrGroups = 10
 
 // fewGroups returns a caveat if the queries are of few groups, or if a few large groups outweigh the others (Kish's effective number).
 func fewGroups(plan *split.Plan) []caveat {
@@ -112,7 +112,7 @@ func fewGroups(plan *split.Plan) []caveat {
 		return nil
 	}
 	effectiveGroups := len(queries) * len(queries) / sumOfSquares
-	if effectiveGroups >= fewUnits {
+	if effectiveGroups >= fewClassesOrGroups {
 		return nil
 	}
 	which := "test queries"
@@ -146,7 +146,7 @@ func imbalance(plan *split.Plan, scores *scoring.Evaluation) (all []caveat) {
 				remedy: "Report that mean too, or add images of the other classes.",
 			})
 		}
-		if m != nil && kind == recipe.ProtocolNew && m.Classes < fewUnits {
+		if m != nil && kind == recipe.ProtocolNew && m.Classes < fewClassesOrGroups {
 			all = append(all, caveat{
 				code:   "few_unseen_classes",
 				clause: fmt.Sprintf("only %d unseen classes were held out, so with other classes the scores can differ by more than two standard errors", m.Classes),
@@ -190,7 +190,7 @@ func thresholdCaveats(e *scoring.Effect) (all []caveat) {
 			clause: fmt.Sprintf(`the threshold accepts most impostors among the test images (%.0f %%), so do not rely on the answer "unknown"`, 100*e.Accepted.Share()),
 			remedy: remedy,
 		})
-	} else if e.Accepted.Of > 0 && e.Accepted.Classes < fewUnits { // Of is the number of impostors.
+	} else if e.Accepted.Of > 0 && e.Accepted.Classes < fewClassesOrGroups { // Of is the number of impostors.
 		all = append(all, caveat{
 			code:   scoring.FewImpostorClasses,
 			clause: fmt.Sprintf("the impostors are of only %d classes, so the threshold's rates can differ by more than two standard errors", e.Accepted.Classes),

@@ -27,16 +27,16 @@ const identical = 1 - 1e-4
 
 // The rule LocalMean averages up to meanImages images of a class, among the localMeanCandidates nearest images of a query.
 const (
-	meanImages  = 8
-	localImages = 128
+	meanImages          = 8
+	localMeanCandidates = 128
 )
 
 // blendCandidates is the number of nearest images whose classes the rule Blend scores.
-const candidateImages = 32
+const blendCandidates = 32
 
 // largestUncachedClass is the number of images above which the sum of a class's embeddings is cached. The sums, which are float64,
 // thus take at most an eighth of the gallery's memory.
-const cachedClass = 16
+const largestUncachedClass = 16
 
 // Classifier predicts classes from a gallery, by a rule that eval.prediction names. Searches, their evaluation and the calibration of the
 // threshold all use it. It is safe for concurrent use.
@@ -49,18 +49,18 @@ const cachedClass = 16
 // Both score only the classes of the nearest images, so that a prediction needs no second pass over the gallery. With every rule, an
 // identical image decides alone.
 type Classifier struct {
-	gallery retrieval.Rows    // a row is the embedding of one image, a unit vector of Dim floats in X, and has its class in Labels
-	rule    string            // Nearest, Blend or LocalMean; any other value acts as Nearest
-	rows    map[int32][]int32 // gallery rows of each class
+	gallery     retrieval.Rows    // a row is the embedding of one image, a unit vector of Dim floats in X, and has its class in Labels
+	rule        string            // Nearest, Blend or LocalMean; any other value acts as Nearest
+	rowsOfClass map[int32][]int32 // gallery rows of each class
 
-	sums sync.Map // sums of the embeddings of large classes, as []float64 by class
+	cachedSums sync.Map // sums of the embeddings of large classes, as []float64 by class
 }
 
 // NewClassifier prepares a gallery with labels. The Classifier shares the gallery's memory, which must not change afterwards.
 func NewClassifier(gallery retrieval.Rows, rule string) *Classifier {
-	c := &Classifier{gallery: gallery, rule: rule, rows: map[int32][]int32{}}
+	c := &Classifier{gallery: gallery, rule: rule, rowsOfClass: map[int32][]int32{}}
 	for row, class := range gallery.Labels {
-		c.rows[class] = append(c.rows[class], int32(row))
+		c.rowsOfClass[class] = append(c.rowsOfClass[class], int32(row))
 	}
 	return c
 }
@@ -69,9 +69,9 @@ func NewClassifier(gallery retrieval.Rows, rule string) *Classifier {
 func (c *Classifier) Candidates() int {
 	switch c.rule {
 	case LocalMean:
-		return localImages
+		return localMeanCandidates
 	case Blend:
-		return candidateImages
+		return blendCandidates
 	}
 	return 1
 }
@@ -108,9 +108,9 @@ func (c *Classifier) chooseByLocalMean(query []float32, near []retrieval.Neighbo
 			continue
 		}
 		clear(sum)
-		c.add(sum, rows[:1], 1)
+		c.addRows(sum, rows[:1], 1)
 		for k := 1; k < len(rows); k++ {
-			c.add(sum, rows[k:k+1], 1)
+			c.addRows(sum, rows[k:k+1], 1)
 			score := float32(cosine(query, sum))
 			if score > best.Score {
 				best = retrieval.Neighbor{Index: nearestOfClass.Index, Score: score}
@@ -143,7 +143,7 @@ func (c *Classifier) chooseByBlend(query []float32, near []retrieval.Neighbor, l
 		}
 		scored = append(scored, class)
 		score := n.Score
-		if c.sum(sum, class, leftOut) > 1 { // sum now has the direction of the centroid.
+		if c.sumOfClass(sum, class, leftOut) > 1 { // sum now has the direction of the centroid.
 			score = float32((float64(n.Score) + cosine(query, sum)) / 2)
 		}
 		if score > best.Score {
@@ -155,8 +155,8 @@ func (c *Classifier) chooseByBlend(query []float32, near []retrieval.Neighbor, l
 
 // sumOfClass writes the sum of the embeddings of a class that are not left out to dst, and returns their number. It sums the whole
 // class, which can be cached, and subtracts those that are left out.
-func (c *Classifier) sum(dst []float64, class int32, leftOut func(row int32) bool) int {
-	rows := c.rows[class]
+func (c *Classifier) sumOfClass(dst []float64, class int32, leftOut func(row int32) bool) int {
+	rows := c.rowsOfClass[class]
 	var excluded []int32
 	for i := 0; leftOut != nil && i < len(rows); i++ {
 		if leftOut(rows[i]) {
@@ -164,20 +164,20 @@ func (c *Classifier) sum(dst []float64, class int32, leftOut func(row int32) boo
 		}
 	}
 	clear(dst)
-	if cached, ok := c.sums.Load(class); ok {
+	if cached, ok := c.cachedSums.Load(class); ok {
 		copy(dst, cached.([]float64))
 	} else {
-		c.add(dst, rows, 1)
-		if len(rows) > cachedClass {
-			c.sums.Store(class, slices.Clone(dst))
+		c.addRows(dst, rows, 1)
+		if len(rows) > largestUncachedClass {
+			c.cachedSums.Store(class, slices.Clone(dst))
 		}
 	}
-	c.add(dst, excluded, -1)
+	c.addRows(dst, excluded, -1)
 	return len(rows) - len(excluded)
 }
 
 // addRows adds some rows of the gallery to dst if sign is 1, and subtracts them if it is -1. dst has the length of a row.
-func (c *Classifier) add(dst []float64, rows []int32, sign float32) {
+func (c *Classifier) addRows(dst []float64, rows []int32, sign float32) {
 	for _, row := range rows {
 		for k, v := range c.gallery.X[int(row)*len(dst):][:len(dst)] {
 			dst[k] += float64(sign * v)
@@ -208,7 +208,7 @@ func (c *Classifier) classify(ctx context.Context, dst []search, queries retriev
 	return parallel.Each(ctx, cmp.Or(opt.Threads, runtime.GOMAXPROCS(0)), len(near), func(q int) error {
 		leftOut := func(row int32) bool { return retrieval.Excluded(&queries, &g, int32(q), row) }
 		// A query lacks a match if the gallery has no image of its class that it may find.
-		dst[q].lacksMatch = !slices.ContainsFunc(c.rows[queries.Labels[q]], func(row int32) bool { return !leftOut(row) })
+		dst[q].lacksMatch = !slices.ContainsFunc(c.rowsOfClass[queries.Labels[q]], func(row int32) bool { return !leftOut(row) })
 		// A query that finds no image stays unanswered, and keeps the similarity that the caller has set.
 		if len(near[q]) > 0 {
 			chosen := c.Choose(queries.X[q*g.Dim:][:g.Dim], near[q], leftOut)

@@ -135,7 +135,7 @@ func (f *Findings) testThresholds(t *scoring.Tested, r *recipe.Recipe, best *sco
 // addCaveats adds all reasons to doubt the test scores to t. warn stores each one twice: its clause and its detail for the logs, and
 // its clause and its remedy for the summary. The code identifies a kind of caveat for programs.
 func (f *Findings) addCaveats(t *scoring.Tested, plan *split.Plan, scores *scoring.Evaluation) {
-	warn(t, caveats("not_comparable", "Compare only with runs on the same data.", plan.NotComparable())...)
+	warn(t, caveatsOfClauses("not_comparable", "Compare only with runs on the same data.", plan.NotComparable())...)
 	warn(t, f.copiesInTest(plan)...)
 	// These concern leaks from training to test, scores that stand for few classes or few groups, and the threshold.
 	warn(t, slices.Concat(f.leaks(plan, t), imbalance(plan, scores), fewGroups(plan), thresholdCaveats(t.Threshold))...)

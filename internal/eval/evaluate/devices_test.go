@@ -118,7 +118,7 @@ func TestALongEvaluationLocksItsImages(t *testing.T) {
 	embed := func(images int) error {
 		return e.EmbedSource(t.Context(), make([]float32, images*echoed.Size()), images, Source{LoadBytes: func(context.Context, []byte, int) error { return nil }})
 	}
-	require.NoError(t, embed(leastLockedUses*BlockRows))
+	require.NoError(t, embed(minRoundsToPageLock*BlockRows))
 	require.Nil(t, *r.device.memory)
 	require.ErrorContains(t, embed(2*BlockRows), "not locked")
 }

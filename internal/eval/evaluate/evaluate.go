@@ -143,8 +143,8 @@ func (e *Embedder) embedEach(ctx context.Context, dst []float32, n int, asBytes 
 	inputSize := e.Network.Input.Size()
 	roundRows := BlockRows * engine.Devices(e.Replica) // A round embeds a block on each device.
 	buffers, bufferMemory := e.buffers(n, roundRows, asBytes)
-	if asBytes && n >= leastLockedUses*roundRows {
-		unlock := e.lock(bufferMemory)
+	if asBytes && n >= minRoundsToPageLock*roundRows {
+		unlock := e.pageLock(bufferMemory)
 		defer unlock()
 	}
 	// Each round loads into one buffer while the previous round may still compute from the other.
@@ -165,7 +165,7 @@ func (e *Embedder) embedEach(ctx context.Context, dst []float32, n int, asBytes 
 		if err := cmp.Or(computing.Wait(), loadErr); err != nil {
 			return err
 		}
-		e.start(&computing, dst[first*e.Width():], pixels, rows, first)
+		e.startBlocks(&computing, dst[first*e.Width():], pixels, rows, first)
 		// With a single buffer, the computation must end before the next round loads.
 		if len(buffers) == 1 {
 			if err := computing.Wait(); err != nil {
@@ -202,10 +202,10 @@ func (e *Embedder) buffers(n, roundRows int, asBytes bool) (all []engine.Input, 
 }
 
 // minRoundsToPageLock is how often the buffers must be filled for page-locking them to cost less than the copies that it saves.
-const leastLockedUses = 16
+const minRoundsToPageLock = 16
 
 // pageLock page-locks memory, so that accelerators can read it without the host's help. Locking it once serves all of them.
-func (e *Embedder) lock(memory []byte) (unlock func()) {
+func (e *Embedder) pageLock(memory []byte) (unlock func()) {
 	for _, a := range engine.Accelerators(e.Replica) {
 		if device, ok := a.(engine.PixelLocker); ok {
 			return device.LockPixels(memory)
@@ -216,7 +216,7 @@ func (e *Embedder) lock(memory []byte) (unlock func()) {
 
 // startBlocks begins to embed a block of images on each device, in goroutines of computing. pixels and dst must stay untouched until
 // these have ended. first is the index of the first image, for errors.
-func (e *Embedder) start(computing *errgroup.Group, dst []float32, pixels engine.Input, rows, first int) {
+func (e *Embedder) startBlocks(computing *errgroup.Group, dst []float32, pixels engine.Input, rows, first int) {
 	// Maps makes the forward pass keep the backbone's features.
 	size, forward := e.Network.Input.Size(), engine.Forward{Mode: engine.Eval, Maps: e.Features}
 	if e.Frozen {
@@ -227,7 +227,7 @@ func (e *Embedder) start(computing *errgroup.Group, dst []float32, pixels engine
 		blockForward := forward
 		blockForward.Shard = lo / BlockRows // The number of the shard selects the device.
 		computing.Go(func() error {
-			if err := e.block(dst[lo*e.Width():], pixels.Slice(lo, hi, size), hi-lo, blockForward); err != nil {
+			if err := e.embedBlock(dst[lo*e.Width():], pixels.Slice(lo, hi, size), hi-lo, blockForward); err != nil {
 				return fmt.Errorf("embedding images %d to %d: %w", first+lo, first+hi, err)
 			}
 			return nil
@@ -236,7 +236,7 @@ func (e *Embedder) start(computing *errgroup.Group, dst []float32, pixels engine
 }
 
 // embedBlock runs a forward pass on a block of rows, and copies its embeddings to dst, or its features if e.Features is set.
-func (e *Embedder) block(dst []float32, pixels engine.Input, rows int, forward engine.Forward) error {
+func (e *Embedder) embedBlock(dst []float32, pixels engine.Input, rows int, forward engine.Forward) error {
 	tape, err := e.Replica.Forward(pixels, rows, forward)
 	if err != nil {
 		return err

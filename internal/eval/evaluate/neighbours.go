@@ -21,11 +21,11 @@ import (
 )
 
 const (
-	sampleQueries = 6 // queries that are shown, evenly spread over all queries
-	worstQueries  = 4 // further queries that are shown, those with the worst results
-	nearest       = 6 // neighbours that are shown for each query
-	frame         = 3 // width of a tile's frame, in pixels
-	gap           = 1 // pixels outside the frame
+	sampleQueries   = 6 // queries that are shown, evenly spread over all queries
+	worstQueries    = 4 // further queries that are shown, those with the worst results
+	shownNeighbours = 6 // neighbours that are shown for each query
+	frameWidth      = 3 // width of a tile's frame, in pixels
+	tileMargin      = 1 // pixels outside the frame
 )
 
 // Neighbours finds the nearest neighbours of a sample of queries and of the worst queries, and draws them on one contact sheet.
@@ -43,8 +43,8 @@ func Neighbours(ctx context.Context, split *dataset.Split, rows retrieval.Rows, 
 		return nil, err
 	}
 	// The sheet has a row for each query: the query, and then its neighbours. Small images get small tiles, judged by the first query.
-	side := min(history.Side, max(firstImage.Bounds().Dx(), firstImage.Bounds().Dy())+2*(gap+frame))
-	shown := &history.Neighbours{Width: (1 + nearest) * side, Height: len(chosen) * side, Side: side}
+	side := min(history.Side, max(firstImage.Bounds().Dx(), firstImage.Bounds().Dy())+2*(tileMargin+frameWidth))
+	shown := &history.Neighbours{Width: (1 + shownNeighbours) * side, Height: len(chosen) * side, Side: side}
 	sheet := image.NewRGBA(image.Rect(0, 0, shown.Width, shown.Height))
 	draw.Draw(sheet, sheet.Bounds(), image.White, image.Point{}, draw.Src)
 	// The searches run one after the other, while the tiles are decoded and drawn in the background.
@@ -52,7 +52,7 @@ func Neighbours(ctx context.Context, split *dataset.Split, rows retrieval.Rows, 
 	drawing.SetLimit(max(threads, 1))
 	for row, q := range chosen {
 		// This searches for the queries [q, q+1), so near[0] has the neighbours of q.
-		near, err := retrieval.Search(ctx, queries, gallery, q, q+1, nearest, retrieval.Options{Threads: threads})
+		near, err := retrieval.Search(ctx, queries, gallery, q, q+1, shownNeighbours, retrieval.Options{Threads: threads})
 		if err != nil {
 			return nil, errors.Join(err, drawing.Wait())
 		}
@@ -124,8 +124,8 @@ func drawTile(sheet *image.RGBA, side, row, column int, split *dataset.Split, i 
 		return err
 	}
 	corner := image.Pt(column*side, row*side)
-	outer := image.Rect(0, 0, side, side).Add(corner).Inset(gap)
-	inner := outer.Inset(frame)
+	outer := image.Rect(0, 0, side, side).Add(corner).Inset(tileMargin)
+	inner := outer.Inset(frameWidth)
 	draw.Draw(sheet, outer, image.NewUniform(border), image.Point{}, draw.Src)
 	draw.Draw(sheet, inner, image.White, image.Point{}, draw.Src)
 	// The image is scaled to fit inside the frame, and centred there.

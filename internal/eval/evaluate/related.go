@@ -63,7 +63,7 @@ func nearLimits(split *dataset.Split, locate func(i int32) (*retrieval.Rows, int
 	for c, class := range classes {
 		images := class.images
 		slices.SortStableFunc(images, func(a, b int32) int {
-			return naturally(path.Base(split.Images[a].Path), path.Base(split.Images[b].Path))
+			return compareNaturally(path.Base(split.Images[a].Path), path.Base(split.Images[b].Path))
 		})
 		for k, i := range images {
 			rows, row := locate(i)
@@ -186,7 +186,7 @@ func FindRelated(ctx context.Context, split *dataset.Split, rows retrieval.Rows,
 }
 
 // compareNaturally orders names as people do, with 9 before 10.
-func naturally(a, b string) int {
+func compareNaturally(a, b string) int {
 	prefixLen := 0
 	for prefixLen < min(len(a), len(b)) && a[prefixLen] == b[prefixLen] {
 		prefixLen++

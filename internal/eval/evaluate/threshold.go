@@ -151,7 +151,7 @@ const (
 // Threshold returns the highest threshold that rejects at most MostLost of the correctly recognised images, with one standard error to
 // spare. enough reports whether there are enough such images to show that rate.
 func (s *Searches) Threshold() (threshold float64, enough bool) {
-	correct, groups := s.correct()
+	correct, groups := s.correctSimilarities()
 	if float64(len(correct)) < 1/MostLost {
 		return 0, false
 	}
@@ -173,7 +173,7 @@ func (s *Searches) Calibrate(classes int) (point *retrieval.OperatingPoint, whyN
 		return nil, fmt.Sprintf("only %d validation images were recognised correctly, too few to calibrate it", s.Accuracy().Count)
 	}
 	// e.Accepted counts only real impostors, so accepted is measured separately, on the stand-ins if necessary.
-	e, accepted := s.Effect(threshold), accepts(s.impostorsOrStandIns(), threshold)
+	e, accepted := s.Effect(threshold), acceptanceRate(s.impostorsOrStandIns(), threshold)
 	if accepted.Share() > MostAccepted {
 		return nil, fmt.Sprintf("the calibrated one rejects %.0f %% of the correct matches, but accepts %.0f %% of the impostors in validation",
 			100*e.Lost.Share(), 100*accepted.Share())
@@ -226,7 +226,7 @@ func (s *Searches) Verify(v *retrieval.Verification) {
 }
 
 // correctSimilarities returns the similarities of the correctly recognised images in ascending order, and the number of their groups.
-func (s *Searches) correct() (similarities []float32, groups int) {
+func (s *Searches) correctSimilarities() (similarities []float32, groups int) {
 	distinctGroups := map[int64]bool{}
 	for _, outcome := range s.known {
 		if outcome.correct {
@@ -248,7 +248,7 @@ func quantile(sorted []float32, share float64) float64 {
 // TradeOff measures ascending thresholds that reject from 1 % to half of the correctly recognised images. They are rounded down to four
 // decimals, so that a threshold which a user copies from a table has exactly these rates. It is nil if there are too few such images.
 func (s *Searches) TradeOff() (all []scoring.Effect) {
-	correct, _ := s.correct()
+	correct, _ := s.correctSimilarities()
 	if float64(len(correct)) < 1/MostLost {
 		return nil
 	}
@@ -268,11 +268,11 @@ func (s *Searches) Effect(threshold float64) *scoring.Effect {
 			lost = append(lost, o)
 		}
 	}
-	return &scoring.Effect{Threshold: threshold, Rejected: scoring.NewRate(rejected), Lost: scoring.NewRate(lost), Accepted: accepts(s.impostors, threshold)}
+	return &scoring.Effect{Threshold: threshold, Rejected: scoring.NewRate(rejected), Lost: scoring.NewRate(lost), Accepted: acceptanceRate(s.impostors, threshold)}
 }
 
 // acceptanceRate returns the rate of searches whose similarity reaches a threshold.
-func accepts(searches []search, threshold float64) scoring.Rate {
+func acceptanceRate(searches []search, threshold float64) scoring.Rate {
 	var all []scoring.Observation
 	for _, outcome := range searches {
 		all = append(all, outcome.Is(float64(outcome.similarity) >= threshold))

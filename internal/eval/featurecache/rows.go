@@ -21,9 +21,9 @@ import (
 // writes one file. It begins with an entry for each of its images: the key, and the checksum of the key and the row. The rows follow.
 // Several goroutines and processes may use one folder, but a Rows does not see the files that others add after its first use.
 type Rows struct {
-	folder string // the folder of all caches, which is trimmed as a whole
-	dir    string // the subfolder with this cache's files
-	width  int    // number of float32 values in a row
+	cachesRoot string // the folder of all caches, which is trimmed as a whole
+	dir        string // the subfolder with this cache's files
+	width      int    // number of float32 values in a row
 	// wider is the cache of the same backbone with model.inner_blocks, which appends the means of some inner blocks to the pooled
 	// features. Its rows begin with this cache's rows, so it can answer for this one. It may be nil.
 	wider *Rows
@@ -101,7 +101,7 @@ func OpenRows(folder string, r *recipe.Recipe, n *model.Network, b *engine.Block
 	open := func(features model.Shape) *Rows {
 		m := r.Model
 		subfolder := hashedName(revision, weightsHash.Sum(nil), m.Arch, m.Pool, fmt.Sprint(m.Registers, features), Preprocessing(r.Data.Transform()), e.Description())
-		return &Rows{folder: folder, dir: filepath.Join(folder, subfolder), width: features.Size()}
+		return &Rows{cachesRoot: folder, dir: filepath.Join(folder, subfolder), width: features.Size()}
 	}
 	rows := open(n.Features)
 	// With inner blocks, no cache is wider. An engine that compiles cannot use a wider one: it may fuse the layers of that network
@@ -141,21 +141,21 @@ func rowChecksum(k key, row []float32) uint32 { return checksum(k[:]) ^ checksum
 // Load fills row with the features of an image, given by its dataset.Split.Sum, and reports whether they are cached.
 // If they are not, row may have been overwritten all the same.
 func (c *Rows) Load(row []float32, imageSum string) bool {
-	found := c.load(row, imageSum)
+	found := c.loadOwn(row, imageSum)
 	if found || c.wider == nil {
 		return found
 	}
 	wide := make([]float32, c.wider.width)
-	found = c.wider.load(wide, imageSum)
+	found = c.wider.loadOwn(wide, imageSum)
 	copy(row, wide) // This takes only the beginning of the wider row.
 	return found
 }
 
 // loadOwn is Load without the wider cache. A file that is gone or damaged counts as a miss.
-func (c *Rows) load(row []float32, imageSum string) bool {
+func (c *Rows) loadOwn(row []float32, imageSum string) bool {
 	k := keyOf(imageSum)
 	c.mu.Lock()
-	c.scan()
+	c.readIndexOnce()
 	location, found := c.index[k]
 	c.mu.Unlock()
 	if !found {
@@ -174,7 +174,7 @@ func (c *Rows) load(row []float32, imageSum string) bool {
 
 // readIndexOnce reads the entries of all files, at its first call. If an image has two entries, that of the file that was used last
 // wins, since the other may be damaged. The caller holds mu.
-func (c *Rows) scan() {
+func (c *Rows) readIndexOnce() {
 	if c.index != nil {
 		return
 	}
@@ -226,7 +226,7 @@ func (c *Rows) Save(rows []float32, imageSums []string) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.scan()
+	c.readIndexOnce()
 	c.addToIndex(path, entries)
 	// The cache is trimmed at the first Save, and then whenever another sixteenth of Most has been written.
 	const trimEvery = Most / 16
@@ -235,5 +235,5 @@ func (c *Rows) Save(rows []float32, imageSums []string) error {
 	if bytesBefore > 0 && bytesBefore/trimEvery == c.writtenBytes/trimEvery {
 		return nil
 	}
-	return Trim(c.folder, Most)
+	return Trim(c.cachesRoot, Most)
 }

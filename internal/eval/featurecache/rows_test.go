@@ -9,7 +9,7 @@ import (
 )
 
 func rowsIn(folder string) *Rows {
-	return &Rows{folder: folder, dir: filepath.Join(folder, "net"), width: 2}
+	return &Rows{cachesRoot: folder, dir: filepath.Join(folder, "net"), width: 2}
 }
 
 func TestRowsAreFoundInAnyCompanyAndRepaired(t *testing.T) {

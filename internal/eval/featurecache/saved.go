@@ -41,9 +41,9 @@ const (
 	checksumBytes = 4
 	// A worker writes a file after flushInterval, after maxFlushBytes, or after 1/flushesPerShare of its share of all features,
 	// whichever comes first. A killed worker loses no more than that.
-	savedEvery = time.Minute
-	savedBytes = 64 << 20
-	savedParts = 16
+	flushInterval   = time.Minute
+	maxFlushBytes   = 64 << 20
+	flushesPerShare = 16
 )
 
 // OpenSaved opens a folder, on a disk or in a bucket, for blocks of the given sizes. workers is the number of workers that share
@@ -61,7 +61,7 @@ func OpenSaved(ctx context.Context, address string, sizes []int, workers int, ke
 	bytesPerWorker := totalBytes / workers
 	return &Saved{
 		folder: folder, prefix: hashedName(revision, keyParts), sizes: sizes,
-		flushBytes: min(savedBytes, bytesPerWorker/savedParts), lastWrite: time.Now(),
+		flushBytes: min(maxFlushBytes, bytesPerWorker/flushesPerShare), lastWrite: time.Now(),
 	}, nil
 }
 
@@ -75,7 +75,7 @@ func (s *Saved) Load(ctx context.Context, put func(block int, rows []float32)) e
 		}
 		// A file is written once it reaches maxFlushBytes, so it has at most one more block, its index and the checksum. That is the
 		// limit for ReadAll.
-		data, err := s.folder.ReadAll(ctx, file, int64(savedBytes+valueBytes*slices.Max(s.sizes)+indexBytes+checksumBytes))
+		data, err := s.folder.ReadAll(ctx, file, int64(maxFlushBytes+valueBytes*slices.Max(s.sizes)+indexBytes+checksumBytes))
 		readErrs = errors.Join(readErrs, err)
 		if end := len(data) - checksumBytes; end > 0 && binary.LittleEndian.Uint32(data[end:]) == checksum(data[:end]) {
 			readBlocks(data[:end], s.sizes, put)
@@ -108,7 +108,7 @@ func (s *Saved) Add(ctx context.Context, block int, rows []float32) error {
 	defer s.mu.Unlock()
 	s.pending = binary.LittleEndian.AppendUint32(s.pending, uint32(block))
 	s.pending = append(s.pending, dtype.Bytes(rows)...)
-	if len(s.pending) < s.flushBytes && time.Since(s.lastWrite) < savedEvery {
+	if len(s.pending) < s.flushBytes && time.Since(s.lastWrite) < flushInterval {
 		return nil
 	}
 	return s.write(ctx)

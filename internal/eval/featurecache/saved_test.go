@@ -11,7 +11,7 @@ import (
 )
 
 func TestSavedFeaturesOutlastTheirWorker(t *testing.T) {
-	folder, sizes := filepath.Join(t.TempDir(), "features"), slices.Repeat([]int{100}, 4*savedParts)
+	folder, sizes := filepath.Join(t.TempDir(), "features"), slices.Repeat([]int{100}, 4*flushesPerShare)
 	open := func(model string) *Saved {
 		s, err := OpenSaved(t.Context(), folder, sizes, 1, model)
 		require.NoError(t, err)

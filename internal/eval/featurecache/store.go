@@ -39,9 +39,9 @@ type Store struct{ dir string }
 
 // The file of a block has the magic, two zero bytes, the little-endian checksum of the rows, and the rows as float32.
 const (
-	magic          = "metrix features 1\n"
-	checksumOffset = len(magic) + 2              // The zero bytes make the rows begin at a multiple of 4.
-	header         = checksumOffset + crc32.Size // the number of bytes before the rows
+	magic            = "metrix features 1\n"
+	checksumOffset   = len(magic) + 2              // The zero bytes make the rows begin at a multiple of 4.
+	blockHeaderBytes = checksumOffset + crc32.Size // the number of bytes before the rows
 )
 
 // Open returns the store of one network, in a folder that may not exist yet. keyParts has all that decides the bits of
@@ -57,7 +57,7 @@ func hashedName(parts ...any) string {
 }
 
 // blockPath returns the file of the block whose images have the given content hashes, in this order.
-func (s *Store) file(imageHashes []string) string {
+func (s *Store) blockPath(imageHashes []string) string {
 	return filepath.Join(s.dir, hashedName(imageHashes))
 }
 
@@ -67,13 +67,13 @@ func (s *Store) Load(rows []float32, imageHashes []string) bool {
 	if s == nil {
 		return false
 	}
-	path := s.file(imageHashes)
+	path := s.blockPath(imageHashes)
 	data, err := os.ReadFile(path)
-	if err != nil || len(data) != header+4*len(rows) || string(data[:len(magic)]) != magic ||
-		binary.LittleEndian.Uint32(data[checksumOffset:]) != checksum(data[header:]) {
+	if err != nil || len(data) != blockHeaderBytes+4*len(rows) || string(data[:len(magic)]) != magic ||
+		binary.LittleEndian.Uint32(data[checksumOffset:]) != checksum(data[blockHeaderBytes:]) {
 		return false
 	}
-	copy(dtype.Bytes(rows), data[header:]) // dtype.Bytes is a view of the memory of rows, not a copy.
+	copy(dtype.Bytes(rows), data[blockHeaderBytes:]) // dtype.Bytes is a view of the memory of rows, not a copy.
 	now := time.Now()
 	_ = os.Chtimes(path, now, now) // Mark the file as used, for Trim. A folder that cannot be written is not trimmed either.
 	return true
@@ -85,11 +85,11 @@ func (s *Store) Save(rows []float32, imageHashes []string) error {
 	if s == nil {
 		return nil
 	}
-	data := make([]byte, header, header+4*len(rows))
+	data := make([]byte, blockHeaderBytes, blockHeaderBytes+4*len(rows))
 	copy(data, magic)
 	data = append(data, dtype.Bytes(rows)...)
-	binary.LittleEndian.PutUint32(data[checksumOffset:], checksum(data[header:]))
-	return disk.WriteCached(s.file(imageHashes), data)
+	binary.LittleEndian.PutUint32(data[checksumOffset:], checksum(data[blockHeaderBytes:]))
+	return disk.WriteCached(s.blockPath(imageHashes), data)
 }
 
 // Trim deletes the least recently used files of features, until those of all networks in a folder take no more than limit bytes.

@@ -25,7 +25,7 @@ func TestStore(t *testing.T) {
 	require.False(t, s.Load(got[:2], images), "fewer values")
 	require.Equal(t, make([]float32, 3), got)
 
-	path := s.file(images)
+	path := s.blockPath(images)
 	data, err := os.ReadFile(path)
 	require.NoError(t, err)
 	data[len(data)-1]++
@@ -44,16 +44,16 @@ func TestTrim(t *testing.T) {
 	for i, name := range []string{"old", "used", "new"} {
 		require.NoError(t, s.Save(row, []string{name}))
 		at := time.Now().Add(time.Duration(i-10) * time.Hour)
-		require.NoError(t, os.Chtimes(s.file([]string{name}), at, at))
+		require.NoError(t, os.Chtimes(s.blockPath([]string{name}), at, at))
 	}
 	notes := filepath.Join(s.dir, "notes.txt")
 	require.NoError(t, os.WriteFile(notes, make([]byte, 1000), 0o666))
 	require.NoError(t, os.Chtimes(notes, time.Time{}, time.Unix(1, 0)))
 	defer require.FileExists(t, notes)
 	require.True(t, s.Load(row, []string{"used"}))
-	require.NoError(t, Trim(dir, int64(2*(header+4))))
+	require.NoError(t, Trim(dir, int64(2*(blockHeaderBytes+4))))
 	require.False(t, s.Load(row, []string{"old"}))
-	require.NoError(t, Trim(dir, int64(header+4)))
+	require.NoError(t, Trim(dir, int64(blockHeaderBytes+4)))
 	require.False(t, s.Load(row, []string{"new"}))
 	require.True(t, s.Load(row, []string{"used"}))
 	require.NoError(t, Trim(filepath.Join(dir, "missing"), 0))

@@ -98,8 +98,8 @@ func (s *search) checkSimilarities(ctx context.Context, deviceGalleries []gpuran
 		block[i].row = row
 	}
 	return parallel.Each(ctx, len(deviceGalleries), len(deviceGalleries), func(device int) error {
-		buffers := s.spaces.Get().(*space)
-		defer s.spaces.Put(buffers)
+		buffers := s.bufferPool.Get().(*blockBuffers)
+		defer s.bufferPool.Put(buffers)
 		s.fill(&buffers.block, block)
 		got := buffers.similarities(s.shape)
 		if err := deviceGalleries[device].Similarities(got, buffers.block); err != nil {

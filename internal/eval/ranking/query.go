@@ -17,7 +17,7 @@ import (
 //  3. settle scores the rows in the windows on the host, and stores the results of the queries whose windows are all known.
 //  4. For the other queries, a second pass calls takeSimilarities and then settle again. It leaves out the crowded ones.
 //
-// A row is here an embedding of the gallery, s.gallery, unless it is query.row. s.classes lists these rows by label, and s.shape.Gallery is
+// A row is here an embedding of the gallery, s.gallery, unless it is query.row. s.rowsByLabel lists these rows by label, and s.shape.Gallery is
 // their number. s.margin is the most by which a device's similarity may differ from the host's. "Other rows" are those that are no matches.
 // A window is open while the host does not know which rows it has.
 
@@ -35,7 +35,7 @@ type window struct {
 	ranks.Match         // the match's Row, and its Score on the host
 	ahead       int32   // other rows that are known to rank before the match
 	near        []int32 // rows in the window that the host has yet to score
-	open        bool    // the rows in the window are not known yet
+	rowsUnknown bool    // the rows in the window are not known yet
 }
 
 // ends returns the lowest and the highest similarity in a window.
@@ -96,7 +96,7 @@ func (s *search) score(ctx context.Context, block []query, list func(q *query, r
 // findMatches gives the queries their windows, nearest first, and counts their matches.
 func (s *search) findMatches(ctx context.Context, block []query) error {
 	listMatches := func(q *query, rows []int32) []int32 {
-		for _, row := range s.classes[s.queries.Labels[q.row]] {
+		for _, row := range s.rowsByLabel[s.queries.Labels[q.row]] {
 			// A row is excluded if it is the query itself, belongs to its group, or is of another episode.
 			if !retrieval.Excluded(&s.queries, &s.gallery, q.row, row) {
 				rows = append(rows, row)
@@ -134,8 +134,8 @@ func (s *search) takeTallies(q *query, tallies []gpurank.Tally) error {
 		nearCount += int(t.Near)
 		w := &q.windows[i]
 		w.ahead = t.Above
-		w.open = t.Near > 2
-		if !w.open && t.Near > 0 {
+		w.rowsUnknown = t.Near > 2
+		if !w.rowsUnknown && t.Near > 0 {
 			w.near = []int32{t.First, t.Last}[:t.Near]
 		}
 	}
@@ -156,17 +156,17 @@ func (s *search) isPossible(t gpurank.Tally) bool {
 // differently at another position in a block.
 func (s *search) takeSimilarities(q *query, similarities []float32) {
 	for i := range q.windows {
-		if w := &q.windows[i]; w.open {
+		if w := &q.windows[i]; w.rowsUnknown {
 			lower, upper := s.ends(*w)
-			w.ahead, w.near = tally(similarities, lower, upper)
-			w.open = false
+			w.ahead, w.near = countOnHost(similarities, lower, upper)
+			w.rowsUnknown = false
 		}
 	}
 }
 
 // countOnHost counts the similarities above a window, and lists the rows in the window. The two comparisons become numbers, so
 // that only a row in the window takes a branch that is hard to predict.
-func tally(similarities []float32, lower, upper float32) (above int32, near []int32) {
+func countOnHost(similarities []float32, lower, upper float32) (above int32, near []int32) {
 	for row, similarity := range similarities {
 		var over, reaches int32
 		if similarity > upper {
@@ -187,10 +187,10 @@ func tally(similarities []float32, lower, upper float32) (above int32, near []in
 func (s *search) settle(ctx context.Context, block []query) error {
 	for i := range block {
 		q := &block[i]
-		q.done = !q.crowded && !slices.ContainsFunc(q.windows, func(w window) bool { return w.open })
+		q.done = !q.crowded && !slices.ContainsFunc(q.windows, func(w window) bool { return w.rowsUnknown })
 		// If more than half of all queries are crowded, the devices save little, and the search is given up.
 		if q.crowded {
-			crowdedQueries := s.crowded.Add(1) // the count over all blocks, which run concurrently
+			crowdedQueries := s.numCrowded.Add(1) // the count over all blocks, which run concurrently
 			if 2*crowdedQueries > int64(len(s.results)) {
 				return errCrowded
 			}

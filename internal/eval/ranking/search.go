@@ -24,15 +24,15 @@ var errCrowded = errors.New("most embeddings are nearly equal")
 type search struct {
 	queries, gallery retrieval.Rows
 	lo               int                // the first query of the share
-	classes          map[int32][]int32  // the gallery's rows, by label
+	rowsByLabel      map[int32][]int32  // the gallery's rows, by label
 	results          []retrieval.Result // result of each query of the share
 	shape            gpurank.Shape      // the sizes that a device's program depends on; Matches is the size of the largest class
 	margin           float32            // the most by which a device's similarity may differ from the host's
 	opt              retrieval.Options  // as for retrieval.Evaluate: threads, progress, and whether the full MAP is wanted
 
-	free    chan gpurank.Gallery // devices' copies of the gallery that no goroutine is using
-	spaces  sync.Pool            // pool of *blockBuffers
-	crowded atomic.Int64         // number of queries that the host must rank
+	idleGalleries chan gpurank.Gallery // devices' copies of the gallery that no goroutine is using
+	bufferPool    sync.Pool            // pool of *blockBuffers
+	numCrowded    atomic.Int64         // number of queries that the host must rank
 }
 
 // newSearch prepares the ranking of the queries [lo, hi).
@@ -41,13 +41,13 @@ func newSearch(queries, gallery retrieval.Rows, lo, hi int) *search {
 	if queries.Groups == nil || gallery.Groups == nil {
 		queries.Groups, gallery.Groups = queries.IDs, gallery.IDs
 	}
-	s := &search{queries: queries, gallery: gallery, lo: lo, classes: map[int32][]int32{}, results: make([]retrieval.Result, hi-lo)}
+	s := &search{queries: queries, gallery: gallery, lo: lo, rowsByLabel: map[int32][]int32{}, results: make([]retrieval.Result, hi-lo)}
 	s.shape = gpurank.Shape{Gallery: gallery.Len(), Dim: gallery.Dim}
 	for row, label := range gallery.Labels {
-		s.classes[label] = append(s.classes[label], int32(row))
-		s.shape.Matches = max(s.shape.Matches, len(s.classes[label]))
+		s.rowsByLabel[label] = append(s.rowsByLabel[label], int32(row))
+		s.shape.Matches = max(s.shape.Matches, len(s.rowsByLabel[label]))
 	}
-	s.spaces.New = func() any { return newSpace(s.shape) }
+	s.bufferPool.New = func() any { return newBlockBuffers(s.shape) }
 	return s
 }
 
@@ -70,9 +70,9 @@ func (s *search) run(ctx context.Context, devices []gpurank.Device) ([]retrieval
 	if err := s.checkSimilarities(ctx, deviceGalleries, sample); err != nil {
 		return nil, err
 	}
-	s.free = make(chan gpurank.Gallery, len(deviceGalleries))
+	s.idleGalleries = make(chan gpurank.Gallery, len(deviceGalleries))
 	for _, g := range deviceGalleries {
-		s.free <- g
+		s.idleGalleries <- g
 	}
 	unsettled := make([]query, len(s.results))
 	for i := range unsettled {
@@ -80,7 +80,7 @@ func (s *search) run(ctx context.Context, devices []gpurank.Device) ([]retrieval
 	}
 	// The first pass settles the queries whose windows have at most two rows. The second takes the others, gpurank.Shown at a time,
 	// except for the crowded ones, which the host ranks at the end.
-	unsettled, err = s.pass(ctx, unsettled, blockSize, s.count)
+	unsettled, err = s.pass(ctx, unsettled, blockSize, s.countWindows)
 	if err != nil {
 		return nil, err
 	}
@@ -104,19 +104,19 @@ func (s *search) uploadGallery(ctx context.Context, devices []gpurank.Device) ([
 }
 
 // goroutinesPerDevice is how many goroutines prepare and settle the blocks of a device, so that it need not wait for them.
-const perDevice = 3
+const goroutinesPerDevice = 3
 
 // pass calls examine for the queries in blocks of the given size, and then settles those queries of each block whose windows' rows
 // are known. It returns the queries that have no result yet, and overwrites the slice pending with them.
-func (s *search) pass(ctx context.Context, pending []query, size int, examine func(context.Context, *space, []query) error) ([]query, error) {
+func (s *search) pass(ctx context.Context, pending []query, size int, examine func(context.Context, *blockBuffers, []query) error) ([]query, error) {
 	blocks := slices.Collect(slices.Chunk(pending, size))
-	devices := cap(s.free) // The channel has room for one gallery of each device.
-	err := parallel.Each(ctx, perDevice*devices, len(blocks), func(i int) error {
+	devices := cap(s.idleGalleries) // The channel has room for one gallery of each device.
+	err := parallel.Each(ctx, goroutinesPerDevice*devices, len(blocks), func(i int) error {
 		if err := ctx.Err(); err != nil { // The context of a training worker counts each call of Err as a sign of progress.
 			return err
 		}
-		buffers := s.spaces.Get().(*space)
-		defer s.spaces.Put(buffers)
+		buffers := s.bufferPool.Get().(*blockBuffers)
+		defer s.bufferPool.Put(buffers)
 		if err := examine(ctx, buffers, blocks[i]); err != nil {
 			return err
 		}
@@ -127,13 +127,13 @@ func (s *search) pass(ctx context.Context, pending []query, size int, examine fu
 
 // onDevice waits for a free device, and uses it.
 func (s *search) onDevice(use func(gpurank.Gallery) error) error {
-	g := <-s.free
-	defer func() { s.free <- g }()
+	g := <-s.idleGalleries
+	defer func() { s.idleGalleries <- g }()
 	return use(g)
 }
 
 // countWindows is the first pass. It takes a device's tally for each window: the numbers of gallery rows above it and in it.
-func (s *search) count(ctx context.Context, buffers *space, block []query) error {
+func (s *search) countWindows(ctx context.Context, buffers *blockBuffers, block []query) error {
 	// findMatches scores the matches on the host, and gives each query its windows. takeTallies notes the counts in these, and marks
 	// a query as crowded if they have too many rows.
 	if err := s.findMatches(ctx, block); err != nil {
@@ -148,7 +148,7 @@ func (s *search) count(ctx context.Context, buffers *space, block []query) error
 }
 
 // resolveWindows is the second pass. It finds the rows of the windows that have more than two, in a device's similarities.
-func (s *search) resolveWindows(_ context.Context, buffers *space, block []query) error {
+func (s *search) resolveWindows(_ context.Context, buffers *blockBuffers, block []query) error {
 	s.fill(&buffers.block, block)
 	galleryRows, similarities := s.shape.Gallery, buffers.similarities(s.shape)
 	if err := s.onDevice(func(g gpurank.Gallery) error { return g.Similarities(similarities, buffers.block) }); err != nil {
@@ -161,21 +161,21 @@ func (s *search) resolveWindows(_ context.Context, buffers *space, block []query
 }
 
 // blockBuffers is the host's memory for a block. Each query has Shape.Matches places for its windows and their tallies.
-type space struct {
+type blockBuffers struct {
 	block            gpurank.Block   // the queries and the ends of their windows, as they go to a device
 	tallies          []gpurank.Tally // the device's answer in the first pass
 	similarityBuffer []float32       // its answer in the second pass; nil until it is needed
 }
 
-func newSpace(s gpurank.Shape) *space {
+func newBlockBuffers(s gpurank.Shape) *blockBuffers {
 	n := s.Queries()
 	rows := gpurank.Rows{X: make([]float32, n*s.Dim), Labels: make([]int32, n), IDs: make([]int64, n), Groups: make([]int64, n)}
 	block := gpurank.Block{Rows: rows, Lower: make([]float32, n*s.Matches), Upper: make([]float32, n*s.Matches)}
-	return &space{block: block, tallies: make([]gpurank.Tally, n*s.Matches)}
+	return &blockBuffers{block: block, tallies: make([]gpurank.Tally, n*s.Matches)}
 }
 
 // similarities returns the buffer for Gallery.Similarities. It is allocated on first use, since few blocks need it.
-func (buffers *space) similarities(s gpurank.Shape) []float32 {
+func (buffers *blockBuffers) similarities(s gpurank.Shape) []float32 {
 	if buffers.similarityBuffer == nil {
 		buffers.similarityBuffer = make([]float32, gpurank.Shown*s.Gallery)
 	}

@@ -35,8 +35,8 @@ func (p *Plan) holdOut(images, held []int) Fold {
 	unbounded := p.fold(without(images, held), held)
 	knownUnits, novelUnits := p.units(unbounded)
 	budgetOfKnown := bound * unbounded.Known / len(held)
-	heldNovel := fitting(novelUnits, bound-budgetOfKnown)
-	heldKnown := fitting(knownUnits, bound-len(heldNovel))
+	heldNovel := imagesWithinBudget(novelUnits, bound-budgetOfKnown)
+	heldKnown := imagesWithinBudget(knownUnits, bound-len(heldNovel))
 	heldWithinBound := slices.Concat(heldKnown, heldNovel)
 	if len(heldWithinBound) == 0 {
 		heldWithinBound = twoSmallest(slices.Concat(knownUnits, novelUnits))
@@ -79,7 +79,7 @@ func (p *Plan) units(f Fold) (known, novel [][]int) {
 
 // imagesWithinBudget takes units in their order, skips those that do not fit into a budget of images, and returns the images of the
 // others. No unit may take more than half of the budget. The result is nil if fewer than two units fit, since one gives no score.
-func fitting(units [][]int, budget int) (images []int) {
+func imagesWithinBudget(units [][]int, budget int) (images []int) {
 	unitCount := 0
 	for _, unit := range units {
 		if 2*len(unit) <= budget && len(images)+len(unit) <= budget {

@@ -107,7 +107,7 @@ func (v *Inventory) Diff(later *Inventory) (c Changes) {
 	// The positions agree, so images are compared by position. Their paths may not, as a pack puts a folder before them.
 	case sameIndex && len(v.images) == len(later.images):
 		for i, im := range later.images {
-			c.note(v.images[i], im)
+			c.countChange(v.images[i], im)
 		}
 	default:
 		c = match(v.images, later.images)
@@ -119,7 +119,7 @@ func (v *Inventory) Diff(later *Inventory) (c Changes) {
 }
 
 // countChange counts an image as replaced or as relabelled, if it is either. It ignores the path.
-func (c *Changes) note(was, now item) {
+func (c *Changes) countChange(was, now item) {
 	switch {
 	case was.sum != now.sum && was.sum != 0 && now.sum != 0:
 		c.Replaced.add(now.Path)
@@ -140,7 +140,7 @@ func match(earlier, later []item) (c Changes) {
 		{path: true},
 	} {
 		earlier, later = pair(earlier, later, by, func(was, now item) {
-			c.note(was, now)
+			c.countChange(was, now)
 			// An image with both a new path and a new label counts only as relabelled.
 			if was.Label == now.Label && !samePath(was.Path, now.Path) {
 				c.Renamed.add(now.Path)

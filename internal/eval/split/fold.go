@@ -88,14 +88,14 @@ func (p *Plan) fold(train, held []int) Fold {
 	}
 	f := Fold{Train: train, Queries: slices.Concat(known, novel), Gallery: novel, Known: len(known)}
 	if len(known) > 0 {
-		f.Gallery = slices.Concat(p.searchedBy(known, train), novel)
+		f.Gallery = slices.Concat(p.trainingGallery(known, train), novel)
 	}
 	return f
 }
 
 // trainingGallery returns the training images in which queries of known classes are searched. In a pack of several datasets, a
 // dataset whose queries are all of new classes keeps its own gallery, which has no training images.
-func (p *Plan) searchedBy(known, train []int) []int {
+func (p *Plan) trainingGallery(known, train []int) []int {
 	if p.Pool.Dataset(known[0]) == "" { // The set is a single dataset.
 		return train
 	}
@@ -109,8 +109,8 @@ func (p *Plan) searchedBy(known, train []int) []int {
 // fraction is the share held/of that a fold holds out. If both classes and images are held out, each of them gets this share. With
 // isOfBothTogether, it is their total instead, from which fitToClasses derives the share of each.
 type fraction struct {
-	held, of int
-	total    bool
+	held, of         int
+	isOfBothTogether bool
 }
 
 // oneOf returns the fraction 1/parts.
@@ -124,7 +124,7 @@ func inTotal(share float64) fraction {
 
 // folds is the number of disjoint folds.
 func (f fraction) folds() int {
-	if f.total {
+	if f.isOfBothTogether {
 		return min(f.of/f.held, 20) // Each fold takes memory for all images.
 	}
 	return f.of
@@ -213,7 +213,7 @@ func fitToClasses(protocol string, share fraction, classes int) (string, fractio
 	case protocol == recipe.ProtocolNew && share.held*(classes/2) < share.of:
 		share = oneOf(classes / 2)
 	// Classes and images are both held out, so each gets the share s for which 1 - (1-s)^2 is the total.
-	case protocol == recipe.ProtocolBoth && share.total:
+	case protocol == recipe.ProtocolBoth && share.isOfBothTogether:
 		share = inTotal(1 - math.Sqrt(1-float64(share.held)/float64(share.of)))
 	}
 	return protocol, share

@@ -97,7 +97,7 @@ func (p Plan) withoutCopies() (*Plan, error) {
 		return nil, err
 	}
 	if len(p.Test.Queries) == 0 { // draw does not check the test of a halved set.
-		return nil, p.scorable(p.Test, "test split of "+p.set.Root, nil)
+		return nil, p.checkScorable(p.Test, "test split of "+p.set.Root, nil)
 	}
 	return &p, nil
 }

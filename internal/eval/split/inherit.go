@@ -44,7 +44,7 @@ func (parent *Record) Apply(plan *Plan, r *recipe.Recipe) (*Plan, error) {
 	if parent.Protocol != r.Data.Protocol || asksForOtherValidation {
 		return plan, nil
 	}
-	records := parent.find(plan)
+	records := parent.recordOfEachImage(plan)
 	recordedImages := 0
 	for _, record := range records {
 		if record != nil {
@@ -83,19 +83,19 @@ type fileOfClass struct{ sum, class uint64 }
 
 // recordOfEachImage returns the record of each image of a plan, or nil for a new one. An image is found by its contents and its label,
 // or else by its contents alone, among the files that are no longer there with their recorded label. plan.Sums has the content hashes.
-func (parent *Record) find(plan *Plan) []*recorded {
-	byFile := map[fileOfClass]*recorded{}
+func (parent *Record) recordOfEachImage(plan *Plan) []*recordedImage {
+	byFile := map[fileOfClass]*recordedImage{}
 	for i, record := range parent.images {
 		byFile[fileOfClass{record.sum, record.class}] = &parent.images[i]
 	}
-	records, isPresent := make([]*recorded, len(plan.Sums)), map[fileOfClass]bool{}
+	records, isPresent := make([]*recordedImage, len(plan.Sums)), map[fileOfClass]bool{}
 	for i, sum := range plan.Sums {
 		file := fileOfClass{sum, classTag(plan, i)}
 		records[i] = byFile[file]
 		isPresent[file] = true
 	}
 	// A recorded file that is missing under its label may have been relabelled. A sum of 0 identifies no file.
-	missingFiles := map[uint64]*recorded{}
+	missingFiles := map[uint64]*recordedImage{}
 	for i, record := range parent.images {
 		if record.sum != 0 && !isPresent[fileOfClass{record.sum, record.class}] {
 			missingFiles[record.sum] = &parent.images[i]
@@ -111,7 +111,7 @@ func (parent *Record) find(plan *Plan) []*recorded {
 
 // roles returns the role of each image of a plan, given what recordOfEachImage returns. The lowest role of a group or a class is
 // Trains if any of its images was trained on, so it is higher only if all of them were held out.
-func (parent *Record) roles(plan *Plan, records []*recorded) []Role {
+func (parent *Record) roles(plan *Plan, records []*recordedImage) []Role {
 	ofRecordedClass := map[uint64]Role{} // lowest role in each class of the earlier run, by its classTag
 	for _, record := range parent.images {
 		keepLowest(ofRecordedClass, record.class, record.role)
@@ -148,7 +148,7 @@ func keepLowest[K comparable](roles map[K]Role, key K, role Role) {
 
 // changes returns how the images of a plan differ from the recorded ones, and how many of the changes are of test images. A record has no
 // paths, so a replaced file counts as removed and added.
-func (parent *Record) changes(plan *Plan, records []*recorded, roles []Role) (changes Changes, changedTests int) {
+func (parent *Record) changes(plan *Plan, records []*recordedImage, roles []Role) (changes Changes, changedTests int) {
 	count := func(tally *Tally, path string, role Role) {
 		tally.add(path)
 		if role == Tests {

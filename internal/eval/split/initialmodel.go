@@ -31,7 +31,7 @@ func (p Plan) withoutSeenQueries(from Source, tested *Record) (*Plan, error) {
 	slices.Sort(p.seenQueries)
 	p.leaveOutSeenQueries()
 	if len(p.Test.Queries) == 0 { // checkScorableWithGroups does not check the test of a halved set.
-		return nil, p.scorable(p.Test, "test split of "+p.set.Root, nil)
+		return nil, p.checkScorable(p.Test, "test split of "+p.set.Root, nil)
 	}
 	return &p, p.checkScorableWithGroups()
 }

@@ -108,7 +108,7 @@ func (o *Opener) Compare(ctx context.Context, run *Inventory, path string, r *re
 	var sums []uint64
 	// Identifies reports whether the set has the same index, that is, the same listing of images, as the run had.
 	if run.hasContents() && (depth == Contents || !run.file.Identifies(set)) {
-		if sums, err = o.hash(ctx, set); err != nil {
+		if sums, err = o.hashOnce(ctx, set); err != nil {
 			return Changes{}, err
 		}
 	}

@@ -108,7 +108,7 @@ func (p *Plan) usesThumbnails() bool {
 // duplicatesOfAdded returns the near-duplicate pairs that added images may have brought into an inherited plan. It searches the classes
 // that have both a held-out image and an image that the parent lacks.
 func (p *Plan) duplicatesOfAdded(find finder, parent *Record) ([][2]int, error) {
-	roles, records := p.Roles(), parent.find(p) // records has the parent's entry for each image, or nil.
+	roles, records := p.Roles(), parent.recordOfEachImage(p) // records has the parent's entry for each image, or nil.
 	isAdded := func(i int) bool { return records[i] == nil }
 	heldClasses, _ := p.comparableClasses(func(i int) bool { return roles[i] != Trains })
 	classesWithAdded := slices.DeleteFunc(heldClasses, func(class []int) bool { return !slices.ContainsFunc(class, isAdded) })
@@ -241,7 +241,7 @@ func (p Plan) withMoved(pairs [][2]int, roles []Role) *Plan {
 // givesScore reports whether a fold gives a score if the images of a group do not find each other. A fold gives none if every
 // model would score the same on it. The empty string is the name for an error, which is not shown.
 func (p *Plan) givesScore(f Fold) bool {
-	return p.scorable(f, "", func(a, b int) bool { return p.Groups[a] == p.Groups[b] }) == nil
+	return p.checkScorable(f, "", func(a, b int) bool { return p.Groups[a] == p.Groups[b] }) == nil
 }
 
 // unite returns roles in which both images of each pair are on one side. The pairs must already be in the plan's groups.
@@ -289,19 +289,19 @@ func (p *Plan) unite(pairs [][2]int, oldRoles []Role) []Role {
 }
 
 // comparedClass identifies the images of a class of an open dataset that were compared: by the first of them, and their number.
-type comparison struct {
+type comparedClass struct {
 	set          *dataset.Set
 	first, count int
 }
 
 // finder returns a finder for the pool of a set. The opener caches its results, so each class is compared once for all plans and seeds.
 func (o *Opener) finder(ctx context.Context, set *dataset.Set, pool *dataset.Split) finder {
-	key := func(class []int) comparison { return comparison{set, class[0], len(class)} }
+	key := func(class []int) comparedClass { return comparedClass{set, class[0], len(class)} }
 	return func(classes [][]int) (pairs [][2]int, err error) {
 		o.pairsMu.Lock()
 		defer o.pairsMu.Unlock()
 		if o.pairsByClass == nil {
-			o.pairsByClass = map[comparison][][2]int{}
+			o.pairsByClass = map[comparedClass][][2]int{}
 		}
 		uncached := slices.DeleteFunc(slices.Clone(classes), func(class []int) bool {
 			_, isCached := o.pairsByClass[key(class)]

@@ -39,24 +39,24 @@ type Source struct {
 type Opener struct {
 	Listed string // Listed is an output folder in which another process may have left the listing of tar files (ShareListing).
 
-	mu    sync.Mutex                // guards sets and sumsBySet
-	sets  map[opening]*dataset.Set  // the open datasets
-	sums  map[*dataset.Set][]uint64 // content hashes of each set's files; see hashOnce
-	found sync.Map                  // caches Opener.find, which looks for the images of a stored run (reading.go)
+	mu        sync.Mutex                // guards sets and sumsBySet
+	sets      map[opening]*dataset.Set  // the open datasets
+	sumsBySet map[*dataset.Set][]uint64 // content hashes of each set's files; see hashOnce
+	found     sync.Map                  // caches Opener.find, which looks for the images of a stored run (reading.go)
 
-	hashes  filehash.Table // full-length hashes of the files, by which a head search caches their features
-	folders dircache.Cache // the listings of folders; see WithListings
+	fullHashes filehash.Table // full-length hashes of the files, by which a head search caches their features
+	folders    dircache.Cache // the listings of folders; see WithListings
 
-	pairsMu      sync.Mutex              // guards the two fields below
-	pairsByClass map[comparison][][2]int // pairsByClass has the near-duplicates of each class whose thumbnails were needed.
-	knownAnswers answers                 // near-duplicates that another process has found; see TakeNearDuplicates
+	pairsMu      sync.Mutex                 // guards the two fields below
+	pairsByClass map[comparedClass][][2]int // pairsByClass has the near-duplicates of each class whose thumbnails were needed.
+	knownAnswers answers                    // near-duplicates that another process has found; see TakeNearDuplicates
 }
 
 // opening is the key under which an open dataset is cached.
 type opening struct {
-	path       string
-	reading    dataset.Reading
-	everything bool // whether all images are taken, even if no run could train on them (dataset.Reading.OpenImages)
+	path      string
+	reading   dataset.Reading
+	allImages bool // whether all images are taken, even if no run could train on them (dataset.Reading.OpenImages)
 }
 
 // WithListings returns a context in which no folder is listed again that the opener has listed.
@@ -66,11 +66,11 @@ func (o *Opener) WithListings(ctx context.Context) context.Context {
 
 // Whole returns the undivided dataset at a path, as a recipe reads it. The opener owns it, and it is open until Close.
 func (o *Opener) Whole(ctx context.Context, path string, r *recipe.Recipe) (*dataset.Set, error) {
-	return o.read(ctx, path, r.Data.Reading(), false)
+	return o.openOnce(ctx, path, r.Data.Reading(), false)
 }
 
 // openOnce opens a dataset, or returns it if it is open already. With allImages it accepts images on which no run could train.
-func (o *Opener) read(ctx context.Context, path string, reading dataset.Reading, allImages bool) (*dataset.Set, error) {
+func (o *Opener) openOnce(ctx context.Context, path string, reading dataset.Reading, allImages bool) (*dataset.Set, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	key := opening{vfs.Abs(path), reading, allImages}
@@ -87,7 +87,7 @@ func (o *Opener) read(ctx context.Context, path string, reading dataset.Reading,
 		return nil, err
 	}
 	if o.sets == nil {
-		o.sets, o.sums = map[opening]*dataset.Set{}, map[*dataset.Set][]uint64{}
+		o.sets, o.sumsBySet = map[opening]*dataset.Set{}, map[*dataset.Set][]uint64{}
 	}
 	o.sets[key] = set
 	return set, nil
@@ -99,7 +99,7 @@ func (o *Opener) read(ctx context.Context, path string, reading dataset.Reading,
 func (o *Opener) ForSampling(ctx context.Context, run *Inventory, path string, r *recipe.Recipe) (*dataset.Set, error) {
 	set, err := o.AsRun(ctx, run, path, r)
 	if err == nil && r.Searches() {
-		_, err = o.hash(o.keepingHashes(ctx, r), set)
+		_, err = o.hashOnce(o.keepingHashes(ctx, r), set)
 	}
 	return set, err
 }
@@ -121,7 +121,7 @@ func (o *Opener) Open(ctx context.Context, from Source, r *recipe.Recipe) (*data
 	}
 	// A head search finds its cached features by the full-length hashes, which the opener has kept while hashing.
 	if r.Searches() && plan.Hashes == nil {
-		plan.Hashes = &o.hashes
+		plan.Hashes = &o.fullHashes
 	}
 	set, err := plan.Divide()
 	if err == nil {
@@ -176,7 +176,7 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 		return indexPlan, nil
 	}
 	// indexPlan knows only the index. plan also knows the files' contents, and so which images are identical copies.
-	hashes, err := o.hash(o.keepingHashes(ctx, r), set)
+	hashes, err := o.hashOnce(o.keepingHashes(ctx, r), set)
 	if err != nil {
 		return nil, err
 	}
@@ -265,19 +265,19 @@ func (o *Opener) keepingHashes(ctx context.Context, r *recipe.Recipe) context.Co
 	if !r.Searches() {
 		return ctx
 	}
-	return filehash.With(ctx, &o.hashes)
+	return filehash.With(ctx, &o.fullHashes)
 }
 
 // hashOnce is Hash, but hashes each set only once. The set must be one that the opener has opened, or be derived from one.
-func (o *Opener) hash(ctx context.Context, set *dataset.Set) ([]uint64, error) {
+func (o *Opener) hashOnce(ctx context.Context, set *dataset.Set) ([]uint64, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if sums := o.sums[set]; sums != nil {
+	if sums := o.sumsBySet[set]; sums != nil {
 		return sums, nil
 	}
 	sums, err := Hash(ctx, set)
 	if err == nil {
-		o.sums[set] = sums
+		o.sumsBySet[set] = sums
 	}
 	return sums, err
 }

@@ -84,11 +84,11 @@ type Plan struct {
 	groupsBesideCameras bool
 
 	// The following fields are set only for a run that has begun.
-	hasBegun    bool
-	parts       int     // storedFoldCount, if not 0, is the number of validation folds, whatever data.validation says.
-	openSet     []Fold  // openSet is what OpenSet returns, if it is stored.
-	stages      []Stage // stages are what Stages returns for a recipe whose data.refit is storedRefit.
-	storedRefit string  // storedRefit is the data.refit with which stages were stored.
+	hasBegun        bool
+	storedFoldCount int     // storedFoldCount, if not 0, is the number of validation folds, whatever data.validation says.
+	openSet         []Fold  // openSet is what OpenSet returns, if it is stored.
+	stages          []Stage // stages are what Stages returns for a recipe whose data.refit is storedRefit.
+	storedRefit     string  // storedRefit is the data.refit with which stages were stored.
 }
 
 // New divides a set as a recipe says. It knows the related images that the index shows, and reads no file.
@@ -97,7 +97,7 @@ func New(set *dataset.Set, r *recipe.Recipe) (*Plan, error) {
 	if isCatalogue(set, r) {
 		p.takeAsCatalogue() // The set's unlabelled images become part of the plan.
 	}
-	if err := p.learnable(set); err != nil {
+	if err := p.checkLearnable(set); err != nil {
 		return nil, err
 	}
 	p.groupsBesideCameras = p.Pool.HasGroupsBesideCameras()
@@ -203,8 +203,8 @@ func (p *Plan) drawTest(wanted string) error {
 // crossValidate sets the validation folds, which divide the training images of the test fold.
 func (p *Plan) crossValidate() {
 	heldShare := oneOf(validationParts)
-	if p.parts > 0 {
-		heldShare = oneOf(p.parts)
+	if p.storedFoldCount > 0 {
+		heldShare = oneOf(p.storedFoldCount)
 	} else if share := p.recipe.Data.Validation; share > 0 {
 		heldShare = inTotal(share)
 	}
@@ -237,7 +237,7 @@ func (p *Plan) OpenSet() (folds []Fold) {
 
 // checkLearnable refuses a set from which no similarity can be learned: one with a single class, or with a single image of each class
 // and no unlabelled images.
-func (p *Plan) learnable(set *dataset.Set) error {
+func (p *Plan) checkLearnable(set *dataset.Set) error {
 	images, classes := len(p.Pool.Images), len(p.Pool.Classes)
 	switch {
 	case classes < 2:

@@ -85,7 +85,7 @@ func (o *Opener) find(ctx context.Context, f *splitfile.File, path string, r *re
 	// The images of a split that an earlier release has stored are looked for as that release read the dataset. read is
 	// the dataset in that reading, and own the run's images in it, or nil.
 	case earlier.Reads(f):
-		if read, own := earlier.Find(ctx, o.read, vfs.Abs(path), f, r); read != nil {
+		if read, own := earlier.Find(ctx, o.openOnce, vfs.Abs(path), f, r); read != nil {
 			found = finding{set: read, runsImages: own, readsDifferently: own != nil && read != set}
 		}
 	// Any others are looked for as the recipe reads the dataset, and then with the recorded layout or table.
@@ -126,7 +126,7 @@ func (o *Opener) findAsDetected(ctx context.Context, f *splitfile.File, path str
 	default:
 		reading.Layout = f.Reading.Layout
 	}
-	set, err := o.read(ctx, path, reading, false) // With false, it refuses a dataset on which no run could train.
+	set, err := o.openOnce(ctx, path, reading, false) // With false, it refuses a dataset on which no run could train.
 	if err != nil {
 		return fallback
 	}

@@ -56,12 +56,12 @@ type Record struct {
 	Protocol   string  `json:"protocol"`             // the run's data.protocol
 	Validation float64 `json:"validation,omitempty"` // its data.validation; a later run compares both before it inherits the split
 
-	images []recorded // the images of the pool, in order; empty unless the run validated on folds
+	images []recordedImage // the images of the pool, in order; empty unless the run validated on folds
 }
 
 // recordedImage is an image of a Record: its content hash, its classTag, its group and its role. A group is known by the position in
 // the pool of its first image. The role is Trains, Validates or Tests.
-type recorded struct {
+type recordedImage struct {
 	sum, class, group uint64
 	role              Role
 }
@@ -82,7 +82,7 @@ func NewRecord(r *recipe.Recipe, plan *Plan, before Seen, fitted []uint64) *Reco
 	rec := &Record{Seen: before.With(fitted), Before: before, Heads: r.Searches() && len(fitted) > 0, Protocol: r.Data.Protocol, Validation: r.Data.Validation}
 	if plan != nil && plan.Folded && plan.Sums != nil { // The run validates on folds, and the files have been hashed.
 		for i, role := range plan.Roles() {
-			rec.images = append(rec.images, recorded{plan.Sums[i], classTag(plan, i), uint64(plan.Groups[i]), role})
+			rec.images = append(rec.images, recordedImage{plan.Sums[i], classTag(plan, i), uint64(plan.Groups[i]), role})
 		}
 	}
 	return rec
@@ -154,7 +154,7 @@ func RecordOf(m checkpoint.Manifest, tensors []checkpoint.Tensor) *Record {
 	}
 	rec.Seen, rec.Before = numbers[0], numbers[1]
 	for n := numbers[2]; len(n) >= 4; n = n[4:] {
-		rec.images = append(rec.images, recorded{sum: n[0], class: n[1], group: n[2], role: min(Role(n[3]), Tests)}) // Tests is the last role.
+		rec.images = append(rec.images, recordedImage{sum: n[0], class: n[1], group: n[2], role: min(Role(n[3]), Tests)}) // Tests is the last role.
 	}
 	return rec
 }

@@ -19,7 +19,7 @@ func Recorded(ctx context.Context, out string, set *dataset.Set, r *recipe.Recip
 	if own == nil {
 		return nil, nil
 	}
-	return load(stored, own, out, r)
+	return loadPlan(stored, own, out, r)
 }
 
 // The methods of a Record find a run's split from its checkpoint alone. They return nil without an error if there is no such plan.

@@ -57,7 +57,7 @@ func (o *Opener) resume(ctx context.Context, f *splitfile.File, from Source, r *
 	if err != nil {
 		return nil, err
 	}
-	plan, err := load(f, set, from.Stored, r)
+	plan, err := loadPlan(f, set, from.Stored, r)
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func (o *Opener) refuseChanges(ctx context.Context, f *splitfile.File, set *data
 }
 
 // loadPlan returns the plan that f, the split.json in the output folder out, describes. set has only the run's own images.
-func load(f *splitfile.File, set *dataset.Set, out string, r *recipe.Recipe) (*Plan, error) {
+func loadPlan(f *splitfile.File, set *dataset.Set, out string, r *recipe.Recipe) (*Plan, error) {
 	// drawing.Own says that the file was drawn with this run's settings. That is false for a refit, for example, which has the file of
 	// the run that it refits.
 	// Earlier releases stored no reading and no folds, so for their files drawing also says how that release drew the folds.
@@ -129,7 +129,7 @@ func load(f *splitfile.File, set *dataset.Set, out string, r *recipe.Recipe) (*P
 			return p, nil
 		}
 	}
-	return p.complete(f, groups, roles, drawing)
+	return p.drawMissingFolds(f, groups, roles, drawing)
 }
 
 // loadImages copies the content hashes of a stored split into the plan, and returns the stored groups and roles. These are nil if the file
@@ -236,7 +236,7 @@ func (p *Plan) isConsistent() bool {
 
 // drawMissingFolds makes the folds for a stored split that lacks this run's folds, or whose roles were edited. Stored images keep their
 // groups. If the file is the run's own, they also keep their roles. The result is a new Plan, which is later stored in turn.
-func (p *Plan) complete(f *splitfile.File, groups []int32, roles []Role, drawing earlier.Drawing) (*Plan, error) {
+func (p *Plan) drawMissingFolds(f *splitfile.File, groups []int32, roles []Role, drawing earlier.Drawing) (*Plan, error) {
 	p.Featured, p.fitted = nil, nil // chooseDivision draws the sample of a head search again.
 	p.groupByIndex()
 	// A file that lists its images has their groups. Otherwise the groups are those of the index, or there are none if the earlier
@@ -254,8 +254,8 @@ func (p *Plan) complete(f *splitfile.File, groups []int32, roles []Role, drawing
 	if drawing.Ungrouped && p.recipe.Searches() {
 		p.Settled = true
 	}
-	p.parts = drawing.ValidationFolds // If it is not 0, it replaces data.validation as the number of folds.
-	if drawing.Evenly {               // The release validated on whole classes, whatever their groups.
+	p.storedFoldCount = drawing.ValidationFolds // If it is not 0, it replaces data.validation as the number of folds.
+	if drawing.Evenly {                         // The release validated on whole classes, whatever their groups.
 		p.indexGroups = false
 	}
 	if !drawing.Own {

@@ -20,7 +20,7 @@ func (p *Plan) checkTest() error {
 	if !p.Given || Halves(p.recipe) {
 		return nil
 	}
-	return p.scorable(p.Test, "test split of "+p.set.Root, nil)
+	return p.checkScorable(p.Test, "test split of "+p.set.Root, nil)
 }
 
 // checkScorableWithGroups refuses a new run whose test or validation gives no score. Unlike checkTest, it takes groups into account.
@@ -38,12 +38,12 @@ func (p *Plan) checkScorableWithGroups() error {
 		return p.Pool.Images[a].Group > 0 && p.Pool.Images[a].Group == p.Pool.Images[b].Group
 	}
 	isExempt := p.Unscored() || Halves(p.recipe) // An unscored plan is that of a catalogue without test images.
-	if err := p.scorable(p.Test, "test split of "+p.set.Root, shareDeclaredGroup); err != nil && !isExempt {
+	if err := p.checkScorable(p.Test, "test split of "+p.set.Root, shareDeclaredGroup); err != nil && !isExempt {
 		return err
 	}
 	if p.validatesOnOwn() { // The first fold is then the dataset's own validation split.
 		shareGroup := func(a, b int) bool { return p.Groups[a] == p.Groups[b] }
-		if err := p.scorable(p.Validation[0], "validation split of "+p.set.Root, shareGroup); err != nil {
+		if err := p.checkScorable(p.Validation[0], "validation split of "+p.set.Root, shareGroup); err != nil {
 			return err
 		}
 	}
@@ -54,7 +54,7 @@ func (p *Plan) checkScorableWithGroups() error {
 	}
 	delete(foldOfDataset, "") // Outside a combined pack, the name of the dataset is empty.
 	for _, name := range slices.Sorted(maps.Keys(foldOfDataset)) {
-		if err := p.scorable(foldOfDataset[name], "test split of "+name+" in "+p.set.Root, shareDeclaredGroup); err != nil {
+		if err := p.checkScorable(foldOfDataset[name], "test split of "+name+" in "+p.set.Root, shareDeclaredGroup); err != nil {
 			return err
 		}
 	}
@@ -75,7 +75,7 @@ func (p *Plan) checkDrawn() error {
 	if p.recipe.AsksForValidation() && len(p.Validation) > 0 {
 		drawn = append(drawn, p.Validation[0])
 	}
-	givesNoScore := func(f Fold) bool { return p.scorable(f, "", nil) != nil } // The error is not shown, so it needs no name.
+	givesNoScore := func(f Fold) bool { return p.checkScorable(f, "", nil) != nil } // The error is not shown, so it needs no name.
 	if slices.ContainsFunc(drawn, givesNoScore) {
 		return fmt.Errorf("no held-out image of %s has a match from another camera, so it gives no score; add such images, or remove the cameras", p.set.Root)
 	}
@@ -85,7 +85,7 @@ func (p *Plan) checkDrawn() error {
 // checkScorable refuses a fold on which every model scores the same. name is what the error calls the fold. related, which may be nil,
 // says which images do not find each other. If the plan has imageSums, the content hashes with 0 for an unknown one, identical images
 // do not find each other either.
-func (p *Plan) scorable(f Fold, name string, related func(a, b int) bool) error {
+func (p *Plan) checkScorable(f Fold, name string, related func(a, b int) bool) error {
 	hides := func(q, g int) bool {
 		areIdentical := p.imageSums != nil && p.imageSums[q] != 0 && p.imageSums[q] == p.imageSums[g]
 		return areIdentical || related != nil && related(q, g)

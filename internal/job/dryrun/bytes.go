@@ -47,7 +47,7 @@ func (d *Plan) estimateSizes(r *recipe.Recipe, n *model.Network, form metrix.For
 	// The disk holds at most train.keep checkpoints and one more, and two copies of the best model.
 	s.Disk = int64(r.Train.Keep+1)*s.Checkpoint + 2*modelBytes
 	// The gradient cache may keep mixup's data in files.
-	s.Files = int64(d.Batch.workerRows()) * (mixedBytes(r, n) - mixedInMemory(r, n))
+	s.Files = int64(d.Batch.workerRows()) * (mixupRowBytes(r, n) - mixupRowBytesInMemory(r, n))
 	return s
 }
 
@@ -63,27 +63,27 @@ func moments(r *recipe.Recipe) int64 {
 func momentBytes(r *recipe.Recipe) int64 { return floatBytes * moments(r) }
 
 // mixupRowBytes is the memory that mixup needs for a row: its partners, the mixes and their gradients.
-func mixedBytes(r *recipe.Recipe, n *model.Network) int64 {
+func mixupRowBytes(r *recipe.Recipe, n *model.Network) int64 {
 	// These are the numbers of images, or of feature maps and their gradients, that a worker holds for one mix.
 	const imagesPerMix, mapsPerMix = 2, 5
-	images, maps := mixes(r)
+	images, maps := hardestMixes(r)
 	return floatBytes * max(imagesPerMix*images*int64(n.Input.Size()), mapsPerMix*maps*int64(n.Features.Size()))
 }
 
 // mixupRowBytesInMemory is mixupRowBytes, or 0 if the gradient cache keeps that data in files.
-func mixedInMemory(r *recipe.Recipe, n *model.Network) int64 {
-	_, maps := mixes(r)
+func mixupRowBytesInMemory(r *recipe.Recipe, n *model.Network) int64 {
+	_, maps := hardestMixes(r)
 	// With mix.images fetch, workers send each other the images of partners. Otherwise each loads them itself.
 	exchangesPartners := maps > 0 || r.Mix.Images == "fetch"
 	if r.Batch.GradientCache == "on" && exchangesPartners {
 		return 0
 	}
-	return mixedBytes(r, n)
+	return mixupRowBytes(r, n)
 }
 
 // hardestMixes returns the numbers of mixed images and of mixed feature maps for each row of the batch. Hardest is the number of the
 // hardest negatives that a row is mixed with. Its value 0 means all negatives, whose mixes only allNegatives counts.
-func mixes(r *recipe.Recipe) (images, maps int64) {
+func hardestMixes(r *recipe.Recipe) (images, maps int64) {
 	if mixesImages(r) {
 		images = int64(r.Mix.Input.Hardest)
 	}
@@ -120,7 +120,7 @@ func allNegatives(r *recipe.Recipe, n *model.Network) (mixesPerRow, packed int64
 }
 
 // embeddingValueBytes is the memory for one value of a mix's embedding, with the copies and the gradients that a step makes of it.
-const mixBytes = 2 * withGradientBytes
+const embeddingValueBytes = 2 * withGradientBytes
 
 // allNegativesBytes is the host memory of mixup with all negatives. gpus is 0 on CPUs.
 func (d *Plan) allNegativesBytes(r *recipe.Recipe, n *model.Network, gpus int) int64 {
@@ -133,9 +133,9 @@ func (d *Plan) allNegativesBytes(r *recipe.Recipe, n *model.Network, gpus int) i
 	if r.Mix.Partners == "shard" {
 		partnerRows = int64(d.Batch.workerRows())
 	}
-	bytesPerMix := mixBytes * int64(n.Dim)
-	if gpus > 0 && d.mixup(r).Fused { // The embeddings stay on the GPUs, and the host holds at most the list of the pairs.
-		bytesPerMix = mixBytes
+	bytesPerMix := embeddingValueBytes * int64(n.Dim)
+	if gpus > 0 && d.mixupPlacement(r).Fused { // The embeddings stay on the GPUs, and the host holds at most the list of the pairs.
+		bytesPerMix = embeddingValueBytes
 	}
 	// A worker holds the packed maps of all possible partners, and the whole maps of the rows whose activations are in memory (heldRows).
 	packedMaps := withGradientBytes * partnerRows * packedSize
@@ -181,7 +181,7 @@ func gatheredMixes(r *recipe.Recipe, n *model.Network, fused bool) int64 {
 	if r.Workers == 1 {
 		return 0
 	}
-	images, maps := mixes(r)
+	images, maps := hardestMixes(r)
 	if fused { // The mixes with all negatives stay on their GPU.
 		return max(images, maps)
 	}
@@ -204,7 +204,7 @@ func partnerBytes(r *recipe.Recipe, n *model.Network, fused bool) int64 {
 	if fused {
 		gatheredSize = int64(n.Features.Size())
 	}
-	images, maps := mixes(r)
+	images, maps := hardestMixes(r)
 	var fetchedImages int64
 	if r.Mix.Images == "fetch" {
 		fetchedImages = floatBytes * images * int64(n.Input.Size())

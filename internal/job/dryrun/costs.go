@@ -76,7 +76,7 @@ func (d *Plan) costlyLoss(r *recipe.Recipe, form metrix.Form, dim int) (advice [
 	shards := r.LossShards()
 	hasSmallShards := d.Batch.Rows < fewAnchors*shards
 	// Each worker needs one shard of the loss, and fused mixup needs one for each shard of the batch.
-	if candidates >= manyCandidates && hasSmallShards && shards > r.Workers && !d.mixup(r).Fused {
+	if candidates >= manyCandidates && hasSmallShards && shards > r.Workers && !d.mixupPlacement(r).Fused {
 		advice = append(advice, fmt.Sprintf("each of the %d shards of the loss sums gradients for %d candidates, which takes longer than the loss itself; "+
 			"set loss.shards to %d", shards, candidates, r.Workers))
 	}

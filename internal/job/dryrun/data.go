@@ -22,7 +22,7 @@ func Expected(r *recipe.Recipe) (Data, *dataset.Split, error) {
 		const why = "the images are not generated yet, so these are their expected numbers"
 		data, train, err := assume(why, expected(synth.Classes), expected(cmp.Or(synth.TestClasses, synth.Classes)))
 		// kind has the properties of the gallery that decide whether a GPU can rank against it.
-		data.kind = galleryKind{largestClass: synth.Images}
+		data.galleryProperties = galleryKind{largestClass: synth.Images}
 		return data, train, err
 	}
 	benchmark, err := dataset.PublishedCounts(r.Data.Layout)
@@ -33,7 +33,7 @@ func Expected(r *recipe.Recipe) (Data, *dataset.Split, error) {
 	data.queries = benchmark.Query.Images
 	// The classes of Stanford Online Products have at most 12 images. No other benchmark is known to have only small classes.
 	if benchmark.Layout == dataset.LayoutSOP {
-		data.kind = galleryKind{largestClass: 12}
+		data.galleryProperties = galleryKind{largestClass: 12}
 	}
 	return data, train, err
 }
@@ -59,12 +59,12 @@ func Describe(path string, set *dataset.Set, plan *split.Plan, r *recipe.Recipe)
 	if plan.BeforeGrouping { // The split is only estimated so far.
 		data.Protocol += "; the counts are before near-duplicates are grouped"
 	}
-	data.plan = plan
+	data.splitPlan = plan
 	data.labelledImages = len(plan.Pool.Images)
 	data.searchImages = len(plan.Featured) // Featured is nil unless a head search computes features only for a sample.
 	data.unlabelledImages = plan.Guessed   // Guessed counts the images whose labels the run guesses. They are not in Pool.
 	// The gallery begins at the index test.Gallery(). Its kind decides whether a GPU can rank against it.
-	data.kind = kindOf(test.Images[test.Gallery():])
+	data.galleryProperties = kindOf(test.Images[test.Gallery():])
 	if embedsOnce(r) {
 		// An image is in test twice if it is both a query and in the gallery. An engine whose results do not depend on the
 		// batch embeds it only once.

@@ -31,7 +31,7 @@ func GPUDemand(r *recipe.Recipe, classes int, nccl bool) (*gpumemory.Demand, err
 	withShards := func(workerShards, gpus int) gpumemory.Run {
 		plan := d
 		plan.Batch.Own = workerShards
-		return plan.onGPU(r, n, gpus)
+		return plan.workOfBusiestGPU(r, n, gpus)
 	}
 	demand := &gpumemory.Demand{Alone: func(gpus int) gpumemory.Run { return withShards(b.Shards, gpus) }}
 	if !nccl || b.Shards == 1 {

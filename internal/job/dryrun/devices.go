@@ -80,7 +80,7 @@ func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int, cards ...gpumemory.Card) error
 	if err != nil {
 		return err
 	}
-	run := d.onGPU(r, n, gpus)
+	run := d.workOfBusiestGPU(r, n, gpus)
 	// With --transport nccl, the workers still use the ring if the recipe or the memory of the card rules NCCL out.
 	d.usesNCCL = d.AsksForNCCL && d.whyNoNCCLOnCard(r, n, run, largest) == ""
 	var ncclRanks int64 // the GPUs of all workers; 0 without NCCL
@@ -98,7 +98,7 @@ func (d *Plan) OnGPUs(r *recipe.Recipe, gpus int, cards ...gpumemory.Card) error
 	for _, term := range variant.Terms() { // A term is a named part of the memory of a GPU.
 		d.gpuMemory = append(d.gpuMemory, Bytes(term))
 	}
-	d.cards = d.fits(run, cards, !finishesShards(r))
+	d.cards = d.fitOnCards(run, cards, !finishesShards(r))
 	d.GPUFit = nil
 	for _, card := range d.cards {
 		d.GPUFit = append(d.GPUFit, card.String())
@@ -140,7 +140,7 @@ func (d *Plan) FewerShards(r *recipe.Recipe, gpus, workerGPUs int, card gpumemor
 			continue
 		}
 		candidate.Batch.Shards = shards
-		if d.WouldFit(&candidate, workerGPUs, card) && d.mixup(&candidate).OnHost() == d.mixup(r).OnHost() {
+		if d.WouldFit(&candidate, workerGPUs, card) && d.mixupPlacement(&candidate).OnHost() == d.mixupPlacement(r).OnHost() {
 			fewest = shards
 		}
 	}
@@ -158,7 +158,7 @@ func (d *Plan) WouldFit(r *recipe.Recipe, gpus int, card gpumemory.Card) bool {
 	}
 	b, trial := r.Batch, *d
 	trial.Batch = Batch{Classes: b.Classes, Images: b.Images, Rows: b.Classes*b.Images + r.Semi.Unlabelled, Shards: b.Shards, Own: b.Shards}
-	_, fits := trial.onGPU(r, n, gpus).Within(card.Limit)
+	_, fits := trial.workOfBusiestGPU(r, n, gpus).Within(card.Limit)
 	return fits
 }
 
@@ -175,7 +175,7 @@ func (f cardFit) String() string { return f.name + ": " + f.text }
 
 // fitOnCards says for each kind of GPU whether the run fits. The first worker begins alone and the last may end alone, so the run
 // must fit with all shards on one worker. repeatsForward says that the gradient cache repeats forward passes, which the user is then told.
-func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card, repeatsForward bool) (all []cardFit) {
+func (d *Plan) fitOnCards(run gpumemory.Run, cards []gpumemory.Card, repeatsForward bool) (all []cardFit) {
 	alone := run // the work of a GPU whose worker has all shards
 	alone.Shards = ceilDiv(d.Batch.Shards, run.GPUs)
 	for _, card := range cards {
@@ -210,9 +210,9 @@ func (d *Plan) fits(run gpumemory.Run, cards []gpumemory.Card, repeatsForward bo
 func (d *Plan) GPUBytes() int64 { return Total(d.gpuMemory) }
 
 // workOfBusiestGPU describes the work of the GPU with the most shards, as input for package gpumemory. A worker has gpus GPUs.
-func (d *Plan) onGPU(r *recipe.Recipe, n *model.Network, gpus int) gpumemory.Run {
-	mixedImages, mixedMaps := mixes(r) // These count the mixes of each row with its hardest negatives.
-	form, _ := r.Loss.NewForm()        // The function Of, which makes the Plan, has already reported any error.
+func (d *Plan) workOfBusiestGPU(r *recipe.Recipe, n *model.Network, gpus int) gpumemory.Run {
+	mixedImages, mixedMaps := hardestMixes(r) // These count the mixes of each row with its hardest negatives.
+	form, _ := r.Loss.NewForm()               // The function Of, which makes the Plan, has already reported any error.
 	// Proxies counts the weights of a step's proxies, and Moments the optimizer's values for each weight. ThroughHost says that the
 	// host sums the gradients. In Batch, Rows is the size of a shard, Shards counts those of this GPU, and Remembered is the size of
 	// the cross-batch memory. d.Batch.Own is the most shards that a worker has.
@@ -225,20 +225,20 @@ func (d *Plan) onGPU(r *recipe.Recipe, n *model.Network, gpus int) gpumemory.Run
 			Rows: d.Batch.shardRows(), Shards: ceilDiv(d.Batch.Own, gpus),
 			Classes: d.Batch.Classes, ClassRows: d.Batch.Images, Unlabelled: r.Semi.Unlabelled, Remembered: r.Memory.Size,
 			GroupClasses: form.GroupClasses,
-			MixedImages:  int(mixedImages), MixedMaps: int(mixedMaps), MixesAll: d.mixup(r).Fused, WithinShards: r.Mix.Partners == "shard",
+			MixedImages:  int(mixedImages), MixedMaps: int(mixedMaps), MixesAll: d.mixupPlacement(r).Fused, WithinShards: r.Mix.Partners == "shard",
 			Recompute: r.Batch.GradientCache == "on",
 		},
 	}
 }
 
 // mixupPlacement says where a run on GPUs computes its mixup: on the GPUs or on the host.
-func (d *Plan) mixup(r *recipe.Recipe) mixpool.Placement {
+func (d *Plan) mixupPlacement(r *recipe.Recipe) mixpool.Placement {
 	return mixpool.Place(r.MixupSetup(d.Data.Train.Classes))
 }
 
 // mixupText says in words where the mixup is computed. It is empty without mixup, and for an engine that always mixes on the host.
 func (d *Plan) mixupText(r *recipe.Recipe) string {
-	switch p := d.mixup(r); {
+	switch p := d.mixupPlacement(r); {
 	case r.Mix.Level == metrix.LevelNone, !engine.HasOnGPUs(r.Engine.Name, engine.DeviceMixup):
 		return ""
 	case p.OnHost():

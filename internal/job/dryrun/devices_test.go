@@ -104,5 +104,5 @@ func TestWholeClassesAreAFlawOnlyWithLiveBatchNorm(t *testing.T) {
 
 func TestTheRemedyForSpreadMixupOnTheHostHasBothKeys(t *testing.T) {
 	d, r := planOnSOP(t, "sop/multi_similarity_metrix_feature", "batch.gpus=16", "mix.partners=batch", "batch.spread=yes")
-	require.Contains(t, d.onHost(r), "--set mix.partners=shard --set mix.feature.hardest=2")
+	require.Contains(t, d.workOnHost(r), "--set mix.partners=shard --set mix.feature.hardest=2")
 }

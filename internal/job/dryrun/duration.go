@@ -17,8 +17,8 @@ type Duration struct {
 	RefitSeconds float64   `json:"most_seconds_of_the_refit,omitempty"` // upper bound for the refit, which trains as long as the best model did
 	OnGPUs       *Estimate `json:"on_gpus,omitempty"`                   // not nil if Seconds is for H100s; Seconds then includes the refit
 
-	cached bool   // the run trains on cached features, so most of Seconds is saved if the cache has them already
-	remedy string // how to shorten the run, as a clause
+	cachesFeatures bool   // the run trains on cached features, so most of Seconds is saved if the cache has them already
+	remedy         string // how to shorten the run, as a clause
 }
 
 // Speed is what has been measured on this machine's CPU. Pace has the engine's times in seconds: Embedded for the forward pass of an
@@ -68,7 +68,7 @@ func (d *Plan) OnCPU(r *recipe.Recipe, n *model.Network, s Speed) *Duration {
 		extraction := float64(d.Data.imagesWithFeatures()) * secondsPerEmbedding
 		// The head search fits heads, and ranks the galleries of their validation. d.Search is the cost of that ranking.
 		search := (d.headSearchSeconds(n) + d.Search.CoreSeconds) / float64(min(s.Cores, mostSearchCores))
-		return &Duration{Seconds: extraction + search, cached: true, remedy: remedy(r)}
+		return &Duration{Seconds: extraction + search, cachesFeatures: true, remedy: cpuRemedy(r)}
 	}
 	// seconds is the time of some work: its training steps, the images that it embeds outside them, and its ranking of galleries.
 	seconds := func(work Stage) float64 {
@@ -77,7 +77,7 @@ func (d *Plan) OnCPU(r *recipe.Recipe, n *model.Network, s Speed) *Duration {
 	}
 	// run and refit count the trained images, the embedded images and the ranked pairs. Runs includes the twin, which has no refit.
 	run, refit := d.work()
-	return &Duration{Seconds: seconds(run) * float64(len(d.Runs)), RefitSeconds: seconds(refit), remedy: remedy(r)}
+	return &Duration{Seconds: seconds(run) * float64(len(d.Runs)), RefitSeconds: seconds(refit), remedy: cpuRemedy(r)}
 }
 
 // stepSeconds is the mean time of a step.
@@ -89,7 +89,7 @@ func (d *Plan) stepSeconds(r *recipe.Recipe, n *model.Network, s Speed) float64 
 		rowSeconds += s.Embedded * repeatedShare(r, d.Batch.Own)
 	}
 	// mixedImages is the number of mixed images for each row. Each passes through the network like a row.
-	mixedImages, _ := mixes(r)
+	mixedImages, _ := hardestMixes(r)
 	passesPerRow := float64(1 + mixedImages)
 	fullStep := (rows*rowSeconds+float64(d.Batch.Shards)*s.Shard)*passesPerRow + s.Update
 	// In the steps that train only the head, the backbone has no backward pass.
@@ -125,13 +125,13 @@ func (d *Plan) lossFlops(r *recipe.Recipe, n *model.Network) float64 {
 // every machine.
 func (d *Plan) Unmeasured(r *recipe.Recipe, n *model.Network, l Loading) float64 {
 	forward := forwardFlops(n) / hostFlops
-	loading := l.seconds(r) // a core's time to load an image
+	loading := l.secondsPerImage(r) // a core's time to load an image
 	t := d.OnCPU(r, n, Speed{Pace: pace.Pace{Trained: trainingPasses * forward, Embedded: forward}, Cores: 1, Decoded: loading, Loaded: loading})
 	return t.Seconds + t.RefitSeconds
 }
 
 // cpuRemedy names what shortens a run on a CPU.
-func remedy(r *recipe.Recipe) string {
+func cpuRemedy(r *recipe.Recipe) string {
 	ways := []string{"a GPU"}
 	// Half the size is suggested only if it is a multiple of a usual patch size of transformers.
 	const leastSize = 64
@@ -160,16 +160,16 @@ func (t *Duration) String() string {
 		return t.OnGPUs.String()
 	}
 	if t.isLong() {
-		return t.onCPU() + "; " + t.remedy
+		return t.textForCPU() + "; " + t.remedy
 	}
-	return t.onCPU()
+	return t.textForCPU()
 }
 
 // textForCPU says how long the command takes on this machine, without the remedy.
-func (t *Duration) onCPU() string {
+func (t *Duration) textForCPU() string {
 	text := timeText(t.Seconds) + " on this machine"
 	switch {
-	case t.cached && t.Seconds >= secondsPerMinute:
+	case t.cachesFeatures && t.Seconds >= secondsPerMinute:
 		text += ", unless the features are cached"
 	case t.RefitSeconds >= secondsPerMinute:
 		text += ", and then at most " + roundedTime(t.RefitSeconds) + " for the refit"

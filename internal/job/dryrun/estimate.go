@@ -32,16 +32,16 @@ func (d *Plan) Estimate(r *recipe.Recipe, at Layout, loading Loading) *Estimate 
 	}
 	p := d.place(r, n, at, loading) // the run on the layout, with its speeds on an H100 and on a T4
 	_, gbit := p.links()            // the usual bandwidth
-	h100Seconds, busySeconds := p.seconds(p.h100, gbit)
-	t4Seconds, _ := p.seconds(p.t4, gbit)
+	h100Seconds, busySeconds := p.totalSeconds(p.h100, gbit)
+	t4Seconds, _ := p.totalSeconds(p.t4, gbit)
 	e := &Estimate{
 		H100: h100Seconds / secondsPerHour, T4: t4Seconds / secondsPerHour, Busy: percent(busySeconds / h100Seconds),
 		GPUs: at.allGPUs(), AdvisedCores: p.advisedCores(), GivenCores: p.givenCores,
 	}
-	e.OmitsNATS = p.omitsNATS()
+	e.OmitsNATS = p.hasUnmodelledNATS()
 	if at.Nodes > 1 {
 		alone := p.onOneNode()
-		seconds, _ := alone.seconds(alone.h100, gbit)
+		seconds, _ := alone.totalSeconds(alone.h100, gbit)
 		e.Gbit = gbit
 		e.OneNode = seconds / secondsPerHour
 	}

@@ -57,7 +57,7 @@ func TestTheEstimateTakesTheGivenCores(t *testing.T) {
 	starved := plan.Estimate(r, at, loading)
 	require.Contains(t, starved.String(), "with the 1 core(s)")
 	run, _ := plan.work()
-	require.Greater(t, 3600*starved.H100, plan.Search.CoreSeconds+float64(run.Trained+run.Embedded)*loading.seconds(r))
+	require.Greater(t, 3600*starved.H100, plan.Search.CoreSeconds+float64(run.Trained+run.Embedded)*loading.secondsPerImage(r))
 	require.Less(t, starved.Busy, assumed.Busy/4)
 
 	at.Cores = 64

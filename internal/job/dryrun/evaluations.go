@@ -61,7 +61,7 @@ func (p *placedRun) embedding(c gpuSpeed, images int64) (whole, busy float64) {
 	launch := blockSeconds * float64(len(n.Params)) / evaluate.BlockRows
 	upload := float64(n.Input.Size()) / throughput.Bus
 	// An image takes as long as the GPUs need for it, or as the cores need to load it and launch its kernels, whichever is slower.
-	each := max((upload+max(forward, launch))/gpus, (launch+p.loading.seconds(&p.recipe))/p.allCores())
+	each := max((upload+max(forward, launch))/gpus, (launch+p.loading.secondsPerImage(&p.recipe))/p.allCores())
 	return float64(images) * each, float64(images) * forward / gpus
 }
 
@@ -75,4 +75,4 @@ func (p *placedRun) ranking(c gpuSpeed, work Stage) (whole, busy float64) {
 	return onHost + busy + rankingShare*pairs*pairSeconds(dim)/min(gpus, p.allCores()), busy
 }
 
-func (p *placedRun) allCores() float64 { return float64(p.at.Nodes) * p.cores() }
+func (p *placedRun) allCores() float64 { return float64(p.at.Nodes) * p.assumedCores() }

@@ -60,10 +60,10 @@ func TestEachTermOfARanking(t *testing.T) {
 
 func TestTheHoursHaveTheRankingWhereItRuns(t *testing.T) {
 	p := placedOnSOP(t, 1, 2)
-	whole, busy := p.seconds(p.h100, 0)
+	whole, busy := p.totalSeconds(p.h100, 0)
 	t.Setenv(gpurank.EnvPlace, string(gpurank.OnHost))
 	host := placedOnSOP(t, 1, 2)
-	slower, idler := host.seconds(host.h100, 0)
+	slower, idler := host.totalSeconds(host.h100, 0)
 	require.InDelta(t, 13*(25.3/2-1.2), slower-whole, 5)
 	require.InDelta(t, 13*0.19, busy-idler, 0.1)
 }
@@ -92,7 +92,7 @@ func TestThePlanLooksAtTheClassesOfItsGalleries(t *testing.T) {
 		set, plan, err := opener.Open(t.Context(), split.Source{Data: dir}, r)
 		require.NoError(t, err)
 		data, _ := Describe(dir, set, plan, r)
-		require.Equal(t, onGPU, pairsForGPUs(r, 1, 1, data.kind) > 0, "evaluations")
+		require.Equal(t, onGPU, pairsForGPUs(r, 1, 1, data.galleryProperties) > 0, "evaluations")
 		require.Equal(t, onGPU, testStage(r, plan, 2).pairsForGPUs == int64(2*data.Test.Images*data.Test.Images), "the test stage")
 		require.NoError(t, opener.Close())
 	}

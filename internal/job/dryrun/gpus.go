@@ -41,20 +41,20 @@ func h100Flops(r *recipe.Recipe) float64 {
 
 // imageSeconds is a GPU's time for an image and its mixes.
 func imageSeconds(r *recipe.Recipe, n *model.Network, flops float64) float64 {
-	mixedImages, _ := mixes(r) // for each image of the batch
+	mixedImages, _ := hardestMixes(r) // for each image of the batch
 	return trainingPasses * forwardFlops(n) * float64(1+mixedImages) / flops
 }
 
 // shardSeconds is the host's time to launch all passes of a shard.
 func shardSeconds(r *recipe.Recipe, n *model.Network) float64 {
-	mixedImages, _ := mixes(r)
+	mixedImages, _ := hardestMixes(r)
 	// All mixed images of a shard are launched as one further pass.
 	return throughput.Launch(len(n.Params)) * float64(1+min(1, mixedImages))
 }
 
 // repeatedShare is the share of forward passes that a device with the given number of shards repeats, if it has room for only one shard.
 func repeatedShare(r *recipe.Recipe, shards int) float64 {
-	mixedImages, _ := mixes(r)
+	mixedImages, _ := hardestMixes(r)
 	// With mixed images, every forward pass is repeated. A step that finishes each shard before the next repeats none. Any other step
 	// keeps only the activations of its last shard.
 	switch {

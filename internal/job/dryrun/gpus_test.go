@@ -40,7 +40,7 @@ func TestAdviceForGPUs(t *testing.T) {
 	require.Regexp(t, "needs about 77 cores for the GPUs here, and has 16$", LoaderAdvice(16, slow.Demand(r, 1, 1), other.Demand(&small, 1, 2))[0], "no pack suits both")
 	require.Regexp(t, "needs about 114 cores for the GPUs here, and has 16$", LoaderAdvice(16, slow.Demand(r, 1, 2), other.Demand(r, 1, 2).Later())[0])
 	slow.Packed = true
-	require.Empty(t, slow.faster())
+	require.Empty(t, slow.speedRemedy())
 }
 
 // The loader takes 0.66 ms for a photograph of Grocery Store on an EPYC, and 1.5 ms on a Xeon.
@@ -50,6 +50,6 @@ func TestPhotographsThatAreNotAtHand(t *testing.T) {
 	data, _, err := Expected(r)
 	require.NoError(t, err)
 	l := LoadingOf(r, data, nil)
-	require.InDelta(t, 1e-3, l.seconds(r), 1e-5)
-	require.Regexp(t, "takes about 41.3 GiB: .* --side 0 --decoder turbo", l.faster())
+	require.InDelta(t, 1e-3, l.secondsPerImage(r), 1e-5)
+	require.Regexp(t, "takes about 41.3 GiB: .* --side 0 --decoder turbo", l.speedRemedy())
 }

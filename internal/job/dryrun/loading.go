@@ -26,9 +26,9 @@ const typicalPixels = 123_000
 
 // One core's seconds for an image of typicalPixels. bench/model/README.md says how they were measured.
 const (
-	turboSeconds = 0.65e-3 // to decode it with libjpeg-turbo
-	goSeconds    = 3.4e-3  // to decode it in Go
-	readSeconds  = 0.15e-3 // to read its decoded pixels
+	turboDecodeSeconds = 0.65e-3 // to decode it with libjpeg-turbo
+	goDecodeSeconds    = 3.4e-3  // to decode it in Go
+	readSeconds        = 0.15e-3 // to read its decoded pixels
 
 	// These times grow with the crop, and are for a crop of cropPixels.
 	cropPixels       = 224 * 224
@@ -64,16 +64,16 @@ func LoadingOf(r *recipe.Recipe, data Data, set *dataset.Set) Loading {
 
 // secondsPerImage is a core's time to load and augment an image of a recipe. It is the measured time if there is one, and otherwise
 // an estimate from the constants above.
-func (l Loading) seconds(r *recipe.Recipe) float64 {
+func (l Loading) secondsPerImage(r *recipe.Recipe) float64 {
 	if l.Image > 0 {
 		return l.Image.Seconds()
 	}
-	decoding := goSeconds
+	decoding := goDecodeSeconds
 	switch {
 	case l.Packed:
 		decoding = 0
 	case l.Pack.Delivery.Decoder == dataset.DecoderTurbo:
-		decoding = turboSeconds
+		decoding = turboDecodeSeconds
 	}
 	transform := r.Data.Transform()
 	cropping := cropSeconds + float64(transform.Operations)*operationSeconds
@@ -86,11 +86,11 @@ func (l Loading) seconds(r *recipe.Recipe) float64 {
 
 // cores is the number of cores that the data loader needs so that gpus H100s never wait.
 func (l Loading) cores(r *recipe.Recipe, n *model.Network, gpus int) int {
-	return int(math.Ceil(float64(gpus) * imagesPerSecond(r, n) * l.seconds(r)))
+	return int(math.Ceil(float64(gpus) * imagesPerSecond(r, n) * l.secondsPerImage(r)))
 }
 
 // speedRemedy is a clause that says how to load images faster, or empty for a raw pack. Pack.String recommends making such a pack.
-func (l Loading) faster() string {
+func (l Loading) speedRemedy() string {
 	switch {
 	case l.Packed:
 		return ""
@@ -102,10 +102,10 @@ func (l Loading) faster() string {
 
 // Demand is what the GPUs of a run ask of its data loader. It is zero if the loader was not timed.
 type Demand struct {
-	loading Loading
-	gpus    int     // number of busy GPUs; 0 for a run that trains later
-	images  float64 // images per second that all GPUs together train on
-	threads int     // threads that engine.threads allows the run; 0 without a limit
+	loading          Loading
+	gpus             int     // number of busy GPUs; 0 for a run that trains later
+	trainedPerSecond float64 // images per second that all GPUs together train on
+	threads          int     // threads that engine.threads allows the run; 0 without a limit
 }
 
 // Demand returns the demand of the given number of workers on this machine. gpus is their total number of busy GPUs.
@@ -121,7 +121,9 @@ func (l Loading) Demand(r *recipe.Recipe, workers, gpus int) Demand {
 func (d Demand) Later() Demand { return Demand{loading: d.loading} }
 
 // Cores is the number of cores that meet the demand. It includes one core for each GPU, to launch its programs.
-func (d Demand) Cores() float64 { return float64(d.gpus) + d.images*d.loading.Image.Seconds() }
+func (d Demand) Cores() float64 {
+	return float64(d.gpus) + d.trainedPerSecond*d.loading.Image.Seconds()
+}
 
 // UnknownCores stands for the number of cores of another machine, which is not known here.
 const UnknownCores = math.MaxInt32
@@ -135,13 +137,13 @@ func LoaderAdvice(cores int, runs ...Demand) []string {
 	remedies := map[string]bool{} // the distinct ways to load faster; "" stands for a run that has none
 	for _, d := range runs {
 		if d.loading.Image > 0 {
-			remedies[d.loading.faster()] = true
+			remedies[d.loading.speedRemedy()] = true
 		}
 		if d.gpus == 0 { // The run trains later, or was not timed.
 			continue
 		}
 		neededCores += d.Cores()
-		totalPerSecond += d.images
+		totalPerSecond += d.trainedPerSecond
 		gpus += float64(d.gpus)
 		threads += cmp.Or(d.threads, cores)
 	}

@@ -78,7 +78,7 @@ func (d *Plan) memory(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus
 
 	// The engines allocate outside of Go's heap.
 	if gpus == 0 {
-		mixesPerRow, _ := mixes(r) // Each mixed image passes through the network like a further row.
+		mixesPerRow, _ := hardestMixes(r) // Each mixed image passes through the network like a further row.
 		parts = append(parts, Bytes{"activations", d.heldRows(r) * (1 + mixesPerRow) * activations(r, n)})
 	} else {
 		// The plugin's buffers must hold the images of an evaluation or those of training, whichever take more.
@@ -102,7 +102,7 @@ func (d *Plan) heap(r *recipe.Recipe, n *model.Network, form metrix.Form, gpus i
 		{"a checkpoint that is being written", d.snapshotBytes(r, n) + 2*frozenBackbone},
 		{"proxies", bytesPerProxyParam*d.sampledProxyParams + d.proxyStoreBytes(r)},
 		{"images of three batches", prefetchedBatches * d.loadedBatchBytes(r, n, gpus)},
-		{"mixed rows", d.heldRows(r)*mixedInMemory(r, n) + d.allNegativesBytes(r, n, gpus)},
+		{"mixed rows", d.heldRows(r)*mixupRowBytesInMemory(r, n) + d.allNegativesBytes(r, n, gpus)},
 		{"the loss", d.lossBytes(r, form, dim)},
 		{"the index of the images", indexBytes * indexedImages},
 		{"embeddings of an evaluation", (floatBytes*dim + queryBytes) * int64(d.Data.Test.Images)},
@@ -223,8 +223,8 @@ func (d *Plan) lossBytes(r *recipe.Recipe, form metrix.Form, dim int64) int64 {
 		candidates = proxies
 	}
 	// Each row has its own embedding, and one for each of its mixed images or mixed feature maps.
-	mixedImages, mixedMaps := mixes(r)
-	embeddings := mixBytes * rows * (1 + max(mixedImages, mixedMaps)) * dim
+	mixedImages, mixedMaps := hardestMixes(r)
+	embeddings := embeddingValueBytes * rows * (1 + max(mixedImages, mixedMaps)) * dim
 	crossBatchMemory := floatBytes * memoryRows * dim
 	// A shard has its anchors with their gradients, and a similarity for each pair of an anchor and a candidate.
 	shardOfLoss := floatPairBytes*anchors*dim + similarityBytes(r, form)*anchors*candidates

@@ -71,30 +71,30 @@ func (plan *Plan) OnNodes(r *recipe.Recipe, layout Layout, loading Loading, alte
 	run := plan.place(r, network, layout, loading) // the run on this layout, from which all estimates come
 	estimate := &Nodes{
 		Cores: run.advisedCores(), LaunchCores: run.launchCores, LoaderCores: run.loaderCores, AllReduceCores: run.allReduceCores,
-		GivenCores: run.givenCores, OnHost: plan.onHost(r), OmitsNATS: run.omitsNATS(), usesNCCL: run.at.NCCL,
+		GivenCores: run.givenCores, OnHost: plan.workOnHost(r), OmitsNATS: run.hasUnmodelledNATS(), usesNCCL: run.at.NCCL,
 	}
 	if estimate.LoaderCores > estimate.LaunchCores {
-		estimate.FasterLoader = loading.faster()
+		estimate.FasterLoader = loading.speedRemedy()
 	}
 	// Fabrics compare the default transport with NCCL on InfiniBand or RoCE.
 	estimate.Fabrics = run.fabrics()
 	if layout.NCCL {
-		estimate.NoNCCL = run.noNCCL
+		estimate.NoNCCL = run.ncclObstacle
 	}
 	oneNode := run.onOneNode()
 	// links returns linkSpeeds or, with NCCL, the speeds of fabrics. run.h100 has the speed of an H100, and its step the work of a step.
 	bandwidths, _ := run.links()
 	for _, gbit := range bandwidths {
-		seconds, _ := run.seconds(run.h100, gbit) // the time of the whole command
+		seconds, _ := run.totalSeconds(run.h100, gbit) // the time of the whole command
 		speedUp := oneNode.stepSeconds(oneNode.h100.step, gbit) / run.stepSeconds(run.h100.step, gbit)
 		// The speed is rounded to two decimals, but not to 0, which stands for an unknown speed.
-		estimate.Links = append(estimate.Links, Link{Gbit: gbit, Busy: run.busyInSteps(gbit),
+		estimate.Links = append(estimate.Links, Link{Gbit: gbit, Busy: run.busyPercentInSteps(gbit),
 			Speed: max(0.01, math.Round(100*speedUp)/100), Hours: seconds / secondsPerHour})
 	}
 	for _, alternative := range alternatives {
 		other := alternative.Plan.place(alternative.Recipe, network, alternative.Layout, loading)
 		for i := range estimate.Links {
-			alternative.Busy = other.busyInSteps(estimate.Links[i].Gbit)
+			alternative.Busy = other.busyPercentInSteps(estimate.Links[i].Gbit)
 			estimate.Links[i].consider(alternative.Remedy)
 		}
 	}
@@ -110,9 +110,9 @@ func (l *Link) consider(r Remedy) {
 }
 
 // workOnHost names the work of a step that the GPUs leave to the host, and that the throughput model omits. It is empty if there is none.
-func (plan *Plan) onHost(r *recipe.Recipe) string {
+func (plan *Plan) workOnHost(r *recipe.Recipe) string {
 	// MixupSetup has the recipe's settings that decide where the mixup and the loss are computed.
-	switch placement := plan.mixup(r); {
+	switch placement := plan.mixupPlacement(r); {
 	case placement.OnHost() && placement.Setting != "": // Setting moves the mixup to the GPUs, and Flags spells it for the command line.
 		return "mixup on the host; " + r.MixupSetup(plan.Data.Train.Classes).Flags(placement.Setting) + " avoids it, and changes the result"
 	case placement.OnHost():
@@ -132,7 +132,7 @@ func (plan *Plan) HasNewFlaw(r *recipe.Recipe, other *Plan, otherRecipe *recipe.
 	if losesSpread && otherRecipe.Model.BatchNorm == "live" && otherRecipe.Batch.Shards > 1 {
 		return true
 	}
-	if plan.onHost(r) == "" && other.onHost(otherRecipe) != "" {
+	if plan.workOnHost(r) == "" && other.workOnHost(otherRecipe) != "" {
 		return true
 	}
 	// FewSteps returns warnings, and nil if there are enough steps.

@@ -36,8 +36,8 @@ type placedRun struct {
 	at      Layout  // its NCCL is cleared if the steps cannot use NCCL
 	loading Loading // what it costs the cores to load an image
 
-	h100, t4 gpuSpeed
-	noNCCL   string // why the steps cannot use NCCL, whatever the transport; empty if they can
+	h100, t4     gpuSpeed
+	ncclObstacle string // why the steps cannot use NCCL, whatever the transport; empty if they can
 
 	// These fields count the cores of one node.
 	launchCores, loaderCores, allReduceCores int     // cores that the node needs with H100s: to launch kernels, to load images and to sum
@@ -68,18 +68,18 @@ func (p *placedRun) complete() {
 	plan.Batch.Own = ceilDiv(plan.Batch.Shards, r.Workers)  // the shards of the busiest worker
 
 	// gpuWork describes the work of the busiest GPU, for an estimate of its memory.
-	gpuWork := plan.onGPU(r, n, at.GPUs)
+	gpuWork := plan.workOfBusiestGPU(r, n, at.GPUs)
 	gpuWork.Recompute = false // a worker skips the gradient cache if it has the room
 	cards := gpumemory.CommonCards()
 	h100 := cards[len(cards)-1]
 	// Whether the steps can use NCCL and must recompute activations is decided for an H100, the largest of the common cards.
-	p.noNCCL = plan.whyNoNCCLOnCard(r, n, gpuWork, h100)
-	p.at.NCCL = at.NCCL && p.noNCCL == ""
+	p.ncclObstacle = plan.whyNoNCCLOnCard(r, n, gpuWork, h100)
+	p.at.NCCL = at.NCCL && p.ncclObstacle == ""
 
 	// Within gives the fastest variant of the work that fits the card's memory, and so tells whether an H100 repeats forward passes.
 	// A T4 is simply assumed to repeat them if the recipe has the gradient cache or mixes images.
 	onH100, _ := gpuWork.Within(h100.Limit)
-	mixedImages, _ := mixes(r) // the number of mixed images for each row
+	mixedImages, _ := hardestMixes(r) // the number of mixed images for each row
 	p.h100 = p.speedOn(h100Flops(r), onH100.Recompute)
 	p.t4 = p.speedOn(t4Flops, r.Batch.GradientCache == "on" || mixedImages > 0)
 	p.h100.rankingFlops = h100RankingFlops
@@ -127,13 +127,13 @@ func (p *placedRun) speedOn(flops float64, recomputes bool) gpuSpeed {
 }
 
 // hasUnmodelledNATS reports whether gradients pass through NATS, which the throughput model does not cover.
-func (p *placedRun) omitsNATS() bool { return p.at.NATS && p.recipe.Workers > 1 }
+func (p *placedRun) hasUnmodelledNATS() bool { return p.at.NATS && p.recipe.Workers > 1 }
 
 // onOneNode places the same batch on one of the nodes, with the same cores. If the engine allows it, one worker gets all the node's GPUs,
 // and then has no gradients to compress.
 func (p *placedRun) onOneNode() *placedRun {
 	r := p.recipe
-	at := Layout{Nodes: 1, Workers: p.at.Workers, GPUs: p.at.GPUs, Cores: p.cores()}
+	at := Layout{Nodes: 1, Workers: p.at.Workers, GPUs: p.at.GPUs, Cores: p.assumedCores()}
 	if engine.HasOnGPUs(r.Engine.Name, engine.SeveralDevices) {
 		at.Workers, at.GPUs = 1, at.Workers*at.GPUs
 		r.Train.Wire = "exact" // the uncompressed format
@@ -146,34 +146,34 @@ func (p *placedRun) onOneNode() *placedRun {
 func (p *placedRun) advisedCores() int { return p.launchCores + p.loaderCores + p.allReduceCores }
 
 // assumedCores is the number of cores per node that the estimates assume: those that it has if known, or else those that it needs.
-func (p *placedRun) cores() float64 { return cmp.Or(p.givenCores, float64(p.advisedCores())) }
+func (p *placedRun) assumedCores() float64 { return cmp.Or(p.givenCores, float64(p.advisedCores())) }
 
 // cluster describes the layout for the throughput model.
 func (p *placedRun) cluster(gbit int) throughput.Cluster {
-	return throughput.Cluster{Nodes: p.at.Nodes, Workers: p.at.Workers, GPUs: p.at.GPUs, Cores: p.cores(), Gbit: float64(gbit), NCCL: p.at.NCCL}
+	return throughput.Cluster{Nodes: p.at.Nodes, Workers: p.at.Workers, GPUs: p.at.GPUs, Cores: p.assumedCores(), Gbit: float64(gbit), NCCL: p.at.NCCL}
 }
 
 // stepSeconds is the time of a step, in which the data loader competes with the all-reduce for the cores.
 func (p *placedRun) stepSeconds(w throughput.Work, gbit int) float64 {
-	loadingCoreSeconds := float64(p.plan.Batch.Rows) * p.loading.seconds(&p.recipe) // for the whole batch, on all nodes together
+	loadingCoreSeconds := float64(p.plan.Batch.Rows) * p.loading.secondsPerImage(&p.recipe) // for the whole batch, on all nodes together
 	return throughput.Measured().Loaded(w, p.cluster(gbit), loadingCoreSeconds)
 }
 
 // gpuBusySeconds is the mean time for which a GPU computes in a step.
-func (p *placedRun) computing(w throughput.Work) float64 {
+func (p *placedRun) gpuBusySeconds(w throughput.Work) float64 {
 	return float64(w.Shards) * w.Compute / float64(p.at.allGPUs())
 }
 
 // busyPercentInSteps is the percentage of a step in which the H100s compute.
-func (p *placedRun) busyInSteps(gbit int) int {
-	return percent(p.computing(p.h100.step) / p.stepSeconds(p.h100.step, gbit))
+func (p *placedRun) busyPercentInSteps(gbit int) int {
+	return percent(p.gpuBusySeconds(p.h100.step) / p.stepSeconds(p.h100.step, gbit))
 }
 
 func percent(share float64) int { return int(math.Round(100 * share)) }
 
 // totalSeconds is the time of all runs of the plan and of its refit, and the mean time for which a GPU computes in them. A plan
 // has two runs if the recipe has a twin. Both count as the same work, and only one is refitted.
-func (p *placedRun) seconds(speed gpuSpeed, gbit int) (whole, busy float64) {
+func (p *placedRun) totalSeconds(speed gpuSpeed, gbit int) (whole, busy float64) {
 	runWork, refitWork := p.plan.work()
 	runs := float64(max(1, len(p.plan.Runs)))
 	runWhole, runBusy := p.stageSeconds(speed, gbit, runWork)
@@ -190,7 +190,7 @@ func (p *placedRun) stageSeconds(speed gpuSpeed, gbit int, work Stage) (whole, b
 	headOnlySteps := steps * min(1, p.recipe.Schedule.HeadOnlyEpochs*float64(plan.PerEpoch)/float64(max(1, plan.Steps)))
 	fullSteps := steps - headOnlySteps
 	training := fullSteps*p.stepSeconds(speed.step, gbit) + headOnlySteps*p.stepSeconds(speed.headOnly, gbit)
-	busyTraining := fullSteps*p.computing(speed.step) + headOnlySteps*p.computing(speed.headOnly)
+	busyTraining := fullSteps*p.gpuBusySeconds(speed.step) + headOnlySteps*p.gpuBusySeconds(speed.headOnly)
 	// Outside the steps, a run embeds images and ranks the gallery for each query, as in its evaluations.
 	embedding, busyEmbedding := p.embedding(speed, work.Embedded)
 	ranking, busyRanking := p.ranking(speed, work)

@@ -55,14 +55,14 @@ type Plan struct {
 	classMeanImages    int     // the number of training images that are embedded to compute the class means
 	trainableParams    int     // number of trainable parameters
 	elastic            bool    // further workers may join at any time
-	searches           bool    // the run is a head search
+	isHeadSearch       bool    // the run is a head search
 	usesNCCL           bool    // the traffic in sizes.Sent goes from GPU to GPU
 	mixesSent          int64   // mixed embeddings that workers gather for each row
 	gpuMemory          []Bytes // memory of each GPU; none on CPUs
 
 	cards []cardFit // whether the run fits each kind of GPU, from the smallest to the largest; sizes.GPUFit is made from it
 
-	firstEvaluation string // text that follows the number of evaluations if one precedes the first step
+	firstEvaluationClause string // text that follows the number of evaluations if one precedes the first step
 }
 
 // Data describes the dataset of a plan: the counts of its images and classes, and how it is split.
@@ -81,7 +81,7 @@ type Data struct {
 	validation      dataset.Count // the images that are held out for validation
 	heldOutTest     dataset.Count // the images that are held out for the test
 
-	plan              *split.Plan // the split; nil if the counts are assumed, and after Of, which drops it
+	splitPlan         *split.Plan // the split; nil if the counts are assumed, and after Of, which drops it
 	gallery           int         // gallery images of a head search, whose Test has only the queries
 	queries           int         // number of queries among the test images, if the rest are the gallery
 	decodedImageBytes int64       // mean bytes of a training image in the loader's cache; 0 for a raw pack, which needs no cache
@@ -90,7 +90,7 @@ type Data struct {
 	unlabelledImages int // the images whose labels the run guesses
 	searchImages     int // the images whose features a head search computes; 0 if it takes all
 
-	kind galleryKind // properties of the evaluations' gallery
+	galleryProperties galleryKind // properties of the evaluations' gallery
 
 	singleBySplit   int // training classes that have one image because their others are held out
 	duplicateImages int // the number of images in Test that occur a second time, and are not embedded again
@@ -162,13 +162,13 @@ func Of(r *recipe.Recipe, titles []string, data Data, train *dataset.Split) (*Pl
 		}
 	}
 	plan.trainableParams = min(trainable, inSteps.NumParams()) // trainable was counted over the whole network.
-	plan.searches = r.Searches()
+	plan.isHeadSearch = r.Searches()
 	plan.sizes = plan.estimateSizes(r, inSteps, form)
 	plan.mixesSent = gatheredMixes(r, inSteps, notFused) // A step on CPUs is never fused.
 	plan.Search = plan.search(r)
 	plan.Stages = plan.stages(r)
 	// The split is dropped, since it is as large as the dataset's index, and a sweep keeps a Plan for each of its variants.
-	plan.Data.plan = nil
+	plan.Data.splitPlan = nil
 	// run is the work of all stages but the refit, and refit that of the refit. Pairs counts comparisons of a query with a gallery image.
 	run, refit := plan.work()
 	plan.Search.CoreSeconds = plan.searchSeconds(run.Pairs+refit.Pairs, inSteps.Dim)
@@ -187,7 +187,7 @@ func (d *Plan) countEvaluations(r *recipe.Recipe) {
 	d.Evaluations = periodicEvaluations(r, d.Steps, d.PerEpoch) + afterLastStep
 	if r.Train.EvalInitial != "no" {
 		d.Evaluations++
-		d.firstEvaluation = ", including one before the first step"
+		d.firstEvaluationClause = ", including one before the first step"
 	}
 	if _, whitensAfter := r.Whitening(); whitensAfter && !r.DeliversLast() {
 		d.Evaluations++ // The head is whitened in the last step, and is evaluated before that too.

@@ -31,9 +31,9 @@ type Pod struct {
 const (
 	// The pixels that a core loads in a second: from a raw pack, with libjpeg-turbo, and with Go's JPEG decoder. Each is a
 	// number of images of 224 x 224 pixels.
-	packedPixels  = 3450 * 224 * 224
-	turboPixels   = 417 * 224 * 224
-	decodedPixels = 177 * 224 * 224
+	packedPixels    = 3450 * 224 * 224
+	turboPixels     = 417 * 224 * 224
+	goDecoderPixels = 177 * 224 * 224
 
 	// tensorSeconds is the host's time to launch the kernels of one parameter tensor for one shard. A shard of a ResNet-50, which has
 	// 161 tensors, is taken to need 9 ms. restSeconds is the host's time for all else in a step.
@@ -90,7 +90,7 @@ func ForPod(r recipe.Recipe, data Data, train *dataset.Split, loading Loading, g
 	if err != nil || gpus == 0 {
 		return pod, err
 	}
-	if faster := loading.faster(); faster != "" {
+	if faster := loading.speedRemedy(); faster != "" {
 		pod.FasterLoader = ", or " + faster
 	}
 	// BusyCores follows the current estimates for H100s. Cores and MostCores follow the fixed constants, up to what nodes have.
@@ -103,12 +103,12 @@ func ForPod(r recipe.Recipe, data Data, train *dataset.Split, loading Loading, g
 
 // requestedCores is the number of cores that a pod would request for each GPU, if nodes had no limit. One core launches the GPU's kernels.
 func requestedCores(r *recipe.Recipe, n *model.Network, packed bool) float64 {
-	mixedImages, _ := mixes(r)        // for each row of the batch
+	mixedImages, _ := hardestMixes(r) // for each row of the batch
 	passes := 1 + min(1, mixedImages) // All mixed images of a shard are launched as one further pass.
 	secondsPerShard := tensorSeconds * float64(len(n.Params)) * float64(passes)
 	// imageRate is the images per second of an H100. Its limit is the GPU's arithmetic, or the host's seconds to launch a step.
 	imageRate := launchedPerSecond(r, n, float64(r.Batch.Shards)*secondsPerShard+restSeconds)
-	pixelsPerCore := float64(decodedPixels)
+	pixelsPerCore := float64(goDecoderPixels)
 	switch {
 	case packed:
 		pixelsPerCore = packedPixels

@@ -13,7 +13,7 @@ func TestTheRemedyHalvesAStatedResize(t *testing.T) {
 	var r recipe.Recipe
 	r.Data.Size = 256
 	r.Data.Resize = 293
-	require.NotContains(t, remedy(&r), "data.resize")
+	require.NotContains(t, cpuRemedy(&r), "data.resize")
 	r.Data.Resize = 292
-	require.Contains(t, remedy(&r), "--set data.size=128 --set data.resize=146")
+	require.Contains(t, cpuRemedy(&r), "--set data.size=128 --set data.resize=146")
 }

@@ -69,7 +69,7 @@ func (d *Plan) dataLines() (lines output.Report) {
 // trainingLines say what is trained, and how.
 func (d *Plan) trainingLines(terms output.Terms) (lines output.Report) {
 	lines.Add(output.Aligned("model", "%s, %d parameters (%d trainable), and %d of the proxies", d.Network, d.Parameters, d.trainableParams, d.Proxies))
-	if d.searches { // A head search has no batch or schedule to show.
+	if d.isHeadSearch { // A head search has no batch or schedule to show.
 		lines.Add(output.Aligned("steps", "a head search on cached features; validation selects the head and its number of steps"))
 	} else {
 		b := d.Batch
@@ -85,8 +85,8 @@ func (d *Plan) trainingLines(terms output.Terms) (lines output.Report) {
 		lines.Add(
 			output.Aligned("steps", "%d in an epoch, %d in total", d.PerEpoch, d.Steps),
 			output.Aligned("schedule", "%s", d.Schedule(terms)),
-			detail("evaluations", "%d%s", d.Evaluations, d.firstEvaluation), // The clause is about the evaluation before the first step, if any.
-			output.Aligned("delivers", "%s", d.Delivers()),                  // which checkpoint the run ends with
+			detail("evaluations", "%d%s", d.Evaluations, d.firstEvaluationClause), // The clause is about the evaluation before the first step, if any.
+			output.Aligned("delivers", "%s", d.Delivers()),                        // which checkpoint the run ends with
 		)
 	}
 	// Search is the nearest-neighbour search of an evaluation, and has nothing to do with a head search.

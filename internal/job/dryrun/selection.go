@@ -9,7 +9,7 @@ type Selection struct {
 }
 
 func selectionOf(r *recipe.Recipe, data Data) Selection {
-	validates := data.validation.Images > 0 || data.plan == nil && r.AsksForValidation()
+	validates := data.validation.Images > 0 || data.splitPlan == nil && r.AsksForValidation()
 	return Selection{DeliversLast: !r.Selects(validates), SelectedOnTest: r.SelectsOnTest(validates)}
 }
 

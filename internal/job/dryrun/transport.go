@@ -30,8 +30,8 @@ type Fabric struct {
 // It is empty if all steps can use NCCL, given enough GPU memory.
 func (d *Plan) WhyNoNCCL(r *recipe.Recipe, n *model.Network) string {
 	n = withFrozen(r, n)
-	mixup := d.mixup(r)
-	mixedImages, mixedMaps := mixes(r) // for each row of the batch
+	mixup := d.mixupPlacement(r)
+	mixedImages, mixedMaps := hardestMixes(r) // for each row of the batch
 	trainsBackbone := slices.ContainsFunc(n.Params, func(p model.Param) bool { return p.Stage == model.Backbone && !p.Frozen })
 	// liveHead says that the head has batch norm statistics that training updates.
 	liveHead := r.Model.BatchNorm != "frozen" && slices.ContainsFunc(n.Buffers, func(p model.Param) bool { return p.Stage == model.Head && !p.Frozen })
@@ -64,7 +64,7 @@ func (d *Plan) whyNoNCCLOnCard(r *recipe.Recipe, n *model.Network, run gpumemory
 	run.Recompute = false
 	fitted, _ := run.Within(card.Limit)
 	switch {
-	case fitted.Recompute && !d.mixup(r).Fused:
+	case fitted.Recompute && !d.mixupPlacement(r).Fused:
 		return "the step is not fused, since it needs the gradient cache"
 	case !fitted.FitsWithFabric(card.Limit):
 		return gpumemory.NoRoomForFabric
@@ -91,13 +91,13 @@ func (p *placedRun) links() (all []int, usual int) {
 
 // fabrics compares the transports at each of fabricSpeeds, with the same cores for both. It is empty if the run cannot use NCCL.
 func (p *placedRun) fabrics() (all []Fabric) {
-	if p.noNCCL != "" {
+	if p.ncclObstacle != "" {
 		return nil
 	}
 	ring, nccl := *p, *p
 	ring.at.NCCL, nccl.at.NCCL = false, true
 	for _, gbit := range fabricSpeeds {
-		all = append(all, Fabric{Gbit: gbit, Default: ring.busyInSteps(gbit), NCCL: nccl.busyInSteps(gbit)})
+		all = append(all, Fabric{Gbit: gbit, Default: ring.busyPercentInSteps(gbit), NCCL: nccl.busyPercentInSteps(gbit)})
 	}
 	return all
 }

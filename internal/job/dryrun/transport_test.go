@@ -60,7 +60,7 @@ func TestThePlanTakesTheRingOnCardsWithoutRoomForNCCL(t *testing.T) {
 		"batch.shards=4", "loss.shards=0", "workers=4", "train.wire=exact")
 	n, err := r.NewNetwork()
 	require.NoError(t, err)
-	run := d.onGPU(r, n, 1)
+	run := d.workOfBusiestGPU(r, n, 1)
 	var reasons []string
 	for limit := int64(2 << 30); limit < 20<<30; limit += 128 << 20 {
 		if _, fits := run.Within(limit); fits {

@@ -79,7 +79,7 @@ func FitOnGPUs(plans ...*Plan) string {
 func (t *Duration) sentence() string {
 	e := t.OnGPUs
 	if e == nil {
-		return "it takes " + t.onCPU()
+		return "it takes " + t.textForCPU()
 	}
 	h100 := timeText(secondsPerHour * e.H100)
 	var text string

@@ -12,8 +12,8 @@ import (
 // engine ends a leg once it has minLegGradients. The first layers, with up to maxLastLegGradients parameters, get their own leg, which
 // runs last. These constants must equal those of the same names in package xla.
 const (
-	leastLeg = 2 << 20
-	lastLeg  = 1 << 19
+	minLegGradients     = 2 << 20
+	maxLastLegGradients = 1 << 19
 )
 
 // stepOf describes a step of the plan, on GPUs that reach the given FLOP/s. Package throughput estimates the step's time from that.
@@ -27,7 +27,7 @@ func (d *Plan) stepOf(r *recipe.Recipe, network *model.Network, flops float64) t
 	// traffic lists the bytes that a worker sends in a step, by kind. Only those of the partners for mixup are needed here.
 	// Package throughput counts the rest, and what NCCL changes.
 	const noNCCL = 0
-	fused := d.mixup(r).Fused // The GPUs mix feature maps with all negatives.
+	fused := d.mixupPlacement(r).Fused // The GPUs mix feature maps with all negatives.
 	for _, sent := range d.traffic(r, network, fused, noNCCL) {
 		if sent.What == partnersSent {
 			w.Exchanged = float64(sent.Bytes)
@@ -55,8 +55,8 @@ func legs(n *model.Network) (all []throughput.Leg) {
 	var leg throughput.Leg
 	for i, b := range slices.Backward(blocks) {
 		leg.Compute += (b.multiplications/whole.multiplications + b.activations/whole.activations) / 2
-		leg.Launch += float64(end-b.first) / float64(len(n.Params))
-		for _, p := range n.Params[b.first:end] {
+		leg.Launch += float64(end-b.firstParam) / float64(len(n.Params))
+		for _, p := range n.Params[b.firstParam:end] {
 			if p.Stage == model.Backbone && !p.Frozen {
 				leg.Gradients += float64(p.Size)
 			}
@@ -64,10 +64,10 @@ func legs(n *model.Network) (all []throughput.Leg) {
 		// The block has the offsets from low to high in the vector of all parameters. If maxLastLegGradients is among them, the leg
 		// ends with this block, so that the layers before it get their own.
 		lastParam := n.Params[end-1]
-		low, high := n.Params[b.first].Offset, lastParam.Offset+lastParam.Size
-		reachesFirstLayers := low <= lastLeg && lastLeg < high
-		end = b.first
-		if i == 0 || leg.Gradients >= leastLeg || reachesFirstLayers {
+		low, high := n.Params[b.firstParam].Offset, lastParam.Offset+lastParam.Size
+		reachesFirstLayers := low <= maxLastLegGradients && maxLastLegGradients < high
+		end = b.firstParam
+		if i == 0 || leg.Gradients >= minLegGradients || reachesFirstLayers {
 			all = append(all, leg)
 			leg = throughput.Leg{}
 		}
@@ -77,7 +77,7 @@ func legs(n *model.Network) (all []throughput.Leg) {
 
 // block is an outermost layer of the backbone that has matrix products or convolutions, with the layers up to the next such one.
 type block struct {
-	first                        int     // index of the block's first parameter in Network.Params
+	firstParam                   int     // index of the block's first parameter in Network.Params
 	multiplications, activations float64 // for one image: the first layer's multiplications, and the values of its input and output
 }
 
@@ -87,7 +87,7 @@ func blocksOf(n *model.Network) (blocks []block, whole block) {
 	for i, l := range n.Backbone {
 		weight, hasProduct := firstWeight(l) // weight is an index into n.Params.
 		b := block{
-			first:           int(weight),
+			firstParam:      int(weight),
 			multiplications: multiplications(n.Backbone[i:i+1], in),
 			activations:     float64(in.Size() + l.Output(in).Size()),
 		}
@@ -96,14 +96,14 @@ func blocksOf(n *model.Network) (blocks []block, whole block) {
 			continue
 		}
 		if blocks == nil {
-			b.first = 0
+			b.firstParam = 0
 		}
 		blocks = append(blocks, b)
 		whole.multiplications += b.multiplications
 		whole.activations += b.activations
 	}
 	if blocks == nil { // A backbone of custom layers is one block, which has all of the time.
-		whole = block{first: 0, multiplications: 1, activations: 1}
+		whole = block{firstParam: 0, multiplications: 1, activations: 1}
 		blocks = []block{whole}
 	}
 	return blocks, whole

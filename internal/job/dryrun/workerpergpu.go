@@ -16,7 +16,7 @@ func (d *Plan) NeedsWorkerPerGPU(r *recipe.Recipe, tasks, gpus int, card gpumemo
 		plan, trial := *d, *r
 		trial.Workers = min(workers, d.Batch.Shards) // further workers are spares
 		plan.Batch.Own = ceilDiv(d.Batch.Shards, trial.Workers)
-		run := plan.onGPU(&trial, n, workerGPUs)
+		run := plan.workOfBusiestGPU(&trial, n, workerGPUs)
 		run.GPUs = workerGPUs // the GPUs sum among themselves even if some have no shard
 		_, fits := run.Within(card.Limit)
 		return fits

@@ -36,7 +36,7 @@ func (s step) secondsWithNCCL() float64 {
 		s.queueSum(&t, leg.Gradients)
 	}
 	// After the sums, the workers exchange two messages, and the host does its serial work of the step.
-	const commit = 2 * message
+	const commit = 2 * messageSeconds
 	return max(t.computed, t.summed) + commit + s.LinkedUpdate + s.Serial + s.Proxies*s.SerialPerProxy
 }
 
@@ -87,9 +87,9 @@ func besideSums(begin, work, from, to float64) float64 {
 
 // overFabric is the time of an all-reduce of the given bytes, in one ring of all GPUs.
 func (s step) overFabric(bytes float64) float64 {
-	gpus, rate := float64(s.allGPUs()), nvlink
+	gpus, rate := float64(s.allGPUs()), nvlinkBytesPerSecond
 	if s.Nodes > 1 {
-		rate = min(nvlink, fabricEfficiency*s.Gbit*bytesPerGbit)
+		rate = min(nvlinkBytesPerSecond, fabricEfficiency*s.Gbit*bytesPerGbit)
 	}
 	// In a ring, each GPU sends (gpus-1)/gpus of the bytes twice: in the reduce-scatter and in the all-gather.
 	return fabricLatency + 2*bytes*(gpus-1)/gpus/rate

@@ -8,12 +8,12 @@ import (
 
 // The network, as measured.
 const (
-	efficiency = 0.95    // share of a slow link's bandwidth that the all-reduce reaches
-	message    = 61e-6   // seconds for a message from one node to another
-	connection = 0.9e9   // bytes per second of one connection, with a core at either end
-	striping   = 1.15    // CPU time with several connections to a peer, relative to one connection
-	sharing    = 2       // CPU time of a node with several workers, relative to one worker
-	chunk      = 1 << 17 // integers in a frame
+	linkEfficiency      = 0.95    // share of a slow link's bandwidth that the all-reduce reaches
+	messageSeconds      = 61e-6   // seconds for a message from one node to another
+	connectionBandwidth = 0.9e9   // bytes per second of one connection, with a core at either end
+	stripingFactor      = 1.15    // CPU time with several connections to a peer, relative to one connection
+	sharingFactor       = 2       // CPU time of a node with several workers, relative to one worker
+	chunkValues         = 1 << 17 // integers in a frame
 )
 
 const bytesPerGbit = 1e9 / 8
@@ -39,7 +39,7 @@ type step struct {
 func (s step) seconds() float64 {
 	// A single worker with an exact wire passes nothing through the host. Its GPUs all-reduce the gradients and the embeddings.
 	if s.world() == 1 && s.Wire == "exact" {
-		summedValues := s.weights() + float64(s.Shards)*s.Embeddings
+		summedValues := s.gradientCount() + float64(s.Shards)*s.Embeddings
 		return OneNode(s.GPUs, s.shardsPerGPU()*s.Compute, summedValues, s.shardsPerGPU()*s.Launch)
 	}
 	if s.usesNCCL() {
@@ -51,7 +51,7 @@ func (s step) seconds() float64 {
 	// takes longer the more proxies there are.
 	hostAlone := s.Exposed + s.Serial + s.Proxies*s.SerialPerProxy
 	// All shards of the busiest GPU count in full, less the backward pass of the last one, which untilUpdate includes.
-	return (s.shardsPerGPU()-Backward)*perShard + s.loss() + s.untilUpdate(s.lastBackward()) + hostAlone
+	return (s.shardsPerGPU()-Backward)*perShard + s.lossSeconds() + s.untilUpdate(s.lastBackward()) + hostAlone
 }
 
 // shardsPerGPU is the number of shards of the busiest GPU.
@@ -59,7 +59,7 @@ func (s step) shardsPerGPU() float64 { return float64((s.Shards + s.allGPUs() - 
 
 // lossSeconds is the time between the forward and the backward pass, in which the embeddings and their gradients cross the host
 // and the network.
-func (s step) loss() float64 {
+func (s step) lossSeconds() float64 {
 	allValues, ownValues := float64(s.Shards)*s.Embeddings, s.shardsPerGPU()*s.Embeddings
 	// A GPU copies all embeddings as floats, and the gradients of its own ones as integers. UploadedGradients is the factor by which
 	// it receives more gradients than it uses.
@@ -67,9 +67,9 @@ func (s step) loss() float64 {
 	// Exchanged is the bytes of images and feature maps that one worker sends. The workers of a node share its link.
 	mixupSeconds := s.Exchanged * float64(s.Workers) / s.bandwidth()
 	// The all-gather of the embeddings and the reduce-scatter of their gradients make one all-reduce, but each has its own latency.
-	networkSeconds := s.across(allValues, "exact") + 2*s.latency() + mixupSeconds
+	networkSeconds := s.acrossWorkers(allValues, "exact") + 2*s.latency() + mixupSeconds
 	// Among the GPUs of a worker, the embeddings and the proxies each cost half an all-reduce.
-	return copySeconds + networkSeconds + s.within(allValues)/2 + s.within(s.Proxies)/2
+	return copySeconds + networkSeconds + s.withinWorker(allValues)/2 + s.withinWorker(s.Proxies)/2
 }
 
 // ends has the times at which the parts of a simulated backward pass end. Here they count from the start of the last shard's backward
@@ -84,7 +84,7 @@ type ends struct {
 func (s step) lastBackward() (e ends) {
 	// The proxies' gradients are summed before those of the first leg (EarlyProxies), or else after the last. The head's gradients
 	// go with the first leg.
-	proxySeconds := s.across(s.Proxies, s.proxyWire())
+	proxySeconds := s.acrossWorkers(s.Proxies, s.proxyWire())
 	if s.EarlyProxies {
 		e.summed = proxySeconds
 	}
@@ -95,15 +95,15 @@ func (s step) lastBackward() (e ends) {
 	for _, leg := range s.Legs {
 		// leg.Launch and leg.Compute are the leg's shares of the backward pass. The host also launches the collective that sums
 		// the leg, and for the byte wire a program that scales it.
-		e.launched += leg.Launch*Backward*s.Launch + s.collective()
+		e.launched += leg.Launch*Backward*s.Launch + s.collectiveLaunch()
 		if s.Wire == "byte" {
 			e.launched += scaling
 		}
 		// A leg is summed among the worker's GPUs, copied to the host as integers, and then summed across the workers. The first
 		// sum is a reduce-scatter, which is half an all-reduce, so each GPU copies only its part.
-		e.computed = max(e.computed+leg.Compute*Backward*s.Compute, e.launched) + s.within(leg.Gradients)/2
+		e.computed = max(e.computed+leg.Compute*Backward*s.Compute, e.launched) + s.withinWorker(leg.Gradients)/2
 		onHost := e.computed + sumBytes*leg.Gradients/float64(s.GPUs)/Bus
-		e.summed = max(e.summed, onHost) + s.across(leg.Gradients+headGradients, s.Wire)
+		e.summed = max(e.summed, onHost) + s.acrossWorkers(leg.Gradients+headGradients, s.Wire)
 		headGradients = 0
 	}
 	if !s.EarlyProxies && s.Proxies > 0 {
@@ -117,13 +117,13 @@ func (s step) lastBackward() (e ends) {
 // The last LateSums gradients of the all-reduce are the late sums, which each GPU fetches by itself at the end. All others are early
 // sums, which return to the GPUs while the all-reduce goes on.
 func (s step) untilUpdate(e ends) float64 {
-	lateSums := min(s.weights(), s.LateSums)
-	earlySums := s.weights() - lateSums
+	lateSums := min(s.gradientCount(), s.LateSums)
+	earlySums := s.gradientCount() - lateSums
 	// LateMessages counts the messages with the step's statistics, which follow the all-reduce.
-	allSummed := e.summed + s.LateMessages*message
+	allSummed := e.summed + s.LateMessages*messageSeconds
 	// Without early sums, all sums return as one piece.
 	if earlySums == 0 {
-		return allSummed + s.collective() + s.deliver(lateSums)
+		return allSummed + s.collectiveLaunch() + s.deliverySeconds(lateSums)
 	}
 	// A small program inserts the late sums, and costs as much as scaling a leg.
 	return max(allSummed, s.earlySumsArrive(e, earlySums)) + scaling + floatBytes*lateSums/Bus
@@ -138,14 +138,14 @@ func (s step) earlySumsArrive(e ends, sums float64) float64 {
 	)
 	fullPieces := math.Floor(sums / fullPieceValues)
 	// The pieces begin once the backward pass has ended, and the host has launched the collectives of all of them.
-	begin := max(e.computed, e.launched+(smallerPieces+fullPieces)*s.collective())
+	begin := max(e.computed, e.launched+(smallerPieces+fullPieces)*s.collectiveLaunch())
 	// The upload of a piece overlaps with the collective of a full piece before it.
-	overlap := min(s.upload(max(0, sums-fullPieceValues)), s.gather(fullPieces*fullPieceValues))
-	return begin + s.deliver(sums) - overlap
+	overlap := min(s.uploadSeconds(max(0, sums-fullPieceValues)), s.gatherSeconds(fullPieces*fullPieceValues))
+	return begin + s.deliverySeconds(sums) - overlap
 }
 
 // gradientCount is the number of gradients of the backbone, the head and the proxies.
-func (s step) weights() float64 {
+func (s step) gradientCount() float64 {
 	count := s.Head + s.Proxies
 	for _, leg := range s.Legs {
 		count += leg.Gradients
@@ -154,13 +154,15 @@ func (s step) weights() float64 {
 }
 
 // deliverySeconds is the time in which sums reach the GPUs. Each GPU gets its part from the host, and the rest from its peers.
-func (s step) deliver(sums float64) float64 { return s.upload(sums) + s.gather(sums) }
+func (s step) deliverySeconds(sums float64) float64 {
+	return s.uploadSeconds(sums) + s.gatherSeconds(sums)
+}
 
 // gatherSeconds is the time of an all-gather among the GPUs of one worker: half an all-reduce, of float32 values that are half as large.
-func (s step) gather(values float64) float64 { return s.within(values) / 4 }
+func (s step) gatherSeconds(values float64) float64 { return s.withinWorker(values) / 4 }
 
 // uploadSeconds is the time in which each GPU of a worker gets its part of some float32 sums from the host.
-func (s step) upload(sums float64) float64 { return floatBytes * sums / float64(s.GPUs) / Bus }
+func (s step) uploadSeconds(sums float64) float64 { return floatBytes * sums / float64(s.GPUs) / Bus }
 
 // proxyWire is the wire format of the proxies' gradients. They are never scaled to a byte.
 func (s step) proxyWire() string {
@@ -171,10 +173,10 @@ func (s step) proxyWire() string {
 }
 
 // withinWorker is the time of an all-reduce among the GPUs of one worker.
-func (s step) within(values float64) float64 { return Within(s.GPUs, values) }
+func (s step) withinWorker(values float64) float64 { return Within(s.GPUs, values) }
 
 // collectiveLaunch is the time to launch a collective among the GPUs of one worker.
-func (s step) collective() float64 {
+func (s step) collectiveLaunch() float64 {
 	if s.GPUs == 1 {
 		return 0
 	}
@@ -183,20 +185,20 @@ func (s step) collective() float64 {
 
 // acrossWorkers is the time of an all-reduce across workers: how long it occupies the link, the connections or the cores, whichever
 // is slowest.
-func (s step) across(values float64, wire string) float64 {
+func (s step) acrossWorkers(values float64, wire string) float64 {
 	const measuredShare = 3. / 4 // AllReduce was measured among four ranks, each of which sends this share of the values
 	sentValues := values * float64(s.world()-1) / float64(s.world())
 	// AllReduce is a node's measured CPU time for each value. It is scaled to the share of the values that a worker sends here.
 	cpuSeconds := sentValues / measuredShare * s.AllReduce[wire]
-	if s.Nodes > 1 && s.stripes() > 1 {
-		cpuSeconds *= striping
+	if s.Nodes > 1 && s.connectionsPerPeer() > 1 {
+		cpuSeconds *= stripingFactor
 	}
 	cores := s.Cluster.Cores // These are the cores of a node that are free for the all-reduce.
 	if s.Workers > 1 {       // the workers form a ring, in which each sums on one goroutine
 		cores = min(cores, float64(s.Workers))
 	}
 	if s.Workers > 1 && s.Nodes > 1 {
-		cpuSeconds *= sharing
+		cpuSeconds *= sharingFactor
 	}
 	return max(sentValues*wireBytes[wire]/s.bandwidth(), cpuSeconds/cores)
 }
@@ -211,17 +213,17 @@ func (s step) bandwidth() float64 {
 	if s.Workers == 1 && s.Nodes <= mostDirectNodes {
 		peers = s.Nodes - 1
 	}
-	return min(efficiency*s.Gbit*bytesPerGbit, float64(peers*s.stripes())*connection)
+	return min(linkEfficiency*s.Gbit*bytesPerGbit, float64(peers*s.connectionsPerPeer())*connectionBandwidth)
 }
 
 // world is the number of workers of all nodes.
 func (s step) world() int { return s.Nodes * s.Workers }
 
 // connectionsPerPeer is the number of connections to a peer. It depends on all cores of a worker, even those that do other work.
-func (s step) stripes() int {
+func (s step) connectionsPerPeer() int {
 	return allreduce.ConnectionsPerPeer(s.world(), int(math.Round(s.Cluster.Cores+s.OtherCores))/s.Workers)
 }
 
 // latency is the time that the last chunk of an all-reduce adds. It takes two messages, to the rank that sums it and back. One core
 // packs it and another sums it, at Packing seconds for each integer of each worker.
-func (s step) latency() float64 { return 2*message + float64(s.world())*chunk*s.Packing }
+func (s step) latency() float64 { return 2*messageSeconds + float64(s.world())*chunkValues*s.Packing }

@@ -15,9 +15,9 @@ const (
 	Bus      = 50e9   // bytes per second between the host and a GPU
 	Backward = 2. / 3 // the backward pass's share of a shard's time
 
-	nvlink     = 300e9  // bytes per second that a GPU sends to the others of its node
-	collective = 0.5e-3 // seconds to launch a collective, while the threads of all GPUs wait
-	scaling    = 0.1e-3 // seconds to launch the program that scales a leg's gradients for train.wire byte
+	nvlinkBytesPerSecond = 300e9  // bytes per second that a GPU sends to the others of its node
+	collective           = 0.5e-3 // seconds to launch a collective, while the threads of all GPUs wait
+	scaling              = 0.1e-3 // seconds to launch the program that scales a leg's gradients for train.wire byte
 )
 
 // The bytes of one value.
@@ -60,7 +60,7 @@ func (c Cluster) allGPUs() int { return c.Nodes * c.Workers * c.GPUs }
 // Within is the time in which the GPUs of one worker all-reduce the given number of integers. A reduce-scatter and an all-gather
 // each send all but a GPU's own share.
 func Within(gpus int, values float64) float64 {
-	return 2 * sumBytes * values * float64(gpus-1) / float64(gpus) / nvlink
+	return 2 * sumBytes * values * float64(gpus-1) / float64(gpus) / nvlinkBytesPerSecond
 }
 
 // OneNode is the time of a step on the GPUs of a single worker. compute is a GPU's time for its shards, values the number of integers

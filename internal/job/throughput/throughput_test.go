@@ -32,8 +32,8 @@ func TestTheSlowestPartBoundsAnAllReduce(t *testing.T) {
 	}{
 		"link":                        {fourNodes(1, 1000), gradients * 9 * 3 / 4 / (0.95e9 / 8)},
 		"cores":                       {fourNodes(100, 1), gradients * k.AllReduce["exact"]},
-		"a goroutine for each worker": {shared, gradients * k.AllReduce["exact"] * striping * sharing / 2},
-		"one connection":              {ring, gradients * 9 * 31 / 32 / connection},
+		"a goroutine for each worker": {shared, gradients * k.AllReduce["exact"] * stripingFactor * sharingFactor / 2},
+		"one connection":              {ring, gradients * 9 * 31 / 32 / connectionBandwidth},
 	} {
 		require.InEpsilon(t, w.Compute/c.seconds, k.Busy(w, c.Cluster), 0.04, name)
 	}
@@ -55,7 +55,7 @@ func TestGPUsWithoutAShardOrWaitingForLaunchesAreNotBusy(t *testing.T) {
 func TestCoresAreThoseThatFillTheLink(t *testing.T) {
 	k, w := Measured(), oneLeg(1e9)
 	perValue := 9. * 3 / 4 / (0.95 * 25e9 / 8)
-	require.InDelta(t, k.AllReduce["exact"]*striping/perValue, k.Cores(w, fourNodes(25, 0)), 1)
+	require.InDelta(t, k.AllReduce["exact"]*stripingFactor/perValue, k.Cores(w, fourNodes(25, 0)), 1)
 	require.Equal(t, 1, k.Cores(oneLeg(1), fourNodes(25, 0)))
 }
 
@@ -63,7 +63,7 @@ func TestConnectionsFollowTheCores(t *testing.T) {
 	k, w := Measured(), oneLeg(1e9)
 	k.AllReduce = nil // only the connections bound it
 	for cores, connections := range map[float64]float64{2: 3, 4: 6, 48: 12} {
-		require.InEpsilon(t, 1e9*9*3/4/connections/connection, k.Seconds(w, fourNodes(400, cores)), 0.25, "%v cores", cores)
+		require.InEpsilon(t, 1e9*9*3/4/connections/connectionBandwidth, k.Seconds(w, fourNodes(400, cores)), 0.25, "%v cores", cores)
 	}
 }
 
@@ -71,7 +71,7 @@ func TestTheLoaderSharesTheCoresWithTheAllReduce(t *testing.T) {
 	k, w := Measured(), oneLeg(1e9)
 	c := fourNodes(100, 16)
 	require.InEpsilon(t, k.Seconds(w, c), k.Loaded(w, c, 0), 1e-6)
-	allReduce := 1e9 * k.AllReduce["exact"] * striping
+	allReduce := 1e9 * k.AllReduce["exact"] * stripingFactor
 	require.InEpsilon(t, 2*allReduce/c.Cores, k.Loaded(w, c, 4*allReduce), 0.1, "each takes half of them")
 	c.Nodes = 1
 	require.InEpsilon(t, 100/c.Cores, k.Loaded(w, c, 100), 1e-9)

@@ -11,14 +11,14 @@ import (
 
 const (
 	// minDescriptionWidth is the least width beside a table's names. With less room, descriptions go below their names.
-	leastDescription = 36
+	minDescriptionWidth = 36
 	// stackedIndent is the indentation of a description below its name, and of a command's continuation lines.
 	stackedIndent = 4
 )
 
 var (
 	// rowHead matches a table's row up to its description, which follows two spaces or more.
-	columnEnd = regexp.MustCompile(`^ *\S.*?  +`)
+	rowHead = regexp.MustCompile(`^ *\S.*?  +`)
 	// shellWord matches a word of a command, with the spaces inside its quotes.
 	shellWord = regexp.MustCompile(`(?:'[^']*'|"[^"]*"|\S)+`)
 )
@@ -64,7 +64,7 @@ func entriesOf(lines []string) (entries []entry) {
 		indent := len(line) - len(text)
 		// A line continues a row or an unindented paragraph if it is indented like that entry's text, unless it begins a row itself.
 		mayContinue := previous.text != "" && (previous.isRow() || indent == 0)
-		if mayContinue && indent == len(previous.head) && !columnEnd.MatchString(line) {
+		if mayContinue && indent == len(previous.head) && !rowHead.MatchString(line) {
 			previous.text += " " + text
 			entries[len(entries)-1] = previous
 			continue
@@ -78,7 +78,7 @@ func entriesOf(lines []string) (entries []entry) {
 
 // headOf returns the head of the entry that a line begins, given the line's indentation and the entry before it.
 func headOf(line string, indent int, previous entry) string {
-	if head := columnEnd.FindString(line); head != "" {
+	if head := rowHead.FindString(line); head != "" {
 		return head
 	}
 	// The line may be a further row whose name fills its column, so that only one space precedes the description.
@@ -93,7 +93,7 @@ func headOf(line string, indent int, previous entry) string {
 func wrapEntries(entries []entry, width int) (lines []string) {
 	stacked := slices.ContainsFunc(entries, func(e entry) bool {
 		room := width - ansi.StringWidth(e.head)
-		return e.isRow() && room < leastDescription && ansi.StringWidth(e.text) > room
+		return e.isRow() && room < minDescriptionWidth && ansi.StringWidth(e.text) > room
 	})
 	for _, e := range entries {
 		head := e.head
@@ -146,7 +146,7 @@ func breakCommand(command string, width, moreIndent int) (lines []string) {
 	command, wasContinued := strings.CutSuffix(command, continuation)
 	line := command[:len(command)-len(strings.TrimLeft(command, " "))] // the command's own indentation
 	indent := line + strings.Repeat(" ", moreIndent)
-	words := withValues(shellWord.FindAllString(command, -1), width-len(indent+continuation))
+	words := joinFlagValues(shellWord.FindAllString(command, -1), width-len(indent+continuation))
 	for i, word := range words {
 		switch {
 		case i == 0:
@@ -165,7 +165,7 @@ func breakCommand(command string, width, moreIndent int) (lines []string) {
 }
 
 // joinFlagValues joins each long flag with its value if both fit a width, so that no line break separates them.
-func withValues(words []string, width int) (joined []string) {
+func joinFlagValues(words []string, width int) (joined []string) {
 	for i, word := range words {
 		isValue := i > 0 && strings.HasPrefix(words[i-1], "--") && !strings.HasPrefix(word, "-")
 		if isValue && ansi.StringWidth(words[i-1]+" "+word) <= width {

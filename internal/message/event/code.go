@@ -128,12 +128,12 @@ func (e Event) Tagged() string {
 const tagStart = " [metrix:"
 
 // tagPattern matches a tag at the end of a line. Its groups are the code and the subject, which is escaped as in a URL's query.
-var tag = regexp.MustCompile(regexp.QuoteMeta(tagStart) + `([a-z_]+)(?:=([\w.~%+-]+))?\]\s*$`)
+var tagPattern = regexp.MustCompile(regexp.QuoteMeta(tagStart) + `([a-z_]+)(?:=([\w.~%+-]+))?\]\s*$`)
 
 // Parse reads a line that Tagged has written. Any other line becomes the Text of an event without a code. The line's prefix
 // stays part of Text.
 func Parse(line string) Event {
-	m := tag.FindStringSubmatch(line)
+	m := tagPattern.FindStringSubmatch(line)
 	if m == nil {
 		return Event{Text: line}
 	}

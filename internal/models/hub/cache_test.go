@@ -132,7 +132,7 @@ func TestDownloadsWithoutLocks(t *testing.T) {
 		overtake.Do(func() { assert.Equal(t, "weights", mustGet(t, "model.safetensors")) })
 	}))
 	block(t, filepath.Join(c.cache, ".locks"))
-	require.NoError(t, c.bring(t.Context(), "model.safetensors"))
+	require.NoError(t, c.bringToCache(t.Context(), "model.safetensors"))
 	blobs, err := os.ReadDir(filepath.Join(c.folder(), "blobs"))
 	require.NoError(t, err)
 	assert.Len(t, blobs, 1)

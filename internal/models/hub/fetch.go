@@ -53,13 +53,13 @@ type metadata struct {
 }
 
 // fileURL returns the URL of a file at the client's commit or, until that is known, at its branch or tag.
-func (c *Client) address(file string) string {
+func (c *Client) fileURL(file string) string {
 	revision := cmp.Or(c.commit, c.name.Revision, "main")
 	return c.endpoint + "/" + c.name.Repo + "/resolve/" + url.PathEscape(revision) + "/" + file
 }
 
 // newRequest prepares a request. It has the user's token only if it goes to the endpoint, the Hub server that HF_ENDPOINT names.
-func (c *Client) request(ctx context.Context, method, address string) (*http.Request, error) {
+func (c *Client) newRequest(ctx context.Context, method, address string) (*http.Request, error) {
 	r, err := http.NewRequestWithContext(ctx, method, address, nil)
 	if err != nil {
 		return nil, fmt.Errorf("HF_ENDPOINT: %w", err)
@@ -84,7 +84,7 @@ func (c *Client) headRequest(ctx context.Context, file string) (meta metadata, e
 		}
 		return nil
 	}}
-	r, err := c.request(timed, http.MethodHead, c.address(file))
+	r, err := c.newRequest(timed, http.MethodHead, c.fileURL(file))
 	if err != nil {
 		return meta, err
 	}
@@ -239,7 +239,7 @@ func (c *Client) receive(ctx context.Context, file string, meta metadata, partia
 	defer cancel(nil)
 	idleTimer := time.AfterFunc(c.idleTimeout, func() { cancel(fmt.Errorf("nothing arrived for %v", c.idleTimeout)) })
 	defer idleTimer.Stop()
-	r, err := c.request(ctx, http.MethodGet, meta.url)
+	r, err := c.newRequest(ctx, http.MethodGet, meta.url)
 	if err != nil {
 		return err
 	}
@@ -249,7 +249,7 @@ func (c *Client) receive(ctx context.Context, file string, meta metadata, partia
 	}
 	answer, err := http.DefaultClient.Do(r)
 	if err != nil {
-		return c.broken(ctx, file, err)
+		return c.connectionError(ctx, file, err)
 	}
 	defer answer.Body.Close() //nolint:errcheck // only read
 	if err := c.overloaded(answer, file); err != nil {
@@ -271,7 +271,7 @@ func (c *Client) receive(ctx context.Context, file string, meta metadata, partia
 		return err
 	}
 	// Each read postpones the idle timeout, and reports progress. size goes on to count the bytes of the file so far.
-	_, err = io.Copy(partialFile, reader(func(b []byte) (int, error) {
+	_, err = io.Copy(partialFile, readerFunc(func(b []byte) (int, error) {
 		n, err := answer.Body.Read(b)
 		idleTimer.Reset(c.idleTimeout)
 		if n > 0 {
@@ -287,13 +287,13 @@ func (c *Client) receive(ctx context.Context, file string, meta metadata, partia
 		return err
 	}
 	if err != nil {
-		return c.broken(ctx, file, err)
+		return c.connectionError(ctx, file, err)
 	}
 	return nil
 }
 
 // connectionError returns the error of a download whose connection has failed or has been idle for too long.
-func (c *Client) broken(ctx context.Context, file string, err error) error {
+func (c *Client) connectionError(ctx context.Context, file string, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		err = cause
 	}
@@ -301,9 +301,9 @@ func (c *Client) broken(ctx context.Context, file string, err error) error {
 }
 
 // readerFunc makes an io.Reader of a function.
-type reader func(b []byte) (int, error)
+type readerFunc func(b []byte) (int, error)
 
-func (r reader) Read(b []byte) (int, error) { return r(b) }
+func (r readerFunc) Read(b []byte) (int, error) { return r(b) }
 
 // finish closes partialFile and renames it to blob, if its hash is the one that the server has announced. Otherwise it removes the
 // file, and returns an errDamaged.

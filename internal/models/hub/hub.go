@@ -85,7 +85,7 @@ func (c *Client) Recheck(ctx context.Context, file string) (string, error) {
 	if serverErr == nil {
 		// retry repeats the function while the server answers that it is busy.
 		serverErr = c.retry(ctx, func() error {
-			err := c.bring(ctx, file)
+			err := c.bringToCache(ctx, file)
 			// ErrAway says that the server does not deliver now. A file that the cache has for the last known commit then needs no retry.
 			// lastCommit is c.commit, or else the commit that the cache has recorded for the branch or tag.
 			if path, _ := c.cached(c.lastCommit(), file); path != "" && errors.Is(err, ErrAway) {
@@ -118,7 +118,7 @@ func (c *Client) Recheck(ctx context.Context, file string) (string, error) {
 
 // bringToCache asks the server for a file, and fetches it unless it is cached. The first answer that names a commit sets c.commit.
 // remember writes a small file of the cache: c.ref is the path under refs/, and c.absence the path under .no_exist/.
-func (c *Client) bring(ctx context.Context, file string) error {
+func (c *Client) bringToCache(ctx context.Context, file string) error {
 	// A HEAD request returns the file's metadata. Even the answer for a missing file may name the commit.
 	meta, err := c.headRequest(ctx, file)
 	missing := errors.Is(err, fs.ErrNotExist)

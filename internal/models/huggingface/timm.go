@@ -50,12 +50,12 @@ func convert(m weights.Model, section recipe.Model) (t *timmModel, err error) {
 	case strings.HasPrefix(section.Head, "plain_norm"):
 		return nil, fmt.Errorf("timm has no layer norm without parameters before the classifier, as model.head %s needs", section.Head)
 	case slices.Contains([]string{"resnet18", "resnet34", "resnet50", "resnet101"}, section.Arch):
-		err = t.resnet(section)
+		err = t.describeResNet(section)
 	case family == "convnext":
-		err = t.convnext(section)
+		err = t.describeConvNeXt(section)
 	// Only a vision transformer has a patch size.
 	case arch.Patch > 0 && slices.Contains([]string{"vit4", "vit", "dinov3", "clip", "openclip", "siglip"}, family):
-		t.transformer(m.Network, section, family, arch.Patch)
+		t.describeTransformer(m.Network, section, family, arch.Patch)
 	default:
 		return nil, fmt.Errorf("timm does not have the architecture %s", section.Arch)
 	}
@@ -79,7 +79,7 @@ func convert(m weights.Model, section recipe.Model) (t *timmModel, err error) {
 }
 
 // describeResNet describes a ResNet to timm.
-func (t *timmModel) resnet(section recipe.Model) error {
+func (t *timmModel) describeResNet(section recipe.Model) error {
 	if section.Width != 64 {
 		return fmt.Errorf("timm's ResNets begin with 64 channels, and model.width is %d", section.Width)
 	}
@@ -105,7 +105,7 @@ func (t *timmModel) resnet(section recipe.Model) error {
 }
 
 // describeConvNeXt describes a ConvNeXt to timm.
-func (t *timmModel) convnext(section recipe.Model) error {
+func (t *timmModel) describeConvNeXt(section recipe.Model) error {
 	t.architecture, t.firstConv, t.classifier = section.Arch, "stem.0", "head.fc"
 	t.args["dims"] = []int{section.Width, 2 * section.Width, 4 * section.Width, 8 * section.Width}
 	// With the pooling mean or max, the backbone ends without ConvNeXt's layer norm, and the norm of the head takes its place.
@@ -124,7 +124,7 @@ func (t *timmModel) convnext(section recipe.Model) error {
 
 // describeTransformer chooses timm's vision transformer of the family that is nearest in size. t.args gives the exact dimensions.
 // patch is the side of a patch in pixels.
-func (t *timmModel) transformer(n *model.Network, section recipe.Model, family string, patch int) {
+func (t *timmModel) describeTransformer(n *model.Network, section recipe.Model, family string, patch int) {
 	depth := 0
 	for t.has(fmt.Sprintf("blocks.%d.norm1.weight", depth)) {
 		depth++
@@ -132,7 +132,7 @@ func (t *timmModel) transformer(n *model.Network, section recipe.Model, family s
 	t.firstConv, t.classifier, t.fixedSize = "patch_embed.proj", "head", true
 	// reg_tokens counts the register tokens. Without fc_norm, timm applies the last layer norm before the pooling, not after it.
 	t.args = map[string]any{
-		"img_size": []int{n.Input.H, n.Input.W}, "patch_size": patch, "embed_dim": section.Width, "depth": depth, "num_heads": heads(slices.Concat(n.Backbone, n.Head)),
+		"img_size": []int{n.Input.H, n.Input.W}, "patch_size": patch, "embed_dim": section.Width, "depth": depth, "num_heads": attentionHeads(slices.Concat(n.Backbone, n.Head)),
 		"reg_tokens": section.Registers, "fc_norm": false,
 	}
 	suffix := "224"       // the end of timm's name for the architecture
@@ -183,7 +183,7 @@ func timmSize(arch string) string {
 // addRegisterPositions gives the register tokens position embeddings of zero, since timm's have some and metrix's have none. They
 // lie between those of the class token and of the patches. The tensor is 1 x tokens x width.
 func (t *timmModel) addRegisterPositions(registers, width int) {
-	positions := t.take("pos_embed")
+	positions := t.moveToOriginals("pos_embed")
 	classValues := 0
 	if t.has("cls_token") {
 		classValues = width
@@ -193,13 +193,13 @@ func (t *timmModel) addRegisterPositions(registers, width int) {
 }
 
 // attentionHeads is the number of heads of the first attention among layers, or 0 if there is none.
-func heads(layers []model.Layer) int {
+func attentionHeads(layers []model.Layer) int {
 	for _, l := range layers {
 		switch l := l.(type) {
 		case *model.Attention:
 			return l.Heads
 		case *model.Residual:
-			if n := heads(l.Main); n > 0 {
+			if n := attentionHeads(l.Main); n > 0 {
 				return n
 			}
 		}
@@ -217,7 +217,7 @@ func (t *timmModel) foldHead(section recipe.Model, dim int) {
 	head, inputs, bias := t.takeHead(section, dim)
 	var projection []float32 // P, with a row for each pooled input of the head
 	if t.has("proj.weight") {
-		projection = t.take("proj.weight").Data
+		projection = t.moveToOriginals("proj.weight").Data
 	}
 	var weight []float32
 	// Each row of H gives one value of the embedding. Its last t.innerFeatures entries multiply the means of inner blocks.
@@ -245,12 +245,12 @@ func (t *timmModel) takeHead(section recipe.Model, dim int) (matrix []float64, i
 		matrix = make([]float64, dim*dim)
 		bias = make([]float32, dim)
 	} else {
-		weight := t.take("embedding.weight")
+		weight := t.moveToOriginals("embedding.weight")
 		inputs = weight.Shape[1]
 		for _, v := range weight.Data {
 			matrix = append(matrix, float64(v))
 		}
-		bias = t.take("embedding.bias").Data
+		bias = t.moveToOriginals("embedding.bias").Data
 	}
 	// A residual head with fewer outputs than inputs is a plain linear layer.
 	addsInput := section.Head == "residual" && inputs == dim
@@ -283,7 +283,7 @@ func (t *timmModel) index(name string) int {
 func (t *timmModel) has(name string) bool { return t.index(name) >= 0 }
 
 // moveToOriginals moves a tensor, which must exist, out of t.tensors, and returns it.
-func (t *timmModel) take(name string) checkpoint.Tensor {
+func (t *timmModel) moveToOriginals(name string) checkpoint.Tensor {
 	i := t.index(name)
 	x := t.tensors[i]
 	t.tensors = slices.Delete(t.tensors, i, i+1)
@@ -301,7 +301,7 @@ func (t *timmModel) add(name string, data []float32, shape ...int) {
 func (t *timmModel) rename(ours, timms string) {
 	for _, x := range slices.Clone(t.tensors) {
 		if strings.Contains(x.Name, ours) {
-			t.add(strings.Replace(x.Name, ours, timms, 1), t.take(x.Name).Data, x.Shape...)
+			t.add(strings.Replace(x.Name, ours, timms, 1), t.moveToOriginals(x.Name).Data, x.Shape...)
 		}
 	}
 }

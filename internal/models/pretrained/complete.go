@@ -77,7 +77,7 @@ func (n *Network) recipeOf(settings []string) (*recipe.Recipe, error) {
 	addSettings := func(*recipe.Recipe, func(string) bool) (recipe.Completion, error) {
 		return recipe.Completion{From: "the model in " + n.Name, Always: settings}, nil
 	}
-	text := "{name: " + strconv.Quote(n.short()) + ", model: {head: none}, eval: {prediction: " + rule + "}}"
+	text := "{name: " + strconv.Quote(n.shortName()) + ", model: {head: none}, eval: {prediction: " + rule + "}}"
 	return recipe.ParseWith(addSettings, n.Name, []byte(text), nil) // n.Name stands for the file name, and there are no overrides.
 }
 
@@ -193,12 +193,12 @@ func (n *Network) note(format string, args ...any) {
 func (p *pixels) settings() map[string]string {
 	return map[string]string{
 		"data.size": strconv.Itoa(p.size), "data.resize": strconv.Itoa(p.resize), "data.fit": p.fit, "data.filter": p.filter,
-		"data.mean": list(p.mean), "data.std": list(p.std),
+		"data.mean": yamlList(p.mean), "data.std": yamlList(p.std),
 	}
 }
 
 // yamlList writes numbers as a list of YAML, such as [0.485, 0.456, 0.406].
-func list(x []float64) string { return strings.ReplaceAll(fmt.Sprint(x), " ", ", ") }
+func yamlList(x []float64) string { return strings.ReplaceAll(fmt.Sprint(x), " ", ", ") }
 
 // recognise finds the architecture that the weights fit, for a model that has no configuration file. It also sets n.hasHead.
 func (n *Network) recognise(ctx context.Context) (model.Spec, error) {

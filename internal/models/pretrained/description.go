@@ -52,7 +52,7 @@ func (n *Network) loadConfig(ctx context.Context) error {
 func (n *Network) describe(ctx context.Context) (d description, err error) {
 	// config is nil if the file does not exist. If it may exist but cannot be fetched now (unavailable), another file may do. So that
 	// error is returned only at the end. n.file opens a file of the model, wherever that is.
-	config, configErr := n.read(ctx, n.file, "config.json")
+	config, configErr := n.read(ctx, n.openFile, "config.json")
 	if configErr != nil && !unavailable(configErr) {
 		return d, configErr
 	}
@@ -67,7 +67,7 @@ func (n *Network) describe(ctx context.Context) (d description, err error) {
 	// OpenCLIP's own file is tried if config.json describes no usable model, or if the user has named a file of weights (namedFile),
 	// and it is OpenCLIP's.
 	if !describesModel || d.modelRefusal != nil || strings.HasPrefix(n.namedFile, "open_clip") {
-		openCLIPConfig, err := n.read(ctx, n.file, "open_clip_config.json")
+		openCLIPConfig, err := n.read(ctx, n.openFile, "open_clip_config.json")
 		if openCLIPConfig != nil {
 			return describeOpenCLIP(openCLIPConfig), nil
 		}
@@ -131,7 +131,7 @@ func describeConfig(text []byte) (d description, ok bool) {
 var sizeLetters = map[int]string{192: "s", 384: "s", 768: "b", 1024: "l"}
 
 // clipDimensions maps the channels of a token to the dimension of CLIP's embedding space.
-var projections = map[int]int{768: 512, 1024: 768}
+var clipDimensions = map[int]int{768: 512, 1024: 768}
 
 // depth is the number of blocks of a vision transformer whose tokens have width channels: 24 in a large one, and otherwise 12.
 func depth(width int) int {
@@ -143,7 +143,7 @@ func depth(width int) int {
 
 // transformerSpec returns the spec of a family's vision transformer, whether metrix has that architecture or not. For the
 // family vit, patches of 16 pixels and a width of 768, the architecture is vit_b16.
-func ofFamily(family string, patch, width int) model.Spec {
+func transformerSpec(family string, patch, width int) model.Spec {
 	return model.Spec{Arch: fmt.Sprintf("%s_%s%d", family, sizeLetters[width], patch), Width: width}
 }
 

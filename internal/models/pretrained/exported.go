@@ -62,9 +62,9 @@ type Export struct {
 	// the matrix's former diagonal, as the bits of float32 values, so that the addition can be undone exactly.
 	Diagonal []uint32 `json:"residual_diagonal,omitempty"`
 
-	recipe *recipe.Recipe // Recipe after parsing, with model.lora set to 0
-	rank   int            // rank of the LoRA adapters that the export has unmerged
-	inFile bool           // the Export comes from the metadata of the weights file
+	recipe   *recipe.Recipe // Recipe after parsing, with model.lora set to 0
+	loraRank int            // rank of the LoRA adapters that the export has unmerged
+	inFile   bool           // the Export comes from the metadata of the weights file
 }
 
 // Origin identifies the model that was exported, so that the export can search that model's indexes.
@@ -97,7 +97,7 @@ func decodeExport(text []byte, place string) (*Export, error) {
 		return nil, fmt.Errorf("the key %s of %s cannot be read: %w; export the run again", ExportKey, place, err)
 	}
 	if e.Unmerged {
-		e.rank = e.recipe.Model.LoRA
+		e.loraRank = e.recipe.Model.LoRA
 	}
 	e.recipe.Model.LoRA = 0 // A run that starts from the export takes the merged weights.
 	if err := e.recipe.ValidateModel(); err != nil {
@@ -124,8 +124,8 @@ func (n *Network) findOriginals(ctx context.Context) (path string, err error) {
 	if n.export.Format < 2 {
 		name = FlatOriginalsFile
 	}
-	// n.file returns the local path of one of the model's files, which it downloads if necessary.
-	path, err = n.file(ctx, name)
+	// n.openFile returns the local path of one of the model's files, which it downloads if necessary.
+	path, err = n.openFile(ctx, name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
@@ -166,8 +166,8 @@ func (n *Network) exportedRecipe() (*recipe.Recipe, error) {
 	if n.export.Exact {
 		settings = append(settings, runRecipe.Settings("model.features", "model.cut", "engine.precision", "engine.layout", "engine.kernels", "engine.attention")...)
 	}
-	if n.export.rank > 0 {
-		settings = append(settings, fmt.Sprint("model.lora=", n.export.rank))
+	if n.export.loraRank > 0 {
+		settings = append(settings, fmt.Sprint("model.lora=", n.export.loraRank))
 	}
 	// Without the run's own preprocessing, Pillow's is imitated. It has no first resize to data.store, and its bilinear filter is the
 	// one that metrix calls exact. Package trained may replace the decoder, whose choice depends on the machine.

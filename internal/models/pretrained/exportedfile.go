@@ -25,7 +25,7 @@ func (n *Network) fileExport(ctx context.Context) (*Export, error) {
 	if !strings.HasSuffix(name, ".safetensors") {
 		return nil, nil
 	}
-	path, err := n.file(ctx, name)
+	path, err := n.openFile(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) || unavailable(err) {
 		return nil, nil
 	}

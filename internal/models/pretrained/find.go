@@ -27,7 +27,7 @@ type Network struct {
 	Name   string // the model's name in recipes, with the commit if it has one
 	SHA256 string // hash of the weights; known at the latest when Recipe has succeeded
 
-	file      opener       // opens the model's files, wherever they are
+	openFile  opener       // opens the model's files, wherever they are
 	client    *hub.Client  // nil unless the model is on the Hub
 	namedFile string       // the file of weights, if the user has named one
 	shards    []string     // local paths of the weights files, of which a large model has several; set by fetch
@@ -63,12 +63,12 @@ func Find(ctx context.Context, text string, progress hub.Progress) (n *Network, 
 	// A path that exists on this machine takes precedence over a name on the Hub.
 	switch {
 	case isLocal && !info.IsDir():
-		n.file = local(filepath.Dir(text))
+		n.openFile = local(filepath.Dir(text))
 		n.namedFile = filepath.Base(text)
 	case isLocal:
-		n.file = local(text)
+		n.openFile = local(text)
 	case isHubName:
-		return n, n.open(ctx, hubName)
+		return n, n.openOnHub(ctx, hubName)
 	case bucket.Is(text):
 		folder := text
 		if isWeightsFile(text) {
@@ -84,7 +84,7 @@ func Find(ctx context.Context, text string, progress hub.Progress) (n *Network, 
 			return nil, err
 		}
 		defer func() { err = errors.Join(err, store.Close()) }()
-		n.file = store.Keep // Keep gives the path of an object's local copy.
+		n.openFile = store.Keep // Keep gives the path of an object's local copy.
 	default:
 		return nil, missing(text)
 	}
@@ -97,7 +97,7 @@ func Find(ctx context.Context, text string, progress hub.Progress) (n *Network, 
 		return nil, missing(text)
 	// A folder with neither weights nor a configuration is no pretrained model. cacheFolderError is then nil, unless it has advice.
 	case errors.Is(err, errNoWeights) && !n.has(ctx, "config.json") && !n.has(ctx, "open_clip_config.json"):
-		return nil, cacheFolder(text)
+		return nil, cacheFolderError(text)
 	case err != nil:
 		return nil, err
 	}
@@ -121,9 +121,9 @@ func parseHubName(text string) (name hub.Name, ok bool) {
 
 // openOnHub gets a model from the Hub. Weights are large, so for a model whose configuration is refused they are fetched only on demand.
 // Such a refusal is no error here.
-func (n *Network) open(ctx context.Context, name hub.Name) error {
+func (n *Network) openOnHub(ctx context.Context, name hub.Name) error {
 	n.client = hub.New(name, n.progress)
-	n.Name, n.file = name.String(), n.client.File
+	n.Name, n.openFile = name.String(), n.client.File
 	if err := n.loadConfig(ctx); err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func missing(text string) error {
 }
 
 // cacheFolderError returns an error if text, a folder without weights, is a model's folder in Hugging Face's cache.
-func cacheFolder(text string) error {
+func cacheFolderError(text string) error {
 	if repo, ok := strings.CutPrefix(filepath.Base(text), "models--"); ok && isFolder(filepath.Join(text, "snapshots")) {
 		return fmt.Errorf("%s is a folder of Hugging Face's cache; give the name %s, or a folder in its snapshots", text, strings.Replace(repo, "--", "/", 1))
 	}
@@ -162,7 +162,7 @@ func cacheFolder(text string) error {
 
 // has reports whether the model has a file of that name. It downloads the file if that is remote, and any error counts as no.
 func (n *Network) has(ctx context.Context, name string) bool {
-	_, err := n.file(ctx, name)
+	_, err := n.openFile(ctx, name)
 	return err == nil
 }
 
@@ -223,7 +223,7 @@ func (n *Network) read(ctx context.Context, open opener, name string) ([]byte, e
 
 // shortName returns the model's name without folders, commit and extension, for use as the name of a run. Characters other than ASCII
 // letters, digits and underscores become hyphens, and the result has at most 64 characters.
-func (n *Network) short() string {
+func (n *Network) shortName() string {
 	name, _, _ := strings.Cut(path.Base(filepath.ToSlash(n.Name)), "@")
 	name = strings.TrimSuffix(name, indexEnding) // model.safetensors.index.json becomes model.safetensors.
 	if isWeightsFile(name) {

@@ -50,11 +50,11 @@ func openCLIPTower(modelCfg, visionCfg fields) model.Spec {
 	}
 	// expectOr takes OpenCLIP's default, and then what metrix supports. A ResNet has a list of layers, and is refused here.
 	visionCfg.expectOr("layers", 12, depth(width))
-	if projections[width] == 0 {
+	if clipDimensions[width] == 0 {
 		return checkKnown(model.Spec{}, visionCfg, "width")
 	}
-	s := checkKnown(ofFamily(family, visionCfg.side("patch_size", 16), width), visionCfg, "patch_size")
-	modelCfg.expect("embed_dim", projections[width])
+	s := checkKnown(transformerSpec(family, visionCfg.side("patch_size", 16), width), visionCfg, "patch_size")
+	modelCfg.expect("embed_dim", clipDimensions[width])
 	visionCfg.expect("head_width", 64)
 	visionCfg.expect("mlp_ratio", 4)
 	visionCfg.expect("pool_type", "tok")

@@ -20,9 +20,9 @@ import (
 // inside processor_config.json, which is therefore tried first. If that file cannot be fetched, preprocessor_config.json may replace it.
 // The result goes into the description that n embeds.
 func (n *Network) readProcessor(ctx context.Context) error {
-	// n.file opens the model's files. The text of a file that does not exist is nil, without an error. An unavailable file may exist,
+	// n.openFile opens the model's files. The text of a file that does not exist is nil, without an error. An unavailable file may exist,
 	// but cannot be fetched.
-	text, newerErr := n.read(ctx, n.file, "processor_config.json")
+	text, newerErr := n.read(ctx, n.openFile, "processor_config.json")
 	if newerErr != nil && !unavailable(newerErr) {
 		return newerErr
 	}
@@ -30,7 +30,7 @@ func (n *Network) readProcessor(ctx context.Context) error {
 		return nil
 	}
 	const file = "preprocessor_config.json"
-	text, err := n.read(ctx, n.file, file)
+	text, err := n.read(ctx, n.openFile, file)
 	// For a model on the Hub, the cache may wrongly say that there is no such file. The server is asked before anything is guessed.
 	if text == nil && err == nil && n.client != nil {
 		text, err = n.read(ctx, n.client.Recheck, file)

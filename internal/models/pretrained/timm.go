@@ -40,7 +40,7 @@ func describeTimm(top fields) (d description) {
 	// In a CLIP, num_classes is the dimension of the projection, or 0. Any other value means that a classifier has replaced it.
 	// projections has that dimension for each width of the tokens.
 	if isCLIP(d.spec.Arch) {
-		top.expect("num_classes", projections[d.spec.Width], 0)
+		top.expect("num_classes", clipDimensions[d.spec.Width], 0)
 	}
 	// At the top, global_pool only describes the model that was saved; timm does not build with it. So a difference gets a note for the
 	// user, and no refusal.
@@ -91,7 +91,7 @@ func parseTimmName(name string, args fields, quickGELU bool) timmArchitecture {
 		registers, _ := strconv.Atoi(groups[3]) // 0 if the name has no registers
 		// metrix's ViTs with patches of 14 pixels are those of DINOv2, so the name must have both or neither.
 		if (patch == 14) == (suffix == "dinov2") {
-			spec := ofFamily("vit", patch, widths[size]) // names the architecture, such as vit_b16
+			spec := transformerSpec("vit", patch, widths[size]) // names the architecture, such as vit_b16
 			spec.Registers = registers
 			return timmArchitecture{spec, patch, "gelu"}
 		}
@@ -110,7 +110,7 @@ func parseTimmName(name string, args fields, quickGELU bool) timmArchitecture {
 		case family == "clip":
 			family = "openclip"
 		}
-		spec := ofFamily(family, patch, widths[size])
+		spec := transformerSpec(family, patch, widths[size])
 		if family == "dinov3" {
 			spec.Registers = 4 // DINOv3 has four register tokens, which its name does not mention.
 		}

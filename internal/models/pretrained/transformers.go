@@ -95,7 +95,7 @@ func transformer(f, vision fields, modelType string) model.Spec {
 	if sizeLetters[width] == "" { // No size of metrix's transformers has this width, so the empty spec refuses the field.
 		return checkKnown(model.Spec{}, vision, "hidden_size")
 	}
-	s := ofFamily(name, patch, width) // This only composes the architecture's name, such as vit_b16.
+	s := transformerSpec(name, patch, width) // This only composes the architecture's name, such as vit_b16.
 	// metrix's ViTs have layer scale exactly when their patches have 14 pixels. The model has it exactly when it is a DINOv2. If the
 	// two disagree, metrix lacks the architecture, and checkKnown refuses it below.
 	metrixHasLayerScale, modelHasLayerScale := patch == 14, family == "dinov2"
@@ -117,7 +117,7 @@ func transformer(f, vision fields, modelType string) model.Spec {
 	}
 	if family == "clip" {
 		// projections has the dimension of CLIP's embedding space for each width. The field lies outside the vision tower.
-		f.expectOr("projection_dim", 512, projections[width])
+		f.expectOr("projection_dim", 512, clipDimensions[width])
 	}
 	for _, key := range []string{"qkv_bias", "proj_bias", "mlp_bias"} {
 		vision.expect(key, true)

@@ -70,7 +70,7 @@ func (n *Network) findWeights(ctx context.Context) ([]string, error) {
 		wanted = []string{n.namedFile}
 	}
 	for _, name := range wanted {
-		switch path, err := n.file(ctx, name); {
+		switch path, err := n.openFile(ctx, name); {
 		// A file that may exist but cannot be fetched, as when offline, is skipped. Its error is kept, in case no other file is found or
 		// the other file has the wrong hash.
 		case unavailable(err):
@@ -90,7 +90,7 @@ func (n *Network) findWeights(ctx context.Context) ([]string, error) {
 
 // findShards returns the local paths of the shards that an index file lists.
 func (n *Network) findShards(ctx context.Context, indexName string) (paths []string, err error) {
-	text, err := n.read(ctx, n.file, indexName) // read opens the file with n.file, and returns its contents.
+	text, err := n.read(ctx, n.openFile, indexName) // read opens the file with n.file, and returns its contents.
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (n *Network) findShards(ctx context.Context, indexName string) (paths []str
 		return nil, fmt.Errorf("%s of %s cannot be read: %w", indexName, n.Name, err)
 	}
 	for _, name := range names {
-		path, err := n.file(ctx, name)
+		path, err := n.openFile(ctx, name)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("%s lacks the shard %s, which %s lists; download the model again", n.Name, name, indexName)
 		}
@@ -112,7 +112,7 @@ func (n *Network) findShards(ctx context.Context, indexName string) (paths []str
 }
 
 // plainFileName matches a plain file name, so that an index cannot lead out of the model's folder.
-var shardForm = regexp.MustCompile(`^\w[\w.-]*$`)
+var plainFileName = regexp.MustCompile(`^\w[\w.-]*$`)
 
 // shardNames returns the files that an index lists, sorted. An index looks like this:
 //
@@ -129,7 +129,7 @@ func shardNames(text []byte) ([]string, error) {
 		return nil, errors.New("it has no weight_map")
 	}
 	for _, name := range names {
-		if !shardForm.MatchString(name) {
+		if !plainFileName.MatchString(name) {
 			return nil, fmt.Errorf("the shard %.80q is no file beside it", name)
 		}
 	}

@@ -89,7 +89,7 @@ func Begin(m recipe.Model, n *model.Network, params, buffers []float32, headName
 	}
 	loaded.From = *from
 	// These two calls move tensors that are no part of the network into loaded: the unmerged ones of LoRA, and the earlier heads.
-	stored := loaded.withHead(loaded.withoutUnmerged(tensors), headName)
+	stored := loaded.takeEarlierHeads(loaded.withoutUnmerged(tensors), headName)
 	if at := indexOfTensor(stored, ProxiesName); at >= 0 {
 		loaded.proxies = stored[at].Data
 	}
@@ -118,7 +118,7 @@ func Begin(m recipe.Model, n *model.Network, params, buffers []float32, headName
 //
 // split.HeadBeforeRefit has not seen the test images, and split.HeadBeforeValidation has not seen the validation images either.
 // A checkpoint without the second supplies the first in its place.
-func (loaded *Loaded) withHead(stored []checkpoint.Tensor, name string) []checkpoint.Tensor {
+func (loaded *Loaded) takeEarlierHeads(stored []checkpoint.Tensor, name string) []checkpoint.Tensor {
 	var chosenHead []float32
 	// The order matters. If name is HeadBeforeValidation, it first gets HeadBeforeRefit, and then its own head if that is stored.
 	for _, earlier := range []string{split.HeadBeforeRefit, split.HeadBeforeValidation} {
@@ -208,7 +208,7 @@ func loadWithHead(path, headName string, n *model.Network, params, buffers []flo
 	if err != nil {
 		return err
 	}
-	stored := new(Loaded).withHead(files[rundir.ModelFile], headName) // The earlier heads that the Loaded collects are not needed.
+	stored := new(Loaded).takeEarlierHeads(files[rundir.ModelFile], headName) // The earlier heads that the Loaded collects are not needed.
 	if err := FillTensors(weights.Tensors(n, params, buffers), stored); err != nil {
 		return fmt.Errorf("checkpoint %s: %w", path, err)
 	}

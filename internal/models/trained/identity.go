@@ -25,7 +25,7 @@ func (n *Network) Identity() (network, preprocessing string) {
 	if n.hashesTurbo { // Go's decoder stands in for libjpeg-turbo, but the hash must stay that of the index; see adopt.
 		data.Decoder = dataset.DecoderTurbo
 	}
-	preprocessing = pixelsHash(&data, n.anyDecoder)
+	preprocessing = preprocessingHash(&data, n.anyDecoder)
 	if n.origin != nil { // The origin is an export's record of the model that it was exported from.
 		return n.origin.Network, preprocessing
 	}
@@ -62,7 +62,7 @@ func (n *Network) PrepareAs(indexNetwork, indexPreprocessing string) {
 	// A hash cannot be inverted, so each candidate is hashed in turn, both without and with its JPEG decoder.
 	for _, candidate := range n.otherPreprocessings() {
 		for _, anyDecoder := range []bool{true, false} {
-			if pixelsHash(&candidate, anyDecoder) == indexPreprocessing {
+			if preprocessingHash(&candidate, anyDecoder) == indexPreprocessing {
 				n.adopt(candidate, anyDecoder)
 				return
 			}
@@ -123,7 +123,7 @@ func bestDecoder() string {
 
 // preprocessingHash returns the hash of a preprocessing. anyDecoder leaves the JPEG decoder out, for models that take the best
 // decoder that a machine has.
-func pixelsHash(d *recipe.Data, anyDecoder bool) string {
+func preprocessingHash(d *recipe.Data, anyDecoder bool) string {
 	decoder := d.Decoder
 	if anyDecoder {
 		decoder = ""

@@ -43,7 +43,7 @@ type Network struct {
 	origin *pretrained.Origin  // identifies the model that an export was made from, whose indexes it may search; nil if unknown
 
 	// An index, which is a file of embeddings, records a hash of its model's preprocessing. The next fields affect that hash.
-	anyDecoder     bool    // the hash leaves out the JPEG decoder, see pixelsHash
+	anyDecoder     bool    // the hash leaves out the JPEG decoder, see preprocessingHash
 	lacksTurbo     bool    // Go's JPEG decoder stands in for libjpeg-turbo, which this machine lacks
 	hashesTurbo    bool    // the model lacksTurbo, but has adopted an index that names that decoder
 	chosenFit      string  // whether images are cropped or squeezed to the input's size; see SetFit

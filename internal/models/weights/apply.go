@@ -52,7 +52,7 @@ func Apply(network *model.Network, params, buffers []float32, tensors []checkpoi
 	switch {
 	case network.Tokens:
 		var err error
-		tensors, err = transformer(network, tensors)
+		tensors, err = adaptTransformer(network, tensors)
 		if err != nil {
 			return Report{}, err
 		}
@@ -78,17 +78,17 @@ func Apply(network *model.Network, params, buffers []float32, tensors []checkpoi
 	a.report.Kept = a.keepsEmbedding(network)
 	for _, p := range network.Params {
 		// A stored embedding layer of another size is dropped, so that it does not count as extra.
-		if a.report.Kept && root(p.Name) == embedding {
+		if a.report.Kept && layerOfName(p.Name) == embedding {
 			delete(a.byName, p.Name)
 			continue
 		}
-		a.want(p, params)
+		a.takeTensor(p, params)
 	}
 	for _, b := range network.Buffers {
-		a.want(b, buffers)
+		a.takeTensor(b, buffers)
 	}
 	a.classifyLeftOvers(network)
-	if err := a.problem(network); err != nil {
+	if err := a.mismatchError(network); err != nil {
 		return Report{}, err
 	}
 	// Everything fits, so the blocks may now be written.
@@ -170,13 +170,13 @@ func (a *applier) matchInnerBlocks(network *model.Network) {
 		return
 	}
 	for name := range a.byName {
-		if root(name) == embedding || root(name) == "embedding_norm" {
+		if layerOfName(name) == embedding || layerOfName(name) == "embedding_norm" {
 			a.ignore(name)
 			delete(a.byName, name)
 		}
 	}
 	for _, p := range network.Params {
-		if root(p.Name) != innerNorm {
+		if layerOfName(p.Name) != innerNorm {
 			continue
 		}
 		// The weight or bias of an inner norm is that of the final norm, norm.weight or norm.bias.
@@ -191,7 +191,7 @@ func (a *applier) matchInnerBlocks(network *model.Network) {
 func (a *applier) differsInInnerBlocks(network *model.Network) bool {
 	if network.Tokens {
 		_, inTensors := a.byName[innerNorm+".0.weight"]
-		inNetwork := slices.ContainsFunc(network.Params, func(p model.Param) bool { return root(p.Name) == innerNorm })
+		inNetwork := slices.ContainsFunc(network.Params, func(p model.Param) bool { return layerOfName(p.Name) == innerNorm })
 		return inTensors != inNetwork
 	}
 	storedShape := a.byName[embedding+".weight"].Shape
@@ -210,7 +210,7 @@ func (a *applier) keepsEmbedding(network *model.Network) bool {
 	hasLayer := false
 	var storedDims []int // number of outputs of the stored weight and bias, as far as they exist
 	for _, p := range network.Params {
-		if root(p.Name) != embedding {
+		if layerOfName(p.Name) != embedding {
 			continue
 		}
 		hasLayer = true
@@ -234,12 +234,12 @@ func (a *applier) keepsEmbedding(network *model.Network) bool {
 // isOptional reports whether a parameter may be missing from the tensors. It then keeps its initial values. These parameters are those
 // of LoRA adapters, the exponent of GeM pooling, and those of the embedding's norm.
 func isOptional(name string) bool {
-	return strings.Contains(name, ".lora_") || name == "pool.p" || root(name) == "embedding_norm"
+	return strings.Contains(name, ".lora_") || name == "pool.p" || layerOfName(name) == "embedding_norm"
 }
 
 // takeTensor queues the copy of the tensor for p into block, or records that the tensor is missing or has another shape.
 // It removes the tensor from byName in any case.
-func (a *applier) want(p model.Param, block []float32) {
+func (a *applier) takeTensor(p model.Param, block []float32) {
 	t, ok := a.byName[p.Name]
 	delete(a.byName, p.Name)
 	if !ok && isOptional(p.Name) {
@@ -259,10 +259,10 @@ func (a *applier) want(p model.Param, block []float32) {
 func (a *applier) classifyLeftOvers(network *model.Network) {
 	layers := map[string]bool{}
 	for _, p := range network.Params {
-		layers[root(p.Name)] = true
+		layers[layerOfName(p.Name)] = true
 	}
 	for name := range a.byName {
-		if layers[root(name)] && !isBatchCounter(name) {
+		if layers[layerOfName(name)] && !isBatchCounter(name) {
 			a.extra = append(a.extra, name)
 		} else {
 			a.ignore(name)
@@ -283,13 +283,13 @@ func (a *applier) ignore(name string) {
 func isBatchCounter(name string) bool { return strings.HasSuffix(name, ".num_batches_tracked") }
 
 // layerOfName returns the first part of a name: "layer3" of "layer3.0.conv1.weight".
-func root(name string) string {
+func layerOfName(name string) string {
 	first, _, _ := strings.Cut(name, ".")
 	return first
 }
 
 // mismatchError returns an error with the first names of the tensors that do not fit, or nil if all fit.
-func (a *applier) problem(network *model.Network) error {
+func (a *applier) mismatchError(network *model.Network) error {
 	var faults []string
 	if len(a.missing) > 0 {
 		faults = append(faults, "missing: "+abridged(a.missing))

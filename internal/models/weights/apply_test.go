@@ -28,7 +28,7 @@ var small = model.Spec{Arch: "resnet18", Side: 32, Dim: 8, Width: 8}
 // torchvision is what its file would hold: no head of ours, its own classifier, counters.
 func torchvision(t testing.TB) []checkpoint.Tensor {
 	n, params, buffers := network(t, small)
-	tensors := slices.DeleteFunc(Tensors(n, params, buffers), func(x checkpoint.Tensor) bool { return root(x.Name) == "embedding" })
+	tensors := slices.DeleteFunc(Tensors(n, params, buffers), func(x checkpoint.Tensor) bool { return layerOfName(x.Name) == "embedding" })
 	return append(tensors,
 		checkpoint.Tensor{Name: "fc.weight", Shape: []int{10, 64}, Data: make([]float32, 640)},
 		checkpoint.Tensor{Name: "fc.bias", Shape: []int{10}, Data: make([]float32, 10)},

@@ -19,7 +19,7 @@ import (
 //	floats(name, data, dims...)             adds nothing if the graph has a constant of that name
 //	ints(name, data...)                     a vector
 //
-// intOf, intsOf and floatOf make attributes. network.Tokens says that the network is a transformer, whose values are tokens and not
+// intAttribute, intsAttribute and floatAttribute make attributes. network.Tokens says that the network is a transformer, whose values are tokens and not
 // feature maps. A Linear layer with Each applies to every token or pixel separately. model.None stands for a parameter that a layer lacks.
 
 // These are the names of an ONNX file's input, which is N x C x H x W normalised images, and of its output, which is N x Dim
@@ -109,17 +109,17 @@ func (g *graph) layer(l model.Layer, v value) (value, error) {
 		return value{g.conv(l, v), outShape, false}, nil
 	case *model.Depthwise:
 		// The stride is 1, the padding keeps the size, and each channel is a group of its own.
-		attributes := append(window(l.Kernel, 1, l.Kernel/2), intOf("group", int64(l.Channels)))
+		attributes := append(windowAttributes(l.Kernel, 1, l.Kernel/2), intAttribute("group", int64(l.Channels)))
 		return value{g.node("Conv", l.Name, []string{v.name, g.param(l.W), g.param(l.B)}, attributes...), outShape, false}, nil
 	case *model.BatchNorm:
 		inputs := []string{v.name, g.param(l.W), g.param(l.B), g.buffer(l.Mean), g.buffer(l.Var)}
-		return value{g.node("BatchNormalization", l.Name, inputs, floatOf("epsilon", model.NormEps)), outShape, v.flat}, nil
+		return value{g.node("BatchNormalization", l.Name, inputs, floatAttribute("epsilon", model.NormEps)), outShape, v.flat}, nil
 	case *model.GroupNorm:
 		return value{g.groupNorm(l, v), outShape, false}, nil
 	case *model.ReLU:
 		return value{g.node("Relu", "", []string{v.name}), outShape, v.flat}, nil
 	case *model.MaxPool:
-		return value{g.node("MaxPool", l.Name, []string{v.name}, window(l.Kernel, l.Stride, l.Pad)...), outShape, false}, nil
+		return value{g.node("MaxPool", l.Name, []string{v.name}, windowAttributes(l.Kernel, l.Stride, l.Pad)...), outShape, false}, nil
 	case *model.Residual:
 		return g.residual(l, v)
 	case *model.AvgMaxPool:
@@ -159,7 +159,7 @@ func (g *graph) layer(l model.Layer, v value) (value, error) {
 		// its place among all features, and a Residual adds them up. g.paddings thus counts the poolings, and poolName numbers them by it.
 		g.paddings++
 		// ONNX lists the padding before each axis, and then after each. The axis N gets none.
-		amounts := g.ints(fmt.Sprintf("pads_%d_%d", l.Before, l.After), 0, l.Before, 0, l.After)
+		amounts := g.intConstant(fmt.Sprintf("pads_%d_%d", l.Before, l.After), 0, l.Before, 0, l.After)
 		return value{g.node("Pad", "", []string{g.flatten(v).name, amounts}), outShape, true}, nil
 	case *model.L2Norm:
 		return value{g.l2Norm(g.flatten(v).name), outShape, true}, nil
@@ -172,15 +172,15 @@ func (g *graph) layer(l model.Layer, v value) (value, error) {
 // l2Norm divides each row by its length, with the lower bound of torch.nn.functional.normalize. ONNX has LpNormalization for that, which
 // the runtime ncnn lacks.
 func (g *graph) l2Norm(in string) string {
-	length := g.node("ReduceL2", "l2norm.length", []string{in}, intsOf("axes", 1), intOf("keepdims", 1))
-	bounded := g.node("Max", "l2norm.bounded", []string{length, g.floats("l2norm.eps", []float32{1e-12}, 1)})
+	length := g.node("ReduceL2", "l2norm.length", []string{in}, intsAttribute("axes", 1), intAttribute("keepdims", 1))
+	bounded := g.node("Max", "l2norm.bounded", []string{length, g.floatConstant("l2norm.eps", []float32{1e-12}, 1)})
 	return g.node("Div", "l2norm", []string{in, bounded})
 }
 
 // windowAttributes returns the attributes of a square sliding window, for a convolution or a pooling.
-func window(kernel, stride, pad int) []*onnx.AttributeProto {
+func windowAttributes(kernel, stride, pad int) []*onnx.AttributeProto {
 	return []*onnx.AttributeProto{
-		intsOf("kernel_shape", kernel, kernel), intsOf("strides", stride, stride), intsOf("pads", pad, pad, pad, pad),
+		intsAttribute("kernel_shape", kernel, kernel), intsAttribute("strides", stride, stride), intsAttribute("pads", pad, pad, pad, pad),
 	}
 }
 
@@ -190,7 +190,7 @@ func (g *graph) conv(l *model.Conv, v value) string {
 	if l.B != model.None {
 		inputs = append(inputs, g.param(l.B))
 	}
-	return g.node("Conv", l.Name, inputs, window(l.Kernel, l.Stride, l.Pad)...)
+	return g.node("Conv", l.Name, inputs, windowAttributes(l.Kernel, l.Stride, l.Pad)...)
 }
 
 // groupNorm writes a group norm as an instance norm over N x Groups x rest, which every opset has, then
@@ -198,15 +198,15 @@ func (g *graph) conv(l *model.Conv, v value) string {
 // redefined with 21.
 func (g *graph) groupNorm(l *model.GroupNorm, v value) string {
 	// In the shape that Reshape takes, 0 keeps a dimension, and -1 stands for the rest.
-	groups := g.node("Reshape", l.Name+".groups", []string{v.name, g.ints(l.Name+".groups_shape", 0, l.Groups, -1)})
+	groups := g.node("Reshape", l.Name+".groups", []string{v.name, g.intConstant(l.Name+".groups_shape", 0, l.Groups, -1)})
 	// The instance norm needs a scale and a shift for each group, which are 1 and 0.
 	inputs := []string{
 		groups,
-		g.floats(fmt.Sprintf("ones_%d", l.Groups), slices.Repeat([]float32{1}, l.Groups), l.Groups),
-		g.floats(fmt.Sprintf("zeros_%d", l.Groups), make([]float32, l.Groups), l.Groups),
+		g.floatConstant(fmt.Sprintf("ones_%d", l.Groups), slices.Repeat([]float32{1}, l.Groups), l.Groups),
+		g.floatConstant(fmt.Sprintf("zeros_%d", l.Groups), make([]float32, l.Groups), l.Groups),
 	}
-	normed := g.node("InstanceNormalization", l.Name, inputs, floatOf("epsilon", model.NormEps))
-	shape := g.ints(l.Name+".shape", 0, v.shape.C, v.shape.H, v.shape.W)
+	normed := g.node("InstanceNormalization", l.Name, inputs, floatAttribute("epsilon", model.NormEps))
+	shape := g.intConstant(l.Name+".shape", 0, v.shape.C, v.shape.H, v.shape.W)
 	back := g.node("Reshape", l.Name+".channels", []string{normed, shape})
 	// The weight and the bias get the shape C x 1 x 1, so that they are broadcast over the pixels.
 	scaled := g.node("Mul", l.Name+".scale", []string{back, g.param(l.W, l.Channels, 1, 1)})
@@ -218,13 +218,13 @@ func (g *graph) groupNorm(l *model.GroupNorm, v value) string {
 func (g *graph) layerNorm(l *model.LayerNorm, v value) string {
 	var scale, shift string
 	if l.Plain {
-		scale = g.floats(fmt.Sprintf("ones_%d", l.Channels), slices.Repeat([]float32{1}, l.Channels), l.Channels)
-		shift = g.floats(fmt.Sprintf("zeros_%d", l.Channels), make([]float32, l.Channels), l.Channels)
+		scale = g.floatConstant(fmt.Sprintf("ones_%d", l.Channels), slices.Repeat([]float32{1}, l.Channels), l.Channels)
+		shift = g.floatConstant(fmt.Sprintf("zeros_%d", l.Channels), make([]float32, l.Channels), l.Channels)
 	} else {
 		scale = g.param(l.W)
 		shift = g.param(l.B)
 	}
-	return g.node("LayerNormalization", l.Name, []string{v.name, scale, shift}, intOf("axis", -1), floatOf("epsilon", float32(l.Eps)))
+	return g.node("LayerNormalization", l.Name, []string{v.name, scale, shift}, intAttribute("axis", -1), floatAttribute("epsilon", float32(l.Eps)))
 }
 
 // residual writes the two branches of a residual block, and their sum. An empty shortcut passes v on.
@@ -246,10 +246,10 @@ func (g *graph) residual(l *model.Residual, v value) (value, error) {
 // gem writes the generalised mean, (mean of x^p)^(1/p). x is first raised to at least GeMEps. The exponent p is a parameter, and
 // the file has both p and 1/p as constants.
 func (g *graph) gem(l *model.GeM, v value) string {
-	positive := g.node("Max", "pool.positive", []string{v.name, g.floats("pool.least", []float32{model.GeMEps}, 1)})
+	positive := g.node("Max", "pool.positive", []string{v.name, g.floatConstant("pool.least", []float32{model.GeMEps}, 1)})
 	powers := g.node("Pow", "pool.powers", []string{positive, g.param(l.P)})
 	root := 1 / g.network.Params[l.P].Slice(g.params)[0]
-	return g.node("Pow", "pool", []string{g.node("GlobalAveragePool", "pool.mean", []string{powers}), g.floats("pool.root", []float32{root}, 1)})
+	return g.node("Pow", "pool", []string{g.node("GlobalAveragePool", "pool.mean", []string{powers}), g.floatConstant("pool.root", []float32{root}, 1)})
 }
 
 // linear writes a linear layer on flat rows. Its weight is stored as Out x In, so Gemm transposes it (transB).
@@ -258,7 +258,7 @@ func (g *graph) linear(l *model.Linear, v value) string {
 	if l.B != model.None {
 		inputs = append(inputs, g.param(l.B))
 	}
-	return g.node("Gemm", l.Name, inputs, intOf("transB", 1))
+	return g.node("Gemm", l.Name, inputs, intAttribute("transB", 1))
 }
 
 // flatten turns each row of a value into a vector.
@@ -266,5 +266,5 @@ func (g *graph) flatten(v value) value {
 	if v.flat {
 		return v
 	}
-	return value{g.node("Flatten", "", []string{v.name}, intOf("axis", 1)), v.shape, true}
+	return value{g.node("Flatten", "", []string{v.name}, intAttribute("axis", 1)), v.shape, true}
 }

@@ -17,7 +17,7 @@ const (
 	irVersion = 8  // version of the ONNX file format
 	onnxOpset = 17 // version of ONNX's set of operators
 	// maxProtoBytes is the longest message that protobuf's readers take.
-	maxProto = math.MaxInt32
+	maxProtoBytes = math.MaxInt32
 )
 
 // graph is an ONNX graph under construction. onnx.go translates the layers of a network with its methods. In ONNX, a node refers to
@@ -42,15 +42,15 @@ func (g *graph) node(op, name string, inputs []string, attributes ...*onnx.Attri
 }
 
 // floatAttribute, intAttribute and intsAttribute return a named attribute of a node, such as the strides of a convolution.
-func floatOf(name string, v float32) *onnx.AttributeProto {
+func floatAttribute(name string, v float32) *onnx.AttributeProto {
 	return &onnx.AttributeProto{Name: name, Type: onnx.AttributeProto_FLOAT, F: v}
 }
 
-func intOf(name string, v int64) *onnx.AttributeProto {
+func intAttribute(name string, v int64) *onnx.AttributeProto {
 	return &onnx.AttributeProto{Name: name, Type: onnx.AttributeProto_INT, I: v}
 }
 
-func intsOf(name string, v ...int) *onnx.AttributeProto {
+func intsAttribute(name string, v ...int) *onnx.AttributeProto {
 	return &onnx.AttributeProto{Name: name, Type: onnx.AttributeProto_INTS, Ints: int64s(v)}
 }
 
@@ -69,18 +69,18 @@ func (g *graph) param(ref model.Ref, dims ...int) string {
 	if len(dims) == 0 {
 		dims = p.Shape
 	}
-	return g.floats(p.Name, p.Slice(g.params), dims...)
+	return g.floatConstant(p.Name, p.Slice(g.params), dims...)
 }
 
 // buffer adds a running statistic as a constant, and returns its name.
 func (g *graph) buffer(ref model.Ref) string {
 	b := g.network.Buffers[ref]
-	return g.floats(b.Name, b.Slice(g.buffers), b.Shape...)
+	return g.floatConstant(b.Name, b.Slice(g.buffers), b.Shape...)
 }
 
 // floatConstant adds a constant of float32 values, unless one of that name exists, and returns its name. data is not copied, and so
 // must stay unchanged until the graph is written.
-func (g *graph) floats(name string, data []float32, dims ...int) string {
+func (g *graph) floatConstant(name string, data []float32, dims ...int) string {
 	if !g.hasConstant[name] {
 		g.hasConstant[name] = true
 		g.tensors = append(g.tensors, &onnx.TensorProto{Name: name, Dims: int64s(dims), DataType: int32(onnx.TensorProto_FLOAT), FloatData: data})
@@ -90,7 +90,7 @@ func (g *graph) floats(name string, data []float32, dims ...int) string {
 
 // intConstant adds a vector of integers as a constant, and returns its name. Unlike floatConstant, it does not look for one of that
 // name, so the name must be new.
-func (g *graph) ints(name string, data ...int) string {
+func (g *graph) intConstant(name string, data ...int) string {
 	g.tensors = append(g.tensors, &onnx.TensorProto{Name: name, Dims: []int64{int64(len(data))}, DataType: int32(onnx.TensorProto_INT64), Int64Data: int64s(data)})
 	return name
 }
@@ -120,8 +120,8 @@ func (g *graph) write(w io.Writer, metadata map[string]string) error {
 	for _, key := range slices.Sorted(maps.Keys(metadata)) {
 		file.MetadataProps = append(file.MetadataProps, &onnx.StringStringEntryProto{Key: key, Value: metadata[key]})
 	}
-	if size := proto.Size(file); size > maxProto {
-		return fmt.Errorf("the model has %d bytes; an ONNX file holds at most %d: use safetensors", size, maxProto)
+	if size := proto.Size(file); size > maxProtoBytes {
+		return fmt.Errorf("the model has %d bytes; an ONNX file holds at most %d: use safetensors", size, maxProtoBytes)
 	}
 	b, err := proto.Marshal(file)
 	if err != nil {

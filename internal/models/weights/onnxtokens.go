@@ -11,7 +11,7 @@ import (
 // returns the name of its output. An argument called name names the new nodes, and "" gives a node a numbered name. from is the name
 // of an input, and a value is such a name with the shape of one row.
 //
-// g.node takes the operation, the node's name, its inputs and its attributes (intOf, intsOf). g.param, g.ints and g.floats add
+// g.node takes the operation, the node's name, its inputs and its attributes (intAttribute, intsAttribute). g.param, g.ints and g.floats add
 // constants; floats takes a name, the values and their shape, and reuses a constant that has the name already.
 //
 // Tokens flow as N x tokens x channels, as everywhere in ONNX: layer norms and products are over the last axis. In a value's shape,
@@ -19,17 +19,17 @@ import (
 
 // slice takes [lo, hi) of an axis.
 func (g *graph) slice(name, from string, axis, lo, hi int) string {
-	return g.node("Slice", name, []string{from, g.ints(name+".lo", lo), g.ints(name+".hi", hi), g.ints(name+".axis", axis)})
+	return g.node("Slice", name, []string{from, g.intConstant(name+".lo", lo), g.intConstant(name+".hi", hi), g.intConstant(name+".axis", axis)})
 }
 
 // reshape gives a value another shape; an extent of 0 keeps the input's extent.
 func (g *graph) reshape(name, from string, shape ...int) string {
-	return g.node("Reshape", name, []string{from, g.ints(name+".shape", shape...)})
+	return g.node("Reshape", name, []string{from, g.intConstant(name+".shape", shape...)})
 }
 
 // transpose permutes the axes: axis i of the result is axis order[i] of the input.
 func (g *graph) transpose(name, from string, order ...int) string {
-	return g.node("Transpose", name, []string{from}, intsOf("perm", order...))
+	return g.node("Transpose", name, []string{from}, intsAttribute("perm", order...))
 }
 
 // tokens turns a feature map into tokens. It pads the patches in front for the class token and the registers, and then adds
@@ -54,13 +54,13 @@ func (g *graph) tokens(l *model.Tokens, v value) string {
 	if l.Position != model.None {
 		tableParts = append(tableParts, g.slice("tokens.rest", g.param(l.Position), 1, classTokens, classTokens+patches))
 	} else { // Without position embeddings, zeros are added to the patches.
-		tableParts = append(tableParts, g.floats("tokens.nowhere", make([]float32, patches*l.Channels), 1, patches, l.Channels))
+		tableParts = append(tableParts, g.floatConstant("tokens.nowhere", make([]float32, patches*l.Channels), 1, patches, l.Channels))
 	}
-	table := g.node("Concat", "tokens.table", tableParts, intOf("axis", 1))
+	table := g.node("Concat", "tokens.table", tableParts, intAttribute("axis", 1))
 	// The map N x channels x H x W becomes N x channels x patches, and then N x patches x channels.
 	x := g.transpose("tokens.turn", g.reshape("tokens.row", v.name, 0, l.Channels, patches), 0, 2, 1)
 	// Pad takes the padding before each of the three axes, and then that after each.
-	x = g.node("Pad", "tokens.room", []string{x, g.ints("tokens.pads", 0, prefixTokens, 0, 0, 0, 0)})
+	x = g.node("Pad", "tokens.room", []string{x, g.intConstant("tokens.pads", 0, prefixTokens, 0, 0, 0, 0)})
 	return g.node("Add", "tokens", []string{x, table})
 }
 
@@ -77,13 +77,13 @@ func (g *graph) linearPerToken(l *model.Linear, v value) string {
 func (g *graph) gelu(l *model.GELU, v value) string {
 	// The approximation is x sigmoid(x (Slope + Cube x^2)). Slope is 0 for the exact GELU.
 	if l.Slope != 0 {
-		y := g.node("Mul", "", []string{g.node("Mul", "", []string{v.name, v.name}), g.floats("gelu.cube", []float32{float32(l.Cube)}, 1)})
-		y = g.node("Add", "", []string{y, g.floats("gelu.slope", []float32{float32(l.Slope)}, 1)})
+		y := g.node("Mul", "", []string{g.node("Mul", "", []string{v.name, v.name}), g.floatConstant("gelu.cube", []float32{float32(l.Cube)}, 1)})
+		y = g.node("Add", "", []string{y, g.floatConstant("gelu.slope", []float32{float32(l.Slope)}, 1)})
 		y = g.node("Sigmoid", "", []string{g.node("Mul", "", []string{y, v.name})})
 		return g.node("Mul", "", []string{y, v.name})
 	}
-	half := g.floats("half", []float32{0.5}, 1)
-	x := g.node("Mul", "", []string{v.name, g.floats("half_root", []float32{math.Sqrt2 / 2}, 1)})
+	half := g.floatConstant("half", []float32{0.5}, 1)
+	x := g.node("Mul", "", []string{v.name, g.floatConstant("half_root", []float32{math.Sqrt2 / 2}, 1)})
 	x = g.node("Mul", "", []string{g.node("Erf", "", []string{x}), half})
 	return g.node("Mul", "", []string{g.node("Add", "", []string{x, half}), v.name})
 }
@@ -105,7 +105,7 @@ func (g *graph) rotary(l *model.Rotary, v value) string {
 				values[i] = float32(f(angles[token-l.Skip][point]))
 			}
 		}
-		return g.floats(name, values, 1, tokens, 1, 1, points)
+		return g.floatConstant(name, values, 1, tokens, 1, 1, points)
 	}
 	cosine := table("rope.cosine", math.Cos, 1)
 	sine := table("rope.sine", math.Sin, 0)
@@ -119,10 +119,10 @@ func (g *graph) rotary(l *model.Rotary, v value) string {
 	weightedSum := func(factorOfA, factorOfB string) string {
 		return g.node("Add", "", []string{g.node("Mul", "", []string{a, factorOfA}), g.node("Mul", "", []string{b, factorOfB})})
 	}
-	rotated := g.node("Concat", l.Name+".turned", []string{weightedSum(cosine, negatedSine), weightedSum(sine, cosine)}, intOf("axis", halfAxis))
+	rotated := g.node("Concat", l.Name+".turned", []string{weightedSum(cosine, negatedSine), weightedSum(sine, cosine)}, intAttribute("axis", halfAxis))
 	// The heads of the values follow unchanged.
 	values := g.slice(l.Name+".values", x, headAxis, rotatedHeads, 3*l.Heads)
-	all := g.node("Concat", l.Name+".all", []string{rotated, values}, intOf("axis", headAxis))
+	all := g.node("Concat", l.Name+".all", []string{rotated, values}, intAttribute("axis", headAxis))
 	return g.reshape(l.Name, all, 0, tokens, v.shape.C)
 }
 
@@ -146,8 +146,8 @@ func (g *graph) heads(name string, v value, index, partCount, headCount int, ord
 // q and v must be in the order tokensByChannels, and k in the order channelsByTokens.
 func (g *graph) attend(name, q, k, v string, size int) string {
 	scores := g.node("MatMul", name+".products", []string{q, k})
-	scores = g.node("Mul", name+".scores", []string{scores, g.floats(name+".root", []float32{float32(1 / math.Sqrt(float64(size)))}, 1)})
-	weights := g.node("Softmax", name+".weights", []string{scores}, intOf("axis", -1))
+	scores = g.node("Mul", name+".scores", []string{scores, g.floatConstant(name+".root", []float32{float32(1 / math.Sqrt(float64(size)))}, 1)})
+	weights := g.node("Softmax", name+".weights", []string{scores}, intAttribute("axis", -1))
 	return g.transpose(name+".tokens", g.node("MatMul", name, []string{weights, v}), 0, 2, 1, 3)
 }
 
@@ -194,10 +194,10 @@ func (g *graph) poolTokens(l *model.PoolTokens, v value) string {
 	}
 	if l.Mean { // The patches follow the first Skip tokens.
 		patches := g.slice(name+".patches", v.name, 1, l.Skip, v.shape.H*v.shape.W)
-		parts = append(parts, g.node("ReduceMean", name+".mean", []string{patches}, intsOf("axes", 1), intOf("keepdims", 0)))
+		parts = append(parts, g.node("ReduceMean", name+".mean", []string{patches}, intsAttribute("axes", 1), intAttribute("keepdims", 0)))
 	}
 	if len(parts) == 1 {
 		return parts[0]
 	}
-	return g.node("Concat", name, parts, intOf("axis", 1))
+	return g.node("Concat", name, parts, intAttribute("axis", 1))
 }

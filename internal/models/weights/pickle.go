@@ -55,7 +55,7 @@ func unpickle(r byteReader, persistent func(id any) (any, error)) (value any, er
 	}()
 	m := machine{r: r, left: maxPickle, memo: map[int]any{}, persistent: persistent}
 	for range maxInstructions {
-		code := m.bytes(1)[0]
+		code := m.readBytes(1)[0]
 		// STOP ends the pickle.
 		if code == '.' {
 			return m.pop(), nil
@@ -72,43 +72,43 @@ func unpickle(r byteReader, persistent func(id any) (any, error)) (value any, er
 func (m *machine) run(code byte) (err error) {
 	switch code {
 	case 0x80: // PROTO, whose version is skipped
-		m.bytes(1)
+		m.readBytes(1)
 	case 0x95: // FRAME, whose length matters only to readers that buffer
-		m.bytes(8)
+		m.readBytes(8)
 	case 'N': // NONE
 		m.push(nil)
 	case 'G': // BINFLOAT, whose value is skipped
-		m.bytes(8)
+		m.readBytes(8)
 		m.push(nil)
 	case 0x88, 0x89: // NEWTRUE, NEWFALSE
 		m.push(code == 0x88)
 	case 'K': // BININT1
-		m.push(m.number(1))
+		m.push(m.readUnsigned(1))
 	case 'M': // BININT2
-		m.push(m.number(2))
+		m.push(m.readUnsigned(2))
 	case 'J': // BININT, which is signed
-		m.push(int(int32(m.number(4))))
+		m.push(int(int32(m.readUnsigned(4))))
 	case 0x8a: // LONG1: one byte of length, and then the integer. The strings below have their length first too.
-		m.push(long(m.bytes(m.number(1))))
+		m.push(decodeLong(m.readBytes(m.readUnsigned(1))))
 	case 'U', 'C', 0x8c: // SHORT_BINSTRING, SHORT_BINBYTES, SHORT_BINUNICODE
-		m.push(string(m.bytes(m.number(1))))
+		m.push(string(m.readBytes(m.readUnsigned(1))))
 	case 'T', 'B', 'X': // BINSTRING, BINBYTES, BINUNICODE
-		m.push(string(m.bytes(m.number(4))))
+		m.push(string(m.readBytes(m.readUnsigned(4))))
 	case 'c': // GLOBAL: a line with the module, and a line with the name
-		m.push(class(m.line() + "." + m.line()))
+		m.push(class(m.readLine() + "." + m.readLine()))
 	case 0x93: // STACK_GLOBAL: the module and the name are on the stack
 		name := m.pop().(string)
 		m.push(class(m.pop().(string) + "." + name))
 	case 'q': // BINPUT stores the top of the stack in the memo, as do the next two
-		m.memo[m.number(1)] = m.top()
+		m.memo[m.readUnsigned(1)] = m.top()
 	case 'r': // LONG_BINPUT
-		m.memo[m.number(4)] = m.top()
+		m.memo[m.readUnsigned(4)] = m.top()
 	case 0x94: // MEMOIZE
 		m.memo[len(m.memo)] = m.top()
 	case 'h': // BINGET pushes a value of the memo, or nil if there is none
-		m.push(m.memo[m.number(1)])
+		m.push(m.memo[m.readUnsigned(1)])
 	case 'j': // LONG_BINGET
-		m.push(m.memo[m.number(4)])
+		m.push(m.memo[m.readUnsigned(4)])
 	default:
 		return m.build(code)
 	}
@@ -123,19 +123,19 @@ func (m *machine) build(code byte) error {
 	case ']', ')', 0x8f: // EMPTY_LIST, EMPTY_TUPLE, EMPTY_SET
 		m.push(&list{})
 	case 't', 0x91: // TUPLE, FROZENSET
-		m.push(&list{m.marked()})
+		m.push(&list{m.takeSinceMark()})
 	case 0x85, 0x86, 0x87: // TUPLE1, TUPLE2, TUPLE3
 		m.push(&list{m.take(int(code-0x85) + 1)})
 	case 'a': // APPEND
-		m.add(m.take(1))
+		m.appendToList(m.take(1))
 	case 'e', 0x90: // APPENDS, ADDITEMS
-		m.add(m.marked())
+		m.appendToList(m.takeSinceMark())
 	case '}': // EMPTY_DICT
 		m.push(&dict{})
 	case 's': // SETITEM
-		m.set(m.take(2))
+		m.setInDict(m.take(2))
 	case 'u': // SETITEMS
-		m.set(m.marked())
+		m.setInDict(m.takeSinceMark())
 	case 'b': // BUILD sets an object's state, which no tensor needs
 		m.pop()
 	case 'Q': // BINPERSID replaces a persistent ID by what it refers to
@@ -169,7 +169,7 @@ func (m *machine) take(n int) []any {
 }
 
 // takeSinceMark is like take, for the values since the last mark. It closes that mark.
-func (m *machine) marked() []any {
+func (m *machine) takeSinceMark() []any {
 	last := len(m.marks) - 1
 	values := m.take(len(m.stack) - m.marks[last])
 	m.marks = m.marks[:last]
@@ -177,14 +177,14 @@ func (m *machine) marked() []any {
 }
 
 // appendToList appends values to the list on top of the stack. It ignores other objects, such as subclasses of list.
-func (m *machine) add(values []any) {
+func (m *machine) appendToList(values []any) {
 	if l, ok := m.top().(*list); ok {
 		l.items = append(l.items, values...)
 	}
 }
 
 // setInDict adds keys and values, which alternate in pairs, to the dict on top of the stack. It ignores other objects.
-func (m *machine) set(pairs []any) {
+func (m *machine) setInDict(pairs []any) {
 	if d, ok := m.top().(*dict); ok {
 		for i := 0; i < len(pairs); i += 2 {
 			d.keys, d.values = append(d.keys, pairs[i]), append(d.values, pairs[i+1])
@@ -193,7 +193,7 @@ func (m *machine) set(pairs []any) {
 }
 
 // readBytes reads n bytes of the pickle. It checks the limit first, so that a false length allocates nothing.
-func (m *machine) bytes(n int) []byte {
+func (m *machine) readBytes(n int) []byte {
 	m.left -= n
 	if m.left < 0 {
 		panic(fmt.Sprintf("it is longer than %d bytes", maxPickle))
@@ -206,23 +206,23 @@ func (m *machine) bytes(n int) []byte {
 }
 
 // readUnsigned reads an unsigned little-endian integer of width bytes, at most 8.
-func (m *machine) number(width int) int {
+func (m *machine) readUnsigned(width int) int {
 	var b [8]byte
-	copy(b[:], m.bytes(width))
+	copy(b[:], m.readBytes(width))
 	return int(binary.LittleEndian.Uint64(b[:]))
 }
 
 // readLine reads a text up to a newline.
-func (m *machine) line() string {
+func (m *machine) readLine() string {
 	var text []byte
-	for c := m.bytes(1)[0]; c != '\n'; c = m.bytes(1)[0] {
+	for c := m.readBytes(1)[0]; c != '\n'; c = m.readBytes(1)[0] {
 		text = append(text, c)
 	}
 	return string(text)
 }
 
 // decodeLong decodes a signed little-endian integer. It returns an int, or the bytes as a string if there are more than 8.
-func long(b []byte) any {
+func decodeLong(b []byte) any {
 	if len(b) > 8 {
 		return string(b)
 	}

@@ -87,7 +87,7 @@ func imageEncoder(tensors []checkpoint.Tensor) []checkpoint.Tensor {
 // adaptTransformer gives tensors of a vision transformer the names and shapes of the network: queries, keys and values become one
 // tensor, and positions are resized to the network's patches. The names may keep a wrapper's prefix, so they are matched by their ends
 // or middles. The tensors of other kinds pass unchecked.
-func transformer(network *model.Network, tensors []checkpoint.Tensor) ([]checkpoint.Tensor, error) {
+func adaptTransformer(network *model.Network, tensors []checkpoint.Tensor) ([]checkpoint.Tensor, error) {
 	params := map[string]model.Param{}
 	for _, p := range network.Params {
 		params[p.Name] = p
@@ -120,7 +120,7 @@ func transformer(network *model.Network, tensors []checkpoint.Tensor) ([]checkpo
 			continue
 		// SigLIP's attention pooling has one tensor where the network has two.
 		case strings.Contains(t.Name, "head.attention.in_proj_"):
-			out = append(out, poolingQuery(t)...)
+			out = append(out, splitPoolingProjection(t)...)
 			continue
 		// timm stores CLIP's projection as a classifier, with a bias of 0. A classifier that has the projection's shape is taken for
 		// it.
@@ -159,7 +159,7 @@ var qkvBias = regexp.MustCompile(`\.attn\.((q|k|v|qkv)\.bias|[qv]_bias|qkv\.bias
 
 // splitPoolingProjection splits the joint query, key and value projection of SigLIP's attention pooling into timm's tensors q and kv.
 // A tensor that cannot be cut into thirds is returned unchanged.
-func poolingQuery(t checkpoint.Tensor) []checkpoint.Tensor {
+func splitPoolingProjection(t checkpoint.Tensor) []checkpoint.Tensor {
 	prefix, weightOrBias, _ := strings.Cut(t.Name, "head.attention.in_proj_")
 	if len(t.Shape) == 0 || t.Shape[0]%3 != 0 {
 		return []checkpoint.Tensor{t}
@@ -188,16 +188,16 @@ func resizePositions(t checkpoint.Tensor, shape []int, hasClassToken bool, grid 
 		classPosition = make([]float32, channels)
 	}
 	// If the number of positions is no square, the first one is the class token's.
-	if side(patches) == 0 && hasClassToken {
+	if squareSide(patches) == 0 && hasClassToken {
 		patches--
 		classPosition, data = data[:channels], data[channels:]
 	}
-	storedSide := side(patches)
+	storedSide := squareSide(patches)
 	if storedSide == 0 {
 		return t
 	}
 	if storedSide != grid.H || storedSide != grid.W {
-		data = resizeGrid(data, channels, antialiased(storedSide, grid.H), antialiased(storedSide, grid.W))
+		data = resizeGrid(data, channels, antialiasedBicubic(storedSide, grid.H), antialiasedBicubic(storedSide, grid.W))
 	}
 	return checkpoint.Tensor{Name: t.Name, Shape: shape, Data: slices.Concat(classPosition, data)}
 }
@@ -215,7 +215,7 @@ func patchGrid(network *model.Network) model.Shape {
 }
 
 // squareSide is the square root of n, or 0 if that is no whole number.
-func side(n int) int {
+func squareSide(n int) int {
 	s := int(math.Round(math.Sqrt(float64(n))))
 	if s*s != n {
 		return 0
@@ -243,7 +243,7 @@ func PlainPositions(network *model.Network, tensors []checkpoint.Tensor) []check
 		if !strings.HasSuffix(t.Name, "pos_embed") || len(t.Shape) != 3 || t.Shape[2] != channels || len(t.Data) != t.Shape[1]*channels {
 			continue
 		}
-		storedSide := side(t.Shape[1] - classTokens)
+		storedSide := squareSide(t.Shape[1] - classTokens)
 		if storedSide == 0 || storedSide == grid.H && storedSide == grid.W {
 			continue
 		}
@@ -280,7 +280,7 @@ func plainBicubic(from, to int) [][]float64 {
 
 // antialiasedBicubic returns the weights of timm's antialiased bicubic filter, indexed by target and source position. from and to are
 // the numbers of source and of target positions. The weights of each target sum to 1.
-func antialiased(from, to int) [][]float64 {
+func antialiasedBicubic(from, to int) [][]float64 {
 	filter := make([][]float64, to)
 	scale := float64(from) / float64(to)
 	width := max(scale, 1) // If the grid shrinks, the kernel is widened by that factor, which is the antialiasing.

@@ -174,7 +174,7 @@ func TestPlainPositionsAreThoseOfTorch(t *testing.T) {
 		for i := range x {
 			x[i] = float32(7 * i * i % 11)
 		}
-		assert.InDeltaSlice(t, want, resizeGrid(x, 1, plainBicubic(from, side(len(want))), plainBicubic(from, side(len(want)))), 2e-5)
+		assert.InDeltaSlice(t, want, resizeGrid(x, 1, plainBicubic(from, squareSide(len(want))), plainBicubic(from, squareSide(len(want)))), 2e-5)
 	}
 	n, _, _ := network(t, model.Spec{Arch: "vit4", Side: 24, Dim: 4, Width: 8})
 	positions := checkpoint.Tensor{Name: "embeddings.position_embeddings", Shape: []int{1, 26, 8}, Data: make([]float32, 26*8)}

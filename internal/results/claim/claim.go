@@ -64,11 +64,11 @@ func (t *Taken) Error() string { return "the output folder is claimed by " + t.B
 // Claim is this process's claim on an output folder. A goroutine renews it until it is released or lost. A rival is a claim
 // whose holder may not share the folder with this one.
 type Claim struct {
-	folder   *Folder
-	shares   func(Holder) bool       // reports whether another holder may use the folder too
-	lifetime context.Context         // ends when the claim is released, or with a *Taken when it is lost
-	end      context.CancelCauseFunc // ends lifetime
-	renewer  sync.WaitGroup          // waits for the goroutine of renew
+	folder       *Folder
+	mayShareWith func(Holder) bool       // reports whether another holder may use the folder too
+	lifetime     context.Context         // ends when the claim is released, or with a *Taken when it is lost
+	end          context.CancelCauseFunc // ends lifetime
+	renewer      sync.WaitGroup          // waits for the goroutine of renew
 
 	// expiredRivals has the names of the granted claims that expired while this claim waited. If their holders return, they must give way.
 	expiredRivals  sync.Map
@@ -76,7 +76,7 @@ type Claim struct {
 	granted        atomic.Bool // Acquire has succeeded; unlike ownHolder.Granted, it is read without mu
 
 	mu        sync.Mutex // guards the fields below, and is held while the file is written; Name and Owner never change
-	me        Holder     // the content of this claim's file
+	ownHolder Holder     // the content of this claim's file
 	writtenAt time.Time  // when the last successful write began
 }
 
@@ -85,8 +85,8 @@ type Claim struct {
 func Acquire(ctx context.Context, folder *Folder, me Holder, shares func(Holder) bool) (*Claim, error) {
 	me.Name, me.Process = strings.ToLower(rand.Text()[:12]), thisProcess()
 	me.Host, _ = os.Hostname() // Only messages show the host, so an error does not matter.
-	c := &Claim{folder: folder, me: me, writtenAt: time.Now()}
-	c.shares = func(h Holder) bool { return h.Owner == me.Owner || shares != nil && shares(h) }
+	c := &Claim{folder: folder, ownHolder: me, writtenAt: time.Now()}
+	c.mayShareWith = func(h Holder) bool { return h.Owner == me.Owner || shares != nil && shares(h) }
 	if err := c.write(ctx); err != nil {
 		return nil, err
 	}
@@ -103,12 +103,12 @@ func Acquire(ctx context.Context, folder *Folder, me Holder, shares func(Holder)
 }
 
 // Name returns the claim's unique name.
-func (c *Claim) Name() string { return c.me.Name }
+func (c *Claim) Name() string { return c.ownHolder.Name }
 
 // Update changes what the claim says. If that cannot be written now, a later renewal does it.
 func (c *Claim) Update(change func(*Holder)) {
 	c.mu.Lock()
-	change(&c.me)
+	change(&c.ownHolder)
 	c.mu.Unlock()
 	_ = c.write(c.lifetime)
 }
@@ -127,7 +127,7 @@ func (c *Claim) Release() {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.lifetime), 2*time.Second)
 	defer cancel()
 	_, _ = NewObserver(c.folder).All(ctx) // removes the claims of killed processes
-	_ = c.folder.remove(ctx, c.me.Name)
+	_ = c.folder.remove(ctx, c.ownHolder.Name)
 }
 
 // Ended reports whether the claim was released or lost.
@@ -138,12 +138,12 @@ func (c *Claim) write(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	began := time.Now()
-	c.me.Renewed = began.UTC()
-	text, err := json.Marshal(c.me)
+	c.ownHolder.Renewed = began.UTC()
+	text, err := json.Marshal(c.ownHolder)
 	if err != nil {
 		return err
 	}
-	err = c.folder.write(ctx, c.me.Name, text)
+	err = c.folder.write(ctx, c.ownHolder.Name, text)
 	// After a long gap, such as a write that hung, others may have removed the claim as expired, and this write has restored it.
 	if time.Since(c.writtenAt) > c.folder.Expiry/2 {
 		c.mayHaveExpired.Store(true)
@@ -166,7 +166,7 @@ func (c *Claim) renew() {
 		case <-tick.C:
 		}
 		// If the claim's file is gone, another run may have taken the folder. That is checked before the write restores the file.
-		_, err := c.folder.read(c.lifetime, c.me.Name)
+		_, err := c.folder.read(c.lifetime, c.ownHolder.Name)
 		if errors.Is(err, fs.ErrNotExist) { // the claim has expired, or the folder was deleted
 			c.mayHaveExpired.Store(true)
 			c.lookForRivals(observer)
@@ -198,7 +198,7 @@ func (c *Claim) lookForRivals(observer *Observer) (isAlone bool) {
 	for _, other := range others {
 		// A claim that had expired before this one was granted is no rival: its holder has to give way.
 		_, givesWay := c.expiredRivals.Load(other.Name)
-		if givesWay || c.shares(other.Holder) {
+		if givesWay || c.mayShareWith(other.Holder) {
 			continue
 		}
 		if other.Granted {
@@ -219,12 +219,12 @@ func (c *Claim) contend(ctx context.Context) error {
 		}
 		undecidedRivals := 0
 		for _, other := range all {
-			if other.Name == c.me.Name || c.shares(other.Holder) {
+			if other.Name == c.ownHolder.Name || c.mayShareWith(other.Holder) {
 				continue
 			}
 			// Alive says that the rival's process runs on this machine, or was seen to renew its claim. Any other rival is waited for, until
 			// it proves alive, expires or gives way.
-			if other.Alive && (other.Granted || cmp.Less(other.Owner, c.me.Owner)) {
+			if other.Alive && (other.Granted || cmp.Less(other.Owner, c.ownHolder.Owner)) {
 				return &Taken{other.Holder}
 			}
 			// A granted rival comes here only if it is not known to be alive. The loop can succeed only after that claim is gone, so

@@ -41,9 +41,9 @@ func (w Writes) Has(some Writes) bool { return w&some != 0 }
 func (w Writes) Urgent() bool { return w.Has(^Log) }
 
 const (
-	logEvery   = 20 * time.Second       // interval between two batches that have only the step log
-	firstPause = 100 * time.Millisecond // pause after a failure; it doubles up to longestPause
-	lastPause  = 30 * time.Second
+	logEvery     = 20 * time.Second       // interval between two batches that have only the step log
+	firstPause   = 100 * time.Millisecond // pause after a failure; it doubles up to longestPause
+	longestPause = 30 * time.Second
 
 	mostDoublings = 10 // each yield doubles the patience of SeeksWriter, at most this many times
 )
@@ -181,7 +181,7 @@ func (b *Box) Deferred(now time.Time) {
 
 // Failed ends the batch in flight, which is due again after the returned pause.
 func (b *Box) Failed(now time.Time) time.Duration {
-	b.fail(b.batchAt, now)
+	b.recordFailure(b.batchAt, now)
 	b.failed |= b.inFlight
 	b.due |= b.inFlight
 	b.inFlight = 0
@@ -190,12 +190,12 @@ func (b *Box) Failed(now time.Time) time.Duration {
 
 // Faulted records a failure that does not end a batch, such as a disk that hangs, and returns the pause. Any batch stays in flight.
 func (b *Box) Faulted(now time.Time) time.Duration {
-	b.fail(now, now)
+	b.recordFailure(now, now)
 	return b.pause
 }
 
 // recordFailure records that an attempt which started at began has failed, and starts the next pause.
-func (b *Box) fail(began, now time.Time) {
+func (b *Box) recordFailure(began, now time.Time) {
 	// A new series of failures begins, for which earlier offers do not count.
 	if b.failed == 0 {
 		b.failingSince = now
@@ -208,7 +208,7 @@ func (b *Box) fail(began, now time.Time) {
 
 // backOff starts a pause that is twice as long as the last one, within firstPause and longestPause.
 func (b *Box) backOff(now time.Time) {
-	b.pause = min(max(2*b.pause, firstPause), lastPause)
+	b.pause = min(max(2*b.pause, firstPause), longestPause)
 	b.retryAt = now.Add(b.pause)
 }
 

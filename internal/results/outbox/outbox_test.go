@@ -59,7 +59,7 @@ func TestNoOrderOfEventsLosesAWrite(t *testing.T) {
 		func(w *world) { w.end(func() { w.Deferred(w.now) }) },
 		func(w *world) { w.end(w.Reopen) },
 		func(w *world) { w.Faulted(w.now) },
-		func(w *world) { w.now = w.now.Add(lastPause) },
+		func(w *world) { w.now = w.now.Add(longestPause) },
 	}
 	var explore func(w world, depth int)
 	explore = func(w world, depth int) {
@@ -70,7 +70,7 @@ func TestNoOrderOfEventsLosesAWrite(t *testing.T) {
 		}
 		for range 3 { // the batch in flight, the log alone, and the rest
 			w.store()
-			w.now = w.now.Add(lastPause)
+			w.now = w.now.Add(longestPause)
 			w.begin(t, true)
 		}
 		if w.owed != 0 || w.Unstored() != 0 || w.Failing() {

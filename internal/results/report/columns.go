@@ -41,24 +41,24 @@ func (c cell) String() string {
 
 // column has a cell for each row of a table.
 type column struct {
-	title    string
-	terminal string // replaces title on a terminal, unless empty
-	csv      string // replaces title in table.csv, unless empty
-	in       form   // the outputs that show the column
-	isText   bool   // The cells are words, not numbers.
-	isMean   bool   // The cells can have deviations.
+	title         string
+	terminalTitle string // replaces title on a terminal, unless empty
+	csvTitle      string // replaces title in table.csv, unless empty
+	in            form   // the outputs that show the column
+	isText        bool   // The cells are words, not numbers.
+	isMean        bool   // The cells can have deviations.
 	// rankingImages names the images (test, validation or training) of a column with a Recall@1 that can choose the best row. If they
 	// have chosen it, LaTeX sets that row's cell in bold. It is empty for other columns.
-	ranks  string
-	always bool                   // The column is shown even if all cells are empty.
-	of     func(r *tableRow) cell // returns the cell of a row
+	rankingImages string
+	always        bool                   // The column is shown even if all cells are empty.
+	cellOfRow     func(r *tableRow) cell // returns the cell of a row
 }
 
 // columns returns the columns of one output, without the empty ones.
 func (t *Table) columns(in form) []column {
 	all := slices.Concat(t.nameColumns(), t.methodColumns(), t.scoreColumns(), t.differenceColumns(), t.selectionColumns())
 	return slices.DeleteFunc(all, func(c column) bool {
-		hasValue := func(r *tableRow) bool { return c.of(r).value != "" }
+		hasValue := func(r *tableRow) bool { return c.cellOfRow(r).value != "" }
 		shown := c.in&in != 0 && (c.always || t.anyRow(hasValue))
 		return !shown
 	})
@@ -70,7 +70,7 @@ func (t *Table) cells(columns []column) [][]string {
 	for _, c := range columns {
 		cells[0] = append(cells[0], c.title)
 		for i := range t.Rows {
-			cells[1+i] = append(cells[1+i], c.of(&t.Rows[i]).String())
+			cells[1+i] = append(cells[1+i], c.cellOfRow(&t.Rows[i]).String())
 		}
 	}
 	return cells
@@ -85,20 +85,20 @@ func (t *Table) anyRow(meets func(r *tableRow) bool) bool {
 }
 
 // scoredImages names the images that the scores are measured on, or will be once a run has finished.
-func (t *Table) images() string { return cmp.Or(t.DeliveredScoresOf, onTest) }
+func (t *Table) scoredImages() string { return cmp.Or(t.DeliveredScoresOf, onTest) }
 
 // nameColumns returns the columns of a row's name, and of its number of runs.
 func (t *Table) nameColumns() []column {
-	runs := column{title: "runs", in: inText, of: func(r *tableRow) cell { return cell{value: fmt.Sprintf("%d of %d", r.Finished, len(r.Runs))} }}
-	seeds := column{title: "seeds", in: inCSV, of: func(r *tableRow) cell { return cell{value: strconv.Itoa(r.scores().Runs)} }}
+	runs := column{title: "runs", in: inText, cellOfRow: func(r *tableRow) cell { return cell{value: fmt.Sprintf("%d of %d", r.Finished, len(r.Runs))} }}
+	seeds := column{title: "seeds", in: inCSV, cellOfRow: func(r *tableRow) cell { return cell{value: strconv.Itoa(r.scores().Runs)} }}
 	// A number of seeds that all rows share is in the LaTeX caption. Otherwise it needs a column there.
 	if t.commonSeeds() == 0 {
 		seeds.in |= inLaTeX
 	}
 	// The heading above the names is the table's corner, and so says what the numbers are.
 	name := column{
-		title: t.images() + " images, in %", csv: "name", in: everywhere, isText: true, always: true,
-		of: func(r *tableRow) cell { return cell{value: r.Name} },
+		title: t.scoredImages() + " images, in %", csvTitle: "name", in: everywhere, isText: true, always: true,
+		cellOfRow: func(r *tableRow) cell { return cell{value: r.Name} },
 	}
 	return []column{name, runs, seeds}
 }
@@ -120,7 +120,7 @@ func (r *tableRow) scores() *delivered { return cmp.Or(r.Delivered, new(delivere
 // scoreColumn returns a column of a score's means over seeds, on the images of the table. pick selects the score, and may
 // return nil.
 func (t *Table) scoreColumn(title string, in form, pick func(*delivered) *figure) column {
-	return column{title: title, csv: t.images() + " " + title, in: in, isMean: true, of: func(r *tableRow) cell { return pick(r.scores()).cell() }}
+	return column{title: title, csvTitle: t.scoredImages() + " " + title, in: in, isMean: true, cellOfRow: func(r *tableRow) cell { return pick(r.scores()).cell() }}
 }
 
 // scoreColumns returns the columns of the recalls, mAP, MAP@R and the validation score.
@@ -142,12 +142,12 @@ func (t *Table) scoreColumns() []column {
 	mapAtR.always = true
 	all = append(all, t.scoreColumn("mAP", withRoom, func(d *delivered) *figure { return d.MAP }), mapAtR)
 	// If the table's own scores are of the validation images, a further validation column would repeat them.
-	if t.images() == onValidation {
+	if t.scoredImages() == onValidation {
 		return all
 	}
 	return append(all, column{
-		title: "validation R@1", terminal: "val. R@1", in: everywhere, isMean: true, ranks: onValidation,
-		of: func(r *tableRow) cell { return r.scores().ValidationRecallAt1.cell() },
+		title: "validation R@1", terminalTitle: "val. R@1", in: everywhere, isMean: true, rankingImages: onValidation,
+		cellOfRow: func(r *tableRow) cell { return r.scores().ValidationRecallAt1.cell() },
 	})
 }
 
@@ -157,10 +157,10 @@ func (t *Table) recallAt1Columns(errorOutputs form) []column {
 	both := t.recallColumns(1, everywhere)
 	measured, published := both[0], both[1]
 	measured.always = true
-	measured.ranks = t.images()
-	measured.terminal = "Recall@1"
-	published.terminal = "paper"
-	standardError := column{title: "SE(R@1)", terminal: "SE", csv: measured.csv + " SE", in: inCSV, of: func(r *tableRow) cell {
+	measured.rankingImages = t.scoredImages()
+	measured.terminalTitle = "Recall@1"
+	published.terminalTitle = "paper"
+	standardError := column{title: "SE(R@1)", terminalTitle: "SE", csvTitle: measured.csvTitle + " SE", in: inCSV, cellOfRow: func(r *tableRow) cell {
 		if r.Delivered == nil {
 			return cell{}
 		}
@@ -170,10 +170,10 @@ func (t *Table) recallAt1Columns(errorOutputs form) []column {
 	if t.hasSingleRuns() {
 		standardError.in = errorOutputs &^ inLaTeX
 	}
-	gap := column{title: "R@1 − published", csv: "R@1 minus published", in: inText | inCSV, of: func(r *tableRow) cell {
+	gap := column{title: "R@1 − published", csvTitle: "R@1 minus published", in: inText | inCSV, cellOfRow: func(r *tableRow) cell {
 		paper := r.published(1)
 		// A published recall is a test score, so it is compared only with one. Points subtracts the first score from the second.
-		if paper == nil || r.Delivered == nil || t.images() != onTest {
+		if paper == nil || r.Delivered == nil || t.scoredImages() != onTest {
 			return cell{}
 		}
 		return cell{value: signed(scoring.Points(paper.Value, r.Delivered.recallAt1().Mean))}
@@ -191,7 +191,7 @@ func (t *Table) recallColumns(k int, in form) []column {
 	title := fmt.Sprint("R@", k)
 	return []column{
 		t.scoreColumn(title, in, func(d *delivered) *figure { return recallAt(d.Recall, k) }),
-		{title: "published " + title, in: in, of: func(r *tableRow) cell { return r.published(k).cell() }},
+		{title: "published " + title, in: in, cellOfRow: func(r *tableRow) cell { return r.published(k).cell() }},
 	}
 }
 
@@ -246,13 +246,13 @@ func (t *Table) differenceColumns() []column {
 	recall := pair("R@1", everywhere, func(r *tableRow) *scoring.Comparison { return r.Comparison })
 	// A terminal has shorter titles for these two columns.
 	difference, standardError := &recall[0], &recall[1]
-	standardError.terminal = "SE(Δ)"
+	standardError.terminalTitle = "SE(Δ)"
 	if t.hasGains() {
-		difference.terminal = "gain"
-		standardError.terminal = "SE"
+		difference.terminalTitle = "gain"
+		standardError.terminalTitle = "SE"
 	}
 	// This column of table.csv names the row from which the difference is taken.
-	base := column{title: "delta from", in: inCSV, isText: true, of: func(r *tableRow) cell {
+	base := column{title: "delta from", in: inCSV, isText: true, cellOfRow: func(r *tableRow) cell {
 		return cell{value: cmp.Or(r.shownComparison(), new(scoring.Comparison)).Baseline.Name}
 	}}
 	mapAtR := pair("MAP@R", inText|inCSV, func(r *tableRow) *scoring.Comparison { return r.scores().MAPAtRComparison })
@@ -263,11 +263,11 @@ func (t *Table) differenceColumns() []column {
 // differencePair returns the columns of a difference and of its standard error.
 func differencePair(title, csv string, in form, cells func(*tableRow) (difference, standardError cell)) []column {
 	return []column{
-		{title: title, csv: csv, in: in, of: func(r *tableRow) cell {
+		{title: title, csvTitle: csv, in: in, cellOfRow: func(r *tableRow) cell {
 			difference, _ := cells(r)
 			return difference
 		}},
-		{title: "SE(" + title + ")", csv: csv + " SE", in: in, of: func(r *tableRow) cell {
+		{title: "SE(" + title + ")", csvTitle: csv + " SE", in: in, cellOfRow: func(r *tableRow) cell {
 			_, standardError := cells(r)
 			return standardError
 		}},
@@ -296,7 +296,7 @@ func (t *Table) selectionColumns() []column {
 		}
 		return cell{value: "0"}
 	}
-	return []column{{title: "checkpoint", in: inCSV, isText: true, always: true, of: checkpointCell}, {title: "best row", in: inCSV, of: bestCell}}
+	return []column{{title: "checkpoint", in: inCSV, isText: true, always: true, cellOfRow: checkpointCell}, {title: "best row", in: inCSV, cellOfRow: bestCell}}
 }
 
 // cell writes a figure in percent. f may be nil.

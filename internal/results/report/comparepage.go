@@ -30,7 +30,7 @@ func (t *Table) WritePage(path string, runs []Ran) error {
 		return err
 	}
 	content := comparisonPage{
-		Verdict: t.Result, Heading: fmt.Sprint(usertext.Capital(t.images()), " scores"), Caption: t.Caption(),
+		Verdict: t.Result, Heading: fmt.Sprint(usertext.Capital(t.scoredImages()), " scores"), Caption: t.Caption(),
 		Scores: watch.NewTable(t.Cells()), Notes: t.Notes(), Page: page,
 	}
 	content.Scores.Marked = slices.IndexFunc(t.Rows, func(r tableRow) bool { return r.Best }) // -1 marks no row.

@@ -72,10 +72,10 @@ func (t *Table) methodColumns() []column {
 		}
 	}
 	return []column{
-		{title: "backbone", in: inFiles, isText: true, of: cellOf(func(m *method) string { return m.Backbone })},
-		{title: "dimensions", in: inFiles, of: cellOf(func(m *method) string { return fmt.Sprint(m.Dimensions) })},
-		{title: "image size", in: inText | inCSV, isText: true, of: cellOf((*method).size)},
-		{title: "settings", in: inText | inCSV, isText: true, of: cellOf(func(m *method) string { return m.Settings })},
+		{title: "backbone", in: inFiles, isText: true, cellOfRow: cellOf(func(m *method) string { return m.Backbone })},
+		{title: "dimensions", in: inFiles, cellOfRow: cellOf(func(m *method) string { return fmt.Sprint(m.Dimensions) })},
+		{title: "image size", in: inText | inCSV, isText: true, cellOfRow: cellOf((*method).size)},
+		{title: "settings", in: inText | inCSV, isText: true, cellOfRow: cellOf(func(m *method) string { return m.Settings })},
 	}
 }
 

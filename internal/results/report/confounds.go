@@ -24,14 +24,14 @@ type confound struct {
 	value func(r *recipe.Recipe) string // returns "" if the setting does not apply to the recipe
 
 	// indirectKeys, if not nil, returns further keys whose variation explains that the setting differs between two recipes.
-	follows func(a, b *recipe.Recipe) []string
+	indirectKeys func(a, b *recipe.Recipe) []string
 }
 
 // confounds lists all confounds, in the order in which messages name them.
 func confounds() []confound {
 	return []confound{
 		{name: "batch norm", keys: []string{"model.batchnorm"}, value: batchNorm},
-		{name: "spread classes", keys: []string{"batch.spread"}, value: spreadClasses, follows: keysThatRuleOutSpreading},
+		{name: "spread classes", keys: []string{"batch.spread"}, value: spreadClasses, indirectKeys: keysThatRuleOutSpreading},
 		{name: "shards", keys: []string{"batch.shards", "batch.micro"}, value: func(r *recipe.Recipe) string { return strconv.Itoa(r.Batch.Shards) }},
 		{name: "groups of negatives", keys: []string{"loss.group_classes"}, value: groupsOfNegatives},
 	}
@@ -98,8 +98,8 @@ func mismatchOf(base, row *Row) mismatch {
 	keptKeys := slices.DeleteFunc(slices.Concat(base.Kept, row.Kept), isVaried)
 	for _, c := range confounds() {
 		keys := c.keys
-		if c.follows != nil {
-			keys = slices.Concat(keys, c.follows(a, b))
+		if c.indirectKeys != nil {
+			keys = slices.Concat(keys, c.indirectKeys(a, b))
 		}
 		baseValue, rowValue := c.value(a), c.value(b)
 		appliesToBoth := baseValue != "" && rowValue != ""
@@ -177,7 +177,7 @@ func Confounds(rows []*Row) []string {
 	rowsWith := map[string][]string{} // for each text, the names of the rows that have it
 	mismatchedRows := 0
 	for _, row := range rows {
-		mismatches := mismatchesOf(row, firstOf(rows)) // firstOf passes over rows whose runs have all failed.
+		mismatches := mismatchesOf(row, referenceRow(rows)) // referenceRow passes over rows whose runs have all failed.
 		if len(mismatches) > 0 {
 			mismatchedRows++
 		}

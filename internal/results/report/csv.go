@@ -15,13 +15,13 @@ func (t *Table) csv() ([]byte, error) {
 		if c.isText {
 			names = append(names, len(rows[0]))
 		}
-		title := cmp.Or(c.csv, c.title)
+		title := cmp.Or(c.csvTitle, c.title)
 		rows[0] = append(rows[0], title)
 		if c.isMean {
 			rows[0] = append(rows[0], title+" std")
 		}
 		for i := range t.Rows {
-			cell := c.of(&t.Rows[i])
+			cell := c.cellOfRow(&t.Rows[i])
 			text := strings.TrimPrefix(cell.value, "+")
 			if c.isText {
 				text = usertext.Line(cell.value)

@@ -29,7 +29,7 @@ type delivered struct {
 
 // deliveredScores returns the scores of the model that a run delivers, and names the images that they were measured on. It prefers
 // the test scores to the run's own evaluations. e is nil if the run has no such scores.
-func (r *Run) delivered() (images string, e *scoring.Evaluation) {
+func (r *Run) deliveredScores() (images string, e *scoring.Evaluation) {
 	if r.State != Finished {
 		return "", nil
 	}
@@ -69,7 +69,7 @@ func validationOfHead(head *scoring.Candidate) *scoring.Evaluation {
 // scoredOn returns the runs whose delivered models have scores on a kind of images.
 func scoredOn(images string, runs []*Run) []*Run {
 	return slices.DeleteFunc(slices.Clone(runs), func(r *Run) bool {
-		measuredOn, e := r.delivered()
+		measuredOn, e := r.deliveredScores()
 		return e == nil || measuredOn != images
 	})
 }
@@ -85,7 +85,7 @@ func deliveredImages(rows ...*Row) string {
 }
 
 // averageDelivered averages the scores of runs that scoredOn has returned. It returns nil if there are no runs.
-func deliveredBy(runs []*Run) *delivered {
+func averageDelivered(runs []*Run) *delivered {
 	if len(runs) == 0 {
 		return nil
 	}
@@ -95,7 +95,7 @@ func deliveredBy(runs []*Run) *delivered {
 	var mapAtRValues, mapValues, validationRecalls []float64
 	var ks []int // the K of every Recall@K of every run
 	for _, r := range runs {
-		_, e := r.delivered()
+		_, e := r.deliveredScores()
 		runMetrics = append(runMetrics, e.Metrics)
 		mapAtRValues = append(mapAtRValues, e.Metrics.MAPAtR)
 		if e.Metrics.MAP > 0 { // An mAP of 0 counts as not measured.
@@ -134,7 +134,7 @@ func (d *delivered) recallAt1() *figure { return cmp.Or(recallAt(d.Recall, 1), n
 
 // deliveredQueries returns the per-query scores of the model that a run delivers, or nil if its folder has none.
 func (r *Run) deliveredQueries() *scoring.Queries {
-	_, e := r.delivered()
+	_, e := r.deliveredScores()
 	return rundir.FindQueries(r.Out, e)
 }
 
@@ -152,7 +152,7 @@ func compareRows(base, row *Row) (result contest) {
 		if bothScored := len(scoredOn(images, pair[:])) == len(pair); !bothScored {
 			continue
 		}
-		if searchesDiffer(pair[0], pair[1]) {
+		if retrievalsDiffer(pair[0], pair[1]) {
 			return result
 		}
 		baseRuns = append(baseRuns, pair[0])
@@ -163,11 +163,11 @@ func compareRows(base, row *Row) (result contest) {
 	if pairedQueries == nil {
 		baseRuns = scoredOn(images, base.Runs)
 		rowRuns = scoredOn(images, row.Runs)
-		if len(baseRuns) == 0 || len(rowRuns) == 0 || anySearchesDiffer(baseRuns, rowRuns) {
+		if len(baseRuns) == 0 || len(rowRuns) == 0 || anyRetrievalsDiffer(baseRuns, rowRuns) {
 			return result
 		}
 	}
-	baseMeans, rowMeans := deliveredBy(baseRuns), deliveredBy(rowRuns)
+	baseMeans, rowMeans := averageDelivered(baseRuns), averageDelivered(rowRuns)
 	// These are the standard errors of the paired differences. Both are nil unless the runs can be paired query by query.
 	recallError, mapError := scoring.Paired(pairedQueries).Errors()
 	// Compare judges the difference by the paired error. Without one, it takes the two scores as independent.
@@ -182,24 +182,24 @@ func compareRows(base, row *Row) (result contest) {
 
 // mapContender returns the mean MAP@R of scored runs, with the standard error over the queries of the first run.
 func mapContender(name string, runs []*Run) scoring.Contender {
-	_, e := runs[0].delivered()
-	return scoring.Contender{Name: name, Score: deliveredBy(runs).MAPAtR.Mean, StandardError: e.Metrics.MAPAtRError}
+	_, e := runs[0].deliveredScores()
+	return scoring.Contender{Name: name, Score: averageDelivered(runs).MAPAtR.Mean, StandardError: e.Metrics.MAPAtRError}
 }
 
 // anyRetrievalsDiffer reports whether retrievalsDiffer holds for any run of one list and any of the other.
-func anySearchesDiffer(some, others []*Run) bool {
+func anyRetrievalsDiffer(some, others []*Run) bool {
 	return slices.ContainsFunc(some, func(a *Run) bool {
-		return slices.ContainsFunc(others, func(b *Run) bool { return searchesDiffer(a, b) })
+		return slices.ContainsFunc(others, func(b *Run) bool { return retrievalsDiffer(a, b) })
 	})
 }
 
 // retrievalsDiffer reports whether two scored runs are known to have different queries or galleries. Without per-query scores, it can
 // compare only the number of queries.
-func searchesDiffer(a, b *Run) bool {
+func retrievalsDiffer(a, b *Run) bool {
 	if queriesA, queriesB := a.deliveredQueries(), b.deliveredQueries(); queriesA != nil && queriesB != nil {
 		return !queriesA.SameSearch(queriesB)
 	}
-	_, scoresA := a.delivered()
-	_, scoresB := b.delivered()
+	_, scoresA := a.deliveredScores()
+	_, scoresB := b.deliveredScores()
 	return scoresA.Metrics.Queries != scoresB.Metrics.Queries
 }

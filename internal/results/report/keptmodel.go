@@ -13,7 +13,7 @@ func (r *Ran) keptModel() *history.Kept {
 	}
 	refit := r.result.Refit != nil || r.result.Pending != ""
 	if r.Recipe.Searches() {
-		refit = r.RefitsHead() && !r.source().KeepsInitial()
+		refit = r.RefitsHead() && !r.ownSource().KeepsInitial()
 	}
 	return &history.Kept{Step: int64(e.Step), SelectedOnTest: r.result.SelectedOnTest(r.Recipe), Refit: refit}
 }

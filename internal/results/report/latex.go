@@ -68,7 +68,7 @@ func (t *Table) latex() []byte {
 // latexCaption returns the caption, not yet escaped. It explains the columns and the bold row, and names any rows whose checkpoints the
 // test images have selected. t.BestBy names the images whose Recall@1 has ranked the rows, such as validation, or is empty.
 func (t *Table) latexCaption() string {
-	sentences := t.captionOf(inLaTeX)
+	sentences := t.captionSentences(inLaTeX)
 	if t.BestBy != "" {
 		sentences = append(sentences, fmt.Sprintf("The row with the best %s R@1 is bold.", t.BestBy))
 	}
@@ -77,7 +77,7 @@ func (t *Table) latexCaption() string {
 
 // latexCell writes one cell of a row. In the best row, the text cells and the score that has chosen the row are bold.
 func (t *Table) latexCell(c column, r *tableRow) string {
-	cell := c.of(r) // Its value and its deviation over the seeds are already formatted.
+	cell := c.cellOfRow(r) // Its value and its deviation over the seeds are already formatted.
 	text := cell.value
 	switch {
 	case text == "":
@@ -88,7 +88,7 @@ func (t *Table) latexCell(c column, r *tableRow) string {
 		text = "$" + text + "$"
 	}
 	// A column of Recall@1 names the images that it was measured on, so it can be compared with t.BestBy.
-	if r.Best && (c.isText || c.ranks == t.BestBy) {
+	if r.Best && (c.isText || c.rankingImages == t.BestBy) {
 		text = `\textbf{` + text + "}"
 	}
 	if cell.deviation != "" {

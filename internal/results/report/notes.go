@@ -14,11 +14,11 @@ import (
 // the table's images. t.images names those images: test, validation or training. A clause is a text without a capital or a full stop.
 
 // Caption explains the columns of the table as Table.Cells returns it.
-func (t *Table) Caption() string { return strings.Join(t.captionOf(inText), " ") }
+func (t *Table) Caption() string { return strings.Join(t.captionSentences(inText), " ") }
 
 // captionSentences returns the sentences that explain the columns of an output.
-func (t *Table) captionOf(output form) []string {
-	subject := usertext.Capital(t.images()) + " scores of the runs' final models"
+func (t *Table) captionSentences(output form) []string {
+	subject := usertext.Capital(t.scoredImages()) + " scores of the runs' final models"
 	if t.anyRun(refitted) {
 		subject += " before their refit"
 	}
@@ -35,7 +35,7 @@ func (t *Table) captionOf(output form) []string {
 	if t.hasSingleRuns() && output == inText { // Some row has only one scored run.
 		sentences = append(sentences, "SE(R@1) is the standard error over the queries.")
 	}
-	switch t.images() {
+	switch t.scoredImages() {
 	case onTraining:
 		sentences = append(sentences, "These images were trained on.")
 	case onValidation:
@@ -51,7 +51,7 @@ func (t *Table) differenceCaption(output form) (sentences []string) {
 	}
 	first := "the first row"
 	// Rows whose runs have all failed do not count as the first.
-	if firstOf(t.sources) != t.sources[0] {
+	if referenceRow(t.sources) != t.sources[0] {
 		first += " that has not failed"
 	}
 	// A row of the paper with mixup is compared with its baseline, and that difference is its gain. Any row that is neither such a row
@@ -196,7 +196,7 @@ func (t *Table) commonWarnings() []string {
 }
 
 // scoreWarnings returns clauses about those runs of a row that have a result, but have not ended their training, or lack scores on the
-// images of the table. images names those, as Table.images does.
+// images of the table. images names those, as Table.scoredImages does.
 func scoreWarnings(row *Row, images string) (all []string) {
 	for _, r := range row.Runs {
 		if r.State != Finished { // Finished only means that the run has a result.
@@ -205,7 +205,7 @@ func scoreWarnings(row *Row, images string) (all []string) {
 		if !r.Result.Ended() {
 			all = append(all, fmt.Sprintf("the run is not finished; its scores are those so far, after %s", count(int(r.Result.Steps), "step", "steps")))
 		}
-		scoredOn, scores := r.delivered()
+		scoredOn, scores := r.deliveredScores()
 		if scores == nil || scoredOn == images {
 			continue
 		}

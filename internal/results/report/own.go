@@ -40,13 +40,13 @@ func ReadOwn(ctx context.Context, mirror *rundir.Mirror, folders []string) (runs
 func Summarize(runs []Ran) *summary.Run { return summary.New(source(runs)) }
 
 // ownSource returns what the summary of the run is derived from, without its twin.
-func (r Ran) source() summary.Source {
+func (r Ran) ownSource() summary.Source {
 	return summary.Source{Folder: r.out, Recipe: r.Recipe, Result: r.result}
 }
 
 // source returns what the summary of the last run is derived from. A run before it is its twin.
 func source(runs []Ran) summary.Source {
-	from := runs[len(runs)-1].source()
+	from := runs[len(runs)-1].ownSource()
 	if len(runs) > 1 {
 		from.Twin = runs[0].result
 	}

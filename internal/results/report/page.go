@@ -109,7 +109,7 @@ func newPage(runs []Ran) (*watch.Page, error) {
 	// Keys is the table of the recipe keys in which the runs differ, and "key" heads its first column.
 	p := &watch.Page{Note: "Written " + time.Now().Format("2 January 2006, 15:04") + ".", Keys: Differences("key", runs)}
 	for _, r := range runs {
-		shown, err := r.show()
+		shown, err := r.forPage()
 		if err != nil {
 			return nil, err
 		}
@@ -119,7 +119,7 @@ func newPage(runs []Ran) (*watch.Page, error) {
 }
 
 // forPage returns the run in the form that a page shows.
-func (r *Ran) show() (*watch.Run, error) {
+func (r *Ran) forPage() (*watch.Run, error) {
 	curves, err := rundir.ReadHistory(r.out)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // A run can fail before it has a step log, and curves is then empty.
 		return nil, err

@@ -34,7 +34,7 @@ func (t *Table) draw(format string) (file []byte, err error) {
 		}
 	}
 	p, grid := plot.New(), plotter.NewGrid()
-	p.Title.Text = usertext.Capital(t.images()) + " Recall@1: mean, standard deviation and runs"
+	p.Title.Text = usertext.Capital(t.scoredImages()) + " Recall@1: mean, standard deviation and runs"
 	p.X.Label.Text = "percent"
 	if t.SelectedOnTest {
 		p.X.Label.Text += "; the test images selected checkpoints"
@@ -81,7 +81,7 @@ func (r tableRow) plot(p *plot.Plot, scored []*Run, y float64, c color.Color) er
 	}
 	mean, runs := plotter.XYs{{X: 100 * m.Mean, Y: y}}, plotter.XYs{}
 	for _, run := range scored {
-		_, e := run.delivered()
+		_, e := run.deliveredScores()
 		runs = append(runs, plotter.XY{X: 100 * e.RecallAt1(), Y: y + 0.3})
 	}
 	bar, err := plotter.NewXErrorBars(struct {

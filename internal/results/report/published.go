@@ -123,7 +123,7 @@ func hasLastGain(r *tableRow) bool { return r.SelectedOnTest && r.Gain != nil &&
 func gainColumns() []column {
 	// A column has a title, and may have others for the terminal and for table.csv. in says which outputs show it, and of makes a
 	// row's cell. differencePair makes two columns, for a difference and its standard error.
-	published := column{title: "published ΔR@1", terminal: "paper's gain", csv: "published delta R@1", in: everywhere, of: func(r *tableRow) cell {
+	published := column{title: "published ΔR@1", terminalTitle: "paper's gain", csvTitle: "published delta R@1", in: everywhere, cellOfRow: func(r *tableRow) cell {
 		if r.Gain == nil || r.Published == nil {
 			return cell{}
 		}
@@ -140,7 +140,7 @@ func gainColumns() []column {
 
 // gainSentence tests the claim of the paper: it tells the user how the paper's rows with mixup compare with their baselines. It is
 // empty if no row can be compared yet.
-func (t *Table) claim() string {
+func (t *Table) gainSentence() string {
 	verdicts := map[scoring.Verdict]int{} // the number of rows that are better than, level with, or worse than their baseline
 	var measuredGains []float64           // the measured gains of the delivered models, in points
 	var publishedGains []float64          // the paper's gains, as fractions

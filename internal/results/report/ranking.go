@@ -17,7 +17,7 @@ type Ranking struct {
 func (t *Table) Ranking() Ranking {
 	main := t.columns(inTerminal)
 	for i, c := range main {
-		main[i].title = cmp.Or(c.terminal, c.title)
+		main[i].title = cmp.Or(c.terminalTitle, c.title)
 	}
 	out := Ranking{Cells: t.Cells(), MainCells: t.cells(main), Caption: t.Caption(), Notes: t.notes(), Verdict: t.Result}
 	if t.hasDeviations() {

@@ -83,14 +83,14 @@ func ResultTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 		table.Rows = append(table.Rows, Rows(title, e, terms)...)
 	}
 	// The first row is the model of step 0. It is marked if the last run has found no better one.
-	initialTitle := runs[0].initial()
+	initialTitle := runs[0].initialModelName()
 	if best := runs[len(runs)-1].result.Best; best != nil && best.Step == 0 {
 		initialTitle += " (best)"
 	}
 	add(initialTitle, runs[0].result.Untrained)
 	for _, r := range runs {
 		// delivered is the evaluation of the best model, or of the last one if the recipe delivers that or there is no best one.
-		switch delivered, last := r.source().Delivered(), r.result.Final; {
+		switch delivered, last := r.ownSource().Delivered(), r.result.Final; {
 		// Only the evaluation of a head search has a chosen head, which gets the one row.
 		case last != nil && last.Chosen() != nil:
 			add("chosen: "+last.Chosen().String(), last)
@@ -109,7 +109,7 @@ func ResultTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 }
 
 // initialModelName names the model of step 0: "untrained", "pretrained" or "earlier run".
-func (r Ran) initial() string { return summary.Baseline(r.Recipe, r.result) }
+func (r Ran) initialModelName() string { return summary.Baseline(r.Recipe, r.result) }
 
 // TestTable is the test scores of the best models of the runs whose evaluations were for validation. It may have no rows.
 func TestTable(runs []Ran, terms output.Terms) (table ScoreTable) {
@@ -121,12 +121,12 @@ func TestTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 			}
 			// The first run with test scores gives the table its row of the initial model.
 			if initial := r.result.Tested.Initial; initial != nil && table.Rows == nil {
-				table.Rows = append(table.Rows, Rows(r.initial(), initial, terms)...)
+				table.Rows = append(table.Rows, Rows(r.initialModelName(), initial, terms)...)
 			}
 			name := r.Name
 			// A single run that has kept its initial model is named after that model.
-			if len(runs) == 1 && r.source().KeepsInitial() {
-				name = r.initial()
+			if len(runs) == 1 && r.ownSource().KeepsInitial() {
+				name = r.initialModelName()
 			}
 			table.Rows = append(table.Rows, Rows(name, test, terms)...)
 		}

@@ -126,7 +126,7 @@ func (m *Memo) Tabulate(rows []*Row) *Table {
 		m.addDifferences(&out, row, rows, chosenView)
 		// The warnings say why a comparison may mislead. The row may differ from the first in more than was intended (mismatches), lack
 		// final scores on the table's images (scoreWarnings), or have runs that began with different defaults (seedWarnings).
-		out.mismatches = mismatchWarnings(row, firstOf(rows))
+		out.mismatches = mismatchWarnings(row, referenceRow(rows))
 		out.Warnings = slices.Concat(out.Warnings, scoreWarnings(row, t.DeliveredScoresOf), out.mismatches, seedWarnings(row))
 		t.SelectedOnTest = t.SelectedOnTest || out.SelectedOnTest
 		t.Seeds = len(row.Runs)
@@ -142,7 +142,7 @@ func (m *Memo) Tabulate(rows []*Row) *Table {
 
 // addDelivered gives a row the scores of the models that its scored runs deliver.
 func (out *tableRow) addDelivered(scoredRuns []*Run) {
-	out.Delivered = deliveredBy(scoredRuns)
+	out.Delivered = averageDelivered(scoredRuns)
 	out.SelectedOnTest = slices.ContainsFunc(scoredRuns, func(r *Run) bool { return r.Result.SelectedOnTest(r.Recipe) })
 	out.unfinished = slices.ContainsFunc(scoredRuns, func(r *Run) bool { return !r.Result.Ended() })
 }
@@ -159,7 +159,7 @@ func (m *Memo) addDifferences(out *tableRow, row *Row, rows []*Row, chosenView v
 	if out.Delivered != nil {
 		out.Delivered.MAPAtRComparison = againstBase.mapAtR
 	}
-	first := firstOf(rows)
+	first := referenceRow(rows)
 	if row == first {
 		return
 	}
@@ -170,10 +170,10 @@ func (m *Memo) addDifferences(out *tableRow, row *Row, rows []*Row, chosenView v
 }
 
 // baseOf returns the row with which a row is compared: its baseline in the paper, or the first.
-func baseOf(row *Row, rows []*Row) *Row { return cmp.Or(row.Baseline, firstOf(rows)) }
+func baseOf(row *Row, rows []*Row) *Row { return cmp.Or(row.Baseline, referenceRow(rows)) }
 
 // referenceRow returns the row that counts as the first. Rows whose runs have all failed are passed over, unless there are no others.
-func firstOf(rows []*Row) (first *Row) {
+func referenceRow(rows []*Row) (first *Row) {
 	for _, row := range rows {
 		if slices.ContainsFunc(row.Runs, func(r *Run) bool { return r.State != Failed }) {
 			return row

@@ -14,7 +14,7 @@ import (
 // the images of these scores: test, validation or training.
 
 // conclude chooses the best row, compares it with the second best, and states the result. If the table has the paper's rows,
-// the result is their gain from mixup (see claim). m caches the comparisons of rows.
+// the result is their gain from mixup (see gainSentence). m caches the comparisons of rows.
 func (t *Table) conclude(m *Memo) {
 	order, rankedBy := t.ranked()
 	if len(order) > 1 {
@@ -26,7 +26,7 @@ func (t *Table) conclude(m *Memo) {
 		t.BestBy = rankedBy
 	}
 	// The result is the first of these statements that can be made.
-	switch claim := t.claim(); {
+	switch claim := t.gainSentence(); {
 	case claim != "":
 		t.Result = claim
 	case t.Comparison != nil:

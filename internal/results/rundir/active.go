@@ -29,7 +29,7 @@ func Claim(ctx context.Context, folder *claim.Folder, out string, me claim.Holde
 	// usererror.Mark marks an error that the user must fix. An error after ctx has ended is returned as it is.
 	switch {
 	case errors.As(err, &taken):
-		return nil, usererror.Mark(activeRun{out, taken})
+		return nil, usererror.Mark(activeRunError{out, taken})
 	case errors.Is(err, fs.ErrPermission) && !bucket.Is(out):
 		return nil, usererror.Mark(fmt.Errorf("this user may not write the output folder %s; resume a copy of it, or start a new run from its model with --from: %w", out, err))
 	case err != nil && ctx.Err() == nil:
@@ -39,14 +39,14 @@ func Claim(ctx context.Context, folder *claim.Folder, out string, me claim.Holde
 }
 
 // activeRunError tells the user that another run has claimed the output folder out.
-type activeRun struct {
+type activeRunError struct {
 	out   string
 	taken *claim.Taken // its field By describes the holder
 }
 
-func (a activeRun) Unwrap() error { return a.taken }
+func (a activeRunError) Unwrap() error { return a.taken }
 
-func (a activeRun) Error() string {
+func (a activeRunError) Error() string {
 	return fmt.Sprintf("a run is active in %s (%s); metrix status %s shows it. Stop it, or choose another folder with --out",
 		a.out, a.taken.By, usertext.Quote(a.out))
 }

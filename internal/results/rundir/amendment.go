@@ -67,7 +67,7 @@ func hasAmendment(ctx context.Context, out string) bool {
 // the checkpoint lies in no run's folder.
 func RunOf(address string) string {
 	address = filepath.ToSlash(vfs.Abs(address))
-	suffixRange := inRun.FindStringIndex(address)
+	suffixRange := checkpointSuffix.FindStringIndex(address)
 	if suffixRange == nil {
 		return ""
 	}
@@ -77,16 +77,16 @@ func RunOf(address string) string {
 // PartOf returns the end of an address that names a part of a run, such as /refit/best or /checkpoints/step-00000010. It is empty for
 // the folder of a run, and for any other model.
 func PartOf(address string) string {
-	return partOfRun.FindString(strings.TrimSuffix(filepath.ToSlash(vfs.Abs(address)), "/"))
+	return runPartSuffix.FindString(strings.TrimSuffix(filepath.ToSlash(vfs.Abs(address)), "/"))
 }
 
 // runPartSuffix matches the end of an address in three steps, each of which is optional: /refit, then /best or /checkpoints, and after
 // one of these two /step-N. It always matches, if only the empty end.
-var partOfRun = regexp.MustCompile("(/" + refitName + ")?(/(" + bestName + "|" + checkpointsName + ")(/step-[0-9]+)?)?$")
+var runPartSuffix = regexp.MustCompile("(/" + refitName + ")?(/(" + bestName + "|" + checkpointsName + ")(/step-[0-9]+)?)?$")
 
 // checkpointSuffix matches the end of the address of one checkpoint of a run or of its refit, such as /best/step-00000010. Unlike in
 // runPartSuffix, the checkpoint's own folder must be there. What precedes the match is the run's folder.
-var inRun = regexp.MustCompile("(/" + refitName + ")?/(" + bestName + "|" + checkpointsName + ")/[^/]+/?$")
+var checkpointSuffix = regexp.MustCompile("(/" + refitName + ")?/(" + bestName + "|" + checkpointsName + ")/[^/]+/?$")
 
 // CopyAmendment keeps the cached copy of a checkpoint from an object store up to date. local is the copy's folder, and a the amendment
 // of the original. If a is nil, the copy loses its amendment. Search indexes and the Python package know the model by that copy.

@@ -93,7 +93,7 @@ func (b *backlog) peek() Additions {
 
 // forgetWritten drops additions that peek has returned, and keeps what has come since: further events, or another split. It must be
 // called within the same withLog as peek, so that written.Events is still the beginning of b.Events.
-func (b *backlog) remove(written Additions) {
+func (b *backlog) forgetWritten(written Additions) {
 	b.Lock()
 	defer b.Unlock()
 	b.Events = b.Events[len(written.Events):]
@@ -134,6 +134,6 @@ func (w *Writer) writeAdditions(progress Progress, receipt *Receipt) (err error)
 		// The events stay in the backlog for the next attempt.
 		pending.Events = nil
 	}
-	w.backlog.remove(pending)
+	w.backlog.forgetWritten(pending)
 	return err
 }

@@ -67,7 +67,7 @@ type Receipt struct {
 // on a disk is the same. reachDisk does nothing, except in simulations of disk faults.
 func (w *Writer) Store(b Batch) (r Receipt, err error) {
 	// The order follows the first rule above. stageModels stores nothing, and comes first to give the tensors back early.
-	stages := []func(*Batch, *Receipt) error{w.stageModels, w.storeLog, w.lookAhead, w.writeFiles, w.storeModels, w.compactLog, w.deliver}
+	stages := []func(*Batch, *Receipt) error{w.stageModels, w.storeLog, w.checkForLaterCheckpoint, w.storeSmallFiles, w.storeModels, w.compactLog, w.deliver}
 	for _, stage := range stages {
 		err = w.reachDisk()
 		if err == nil {
@@ -109,7 +109,7 @@ func (w *Writer) compactLog(b *Batch, r *Receipt) error {
 	})
 	// mayHaveTruncatedLog says that an upload of the whole log may have overwritten a longer one. checkForLaterCheckpoint repairs that.
 	if err == nil && w.remote != nil && w.remote.mayHaveTruncatedLog.Load() {
-		err = w.lookAhead(b, r)
+		err = w.checkForLaterCheckpoint(b, r)
 	}
 	if !required { // no line is lost, and later checkpoints must not wait for the compaction
 		r.Warning = errors.Join(r.Warning, err)
@@ -120,7 +120,7 @@ func (w *Writer) compactLog(b *Batch, r *Receipt) error {
 
 // checkForLaterCheckpoint sets r.Ahead if the output has a later checkpoint than the batch. In an object store it then repairs the step
 // log: if this writer may have overwritten the lines of that checkpoint, it restores them from the checkpoint's manifest.
-func (w *Writer) lookAhead(b *Batch, r *Receipt) (err error) {
+func (w *Writer) checkForLaterCheckpoint(b *Batch, r *Receipt) (err error) {
 	r.Ahead, err = w.ahead(b.Step)
 	if err != nil || w.remote == nil {
 		return err
@@ -129,11 +129,11 @@ func (w *Writer) lookAhead(b *Batch, r *Receipt) (err error) {
 }
 
 // storeSmallFiles stores b.Files. Unless the batch is final, a stored file that describes a later step is kept.
-func (w *Writer) writeFiles(b *Batch, r *Receipt) error {
+func (w *Writer) storeSmallFiles(b *Batch, r *Receipt) error {
 	for _, f := range b.Files {
 		err := w.writeFile(f, b.Progress)
 		// On a disk, the failure to write a file that the run can do without is only a warning.
-		if w.remote == nil && f.isForPeople() {
+		if w.remote == nil && f.isDispensable() {
 			r.Warning = errors.Join(r.Warning, err)
 		} else if err != nil {
 			return err
@@ -177,7 +177,7 @@ func (w *Writer) saveCheckpoint(b *Batch, keep int) (path string, err error) {
 	return path, w.dropBest(b.supersedes)
 }
 
-// storeModels puts the best model into the output, and then the checkpoint that names it. In between, keepBest restores that
+// storeModels puts the best model into the output, and then the checkpoint that names it. In between, restoreBestIfMissing restores that
 // model if it is missing from the output.
 func (w *Writer) storeModels(b *Batch, r *Receipt) (err error) {
 	if err := w.storeBest(b); err != nil {
@@ -188,7 +188,7 @@ func (w *Writer) storeModels(b *Batch, r *Receipt) (err error) {
 		return nil
 	}
 	if !b.DefersBest {
-		if err := w.keepBest(b.BestAt, r); err != nil {
+		if err := w.restoreBestIfMissing(b.BestAt, r); err != nil {
 			return err
 		}
 	}
@@ -220,9 +220,9 @@ func (w *Writer) storeCheckpoint(b *Batch) (address string, err error) {
 // deliver makes sure that the best model is stored, and writes the result. It deletes all best models but the result's.
 func (w *Writer) deliver(b *Batch, _ *Receipt) error {
 	hasBest := b.BestAt >= 0
-	// secureBest verifies the model, and restores it from the checkpoint of its step if necessary. Otherwise it returns ErrBestLost.
+	// ensureBestIsStored verifies the model, and restores it from the checkpoint of its step if necessary. Otherwise it returns ErrBestLost.
 	if hasBest && (b.Delivers || b.Result != nil) {
-		if err := w.secureBest(b.BestAt); err != nil {
+		if err := w.ensureBestIsStored(b.BestAt); err != nil {
 			return err
 		}
 	}

@@ -89,12 +89,12 @@ func (w *Writer) HasBest(step int64) <-chan bool {
 
 // restoreBestIfMissing puts the best model of a step back if the output lacks it. Otherwise it only lists folders. A negative step says
 // that there is no best model. If the model cannot be restored, the receipt gets a warning, and the run goes on.
-func (w *Writer) keepBest(step int64, receipt *Receipt) error {
+func (w *Writer) restoreBestIfMissing(step int64, receipt *Receipt) error {
 	steps, err := w.steps(bestName)
 	if step < 0 || err != nil || slices.Contains(steps, step) {
 		return err
 	}
-	err = w.secureBest(step)
+	err = w.ensureBestIsStored(step)
 	if !errors.Is(err, ErrBestLost) {
 		return err
 	}
@@ -105,11 +105,11 @@ func (w *Writer) keepBest(step int64, receipt *Receipt) error {
 
 // ensureBestIsStored makes sure that both this machine and the output have the best model of a step. It uses a copy from either, or
 // else the checkpoint of that step. The error is ErrBestLost if there is none of these.
-func (w *Writer) secureBest(step int64) error {
+func (w *Writer) ensureBestIsStored(step int64) error {
 	_, err := w.FindBest(step)
 	wasLost := errors.Is(err, ErrBestLost)
 	if wasLost {
-		err = w.recoverBest(step)
+		err = w.rebuildBestFromCheckpoint(step)
 	}
 	if err != nil || w.remote == nil {
 		return err
@@ -126,7 +126,7 @@ func (w *Writer) secureBest(step int64) error {
 }
 
 // rebuildBestFromCheckpoint writes the best model of a step to the local folder, from the checkpoint of that step.
-func (w *Writer) recoverBest(step int64) error {
+func (w *Writer) rebuildBestFromCheckpoint(step int64) error {
 	path, err := w.find(checkpointsName, step)
 	if err != nil {
 		return err

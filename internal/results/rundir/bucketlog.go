@@ -15,7 +15,7 @@ import (
 // bucketLog is the step log in an object store. New lines are stored as segments, which are small objects beside the log.
 // From time to time the whole log is replaced by a conditional write, and the segments are deleted.
 //
-// logName is the name of the log's object, and segmentsName that of the folder of segments. Uploads run under store.uploadCtx, and
+// journalFileName is the name of the log's object, and segmentsName that of the folder of segments. Uploads run under store.uploadCtx, and
 // other requests under store.ctx. The Writer's lock of the log (withLog) guards a bucketLog.
 type bucketLog struct {
 	store        *remote
@@ -29,9 +29,9 @@ type bucketLog struct {
 // A short log is rewritten whole, for programs that ignore the segments. Up to tinyLogBytes that happens with every write. Up to
 // shortLogBytes it happens if the last rewrite is at least shortLogAge ago.
 const (
-	tinyLog     = 128 << 10
-	shortLog    = 1 << 20
-	shortLogAge = 15 * time.Second
+	tinyLogBytes  = 128 << 10
+	shortLogBytes = 1 << 20
+	shortLogAge   = 15 * time.Second
 )
 
 // read implements logFile. It returns nil if nothing has changed since this writer's last read or write. Unless whole is set, only
@@ -40,7 +40,7 @@ const (
 // It lists and reads the segments before the log, since a compaction deletes them only after it has written the log.
 func (b *bucketLog) read(whole bool) (text *logText, err error) {
 	store := b.store
-	stat, err := store.metadata(logName) // stat is zero if there is no log yet.
+	stat, err := store.metadata(journalFileName) // stat is zero if there is no log yet.
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (b *bucketLog) read(whole bool) (text *logText, err error) {
 		return segment, err
 	})
 	if err == nil {
-		text.log, err = store.content(logName, stat)
+		text.log, err = store.content(journalFileName, stat)
 	}
 	if err != nil {
 		return nil, err
@@ -81,7 +81,7 @@ func (b *bucketLog) read(whole bool) (text *logText, err error) {
 // whole log is replaced. That happens if whole is set, if no line is stored yet, or if the log is short.
 func (b *bucketLog) write(all Lines, storedCount int, whole bool) error {
 	size := b.lastStat.Size + b.segmentBytes
-	isShort := size <= tinyLog || size <= shortLog && time.Since(b.replacedAt) >= shortLogAge
+	isShort := size <= tinyLogBytes || size <= shortLogBytes && time.Since(b.replacedAt) >= shortLogAge
 	replaces := whole || storedCount == 0 || isShort
 	hasNewLines := storedCount != len(all)
 	if replaces && (hasNewLines || len(b.segments) > 0) {
@@ -108,14 +108,14 @@ func (b *bucketLog) replace(text []byte) error {
 	b.replacedAt = time.Now()
 	// The upload may arrive late, and then overwrite a longer log; see repairLog.
 	store.mayHaveTruncatedLog.Store(true)
-	err := store.WriteIf(store.uploadCtx, logName, text, b.lastStat.Version)
+	err := store.WriteIf(store.uploadCtx, journalFileName, text, b.lastStat.Version)
 	if errors.Is(err, bucket.ErrChanged) {
 		return errChanged
 	}
 	if err != nil {
 		return err
 	}
-	b.lastStat, err = store.metadata(logName)
+	b.lastStat, err = store.metadata(journalFileName)
 	// Another size means that another writer has replaced the log since. Its log may lack the segments' lines, so they stay.
 	if err != nil || b.lastStat.Size != int64(len(text)) {
 		return err
@@ -186,5 +186,5 @@ func (w *Writer) RepairLog(limit time.Duration) error {
 	defer repairer.Close()
 	repairer.remote.mayHaveTruncatedLog.Store(true)
 	// An empty batch is of step 0, so any checkpoint counts as ahead, and the repair takes the newest.
-	return repairer.lookAhead(&Batch{}, &Receipt{})
+	return repairer.checkForLaterCheckpoint(&Batch{}, &Receipt{})
 }

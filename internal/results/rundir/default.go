@@ -22,7 +22,7 @@ import (
 func Default(name string, resume bool) string {
 	lastOwn := "" // stays empty without resume
 	for n := 1; ; n++ {
-		out := numbered(name, n)
+		out := numberedFolder(name, n)
 		if isFree(out) {
 			return cmp.Or(lastOwn, out)
 		}
@@ -70,7 +70,7 @@ func skippedNote(skipped []string) string {
 
 // allNumbered lists the default folders of a name that exist, in the order of their numbers.
 func allNumbered(name string) (folders []string) {
-	first := numbered(name, 1)
+	first := numberedFolder(name, 1)
 	// disk.Fresh returns its argument, after making an NFS client see what other machines have created beside it.
 	entries, _ := os.ReadDir(filepath.Dir(disk.Fresh(first))) // a folder that cannot be read has no runs
 	found := map[int]string{}                                 // the folders by their numbers
@@ -82,7 +82,7 @@ func allNumbered(name string) (folders []string) {
 		}
 		// The comparison with numberedFolder rejects other spellings of a number, such as NAME-02.
 		n, err := strconv.Atoi(strings.TrimPrefix(out, first+"-"))
-		if err == nil && n > 1 && numbered(name, n) == out {
+		if err == nil && n > 1 && numberedFolder(name, n) == out {
 			found[n] = out
 		}
 	}
@@ -97,7 +97,7 @@ func allNumbered(name string) (folders []string) {
 func DefaultOfSweep() (out, note string) {
 	var skipped []string
 	for n := 1; ; n++ {
-		out = numbered("sweep", n)
+		out = numberedFolder("sweep", n)
 		if isFree(out) || begunByUser(out) {
 			return out, skippedNote(skipped)
 		}
@@ -106,7 +106,7 @@ func DefaultOfSweep() (out, note string) {
 }
 
 // numberedFolder returns the nth default folder of a name, from 1: runs/NAME, then runs/NAME-2 and so on.
-func numbered(name string, n int) string {
+func numberedFolder(name string, n int) string {
 	out := filepath.Join(runsName, name)
 	if n == 1 {
 		return out

@@ -72,7 +72,7 @@ func (w *Writer) LinesOf(m checkpoint.Manifest) (Lines, error) {
 	if err == nil {
 		return lines, nil
 	}
-	text, _, err := w.read(logName)
+	text, _, err := w.read(journalFileName)
 	if err != nil {
 		return nil, err
 	}

@@ -28,7 +28,7 @@ func NeighboursFile(n *history.Neighbours) (File, error) {
 
 // isDispensable reports whether a run can do without the file, since it only serves people: the sample neighbours, the analysis of
 // errors and the predictions.
-func (f File) isForPeople() bool {
+func (f File) isDispensable() bool {
 	return f.Name == neighboursName || f.Name == analysisName || f.Name == predictionsName
 }
 
@@ -117,7 +117,7 @@ func (w *Writer) read(name string) (text []byte, version string, err error) {
 	}
 	path := filepath.Join(w.out, name)
 	// While another writer replaces the step log, its lines are in a file of another name.
-	if name == logName {
+	if name == journalFileName {
 		path = currentLog(path)
 	}
 	text, err = os.ReadFile(disk.Fresh(path)) // Fresh bypasses the caches of an NFS client.

@@ -76,7 +76,7 @@ type journal struct {
 	file logFile
 	name string // what errors call the log
 	// hasLaterCheckpoint reports whether the output has a later checkpoint than a step. The writer is then behind.
-	behind func(run.Step) (bool, error)
+	hasLaterCheckpoint func(run.Step) (bool, error)
 
 	stored     atomic.Pointer[Lines] // the lines as last read or written; nil before that
 	parseError error                 // why the text that was last read must not be replaced
@@ -120,7 +120,7 @@ func (j *journal) merge(p Progress, whole bool) error {
 	switch {
 	// The stored log has a lost history, or lines after the run's end.
 	case hasConflicts || len(skippedEvaluations) > 0 || goesPastEnd:
-		isBehind, err := j.behind(p.Step)
+		isBehind, err := j.hasLaterCheckpoint(p.Step)
 		if isBehind || err != nil { // A writer that is behind leaves the log as it is, which is no error.
 			return err
 		}

@@ -20,13 +20,13 @@ type line struct {
 	values           [2]float64
 	beginsGeneration bool    // the line says why a new set of workers has begun to train
 	notable          bool    // the line says more than a point of the loss curve (history.Point) can hold
-	speed            float64 // 0 if the record has none
+	imagesPerSecond  float64 // 0 if the record has none
 	text             []byte  // the record as JSON, with its newline; never modified
 }
 
 // newLine returns the line of a record whose JSON is text. The line keeps text, and does not copy it.
 func newLine(rec *scoring.StepRecord, text []byte) line {
-	l := line{position: position(rec.Step, rec.Evaluation != nil), beginsGeneration: rec.Reason != "", speed: rec.ImagesPerSecond, text: text}
+	l := line{position: position(rec.Step, rec.Evaluation != nil), beginsGeneration: rec.Reason != "", imagesPerSecond: rec.ImagesPerSecond, text: text}
 	// Replaced counts the images of a step that took the place of broken ones.
 	l.notable = l.beginsGeneration || rec.Evaluation != nil || rec.Loss == nil || rec.Replaced > 0
 	switch {
@@ -112,10 +112,10 @@ func (l Lines) Excerpt(first, best run.Step) Lines {
 }
 
 // With returns the union of l and others. Where both have a line at a position, the line of others wins.
-func (l Lines) With(others Lines) Lines { return slices.Concat(others, l).ordered() }
+func (l Lines) With(others Lines) Lines { return slices.Concat(others, l).sortedUnique() }
 
 // sortedUnique sorts lines in place, and keeps the first of each position.
-func (l Lines) ordered() Lines {
+func (l Lines) sortedUnique() Lines {
 	slices.SortStableFunc(l, func(a, b line) int { return cmp.Compare(a.position, b.position) })
 	return slices.CompactFunc(l, func(a, b line) bool { return a.position == b.position })
 }
@@ -162,7 +162,7 @@ func (l Lines) History() (h history.Run) {
 			AddTo(&h, &l[i : i+1].Records()[0])
 			continue
 		}
-		h.Step(history.Point{Step: one.step(), Loss: one.values[0], LearningRate: one.values[1], ImagesPerSecond: one.speed})
+		h.Step(history.Point{Step: one.step(), Loss: one.values[0], LearningRate: one.values[1], ImagesPerSecond: one.imagesPerSecond})
 	}
 	return h
 }
@@ -186,5 +186,5 @@ func parseLog(log []byte, name string) (l Lines, damaged int, err error) {
 		}
 		log = log[len(text):]
 	})
-	return l.ordered(), damaged, err
+	return l.sortedUnique(), damaged, err
 }

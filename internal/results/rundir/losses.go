@@ -96,10 +96,10 @@ func readStoredJournal(ctx context.Context, store *bucket.Folder) ([]scoring.Ste
 	if err != nil {
 		return nil, err
 	}
-	text.log, err = read(logName)
+	text.log, err = read(journalFileName)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	lines, _, err := text.parse(store.Address(logName))
+	lines, _, err := text.parse(store.Address(journalFileName))
 	return lines.Records(), err
 }

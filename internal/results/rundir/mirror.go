@@ -35,7 +35,7 @@ type Mirror struct {
 var (
 	// workersFiles are the files that only workers write: the step log, the files of evaluations, and the result. Push skips them, so
 	// that an old copy never replaces what a worker has stored since.
-	workersFiles = []string{logName, neighboursName, analysisName, EvaluatedQueries, TestedQueries, InitialQueries, resultName}
+	workersFiles = []string{journalFileName, neighboursName, analysisName, EvaluatedQueries, TestedQueries, InitialQueries, resultName}
 	// runFiles are all files that describe how a run went.
 	runFiles = append([]string{recipeName, splitName}, workersFiles...)
 )
@@ -224,13 +224,13 @@ func Fetch(ctx context.Context, address string) (local string, err error) {
 }
 
 // copyTries is how often Copy tries at most. An active run deletes old checkpoints, so a listed file can be gone before it is copied.
-const fetchTries = 5
+const copyTries = 5
 
 // Copy downloads all that is in a folder of an object store, except claims, to a local folder. If a listed file is gone by then, it
 // deletes the whole destination and starts over, so the copy always matches one listing.
 func Copy(ctx context.Context, from *bucket.Folder, destination string) error {
 	var err error
-	for range fetchTries {
+	for range copyTries {
 		var names []string
 		if names, err = from.List(ctx, ""); err != nil {
 			return err

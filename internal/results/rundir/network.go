@@ -35,7 +35,7 @@ func FindCheckpoint(folder string) (local string, err error) {
 	if _, err := checkpoint.Hash(folder); err == nil {
 		return folder, nil
 	}
-	return firstOf(folder, []string{folder, Best(Refit(folder)), Best(folder), Checkpoints(folder)}, checkpoint.Find)
+	return firstCheckpointIn(folder, []string{folder, Best(Refit(folder)), Best(folder), Checkpoints(folder)}, checkpoint.Find)
 }
 
 // fetchCheckpoint is FindCheckpoint for an object store. An address that ends in the folder of a step restricts it to that step.
@@ -52,7 +52,7 @@ func fetchCheckpoint(address string) (local string, err error) {
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 	dirs := []string{"", path.Join(refitName, bestName), bestName, checkpointsName} // as in FindCheckpoint; "" is the folder itself
-	return firstOf(address, dirs, func(dir string) (string, []checkpoint.Skipped, error) {
+	return firstCheckpointIn(address, dirs, func(dir string) (string, []checkpoint.Skipped, error) {
 		// Copies is the local folder that caches the store's objects.
 		return checkpoint.Fetch(ctx, store, dir, store.Copies(), first, last)
 	})
@@ -60,7 +60,7 @@ func fetchCheckpoint(address string) (local string, err error) {
 
 // firstCheckpointIn returns the newest checkpoint in the first of dirs that has one. asked is the folder's name in errors. newest
 // returns the newest intact checkpoint of one folder, and the damaged ones that it has skipped. Any of those is an error here.
-func firstOf(asked string, dirs []string, newest func(dir string) (string, []checkpoint.Skipped, error)) (string, error) {
+func firstCheckpointIn(asked string, dirs []string, newest func(dir string) (string, []checkpoint.Skipped, error)) (string, error) {
 	for _, dir := range dirs {
 		found, skipped, err := newest(dir)
 		if len(skipped) > 0 {

@@ -32,7 +32,7 @@ const (
 
 // checkFormat returns an error for a file that a newer release has written, whose format is above newest. The error keeps this
 // release from continuing such a run, and so from damaging its files.
-func readable(path string, format, newest int) error {
+func checkFormat(path string, format, newest int) error {
 	if format <= newest {
 		return nil
 	}
@@ -51,7 +51,7 @@ func eachLine(log io.Reader, path string, do func(text []byte, rec *scoring.Step
 		}
 		rec := new(scoring.StepRecord)
 		decodeErr := json.Unmarshal(text, rec)
-		if err := readable(path, rec.Format, logFormat); err != nil { // checked first, since a newer format may have keys of other types
+		if err := checkFormat(path, rec.Format, logFormat); err != nil { // checked first, since a newer format may have keys of other types
 			return err
 		}
 		if decodeErr != nil {
@@ -161,7 +161,7 @@ func readObject(path, what string, newest int, into any) error {
 	_ = json.Unmarshal(b, &version) // the next line reports invalid JSON
 	decodeErr := json.Unmarshal(b, into)
 	// A newer format is reported first, since it may have keys of other types.
-	if err := readable(path, version.Format, newest); err != nil {
+	if err := checkFormat(path, version.Format, newest); err != nil {
 		return err
 	}
 	if decodeErr != nil {

@@ -142,7 +142,7 @@ func (store *remote) publish(dir string, step int64, keep int) error {
 }
 
 // newestInStore returns the name of the store's newest checkpoint that is later than step, or "".
-func (store *remote) newest(ctx context.Context, step int64) (name string, err error) {
+func (store *remote) newestInStore(ctx context.Context, step int64) (name string, err error) {
 	// ask makes the request with the current timeout, and adapts that to the time that the request took.
 	err = store.patience.ask(ctx, func(ctx context.Context) (err error) {
 		name, err = checkpoint.Newest(ctx, store.Folder, checkpointsName, step)
@@ -153,7 +153,7 @@ func (store *remote) newest(ctx context.Context, step int64) (name string, err e
 
 // checkWritable checks that this worker may write to the store, by uploading and deleting a small object.
 // Each worker uses an object name of its own, since stores throttle writes to a single object.
-func (store *remote) writable() error {
+func (store *remote) checkWritable() error {
 	if store == nil {
 		return nil
 	}

@@ -46,7 +46,7 @@ func (store *remote) reserve(ctx context.Context, step int64) (first bool, relea
 	if err != nil { // a store throttles later writers of the same name
 		return !store.reserved(ctx, step, step), func() {}
 	}
-	written, _ := store.newest(ctx, step-1)
+	written, _ := store.newestInStore(ctx, step-1)
 	return written == "", func() { // the upload may have outlasted ctx
 		_ = store.patience.ask(store.ctx, func(ctx context.Context) error { return store.Delete(ctx, reservation(step)) })
 	}

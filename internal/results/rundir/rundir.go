@@ -41,7 +41,7 @@ import (
 const (
 	recipeName      = "recipe.yaml"     // the resolved recipe, with every key
 	splitName       = "split.json"      // which images train, validate and test
-	logName         = "steps.jsonl"     // the step log, or journal: one StepRecord per line
+	journalFileName = "steps.jsonl"     // the step log, or journal: one StepRecord per line
 	neighboursName  = "neighbours.json" // neighbours of sample queries, after the last evaluation
 	predictionsName = "predictions.csv" // the prediction for every query of analysis.json
 	analysisName    = "analysis.json"   // the retrieval errors and the map of embeddings for the report, once the run is finished
@@ -64,7 +64,7 @@ const (
 
 // These functions return the paths of the files and subfolders of an output folder. out is a local path. Only Refit also takes the
 // address of a folder in an object store.
-func JournalFile(out string) string { return filepath.Join(out, logName) }
+func JournalFile(out string) string { return filepath.Join(out, journalFileName) }
 func ResultFile(out string) string  { return filepath.Join(out, resultName) }
 func ReportFile(out string) string  { return filepath.Join(out, reportName) }
 
@@ -90,7 +90,7 @@ func Holds(out string) bool {
 func ReadRecipe(out string) (*recipe.Recipe, error) { return readRecipe(out, recipe.ParseStored) }
 
 // readTrainableRecipe reads the recipe of a run that this program must be able to train. It applies no overrides.
-func readTrainable(out string) (*recipe.Recipe, error) {
+func readTrainableRecipe(out string) (*recipe.Recipe, error) {
 	return readRecipe(out, func(file string, src []byte) (*recipe.Recipe, error) { return recipe.Parse(file, src, nil) })
 }
 
@@ -108,7 +108,7 @@ func readRecipe(out string, parse func(file string, src []byte) (*recipe.Recipe,
 func FetchRecipe(ctx context.Context, address string) (r *recipe.Recipe, err error) {
 	// readAt passes the local path of the file, or of a temporary copy if the folder is in an object store.
 	err = readAt(ctx, address, recipeName, func(file string) (err error) {
-		r, err = readTrainable(filepath.Dir(file))
+		r, err = readTrainableRecipe(filepath.Dir(file))
 		return err
 	})
 	return r, err
@@ -118,7 +118,7 @@ func FetchRecipe(ctx context.Context, address string) (r *recipe.Recipe, err err
 // is no recipe, or one that a crash has cut off: the checkpoints have the recipe as well.
 // A complete recipe that this release cannot read is an error, so that nobody replaces it.
 func Begun(out string) (*recipe.Recipe, error) {
-	r, err := readTrainable(out)
+	r, err := readTrainableRecipe(out)
 	unreadable := errors.As(err, new(*fs.PathError)) && !errors.Is(err, fs.ErrNotExist) // such as a file without permission
 	if unreadable {
 		return nil, fmt.Errorf("output folder: %w", err)

@@ -74,7 +74,7 @@ func (m *Mirror) pullSegments(ctx context.Context, objects []string) error {
 	// Each step log marks the folder of a run. A local segment there that the store no longer has is deleted, and any other need
 	// not be downloaded again.
 	for _, object := range objects {
-		if path.Base(object) != logName {
+		if path.Base(object) != journalFileName {
 			continue
 		}
 		for _, copied := range segmentsIn(filepath.Join(m.local, path.Dir(object))) {

@@ -57,13 +57,13 @@ func TestALongLogIsUploadedAFewTimes(t *testing.T) {
 			p := Progress{Step: run.Step(done), Lines: lines[:done], Final: done == steps}
 			w.Append(Additions{Progress: p, Events: make([]byte, batch*eventBytes)})
 			store(t, w, Batch{Progress: p})
-			if done*lineBytes <= shortLog {
-				require.Equal(t, done*lineBytes, len(service.Snapshot()[logName]), "a short log is current")
+			if done*lineBytes <= shortLogBytes {
+				require.Equal(t, done*lineBytes, len(service.Snapshot()[journalFileName]), "a short log is current")
 			}
 		}
 		objects, events := service.Snapshot(), 0
-		require.True(t, bytes.Equal(lines.Text(), objects[logName]))
-		delete(objects, logName)
+		require.True(t, bytes.Equal(lines.Text(), objects[journalFileName]))
+		delete(objects, journalFileName)
 		for name, content := range objects {
 			require.Contains(t, name, tfevents.Prefix)
 			events += len(content)
@@ -77,7 +77,7 @@ func TestALongLogIsUploadedAFewTimes(t *testing.T) {
 
 // A writer is killed while steps 31 to 34 are in segments.
 func TestSegmentsArePartOfTheLog(t *testing.T) {
-	lines := slices.Concat(padded(1, 30, tinyLog/20), padded(31, 36, 100))
+	lines := slices.Concat(padded(1, 30, tinyLogBytes/20), padded(31, 36, 100))
 	upTo := func(step run.Step) Progress { return Progress{Step: step, Lines: lines[step-2 : step]} }
 	for name, c := range map[string]struct {
 		next Batch
@@ -108,7 +108,7 @@ func TestSegmentsArePartOfTheLog(t *testing.T) {
 			defer onDisk.Close()
 			store(t, onDisk, c.next)
 			for _, out := range []string{mirror.local, copied} {
-				require.True(t, string(c.want.Text()) == textOf(t, out, logName), name)
+				require.True(t, string(c.want.Text()) == textOf(t, out, journalFileName), name)
 				require.Empty(t, segmentsIn(out), name)
 			}
 		})
@@ -120,12 +120,12 @@ func TestTheLastWriterJoinsAllSegments(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		service := simstore.New(simstore.Google(), 0)
 		writers := []*Writer{simulatedWriter(t, service, "a"), simulatedWriter(t, service, "b")}
-		lines := slices.Concat(padded(1, 1, shortLog+1), padded(2, 5, 100))
+		lines := slices.Concat(padded(1, 1, shortLogBytes+1), padded(2, 5, 100))
 		for i := range 4 {
 			store(t, writers[i%2], Batch{Progress: Progress{Step: run.Step(i + 1), Lines: lines[i : i+1]}})
 		}
 		service.Served = func(r simstore.Request, _ int) {
-			if r.Changes() && r.Name == logName {
+			if r.Changes() && r.Name == journalFileName {
 				assert.NotEmpty(t, service.Snapshot()[stepName(checkpointsName, 5)+"/"+manifestName])
 				assert.True(t, writers[0].Transferring())
 			}
@@ -133,6 +133,6 @@ func TestTheLastWriterJoinsAllSegments(t *testing.T) {
 		last := evaluated(5, lines[4:])
 		last.Final = true
 		store(t, writers[0], last)
-		require.True(t, bytes.Equal(lines.Text(), service.Snapshot()[logName]))
+		require.True(t, bytes.Equal(lines.Text(), service.Snapshot()[journalFileName]))
 	})
 }

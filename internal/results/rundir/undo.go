@@ -19,12 +19,12 @@ import (
 // they may resume the run, and by then the folder has the new recipe, and has lost its result. So a command calls NewUndo
 // before it changes the folder, and After with its error. It must hold the folder's claim throughout.
 type Undo struct {
-	out      string              // the local output folder; with an object store, the local copy of it
-	stored   *Mirror             // nil unless the output folder is in an object store; Pull and remove accept a nil Mirror
-	files    map[string]keptFile // the earlier contents, by path
-	logSizes map[string]int64    // the sizes of the workers' logs
+	out         string              // the local output folder; with an object store, the local copy of it
+	storeMirror *Mirror             // nil unless the output folder is in an object store; Pull and remove accept a nil Mirror
+	files       map[string]keptFile // the earlier contents, by path
+	logSizes    map[string]int64    // the sizes of the workers' logs
 	// progressBefore is the progressFingerprint from before the command.
-	progress string
+	progressBefore string
 }
 
 // workerLogs matches the files to which OpenLog sends the output of workers, and none that a user keeps beside them.
@@ -48,10 +48,10 @@ func NewUndo(out string, mirror *Mirror) *Undo {
 	if !HasJournal(out) && !HasJournal(Twin(out)) {
 		return nil
 	}
-	u := &Undo{out: out, stored: mirror, files: map[string]keptFile{}}
-	u.progress = u.progressNow()
-	u.logSizes = u.find(workerLogs)
-	for path := range u.replaceable() {
+	u := &Undo{out: out, storeMirror: mirror, files: map[string]keptFile{}}
+	u.progressBefore = u.progressFingerprint()
+	u.logSizes = u.sizesOfMatches(workerLogs)
+	for path := range u.replaceableFiles() {
 		content, err := os.ReadFile(path)
 		info, statErr := os.Stat(path)
 		if err != nil || statErr != nil {
@@ -64,7 +64,7 @@ func NewUndo(out string, mirror *Mirror) *Undo {
 
 // sizesOfMatches returns the size of each file that matches one of the patterns, by its path. It looks in the folders of the run,
 // its twin and its refit.
-func (u *Undo) find(patterns ...string) map[string]int64 {
+func (u *Undo) sizesOfMatches(patterns ...string) map[string]int64 {
 	sizes := map[string]int64{}
 	for _, run := range []string{u.out, Twin(u.out), Refit(u.out)} {
 		for _, pattern := range patterns {
@@ -83,18 +83,18 @@ func (u *Undo) find(patterns ...string) map[string]int64 {
 
 // replaceableFiles returns the existing files that a command writes itself, as opposed to its workers. Callers need only the paths.
 // They include the coordinator's Raft log, and the files of its snapshots, which lie in coordinator/snapshots/ID/.
-func (u *Undo) replaceable() map[string]int64 {
+func (u *Undo) replaceableFiles() map[string]int64 {
 	patterns := []string{recipeName, splitName, resultName, NotesName}
-	if u.stored == nil { // a mirror does not fetch these files
+	if u.storeMirror == nil { // a mirror does not fetch these files
 		patterns = append(patterns, reportName, coordinatorName+"/*", coordinatorName+"/*/*/*")
 	}
-	return u.find(patterns...)
+	return u.sizesOfMatches(patterns...)
 }
 
 // progressFingerprint returns a text that changes once a worker has written a step, an evaluation or a checkpoint. It lists the paths
 // and sizes of the step log, its segments and the checkpoints' manifests; Sprint sorts a map by its keys.
-func (u *Undo) progressNow() string {
-	return fmt.Sprint(u.find(logName, segmentsName+"/*", checkpointsName+"/*/"+manifestName))
+func (u *Undo) progressFingerprint() string {
+	return fmt.Sprint(u.sizesOfMatches(journalFileName, segmentsName+"/*", checkpointsName+"/*/"+manifestName))
 }
 
 // After takes the command's changes back if it has failed with the error cause before any training. It does so in two cases:
@@ -114,7 +114,7 @@ func (u *Undo) After(ctx context.Context, cause error) error {
 		return cause
 	}
 	// Nothing is undone if a worker has trained meanwhile, or if that is unknown because the store's files cannot be fetched.
-	if u.stored.Pull(ctx) != nil || u.progressNow() != u.progress {
+	if u.storeMirror.Pull(ctx) != nil || u.progressFingerprint() != u.progressBefore {
 		return cause
 	}
 	err := u.restoreFiles(ctx)
@@ -129,9 +129,9 @@ func (u *Undo) After(ctx context.Context, cause error) error {
 
 // restoreFiles deletes the replaceable files that are new, and writes the saved ones back, also to the object store.
 func (u *Undo) restoreFiles(ctx context.Context) (err error) {
-	for path := range u.replaceable() {
+	for path := range u.replaceableFiles() {
 		if _, existed := u.files[path]; !existed {
-			err = errors.Join(err, u.stored.remove(ctx, path)) // deletes the local file, and the object if there is a store
+			err = errors.Join(err, u.storeMirror.remove(ctx, path)) // deletes the local file, and the object if there is a store
 		}
 	}
 	for path, saved := range u.files {
@@ -142,7 +142,7 @@ func (u *Undo) restoreFiles(ctx context.Context) (err error) {
 		err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o777), disk.WriteDurably(path, saved.content))
 		_ = os.Chmod(path, saved.mode) // not every file system has modes
 		// The object's name is the file's path below the mirror's local folder.
-		if m := u.stored; m != nil {
+		if m := u.storeMirror; m != nil {
 			err = errors.Join(err, m.Put(ctx, bucket.Name(path, m.local), path))
 		}
 	}
@@ -151,7 +151,7 @@ func (u *Undo) restoreFiles(ctx context.Context) (err error) {
 
 // restoreLogs deletes the workers' logs that are new, and cuts the others back to their earlier sizes.
 func (u *Undo) restoreLogs() (err error) {
-	for path, size := range u.find(workerLogs) {
+	for path, size := range u.sizesOfMatches(workerLogs) {
 		switch before, existed := u.logSizes[path]; {
 		case !existed:
 			err = errors.Join(err, os.Remove(path))

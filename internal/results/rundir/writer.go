@@ -68,7 +68,7 @@ func NewWriter(ctx context.Context, out string, store *bucket.Folder, worker str
 		w.log.file = &bucketLog{store: w.remote}
 	}
 	w.log.name = w.Address(JournalFile(out))
-	w.log.behind = func(step run.Step) (bool, error) {
+	w.log.hasLaterCheckpoint = func(step run.Step) (bool, error) {
 		laterCheckpoint, err := w.ahead(step) // its step, or 0 if there is none
 		return laterCheckpoint > 0, err
 	}
@@ -119,7 +119,7 @@ func (w *Writer) Probe() error {
 	if err != nil {
 		return fmt.Errorf("the output folder %s cannot be written: free space there or choose another folder: %w", w.out, err)
 	}
-	return w.remote.writable() // This is nil without a store.
+	return w.remote.checkWritable() // This is nil without a store.
 }
 
 // find returns the path of the checkpoint or best model of a step, which it may fetch from the store; "" if there is none that can be used.

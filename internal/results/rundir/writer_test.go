@@ -78,7 +78,7 @@ func TestTheRulesOfTheStepLog(t *testing.T) {
 			store(t, open(), Batch{Progress: c.writer})
 			require.Equal(t, c.want, stepsIn(t, out), c.rule)
 		}
-		require.Equal(t, string(logged(t, 1, 3, 4, 5).Text()), strings.SplitAfterN(textOf(t, out, logName), "\n", 3)[2])
+		require.Equal(t, string(logged(t, 1, 3, 4, 5).Text()), strings.SplitAfterN(textOf(t, out, journalFileName), "\n", 3)[2])
 	})
 }
 

@@ -39,8 +39,8 @@ func summarize(results []retrieval.Result, queries retrieval.Rows, firstRow int,
 	classes := clusters(hits, byClass)
 	for _, c := range classes {
 		// LargestClass is the largest class's share of the queries, and MacroRecall the mean over the classes of their Recall@1.
-		m.LargestClass = max(m.LargestClass, c.n/float64(len(hits)))
-		m.MacroRecall += c.sum / c.n / float64(len(classes))
+		m.LargestClass = max(m.LargestClass, c.observationCount/float64(len(hits)))
+		m.MacroRecall += c.sum / c.observationCount / float64(len(classes))
 	}
 	m.Classes = len(classes)
 	return m
@@ -128,7 +128,7 @@ func clusteredError(all []Observation, unit unitOf) float64 {
 		total += o.Value
 	}
 	for _, c := range units {
-		residual := c.sum - c.n*total/n
+		residual := c.sum - c.observationCount*total/n
 		squares += float64(residual * residual) // The conversion forbids a fused multiply-add, which would round differently.
 	}
 	return math.Sqrt(squares*g/(g-1)) / n
@@ -142,7 +142,7 @@ func byGroup(_ int, o Observation) int64     { return o.Group }
 func byClass(_ int, o Observation) int64     { return int64(o.Class) }
 
 // cluster has the number of a unit's observations, and the sum of their values.
-type cluster struct{ n, sum float64 }
+type cluster struct{ observationCount, sum float64 }
 
 // clusters counts and sums the observations of each unit. The units are in the order of their first observations.
 func clusters(all []Observation, unit unitOf) (units []cluster) {
@@ -155,7 +155,7 @@ func clusters(all []Observation, unit unitOf) (units []cluster) {
 			indices[key] = at
 			units = append(units, cluster{})
 		}
-		units[at].n++
+		units[at].observationCount++
 		units[at].sum += o.Value
 	}
 	return units

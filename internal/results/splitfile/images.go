@@ -45,7 +45,7 @@ func (f *File) Identifies(set *dataset.Set) bool { return DigestOf(set, f.IsCata
 // has changed by more than added images. The result is set itself or shares its files, and set does not change.
 func (f *File) Own(set *dataset.Set) *dataset.Set {
 	if !f.Identifies(set) {
-		set = f.restrict(set)
+		set = f.withoutAddedImages(set)
 	}
 	// A large dataset with given splits stores no images, so there is nothing to copy into it.
 	if set == nil || len(f.Images) != len(set.Train.Images)+len(set.Test.Images) {
@@ -54,8 +54,8 @@ func (f *File) Own(set *dataset.Set) *dataset.Set {
 	// runSet is a copy with the stored labels and groups. If these change nothing, set itself is returned.
 	runSet := *set
 	pool := sync.OnceValue(set.Pool) // The pool is built only if a label differs.
-	runSet.Train = f.annotate(set.Train, 0, pool)
-	runSet.Test = f.annotate(set.Test, len(set.Train.Images), pool)
+	runSet.Train = f.withStoredFields(set.Train, 0, pool)
+	runSet.Test = f.withStoredFields(set.Test, len(set.Train.Images), pool)
 	// Reading records how the run has read the dataset. Files of earlier releases lack it.
 	if f.Reading != nil {
 		runSet.Halved = f.Reading.Halved
@@ -68,7 +68,7 @@ func (f *File) Own(set *dataset.Set) *dataset.Set {
 
 // withStoredFields returns a split with the labels, groups, cameras, super classes and episodes that the file stores for its images.
 // first is the index of the split's first image in the pool, and so in f.Images. The split is copied only if something differs.
-func (f *File) annotate(s *dataset.Split, first int, pool func() *dataset.Split) *dataset.Split {
+func (f *File) withStoredFields(s *dataset.Split, first int, pool func() *dataset.Split) *dataset.Split {
 	result := s
 	for i, im := range s.Images {
 		stored := f.Images[first+i]
@@ -98,7 +98,7 @@ func (f *File) annotate(s *dataset.Split, first int, pool func() *dataset.Split)
 // withoutAddedImages returns a dataset without the images that were added after the run began, or nil if the rest is not the stored
 // dataset. It does so only for a dataset that has no splits of its own (Halved) and is not a raw pack. The first FirstHalf stored
 // images become its Train, and the others its Test.
-func (f *File) restrict(set *dataset.Set) *dataset.Set {
+func (f *File) withoutAddedImages(set *dataset.Set) *dataset.Set {
 	_, isRawPack := set.Packed()
 	listsBothHalves := f.FirstHalf >= 0 && f.FirstHalf < len(f.Images)
 	if isRawPack || !set.Halved || !listsBothHalves {

@@ -66,7 +66,7 @@ func New(from Source) *Run {
 	runRecipe := from.Recipe
 	run := &Run{
 		Name: runRecipe.Name, State: from.state(), Failure: from.Failure, Method: Method(runRecipe), Backbone: backbone(runRecipe),
-		Data: from.data(), Baseline: Baseline(runRecipe, from.Result), Model: from.model(),
+		Data: from.data(), Baseline: Baseline(runRecipe, from.Result), Model: from.deliveredName(),
 		Warnings: from.warnings(), Remarks: from.remarks(),
 	}
 	run.ScoresOf, run.Scores = from.scores()

@@ -100,10 +100,10 @@ func (b *Board) servePage(w http.ResponseWriter, r *http.Request) {
 	b.mu.Lock()
 	askedAt := b.clock
 	b.mu.Unlock()
-	statuses := b.ask(r.Context())
+	statuses := b.askCoordinators(r.Context())
 	// Runs that their coordinators no longer have leave the board.
 	b.forgetRemoved(statuses, askedAt)
-	dashboard := b.page(statuses)
+	dashboard := b.buildPage(statuses)
 	if ended {
 		dashboard.Ended = true
 		dashboard.Note = "The command has ended. Its output says how, and where the results are."
@@ -121,7 +121,7 @@ func (b *Board) servePage(w http.ResponseWriter, r *http.Request) {
 
 // serveSheet serves a sheet: the picture of some queries and their neighbours that a run has published after an evaluation.
 func (b *Board) serveSheet(w http.ResponseWriter, r *http.Request) {
-	sheet, found := b.sheet(r.PathValue("run"), r.PathValue("step"))
+	sheet, found := b.findSheet(r.PathValue("run"), r.PathValue("step"))
 	if !found {
 		http.NotFound(w, r)
 		return
@@ -132,7 +132,7 @@ func (b *Board) serveSheet(w http.ResponseWriter, r *http.Request) {
 }
 
 // findSheet returns the JPEG of neighbours at a step of a run, given their numbers as text.
-func (b *Board) sheet(run, step string) (jpeg []byte, found bool) {
+func (b *Board) findSheet(run, step string) (jpeg []byte, found bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	at := slices.IndexFunc(b.runs, func(e *entry) bool { return strconv.Itoa(e.number) == run })
@@ -151,7 +151,7 @@ func (b *Board) sheet(run, step string) (jpeg []byte, found bool) {
 const askPatience = time.Second
 
 // askCoordinators returns what the coordinators of each group know now. A group that does not answer in time is left out.
-func (b *Board) ask(ctx context.Context) map[*api.Client]api.Status {
+func (b *Board) askCoordinators(ctx context.Context) map[*api.Client]api.Status {
 	b.mu.Lock()
 	groups := slices.Clone(b.groups)
 	b.mu.Unlock()
@@ -167,15 +167,15 @@ func (b *Board) ask(ctx context.Context) map[*api.Client]api.Status {
 }
 
 // buildPage builds the dashboard from the board's runs and from statuses, the status of each group that has answered.
-func (b *Board) page(statuses map[*api.Client]api.Status) *Page {
+func (b *Board) buildPage(statuses map[*api.Client]api.Status) *Page {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	statusOf := map[*entry]*api.RunStatus{}
-	// b.find returns the entry of a run, and creates it if the run has published nothing. So the oldest run is looked up first.
+	// b.findOrCreate returns the entry of a run, and creates it if the run has published nothing. So the oldest run is looked up first.
 	for group, s := range statuses {
 		byAge := func(x, y api.RunStatus) int { return x.Created.Compare(y.Created) }
 		for _, run := range slices.SortedStableFunc(slices.Values(s.Runs), byAge) {
-			statusOf[b.find(group, string(run.Run))] = &run
+			statusOf[b.findOrCreate(group, string(run.Run))] = &run
 		}
 	}
 	p := &Page{Title: "Runs", Note: "No run has begun yet.", Warnings: slices.Clone(b.warnings), Continuation: b.continuation}
@@ -192,7 +192,7 @@ func (b *Board) page(statuses map[*api.Client]api.Status) *Page {
 	for _, e := range b.runs {
 		// A run has ended when the board no longer follows its group, and is finished when its last plan says so.
 		// Losses are the workers that the run has lost, not values of the loss. Status is nil if no coordinator has reported the run.
-		run := &Run{Name: e.id, History: e.history, Status: statusOf[e], Losses: e.losses, Ended: !slices.Contains(b.groups, e.group)}
+		run := &Run{Name: e.id, History: e.history, Status: statusOf[e], Losses: e.lostWorkers, Ended: !slices.Contains(b.groups, e.group)}
 		run.Finished = e.finished
 		p.addWarnings(run.Status) // These are the warnings of the run's workers.
 		// Runs of different groups may share an id, and are then named after their folders.

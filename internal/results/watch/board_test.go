@@ -22,15 +22,15 @@ func TestTheDashboardWarnsWhileACoordinatorIsUnreachable(t *testing.T) {
 	b := Board{groups: []*api.Client{group}}
 	nodes := []api.Node{{ID: "c0", Leader: true}, {ID: "c1"}, {ID: "c2", Unreachable: true}}
 	statuses := map[*api.Client]api.Status{group: {Nodes: nodes}}
-	require.Len(t, b.page(statuses).Warnings, 1)
+	require.Len(t, b.buildPage(statuses).Warnings, 1)
 	nodes[2].Unreachable = false
-	require.Empty(t, b.page(statuses).Warnings)
+	require.Empty(t, b.buildPage(statuses).Warnings)
 }
 
 func TestTheBoardIsBounded(t *testing.T) {
 	const runs, withSheets = 1000, 40
 	b := new(Board)
-	sheet := bytes.Repeat([]byte("x"), sampleBytes/withSheets)
+	sheet := bytes.Repeat([]byte("x"), maxSampleBytes/withSheets)
 	for i := range runs {
 		b.receive(nil, api.NewsCourse, fmt.Appendf(nil, `{"run": "run-%d"}`, i))
 		b.receive(nil, api.NewsCourse, []byte(`{"run": "long"}`))
@@ -48,7 +48,7 @@ func TestTheBoardIsBounded(t *testing.T) {
 		require.Equal(t, want, code, number)
 	}
 
-	p := b.page(map[*api.Client]api.Status{nil: {Runs: []api.RunStatus{{Run: "long", Phase: api.Running}}}})
+	p := b.buildPage(map[*api.Client]api.Status{nil: {Runs: []api.RunStatus{{Run: "long", Phase: api.Running}}}})
 	require.Len(t, p.Runs, inactiveShown+1)
 	require.Equal(t, "long", p.Runs[0].Name)
 	_, text := get(b, "/")
@@ -111,7 +111,7 @@ func TestLostWorkersAreNamedUntilTheRunFinishes(t *testing.T) {
 		text, err := api.Encode(plan)
 		require.NoError(t, err)
 		b.receive(group, api.NewsPlan, text)
-		return b.page(map[*api.Client]api.Status{group: {Runs: []api.RunStatus{status}}})
+		return b.buildPage(map[*api.Client]api.Status{group: {Runs: []api.RunStatus{status}}})
 	}
 	require.Equal(t, "Starting workers", show(api.Waiting).Current()[0].Title)
 	require.Empty(t, show(api.Running, "w0", "w1").Runs[0].Lost())

@@ -15,9 +15,9 @@ import (
 
 // A coordinator's board lives for months, so beyond these bounds it forgets its oldest data.
 const (
-	runsKept    = 300      // a few more than the coordinators keep; a history has at most about 50 kB
-	samplesKept = 10       // evaluations of one run whose sample neighbours are kept
-	sampleBytes = 16 << 20 // total size of the samples of all runs, as they were sent
+	runsKept       = 300      // a few more than the coordinators keep; a history has at most about 50 kB
+	samplesKept    = 10       // evaluations of one run whose sample neighbours are kept
+	maxSampleBytes = 16 << 20 // total size of the samples of all runs, as they were sent
 )
 
 // entry is what the board knows of one run. Runs of different groups may share an id.
@@ -30,8 +30,8 @@ type entry struct {
 	samples    []sample     // the newest first
 	members    []api.Member // the workers of the last plan
 	// lostWorkers has the workers that have left the run before its end.
-	losses   []Loss
-	finished bool // the last plan says that the run is finished
+	lostWorkers []Loss
+	finished    bool // the last plan says that the run is finished
 }
 
 // sample has the sample neighbours of one evaluation.
@@ -77,7 +77,7 @@ func (b *Board) receive(group *api.Client, newsKind string, data []byte) {
 
 // touch is like findOrCreate, and also records that the run has just published a message.
 func (b *Board) touch(group *api.Client, id string) *entry {
-	e := b.find(group, id)
+	e := b.findOrCreate(group, id)
 	b.clock++
 	e.receivedAt = b.clock
 	return e
@@ -85,7 +85,7 @@ func (b *Board) touch(group *api.Client, id string) *entry {
 
 // findOrCreate returns the entry of a run, and creates it if there is none. At the limit of runs, it first forgets the one that has
 // been silent longest.
-func (b *Board) find(group *api.Client, id string) *entry {
+func (b *Board) findOrCreate(group *api.Client, id string) *entry {
 	for _, e := range b.runs {
 		if e.group == group && e.id == id {
 			return e
@@ -116,7 +116,7 @@ func (b *Board) forgetOldSamples() {
 				}
 			}
 		}
-		if totalBytes <= sampleBytes {
+		if totalBytes <= maxSampleBytes {
 			return
 		}
 		ownerOfOldest.samples = slices.DeleteFunc(ownerOfOldest.samples, func(s sample) bool { return s.receivedAt == oldestAt })

@@ -25,10 +25,10 @@ func (e *entry) takePlan(plan api.Plan) {
 	}
 	for _, m := range e.members {
 		if !plan.Has(m.Worker) {
-			e.losses = append(e.losses, Loss{m.Worker, m.Host, e.history.LastStep(), plan.Reason})
+			e.lostWorkers = append(e.lostWorkers, Loss{m.Worker, m.Host, e.history.LastStep(), plan.Reason})
 		}
 	}
-	e.losses = slices.Clone(e.losses[max(0, len(e.losses)-lossesKept):]) // A page may still show the old list.
+	e.lostWorkers = slices.Clone(e.lostWorkers[max(0, len(e.lostWorkers)-lossesKept):]) // A page may still show the old list.
 	e.members = plan.Members
 }
 

@@ -54,7 +54,7 @@ func (p *Page) stageOf(r *Run) Stage {
 	}
 	// The run had begun, and has lost all its workers.
 	if r.isDeserted() {
-		return p.deserted(card)
+		return p.withoutWorkersStage(card)
 	}
 	// now is the progress of the work that rank 0 reports in its heartbeats. Its Stage is empty once the run is over.
 	now := stage.Of(r.Status)
@@ -80,7 +80,7 @@ func (p *Page) stageOf(r *Run) Stage {
 }
 
 // withoutWorkersStage completes the stage of a run without workers.
-func (p *Page) deserted(card Stage) Stage {
+func (p *Page) withoutWorkersStage(card Stage) Stage {
 	// Continuation is set if a command such as metrix train serves the dashboard. That command restarts its workers, or ends. If a
 	// coordinator serves it, nothing does, so the user must act.
 	if p.Continuation != nil {
@@ -98,13 +98,13 @@ func (p *Page) deserted(card Stage) Stage {
 func (p *Page) LastKnown() []Stage {
 	all := p.Current()
 	for i, s := range all {
-		all[i] = Stage{Label: s.Label, Figures: slices.DeleteFunc(s.Figures, func(f Figure) bool { return f.Name == speedName })}
+		all[i] = Stage{Label: s.Label, Figures: slices.DeleteFunc(s.Figures, func(f Figure) bool { return f.Name == speedFigureName })}
 	}
 	return slices.DeleteFunc(all, func(s Stage) bool { return len(s.Figures) == 0 })
 }
 
 // speedFigureName names the figure that LastKnown leaves out, since it would suggest that the run goes on.
-const speedName = "Images per second"
+const speedFigureName = "Images per second"
 
 // figures returns the figures that the run has so far, such as its step, loss and Recall@1.
 func (r *Run) figures() (all []Figure) {
@@ -116,7 +116,7 @@ func (r *Run) figures() (all []Figure) {
 		last := points[len(points)-1]
 		add("Step", "%d of %d", r.Step(), r.History.Total)
 		add("Loss", "%.4g", last.Loss)
-		add(speedName, "%.0f", last.ImagesPerSecond)
+		add(speedFigureName, "%.0f", last.ImagesPerSecond)
 	}
 	if scores := r.History.Scores; len(scores) > 0 && scores[0].Step == 0 {
 		add("Initial Recall@1 ("+r.Images()+" images)", "%.1f %%", 100*scores[0].RecallAt1)

@@ -91,7 +91,7 @@ func (o *Order) learn(found Recipes) {
 }
 
 // withoutRecipes returns the folders for which Begun has no recipe yet.
-func (o *Order) unknown(folders []string) []string {
+func (o *Order) withoutRecipes(folders []string) []string {
 	return slices.DeleteFunc(slices.Clone(folders), func(folder string) bool { return o.Begun[folder] != "" })
 }
 
@@ -141,7 +141,7 @@ func (s *Submission) findBegun(ctx context.Context, pod *Temporary) error {
 	switch {
 	// The output folder is on this machine. Runs that have been fetched, or copied from the claim, are there, and the others on the claim.
 	case s.fetches:
-		o.learn(o.FindRecipes(ctx, o.unknown(folders)))
+		o.learn(o.FindRecipes(ctx, o.withoutRecipes(folders)))
 		return s.findOnClaim(ctx, folders)
 	// The output is on a volume, which only a pod sees. A pod that plans finds the recipes there itself.
 	case s.Mounted(o.Out) && !s.plannedInPod:
@@ -173,7 +173,7 @@ func (s *Submission) recipesOfJobs(ctx context.Context, folders []string) Recipe
 
 // findOnClaim reads the stored recipes on the claim that an earlier command has left, if there is one.
 func (s *Submission) findOnClaim(ctx context.Context, folders []string) error {
-	if len(s.Order.unknown(folders)) == 0 {
+	if len(s.Order.withoutRecipes(folders)) == 0 {
 		return nil
 	}
 	// The claim is named after the output folder, so a repeated command finds the same one.
@@ -198,8 +198,8 @@ func (s *Submission) findOnClaim(ctx context.Context, folders []string) error {
 	pods := s.Pods // a copy of the settings for temporary pods
 	pods.Volumes = []Volume{{Claim: name, Path: ownMount, OneNode: !slices.Contains(claim.Spec.AccessModes, "ReadWriteMany")}}
 	pods.AllowsFSGroup = true
-	// visit starts the pod, and deletes it afterwards. The claim is mounted writable at ownMount, and has the runs below ownRuns.
-	return pods.visit(ctx, keyOf(name), Visit{Writes: ownMount}, func(pod *Temporary) error {
+	// withTemporary starts the pod, and deletes it afterwards. The claim is mounted writable at ownMount, and has the runs below ownRuns.
+	return pods.withTemporary(ctx, keyOf(name), Visit{Writes: ownMount}, func(pod *Temporary) error {
 		return s.askForRecipes(ctx, pod, ownRuns, folders)
 	})
 }

@@ -57,15 +57,15 @@ func (s *Submission) addClaim(ctx context.Context) error {
 		return nil
 	}
 	found, err := getClaim(ctx, s.Namespace, s.claim)
-	if err != nil || !s.inUse(found) {
+	if err != nil || !s.isClaimInUse(found) {
 		return err
 	}
-	return s.adopt(ctx, found)
+	return s.adoptClaim(ctx, found)
 }
 
 // isClaimInUse reports whether a claim is bound to a volume or mounted by a Job, and is not being deleted. claim may be nil.
 // Any other claim is empty, and is recreated with the flags of this command.
-func (s *Submission) inUse(claim *object) bool {
+func (s *Submission) isClaimInUse(claim *object) bool {
 	if claim == nil || claim.Metadata.DeletionTimestamp != "" {
 		return false
 	}
@@ -73,9 +73,9 @@ func (s *Submission) inUse(claim *object) bool {
 }
 
 // adoptClaim continues with the claim of an earlier command, whose class and access mode cannot change.
-func (s *Submission) adopt(ctx context.Context, claim *object) error {
+func (s *Submission) adoptClaim(ctx context.Context, claim *object) error {
 	s.claimExists = true
-	s.sayBound(claim)
+	s.reportCapacity(claim)
 	s.volumeOf(ownMount).OneNode = !slices.Contains(claim.Spec.AccessModes, "ReadWriteMany")
 	if class := claim.Spec.StorageClassName; s.StorageClass != "" && s.StorageClass != class {
 		// deletion returns a kubectl command line for the user, which deletes what the command has in the cluster so far.
@@ -87,7 +87,7 @@ func (s *Submission) adopt(ctx context.Context, claim *object) error {
 
 // reportCapacity tells the user once how large the volume of a claim is, since a storage class may round the request up to a size that
 // costs much more. It does nothing if claim is nil or has no volume yet.
-func (s *Submission) sayBound(claim *object) {
+func (s *Submission) reportCapacity(claim *object) {
 	if claim == nil || s.capacity != "" || claim.Status.Capacity.Storage == "" {
 		return
 	}
@@ -122,13 +122,13 @@ func (s *Submission) removeClaim(ctx context.Context) error {
 
 // packAndSizeClaim returns the size to request for the claim, such as "12Gi". The inputs are the local datasets and models that will be
 // copied to it. A dataset travels as a pack, so it is packed here, in a cache folder of this machine, to learn its size.
-func (s *Submission) claimSize(ctx context.Context) (string, error) {
+func (s *Submission) packAndSizeClaim(ctx context.Context) (string, error) {
 	var bytes int64
 	for _, in := range s.inputs {
 		if err := in.pack(ctx, packFolder(s.key())); err != nil {
 			return "", err
 		}
-		size, err := in.files.bytes()
+		size, err := in.files.totalBytes()
 		if err != nil {
 			return "", err
 		}
@@ -161,7 +161,7 @@ func (s *Submission) accessMode() string {
 
 // createClaim makes the command's own claim, with the access mode of its Volume.
 func (s *Submission) createClaim(ctx context.Context) error {
-	size, err := s.claimSize(ctx)
+	size, err := s.packAndSizeClaim(ctx)
 	if err != nil {
 		return err
 	}

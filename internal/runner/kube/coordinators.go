@@ -31,7 +31,7 @@ func (f *Follower) ask(ctx context.Context) ([]api.RunStatus, error) {
 // so its servers come first.
 func (f *Follower) unready(ctx context.Context) string {
 	for _, component := range []string{"nats", "coordinator"} {
-		pods, _ := f.list(ctx, "pods", component) // on an error, no pod is named
+		pods, _ := f.listComponent(ctx, "pods", component) // on an error, no pod is named
 		for _, o := range pods {
 			if _, ready := o.condition("Ready", "True"); !ready {
 				return fmt.Sprintf(": %s is not ready; '%s' says why", o.Metadata.Name, kubectlHint(ctx, f.Namespace, "describe", "pod", o.Metadata.Name))

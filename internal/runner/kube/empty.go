@@ -28,7 +28,7 @@ func (s *Submission) emptyClaim(ctx context.Context) error {
 	}
 	// fetcher is the temporary pod that has fetched the runs, if there was any to fetch.
 	if s.fetcher == nil {
-		s.fetcher = s.temporary(ctx, s.key(), Visit{Writes: ownMount})
+		s.fetcher = s.newTemporary(ctx, s.key(), Visit{Writes: ownMount})
 		if err := s.fetcher.start(ctx); err != nil {
 			return err
 		}

@@ -42,8 +42,8 @@ func (f permanentError) Unwrap() error { return f.error }
 // Ask sends a question to the pod, with retries, and returns the answer. If the pod reports an error, the answer is returned
 // with it, since its Text may have notes for the user.
 func (t *Temporary) Ask(ctx context.Context, q Question) (a Answer, err error) {
-	err = t.persist(ctx, func() (bool, error) {
-		a, err = t.ask(ctx, q, nil)
+	err = t.withRetries(ctx, func() (bool, error) {
+		a, err = t.askOnce(ctx, q, nil)
 		return false, err // A question has no partial progress.
 	})
 	return a, err
@@ -51,7 +51,7 @@ func (t *Temporary) Ask(ctx context.Context, q Question) (a Answer, err error) {
 
 // askOnce sends a question without retries. body, if not nil, writes what follows the question. An error that the pod reports is
 // permanent.
-func (t *Temporary) ask(ctx context.Context, q Question, body func(io.Writer) error) (a Answer, err error) {
+func (t *Temporary) askOnce(ctx context.Context, q Question, body func(io.Writer) error) (a Answer, err error) {
 	err = t.exchange(ctx, q, body, func(r io.Reader) error { return json.NewDecoder(r).Decode(&a) })
 	if err == nil && a.Error != "" {
 		err = permanentError{errors.New(event.Parse(a.Error).Text)} // Parse separates the text from an event's code.
@@ -61,7 +61,7 @@ func (t *Temporary) ask(ctx context.Context, q Question, body func(io.Writer) er
 
 // withRetries repeats an attempt until it succeeds, fails with a permanentError, or has failed too often in a row. An attempt that
 // has advanced, such as by copying some pieces, resets that count and is repeated at once. A lost pod is replaced.
-func (t *Temporary) persist(ctx context.Context, attempt func() (advanced bool, err error)) error {
+func (t *Temporary) withRetries(ctx context.Context, attempt func() (advanced bool, err error)) error {
 	for tries := 1; ; tries++ {
 		advanced, err := attempt()
 		if err == nil || errors.As(err, new(permanentError)) {
@@ -81,7 +81,7 @@ func (t *Temporary) persist(ctx context.Context, attempt func() (advanced bool, 
 			return fmt.Errorf("the connection to the cluster has failed %d times in a row (%w); repeat the command to continue", tries, err)
 		default:
 			t.job.Events.Infof("The temporary pod does not answer; trying again.")
-			pause := t.job.interval() * time.Duration(min(1<<(tries-1), mostPauseIntervals))
+			pause := t.job.pollInterval() * time.Duration(min(1<<(tries-1), mostPauseIntervals))
 			if err := clock.Sleep(ctx, pause); err != nil {
 				return err
 			}
@@ -122,7 +122,7 @@ func (t *Temporary) exchange(ctx context.Context, q Question, body func(io.Write
 	var writer sync.WaitGroup
 	// An error of the connection is worth a retry. Any other error, in writing here or in reading below, is permanent.
 	writer.Go(func() {
-		request := &watched{pipe: toPod, alive: alive}
+		request := &watched{pipe: toPod, reportAlive: alive}
 		err := json.NewEncoder(request).Encode(q)
 		if err == nil && body != nil {
 			err = body(request)
@@ -131,10 +131,10 @@ func (t *Temporary) exchange(ctx context.Context, q Question, body func(io.Write
 			cancel(permanentError{err})
 		}
 	})
-	reply := &watched{source: fromPod, alive: alive}
+	reply := &watched{source: fromPod, reportAlive: alive}
 	err = read(reply)
 	if err != nil && !reply.broken {
-		cancel(permanentError{unreadable(err)})
+		cancel(permanentError{unreadableReply(err)})
 	}
 	_ = toPod.Close() // this also ends the writer goroutine
 	writer.Wait()
@@ -147,7 +147,7 @@ func (t *Temporary) exchange(ctx context.Context, q Question, body func(io.Write
 }
 
 // unreadableReply explains an error in reading a reply, unless the error comes from this machine's disk.
-func unreadable(err error) error {
+func unreadableReply(err error) error {
 	if errors.As(err, new(*fs.PathError)) {
 		return err
 	}
@@ -156,10 +156,10 @@ func unreadable(err error) error {
 
 // watched is one direction of the connection to a pod: either pipe is set, for writing, or source, for reading.
 type watched struct {
-	pipe   io.Writer
-	source io.Reader
-	alive  func() // is called after every read or write
-	broken bool   // the connection itself has failed, and not the code that uses it
+	pipe        io.Writer
+	source      io.Reader
+	reportAlive func() // is called after every read or write
+	broken      bool   // the connection itself has failed, and not the code that uses it
 }
 
 func (w *watched) Write(p []byte) (int, error) { return w.note(w.pipe.Write(p)) }
@@ -169,6 +169,6 @@ func (w *watched) Read(p []byte) (int, error) { return w.note(w.source.Read(p)) 
 // note records the outcome of a read or a write, and passes it on.
 func (w *watched) note(n int, err error) (int, error) {
 	w.broken = w.broken || err != nil
-	w.alive()
+	w.reportAlive()
 	return n, err
 }

@@ -99,7 +99,7 @@ func (s *Submission) Summarize(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	defer end()
-	return pods.visit(ctx, s.Caller, visit, func(pod *Temporary) error {
+	return pods.withTemporary(ctx, s.Caller, visit, func(pod *Temporary) error {
 		a, err := pod.Ask(ctx, Question{Order: Order{Out: s.Order.Out}, Ended: s.Runs})
 		fmt.Fprint(out, a.Text)
 		return err

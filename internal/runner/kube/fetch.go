@@ -37,7 +37,7 @@ func (s *Submission) collect(ctx context.Context) error {
 		return err
 	}
 	s.claimExists = ownClaim != nil
-	s.sayBound(ownClaim) // This tells the user the size of the claim's volume.
+	s.reportCapacity(ownClaim) // This tells the user the size of the claim's volume.
 	// s.fetches says that the output is a folder of this machine. Otherwise the claim holds only inputs, and has nothing to fetch.
 	if !s.fetches {
 		return nil
@@ -53,16 +53,16 @@ func (s *Submission) collect(ctx context.Context) error {
 	allFailed := len(s.Jobs) > 0 && !anySucceeded
 	// No pod is needed. fetchRuns then only recognises the runs that another command has fetched already.
 	if !s.claimExists || allFailed {
-		return s.fetch(ctx, nil)
+		return s.fetchRuns(ctx, nil)
 	}
 	// The pod mounts the claim at ownMount, writable so that it can empty it later. ownRuns is the folder of the runs there.
-	pod := s.temporary(ctx, s.key(), Visit{Writes: ownMount})
+	pod := s.newTemporary(ctx, s.key(), Visit{Writes: ownMount})
 	err = pod.start(ctx)
 	if err == nil {
 		s.runsOnClaim, err = pod.entries(ctx, ownRuns)
 	}
 	if err == nil {
-		err = s.fetch(ctx, pod)
+		err = s.fetchRuns(ctx, pod)
 	}
 	if err != nil {
 		pod.delete(ctx)
@@ -74,7 +74,7 @@ func (s *Submission) collect(ctx context.Context) error {
 
 // fetchRuns copies the run of each Job that has not failed from the claim to its local folder. pod may be nil only if s.runsOnClaim
 // is empty: no run then gets as far as the copy.
-func (s *Submission) fetch(ctx context.Context, pod *Temporary) error {
+func (s *Submission) fetchRuns(ctx context.Context, pod *Temporary) error {
 	for _, j := range s.Jobs {
 		to := filepath.Join(s.Order.Out, j.Folder)
 		// Each hash is that of a finished run's parameters, and otherwise empty.
@@ -95,7 +95,7 @@ func (s *Submission) fetch(ctx context.Context, pod *Temporary) error {
 			return fmt.Errorf("%s was filled while the Job %s ran; move that folder, and repeat the command to fetch the run", to, j.Name)
 		}
 		// j has the paths that the pods have used, and s.runOf(j) those that the user has given.
-		_, err := pod.fetch(ctx, move{from: j.Out, to: to, model: j.Pretrained, localModel: s.runOf(j).Pretrained})
+		_, err := pod.fetchFolder(ctx, move{from: j.Out, to: to, model: j.Pretrained, localModel: s.runOf(j).Pretrained})
 		if err != nil {
 			return err
 		}
@@ -116,7 +116,7 @@ func (p Pods) Fetch(ctx context.Context, from, to string) (runs []string, err er
 	p.Identify(vfs.Abs(to))
 	// The pod only reads and copies, which the empty Visit says. p.readFrom chooses the user as whom it runs, from the folder's
 	// permissions.
-	err = p.read(ctx, from, Visit{}, p.readFrom, func(pod *Temporary) error {
+	err = p.visitAsOwner(ctx, from, Visit{}, p.readFrom, func(pod *Temporary) error {
 		contents, err := pod.entries(ctx, from)
 		if err != nil {
 			return err
@@ -124,7 +124,7 @@ func (p Pods) Fetch(ctx context.Context, from, to string) (runs []string, err er
 		if len(contents) == 0 {
 			return fmt.Errorf("%s is empty or does not exist on the claim %s", from, p.volumeOf(from).Claim)
 		}
-		runs, err = pod.fetch(ctx, move{from: from, to: to})
+		runs, err = pod.fetchFolder(ctx, move{from: from, to: to})
 		return err
 	})
 	return runs, err
@@ -137,7 +137,7 @@ func stagingOf(to string) string {
 
 // fetchFolder copies the folder of runs m.from, on a volume, to m.to on this machine, where it appears when it is complete. It returns
 // the folders of the runs in it.
-func (t *Temporary) fetch(ctx context.Context, m move) ([]string, error) {
+func (t *Temporary) fetchFolder(ctx context.Context, m move) ([]string, error) {
 	staging := stagingOf(m.to)
 	// The files arrive in partial, where an interrupted copy continues. m.apply then rewrites them for this machine's paths.
 	// report.FetchWith adds their reports, and leaves the result in ready, which is renamed to the run's folder in one step.

@@ -37,7 +37,7 @@ type Follower struct {
 	logStates map[*Job]logState
 	rolls     map[*Job]*roll
 
-	unreachable error // why the last look could not list the objects; nil if it could
+	lastLookErr error // why the last look could not list the objects; nil if it could
 
 	// Each look renews these functions, which query the cluster only on their first call. runs asks the coordinators for their runs,
 	// and obstacles lists the Kubernetes events that can explain a pending pod.
@@ -76,9 +76,9 @@ func (f *Follower) Follow(ctx context.Context, jobs []*Job) error {
 
 // giveUp is the error after Timeout, in which no worker was seen to run.
 func (f *Follower) giveUp(job *Job) error {
-	if f.unreachable != nil {
+	if f.lastLookErr != nil {
 		return fmt.Errorf("the cluster cannot be asked (%w), and no worker was seen for %v (--timeout). The Jobs may still train; "+
-			"sign in again or restore the connection, and repeat the command to attach to them", f.unreachable, f.Timeout)
+			"sign in again or restore the connection, and repeat the command to attach to them", f.lastLookErr, f.Timeout)
 	}
 	return fmt.Errorf("nothing has trained for %v (--timeout); %s: %s. The Jobs remain, and the same command attaches to them", f.Timeout, job.Name, f.lastStates[job.Name])
 }
@@ -95,15 +95,15 @@ func (f *Follower) reset() {
 
 // look reports the state of the Jobs. It returns the Jobs that are not over, and whether any Job has running workers.
 func (f *Follower) look(ctx context.Context, jobs []*Job) (left []*Job, running bool) {
-	objects, err := f.list(ctx, "jobs,pods", "worker")
-	f.unreachable = err
+	objects, err := f.listComponent(ctx, "jobs,pods", "worker")
+	f.lastLookErr = err
 	f.runs = sync.OnceValues(func() ([]api.RunStatus, error) { return f.ask(ctx) })
 	f.obstacles = sync.OnceValue(func() []object { return obstacles(ctx, f.Namespace) })
 	var live []string // the states for the live line
 	for _, job := range jobs {
 		current := jobState{text: fmt.Sprint("not known: ", err)}
 		if err == nil {
-			current = f.state(ctx, job, objects)
+			current = f.stateOfJob(ctx, job, objects)
 		}
 		if ctx.Err() != nil { // The cancellation has also ended kubectl, so the state is worthless. true keeps Follow from timing out.
 			return jobs, true
@@ -112,7 +112,7 @@ func (f *Follower) look(ctx context.Context, jobs []*Job) (left []*Job, running 
 			f.notePods(job, objects, current.running)
 			left = append(left, job)
 		}
-		f.tell(job.Name, current)
+		f.writeState(job.Name, current)
 		job.Failure = current.failure
 		running = running || current.running
 		if current.figures != "" {
@@ -157,7 +157,7 @@ func (s jobState) isRoutine() bool {
 }
 
 // writeState writes a line when the state is new, and new figures now and then. It leaves routine states to Live, if that is set.
-func (f *Follower) tell(name string, s jobState) {
+func (f *Follower) writeState(name string, s jobState) {
 	if f.Live != nil && s.isRoutine() {
 		f.lastStates[name] = s.text
 		return
@@ -175,7 +175,7 @@ func (f *Follower) tell(name string, s jobState) {
 }
 
 // writeOnce writes a line, unless it has already been written.
-func (f *Follower) once(prefix, text string) {
+func (f *Follower) writeOnce(prefix, text string) {
 	if !f.writtenNotes[prefix+text] {
 		f.writtenNotes[prefix+text] = true
 		fmt.Fprintln(f.Out, prefix+text)
@@ -191,32 +191,32 @@ func (f *Follower) notePods(job *Job, objects []object, running bool) {
 			continue
 		}
 		if _, unscheduled := pod.condition("PodScheduled", "False"); unscheduled && job.Queue != "" {
-			f.once(prefix, "Kueue suspends the whole Job if a worker finds no node for long (waitForPodsReady); repeat the command with fewer --workers")
+			f.writeOnce(prefix, "Kueue suspends the whole Job if a worker finds no node for long (waitForPodsReady); repeat the command with fewer --workers")
 		}
 		if why, _ := whyPending(&pod, job.Volumes, f.obstacles); why != "" && running {
-			f.once(prefix, "a worker is pending: "+why)
+			f.writeOnce(prefix, "a worker is pending: "+why)
 		}
 		if pod.wasStopped() { // It has ended on a signal, as after a preemption, which is no failure.
-			f.once(prefix, "the worker "+pod.Metadata.Name+" was stopped")
+			f.writeOnce(prefix, "the worker "+pod.Metadata.Name+" was stopped")
 			continue
 		}
 		for _, container := range pod.Status.ContainerStatuses {
 			if end := container.State.Terminated; pod.Status.Phase == "Failed" && end.ExitCode != 0 {
 				text := fmt.Sprintf("the worker %s has ended with exit code %d (%s)",
 					pod.Metadata.Name, end.ExitCode, cmp.Or(pod.Status.Reason, end.Reason))
-				f.once(prefix, strings.TrimSuffix(text+": "+errorLine(end.Message), ": "))
+				f.writeOnce(prefix, strings.TrimSuffix(text+": "+errorLine(end.Message), ": "))
 			}
 		}
 	}
 }
 
 // listComponent returns the objects of some kinds, such as "jobs,pods", that have the label of a component, such as "worker".
-func (f *Follower) list(ctx context.Context, kinds, component string) ([]object, error) {
+func (f *Follower) listComponent(ctx context.Context, kinds, component string) ([]object, error) {
 	return list(ctx, f.Namespace, kinds, "-l", "app.kubernetes.io/component="+component)
 }
 
 // stateOfJob finds out the state of a Job from the listed objects.
-func (f *Follower) state(ctx context.Context, job *Job, objects []object) jobState {
+func (f *Follower) stateOfJob(ctx context.Context, job *Job, objects []object) jobState {
 	i := slices.IndexFunc(objects, func(o object) bool { return o.Kind == "Job" && o.Metadata.Name == job.Name })
 	if i < 0 {
 		return jobState{text: "the Job was deleted", over: true, failure: "the Job was deleted"}

@@ -76,7 +76,7 @@ func cachedModel(ctx context.Context, name hub.Name, hash string) (tree, error) 
 	}
 	for _, candidate := range candidates {
 		file := path.Join("snapshots", commit, candidate)
-		if neededOfModel(files.root, file, hash) {
+		if isNeededByPods(files.root, file, hash) {
 			files.names = append(files.names, file)
 		}
 	}
@@ -94,7 +94,7 @@ func cachedModel(ctx context.Context, name hub.Name, hash string) (tree, error) 
 
 // isNeededByPods reports whether a file below root describes the model, or holds the weights with the given hash. The files of
 // originals, which an export of metrix may have, are always needed.
-func neededOfModel(root, file, hash string) bool {
+func isNeededByPods(root, file, hash string) bool {
 	name := path.Base(file)
 	info, err := os.Stat(filepath.Join(root, file))
 	switch {

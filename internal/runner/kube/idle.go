@@ -34,7 +34,7 @@ func (v Visit) resources(cpu, memory string) (string, string) {
 // smallestQuantity returns the smallest of some Kubernetes quantities. It ignores invalid values in others.
 func smallestQuantity(first string, others ...string) string {
 	for _, text := range others {
-		if n := amount(text); n > 0 && n < amount(first) {
+		if n := parseQuantity(text); n > 0 && n < parseQuantity(first) {
 			first = text
 		}
 	}
@@ -70,7 +70,7 @@ func (t *Temporary) manifest() (string, error) {
 func (t *Temporary) idle(container fields) {
 	container["command"] = []string{"sleep", "6h"}
 	// A pod that only makes its claim get a volume has nothing to wait for.
-	if t.visit.Binds {
+	if t.podNeeds.Binds {
 		container["command"] = []string{"sleep", "0"}
 	}
 	resources, _ := container["resources"].(fields)

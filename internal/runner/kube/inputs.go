@@ -26,11 +26,11 @@ import (
 // input is a dataset or a model of this machine, of which pods need a copy. The name of the copy is a hash of the contents, so a repeated
 // command finds it, and changed images never pass for the old ones.
 type input struct {
-	source  string          // the path or the name that the user has given
-	reading dataset.Reading // how a dataset is read
-	name    string          // name of the copy's folder
-	inside  string          // the path of a local model below that folder; empty for a dataset
-	files   tree            // the files to copy; for a dataset that is not a pack, root is empty until it has been packed
+	source     string          // the path or the name that the user has given
+	reading    dataset.Reading // how a dataset is read
+	name       string          // name of the copy's folder
+	pathInCopy string          // the path of a local model below that folder; empty for a dataset
+	files      tree            // the files to copy; for a dataset that is not a pack, root is empty until it has been packed
 
 	needsUnlabelled bool // a run trains on the images without a label
 }
@@ -58,7 +58,7 @@ func (s *Submission) relocate(ctx context.Context, r Planned, folder string) (Pl
 		if r.Unreadable != "" { // This says why the data could not be read.
 			return r, errors.New(r.Unreadable)
 		}
-		in, err := s.input(r.Data, parsed.Data.Reading(), func(in *input) error { return in.findData(ctx) })
+		in, err := s.inputFor(r.Data, parsed.Data.Reading(), func(in *input) error { return in.findData(ctx) })
 		if err != nil {
 			return r, err
 		}
@@ -71,11 +71,11 @@ func (s *Submission) relocate(ctx context.Context, r Planned, folder string) (Pl
 		r.NearDuplicates, r.TooMuchDecoding = "", ""
 	}
 	if s.localModel(r) {
-		in, err := s.input(r.Pretrained, dataset.Reading{}, func(in *input) error { return in.findModel(parsed.Model) })
+		in, err := s.inputFor(r.Pretrained, dataset.Reading{}, func(in *input) error { return in.findModel(parsed.Model) })
 		if err != nil {
 			return r, err
 		}
-		r.Pretrained = path.Join(folder, in.name, in.inside)
+		r.Pretrained = path.Join(folder, in.name, in.pathInCopy)
 		r.Recipe, err = setPretrained(r, parsed)
 		return r, err
 	}
@@ -83,7 +83,7 @@ func (s *Submission) relocate(ctx context.Context, r Planned, folder string) (Pl
 	// this machine did not have to lend it any model.
 	podsCanDownload := s.plannedInPod && len(s.lentModels) == 0
 	if name, isOfHub := hubName(r); isOfHub && !podsCanDownload {
-		in, err := s.input(r.Pretrained, dataset.Reading{}, func(in *input) error { return in.findHubModel(ctx, name, parsed.Model.Parent) })
+		in, err := s.inputFor(r.Pretrained, dataset.Reading{}, func(in *input) error { return in.findHubModel(ctx, name, parsed.Model.Parent) })
 		if err != nil {
 			return r, err
 		}
@@ -104,7 +104,7 @@ func setPretrained(r Planned, parsed *recipe.Recipe) (string, error) {
 
 // inputFor returns the input for a source, which runs may share. On first use, it creates the input and calls complete to set its
 // name and its files.
-func (s *Submission) input(source string, reading dataset.Reading, complete func(*input) error) (*input, error) {
+func (s *Submission) inputFor(source string, reading dataset.Reading, complete func(*input) error) (*input, error) {
 	i := slices.IndexFunc(s.inputs, func(in *input) bool { return in.source == source && in.reading == reading })
 	if i >= 0 {
 		return s.inputs[i], nil
@@ -167,7 +167,7 @@ func (in *input) findModel(m recipe.Model) error {
 	} else if !info.IsDir() {
 		in.files.names = append(in.files.names, companions(source)...)
 	}
-	in.inside = in.files.names[0] // In each case, the first name is that of the source.
+	in.pathInCopy = in.files.names[0] // In each case, the first name is that of the source.
 	// m.Parent is the hash of the model's weights.
 	in.name = fmt.Sprintf("model-%.8x", sha256.Sum256(fmt.Append(nil, m.Parent, in.files.names)))
 	return nil

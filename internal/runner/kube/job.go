@@ -57,7 +57,7 @@ type Pods struct {
 }
 
 // pollInterval is the time between two polls of a PersistentVolumeClaim, and before the first retry of an exchange with a Temporary pod.
-func (p *Pods) interval() time.Duration { return cmp.Or(p.testInterval, time.Second) }
+func (p *Pods) pollInterval() time.Duration { return cmp.Or(p.testInterval, time.Second) }
 
 // Validate refuses bad values and names their flag, which the API server's own refusal would not do.
 func (p *Pods) Validate() error {
@@ -65,7 +65,7 @@ func (p *Pods) Validate() error {
 		return fmt.Errorf("--place is %q; it must be spread or pack", p.Place)
 	}
 	for flag, text := range map[string]string{"cpu": p.CPU, "memory": p.Memory} {
-		if text != "" && amount(text) == 0 { // amount is also 0 for a text that is no quantity.
+		if text != "" && parseQuantity(text) == 0 { // amount is also 0 for a text that is no quantity.
 			return fmt.Errorf("--%s is %q, which Kubernetes does not understand as a positive amount; write it like 4, 500m or 8Gi", flag, text)
 		}
 	}
@@ -187,7 +187,7 @@ func Manifests(jobs []*Job) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		fmt.Fprintf(&all, "---\n%s%s", job.needs(), text) // needs is a YAML comment on what must be installed.
+		fmt.Fprintf(&all, "---\n%s%s", job.prerequisitesComment(), text) // needs is a YAML comment on what must be installed.
 	}
 	return all.String(), nil
 }

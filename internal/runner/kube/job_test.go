@@ -122,8 +122,8 @@ func TestTheRequestOfAGPUPodDoesNotGrowWithTheirNumber(t *testing.T) {
 		require.Regexp(t, `requests: .*memory: "`+j.Memory+`".*\n.*limits: .*memory: "`+j.MemoryLimit+`"`, manifestOf(t, Pods{GPUs: 1}, runs[0]))
 		jobs = append(jobs, j)
 	}
-	require.LessOrEqual(t, amount(jobs[1].Memory), amount(jobs[0].Memory))
-	require.Greater(t, amount(jobs[1].MemoryLimit), float64(jobs[1].Needs.Alone))
+	require.LessOrEqual(t, parseQuantity(jobs[1].Memory), parseQuantity(jobs[0].Memory))
+	require.Greater(t, parseQuantity(jobs[1].MemoryLimit), float64(jobs[1].Needs.Alone))
 }
 
 func TestOnlyTheVolumeOfTheOutputIsWritable(t *testing.T) {

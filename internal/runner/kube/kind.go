@@ -47,7 +47,7 @@ const planeGuide = "metrix help docs/guides/control-plane.md"
 // s.Wait says that the command applies the manifests and waits for the Jobs. Without it, the control plane may be installed later.
 func (s *Submission) chooseKind(ctx context.Context, hasLocalFiles bool) error {
 	obstacle := s.obstacleToSelfContained(ctx)
-	wouldWaitInVain := s.Wait && s.plane == absent
+	wouldWaitInVain := s.Wait && s.planePresence == absent
 	switch s.ControlPlane {
 	case WithPlane:
 		if hasLocalFiles {
@@ -56,7 +56,7 @@ func (s *Submission) chooseKind(ctx context.Context, hasLocalFiles bool) error {
 		if wouldWaitInVain && !s.hasOwnNATS() {
 			return fmt.Errorf("the namespace %s has no control plane; install it (%s), give its --namespace, or leave out --control-plane=yes", s.Namespace, planeGuide)
 		}
-		s.usePlane("--control-plane=yes asks for it")
+		s.announcePlane("--control-plane=yes asks for it")
 		return nil
 	case WithoutPlane:
 		if s.hasOwnNATS() {
@@ -71,7 +71,7 @@ func (s *Submission) chooseKind(ctx context.Context, hasLocalFiles bool) error {
 
 	// Without the flag, the Jobs use the control plane if there is a reason to and no file is local.
 	if !hasLocalFiles && s.reasonForPlane() != "" {
-		s.usePlane(s.reasonForPlane())
+		s.announcePlane(s.reasonForPlane())
 		return nil
 	}
 	// Otherwise they are self-contained if they can be.
@@ -88,7 +88,7 @@ func (s *Submission) chooseKind(ctx context.Context, hasLocalFiles bool) error {
 	if !s.userNamespace && len(s.Volumes) == 0 {
 		s.Namespace = DefaultNamespace
 	}
-	s.usePlane(s.needOfRuns())
+	s.announcePlane(s.whyRunsNeedPlane())
 	return nil
 }
 
@@ -107,7 +107,7 @@ func (s *Submission) usesSmallStore() bool {
 const severalPodsInBucket = "several pods cannot find each other in a bucket; one pod, or an --out on a shared --volume, needs none"
 
 // whyRunsNeedPlane returns a clause that says why the runs need the control plane. The caller has already found that they do.
-func (s *Submission) needOfRuns() string {
+func (s *Submission) whyRunsNeedPlane() string {
 	if s.usesSmallStore() {
 		return "s3://metrix is its object store"
 	}
@@ -121,15 +121,15 @@ func (s *Submission) reasonForPlane() string {
 	// keys that the user has set.
 	choseSeveral := func(r Planned) bool { return r.Workers > 1 && slices.Contains(strings.Fields(r.OwnKeys), "workers") }
 	switch {
-	case s.plane == installed:
+	case s.planePresence == installed:
 		return "it is installed"
 	case s.hasOwnNATS():
 		return "the patch sets METRIX_NATS"
-	case s.plane == absent:
+	case s.planePresence == absent:
 		return ""
 	// From here on, it is unknown whether the control plane is installed.
 	case s.usesSmallStore(), bucket.Is(s.Order.Out) && slices.ContainsFunc(s.Runs, choseSeveral):
-		return s.needOfRuns()
+		return s.whyRunsNeedPlane()
 	case s.Wait: // A team's role may not allow kubectl to look for the control plane.
 		return "kubectl cannot tell whether it is installed; --control-plane=no does without it"
 	}
@@ -139,7 +139,7 @@ func (s *Submission) reasonForPlane() string {
 // obstacleToSelfContained says why the Jobs cannot be self-contained, or is nil.
 func (s *Submission) obstacleToSelfContained(ctx context.Context) error {
 	switch {
-	case s.usesSmallStore() && s.plane == absent && !bucket.HasEndpoint(ctx): // With an endpoint, s3://metrix is elsewhere.
+	case s.usesSmallStore() && s.planePresence == absent && !bucket.HasEndpoint(ctx): // With an endpoint, s3://metrix is elsewhere.
 		return fmt.Errorf("s3://metrix belongs to the chart, which is not installed in the namespace %s; give the chart's --namespace, or use local folders or your own bucket", s.Namespace)
 	case bucket.Is(s.Order.Out) && (s.Order.Workers > 1 || s.More != ""): // --more adds pods, so there are several.
 		return errors.New("without a control plane, or with files of this machine, the pods of a run find each other in their output folder, and a bucket cannot be that; " +
@@ -152,13 +152,13 @@ func (s *Submission) obstacleToSelfContained(ctx context.Context) error {
 
 // announcePlane tells the user that the Jobs need the control plane, and why, unless it is known to be installed. It need not set
 // anything, since Jobs use the control plane unless they are made SelfContained.
-func (s *Submission) usePlane(reason string) {
+func (s *Submission) announcePlane(reason string) {
 	switch {
-	case s.plane == installed:
+	case s.planePresence == installed:
 		if s.DryRun {
 			s.Events.Fieldf("namespace", "%s; the Jobs use its control plane", s.Namespace)
 		}
-	case s.plane == absent && !s.hasOwnNATS():
+	case s.planePresence == absent && !s.hasOwnNATS():
 		s.Events.Warnf("these Jobs wait for a control plane in the namespace %s, which has none (%s). They need it, since %s.", s.Namespace, planeGuide, reason)
 	default:
 		s.Events.Noticef("these Jobs need the control plane in the namespace %s (%s), since %s.", s.Namespace, planeGuide, reason)
@@ -178,7 +178,7 @@ func (s *Submission) useOwnCoordinator() {
 }
 
 // prerequisitesComment returns the manifest's comment on what must be installed for the Job, or "".
-func (j *Job) needs() string {
+func (j *Job) prerequisitesComment() string {
 	namespace := usertext.Line(j.Namespace) // The comment must stay on one line.
 	switch {
 	case !j.SelfContained:

@@ -92,7 +92,7 @@ func (p *Pods) writeTo(out Permissions) error {
 	return nil
 }
 
-// readFrom decides as which user a pod reads a folder. It never fails; it has the signature of writeTo because Pods.read takes either.
+// readFrom decides as which user a pod reads a folder. It never fails; it has the signature of writeTo because Pods.visitAsOwner takes either.
 func (p *Pods) readFrom(folder Permissions) error {
 	// The pod takes the owner's identity only if others may not read and enter the folder.
 	const readAndEnter = 0o005

@@ -49,7 +49,7 @@ func TestTheTemporaryPodOnlyReads(t *testing.T) {
 	made := filepath.Join(t.TempDir(), "pod.json")
 	scripted(t, `[ $1 != create ] || cat >`+made)
 	p := Pods{Volumes: []Volume{{Claim: "runs", Path: "/runs"}}, AllowsFSGroup: true, GPUs: 2}
-	require.NoError(t, p.temporary(t.Context(), "key", Visit{}).start(t.Context()))
+	require.NoError(t, p.newTemporary(t.Context(), "key", Visit{}).start(t.Context()))
 	pod, err := os.ReadFile(made)
 	require.NoError(t, err)
 	for _, unwanted := range []string{`"fsGroup"`, `"readOnly":false`, `"nvidia.com/gpu":`} {

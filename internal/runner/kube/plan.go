@@ -71,7 +71,7 @@ func (o *Order) Plan(ctx context.Context, q job.Request) (all []Planned, err err
 	q = o.request(q)
 	defer q.Datasets.Close()
 	// Runs that have begun keep their stored recipes. Those that o.Begun lacks are first read from the runs' folders, and added to it.
-	withoutRecipe := o.unknown(o.Folders(ctx))
+	withoutRecipe := o.withoutRecipes(o.Folders(ctx))
 	o.learn(o.FindRecipes(ctx, withoutRecipe))
 	// onOlderGPUs has each run's recipe as it would be on GPUs without bf16. It shows whether the precision can be left to the pods.
 	onOlderGPUs, err := o.withoutBF16(ctx, q)
@@ -80,7 +80,7 @@ func (o *Order) Plan(ctx context.Context, q job.Request) (all []Planned, err err
 	}
 	err = o.eachRun(ctx, q, func(j *job.Job, r job.Run, row *Row) error {
 		// The precision is left to the pods if the recipe's text can do without it.
-		p, err := o.plan(ctx, j, r, leavesPrecision(j, r.Recipe, onOlderGPUs[r.Out]))
+		p, err := o.planRun(ctx, j, r, leavesPrecision(j, r.Recipe, onOlderGPUs[r.Out]))
 		if o.GPUs > 0 && err == nil {
 			for _, text := range o.gpuAdvice(j, r.Recipe) {
 				q.Events.Noticef("%s", text)
@@ -108,7 +108,7 @@ func (o *Order) gpuAdvice(j *job.Job, r *recipe.Recipe) []string {
 
 // planRun makes the Planned of own, one of the runs of the job j: it compares the run with its output folder, and estimates what its
 // pods need. anyPrecision says that the recipe's text leaves the precision to the pods.
-func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision bool) (p Planned, err error) {
+func (o *Order) planRun(ctx context.Context, j *job.Job, own job.Run, anyPrecision bool) (p Planned, err error) {
 	r := *own.Recipe // a copy, since its number of workers is changed below
 	p = Planned{
 		ID: string(own.ID), Title: own.Title, Workers: r.Workers, Outline: j.Outline(),
@@ -134,7 +134,7 @@ func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision 
 		p.Unreadable = j.Fault.Error()
 	}
 	if err == nil {
-		err = p.recall(ctx, j, &r)
+		err = p.checkEarlierRun(ctx, j, &r)
 	}
 	loading := j.Loading() // the cost of the data loader
 	loading.Packed = packed
@@ -144,7 +144,7 @@ func (o *Order) plan(ctx context.Context, j *job.Job, own job.Run, anyPrecision 
 	}
 	if o.GPUs > 0 && !p.Twin {
 		// Each pod counts as a node with one worker. amount converts the Kubernetes quantity of cores.
-		layout := dryrun.Layout{Nodes: r.Workers, Workers: 1, GPUs: o.GPUs, Cores: amount(o.CPU), NCCL: j.Planned.UsesNCCL(), NATS: j.Planned.UsesNATS()}
+		layout := dryrun.Layout{Nodes: r.Workers, Workers: 1, GPUs: o.GPUs, Cores: parseQuantity(o.CPU), NCCL: j.Planned.UsesNCCL(), NATS: j.Planned.UsesNATS()}
 		p.Nodes = j.Nodes(layout, loading)
 		p.Time = j.Estimate(layout, loading)
 	}
@@ -181,7 +181,7 @@ const recallTimeout = 10 * time.Second
 // checkEarlierRun compares the job with the run that its output folder has already, if any. It refuses another dataset, since the Job
 // would train nothing or fail, except that an unfinished run continues without any added images. It also has the recipe of a finished
 // run compared. The workers check the same, so a folder that is unreadable here is left to them.
-func (p *Planned) recall(ctx context.Context, j *job.Job, r *recipe.Recipe) error {
+func (p *Planned) checkEarlierRun(ctx context.Context, j *job.Job, r *recipe.Recipe) error {
 	// Only a dataset that was read from an object store shows that this machine reaches one.
 	reachesStore := j.Images != nil && bucket.Is(j.Data)
 	if bucket.Is(p.Out) && !reachesStore {
@@ -189,7 +189,7 @@ func (p *Planned) recall(ctx context.Context, j *job.Job, r *recipe.Recipe) erro
 	}
 	// Generated images follow from the recipe, so only the recipe is compared.
 	if j.Data == "" {
-		p.compare(ctx, j, r, finishedHash(p.Out) != "") // Only a finished run has a hash of its weights.
+		p.compareFinishedRun(ctx, j, r, finishedHash(p.Out) != "") // Only a finished run has a hash of its weights.
 	}
 	if j.Images == nil {
 		return nil
@@ -216,7 +216,7 @@ func (p *Planned) recall(ctx context.Context, j *job.Job, r *recipe.Recipe) erro
 		// The run leaves out the added images, so its summary cannot name the number of its images.
 		p.Outline.All = "all"
 	}
-	p.compare(ctx, j, r, finished)
+	p.compareFinishedRun(ctx, j, r, finished)
 	if earlier.Note != "" {
 		j.Events.Noticef("%s.", earlier.Note)
 	}
@@ -225,7 +225,7 @@ func (p *Planned) recall(ctx context.Context, j *job.Job, r *recipe.Recipe) erro
 
 // compareFinishedRun checks whether the finished run in the output folder has the recipe r, and sets Finished, Unchecked and Differs.
 // It does nothing unless finished is set.
-func (p *Planned) compare(ctx context.Context, j *job.Job, r *recipe.Recipe, finished bool) {
+func (p *Planned) compareFinishedRun(ctx context.Context, j *job.Job, r *recipe.Recipe, finished bool) {
 	if !finished {
 		return
 	}

@@ -59,7 +59,7 @@ func (f *Follower) stateFromLogs(ctx context.Context, job *Job, pods []object) j
 		if e.Code == event.SetupNote {
 			f.showSetupNote(e)
 		} else {
-			f.once(job.Name+": ", e.Text) // once writes a line unless it has been written before.
+			f.writeOnce(job.Name+": ", e.Text) // once writes a line unless it has been written before.
 		}
 	}
 	text := s.stage
@@ -79,7 +79,7 @@ func (f *Follower) stateFromLogs(ctx context.Context, job *Job, pods []object) j
 func (f *Follower) showSetupNote(e event.Event) {
 	switch {
 	case f.PodNotes == nil:
-		f.once("", e.Text)
+		f.writeOnce("", e.Text)
 	case !f.writtenNotes[e.Text]:
 		f.writtenNotes[e.Text] = true
 		f.PodNotes.Send(e.FromPod())

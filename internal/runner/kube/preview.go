@@ -66,16 +66,16 @@ func (s *Submission) Preview(ctx context.Context, q job.Request) (p Preview, err
 			return p, err
 		}
 	}
-	p.Steps, err = s.steps(ctx)
+	p.Steps, err = s.previewSteps(ctx)
 	if err != nil {
 		return p, err
 	}
-	p.Runs, err = s.plans(ctx, s.Request(q))
+	p.Runs, err = s.previewRuns(ctx, s.Request(q))
 	return p, err
 }
 
 // previewRuns prepares the runs again, now that their pods are known, and returns their plans.
-func (s *Submission) plans(ctx context.Context, q job.Request) (all []RunPlan, err error) {
+func (s *Submission) previewRuns(ctx context.Context, q job.Request) (all []RunPlan, err error) {
 	q = s.Order.request(q) // It adds the user's settings, and Datasets, which holds the datasets open.
 	defer q.Datasets.Close()
 	err = s.Order.eachRun(ctx, q, func(prepared *job.Job, run job.Run, row *Row) error {
@@ -90,7 +90,7 @@ func (s *Submission) plans(ctx context.Context, q job.Request) (all []RunPlan, e
 		kubeJob := s.allJobs[slices.IndexFunc(s.allJobs, func(own *Job) bool { return own.Folder == run.Out })]
 		timeHere := row == nil // A pod without GPUs is timed on this machine, unless it is for a row of a sweep.
 		// Each worker is a pod, and amount converts a quantity such as 500m to cores.
-		plan, err := prepared.PlanForPods(ctx, kubeJob.Workers, amount(kubeJob.CPU), timeHere)
+		plan, err := prepared.PlanForPods(ctx, kubeJob.Workers, parseQuantity(kubeJob.CPU), timeHere)
 		name := run.Recipe.Name
 		if row != nil {
 			name = row.Name
@@ -102,7 +102,7 @@ func (s *Submission) plans(ctx context.Context, q job.Request) (all []RunPlan, e
 }
 
 // previewSteps lists what the command would create, copy and delete.
-func (s *Submission) steps(ctx context.Context) (steps [][2]string, err error) {
+func (s *Submission) previewSteps(ctx context.Context) (steps [][2]string, err error) {
 	add := func(label, format string, args ...any) {
 		steps = append(steps, [2]string{label, fmt.Sprintf(format, args...)})
 	}
@@ -173,7 +173,7 @@ func (s *Submission) copySteps(ctx context.Context) (steps [][2]string, err erro
 // expectedBytes is the size of an input's copy. It packs no dataset.
 func (in *input) expectedBytes(ctx context.Context) (int64, error) {
 	if in.files.root != "" { // These files are copied as they are. Any other input is a dataset that would be packed.
-		return in.files.bytes()
+		return in.files.totalBytes()
 	}
 	set, err := in.reading.OpenContext(ctx, in.source)
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 // The type object serves for claims, pods and events alike, and getClaim returns nil for a claim that does not exist.
 
 // classlessPolls is how often a claim without a storage class is polled. Only an existing volume can be bound to it, which is quick.
-const classlessLooks = 5
+const classlessPolls = 5
 
 // errNoClass says that a claim can never get a volume, for lack of a storage class. Its text is the remedy, which follows the reason.
 var errNoClass = errors.New("name a storage class with --storage-class; 'kubectl get storageclass' lists them, or the cluster's administrator knows them")
@@ -40,8 +40,8 @@ func (s *Submission) provideClaim(ctx context.Context) (created bool, err error)
 	if err != nil {
 		return false, err
 	}
-	if s.inUse(found) {
-		return false, s.adopt(ctx, found)
+	if s.isClaimInUse(found) {
+		return false, s.adoptClaim(ctx, found)
 	}
 	hasEmptyClaim := found != nil
 	err = s.provision(ctx, hasEmptyClaim)
@@ -79,7 +79,7 @@ func (s *Submission) provision(ctx context.Context, replace bool) error {
 	if err := s.createClaim(ctx); err != nil {
 		return err
 	}
-	for range classlessLooks {
+	for range classlessPolls {
 		claim, err := getClaim(ctx, s.Namespace, s.claim)
 		switch {
 		case err != nil:
@@ -87,12 +87,12 @@ func (s *Submission) provision(ctx context.Context, replace bool) error {
 		case claim == nil:
 			return s.claimDeleted()
 		case claim.bound():
-			s.sayBound(claim) // tells the user the size of the volume, once
+			s.reportCapacity(claim) // tells the user the size of the volume, once
 			return nil
 		case claim.Spec.StorageClassName != "": // The class is the user's, or the default that the cluster has filled in.
 			return s.bind(ctx)
 		}
-		if err := clock.Sleep(ctx, s.interval()); err != nil {
+		if err := clock.Sleep(ctx, s.pollInterval()); err != nil {
 			return err
 		}
 	}
@@ -115,7 +115,7 @@ func (s *Submission) bind(ctx context.Context) error {
 		return nil
 	}
 	// The pod is named after s.key(), like the one that copies files. With Binds, it asks for a worker's GPUs and ends at once.
-	binder := s.temporary(ctx, s.key(), Visit{Writes: ownMount, Binds: true})
+	binder := s.newTemporary(ctx, s.key(), Visit{Writes: ownMount, Binds: true})
 	defer binder.delete(ctx)
 	if err := binder.create(ctx); err != nil {
 		return binder.cannotStart(err)
@@ -123,7 +123,7 @@ func (s *Submission) bind(ctx context.Context) error {
 	status := "it is being provisioned" // the latest known reason why the claim has no volume
 	// A Timeout of 0 sets no limit.
 	for began := time.Now(); s.Timeout == 0 || time.Since(began) < s.Timeout; {
-		if err := clock.Sleep(ctx, s.interval()); err != nil {
+		if err := clock.Sleep(ctx, s.pollInterval()); err != nil {
 			return err
 		}
 		claim, err := getClaim(ctx, s.Namespace, s.claim)
@@ -134,10 +134,10 @@ func (s *Submission) bind(ctx context.Context) error {
 		case claim == nil:
 			return s.claimDeleted()
 		case claim.bound():
-			s.sayBound(claim)
+			s.reportCapacity(claim)
 			return nil
 		}
-		pod, _ := binder.look(ctx) // without the pod, the events may still give the reason
+		pod, _ := binder.findPod(ctx) // without the pod, the events may still give the reason
 		events := claimEvents(ctx, s.Namespace, *claim)
 		if err := refusalOf(claim, pod, events); err != nil {
 			return err
@@ -187,8 +187,8 @@ var errUnwritable = errors.New("choose another --storage-class, or name a user w
 // such as the EFS driver, also ignore the pod's user.
 func (s *Submission) checkVolume(ctx context.Context, pod *Temporary) error {
 	if s.capacity == "" { // The user has not been told the size yet.
-		claim, _ := getClaim(ctx, s.Namespace, s.claim) // After an error, sayBound says nothing, and collect tries again later.
-		s.sayBound(claim)
+		claim, _ := getClaim(ctx, s.Namespace, s.claim) // After an error, reportCapacity says nothing, and collect tries again later.
+		s.reportCapacity(claim)
 	}
 	// Ask has the metrix in the pod carry out a request. A Put without files only makes the folder ownRuns, which is to hold the runs.
 	answer, err := pod.Ask(ctx, Question{Put: ownRuns})

@@ -25,7 +25,7 @@ const leastMemoryGiB = 2
 func gib(bytes int64) int { return int((bytes + 1<<30 - 1) >> 30) }
 
 // parseQuantity returns the value of a Kubernetes quantity, such as 500m or 8Gi, or 0 if the text is not one.
-func amount(text string) float64 {
+func parseQuantity(text string) float64 {
 	m := quantity.FindStringSubmatch(text)
 	if m == nil {
 		return 0
@@ -78,7 +78,7 @@ func (j *Job) chooseMemory() error {
 	}
 	j.Memory = cmp.Or(j.Memory, safeMemory)
 	const leastShareOfEstimate = 0.75 // The estimate can be 15 % too high, so only far less is refused.
-	switch allowedBytes := amount(cmp.Or(j.MemoryLimit, j.Memory)); {
+	switch allowedBytes := parseQuantity(cmp.Or(j.MemoryLimit, j.Memory)); {
 	case allowedBytes < leastShareOfEstimate*float64(needs.Share):
 		return fmt.Errorf("--memory is %s, but a worker of %s needs about %s; give --memory %s", j.Memory, j.Run, usertext.Bytes(needs.Share), safeMemory)
 	case allowedBytes < float64(needs.Alone):
@@ -95,7 +95,7 @@ func (j *Job) chooseCores() {
 	// --cpu is both the limit and the request. The limit is set first, while j.CPU still has only the flag's value.
 	j.CPULimit = cmp.Or(j.CPU, fmt.Sprint(max(needs.Cores, needs.MostCores)))
 	j.CPU = cmp.Or(j.CPU, fmt.Sprint(needs.Cores))
-	switch cores := amount(j.CPU); {
+	switch cores := parseQuantity(j.CPU); {
 	case j.Nodes != nil && cores < float64(j.Nodes.Cores): // Nodes is the estimate for several pods with GPUs.
 		j.Events.Noticef("fast GPUs may wait for the data loader and the all-reduce; a worker requests %s cores and may use %s. Give --cpu %d, or as many as a node has",
 			j.CPU, j.CPULimit, j.Nodes.Cores)

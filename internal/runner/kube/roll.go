@@ -41,17 +41,17 @@ type roll struct {
 type attendance struct {
 	missingSince time.Time // since when the pod is not known to be in contact; zero if it is in contact
 	failedProbes int       // failed probes since the pod became overdue
-	failures     int       // failed calls of any kind since the pod's last answer
+	failedCalls  int       // failed calls of any kind since the pod's last answer
 }
 
 // markMissing marks the pod as missing from now on, unless it is missing already.
-func (a *attendance) miss() { a.missingSince = cmp.Or(a.missingSince, time.Now()) }
+func (a *attendance) markMissing() { a.missingSince = cmp.Or(a.missingSince, time.Now()) }
 
 // noteFailedCall notes that the pod of the last roll call could not reach the leader.
-func (r *roll) fail(name string) {
+func (r *roll) noteFailedCall(name string) {
 	contact := r.pods[name]
-	contact.miss()
-	contact.failures++
+	contact.markMissing()
+	contact.failedCalls++
 	if r.lastWasProbe {
 		contact.failedProbes++
 	}
@@ -81,7 +81,7 @@ func (f *Follower) countJoined(ctx context.Context, job *Job, pods []object) int
 		r.lastCall = time.Now()
 	}
 	if r.cutOffPod != "" {
-		f.once(job.Name+": ", fmt.Sprintf("the pod %s cannot reach the leader, so it does not train. Network policies must allow TCP between "+
+		f.writeOnce(job.Name+": ", fmt.Sprintf("the pod %s cannot reach the leader, so it does not train. Network policies must allow TCP between "+
 			"the Job's pods on the ports 32768 to 60999. Or repeat the command with --workers 1.", r.cutOffPod))
 	}
 	return r.joinedWorkers
@@ -90,7 +90,7 @@ func (f *Follower) countJoined(ctx context.Context, job *Job, pods []object) int
 // choosePod returns the name of the pod to ask, and sets lastWasProbe. It alternates between the pod that is most likely to answer, and
 // one that has been missing for longer than grace. The reason is that a probe can fail in a pod that does train, over an old connection.
 // The other pod's answer then lists that worker, which resets its failed probes.
-func (r *roll) choose(pods []object, grace time.Duration) string {
+func (r *roll) choosePod(pods []object, grace time.Duration) string {
 	overdue := slices.IndexFunc(pods, func(pod object) bool {
 		since := r.pods[pod.Metadata.Name].missingSince
 		return !since.IsZero() && time.Since(since) >= grace
@@ -101,24 +101,26 @@ func (r *roll) choose(pods []object, grace time.Duration) string {
 	if isProbe {
 		return pods[overdue].Metadata.Name
 	}
-	fewerFailures := func(a, b object) int { return r.pods[a.Metadata.Name].failures - r.pods[b.Metadata.Name].failures }
+	fewerFailures := func(a, b object) int {
+		return r.pods[a.Metadata.Name].failedCalls - r.pods[b.Metadata.Name].failedCalls
+	}
 	return slices.MinFunc(pods, fewerFailures).Metadata.Name
 }
 
 // callRoll asks one pod who has joined, and updates r. A failure other than an unreachable leader says nothing about the pod, and is
 // ignored.
 func (f *Follower) callRoll(ctx context.Context, job *Job, r *roll, pods []object) {
-	name := r.choose(pods, looksOfGrace*f.Every)
+	name := r.choosePod(pods, looksOfGrace*f.Every)
 	// query runs kubectl. "worker" is the name of the container, and job.Out is the run's output folder.
 	text, err := query(ctx, f.Namespace, "exec", name, "-c", "worker", "--", "metrix", "status", job.Out, "--json")
 	if err != nil && slices.ContainsFunc(strings.Split(err.Error(), "\n"), cannotReachLeader) {
-		r.fail(name)
+		r.noteFailedCall(name)
 	}
 	var status api.Status
 	if err != nil || json.Unmarshal([]byte(text), &status) != nil {
 		return
 	}
-	members := trainers(status)
+	members := runningMembers(status)
 	r.joinedWorkers = cmp.Or(len(members), r.joinedWorkers) // Between two stages, such as a run and its refit, there are no members.
 	for _, pod := range pods {
 		// A worker's name begins with the host name of its pod.
@@ -130,9 +132,9 @@ func (f *Follower) callRoll(ctx context.Context, job *Job, r *roll, pods []objec
 		case pod.Metadata.Name == name:
 			*contact = attendance{}
 		case slices.ContainsFunc(members, isOfPod):
-			*contact = attendance{failures: contact.failures}
+			*contact = attendance{failedCalls: contact.failedCalls}
 		default:
-			contact.miss()
+			contact.markMissing()
 		}
 	}
 }
@@ -141,7 +143,7 @@ func (f *Follower) callRoll(ctx context.Context, job *Job, r *roll, pods []objec
 func cannotReachLeader(line string) bool { return event.Parse(line).Code == event.LeaderUnreachable }
 
 // runningMembers returns the members of the run that is training now: the twin without mixup, the run itself, or its refit.
-func trainers(s api.Status) []api.MemberStatus {
+func runningMembers(s api.Status) []api.MemberStatus {
 	for _, r := range s.Runs {
 		if r.Phase == api.Running {
 			return r.Members

@@ -43,10 +43,10 @@ type Submission struct {
 	hasCluster    bool // kubectl knows a cluster
 	userNamespace bool // the user has chosen the namespace
 	// planePresence says whether the namespace has the control plane: installed, absent, or unknown if kubectl cannot tell.
-	plane        presence
-	existingJobs []object // the Jobs of the namespace
-	allJobs      []*Job   // Jobs, plus the Jobs of runs that have already finished
-	podCount     int      // number of pods of all runs together
+	planePresence presence
+	existingJobs  []object // the Jobs of the namespace
+	allJobs       []*Job   // Jobs, plus the Jobs of runs that have already finished
+	podCount      int      // number of pods of all runs together
 
 	readsVolumes bool // a temporary pod reads the volumes before the Jobs are made
 	// plannedInPod says that a temporary pod completes the recipes, since it can read the volumes.
@@ -97,7 +97,7 @@ func (s *Submission) Locate(ctx context.Context) error {
 		}
 		return nil
 	}
-	s.plane = controlPlane(ctx, s.Namespace)
+	s.planePresence = controlPlane(ctx, s.Namespace)
 	// findVolumes reads the claims' access modes, which limit how many nodes and pods can mount each volume.
 	return s.findVolumes(ctx, s.Order.Out)
 }
@@ -120,9 +120,9 @@ func (s *Submission) Plan(ctx context.Context, planLocally func() ([]Planned, er
 		s.Events.Infof("Reading the volumes in a temporary pod.")
 		// Small gives the pod access to the small store, and Computes says that it does more than handle files.
 		visit := Visit{Small: s.Order.ReadsSmallStore() || InSmallStore(s.Order.Out), Computes: s.plannedInPod}
-		// read starts a read-only pod and passes it to the closure. If the output folder is on a volume, writeTo first gets its
+		// visitAsOwner starts a read-only pod and passes it to the closure. If the output folder is on a volume, writeTo first gets its
 		// permissions, and chooses the user as whom the pods write there. findBegun looks for the stored recipes of runs that have begun.
-		err = s.read(ctx, s.Order.Out, visit, s.writeTo, func(pod *Temporary) error {
+		err = s.visitAsOwner(ctx, s.Order.Out, visit, s.writeTo, func(pod *Temporary) error {
 			if err := s.findBegun(ctx, pod); err != nil {
 				return err
 			}
@@ -226,7 +226,7 @@ func (s *Submission) Prepare(ctx context.Context) error {
 		return err
 	}
 	for _, r := range runs {
-		j, err := s.job(ctx, r, hasLocalFiles)
+		j, err := s.jobForPods(ctx, r, hasLocalFiles)
 		if err != nil {
 			return err
 		}
@@ -243,7 +243,7 @@ func (s *Submission) Prepare(ctx context.Context) error {
 }
 
 // jobForPods builds the Job of a run, with the paths that its pods see. hasLocalFiles says that files of this machine are involved.
-func (s *Submission) job(ctx context.Context, r Planned, hasLocalFiles bool) (_ *Job, err error) {
+func (s *Submission) jobForPods(ctx context.Context, r Planned, hasLocalFiles bool) (_ *Job, err error) {
 	output := s.outputOf(r.Out) // It is taken from the user's path, before r.Out changes.
 	if s.fetches {
 		if err := r.checkFolder(); err != nil {

@@ -13,9 +13,9 @@ import (
 // Temporary is an idle pod with the workers' image, identity, placement and volumes. The command execs into it (see Ask) to plan runs and
 // to copy files on volumes that this machine cannot see.
 type Temporary struct {
-	name  string // the pod's name; see temporaryName
-	job   *Job   // the Job from whose template the pod is made; it embeds the Pods, with Namespace, Timeout and Events
-	visit Visit
+	name     string // the pod's name; see temporaryName
+	job      *Job   // the Job from whose template the pod is made; it embeds the Pods, with Namespace, Timeout and Events
+	podNeeds Visit
 
 	afterFunc func(time.Duration, func()) *time.Timer // time.AfterFunc, except in tests; it starts the watchdog of an exchange with the pod
 
@@ -35,7 +35,7 @@ func temporaryName(key string) string { return "metrix-temporary-" + key }
 
 // newTemporary describes the pod of a key, and does not create it. Pods has the settings of the workers' pods. The receiver is a
 // copy, so the changes below do not reach the workers.
-func (p Pods) temporary(ctx context.Context, key string, v Visit) *Temporary {
+func (p Pods) newTemporary(ctx context.Context, key string, v Visit) *Temporary {
 	p.SelfContained = true                         // The pod does not use the control plane, so it needs no certificates.
 	p.CPU, p.Memory = v.resources(p.CPU, p.Memory) // These never exceed a worker's.
 	name := temporaryName(key)
@@ -46,12 +46,12 @@ func (p Pods) temporary(ctx context.Context, key string, v Visit) *Temporary {
 	takesGPUs := v.Binds && p.Queue == ""
 	j.Idle = !takesGPUs
 	j.useSmallStore(ctx, v.Small)
-	return &Temporary{name: name, job: j, visit: v, afterFunc: time.AfterFunc}
+	return &Temporary{name: name, job: j, podNeeds: v, afterFunc: time.AfterFunc}
 }
 
 // withTemporary starts the temporary pod of a key, calls use, and deletes the pod. The caller must hold the key's lock; see takeTurn.
-func (p Pods) visit(ctx context.Context, key string, v Visit, use func(*Temporary) error) error {
-	t := p.temporary(ctx, key, v)
+func (p Pods) withTemporary(ctx context.Context, key string, v Visit, use func(*Temporary) error) error {
+	t := p.newTemporary(ctx, key, v)
 	defer t.delete(ctx)
 	if err := t.start(ctx); err != nil {
 		return err
@@ -105,7 +105,7 @@ func (t *Temporary) submit(ctx context.Context) error {
 }
 
 // findPod returns the pod, or nil if it has ended or was deleted.
-func (t *Temporary) look(ctx context.Context) (*object, error) {
+func (t *Temporary) findPod(ctx context.Context) (*object, error) {
 	pods, err := list(ctx, t.job.Namespace, "pods", "--field-selector", "metadata.name="+t.name)
 	if err != nil || len(pods) == 0 || pods[0].Status.Phase == "Failed" || pods[0].Status.Phase == "Succeeded" {
 		return nil, err
@@ -125,7 +125,7 @@ func (t *Temporary) await(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		pod, err := t.look(ctx)
+		pod, err := t.findPod(ctx)
 		switch {
 		case err != nil:
 			why = err.Error()
@@ -146,7 +146,7 @@ func (t *Temporary) await(ctx context.Context) error {
 
 // revive starts the pod again if it is known to be gone: it was evicted, or has ended while this machine slept.
 func (t *Temporary) revive(ctx context.Context) error {
-	pod, err := t.look(ctx)
+	pod, err := t.findPod(ctx)
 	isAlive := pod != nil && pod.Metadata.DeletionTimestamp == ""
 	if err != nil || isAlive { // After an error, nothing is known about the pod.
 		return nil
@@ -164,13 +164,13 @@ func (t *Temporary) delete(ctx context.Context) {
 // this method takes. If folder is on a volume, a first pod reports the folder's permissions to chooseUser. That function may set
 // p.Owner, the user as whom pods run, which must be nil before. If it does, use gets a second pod, which runs as that user.
 // Otherwise use gets the first pod.
-func (p *Pods) read(ctx context.Context, folder string, v Visit, chooseUser func(Permissions) error, use func(*Temporary) error) error {
+func (p *Pods) visitAsOwner(ctx context.Context, folder string, v Visit, chooseUser func(Permissions) error, use func(*Temporary) error) error {
 	unlock, err := p.takeTurn(ctx, p.Caller)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	err = p.visit(ctx, p.Caller, v, func(t *Temporary) error {
+	err = p.withTemporary(ctx, p.Caller, v, func(t *Temporary) error {
 		if !p.Mounted(folder) {
 			return use(t)
 		}
@@ -194,5 +194,5 @@ func (p *Pods) read(ctx context.Context, folder string, v Visit, chooseUser func
 	if err != nil || p.Owner == nil { // The first pod has failed, or has done the work.
 		return err
 	}
-	return p.visit(ctx, p.Caller, v, use) // start again as Owner, since the files may be private
+	return p.withTemporary(ctx, p.Caller, v, use) // start again as Owner, since the files may be private
 }

@@ -27,7 +27,7 @@ func TestTheTemporaryPodStaysWithinTheWorkersResources(t *testing.T) {
 		{Pods{CPU: "64", Memory: "40Gi"}, Visit{Computes: true}, "2", "40Gi"},
 		{Pods{Patch: patch}, Visit{}, "0.25", "1Gi"},
 	} {
-		text, err := test.pods.temporary(t.Context(), "key", test.visit).manifest()
+		text, err := test.pods.newTemporary(t.Context(), "key", test.visit).manifest()
 		require.NoError(t, err)
 		var pod struct {
 			Spec struct{ Containers []struct{ Resources fields } }
@@ -42,7 +42,7 @@ func TestTheTemporaryPodKeepsNoNodeWithGPUs(t *testing.T) {
 	pods := Pods{GPUs: 1, Pool: map[string]string{"cloud.google.com/gke-accelerator": "nvidia-l4", "kubernetes.io/arch": "arm64"}}
 	require.NoError(t, pods.Patch.Read(file(t, `{metadata: {annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict: "false"}},
   spec: {tolerations: [{key: spot}], affinity: {nodeAffinity: {key: nvidia.com/gpu.product}}}}`)))
-	pod := pods.temporary(t.Context(), "key", Visit{})
+	pod := pods.newTemporary(t.Context(), "key", Visit{})
 	text, err := pod.manifest()
 	require.NoError(t, err)
 	require.Contains(t, text, `safe-to-evict":"true"`)

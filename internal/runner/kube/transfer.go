@@ -31,15 +31,15 @@ func (t *Temporary) put(ctx context.Context, source tree, to string) error {
 	}
 	fewest := remainder(math.MaxInt64)
 	// Each attempt is one round: the pod says which pieces of the files it lacks, and then gets them. persist repeats the rounds.
-	return t.persist(ctx, func() (bool, error) {
-		a, err := t.ask(ctx, Question{Put: to, Files: files}, nil)
+	return t.withRetries(ctx, func() (bool, error) {
+		a, err := t.askOnce(ctx, Question{Put: to, Files: files}, nil)
 		if err != nil || len(a.Lacking) == 0 {
 			return false, err
 		}
 		pieces := a.Lacking
 		advanced := fewest.lower(pieces)
 		copied := t.meter(ctx, "MiB copied to the cluster", files, pieces)
-		a, err = t.ask(ctx, Question{Put: to, Files: files, Pieces: pieces}, func(w io.Writer) error {
+		a, err = t.askOnce(ctx, Question{Put: to, Files: files, Pieces: pieces}, func(w io.Writer) error {
 			return send(io.MultiWriter(w, copied), source.root, pieces)
 		})
 		if err == nil && len(a.Lacking) > 0 {
@@ -52,8 +52,8 @@ func (t *Temporary) put(ctx context.Context, source tree, to string) error {
 // get copies the folder from, on a volume, to the local folder to. It keeps what has already arrived there.
 func (t *Temporary) get(ctx context.Context, from, to string) error {
 	fewest := remainder(math.MaxInt64)
-	return t.persist(ctx, func() (bool, error) {
-		a, err := t.ask(ctx, Question{Describe: from}, nil) // asked in every round, since the run may still be training
+	return t.withRetries(ctx, func() (bool, error) {
+		a, err := t.askOnce(ctx, Question{Describe: from}, nil) // asked in every round, since the run may still be training
 		if err != nil {
 			return false, err
 		}

@@ -48,7 +48,7 @@ get) [ -e lost ] && echo '{}' || echo '{"items": [{}]}' ;;
 create) rm lost ;;
 exec) echo >>calls; call=$(wc -l <calls); `+script+` ;;
 esac`)
-	return Pods{testInterval: time.Millisecond}.temporary(t.Context(), "key", Visit{})
+	return Pods{testInterval: time.Millisecond}.newTemporary(t.Context(), "key", Visit{})
 }
 
 // weights is more than pipes hold, and has no period that would hide a wrong offset.

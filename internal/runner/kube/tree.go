@@ -83,7 +83,7 @@ func (t tree) walk(visit func(name string, size int64) error) error {
 }
 
 // totalBytes returns the size of all files of the tree.
-func (t tree) bytes() (total int64, err error) {
+func (t tree) totalBytes() (total int64, err error) {
 	err = t.walk(func(_ string, size int64) error {
 		total += size
 		return nil

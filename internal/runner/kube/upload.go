@@ -56,7 +56,7 @@ func (s *Submission) copyIn(ctx context.Context) error {
 			s.Runs[i].Outline.All = "all"
 		}
 	}
-	err = s.visit(ctx, s.key(), Visit{Writes: s.inputFolder()}, func(pod *Temporary) error { return s.upload(ctx, pod) })
+	err = s.withTemporary(ctx, s.key(), Visit{Writes: s.inputFolder()}, func(pod *Temporary) error { return s.upload(ctx, pod) })
 	if created && errors.Is(err, errUnwritable) {
 		return s.discardClaim(ctx, err)
 	}

@@ -72,7 +72,7 @@ func (o Runner) Execute(ctx context.Context, stop <-chan struct{}, prepared *job
 		o.announceFolder(j.Out, show)
 	}
 	cli.Announce("out", j.Out) // If the Python package has started this process, it learns the output folder here.
-	e := &execution{Runner: o, job: &j, stop: stop, show: show, noEngine: engineErr}
+	e := &execution{Runner: o, job: &j, stop: stop, show: show, engineErr: engineErr}
 	if o.Cluster == nil {
 		return e.inOwnCluster(ctx)
 	}
@@ -96,7 +96,7 @@ type execution struct {
 	stop <-chan struct{}
 	show Screen
 
-	noEngine   error // why this machine cannot train the job; nil if it can
+	engineErr  error // why this machine cannot train the job; nil if it can
 	workers    int   // the number of workers of all tasks
 	onlyAmends bool  // the job can only give its finished run a threshold or a prediction rule, for which no worker has to start
 }
@@ -184,14 +184,14 @@ func (e *execution) train(ctx context.Context, planned job.Run) (result *scoring
 		Stored: j.Stored, Steps: planned.Steps, Resume: j.Resume,
 	}
 	// If workers cannot or need not start, a finished run returns its stored result. Any other run goes on below.
-	if e.noEngine != nil || e.onlyAmends {
-		result, err = withoutWorkers(ctx, launched)
+	if e.engineErr != nil || e.onlyAmends {
+		result, err = finishedResult(ctx, launched)
 		if result != nil || err != nil {
 			return result, err
 		}
 	}
-	if e.noEngine != nil {
-		return nil, e.noEngine
+	if e.engineErr != nil {
+		return nil, e.engineErr
 	}
 	if err := e.announceRun(ctx, planned, launched); err != nil {
 		return nil, err
@@ -223,7 +223,7 @@ func (e *execution) announceRun(ctx context.Context, planned job.Run, launched *
 		begins.Topic = "first run"
 	}
 	e.show.Send(begins)
-	heading(launched, e.job.ImageSize(), e.workers, e.show)
+	sayRunSummary(launched, e.job.ImageSize(), e.workers, e.show)
 	// This process has taken over from a lost leader, whose workers still train the run.
 	if e.Cluster.Inherits(planned.ID) {
 		e.show.Send(resumeEvent("the remaining workers go on from the step that they have reached"))
@@ -268,7 +268,7 @@ func stageOf(j *job.Job) launch.Stage {
 }
 
 // finishedResult returns the result of a run that has nothing left to train, and stores its recipe. It is nil for any other run.
-func withoutWorkers(ctx context.Context, launched *launch.Run) (*scoring.Result, error) {
+func finishedResult(ctx context.Context, launched *launch.Run) (*scoring.Result, error) {
 	storedRecipe, _ := rundir.Begun(launched.Out)
 	// The stored result holds only if the stored recipe describes the same training, and the run has reached its end.
 	if storedRecipe == nil || len(launched.Recipe.Changes(storedRecipe)) > 0 || !rundir.Finished(launched.Out) {
@@ -293,7 +293,7 @@ func recordEngine(ctx context.Context, launched *launch.Run, result *scoring.Res
 }
 
 // sayRunSummary prints the model, the batch and the workers of a run that begins.
-func heading(launched *launch.Run, imageSize string, workers int, show Screen) {
+func sayRunSummary(launched *launch.Run, imageSize string, workers int, show Screen) {
 	r := launched.Recipe
 	event.Sink(show.Send).Detailf("  %s, %s px, %d-d; batch %d classes x %d images in %d shards; %d worker processes; images from %s",
 		r.Model.Arch, imageSize, r.Model.Dim, r.Batch.Classes, r.Batch.Images, r.Batch.Shards, workers, launched.Data)

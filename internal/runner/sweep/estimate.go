@@ -48,9 +48,9 @@ type Estimate struct {
 	GPUFit  []string    `json:"gpu_fit,omitempty"` // a sentence for each kind of GPU, and for the rows that differ
 	Advice  []string    `json:"advice,omitempty"`
 
-	fit     string   // which GPUs all rows fit, such as "fits the GPUs (80 GB)"; empty if the plan is for CPUs
-	caveats []string // GPUFit without the kinds of GPU that the runs simply fit
-	wide    string   // the sentence of Summary on the runs with several GPUs, if there are any
+	fitPhrase        string   // which GPUs all rows fit, such as "fits the GPUs (80 GB)"; empty if the plan is for CPUs
+	caveats          []string // GPUFit without the kinds of GPU that the runs simply fit
+	wideRunsSentence string   // the sentence of Summary on the runs with several GPUs, if there are any
 
 	givenCores bool // the hours are for the cores that the launcher or engine.threads gives
 }
@@ -89,8 +89,8 @@ func (o Grid) Estimate(ctx context.Context, rows []*report.Row, jobs []*job.Job)
 	e.addUtilisation(onH100s, needsOf)
 	e.Summary = e.summary()
 	if text := rowWidths.sentence(rows); text != "" {
-		e.wide = fmt.Sprintf("if %d GPUs are free, %s", e.Total.GPUs, text)
-		e.Summary = append(e.Summary, e.wide)
+		e.wideRunsSentence = fmt.Sprintf("if %d GPUs are free, %s", e.Total.GPUs, text)
+		e.Summary = append(e.Summary, e.wideRunsSentence)
 	}
 	if !forGPUs {
 		e.GPUFit = []string{"this plan is for CPUs; add --set engine.name=xla to see which cards it fits"}
@@ -109,7 +109,7 @@ func newEstimate(rows []*report.Row, jobs []*job.Job, slots int) *Estimate {
 	}
 	slices.Sort(e.Advice)
 	e.Advice = slices.Compact(e.Advice)
-	e.fit = dryrun.FitOnGPUs(plans...)
+	e.fitPhrase = dryrun.FitOnGPUs(plans...)
 	return e
 }
 

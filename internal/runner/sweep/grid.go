@@ -65,7 +65,7 @@ func (o Grid) Rows(ctx context.Context, paths []string, stored *rundir.Mirror) (
 	if err := o.refuseIgnored(points[0]); err != nil { // All points have the same keys, and there is at least one.
 		return nil, err
 	}
-	paths, ofTable, err := o.expand(paths) // The name of a built-in table becomes its recipes.
+	paths, ofTable, err := o.expandTables(paths) // The name of a built-in table becomes its recipes.
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func (o Grid) rowsOfFiles(
 	ctx context.Context, paths []string, points [][]report.Setting, ofTable map[string]bool, stored *rundir.Mirror,
 ) (rows []*report.Row, err error) {
 	for _, path := range paths {
-		ofFile, err := o.rowsOf(ctx, path, points, ofTable[path], stored)
+		ofFile, err := o.rowsOfOneFile(ctx, path, points, ofTable[path], stored)
 		if err != nil {
 			return nil, err
 		}
@@ -118,7 +118,7 @@ func (o Grid) rowsOfFiles(
 
 // rowsOfOneFile returns the rows of a recipe file, one for each point. ofTable says that a built-in table has named the file. The grid
 // then adds the defaults that fit the recipe to the user's model, and that prepare and batch the images as the recipe's authors did.
-func (o Grid) rowsOf(
+func (o Grid) rowsOfOneFile(
 	ctx context.Context, path string, points [][]report.Setting, ofTable bool, stored *rundir.Mirror,
 ) (rows []*report.Row, err error) {
 	var modelWarning, pixelWarning string
@@ -128,7 +128,7 @@ func (o Grid) rowsOf(
 		o = o.withOneShard(path)
 	}
 	for _, point := range points {
-		row, err := o.row(ctx, path, point, stored)
+		row, err := o.rowAt(ctx, path, point, stored)
 		if err != nil {
 			return nil, err
 		}
@@ -189,7 +189,7 @@ func refuseLowered(point []report.Setting, r *recipe.Recipe) error {
 
 // rowAt returns the row of a recipe file at a point of the grid. It has a waiting run for every seed, with its resolved recipe and
 // folder.
-func (o Grid) row(ctx context.Context, path string, point []report.Setting, stored *rundir.Mirror) (*report.Row, error) {
+func (o Grid) rowAt(ctx context.Context, path string, point []report.Setting, stored *rundir.Mirror) (*report.Row, error) {
 	row := &report.Row{File: path, Point: point}
 	settings := settingsOf(point)
 	runs, err := o.resolveSeeds(ctx, path, point, stored)
@@ -241,7 +241,7 @@ func (o Grid) Prepare(ctx context.Context, row *report.Row, r *report.Run) (*job
 // Folders returns the folders of all runs, below Out, without opening a dataset. It leaves errors in the arguments to Rows.
 func (o Grid) Folders(ctx context.Context, paths []string) (folders []string) {
 	points, _ := gridPoints(o.Values)
-	paths, _, _ = o.expand(paths)
+	paths, _, _ = o.expandTables(paths)
 	for _, path := range paths {
 		for _, point := range points {
 			name := o.requestAt(path, point).Stated(ctx).Name

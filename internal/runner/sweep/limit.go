@@ -10,7 +10,7 @@ const MaxRuns = 10_000
 
 // CheckSize refuses a sweep of more than MaxRuns runs, without listing them. Rows says what else is wrong with the arguments.
 func (o Grid) CheckSize(paths []string) error {
-	paths, _, _ = o.expand(paths)
+	paths, _, _ = o.expandTables(paths)
 	runs := float64(max(1, len(paths))) * float64(o.Seeds) // An integer could overflow.
 	factors := []string{fmt.Sprintf("%d recipe(s)", len(paths))}
 	for _, arg := range o.Values {

@@ -17,7 +17,7 @@ func runOfTable(t *testing.T, o Grid, file string) *report.Run {
 	t.Helper()
 	points, err := gridPoints(o.Values)
 	require.NoError(t, err)
-	row, err := o.withOneShard(file).row(t.Context(), file, points[0], nil)
+	row, err := o.withOneShard(file).rowAt(t.Context(), file, points[0], nil)
 	require.NoError(t, err)
 	return row.Runs[0]
 }

@@ -41,20 +41,20 @@ var errOutage = errors.New("the sweep cannot go on")
 
 // outageWaiter retries work across outages. The zero value has nothing to probe, and so never waits.
 type outageWaiter struct {
-	limit  time.Duration           // timeout of one outage (--timeout); 0 for none
-	events event.Sink              // receives the notice that the sweep waits; the caller of newOutageWaiter sets it
-	shared []probe                 // probes of what all runs need
-	own    map[*report.Row][]probe // probes of what the runs of one row need
+	limit        time.Duration           // timeout of one outage (--timeout); 0 for none
+	events       event.Sink              // receives the notice that the sweep waits; the caller of newOutageWaiter sets it
+	sharedProbes []probe                 // probes of what all runs need
+	probesOfRow  map[*report.Row][]probe // probes of what the runs of one row need
 
-	mu    sync.Mutex // guards outageBegan, since runs train at the same time
-	since time.Time  // when the outage began, so that the runs of a queue do not each wait for it; zero if there is none
+	mu          sync.Mutex // guards outageBegan, since runs train at the same time
+	outageBegan time.Time  // when the outage began, so that the runs of a queue do not each wait for it; zero if there is none
 }
 
 // newOutageWaiter returns a waiter for some runs. It keeps only the probes that succeed now, since any other would make every failure
 // look like an outage. Some probes prepare a row again, and so repeat the messages of Grid.Check unless o.Events is nil.
 // stored is the output folder in an object store, or nil for one on a disk.
 func (o Grid) newOutageWaiter(ctx context.Context, runs []pending, stored *rundir.Mirror, limit time.Duration) *outageWaiter {
-	w := &outageWaiter{limit: limit, own: map[*report.Row][]probe{}}
+	w := &outageWaiter{limit: limit, probesOfRow: map[*report.Row][]probe{}}
 	if len(runs) == 0 {
 		return w
 	}
@@ -65,24 +65,24 @@ func (o Grid) newOutageWaiter(ctx context.Context, runs []pending, stored *rundi
 		return stored.Claims(o.Out).Probe(ctx) // This tries a write to the object store, if the output is in one.
 	}
 	// TryNATS is nil unless the runs share a NATS server.
-	w.shared = slices.DeleteFunc([]probe{probeOutput, o.TryNATS}, func(try probe) bool { return try == nil || try(ctx) != nil })
+	w.sharedProbes = slices.DeleteFunc([]probe{probeOutput, o.TryNATS}, func(try probe) bool { return try == nil || try(ctx) != nil })
 	// readable says of each place that was tried whether it could be read. "" stands for a key that is not set, and is never tried.
 	readable := map[string]bool{"": false}
 	for _, run := range runs {
-		if w.own[run.row] != nil { // Another run of this row has already added its probes.
+		if w.probesOfRow[run.row] != nil { // Another run of this row has already added its probes.
 			continue
 		}
 		// The places are the row's dataset, the dataset that the recipe names, and the initial model.
 		for _, place := range []string{run.row.Data, run.Recipe.Data.Path, run.Recipe.Model.Pretrained} {
 			if _, tried := readable[place]; !tried {
-				readable[place] = read(ctx, place) == nil
+				readable[place] = probePlace(ctx, place) == nil
 			}
 			if readable[place] {
-				w.own[run.row] = append(w.own[run.row], func(ctx context.Context) error { return read(ctx, place) })
+				w.probesOfRow[run.row] = append(w.probesOfRow[run.row], func(ctx context.Context) error { return probePlace(ctx, place) })
 			}
 		}
 		// The last probe resolves the row's recipe again, with its data and its model. That has succeeded in Grid.Check.
-		w.own[run.row] = append(w.own[run.row], func(ctx context.Context) error {
+		w.probesOfRow[run.row] = append(w.probesOfRow[run.row], func(ctx context.Context) error {
 			_, err := o.prepareRow(ctx, run.row)
 			return err
 		})
@@ -91,19 +91,19 @@ func (o Grid) newOutageWaiter(ctx context.Context, runs []pending, stored *rundi
 }
 
 // probePlace returns an error if a file, a folder or an address in an object store cannot be reached.
-func read(ctx context.Context, place string) error {
+func probePlace(ctx context.Context, place string) error {
 	return vfs.With(ctx, place, func(folder vfs.Folder) error { return folder.Reach(ctx) })
 }
 
 // firstUnreachable returns the error of the first probe that fails for a row, or nil if all succeed. row may be nil. The error of a
 // shared probe is an errOutage.
 func (w *outageWaiter) firstUnreachable(ctx context.Context, row *report.Row) error {
-	for _, try := range w.shared {
+	for _, try := range w.sharedProbes {
 		if err := try(ctx); err != nil {
 			return outage{err}
 		}
 	}
-	for _, try := range w.own[row] {
+	for _, try := range w.probesOfRow[row] {
 		if err := try(ctx); err != nil {
 			return err
 		}
@@ -121,7 +121,7 @@ func (outage) Is(target error) bool { return target == errOutage }
 // A waiter without shared probes, such as the zero value, reports false for every error.
 func (w *outageWaiter) mayBeBriefOutage(err error) bool {
 	isOfServer := errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) || errors.Is(err, hub.ErrAway)
-	return len(w.shared) > 0 && isOfServer
+	return len(w.sharedProbes) > 0 && isOfServer
 }
 
 // do calls try until it succeeds, fails without an outage, or the outage outlasts the limit. In the last case, the error is an errOutage
@@ -137,7 +137,7 @@ func (w *outageWaiter) do(ctx context.Context, row *report.Row, try func() error
 			// show that its data can be reached.
 			hasWaited := pause > firstPause
 			if row != nil || hasWaited {
-				w.reset()
+				w.endOutage()
 			}
 			return nil
 		}
@@ -148,14 +148,14 @@ func (w *outageWaiter) do(ctx context.Context, row *report.Row, try func() error
 		// If all probes succeed, the failure is the run's own, unless a server may have been away briefly.
 		unreachable := w.firstUnreachable(ctx, row)
 		if unreachable == nil && !w.mayBeBriefOutage(err) {
-			w.reset()
+			w.endOutage()
 			return err
 		}
 		// An attempt that lasted longer than the limit has trained since the last outage, so this is a new one.
 		isNewOutage := w.limit > 0 && time.Since(began) > w.limit
 		if isNewOutage && outages < mostOutages {
 			outages++
-			w.reset()
+			w.endOutage()
 		}
 		// The loop pauses at least once, and then until all probes succeed.
 		for {
@@ -180,7 +180,7 @@ func (w *outageWaiter) wait(ctx context.Context, cause error, pause time.Duratio
 	if ctx.Err() != nil {
 		return cli.ErrInterrupted
 	}
-	lasted := w.lasted(cause)
+	lasted := w.durationOfOutage(cause)
 	if w.limit > 0 && lasted >= w.limit {
 		return fmt.Errorf("after %v (--timeout): %w", w.limit, cause)
 	}
@@ -196,25 +196,25 @@ func (w *outageWaiter) wait(ctx context.Context, cause error, pause time.Duratio
 }
 
 // durationOfOutage returns how long the outage has lasted, and begins and announces one if there is none.
-func (w *outageWaiter) lasted(cause error) time.Duration {
+func (w *outageWaiter) durationOfOutage(cause error) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.since.IsZero() {
-		w.since = time.Now()
+	if w.outageBegan.IsZero() {
+		w.outageBegan = time.Now()
 		limit := "without a limit"
 		if w.limit > 0 {
 			limit = fmt.Sprint("for up to ", w.limit)
 		}
 		w.events.Noticef("the sweep waits %s (--timeout): %s", limit, usererror.Sentence(cause))
 	}
-	return time.Since(w.since)
+	return time.Since(w.outageBegan)
 }
 
 // endOutage ends the outage, so that the next one has the whole timeout.
-func (w *outageWaiter) reset() {
+func (w *outageWaiter) endOutage() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.since = time.Time{}
+	w.outageBegan = time.Time{}
 }
 
 // removeOwnClaims removes from a run's folder the claims of this process's earlier attempts, which an outage has left behind.

@@ -51,10 +51,10 @@ func TestASweepWaitsForAnOutageOnce(t *testing.T) {
 						return nil
 					}}
 				}
-				s := scheduleOf(t, gpus{}, nil)
-				s.outageWaiter = &outageWaiter{limit: limit, shared: probeOf("output"), own: map[*report.Row][]probe{}}
+				s := scheduleOf(t, machineGPUs{}, nil)
+				s.outageWaiter = &outageWaiter{limit: limit, sharedProbes: probeOf("output"), probesOfRow: map[*report.Row][]probe{}}
 				for _, row := range s.queue.rows {
-					s.outageWaiter.own[row] = probeOf("data")
+					s.outageWaiter.probesOfRow[row] = probeOf("data")
 				}
 				waiting, cancel := context.WithCancel(t.Context())
 				defer cancel()
@@ -80,11 +80,11 @@ func TestASweepWaitsForAnOutageOnce(t *testing.T) {
 
 func TestAnEmptyMountPointIsAway(t *testing.T) {
 	data := t.TempDir()
-	require.ErrorContains(t, read(t.Context(), data), "is empty")
+	require.ErrorContains(t, probePlace(t.Context(), data), "is empty")
 	file := filepath.Join(data, "images.pack")
-	require.Error(t, read(t.Context(), file))
+	require.Error(t, probePlace(t.Context(), file))
 	require.NoError(t, os.WriteFile(file, nil, 0o666))
-	require.NoError(t, errors.Join(read(t.Context(), data), read(t.Context(), file)))
+	require.NoError(t, errors.Join(probePlace(t.Context(), data), probePlace(t.Context(), file)))
 }
 
 // An outage keeps a claim from being removed, and its process lives on.

@@ -67,7 +67,7 @@ func HasTable(paths []string, data string) bool {
 
 // expandTables replaces the name of each table by the built-in recipes of its rows. ofTable marks those recipes. A row that
 // several tables share is listed once.
-func (o Grid) expand(args []string) (paths []string, ofTable map[string]bool, err error) {
+func (o Grid) expandTables(args []string) (paths []string, ofTable map[string]bool, err error) {
 	ofTable = map[string]bool{}
 	for _, arg := range args {
 		if !IsTable(arg, o.Data) {

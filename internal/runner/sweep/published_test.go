@@ -107,7 +107,7 @@ func TestAFolderOfImagesIsNoTable(t *testing.T) {
 	require.NoError(t, os.MkdirAll(publishedTable, 0o777))
 	require.False(t, IsTable(publishedTable, ""))
 	require.True(t, IsTable(publishedTable, "sop"), "it may be the sweep's own folder")
-	_, _, err := Grid{}.expand([]string{"published/cub"})
+	_, _, err := Grid{}.expandTables([]string{"published/cub"})
 	require.ErrorContains(t, err, "there is no table published/cub")
 }
 

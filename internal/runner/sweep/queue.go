@@ -46,7 +46,7 @@ type queue struct {
 	owner        string                  // identifies this task in its leases
 	firstIndex   int                     // the index in waiting at which this task begins, so that not all tasks ask for the same run
 	failedLeases []*claim.Claim          // leases of failed runs
-	tasks        int                     // the number of tasks of the launcher
+	taskCount    int                     // the number of tasks of the launcher
 	ownLeases    map[string]*claim.Claim // all leases that this task has had, by their names
 }
 
@@ -64,7 +64,7 @@ func (o Grid) newQueue(rows []*report.Row, stored *rundir.Mirror) *queue {
 		q.observer = claim.NewObserver(q.leases)
 		q.owner = rand.Text()
 		q.firstIndex = o.Tasks.Rank
-		q.tasks = o.Tasks.Size
+		q.taskCount = o.Tasks.Size
 		q.ownLeases = map[string]*claim.Claim{}
 	}
 	return q
@@ -98,7 +98,7 @@ func (q *queue) take(ctx context.Context) (_ *assignedRun, left int, err error) 
 	first := min(q.firstIndex, len(q.waiting))
 	q.firstIndex = 0 // only the first search begins elsewhere
 	for _, r := range slices.Concat(q.waiting[first:], q.waiting[:first]) {
-		if leased[filepath.Base(r.Out)] || q.isActive(ctx, r) {
+		if leased[filepath.Base(r.Out)] || q.isTrainedElsewhere(ctx, r) {
 			continue
 		}
 		assigned := &assignedRun{pending: r}
@@ -134,7 +134,7 @@ func (q *queue) acquire(ctx context.Context, r pending) (*claim.Claim, error) {
 		return nil, err
 	}
 	q.ownLeases[lease.Name()] = lease // observe must know that this lease is no leftover.
-	if err := q.readResult(ctx, r.Run); err != nil {
+	if err := q.markIfFinished(ctx, r.Run); err != nil {
 		lease.Release()
 		return nil, err
 	}
@@ -175,7 +175,7 @@ func (q *queue) drop(r pending) {
 
 // markIfFinished sets the state and the result of a run if its folder says that it has finished. PullScores first downloads the
 // result if the folder is in a bucket. Only its error is returned, since a run without a readable result is simply not finished.
-func (q *queue) readResult(ctx context.Context, r *report.Run) error {
+func (q *queue) markIfFinished(ctx context.Context, r *report.Run) error {
 	if err := q.stored.PullScores(ctx, r.Out); err != nil {
 		return err
 	}
@@ -214,7 +214,7 @@ func (q *queue) end(ctx context.Context, assigned *assignedRun, result *scoring.
 		assigned.release()
 	}
 	// The table also gets the runs that other tasks have finished meanwhile.
-	q.readOthers(ctx, leased, q.tasks)
+	q.readOthers(ctx, leased, q.taskCount)
 	_, err := q.storeTable(ctx)
 	return err
 }
@@ -237,7 +237,7 @@ func (q *queue) leaveToOther(assigned *assignedRun) {
 }
 
 // isTrainedElsewhere reports whether a run that was left to another process still has a claim on its folder.
-func (q *queue) isActive(ctx context.Context, r pending) bool {
+func (q *queue) isTrainedElsewhere(ctx context.Context, r pending) bool {
 	observer := q.trainedElsewhere[r.Out]
 	if observer == nil {
 		return false
@@ -253,8 +253,8 @@ func (q *queue) awaitOthers(ctx context.Context) (left int) {
 	for idleRenewals := 0; ; idleRenewals++ {
 		q.mu.Lock()
 		leased := q.observe(ctx)
-		q.readOthers(ctx, leased, q.tasks)
-		isBeingTrained := func(r pending) bool { return leased[filepath.Base(r.Out)] || q.isActive(ctx, r) }
+		q.readOthers(ctx, leased, q.taskCount)
+		isBeingTrained := func(r pending) bool { return leased[filepath.Base(r.Out)] || q.isTrainedElsewhere(ctx, r) }
 		if slices.ContainsFunc(q.waiting, isBeingTrained) {
 			idleRenewals = 0
 		}
@@ -281,7 +281,7 @@ func (q *queue) readOthers(ctx context.Context, leased map[string]bool, mostUnst
 		if unstarted == mostUnstarted {
 			break
 		}
-		if err := q.readResult(ctx, r.Run); err != nil { // a later call finds the result
+		if err := q.markIfFinished(ctx, r.Run); err != nil { // a later call finds the result
 			break
 		}
 		if r.State != report.Finished && !leased[filepath.Base(r.Out)] {

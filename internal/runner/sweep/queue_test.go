@@ -75,7 +75,7 @@ func TestTasksOfANodeShareNeitherGPUsNorCores(t *testing.T) {
 	}
 	o := Grid{Parallel: 3, Tasks: rendezvous.Job{Size: 4, LocalSize: 2, LocalRank: 1}}
 	require.Equal(t, []launch.Settings{{Beside: true, Cores: 2, FirstRank: 2, Cards: []int{2}}, {Beside: true, Cores: 2, FirstRank: 3, Cards: []int{3}}},
-		o.slots(launch.Settings{}, runs, gpus{count: 4}))
+		o.slots(launch.Settings{}, runs, machineGPUs{count: 4}))
 }
 
 // A task without a working GPU leaves its run to another, and learns when that has trained all.

@@ -34,7 +34,7 @@ func (e *Estimate) Report() (lines output.Report) {
 	}
 	// Summary has sentences on the cores and on idle GPUs. A terminal shows only the one on runs with several GPUs.
 	for _, sentence := range e.Summary {
-		lines.Add(output.Line{Label: "GPUs", Prefix: "Estimate: ", Text: sentence}.DetailIf(sentence != e.wide))
+		lines.Add(output.Line{Label: "GPUs", Prefix: "Estimate: ", Text: sentence}.DetailIf(sentence != e.wideRunsSentence))
 	}
 	short, minor := e.shortCells()
 	// A terminal shows Short in place of Rows, and continues a wide cell on further lines (Wrapped).
@@ -77,15 +77,15 @@ func (e *Estimate) shortCells() (cells [][]string, minor []string) {
 	}
 	switch {
 	case e.Total.H100 == 0: // No hours were estimated, as for runs on cached features.
-		cells = only(cells, nameColumn, runsColumn, memoryColumn, diskColumn)
-	case e.fit == "": // The memory was planned for CPUs, and would mislead beside hours on GPUs.
-		cells = only(cells, nameColumn, runsColumn, h100Column, t4Column, diskColumn, busyColumn, coresColumn)
+		cells = keepColumns(cells, nameColumn, runsColumn, memoryColumn, diskColumn)
+	case e.fitPhrase == "": // The memory was planned for CPUs, and would mislead beside hours on GPUs.
+		cells = keepColumns(cells, nameColumn, runsColumn, h100Column, t4Column, diskColumn, busyColumn, coresColumn)
 	}
 	return cells, minor
 }
 
 // keepColumns returns a table with only the given columns, in that order.
-func only(cells [][]string, columns ...int) [][]string {
+func keepColumns(cells [][]string, columns ...int) [][]string {
 	kept := make([][]string, len(cells))
 	for i, row := range cells {
 		for _, column := range columns {
@@ -128,10 +128,10 @@ func (e *Estimate) Verdict() string {
 		return needs + " The dry run of metrix train estimates the time of a run on cached features."
 	}
 	var needs string
-	if e.fit == "" { // The plan is for CPUs. Otherwise the phrase is one such as "fits the GPUs (80 GB)".
+	if e.fitPhrase == "" { // The plan is for CPUs. Otherwise the phrase is one such as "fits the GPUs (80 GB)".
 		needs = fmt.Sprintf("On CPUs, the sweep needs about %s of memory and %s of disk space; add --set engine.name=xla to see which GPUs it fits.", memory, disk)
 	} else {
-		needs = fmt.Sprintf("The sweep %s, and needs about %s on the host and %s of disk space.", e.fit, memory, disk)
+		needs = fmt.Sprintf("The sweep %s, and needs about %s on the host and %s of disk space.", e.fitPhrase, memory, disk)
 	}
 	cores := fmt.Sprintf("with %d cores", total.Cores)
 	if e.givenCores { // The hours are for the cores that the launcher or engine.threads gives.

@@ -31,7 +31,7 @@ func TestTheMemoryOfCPUsDoesNotStandBesideHoursOnGPUs(t *testing.T) {
 	require.NotContains(t, cells[0], "memory")
 	require.Regexp(t, `^On CPUs, .* 3.00 GiB of memory.* about 30 minutes on 2 H100s, with 14 cores\.$`, e.Verdict())
 
-	e.fit = "fits the GPUs (80 GB)"
+	e.fitPhrase = "fits the GPUs (80 GB)"
 	cells, _ = e.shortCells()
 	require.Contains(t, cells[0], "memory")
 	require.Regexp(t, `^The sweep fits the GPUs \(80 GB\), .* 3.00 GiB on the host`, e.Verdict())

@@ -29,16 +29,16 @@ type schedule struct {
 	Grid         // has Events, Tasks and TryGPU
 	queue        *queue
 	outageWaiter *outageWaiter
-	gpus         gpus // this machine's GPUs
+	gpus         machineGPUs // this machine's GPUs
 	// widths has the number of slots for the rows whose runs take several.
 	widths widths
 	// train trains one run with the settings of its slots. Several goroutines call it.
 	train func(*assignedRun, launch.Settings) (*scoring.Result, error)
 
-	slots    []launch.Settings // each slot's GPUs (Cards) and cores
-	crashes  []int             // number of consecutive crashed runs of each slot; only the slot's run touches its element
-	working  atomic.Int64      // number of slots that are not retired
-	narrowed atomic.Bool       // a run has failed on several slots, so every run takes one slot from now on
+	slots          []launch.Settings // each slot's GPUs (Cards) and cores
+	crashes        []int             // number of consecutive crashed runs of each slot; only the slot's run touches its element
+	slotsInService atomic.Int64      // number of slots that are not retired
+	narrowed       atomic.Bool       // a run has failed on several slots, so every run takes one slot from now on
 }
 
 // runOutcome is what a run's goroutine reports when it ends.
@@ -67,7 +67,7 @@ func (d *dispatch) await() {
 func (s *schedule) trainAll(ctx, waiting context.Context, slots []launch.Settings) error {
 	s.slots = slots
 	s.crashes = make([]int, len(slots))
-	s.working.Store(int64(len(slots)))
+	s.slotsInService.Store(int64(len(slots)))
 	d := &dispatch{endings: make(chan runOutcome)}
 	for slot := range slots {
 		d.free = append(d.free, slot)
@@ -78,7 +78,7 @@ func (s *schedule) trainAll(ctx, waiting context.Context, slots []launch.Setting
 	for d.running > 0 {
 		d.await()
 	}
-	if d.err != nil || s.working.Load() > 0 {
+	if d.err != nil || s.slotsInService.Load() > 0 {
 		return d.err
 	}
 	// All slots are retired. Other tasks may still train the remaining runs.
@@ -116,7 +116,7 @@ func (s *schedule) startNext(ctx, waiting context.Context, d *dispatch) bool {
 		d.await()
 		return true
 	}
-	slots := s.take(d, r)
+	slots := s.takeSlots(d, r)
 	d.running++
 	go func() { d.endings <- s.trainInSlots(ctx, waiting, r, slots) }()
 	return true
@@ -124,7 +124,7 @@ func (s *schedule) startNext(ctx, waiting context.Context, d *dispatch) bool {
 
 // takeSlots waits for the slots that a run needs, and removes them from d.free; one slot is already free. It takes fewer if the others
 // have been retired, or have GPUs of another model.
-func (s *schedule) take(d *dispatch, r *assignedRun) []int {
+func (s *schedule) takeSlots(d *dispatch, r *assignedRun) []int {
 	models := s.gpus.modelsOf(s.slots)
 	width := s.widths.of(r.row)
 	for {
@@ -187,7 +187,7 @@ func (s *schedule) trainInSlots(ctx, waiting context.Context, r *assignedRun, sl
 		return runOutcome{free: slots}
 	// The GPUs are to blame, so their slot is retired.
 	case gpuFault != "":
-		s.working.Add(-1)
+		s.slotsInService.Add(-1)
 		s.Events.Infof("Run %d has stopped, and waits for another GPU: %s", r.number, failure)
 		s.Events.Noticef("the sweep goes on without %s: %s", devices.GPUsText(settings.Cards), gpuFault)
 		s.queue.giveBack(r)
@@ -238,12 +238,12 @@ func (s *schedule) faultOfGPUs(ctx context.Context, r *assignedRun, cards []int,
 			return usererror.Sentence(err)
 		}
 	}
-	isLastSlot := s.working.Load() == 1 && s.Tasks.Size <= 1 // Other tasks would have further slots.
+	isLastSlot := s.slotsInService.Load() == 1 && s.Tasks.Size <= 1 // Other tasks would have further slots.
 	if isLastSlot || len(cards) == 0 {
 		return ""
 	}
 	switch {
-	case slices.ContainsFunc(cards, s.gpus.busy):
+	case slices.ContainsFunc(cards, s.gpus.isBusy):
 		return "another process has taken too much GPU memory there"
 	case crashes >= 2:
 		return "two runs in a row have crashed there"

@@ -20,14 +20,14 @@ import (
 // takes messages for the user. A pending is a run that is not finished, together with its row.
 
 // machineGPUs is what a sweep knows of this machine's GPUs, which it numbers among the visible ones.
-type gpus struct {
-	count int                // number of visible GPUs; 0 if no run trains on a GPU
-	busy  func(gpu int) bool // reports whether another process has filled a GPU, or the GPU does not answer
-	kinds []string           // a text for each NVIDIA GPU, which is equal for GPUs of the same model and memory size
+type machineGPUs struct {
+	count  int                // number of visible GPUs; 0 if no run trains on a GPU
+	isBusy func(gpu int) bool // reports whether another process has filled a GPU, or the GPU does not answer
+	kinds  []string           // a text for each NVIDIA GPU, which is equal for GPUs of the same model and memory size
 }
 
 // modelsOf returns the GPU model of each slot's first GPU. GPUs of an unknown model are assumed to all differ.
-func (g gpus) modelsOf(slots []launch.Settings) (models []string) {
+func (g machineGPUs) modelsOf(slots []launch.Settings) (models []string) {
 	for i, slot := range slots {
 		model := fmt.Sprint("that of slot ", i) // a name that no other slot has
 		if len(slot.Cards) > 0 && slot.Cards[0] < len(g.kinds) {
@@ -39,11 +39,11 @@ func (g gpus) modelsOf(slots []launch.Settings) (models []string) {
 }
 
 // gpusFor returns the GPUs on which some runs can train.
-func gpusFor(runs []pending) gpus {
+func gpusFor(runs []pending) machineGPUs {
 	if slices.ContainsFunc(runs, func(r pending) bool { return devices.OnGPU(r.Recipe) }) {
-		return gpus{count: devices.Visible(), busy: devices.Busy, kinds: devices.Kinds()}
+		return machineGPUs{count: devices.Visible(), isBusy: devices.Busy, kinds: devices.Kinds()}
 	}
-	return gpus{}
+	return machineGPUs{}
 }
 
 // mostWorkers is the number of workers of the largest run.
@@ -60,7 +60,7 @@ func mostWorkers(runs []pending) int {
 //
 // A slot is a copy of the task's settings, in which Cards are the run's GPUs and Cores its share of the cores. Beside tells the run that
 // others have workers on this machine, and FirstRank is the local rank of its first worker, which keeps their ports apart.
-func (o Grid) slots(task launch.Settings, runs []pending, machine gpus) []launch.Settings {
+func (o Grid) slots(task launch.Settings, runs []pending, machine machineGPUs) []launch.Settings {
 	slotCount := min(o.Parallel, len(runs))
 	workers := mostWorkers(runs) // Every slot must suit the largest run, with a GPU for each worker.
 	task.Cores = o.taskCores(task)
@@ -115,10 +115,10 @@ func (o Grid) taskCores(settings launch.Settings) int {
 }
 
 // freeGPUs returns up to wanted free GPUs. needed is the number of GPUs of one run; only if fewer are free does it add busy GPUs.
-func (o Grid) freeGPUs(machine gpus, wanted, needed int) []int {
+func (o Grid) freeGPUs(machine machineGPUs, wanted, needed int) []int {
 	var free, busy []int
 	for gpu := 0; gpu < machine.count && len(free) < wanted; gpu++ {
-		if machine.busy(gpu) {
+		if machine.isBusy(gpu) {
 			busy = append(busy, gpu)
 		} else {
 			free = append(free, gpu)

@@ -33,7 +33,7 @@ func (q *queue) retryTable(ctx context.Context) (stop func()) {
 			if q.stale {
 				// The table also gets the runs that other tasks have finished meanwhile.
 				leased := q.observe(ctx)
-				q.readOthers(ctx, leased, q.tasks)
+				q.readOthers(ctx, leased, q.taskCount)
 				_, _ = q.storeTable(ctx) // the first failure has been reported
 			}
 			q.mu.Unlock()

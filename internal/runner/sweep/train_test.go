@@ -21,7 +21,7 @@ import (
 )
 
 func TestEachTableOfThePaperHasTwelveRowsWithThreeScores(t *testing.T) {
-	paths, _, err := Grid{}.expand([]string{"paper/sop", "paper/cub", "paper/cars", "paper/inshop"})
+	paths, _, err := Grid{}.expandTables([]string{"paper/sop", "paper/cub", "paper/cars", "paper/inshop"})
 	require.NoError(t, err)
 	require.Len(t, paths, 48)
 	for _, path := range paths {
@@ -42,8 +42,8 @@ func TestConcurrentRunsShareNeitherRanksNorCores(t *testing.T) {
 	r.Engine.Name, r.Workers = "gorgonia", 2
 	runs := slices.Repeat([]pending{{Run: &report.Run{Recipe: r}}}, 3)
 	require.Equal(t, []launch.Settings{{Beside: true, Cores: 2}, {Beside: true, Cores: 3, FirstRank: 2}, {Beside: true, Cores: 3, FirstRank: 4}},
-		Grid{Parallel: 5}.slots(launch.Settings{}, runs, gpus{}))
-	require.Equal(t, []launch.Settings{{}}, Grid{Parallel: 5}.slots(launch.Settings{}, runs[:1], gpus{}), "a single run has the machine")
+		Grid{Parallel: 5}.slots(launch.Settings{}, runs, machineGPUs{}))
+	require.Equal(t, []launch.Settings{{}}, Grid{Parallel: 5}.slots(launch.Settings{}, runs[:1], machineGPUs{}), "a single run has the machine")
 }
 
 func TestNoMoreRunsAtOnceThanTheGPUsTake(t *testing.T) {
@@ -57,14 +57,14 @@ func TestNoMoreRunsAtOnceThanTheGPUsTake(t *testing.T) {
 }
 
 // machineWith has some GPUs, of which others use some.
-func machineWith(count int, busy ...int) gpus {
-	return gpus{count, func(gpu int) bool { return slices.Contains(busy, gpu) }, equalSlots(count)}
+func machineWith(count int, busy ...int) machineGPUs {
+	return machineGPUs{count, func(gpu int) bool { return slices.Contains(busy, gpu) }, equalSlots(count)}
 }
 
 func TestRunsTakeFreeGPUs(t *testing.T) {
 	for _, c := range []struct {
 		parallel, workers int
-		machine           gpus
+		machine           machineGPUs
 		want              [][]int
 		note              string
 	}{
@@ -111,7 +111,7 @@ func TestABadGPUDoesNotFailTheWaitingRuns(t *testing.T) {
 					return &scoring.Result{Finished: true}, nil
 				}
 				require.NoError(t, s.trainAll(t.Context(), t.Context(), []launch.Settings{{Cards: []int{0}}, {Cards: []int{1}}}))
-				require.Equal(t, c.failed < 2, s.working.Load() == 1)
+				require.Equal(t, c.failed < 2, s.slotsInService.Load() == 1)
 				require.Equal(t, c.failed, report.Tabulate(s.queue.rows).Failed())
 				require.Empty(t, s.queue.waiting)
 			})
@@ -128,7 +128,7 @@ func TestRunsKeepWaitingIfAllGPUsFail(t *testing.T) {
 }
 
 // scheduleOf returns the schedule of a process that trains three runs alone, and whose TryGPU always returns trial.
-func scheduleOf(t *testing.T, machine gpus, trial error) *schedule {
+func scheduleOf(t *testing.T, machine machineGPUs, trial error) *schedule {
 	o := Grid{Seeds: 1, TryGPU: func(context.Context, string, int) error { return trial }}
 	o.Out = t.TempDir()
 	return &schedule{Grid: o, queue: o.newQueue(queueOf(o.Out, 0).rows, nil), gpus: machine, outageWaiter: new(outageWaiter)}

@@ -87,7 +87,7 @@ func TestStatedWorkersAndDevicesHold(t *testing.T) {
 
 // wideSchedule trains some rows on GPUs of some models, and returns its slots.
 func wideSchedule(t *testing.T, rows []*report.Row, models []string) (*schedule, []launch.Settings) {
-	s := scheduleOf(t, gpus{len(models), func(int) bool { return false }, models}, nil)
+	s := scheduleOf(t, machineGPUs{len(models), func(int) bool { return false }, models}, nil)
 	s.Parallel = len(models)
 	s.queue = s.newQueue(rows, nil)
 	s.widths = s.widen(s.queue.waiting, models)
@@ -151,7 +151,7 @@ func TestARunThatFailsOnSeveralGPUsGoesOnWithOne(t *testing.T) {
 func TestARunTakesFewerGPUsIfTheOthersAreRetired(t *testing.T) {
 	s, slots := wideSchedule(t, divisibleRows(1, 1, 1), equalSlots(3))
 	s.widths = widths{s.queue.rows[1]: 3}
-	s.gpus.busy = func(gpu int) bool { return gpu == 0 }
+	s.gpus.isBusy = func(gpu int) bool { return gpu == 0 }
 	var onSeveral []int
 	s.train = func(_ *assignedRun, share launch.Settings) (*scoring.Result, error) {
 		if len(share.Cards) > 1 {

@@ -105,7 +105,7 @@ func TestSnappyValuesAreReadWithoutTheirPage(t *testing.T) {
 			require.True(t, bytes.Equal(row.Image, data), i)
 			last := tree.fragment.Load()
 			require.True(t, pass == 0 || tree.pages.decodings == decodings, i)
-			require.True(t, last == nil || int64(len(last.data)) < last.page.size || last.page.size <= 64<<10, i)
+			require.True(t, last == nil || int64(len(last.data)) < last.page.expandedSize || last.page.expandedSize <= 64<<10, i)
 			next := (i + 1) % len(rows) // which may lie in the fragments that were kept
 			data, err = tree.ReadFile(fmt.Sprintf("%s/%d/a", fragments, next), MaxBytes)
 			require.NoError(t, err)

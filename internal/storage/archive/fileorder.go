@@ -45,11 +45,11 @@ func batchByPages(images []tableImage) (batches [][]int) {
 	for _, image := range images {
 		p := image.table.chunkOf(image.row).holder(image.row)
 		if p != lastPage {
-			if lastPage == nil || batchBytes+p.memory() > keptBytes/2 {
+			if lastPage == nil || batchBytes+p.memoryToDecode() > keptBytes/2 {
 				batches = append(batches, nil)
 				batchBytes = 0
 			}
-			batchBytes += p.memory()
+			batchBytes += p.memoryToDecode()
 			lastPage = p
 		}
 		last := len(batches) - 1
@@ -75,7 +75,7 @@ func (t *Tree) rowOf(name string, tables map[string]*Table) (*Table, int) {
 	if table == nil || table.listed != nil {
 		return nil, 0
 	}
-	row, ok := table.row(filepath.Base(filepath.Dir(name)))
+	row, ok := table.parseImageRow(filepath.Base(filepath.Dir(name)))
 	if !ok {
 		return nil, 0
 	}
@@ -100,7 +100,7 @@ func (t *Tree) SlowCodec() string {
 				// The images of a dictionary-encoded page lie in the dictionary page, which is then the one that counts.
 				p = c.holder(p.firstRow)
 				// An image can be read alone from an uncompressed page or a Snappy page. Any other codec must decode the whole page.
-				if p.codec != format.Uncompressed && p.codec != format.Snappy && p.size > large && p.rows > 1 {
+				if p.codec != format.Uncompressed && p.codec != format.Snappy && p.expandedSize > large && p.rows > 1 {
 					codecs = append(codecs, strings.ToLower(p.codec.String()))
 				}
 			}

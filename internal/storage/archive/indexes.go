@@ -55,7 +55,7 @@ func (t *Tree) Adopt(indexes []byte, stamp Stamp) {
 		lists[key] = decodeMembers(r)
 	}
 	if r.Close() == nil {
-		t.adopted = func(info fs.FileInfo) *memberList { return lists[info.Name()+stamp(info)] }
+		t.adoptedIndex = func(info fs.FileInfo) *memberList { return lists[info.Name()+stamp(info)] }
 	}
 }
 

@@ -29,7 +29,7 @@ type listedTable struct {
 
 func (l *listedTable) column(name string) ([]string, error) {
 	if fault := l.faults[name]; fault != "" {
-		return nil, damage{errors.New(fault)}
+		return nil, damagedError{errors.New(fault)}
 	}
 	cells := make([]string, l.schema.Rows)
 	copy(cells, l.cells[name])

@@ -22,11 +22,11 @@ type memberList struct {
 
 // entry is the packed form of one member of a memberList.
 type entry struct {
-	start int    // nameOffset is the offset of the name in the list's text.
-	at    int64  // at is the offset of the content in the archive, for the kind inArchive.
-	size  int32  // size is the length of the content in the archive, or else of the text that follows the name.
-	name  uint16 // nameLength is the length of the name.
-	kind  kind
+	nameOffset int    // nameOffset is the offset of the name in the list's text.
+	at         int64  // at is the offset of the content in the archive, for the kind inArchive.
+	size       int32  // size is the length of the content in the archive, or else of the text that follows the name.
+	nameLength uint16 // nameLength is the length of the name.
+	kind       kind
 }
 
 // kind says where the content of a member is.
@@ -56,7 +56,7 @@ func (l *memberList) add(m memberInfo) {
 	if m.kind != inArchive {
 		m.size = int64(len(m.text))
 	}
-	l.entries = append(l.entries, entry{start: l.text.Len(), at: m.at, size: int32(m.size), name: uint16(len(name)), kind: m.kind})
+	l.entries = append(l.entries, entry{nameOffset: l.text.Len(), at: m.at, size: int32(m.size), nameLength: uint16(len(name)), kind: m.kind})
 	l.text.WriteString(name)
 	l.text.WriteString(m.text)
 }
@@ -64,7 +64,7 @@ func (l *memberList) add(m memberInfo) {
 // name returns the name of member i, without copying it.
 func (l *memberList) name(i int) string {
 	e := l.entries[i]
-	return l.text.String()[e.start:][:e.name]
+	return l.text.String()[e.nameOffset:][:e.nameLength]
 }
 
 // get unpacks member i. Its texts share the list's memory.
@@ -72,7 +72,7 @@ func (l *memberList) get(i int) memberInfo {
 	e := l.entries[i]
 	m := memberInfo{name: l.name(i), kind: e.kind, at: e.at, size: int64(e.size)}
 	if e.kind != inArchive {
-		m.text = l.text.String()[e.start+len(m.name):][:e.size]
+		m.text = l.text.String()[e.nameOffset+len(m.name):][:e.size]
 	}
 	return m
 }
@@ -87,7 +87,7 @@ func (m memberInfo) opener(archive io.ReaderAt) opener {
 		case m.kind == inArchive && archive != nil:
 			return io.NopCloser(io.NewSectionReader(archive, m.at, m.size)), m.size, nil
 		}
-		return nil, 0, damage{errors.New(cmp.Or(m.text, "the listing lacks its content"))}
+		return nil, 0, damagedError{errors.New(cmp.Or(m.text, "the listing lacks its content"))}
 	}
 }
 

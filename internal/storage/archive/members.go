@@ -98,5 +98,5 @@ func errTooLarge(size int64) error {
 }
 
 func failing(why error) opener {
-	return func() (io.ReadCloser, int64, error) { return nil, 0, damage{why} }
+	return func() (io.ReadCloser, int64, error) { return nil, 0, damagedError{why} }
 }

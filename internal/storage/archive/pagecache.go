@@ -76,8 +76,8 @@ func (c *pageCache) acquire(p *page) (s *slot, mustDecode bool) {
 			c.slots = append(slices.Delete(c.slots, at, at+1), s) // It is now the most recently used.
 			return s, false
 		}
-		_, inUse := c.bytes()
-		if at < 0 && (inUse == 0 || inUse+p.memory() <= inUseBytes) {
+		_, inUse := c.totalBytes()
+		if at < 0 && (inUse == 0 || inUse+p.memoryToDecode() <= inUseBytes) {
 			return c.addSlot(p), true
 		}
 		c.changed.Wait() // Another reader is decoding or copying, which always ends in release.
@@ -89,8 +89,8 @@ func (c *pageCache) acquire(p *page) (s *slot, mustDecode bool) {
 func (c *pageCache) addSlot(p *page) *slot {
 	largest := new(slot) // the largest dropped slot; without buffers if none is dropped
 	for len(c.slots) > 0 {
-		all, _ := c.bytes()
-		hasRoom := all+p.memory() <= keptBytes && len(c.slots) < keptPages
+		all, _ := c.totalBytes()
+		hasRoom := all+p.memoryToDecode() <= keptBytes && len(c.slots) < keptPages
 		oldest := slices.IndexFunc(c.slots, func(s *slot) bool { return s.readers == 0 }) // -1 if all slots are in use
 		if hasRoom || oldest < 0 {
 			break
@@ -100,7 +100,7 @@ func (c *pageCache) addSlot(p *page) *slot {
 		}
 		c.slots = slices.Delete(c.slots, oldest, oldest+1)
 	}
-	s := &slot{page: p, bytes: max(largest.bytes, p.memory()), readers: 1, decoded: largest.decoded}
+	s := &slot{page: p, bytes: max(largest.bytes, p.memoryToDecode()), readers: 1, decoded: largest.decoded}
 	c.slots = append(c.slots, s)
 	c.decodings++
 	return s
@@ -118,7 +118,7 @@ func (c *pageCache) release(s *slot) {
 }
 
 // totalBytes returns the size of all slots, and of those that have readers. The caller holds c.mu.
-func (c *pageCache) bytes() (all, inUse int64) {
+func (c *pageCache) totalBytes() (all, inUse int64) {
 	for _, s := range c.slots {
 		all += s.bytes
 		if s.readers > 0 {

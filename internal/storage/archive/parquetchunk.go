@@ -34,7 +34,7 @@ type chunk struct {
 }
 
 // readPageHeaders reads the headers of the pages of a row group with the given number of rows, and sets hasNulls, dictionary and pages.
-func (c *chunk) index(meta *format.ColumnMetaData, rows int) error {
+func (c *chunk) readPageHeaders(meta *format.ColumnMetaData, rows int) error {
 	c.hasNulls = meta.Statistics.NullCount > 0
 	// The chunk begins with its dictionary page, if it has one. An offset of 0 means that it has none.
 	at := meta.DataPageOffset
@@ -78,7 +78,7 @@ func (c *chunk) readHeader(at int64, codec format.CompressionCodec) (*page, erro
 	headerBytes := read - int64(in.Buffered())
 	// A page has only one of the headers, and the others are zero, so max picks the one that is there.
 	v1, v2 := h.DataPageHeader.V, h.DataPageHeaderV2.V
-	// A version 2 page begins with its definition levels, uncompressed. The fields offset, compressedSize and size describe what follows them.
+	// A version 2 page begins with its definition levels, uncompressed. The fields offset, compressedSize and expandedSize describe what follows them.
 	levels := int64(v2.DefinitionLevelsByteLength)
 	p := &page{
 		chunk:          c,
@@ -89,7 +89,7 @@ func (c *chunk) readHeader(at int64, codec format.CompressionCodec) (*page, erro
 		nulls:          int(v2.NumNulls),
 		offset:         at + headerBytes + levels,
 		compressedSize: int64(h.CompressedPageSize) - levels,
-		size:           int64(h.UncompressedPageSize) - levels,
+		expandedSize:   int64(h.UncompressedPageSize) - levels,
 		levelBytes:     levels,
 		crc:            uint32(h.CRC),
 	}
@@ -98,14 +98,14 @@ func (c *chunk) readHeader(at int64, codec format.CompressionCodec) (*page, erro
 		p.codec = format.Uncompressed
 	}
 	switch {
-	case min(p.levelBytes, p.compressedSize, p.size) < 0 || p.offset+p.compressedSize > c.file.info.Size():
+	case min(p.levelBytes, p.compressedSize, p.expandedSize) < 0 || p.offset+p.compressedSize > c.file.info.Size():
 		return nil, errors.New("a page does not fit its file")
 	// Each value of a dictionary takes at least the 4 bytes of its length.
-	case p.kind == format.DictionaryPage && int64(p.rows) > p.size/4:
+	case p.kind == format.DictionaryPage && int64(p.rows) > p.expandedSize/4:
 		return nil, errors.New("a dictionary has more values than fit its page")
 	// The limit keeps a small file from taking much memory. Images hardly compress, so a page that is large on disk may stay large.
-	case p.size > p.limit():
-		return nil, damage{fmt.Errorf("a page expands to %d MiB, and the limit is %d MiB; write the file with smaller row groups", p.size>>20, p.limit()>>20)}
+	case p.expandedSize > p.maxExpandedSize():
+		return nil, damagedError{fmt.Errorf("a page expands to %d MiB, and the limit is %d MiB; write the file with smaller row groups", p.expandedSize>>20, p.maxExpandedSize()>>20)}
 	}
 	return p, nil
 }

@@ -95,7 +95,7 @@ func (t *Table) indexColumn(leaf *parquet.Column) (chunks []*chunk, err error) {
 		}
 		// In Parquet, a value is present if it has the column's greatest definition level, and null otherwise.
 		c := &chunk{tree: t.tree, file: t.mount, firstRow: row, presentLevel: leaf.MaxDefinitionLevel()}
-		err := c.index(&group.Columns[leaf.Index()].MetaData, int(group.NumRows))
+		err := c.readPageHeaders(&group.Columns[leaf.Index()].MetaData, int(group.NumRows))
 		if err != nil {
 			return nil, err
 		}

@@ -20,7 +20,7 @@ func (t *Table) Nested() (lists []string, structs map[string][]string) {
 		return t.listed.nested()
 	}
 	for _, name := range t.Columns {
-		if t.lists[name] != nil {
+		if t.listLevels[name] != nil {
 			lists = append(lists, name)
 		}
 	}

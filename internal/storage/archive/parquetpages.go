@@ -35,7 +35,7 @@ type page struct {
 
 	offset         int64 // offset is where the compressed part begins in the file.
 	compressedSize int64
-	size           int64 // expandedSize is the number of bytes to which that part expands.
+	expandedSize   int64 // expandedSize is the number of bytes to which that part expands.
 	levelBytes     int64 // levelBytes is the number of bytes before that part: the definition levels of a version 2 page.
 
 	mu       sync.Mutex // mu guards the first decoding, which sets the following fields.
@@ -67,14 +67,14 @@ func (p *page) isIndexed() bool {
 }
 
 // maxExpandedSize returns the bytes to which a page may expand. Images hardly compress, so a large page is as large on disk.
-func (p *page) limit() int64 { return max(MaxBytes, 2*p.compressedSize) }
+func (p *page) maxExpandedSize() int64 { return max(MaxBytes, 2*p.compressedSize) }
 
 // memoryToDecode returns the bytes that decoding a page needs.
-func (p *page) memory() int64 {
+func (p *page) memoryToDecode() int64 {
 	if p.codec == format.Uncompressed {
 		return p.compressedSize
 	}
-	return p.compressedSize + p.size
+	return p.compressedSize + p.expandedSize
 }
 
 // memoryToRead returns the bytes that reading a value needs now, which are none unless the whole page must be decoded.
@@ -87,7 +87,7 @@ func (p *page) memoryToRead() int64 {
 	if readsAlone || p.chunk.tree.pages.holds(p) {
 		return 0
 	}
-	return p.memory()
+	return p.memoryToDecode()
 }
 
 // locate returns where value n of a page lies, counted from 0. The first call decodes the page, and keeps the positions of all its values.
@@ -170,13 +170,13 @@ func (p *page) decompress(d *decoded) ([]byte, error) {
 	data := d.stored[p.levelBytes:]
 	// Snappy data begins with its decoded size, which must be the one that the header states.
 	snappySize, _ := binary.Uvarint(data)
-	wrongSize := p.codec == format.Snappy && snappySize != uint64(p.size)
+	wrongSize := p.codec == format.Snappy && snappySize != uint64(p.expandedSize)
 	if wrongSize || p.crc != 0 && p.crc != crc32.ChecksumIEEE(d.stored) {
 		return nil, errors.New("a page has the wrong size or checksum")
 	}
 	if p.codec != format.Uncompressed {
 		// The spare byte lets a streaming decoder reach the end of its input without growing the buffer.
-		d.buffer = resized(d.buffer, p.size+1)
+		d.buffer = resized(d.buffer, p.expandedSize+1)
 		data, err = parquet.LookupCompressionCodec(p.codec).Decode(d.buffer[:0], data)
 	}
 	// Without spare capacity, a damaged length causes a panic, and cannot reach the old bytes of a reused buffer.
@@ -221,8 +221,8 @@ func (p *page) findValues(d *decoded, data []byte, start int) (present []span, e
 // the page, as with DELTA_LENGTH_BYTE_ARRAY, they can later be read from there.
 func (p *page) findWithLibrary(d *decoded, data []byte, start int) (present []span, err error) {
 	encoding := parquet.LookupEncoding(p.encoding)
-	if int64(encoding.EstimateDecodeByteArraySize(data[start:])) > p.limit() {
-		return nil, damage{fmt.Errorf("a page expands beyond the limit of %d MiB; write the file with smaller row groups", p.limit()>>20)}
+	if int64(encoding.EstimateDecodeByteArraySize(data[start:])) > p.maxExpandedSize() {
+		return nil, damagedError{fmt.Errorf("a page expands beyond the limit of %d MiB; write the file with smaller row groups", p.maxExpandedSize()>>20)}
 	}
 	values, offsets, err := encoding.DecodeByteArray(nil, data[start:], nil)
 	if err != nil {

@@ -123,7 +123,7 @@ func (t *Tree) ReadIfFits(name string, limit int64, fits func(bytes int64) bool)
 	openingTime := time.Since(began)
 	switch {
 	case size > limit:
-		return nil, nil, damage{fmt.Errorf("it has %d bytes, more than the limit of %d", size, limit)}
+		return nil, nil, damagedError{fmt.Errorf("it has %d bytes, more than the limit of %d", size, limit)}
 	case !fits(size):
 		return nil, nil, ErrNoRoom
 	// Only a member of an archive has no info.

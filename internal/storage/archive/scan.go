@@ -150,7 +150,7 @@ func scanParquet(f *mount, standIn StandIn) (*Listing, error) {
 	// The Listing also records which columns are lists, and which are the fields of a struct.
 	listed.keepNested(source.Nested())
 	listed.nulls, err = source.NullImages() // These are the rows without an image.
-	return &Listing{members: listed.images, listed: listed}, err
+	return &Listing{members: listed.images, table: listed}, err
 }
 
 // addImages stores the text of standIn for each image of t.

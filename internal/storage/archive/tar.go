@@ -50,15 +50,15 @@ func openTar(t *Tree, f *mount) (_ contents, err error) {
 		return nil, errGzipAsTar
 	}
 	var list *memberList
-	if t.adopted != nil {
-		list = t.adopted(f.info)
+	if t.adoptedIndex != nil {
+		list = t.adoptedIndex(f.info)
 	}
 	if list == nil {
 		// headerReader reads the headers and seeks past the contents. keepLabel stores short label files in the index itself.
 		totalKiB := int(f.info.Size() >> 10)
 		advance := progress.Logged("KiB of "+usertext.Line(f.info.Name())+" listed", totalKiB)
 		defer advance(totalKiB) // This completes the progress, since the padding at the file's end is not read.
-		in := &headerReader{file: f.file, scan: t.Folders(), advance: advance}
+		in := &headerReader{file: f.file, scan: t.Folders(), reportKiB: advance}
 		list, err = listTar(in, in.position, keepLabel)
 	}
 	if err != nil {

@@ -95,7 +95,7 @@ type headerReader struct {
 	unread []byte // unread is the part of the buffer from at on.
 	buffer [4 * tarBlock]byte
 	// reportKiB receives the KiB that were read or skipped since its last call, for the display of progress.
-	advance func(kib int)
+	reportKiB func(kib int)
 }
 
 // Read serves p from the buffer, which it fills again once it is used up.
@@ -128,7 +128,7 @@ func (r *headerReader) Seek(offset int64, whence int) (int64, error) {
 func (r *headerReader) skip(n int64) {
 	kibBefore, kibAfter := r.at>>10, (r.at+n)>>10
 	if kib := kibAfter - kibBefore; kib > 0 {
-		r.advance(int(kib))
+		r.reportKiB(int(kib))
 	}
 	r.at += n
 	r.unread = r.unread[min(n, int64(len(r.unread))):]

@@ -128,14 +128,14 @@ func (a *amazon) open(calculation string) *Folder {
 	}
 	store, err := openS3(t.Context(), "bucket", patience{tries: 3, silence: time.Minute, completion: time.Minute})
 	require.NoError(t, err)
-	store.client, store.slow = s3.New(store.client.Options(), func(o *s3.Options) {
+	store.client, store.completionClient = s3.New(store.client.Options(), func(o *s3.Options) {
 		o.HTTPClient, o.Retryer = server.Client(), retry.AddWithMaxBackoffDelay(o.Retryer, time.Microsecond)
 	}), server.Client()
 	return &Folder{"s3://bucket", "", store}
 }
 
 func TestMultipartUploadsFollowAmazonsChecksumRules(t *testing.T) {
-	content := bytes.Repeat([]byte("0123456789abcdef"), leastPart/16+1)
+	content := bytes.Repeat([]byte("0123456789abcdef"), minPartBytes/16+1)
 	for _, calculation := range []string{"", "when_required"} {
 		a := &amazon{t: t}
 		store := a.open(calculation).store

@@ -51,7 +51,7 @@ func (f *Folder) WriteIf(ctx context.Context, name string, content []byte, versi
 // at all (dialect.go). If the store refuses although the version matches, writeIf finds out its dialect and tries again. Each try is a
 // whole upload, since Amazon never completes a multipart upload that it has answered with 409 (Conflict). s.tries is the most tries.
 func (s *s3Store) writeIf(ctx context.Context, u *upload, version string) (err error) {
-	u.replaces = version
+	u.priorVersion = version
 	u.conditional = true
 	// The first try uses the dialect that last worked for this kind of write: creating or replacing, in one request or in parts.
 	tried := s.dialectOf(u.kind())
@@ -90,8 +90,8 @@ func (s *s3Store) writeIf(ctx context.Context, u *upload, version string) (err e
 
 // tryCondition sends a conditional upload once. Its error is unexplained if the store has refused a condition that seems to hold.
 func (s *s3Store) tryCondition(ctx context.Context, u *upload, d dialect) (unexplained bool, err error) {
-	// condition gives the headers that, in this dialect, require the object to have the version u.replaces.
-	err = s.write(ctx, u, d.condition(u.replaces))
+	// condition gives the headers that, in this dialect, require the object to have the version u.priorVersion.
+	err = s.write(ctx, u, d.condition(u.priorVersion))
 	status := statusOf(err)
 	// Without an error status, from a busy store, or without a condition, the outcome says nothing about the dialect. Status 500 is not
 	// taken to mean busy, so it is examined like a refusal.
@@ -110,7 +110,7 @@ func (s *s3Store) tryCondition(ctx context.Context, u *upload, d dialect) (unexp
 		return false, headErr
 	case u.hasWritten(current): // The object is this upload's. The client has repeated a request whose answer was lost.
 		return false, nil
-	case aws.ToString(current.ETag) != u.replaces:
+	case aws.ToString(current.ETag) != u.priorVersion:
 		return false, ErrChanged
 	}
 	return true, err

@@ -31,8 +31,8 @@ const (
 // exist yet, and inParts that the upload is a multipart one.
 type writeKind struct{ creates, inParts bool }
 
-// kind classifies an upload. u.replaces is the version that it expects, and u.inParts says that it is a multipart upload.
-func (u *upload) kind() writeKind { return writeKind{u.replaces == Absent, u.inParts} }
+// kind classifies an upload. u.priorVersion is the version that it expects, and u.inParts says that it is a multipart upload.
+func (u *upload) kind() writeKind { return writeKind{u.priorVersion == Absent, u.inParts} }
 
 // condition has the headers of a conditional write. The zero condition always holds.
 type condition struct{ ifMatch, ifNoneMatch *string }
@@ -99,7 +99,7 @@ func (s *s3Store) findDialect(ctx context.Context, failed *upload) (dialect, err
 	defer s.Delete(ctx, plain.name) //nolint:errcheck // a tiny, hidden object does no harm
 	candidates := []dialect{quotedETags}
 	// To test a replacement, the probe must exist first. Only then is an ETag sent, so only then can its quotes matter.
-	if failed.replaces != Absent {
+	if failed.priorVersion != Absent {
 		if err := s.put(ctx, newProbe(name, false), condition{}); err != nil {
 			return 0, err
 		}
@@ -107,7 +107,7 @@ func (s *s3Store) findDialect(ctx context.Context, failed *upload) (dialect, err
 		if err != nil {
 			return 0, err
 		}
-		probe.replaces = object.Version
+		probe.priorVersion = object.Version
 		candidates = append(candidates, bareETags)
 	}
 	// One refusal may be due to an outage that has just ended. So the conditions are blamed only if they fail both before and after a

@@ -20,10 +20,10 @@ type Span struct {
 }
 
 const (
-	transfers     = 256       // concurrent requests; at 30 ms each, they deliver 8 500 scattered images/s
-	prefetchBytes = 128 << 20 // bytes that may wait in memory for their reads; further requests wait for room
-	requestBytes  = 4 << 20   // a request ends with the span that reaches this size
-	maxAge        = 64        // calls of Ahead, after which a span is no longer expected to be read
+	mostRequestsInFlight = 256       // concurrent requests; at 30 ms each, they deliver 8 500 scattered images/s
+	prefetchBytes        = 128 << 20 // bytes that may wait in memory for their reads; further requests wait for room
+	requestBytes         = 4 << 20   // a request ends with the span that reaches this size
+	mostRecentCalls      = 64        // calls of Ahead, after which a span is no longer expected to be read
 )
 
 // prefetcher fetches the spans that Reader.Ahead announces, in order. It keeps each span in memory until it has been read as often
@@ -31,12 +31,12 @@ const (
 type prefetcher struct {
 	fetchers sync.WaitGroup // the goroutines of the requests in flight, for which Reader.Close waits
 
-	mu      sync.Mutex            // guards the fields below, and the counters of spans and requests
-	wanted  map[int64]*wantedSpan // the announced spans, by offset
-	calls   [][]*wantedSpan       // the spans of each of the last calls of Ahead, the oldest first
-	queue   []*request            // the requests that have not started
-	held    int64                 // bytes of the requests that have left the queue and are still wanted
-	running int                   // requests in flight
+	mu        sync.Mutex            // guards the fields below, and the counters of spans and requests
+	wanted    map[int64]*wantedSpan // the announced spans, by offset
+	calls     [][]*wantedSpan       // the spans of each of the last calls of Ahead, the oldest first
+	queue     []*request            // the requests that have not started
+	heldBytes int64                 // bytes of the requests that have left the queue and are still wanted
+	running   int                   // requests in flight
 }
 
 // wantedSpan is an announced span that has yet to be read.
@@ -49,12 +49,12 @@ type wantedSpan struct {
 
 // request fetches adjacent spans.
 type request struct {
-	spans        []Span    // in ascending order; only loadRequest reads them, and it overwrites the slice
-	offset, size int64     // the range of the object that the spans cover
-	wantedSpans  int       // the number of its spans that are still wanted
-	held         int64     // its share of prefetcher.heldBytes: 0 in the queue, and size once it has started
-	once         sync.Once // lets loadRequest fill data only once
-	data         []byte    // the bytes of all spans
+	spans          []Span    // in ascending order; only loadRequest reads them, and it overwrites the slice
+	offset, size   int64     // the range of the object that the spans cover
+	numWantedSpans int       // the number of its spans that are still wanted
+	reservedBytes  int64     // its share of prefetcher.heldBytes: 0 in the queue, and size once it has started
+	once           sync.Once // lets loadRequest fill data only once
+	data           []byte    // the bytes of all spans
 }
 
 // Ahead announces spans that will be read, and starts to prefetch them. It does not wait. It sorts spans in place.
@@ -63,12 +63,12 @@ func (r *Reader) Ahead(spans []Span) {
 	p := &r.ahead
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.dropRead()
+	p.freeFinishedCalls()
 	p.calls = append(p.calls, p.enqueue(spans))
-	if len(p.calls) > maxAge {
+	if len(p.calls) > mostRecentCalls {
 		p.expireOldestCall()
 	}
-	r.advance()
+	r.startRequests()
 }
 
 // enqueue expects one more read of each of some sorted spans, and returns their records. Spans that are not wanted yet join the
@@ -85,7 +85,7 @@ func (p *prefetcher) enqueue(spans []Span) (call []*wantedSpan) {
 			}
 			req.spans = append(req.spans, s)
 			req.size += s.Length
-			req.wantedSpans++
+			req.numWantedSpans++
 			w = &wantedSpan{Span: s, request: req}
 			p.wanted[s.Offset] = w
 		}
@@ -109,7 +109,7 @@ func (p *prefetcher) expireOldestCall() {
 
 // freeFinishedCalls frees the lists of the calls whose spans have all been read. Their places in p.calls stay, since these count
 // the age of the other calls.
-func (p *prefetcher) dropRead() {
+func (p *prefetcher) freeFinishedCalls() {
 	for i, call := range p.calls {
 		if !slices.ContainsFunc(call, func(w *wantedSpan) bool { return w.pendingReads > 0 }) {
 			p.calls[i] = nil
@@ -120,43 +120,43 @@ func (p *prefetcher) dropRead() {
 // forget drops a span, and frees its request's share of the memory limit if no other span needs it. The caller holds the lock.
 func (p *prefetcher) forget(w *wantedSpan) {
 	delete(p.wanted, w.Offset)
-	w.request.wantedSpans--
-	if w.request.wantedSpans == 0 {
-		p.held -= w.request.held
+	w.request.numWantedSpans--
+	if w.request.numWantedSpans == 0 {
+		p.heldBytes -= w.request.reservedBytes
 	}
 	w.request = nil // p.calls may still list the span, which must not keep the request's bytes alive.
 }
 
 // startRequests starts requests while there is room. The caller holds the lock.
-func (r *Reader) advance() {
+func (r *Reader) startRequests() {
 	p := &r.ahead
 	for len(p.queue) > 0 && r.ctx.Err() == nil {
 		req := p.queue[0]
-		hasRoom := p.running < transfers && p.held < prefetchBytes
-		if req.wantedSpans > 0 && !hasRoom {
+		hasRoom := p.running < mostRequestsInFlight && p.heldBytes < prefetchBytes
+		if req.numWantedSpans > 0 && !hasRoom {
 			return
 		}
 		p.queue[0] = nil // The queue's array must not keep the request's bytes alive.
 		p.queue = p.queue[1:]
-		if req.wantedSpans == 0 { // Nobody wants the request any more.
+		if req.numWantedSpans == 0 { // Nobody wants the request any more.
 			continue
 		}
-		req.held = req.size
-		p.held += req.size
+		req.reservedBytes = req.size
+		p.heldBytes += req.size
 		p.running++
 		p.fetchers.Go(func() {
-			r.serve(req)
+			r.loadRequest(req)
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			p.running--
-			r.advance()
+			r.startRequests()
 		})
 	}
 }
 
 // loadRequest returns the bytes of a request. The first caller loads them from the disk cache or the store, and other callers wait
 // for it. If the loading fails, the bytes do not pass Span.Valid.
-func (r *Reader) serve(req *request) []byte {
+func (r *Reader) loadRequest(req *request) []byte {
 	req.once.Do(func() {
 		req.data = make([]byte, req.size)
 		// The cache file may lack any of the bytes. One request fetches all from the first invalid span to the last.
@@ -187,9 +187,9 @@ func (r *Reader) take(dst []byte, offset int64) bool {
 	w.pendingReads--
 	if w.pendingReads == 0 {
 		p.forget(w)
-		r.advance()
+		r.startRequests()
 	}
 	p.mu.Unlock()
-	copy(dst, r.serve(req)[offset-req.offset:])
+	copy(dst, r.loadRequest(req)[offset-req.offset:])
 	return true
 }

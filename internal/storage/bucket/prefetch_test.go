@@ -43,7 +43,7 @@ func TestPrefetchingFetchesWhatIsReadOnce(t *testing.T) {
 			require.NoError(t, r.Read(make([]byte, 100), s.Offset, valid))
 		}
 		require.Equal(t, want, store.bytes.Swap(0))
-		require.Zero(t, r.ahead.held)
+		require.Zero(t, r.ahead.heldBytes)
 	}
 	require.NoError(t, r.Read(make([]byte, 7), 5000, valid))
 	require.EqualValues(t, 7, store.bytes.Swap(0), "unannounced")
@@ -55,10 +55,10 @@ func TestPrefetchingFetchesWhatIsReadOnce(t *testing.T) {
 	r.Ahead(unread)
 	r.ahead.fetchers.Wait()
 	require.EqualValues(t, prefetchBytes, store.bytes.Load())
-	for range maxAge {
+	for range mostRecentCalls {
 		r.Ahead(nil)
 	}
-	require.Zero(t, r.ahead.held+int64(len(r.ahead.queue)+len(r.ahead.wanted)))
+	require.Zero(t, r.ahead.heldBytes+int64(len(r.ahead.queue)+len(r.ahead.wanted)))
 
 	r.Limit(CacheBytes)
 	store.requests.Store(0)

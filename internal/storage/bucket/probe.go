@@ -40,7 +40,7 @@ func (f *Folder) Probe(ctx context.Context, prefix string) error {
 // roundTrip writes random bytes, and checks that they are read back. They are one byte more than the smallest part, so that the
 // upload has several parts.
 func (f *Folder) roundTrip(ctx context.Context, name string) error {
-	content := make([]byte, leastPart+1)
+	content := make([]byte, minPartBytes+1)
 	_, _ = rand.Read(content) // rand.Read never fails.
 	if err := f.WriteSmall(ctx, name, content); err != nil {
 		return err

@@ -53,9 +53,9 @@ type Reader struct {
 	ctx    context.Context // ctx is for all requests. Only Close ends it, and not the context of NewReader.
 	cancel context.CancelFunc
 	// blockFetches lets concurrent reads of one block share a request.
-	fetches singleflight.Group
-	misses  atomic.Int64 // misses counts the reads that neither the prefetcher nor the cache could serve.
-	ahead   prefetcher   // ahead holds the announced spans.
+	blockFetches singleflight.Group
+	misses       atomic.Int64 // misses counts the reads that neither the prefetcher nor the cache could serve.
+	ahead        prefetcher   // ahead holds the announced spans.
 }
 
 const blockBytes = 1 << 20 // blockBytes is the size of a request of fetchBlocks.
@@ -190,7 +190,7 @@ func (r *Reader) writeCache(p []byte, offset int64) {
 // fetchBlocks is like fetch, but fetches and caches the whole blocks in which the bytes lie.
 func (r *Reader) fetchBlocks(p []byte, offset int64) error {
 	for start := offset - offset%blockBytes; start < offset+int64(len(p)); start += blockBytes {
-		block, err, _ := r.fetches.Do(fmt.Sprint(start), func() (any, error) {
+		block, err, _ := r.blockFetches.Do(fmt.Sprint(start), func() (any, error) {
 			b := make([]byte, min(blockBytes, max(0, r.size-start)))
 			return b, r.fetch(b, start)
 		})

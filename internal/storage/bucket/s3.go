@@ -37,17 +37,17 @@ type patience struct {
 // conditional write. That form is their dialect, which dialect.go finds out by trying.
 type s3Store struct {
 	patience
-	client         S3             // client is the SDK's client, or that of package simstore.
-	bucket         *string        // bucket is the name, as a pointer because the SDK's requests take one.
-	doubtfulWrites atomic.Int32   // doubtfulWrites counts writes in a row whose change of dialect may be due to a passing fault.
-	slow           aws.HTTPClient // completionClient has the timeout patience.completion, for requests that may be answered late.
+	client           S3             // client is the SDK's client, or that of package simstore.
+	bucket           *string        // bucket is the name, as a pointer because the SDK's requests take one.
+	doubtfulWrites   atomic.Int32   // doubtfulWrites counts writes in a row whose change of dialect may be due to a passing fault.
+	completionClient aws.HTTPClient // completionClient has the timeout patience.completion, for requests that may be answered late.
 
 	dialects sync.Map // the dialect that has last worked for each writeKind
 }
 
 // addressingStyleVariable is the environment variable that says how a store other than Amazon's is addressed: with the name of the
 // bucket in the "path", or as a "virtual" host.
-const variableStyle = "METRIX_S3_ADDRESSING_STYLE"
+const addressingStyleVariable = "METRIX_S3_ADDRESSING_STYLE"
 
 // ClusterBucket is the bucket of deploy/k8s/s3. At Amazon, that name is somebody else's, so it needs an endpoint.
 const ClusterBucket = "metrix"
@@ -75,7 +75,7 @@ func openS3(ctx context.Context, name string, p patience) (*s3Store, error) {
 			return
 		}
 		o.Region = cmp.Or(o.Region, "us-east-1")
-		o.UsePathStyle = !wantsHosts(*o.BaseEndpoint)
+		o.UsePathStyle = !usesVirtualHosts(*o.BaseEndpoint)
 		o.HTTPSignerV4 = withoutAcceptEncoding{o.HTTPSignerV4}
 		if os.Getenv("AWS_REQUEST_CHECKSUM_CALCULATION") == "" { // The user's own setting prevails.
 			o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
@@ -85,7 +85,7 @@ func openS3(ctx context.Context, name string, p patience) (*s3Store, error) {
 		return nil, errors.New("s3://metrix is the small object store of a Kubernetes cluster, which metrix job, fetch and data pack reach through kubectl; " +
 			"if it is a bucket of another store, name that with AWS_ENDPOINT_URL")
 	}
-	return &s3Store{patience: p, client: client, bucket: &name, slow: withTLSOf(cfg.HTTPClient, clientWith(p.completion))}, nil
+	return &s3Store{patience: p, client: client, bucket: &name, completionClient: withTLSOf(cfg.HTTPClient, clientWith(p.completion))}, nil
 }
 
 // withTLSOf gives a client the TLS settings of the one that the SDK has configured, such as the authorities of AWS_CA_BUNDLE.
@@ -119,8 +119,8 @@ func HasEndpoint(ctx context.Context) bool {
 }
 
 // usesVirtualHosts reports whether a store needs virtual-hosted addressing, with the bucket's name in the host name. Alibaba's does.
-func wantsHosts(endpoint string) bool {
-	if style := os.Getenv(variableStyle); style != "" {
+func usesVirtualHosts(endpoint string) bool {
+	if style := os.Getenv(addressingStyleVariable); style != "" {
 		return style == "virtual"
 	}
 	u, err := url.Parse(endpoint)
@@ -132,7 +132,7 @@ func wantsHosts(endpoint string) bool {
 func clientWith(silence time.Duration) *awshttp.BuildableClient {
 	return awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
 		// Images are prefetched with up to mostRequestsInFlight requests at a time, far more than the connections that the SDK keeps.
-		t.MaxIdleConnsPerHost = 2 * transfers
+		t.MaxIdleConnsPerHost = 2 * mostRequestsInFlight
 		t.MaxIdleConns = t.MaxIdleConnsPerHost
 		dial := t.DialContext
 		t.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -196,7 +196,7 @@ func (s *s3Store) entries(ctx context.Context, prefix string) (all []Listed, err
 	for pages.HasMorePages() {
 		page, err := pages.NextPage(ctx)
 		if err != nil {
-			return nil, absence(err)
+			return nil, markIfMissing(err)
 		}
 		next := aws.ToString(page.NextContinuationToken)
 		if aws.ToBool(page.IsTruncated) && seenTokens[next] {
@@ -217,7 +217,7 @@ func (s *s3Store) entries(ctx context.Context, prefix string) (all []Listed, err
 func (s *s3Store) Look(ctx context.Context, name string) (Object, error) {
 	o, err := s.client.HeadObject(ctx, &s3.HeadObjectInput{Bucket: s.bucket, Key: &name})
 	if err != nil {
-		return Object{}, absence(err)
+		return Object{}, markIfMissing(err)
 	}
 	return Object{Size: aws.ToInt64(o.ContentLength), Version: aws.ToString(o.ETag)}, nil
 }
@@ -238,7 +238,7 @@ func (s *s3Store) Read(ctx context.Context, name, version string, offset, length
 		return nil, ErrChanged
 	}
 	if err != nil {
-		return nil, absence(err)
+		return nil, markIfMissing(err)
 	}
 	return o.Body, nil
 }
@@ -246,14 +246,14 @@ func (s *s3Store) Read(ctx context.Context, name, version string, offset, length
 // Delete implements Store.
 func (s *s3Store) Delete(ctx context.Context, name string) error {
 	_, err := s.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: s.bucket, Key: &name})
-	return absence(err)
+	return markIfMissing(err)
 }
 
 // Close implements Store.
 func (s *s3Store) Close() error { return nil }
 
 // markIfMissing makes the error of a missing object match fs.ErrNotExist. It returns any other error, and nil, unchanged.
-func absence(err error) error {
+func markIfMissing(err error) error {
 	if statusOf(err) == http.StatusNotFound {
 		return errors.Join(fs.ErrNotExist, err)
 	}

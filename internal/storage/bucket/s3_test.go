@@ -96,7 +96,7 @@ func mistake(code string, status int) func(http.ResponseWriter) {
 
 // An upload is done once readers find the object, whatever a store says while it puts the parts together.
 func TestUploadsAreDoneWhenTheyAreThere(t *testing.T) {
-	content := bytes.Repeat([]byte("0123456789abcdef"), leastPart/16*2+1)
+	content := bytes.Repeat([]byte("0123456789abcdef"), minPartBytes/16*2+1)
 	for _, c := range []struct {
 		name   string
 		early  func(http.ResponseWriter)
@@ -114,7 +114,7 @@ func TestUploadsAreDoneWhenTheyAreThere(t *testing.T) {
 			s := &shop{t: t, ready: make(chan struct{}), early: c.early, silent: c.silent}
 			store := s.open(t, patience{tries: 1, silence: time.Minute, completion: time.Minute})
 			if c.silent {
-				store.slow = clientWith(100 * time.Millisecond)
+				store.completionClient = clientWith(100 * time.Millisecond)
 			}
 			f := &Folder{"s3://bucket/run", "run/", store}
 			err := f.explain("write", "pack", store.Write(t.Context(), "run/pack", bytes.NewReader(content), int64(len(content))))
@@ -174,7 +174,7 @@ func TestAddressingStyles(t *testing.T) {
 		{"http://127.0.0.1:7070", "", false},
 		{"https://store.example", "virtual", true},
 	} {
-		t.Setenv(variableStyle, c.style)
-		require.Equal(t, c.want, wantsHosts(c.endpoint), c)
+		t.Setenv(addressingStyleVariable, c.style)
+		require.Equal(t, c.want, usesVirtualHosts(c.endpoint), c)
 	}
 }

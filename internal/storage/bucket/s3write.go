@@ -19,14 +19,14 @@ import (
 
 // These constants size the parts of a multipart upload. A store accepts at most 10 000 parts.
 const (
-	leastPart       = 8 << 20 // bytes of a part; a larger object is uploaded in parts
+	minPartBytes    = 8 << 20 // bytes of a part; a larger object is uploaded in parts
 	mostParts       = 9000    // parts grow if there would be more
 	concurrentParts = 5       // parts that are uploaded concurrently
 )
 
 // tokenMetadataKey is the key of the user metadata that has the token of the upload that wrote the object. The token is random, and
 // made here. It is not the upload ID, which the store gives to a multipart upload.
-const uploadKey = "upload"
+const tokenMetadataKey = "upload"
 
 // upload is an object on its way to the store.
 type upload struct {
@@ -36,18 +36,18 @@ type upload struct {
 	metadata map[string]string // the object's user metadata
 	inParts  bool              // inParts says that the upload is a multipart one.
 
-	replaces    string // the version (ETag) that the object had before; "" if there was no object
-	conditional bool   // conditional says that the object must still have priorVersion (conditional.go).
+	priorVersion string // the version (ETag) that the object had before; "" if there was no object
+	conditional  bool   // conditional says that the object must still have priorVersion (conditional.go).
 }
 
 // newUpload returns an unconditional upload with a new token.
 func newUpload(name string, content io.ReaderAt, size int64) *upload {
-	return &upload{name: name, content: content, size: size, metadata: map[string]string{uploadKey: rand.Text()}, inParts: size > leastPart}
+	return &upload{name: name, content: content, size: size, metadata: map[string]string{tokenMetadataKey: rand.Text()}, inParts: size > minPartBytes}
 }
 
 // hasWritten reports whether this upload has written the object: it has the upload's size and token.
 func (u *upload) hasWritten(o *s3.HeadObjectOutput) bool {
-	return aws.ToInt64(o.ContentLength) == u.size && o.Metadata[uploadKey] == u.metadata[uploadKey]
+	return aws.ToInt64(o.ContentLength) == u.size && o.Metadata[tokenMetadataKey] == u.metadata[tokenMetadataKey]
 }
 
 const contentType = "application/octet-stream"
@@ -61,7 +61,7 @@ func (s *s3Store) Write(ctx context.Context, name string, content io.ReaderAt, s
 		if err != nil && !refused(err) { // The upload explains a refusal better.
 			return err
 		}
-		u.replaces = aws.ToString(before.ETag)
+		u.priorVersion = aws.ToString(before.ETag)
 	}
 	return s.write(ctx, u, condition{})
 }
@@ -77,7 +77,7 @@ func (s *s3Store) write(ctx context.Context, u *upload, c condition) error {
 	if err != nil {
 		return err
 	}
-	parts, err := s.send(ctx, u.name, created.UploadId, u.content, u.size)
+	parts, err := s.sendParts(ctx, u.name, created.UploadId, u.content, u.size)
 	if err == nil {
 		err = s.complete(ctx, u, created.UploadId, parts, c)
 	}
@@ -110,8 +110,8 @@ func (s *s3Store) partChecksum() types.ChecksumAlgorithm {
 }
 
 // sendParts uploads all parts of a multipart upload, and returns the list of them that complete needs.
-func (s *s3Store) send(ctx context.Context, name string, uploadID *string, content io.ReaderAt, size int64) ([]types.CompletedPart, error) {
-	partBytes := max(leastPart, (size+mostParts-1)/mostParts) // of each part but the last
+func (s *s3Store) sendParts(ctx context.Context, name string, uploadID *string, content io.ReaderAt, size int64) ([]types.CompletedPart, error) {
+	partBytes := max(minPartBytes, (size+mostParts-1)/mostParts) // of each part but the last
 	parts := make([]types.CompletedPart, (size+partBytes-1)/partBytes)
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(concurrentParts)
@@ -151,11 +151,11 @@ func (s *s3Store) complete(ctx context.Context, u *upload, uploadID *string, par
 		IfMatch: c.ifMatch, IfNoneMatch: c.ifNoneMatch,
 	}
 	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 10*time.Second) {
-		// s.slow is an HTTP client that waits long for a response. The SDK must not retry, since this loop does.
-		_, completeErr := s.client.CompleteMultipartUpload(ctx, in, func(opt *s3.Options) { opt.HTTPClient, opt.Retryer = s.slow, aws.NopRetryer{} })
+		// s.completionClient is an HTTP client that waits long for a response. The SDK must not retry, since this loop does.
+		_, completeErr := s.client.CompleteMultipartUpload(ctx, in, func(opt *s3.Options) { opt.HTTPClient, opt.Retryer = s.completionClient, aws.NopRetryer{} })
 		object, headErr := s.head(ctx, u.name) // object is empty if there is none, or if the request fails.
-		_, hasToken := object.Metadata[uploadKey]
-		hasNewVersion := object.ETag != nil && *object.ETag != u.replaces
+		_, hasToken := object.Metadata[tokenMetadataKey]
+		hasNewVersion := object.ETag != nil && *object.ETag != u.priorVersion
 		// A store answers NoSuchKey if the object that a condition names is gone.
 		conditionLacksObject := c != condition{} && codeOf(completeErr) == "NoSuchKey"
 		// The first case that holds decides: what the object shows counts for more than what the request has answered.
@@ -166,7 +166,7 @@ func (s *s3Store) complete(ctx context.Context, u *upload, uploadID *string, par
 		case completeErr == nil && !hasToken && aws.ToInt64(object.ContentLength) == u.size:
 			return nil
 		// Another writer has overtaken a conditional upload.
-		case u.conditional && headErr == nil && aws.ToString(object.ETag) != u.replaces:
+		case u.conditional && headErr == nil && aws.ToString(object.ETag) != u.priorVersion:
 			return ErrChanged
 		// This upload has ended, and another one has won.
 		case hasNewVersion && (completeErr == nil || statusOf(completeErr) == http.StatusNotFound):

@@ -22,7 +22,7 @@ func (f *Folder) readUpTo(ctx context.Context, name string, limit int64) ([]byte
 // ReadVersion returns the content of an object, and its version for WriteIf. It refuses an object of more than limit bytes.
 func (f *Folder) ReadVersion(ctx context.Context, name string, limit int64) (_ []byte, version string, err error) {
 	var content bytes.Buffer
-	err = f.oneVersion(ctx, name, func(o Object) error {
+	err = f.withCurrentVersion(ctx, name, func(o Object) error {
 		version = o.Version
 		content.Reset()
 		if o.Size > limit {

@@ -60,7 +60,7 @@ func (f *Folder) Get(ctx context.Context, name, path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
 		return err
 	}
-	return f.oneVersion(ctx, name, func(o Object) error { return f.download(ctx, name, o, path) })
+	return f.withCurrentVersion(ctx, name, func(o Object) error { return f.download(ctx, name, o, path) })
 }
 
 // versionTries is how often the read of an object starts, if the object is replaced each time.
@@ -68,7 +68,7 @@ const versionTries = 5
 
 // withCurrentVersion calls read with the metadata of an object. read must ask the store for exactly that version, so that it gets
 // ErrChanged if the object is replaced meanwhile, as the log and the result of a run are. withCurrentVersion then starts again.
-func (f *Folder) oneVersion(ctx context.Context, name string, read func(Object) error) error {
+func (f *Folder) withCurrentVersion(ctx context.Context, name string, read func(Object) error) error {
 	for try := 1; ; try++ {
 		o, err := f.Look(ctx, name)
 		if err == nil {
@@ -103,7 +103,7 @@ func (f *Folder) download(ctx context.Context, name string, o Object, path strin
 
 // Keep returns the path of a local copy of an object. It downloads the object unless its current version is already cached.
 func (f *Folder) Keep(ctx context.Context, name string) (path string, err error) {
-	err = f.oneVersion(ctx, name, func(o Object) error {
+	err = f.withCurrentVersion(ctx, name, func(o Object) error {
 		// Copies is this folder's place in the local cache. Each version has its own path there, so a file that exists is current.
 		path = filepath.Join(f.Copies(), "versions", url.PathEscape(o.Version), name)
 		if _, err := os.Stat(path); err == nil {

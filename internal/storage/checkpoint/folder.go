@@ -48,7 +48,7 @@ type stepFolder struct {
 
 // listStepFolders returns the checkpoints of dir, newest first. It looks only at the names of their folders. A dir that is missing,
 // or is no folder, has none.
-func list(dir string) ([]stepFolder, error) {
+func listStepFolders(dir string) ([]stepFolder, error) {
 	entries, err := os.ReadDir(disk.Fresh(dir)) // Fresh returns the path, and makes an NFS client see what other machines have written.
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return nil, nil
@@ -71,7 +71,7 @@ func list(dir string) ([]stepFolder, error) {
 // if a newer release has continued the run there; an older checkpoint is then not taken.
 // Find also fails if all checkpoints are unusable.
 func Find(dir string) (path string, skipped []Skipped, err error) {
-	found, err := list(dir)
+	found, err := listStepFolders(dir)
 	if err != nil {
 		return "", nil, err
 	}
@@ -95,7 +95,7 @@ func Find(dir string) (path string, skipped []Skipped, err error) {
 // the right hashes, or else "". It reads only the checkpoints whose folder names have a later step. Unlike
 // Find, it skips unusable ones silently, also those of a newer release, and fails only if dir cannot be listed.
 func After(dir string, step int64) (path string, err error) {
-	found, err := list(dir)
+	found, err := listStepFolders(dir)
 	for _, folder := range found {
 		if folder.step > step && folder.verify() == nil {
 			return folder.path, nil
@@ -116,7 +116,7 @@ func (s stepFolder) verify() error {
 
 // looksComplete reports whether a checkpoint has a valid manifest, and its files have their sizes. It serves the deletion of old
 // checkpoints (save.go). Unlike verify, it reads no data, so that saving stays cheap.
-func complete(s stepFolder) bool {
+func looksComplete(s stepFolder) bool {
 	manifest, err := readManifest(s.path)
 	if err != nil || manifest.Step != s.step {
 		return false

@@ -41,7 +41,7 @@ func decodeHeader(header []byte, dataSize int64) ([]entry, error) {
 	})
 	next := int64(0)
 	for _, e := range entries {
-		n, err := elements(e.Shape)
+		n, err := elementCount(e.Shape)
 		if err != nil {
 			return nil, fmt.Errorf("tensor %q: %w", e.name, err)
 		}

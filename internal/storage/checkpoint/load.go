@@ -24,7 +24,7 @@ func Load(folder string) (Manifest, map[string][]Tensor, error) { return LoadInt
 func LoadInto(folder string, dst map[string][]float32) (Manifest, map[string][]Tensor, error) {
 	groups := map[string][]Tensor{}
 	m, err := read(folder, func(group string, r io.Reader, size int64) (err error) {
-		groups[group], err = readTensors(r, size, dst)
+		groups[group], err = readTensorsInto(r, size, dst)
 		return err
 	})
 	if err != nil {

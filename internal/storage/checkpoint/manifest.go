@@ -22,10 +22,10 @@ const Format = 1
 var ErrNewer = errors.New("a newer metrix is needed")
 
 const (
-	manifestName = "manifest.json"
-	extension    = ".safetensors" // of every file of tensors
-	maxManifest  = 16 << 20
-	maxFiles     = 64 // files of tensors in one checkpoint
+	manifestName     = "manifest.json"
+	extension        = ".safetensors" // of every file of tensors
+	maxManifestBytes = 16 << 20
+	maxFiles         = 64 // files of tensors in one checkpoint
 )
 
 // Manifest describes a checkpoint. Save fills in Format and Files.
@@ -98,7 +98,7 @@ func (m *Manifest) check() error {
 
 // readManifest reads and checks the manifest in the folder.
 func readManifest(folder string) (Manifest, error) {
-	src, err := readBounded(filepath.Join(folder, manifestName), maxManifest)
+	src, err := readBounded(filepath.Join(folder, manifestName), maxManifestBytes)
 	if err != nil {
 		return Manifest{}, err
 	}
@@ -139,7 +139,7 @@ func readBounded(path string, maxBytes int64) ([]byte, error) {
 // Hash identifies the checkpoint in the folder: the SHA-256, in hexadecimal, of its manifest, which
 // holds the hashes of everything else.
 func Hash(folder string) (string, error) {
-	src, err := readBounded(filepath.Join(folder, manifestName), maxManifest)
+	src, err := readBounded(filepath.Join(folder, manifestName), maxManifestBytes)
 	if err != nil {
 		return "", fmt.Errorf("checkpoint: hash %s: %w", folder, err)
 	}

@@ -48,7 +48,7 @@ func Publish(ctx context.Context, store *bucket.Folder, dir, localFolder string,
 	// list, and leaves the objects that are to be deleted in the store.
 	old := slices.DeleteFunc(objects, func(object string) bool {
 		oldestKept := steps[keep-1]
-		return stepOf(object) >= oldestKept
+		return stepOfObject(object) >= oldestKept
 	})
 	if err := store.Delete(ctx, old...); err != nil {
 		return fmt.Errorf("saved, but an old checkpoint could not be deleted: %w", err)
@@ -58,7 +58,7 @@ func Publish(ctx context.Context, store *bucket.Folder, dir, localFolder string,
 
 // stepOfObject returns the step of the checkpoint to which an object belongs, or -1.
 // For dir/step-00000100/manifest.json it is 100.
-func stepOf(object string) int64 {
+func stepOfObject(object string) int64 {
 	if step, ok := StepOf(path.Base(path.Dir(object))); ok {
 		return step
 	}
@@ -70,7 +70,7 @@ func stepOf(object string) int64 {
 func listPublished(ctx context.Context, store *bucket.Folder, dir string) (steps []int64, objects []string, err error) {
 	listed, err := store.List(ctx, path.Join(dir, "step-")) // List takes a prefix of names.
 	for _, o := range listed {
-		step := stepOf(o)
+		step := stepOfObject(o)
 		if step < 0 {
 			continue
 		}
@@ -109,7 +109,7 @@ func Fetch(ctx context.Context, store *bucket.Folder, dir, localRoot string, fir
 		name := path.Join(dir, folderName(step))
 		folder := filepath.Join(localRoot, filepath.FromSlash(name))
 		for _, object := range slices.Backward(objects) { // The manifest is downloaded last.
-			if stepOf(object) == step {
+			if stepOfObject(object) == step {
 				err = errors.Join(err, store.Get(ctx, object, filepath.Join(folder, path.Base(object))))
 			}
 		}

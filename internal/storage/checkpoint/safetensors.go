@@ -23,8 +23,8 @@ type Tensor struct {
 
 // These constants limit the size of a header, and the dimensions of a tensor. A ResNet-50 with its optimizer has a header of 40 KiB.
 const (
-	maxHeader = 16 << 20
-	maxRank   = 16
+	maxHeaderBytes = 16 << 20
+	maxDimensions  = 16
 )
 
 // span is what the header says of a tensor: the type of its values, its shape, and where its data begins and ends.
@@ -69,7 +69,7 @@ func encodeHeader(tensors []Tensor) ([]byte, error) {
 	seen := map[string]bool{}
 	offset := int64(0)
 	for i, t := range tensors {
-		valueCount, err := elements(t.Shape)
+		valueCount, err := elementCount(t.Shape)
 		if err != nil {
 			return nil, fmt.Errorf("tensor %q: %w", t.Name, err)
 		}
@@ -103,8 +103,8 @@ func encodeHeader(tensors []Tensor) ([]byte, error) {
 	for len(header)%8 != 0 {
 		header = append(header, ' ')
 	}
-	if len(header) > maxHeader {
-		return nil, fmt.Errorf("the header of %d tensors takes %d bytes; at most %d are allowed", len(tensors), len(header), maxHeader)
+	if len(header) > maxHeaderBytes {
+		return nil, fmt.Errorf("the header of %d tensors takes %d bytes; at most %d are allowed", len(tensors), len(header), maxHeaderBytes)
 	}
 	return header, nil
 }
@@ -112,10 +112,10 @@ func encodeHeader(tensors []Tensor) ([]byte, error) {
 // ReadTensors reads a safetensors file of exactly size bytes from r, in the order of its data.
 // Types F32, F64, F16, BF16 and the integers are converted to float32. An error says what is wrong
 // with the file. size must be the true size of r, since it bounds what is allocated.
-func ReadTensors(r io.Reader, size int64) ([]Tensor, error) { return readTensors(r, size, nil) }
+func ReadTensors(r io.Reader, size int64) ([]Tensor, error) { return readTensorsInto(r, size, nil) }
 
 // readTensorsInto is like ReadTensors, but reads a tensor into dst[name] if that has the right length. dst may be nil.
-func readTensors(r io.Reader, size int64, dst map[string][]float32) ([]Tensor, error) {
+func readTensorsInto(r io.Reader, size int64, dst map[string][]float32) ([]Tensor, error) {
 	b := bufio.NewReaderSize(r, 1<<20)
 	entries, err := readHeader(b, size)
 	if err != nil {
@@ -140,7 +140,7 @@ func readHeader(r io.Reader, size int64) ([]entry, error) {
 	if err := binary.Read(r, binary.LittleEndian, &headerBytes); err != nil {
 		return nil, fmt.Errorf("the file is shorter than the 8 bytes of a safetensors length")
 	}
-	if headerBytes > maxHeader {
+	if headerBytes > maxHeaderBytes {
 		return nil, errors.New("it does not begin like one")
 	}
 	header := make([]byte, headerBytes)
@@ -151,9 +151,9 @@ func readHeader(r io.Reader, size int64) ([]entry, error) {
 }
 
 // elementCount returns the product of a shape, which is 1 for an empty one. It refuses a shape that no tensor can have.
-func elements[T int | int64](shape []T) (int64, error) {
-	if len(shape) > maxRank {
-		return 0, fmt.Errorf("a shape of %d dimensions; at most %d are allowed", len(shape), maxRank)
+func elementCount[T int | int64](shape []T) (int64, error) {
+	if len(shape) > maxDimensions {
+		return 0, fmt.Errorf("a shape of %d dimensions; at most %d are allowed", len(shape), maxDimensions)
 	}
 	n := int64(1)
 	for _, d := range shape {

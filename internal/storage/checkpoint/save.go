@@ -84,7 +84,7 @@ func (create creator) save(dir string, m Manifest, files map[string][]Tensor, ke
 	if err != nil {
 		return "", err
 	}
-	if err := create.fill(tempPath, m, files); err != nil {
+	if err := create.fillFolder(tempPath, m, files); err != nil {
 		return "", errors.Join(err, os.RemoveAll(tempPath))
 	}
 	if err := publish(dir, tempPath, finalPath); err != nil {
@@ -129,12 +129,12 @@ func alreadyThere(final string, m Manifest) (bool, error) {
 
 // fillFolder writes a file for each group of tensors and then the manifest into the folder, and syncs it to the disk. m.Progress, if
 // it is set, gets a copy of the tensors' bytes.
-func (create creator) fill(folder string, m Manifest, files map[string][]Tensor) error {
+func (create creator) fillFolder(folder string, m Manifest, files map[string][]Tensor) error {
 	m.Format = Format
 	m.Files = make(map[string]File, len(files))
 	for group, tensors := range files {
 		name := group + extension
-		f, err := create.write(filepath.Join(folder, name), func(w io.Writer) error {
+		f, err := create.writeAndHash(filepath.Join(folder, name), func(w io.Writer) error {
 			return WriteTensors(io.MultiWriter(w, cmp.Or(m.Progress, io.Discard)), tensors)
 		})
 		if err != nil {
@@ -146,7 +146,7 @@ func (create creator) fill(folder string, m Manifest, files map[string][]Tensor)
 	if err != nil {
 		return fmt.Errorf("encode the manifest: %w", err)
 	}
-	_, err = create.write(filepath.Join(folder, manifestName), func(w io.Writer) error {
+	_, err = create.writeAndHash(filepath.Join(folder, manifestName), func(w io.Writer) error {
 		_, err := w.Write(append(text, '\n'))
 		return err
 	})
@@ -157,7 +157,7 @@ func (create creator) fill(folder string, m Manifest, files map[string][]Tensor)
 }
 
 // writeAndHash creates one file with what content writes, syncs it to the disk and returns its size and hash.
-func (create creator) write(path string, content func(io.Writer) error) (File, error) {
+func (create creator) writeAndHash(path string, content func(io.Writer) error) (File, error) {
 	f, err := create(path)
 	if err != nil {
 		return File{}, err
@@ -192,7 +192,7 @@ func publish(dir, temp, final string) error {
 // prune deletes the checkpoints older than step, except the newest keep-1 that look whole. With the
 // checkpoint of step, keep of them remain. Damaged folders among the newest do not count.
 func prune(dir string, step int64, keep int) error {
-	newestFirst, err := list(dir)
+	newestFirst, err := listStepFolders(dir)
 	if err != nil {
 		return err
 	}
@@ -203,7 +203,7 @@ func prune(dir string, step int64, keep int) error {
 		}
 		// Everything stays until keep-1 whole checkpoints were seen. Of the older ones, only those of a newer release stay.
 		if toKeep > 0 {
-			if complete(folder) { // This checks the manifest and the sizes of the files, but reads no data.
+			if looksComplete(folder) { // This checks the manifest and the sizes of the files, but reads no data.
 				toKeep--
 			}
 			continue

@@ -19,7 +19,7 @@ func Claim(path string) (release func(), err error) {
 	if err != nil {
 		target = path // The write that follows meets the same error.
 	}
-	name := filepath.Join(filepath.Dir(target), unfinished+filepath.Base(target)+".lock.tmp")
+	name := filepath.Join(filepath.Dir(target), unfinishedPrefix+filepath.Base(target)+".lock.tmp")
 	for {
 		f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o666)
 		if os.IsPermission(err) { // The lock file may belong to another user.
@@ -52,7 +52,7 @@ func wasRemoved(f *os.File) bool {
 
 // Lockable reports whether the file system of a folder has file locks. Lustre and NFS can be mounted without.
 func Lockable(folder string) bool {
-	f, err := os.CreateTemp(folder, unfinished+"*.tmp")
+	f, err := os.CreateTemp(folder, unfinishedPrefix+"*.tmp")
 	if err != nil {
 		return true // The next write there reports what is wrong.
 	}

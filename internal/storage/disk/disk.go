@@ -39,12 +39,12 @@ func Open(path string) (*os.File, int64, error) {
 }
 
 // unfinishedPrefix begins the name of the temporary file that Write fills. The name ends in .tmp.
-const unfinished = ".new-"
+const unfinishedPrefix = ".new-"
 
 // Unfinished reports whether a path names a temporary file of Write, or a lock file of Claim.
 func Unfinished(path string) bool {
 	name := filepath.Base(path)
-	return strings.HasPrefix(name, unfinished) && strings.HasSuffix(name, ".tmp")
+	return strings.HasPrefix(name, unfinishedPrefix) && strings.HasSuffix(name, ".tmp")
 }
 
 // Write atomically creates or replaces a file with what fill writes. After an error, everything is as it was. A stream, such as
@@ -82,14 +82,14 @@ func WritePrivate(path string, fill func(f *os.File) error) error { return write
 func write(path string, mode fs.FileMode, fill func(f *os.File) error) (err error) {
 	defer func() {
 		var pathErr *fs.PathError
-		if errors.As(err, &pathErr) && strings.HasPrefix(filepath.Base(pathErr.Path), unfinished) {
+		if errors.As(err, &pathErr) && strings.HasPrefix(filepath.Base(pathErr.Path), unfinishedPrefix) {
 			pathErr.Path = path
 		}
 		if scratch.Full(err) {
 			scratch.Free(filepath.Dir(path))
 		}
 	}()
-	f, err := os.OpenFile(filepath.Join(filepath.Dir(path), unfinished+rand.Text()[:16]+".tmp"), os.O_RDWR|os.O_CREATE|os.O_EXCL, mode)
+	f, err := os.OpenFile(filepath.Join(filepath.Dir(path), unfinishedPrefix+rand.Text()[:16]+".tmp"), os.O_RDWR|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {
 		return err
 	}

@@ -76,7 +76,7 @@ func writeStream(path string, fill func(f *os.File) error) error {
 	if err != nil {
 		return err
 	}
-	spool, err := os.CreateTemp("", unfinished+"*.tmp")
+	spool, err := os.CreateTemp("", unfinishedPrefix+"*.tmp")
 	if err != nil {
 		return errors.Join(fill(stream), stream.Close())
 	}

@@ -35,7 +35,7 @@ func (b bucketProtocol) commit(ctx context.Context, c commit) error {
 		return err
 	}
 	ctx = context.WithoutCancel(ctx) // Cancellation would leave the intent behind. The client's timeouts bound each request.
-	intent := c.plan.newIntent()
+	intent := c.plan.newIntentName()
 	if err := b.writeMark(ctx, intent, ""); err != nil {
 		return err
 	}

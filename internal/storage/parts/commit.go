@@ -43,7 +43,7 @@ func (f *Folder) versionOf(ctx context.Context, base *Manifest) (string, error) 
 	case m == nil:
 		return bucket.Absent, nil
 	}
-	return m.version, nil
+	return m.fileVersion, nil
 }
 
 func isIntent(name string) bool {

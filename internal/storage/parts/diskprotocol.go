@@ -44,7 +44,7 @@ func (d diskProtocol) writeMark(_ context.Context, name, content string) error {
 // look returns the size and the version of a small file. It reads the file instead of its attributes, which NFS caches. The
 // version changes with the contents. No small file is larger than a manifest, whose limit therefore applies.
 func (d diskProtocol) look(ctx context.Context, name string) (bucket.Object, error) {
-	content, version, err := d.files.ReadFile(ctx, name, manifestBytes)
+	content, version, err := d.files.ReadFile(ctx, name, maxManifestBytes)
 	return bucket.Object{Size: int64(len(content)), Version: version}, err
 }
 
@@ -90,7 +90,7 @@ func (d diskProtocol) commit(ctx context.Context, c commit) (err error) {
 // deletes all other intents, and then checks that the base is still current. That order keeps two tasks from both committing: one of
 // them either finds the other's manifest in place of the base, or has lost its intent and so cannot rename it.
 func (d diskProtocol) tryCommit(ctx context.Context, c commit) error {
-	intent := c.plan.newIntent()
+	intent := c.plan.newIntentName()
 	defer os.Remove(d.files.Address(intent)) // After the rename it is not there.
 	err := d.fillFile(intent, func(file *os.File) error {
 		_, err := file.Write(c.manifest)

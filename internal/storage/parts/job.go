@@ -85,7 +85,7 @@ func (j Job) note(format string, args ...any) {
 func (j Job) Do(ctx context.Context, t Task) (Outcome, error) {
 	w := &work{Job: j, plan: plan{j.hash(), j.Parts}, turn: newTurn(t, cmp.Or(j.Patience, defaultPatience), time.Now())}
 	// If the name of a part cannot be parsed back, Parts or Ext is invalid.
-	if _, ok := parseEntry(w.plan.part(0, j.Ext)); !ok {
+	if _, ok := parseEntry(w.plan.partName(0, j.Ext)); !ok {
 		return Outcome{}, fmt.Errorf("%s cannot have %d parts of the kind %q; the limit is %d", j.Address, j.Parts, j.Ext, MaxParts)
 	}
 	if t.Rank < 0 || t.Count < 0 && t.Count != Unknown {
@@ -104,7 +104,7 @@ func (j Job) Do(ctx context.Context, t Task) (Outcome, error) {
 	if err == nil {
 		wasComplete := w.onlyRepairs() && w.initial.missing == 0
 		if !wasComplete {
-			err = w.complete(ctx) // This is the main loop, which writes parts and then publishes the result.
+			err = w.runSteps(ctx) // This is the main loop, which writes parts and then publishes the result.
 		} else if t.Rank == 0 {
 			j.Tidy(ctx) // Only the cleanup may be left, which task 0 repeats.
 		}
@@ -132,7 +132,7 @@ func (w *work) choosePlan(ctx context.Context) (err error) {
 	}
 	m := &Manifest{Format: manifestFormat, ID: w.plan.hash, Job: w.hash()}
 	for i := range w.Parts {
-		m.Parts = append(m.Parts, w.plan.part(i, w.Ext))
+		m.Parts = append(m.Parts, w.plan.partName(i, w.Ext))
 	}
 	w.outcome.Manifest = m
 	return nil
@@ -166,7 +166,7 @@ func (w *work) onlyRepairs() bool { return w.base != nil && w.base.plan() == w.p
 var errPublished = errors.New("another task has published the result")
 
 // checkPublishable returns nil while the job can be published, errPublished once it is, and an ErrOvertaken if another job has won.
-func (w *work) checkOpen(ctx context.Context) error {
+func (w *work) checkPublishable(ctx context.Context) error {
 	if w.Published != nil {
 		published, err := w.Published(ctx)
 		if published {
@@ -187,16 +187,18 @@ func (w *work) checkOpen(ctx context.Context) error {
 }
 
 // isPublishedOrOvertaken reports whether an error says that this task can no longer publish the job.
-func isClosed(err error) bool { return errors.Is(err, errPublished) || errors.Is(err, ErrOvertaken) }
+func isPublishedOrOvertaken(err error) bool {
+	return errors.Is(err, errPublished) || errors.Is(err, ErrOvertaken)
+}
 
 // leave cleans up after a task that has not published the job itself, and returns its error. Whatever has failed, the error is nil
 // if another task has published the job.
 func (w *work) leave(ctx context.Context, failure error) error {
 	status := failure
 	if !errors.Is(failure, errPublished) {
-		status = w.checkOpen(ctx)
+		status = w.checkPublishable(ctx)
 	}
-	if !isClosed(status) {
+	if !isPublishedOrOvertaken(status) {
 		return failure
 	}
 	// The task that has published may have cleaned up before this task's recentFiles appeared, so this task deletes the obsolete ones.
@@ -215,7 +217,7 @@ func (w *work) look(ctx context.Context) (*state, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := w.checkOpen(ctx); err != nil {
+	if err := w.checkPublishable(ctx); err != nil {
 		return nil, err
 	}
 	w.recentFiles = nil // Whoever publishes from now on will see these files, and clean them up.

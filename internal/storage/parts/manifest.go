@@ -18,7 +18,7 @@ import (
 const manifestFormat = 1
 
 // maxManifestBytes is the size of the largest manifest that is read. It allows 80 bytes for the name of each part.
-const manifestBytes = 80 * MaxParts
+const maxManifestBytes = 80 * MaxParts
 
 // Manifest describes a complete result. A plan is what the names of one job's files have in common: a hash and the number of parts.
 // With the hash PLAN, the manifest of two parts is:
@@ -39,7 +39,7 @@ type Manifest struct {
 	// in a manifest that was read.
 	Unshared bool `json:"-"`
 
-	version string // the storage's tag for the contents of the file as they were read; it has nothing to do with Format
+	fileVersion string // the storage's tag for the contents of the file as they were read; it has nothing to do with Format
 }
 
 // plan returns the plan of the manifest's parts.
@@ -138,7 +138,7 @@ func missingRanges(finished []bool) string {
 
 // Current returns the manifest without a look at its parts, or nil if there is none.
 func (f *Folder) Current(ctx context.Context) (*Manifest, error) {
-	text, version, err := f.files.ReadFile(ctx, ManifestName, manifestBytes)
+	text, version, err := f.files.ReadFile(ctx, ManifestName, maxManifestBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -149,15 +149,15 @@ func (f *Folder) Current(ctx context.Context) (*Manifest, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s %w", f.Address(ManifestName), err)
 	}
-	m.version = version
+	m.fileVersion = version
 	return m, nil
 }
 
 // reread is like Current, but does not download the manifest again if it is still the known one. known may be nil.
 func (f *Folder) reread(ctx context.Context, known *Manifest) (*Manifest, error) {
-	if known != nil && known.version != "" {
+	if known != nil && known.fileVersion != "" {
 		stored, err := f.protocol.look(ctx, ManifestName) // In a bucket, look fetches only the attributes.
-		if err == nil && stored.Version == known.version {
+		if err == nil && stored.Version == known.fileVersion {
 			return known, nil
 		}
 	}

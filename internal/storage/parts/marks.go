@@ -33,29 +33,29 @@ type mark struct {
 }
 
 const (
-	beatBytes    = 16
-	beatInterval = 3 * time.Second // Some stores take one write a second to a name.
-	byUser       = "!"             // The error is one that the user must fix.
-	byOther      = " "             // The error is of any other kind.
+	beatBytes     = 16
+	beatInterval  = 3 * time.Second // Some stores take one write a second to a name.
+	userErrorTag  = "!"             // The error is one that the user must fix.
+	otherErrorTag = " "             // The error is of any other kind.
 )
 
 func newBeat() string { return rand.Text()[:beatBytes] }
 
 // writeOwnMark writes this task's mark for a step. It lists the file in w.recentFiles, since the job may have been published and
 // cleaned up meanwhile, and the task must then delete the file itself.
-func (w *work) mark(ctx context.Context, step int, content string) error {
-	name := w.plan.mark(step, w.turn.Rank)
+func (w *work) writeOwnMark(ctx context.Context, step int, content string) error {
+	name := w.plan.markName(step, w.turn.Rank)
 	w.recentFiles = append(w.recentFiles, name)
 	return w.folder.protocol.writeMark(ctx, name, content)
 }
 
 // startBeating renews the mark of a step and calls check every beatInterval, on a goroutine, until stop is called. With check, the
 // caller can find out that the step is no longer needed. The first beat comes after one interval. stop waits for the goroutine.
-func (w *work) beat(ctx context.Context, step int, check func(context.Context)) (stop func()) {
+func (w *work) startBeating(ctx context.Context, step int, check func(context.Context)) (stop func()) {
 	if w.turn.Alone() {
 		return func() {}
 	}
-	name := w.plan.mark(step, w.turn.Rank)
+	name := w.plan.markName(step, w.turn.Rank)
 	w.recentFiles = append(w.recentFiles, name)
 	ctx, cancel := context.WithCancel(ctx)
 	var heart sync.WaitGroup
@@ -81,16 +81,16 @@ func (w *work) giveUp(ctx context.Context, step int, why error) {
 	content := ""
 	othersMayTry := step < w.Parts || ctx.Err() != nil || errors.Is(why, bucket.ErrAway)
 	if !othersMayTry {
-		tag := byOther
+		tag := otherErrorTag
 		if usererror.Is(why) {
-			tag = byUser
+			tag = userErrorTag
 		}
 		content = newBeat() + tag + why.Error()
 	}
 	// The mark is written even if ctx has ended.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), beatInterval)
 	defer cancel()
-	_ = w.mark(ctx, step, content) // Without the mark, the others wait until this task seems dead.
+	_ = w.writeOwnMark(ctx, step, content) // Without the mark, the others wait until this task seems dead.
 }
 
 // failureOfFinish returns the error of a finish that has failed since this task began, or nil.
@@ -107,7 +107,7 @@ func (w *work) failureOfFinish(ctx context.Context, listing *state) error {
 		}
 		tag, message := text[beatBytes], text[beatBytes+1:]
 		err = fmt.Errorf("task %d has failed: %s", m.rank, message)
-		if tag == byUser[0] {
+		if tag == userErrorTag[0] {
 			return usererror.Mark(err)
 		}
 		return err

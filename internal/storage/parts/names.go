@@ -39,19 +39,21 @@ const (
 )
 
 // partName returns the file name of part i. ext begins with a dot.
-func (p plan) part(i int, ext string) string {
+func (p plan) partName(i int, ext string) string {
 	return fmt.Sprintf("%s-%05d-of-%05d-%s%s", partFile, i, p.parts, p.hash, ext)
 }
 
 // markName returns the file name of a task's mark for a step. The steps of a job are its parts, and then its finish, whose number is
 // p.parts.
-func (p plan) mark(step, rank int) string {
+func (p plan) markName(step, rank int) string {
 	return fmt.Sprintf("%s-%05d-of-%05d-%s.%d", markFile, step, p.parts, p.hash, rank)
 }
 
 // newIntentName and newDraftName return random file names, so that no two tasks use the same. They create no file.
-func (p plan) newIntent() string { return fmt.Sprintf("%s-%s.%s", intentFile, p.hash, rand.Text()) }
-func (p plan) newDraft() string  { return fmt.Sprintf("%s-%s.%s.tmp", draftFile, p.hash, rand.Text()) }
+func (p plan) newIntentName() string { return fmt.Sprintf("%s-%s.%s", intentFile, p.hash, rand.Text()) }
+func (p plan) newDraftName() string {
+	return fmt.Sprintf("%s-%s.%s.tmp", draftFile, p.hash, rand.Text())
+}
 
 // entry is the parsed name of a plan's file. Intents and drafts have only a kind and a hash.
 type entry struct {
@@ -127,7 +129,7 @@ func (p plan) stateOf(files []vfs.Entry) *state {
 		// An intent or a draft of this plan matches no case, and is ignored.
 		switch {
 		case e.plan == p && e.kind == partFile:
-			s.finish(e.index)
+			s.setFinished(e.index)
 		case e.plan == p: // It is a mark, since only parts and marks have the number of parts in their names.
 			s.marks = append(s.marks, mark{Entry: file, step: e.index, rank: e.rank})
 		case e.hash != p.hash && e.kind == partFile:
@@ -141,7 +143,7 @@ func (p plan) stateOf(files []vfs.Entry) *state {
 }
 
 // setFinished records that a part is finished.
-func (s *state) finish(part int) {
+func (s *state) setFinished(part int) {
 	if !s.finished[part] {
 		s.finished[part] = true
 		s.missing--

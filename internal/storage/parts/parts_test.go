@@ -219,7 +219,7 @@ func TestASlowTaskMayBeOvertaken(t *testing.T) {
 func TestTasksThatSeeOtherDataAreRefused(t *testing.T) {
 	j := jobAt(t.TempDir(), "a", 4)
 	j.Write = func(context.Context, int, *os.File) error {
-		return os.WriteFile(filepath.Join(j.Address, plan{"0123456789abcdef", 4}.part(1, ".txt")), nil, 0o666)
+		return os.WriteFile(filepath.Join(j.Address, plan{"0123456789abcdef", 4}.partName(1, ".txt")), nil, 0o666)
 	}
 	outcome, err := j.Do(t.Context(), Task{0, 2})
 	require.ErrorIs(t, err, ErrOther)

@@ -242,7 +242,7 @@ func TestSimulatedRepairIsACommitOfItsOwn(t *testing.T) {
 
 func TestARivalThatStoppedBeforeItsRenameCannotCommit(t *testing.T) {
 	folder := tempFolder(t)
-	intent := folder.Address(plan{hashOf("rival"), 1}.newIntent())
+	intent := folder.Address(plan{hashOf("rival"), 1}.newIntentName())
 	require.NoError(t, os.WriteFile(intent, nil, 0o666))
 	require.NoError(t, folder.commit(t.Context(), nil, &Manifest{ID: hashOf("winner")}))
 	require.ErrorIs(t, disk.Replace(intent, folder.Address(ManifestName)), fs.ErrNotExist)

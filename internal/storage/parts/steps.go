@@ -19,12 +19,12 @@ import (
 //
 // Parts, Ext, Address and the callbacks Write, Finish, Published and Progress are fields of the Job. w.turn (turn.go) knows the task's
 // rank, and chooses its next step. w.plan makes the names of the files. w.base is the manifest that the job replaces, or nil.
-// A mark holds a random text (newBeat), and w.beat renews it at intervals, so that other tasks see that its task is alive. w.giveUp
+// A mark holds a random text (newBeat), and w.startBeating renews it at intervals, so that other tasks see that its task is alive. w.giveUp
 // leaves a step to the other tasks. A job is overtaken if another job has published its result first.
 
 // runSteps is the main loop of a task: it does steps, or waits for other tasks. It returns nil once this task has published the
 // job.
-func (w *work) complete(ctx context.Context) error {
+func (w *work) runSteps(ctx context.Context) error {
 	s := w.initial // This is the listing from when the task began.
 	// checkFiles refuses a folder that holds the user's unrelated files.
 	if err := w.checkFiles(s); err != nil {
@@ -47,16 +47,16 @@ func (w *work) complete(ctx context.Context) error {
 		case wait:
 			err = clock.Sleep(ctx, w.turn.pause())
 		case bid: // The task marks the step, and the next listing shows who else has marked it.
-			err = w.mark(ctx, step, newBeat())
+			err = w.writeOwnMark(ctx, step, newBeat())
 		case withdraw: // An empty mark gives the bid up.
-			err = w.mark(ctx, step, "")
+			err = w.writeOwnMark(ctx, step, "")
 		case take, proceed: // Both do the step, and take marks it first.
 			if step == w.Parts {
-				return w.finish(ctx)
+				return w.finishJob(ctx)
 			}
 			needsMark := action == take
-			err = w.write(ctx, step, needsMark)
-			s.finish(step) // This only records that the part is finished.
+			err = w.writePart(ctx, step, needsMark)
+			s.setFinished(step) // This only records that the part is finished.
 		}
 		// A task that is alone needs no new listing, since no other changes the folder.
 		if err == nil && !w.turn.Alone() {
@@ -81,40 +81,40 @@ func (w *work) lookAgain(ctx context.Context, before *state) (*state, error) {
 			continue
 		}
 		// A network file system may list from its cache, so the part itself is looked up. If it is there, it stays finished.
-		if !exists(ctx, w.folder.files, w.plan.part(part, w.Ext)) {
+		if !exists(ctx, w.folder.files, w.plan.partName(part, w.Ext)) {
 			deleted := fmt.Errorf("another task or command has deleted parts of %s; repeat this one when no other writes there", w.Address)
 			// A task deletes the parts that its finish has refused. The error of that finish is then the better explanation.
 			return nil, cmp.Or(w.failureOfFinish(ctx, s), deleted)
 		}
-		s.finish(part)
+		s.setFinished(part)
 	}
 	return s, nil
 }
 
 // writePart writes a part, and marks it first if needsMark is true. It returns nil once the part is there, whichever task has
 // written it.
-func (w *work) write(ctx context.Context, part int, needsMark bool) error {
+func (w *work) writePart(ctx context.Context, part int, needsMark bool) error {
 	err := ctx.Err()
 	if err == nil && needsMark {
-		err = w.mark(ctx, part, newBeat())
+		err = w.writeOwnMark(ctx, part, newBeat())
 	}
 	if err != nil {
 		return err
 	}
-	name := w.plan.part(part, w.Ext)
+	name := w.plan.partName(part, w.Ext)
 	start := time.Now()
 	// This task must tidy the file itself if another task publishes the job meanwhile.
 	w.recentFiles = append(w.recentFiles, name)
 	writeCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// With each heartbeat, the task gives up if another one has delivered the part, or if the job is published or overtaken.
-	stopBeats := w.beat(ctx, part, func(ctx context.Context) {
-		if exists(ctx, w.folder.files, name) || isClosed(w.checkOpen(ctx)) {
+	stopBeats := w.startBeating(ctx, part, func(ctx context.Context) {
+		if exists(ctx, w.folder.files, name) || isPublishedOrOvertaken(w.checkPublishable(ctx)) {
 			cancel()
 		}
 	})
-	// create makes the part appear whole, and fails if it exists. On a disk, it first fills a file with the name from newDraft.
-	err = w.folder.protocol.create(writeCtx, name, w.plan.newDraft(), func(f *os.File) error {
+	// create makes the part appear whole, and fails if it exists. On a disk, it first fills a file with the name from newDraftName.
+	err = w.folder.protocol.create(writeCtx, name, w.plan.newDraftName(), func(f *os.File) error {
 		if err := w.Write(writeCtx, part, f); err != nil {
 			return err
 		}
@@ -133,7 +133,7 @@ func (w *work) write(ctx context.Context, part int, needsMark bool) error {
 }
 
 // finishJob publishes the job, and then deletes the files that are no longer needed (tidy.go). It fails if a new listing lacks a part.
-func (w *work) finish(ctx context.Context) error {
+func (w *work) finishJob(ctx context.Context) error {
 	s, err := w.look(ctx)
 	if err != nil {
 		return err
@@ -147,7 +147,7 @@ func (w *work) finish(ctx context.Context) error {
 	othersHaveMarks := slices.ContainsFunc(s.marks, func(marked mark) bool { return marked.rank != w.turn.Rank })
 	m.Unshared = !othersHaveMarks // Unshared says that this task finishes the job, and has seen no sign of another.
 	// The finish has a mark too. Its heartbeat checks nothing, so nothing cancels the finish.
-	stopBeats := w.beat(ctx, w.Parts, func(context.Context) {})
+	stopBeats := w.startBeating(ctx, w.Parts, func(context.Context) {})
 	err = w.publish(ctx, m)
 	stopBeats()
 	if err != nil {
@@ -166,9 +166,9 @@ func (w *work) publish(ctx context.Context, m *Manifest) (err error) {
 	case w.onlyRepairs():
 		m.About = w.base.About // About is the description of the result, which Finish has put there.
 	case w.Finish != nil:
-		// Finish gets a copy of the folder that refuses its writes once checkOpen fails, which is when the job is published or overtaken.
+		// Finish gets a copy of the folder that refuses its writes once checkPublishable fails, which is when the job is published or overtaken.
 		guarded := *w.folder
-		guarded.guard = w.checkOpen
+		guarded.guard = w.checkPublishable
 		err = w.Finish(ctx, &guarded, m)
 	}
 	// A job with the callback Published has temporary parts. Its Finish has published the result elsewhere.

@@ -59,9 +59,9 @@ type turn struct {
 	idlePauses  int           // pauses since the task has last worked
 	start       time.Time     // when the task began the job
 
-	shareDone time.Time // when the task first found nothing of its own to do
-	bidAt     time.Time // when the current bid began; zero unless the task is bidding
-	bidStep   int       // the step of the current bid
+	ownPartsDoneAt time.Time // when the task first found nothing of its own to do
+	bidAt          time.Time // when the current bid began; zero unless the task is bidding
+	bidStep        int       // the step of the current bid
 
 	sightings   map[string]sighting // the other tasks' marks, by file name
 	live        map[int][]sighting  // the marks of the other live tasks, by step
@@ -132,7 +132,7 @@ func (t *turn) next(s *state, now time.Time) (action, int) {
 	if isBidding := !t.bidAt.IsZero(); isBidding { // A pending bid is settled before anything new is begun.
 		return t.settleBid(s, now), t.bidStep
 	}
-	count, countKnown := t.count(now)
+	count, countKnown := t.taskCount(now)
 	// The task takes the first part of its own share that is due and has no rival. free collects the other steps of that kind.
 	var free []int
 	for step := range finish + 1 {
@@ -145,12 +145,12 @@ func (t *turn) next(s *state, now time.Time) (action, int) {
 		}
 		free = append(free, step)
 	}
-	if countKnown && t.shareDone.IsZero() {
-		t.shareDone = now
+	if countKnown && t.ownPartsDoneAt.IsZero() {
+		t.ownPartsDoneAt = now
 	}
 	// It is too early to bid for another task's part until the number of tasks is known, and the patience has passed since this
 	// task ran out of its own parts. The finish needs no such wait.
-	tooEarly := partsRemain && (!countKnown || now.Sub(t.shareDone) < t.patience)
+	tooEarly := partsRemain && (!countKnown || now.Sub(t.ownPartsDoneAt) < t.patience)
 	if tooEarly || len(free) == 0 {
 		return wait, 0
 	}
@@ -182,7 +182,7 @@ func (t *turn) settleBid(s *state, now time.Time) action {
 
 // taskCount returns the number of tasks. While that is unknown and other tasks may still be starting, it returns MaxParts and false,
 // so that each task's share has at most one part.
-func (t *turn) count(now time.Time) (count int, countKnown bool) {
+func (t *turn) taskCount(now time.Time) (count int, countKnown bool) {
 	switch {
 	case t.Count != Unknown:
 		return t.Count, true

@@ -17,8 +17,8 @@ const (
 
 	// Reads begin only while the pool holds less than these sizes, which leave room for items that are larger than expected. A list
 	// from which nothing was taken yet has the lower limit, so that the batches of a paused loader leave room for an evaluation.
-	inUseBytes   = MostBytes / 4 * 3
-	waitingBytes = inUseBytes / 2
+	inUseListLimit     = MostBytes / 4 * 3
+	untouchedListLimit = inUseListLimit / 2
 
 	mostLists = 1024 // Beyond this number, the oldest list is no longer expected to be taken.
 )
@@ -32,12 +32,12 @@ type Pool[K comparable, V any] struct {
 	gauge      *Gauge // gauge says whether the storage is slow enough to prefetch. The pool only reads it; others feed it.
 	fetch      Fetch[K, V]
 	maxReaders int
-	fetchers   sync.WaitGroup // Close waits here for the reads of all lists.
+	allReads   sync.WaitGroup // Close waits here for the reads of all lists.
 
-	mu      sync.Mutex          // mu guards the fields below, and those of all lists and items.
-	lists   []*list[K, V]       // lists has the lists with remaining items, the oldest first.
-	wanted  map[K][]*item[K, V] // wanted has an item for each list with the key, the oldest first.
-	running int                 // readsInFlight is limited by maxReaders.
+	mu            sync.Mutex          // mu guards the fields below, and those of all lists and items.
+	lists         []*list[K, V]       // lists has the lists with remaining items, the oldest first.
+	wanted        map[K][]*item[K, V] // wanted has an item for each list with the key, the oldest first.
+	readsInFlight int                 // readsInFlight is limited by maxReaders.
 	// heldBytes is the size of the items that are being read, or wait to be taken.
 	heldBytes    int64
 	averageBytes int64 // averageBytes is a moving average of the items' bytes. A read reserves that much until it knows its size.
@@ -52,7 +52,7 @@ type list[K, V any] struct {
 	// inUse says that a consumer has begun to take the items.
 	inUse    bool
 	released bool           // released says that dropList has given the list up.
-	fetching sync.WaitGroup // The release function of Announce waits here for the reads of this list.
+	ownReads sync.WaitGroup // The release function of Announce waits here for the reads of this list.
 }
 
 // item is one key of a list. It is dropped once the pool expects no more takes of it, and pendingTakes is then 0.
@@ -102,13 +102,13 @@ func (p *Pool[K, V]) Announce(keys []K) (release func()) {
 	if len(p.lists) > mostLists {
 		p.dropList(p.lists[0])
 	}
-	p.advance()
+	p.beginReads()
 	return func() {
 		p.mu.Lock()
 		p.dropList(l)
-		p.advance()
+		p.beginReads()
 		p.mu.Unlock()
-		l.fetching.Wait()
+		l.ownReads.Wait()
 	}
 }
 
@@ -137,7 +137,7 @@ func (p *Pool[K, V]) claim(key K) *read[V] {
 	it.list.inUse = true
 	// An item with further takes is read now, even if all readers are busy, since that one read serves these takes too.
 	if it.read == nil && it.pendingTakes > 1 && p.gauge.Slow() {
-		p.begin(it)
+		p.beginRead(it)
 	}
 	r := it.read
 	// The item is dropped at its last take, or at once if no read has begun, since the consumer then reads it itself.
@@ -146,7 +146,7 @@ func (p *Pool[K, V]) claim(key K) *read[V] {
 	} else {
 		it.pendingTakes--
 	}
-	p.advance()
+	p.beginReads()
 	return r
 }
 
@@ -160,47 +160,47 @@ func (p *Pool[K, V]) Close() {
 		p.dropList(l)
 	}
 	p.mu.Unlock()
-	p.fetchers.Wait()
+	p.allReads.Wait()
 }
 
 // beginReads begins reads while there is room. Its caller holds the lock, as do the callers of beginRead, drop and dropList.
-func (p *Pool[K, V]) advance() {
+func (p *Pool[K, V]) beginReads() {
 	// Slow is false while reads come from memory, where prefetching gains nothing.
 	if !p.gauge.Slow() {
 		return
 	}
 	for _, l := range p.lists {
-		limit := int64(waitingBytes)
+		limit := int64(untouchedListLimit)
 		if l.inUse {
-			limit = inUseBytes
+			limit = inUseListLimit
 		}
-		for len(l.queue) > 0 && p.running < p.maxReaders && p.heldBytes+p.averageBytes <= limit {
+		for len(l.queue) > 0 && p.readsInFlight < p.maxReaders && p.heldBytes+p.averageBytes <= limit {
 			it := l.queue[0]
 			l.queue = l.queue[1:]
 			// The item may have been dropped meanwhile, or claim may have begun its read.
 			if it.pendingTakes > 0 && it.read == nil {
-				p.begin(it)
+				p.beginRead(it)
 			}
 		}
 	}
 }
 
 // beginRead starts the read of an item, and reserves the average size for it.
-func (p *Pool[K, V]) begin(it *item[K, V]) {
+func (p *Pool[K, V]) beginRead(it *item[K, V]) {
 	r := &read[V]{done: make(chan struct{})}
 	it.read = r
 	it.bytes = p.averageBytes
 	p.heldBytes += it.bytes
-	p.running++
-	it.list.fetching.Add(1)
-	p.fetchers.Go(func() {
-		defer it.list.fetching.Done()
+	p.readsInFlight++
+	it.list.ownReads.Add(1)
+	p.allReads.Go(func() {
+		defer it.list.ownReads.Done()
 		r.value, r.err = p.fetch(it.key, func(bytes int64) bool { return p.reserve(it, bytes) })
 		close(r.done)
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.running--
-		p.advance()
+		p.readsInFlight--
+		p.beginReads()
 	})
 }
 
@@ -209,7 +209,7 @@ func (p *Pool[K, V]) reserve(it *item[K, V], bytes int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// The new size has the weight 1/8 in the moving average. It is capped, since no read could begin if the average exceeded the limit.
-	p.averageBytes += (min(bytes, waitingBytes) - p.averageBytes) / 8
+	p.averageBytes += (min(bytes, untouchedListLimit) - p.averageBytes) / 8
 	// The item was dropped during its read, and no longer counts in heldBytes. If its list is released, nobody needs it. Otherwise
 	// its last consumer waits for it, and would allocate the bytes anyway, so any size is allowed.
 	if it.pendingTakes == 0 {

@@ -86,7 +86,7 @@ func TestThreadsDoNotLimitTheReads(t *testing.T) {
 		time.Sleep(time.Second)
 		require.Greater(t, 2000/s.consume(t, 2000, 0).Seconds(), 15000.0, "beside a paused consumer")
 		release()
-		require.Zero(t, s.Pool.heldBytes+int64(len(s.wanted)+len(s.lists)+s.running))
+		require.Zero(t, s.Pool.heldBytes+int64(len(s.wanted)+len(s.lists)+s.readsInFlight))
 	})
 }
 
@@ -129,6 +129,6 @@ func TestAnItemIsReadOnceAndTakenAsOftenAsItIsListed(t *testing.T) {
 		assert.Len(t, s.wanted, mostLists, "what is never taken is forgotten")
 		s.mu.Unlock()
 		s.Close()
-		require.Zero(t, s.Pool.heldBytes+int64(s.running))
+		require.Zero(t, s.Pool.heldBytes+int64(s.readsInFlight))
 	})
 }

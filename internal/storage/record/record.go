@@ -256,8 +256,8 @@ func (r *Reader) Texts() []string {
 
 // Fixed fills dst with bytes that Writer.Fixed has written.
 func (r *Reader) Fixed(dst []byte) {
-	// take cannot return more than the buffer holds. The readers of spill.go have the smallest buffers, of runBytes bytes.
-	for piece := range slices.Chunk(dst, runBytes) {
+	// take cannot return more than the buffer holds. The readers of spill.go have the smallest buffers, of runBufferBytes bytes.
+	for piece := range slices.Chunk(dst, runBufferBytes) {
 		copy(piece, r.take(len(piece)))
 	}
 }

@@ -14,8 +14,8 @@ import (
 // A merge reads up to fanIn sorted runs at a time, each through a buffer of runBufferBytes. Unlike other streams of this
 // package, runs are not compressed, since that would take longer than writing them.
 const (
-	fanIn    = 256
-	runBytes = 16 << 10
+	fanIn          = 256
+	runBufferBytes = 16 << 10
 )
 
 // Spill is a list that outgrows memory, in an unnamed temporary file. With Compare, it is a stable external merge sort.
@@ -47,7 +47,7 @@ type run struct{ start, end int64 }
 // not reuse its memory. Without Compare, the value is encoded at once.
 func (s *Spill[T]) Add(value T) {
 	if s.Compare == nil {
-		s.encode(value)
+		s.appendToRun(value)
 		return
 	}
 	s.buffered = append(s.buffered, value)
@@ -59,7 +59,7 @@ func (s *Spill[T]) Add(value T) {
 // AddSorted appends values that are already sorted, as a run of their own. It encodes each at once.
 func (s *Spill[T]) AddSorted(values iter.Seq[T]) {
 	s.flush()
-	s.runs = append(s.runs, s.write(values))
+	s.runs = append(s.runs, s.writeRun(values))
 }
 
 // flush ends the open run, and writes the buffered values as another, sorted run.
@@ -70,7 +70,7 @@ func (s *Spill[T]) flush() {
 	if len(s.buffered) == 0 {
 		return
 	}
-	s.runs = append(s.runs, s.write(s.sorted()))
+	s.runs = append(s.runs, s.writeRun(s.sorted()))
 	s.buffered = s.buffered[:0]
 }
 
@@ -81,9 +81,9 @@ func (s *Spill[T]) sorted() iter.Seq[T] {
 }
 
 // writeRun writes values as a run of their own, and returns its range without adding it to s.runs. No run may be open.
-func (s *Spill[T]) write(values iter.Seq[T]) run {
+func (s *Spill[T]) writeRun(values iter.Seq[T]) run {
 	for value := range values {
-		s.encode(value)
+		s.appendToRun(value)
 	}
 	return s.endRun()
 }
@@ -103,7 +103,7 @@ func (s *Spill[T]) beginRun() bool {
 }
 
 // appendToRun appends a value to the open run, which it begins if necessary.
-func (s *Spill[T]) encode(value T) {
+func (s *Spill[T]) appendToRun(value T) {
 	if s.beginRun() {
 		s.openRun.Bool(true) // A value follows.
 		s.Encode(s.openRun, value)
@@ -140,7 +140,7 @@ func (s *Spill[T]) All(ctx context.Context) iter.Seq[T] {
 		for s.Compare != nil && len(s.runs) > fanIn {
 			var longer []run
 			for group := range slices.Chunk(s.runs, fanIn) {
-				longer = append(longer, s.write(s.merge(ctx, group)))
+				longer = append(longer, s.writeRun(s.merge(ctx, group)))
 			}
 			s.runs = longer
 		}
@@ -162,14 +162,14 @@ func (s *Spill[T]) All(ctx context.Context) iter.Seq[T] {
 // cursor reads one run in a merge.
 type cursor[T any] struct {
 	*Reader
-	run   int // position of the run in the merge, which breaks ties
-	value T   // the next value of the run
+	runIndex int // position of the run in the merge, which breaks ties
+	value    T   // the next value of the run
 }
 
 // merge iterates over the values of several runs in sorted order. Of equal values, that of the earlier run comes first. Its queue
 // has a cursor for each run in descending order, so that the least is taken from the end.
 func (s *Spill[T]) merge(ctx context.Context, runs []run) iter.Seq[T] {
-	descending := func(a, b *cursor[T]) int { return cmp.Or(s.Compare(b.value, a.value), b.run-a.run) }
+	descending := func(a, b *cursor[T]) int { return cmp.Or(s.Compare(b.value, a.value), b.runIndex-a.runIndex) }
 	return func(yield func(T) bool) {
 		var queue []*cursor[T]
 		// advance reads the next value of a cursor and puts the cursor into the queue. At the end of its run, or after an error,
@@ -188,7 +188,7 @@ func (s *Spill[T]) merge(ctx context.Context, runs []run) iter.Seq[T] {
 		}
 		for k, r := range runs {
 			in := io.NewSectionReader(s.file, r.start, r.end-r.start)
-			advance(&cursor[T]{Reader: &Reader{in: in, buffer: make([]byte, runBytes)}, run: k})
+			advance(&cursor[T]{Reader: &Reader{in: in, buffer: make([]byte, runBufferBytes)}, runIndex: k})
 		}
 		for len(queue) > 0 && s.err == nil {
 			smallest := queue[len(queue)-1]

@@ -41,7 +41,7 @@ func NewFolder(parent string) (*Folder, error) {
 	// If the disk is full, WithRoom empties the cache there and tries again.
 	err := WithRoom(cmp.Or(parent, os.TempDir()), func() (err error) {
 		if f.inTMPDIR {
-			f.Path, err = makePrivate(name) // This makes it inside the user's own folder in TMPDIR.
+			f.Path, err = makePrivateSubfolder(name) // This makes it inside the user's own folder in TMPDIR.
 			return err
 		}
 		f.Path = filepath.Join(parent, name)
@@ -118,7 +118,7 @@ func Tidy() {
 // tidyTMPDIR removes the Folders of dead processes from the user's private folders in TMPDIR, and then a private folder that this has
 // emptied.
 func tidyTMPDIR() {
-	for _, dir := range privateFolders() {
+	for _, dir := range existingPrivateFolders() {
 		if tidy(dir) {
 			_ = os.Remove(dir) // The folder stays while it holds other folders.
 		}
@@ -165,13 +165,13 @@ func foldersIn(parent string) (dirs []string) {
 // Folder directly inside it.
 func abandoned(dir string) bool {
 	mark := filepath.Join(dir, markName)
-	processIsDead := markedHere(mark) && owner.Mine(dir) && unlocked(mark)
+	processIsDead := markedByThisHost(mark) && owner.Mine(dir) && unlocked(mark)
 	if !processIsDead {
 		return false
 	}
 	for _, inner := range foldersIn(dir) {
 		innerMark := filepath.Join(inner, markName)
-		if markedHere(innerMark) && !unlocked(innerMark) {
+		if markedByThisHost(innerMark) && !unlocked(innerMark) {
 			return false
 		}
 	}
@@ -180,7 +180,7 @@ func abandoned(dir string) bool {
 
 // markedByThisHost reports whether this host has written the mark at a path, and so would see its lock. Another boot ID means an
 // earlier boot of this host, or another host of the same name. So such a mark counts only on a disk that no other host has mounted.
-func markedHere(mark string) bool {
+func markedByThisHost(mark string) bool {
 	text, _ := os.ReadFile(mark) // a missing mark is an empty one
 	// A whole mark is "HOST\nBOOT ID\n", which splits into two lines and an empty rest.
 	lines := strings.Split(string(text), "\n")

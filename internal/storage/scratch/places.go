@@ -117,7 +117,7 @@ func caches() (dirs []string) {
 	if dir := usualCache(); dir != "" {
 		dirs = append(dirs, dir)
 	}
-	for _, private := range privateFolders() {
+	for _, private := range existingPrivateFolders() {
 		dirs = append(dirs, filepath.Join(private, fallbackName, "metrix"))
 	}
 	return dirs
@@ -126,15 +126,15 @@ func caches() (dirs []string) {
 // Fallback returns the folder that takes the place of ~/.cache, and creates it. If that fails, as when TMPDIR cannot be written, it
 // returns a path that does not exist. Nobody can guess that path, so no other user can have prepared files there.
 func Fallback() string {
-	dir, err := makePrivate(fallbackName)
+	dir, err := makePrivateSubfolder(fallbackName)
 	if err != nil {
-		return filepath.Join(privateName()+"-"+rand.Text(), fallbackName)
+		return filepath.Join(usualPrivatePath()+"-"+rand.Text(), fallbackName)
 	}
 	return dir
 }
 
 // usualPrivatePath returns the usual path of the user's private folder, such as /tmp/metrix-user-1000.
-func privateName() string {
+func usualPrivatePath() string {
 	name := filepath.Join(os.TempDir(), fmt.Sprint("metrix-user-", os.Geteuid()))
 	if absolute, err := filepath.Abs(name); err == nil {
 		return absolute
@@ -145,8 +145,8 @@ func privateName() string {
 // existingPrivateFolders returns the user's private folders in TMPDIR. That is the folder with the usual name or, if something else
 // has taken that name, those with a random suffix. A folder is private (owner.Private) if it is this user's, is no link, and is closed
 // to others. Where it is safe, that check also closes a folder of this user that has been opened.
-func privateFolders() []string {
-	usual := privateName()
+func existingPrivateFolders() []string {
+	usual := usualPrivatePath()
 	if _, err := os.Lstat(usual); err != nil {
 		return nil
 	}
@@ -165,10 +165,10 @@ func privateFolders() []string {
 //
 // The private folder is removed when it becomes empty, and another user could then take its name. So its owner is checked again
 // once it has the new folder.
-func makePrivate(name string) (path string, err error) {
+func makePrivateSubfolder(name string) (path string, err error) {
 	const tries = 10
 	for range tries {
-		private, err := privateFolder()
+		private, err := ensurePrivateFolder()
 		if err != nil {
 			return "", err
 		}
@@ -190,8 +190,8 @@ func makePrivate(name string) (path string, err error) {
 
 // ensurePrivateFolder returns the user's private folder in TMPDIR, and makes it if there is none. If something else has the usual
 // name, it uses or makes one with a random suffix.
-func privateFolder() (string, error) {
-	usual := privateName()
+func ensurePrivateFolder() (string, error) {
+	usual := usualPrivatePath()
 	if err := os.MkdirAll(filepath.Dir(usual), 0o777); err != nil {
 		return "", err
 	}
@@ -199,7 +199,7 @@ func privateFolder() (string, error) {
 	if !errors.Is(err, fs.ErrExist) { // The folder is new, or cannot be made.
 		return usual, err
 	}
-	if found := privateFolders(); len(found) > 0 {
+	if found := existingPrivateFolders(); len(found) > 0 {
 		return found[0], nil
 	}
 	// Another process of the user may just have removed the folder, or made it anew. If it is gone, the caller fails to use it and retries.

@@ -45,8 +45,8 @@ func (s *Store) write(o *object, ifMatch, ifNoneMatch *string) int {
 		return status
 	}
 	old := s.objects[o.name]
-	s.overtake(o.name)
-	s.written[o.name] = time.Now() // Service.NameInterval counts from here.
+	s.markOvertaken(o.name)
+	s.lastWrittenAt[o.name] = time.Now() // Service.NameInterval counts from here.
 	if old == nil {
 		at, _ := slices.BinarySearch(s.names, o.name)
 		s.names = slices.Insert(s.names, at, o.name)
@@ -94,7 +94,7 @@ func (s *Store) matches(ifMatch string, o *object) bool {
 }
 
 // markOvertaken tells the unfinished multipart uploads to a name that the name has been written or deleted.
-func (s *Store) overtake(name string) {
+func (s *Store) markOvertaken(name string) {
 	for _, u := range s.uploads {
 		u.overtaken = u.overtaken || u.name == name
 	}
@@ -162,7 +162,7 @@ func (c *Client) DeleteObject(ctx context.Context, in *s3.DeleteObjectInput, _ .
 		if at, found := slices.BinarySearch(s.names, *in.Key); found {
 			s.names = slices.Delete(s.names, at, at+1)
 			delete(s.objects, *in.Key)
-			s.overtake(*in.Key)
+			s.markOvertaken(*in.Key)
 		}
 		return http.StatusOK
 	})

@@ -81,24 +81,24 @@ type Store struct {
 	// the store.
 	Served func(r Request, status int)
 
-	mu         sync.Mutex // guards all fields below
-	random     *random.Rand
-	faults     faults               // the faults that affect all clients; see Fail
-	objects    map[string]*object   // by name
-	names      []string             // the names of the objects, sorted
-	uploads    map[string]*upload   // the unfinished multipart uploads, by their IDs
-	writeCount int                  // counts the writes that have begun, which gives them an order and uploads an ID
-	written    map[string]time.Time // when each name was last written
+	mu            sync.Mutex // guards all fields below
+	random        *random.Rand
+	faults        faults               // the faults that affect all clients; see Fail
+	objects       map[string]*object   // by name
+	names         []string             // the names of the objects, sorted
+	uploads       map[string]*upload   // the unfinished multipart uploads, by their IDs
+	writeCount    int                  // counts the writes that have begun, which gives them an order and uploads an ID
+	lastWrittenAt map[string]time.Time // when each name was last written
 
-	second        int64 // the Unix second whose requests are being counted
-	reads, writes int   // the requests in that second; Service.Reads and Service.Writes are their limits
+	countedSecond                 int64 // the Unix second whose requests are being counted
+	readsInSecond, writesInSecond int   // the requests in that second; Service.Reads and Service.Writes are their limits
 }
 
 // New returns an empty store. The seed decides latencies and the pauses before retries.
 func New(service Service, seed uint64) *Store {
 	return &Store{
 		Service: service, random: random.Of(seed, 0),
-		objects: map[string]*object{}, uploads: map[string]*upload{}, written: map[string]time.Time{},
+		objects: map[string]*object{}, uploads: map[string]*upload{}, lastWrittenAt: map[string]time.Time{},
 	}
 }
 
@@ -166,19 +166,19 @@ func (s *Store) upTo(most time.Duration) time.Duration {
 // admits counts a request, and reports whether it is within the rate limits. The caller holds s.mu.
 func (s *Store) admits(r Request) bool {
 	now := time.Now()
-	if now.Unix() != s.second {
-		s.second = now.Unix()
-		s.reads = 0
-		s.writes = 0
+	if now.Unix() != s.countedSecond {
+		s.countedSecond = now.Unix()
+		s.readsInSecond = 0
+		s.writesInSecond = 0
 	}
 	if r.Verb == Get || r.Verb == Head || r.Verb == List {
-		s.reads++
-		return s.Reads == 0 || s.reads <= s.Reads
+		s.readsInSecond++
+		return s.Reads == 0 || s.readsInSecond <= s.Reads
 	}
-	s.writes++
-	if s.Writes > 0 && s.writes > s.Writes {
+	s.writesInSecond++
+	if s.Writes > 0 && s.writesInSecond > s.Writes {
 		return false
 	}
 	// NameInterval limits only the requests that write or delete an object, and so not the parts of a multipart upload.
-	return !r.Changes() || now.Sub(s.written[r.Name]) >= s.NameInterval
+	return !r.Changes() || now.Sub(s.lastWrittenAt[r.Name]) >= s.NameInterval
 }

@@ -15,11 +15,11 @@ import (
 // Tab is a page that a test operates as a user does, in real time. It speaks the DevTools protocol over a pipe.
 // Its exported methods fail the test on any error. It has one request in flight at a time, so only one goroutine may use it.
 type Tab struct {
-	t        *testing.T
-	requests *os.File      // the pipe to the browser
-	answers  *bufio.Reader // the pipe from the browser, which also carries events
-	session  string        // the page's session; "" until NewTab has attached to it, and requests then go to the browser itself
-	sent     int           // requests are numbered from 1, and an answer repeats the ID of its request
+	t             *testing.T
+	requests      *os.File      // the pipe to the browser
+	answers       *bufio.Reader // the pipe from the browser, which also carries events
+	session       string        // the page's session; "" until NewTab has attached to it, and requests then go to the browser itself
+	lastRequestID int           // requests are numbered from 1, and an answer repeats the ID of its request
 }
 
 // NewTab starts the browser, and opens an address in it. The browser ends with the test.
@@ -59,19 +59,19 @@ func (b Browser) NewTab(t *testing.T, url string) *Tab {
 // Call calls a method of the DevTools protocol, and decodes the answer into result, unless result is nil.
 func (tab *Tab) Call(method string, params map[string]any, result any) {
 	tab.t.Helper()
-	require.NoError(tab.t, tab.call(method, params, result))
+	require.NoError(tab.t, tab.tryCall(method, params, result))
 }
 
 // tryCall is Call, but returns the error. It sends a request, and reads messages until its answer comes.
 // Each message is JSON that ends with a zero byte.
-func (tab *Tab) call(method string, params map[string]any, result any) error {
-	tab.sent++
+func (tab *Tab) tryCall(method string, params map[string]any, result any) error {
+	tab.lastRequestID++
 	request, err := json.Marshal(struct {
 		ID      int            `json:"id"`
 		Session string         `json:"sessionId,omitempty"`
 		Method  string         `json:"method"`
 		Params  map[string]any `json:"params,omitempty"`
-	}{tab.sent, tab.session, method, params})
+	}{tab.lastRequestID, tab.session, method, params})
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (tab *Tab) call(method string, params map[string]any, result any) error {
 		switch err := json.Unmarshal(message[:len(message)-1], &answer); {
 		case err != nil:
 			return err
-		case answer.ID != tab.sent:
+		case answer.ID != tab.lastRequestID:
 			continue // The message is an event.
 		case answer.Error != nil:
 			return fmt.Errorf("%s: %s", method, answer.Error)
@@ -105,18 +105,18 @@ func (tab *Tab) call(method string, params map[string]any, result any) error {
 // Eval returns the value of a JavaScript expression, as JSON decodes it. It waits for a promise.
 func (tab *Tab) Eval(expression string) any {
 	tab.t.Helper()
-	value, err := tab.eval(expression)
+	value, err := tab.tryEval(expression)
 	require.NoError(tab.t, err)
 	return value
 }
 
 // tryEval is Eval, but returns the error, which may be an exception of the script. The script runs as if the user had triggered it.
-func (tab *Tab) eval(expression string) (any, error) {
+func (tab *Tab) tryEval(expression string) (any, error) {
 	var answer struct {
 		Result           struct{ Value any }
 		ExceptionDetails json.RawMessage
 	}
-	err := tab.call("Runtime.evaluate", map[string]any{"expression": expression, "returnByValue": true, "awaitPromise": true, "userGesture": true}, &answer)
+	err := tab.tryCall("Runtime.evaluate", map[string]any{"expression": expression, "returnByValue": true, "awaitPromise": true, "userGesture": true}, &answer)
 	if answer.ExceptionDetails != nil {
 		err = fmt.Errorf("%s: %s", expression, answer.ExceptionDetails)
 	}
@@ -130,7 +130,7 @@ func (tab *Tab) Await(expression string) {
 	var err error
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		var holds any
-		holds, err = tab.eval("Boolean(" + expression + ")")
+		holds, err = tab.tryEval("Boolean(" + expression + ")")
 		if holds == true {
 			return
 		}

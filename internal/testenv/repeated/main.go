@@ -23,7 +23,7 @@ func main() {
 	if separator < 0 {
 		log.Fatal("usage: repeated FOLDERS OF BOTH PASSES... -- FOLDERS OF THE PLAIN PASS ALONE...")
 	}
-	names, err := repeated(os.Args[1:separator], os.Args[separator+1:])
+	names, err := skippableTests(os.Args[1:separator], os.Args[separator+1:])
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -32,7 +32,7 @@ func main() {
 
 // skippableTests returns the names of the tests to skip. both has the folders that both passes test, and plainOnly the others.
 // go test skips a name in all packages, so a name is returned only if no package needs its test of that name in the plain pass.
-func repeated(both, plainOnly []string) ([]string, error) {
+func skippableTests(both, plainOnly []string) ([]string, error) {
 	neededInPlainPass := map[string]bool{}
 	for i, dir := range slices.Concat(both, plainOnly) {
 		isPlainOnly := i >= len(both)
@@ -93,7 +93,7 @@ func readUses(dir string) (uses, error) {
 			implied = []string{"UnderRace"}
 		}
 		for _, declaration := range file.Decls {
-			for _, name := range declared(declaration) {
+			for _, name := range declaredNames(declaration) {
 				u[name] = slices.Concat(u[name], identifiers(declaration), implied)
 			}
 		}
@@ -118,7 +118,7 @@ func (u uses) reaching(names ...string) map[string]bool {
 
 // declaredNames returns the names that a top-level declaration declares. For a method, they include its receiver's
 // type, so that a test which uses the type counts as using all its methods.
-func declared(declaration ast.Decl) (names []string) {
+func declaredNames(declaration ast.Decl) (names []string) {
 	switch d := declaration.(type) {
 	case *ast.FuncDecl:
 		if d.Recv != nil {

@@ -40,10 +40,10 @@ func TestOnlyWhatTheRacePassRunsUnchangedIsSkipped(t *testing.T) {
 	withMain := packageOf(t, "package p\nfunc TestMain() { testing.Short() }\nfunc TestAfterMain() {}")
 	plain := packageOf(t, "package p\nfunc TestNamesake() {}\nfunc TestPlain() {}")
 
-	names, err := repeated([]string{both, withMain}, []string{plain})
+	names, err := skippableTests([]string{both, withMain}, []string{plain})
 	require.NoError(t, err)
 	require.Equal(t, []string{"FuzzSame", "TestSame"}, names)
 
-	_, err = repeated([]string{packageOf(t, "package p\nfunc {")}, nil)
+	_, err = skippableTests([]string{packageOf(t, "package p\nfunc {")}, nil)
 	require.ErrorContains(t, err, "0_test.go:2")
 }

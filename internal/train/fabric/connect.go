@@ -107,7 +107,7 @@ func (h *handshake) shareID(ctx context.Context) (err error) {
 // runTrial connects the devices. It compares their first sum with the ring's, and their long sums with the known results.
 // The link checks the long sums itself: Trial.Right counts the right elements of each.
 func (h *handshake) runTrial(ctx context.Context) error {
-	member := h.member()
+	member := h.trialMember()
 	trial, err := h.connectLink(ctx, member)
 	if err != nil {
 		return err
@@ -136,7 +136,7 @@ func (h *handshake) runTrial(ctx context.Context) error {
 // trialMember returns this worker's part in the trial. Devices are numbered in the order of the ranks: First is the number of this
 // worker's first device, and Devices counts those of all workers. The summands of the first sum differ between all devices, and have
 // more bits than a float.
-func (h *handshake) member() gpulink.Member {
+func (h *handshake) trialMember() gpulink.Member {
 	member := gpulink.Member{ID: h.all[0].ID, Measures: true}
 	for rank, rankReport := range h.all {
 		if rank == int(h.cfg.Rank) {
@@ -184,7 +184,7 @@ func (h *handshake) connectLink(ctx context.Context, member gpulink.Member) (gpu
 		}
 		// The worker's watchdog reads the series through Ring.Watched. It learns that the ring only carries status until ctx ends,
 		// and whether this worker has done its part.
-		h.series.Store(&roundSeries{ctx: ctx, link: link, done: !h.own.Pending})
+		h.series.Store(&roundSeries{ctx: ctx, link: link, hostIsDone: !h.own.Pending})
 		// The report says how far the trial's sums are, so that checkFirstSums can detect a hang from the counts of all ranks.
 		h.own.sumCounts = countsOf(link.Tally())
 		err := h.exchange(ctx, problem)

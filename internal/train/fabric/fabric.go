@@ -66,9 +66,9 @@ type Ring struct {
 	cfg   Config
 	peers peers // the other workers, as this one reaches them over the ring
 
-	decided bool         // the workers have tried to connect, which they do once in a generation
-	link    gpulink.Link // nil unless all workers have a link
-	unwatch func() bool  // undoes Begin's arrangement that the end of the step's context aborts the link
+	triedToConnect    bool         // the workers have tried to connect, which they do once in a generation
+	link              gpulink.Link // nil unless all workers have a link
+	cancelAbortOnDone func() bool  // undoes Begin's arrangement that the end of the step's context aborts the link
 
 	rounds  *statusRounds               // nil unless status rounds are going on, see watch.go
 	series  atomic.Pointer[roundSeries] // the latest status rounds, for the worker's watchdog
@@ -96,8 +96,8 @@ func (r *Ring) Decline(reason string) { r.cfg.Declined(reason) }
 // Only the first call of a generation connects, and uses devices and obstacle. obstacle returns this worker's reason against the fabric,
 // or is empty. The reason need not hold for other workers, but must hold for the whole generation.
 func (r *Ring) Begin(ctx context.Context, step run.Step, devices []engine.Accelerator, obstacle func() string) (bool, error) {
-	if !r.decided {
-		r.decided = true
+	if !r.triedToConnect {
+		r.triedToConnect = true
 		// If any worker cannot use the fabric, connect leaves r.link nil on all. It fails only if the ring fails or the devices hang.
 		if err := r.connect(ctx, step, devices, obstacle()); err != nil {
 			return false, err
@@ -108,7 +108,7 @@ func (r *Ring) Begin(ctx context.Context, step run.Step, devices []engine.Accele
 	}
 	link := r.link
 	// The waits for sums take no context, so they end only if the link is aborted.
-	r.unwatch = context.AfterFunc(ctx, func() { link.Abort(externalCause{context.Cause(ctx)}) })
+	r.cancelAbortOnDone = context.AfterFunc(ctx, func() { link.Abort(externalCause{context.Cause(ctx)}) })
 	link.Begin()
 	r.watch(ctx, step)
 	return true, nil
@@ -159,7 +159,7 @@ func (r *Ring) Commit(lossIsFinite bool, onComputed func()) error {
 // End takes the error of a step, and returns the one to report. A step that fails ends the link. If the link has failed first, the
 // step's own error may be a mere consequence.
 func (r *Ring) End(err error) error {
-	r.unwatch()
+	r.cancelAbortOnDone()
 	// This ends the status rounds of a step that has failed. After a Commit that succeeded there are none, and it does nothing.
 	defer r.abandon()
 	if err == nil {

@@ -68,7 +68,7 @@ func stepOnThree(t *testing.T, work func(r *Ring, l *scripted)) (rings []*Ring, 
 		l := new(scripted)
 		l.failed, l.fail = context.WithCancelCause(context.Background())
 		r := New(ring, Config{Rank: c.Rank, World: world, Checks: UsualChecks(), Hangs: func(error) {}})
-		r.decided, r.link = true, l
+		r.triedToConnect, r.link = true, l
 		rings = append(rings, r)
 		ranks.Go(func() {
 			_, err := r.Begin(ctx, 0, nil, nil)

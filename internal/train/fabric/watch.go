@@ -35,7 +35,7 @@ func UsualChecks() *Checks {
 
 // roundInterval returns the time between two rounds of a step. It is well below the time for which the ring may be silent before a
 // worker assumes that messages are lost.
-func (c *Checks) askEvery() time.Duration { return min(time.Second/2, c.HangLimit/4) }
+func (c *Checks) roundInterval() time.Duration { return min(time.Second/2, c.HangLimit/4) }
 
 // sumCounts say how far the sums of a rank are. Offered counts the sums whose summands all of its devices have computed, and Ended those
 // that have ended on all of them. All ranks run their sums in the same order.
@@ -48,8 +48,8 @@ func countsOf(t gpulink.Tally) sumCounts { return sumCounts{t.Offered, t.Ended} 
 // and a job that was suspended does not mistake that for a hang.
 type stall struct {
 	// sumNumber identifies, from 1, the open sum for which all ranks had their summands in the last round. It is 0 if there was none.
-	number int64
-	lasted time.Duration // for how long that sum has been found in this state
+	sumNumber int64
+	lasted    time.Duration // for how long that sum has been found in this state
 }
 
 // observe records a round, given the counts of all ranks and the nominal pause since the previous round. It returns for how long the
@@ -65,8 +65,8 @@ func (s *stall) observe(all []sumCounts, pause time.Duration) time.Duration {
 	case slowest.Offered < oldest:
 		*s = stall{}
 	// This is the first round in which all ranks have that sum's summands, so its time starts now.
-	case s.number != oldest:
-		*s = stall{number: oldest}
+	case s.sumNumber != oldest:
+		*s = stall{sumNumber: oldest}
 	default:
 		s.lasted += pause
 	}
@@ -88,9 +88,9 @@ func (r *Ring) checkForHang(all []sumCounts, pause time.Duration) error {
 
 // roundSeries is a series of status rounds, as the watchdog of a worker sees it.
 type roundSeries struct {
-	ctx  context.Context // ends with the rounds
-	link gpulink.Link
-	done bool // the host has finished its part, and waits for the last round
+	ctx        context.Context // ends with the rounds
+	link       gpulink.Link
+	hostIsDone bool // the host has finished its part, and waits for the last round
 }
 
 // Watched is for the worker's watchdog, and any goroutine may call it. watched says that status rounds are going on, whose traffic on
@@ -102,7 +102,7 @@ func (r *Ring) Watched() (watched, waits bool) {
 	}
 	tally := series.link.Tally()
 	// The worker waits if a sum with its summands is open, or if the host is done and all the sums that it has queued have ended.
-	return true, tally.Offered > tally.Ended || series.done && tally.Ended == tally.Queued
+	return true, tally.Offered > tally.Ended || series.hostIsDone && tally.Ended == tally.Queued
 }
 
 // roundStatus is what a rank sends in a status round. A rank is Pending until it calls join. Diverged says that its loss or its
@@ -138,9 +138,9 @@ func (w *statusRounds) askUntilStopped() error {
 		select {
 		case <-w.stop:
 			return nil
-		case <-time.After(w.cfg.Checks.askEvery()):
+		case <-time.After(w.cfg.Checks.roundInterval()):
 		}
-		if _, err := w.ask(roundStatus{Pending: true}); err != nil {
+		if _, err := w.makeRound(roundStatus{Pending: true}); err != nil {
 			w.link.Abort(externalCause{err}) // externalCause marks an abort that is not the link's own failure.
 			w.cancel()
 			return err
@@ -150,7 +150,7 @@ func (w *statusRounds) askUntilStopped() error {
 
 // makeRound sends this rank's status, own, and returns the status of all ranks. It fills in the counts of own. It returns only when
 // every rank has made the same round. A sum that hangs is an error.
-func (w *statusRounds) ask(own roundStatus) ([]roundStatus, error) {
+func (w *statusRounds) makeRound(own roundStatus) ([]roundStatus, error) {
 	own.sumCounts = countsOf(w.link.Tally())
 	all, err := gather(w.ctx, w.peers, w.at, "sums", own) // an all-gather over the ring; "sums" names its phase
 	if err != nil || !anyPending(all) {
@@ -160,7 +160,7 @@ func (w *statusRounds) ask(own roundStatus) ([]roundStatus, error) {
 	for _, other := range all {
 		counts = append(counts, other.sumCounts)
 	}
-	return all, w.checkForHang(counts, w.cfg.Checks.askEvery())
+	return all, w.checkForHang(counts, w.cfg.Checks.roundInterval())
 }
 
 func anyPending(all []roundStatus) bool {
@@ -173,7 +173,7 @@ func (r *Ring) join(diverged bool) (bool, error) {
 	w := r.rounds
 	r.rounds = nil
 	defer w.cancel()
-	r.series.Store(&roundSeries{ctx: w.ctx, link: r.link, done: true})
+	r.series.Store(&roundSeries{ctx: w.ctx, link: r.link, hostIsDone: true})
 	// The goroutine finishes its current round, so that this rank stays in step with the others.
 	close(w.stop)
 	if err := <-w.result; err != nil {
@@ -182,7 +182,7 @@ func (r *Ring) join(diverged bool) (bool, error) {
 	// The host makes the remaining rounds itself, at the pace of the ranks that are still pending. The loop ends, because a rank that
 	// stays pending for ever has a sum that hangs, or is ended by its watchdog.
 	for {
-		all, err := w.ask(roundStatus{Diverged: diverged})
+		all, err := w.makeRound(roundStatus{Diverged: diverged})
 		if err != nil {
 			return false, err
 		}

@@ -119,7 +119,7 @@ func (s *Search) searchCatalogue(ctx context.Context, folds []split.Fold) (*Resu
 func (s *Search) guessedWhitening(ctx context.Context, c scoring.Candidate, images []int) (h Head, err error) {
 	width := s.width()
 	labelled := s.Plan.Pool.Select(images) // a split of these images, whose classes are numbered from 0
-	features := s.rows(images, width)
+	features := s.featuresOfAll(images, width)
 	var kept []guess
 	// In the first round h is nil, which leaves the features as they are.
 	for round := range guessRounds {
@@ -140,7 +140,7 @@ func (s *Search) guessedWhitening(ctx context.Context, c scoring.Candidate, imag
 		}
 		// Only the last round takes the inner blocks, because guessLabels applies a head to the pooled features alone.
 		isLastRound := round == guessRounds-1
-		h, err = extended.whitening(ctx, scoring.Candidate{InnerBlocks: c.InnerBlocks && isLastRound, Shrinkage: c.Shrinkage}, all)
+		h, err = extended.initialWhitening(ctx, scoring.Candidate{InnerBlocks: c.InnerBlocks && isLastRound, Shrinkage: c.Shrinkage}, all)
 		if err != nil {
 			return nil, err
 		}
@@ -168,7 +168,7 @@ func (s *Search) guessLabels(ctx context.Context, h Head, features []float32, la
 	for k, v := range s.centroids(unlabelledRows, earlier, len(labelled.Classes)) {
 		centroids[k] += v
 	}
-	guesses, err := s.assign(ctx, unlabelledRows, unitRows(centroids, s.Dim))
+	guesses, err := s.assignClasses(ctx, unlabelledRows, unitRows(centroids, s.Dim))
 	if err != nil {
 		return nil, err
 	}
@@ -226,11 +226,11 @@ func (s *Search) centroids(x []float32, members []guess, classes int) []float32 
 
 // assignClasses guesses the class of each row of x. A few steps of Sinkhorn's algorithm divide each class's probabilities by their total
 // over all rows, so that no class attracts most images.
-func (s *Search) assign(ctx context.Context, x, centroids []float32) (guesses []guess, err error) {
+func (s *Search) assignClasses(ctx context.Context, x, centroids []float32) (guesses []guess, err error) {
 	priors := slices.Repeat([]float64{1}, len(centroids)/s.Dim)
 	for range balancingSteps {
 		totals := make([]float64, len(priors))
-		err := s.softmax(ctx, x, centroids, priors, func(p []float64) {
+		err := s.visitProbabilities(ctx, x, centroids, priors, func(p []float64) {
 			for class, v := range p {
 				totals[class] += v
 			}
@@ -242,7 +242,7 @@ func (s *Search) assign(ctx context.Context, x, centroids []float32) (guesses []
 			priors[class] /= total
 		}
 	}
-	err = s.softmax(ctx, x, centroids, priors, func(p []float64) {
+	err = s.visitProbabilities(ctx, x, centroids, priors, func(p []float64) {
 		confidence := slices.Max(p)
 		class := max(0, slices.Index(p, confidence)) // Index does not find a NaN.
 		guesses = append(guesses, guess{image: len(guesses), class: class, confidence: confidence})
@@ -252,7 +252,7 @@ func (s *Search) assign(ctx context.Context, x, centroids []float32) (guesses []
 
 // visitProbabilities calls visit with the class probabilities of each row of x, in turn. They are the softmax of the row's similarities
 // to the centroids, weighted by the classes' priors. p is valid only during the call.
-func (s *Search) softmax(ctx context.Context, x, centroids []float32, priors []float64, visit func(p []float64)) error {
+func (s *Search) visitProbabilities(ctx context.Context, x, centroids []float32, priors []float64, visit func(p []float64)) error {
 	a := &algebra{ctx: ctx}
 	p := make([]float64, len(centroids)/s.Dim)
 	for block := range slices.Chunk(x, guessBlock*s.Dim) {

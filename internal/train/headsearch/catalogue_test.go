@@ -20,7 +20,7 @@ func TestGuessedLabelsAdaptACatalogue(t *testing.T) {
 		case i%10 < 4:
 			test.Queries = append(test.Queries, i)
 		default:
-			s.Unlabelled = append(s.Unlabelled, s.rows([]int{i}, dim)...)
+			s.Unlabelled = append(s.Unlabelled, s.featuresOfAll([]int{i}, dim)...)
 		}
 	}
 	test.Gallery = test.Train

@@ -59,15 +59,15 @@ func (s *Search) width() int {
 
 // scatterWithScales is the scatter of all features of some images, after they were multiplied by scales. The embedded scatter has their
 // mean, and their covariance within classes (within).
-type innerScatter struct {
+type scatterWithScales struct {
 	*scatter
 	scales []float32 // the factor of each feature
 }
 
 // scaledScatter scales all features of some images to equal variance, and returns their scatter.
-func (s *Search) innerScatter(ctx context.Context, images []int) (*innerScatter, error) {
+func (s *Search) scaledScatter(ctx context.Context, images []int) (*scatterWithScales, error) {
 	width := s.width()
-	x := s.rows(images, width) // a copy of the features, [len(images), width]
+	x := s.featuresOfAll(images, width) // a copy of the features, [len(images), width]
 	scales := s.equalScales(x)
 	for row := range slices.Chunk(x, width) {
 		for k, scale := range scales {
@@ -75,7 +75,7 @@ func (s *Search) innerScatter(ctx context.Context, images []int) (*innerScatter,
 		}
 	}
 	spread, err := newScatter(ctx, x, s.labels(images), width)
-	return &innerScatter{spread, scales}, err
+	return &scatterWithScales{spread, scales}, err
 }
 
 // equalScales returns a factor for each feature of the rows x. With them, the part of each inner block has the same total variance as
@@ -115,7 +115,7 @@ func (s *Search) equalScales(x []float32) []float32 {
 // whitening returns the head that scales, centres and whitens all features, with as many outputs as inputs. Its matrix is the inverse
 // Cholesky factor of (1 - shrinkage) within + shrinkage I. The scales are multiplied into its columns, so the head takes the unscaled
 // features. An error is left in a.err.
-func (s *innerScatter) whitening(a *algebra, shrinkage float64) Head {
+func (s *scatterWithScales) whitening(a *algebra, shrinkage float64) Head {
 	width := len(s.mean)
 	within, mean := make([]float32, width*width), make([]float32, width)
 	for i, v := range s.within {
@@ -140,7 +140,7 @@ func (s *innerScatter) whitening(a *algebra, shrinkage float64) Head {
 // the principal subspace of the embeddings that h gives the images. At most subspaceImages of them, evenly spaced, are used.
 func (s *Search) withProjection(a *algebra, h Head, images []int) (Head, error) {
 	width := s.width()
-	embeddings, err := h.Apply(a.ctx, s.rows(spaced(images, subspaceImages), width), width)
+	embeddings, err := h.Apply(a.ctx, s.featuresOfAll(spaced(images, subspaceImages), width), width)
 	if err != nil {
 		return nil, err
 	}
@@ -171,7 +171,7 @@ func (s *Search) innerWhitening(ctx context.Context, images []int, shrinkage flo
 	fit := s.fits.byKey[key]
 	if fit == nil {
 		fit = sync.OnceValues(func() (Head, error) {
-			spread, err := s.innerScatter(ctx, images)
+			spread, err := s.scaledScatter(ctx, images)
 			if err != nil {
 				return nil, err
 			}
@@ -194,7 +194,7 @@ func (s *Search) validateInnerBlocks(ctx context.Context, folds []split.Fold, ba
 	// Each fit scores all shrinkages on one fold, with heads that keep all features. Share divides the fits among the workers, and returns
 	// what they write to dst, which is sumWidth sums for each candidate. tally turns these into the candidates' scores.
 	sums, err := s.Share(ctx, "inner blocks", len(folds), len(candidates)*sumWidth, func(ctx context.Context, fold int, dst []float32) error {
-		spread, err := s.innerScatter(ctx, folds[fold].Train)
+		spread, err := s.scaledScatter(ctx, folds[fold].Train)
 		a := &algebra{ctx: ctx}
 		for k := 0; k < len(candidates) && err == nil; k++ {
 			err = s.score(ctx, dst[k*sumWidth:], spread.whitening(a, candidates[k].Shrinkage), s.width(), folds[fold])

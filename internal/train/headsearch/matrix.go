@@ -17,7 +17,7 @@ type algebra struct {
 }
 
 // smallMatrixRows is the number of rows up to which a matrix is not halved, and plain loops do the work.
-const smallMatrix = 24
+const smallMatrixRows = 24
 
 // products returns x times the transpose of y. The rows of both have the given width.
 func (a *algebra) products(x, y []float32, width int) []float32 {
@@ -47,7 +47,7 @@ func columns(x []float32, width, lo, hi int) []float32 {
 // inverseFactor returns the inverse of the Cholesky factor L, the lower triangular matrix with s + shift I = L L'. s is a positive
 // semidefinite n x n matrix, and shift is positive.
 func (a *algebra) inverseFactor(s []float32, n int, shift float64) []float32 {
-	if n <= smallMatrix {
+	if n <= smallMatrixRows {
 		s64 := make([]float64, n*n)
 		for i, v := range s {
 			s64[i] = float64(v)
@@ -88,7 +88,7 @@ func (a *algebra) inverseFactor(s []float32, n int, shift float64) []float32 {
 // orthonormalise is Gram-Schmidt on rows of the given width, in place.
 func (a *algebra) orthonormalise(rows []float32, width int) {
 	n := len(rows) / width
-	if n > smallMatrix {
+	if n > smallMatrixRows {
 		first, second := rows[:n/2*width], rows[n/2*width:]
 		a.orthonormalise(first, width)
 		// The rows of the second half lose their components along those of the first.

@@ -30,7 +30,7 @@ type refits struct {
 func (f *refits) head(i int) Head { return f.heads[i*f.headWidth:][:f.headWidth] }
 
 // isValidationFold reports whether fold i is a validation fold.
-func (f *refits) validates(i int) bool { return i >= f.firstValidation && i < f.firstOpenSet }
+func (f *refits) isValidationFold(i int) bool { return i >= f.firstValidation && i < f.firstOpenSet }
 
 // refit completes result with the heads of the chosen candidate, its scores at other embedding sizes, and the threshold for "unknown".
 func (s *Search) refit(ctx context.Context, chosen scoring.Candidate, validation []split.Fold, result *Result) error {
@@ -66,7 +66,7 @@ func (s *Search) planRefits(validation []split.Fold) *refits {
 	fits.firstOpenSet = len(fits.folds)
 	if !slices.ContainsFunc(validation, hasNewClasses) {
 		openSet := slices.DeleteFunc(s.Plan.OpenSet(), func(f split.Fold) bool { return !hasNewClasses(f) })
-		fits.folds = append(fits.folds, s.affordable(openSet)...)
+		fits.folds = append(fits.folds, s.validationFolds(openSet)...)
 	}
 	return fits
 }

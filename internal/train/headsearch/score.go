@@ -32,7 +32,7 @@ func (s *Search) Embed(ctx context.Context, h Head, f split.Fold) (retrieval.Row
 func (s *Search) embedIn(ctx context.Context, h Head, dim int, f split.Fold) (retrieval.Rows, error) {
 	images, _ := f.Scored()
 	rows := evaluate.RowsOf(s.Plan.Split(f), dim)
-	x, err := h.Apply(ctx, s.rows(images, h.Inputs(dim)), dim)
+	x, err := h.Apply(ctx, s.featuresOfAll(images, h.Inputs(dim)), dim)
 	metrix.Normalize(rows.X, x, dim)
 	return rows, err
 }

@@ -87,7 +87,7 @@ type Result struct {
 func (s *Search) Run(ctx context.Context) (*Result, error) {
 	s.fits = newInnerFits()
 	defer func() { s.fits = nil }()
-	folds := s.affordable(s.Plan.Validation)
+	folds := s.validationFolds(s.Plan.Validation)
 	// A catalogue has Plan.Guessed unlabelled images, whose labels are guessed. It gets a search of its own if nearly all its classes
 	// have a single labelled image (Bare), or if there is nothing to validate on.
 	isCatalogue := s.Plan.Guessed > 0
@@ -138,7 +138,7 @@ func (s *Search) Run(ctx context.Context) (*Result, error) {
 
 // validationFolds returns the folds on which the search validates, without unusable training images. The function affordable (cost.go)
 // takes as many of all as give enough queries, or as the search can afford.
-func (s *Search) affordable(all []split.Fold) []split.Fold {
+func (s *Search) validationFolds(all []split.Fold) []split.Fold {
 	folds := affordable(all, s.Dim)
 	for i, f := range folds {
 		folds[i] = s.usable(f)
@@ -148,20 +148,20 @@ func (s *Search) affordable(all []split.Fold) []split.Fold {
 
 // usable removes broken images, and images outside the search's sample, from the training images of a fold.
 func (s *Search) usable(f split.Fold) split.Fold {
-	f.Train = slices.DeleteFunc(slices.Clone(s.Plan.Fitted(f.Train)), func(i int) bool { return evaluate.IsZero(s.row(i, s.Dim)) })
+	f.Train = slices.DeleteFunc(slices.Clone(s.Plan.Fitted(f.Train)), func(i int) bool { return evaluate.IsZero(s.featuresOf(i, s.Dim)) })
 	return f
 }
 
 // featuresOf returns the first width features of an image, without copying them. With s.Dim, these are its pooled features.
-func (s *Search) row(image, width int) []float32 {
+func (s *Search) featuresOf(image, width int) []float32 {
 	return s.Features[s.Plan.FeatureRow(image)*s.width():][:width]
 }
 
 // featuresOfAll returns a copy of the first width features of some images, one image after the other.
-func (s *Search) rows(images []int, width int) []float32 {
+func (s *Search) featuresOfAll(images []int, width int) []float32 {
 	x := make([]float32, 0, len(images)*width)
 	for _, i := range images {
-		x = append(x, s.row(i, width)...)
+		x = append(x, s.featuresOf(i, width)...)
 	}
 	return x
 }
@@ -176,8 +176,8 @@ func (s *Search) labels(images []int) []int32 {
 }
 
 // scatterOf returns the mean and the within-class covariance of the pooled features of some images, from which whitenings are made.
-func (s *Search) scatter(ctx context.Context, images []int) (*scatter, error) {
-	return newScatter(ctx, s.rows(images, s.Dim), s.labels(images), s.Dim)
+func (s *Search) scatterOf(ctx context.Context, images []int) (*scatter, error) {
+	return newScatter(ctx, s.featuresOfAll(images, s.Dim), s.labels(images), s.Dim)
 }
 
 // validateWhitening scores the pretrained model, and then whitening with each shrinkage.
@@ -189,7 +189,7 @@ func (s *Search) validateWhitening(ctx context.Context, folds []split.Fold) ([]s
 	// A fit scores all candidates on one fold. A score is sumWidth sums over the fold's queries, from which tally gives each candidate
 	// its means over all folds.
 	sums, err := s.Share(ctx, "whitening", len(folds), len(all)*sumWidth, func(ctx context.Context, fold int, dst []float32) error {
-		statistics, err := s.scatter(ctx, folds[fold].Train)
+		statistics, err := s.scatterOf(ctx, folds[fold].Train)
 		for k := 0; k < len(all) && err == nil; k++ {
 			var h Head // nil is the identity
 			if k > 0 {
@@ -241,7 +241,7 @@ func (s *Search) validateTraining(ctx context.Context, folds []split.Fold, white
 
 // initialWhitening returns the head that a candidate begins with, fitted on the given images. It is nil, the identity, for a candidate
 // without whitening.
-func (s *Search) whitening(ctx context.Context, c scoring.Candidate, images []int) (Head, error) {
+func (s *Search) initialWhitening(ctx context.Context, c scoring.Candidate, images []int) (Head, error) {
 	if c.Guessed > 0 {
 		return s.guessedWhitening(ctx, c, images)
 	}
@@ -251,7 +251,7 @@ func (s *Search) whitening(ctx context.Context, c scoring.Candidate, images []in
 	if c.Shrinkage == 0 {
 		return nil, nil
 	}
-	statistics, err := s.scatter(ctx, images)
+	statistics, err := s.scatterOf(ctx, images)
 	if err != nil {
 		return nil, err
 	}
@@ -261,7 +261,7 @@ func (s *Search) whitening(ctx context.Context, c scoring.Candidate, images []in
 // fit makes the head of a candidate from some images. It calls use with the head after each stop of its training, or once if the
 // candidate is not trained.
 func (s *Search) fit(ctx context.Context, c scoring.Candidate, images []int, use func(Head) error) error {
-	whitening, err := s.whitening(ctx, c, images)
+	whitening, err := s.initialWhitening(ctx, c, images)
 	if err != nil {
 		return err
 	}
@@ -269,7 +269,7 @@ func (s *Search) fit(ctx context.Context, c scoring.Candidate, images []int, use
 		return use(whitening)
 	}
 	// The head is trained on the whitened features. A whitening of inner blocks has more inputs than Dim.
-	x, err := whitening.Apply(ctx, s.rows(images, whitening.Inputs(s.Dim)), s.Dim)
+	x, err := whitening.Apply(ctx, s.featuresOfAll(images, whitening.Inputs(s.Dim)), s.Dim)
 	if err != nil {
 		return err
 	}

@@ -78,7 +78,7 @@ func TestWhiteningInvertsTheCovariance(t *testing.T) {
 	covariance.Add(&covariance, mat.NewDiagDense(dim, slices.Repeat([]float64{0.3}, dim)))
 	require.NoError(t, want.Inverse(&covariance))
 
-	spread, err := s.scatter(t.Context(), s.Plan.Final)
+	spread, err := s.scatterOf(t.Context(), s.Plan.Final)
 	require.NoError(t, err)
 	w := matrix(spread.whitening(0.3)[:dim*dim])
 	got.Mul(w.T(), w)

@@ -208,13 +208,13 @@ func (s *Search) project(ctx context.Context, refitted *refits) ([]scoring.Size,
 		inputs := h.Inputs(s.Dim)
 		// The axes are fitted on the features of the fold's training images and of the unlabelled images. Each image has
 		// s.width() features, of which the head takes the first inputs.
-		x := append(s.rows(fold.Train, inputs), columns(s.Unlabelled, s.width(), 0, inputs)...)
+		x := append(s.featuresOfAll(fold.Train, inputs), columns(s.Unlabelled, s.width(), 0, inputs)...)
 		rotated, err := h.rotated(ctx, x, s.Dim)
 		if err != nil {
 			return err
 		}
 		copy(dst, rotated.cut(runSize, s.Dim))
-		if !refitted.validates(lo + i) {
+		if !refitted.isValidationFold(lo + i) {
 			return nil
 		}
 		return s.scoreSizes(ctx, dst[refitted.headWidth:], rotated, fold, sizes)
@@ -228,7 +228,7 @@ func (s *Search) project(ctx context.Context, refitted *refits) ([]scoring.Size,
 		if isShort {
 			copy(refitted.head(i), result[:refitted.headWidth])
 		}
-		if refitted.validates(i) {
+		if refitted.isValidationFold(i) {
 			sums = append(sums, result[refitted.headWidth:]...)
 		}
 	}

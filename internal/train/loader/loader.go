@@ -83,7 +83,7 @@ func (s *Source) newBuffer(rows int) engine.Input {
 func (s *Source) takesBytes() bool { return s.Features == nil && s.Transform.TakesBytes() }
 
 // loadsByShard reports whether a worker with the given number of rows loads one shard at a time.
-func (s *Source) byShard(rows int) bool {
+func (s *Source) loadsByShard(rows int) bool {
 	const floatBytes = 4
 	bufferBytes := int64(prefetch+1) * int64(rows) * int64(s.rowSize())
 	if !s.takesBytes() {
@@ -152,7 +152,7 @@ func (s *Source) announce(items []sampler.Item) (release func()) {
 }
 
 // loadFloats writes the images of any items, also those of other workers, to dst as floats.
-func (s *Source) load(ctx context.Context, dst []float32, items []sampler.Item) error {
+func (s *Source) loadFloats(ctx context.Context, dst []float32, items []sampler.Item) error {
 	defer s.announce(items)()
 	return s.fill(ctx, engine.Input{Floats: dst}, items)
 }
@@ -168,11 +168,11 @@ func (s *Source) loadInput(ctx context.Context, items []sampler.Item) (engine.In
 // reuses once the step is done.
 type batch struct {
 	step.Batch
-	src    *Source
-	ctx    context.Context // the loader's context, since the step passes none when it asks for images
-	own    []sampler.Item  // the items of the worker's rows
-	buffer engine.Input    // room for all of the worker's rows, or for one shard
-	first  int             // the worker's row with which buffer begins, or noRow
+	src         *Source
+	ctx         context.Context // the loader's context, since the step passes none when it asks for images
+	own         []sampler.Item  // the items of the worker's rows
+	buffer      engine.Input    // room for all of the worker's rows, or for one shard
+	bufferStart int             // the worker's row with which buffer begins, or noRow
 
 	loadedEnd int // the worker's rows before this one have been loaded at least once
 }
@@ -181,8 +181,8 @@ type batch struct {
 const noRow = -1
 
 // loadRows loads the worker's rows [lo, hi) into the buffer. Rows count from the worker's first row.
-func (b *batch) fill(lo, hi int) error {
-	b.first = noRow
+func (b *batch) loadRows(lo, hi int) error {
+	b.bufferStart = noRow
 	// Loader.work has announced the first reading. The gradient cache loads a shard again for its backward pass, and that second
 	// reading needs its own announcement.
 	if lo < b.loadedEnd {
@@ -192,23 +192,23 @@ func (b *batch) fill(lo, hi int) error {
 	if err := b.src.fill(b.ctx, b.buffer, b.own[lo:hi]); err != nil {
 		return fmt.Errorf("loading batch %d: %w", b.Step, err)
 	}
-	b.first = lo
+	b.bufferStart = lo
 	return nil
 }
 
 // images returns the worker's rows [lo, hi). The result shares the buffer's memory. If the batch was not loaded ahead
 // (b.Loaded), the rows must be one shard, which images loads over the previous one.
 func (b *batch) images(lo, hi int) (engine.Input, error) {
-	if !b.Loaded && lo != b.first {
-		if err := b.fill(lo, hi); err != nil {
+	if !b.Loaded && lo != b.bufferStart {
+		if err := b.loadRows(lo, hi); err != nil {
 			return engine.Input{}, err
 		}
 	}
-	return b.buffer.Slice(lo-b.first, hi-b.first, b.src.rowSize()), nil
+	return b.buffer.Slice(lo-b.bufferStart, hi-b.bufferStart, b.src.rowSize()), nil
 }
 
 // countReplaced counts the worker's images that are broken, and for which others have been loaded. It logs each broken image once.
-func (b *batch) replaced() (n int) {
+func (b *batch) countReplaced() (n int) {
 	if b.src.Features != nil {
 		return 0 // broken images were dealt with when the features were computed
 	}
@@ -233,7 +233,7 @@ type Loader struct {
 	byShard   bool              // the step loads the images, one shard at a time
 	pace      pace              // measures whether accelerators wait for images
 	lastTaken time.Time         // when the step took the last batch
-	next      *batch            // a batch that peek has already received from batches
+	peeked    *batch            // a batch that peek has already received from batches
 	batches   chan *batch       // the queue from work to the step
 	free      chan engine.Input // the buffers that no batch uses
 	done      chan struct{}     // closed when work has ended
@@ -241,7 +241,7 @@ type Loader struct {
 	cancel    context.CancelFunc
 
 	// endAnnouncements has the functions that end the announcements of batches, the oldest first. Only work uses it, until done is closed.
-	releases []func()
+	endAnnouncements []func()
 }
 
 // Start begins to load rows [lo, hi) of the batches first, first+1, … end-1. shardRows is the number of rows of one shard. Close must
@@ -249,7 +249,7 @@ type Loader struct {
 func Start(ctx context.Context, src *Source, lo, hi, shardRows int, first, end run.Step) *Loader {
 	ctx, cancel := context.WithCancel(ctx)
 	l := &Loader{
-		src: src, lo: lo, hi: hi, byShard: src.byShard(hi - lo),
+		src: src, lo: lo, hi: hi, byShard: src.loadsByShard(hi - lo),
 		batches: make(chan *batch, prefetch),
 		free:    make(chan engine.Input, prefetch+1),
 		done:    make(chan struct{}),
@@ -278,7 +278,7 @@ func (l *Loader) work(ctx context.Context, first, end run.Step) {
 		for ; unannounced < min(at+announceAhead, end); unannounced++ {
 			items := l.src.Sampler.Batch(unannounced)
 			announcedItems = append(announcedItems, items)
-			l.releases = append(l.releases, l.src.announce(items[l.lo:l.hi]))
+			l.endAnnouncements = append(l.endAnnouncements, l.src.announce(items[l.lo:l.hi]))
 		}
 		var buffer engine.Input
 		select {
@@ -289,13 +289,13 @@ func (l *Loader) work(ctx context.Context, first, end run.Step) {
 		// The announcement of the previous batch ends here, since its images have been read. This loop has loaded them or, by shard, the
 		// step has done so before it returned the only buffer.
 		if at > first {
-			l.releases[0]()
-			l.releases = l.releases[1:]
+			l.endAnnouncements[0]()
+			l.endAnnouncements = l.endAnnouncements[1:]
 		}
 		b := l.newBatch(ctx, at, announcedItems[0], buffer)
 		announcedItems = announcedItems[1:]
 		if !l.byShard {
-			l.err = b.fill(0, l.hi-l.lo)
+			l.err = b.loadRows(0, l.hi-l.lo)
 			if l.err != nil {
 				return
 			}
@@ -310,12 +310,12 @@ func (l *Loader) work(ctx context.Context, first, end run.Step) {
 
 // newBatch makes a batch whose images are still to be loaded.
 func (l *Loader) newBatch(ctx context.Context, at run.Step, items []sampler.Item, buffer engine.Input) *batch {
-	b := &batch{src: l.src, ctx: ctx, own: items[l.lo:l.hi], buffer: buffer, first: noRow}
+	b := &batch{src: l.src, ctx: ctx, own: items[l.lo:l.hi], buffer: buffer, bufferStart: noRow}
 	// The step gets the worker's rows from Images, and the images of any other items from Load or LoadInput. With Next it can look
 	// at the following batch, to upload it early.
 	b.Batch = step.Batch{
 		Step: at, Items: items, Labels: labelsOf(items), Loaded: !l.byShard,
-		Images: b.images, Load: l.src.load, LoadInput: l.src.loadInput, Replaced: b.replaced, Next: l.peek,
+		Images: b.images, Load: l.src.loadFloats, LoadInput: l.src.loadInput, Replaced: b.countReplaced, Next: l.peek,
 	}
 	return b
 }
@@ -331,24 +331,24 @@ func labelsOf(items []sampler.Item) []int32 {
 // peek returns the batch that Next will return if it has been loaded, and otherwise nil. It does not wait. No lock guards l.peeked, so
 // peek and Next must not run at the same time.
 func (l *Loader) peek() *step.Batch {
-	if l.next == nil && !l.byShard {
+	if l.peeked == nil && !l.byShard {
 		select {
-		case l.next = <-l.batches:
+		case l.peeked = <-l.batches:
 		default:
 		}
 	}
-	if l.next == nil {
+	if l.peeked == nil {
 		return nil
 	}
-	return &l.next.Batch
+	return &l.peeked.Batch
 }
 
 // Next returns the next batch, and a function that recycles its memory once the step is done. After the last batch,
 // it returns context.Canceled.
 func (l *Loader) Next(ctx context.Context) (b *step.Batch, recycle func(), err error) {
 	defer l.watchPace(time.Now()) // The argument is evaluated now, before the wait.
-	if taken := l.next; taken != nil {
-		l.next = nil
+	if taken := l.peeked; taken != nil {
+		l.peeked = nil
 		return &taken.Batch, func() { l.free <- taken.buffer }, nil
 	}
 	select {
@@ -384,7 +384,7 @@ func (l *Loader) watchPace(asked time.Time) {
 func (l *Loader) Close() {
 	l.cancel()
 	<-l.done
-	for _, release := range slices.Backward(l.releases) {
+	for _, release := range slices.Backward(l.endAnnouncements) {
 		release()
 	}
 }

@@ -54,7 +54,7 @@ func TestAcceleratorsGetBatchesAhead(t *testing.T) {
 	require.NoError(t, err)
 	require.Same(t, ahead, second)
 	require.Nil(t, second.Next())
-	require.True(t, src.byShard(PrefetchBytes/src.rowSize()), "too large to load ahead")
+	require.True(t, src.loadsByShard(PrefetchBytes/src.rowSize()), "too large to load ahead")
 }
 
 func TestASlowLoaderSaysHowManyCoresItNeeds(t *testing.T) {

@@ -38,14 +38,14 @@ func (t *frozenBackbone) computeAll(ctx context.Context, g *Group, split *datase
 	// Blocks are formed by the images' content hashes, so that a new image changes only one block of the cache.
 	if features.blocks == nil {
 		everyImage := slices.Concat(inOrder(len(split.Images))...) // 0, 1, 2 and so on
-		if features.hashes, err = hashesOf(ctx, split, everyImage, t.cfg.Threads); err != nil {
+		if features.hashes, err = readContentHashes(ctx, split, everyImage, t.cfg.Threads); err != nil {
 			return err
 		}
 		features.blocks = byContent(features.hashes)
 		features.done = make([]bool, len(features.blocks))
 	}
 	parts := g.Deal(len(features.blocks)) // a range of blocks for each rank, in proportion to its speed
-	computePart := t.compute
+	computePart := t.computeByBlock
 	// A head search can cache single images instead of blocks, if the engine gives an image the same bits in any batch.
 	if r := t.cfg.Recipe; r.Searches() && engine.Has(t.cfg.Engine.Name(), engine.BatchInvariant) {
 		computePart = t.computeByImage
@@ -58,7 +58,7 @@ func (t *frozenBackbone) computeAll(ctx context.Context, g *Group, split *datase
 	if err != nil {
 		return err
 	}
-	return features.allGather(ctx, g, parts, t.width())
+	return features.allGather(ctx, g, parts, t.featureWidth())
 }
 
 // allGather gives all ranks all rows, of width values each. parts has the blocks that each rank has computed.
@@ -98,7 +98,7 @@ func (f *featureRows) put(images []int, rows []float32) {
 
 // computeByBlock gets the features of the blocks p of a split. It computes only the blocks that are neither in memory nor in the cache
 // on disk.
-func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *dataset.Split, features *featureRows, p engine.Part) (err error) {
+func (t *frozenBackbone) computeByBlock(ctx context.Context, x extractor, split *dataset.Split, features *featureRows, p engine.Part) (err error) {
 	// Features makes the embedder return the backbone's features, and not embeddings.
 	// Frozen computes as a training step with frozen batch norm does, which can round differently from an evaluation. It is set for
 	// all images but the test split. The replica is opened only when the first block must be computed.
@@ -110,7 +110,7 @@ func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *datase
 		// This frees the gradient sums that openReplica has allocated for a training replica.
 		x.blocks.Sums, x.blocks.Exact = nil, nil
 	}()
-	store := t.store(x, e.Frozen) // A nil store finds nothing and saves nothing.
+	store := t.openBlockCache(x, e.Frozen) // A nil store finds nothing and saves nothing.
 	countDone := progress.BeginShare(ctx, "images with cached features", features.countImages(p))
 	for b := p.Lo; b < p.Hi; b++ {
 		if features.done[b] {
@@ -119,7 +119,7 @@ func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *datase
 		}
 		images := features.blocks[b]
 		rows := make([]float32, len(images)*e.Width())
-		hashes := features.hashesOf(images)
+		hashes := features.recordedHashes(images)
 		if !store.Load(rows, hashes) {
 			if e.Replica == nil {
 				t.cfg.Log.Info("computing the features of images", "blocks", p.Len())
@@ -135,7 +135,7 @@ func (t *frozenBackbone) compute(ctx context.Context, x extractor, split *datase
 				features.blocks = nil
 				return err
 			}
-			if err := save(store, rows, split, images, hashes); err != nil {
+			if err := saveUnlessBroken(store, rows, split, images, hashes); err != nil {
 				t.cfg.Log.Warn("features cannot be cached for other runs", "error", err)
 				store = nil // The remaining blocks do without the cache.
 			}
@@ -175,7 +175,7 @@ func (t *frozenBackbone) computeByImage(ctx context.Context, x extractor, split 
 			if err := e.EmbedImages(ctx, rows, split, images); err != nil {
 				return err
 			}
-			if err := checkUnchanged(ctx, split, images, features.hashesOf(images)); err != nil {
+			if err := checkUnchanged(ctx, split, images, features.recordedHashes(images)); err != nil {
 				changed.Store(true)
 				return err
 			}
@@ -224,7 +224,7 @@ func (f *featureRows) imagesOf(blocks []int) (images []int) {
 }
 
 // recordedHashes returns the hashes that some images had when the blocks were formed.
-func (f *featureRows) hashesOf(images []int) []string {
+func (f *featureRows) recordedHashes(images []int) []string {
 	hashes := make([]string, len(images))
 	for at, i := range images {
 		hashes[at] = f.hashes[i]
@@ -245,7 +245,7 @@ func (t *frozenBackbone) openReplica(x extractor, frozen bool) (engine.Replica, 
 
 // checkUnchanged returns an error if the content of any of the images no longer matches its hash.
 func checkUnchanged(ctx context.Context, split *dataset.Split, images []int, hashes []string) error {
-	now, err := hashesOf(progress.With(ctx, nil), split, images, 1) // It shows no progress, and uses one thread.
+	now, err := readContentHashes(progress.With(ctx, nil), split, images, 1) // It shows no progress, and uses one thread.
 	for at := 0; at < len(images) && err == nil; at++ {
 		if now[at] != hashes[at] {
 			err = &dataset.FileError{File: split.File(images[at]), Err: errors.New("it has changed since training began")}
@@ -256,7 +256,7 @@ func checkUnchanged(ctx context.Context, split *dataset.Split, images []int, has
 
 // saveUnlessBroken caches the features of a block, unless one of its images is broken and was replaced. The features are then not those
 // of the content that its hash identifies.
-func save(store *featurecache.Store, rows []float32, split *dataset.Split, images []int, hashes []string) error {
+func saveUnlessBroken(store *featurecache.Store, rows []float32, split *dataset.Split, images []int, hashes []string) error {
 	if slices.ContainsFunc(images, func(i int) bool { return split.Replaced(i) != nil }) {
 		return nil
 	}
@@ -264,7 +264,7 @@ func save(store *featurecache.Store, rows []float32, split *dataset.Split, image
 }
 
 // readContentHashes returns the content hashes that some images of a split have now.
-func hashesOf(ctx context.Context, split *dataset.Split, images []int, threads int) ([]string, error) {
+func readContentHashes(ctx context.Context, split *dataset.Split, images []int, threads int) ([]string, error) {
 	hashes := make([]string, len(images))
 	hashed := progress.Begin(ctx, "images hashed", len(images))
 	// The window starts to read the images just ahead of those that Reach has announced.
@@ -282,7 +282,7 @@ func hashesOf(ctx context.Context, split *dataset.Split, images []int, threads i
 }
 
 // openBlockCache opens the cache of blocks for the extractor's network. It returns nil if there is no cache folder.
-func (t *frozenBackbone) store(x extractor, frozen bool) *featurecache.Store {
+func (t *frozenBackbone) openBlockCache(x extractor, frozen bool) *featurecache.Store {
 	if t.cfg.Cache.Folder == "" {
 		return nil
 	}

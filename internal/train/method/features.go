@@ -83,7 +83,7 @@ func (t *Training) GatherFeatures(ctx context.Context, g *Group) error {
 	if t.Plan != nil && (t.Plan.Guessed > 0 || t.Plan.Featured != nil) {
 		return t.backbone.gatherPool(ctx, g)
 	}
-	if err := t.backbone.prepare(ctx, g, t.Data.Test); err != nil {
+	if err := t.backbone.gatherSelection(ctx, g, t.Data.Test); err != nil {
 		return err
 	}
 	t.backbone.selectRows(t.Data.Train, replaceBroken)
@@ -119,7 +119,7 @@ func (t *Training) GatherFeaturesOf(ctx context.Context, g *Group, split *datase
 	if t.backbone == nil {
 		return nil
 	}
-	return t.backbone.prepare(ctx, g, split)
+	return t.backbone.gatherSelection(ctx, g, split)
 }
 
 // Extractor is the network that computes the cached features, with inner blocks if the run may use them.
@@ -129,7 +129,7 @@ func (t *Training) Extractor() *model.Network { return t.backbone.extractorNetwo
 func (t *Training) PoolFeatures() []float32 { return t.backbone.bySplit[t.backbone.pool].rows }
 
 // gatherSelection gives all workers the features of a split that is to be embedded. They are copied from those of the pool.
-func (fb *frozenBackbone) prepare(ctx context.Context, g *Group, split *dataset.Split) error {
+func (fb *frozenBackbone) gatherSelection(ctx context.Context, g *Group, split *dataset.Split) error {
 	if err := fb.gather(ctx, g, fb.pool); err != nil {
 		return fmt.Errorf("features: %w", err)
 	}
@@ -156,7 +156,7 @@ func (fb *frozenBackbone) selectRows(split *dataset.Split, broken brokenRows) {
 func (fb *frozenBackbone) fromPool(split *dataset.Split, broken brokenRows) (rows []float32) {
 	// A row of the pool may have inner blocks after the plain network's features, so stride can exceed width.
 	width, pool := fb.network.Features.Size(), fb.bySplit[fb.pool].rows
-	stride := fb.width()             // This is the length of a row of the pool.
+	stride := fb.featureWidth()      // This is the length of a row of the pool.
 	intactRow := map[int][]float32{} // features of an intact image of each class
 	for i, im := range split.Images {
 		// Place is the image's index in the pool. A broken image has a row of zeros there.
@@ -179,7 +179,7 @@ func (fb *frozenBackbone) fromPool(split *dataset.Split, broken brokenRows) (row
 // gather gives all workers the features of all images of a split. If one worker has them, it broadcasts them to the workers that have
 // joined since. Otherwise each worker computes a part.
 func (fb *frozenBackbone) gather(ctx context.Context, g *Group, split *dataset.Split) error {
-	width, features := fb.width(), fb.bySplit[split]
+	width, features := fb.featureWidth(), fb.bySplit[split]
 	if features == nil {
 		features = &featureRows{rows: make([]float32, len(split.Images)*width)}
 		fb.bySplit[split] = features

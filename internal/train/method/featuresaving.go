@@ -22,7 +22,7 @@ func (t *frozenBackbone) resumeExtraction(ctx context.Context, g *Group, x extra
 	}
 	sizes := make([]int, len(features.blocks)) // floats of each block
 	for b, images := range features.blocks {
-		sizes[b] = len(images) * t.width()
+		sizes[b] = len(images) * t.featureWidth()
 	}
 	// The key and the images' hashes make sure that only features of the same network and images are loaded.
 	frozenStatistics := split != t.cfg.Data.Test

@@ -106,7 +106,7 @@ func (t *frozenBackbone) extractorNetwork() *model.Network {
 }
 
 // featureWidth is the number of features that are computed for an image.
-func (t *frozenBackbone) width() int { return t.extractorNetwork().Features.Size() }
+func (t *frozenBackbone) featureWidth() int { return t.extractorNetwork().Features.Size() }
 
 // ChoseInnerBlocks reports whether the recipe leaves inner blocks to the head search, and the search has chosen them.
 func (t *Training) ChoseInnerBlocks() bool { return t.backbone != nil && t.backbone.inner.isChosen() }

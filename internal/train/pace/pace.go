@@ -77,11 +77,11 @@ func secondRun(work func() error) (seconds float64, err error) {
 // forward pass.
 func (x *prober) timeTraining(forwardSeconds float64) (perImage, perShard float64, err error) {
 	fewRows := max(2, x.Rows/8) // live batch norm needs two rows
-	fewSeconds, err := secondRun(func() error { return x.train(fewRows) })
+	fewSeconds, err := secondRun(func() error { return x.trainShard(fewRows) })
 	if x.Rows <= fewRows || err != nil { // One point gives no line, so all time counts for the images.
 		return fewSeconds / float64(fewRows), 0, err
 	}
-	allSeconds, err := secondRun(func() error { return x.train(x.Rows) })
+	allSeconds, err := secondRun(func() error { return x.trainShard(x.Rows) })
 	perImage = max(forwardSeconds, (allSeconds-fewSeconds)/float64(x.Rows-fewRows))
 	perShard = max(0, allSeconds-perImage*float64(x.Rows))
 	return perImage, perShard, err
@@ -100,7 +100,7 @@ func (p Probe) open() (*prober, error) {
 	config := engine.Config{Network: p.Network, Blocks: x.blocks, Threads: p.Threads}
 	var err error
 	if p.Mode != engine.Eval {
-		if config.Training, err = x.training(); err != nil {
+		if config.Training, err = x.newTraining(); err != nil {
 			return nil, err
 		}
 	}
@@ -122,7 +122,7 @@ func withUniformInit(n *model.Network) *model.Network {
 
 // newTraining returns the engine's settings for training, and gives the blocks an optimizer and sums. An engine requires a loss, but
 // it is never evaluated, so any will do.
-func (x *prober) training() (*engine.Training, error) {
+func (x *prober) newTraining() (*engine.Training, error) {
 	form, err := metrix.NewForm("supcon", nil)
 	if err != nil {
 		return nil, err
@@ -164,7 +164,7 @@ func (x *prober) embed() error {
 }
 
 // trainShard begins a step in which this worker owns all shards, and runs the forward and backward pass of the first.
-func (x *prober) train(rows int) error {
+func (x *prober) trainShard(rows int) error {
 	if err := x.replica.Begin(x.Shards); err != nil {
 		return err
 	}

@@ -29,10 +29,10 @@ type allNegatives struct {
 	// Pooling is the global pooling with which the head begins. It packs and mixes feature maps, and is nil if the head has none
 	// that it supports.
 	*mixpool.Pooling
-	lo     int             // the first row of the batch that can be a partner of own rows
-	packed []float32       // the packed feature maps of the rows from firstPartner on
-	sums   []int64         // the gradient with respect to packed, as exact sums
-	chunks []mixpool.Mixes // for each device, a buffer for the pooled mixes of one chunk
+	firstPartner int             // the first row of the batch that can be a partner of own rows
+	packed       []float32       // the packed feature maps of the rows from firstPartner on
+	packedGrads  []int64         // the gradient with respect to packed, as exact sums
+	chunks       []mixpool.Mixes // for each device, a buffer for the pooled mixes of one chunk
 }
 
 // pairAll lists the pairs of each row with all its negatives. A row with fewer than m.k negatives is padded with pairs of the row with
@@ -70,17 +70,17 @@ func (m *mixing) pairAll(context.Context) error {
 // gatherPacked packs own feature maps, which the forward pass has left in stores.own, and gathers the other workers' maps if these
 // are partners.
 func (m *mixing) gatherPacked(ctx context.Context) error {
-	all, place := &m.all, m.place
+	all, place := &m.allNegativeBuffers, m.place
 	if all.Pooling == nil {
 		return errors.New("feature mixup with all negatives needs a head that begins with average or max pooling, or with the class token; set mix.hardest to 1 or more")
 	}
 	rows, packedWidth := len(m.batch.Labels), all.Width()
 	if m.cfg.Mix.WithinShards {
-		all.lo, rows = place.lo, place.hi-place.lo
+		all.firstPartner, rows = place.lo, place.hi-place.lo
 	}
 	all.packed = resized(all.packed, rows*packedWidth)
 	all.chunks = resized(all.chunks, engine.Devices(m.replica))
-	ownPacked := all.packed[(place.lo-all.lo)*packedWidth : (place.hi-all.lo)*packedWidth]
+	ownPacked := all.packed[(place.lo-all.firstPartner)*packedWidth : (place.hi-all.firstPartner)*packedWidth]
 	features := make([]float32, m.width()) // one feature map before it is packed
 	for i := range place.hi - place.lo {
 		if err := m.stores.own.Get(features, i); err != nil {
@@ -99,13 +99,13 @@ func (m *mixing) gatherPacked(ctx context.Context) error {
 // eachChunk runs the forward pass of the mixes of own shard i, and calls do for each chunk. do gets the index of the chunk's first
 // mix among those of the batch, its pooled mixes and its tape. Both are valid only until do returns.
 func (m *mixing) eachChunk(ctx context.Context, i int, do func(v int, pooled *mixpool.Mixes, tape engine.Tape) error) error {
-	all := &m.all
+	all := &m.allNegativeBuffers
 	pooled := &all.chunks[i%len(all.chunks)] // Shards that run at the same time are on different devices.
 	v, mixCount := m.shardMixes(i)
 	// The pairs index all.packed, which begins at the row all.firstPartner.
 	pairs := make(metrix.Operator, mixCount)
 	for at := range pairs {
-		pairs[at] = metrix.Pair{I: m.first[v+at] - int32(all.lo), J: m.second[v+at] - int32(all.lo), Lambda: m.lambda[v+at]}
+		pairs[at] = metrix.Pair{I: m.first[v+at] - int32(all.firstPartner), J: m.second[v+at] - int32(all.firstPartner), Lambda: m.lambda[v+at]}
 	}
 	// The chunks are of nearly equal size.
 	chunkCount := (mixCount + chunkMixes - 1) / chunkMixes
@@ -142,11 +142,11 @@ func (m *mixing) embedAll(ctx context.Context) error {
 // backwardHeadsOfAll propagates gradients through the heads of own shards, mixed and clean. Unless only the head is trained, it leaves
 // the gradients with respect to own feature maps in stores.mapGrads (from clean rows) and all.packedGrads (from mixes).
 func (m *mixing) backwardHeadsOfAll(ctx context.Context) error {
-	all, place := &m.all, m.place
+	all, place := &m.allNegativeBuffers, m.place
 	if !m.headOnly {
-		all.sums = resized(all.sums, len(all.packed))
-		inBlocks(m.cfg.Threads, all.sums, func(block []int64) { clear(block) }) // This clears them on several threads.
-		m.stores.mapGrads.Reset(m.width(), place.hi-place.lo)                   // The store gets room for the feature maps of all own rows.
+		all.packedGrads = resized(all.packedGrads, len(all.packed))
+		inBlocks(m.cfg.Threads, all.packedGrads, func(block []int64) { clear(block) }) // This clears them on several threads.
+		m.stores.mapGrads.Reset(m.width(), place.hi-place.lo)                          // The store gets room for the feature maps of all own rows.
 	}
 	if err := m.eachShard(ctx, func(i int) error { return m.backwardHeadOfAll(ctx, i) }); err != nil {
 		return err
@@ -156,7 +156,7 @@ func (m *mixing) backwardHeadsOfAll(ctx context.Context) error {
 		return nil
 	}
 	// Other workers have mixed own feature maps too. Each worker receives the sum over all workers for its own rows.
-	return place.Ring.ReduceScatterInt64(ctx, m.batch.Step, "feature gradients", all.sums, place.batchParts(all.Width()))
+	return place.Ring.ReduceScatterInt64(ctx, m.batch.Step, "feature gradients", all.packedGrads, place.batchParts(all.Width()))
 }
 
 // backwardHeadOfAll propagates the gradients of own shard i through the head: those of its mixes, chunk by chunk, and then those of
@@ -173,7 +173,7 @@ func (m *mixing) backwardHeadOfAll(ctx context.Context, i int) error {
 		// at most two mixes for each row of the batch, which bounds its sum.
 		m.loading.Lock()
 		defer m.loading.Unlock()
-		return m.all.MixBackward(m.all.sums, pooled, dInput, 2*len(m.batch.Labels), m.cfg.Threads)
+		return m.allNegativeBuffers.MixBackward(m.allNegativeBuffers.packedGrads, pooled, dInput, 2*len(m.batch.Labels), m.cfg.Threads)
 	}
 	if err := m.eachChunk(ctx, i, backwardChunk); err != nil {
 		return err
@@ -190,19 +190,19 @@ func (m *mixing) backwardHeadOfAll(ctx context.Context, i int) error {
 	if err != nil || m.headOnly {
 		return err
 	}
-	return m.put(&m.stores.mapGrads, i*m.place.shardRows, dInput)
+	return m.putLocked(&m.stores.mapGrads, i*m.place.shardRows, dInput)
 }
 
 // mapGradientOfAll is the gradient with respect to the feature maps of own shard i: that of its clean rows, plus that of the
 // mixes, unpacked from all.packedGrads.
 func (m *mixing) mapGradientOfAll(i int) (engine.Input, error) {
-	all, n, width := &m.all, m.place.shardRows, m.width()
+	all, n, width := &m.allNegativeBuffers, m.place.shardRows, m.width()
 	out := make([]float32, n*width)
 	if err := m.stores.mapGrads.Get(out, i*n); err != nil {
 		return engine.Input{}, err
 	}
 	firstRow := m.place.lo + i*n // of the shard, in the batch
-	sums := all.sums[(firstRow-all.lo)*all.Width():]
+	sums := all.packedGrads[(firstRow-all.firstPartner)*all.Width():]
 	// PackBackward adds to out.
 	parallel.For(m.cfg.Threads, n, func(_, row int) { all.PackBackward(out[row*width:][:width], sums[row*all.Width():]) })
 	return engine.Input{Floats: out}, nil

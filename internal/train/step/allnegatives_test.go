@@ -220,7 +220,7 @@ func TestAFusedStepDivergesLater(t *testing.T) {
 func TestClassRows(t *testing.T) {
 	for want, all := range map[int][][]int32{2: {{7, 7, 1, 1}}, 0: {{7, 7, 1}, {7, 1, 7, 1}, {7, 1, 1, 1}, {1, 1, -1, -1}}} {
 		for _, labels := range all {
-			require.Equal(t, want, classRows(labels), "%v", labels)
+			require.Equal(t, want, rowsPerClass(labels), "%v", labels)
 		}
 	}
 }

@@ -84,7 +84,7 @@ func (s *step) backwardShard(i int, ready func(lo, hi int)) error {
 		stages = engine.HeadOnly
 	}
 	if s.mixed != nil {
-		if _, err := s.mixed.backward(i, engine.Backward{Stages: stages}); err != nil {
+		if _, err := s.mixed.backwardMixes(i, engine.Backward{Stages: stages}); err != nil {
 			return err
 		}
 	}
@@ -100,7 +100,7 @@ func (s *step) backwardShard(i int, ready func(lo, hi int)) error {
 // backwardMixes propagates the gradient with respect to own shard i's mixed embeddings. With the gradient cache, it first
 // repeats their forward pass. If opt asks for the head only, dMaps is the gradient with respect to the mixed feature maps, and is valid
 // until the next backward pass.
-func (m *mixing) backward(i int, opt engine.Backward) (dMaps []float32, err error) {
+func (m *mixing) backwardMixes(i int, opt engine.Backward) (dMaps []float32, err error) {
 	tape := m.tapes[i]
 	if m.cache {
 		const repeat = true
@@ -138,19 +138,19 @@ func (m *mixing) backwardHead(i int) error {
 	if err != nil {
 		return err
 	}
-	if err := m.put(&m.stores.mapGrads, i*m.place.shardRows, dClean); err != nil {
+	if err := m.putLocked(&m.stores.mapGrads, i*m.place.shardRows, dClean); err != nil {
 		return err
 	}
 	// This is the shard's last pass through the head, so it is Whole for the head's gradients.
-	dMixed, err := m.backward(i, engine.Backward{Stages: engine.HeadOnly, Whole: true})
+	dMixed, err := m.backwardMixes(i, engine.Backward{Stages: engine.HeadOnly, Whole: true})
 	if err != nil {
 		return err
 	}
-	return m.put(&m.stores.mixGrads, i*m.place.shardRows*m.k, dMixed)
+	return m.putLocked(&m.stores.mixGrads, i*m.place.shardRows*m.k, dMixed)
 }
 
 // putLocked stores rows of a shard, from the row index at on, under a lock, since other shards may be storing theirs.
-func (m *mixing) put(to *rowstore.Store, at int, rows []float32) error {
+func (m *mixing) putLocked(to *rowstore.Store, at int, rows []float32) error {
 	m.loading.Lock()
 	defer m.loading.Unlock()
 	return to.Put(at, rows)
@@ -244,5 +244,5 @@ func (s *step) tapeOf(i int) (engine.Tape, error) {
 // shardGrads is the gradient with respect to the embeddings of own shard i.
 func (s *step) shardGrads(i int) []float32 {
 	n := s.place.shardRows * s.dim
-	return s.grads[i*n:][:n]
+	return s.ownRowGrads[i*n:][:n]
 }

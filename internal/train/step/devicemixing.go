@@ -42,7 +42,7 @@ func (m *mixing) shareRows(ctx context.Context) error {
 	}
 	// Other workers' images are loaded again from the dataset, unless the recipe has them fetched. Feature maps are always sent.
 	if m.mixes(metrix.LevelInput) && !m.fetchesImages() {
-		return m.pool.complete(needs, func(ids []int32) (engine.Input, error) { return m.loadImages(ctx, ids) })
+		return m.pool.addCopies(needs, func(ids []int32) (engine.Input, error) { return m.loadImages(ctx, ids) })
 	}
 	// ex says which rows go from which rank to which. received has the ids of those that arrive here, in ascending order.
 	ex := m.partnerExchange()
@@ -50,7 +50,7 @@ func (m *mixing) shareRows(ctx context.Context) error {
 	if err := m.exchangeFromPool(ctx, ex, len(received)); err != nil {
 		return err
 	}
-	return m.pool.complete(needs, m.incomingRows(received))
+	return m.pool.addCopies(needs, m.incomingRows(received))
 }
 
 // loadImages loads the images of other workers' rows.
@@ -104,7 +104,7 @@ func (m *mixing) combine(i int, base engine.DeviceRows, terms [][]engine.Term) (
 	device := i % len(m.pool.rows)
 	for _, row := range terms {
 		for j := range row {
-			row[j].Row = m.pool.find(device, row[j].Row)
+			row[j].Row = m.pool.indexOnDevice(device, row[j].Row)
 		}
 	}
 	// If feature maps travel as bfloat16, local ones are rounded too, so that the result does not depend on who owns a row.
@@ -145,7 +145,7 @@ func (m *mixing) backwardHeadsOnDevice(ctx context.Context) error {
 			return err
 		}
 		// This is the pass over the mixes. It is the head's last one for the shard, which Whole says.
-		_, err = m.backward(i, engine.Backward{Stages: engine.HeadOnly, Whole: true, DeviceMaps: &mixGrads[i]})
+		_, err = m.backwardMixes(i, engine.Backward{Stages: engine.HeadOnly, Whole: true, DeviceMaps: &mixGrads[i]})
 		return err
 	}
 	if err := m.eachShard(ctx, backwardHead); err != nil {
@@ -168,7 +168,7 @@ func (m *mixing) backwardHeadsOnDevice(ctx context.Context) error {
 			needs[device] = append(needs[device], int32(v))
 		}
 	}
-	return m.pool.complete(needs, m.incomingRows(m.returned))
+	return m.pool.addCopies(needs, m.incomingRows(m.returned))
 }
 
 // mapGradientOnDevice is mapGradient on accelerators. It returns the gradient of the feature maps of own shard i: that of its clean

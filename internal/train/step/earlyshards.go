@@ -27,7 +27,9 @@ func (s *step) earlyShards() int {
 
 // hasIndependentShards reports whether the replica can finish a shard before the next, as long as no images or feature maps are mixed.
 // That needs a replica that can evaluate the loss between a shard's two passes (interleaves), and a loss that keeps the shards apart.
-func (t *Trainer) hasIndependentShards() bool { return t.interleaves && t.setup(0).IndependentShards() }
+func (t *Trainer) hasIndependentShards() bool {
+	return t.interleaves && t.mixpoolSetup(0).IndependentShards()
+}
 
 // fillRows sets all embeddings of the batch to a unit vector, because the loss demands unit length even of rows that it does not use.
 // It is called before the first shard is embedded, and the forward passes then overwrite these placeholders.
@@ -55,9 +57,9 @@ func (s *step) finishEarly(ctx context.Context, shards []int) error {
 	// turn's shards as floats.
 	shardValues := s.place.shardRows * s.dim
 	ownStart := s.place.lo * s.dim
-	s.grads = resized(s.grads, s.place.Own.Count*shardValues)
+	s.ownRowGrads = resized(s.ownRowGrads, s.place.Own.Count*shardValues)
 	for _, i := range shards {
-		exact.Float32(s.shardGrads(i), s.exact[ownStart+i*shardValues:][:shardValues])
+		exact.Float32(s.shardGrads(i), s.exactRowGrads[ownStart+i*shardValues:][:shardValues])
 	}
 	s.cfg.Phase("loss")
 	defer s.cfg.Phase("backward")

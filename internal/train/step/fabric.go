@@ -130,7 +130,7 @@ func (s *step) gradientOverFabric(ctx context.Context) (out Outcome, err error) 
 // sumOverFabric starts the sums of each range of gradients that the backward pass announces to the overlap (overlap.go).
 // It runs beside that pass, until the channel of announcements is closed.
 func (o *overlap) sumOverFabric() error {
-	for part := range o.ready {
+	for part := range o.announcements {
 		if err := o.fabric.Start(part.Lo); err != nil {
 			return err
 		}

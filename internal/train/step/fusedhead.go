@@ -24,7 +24,7 @@ import (
 // which it exchanges rows with the other workers. A step (s) is one call of Trainer.Step, and embeds its Trainer.
 
 // mixpoolSetup describes the run to package mixpool, which decides where mixup runs. A batch has classSize rows of each class.
-func (t *Trainer) setup(classSize int) mixpool.Setup {
+func (t *Trainer) mixpoolSetup(classSize int) mixpool.Setup {
 	c := &t.cfg
 	// The loss divides its anchors into lossShards ranges. That number is the same for any shard, so shard 0 is asked.
 	_, lossShards, _ := t.settings.LossShard(0)
@@ -48,13 +48,13 @@ func (t *Trainer) canFuseMixup(classSize int, spread bool) bool {
 		return false
 	}
 	_, deviceFuses := t.devices[0].(mixpool.Device)
-	setup := t.setup(classSize)
+	setup := t.mixpoolSetup(classSize)
 	setup.Spread = spread
 	return deviceFuses && mixpool.Place(setup).Fused
 }
 
 // partnersPerRow is the number of rows that a row can be mixed with.
-func (t *Trainer) partners() int {
+func (t *Trainer) partnersPerRow() int {
 	if t.cfg.Mix.WithinShards {
 		return t.cfg.Rows / t.cfg.Shards
 	}
@@ -62,7 +62,7 @@ func (t *Trainer) partners() int {
 }
 
 // rowsPerClass returns k if the labels are different classes of k consecutive rows each, and otherwise 0.
-func classRows(labels []int32) int {
+func rowsPerClass(labels []int32) int {
 	classes := slices.Compact(slices.Clone(labels)) // one label for each run of equal labels
 	k := len(labels) / len(classes)
 	for i, label := range labels {
@@ -83,14 +83,14 @@ func classRows(labels []int32) int {
 // spread says that the rows of some class are not adjacent.
 func (b *Batch) classLayout() (rows int, spread bool) {
 	order := classorder.Of(b.Labels) // groups the rows by class; nil if they are grouped already
-	return classRows(classorder.Apply(order, b.Labels)), order != nil
+	return rowsPerClass(classorder.Apply(order, b.Labels)), order != nil
 }
 
 // fusesMixup reports whether the accelerators fuse this step, which mixes with all negatives.
 func (s *step) fusesMixup() bool {
 	classSize, spread := s.batch.classLayout()
 	// Fusing needs classes of equal size, a negative among each row's partners, and shards whose size is a multiple of a class's.
-	return s.canFuseMixup(classSize, spread) && classSize > 0 && classSize < s.partners() && s.place.shardRows%classSize == 0
+	return s.canFuseMixup(classSize, spread) && classSize > 0 && classSize < s.partnersPerRow() && s.place.shardRows%classSize == 0
 }
 
 // fusesLoss reports whether the accelerators fuse this step, which mixes no images or feature maps. They must have

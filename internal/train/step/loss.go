@@ -12,7 +12,7 @@ import (
 // This file builds the loss that a Trainer gives its engine: a weighted sum of supervised losses, which semi-supervised training
 // wraps in a semiSupervised.
 
-// newLoss sets t.sum to the weighted sum of the first loss (Config.Loss) and the further terms, and returns it for the engine.
+// newLoss sets t.lossSum to the weighted sum of the first loss (Config.Loss) and the further terms, and returns it for the engine.
 // If the sum is a single loss of weight 1, it returns that engine.Supervised instead, which any engine can recognise.
 func (t *Trainer) newLoss() (engine.Loss, error) {
 	cfg := &t.cfg
@@ -23,7 +23,7 @@ func (t *Trainer) newLoss() (engine.Loss, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.sum = &engine.LossSum{First: engine.Supervised{Loss: first}, Weight: cmp.Or(cfg.LossWeight, 1)}
+	t.lossSum = &engine.LossSum{First: engine.Supervised{Loss: first}, Weight: cmp.Or(cfg.LossWeight, 1)}
 	for _, term := range cfg.Terms {
 		if term.Form.UsesProxies() {
 			return nil, fmt.Errorf("the loss %s has proxies, which only the first loss of a sum can have", term.Form.Name)
@@ -32,14 +32,14 @@ func (t *Trainer) newLoss() (engine.Loss, error) {
 		if err != nil {
 			return nil, err
 		}
-		t.sum.Terms = append(t.sum.Terms, engine.LossTerm{
+		t.lossSum.Terms = append(t.lossSum.Terms, engine.LossTerm{
 			Supervised: engine.Supervised{Loss: loss}, Weight: term.Weight, BatchOnly: term.BatchOnly, Waits: term.Waits,
 		})
 	}
-	if t.sum.Weight == 1 && len(t.sum.Terms) == 0 {
-		return t.sum.First, nil
+	if t.lossSum.Weight == 1 && len(t.lossSum.Terms) == 0 {
+		return t.lossSum.First, nil
 	}
-	return t.sum, nil
+	return t.lossSum, nil
 }
 
 // semiSupervised is the supervised loss of a batch's labelled rows, plus a triplet loss over all rows, whose triplets are mined with

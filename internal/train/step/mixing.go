@@ -195,7 +195,7 @@ func (m *mixing) mixOnHost(i int) (engine.Input, error) {
 	for at := range n {
 		v := firstMix + at
 		// row copies the image or the feature map of a row of the batch.
-		if err := errors.Join(sources.row(pair[:width], m.first[v]), sources.row(pair[width:], m.second[v])); err != nil {
+		if err := errors.Join(sources.readRow(pair[:width], m.first[v]), sources.readRow(pair[width:], m.second[v])); err != nil {
 			return engine.Input{}, err
 		}
 		m.round(pair)

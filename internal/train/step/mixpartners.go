@@ -20,21 +20,21 @@ import (
 // partners gives access to the images or feature maps that the mixes of the rows [lo, hi) need: those rows, and their partners
 // elsewhere. The range is all own rows, or one shard's.
 type partners struct {
-	lo, hi int
-	own    reader  // reads the rows [lo, hi), by their offset from lo
-	ids    []int32 // the other rows that are needed, ascending
-	others reader  // reads otherRows, by their index there
+	lo, hi    int
+	own       reader  // reads the rows [lo, hi), by their offset from lo
+	otherRows []int32 // the other rows that are needed, ascending
+	others    reader  // reads otherRows, by their index there
 }
 
 // reader fills dst with rows, beginning at the index at.
 type reader func(dst []float32, at int) error
 
 // readRow reads the image or feature map of a row of the batch, which must be in [lo, hi) or among otherRows.
-func (p *partners) row(dst []float32, row int32) error {
+func (p *partners) readRow(dst []float32, row int32) error {
 	if i := int(row); i >= p.lo && i < p.hi {
 		return p.own(dst, i-p.lo)
 	}
-	i, _ := slices.BinarySearch(p.ids, row)
+	i, _ := slices.BinarySearch(p.otherRows, row)
 	return p.others(dst, i)
 }
 
@@ -112,14 +112,14 @@ func (m *mixing) findPartners(ctx context.Context) (err error) {
 	// With the gradient cache, partners are loaded for one shard at a time, to save memory. Otherwise all are obtained now.
 	if fromDataset && m.cache {
 		shardRows := m.place.shardRows
-		m.partners = func(shard int) (partners, error) { return m.load(ctx, shard*shardRows, (shard+1)*shardRows) }
+		m.partners = func(shard int) (partners, error) { return m.loadPartners(ctx, shard*shardRows, (shard+1)*shardRows) }
 		return nil
 	}
 	var p partners
 	if fromDataset {
-		p, err = m.load(ctx, 0, m.place.hi-m.place.lo)
+		p, err = m.loadPartners(ctx, 0, m.place.hi-m.place.lo)
 	} else {
-		p, err = m.fetch(ctx)
+		p, err = m.fetchPartners(ctx)
 	}
 	m.partners = func(int) (partners, error) { return p, nil }
 	return err
@@ -127,27 +127,27 @@ func (m *mixing) findPartners(ctx context.Context) (err error) {
 
 // loadPartners loads from the dataset the images that are mixed with own rows [ownLo, ownHi), counted from this worker's first row. It
 // finds them by the batch's items, which every worker knows. They are augmented exactly as for their owners.
-func (m *mixing) load(ctx context.Context, ownLo, ownHi int) (partners, error) {
+func (m *mixing) loadPartners(ctx context.Context, ownLo, ownHi int) (partners, error) {
 	own, err := m.images(ownLo, ownHi)
 	if err != nil {
 		return partners{}, err
 	}
 	p := partners{lo: m.place.lo + ownLo, hi: m.place.lo + ownHi, own: m.imageReader(own)}
-	p.ids = m.partnerRows(p.lo, p.hi)
-	items := make([]sampler.Item, len(p.ids))
-	for i, row := range p.ids {
+	p.otherRows = m.partnerRows(p.lo, p.hi)
+	items := make([]sampler.Item, len(p.otherRows))
+	for i, row := range p.otherRows {
 		items[i] = m.batch.Items[row]
 	}
-	others := make([]float32, len(p.ids)*m.width())
+	others := make([]float32, len(p.otherRows)*m.width())
 	p.others = m.imageReader(engine.Input{Floats: others})
 	return p, m.batch.Load(ctx, others, items) // Load fills others, which p.others reads.
 }
 
 // fetchPartners exchanges feature maps or images with all other ranks. This worker receives the partners of its own rows, each once,
 // in m.stores.others, and sends those of its rows that others need.
-func (m *mixing) fetch(ctx context.Context) (partners, error) {
+func (m *mixing) fetchPartners(ctx context.Context) (partners, error) {
 	place := m.place
-	p := partners{lo: place.lo, hi: place.hi, own: m.stores.own.Get, ids: m.partnerRows(place.lo, place.hi), others: m.stores.others.Get}
+	p := partners{lo: place.lo, hi: place.hi, own: m.stores.own.Get, otherRows: m.partnerRows(place.lo, place.hi), others: m.stores.others.Get}
 	// Without the gradient cache, own images are still in the batch, and keepMixable has not stored them.
 	if m.mixes(metrix.LevelInput) && !m.cache {
 		own, err := m.batch.Images(0, place.hi-place.lo)
@@ -156,7 +156,7 @@ func (m *mixing) fetch(ctx context.Context) (partners, error) {
 		}
 		p.own = m.imageReader(own)
 	}
-	m.stores.others.Reset(m.width(), len(p.ids))
+	m.stores.others.Reset(m.width(), len(p.otherRows))
 	// The exchange reads the outgoing row r with p.own, at the index r - firstID. The incoming rows arrive in the order of the ranks,
 	// which is that of otherRows.
 	ex := m.partnerExchange()

@@ -21,18 +21,18 @@ import (
 // and headDone.
 type overlap struct {
 	*reduction
-	ready    chan engine.Part // ranges whose gradients the last shard has completed
-	buckets  []engine.Part    // in the order in which they are summed; empty with a fabric, and for a small network
-	missing  []int            // for each bucket, the number of its trained weights that have not been announced
-	headDone bool             // a range has been announced, so the backward pass is through the head
+	announcements chan engine.Part // ranges whose gradients the last shard has completed
+	buckets       []engine.Part    // in the order in which they are summed; empty with a fabric, and for a small network
+	unannounced   []int            // for each bucket, the number of its trained weights that have not been announced
+	headDone      bool             // a range has been announced, so the backward pass is through the head
 
 	figuresReady chan struct{}   // closed when the figures of the step are complete
 	summed       []chan struct{} // for each bucket, closed when it has the sums of all workers
 
-	cancel   context.CancelCauseFunc // ends the context of sum
-	computed chan struct{}           // closed when sum needs nothing more from the backward pass, so only communication is left
-	done     chan struct{}           // closed when sum has returned, and err has its result
-	err      error
+	cancel       context.CancelCauseFunc // ends the context of sum
+	backwardOver chan struct{}           // closed when sum needs nothing more from the backward pass, so only communication is left
+	done         chan struct{}           // closed when sum has returned, and err has its result
+	err          error
 }
 
 var errBackwardFailed = errors.New("the backward pass of this worker failed")
@@ -41,13 +41,13 @@ var errBackwardFailed = errors.New("the backward pass of this worker failed")
 func (r *reduction) startOverlap(ctx context.Context) *overlap {
 	o := &overlap{
 		// The channel has room for an announcement of every parameter tensor, so that announce never blocks.
-		reduction: r, ready: make(chan engine.Part, r.params), buckets: r.earlyBuckets(),
-		figuresReady: make(chan struct{}), computed: make(chan struct{}), done: make(chan struct{}),
+		reduction: r, announcements: make(chan engine.Part, r.params), buckets: r.earlyBuckets(),
+		figuresReady: make(chan struct{}), backwardOver: make(chan struct{}), done: make(chan struct{}),
 	}
 	for range o.buckets {
 		o.summed = append(o.summed, make(chan struct{}))
 	}
-	o.missing = make([]int, len(o.buckets))
+	o.unannounced = make([]int, len(o.buckets))
 	o.addMissing(r.blocks.Backbone, +1) // At first, all trained weights of the backbone are still to be announced.
 	ctx, o.cancel = context.WithCancelCause(ctx)
 	go func() {
@@ -58,13 +58,13 @@ func (r *reduction) startOverlap(ctx context.Context) *overlap {
 }
 
 // announce says that the gradients [lo, hi) are complete.
-func (o *overlap) announce(lo, hi int) { o.ready <- engine.Part{Lo: lo, Hi: hi} }
+func (o *overlap) announce(lo, hi int) { o.announcements <- engine.Part{Lo: lo, Hi: hi} }
 
 // finish waits until everything is summed. backwardErr is the error of the backward pass, or nil. Meanwhile it does the host's
 // work: w.readLoss completes the figures, w.prepare prepares the next step, and w.computed notes that the backward pass is over.
 // Each of these acts only at its first call.
 func (o *overlap) finish(backwardErr error, w hostWork) error {
-	close(o.ready) // The backward pass has returned, so no announcement follows.
+	close(o.announcements) // The backward pass has returned, so no announcement follows.
 	err := backwardErr
 	if err == nil {
 		err = o.doHostWork(w)
@@ -73,7 +73,7 @@ func (o *overlap) finish(backwardErr error, w hostWork) error {
 		o.cancel(errBackwardFailed)
 	}
 	// Even after a failure, the goroutine must have ended before the ring is used again.
-	<-o.computed
+	<-o.backwardOver
 	w.computed()
 	<-o.done
 	o.cancel(nil) // This only releases the context.
@@ -103,10 +103,10 @@ func (o *overlap) deliver(reportBackwardOver func()) error {
 	}
 	for i, part := range o.buckets[:len(o.buckets)-1] {
 		// If the backward pass ends before this bucket is summed, the rest of the wait is communication, so the pass is reported as over.
-		if !closedBy(o.summed[i], o.computed) {
+		if !isClosedBefore(o.summed[i], o.backwardOver) {
 			reportBackwardOver()
 		}
-		if !closedBy(o.summed[i], o.done) { // sum has failed, or the ring reports no buckets
+		if !isClosedBefore(o.summed[i], o.done) { // sum has failed, or the ring reports no buckets
 			return nil
 		}
 		if part.Lo >= o.blocks.Backbone.Hi { // the head, the proxies or the figures
@@ -121,7 +121,7 @@ func (o *overlap) deliver(reportBackwardOver func()) error {
 }
 
 // isClosedBefore waits until c or end is closed, and reports whether c is. If both are, the answer is yes.
-func closedBy(c, end <-chan struct{}) bool {
+func isClosedBefore(c, end <-chan struct{}) bool {
 	select {
 	case <-c:
 	case <-end:
@@ -136,7 +136,7 @@ func closedBy(c, end <-chan struct{}) bool {
 
 // sum sums every bucket over the workers as soon as it is complete.
 func (o *overlap) sum(ctx context.Context) error {
-	closeBackwardOver := sync.OnceFunc(func() { close(o.computed) })
+	closeBackwardOver := sync.OnceFunc(func() { close(o.backwardOver) })
 	defer closeBackwardOver()
 	// There are three ways: over the fabric, in a pipeline, or one bucket after the other. A pipeline needs a ring that takes a
 	// channel of buckets, and a replica whose Reduce may be called from within its own callback (NestsReduce).
@@ -207,8 +207,8 @@ func (o *overlap) await(ctx context.Context, i int) error {
 		}
 	}
 	// unannounced counts only the backbone. A bucket of the head or the proxies is complete with the first announcement.
-	for !o.headDone || o.missing[i] > 0 {
-		p, open := <-o.ready
+	for !o.headDone || o.unannounced[i] > 0 {
+		p, open := <-o.announcements
 		if !open {
 			return errBackwardFailed
 		}
@@ -227,7 +227,7 @@ func (o *overlap) addMissing(p engine.Part, sign int) {
 			continue
 		}
 		for i, bucket := range o.buckets {
-			o.missing[i] += sign * max(0, min(hi, bucket.Hi)-max(lo, bucket.Lo))
+			o.unannounced[i] += sign * max(0, min(hi, bucket.Hi)-max(lo, bucket.Lo))
 		}
 	}
 }

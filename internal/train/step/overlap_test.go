@@ -151,10 +151,10 @@ func TestABucketWaitsForItsLastWeight(t *testing.T) {
 	backbone := engine.Part{Hi: 10}
 	for lo, want := range map[int]error{0: nil, 1: errBackwardFailed} {
 		r := &reduction{blocks: &engine.Blocks{Layout: engine.Layout{Backbone: backbone}}, trained: []engine.Part{backbone}}
-		o := &overlap{reduction: r, ready: make(chan engine.Part, 1), buckets: []engine.Part{backbone}, missing: []int{0}}
+		o := &overlap{reduction: r, announcements: make(chan engine.Part, 1), buckets: []engine.Part{backbone}, unannounced: []int{0}}
 		o.addMissing(backbone, 1)
 		o.announce(lo, backbone.Hi)
-		close(o.ready)
+		close(o.announcements)
 		require.Equal(t, want, o.await(t.Context(), 0), "announced from weight %d", lo)
 	}
 }
@@ -180,7 +180,7 @@ func TestAFailedDeviceEndsThePipelineOfBuckets(t *testing.T) {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		defer cancel(nil)
 		r := &reduction{replica: stuckReduce{}, blocks: new(engine.Blocks)}
-		o := &overlap{reduction: r, buckets: []engine.Part{{Hi: 10}}, missing: []int{0}, headDone: true, cancel: cancel}
+		o := &overlap{reduction: r, buckets: []engine.Part{{Hi: 10}}, unannounced: []int{0}, headDone: true, cancel: cancel}
 		ring := new(waitingRing)
 		require.ErrorIs(t, o.sumInPipeline(ctx, ring, func() {}), errStuck)
 		require.Equal(t, errStuck, ring.cause, "the ring is free when the call returns")
@@ -213,7 +213,7 @@ func TestSumsAreDeliveredUnlessTheBackwardPassHasFailed(t *testing.T) {
 		}
 		o := &overlap{
 			reduction: r, buckets: []engine.Part{{Lo: bucketFloats, Hi: backbone.Hi}, {Hi: bucketFloats}}, summed: []chan struct{}{closed, closed},
-			ready: make(chan engine.Part), figuresReady: make(chan struct{}), computed: closed, done: closed, cancel: func(error) {},
+			announcements: make(chan engine.Part), figuresReady: make(chan struct{}), backwardOver: closed, done: closed, cancel: func(error) {},
 		}
 		require.Equal(t, failed, o.finish(failed, hostWork{readLoss: nothing, prepare: nothing, computed: func() {}}))
 		require.Equal(t, want, from)

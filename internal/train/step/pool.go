@@ -16,13 +16,13 @@ import (
 // It concatenates the arrays, and takes the rows with the indices, or all rows if indices is nil. eachDevice runs a function
 // concurrently for all devices that have own shards.
 type pool struct {
-	step      *step
-	shape     model.Shape         // shape of one row
-	first     int                 // id of the first own row
-	shardRows int                 // number of rows of each shard
-	rows      []engine.DeviceRows // the rows of each device
-	copies    []map[int32]int32   // for each device, the index of each row that it has copied from another device or worker
-	uploads   []engine.DeviceRows // other workers' rows, for each device; kept to the end, because a release waits for the upload
+	step       *step
+	shape      model.Shape         // shape of one row
+	firstOwnID int                 // id of the first own row
+	shardRows  int                 // number of rows of each shard
+	rows       []engine.DeviceRows // the rows of each device
+	copies     []map[int32]int32   // for each device, the index of each row that it has copied from another device or worker
+	uploads    []engine.DeviceRows // other workers' rows, for each device; kept to the end, because a release waits for the upload
 }
 
 // fill begins the pool anew with the rows of own shards, whose ids count from first. Shard i is on device i modulo the number of
@@ -31,7 +31,7 @@ func (p *pool) fill(s *step, shards []engine.DeviceRows, first, shardRows int, s
 	p.release()
 	devices := min(len(s.devices), len(shards))
 	*p = pool{
-		step: s, shape: shape, first: first, shardRows: shardRows,
+		step: s, shape: shape, firstOwnID: first, shardRows: shardRows,
 		rows:    make([]engine.DeviceRows, devices),
 		copies:  make([]map[int32]int32, devices),
 		uploads: make([]engine.DeviceRows, devices),
@@ -51,7 +51,7 @@ func (p *pool) release() { release(p.rows, p.uploads) }
 
 // home returns the device that owns a row, and the row's index there. For other workers' rows, the device is one past the last.
 func (p *pool) home(id int32) (device int, at int32) {
-	row, devices := int(id)-p.first, len(p.rows)
+	row, devices := int(id)-p.firstOwnID, len(p.rows)
 	// place.Own.Count is the number of this worker's shards.
 	if row < 0 || row >= p.shardRows*p.step.place.Own.Count {
 		return devices, 0
@@ -62,7 +62,7 @@ func (p *pool) home(id int32) (device int, at int32) {
 }
 
 // indexOnDevice returns the index of a row on device d, which must have the row or a copy of it.
-func (p *pool) find(d int, id int32) int32 {
+func (p *pool) indexOnDevice(d int, id int32) int32 {
 	if device, at := p.home(id); device == d {
 		return at
 	}
@@ -82,7 +82,7 @@ func (p *pool) byHome(ids []int32) [][]int32 {
 
 // copyRows returns a new array on device to with the rows ids, which device from must own. It is padded to n rows with copies of
 // that device's first row. The caller releases it.
-func (p *pool) gather(to, from int, ids []int32, n int) (engine.DeviceRows, error) {
+func (p *pool) copyRows(to, from int, ids []int32, n int) (engine.DeviceRows, error) {
 	at := make([]int32, n)
 	for i, id := range ids {
 		_, at[i] = p.home(id)
@@ -102,7 +102,7 @@ type foreignRows func(ids []int32) (engine.Input, error)
 
 // addCopies gives each device d the rows whose ids are in needs[d]. Rows of other devices are copied from there, and rows of other
 // workers come from foreign and are uploaded. It is called once after each fill.
-func (p *pool) complete(needs [][]int32, foreign foreignRows) error {
+func (p *pool) addCopies(needs [][]int32, foreign foreignRows) error {
 	devices := len(p.rows)
 	// sources[d][from] lists the rows that device d needs from the device from. Its last list has the rows of other workers.
 	sources := make([][][]int32, devices)
@@ -153,7 +153,7 @@ func (p *pool) extend(d int, sources [][]int32, longest int, foreign foreignRows
 		}
 		padded := paddedRows(longest)
 		reserve(ids, padded)
-		x, err := p.gather(d, from, ids, padded)
+		x, err := p.copyRows(d, from, ids, padded)
 		fromDevices = append(fromDevices, x)
 		if err != nil {
 			return nil, err
@@ -190,7 +190,7 @@ func (p *pool) download(ids []int32) (reader, error) {
 		}
 		// The rows are first collected in one array on their own device.
 		n := paddedRows(len(idsByDevice[d]))
-		collected, err := p.gather(d, d, idsByDevice[d], n)
+		collected, err := p.copyRows(d, d, idsByDevice[d], n)
 		if err != nil {
 			return err
 		}

@@ -41,7 +41,7 @@ func (t *Trainer) residenceFor(place *Place, b *Batch) residence {
 	}
 	r, known := t.residences[place.Own.Count]
 	if !known {
-		r = t.fit(place, b)
+		r = t.fitResidence(place, b)
 		t.residences[place.Own.Count] = r
 	}
 	return r
@@ -74,7 +74,7 @@ func (t *Trainer) memoryOf(place *Place, b *Batch) (run gpumemory.Run, limit int
 		Rows: place.shardRows, Shards: (place.Own.Count + len(t.devices) - 1) / len(t.devices),
 		Classes: len(byClass) / classRows, ClassRows: classRows, Unlabelled: len(b.Labels) - len(byClass), Remembered: t.cfg.Memory.Size,
 		GroupClasses: t.cfg.Loss.GroupClasses,
-		MixedImages:  t.hardest(metrix.LevelInput), MixedMaps: t.hardest(metrix.LevelFeature),
+		MixedImages:  t.hardestMixesPerRow(metrix.LevelInput), MixedMaps: t.hardestMixesPerRow(metrix.LevelFeature),
 		MixesAll: t.canFuseMixup(classRows, isSpread), WithinShards: t.cfg.Mix.WithinShards, Recompute: t.cfg.GradientCache,
 	}
 	return run, limit
@@ -82,7 +82,7 @@ func (t *Trainer) memoryOf(place *Place, b *Batch) (run gpumemory.Run, limit int
 
 // fitResidence finds the residence on accelerators. It estimates the memory of the run, and takes the fastest variant that fits. It may
 // also reserve memory on the devices. A limit of 0 says that the devices report none.
-func (t *Trainer) fit(place *Place, b *Batch) residence {
+func (t *Trainer) fitResidence(place *Place, b *Batch) residence {
 	run, limit := t.memoryOf(place, b)
 	variant, err := t.variantWithin(run, limit)
 	if err != nil {
@@ -133,7 +133,7 @@ func (t *Trainer) variantWithin(run gpumemory.Run, limit int64) (gpumemory.Run, 
 		slog.Warn("the run leaves little device memory for NCCL; if that runs out, start one worker for each GPU with --workers", event.GPUProblem.Attr(""))
 		return variant, nil
 	}
-	return variant, t.refuse(run)
+	return variant, t.refuseIfTooLarge(run)
 }
 
 // reserve allocates the activations of some shards on every device, and reports whether all have memory to spare. Each mix of
@@ -168,7 +168,7 @@ func (t *Trainer) countKeptShards(run gpumemory.Run) int {
 
 // refuseIfTooLarge returns an error for a run that would not fit even into empty devices. Any other run is tried: if other processes
 // leave it too little memory, only this worker fails. It is called only with a limit above 0, so the device is a memoryReporter.
-func (t *Trainer) refuse(run gpumemory.Run) error {
+func (t *Trainer) refuseIfTooLarge(run gpumemory.Run) error {
 	limit := t.devices[0].(memoryReporter).EmptyLimit()
 	run.NCCL = false // Room for NCCL is no reason to refuse a run.
 	variant, fits := run.Within(limit)
@@ -212,7 +212,7 @@ func (s *step) recomputes(i int) bool {
 
 // hardestMixesPerRow is how many of its hardest negatives each row is mixed with at a level of mixup, or 0 if no step mixes there.
 // With LevelRandom, each step draws its level.
-func (t *Trainer) hardest(level string) int {
+func (t *Trainer) hardestMixesPerRow(level string) int {
 	if c := t.cfg.Mix.MixConfig; c.Level == level || c.Level == metrix.LevelRandom {
 		return c.At(level).Hardest
 	}

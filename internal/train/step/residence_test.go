@@ -106,12 +106,12 @@ func TestTheResidenceFollowsTheMemoryOfTheDevices(t *testing.T) {
 		place := NewPlace(nil, 0, []run.Shards{{Count: test.shards}}, testShardRows)
 		b := batch(place, 0)
 		b.Loaded = test.loaded
-		require.Equal(t, test.want, tr.fit(place, b), name)
+		require.Equal(t, test.want, tr.fitResidence(place, b), name)
 
 		tr.devices[0] = sized{network: tr.cfg.Network, limit: 1}
-		require.ErrorContains(t, tr.fit(place, b).refusal, "would run out of memory", name)
+		require.ErrorContains(t, tr.fitResidence(place, b).refusal, "would run out of memory", name)
 
 		tr.devices[0] = sized{network: tr.cfg.Network, limit: 1, held: ample}
-		require.NoError(t, tr.fit(place, b).refusal, "%s: what other processes hold refuses no run", name)
+		require.NoError(t, tr.fitResidence(place, b).refusal, "%s: what other processes hold refuses no run", name)
 	}
 }

@@ -118,7 +118,7 @@ func (t *Trainer) newStep(place *Place, b *Batch) *step {
 	if t.cfg.Mix.WithinShards && s.mix.Level == metrix.LevelEmbed {
 		s.mix.Blocks = t.cfg.Shards // The loss mixes the embeddings itself, so it must know within which blocks of rows.
 	}
-	t.sum.BeforeMemory = !t.memory.isRead(b.Step) // Some terms of the loss wait until the cross-batch memory is in use.
+	t.lossSum.BeforeMemory = !t.memory.isRead(b.Step) // Some terms of the loss wait until the cross-batch memory is in use.
 	// The path depends on the mix and the residence, and the early shards depend on the path.
 	s.residence = t.residenceFor(place, b)
 	s.choosePath()
@@ -240,7 +240,7 @@ func (s *step) measureRows() { s.similarity = meanSimilarity(s.rows, s.batch.Lab
 func (s *step) outcome() (Outcome, error) {
 	sums := s.blocks.Extra.Of(s.blocks.Sums)
 	v := engine.Value{Clean: float64(sums[extraClean]), Mixed: float64(sums[extraMixed]), Mined: float64(sums[extraMined])}
-	for i := range s.sum.Terms { // the further terms of the loss, after the first
+	for i := range s.lossSum.Terms { // the further terms of the loss, after the first
 		v.Terms[i] = float64(sums[extraTerms+i])
 	}
 	if total := v.Total(); math.IsNaN(total) || math.IsInf(total, 0) {
@@ -358,7 +358,7 @@ func (s *step) lossBatch() metrix.Batch {
 // classes by their positions in the sample. Enqueued lets a replica copy only the new rows of the cross-batch memory.
 func (s *step) comparison(ctx context.Context) engine.Comparison {
 	return engine.Comparison{
-		Context: ctx, Batch: s.sampled.relabel(s.lossBatch()), Mix: s.mix, First: int(s.place.Own.First), Count: s.place.Own.Count, Rows: s.exact,
+		Context: ctx, Batch: s.sampled.relabel(s.lossBatch()), Mix: s.mix, First: int(s.place.Own.First), Count: s.place.Own.Count, Rows: s.exactRowGrads,
 		Enqueued: s.memory.enqueued(s.batch.Step),
 	}
 }
@@ -372,7 +372,7 @@ func (s *step) compare(ctx context.Context, first, n int) ([]engine.Value, error
 			return nil, err
 		}
 	}
-	inBlocks(s.cfg.Threads, s.exact, func(block []int64) { clear(block) })
+	inBlocks(s.cfg.Threads, s.exactRowGrads, func(block []int64) { clear(block) })
 	c := s.comparison(ctx)
 	c.First += first // The comparison is narrowed from all own shards to the given ones.
 	c.Count = n
@@ -387,9 +387,9 @@ func (s *step) compare(ctx context.Context, first, n int) ([]engine.Value, error
 // own errors.
 func (s *step) addLoss(values []engine.Value, err error) error {
 	for _, v := range values {
-		err = errors.Join(err, s.add(extraClean, v.Clean), s.add(extraMixed, v.Mixed), s.add(extraMined, v.Mined))
-		for i := range s.sum.Terms {
-			err = errors.Join(err, s.add(extraTerms+i, v.Terms[i]))
+		err = errors.Join(err, s.addFigure(extraClean, v.Clean), s.addFigure(extraMixed, v.Mixed), s.addFigure(extraMined, v.Mined))
+		for i := range s.lossSum.Terms {
+			err = errors.Join(err, s.addFigure(extraTerms+i, v.Terms[i]))
 		}
 	}
 	return err
@@ -400,12 +400,12 @@ func (s *step) addReplaced() error {
 	if s.batch.Replaced == nil {
 		return nil
 	}
-	return s.add(extraReplaced, float64(s.batch.Replaced()))
+	return s.addFigure(extraReplaced, float64(s.batch.Replaced()))
 }
 
 // addFigure adds a summand to the figure with the index i in Blocks.Extra, which is summed over the workers with the gradients.
 // It fails if the summand is out of the range of an exact sum.
-func (s *step) add(i int, v float64) error {
+func (s *step) addFigure(i int, v float64) error {
 	x, err := exact.Of(v, s.cfg.Shards) // v in fixed point, as one of at most Shards summands
 	s.blocks.ExactOf(s.blocks.Extra)[i] += x
 	return err
@@ -413,7 +413,7 @@ func (s *step) add(i int, v float64) error {
 
 // scatter gives each worker the whole gradient with respect to its own rows and mixed rows.
 func (s *step) scatter(ctx context.Context) (err error) {
-	s.grads, err = s.scatterRows(ctx, "embedding gradients", s.grads, s.exact, s.dim)
+	s.ownRowGrads, err = s.scatterRows(ctx, "embedding gradients", s.ownRowGrads, s.exactRowGrads, s.dim)
 	if err != nil || s.mixed == nil {
 		return err
 	}

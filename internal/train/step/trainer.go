@@ -29,7 +29,7 @@ type Trainer struct {
 	replica engine.Replica
 	blocks  *engine.Blocks  // the flat arrays of the weights, the statistics and the sums of gradients
 	memory  *memory         // the cross-batch memory
-	sum     *engine.LossSum // the supervised loss: the weighted sum of Config.Loss and Config.Terms
+	lossSum *engine.LossSum // the supervised loss: the weighted sum of Config.Loss and Config.Terms
 	semi    *semiSupervised // nil without unlabelled rows
 	sampled *sampledProxies // nil unless proxies are sampled
 	stores  stores          // the images and feature maps that a step keeps for mixup
@@ -45,11 +45,11 @@ type Trainer struct {
 	interleaves bool             // the replica takes its shards in any order, and can evaluate the loss of some between their forward and backward passes
 
 	// Each step reuses the following buffers, because allocating them would cost more than the work that is done with them.
-	rows      []float32    // embeddings of the global batch
-	exact     []int64      // gradient with respect to rows, summed exactly
-	grads     []float32    // gradient with respect to own rows, as floats
-	mixedRows mixedRows    // for the mixes of images or feature maps
-	all       allNegatives // for feature mixup with all negatives
+	rows               []float32    // embeddings of the global batch
+	exactRowGrads      []int64      // gradient with respect to rows, summed exactly
+	ownRowGrads        []float32    // gradient with respect to own rows, as floats
+	mixedRows          mixedRows    // for the mixes of images or feature maps
+	allNegativeBuffers allNegatives // for feature mixup with all negatives
 }
 
 // These are the indices of the step's figures in engine.Layout.Extra, the part of the sums over all workers that holds no gradients.
@@ -79,16 +79,16 @@ func New(cfg Config) (*Trainer, error) {
 		cfg.Network = cfg.Network.Freeze(func(p model.Param) bool { return cfg.Rate(p) == 0 })
 	}
 	t := &Trainer{cfg: cfg, dim: cfg.Network.Dim, memory: newMemory(cfg.Memory, cfg.Network.Dim, cfg.Rows)}
-	t.rows, t.exact = make([]float32, cfg.Rows*t.dim), make([]int64, cfg.Rows*t.dim)
-	t.all.Pooling = mixpool.Of(cfg.Network) // It is nil if the head cannot pool a mix without forming the mixed feature map.
-	if cfg.Frozen {                         // The zero mode is engine.Train.
+	t.rows, t.exactRowGrads = make([]float32, cfg.Rows*t.dim), make([]int64, cfg.Rows*t.dim)
+	t.allNegativeBuffers.Pooling = mixpool.Of(cfg.Network) // It is nil if the head cannot pool a mix without forming the mixed feature map.
+	if cfg.Frozen {                                        // The zero mode is engine.Train.
 		t.mode = engine.Frozen
 	}
 	if cfg.GradientCache {
 		t.stores = storesIn(cfg.Scratch)
 	}
 	// The order matters: the groups need the blocks, the optimizer needs the groups, and the replica needs all of them.
-	training, err := t.training()
+	training, err := t.newTraining()
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +141,7 @@ func (t *Trainer) openReplica() (err error) {
 }
 
 // newTraining returns how the replica trains, except for the optimizer's groups. It also sets t.lossSum and t.semi.
-func (t *Trainer) training() (*engine.Training, error) {
+func (t *Trainer) newTraining() (*engine.Training, error) {
 	cfg := &t.cfg
 	loss, err := t.newLoss()
 	if err != nil {
@@ -305,7 +305,7 @@ func (t *Trainer) Close() error {
 // gradient cache, which is there to save memory, they are files.
 type stores struct {
 	own      rowstore.Store // own images or feature maps, in the order of the batch
-	others   rowstore.Store // other workers' images or feature maps that are mixed here, in the order of partners.ids
+	others   rowstore.Store // other workers' images or feature maps that are mixed here, in the order of partners.otherRows
 	mapGrads rowstore.Store // gradients with respect to own feature maps, of the clean rows
 	mixGrads rowstore.Store // gradients with respect to mixed feature maps: own mixes, then those of mixing.returned
 	incoming rowstore.Store // rows of other workers on their way to the accelerators, in place of all of the above; never a file

@@ -101,14 +101,14 @@ func smooth(knots []point) path {
 		a, b, c, d := at(i-1), at(i), at(i+1), at(i+2)
 		for k := range steps {
 			t := float64(k) / steps
-			p = append(p, point{catmull(a.x, b.x, c.x, d.x, t), catmull(a.y, b.y, c.y, d.y, t)})
+			p = append(p, point{catmullRom(a.x, b.x, c.x, d.x, t), catmullRom(a.y, b.y, c.y, d.y, t)})
 		}
 	}
 	return append(p, knots[len(knots)-1])
 }
 
 // catmullRom interpolates one coordinate from b, at t = 0, to c, at t = 1. The knots a before and d after them set the slopes.
-func catmull(a, b, c, d, t float64) float64 {
+func catmullRom(a, b, c, d, t float64) float64 {
 	return b + t/2*(c-a+t*(2*a-5*b+4*c-d+t*(3*(b-c)+d-a)))
 }
 

@@ -73,7 +73,7 @@ type driver struct {
 	init      func(flags uint32) int32
 	version   func(v *int32) int32
 	count     func(n *int32) int32
-	get       func(device *int32, ordinal int32) int32
+	deviceAt  func(device *int32, ordinal int32) int32
 	name      func(text *byte, length, device int32) int32
 	attribute func(value *int32, attribute, device int32) int32
 	memory    func(bytes *uint64, device int32) int32
@@ -98,7 +98,7 @@ func (m *Machine) lookAtDriver() {
 	var d driver
 	// bind points each field of d at the C function of that name, and fails if the library lacks one.
 	if err := library.bind(map[string]any{
-		"cuInit": &d.init, "cuDriverGetVersion": &d.version, "cuDeviceGetCount": &d.count, "cuDeviceGet": &d.get,
+		"cuInit": &d.init, "cuDriverGetVersion": &d.version, "cuDeviceGetCount": &d.count, "cuDeviceGet": &d.deviceAt,
 		"cuDeviceGetName": &d.name, "cuDeviceGetAttribute": &d.attribute, "cuDeviceTotalMem_v2": &d.memory,
 	}); err != nil {
 		m.Driver.Problem = err.Error() + ": it is too old or not NVIDIA's: install the driver, version 525 or newer"
@@ -125,16 +125,16 @@ func (m *Machine) lookAtDriver() {
 		return
 	}
 	for i := range gpuCount {
-		m.Devices = append(m.Devices, d.device(i))
+		m.Devices = append(m.Devices, d.describeDevice(i))
 	}
 }
 
 // describeDevice queries the GPU with that ordinal. If a query of a property fails, that property stays zero.
-func (d *driver) device(ordinal int32) Device {
+func (d *driver) describeDevice(ordinal int32) Device {
 	var device, major, minor int32
 	var memory uint64
 	var name [128]byte
-	if d.get(&device, ordinal) != 0 {
+	if d.deviceAt(&device, ordinal) != 0 {
 		return Device{Name: "does not answer"}
 	}
 	// The name is a C string. The last byte is left out, so that it always ends with a zero.
@@ -148,12 +148,12 @@ func (d *driver) device(ordinal int32) Device {
 
 // Values of CUresult, the driver's error codes. initProblem says what each means.
 const (
-	noDevice          = 100
-	deviceUnavailable = 46
-	operatingSystem   = 304
-	notReady          = 802
-	driverMismatch    = 803
-	compatMissing     = 804
+	noDevice             = 100
+	deviceUnavailable    = 46
+	operatingSystemError = 304
+	notReady             = 802
+	driverMismatch       = 803
+	compatMissing        = 804
 )
 
 // initProblem explains an error code from the first calls of the driver, and says what to do.
@@ -163,7 +163,7 @@ func initProblem(code int32) string {
 		return "the NVIDIA driver sees no card: ask nvidia-smi, and look whether CUDA_VISIBLE_DEVICES hides it or the container was started without its GPUs"
 	case deviceUnavailable:
 		return "the card is busy or in exclusive mode: end the other process, or allow several with nvidia-smi -c DEFAULT"
-	case operatingSystem:
+	case operatingSystemError:
 		return "the NVIDIA driver cannot open its device files: look at the permissions of /dev/nvidia*"
 	case notReady:
 		return "the card is not ready: start nvidia-fabricmanager, of the driver's version"

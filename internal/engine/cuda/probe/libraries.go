@@ -47,7 +47,7 @@ func open(names ...string) (Library, error) {
 	// brokenErr is the first error of a file that exists, and absentErr the first of the loader's own search for a bare name.
 	var brokenErr, absentErr error
 	for _, name := range names {
-		for _, path := range places(name) {
+		for _, path := range searchPaths(name) {
 			handle, err := purego.Dlopen(path, purego.RTLD_NOW|purego.RTLD_GLOBAL)
 			if err == nil {
 				return Library{Path: path, handle: handle}, nil
@@ -67,7 +67,7 @@ func open(names ...string) (Library, error) {
 const driverName = "libcuda.so.1"
 
 // searchPaths returns the paths at which a library is tried: in the folders of METRIX_CUDA_LIBS, and then its bare name for the loader.
-func places(name string) []string {
+func searchPaths(name string) []string {
 	if name == driverName {
 		return []string{name}
 	}
@@ -109,7 +109,7 @@ func (l Library) bind(targets map[string]any) error {
 func cudnn() Library {
 	l, err := open("libcudnn.so.9", "libcudnn.so.8")
 	if err != nil {
-		l.Problem = missing("cuDNN 9 for CUDA 12 or 13", "nvidia-cudnn-cu12", err)
+		l.Problem = problemText("cuDNN 9 for CUDA 12 or 13", "nvidia-cudnn-cu12", err)
 		return l
 	}
 	var version func() uint64
@@ -131,7 +131,7 @@ func cudnnVersion(v uint64) string {
 func cublas() Library {
 	l, err := open("libcublas.so.12", "libcublas.so.13")
 	if err != nil {
-		l.Problem = missing("cuBLAS 12 or 13", "nvidia-cublas-cu12", err)
+		l.Problem = problemText("cuBLAS 12 or 13", "nvidia-cublas-cu12", err)
 		return l
 	}
 	var getProperty func(kind int32, value *int32) int32
@@ -150,7 +150,7 @@ func cublas() Library {
 }
 
 // problemText formats the Problem of a library that cannot be loaded. wheel is the Python package that contains the library.
-func missing(what, wheel string, err error) string {
+func problemText(what, wheel string, err error) string {
 	reason := strings.ReplaceAll(err.Error(), "\n", "; ")
 	return fmt.Sprintf("%s: %s: install it, or name the folder of pip's %s in %s", what, reason, wheel, EnvLibraries)
 }

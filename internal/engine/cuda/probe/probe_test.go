@@ -154,7 +154,7 @@ func TestLookSaysWhatIsMissingAndTheRemedy(t *testing.T) {
 }
 
 func TestEveryAnswerOfTheDriverHasARemedy(t *testing.T) {
-	for _, code := range []int32{noDevice, deviceUnavailable, operatingSystem, notReady, driverMismatch, compatMissing} {
+	for _, code := range []int32{noDevice, deviceUnavailable, operatingSystemError, notReady, driverMismatch, compatMissing} {
 		require.NotContains(t, initProblem(code), "(code", "code %d has no sentence of its own", code)
 		require.Contains(t, initProblem(code), ": ", "code %d has no remedy", code)
 	}

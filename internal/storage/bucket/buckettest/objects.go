@@ -60,27 +60,27 @@ func (s *objects) serve(w http.ResponseWriter, r *http.Request) error {
 	switch query := r.URL.Query(); {
 	case query.Has("uploads"), query.Has("uploadId"):
 		// In S3, the parameter uploads begins a multipart upload, and uploadId continues one.
-		return s.multipart(w, r, content)
+		return s.serveMultipart(w, r, content)
 	case r.Method == http.MethodPut:
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return s.write(r, content)
+		return s.storeObject(r, content)
 	case r.Method == http.MethodDelete:
 		return s.store.Delete(r.Context(), nameOf(r))
 	case nameOf(r) == "":
-		return s.list(w, r)
+		return s.serveList(w, r)
 	}
-	return s.read(w, r)
+	return s.serveObject(w, r)
 }
 
 // storeObject creates or replaces the object that a request is about. The caller holds s.mu.
-func (s *objects) write(r *http.Request, content []byte) error {
+func (s *objects) storeObject(r *http.Request, content []byte) error {
 	return s.store.Write(r.Context(), nameOf(r), bytes.NewReader(content), int64(len(content)))
 }
 
 // serveMultipart serves the requests of a multipart upload. One without an ID begins the upload, PUT adds a part, DELETE aborts
 // the upload, and any other request completes it.
-func (s *objects) multipart(w http.ResponseWriter, r *http.Request, content []byte) error {
+func (s *objects) serveMultipart(w http.ResponseWriter, r *http.Request, content []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	id := r.URL.Query().Get("uploadId")
@@ -109,7 +109,7 @@ func (s *objects) multipart(w http.ResponseWriter, r *http.Request, content []by
 	for number := 1; number <= len(u.parts); number++ {
 		whole = append(whole, u.parts[number]...)
 	}
-	if err := s.write(r, whole); err != nil {
+	if err := s.storeObject(r, whole); err != nil {
 		return err
 	}
 	_, err := io.WriteString(w, "<CompleteMultipartUploadResult></CompleteMultipartUploadResult>")
@@ -117,7 +117,7 @@ func (s *objects) multipart(w http.ResponseWriter, r *http.Request, content []by
 }
 
 // serveList answers with all objects whose names begin with the request's prefix, on a single page.
-func (s *objects) list(w http.ResponseWriter, r *http.Request) error {
+func (s *objects) serveList(w http.ResponseWriter, r *http.Request) error {
 	names, err := s.store.List(r.Context(), r.URL.Query().Get("prefix"))
 	if err != nil {
 		return err
@@ -140,7 +140,7 @@ func (s *objects) list(w http.ResponseWriter, r *http.Request) error {
 }
 
 // serveObject answers a GET or HEAD request for an object.
-func (s *objects) read(w http.ResponseWriter, r *http.Request) error {
+func (s *objects) serveObject(w http.ResponseWriter, r *http.Request) error {
 	content, version, err := s.load(r)
 	if err != nil {
 		return err

@@ -73,7 +73,7 @@ func New(cfg method.Config) (_ method.Method, t *method.Training, err error) {
 		Inner:     headsearch.InnerWidths(t.Extractor()),
 		OnlyInner: r.Model.InnerBlocks == "yes",
 		Size:      t.Network.Dim,
-		Stops:     stops(r, t.Sampler.StepsPerEpoch()),
+		Stops:     candidateSteps(r, t.Sampler.StepsPerEpoch()),
 		Refits:    split.HasStage(split.RefitStage, r, t.Plan),
 	}
 	// Attach gives the search its way to train candidates. The trainer calls configure for the steps of each, which get one thread.
@@ -87,7 +87,7 @@ func New(cfg method.Config) (_ method.Method, t *method.Training, err error) {
 
 // candidateSteps returns the steps after which a trained head is a candidate, which are the steps at which the recipe would evaluate
 // it. It returns nil if the search only tries whitening, and so trains no head.
-func stops(r *recipe.Recipe, stepsPerEpoch int) (steps []int64) {
+func candidateSteps(r *recipe.Recipe, stepsPerEpoch int) (steps []int64) {
 	if r.Model.Search == "whitening" {
 		return nil
 	}
@@ -117,7 +117,7 @@ func (p *linearProbe) Start(ctx context.Context, g *method.Group) (method.Steppe
 	progress.Enter(p.Monitor.WithProgress(ctx), progress.HeadSearch)
 	p.search.Features = p.PoolFeatures()
 	p.search.Unlabelled = p.UnlabelledFeatures()
-	p.search.Share = p.share(g)
+	p.search.Share = p.shareFits(g)
 	p.search.Prediction = p.Recipe.Eval.Prediction
 	// Settle groups near-duplicates, which may replace the plan.
 	if p.related, err = p.search.Settle(ctx, p.Threads); err != nil {
@@ -135,7 +135,7 @@ func (p *linearProbe) Start(ctx context.Context, g *method.Group) (method.Steppe
 // shareFits returns the function for headsearch.Search.Share, which works with the ranks of a group. That function divides n fits
 // among the ranks, runs this rank's, and gathers the results of all, which are width values for each fit. name says which stage of the
 // search the fits belong to.
-func (p *linearProbe) share(g *method.Group) func(context.Context, string, int, int, func(context.Context, int, []float32) error) ([]float32, error) {
+func (p *linearProbe) shareFits(g *method.Group) func(context.Context, string, int, int, func(context.Context, int, []float32) error) ([]float32, error) {
 	threads := p.Threads
 	if engine.Has(p.Engine.Name(), engine.GPU) { // one replica at a time has the device
 		threads = 1
@@ -204,14 +204,14 @@ func (p *linearProbe) Evaluate(ctx context.Context, g *method.Group, score func(
 		e.TradeOff = p.result.TradeOff
 		e.Sizes = p.result.Sizes
 	}
-	return e, p.addGeometry(ctx, g, e, test)
+	return e, p.addProbeGeometry(ctx, g, e, test)
 }
 
 // addProbeGeometry adds the geometry of the embeddings (alignment, uniformity and utilisation) to an evaluation, if the recipe asks
 // for it. That needs embeddings of the training images. Training.AddGeometry computes them with the network of the steps, which is
 // impossible for a head on inner blocks, for a search on a sample of the images (Plan.Featured), and for a catalogue, which has
 // unlabelled images (Plan.Guessed). In those cases, the search embeds them.
-func (p *linearProbe) addGeometry(ctx context.Context, g *method.Group, e *scoring.Evaluation, test method.Embedded) error {
+func (p *linearProbe) addProbeGeometry(ctx context.Context, g *method.Group, e *scoring.Evaluation, test method.Embedded) error {
 	if p.Plan.Bare { // Nearly all classes have a single image, and so no spread.
 		return nil
 	}
