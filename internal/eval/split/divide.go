@@ -87,8 +87,8 @@ func (p *Plan) chooseDivision() error {
 		if validates && p.canValidateEvenly() {
 			return p.validateEvenly()
 		}
-		// The set stays undivided, unless identical files change the test (hasCopies). The workers then need the plan's fold instead.
-		if !validates && !p.hasCopies() {
+		// The set stays undivided, unless identical files change the test. The workers then need the plan's fold instead.
+		if !validates && !p.hasCopiesIn(p.Test) {
 			p.Validation = nil
 			return nil
 		}
@@ -105,8 +105,7 @@ func (p *Plan) chooseDivision() error {
 // canValidateEvenly reports whether validateEvenly can take the place of a drawn validation fold.
 func (p *Plan) canValidateEvenly() bool {
 	if p.OwnValidation {
-		// Copied counts the queries with an identical training file, which only the plan's fold leaves out.
-		return p.Validation[0].Copied == 0
+		return !p.hasCopiesIn(p.Validation[0]) // Only the plan's fold leaves identical files out of the scores.
 	}
 	// Only a drawn fold keeps the bound of eval.held_out on the number of queries.
 	isLimited := len(p.Validation) > 0 && p.Validation[0].limited

@@ -110,7 +110,11 @@ func (p *Plan) withoutCopiedQueries(f Fold) Fold {
 	return Exposure{Images: SeenIn(p.imageSums, f.Train)}.Unseen(f, p.Sums, p.imageSums)
 }
 
-// hasCopies reports whether identical files make the plan's test differ from the set's own test split.
-func (p *Plan) hasCopies() bool {
-	return p.imageSums != nil && (p.Test.Copied > 0 || p.Split(p.Test).Identical != nil)
+// hasCopiesIn reports whether identical files make a fold differ from the set's own split that it stands for.
+func (p *Plan) hasCopiesIn(f Fold) bool {
+	if p.imageSums == nil {
+		return false
+	}
+	images, _ := f.Scored()
+	return f.Copied > 0 || Identical(p.Pool.Select(images).Images, pick(p.imageSums, images)) != nil
 }

@@ -47,6 +47,22 @@ func TestAnOwnValidationSplitScoresNoIdenticalFile(t *testing.T) {
 	require.Equal(t, [3]int{6, 6, 1}, [3]int{len(set.Train.Images), set.Test.Queries(), plan.Validation[0].Copied})
 }
 
+func TestACopyInAnOwnValidationSplitIsNoMatch(t *testing.T) {
+	dir := t.TempDir()
+	photos(t, filepath.Join(dir, "train"), 3, "a", "b")
+	photos(t, filepath.Join(dir, "val"), 3, "m", "n")
+	photos(t, filepath.Join(dir, "test"), 3, "x", "y")
+	require.NoError(t, os.Link(filepath.Join(dir, "val/m/mx0x.jpg"), filepath.Join(dir, "val/m/again.jpg")))
+	set, _ := open(t, Source{Data: dir}, asking(recipe.ProtocolAuto, 1))
+	groupOf := map[string]int{}
+	for _, im := range set.Test.Images {
+		groupOf[filepath.Base(im.Path)] = im.Group
+	}
+	require.NotZero(t, groupOf["again.jpg"])
+	require.Equal(t, groupOf["mx0x.jpg"], groupOf["again.jpg"])
+	require.NotEqual(t, groupOf["mx1x.jpg"], groupOf["again.jpg"])
+}
+
 func TestOnlyTheProtocolAllTrainsOnRowsThatSayTest(t *testing.T) {
 	dir, classes := t.TempDir(), []string{"a", "b", "c", "d"}
 	photos(t, dir, 6, classes...)

@@ -186,7 +186,7 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 		return nil, err
 	}
 	// If no copy changes the test, the plan without hashes is kept. The stored split of a large dataset then need not list its images.
-	if drawsNothing && !plan.hasCopies() {
+	if drawsNothing && !plan.hasCopiesIn(plan.Test) {
 		return indexPlan, nil
 	}
 	// The check of drawFromIndex is repeated, since the new groups of copies may leave the test or the validation without a score.
