@@ -94,6 +94,18 @@ func TestATableBesideParquetFilesDoesNotHideThem(t *testing.T) {
 	}
 }
 
+func TestAnEmptyParquetFileWithOnlyMasksIsRefused(t *testing.T) {
+	type row struct {
+		Path  string   `parquet:"path"`
+		Mask  hubImage `parquet:"mask"`
+		Label string   `parquet:"label"`
+	}
+	file := filepath.Join(t.TempDir(), "train.parquet")
+	writeParquet(t, file, []row{})
+	_, err := Reading{}.Open(file)
+	require.Error(t, err)
+}
+
 func TestHivePartitionsAreColumns(t *testing.T) {
 	type row struct {
 		Image []byte `parquet:"image"`
