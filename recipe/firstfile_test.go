@@ -199,7 +199,10 @@ func TestNamingTheCurrentLossKeepsItsParameters(t *testing.T) {
 func TestRulesAskAboutTheLayersOnlyThroughTheirQueries(t *testing.T) {
 	files, err := filepath.Glob("*rules.go")
 	require.NoError(t, err)
-	ofLayers := []string{"stated", "statedBy", "inBase", "statements", "given", "auto", "params", "baseKeys", "layers", "resized", "filesRows", "writtenOut", "isStored", "fixed"}
+	ofLayers := []string{
+		"stated", "statedBy", "inBase", "statements", "auto", "params", "baseKeys", "layerCount", "overridesResize", "filesRows",
+		"baseHasAllKeys", "baseIsStored", "pinned",
+	}
 	for _, name := range append(files, "scaling.go", "modeltable.go", "batchtable.go", "trainingtable.go") {
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
 		require.NoError(t, err)

@@ -65,7 +65,7 @@ func (s *resolution) batchData() batchData {
 func (s *resolution) hasLoweredClasses() bool {
 	const key = "batch.classes"
 	// The number was stated for this run's GPUs, and yet a rule has replaced it.
-	return s.isReplaced(key) && s.stated(key) && !s.isForOtherGPUs(key)
+	return s.isReplaced(key) && !s.isOpen(key) && !s.isForOtherGPUs(key)
 }
 
 // sizedBatch returns the batch in which the keys in open are sized for batch.gpus. The batch comes from the arithmetic of sizeBatch,
