@@ -43,7 +43,7 @@ func TestAThresholdHasOneSource(t *testing.T) {
 					return
 				}
 				require.Contains(t, string(page), fmt.Sprintf("below a similarity of %.3f", *want))
-				stored := evaluateEmbeddings(t, "index.npy")
+				stored := evaluateEmbeddings(t, "index.npy", "--split", "all") // The model was fitted on all of its images.
 				require.Equal(t, []float64{*want, *want, *want, *want},
 					[]float64{trainedRun.Summary.Threshold.Threshold, trainedRun.Tested.Threshold.Threshold, scored.Errors.Threshold, stored.Threshold.Threshold})
 				require.Equal(t, from, scored.ThresholdSource.From)
