@@ -97,7 +97,7 @@ func (p *Plan) checkScorable(f Fold, name string, related func(a, b int) bool) e
 	remedy := "label it, or remove it so that images are held out"
 	switch {
 	case f.Fitted > 0:
-		remedy = "add images to it that the initial model has not seen, or start from another model"
+		remedy = "add images to it that the initial model has not seen, start from another model, or train on all images with --protocol all"
 	case len(f.Queries) == 0:
 		remedy = "remove it so that images are held out"
 	}
