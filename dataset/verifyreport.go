@@ -43,7 +43,7 @@ func (r *Report) String() string {
 	return b.String() + r.verdict(bothSplits.plus(r.Rest))
 }
 
-// verdict returns the last line of the text, which says whether the dataset can be used, or else what to mend. all covers the images
+// verdict returns the last line of the text, which says whether the dataset can be used, or else what to fix. all covers the images
 // of both splits and those of neither.
 func (r *Report) verdict(all SplitReport) string {
 	if r.OK && r.unlabelled {

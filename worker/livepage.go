@@ -55,7 +55,7 @@ func (t *trainer) loadEarlierHistory() {
 	t.shown.history = t.wholeLog().History()
 }
 
-// show adds a record of the step log to the history. Rank 0 also passes it to the dashboard and to TensorBoard. sample is a picture of
+// show adds a record of the step log to the history. Rank 0 also passes it to the dashboard and to TensorBoard. sample is an image of
 // some queries of an evaluation with their neighbours, or nil.
 func (t *trainer) show(g *generation, rec scoring.StepRecord, sample *history.Neighbours) {
 	rundir.AddTo(&t.shown.history, &rec)
@@ -101,7 +101,7 @@ func (s *shown) publishNews(news string, v any) {
 	}
 }
 
-// drawNeighbourSheet makes a picture of some queries of an evaluation with their neighbours. embeddings are those of the split, and
+// drawNeighbourSheet makes an image of some queries of an evaluation with their neighbours. embeddings are those of the split, and
 // results has the result of each query. It returns nil after an error or a panic, neither of which may end training.
 func (t *trainer) drawNeighbourSheet(ctx context.Context, split *dataset.Split, embeddings retrieval.Rows, results []retrieval.Result) *history.Neighbours {
 	defer func() {

@@ -138,7 +138,7 @@ func floatCountOf(c *rundir.Contents) (n int) {
 }
 
 // copyIntoBuffer replaces the views of the state by copies in buffer, which has at least floatCountOf(c) floats. The buffer must stay
-// untouched while c is in use.
+// unchanged while c is in use.
 func copyIntoBuffer(c *rundir.Contents, buffer []float32, threads int) {
 	const piece = 1 << 20 // floats that a thread copies at a time
 	var from, to [][]float32

@@ -67,7 +67,7 @@ func (p *Planes) Blend(factor float64, other func(channel, i int) uint8) {
 	for c := range p.Planes {
 		for i, v := range p.Planes[c] {
 			from := int(other(c, i))
-			// The inner conversion rounds the product, and so prevents a fused multiply-add, which would give other bits.
+			// The inner conversion rounds the product, and so prevents a fused multiply-add, which would round differently.
 			p.spare[c][i] = uint8(min(max(float32(from)+float32(f*float32(int(v)-from)), 0), 255))
 		}
 	}

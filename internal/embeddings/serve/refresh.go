@@ -97,7 +97,7 @@ func (s *Shelf) refresh(ctx context.Context) bool {
 	err = s.load(ctx, latest)
 	s.lastAttempt = latest
 	s.retry = time.Time{}
-	if err != nil && !errors.As(err, new(mismatch)) { // Reading the same files again cannot mend a mismatch.
+	if err != nil && !errors.As(err, new(mismatch)) { // Reading the same files again cannot fix a mismatch.
 		s.retry = time.Now().Add(retryInterval)
 	}
 	s.markStale(ctx, err)

@@ -214,7 +214,7 @@ func (e *Embedder) pageLock(memory []byte) (unlock func()) {
 	return func() {}
 }
 
-// startBlocks begins to embed a block of images on each device, in goroutines of computing. pixels and dst must stay untouched until
+// startBlocks begins to embed a block of images on each device, in goroutines of computing. pixels and dst must not change until
 // these have ended. first is the index of the first image, for errors.
 func (e *Embedder) startBlocks(computing *errgroup.Group, dst []float32, pixels engine.Input, rows, first int) {
 	// Maps makes the forward pass keep the backbone's features.

@@ -119,7 +119,7 @@ func (b *Board) servePage(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// serveSheet serves a sheet: the picture of some queries and their neighbours that a run has published after an evaluation.
+// serveSheet serves a sheet: the image of some queries and their neighbours that a run has published after an evaluation.
 func (b *Board) serveSheet(w http.ResponseWriter, r *http.Request) {
 	sheet, found := b.findSheet(r.PathValue("run"), r.PathValue("step"))
 	if !found {
@@ -199,7 +199,7 @@ func (b *Board) buildPage(statuses map[*api.Client]api.Status) *Page {
 		if runsWithID[e.id] > 1 && e.history.Folder != "" {
 			run.Name = filepath.Base(e.history.Folder)
 		}
-		// Each sample of neighbours gets the URL at which serveSheet serves its picture.
+		// Each sample of neighbours gets the URL at which serveSheet serves its image.
 		for _, s := range e.samples {
 			run.Neighbours = append(run.Neighbours, Sample{s.Neighbours, "neighbours/" + strconv.Itoa(e.number) + "/" + strconv.FormatInt(s.Step, 10)})
 		}
