@@ -15,10 +15,10 @@ import (
 // A power failure can leave a partly written log, on which raft and its database panic. So the whole log is read before they
 // open it, and files that cannot be used are set aside, never deleted.
 
-// mend sets aside the damaged files of a data directory. A node whose group has other nodes keeps nothing
+// setAsideDamaged sets aside the damaged files of a data directory. A node whose group has other nodes keeps nothing
 // if its log is damaged: it may have forgotten whom it voted for, and gets everything from the others. A single node keeps its
 // snapshots, and lostLog reports that only they are left.
-func mend(dir string, hasOtherNodes bool, log hclog.Logger) (lostLog bool, err error) {
+func setAsideDamaged(dir string, hasOtherNodes bool, log hclog.Logger) (lostLog bool, err error) {
 	snapshot, allBroken, err := newestSnapshot(dir)
 	if err != nil {
 		return false, err

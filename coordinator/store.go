@@ -61,7 +61,7 @@ func openStore(dir string, hasOtherNodes bool, writes *diskwatch.Watch, logger h
 	if err := files.Unshare(filepath.Join(dir, logFile)); err != nil {
 		return nil, fmt.Errorf("coordinator: copy the linked log in %s: %w", dir, err)
 	}
-	lostLog, err := mend(dir, hasOtherNodes, logger)
+	lostLog, err := setAsideDamaged(dir, hasOtherNodes, logger)
 	if err != nil {
 		return nil, err
 	}

@@ -137,9 +137,9 @@ func (d Delivery) DecodeBox(data []byte, box image.Rectangle) (*image.RGBA, erro
 	return decoder.decodeBox(data, box)
 }
 
-// Picture converts an image that the caller has decoded to the form in which d delivers files: opaque, and resized as d.Store
+// Convert brings an image that the caller has decoded into the form in which d delivers files: opaque, and resized as d.Store
 // says. Such an image has no EXIF data, so it is not rotated.
-func (d Delivery) Picture(img image.Image) *image.RGBA { return fit(codec.ToRGBA(img), d.Store) }
+func (d Delivery) Convert(img image.Image) *image.RGBA { return fit(codec.ToRGBA(img), d.Store) }
 
 // mayHaveJPEG reports whether any image may be a JPEG file, judging by the file names.
 func (s *Set) mayHaveJPEG() bool {

@@ -239,8 +239,8 @@ func shortHash(sum []byte) uint64 { return max(1, binary.BigEndian.Uint64(sum)>>
 
 // The rest of this file needs no Files. It has a check of a single file, and the texts that identify the pixels of a single image.
 
-// Mended reports whether the file that caused the error can be used by now. For a file of a pack, it checks only that the file exists.
-func (e *FileError) Mended() bool {
+// IsRepaired reports whether the file that caused the error can be used by now. For a file of a pack, it checks only that the file exists.
+func (e *FileError) IsRepaired() bool {
 	if name := filepath.Base(e.File); name == packfile.ImagesFile || name == packfile.AboutFile {
 		return bucket.Is(e.File) || fileTree{}.IsFile(e.File)
 	}

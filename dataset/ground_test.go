@@ -49,7 +49,7 @@ func TestOnlyBlankImagesGetABlackGround(t *testing.T) {
 		"opaque white":    {stripes(color.White, color.White), []uint8{255, 255}},
 		"an even veil":    {stripes(color.NRGBA{255, 255, 255, 128}, color.NRGBA{255, 255, 255, 130}), []uint8{255, 255}},
 	} {
-		require.Equal(t, c.want, reds(Delivery{}.Picture(c.img)), name)
+		require.Equal(t, c.want, reds(Delivery{}.Convert(c.img)), name)
 		decoded, err := Delivery{}.DecodeBox(pngBytes(t, c.img), image.Rectangle{})
 		require.NoError(t, err)
 		require.Equal(t, c.want, reds(decoded), name)

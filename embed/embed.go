@@ -143,7 +143,7 @@ func (e *Embedder) EmbedContext(ctx context.Context, images []image.Image) ([][]
 	values, vectors := make([]float32, len(images)*dim), make([][]float32, len(images))
 	err := e.encoder.Embed(ctx, values, len(images), func(_ context.Context, pixels []float32, i int) error {
 		// Eval resizes, crops and normalises without augmentation. All of the encoder's embedders have the same transform.
-		e.encoder.Embedders[0].Transform.Eval(pixels, delivery.Picture(images[i]))
+		e.encoder.Embedders[0].Transform.Eval(pixels, delivery.Convert(images[i]))
 		return nil
 	})
 	// The vectors share one array. Their capacity is limited, so that appending to one cannot overwrite the next.

@@ -184,7 +184,7 @@ func (c *crew) sail(fates map[run.Step]bool) {
 		if there := len(c.present()); there < 2 && !finished { // who is lost is replaced
 			if there == 0 {
 				c.t.Log("nobody is left, others begin again")
-				c.mend()
+				c.endFaults()
 				c.moved = time.Now()
 			}
 			c.hire(forever)
@@ -219,7 +219,7 @@ func (c *crew) sail(fates map[run.Step]bool) {
 			}
 		}
 	}
-	c.mend()
+	c.endFaults()
 	for _, w := range c.workers {
 		w.leave()
 	}

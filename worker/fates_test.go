@@ -138,7 +138,7 @@ func (c *crew) lose(w *hand, dies bool) bool {
 
 // befall lets something happen to the crew, after what lasts of earlier fates has ended.
 func (c *crew) befall(step run.Step) {
-	c.mend()
+	c.endFaults()
 	for happened := false; !happened; {
 		f, there := fates[c.random.IntN(len(fates))], c.present()
 		some := there[c.random.IntN(len(there))]
@@ -150,8 +150,8 @@ func (c *crew) befall(step run.Step) {
 	c.moved = time.Now()
 }
 
-// mend ends what lasts of a fate.
-func (c *crew) mend() {
+// endFaults ends what lasts of a fate.
+func (c *crew) endFaults() {
 	c.mount()
 	if c.blind != nil {
 		assert.NoError(c.t, os.Rename(c.blind.images+".away", c.blind.images))

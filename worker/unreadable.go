@@ -72,7 +72,7 @@ func (m *member) readableAgain(cause error) bool {
 			return err == nil || isOnlyBroken
 		}
 	}
-	return failure.Mended() // This checks the file without regard to its old content.
+	return failure.IsRepaired() // This checks the file without regard to its old content.
 }
 
 // sitOut leaves the run until the images can be read again. cause is the error of the image. If over is false and err is nil, the caller

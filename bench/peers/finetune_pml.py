@@ -2,8 +2,8 @@
 
     python bench/peers/finetune_pml.py TABLE MODEL PIXELS LOSS RATE frozen|live [--images 4] [--seconds N]
 
-TABLE is one of bench/real/small_tables.py, and MODEL a name that timm loads. RATE is the trunk's learning rate, and the last
-argument the mode of batch norm. The script trains a linear head and the trunk for ten epochs: batches of 64, AdamW, a tenth of the run as
+TABLE is one of bench/real/small_tables.py, and MODEL a name that timm loads. RATE is the backbone's learning rate, and the last
+argument the mode of batch norm. The script trains a linear head and the backbone for ten epochs: batches of 64, AdamW, a tenth of the run as
 warm-up and a cosine schedule, on one thread. It prints a line of JSON for each evaluation on the test split.
 The last line, marked "whitened", scores the backbone with the within-class whitening that ends metrix's fine-tuning.
 
@@ -124,19 +124,19 @@ def main() -> None:
     random.seed(1)
 
     size = {} if "resnet" in options.model else {"img_size": options.pixels}
-    trunk = timm.create_model(options.model, pretrained=True, num_classes=0, **size)
-    head = torch.nn.Linear(trunk.num_features, DIMENSIONS)
-    model = torch.nn.Sequential(trunk, head).to(memory_format=torch.channels_last)
+    backbone = timm.create_model(options.model, pretrained=True, num_classes=0, **size)
+    head = torch.nn.Linear(backbone.num_features, DIMENSIONS)
+    model = torch.nn.Sequential(backbone, head).to(memory_format=torch.channels_last)
 
     bicubic = v2.InterpolationMode.BICUBIC
-    resize = v2.Resize(math.floor(options.pixels / trunk.pretrained_cfg["crop_pct"]), bicubic)
+    resize = v2.Resize(math.floor(options.pixels / backbone.pretrained_cfg["crop_pct"]), bicubic)
     centre = v2.Compose([resize, v2.CenterCrop(options.pixels)])
     augment = v2.Compose([v2.RandomResizedCrop(options.pixels, (0.3, 1), interpolation=bicubic), v2.RandomHorizontalFlip()])
     train = read(options.table, "train")
     test = [[centre(image) for image in members] for members in read(options.table, "test")]
 
     loss = LOSSES[options.loss]()
-    groups = [(trunk, options.rate), (head, HEAD_RATE)]
+    groups = [(backbone, options.rate), (head, HEAD_RATE)]
     optimizer = torch.optim.AdamW([{"params": part.parameters(), "lr": rate} for part, rate in groups], weight_decay=1e-4, fused=True)
 
     def step(done: float, warmup: float) -> None:
@@ -152,7 +152,7 @@ def main() -> None:
         optimizer.step()
 
     def evaluate(steps: int, whitened: bool = False) -> None:
-        scores = score(torch.nn.Sequential(trunk, whitening(trunk, train, centre)) if whitened else model, test)
+        scores = score(torch.nn.Sequential(backbone, whitening(backbone, train, centre)) if whitened else model, test)
         print(json.dumps({"step": steps, "whitened": whitened, **scores, "seconds": time.monotonic() - start}), flush=True)
 
     if options.seconds:

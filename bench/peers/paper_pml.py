@@ -2,7 +2,7 @@
 
     python bench/peers/paper_pml.py TABLE OUT [--loss multi_similarity|proxy_anchor] [--pixels 48] [--seed 1]
 
-The settings are those of recipes/sop/LOSS_baseline.yaml in one shard, with microsoft/resnet-18 as the trunk. It runs on one thread, saves a
+The settings are those of recipes/sop/LOSS_baseline.yaml in one shard, with microsoft/resnet-18 as the backbone. It runs on one thread, saves a
 checkpoint in OUT after each epoch, and continues from it. It prints the scores of the last step.
 """
 
@@ -35,14 +35,14 @@ class Network(torch.nn.Module):
 
     def __init__(self) -> None:
         super().__init__()
-        self.trunk = ResNetModel.from_pretrained("microsoft/resnet-18")
-        self.head = torch.nn.Linear(self.trunk.config.hidden_sizes[-1], DIMENSIONS)
+        self.backbone = ResNetModel.from_pretrained("microsoft/resnet-18")
+        self.head = torch.nn.Linear(self.backbone.config.hidden_sizes[-1], DIMENSIONS)
         torch.nn.init.kaiming_normal_(self.head.weight, mode="fan_out")
         torch.nn.init.zeros_(self.head.bias)
 
     def forward(self, images: torch.Tensor) -> torch.Tensor:
         pixels = NORMALISE(images / 255).contiguous(memory_format=torch.channels_last)
-        features = self.trunk(pixels).last_hidden_state
+        features = self.backbone(pixels).last_hidden_state
         return torch.nn.functional.normalize(self.head(features.mean((2, 3)) + features.amax((2, 3))))
 
 
@@ -122,7 +122,7 @@ def adam(model: Network, loss: torch.nn.Module) -> torch.optim.Optimizer:
 
 def begin_epoch(model: Network, optimizer: torch.optim.Optimizer, epoch: int) -> None:
     model.train()  # batch norm is live in the head-only epochs too
-    model.trunk.requires_grad_(epoch >= HEAD_ONLY_EPOCHS)
+    model.backbone.requires_grad_(epoch >= HEAD_ONLY_EPOCHS)
     for group in optimizer.param_groups:
         group["lr"] = group.get("scale", 1) * RATE * DECAY ** (epoch // DECAY_EPOCHS)
 

@@ -1,6 +1,6 @@
 """Compares the accuracy of `metrix train finetune` with its defaults, and of a tuned script with timm and pytorch-metric-learning.
 
-    python bench/real/accuracy.py TABLES OUT [--trunks resnet18 dinov2]
+    python bench/real/accuracy.py TABLES OUT [--backbones resnet18 dinov2]
 
 TABLES has cars.csv, market.csv and grocery.csv, from `small_tables.py --train 800 --test 1000`. Run it in the checkout, after
 `make build`, on Linux. Its Python needs torch, timm and pytorch-metric-learning, and PyTorch gets tcmalloc.
@@ -31,16 +31,16 @@ Curve = list[dict[str, float]]  # evaluations: step, recall, map_at_r and perhap
 
 
 @dataclass(frozen=True)
-class Trunk:
+class Backbone:
     title: str
     pretrained: str
     pixels: int
     rates: tuple[str, ...]  # that the peer tries
 
 
-TRUNKS = {
-    "resnet18": Trunk("ResNet-18", "timm/resnet18.a1_in1k", 64, ("3e-4", "1e-3")),
-    "dinov2": Trunk("DINOv2 ViT-S/14", "facebook/dinov2-small", 56, ("3e-6", "1e-5", "3e-5")),
+BACKBONES = {
+    "resnet18": Backbone("ResNet-18", "timm/resnet18.a1_in1k", 64, ("3e-4", "1e-3")),
+    "dinov2": Backbone("DINOv2 ViT-S/14", "facebook/dinov2-small", 56, ("3e-6", "1e-5", "3e-5")),
 }
 
 
@@ -68,19 +68,19 @@ class Bench:
             draft.replace(self.file)
         return self.curves[name]
 
-    def timm_name(self, trunk: Trunk) -> str:
+    def timm_name(self, backbone: Backbone) -> str:
         """Converts a model of transformers, so that both programs start from the same weights."""
-        if trunk.pretrained.startswith("timm/"):
-            return trunk.pretrained.removeprefix("timm/")
+        if backbone.pretrained.startswith("timm/"):
+            return backbone.pretrained.removeprefix("timm/")
         folder = self.out / "timm"
-        export = [METRIX, "export", trunk.pretrained, "--format=huggingface", f"--out={folder}", "--force"]
+        export = [METRIX, "export", backbone.pretrained, "--format=huggingface", f"--out={folder}", "--force"]
         subprocess.run(export, check=True, stdout=subprocess.DEVNULL, timeout=PATIENCE_SECONDS)
         return f"local-dir:{folder}"
 
     def peer(self, name: str, data: str, p: Peer) -> Curve:
         def train() -> Curve:
-            trunk = TRUNKS[name]
-            return run_peer([str(self.tables / f"{data}.csv"), self.timm_name(trunk), str(trunk.pixels), p.loss, p.rate, p.batchnorm])
+            backbone = BACKBONES[name]
+            return run_peer([str(self.tables / f"{data}.csv"), self.timm_name(backbone), str(backbone.pixels), p.loss, p.rate, p.batchnorm])
 
         return self.once(f"peer {name} {data} {p.loss} {p.rate} {p.batchnorm}", train)
 
@@ -88,7 +88,7 @@ class Bench:
         return self.out / "runs" / re.sub(r"[^\w.=-]+", "_", run)
 
     def command(self, name: str, data: str, out: Path) -> list[str]:
-        overrides = [f"model.pretrained={TRUNKS[name].pretrained}", f"data.size={TRUNKS[name].pixels}", "train.eval_every_epochs=0"]
+        overrides = [f"model.pretrained={BACKBONES[name].pretrained}", f"data.size={BACKBONES[name].pixels}", "train.eval_every_epochs=0"]
         return [METRIX, "train", "finetune", f"--data={self.tables / f'{data}.csv'}", f"--out={out}", *(f"--set={s}" for s in overrides)]
 
     def trained(self, name: str, data: str, out: Path) -> Path:
@@ -140,10 +140,10 @@ def tune(bench: Bench, name: str) -> Peer:
         for p in candidates:
             last = [peer_heads(bench.peer(name, data, p))["trained"] for data in CHOSEN_ON]
             scores[p] = mean(point["recall"] for point in last)
-            row(TRUNKS[name].title, "PyTorch", p.loss, p.rate, p.batchnorm, *(cell for point in last for cell in percent(point)))
+            row(BACKBONES[name].title, "PyTorch", p.loss, p.rate, p.batchnorm, *(cell for point in last for cell in percent(point)))
         return max(scores, key=scores.__getitem__)
 
-    chosen = best([Peer("supcon", rate) for rate in TRUNKS[name].rates])
+    chosen = best([Peer("supcon", rate) for rate in BACKBONES[name].rates])
     others = [Peer("multi_similarity", chosen.rate)]
     if name == "resnet18":
         others.append(Peer("supcon", "1e-3", "live"))
@@ -154,24 +154,24 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("tables", type=Path)
     parser.add_argument("out", type=Path)
-    parser.add_argument("--trunks", nargs="+", choices=TRUNKS, default=list(TRUNKS))
+    parser.add_argument("--backbones", nargs="+", choices=BACKBONES, default=list(BACKBONES))
     options = parser.parse_args()
     bench = Bench(options.tables, options.out)
 
-    row("trunk", "program", "loss", "trunk's rate", "batch norm", *(f"{data}, {score}" for data in CHOSEN_ON for score in ("R@1", "MAP@R")))
-    peers = {name: tune(bench, name) for name in options.trunks}
+    row("backbone", "program", "loss", "backbone's rate", "batch norm", *(f"{data}, {score}" for data in CHOSEN_ON for score in ("R@1", "MAP@R")))
+    peers = {name: tune(bench, name) for name in options.backbones}
 
     print()
     datasets = (*CHOSEN_ON, TESTED_ON)
-    row("trunk", "head", "program", *(f"{data}, R@1" for data in datasets))
-    for name in options.trunks:
+    row("backbone", "head", "program", *(f"{data}, R@1" for data in datasets))
+    for name in options.backbones:
         programs = {
             "metrix": [our_heads(bench.ours(name, data)) for data in datasets],
             "PyTorch": [peer_heads(bench.peer(name, data, peers[name])) for data in datasets],
         }
         for head in ("trained", "whitened"):
             for program, runs in programs.items():
-                row(TRUNKS[name].title, head, program, *(percent(run[head])[0] if head in run else "" for run in runs))
+                row(BACKBONES[name].title, head, program, *(percent(run[head])[0] if head in run else "" for run in runs))
 
 
 if __name__ == "__main__":

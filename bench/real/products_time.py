@@ -7,11 +7,11 @@ import sys
 import time
 from pathlib import Path
 
-from accuracy import PATIENCE_SECONDS, TRUNKS, Bench, Curve, evaluations, percent, row, run_peer
+from accuracy import PATIENCE_SECONDS, BACKBONES, Bench, Curve, evaluations, percent, row, run_peer
 
 PIXELS = 42
 PROGRAMS = {"metrix": "metrix, defaults", "peer": "timm + pytorch-metric-learning"}
-# The peer gets the loss, the trunk's rate and the batch of metrix's defaults.
+# The peer gets the loss, the backbone's rate and the batch of metrix's defaults.
 PEER_SETTINGS = ["supcon", "1e-5", "frozen", "--images=2"]
 
 
@@ -40,7 +40,7 @@ def measure(bench: Bench, command: list[str], out: Path) -> None:
     ours = bench.once("metrix", lambda: follow(command, out))
 
     def peer() -> Curve:
-        model = bench.timm_name(TRUNKS["dinov2"])
+        model = bench.timm_name(BACKBONES["dinov2"])
         budget = f"--seconds={ours[-1]['seconds']}"
         return run_peer([str(bench.tables / "test.csv"), model, str(PIXELS), *PEER_SETTINGS, budget])
 

@@ -45,7 +45,7 @@ func (r *Report) WritePage(path string, index *vectors.Set, images *serve.Images
 	}
 	data.ID = fmt.Sprintf("%.16x", id.Sum(nil))
 	page := template.Must(template.New("audit").Funcs(template.FuncMap{
-		"picture": func(i int) template.URL { return serve.DataURL(images.Image(i)) },
+		"dataURL": func(i int) template.URL { return serve.DataURL(images.Image(i)) },
 		"path":    func(i int) string { return index.Paths[i] },
 		"file":    func(i int) string { return disk.Text(index.File(i)) },
 		"class":   func(i int) string { return data.Labels[i] },

@@ -23,7 +23,7 @@ const (
 
 var errLongText = fmt.Errorf("a parameter has a name or a value of more than %d KiB; send images as files or as input", maxTextBytes>>10)
 
-// badRequest is an error that the client must mend.
+// badRequest is an error that the client must correct.
 type badRequest struct{ error }
 
 func (b badRequest) Unwrap() error { return b.error }

@@ -63,7 +63,7 @@ func (r Results) WritePage(path string, index *vectors.Set) error {
 			}
 			return DataURL(images.Decode(data))
 		},
-		"picture": func(i int) template.URL { return DataURL(images.Image(i)) },
+		"dataURL": func(i int) template.URL { return DataURL(images.Image(i)) },
 		"cell":    func(text string) string { return cmp.Or(strings.Join(vectors.ValuesOf(text), ", "), text) },
 	}).Parse(searchTemplate))
 	var b bytes.Buffer

@@ -9,8 +9,11 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// This file writes and caches the programs of a stage, which is the backbone or the head. A tape is the record of one forward pass
-// (pass.go), and gets its programs from the cache of its replica.
+// This file writes and caches the XLA programs of a stage, which is the backbone or the head. A stage has one program for its forward
+// pass, and one or more, the legs, for its backward pass. A lowering (layers.go) translates the layers into the text of these programs.
+// A tape (pass.go) is the record of one forward pass, and gets its programs from the cache of its replica.
+//
+// A batch norm is live if it uses the statistics of the batch, and frozen if it uses its running statistics.
 
 // stageKey is all that the programs of a stage depend on, beside the replica's configuration.
 type stageKey struct {
@@ -36,16 +39,17 @@ type stage struct {
 	slots copySlots
 }
 
-// stage returns the programs for a key.
+// stage returns the programs for a key, and writes them if the replica has not cached them yet.
 func (t *tape) stage(k stageKey) (*stage, error) {
 	if s := t.replica.stages[k]; s != nil {
 		return s, nil
 	}
 	s, err := newStage(t.network, t.precision, k, len(t.blocks.Weights))
-	if err == nil {
-		t.replica.stages[k] = s
+	if err != nil {
+		return nil, err
 	}
-	return s, err
+	t.replica.stages[k] = s
+	return s, nil
 }
 
 // compileBothPasses compiles the forward and the backward programs of a stage in parallel, once.
@@ -73,57 +77,73 @@ func (s *stage) programs() []program {
 	return all
 }
 
-// newStage writes the programs of a stage. weights is the length of the vector of all weights, which begins with the network's parameters.
-func newStage(m *model.Network, p engine.Precision, k stageKey, weights int) (*stage, error) {
-	l := newLowering(m, p, k, weights)
-	in := m.StageInput(k.stage)
-	x := l.input("f32", k.rows*in.Size())
-	hasBackwardPass := k.mode != engine.Eval
-	if drops := len(m.Drops); drops > 0 && hasBackwardPass { // Stochastic depth takes a factor for each branch and row.
-		l.dropFactors = l.input("f32", drops*k.rows)
-	}
-	activations := l.convert(l.dtype, l.channelsLast(l.reshape(x, k.rows, in.C, in.H, in.W)))
-	// sections are the ranges of layers from which the legs are written.
-	y, sections, err := l.forwardSections(k.stage, activations)
+// newStage writes the programs of a stage. weightCount is the length of the vector of all weights, which begins with the network's
+// parameters.
+func newStage(network *model.Network, precision engine.Precision, key stageKey, weightCount int) (*stage, error) {
+	l := newLowering(network, precision, key, weightCount)
+	hasBackwardPass := key.mode != engine.Eval
+	input := l.declareStageInputs(key, hasBackwardPass)
+	// The sections are the ranges of layers from which the legs are written.
+	output, sections, err := l.forwardSections(key.stage, input)
 	if err != nil {
 		return nil, err
 	}
 	s := &stage{}
-	results := []tensor{l.flatFloats(l.channelsFirst(y))}
+	results := []tensor{l.flatFloats(l.channelsFirst(output))}
 	if len(l.statistics) > 0 {
 		// Frozen batch norms get zeros, so that the stage's statistics form one contiguous vector.
-		l.zeroFrozen(m.Buffers, l.statistics, func(p model.Param) bool { return p.Stage == k.stage })
-		var block tensor
-		block, s.statistics = l.concatViews(m.Buffers, l.statistics)
-		results = append(results, block)
+		l.zeroFrozen(network.Buffers, l.statistics, func(p model.Param) bool { return p.Stage == key.stage })
+		var statistics tensor
+		statistics, s.statistics = l.concatViews(network.Buffers, l.statistics)
+		results = append(results, statistics)
 	}
-	// The forward program is finished only after the legs have been written, since they decide which values it must save: its
-	// exports. Each leg begins another l.function, so that of the forward pass is kept here.
+
+	// Writing the legs replaces l.function, and adds the values that they read to the exports of the forward function. So that
+	// function is kept here, and is finished last.
 	forward := l.function
 	if hasBackwardPass {
-		s.legs = l.backwardLegs(k.stage, y, sections)
+		s.legs = l.backwardLegs(key.stage, output, sections)
 	}
-	s.forward = forward.program(append(results, forward.exports...)...)
-	s.savedNames = namesOf(forward.exports)
+	saved := forward.exports
+	s.forward = forward.program(append(results, saved...)...)
 	s.forward.stableAddresses = hasBackwardPass
-	for _, x := range forward.exports {
-		s.savedElements += x.size()
+	s.savedNames = namesOf(saved)
+	for _, value := range saved {
+		s.savedElements += value.size()
 	}
 	return s, nil
 }
 
-// newLowering begins the forward function of a stage. Only the backbone keeps its values in bf16. allFrozen says that nothing so far needs
-// a gradient. A backbone begins with it set, since images need none, whereas a head's input does.
-func newLowering(m *model.Network, p engine.Precision, k stageKey, weights int) *lowering {
+// declareStageInputs adds the arguments of a forward pass: the rows and, in training, the factors of stochastic depth for each branch
+// and row. It returns the rows as the layers take them, with channels last and in l.dtype.
+func (l *lowering) declareStageInputs(key stageKey, hasBackwardPass bool) tensor {
+	shape := l.network.StageInput(key.stage)
+	flatRows := l.input("f32", key.rows*shape.Size())
+	if branches := len(l.network.Drops); branches > 0 && hasBackwardPass {
+		l.dropFactors = l.input("f32", branches*key.rows)
+	}
+	rows := l.reshape(flatRows, key.rows, shape.C, shape.H, shape.W)
+	return l.convert(l.dtype, l.channelsLast(rows))
+}
+
+// newLowering begins the forward function of a stage.
+func newLowering(network *model.Network, precision engine.Precision, key stageKey, weightCount int) *lowering {
+	isBackbone := key.stage == model.Backbone
 	l := &lowering{
-		network: m, weightCount: weights, mode: k.mode, usesFusedAttention: k.fusedAttention, dtype: "f32", allFrozen: k.stage == model.Backbone,
-		gradients: map[model.Ref]tensor{}, statistics: map[model.Ref]tensor{},
+		network:            network,
+		weightCount:        weightCount,
+		mode:               key.mode,
+		usesFusedAttention: key.fusedAttention,
+		dtype:              "f32",
+		allFrozen:          isBackbone, // Images need no gradient, whereas the head's input does.
+		gradients:          map[model.Ref]tensor{},
+		statistics:         map[model.Ref]tensor{},
 	}
 	l.precision = defaultPrecision
-	if p == engine.F32 {
+	if precision == engine.F32 {
 		l.precision = highestPrecision
 	}
-	if p == engine.BF16 && k.stage == model.Backbone {
+	if precision == engine.BF16 && isBackbone {
 		l.dtype = "bf16"
 	}
 	l.beginFunction()
@@ -133,9 +153,11 @@ func newLowering(m *model.Network, p engine.Precision, k stageKey, weights int) 
 // beginFunction begins another function, whose first arguments are the vectors of weights and running statistics.
 func (l *lowering) beginFunction() {
 	l.function = &function{}
-	l.params, l.buffers = l.input("f32", l.weightCount), l.input("f32", l.network.NumBuffers())
+	l.params = l.input("f32", l.weightCount)
+	l.buffers = l.input("f32", l.network.NumBuffers())
 	// No function saves these two vectors for a later one, which takes its own arguments in their place.
-	l.params.isStatic, l.buffers.isStatic = true, true
+	l.params.isStatic = true
+	l.buffers.isStatic = true
 	l.params.recompute = func() tensor { return l.params }
 	l.buffers.recompute = func() tensor { return l.buffers }
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// This file fetches and reads the weights of a Network (find.go), whose function file returns the local path of one of the model's
-// files. A shard is here one of several files among which the tensors of a large model are divided.
+// This file fetches and reads the weights of a Network (find.go). The weights are in one file, or divided among several, the shards.
+// Network.openFile returns the local path of any of the model's files.
 
 // weightFiles lists the possible names of the weights file, the best first. Recipes hold the hash of the file that is taken,
 // so new names must go last.
@@ -36,8 +36,7 @@ const indexEnding = ".index.json"
 // errNoWeights says that none of the files that weights can be in exists.
 var errNoWeights = errors.New("has no file model.safetensors, or another one in which metrix expects the weights (see 'metrix help docs/guides/models.md')")
 
-// fetch brings the weights to this machine, once, and hashes them. It sets n.shards to the local paths, even for a single file,
-// and n.SHA256 to the hash. For several shards, that is the hash of the shards' hashes.
+// fetch brings the weights to this machine, once. It sets n.shards to their local paths, even for a single file, and n.SHA256 to their hash.
 func (n *Network) fetch(ctx context.Context) error {
 	if n.SHA256 != "" {
 		return nil
@@ -46,21 +45,30 @@ func (n *Network) fetch(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	sum, err := hashShards(paths)
+	if err != nil {
+		return err
+	}
+	n.shards = paths
+	n.SHA256 = sum
+	return nil
+}
+
+// hashShards returns the SHA-256 of a single file, or for several files that of their joined hexadecimal hashes.
+func hashShards(paths []string) (string, error) {
+	if len(paths) == 1 {
+		return hash(paths[0])
+	}
 	var joinedHashes string
 	for _, path := range paths {
 		sum, err := hash(path)
 		if err != nil {
-			return err
+			return "", err
 		}
 		joinedHashes += sum
 	}
-	n.shards = paths
-	n.SHA256 = joinedHashes
-	if len(paths) > 1 {
-		sum := sha256.Sum256([]byte(joinedHashes))
-		n.SHA256 = hex.EncodeToString(sum[:])
-	}
-	return nil
+	sum := sha256.Sum256([]byte(joinedHashes))
+	return hex.EncodeToString(sum[:]), nil
 }
 
 // findWeights returns the local paths of the best weights that are available: one file, or its shards.
@@ -70,10 +78,11 @@ func (n *Network) findWeights(ctx context.Context) ([]string, error) {
 		wanted = []string{n.namedFile}
 	}
 	for _, name := range wanted {
-		switch path, err := n.openFile(ctx, name); {
-		// A file that may exist but cannot be fetched, as when offline, is skipped. Its error is kept, in case no other file is found or
-		// the other file has the wrong hash.
+		path, err := n.openFile(ctx, name)
+		switch {
 		case unavailable(err):
+			// A file that may exist but cannot be fetched, as when offline, is skipped. Its error is reported later if no other file
+			// is found, or if that file has the wrong hash.
 			n.fetchErr = cmp.Or(n.fetchErr, err)
 		case errors.Is(err, fs.ErrNotExist):
 			continue
@@ -90,7 +99,7 @@ func (n *Network) findWeights(ctx context.Context) ([]string, error) {
 
 // findShards returns the local paths of the shards that an index file lists.
 func (n *Network) findShards(ctx context.Context, indexName string) (paths []string, err error) {
-	text, err := n.read(ctx, n.openFile, indexName) // read opens the file with n.file, and returns its contents.
+	text, err := n.read(ctx, n.openFile, indexName)
 	if err != nil {
 		return nil, err
 	}
@@ -149,16 +158,38 @@ func hash(path string) (string, error) {
 }
 
 // Tensors reads the weights. If wantSHA256 is not empty, the weights must have that hash.
-func (n *Network) Tensors(ctx context.Context, wantSHA256 string) (all []checkpoint.Tensor, err error) {
+func (n *Network) Tensors(ctx context.Context, wantSHA256 string) ([]checkpoint.Tensor, error) {
 	if err := n.fetch(ctx); err != nil {
 		return nil, err
 	}
 	if wantSHA256 != "" && wantSHA256 != n.SHA256 {
-		return nil, cmp.Or(n.fetchErr, // the right file may be the one that could not be fetched
-			fmt.Errorf("the weights in %s are not those with which the run began (SHA-256 %.12s instead of %.12s); give the same file, or begin a new run", n.Name, n.SHA256, wantSHA256))
+		if n.fetchErr != nil { // The right file may be the one that could not be fetched.
+			return nil, n.fetchErr
+		}
+		return nil, fmt.Errorf(
+			"the weights in %s are not those with which the run began (SHA-256 %.12s instead of %.12s); give the same file, or begin a new run",
+			n.Name, n.SHA256, wantSHA256)
 	}
+	tensors, err := loadShards(n.shards)
+	if err != nil {
+		return nil, err
+	}
+	export, err := n.exportOfWeights(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if export == nil {
+		return tensors, nil
+	}
+	// An export converts some tensors for other programs, so they must be converted back.
+	return n.restore(export, tensors)
+}
+
+// loadShards returns the tensors of all files. It fails if two files have a tensor of the same name.
+func loadShards(paths []string) ([]checkpoint.Tensor, error) {
+	var all []checkpoint.Tensor
 	shardOfTensor := map[string]string{}
-	for _, path := range n.shards {
+	for _, path := range paths {
 		tensors, err := weights.Load(path)
 		if err != nil {
 			return nil, err
@@ -171,22 +202,16 @@ func (n *Network) Tensors(ctx context.Context, wantSHA256 string) (all []checkpo
 		}
 		all = append(all, tensors...)
 	}
-	// The tensors of a model that metrix has exported must be converted back. loadConfig sets n.export for such a model.
-	configErr := n.loadConfig(ctx)
+	return all, nil
+}
+
+// exportOfWeights returns the description that 'metrix export' stored with the fetched weights, or nil if they are not an export.
+func (n *Network) exportOfWeights(ctx context.Context) (*Export, error) {
+	// loadConfig sets n.export. Its error matters only for an export, since other weights can be read without a configuration.
+	err := n.loadConfig(ctx)
 	if n.export != nil {
-		if configErr != nil {
-			return nil, configErr
-		}
-		return n.restore(n.export, all)
+		return n.export, err
 	}
-	// Other models need no configuration here, so configErr does not matter. n.export is also nil for an exported file if a config.json
-	// beside it has overruled the file's own description. Its tensors must still be converted back, so exportIn reads that description.
-	export, err := n.exportIn(n.shards[0])
-	if err != nil {
-		return nil, err
-	}
-	if export == nil {
-		return all, nil
-	}
-	return n.restore(export, all)
+	// The file may still be an export: a config.json beside it keeps loadConfig from using the description in the file.
+	return n.exportIn(n.shards[0])
 }

@@ -12,8 +12,11 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
-// readAmendment applies the checkpoint's scoring.Amendment: the settings that were stored after training. name is the name
-// by which the checkpoint was opened.
+// A checkpoint's manifest never changes. Settings that a model gets later, such as the similarity threshold below which a search
+// answers "unknown", are stored beside it as an amendment (scoring.Amendment). This file reads, applies and writes amendments.
+
+// readAmendment finds the checkpoint's address, and applies the amendment that is stored there, if any. name is the name by which
+// the checkpoint was opened.
 func (n *Network) readAmendment(ctx context.Context, name string) (err error) {
 	n.address, err = rundir.CheckpointAddress(ctx, name, n.Path)
 	if err != nil {
@@ -23,12 +26,11 @@ func (n *Network) readAmendment(ctx context.Context, name string) (err error) {
 	if err != nil {
 		return err
 	}
-	// The checkpoint is in a bucket, and n.Path is its local copy.
-	if n.address != n.Path {
+	if n.isCopyFromBucket() {
 		rundir.CopyAmendment(ctx, n.Path, stored)
 	}
-	// Without a file, the amendment has the checkpoint's own threshold. OfRun is the run's threshold, by which Follow notices a change.
 	if stored == nil {
+		// The checkpoint's own threshold is both the one in use and the one that its run has last asked for.
 		n.amendment = scoring.Amendment{Threshold: n.Threshold(), OfRun: n.Threshold()}
 		return nil
 	}
@@ -41,14 +43,17 @@ func (n *Network) readAmendment(ctx context.Context, name string) (err error) {
 	return nil
 }
 
+// isCopyFromBucket reports whether n.Path is the local copy of a checkpoint that lies in a bucket.
+func (n *Network) isCopyFromBucket() bool { return n.address != n.Path }
+
 // apply changes the recipe and the manifest in memory according to an amendment.
 func (n *Network) apply(a scoring.Amendment) {
 	n.amendment = a
 	// The amendment's threshold replaces both the one calibrated in validation and the recipe's, even if it is nil.
 	delete(n.Manifest.Extra, thresholdKey)
-	n.Recipe.Eval.Threshold = 0
+	n.Recipe.Eval.Threshold = 0 // In a recipe, 0 means no threshold.
 	if a.Threshold != nil {
-		n.Recipe.Eval.Threshold = max(-1, min(*a.Threshold, 1))
+		n.Recipe.Eval.Threshold = max(-1, min(*a.Threshold, 1)) // A cosine similarity lies in [-1, 1].
 	}
 	if len(a.Recall) > 0 {
 		n.Recipe.Eval.Recall = a.Recall
@@ -65,7 +70,7 @@ func (n *Network) amend(ctx context.Context, a scoring.Amendment) error {
 	if err := rundir.WriteAmendment(ctx, n.address, a); err != nil {
 		return err
 	}
-	if n.address != n.Path {
+	if n.isCopyFromBucket() {
 		rundir.CopyAmendment(ctx, n.Path, &a)
 	}
 	n.apply(a)
@@ -75,7 +80,7 @@ func (n *Network) amend(ctx context.Context, a scoring.Amendment) error {
 // Address returns where the checkpoint is: its path, or its URL if it lies in a bucket. A pretrained model has no address.
 func (n *Network) Address() string { return n.address }
 
-// ThresholdSource says where Threshold is from; nil if the model has none.
+// ThresholdSource says where Threshold is from. It returns nil if the model has no threshold.
 func (n *Network) ThresholdSource() *scoring.ThresholdSource {
 	switch {
 	case n.Threshold() == nil:
@@ -89,30 +94,33 @@ func (n *Network) ThresholdSource() *scoring.ThresholdSource {
 // StoreThreshold stores a calibration with the checkpoint. Its threshold becomes the one below which a search answers "unknown".
 func (n *Network) StoreThreshold(ctx context.Context, c scoring.Calibration) error {
 	c.Model, _ = n.Identity()
-	a := n.amendment
-	a.Threshold = new(c.Errors.Threshold)
-	a.Calibration = &c
-	return n.amend(ctx, a)
+	updated := n.amendment
+	updated.Threshold = new(c.Errors.Threshold)
+	updated.Calibration = &c
+	return n.amend(ctx, updated)
 }
 
 // Follow gives the checkpoint the prediction rule, the threshold and the K's of Recall@K that its run has now. A threshold that was
 // calibrated after training stays, unless the rule or the threshold of the run has changed since.
 func (n *Network) Follow(ctx context.Context, rule string, threshold *float64, recall []int) error {
-	a := n.amendment
-	otherRule := rule != n.Recipe.Eval.Prediction
-	if otherRule {
-		a.Prediction = rule
+	ruleChanged := rule != n.Recipe.Eval.Prediction
+	// OfRun is the threshold that the run has last asked for. DeepEqual compares the values behind the pointers, which may be nil.
+	runThresholdChanged := !reflect.DeepEqual(threshold, n.amendment.OfRun)
+
+	updated := n.amendment
+	if ruleChanged {
+		updated.Prediction = rule
 	}
-	if otherRule || !reflect.DeepEqual(threshold, a.OfRun) {
-		a.Threshold = threshold
-		a.OfRun = threshold
-		a.Calibration = nil
+	if ruleChanged || runThresholdChanged {
+		updated.Threshold = threshold
+		updated.OfRun = threshold
+		updated.Calibration = nil
 	}
 	if !slices.Equal(recall, n.Recipe.Eval.Recall) {
-		a.Recall = recall
+		updated.Recall = recall
 	}
-	if reflect.DeepEqual(a, n.amendment) {
+	if reflect.DeepEqual(updated, n.amendment) {
 		return nil
 	}
-	return n.amend(ctx, a)
+	return n.amend(ctx, updated)
 }

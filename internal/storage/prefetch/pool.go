@@ -17,8 +17,8 @@ const (
 
 	// Reads begin only while the pool holds less than these sizes, which leave room for items that are larger than expected. A list
 	// from which nothing was taken yet has the lower limit, so that the batches of a paused loader leave room for an evaluation.
-	inUseListLimit     = MostBytes / 4 * 3
-	untouchedListLimit = inUseListLimit / 2
+	inUseListLimit  = MostBytes / 4 * 3
+	unusedListLimit = inUseListLimit / 2
 
 	mostLists = 1024 // Beyond this number, the oldest list is no longer expected to be taken.
 )
@@ -170,7 +170,7 @@ func (p *Pool[K, V]) beginReads() {
 		return
 	}
 	for _, l := range p.lists {
-		limit := int64(untouchedListLimit)
+		limit := int64(unusedListLimit)
 		if l.inUse {
 			limit = inUseListLimit
 		}
@@ -209,7 +209,7 @@ func (p *Pool[K, V]) reserve(it *item[K, V], bytes int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// The new size has the weight 1/8 in the moving average. It is capped, since no read could begin if the average exceeded the limit.
-	p.averageBytes += (min(bytes, untouchedListLimit) - p.averageBytes) / 8
+	p.averageBytes += (min(bytes, unusedListLimit) - p.averageBytes) / 8
 	// The item was dropped during its read, and no longer counts in heldBytes. If its list is released, nobody needs it. Otherwise
 	// its last consumer waits for it, and would allocate the bytes anyway, so any size is allowed.
 	if it.pendingTakes == 0 {
