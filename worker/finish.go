@@ -71,6 +71,10 @@ func (t *trainer) test(ctx context.Context, g *generation) error {
 	if !split.HasStage(split.TestStage, t.cfg.Recipe, t.training.Plan) {
 		return nil
 	}
+	if t.training.Plan.IsTestSeen() {
+		t.findings = &evaluate.Findings{Validated: t.cfg.Data.HeldOut, Before: t.seenBefore}
+		return nil
+	}
 	t.enter(phase.Test)
 	ctx = phase.With(ctx, t.showPhases())
 	f, err := t.method.Test(ctx, t.group(g), t.best, func(f *evaluate.Findings, test method.Embedded) error {

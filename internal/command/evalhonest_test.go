@@ -93,13 +93,13 @@ func TestARunScoresNoQueryThatItsInitialModelWasFittedOn(t *testing.T) {
 	tiled(t, "earlier/c%02d/%d.png", 20, 28, 0, 2)
 	searchedHead(t, "earlier", "parent")
 	tiled(t, "photos/train/c%02d/%d.png", 30, 46, 0, 4)
-	tiled(t, "photos/test/c%02d/%d.png", 8, 12, 0, 2)
-	require.Contains(t, refusal(t, "train", "photos", "--from=parent", "--out=none"), "the initial model was fitted on every query of the test split")
-
-	tiled(t, "photos/test/c%02d/%d.png", 8, 12, 2, 5)
+	tiled(t, "photos/test/c%02d/%d.png", 8, 12, 0, 5)
 	const want = "fitted on 8 of the 20 test queries, and these are not scored"
-	require.Contains(t, says(t, "train", "features", "--data=photos", "--from=parent", "--workers=1", "--set=model.search=whitening", "--out=head"), want)
+	search := []string{"train", "features", "--data=photos", "--workers=1", "--set=model.search=whitening"}
+	again := answers[trainReport](t, append(search, "--from=parent", "--out=again")...)
+	require.Equal(t, 20, again.Test.Queries, "a head search replaces the only part that has seen the images")
 	says(t, "train", w.recipe, "--data=earlier", "--protocol=all", "--set=train.steps=1", "--workers=1", "--out=small")
+	require.Contains(t, says(t, append(search, "--from=small", "--out=head")...), want)
 	child := []string{"train", w.recipe, "--data=photos", "--from=small", "--protocol=auto", "--set=train.steps=1", "--workers=2"}
 	require.Contains(t, says(t, append(child, "--out=plain")...), want)
 	tiled(t, "photos/val/c%02d/%d.png", 20, 24, 0, 3)

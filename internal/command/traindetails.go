@@ -77,8 +77,10 @@ func (o *runOutcome) searchDetails() (lines output.Report) {
 		lines.Detailf("\nparameters  %.16s", o.result.ParameterHash)
 		return lines
 	}
-	lines.Detailf("\nTest, on held-out images:\n")
-	lines.DetailTable(o.evaluations.Telling())
+	if !o.result.IsTestSeen() {
+		lines.Detailf("\nTest, on held-out images:\n")
+		lines.DetailTable(o.evaluations.Telling())
+	}
 	lines.Add(testedLines(o.result)...)
 	switch {
 	case o.shortfall != summary.NoShortfall:
@@ -97,8 +99,10 @@ func (o *runOutcome) searchDetails() (lines output.Report) {
 // trainingDetails have the scores of a run that trains step by step, and say which model it delivers.
 func (o *runOutcome) trainingDetails() (lines output.Report) {
 	r := o.result
-	lines.Detailf("")
-	lines.DetailTable(o.evaluations.Telling())
+	if !r.IsTestSeen() {
+		lines.Detailf("")
+		lines.DetailTable(o.evaluations.Telling())
+	}
 	if o.scoresTrain {
 		lines.Detailf("\nThese scores are on training images.")
 	} else {

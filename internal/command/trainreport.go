@@ -24,37 +24,55 @@ import (
 // This file lays out the report of a run that has ended (runOutcome) for a terminal, where a default run must fit 100 columns and
 // 30 lines. The layout for pipes is in traindetails.go.
 //
-// A runOutcome embeds the run's summary.Run, which has Warnings, Scores, Model and SelectedOnTest. Scores has an entry for each kind of
-// queries: those of seen and of unseen classes. In an entry, Before scores the initial model and WithoutMixup the twin, and both may be
-// nil. After scores the trained model, and is never nil. Baseline is the word for the initial model, such as "pretrained", and ScoresOf
-// the word for the scored images, such as "test". A Verbatim line is never wrapped.
+// The report compares up to three models: the initial one, the trained one, and that of the twin, which is the same run without mixup.
+// A head search is a run on cached features in which validation chooses the head. A catalogue is a dataset with unlabelled images,
+// whose labels the run guesses.
 
 // introduction names the data and the model of a job. Only a terminal shows it, since a pipe has already got the
 // details from job.Prepare.
 func introduction(j *job.Job) output.Report {
-	r, split := j.Recipe, j.Split
-	data := fmt.Sprintf("%d images of %d classes", len(split.Pool.Images), len(split.Pool.Classes))
-	// Pool has the labelled images. Guessed counts the unlabelled images of a catalogue, whose labels the run guesses. An unscored run
-	// has such a catalogue and no test images, and the protocol "all" holds no images out. Test.Train has all images that the tested
-	// model may learn from, and UseOfTrain says "training" or "training and validation".
-	switch {
-	case split.Unscored():
-		data += fmt.Sprintf(", and %d unlabelled ones", split.Guessed)
-	case split.Guessed > 0:
-		data += fmt.Sprintf(": %d for training, %d test queries; and %d unlabelled ones", len(split.Test.Train), len(split.Test.Queries), split.Guessed)
-	case r.Data.Protocol != recipe.ProtocolAll:
-		data += fmt.Sprintf(": %d for %s, %d test queries", len(split.Test.Train), split.UseOfTrain(), len(split.Test.Queries))
+	lines := output.Report{
+		{Label: "data", Text: introduceData(j)},
+		{Label: "model", Text: introduceModel(j)},
 	}
+	return lines.Only(output.Summary)
+}
 
-	pretrained, _, _ := strings.Cut(r.Model.Pretrained, "@") // drops the commit from the model's name
-	model := fmt.Sprintf("%s, %s px, %d dimensions; %s", cmp.Or(j.From, relative(pretrained), r.Model.Arch), j.ImageSize(), r.Model.Dim, summary.Method(r))
-	if !r.Searches() { // A head search has no number of steps to name. Needs is the plan that a dry run prints.
-		model += fmt.Sprintf(" for %d steps", j.Needs.Steps)
+// introduceData counts the labelled images and the classes of a job, and says how the images are divided.
+func introduceData(j *job.Job) string {
+	split := j.Split
+	text := fmt.Sprintf("%d images of %d classes", len(split.Pool.Images), len(split.Pool.Classes))
+	unlabelled := split.Guessed
+	if split.Unscored() { // The data is a catalogue without test images.
+		return text + fmt.Sprintf(", and %d unlabelled ones", unlabelled)
+	}
+	// split.Test is the division for the final test, so its Train has all images that the tested model may learn from.
+	trainImages := len(split.Test.Train)
+	testQueries := len(split.Test.Queries)
+	switch {
+	case split.IsTestSeen(): // The initial model was fitted on all possible test queries.
+		text += fmt.Sprintf(": %d for %s, no test queries", trainImages, split.UseOfTrain())
+	case unlabelled > 0:
+		text += fmt.Sprintf(": %d for training, %d test queries; and %d unlabelled ones", trainImages, testQueries, unlabelled)
+	case j.Recipe.Data.Protocol != recipe.ProtocolAll: // The protocol "all" holds no images out.
+		text += fmt.Sprintf(": %d for %s, %d test queries", trainImages, split.UseOfTrain(), testQueries)
+	}
+	return text
+}
+
+// introduceModel names the initial model of a job, and says how it is trained.
+func introduceModel(j *job.Job) string {
+	r := j.Recipe
+	pretrainedWithoutCommit, _, _ := strings.Cut(r.Model.Pretrained, "@")
+	initialModel := cmp.Or(j.From, relative(pretrainedWithoutCommit), r.Model.Arch)
+	text := fmt.Sprintf("%s, %s px, %d dimensions; %s", initialModel, j.ImageSize(), r.Model.Dim, summary.Method(r))
+	if !r.Searches() { // A head search has no number of steps to name.
+		text += fmt.Sprintf(" for %d steps", j.Needs.Steps)
 	}
 	if r.Workers > 1 {
-		model += fmt.Sprintf(" on %d workers", r.Workers)
+		text += fmt.Sprintf(" on %d workers", r.Workers)
 	}
-	return output.Report{{Label: "data", Text: data}, {Label: "model", Text: model}}.Only(output.Summary)
+	return text
 }
 
 // runReport has the warnings, the scores and the models of a run. Its lines are the details for a pipe and the digest for a
@@ -79,7 +97,7 @@ func (o *runOutcome) digest() (lines output.Report) {
 	if text := o.selectionText(); text != "" {
 		lines.Add(scoreLine("selected", "%s", text))
 	}
-	label := "scores" // Only the table's first line has a label.
+	label := "scores" // Only the table's first line has a label. Verbatim keeps the lines from being wrapped.
 	for _, row := range scoreTable(o.Run) {
 		lines.Add(output.Line{Label: label, Text: row, Section: output.Scores, Verbatim: true})
 		label = ""
@@ -116,14 +134,18 @@ func (p *printer) nextSteps(ctx context.Context, j *job.Job, own job.Run, page s
 		lines.Add(output.Field("report", page).In(output.Files))
 	}
 	// Address turns the local copy of an output folder in a bucket into its address. If Stored is nil, it returns the folder itself.
-	out, images := j.Stored.Address(own.Out), relative(j.Data)
+	out := j.Stored.Address(own.Out)
+	images := relative(j.Data)
 	lines.Detailf("") // A pipe gets its own empty line, since it does not show gaps.
 	lines.Add(p.next("embed", out, images, "--out", job.RunName(images)+".npy").In(output.Files))
-	// Fine-tuning all layers is suggested only after a run on cached features, and not for a dataset in a bucket or for a catalogue,
-	// whose run guesses the labels of unlabelled images.
-	if !own.Recipe.KeepsFeatures() || bucket.Is(j.Data) || j.Outline().Catalogue {
-		return lines
+	if own.Recipe.KeepsFeatures() && !bucket.Is(j.Data) && !j.Outline().Catalogue {
+		lines.Add(p.suggestFineTuning(ctx, j, own, images, out)...)
 	}
+	return lines
+}
+
+// suggestFineTuning gives the command that fine-tunes all layers of the model in the folder out, and its duration if that is known.
+func (p *printer) suggestFineTuning(ctx context.Context, j *job.Job, own job.Run, images, out string) (lines output.Report) {
 	tune := output.Line{
 		Prefix:   "or train all layers: ",
 		Text:     fmt.Sprintf("metrix train %s --from %s", quote(images), quote(out)),
@@ -166,7 +188,11 @@ func (o *runOutcome) selectionText() string {
 	case o.choice == headUnvalidated, o.Model == "":
 		return ""
 	}
-	// The remaining choices are those of a run that trains step by step. The text begins like "step 300 of 500".
+	return o.selectedStepText()
+}
+
+// selectedStepText is the selectionText of a run that trains step by step. It begins like "step 300 of 500".
+func (o *runOutcome) selectedStepText() string {
 	text := fmt.Sprintf("%s of %d", o.Model, o.result.Steps)
 	switch {
 	case o.SelectedOnTest:
@@ -183,12 +209,14 @@ func (o *runOutcome) selectionText() string {
 	return text
 }
 
-// scoreTable has a row for each metric and kind of classes, and a column for each model.
+// scoreTable has a row for each metric and kind of classes (seen or unseen in training), and a column for each model.
 func scoreTable(s *summary.Run) []string {
 	if len(s.Scores) == 0 {
 		return nil
 	}
-	rows := [][]string{{s.ScoresOf + " images, in %", s.Baseline, "without mixup", "trained", "standard error"}}
+	// ScoresOf is a word for the scored images, such as "test", and Baseline one for the initial model, such as "pretrained".
+	headings := []string{s.ScoresOf + " images, in %", s.Baseline, "without mixup", "trained", "standard error"}
+	rows := [][]string{headings}
 	for _, q := range s.Scores {
 		rows = append(rows, metricRow("Recall@1", q, func(m *summary.Score) float64 { return m.RecallAt1 }, q.After.RecallError))
 		if q.After.MAP > 0 { // Only re-identification has mAP, which takes the place of MAP@R and has no standard error.
@@ -206,6 +234,7 @@ func metricRow(name string, q summary.QueryScores, metric func(*summary.Score) f
 		name += ", " + q.Classes + " classes"
 	}
 	row := []string{name}
+	// The scores are those of the initial model, the twin and the trained model. Only the last is never nil.
 	for _, score := range []*summary.Score{q.Before, q.WithoutMixup, q.After} {
 		cell := ""
 		if score != nil {
@@ -221,15 +250,17 @@ func metricRow(name string, q summary.QueryScores, metric func(*summary.Score) f
 
 // align formats rows as lines, with numbers right-aligned under their headings. The first row has the headings. It leaves out empty columns.
 func align(rows [][]string) []string {
+	headings := rows[0]
+	body := rows[1:]
 	var text bytes.Buffer
 	// The tabwriter adds no padding, and only aligns the first column. Each other cell is padded to the width of its heading.
 	w := tabwriter.NewWriter(&text, 0, 0, 0, ' ', 0)
 	for _, row := range rows {
 		fmt.Fprint(w, row[0], "\t")
 		for i := 1; i < len(row); i++ {
-			columnHasValues := slices.ContainsFunc(rows[1:], func(other []string) bool { return other[i] != "" })
+			columnHasValues := slices.ContainsFunc(body, func(other []string) bool { return other[i] != "" })
 			if columnHasValues {
-				fmt.Fprintf(w, "   %*s", len(rows[0][i]), row[i])
+				fmt.Fprintf(w, "   %*s", len(headings[i]), row[i])
 			}
 		}
 		fmt.Fprintln(w)

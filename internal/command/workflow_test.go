@@ -135,7 +135,7 @@ func TestFineTuningThatDoesNotHelpDeliversTheEarlierModel(t *testing.T) {
 			require.Equal(t, first.Test.Recall, second.Test.Recall)
 			require.NotContains(t, strings.Join(second.Tested.Warnings, " "), "initial model")
 			other := answers[trainReport](t, "train", "photos", "--from", "first", "--out", "other", brief[0], "--set=train.steps=1", "--set=optimizer.lr=1e-9", "--protocol=new")
-			require.Contains(t, strings.Join(other.Tested.Warnings, " "), "initial model was trained on", "it has another split")
+			require.Contains(t, strings.Join(other.Tested.Warnings, " "), "the initial model was", "it has another split")
 			var models [3]weights.Model
 			for i, out := range []string{"first", "second", "other"} {
 				n, err := trained.Open(t.Context(), out, nil)

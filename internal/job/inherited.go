@@ -1,7 +1,6 @@
 package job
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -36,13 +35,15 @@ func (p *preparation) inheritedWarnings(ctx context.Context) []event.Event {
 	if err != nil { // Whoever loads the weights reports the error.
 		return nil
 	}
-	// forgetting and leak are templates. Their method Each makes a copy for every text that is not empty.
+	// forgetting, leak and leftOut are templates. Their method Each makes a copy for every text that is not empty.
 	forgetting := event.Advice("")
 	forgetting.Lasting = true
 	leak := forgetting
 	leak.Remedy = "Score images that it has not seen, with `metrix eval RUN IMAGES`."
-	leaks := append(seenByParent(r, p.Split, start, head), p.seenByExport(initial), p.selectedByTest(ctx, initial))
-	return slices.Concat(leak.Each(leaks...), forgetting.Each(p.missingClasses(initial)...))
+	leaks := append(p.seenByInitial(initial, head), p.selectedByTest(ctx, initial))
+	leftOut := forgetting
+	leftOut.Remedy = split.SeenRemedy
+	return slices.Concat(leftOut.Each(p.Split.SeenClauses()...), leak.Each(leaks...), forgetting.Each(p.missingClasses(initial)...))
 }
 
 // selectedByTest warns if the test images of the run have chosen its initial model, in an earlier run on the same dataset.
@@ -80,24 +81,28 @@ func (p *preparation) mayStartFromOwnModel() bool {
 	return name != "" && (p.initialFacts != nil || !onHub(name))
 }
 
-// seenByParent warns if the parent run, from whose model this run starts, was trained on this run's validation or test data.
-// start and head are the results of split.Start.
-func seenByParent(r *recipe.Recipe, plan *split.Plan, start recipe.Model, head string) []string {
-	_, manifest, _, err := rundir.Checkpoint(start.Pretrained)
-	if err != nil || r.Data.Protocol == recipe.ProtocolAll { // a published model is no checkpoint
+// seenByInitial warns if the initial model, a checkpoint or an export, was trained on this run's validation or test data. head is
+// the result of split.Start.
+func (p *preparation) seenByInitial(initial *trained.Network, head string) []string {
+	r, plan := p.Recipe, p.Split
+	if initial.HasNoRun() || r.Data.Protocol == recipe.ProtocolAll {
 		return nil
 	}
 	// HeldOut recognises a checkpoint of an earlier release, without a record of its images, whose head was fitted without this test split.
-	if trained.HeldOut(manifest, plan.Split(plan.Test)) {
+	if trained.HeldOut(initial.Manifest, plan.Split(plan.Test)) {
 		return []string{fmt.Sprintf("the head in %s was fitted on the validation images, so their scores are too high; repeat that run with this version of metrix", r.Model.Pretrained)}
 	}
-	// record lists the images that the parent has seen. An inherited split is the parent's own, so its classes need no warning.
-	record, _ := split.ReadRecord(start.Pretrained)
-	leaks := split.Leaks(record.SeenWith(head), plan)
-	if text := trainedClasses(r, manifest, record, plan); text != "" && !plan.Inherited {
-		leaks = append(leaks, text)
+	record, _ := initial.ReadRecord() // Deciding the split has reported a damaged record.
+	leaks := split.Leaks(record.SeenAtStart(r, head), plan)
+	// An inherited split is the parent's own, so its classes need no warning. Neither do those of a test without a score.
+	if plan.Inherited || plan.IsTestSeen() {
+		return leaks
 	}
-	return leaks
+	text := trainedClasses(r, initial.Manifest, record, plan)
+	if text == "" && initial.LacksRecord() {
+		text = "this export does not record its training images; if some are tested here, the scores are too high"
+	}
+	return append(leaks, text)
 }
 
 // missingClasses warns if the initial model was trained on classes that the dataset lacks.
@@ -109,14 +114,6 @@ func (p *preparation) missingClasses(initial *trained.Network) []string {
 	}
 	return []string{fmt.Sprintf("this dataset lacks %d of the earlier run's %d classes, so the model can forget them, and no score shows that; "+
 		"to keep them, train on the old and the new images together", missing, len(earlier))}
-}
-
-// seenByExport returns a warning if the run starts from an exported model that may have been trained on the test data.
-func (p *preparation) seenByExport(initial *trained.Network) string {
-	if !initial.FromExport || p.Recipe.Data.Protocol == recipe.ProtocolAll {
-		return ""
-	}
-	return cmp.Or(trainedClasses(p.Recipe, initial.Manifest, nil, p.Split), "an export does not record its training images; if some are tested here, the scores are too high")
 }
 
 // trainedClasses returns a warning if a checkpoint's model was trained on test classes, or may have been. Otherwise it returns "".

@@ -147,7 +147,7 @@ func (n *Notes) arrange(ctx context.Context, s storedSearch) (queries, gallery r
 	// Queries among them are left out.
 	exposure := split.Exposure{Images: q.trainingSums}
 	if s.skipsFitted && n.Network != nil {
-		record, err := recordOf(n.Network)
+		record, err := n.Network.ReadRecord()
 		if err != nil {
 			return queries, gallery, err
 		}

@@ -70,26 +70,14 @@ func (f *Findings) leaks(plan *split.Plan, result *scoring.Tested) (all []caveat
 			remedy: "For scores that hold on new recordings, name " + how,
 		})
 	}
-	all = append(all, caveatsOfClauses("seen_queries", "Add images that it has not seen.", seenQueries(plan))...)
-	// f.Before has the files that the initial model had seen before this run. split.Leaks returns clauses if validation or test
-	// images are among them. It covers drawn splits and benchmarks; in a user's own split, such queries are not scored (seenQueries).
-	return append(all, caveatsOfClauses("seen_before", "Score other images with `metrix eval RUN IMAGES`.", split.Leaks(f.Before, plan))...)
+	return append(all, f.seenBefore(plan)...)
 }
 
-// seenQueries returns clauses that count the queries which are not scored because the initial model was fitted on them.
-func seenQueries(plan *split.Plan) (clauses []string) {
-	// Queries lacks the Fitted queries, and the Copied ones, which have an identical training file. The total adds both back.
-	addClause := func(f split.Fold, name string) {
-		if f.Fitted > 0 {
-			clauses = append(clauses, fmt.Sprintf("the initial model was fitted on %d of the %d %s queries, and these are not scored",
-				f.Fitted, len(f.Queries)+f.Copied+f.Fitted, name))
-		}
-	}
-	addClause(plan.Test, "test")
-	for _, f := range plan.Validation {
-		addClause(f, "validation")
-	}
-	return clauses
+// seenBefore returns caveats about the images that the initial model was fitted on: those that are not scored, and those that are.
+func (f *Findings) seenBefore(plan *split.Plan) []caveat {
+	leftOut := caveatsOfClauses("seen_queries", split.SeenRemedy, plan.SeenClauses())
+	scored := caveatsOfClauses("seen_before", "Score other images with `metrix eval RUN IMAGES`.", split.Leaks(f.Before, plan))
+	return append(leftOut, scored...)
 }
 
 // fewClassesOrGroups is the number of held-out classes or groups below which their spread, and so the standard error, is poorly known.

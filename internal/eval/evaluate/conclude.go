@@ -81,6 +81,14 @@ func Conclude(result *scoring.Result, r *recipe.Recipe, plan *split.Plan, f *Fin
 	tested := &scoring.Tested{Protocol: plan.Protocol, Description: plan.String(), Step: best.Step, Validated: f.Validated, Initial: f.Initial, Grouped: plan.Grouped}
 	result.Tested = tested
 	tested.SelectedOnTest = result.SelectedOnTest(r)
+	// A head search (r.Searches, which is unrelated to f.Searches) refits within its own run.
+	// Any other refit is a second run, which is still pending.
+	tested.Refitted = r.Searches() && split.HasStage(split.RefitStage, r, plan)
+	if plan.IsTestSeen() {
+		tested.SeenBefore = true
+		warn(tested, f.seenBefore(plan)...)
+		return
+	}
 	if f.Untested != nil {
 		warn(tested, caveat{code: "untested", clause: "the best model could not be tested: " + f.Untested.Error(), remedy: "Score it with `metrix eval RUN`."})
 		return
@@ -93,9 +101,6 @@ func Conclude(result *scoring.Result, r *recipe.Recipe, plan *split.Plan, f *Fin
 	tested.Accuracy = f.Searches.Accuracy()
 	set, _ := plan.Source()
 	tested.Drawn = !plan.Given || set.Halved // A test on half of the classes counts as drawn: it is not the dataset's own.
-	// A head search (r.Searches, which is unrelated to f.Searches) refits within its own run.
-	// Any other refit is a second run, which is still pending.
-	tested.Refitted = r.Searches() && split.HasStage(split.RefitStage, r, plan)
 	f.testThresholds(tested, r, best)
 	f.addCaveats(tested, plan, scores)
 }
@@ -171,7 +176,7 @@ func (f *Findings) countRelated(plan *split.Plan) (n int) {
 	}
 	for _, q := range plan.Test.Queries {
 		_, hasNearDuplicate := slices.BinarySearch(twins, q)
-		hasIdenticalFile := hashes != nil && trainingFiles.Among(hashes[q:q+1]) > 0
+		hasIdenticalFile := hashes != nil && trainingFiles.Has(hashes[q])
 		if hasNearDuplicate || hasIdenticalFile || isTrainingGroup[plan.Groups[q]] {
 			n++
 		}

@@ -31,6 +31,10 @@ func (p *Plan) String() string {
 	}
 	f := p.Test
 	classes := func(images []int) int { return len(p.Pool.Select(images).Classes) }
+	training := fmt.Sprintf("%d images of %d classes for %s", len(f.Train), classes(f.Train), p.UseOfTrain())
+	if p.IsTestSeen() {
+		return "nothing, as the initial model was fitted on the test images; " + training
+	}
 	var kinds []string
 	if known := f.Queries[:f.Known]; len(known) > 0 {
 		kinds = append(kinds, fmt.Sprintf("%d new images of %d known classes", len(known), classes(known)))
@@ -52,8 +56,7 @@ func (p *Plan) String() string {
 	if f.wholeGallery > len(f.Gallery) {
 		gallery += fmt.Sprint(", sampled from ", f.wholeGallery)
 	}
-	return fmt.Sprintf("%s, %s, in %s; %d images of %d classes for %s",
-		strings.Join(kinds, " and "), from, gallery, len(f.Train), classes(f.Train), p.UseOfTrain())
+	return fmt.Sprintf("%s, %s, in %s; %s", strings.Join(kinds, " and "), from, gallery, training)
 }
 
 // UseOfTrain says what the images of Test.Train are for.

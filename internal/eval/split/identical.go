@@ -67,12 +67,11 @@ func (e Exposure) Unseen(f Fold, sums, imageSums []uint64) Fold {
 	queries, known := f.Queries, f.Known
 	f.Queries, f.Known = nil, 0
 	for k, q := range queries {
-		image, file := imageSums[q:q+1], sums[q:q+1] // Among counts the hashes of a list, so it returns 0 or 1 for these.
 		switch {
-		case e.Images.Among(image) > 0:
+		case e.Images.Has(imageSums[q]):
 			f.Copied++
 		// A file of the dataset's own training split does not count here, since that split may divide the boxes of a file.
-		case e.Fitted.Among(file) > 0 && e.Files.Among(file) == 0:
+		case e.Fitted.Has(sums[q]) && !e.Files.Has(sums[q]):
 			f.Fitted++
 		default:
 			f.Queries = append(f.Queries, q)
@@ -82,6 +81,12 @@ func (e Exposure) Unseen(f Fold, sums, imageSums []uint64) Fold {
 		}
 	}
 	return f
+}
+
+// SparesBenchmark reports whether a published benchmark keeps all its queries, whose content hashes are given. Benchmarks have a few
+// copies of training images among their queries, so that holds unless the model was fitted on more than half of them.
+func (e Exposure) SparesBenchmark(queries []uint64) bool {
+	return e.Fitted.Among(queries) <= len(queries)/2
 }
 
 // copiesMatter reports whether identical files would change the scores of a new run with the plan.

@@ -165,8 +165,7 @@ func (parent *Record) changes(plan *Plan, records []*recordedImage, roles []Role
 	}
 	present := Seen{}.With(plan.Sums) // Seen serves here as a plain set of content hashes.
 	for _, record := range parent.images {
-		isGone := record.sum != 0 && present.Among([]uint64{record.sum}) == 0 // Among counts the given files that are present.
-		if isGone {
+		if isGone := record.sum != 0 && !present.Has(record.sum); isGone {
 			count(&changes.Removed, "", record.role)
 		}
 	}

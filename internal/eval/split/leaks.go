@@ -1,17 +1,43 @@
 package split
 
-import "fmt"
+import (
+	"fmt"
 
-// Leaks returns warnings if the initial model of a run has seen the run's validation or test images. That is left to drawn
-// splits and published benchmarks, since a user's own split scores no such query.
+	"github.com/metrixml/metrix/internal/results/scoring"
+)
+
+// SeenClauses returns clauses on the queries that the run does not score, because its initial model was fitted on them.
+func (p *Plan) SeenClauses() (clauses []string) {
+	if p.IsTestSeen() {
+		clauses = append(clauses, scoring.TestSeenClause)
+	}
+	// Queries lacks the Fitted queries, and the Copied ones, which have an identical training file. The total adds both back.
+	addClause := func(f Fold, name string) {
+		if f.Fitted > 0 {
+			clauses = append(clauses, fmt.Sprintf("the initial model was fitted on %d of the %d %s queries, and these are not scored",
+				f.Fitted, len(f.Queries)+f.Copied+f.Fitted, name))
+		}
+	}
+	addClause(p.Test, "test")
+	for _, f := range p.Validation {
+		addClause(f, "validation")
+	}
+	return clauses
+}
+
+// SeenRemedy is the remedy for SeenClauses.
+const SeenRemedy = "Add images that it has not seen, or score others with `metrix eval RUN IMAGES`."
+
+// Leaks returns warnings if a run scores images that its initial model has seen. These may be validation images, a few queries of a
+// published benchmark, or the test images of a run that an earlier release began.
 func Leaks(seen Seen, plan *Plan) (all []string) {
-	if plan.Folded && len(plan.Validation) > 0 {
+	if (plan.Folded || plan.OwnValidation) && len(plan.Validation) > 0 {
 		queries := plan.Validation[0].Queries
 		if n := seen.Among(pick(plan.Sums, queries)); n > 0 {
 			all = append(all, fmt.Sprintf("the initial model was trained on %d of the %d validation images, so their scores and the threshold are too high", n, len(queries)))
 		}
 	}
-	if n := seen.Among(pick(plan.Sums, plan.Test.Queries)); n > 0 {
+	if n := seen.Among(pick(plan.Sums, plan.Test.Queries)); n > 0 && !plan.IsTestSeen() {
 		all = append(all, fmt.Sprintf("the initial model was trained on %d of the %d test images, so their scores are too high", n, len(plan.Test.Queries)))
 	}
 	return all

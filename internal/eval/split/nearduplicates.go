@@ -100,9 +100,7 @@ func (p *Plan) usesThumbnails() bool {
 	case r.Searches() && p.Featured == nil:
 		return false
 	}
-	// Apart from a head search, a run that delivers its last model trains on the test images too.
-	scoresDrawnTest := !p.Given && (r.Searches() || !r.DeliversLast())
-	return p.drawsValidation() || scoresDrawnTest
+	return p.drawsValidation() || p.scoresDrawnTest()
 }
 
 // duplicatesOfAdded returns the near-duplicate pairs that added images may have brought into an inherited plan. It searches the classes

@@ -21,8 +21,8 @@ type Source struct {
 	Stored string // output folder whose split.json is used, if it has one; empty for a new run
 	// Parent returns the split of the run from which this one starts, as its checkpoint records it, or nil. The function may be nil.
 	Parent func() (*Record, error)
-	// Initial is like Parent, for the very model that this run starts from. That may be the parent's refit, which has also trained on
-	// the held-out images. The function may be nil.
+	// Initial is like Parent, for the very model that this run starts from. That may be an export, or the parent's refit, which has
+	// also trained on the held-out images. The function may be nil.
 	Initial func() (*Record, error)
 	Note    func(text string) // receives notes for the user; may be nil
 	IsNew   func() bool       // reports whether the run of Stored has no checkpoint yet; may be nil
@@ -33,6 +33,17 @@ type Source struct {
 	ForTraining bool
 	// MostDecoded, if not 0, refuses a new run that would decode more images in one search for near-duplicates; see decoding.go.
 	MostDecoded int
+}
+
+// records returns the results of Parent and Initial. The second only changes the queries, so ForTraining does without it.
+func (s Source) records() (parent, initial *Record, err error) {
+	if s.Parent != nil {
+		parent, err = s.Parent()
+	}
+	if err == nil && s.Initial != nil && !s.ForTraining {
+		initial, err = s.Initial()
+	}
+	return parent, initial, err
 }
 
 // Opener opens each dataset once, and hashes and compares its images once. The zero value is ready, and it is safe for concurrent use.
@@ -160,17 +171,15 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 	if err != nil {
 		return nil, err
 	}
-	var parent *Record
-	if from.Parent != nil {
-		if parent, err = from.Parent(); err != nil {
-			return nil, err
-		}
+	parent, initial, err := from.records()
+	if err != nil {
+		return nil, err
 	}
 
 	// Hashing reads every file, so it is avoided where possible. A run draws nothing if it uses the set's own test split (Given), has no
-	// validation and starts from no other run. It then needs no groups of related images. Identical files could only change its queries
+	// validation and starts from no model with a record. It then needs no groups of related images. Identical files could only change its queries
 	// (copiesMatter), so the files are hashed only if those must be exact.
-	drawsNothing := indexPlan.Given && !indexPlan.OwnValidation && !r.AsksForValidation() && !r.Searches() && parent == nil
+	drawsNothing := indexPlan.Given && !indexPlan.OwnValidation && !r.AsksForValidation() && !r.Searches() && parent == nil && initial == nil
 	needsExactQueries := indexPlan.copiesMatter() && !from.Estimated && !from.ForTraining
 	if drawsNothing && !needsExactQueries {
 		return indexPlan, nil
@@ -208,8 +217,8 @@ func (o *Opener) decide(ctx context.Context, from Source, r *recipe.Recipe) (*Pl
 	if plan, err = o.keepTogether(ctx, plan, inherited, from); err != nil {
 		return nil, err
 	}
-	// Given queries on which the initial model was trained would flatter the scores, and are left out.
-	return plan.withoutSeenQueries(from, parent)
+	// Queries on which the initial model was trained would flatter the scores, and are left out.
+	return plan.withoutSeenQueries(initial, parent)
 }
 
 // drawFromIndex opens the dataset of a new run, and returns the plan that follows from its index, without regard to the files' contents.

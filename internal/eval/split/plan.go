@@ -68,7 +68,7 @@ type Plan struct {
 	reading     splitfile.Reading // how the dataset was read, for split.json
 	readHashes  []uint64          // content hashes that a worker has read; see NoteSums
 	imageSums   []uint64          // ImageSums of the pool; nil unless identical files are left out of the scores of its given splits
-	seenQueries []int             // queries of the given splits that the initial model was fitted on, in ascending order
+	seenQueries []int             // images that the initial model was fitted on, and that could be queries; in ascending order
 	answers     answers           // near-duplicates that thumbnails have shown for this draw
 	copyMark    uint64            // result of the function copyMark for the files from which the plan was drawn
 	fitted      []int             // images among Featured on which the head is fitted; see Fitted

@@ -35,10 +35,16 @@ func (s Seen) With(more []uint64) Seen {
 	return slices.DeleteFunc(slices.Compact(all), func(sum uint64) bool { return sum == 0 }) // 0 stands for a file that cannot be read.
 }
 
+// Has reports whether a content hash is in the set.
+func (s Seen) Has(sum uint64) bool {
+	_, found := slices.BinarySearch(s, sum)
+	return found
+}
+
 // Among counts how many of the given content hashes are in the set.
 func (s Seen) Among(sums []uint64) (n int) {
 	for _, sum := range sums {
-		if _, found := slices.BinarySearch(s, sum); found {
+		if s.Has(sum) {
 			n++
 		}
 	}
@@ -105,6 +111,15 @@ func (rec *Record) SeenWith(head string) Seen {
 		}
 	}
 	return rec.Before.With(fitted)
+}
+
+// SeenAtStart returns the files that a run of r has seen before its first step, if it starts from the recorded model with the named
+// head. A head search replaces the head, so it takes over only what the backbone has seen.
+func (rec *Record) SeenAtStart(r *recipe.Recipe, head string) Seen {
+	if rec != nil && rec.Heads && r.Searches() {
+		return rec.Before
+	}
+	return rec.SeenWith(head)
 }
 
 // Write adds the record to a checkpoint that is about to be stored: its JSON to m.Extra, which must not be nil, and its lists to files,

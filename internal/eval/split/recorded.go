@@ -36,7 +36,9 @@ func (c *Record) HeldOut(ctx context.Context, set *dataset.Set, r *recipe.Recipe
 	if plan == nil {
 		return nil, err
 	}
-	if fittedQueries := c.Seen.Among(pick(plan.Sums, plan.Test.Queries)); fittedQueries > 0 {
+	// Queries that only the run's initial model was fitted on show no refit. The caller leaves them out, as the run did.
+	queries := pick(plan.Sums, plan.Test.Queries)
+	if wasRefitted := c.Seen.Among(queries) > c.Before.Among(queries); wasRefitted {
 		return nil, nil
 	}
 	return plan, nil

@@ -11,8 +11,8 @@ import (
 )
 
 // A fold gives no score if every model scores the same on it, for example because no query has a match that it may find (see Flaw).
-// p.Given says that the test split is the dataset's own. f.Fitted and f.Copied count the queries that were taken out of a fold, because
-// the initial model was fitted on them, or because they have an identical training file.
+// p.Given says that the test split is the dataset's own. f.Copied counts the queries that were taken out of a fold, because they
+// have an identical training file.
 
 // checkTest refuses a given test split that gives no score. It ignores groups. The test of the protocol halves, which is the
 // second half of the classes, is not checked.
@@ -95,10 +95,7 @@ func (p *Plan) checkScorable(f Fold, name string, related func(a, b int) bool) e
 		return nil
 	}
 	remedy := "label it, or remove it so that images are held out"
-	switch {
-	case f.Fitted > 0:
-		remedy = "add images to it that the initial model has not seen, start from another model, or train on all images with --protocol all"
-	case len(f.Queries) == 0:
+	if len(f.Queries) == 0 {
 		remedy = "remove it so that images are held out"
 	}
 	// The dataset's notes follow, since they may explain the flaw, for example by images that were left out.
@@ -109,9 +106,6 @@ func (p *Plan) checkScorable(f Fold, name string, related func(a, b int) bool) e
 // indices refer to images. name is what the texts call the fold. related says which images of a class do not find each other.
 // Images of one camera never do, whatever it says.
 func Flaw(images []dataset.Image, f Fold, name string, related func(q, g int) bool) (flaw, remedy string) {
-	if len(f.Queries) == 0 && f.Fitted > 0 {
-		return "the initial model was fitted on every query of the " + name, "score other images"
-	}
 	if len(f.Queries) == 0 && f.Copied > 0 {
 		return "every query of the " + name + " has an identical training file", "score other images"
 	}

@@ -106,6 +106,7 @@ func scores(ctx context.Context, n *trained.Network) (table [][]string, explanat
 	// metrics are used below.
 	isBest := n.Path == filepath.Join(rundir.Best(runFolder), filepath.Base(n.Path))
 	run, err := report.Read(ctx, "", runFolder)
+	isTestSeen := err == nil && run.Result().IsTestSeen()
 	if err == nil && (isRefit || isBest) {
 		run.Name = report.Title(run.Recipe)
 		run.HideCalibrationPaths()
@@ -116,7 +117,7 @@ func scores(ctx context.Context, n *trained.Network) (table [][]string, explanat
 			explanation += "\n\nWhere images were held out, the exported model was then refitted on all of them."
 		}
 	}
-	if len(table) == 0 {
+	if len(table) == 0 && !isTestSeen { // Otherwise the checkpoint's own scores are of images that the model has seen.
 		var own retrieval.Metrics
 		if err := json.Unmarshal(n.Manifest.Metrics, &own); err == nil {
 			table = [][]string{report.Header(own), report.Scores("this checkpoint", own)}

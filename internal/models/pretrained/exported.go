@@ -43,6 +43,8 @@ type Export struct {
 	Threshold float64 `json:"threshold,omitempty"` // the similarity below which a search answers "unknown"
 	// Classes has the classes that the model was trained on, encoded as in a checkpoint's manifest; nil if they are unknown.
 	Classes *string `json:"class_hashes,omitempty"`
+	// Images has the content hashes of the files that the model was fitted on, as package trained encodes them; nil if they are unknown.
+	Images *string `json:"image_hashes,omitempty"`
 	// Origin is nil in the exports of earlier releases.
 	Origin *Origin `json:"origin,omitempty"`
 

@@ -7,11 +7,9 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/eval/split"
-	"github.com/metrixml/metrix/internal/models/hub"
 	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/numeric/bulk"
 	"github.com/metrixml/metrix/internal/results/rundir"
-	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
@@ -79,9 +77,7 @@ func (loaded *Loaded) Proxies(r *recipe.Recipe, trainSplit *dataset.Split, size 
 func Begin(m recipe.Model, n *model.Network, params, buffers []float32, headName string) (loaded Loaded, err error) {
 	path := m.Pretrained
 	from, tensors, err := loadInitial(m)
-	// A server that does not deliver is no ErrPretrained, since another worker or a later attempt may succeed. ErrAway says
-	// that the Hub or the bucket cannot be reached, and ErrRefused that the bucket denies this worker access.
-	if errors.Is(err, hub.ErrAway) || errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) {
+	if IsUndelivered(err) { // That is no ErrPretrained, since another worker or a later attempt may succeed.
 		return loaded, fmt.Errorf("model.pretrained: %w", err)
 	}
 	if err != nil {

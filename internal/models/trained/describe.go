@@ -5,7 +5,6 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/models/hub"
 	"github.com/metrixml/metrix/internal/models/pretrained"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -58,7 +57,7 @@ func FindInitial(name string) (*Network, error) {
 	if err != nil { // a pretrained model, or a fault that loading it will report
 		return nil, nil
 	}
-	parent.Record, err = split.RecordIn(parent.Path, parent.Manifest)
+	parent.Record, err = parent.ReadRecord()
 	return parent, err
 }
 

@@ -23,6 +23,9 @@ func (n *Network) Exported() (m weights.Model, err error) {
 		n.Manifest.Recipe = string(n.Recipe.Canonical())
 		n.Manifest.RecipeHash = n.Recipe.Hash()
 	}
+	if n.Record, err = n.ReadRecord(); err != nil { // Description needs the record.
+		return m, err
+	}
 	r := *n.Recipe
 	network, err := r.NewNetwork()
 	if err != nil {
@@ -44,7 +47,7 @@ func (n *Network) Exported() (m weights.Model, err error) {
 			return m, err
 		}
 	}
-	description, err := json.Marshal(n.Description(m))
+	description, err := json.Marshal(n.briefDescription(m))
 	m.Metadata[pretrained.ExportKey] = string(description)
 	return m, err
 }

@@ -33,7 +33,7 @@ type Network struct {
 	Path     string              // local path of the checkpoint, or the name of the published network with its commit
 	Manifest checkpoint.Manifest // the description of the checkpoint; describe makes one for a published model
 	Recipe   *recipe.Recipe
-	Record   *split.Record // the images of the model's run, if recorded; only FindParent and Begin load it
+	Record   *split.Record // the images that the model was fitted on, if recorded; for a checkpoint, Open leaves it to ReadRecord
 
 	Published  bool // the model is a pretrained one or an export, not a checkpoint
 	FromExport bool // metrix export has written the model, which also counts as Published
@@ -97,6 +97,7 @@ func (n *Network) describe(ctx context.Context, progress hub.Progress) (err erro
 	n.Path, n.FromExport = files.Name, files.Exported() != nil
 	if n.FromExport {
 		n.export, n.origin = files.Exported(), files.Export().Origin
+		n.Record = recordOf(files.Export())
 	}
 	// An export that can search the indexes of its run must hash the decoder, as those indexes do.
 	standsForRun := n.origin != nil && files.HasRunPixels()

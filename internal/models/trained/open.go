@@ -71,6 +71,7 @@ func (n *Network) readWeights(ctx context.Context, hash string) ([]checkpoint.Te
 		if exported := n.files.Exported(); exported != nil {
 			n.Manifest.Recipe = string(exported.Canonical())
 			n.Manifest.Extra = provenanceOf(n.files.Export())
+			n.Record = recordOf(n.files.Export())
 		}
 		return tensors, err
 	}

@@ -67,9 +67,16 @@ func provenanceOf(e *pretrained.Export) map[string]string {
 	return map[string]string{classesKey: *e.Classes}
 }
 
-// Description returns the description of the network that an export carries. exported is the result of n.Exported:
+// Description returns the description of the network in an export that metrix reads back. exported is the result of n.Exported:
 // the weights for other programs.
 func (n *Network) Description(exported weights.Model) pretrained.Export {
+	e := n.briefDescription(exported)
+	e.Images = n.fittedImages()
+	return e
+}
+
+// briefDescription is Description without the hashes of the images, which only metrix itself uses.
+func (n *Network) briefDescription(exported weights.Model) pretrained.Export {
 	e := pretrained.Export{Format: pretrained.ExportFormat, Recipe: string(n.Recipe.Canonical()), Origin: n.originOf(exported)}
 	e.Exact = true                       // The export is computed as its recipe says, and so gives the bits of its run.
 	e.Unmerged = len(exported.Extra) > 0 // The extra tensors are those from before LoRA was merged into the weights.

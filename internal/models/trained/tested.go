@@ -10,7 +10,7 @@ import (
 // BeforeRefit returns the model that the checkpoint's run has tested, with the precision of n, and the record of the images
 // that this model was fitted on. Both are nil if the run has had no refit.
 func (n *Network) BeforeRefit(ctx context.Context, record *split.Record) (*Network, *split.Record, error) {
-	if record == nil {
+	if record == nil || n.Published {
 		return nil, nil, nil
 	}
 	// A head search refits within its run, so the tested model is this checkpoint with an earlier head. Any other refit is a run of
@@ -33,6 +33,6 @@ func (n *Network) BeforeRefit(ctx context.Context, record *split.Record) (*Netwo
 		return nil, nil, err
 	}
 	tested.Recipe.Engine = n.Recipe.Engine
-	record, err = split.RecordIn(tested.Path, tested.Manifest)
+	record, err = tested.ReadRecord()
 	return tested, record, err
 }

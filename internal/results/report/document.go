@@ -62,8 +62,7 @@ func render(s *summary.Run, runs []Ran) ([]byte, error) {
 		d.Sample = &samples[0]
 	}
 	d.readAnalysis(runs[last])
-	// A run on a catalogue (see package summary) without test images has no queries, and so no table of scores.
-	if (summary.Source{Result: runs[last].result}).Unscored() {
+	if (summary.Source{Result: runs[last].result}).HasNoScore() {
 		d.AllScores = nil
 	}
 	t, err := watch.Templates()

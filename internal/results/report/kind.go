@@ -55,8 +55,7 @@ func (v view) of(r *Run) viewedScores {
 	// The run has scored only its training images.
 	case v == onlyTest && r.kind() != onTest:
 		return viewedScores{}
-	// A run on a catalogue without test images has no queries.
-	case summary.Source{Result: r.Result}.Unscored():
+	case summary.Source{Result: r.Result}.HasNoScore():
 		return viewedScores{}
 	}
 	return viewedScores{r.Result.Final, r.Result.Best, rundir.EvaluatedQueries}

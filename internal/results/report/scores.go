@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/metrixml/metrix/internal/message/output"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/summary"
 	"github.com/metrixml/metrix/recipe"
@@ -139,6 +140,9 @@ func AllScores(runs []Ran, terms output.Terms) (table ScoreTable, sentences []st
 	reported := runs[len(runs)-1]
 	table, test := ResultTable(runs, terms), TestTable(runs, terms)
 	tested := reported.result.Tested
+	if reported.result.IsTestSeen() {
+		return ScoreTable{}, []string{usertext.Sentence(scoring.TestSeenClause)}
+	}
 	// Without a test stage, or if all images were trained on (ProtocolAll), there are only the evaluations during training.
 	if tested == nil || reported.Recipe.Data.Protocol == recipe.ProtocolAll {
 		return table, []string{reported.describeEvaluations()}

@@ -15,6 +15,8 @@ type Tested struct {
 	Validated bool `json:"validated"`
 	// SelectedOnTest is for scripts that read the file. Earlier releases did not store it, so ask Result.SelectedOnTest.
 	SelectedOnTest bool `json:"selected_on_test"`
+	// SeenBefore says that the run has no test score, because its initial model was fitted on the test images.
+	SeenBefore bool `json:"seen_before,omitempty"`
 	// Initial has the test scores of the pretrained model, or of the earlier run, if the evaluations are of validation images.
 	Initial *Evaluation `json:"initial,omitempty"`
 	// Datasets are the test scores of each dataset, if a pack combines several.
@@ -47,6 +49,9 @@ type Tested struct {
 	Rule   string           `json:"-"`
 	source *ThresholdSource // where Threshold is from
 }
+
+// TestSeenClause is the warning that goes with Tested.SeenBefore.
+const TestSeenClause = "the initial model was fitted on the test images, so the run has no test score"
 
 // Effect is what a threshold for "unknown" does to some searches.
 type Effect struct {
@@ -89,6 +94,9 @@ func (t *Tested) Sentences() (all []string) {
 	}
 	return all
 }
+
+// IsTestSeen reports whether the run has ended without a test score, because its initial model was fitted on the test images.
+func (r *Result) IsTestSeen() bool { return r.Tested != nil && r.Tested.SeenBefore }
 
 // TestScores returns the test scores as an evaluation; nil if there are none.
 func (r *Result) TestScores() *Evaluation {

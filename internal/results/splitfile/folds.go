@@ -31,7 +31,8 @@ type Folds struct {
 	Validation []Fold `json:"validation,omitempty"`
 	// OpenSet has folds with both known and new classes, on which the threshold for "unknown" is calibrated.
 	OpenSet []Fold `json:"open_set,omitempty"`
-	// SeenQueries has the queries of the given splits that the initial model was fitted on, and that no fold scores.
+	// SeenQueries has the images that the initial model was fitted on, and that could be queries. A fold keeps them only if it has no
+	// score without them.
 	SeenQueries Places `json:"seen_queries,omitempty"`
 	// Final has the images on which the delivered model is trained.
 	Final Places `json:"final"`

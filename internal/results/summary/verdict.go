@@ -3,6 +3,7 @@ package summary
 import (
 	"fmt"
 
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
@@ -25,6 +26,8 @@ func (s Source) verdict(run *Run) string {
 		return "The run stopped " + when + "."
 	case s.Unscored():
 		return `The run has no score and no threshold for "unknown", as it has no labelled test images.`
+	case s.Result.IsTestSeen():
+		return usertext.Sentence(scoring.TestSeenClause)
 	case len(run.Scores) == 0:
 		return "The run has no scores."
 	case s.KeepsInitial():

@@ -219,5 +219,14 @@ func evaluatedImages(cfg Config) string {
 	case cfg.Data.HeldOut:
 		return scoring.OnValidation
 	}
+	return TestImages(cfg.Plan)
+}
+
+// TestImages says how evaluations call the test images of a plan, which may be nil. They count as training images if the initial model
+// was fitted on them.
+func TestImages(plan *split.Plan) string {
+	if plan != nil && plan.IsTestSeen() {
+		return scoring.OnTraining
+	}
 	return scoring.OnTest
 }

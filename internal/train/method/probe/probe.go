@@ -58,15 +58,13 @@ func New(cfg method.Config) (_ method.Method, t *method.Training, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	t.EvaluatesPlan = true                     // Evaluations are of the plan's folds, and not of Data.Test.
-	if r.Data.Protocol != recipe.ProtocolAll { // The search does its own validation, so the run's evaluations are of the test images.
-		t.Evaluated = scoring.OnTest
-	}
+	t.EvaluatesPlan = true // Evaluations are of the plan's folds, and not of Data.Test.
 	// dim counts the pooled features alone. It is the dimension of a full-size head in the recipe without inner blocks.
 	pooledOnly := *r
 	pooledOnly.Model.InnerBlocks = "no"
 	dim := headsearch.FullSize(&pooledOnly).Model.Dim
 	p := &linearProbe{Training: t}
+	p.usePlan(t.Plan)
 	p.search = headsearch.Search{
 		Plan:      t.Plan,
 		Dim:       dim,
@@ -83,6 +81,14 @@ func New(cfg method.Config) (_ method.Method, t *method.Training, err error) {
 	trainer := &headsearch.Trainer{Search: &p.search, Recipe: r, Run: cfg.Run, Configure: configure}
 	trainer.Attach()
 	return p, t, nil
+}
+
+// usePlan sets the plan. The search does its own validation, so the run's evaluations are of the plan's test images.
+func (p *linearProbe) usePlan(plan *split.Plan) {
+	p.Plan = plan
+	if p.Recipe.Data.Protocol != recipe.ProtocolAll {
+		p.Evaluated = method.TestImages(plan)
+	}
 }
 
 // candidateSteps returns the steps after which a trained head is a candidate, which are the steps at which the recipe would evaluate
@@ -123,7 +129,7 @@ func (p *linearProbe) Start(ctx context.Context, g *method.Group) (method.Steppe
 	if p.related, err = p.search.Settle(ctx, p.Threads); err != nil {
 		return nil, fmt.Errorf("model.search: %w", err)
 	}
-	p.Plan = p.search.Plan
+	p.usePlan(p.search.Plan)
 	result, err := p.search.Run(headsearch.WithThreads(ctx, p.Threads))
 	if err != nil {
 		return nil, fmt.Errorf("model.search: %w", err)
