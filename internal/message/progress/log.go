@@ -1,7 +1,6 @@
 package progress
 
 import (
-	"context"
 	"io"
 	"log/slog"
 	"time"
@@ -31,7 +30,13 @@ func Log(log *slog.Logger) func(Status) {
 
 // Logged is Begin for functions that have no context: a long phase is written to the default log, unless its handler is a Display.
 func Logged(what string, total int) (add func(n int)) {
-	return Begin(With(context.Background(), defaultShow()), what, total)
+	show := defaultShow()
+	showIfLong := func(s Status) {
+		if s.Elapsed >= showInterval { // Thousands of short phases, such as one for each folder, would only flicker.
+			show(s)
+		}
+	}
+	return begin(showIfLong, Status{What: what, Total: total})
 }
 
 // defaultShow returns the function that shows the phases without a context.

@@ -54,3 +54,18 @@ func TestAPartCountsInItsLargerPhase(t *testing.T) {
 	end()
 	require.Equal(t, 10, done)
 }
+
+func TestAShortPhaseWithoutAContextIsNotDisplayed(t *testing.T) {
+	defer slog.SetDefault(slog.Default())
+	synctest.Test(t, func(t *testing.T) {
+		var shown []int
+		slog.SetDefault(slog.New(Display{Handler: slog.DiscardHandler, Show: func(s Status) { shown = append(shown, s.Done) }}))
+		Logged("entries listed", 1)(1)
+		add := Logged("entries listed", 3)
+		add(1)
+		time.Sleep(showInterval)
+		add(1)
+		add(1)
+		require.Equal(t, []int{2, 3}, shown)
+	})
+}
