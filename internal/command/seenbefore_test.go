@@ -31,6 +31,8 @@ func TestADrawnTestScoresNoImageOfTheInitialModel(t *testing.T) {
 		child := answers[trainReport](t, append(args, "--protocol=new", "--out", out)...)
 		require.Equal(t, want, child.Test.Queries, out)
 		require.Contains(t, strings.Join(child.Tested.Warnings, " "), "test queries, and these are not scored", out)
+		require.Contains(t, strings.Join(child.Tested.Warnings, " "), "validation queries, and these are not scored", out)
+		require.NotContains(t, strings.Join(child.Tested.Warnings, " "), "too high", out)
 		e := answers[evalReport](t, "eval", out, "photos", "--engine=gorgonia")
 		require.Equal(t, want, e.Metrics.Queries, out)
 		require.InDelta(t, child.Test.MAPAtR, e.Metrics.MAPAtR, 1e-6, out)

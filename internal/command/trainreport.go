@@ -115,7 +115,7 @@ func (o *runOutcome) digest() (lines output.Report) {
 // verdictLine ends the report of a run. Its label is green if training has improved the Recall@1 of every kind of queries.
 func verdictLine(s *summary.Run) output.Line {
 	line := output.Conclusion(s.Verdict)
-	if !slices.ContainsFunc(s.Scores, lacksGain) {
+	if len(s.Scores) > 0 && !slices.ContainsFunc(s.Scores, lacksGain) {
 		line.Style = console.Good
 	}
 	return line

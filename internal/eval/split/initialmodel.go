@@ -1,61 +1,36 @@
 package split
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/metrixml/metrix/recipe"
+)
 
 // The initial model of a run may have been fitted on some of the run's queries. These queries are not scored, like those with an
 // identical training file, and they stay in the gallery. They are left out last, so that they change no training image.
 //
-// If the other queries would give no score, the fold stays whole. The run then trains as usual, but reports no test score (IsTestSeen),
-// or warns of its validation (Leaks). A drawn validation always stays whole.
+// If the other queries would give no score, the folds stay whole. The run then reports no test score (IsTestSeen), or warns of its
+// validation (Leaks).
 
 // withoutSeenQueries returns the plan of a new run without the queries that its initial model was fitted on. The plan must have its
-// division. initial is the record of that model, and tested the record of the same run from before its refit. Both may be nil.
-func (p Plan) withoutSeenQueries(initial, tested *Record) (*Plan, error) {
-	switch {
-	case initial == nil || p.Unscored():
-	case p.Given:
-		p.seenQueries = p.seenInGivenSplits(initial, tested)
-	case p.scoresDrawnTest():
-		p.seenQueries = p.seenInDrawnTest(initial, tested)
+// division. initial is the record of that model, and beforeRefit the record of the same run from before its refit. Both may be nil.
+func (p Plan) withoutSeenQueries(initial, beforeRefit *Record) (*Plan, error) {
+	hasTest := p.Given && !p.Unscored() || p.scoresDrawnTest()
+	if initial == nil || !hasTest || p.recipe.Data.Protocol == recipe.ProtocolAll { // That protocol asks for scores of training images.
+		return &p, nil
 	}
+	// Training begins with the model and the head that Start chooses.
+	start := initial
+	if p.Inherited {
+		start = beforeRefit
+	}
+	_, head := Start(p.recipe, &p, p.division != undivided)
+	p.seenQueries = union(p.seenInValidation(start.SeenAtStart(p.recipe, head)), p.seenInTest(initial, start))
 	if len(p.seenQueries) == 0 {
 		return &p, nil
 	}
-	slices.Sort(p.seenQueries)
 	p.leaveOutSeenQueries()
 	return &p, p.checkScorableWithGroups()
-}
-
-// seenInGivenSplits returns the queries of the dataset's own test and validation splits that the initial model was fitted on.
-func (p *Plan) seenInGivenSplits(initial, tested *Record) []int {
-	// The earlier model may stay the final one, and a refit starts from it. So the test avoids all that it has seen, with any head.
-	seen := p.seenIn(p.Test, initial.SeenAtStart(p.recipe, ""))
-	if !p.validatesOnOwn() {
-		return seen
-	}
-	// Validation scores only the model that Start chooses.
-	_, head := Start(p.recipe, p, p.division != undivided)
-	if p.Inherited {
-		initial = tested
-	}
-	return append(seen, p.seenIn(p.Validation[0], initial.SeenAtStart(p.recipe, head))...)
-}
-
-// seenInDrawnTest returns the images that a drawn test must not score. Such a test scores a model from before any refit.
-func (p *Plan) seenInDrawnTest(initial, tested *Record) []int {
-	if p.Inherited {
-		initial = tested
-	}
-	head := ""
-	if p.Folded {
-		head = HeadBeforeRefit
-	}
-	seen := initial.SeenAtStart(p.recipe, head)
-	images := p.Test.Queries
-	if p.recipe.Searches() && !p.Settled { // The near-duplicates that the search finds may cause another draw.
-		images = p.Final
-	}
-	return slices.DeleteFunc(slices.Clone(images), func(i int) bool { return !seen.Has(p.Sums[i]) })
 }
 
 // scoresDrawnTest reports whether the run holds out test images that it has drawn. Apart from a head search, a run that delivers its
@@ -67,8 +42,33 @@ func (p *Plan) scoresDrawnTest() bool {
 // validatesOnOwn reports whether the run validates on the set's own validation split.
 func (p *Plan) validatesOnOwn() bool { return p.OwnValidation && len(p.Validation) > 0 }
 
-// seenIn returns the queries of a given fold that a model was fitted on, given the files that it has seen.
-func (p *Plan) seenIn(f Fold, seen Seen) []int {
+// seenInTest returns the images that the test must not score. initial is the record of the model as it is named, and start that of
+// the model with which training begins.
+func (p *Plan) seenInTest(initial, start *Record) []int {
+	// The earlier model may stay the final one, and a refit starts from it. So a given test avoids all that it has seen, with any head.
+	if p.Given {
+		return p.seenInGiven(p.Test, initial.SeenAtStart(p.recipe, ""))
+	}
+	head := ""
+	if p.Folded { // A run that validates tests the earlier model as it was before its refit.
+		head = HeadBeforeRefit
+	}
+	return p.seenInDrawn(p.Test, p.Final, start.SeenAtStart(p.recipe, head))
+}
+
+// seenInValidation returns the images among the seen files that validation must not score.
+func (p *Plan) seenInValidation(seen Seen) []int {
+	switch {
+	case len(p.Validation) == 0:
+		return nil
+	case p.OwnValidation:
+		return p.seenInGiven(p.Validation[0], seen)
+	}
+	return p.seenInDrawn(p.Validation[0], p.Test.Train, seen)
+}
+
+// seenInGiven returns the queries of a given fold that are among the seen files.
+func (p *Plan) seenInGiven(f Fold, seen Seen) []int {
 	exposure := Exposure{Fitted: seen, Files: SeenIn(p.Sums, f.Train)}
 	if p.set.IsPublished() && exposure.SparesBenchmark(pick(p.Sums, f.Queries)) {
 		return nil
@@ -77,16 +77,24 @@ func (p *Plan) seenIn(f Fold, seen Seen) []int {
 	return without(f.Queries, slices.Sorted(slices.Values(unseen.Queries)))
 }
 
-// leaveOutSeenQueries removes seenQueries from the test, and from the set's own validation split.
+// seenInDrawn returns the queries of a drawn fold that are among the seen files. A head search has further folds, and may draw them all
+// again, so for it any of the images that the fold was drawn from may become a query. An inherited split has neither.
+func (p *Plan) seenInDrawn(f Fold, drawnFrom []int, seen Seen) []int {
+	images := f.Queries
+	if p.recipe.Searches() && !p.Inherited {
+		images = drawnFrom
+	}
+	return slices.DeleteFunc(slices.Clone(images), func(i int) bool { return !seen.Has(p.Sums[i]) })
+}
+
+// leaveOutSeenQueries removes seenQueries from the test and from the validation.
 func (p *Plan) leaveOutSeenQueries() {
 	if len(p.seenQueries) == 0 {
 		return
 	}
-	p.Test = p.unseenPart(p.Test)
+	p.Test = p.unseenParts([]Fold{p.Test})[0]
 	p.Protocol = p.Test.Protocol()
-	if p.validatesOnOwn() {
-		p.Validation = []Fold{p.unseenPart(p.Validation[0])}
-	}
+	p.Validation = p.unseenParts(p.Validation)
 	// Workers that would evaluate a split of the set as it is need the plan's fold instead. A head search reads the folds anyway.
 	switch {
 	case p.division == undivided && !p.recipe.Searches():
@@ -97,16 +105,19 @@ func (p *Plan) leaveOutSeenQueries() {
 	}
 }
 
-// unseenPart returns a fold without seenQueries, and counts them in Fitted. It returns the whole fold if the rest would give no score.
-func (p *Plan) unseenPart(f Fold) Fold {
-	part := f
-	part.Queries = without(f.Queries, p.seenQueries)
-	part.Known = len(without(f.Queries[:f.Known], p.seenQueries))
-	part.Fitted += len(f.Queries) - len(part.Queries)
-	if !p.givesScore(part) {
-		return f
+// unseenParts returns folds without seenQueries, which it counts in Fitted. It returns the folds whole if one would lose its score.
+func (p *Plan) unseenParts(folds []Fold) []Fold {
+	parts := slices.Clone(folds)
+	for k, f := range folds {
+		part := &parts[k]
+		part.Queries = without(f.Queries, p.seenQueries)
+		part.Known = len(without(f.Queries[:f.Known], p.seenQueries))
+		part.Fitted += len(f.Queries) - len(part.Queries)
+		if part.Fitted > f.Fitted && !p.givesScore(*part) {
+			return folds
+		}
 	}
-	return part
+	return parts
 }
 
 // IsTestSeen reports whether the run has no test score, because its initial model was fitted on all queries that could give one.

@@ -11,27 +11,28 @@ func (p *Plan) SeenClauses() (clauses []string) {
 	if p.IsTestSeen() {
 		clauses = append(clauses, scoring.TestSeenClause)
 	}
-	// Queries lacks the Fitted queries, and the Copied ones, which have an identical training file. The total adds both back.
-	addClause := func(f Fold, name string) {
-		if f.Fitted > 0 {
-			clauses = append(clauses, fmt.Sprintf("the initial model was fitted on %d of the %d %s queries, and these are not scored",
-				f.Fitted, len(f.Queries)+f.Copied+f.Fitted, name))
+	addClause := func(folds []Fold, name string) {
+		fitted, all := 0, 0
+		for _, f := range folds {
+			fitted += f.Fitted
+			all += len(f.Queries) + f.Copied + f.Fitted // Queries lacks the Fitted and the Copied ones.
+		}
+		if fitted > 0 {
+			clauses = append(clauses, fmt.Sprintf("the initial model was fitted on %d of the %d %s queries, and these are not scored", fitted, all, name))
 		}
 	}
-	addClause(p.Test, "test")
-	for _, f := range p.Validation {
-		addClause(f, "validation")
-	}
+	addClause([]Fold{p.Test}, "test")
+	addClause(p.Validation, "validation")
 	return clauses
 }
 
 // SeenRemedy is the remedy for SeenClauses.
-const SeenRemedy = "Add images that it has not seen, or score others with `metrix eval RUN IMAGES`."
+const SeenRemedy = "Add images that it has not seen, or train on all images with --protocol all."
 
-// Leaks returns warnings if a run scores images that its initial model has seen. These may be validation images, a few queries of a
-// published benchmark, or the test images of a run that an earlier release began.
+// Leaks returns warnings if a run scores images that its initial model has seen. These may be those of a validation without any
+// other score, a few queries of a published benchmark, or the queries of a run that an earlier release began.
 func Leaks(seen Seen, plan *Plan) (all []string) {
-	if (plan.Folded || plan.OwnValidation) && len(plan.Validation) > 0 {
+	if len(plan.Validation) > 0 {
 		queries := plan.Validation[0].Queries
 		if n := seen.Among(pick(plan.Sums, queries)); n > 0 {
 			all = append(all, fmt.Sprintf("the initial model was trained on %d of the %d validation images, so their scores and the threshold are too high", n, len(queries)))
