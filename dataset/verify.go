@@ -192,7 +192,7 @@ func (s *SplitReport) usable() bool { return len(s.Missing) == 0 && len(s.Unread
 // fileCheck is the outcome for one file.
 type fileCheck struct {
 	bytes       int64
-	sum         string      // SHA-256 in hexadecimal; "" if it was not read
+	sum         string      // SHA-256 in hexadecimal; "" if it is unknown
 	missing     bool        // The file does not exist. It then has a reason too.
 	reason      string      // why the file cannot be used; "" if it can
 	faintReason string      // why the image is nearly black, see Split.Faint; "" for most
@@ -220,8 +220,12 @@ func (s *Split) check(i int) fileCheck {
 		return fileCheck{missing: errors.Is(err, fs.ErrNotExist), reason: errors.Unwrap(err).Error()}
 	}
 	if _, isRawPack := s.origin.(pixelSource); isRawPack {
-		sum, _ := s.origin.sum(s, i) // the hash of the original file; zeros if the pack's index has none
-		return fileCheck{bytes: int64(len(data)), sum: hex.EncodeToString(sum[:])}
+		c := fileCheck{bytes: int64(len(data))}
+		// The sum is the hash of the original file, which the pack's index may lack.
+		if sum, err := s.origin.sum(s, i); err == nil {
+			c.sum = hex.EncodeToString(sum[:])
+		}
+		return c
 	}
 	c := fileCheck{bytes: int64(len(data)), sum: hexSum(data)}
 	if img, err := codec.Decode(data); err != nil {

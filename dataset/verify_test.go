@@ -113,3 +113,15 @@ func TestDescribe(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 	require.ErrorContains(t, err, filepath.Base("describe"))
 }
+
+func TestImagesOfARawPackWithoutHashesAreNoDuplicates(t *testing.T) {
+	packed, _ := packOf(t, photos(t), Delivery{Store: 20})
+	stored := packed.Train.pack().images
+	for i := range stored {
+		clear(stored[i].SHA256[:])
+	}
+	r, err := Verify(t.Context(), packed, "")
+	require.NoError(t, err)
+	require.True(t, r.OK)
+	require.Empty(t, r.Duplicates)
+}
