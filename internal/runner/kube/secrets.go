@@ -47,17 +47,23 @@ func Secrets(dir, namespace string, key bool) (any, error) {
 }
 
 // storeKey creates the folder dir/s3 with a new access key, which the cluster's object store and the workers share. It keeps an
-// existing folder.
+// existing folder, so a new one appears whole or not at all.
 func storeKey(dir string) error {
-	dir = filepath.Join(dir, "s3")
-	if err := os.Mkdir(dir, 0o700); errors.Is(err, fs.ErrExist) {
-		return nil // the key stays
+	folder := filepath.Join(dir, "s3")
+	if _, err := os.Lstat(folder); !errors.Is(err, fs.ErrNotExist) {
+		return err
 	}
+	unfinished, err := os.MkdirTemp(dir, ".new-*.tmp") // Only its owner can read the folder.
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(unfinished)
 	key := rand.Text()
 	config := "[default]\nregion = us-east-1\nendpoint_url = http://s3:7070\naws_access_key_id = metrix\naws_secret_access_key = " + key + "\n"
-	var errs []error
 	for name, text := range map[string]string{"AWS_ACCESS_KEY_ID": "metrix", "AWS_SECRET_ACCESS_KEY": key, "config": config} {
-		errs = append(errs, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+		if err := os.WriteFile(filepath.Join(unfinished, name), []byte(text), 0o600); err != nil {
+			return err
+		}
 	}
-	return errors.Join(errs...)
+	return os.Rename(unfinished, folder)
 }
