@@ -122,8 +122,7 @@ func (d onDisk) Open(_ context.Context, name string) (*File, error) {
 	return &File{SectionReader: io.NewSectionReader(file, 0, size), close: file.Close}, nil
 }
 
-// ReadAll returns the content of a file, and refuses one of more than limit bytes. If the file grows past that during the read, the
-// content is cut off at limit.
+// ReadAll returns the content of a file, and refuses one of more than limit bytes, also if it grows past that during the read.
 func (d onDisk) ReadAll(_ context.Context, name string, limit int64) ([]byte, error) {
 	file, size, err := disk.Open(d.pathToRead(name))
 	if err != nil {
@@ -134,8 +133,15 @@ func (d onDisk) ReadAll(_ context.Context, name string, limit int64) ([]byte, er
 		return nil, fmt.Errorf("%s has %d bytes, more than expected", d.Address(name), size)
 	}
 	content := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead)) // With this room, ReadFrom never grows the buffer.
-	_, err = content.ReadFrom(io.LimitReader(file, limit))
-	return content.Bytes(), err
+	if _, err := content.ReadFrom(io.LimitReader(file, limit)); err != nil {
+		return nil, err
+	}
+	if int64(content.Len()) == limit {
+		if extra, _ := file.Read(make([]byte, 1)); extra > 0 {
+			return nil, fmt.Errorf("%s has over %d bytes, more than expected", d.Address(name), limit)
+		}
+	}
+	return content.Bytes(), nil
 }
 
 // ReadFile is ReadAll with a version, which differs whenever the content does.
