@@ -8,7 +8,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"strings"
 )
 
 // remoteFolder is a folder whose files are not on this machine, but in a bucket. They are held like the members of an archive.
@@ -44,10 +43,11 @@ func (t *Tree) statFile(name string) (fs.FileInfo, error) {
 	if t == nil || t.remote == nil {
 		return os.Stat(name)
 	}
-	below, inside := strings.CutPrefix(filepath.Clean(name), t.remote.dir)
-	// Members are named relative to the folder, so "/a/b" becomes "a/b", and the folder itself ".".
-	found := t.remote.members.find(path.Clean("." + filepath.ToSlash(below)))
-	if !inside || found == nil {
+	// Members are named relative to the folder, and the folder itself is ".".
+	below, err := filepath.Rel(t.remote.dir, name)
+	isInside := err == nil && filepath.IsLocal(below)
+	found := t.remote.members.find(filepath.ToSlash(below))
+	if !isInside || found == nil {
 		return nil, &fs.PathError{Op: "stat", Path: name, Err: fs.ErrNotExist}
 	}
 	return found, nil
