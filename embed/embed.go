@@ -83,7 +83,13 @@ func (e *Embedder) Dim() int { return e.encoder.Dim }
 
 // Decode decodes an image file as the network expects it. It applies the orientation that the camera has recorded, and puts
 // transparent pixels over white, or over black if the image would then be blank. Go's image.Decode does neither.
-func (e *Embedder) Decode(file []byte) (image.Image, error) { return e.encoder.Decode(file) }
+func (e *Embedder) Decode(file []byte) (image.Image, error) {
+	img, err := e.encoder.Decode(file)
+	if err != nil {
+		return nil, err // A nil *image.RGBA would make an image.Image that is not nil.
+	}
+	return img, nil
+}
 
 // Embed returns a vector for each image. Images are cropped and resized as the network expects them.
 func (e *Embedder) Embed(images []image.Image) ([][]float32, error) {

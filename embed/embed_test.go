@@ -87,7 +87,10 @@ func TestEmbed(t *testing.T) {
 	red := picture(40, 33, color.NRGBA{200, 30, 10, 255})
 	var file bytes.Buffer
 	require.NoError(t, png.Encode(&file, red))
-	decoded, err := e.Decode(file.Bytes())
+	decoded, err := e.Decode([]byte("no image"))
+	require.Error(t, err)
+	require.True(t, decoded == nil, "require.Nil would accept a nil pointer in the interface")
+	decoded, err = e.Decode(file.Bytes())
 	require.NoError(t, err)
 	vectors, err := e.Embed([]image.Image{red, picture(64, 64, color.NRGBA{0, 0, 200, 128}), decoded})
 	require.NoError(t, err)
