@@ -57,12 +57,13 @@ func (t *tape) compileBothPasses(s *stage) error {
 	if s.isCompiled {
 		return nil
 	}
-	s.isCompiled = true
 	programs := s.programs()
-	return parallel.Each(context.Background(), t.threads, len(programs), func(i int) error {
+	err := parallel.Each(context.Background(), t.threads, len(programs), func(i int) error {
 		_, err := t.compile(programs[i])
 		return err
 	})
+	s.isCompiled = err == nil
+	return err
 }
 
 // programs returns the distinct programs of both passes.
