@@ -51,12 +51,13 @@ func main() {
 	}
 }
 
-// giveUp ends the process, and the coordinators with it.
+// giveUp ends the process and the coordinators, and removes the temporary folder.
 func (b *bench) giveUp(err error) {
 	for _, c := range b.coordinators {
 		_ = c.Process.Kill()
+		_, _ = c.Process.Wait() // A coordinator writes to the folder until it has ended.
 	}
-	fmt.Fprintln(os.Stderr, "scale:", err)
+	fmt.Fprintln(os.Stderr, "scale:", errors.Join(err, os.RemoveAll(b.dir)))
 	os.Exit(1)
 }
 
