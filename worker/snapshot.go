@@ -22,23 +22,27 @@ import (
 
 // snapshot is a network to be saved as the best model.
 type snapshot struct {
-	manifest checkpoint.Manifest
-	tensors  []checkpoint.Tensor
-	record   *split.Record // the images that the model has seen; nil means this run's record
-	stored   bool          // this worker has stored the snapshot
-	visible  <-chan bool   // delivers whether this worker sees the model on its disk; nil unless a check is running
+	manifest    checkpoint.Manifest
+	tensors     []checkpoint.Tensor
+	beforeRefit []checkpoint.Tensor // the file split.ModelBeforeRefit; nil for most models
+	record      *split.Record       // the images that the model has seen; nil means this run's record
+	stored      bool                // this worker has stored the snapshot
+	visible     <-chan bool         // delivers whether this worker sees the model on its disk; nil unless a check is running
 }
 
 // snapshotOf turns the contents of a best model, as another worker sends them, into a snapshot. The two share their tensors.
 func snapshotOf(c rundir.Contents) *snapshot {
 	record := split.RecordOf(c.Manifest, c.Files[split.RecordFile])
-	return &snapshot{manifest: c.Manifest, tensors: c.Files[rundir.ModelFile], record: record}
+	return &snapshot{manifest: c.Manifest, tensors: c.Files[rundir.ModelFile], beforeRefit: c.Files[split.ModelBeforeRefit], record: record}
 }
 
 // contents returns the snapshot as it is saved. It shares the tensors with the snapshot.
 func (s *snapshot) contents() rundir.Contents {
 	c := rundir.Contents{Manifest: s.manifest, Files: map[string][]checkpoint.Tensor{rundir.ModelFile: s.tensors}}
 	c.Manifest.Extra = maps.Clone(s.manifest.Extra) // Write changes Extra, and a write in the background may be reading the original.
+	if s.beforeRefit != nil {
+		c.Files[split.ModelBeforeRefit] = s.beforeRefit
+	}
 	s.record.Write(&c.Manifest, c.Files)
 	return c
 }

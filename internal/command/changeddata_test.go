@@ -130,7 +130,7 @@ func TestQueriesWithACopyInTheGalleryAreCounted(t *testing.T) {
 
 	tiled(t, "unrelated/c%02d/%d.png", 0, 4, 10, 13)
 	note := answers[evalReport](t, "eval", "run", "unrelated").Note
-	require.Contains(t, note, "named like training classes of the model; no query is identical to a training file, but resized")
+	require.Contains(t, note, "named like training classes of the model; no scored query is identical to a training file, but resized")
 	require.NotContains(t, note, "too high")
 }
 

@@ -103,10 +103,12 @@ func TestARunScoresNoQueryThatItsInitialModelWasFittedOn(t *testing.T) {
 	child := []string{"train", w.recipe, "--data=photos", "--from=small", "--protocol=auto", "--set=train.steps=1", "--workers=2"}
 	require.Contains(t, says(t, append(child, "--out=plain")...), want)
 	tiled(t, "photos/val/c%02d/%d.png", 20, 24, 0, 3)
-	require.Contains(t, says(t, append(child, "--out=validated")...), "fitted on 8 of the 12 validation queries")
+	require.Contains(t, says(t, append(child, "--out=few")...), "trained on 8 of the 12 validation images", "four queries cannot select a model")
+	tiled(t, "photos/val/c%02d/%d.png", 20, 24, 3, 4)
+	require.Contains(t, says(t, append(child, "--out=validated")...), "fitted on 8 of the 16 validation queries")
 	validated, err := rundir.ReadResult("validated")
 	require.NoError(t, err)
-	require.Equal(t, 4, validated.Best.Metrics.Queries)
+	require.Equal(t, 8, validated.Best.Metrics.Queries)
 	for _, run := range []string{"head", "plain", "validated"} {
 		result, err := rundir.ReadResult(run)
 		require.NoError(t, err)

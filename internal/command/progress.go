@@ -176,8 +176,9 @@ func scoreImagesPhrase(s *api.Score) string {
 	if json.Unmarshal(s.Metrics, &reported) != nil || reported.Images == "" {
 		return ""
 	}
+	phrase := " on " + usertext.Line(reported.Images) + " images"
 	if reported.SelectedOnTest {
-		return " on test images, which select the model"
+		phrase += ", which select the model"
 	}
-	return " on " + usertext.Line(reported.Images) + " images"
+	return phrase
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 func TestADrawnTestScoresNoImageOfTheInitialModel(t *testing.T) {
@@ -18,11 +19,11 @@ func TestADrawnTestScoresNoImageOfTheInitialModel(t *testing.T) {
 	train := []string{"train", w.recipe, "--data=photos", "--set=train.steps=1", "--set=data.refit=no"}
 	says(t, append(train, "--protocol=all", "--workers=1", "--out=parent")...)
 	says(t, "export", "parent", "--out=parent.safetensors")
-	tiled(t, "photos/c%02d/%d.png", 0, 24, 5, 8)
+	tiled(t, "photos/c%02d/%d.png", 0, 24, 5, 10)
 
-	// The protocol new holds out whole classes. Of the eight images of each, three are new to the parent.
+	// The protocol new holds out whole classes. Half of the images of each are new to the parent.
 	fresh := answers[trainReport](t, append(train, "--protocol=new", "--workers=1", "--out=fresh")...)
-	want := fresh.Test.Queries / 8 * 3
+	want := fresh.Test.Queries / 2
 	for out, args := range map[string][]string{
 		"run":      append(train[:len(train):len(train)], "--from=parent", "--workers=2"),
 		"exported": append(train[:len(train):len(train)], "--from=parent.safetensors", "--workers=1"),
@@ -63,7 +64,36 @@ func TestARunHasNoScoreIfItsInitialModelHasSeenTheTest(t *testing.T) {
 		require.NotEqual(t, scoring.OnTest, result.Final.Images, out)
 		require.Contains(t, refusal(t, "eval", out, "photos"), "the model was fitted on every query", out)
 	}
-	require.NotContains(t, says(t, "compare", "given", "parent"), "NaN")
+	table := says(t, "compare", "given", "drawn")
+	require.Contains(t, table, scoring.TestSeenClause)
+	require.Contains(t, table, "No run has scores.")
+}
+
+func TestARunThatKeepsARefitPassesOnItsSplit(t *testing.T) {
+	testenv.Long(t)
+	w := newWorkspace(t)
+	inFolder(t)
+	tiled(t, "photos/c%02d/%d.png", 0, 24, 0, 8)
+	train := func(out string, args ...string) trainReport {
+		return answers[trainReport](t, append([]string{"train", w.recipe, "--data=photos", "--protocol=auto", "--out", out}, args...)...)
+	}
+	first := train("first", "--set=train.steps=30", "--set=data.refit=yes", "--workers=1")
+	require.NotNil(t, first.Refit)
+	useless := []string{"--set=train.steps=1", "--set=optimizer.lr=1e-9", "--workers=2"}
+	second := train("second", append(useless, "--from=first")...)
+	// The defaults of these keys depend on whether the parent was trained from scratch.
+	further := []string{"--set=train.steps=2", "--set=schedule={name: constant, warmup_epochs: 0}", "--set=optimizer.trunk_lr_scale=1", "--workers=1"}
+	direct := train("direct", append(further, "--from=first")...)
+	require.NoError(t, os.RemoveAll("first"))
+	third := train("third", append(useless, "--from=second")...)
+	for out, run := range map[string]trainReport{"second": second, "third": third} {
+		require.Zero(t, run.Best.Step, out)
+		require.Equal(t, first.Test.Recall, run.Test.Recall, out)
+		e := answers[evalReport](t, "eval", out, "photos", "--engine=gorgonia")
+		require.InDelta(t, first.Test.MAPAtR, e.Metrics.MAPAtR, 1e-6, out)
+		require.Contains(t, e.Note, "from before the refit", out)
+	}
+	require.Equal(t, direct.ParameterHash, train("last", append(further, "--from=third")...).ParameterHash)
 }
 
 func TestAnExportIsNotScoredOnItsTrainingImages(t *testing.T) {
@@ -81,6 +111,8 @@ func TestAnExportIsNotScoredOnItsTrainingImages(t *testing.T) {
 	} {
 		require.Contains(t, refusal(t, append([]string{"eval"}, args...)...), "the model was fitted on every query", args)
 	}
+	again := answers[trainReport](t, "train", "features", "--data=photos", "--from=model.safetensors", "--set=model.search=whitening", "--workers=1")
+	require.NotNil(t, again.Test, "a head search replaces the only part that has seen the images")
 	require.Equal(t, 72, answers[evalReport](t, "eval", "model.safetensors", "photos", "--split=all").Metrics.Queries)
 	tiled(t, "photos/c%02d/%d.png", 0, 12, 6, 7)
 	e := answers[evalReport](t, "eval", "model.safetensors", "photos")

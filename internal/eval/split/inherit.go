@@ -36,6 +36,14 @@ func Start(r *recipe.Recipe, plan *Plan, holdsOut bool) (m recipe.Model, head st
 	return m, ""
 }
 
+// TestedHead returns the name of the head with which a run that validates tests the model that Start returns.
+func (p *Plan) TestedHead() string {
+	if p.Inherited {
+		return ModelBeforeRefit
+	}
+	return HeadBeforeRefit
+}
+
 // Apply returns the plan with the recorded split, if the recipe asks for the same kind of split and the plan has most of the recorded
 // images. Otherwise it returns the plan unchanged. A recorded image keeps its role, even under another label. An added image goes with
 // its group, or with its class if the whole class was held out; otherwise it is trained on.

@@ -10,7 +10,10 @@ import (
 // identical training file, and they stay in the gallery. They are left out last, so that they change no training image.
 //
 // If the other queries would give no score, the folds stay whole. The run then reports no test score (IsTestSeen), or warns of its
-// validation (Leaks).
+// validation (Leaks). A validation also stays whole if too few queries would be left to select a model.
+
+// fewestToSelect is the number of validation queries that must be left, unless at least half of them are.
+const fewestToSelect = 20
 
 // withoutSeenQueries returns the plan of a new run without the queries that its initial model was fitted on. The plan must have its
 // division. initial is the record of that model, and beforeRefit the record of the same run from before its refit. Both may be nil.
@@ -51,7 +54,7 @@ func (p *Plan) seenInTest(initial, start *Record) []int {
 	}
 	head := ""
 	if p.Folded { // A run that validates tests the earlier model as it was before its refit.
-		head = HeadBeforeRefit
+		head = p.TestedHead()
 	}
 	return p.seenInDrawn(p.Test, p.Final, start.SeenAtStart(p.recipe, head))
 }
@@ -92,9 +95,11 @@ func (p *Plan) leaveOutSeenQueries() {
 	if len(p.seenQueries) == 0 {
 		return
 	}
-	p.Test = p.unseenParts([]Fold{p.Test})[0]
+	if part, isScorable := p.unseenPart(p.Test); isScorable {
+		p.Test = part
+	}
 	p.Protocol = p.Test.Protocol()
-	p.Validation = p.unseenParts(p.Validation)
+	p.Validation = p.unseenValidation(p.Validation)
 	// Workers that would evaluate a split of the set as it is need the plan's fold instead. A head search reads the folds anyway.
 	switch {
 	case p.division == undivided && !p.recipe.Searches():
@@ -105,19 +110,40 @@ func (p *Plan) leaveOutSeenQueries() {
 	}
 }
 
-// unseenParts returns folds without seenQueries, which it counts in Fitted. It returns the folds whole if one would lose its score.
-func (p *Plan) unseenParts(folds []Fold) []Fold {
+// unseenPart returns a fold without seenQueries, which it counts in Fitted. isScorable is false if the fold would so lose its score.
+func (p *Plan) unseenPart(f Fold) (part Fold, isScorable bool) {
+	part = f
+	part.Queries = without(f.Queries, p.seenQueries)
+	part.Known = len(without(f.Queries[:f.Known], p.seenQueries))
+	part.Fitted += len(f.Queries) - len(part.Queries)
+	return part, part.Fitted == f.Fitted || p.givesScore(part)
+}
+
+// unseenValidation returns validation folds without seenQueries, or whole if the rest could not select a model.
+func (p *Plan) unseenValidation(folds []Fold) []Fold {
 	parts := slices.Clone(folds)
-	for k, f := range folds {
-		part := &parts[k]
-		part.Queries = without(f.Queries, p.seenQueries)
-		part.Known = len(without(f.Queries[:f.Known], p.seenQueries))
-		part.Fitted += len(f.Queries) - len(part.Queries)
-		if part.Fitted > f.Fitted && !p.givesScore(*part) {
+	left, all := 0, 0
+	for k, f := range p.validatedOn(folds) {
+		part, isScorable := p.unseenPart(f)
+		if !isScorable {
 			return folds
 		}
+		parts[k] = part
+		left += len(part.Queries)
+		all += len(f.Queries)
+	}
+	if left < fewestToSelect && 2*left < all {
+		return folds
 	}
 	return parts
+}
+
+// validatedOn returns those of the folds that the run uses: all in a head search, and otherwise the first.
+func (p *Plan) validatedOn(folds []Fold) []Fold {
+	if p.recipe.Searches() {
+		return folds
+	}
+	return folds[:min(1, len(folds))]
 }
 
 // IsTestSeen reports whether the run has no test score, because its initial model was fitted on all queries that could give one.

@@ -22,15 +22,15 @@ func (p *Plan) SeenClauses() (clauses []string) {
 		}
 	}
 	addClause([]Fold{p.Test}, "test")
-	addClause(p.Validation, "validation")
+	addClause(p.validatedOn(p.Validation), "validation")
 	return clauses
 }
 
 // SeenRemedy is the remedy for SeenClauses.
 const SeenRemedy = "Add images that it has not seen, or train on all images with --protocol all."
 
-// Leaks returns warnings if a run scores images that its initial model has seen. These may be those of a validation without any
-// other score, a few queries of a published benchmark, or the queries of a run that an earlier release began.
+// Leaks returns warnings if a run scores images that its initial model has seen. These may be those of a validation with too few
+// others, a few queries of a published benchmark, or the queries of a run that an earlier release began.
 func Leaks(seen Seen, plan *Plan) (all []string) {
 	if len(plan.Validation) > 0 {
 		queries := plan.Validation[0].Queries
@@ -55,6 +55,6 @@ func pick(sums []uint64, images []int) (picked []uint64) {
 // SameNames returns the warning for scored classes that are named like a model's training classes, although no query is identical
 // to a file that the model was fitted on. Unrelated datasets often number their classes alike.
 func SameNames(both, classes int, example string) string {
-	return fmt.Sprintf("%d of the %d classes, such as %q, are named like training classes of the model; no query is identical to a training file, "+
+	return fmt.Sprintf("%d of the %d classes, such as %q, are named like training classes of the model; no scored query is identical to a training file, "+
 		"but resized or re-saved copies are not recognised; if they are the same classes, unseen classes will score lower", both, classes, example)
 }

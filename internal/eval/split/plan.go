@@ -232,7 +232,7 @@ func (p *Plan) OpenSet() (folds []Fold) {
 			folds = append(folds, p.fold(without(images, held), held))
 		}
 	}
-	return p.unseenParts(folds)
+	return p.unseenValidation(folds)
 }
 
 // checkLearnable refuses a set from which no similarity can be learned: one with a single class, or with a single image of each class

@@ -22,6 +22,15 @@ const (
 	HeadBeforeValidation = "head_before_validation"
 )
 
+// ModelBeforeRefit names the whole model that a run has tested. A run that keeps the refitted model of its parent has that model in a
+// further file of its checkpoint, of this name. In any other checkpoint, the name stands for HeadBeforeRefit.
+const ModelBeforeRefit = "before_refit"
+
+// TakesModelBeforeRefit reports whether the name of an earlier head asks for the file ModelBeforeRefit, if a checkpoint has it.
+func TakesModelBeforeRefit(head string) bool {
+	return head == ModelBeforeRefit || head == HeadBeforeValidation
+}
+
 // Seen is a sorted set of files, identified by their content hashes.
 type Seen []uint64
 
@@ -58,7 +67,10 @@ type Record struct {
 	Before Seen `json:"-"` // files that the initial model of this run had seen
 	// Heads says that a head search has fitted the model. The checkpoint then has each of HeadBeforeRefit and HeadBeforeValidation
 	// that differs from the model's own head.
-	Heads      bool    `json:"heads,omitempty"`
+	Heads bool `json:"heads,omitempty"`
+	// HasModelBeforeRefit says that the checkpoint has the file ModelBeforeRefit.
+	HasModelBeforeRefit bool `json:"before_refit,omitempty"`
+
 	Protocol   string  `json:"protocol"`             // the run's data.protocol
 	Validation float64 `json:"validation,omitempty"` // its data.validation; a later run compares both before it inherits the split
 
@@ -100,13 +112,16 @@ func (rec *Record) SeenWith(head string) Seen {
 	if rec == nil {
 		return nil
 	}
-	if !rec.Heads || head == "" || len(rec.images) == 0 {
+	replacesHead := rec.Heads && head != ""
+	replacesModel := rec.HasModelBeforeRefit && TakesModelBeforeRefit(head)
+	if !replacesHead && !replacesModel || len(rec.images) == 0 {
 		return rec.Seen
 	}
+	// Of the tested models, only the head of a head search was fitted on the validation images too.
+	hasSeenValidation := replacesHead && head != HeadBeforeValidation
 	var fitted []uint64
 	for _, im := range rec.images {
-		// Both earlier heads were fitted on the training images, and the head from before the refit on the validation images too.
-		if im.role == Trains || im.role == Validates && head == HeadBeforeRefit {
+		if im.role == Trains || im.role == Validates && hasSeenValidation {
 			fitted = append(fitted, im.sum)
 		}
 	}
@@ -120,6 +135,18 @@ func (rec *Record) SeenAtStart(r *recipe.Recipe, head string) Seen {
 		return rec.Before
 	}
 	return rec.SeenWith(head)
+}
+
+// WithRefit returns the record of a checkpoint that has a refitted model, and in ModelBeforeRefit the model that rec describes. refit is
+// the record of the former. If either record is nil, the result is refit.
+func (rec *Record) WithRefit(refit *Record) *Record {
+	if rec == nil || refit == nil {
+		return refit
+	}
+	both := *rec
+	both.Seen = refit.Seen
+	both.HasModelBeforeRefit = true
+	return &both
 }
 
 // Write adds the record to a checkpoint that is about to be stored: its JSON to m.Extra, which must not be nil, and its lists to files,

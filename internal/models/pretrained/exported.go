@@ -45,6 +45,8 @@ type Export struct {
 	Classes *string `json:"class_hashes,omitempty"`
 	// Images has the content hashes of the files that the model was fitted on, as package trained encodes them; nil if they are unknown.
 	Images *string `json:"image_hashes,omitempty"`
+	// BackboneImages is like Images, for the backbone alone. It is nil unless a head search has fitted the model.
+	BackboneImages *string `json:"backbone_image_hashes,omitempty"`
 	// Origin is nil in the exports of earlier releases.
 	Origin *Origin `json:"origin,omitempty"`
 

@@ -9,7 +9,6 @@ import (
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/numeric/bulk"
-	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
@@ -76,7 +75,7 @@ func (loaded *Loaded) Proxies(r *recipe.Recipe, trainSplit *dataset.Split, size 
 // empty for the final head. If it names an earlier head that the checkpoint has, that head replaces the final one.
 func Begin(m recipe.Model, n *model.Network, params, buffers []float32, headName string) (loaded Loaded, err error) {
 	path := m.Pretrained
-	from, tensors, err := loadInitial(m)
+	from, tensors, err := loadInitial(m, headName)
 	if IsUndelivered(err) { // That is no ErrPretrained, since another worker or a later attempt may succeed.
 		return loaded, fmt.Errorf("model.pretrained: %w", err)
 	}
@@ -115,6 +114,9 @@ func Begin(m recipe.Model, n *model.Network, params, buffers []float32, headName
 // split.HeadBeforeRefit has not seen the test images, and split.HeadBeforeValidation has not seen the validation images either.
 // A checkpoint without the second supplies the first in its place.
 func (loaded *Loaded) takeEarlierHeads(stored []checkpoint.Tensor, name string) []checkpoint.Tensor {
+	if name == split.ModelBeforeRefit {
+		name = split.HeadBeforeRefit
+	}
 	var chosenHead []float32
 	// The order matters. If name is HeadBeforeValidation, it first gets HeadBeforeRefit, and then its own head if that is stored.
 	for _, earlier := range []string{split.HeadBeforeRefit, split.HeadBeforeValidation} {
@@ -204,7 +206,7 @@ func loadWithHead(path, headName string, n *model.Network, params, buffers []flo
 	if err != nil {
 		return err
 	}
-	stored := new(Loaded).takeEarlierHeads(files[rundir.ModelFile], headName) // The earlier heads that the Loaded collects are not needed.
+	stored := new(Loaded).takeEarlierHeads(tensorsFor(files, headName), headName) // The earlier heads that the Loaded collects are not needed.
 	if err := FillTensors(weights.Tensors(n, params, buffers), stored); err != nil {
 		return fmt.Errorf("checkpoint %s: %w", path, err)
 	}

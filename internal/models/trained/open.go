@@ -63,9 +63,9 @@ const innerBlocksKey = "inner_blocks"
 // WriteInnerBlocks notes in a manifest that the head search has chosen inner blocks.
 func WriteInnerBlocks(m *checkpoint.Manifest) { m.Extra[innerBlocksKey] = "yes" }
 
-// readWeights returns the model's tensors, and sets Manifest and Record. The model must have the hash, unless that is empty. The manifest of
-// a published model lists no files.
-func (n *Network) readWeights(ctx context.Context, hash string) ([]checkpoint.Tensor, error) {
+// readWeights returns the model's tensors, and sets Manifest and Record. The model must have the hash, unless that is empty. head is as
+// in tensorsFor. The manifest of a published model lists no files.
+func (n *Network) readWeights(ctx context.Context, hash, head string) ([]checkpoint.Tensor, error) {
 	if n.Published {
 		tensors, err := n.files.Tensors(ctx, hash)
 		if exported := n.files.Exported(); exported != nil {
@@ -87,16 +87,24 @@ func (n *Network) readWeights(ctx context.Context, hash string) ([]checkpoint.Te
 	}
 	n.Manifest = manifest
 	n.Record = split.RecordOf(manifest, files[split.RecordFile])
-	return files[rundir.ModelFile], nil
+	return tensorsFor(files, head), nil
 }
 
-// loadInitial returns the initial model of a recipe, with its tensors.
-func loadInitial(m recipe.Model) (*Network, []checkpoint.Tensor, error) {
+// tensorsFor returns the file of a checkpoint that has the model with the named earlier head. For "", that is the model's own file.
+func tensorsFor(files map[string][]checkpoint.Tensor, head string) []checkpoint.Tensor {
+	if tensors := files[split.ModelBeforeRefit]; tensors != nil && split.TakesModelBeforeRefit(head) {
+		return tensors
+	}
+	return files[rundir.ModelFile]
+}
+
+// loadInitial returns the initial model of a recipe, with its tensors. head is as in tensorsFor.
+func loadInitial(m recipe.Model, head string) (*Network, []checkpoint.Tensor, error) {
 	ctx := context.Background()
 	n, err := find(ctx, m.Pretrained, nil)
 	if err != nil {
 		return nil, nil, err
 	}
-	tensors, err := n.readWeights(ctx, m.Parent)
+	tensors, err := n.readWeights(ctx, m.Parent, head)
 	return n, tensors, err
 }

@@ -71,7 +71,7 @@ func provenanceOf(e *pretrained.Export) map[string]string {
 // the weights for other programs.
 func (n *Network) Description(exported weights.Model) pretrained.Export {
 	e := n.briefDescription(exported)
-	e.Images = n.fittedImages()
+	n.addRecord(&e)
 	return e
 }
 

@@ -55,26 +55,55 @@ func IsUndelivered(err error) bool {
 	return errors.Is(err, hub.ErrAway) || errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused)
 }
 
-// fittedImages returns the value of pretrained.Export.Images. It is nil if the model has no record, or if the record is too large.
-func (n *Network) fittedImages() *string {
-	if n.Record == nil || len(n.Record.Seen)+len(ClassesOf(n.Manifest)) > maxExportHashes {
+// addRecord adds the model's record to the description of an export, unless the model has none, or it is too large.
+func (n *Network) addRecord(e *pretrained.Export) {
+	rec := n.Record
+	if rec == nil {
+		return
+	}
+	var ofBackbone split.Seen
+	if rec.Heads {
+		ofBackbone = rec.Before
+	}
+	if len(rec.Seen)+len(ofBackbone)+len(ClassesOf(n.Manifest)) > maxExportHashes {
+		return
+	}
+	e.Images = encodeHashes(rec.Seen)
+	if rec.Heads {
+		e.BackboneImages = encodeHashes(ofBackbone)
+	}
+}
+
+// recordOf returns the record that an export carries. It is nil if e is nil, or has no valid record.
+func recordOf(e *pretrained.Export) *split.Record {
+	if e == nil {
 		return nil
 	}
+	seen, isValid := decodeHashes(e.Images)
+	if !isValid {
+		return nil
+	}
+	ofBackbone, isOfHeadSearch := decodeHashes(e.BackboneImages)
+	return &split.Record{Seen: seen, Before: ofBackbone, Heads: isOfHeadSearch}
+}
+
+// encodeHashes returns the text in which an export has a set of files.
+func encodeHashes(seen split.Seen) *string {
 	var joined []byte
-	for _, hash := range n.Record.Seen {
+	for _, hash := range seen {
 		joined = append(joined, binary.BigEndian.AppendUint64(nil, hash)[8-imageHashBytes:]...)
 	}
 	return new(base64.StdEncoding.EncodeToString(joined))
 }
 
-// recordOf returns the record that an export carries. It is nil if e is nil, or has no valid record.
-func recordOf(e *pretrained.Export) *split.Record {
-	if e == nil || e.Images == nil {
-		return nil
+// decodeHashes undoes encodeHashes. isValid is false for nil, and for any other text.
+func decodeHashes(text *string) (_ split.Seen, isValid bool) {
+	if text == nil {
+		return nil, false
 	}
-	joined, err := base64.StdEncoding.DecodeString(*e.Images)
+	joined, err := base64.StdEncoding.DecodeString(*text)
 	if err != nil || len(joined)%imageHashBytes != 0 {
-		return nil
+		return nil, false
 	}
 	var hashes []uint64
 	for hash := range slices.Chunk(joined, imageHashBytes) {
@@ -82,5 +111,5 @@ func recordOf(e *pretrained.Export) *split.Record {
 		copy(word[8-imageHashBytes:], hash)
 		hashes = append(hashes, binary.BigEndian.Uint64(word[:]))
 	}
-	return &split.Record{Seen: split.Seen{}.With(hashes)}
+	return split.Seen{}.With(hashes), true
 }

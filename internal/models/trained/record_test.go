@@ -10,27 +10,32 @@ import (
 	"github.com/metrixml/metrix/internal/models/pretrained"
 )
 
-func TestAnExportKeepsTheHashesOfItsImages(t *testing.T) {
-	for _, seen := range []split.Seen{{}, {1, 0x010203040506, 1<<48 - 1}} {
-		n := &Network{Record: &split.Record{Seen: seen}}
-		require.ElementsMatch(t, seen, recordOf(&pretrained.Export{Images: n.fittedImages()}).Seen)
-	}
-	require.Nil(t, recordOf(&pretrained.Export{Images: new(Network).fittedImages()}), "a model without a record")
-	tooMany := &Network{Record: &split.Record{Seen: make(split.Seen, maxExportHashes+1)}}
-	require.Nil(t, tooMany.fittedImages())
+// exported returns what an export keeps of a record.
+func exported(record *split.Record) *split.Record {
+	var e pretrained.Export
+	(&Network{Record: record}).addRecord(&e)
+	return recordOf(&e)
 }
 
-func FuzzRecordOfAnExport(f *testing.F) {
+func TestAnExportKeepsTheHashesOfItsImages(t *testing.T) {
+	seen := split.Seen{1, 0x010203040506, 1<<48 - 1}
+	require.Equal(t, &split.Record{Seen: seen}, exported(&split.Record{Seen: seen, Before: seen[:1], Protocol: "new"}))
+	ofHeadSearch := &split.Record{Seen: seen, Before: seen[:1], Heads: true}
+	require.Equal(t, ofHeadSearch, exported(ofHeadSearch))
+	require.NotNil(t, exported(new(split.Record)), "a model that has seen nothing")
+	require.Nil(t, exported(nil))
+	require.Nil(t, exported(&split.Record{Seen: make(split.Seen, maxExportHashes+1)}))
+}
+
+func FuzzHashesOfAnExport(f *testing.F) {
 	for _, text := range []string{"", "AQIDBAUG", "////////AAAAAAAB", "AQID", "not base64"} {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		record := recordOf(&pretrained.Export{Images: &text})
-		if record == nil {
-			return
-		}
-		require.True(t, slices.IsSorted(record.Seen))
-		again := recordOf(&pretrained.Export{Images: (&Network{Record: record}).fittedImages()})
-		require.True(t, slices.Equal(record.Seen, again.Seen))
+		seen, _ := decodeHashes(&text)
+		require.True(t, slices.IsSorted(seen))
+		again, isValid := decodeHashes(encodeHashes(seen))
+		require.True(t, isValid)
+		require.True(t, slices.Equal(seen, again))
 	})
 }

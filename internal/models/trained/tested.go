@@ -13,11 +13,11 @@ func (n *Network) BeforeRefit(ctx context.Context, record *split.Record) (*Netwo
 	if record == nil || n.Published {
 		return nil, nil, nil
 	}
-	// A head search refits within its run, so the tested model is this checkpoint with an earlier head. Any other refit is a run of
-	// its own, whose model has another address.
-	if record.Heads {
+	// A head search refits within its run, so the tested model is this checkpoint with an earlier head. A run that has kept its parent's
+	// refit has the tested model in its checkpoint too. Any other refit is a run of its own, whose model has another address.
+	if record.Heads || record.HasModelBeforeRefit {
 		tested, testedRecord := *n, *record
-		tested.head = split.HeadBeforeRefit
+		tested.head = split.ModelBeforeRefit
 		testedRecord.Seen = record.SeenWith(tested.head)
 		if len(testedRecord.Seen) == len(record.Seen) { // The final head has seen no further images, so there was no refit.
 			return nil, nil, nil

@@ -30,7 +30,7 @@ type delivered struct {
 // deliveredScores returns the scores of the model that a run delivers, and names the images that they were measured on. It prefers
 // the test scores to the run's own evaluations. e is nil if the run has no such scores.
 func (r *Run) deliveredScores() (images string, e *scoring.Evaluation) {
-	if r.State != Finished {
+	if r.State != Finished || r.Result.IsTestSeen() {
 		return "", nil
 	}
 	images, e = summary.Delivered(r.Recipe, r.Result, r.Validates)

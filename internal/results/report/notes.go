@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/message/usertext"
+	"github.com/metrixml/metrix/internal/results/scoring"
 )
 
 // This file writes the texts below a table: its caption and its notes. t.Rows are the rows as they are shown, and t.sources are the
@@ -204,6 +205,9 @@ func scoreWarnings(row *Row, images string) (all []string) {
 		}
 		if !r.Result.Ended() {
 			all = append(all, fmt.Sprintf("the run is not finished; its scores are those so far, after %s", count(int(r.Result.Steps), "step", "steps")))
+		}
+		if r.Result.IsTestSeen() && !slices.Contains(all, scoring.TestSeenClause) {
+			all = append(all, scoring.TestSeenClause)
 		}
 		scoredOn, scores := r.deliveredScores()
 		if scores == nil || scoredOn == images {

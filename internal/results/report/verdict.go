@@ -37,6 +37,8 @@ func (t *Table) conclude(m *Memo) {
 	case len(order) == 1:
 		only := t.Rows[order[0]]
 		t.Result = fmt.Sprintf("%s has a Recall@1 of %s %% on the %s images.", only.Name, Percent(only.Delivered.recallAt1().Mean), t.DeliveredScoresOf)
+	case t.anyRun(func(r *Run) bool { return r.State == Finished && r.Result.IsTestSeen() }):
+		t.Result = "No run has scores."
 	default:
 		t.Result = "No run has scores yet."
 	}

@@ -22,7 +22,8 @@ const (
 
 // Shortfall decides why training has not helped. All reports of the run word this one decision.
 func (s Source) Shortfall() Shortfall {
-	if s.Helped() {
+	// Without a test score, the evaluations are of images that the initial model has seen, and show no shortfall.
+	if s.Helped() || s.Result.IsTestSeen() && !s.KeepsInitial() {
 		return NoShortfall
 	}
 	kept := cmp.Or(s.Delivered(), s.Result.Best)

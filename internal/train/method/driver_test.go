@@ -277,7 +277,8 @@ func (k *rank) HoldInitial() (err error) {
 	return err
 }
 
-func (k *rank) ReplaceInitial(_ checkpoint.Manifest, tensors []checkpoint.Tensor, _ *split.Record) {
+func (k *rank) ReplaceInitial(parent method.ParentModel) {
+	tensors := parent.Tensors
 	k.initial = tensors
 }
 

@@ -66,11 +66,18 @@ type Monitor interface {
 type Checkpoints interface {
 	// HoldInitial copies the current model, to be saved as the model of step 0.
 	HoldInitial() error
-	// ReplaceInitial takes the model of another run, to be saved as the model of step 0. record is that model's record of the images
-	// that it has seen. The tensors then belong to the callee.
-	ReplaceInitial(m checkpoint.Manifest, tensors []checkpoint.Tensor, record *split.Record)
+	// ReplaceInitial takes the model of another run, to be saved as the model of step 0. Its tensors then belong to the callee.
+	ReplaceInitial(ParentModel)
 	// Readable reports whether a rank may be able to read the best model, and so should look for it.
 	Readable(rank run.Rank) bool
 	// FindBest returns the folder of the best model, which is the model of the step at.
 	FindBest(at run.Step) (path string, err error)
+}
+
+// ParentModel is the model that an earlier run has delivered.
+type ParentModel struct {
+	Manifest    checkpoint.Manifest
+	Tensors     []checkpoint.Tensor
+	BeforeRefit []checkpoint.Tensor // the tensors of the file split.ModelBeforeRefit; nil for most models
+	Record      *split.Record       // the images that the model has seen
 }

@@ -4,11 +4,14 @@ import (
 	"context"
 	"slices"
 
+	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/numeric/bulk"
 	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/train/method"
+	"github.com/metrixml/metrix/recipe"
 )
 
 // inherits reports whether the run continues from another run's model, with that run's split.
@@ -43,20 +46,12 @@ func (f *fineTuning) keepParent(ctx context.Context, g *method.Group, e *scoring
 	if parent == nil {
 		return false, err
 	}
-	now, err := f.Steps.State()
+	kept, err := f.loadParent()
 	if err != nil {
 		return false, err
 	}
-	// BeginRun loads the delivered model into copies, so the weights that train stay as they are.
-	whole := f.Whole(now)
-	params, buffers := bulk.Clone(whole.Params), slices.Clone(whole.Buffers)
-	loaded, err := trained.BeginRun(f.Recipe, f.Recipe.Model, whole.Network, params, buffers, "")
-	if err != nil {
-		return false, err
-	}
+	f.Checkpoints.ReplaceInitial(kept)
 	e.Margin = scoring.ScoresOf(e.Compared()).Margin() // the lead that a later step needs
-	tensors := append(weights.Tensors(whole.Network, params, buffers), loaded.Heads...)
-	f.Checkpoints.ReplaceInitial(loaded.From.Manifest, tensors, loaded.From.Record)
 	if parent.Recipe.Eval.Prediction != f.Recipe.Eval.Prediction {
 		return false, nil
 	}
@@ -65,4 +60,38 @@ func (f *fineTuning) keepParent(ctx context.Context, g *method.Group, e *scoring
 		e.NoThreshold = "the model of the earlier run, which is kept, has none"
 	}
 	return true, nil
+}
+
+// loadParent returns the model that the earlier run has delivered. If that is a refit of all layers, and this run has inherited its
+// split, the model from before the refit comes with it. Later runs and evaluations can then keep that split.
+func (f *fineTuning) loadParent() (method.ParentModel, error) {
+	delivered, tensors, err := f.loadCopy(f.Recipe.Model, "")
+	if err != nil {
+		return method.ParentModel{}, err
+	}
+	record := delivered.From.Record
+	kept := method.ParentModel{Manifest: delivered.From.Manifest, Tensors: append(tensors, delivered.Heads...), Record: record}
+	if !f.inherits() || record == nil {
+		return kept, nil
+	}
+	start := f.initialWeights()
+	if isRefit := start.Pretrained != f.Recipe.Model.Pretrained || record.HasModelBeforeRefit; !isRefit {
+		return kept, nil
+	}
+	tested, tensors, err := f.loadCopy(start, split.ModelBeforeRefit)
+	kept.BeforeRefit = tensors
+	kept.Record = tested.From.Record.WithRefit(record)
+	return kept, err
+}
+
+// loadCopy loads a model with the named earlier head into a copy of the weights, so the weights that train stay as they are.
+func (f *fineTuning) loadCopy(m recipe.Model, head string) (trained.Loaded, []checkpoint.Tensor, error) {
+	now, err := f.Steps.State()
+	if err != nil {
+		return trained.Loaded{}, nil, err
+	}
+	whole := f.Whole(now)
+	params, buffers := bulk.Clone(whole.Params), slices.Clone(whole.Buffers)
+	loaded, err := trained.BeginRun(f.Recipe, m, whole.Network, params, buffers, head)
+	return loaded, weights.Tensors(whole.Network, params, buffers), err
 }

@@ -115,7 +115,7 @@ func (f *fineTuning) loadBest(ctx context.Context, at run.Step, n *model.Network
 	// A run that has inherited its split takes the model of step 0 from the earlier run's files.
 	if f.inherits() && at == 0 {
 		if parent, _ := f.openParent(ctx); parent != nil { // otherwise the run's own checkpoint has the model
-			_, err := trained.BeginRun(f.Recipe, f.initialWeights(), n, params, buffers, split.HeadBeforeRefit)
+			_, err := trained.BeginRun(f.Recipe, f.initialWeights(), n, params, buffers, f.Plan.TestedHead())
 			return err
 		}
 	}
@@ -124,7 +124,7 @@ func (f *fineTuning) loadBest(ctx context.Context, at run.Step, n *model.Network
 		return err
 	}
 	if at == 0 { // step 0 may be the model of an earlier run, with its heads
-		_, err = trained.Begin(recipe.Model{Pretrained: path}, n, params, buffers, split.HeadBeforeRefit)
+		_, err = trained.Begin(recipe.Model{Pretrained: path}, n, params, buffers, f.Plan.TestedHead())
 		return err
 	}
 	return trained.LoadNetwork(path, n, params, buffers)
@@ -140,7 +140,7 @@ func (f *fineTuning) testInitial(ctx context.Context, g *method.Group, test meth
 	}
 	m, loadErr := newOtherModel(r)
 	if loadErr == nil {
-		loadErr = m.load(f.initialWeights(), split.HeadBeforeRefit)
+		loadErr = m.load(f.initialWeights(), f.Plan.TestedHead())
 	}
 	has, err := g.WhoHas(ctx, loadErr == nil)
 	if err != nil {
