@@ -93,11 +93,7 @@ func (p *preparation) seenByInitial(initial *trained.Network, head string) []str
 		return []string{fmt.Sprintf("the head in %s was fitted on the validation images, so their scores are too high; repeat that run with this version of metrix", r.Model.Pretrained)}
 	}
 	record, _ := initial.ReadRecord() // Deciding the split has reported a damaged record.
-	seen := record.SeenAtStart(r, head)
-	if record != nil && record.Heads && len(seen) == 0 { // The run replaces the only part of the model that metrix has fitted.
-		return nil
-	}
-	leaks := split.Leaks(seen, plan)
+	leaks := split.Leaks(record.SeenAtStart(r, head), plan)
 	// An inherited split is the parent's own, so its classes need no warning. Neither do those of a test without a score.
 	if plan.Inherited || plan.IsTestSeen() {
 		return leaks

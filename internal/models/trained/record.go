@@ -61,16 +61,13 @@ func (n *Network) addRecord(e *pretrained.Export) {
 	if rec == nil {
 		return
 	}
-	var ofBackbone split.Seen
-	if rec.Heads {
-		ofBackbone = rec.Before
-	}
-	if len(rec.Seen)+len(ofBackbone)+len(ClassesOf(n.Manifest)) > maxExportHashes {
+	room := maxExportHashes - len(ClassesOf(n.Manifest)) - len(rec.Seen)
+	if room < 0 {
 		return
 	}
 	e.Images = encodeHashes(rec.Seen)
-	if rec.Heads {
-		e.BackboneImages = encodeHashes(ofBackbone)
+	if rec.Heads && len(rec.Before) <= room {
+		e.BackboneImages = encodeHashes(rec.Before)
 	}
 }
 
