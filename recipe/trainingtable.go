@@ -28,7 +28,7 @@ func (s *resolution) lossRules() []rule {
 		// Hyperparameters that supcon refuses and multi-similarity accepts were written for the latter, the default of other runs.
 		{
 			key: "loss.form", value: "`multi_similarity` in place of `supcon`", when: "`loss.params` fit only that loss",
-			applies: s.tunesMultiSimilarity, set: s.takeMultiSimilarity,
+			applies: s.paramsFitOnlyMultiSimilarity, set: s.takeMultiSimilarity,
 			replaces: baseValue, change: "replaced to fit loss.params",
 		},
 		// A loss may have preferred hyperparameters, which new recipes get in place of its defaults. loss.second and loss.third are

@@ -25,7 +25,7 @@ func (s *Sampler) groupBySuperClass(numClasses int) error {
 	}
 	classesPerSuper := s.cfg.Classes / s.cfg.SuperClasses
 	bySuper := map[int][]int{}
-	// The sampler has dropped the empty classes. Its class i was the class number in the argument of New, which indexes Config.Supers.
+	// The sampler has dropped the empty classes. number is the index that class i had before that, and that Config.Supers uses.
 	for i, number := range s.numbers {
 		super := supers[number]
 		bySuper[super] = append(bySuper[super], i)

@@ -78,7 +78,7 @@ that is clustered by class.`,
 
 // showComparison writes the page of a table, and shows the table, even if the page cannot be written. page is the path of the page. out
 // is the folder in which the table has been saved, or empty.
-func showComparison(view output.Renderer, runs []report.Ran, table *report.Table, page, out string) error {
+func showComparison(view output.Renderer, runs []report.StoredRun, table *report.Table, page, out string) error {
 	ranking := table.Ranking()
 	// The keys in which the recipes differ come first, and then the scores. Ranking is the table as the commands show it.
 	lines := append(differenceLines(runs), rankingLines(ranking)...)
@@ -96,7 +96,7 @@ func showComparison(view output.Renderer, runs []report.Ran, table *report.Table
 // identifyData sets three fields of each run. Data numbers its dataset, such as "#2", so that runs on the same data have the same
 // number. Validates says whether it has validation images. Warnings says what limits the comparison, such as a dataset that differs
 // from the first one.
-func identifyData(ctx context.Context, runs []report.Ran) (err error) {
+func identifyData(ctx context.Context, runs []report.StoredRun) (err error) {
 	// A run's inventory is the record of its dataset that it has stored. It is nil if the run has none.
 	inventories := make([]*split.Inventory, len(runs))
 	for i, r := range runs {

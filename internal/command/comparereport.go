@@ -16,7 +16,7 @@ const mostDifferences = 8
 const alsoCSVAndLaTeX = " (also as .csv and .tex)"
 
 // differenceLines list the keys in which the recipes of some runs differ.
-func differenceLines(runs []report.Ran) (lines output.Report) {
+func differenceLines(runs []report.StoredRun) (lines output.Report) {
 	rows := report.Differences("recipe", runs) // a header, and then a row for each key
 	if rows == nil {
 		return output.Report{{Label: "recipe", Text: "The runs have the same recipe.", Audience: output.Summary}}

@@ -68,7 +68,7 @@ const (
 
 // newRunOutcome builds the report of the run own. runs has the stored results for the tables: first the twin's, if there is a twin, and
 // then own's. s is their summary.
-func newRunOutcome(own job.Run, plan job.Outline, runs []report.Ran, s *summary.Run) (*runOutcome, error) {
+func newRunOutcome(own job.Run, plan job.Outline, runs []report.StoredRun, s *summary.Run) (*runOutcome, error) {
 	source := summary.Source{Recipe: own.Recipe, Result: own.Result}
 	o := &runOutcome{
 		Run: s, result: own.Result,

@@ -77,7 +77,7 @@ func introduceModel(j *job.Job) string {
 
 // runReport has the warnings, the scores and the models of a run. Its lines are the details for a pipe and the digest for a
 // terminal. own is the run of the job's recipe. runs has the stored results of its twin, if any, and then its own; s is their summary.
-func runReport(own job.Run, plan job.Outline, runs []report.Ran, s *summary.Run) (output.Report, error) {
+func runReport(own job.Run, plan job.Outline, runs []report.StoredRun, s *summary.Run) (output.Report, error) {
 	o, err := newRunOutcome(own, plan, runs, s)
 	if err != nil {
 		return nil, err

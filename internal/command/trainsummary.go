@@ -110,7 +110,7 @@ func begunFolders(jobRuns []job.Run) (folders []string) {
 
 // showResult shows the report of a finished run, or what the style puts in its place. runs has what was read from the folders of the twin,
 // if any, and of own. page is the address of the report page, or empty if there is none.
-func (p *printer) showResult(ctx context.Context, j *job.Job, own job.Run, runs []report.Ran, s *summary.Run, page string, style conclusionStyle) error {
+func (p *printer) showResult(ctx context.Context, j *job.Job, own job.Run, runs []report.StoredRun, s *summary.Run, page string, style conclusionStyle) error {
 	// On a terminal, a run of a sweep gets one line. In a pipe, the JSON object replaces all details except the notes on the test.
 	showsDetails := p.Shows(output.Detail) // in a pipe, or with --verbose
 	switch {
@@ -133,7 +133,7 @@ func (p *printer) showResult(ctx context.Context, j *job.Job, own job.Run, runs 
 
 // withCurrentThreshold returns a copy of a result, updated from the last of runs, which were read from their folders. It gets the
 // current threshold of that run's model, and the run's description of its test (Tested) if it has one.
-func withCurrentThreshold(result *scoring.Result, runs []report.Ran) *scoring.Result {
+func withCurrentThreshold(result *scoring.Result, runs []report.StoredRun) *scoring.Result {
 	updated, current := *result, runs[len(runs)-1].Result()
 	updated.Tested = cmp.Or(current.Tested, result.Tested)
 	updated.Threshold = current.Threshold

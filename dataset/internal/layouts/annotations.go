@@ -38,9 +38,9 @@ func (s *Survey) applyListing(r Reader, listed *Survey, name string) {
 		file := path.Join(folder, it.Path)
 		byPath[file] = append(byPath[file], &listed.items[i])
 	}
-	// A run must not train on images that the listing marks for testing. testRowsErr says that it could, and testRowsIfDrawErr that it
-	// could if the dataset has no test split of its own. Neither refuses the dataset; they only forbid drawing a test
-	// split from it. The first error of each kind is kept.
+	// A run must not train on images that the listing marks for testing. testRowsErr is for such rows in a folder for training.
+	// testRowsIfDrawErr is for marks that matter only where a run would draw its own split, such as a column subset. Both refuse a run
+	// that would train on the rows, but leave the dataset open to other uses. The first error of each kind is kept.
 	s.testRowsErr = cmp.Or(s.testRowsErr, s.trainsOnTestRows(listed, byPath, name), listed.testRowsErr)
 	s.testRowsIfDrawErr = cmp.Or(s.testRowsIfDrawErr, listed.testRowsIfDrawErr)
 	if !s.tookAnnotations { // Only the first listing that adds annotations counts.
@@ -125,8 +125,7 @@ func (s *Survey) takeAnnotations(listed *Survey, byPath rowsByPath, name string)
 		for _, listedRow := range byPath[pathRow.Path] {
 			annotated := pathRow
 			annotated.Box = listedRow.Box
-			// The row also takes its line in the listing and its other columns (Cells), in which an index of embeddings and a pack keep
-			// the names of groups and cameras.
+			// Cells are the row's other columns. Indexes and packs read the names of groups and cameras from them.
 			annotated.Cells, annotated.Line = listedRow.Cells, listedRow.Line
 			if adds.groups {
 				annotated.Group = listedRow.Group
@@ -141,7 +140,7 @@ func (s *Survey) takeAnnotations(listed *Survey, byPath rowsByPath, name string)
 		}
 	}
 	s.items = items
-	s.Cells = listed.Cells // Columns that are read on demand now come from the listing.
+	s.Cells = listed.Cells // The survey's Cells reads further columns on demand, now from the listing.
 	s.tookAnnotations = true
 	s.Notes.Add("the classes are those of the paths, and the %v those of %s", adds, name)
 	if unlisted == 0 {
@@ -160,7 +159,9 @@ func (r Reader) addsBoxes(listed, byPaths *Survey) bool {
 	if r.Verbatim || !slices.ContainsFunc(listed.items, hasBox) {
 		return false
 	}
-	return byPaths.assignment().Halved && // The paths give no test split.
-		listed.countClasses() >= byPaths.countClasses() &&
-		len(listed.unlistedImagesOf(byPaths)) == 0 // The table lists every image that the paths label.
+	if pathsGiveTestSplit := !byPaths.assignment().Halved; pathsGiveTestSplit {
+		return false
+	}
+	hasAllClasses := listed.countClasses() >= byPaths.countClasses()
+	return hasAllClasses && len(listed.unlistedImagesOf(byPaths)) == 0
 }

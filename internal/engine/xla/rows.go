@@ -47,7 +47,7 @@ func (x *rows) floats() (values, temporary handle, err error) {
 	return values, values, err
 }
 
-// accelerator implements engine.Accelerator. It has client, its device, and the methods of that device from the replica.
+// accelerator implements engine.Accelerator. It embeds the replica, whose client is the device.
 type accelerator struct{ *replica }
 
 // Accelerators implements engine.Accelerated.

@@ -110,7 +110,7 @@ func scores(ctx context.Context, n *trained.Network) (table [][]string, explanat
 	if err == nil && (isRefit || isBest) {
 		run.Name = report.Title(run.Recipe)
 		run.HideCalibrationPaths()
-		scores, sentences := report.AllScores([]report.Ran{run}, output.ScriptTerms)
+		scores, sentences := report.AllScores([]report.StoredRun{run}, output.ScriptTerms)
 		table = scores.Cells()
 		explanation = strings.ReplaceAll(strings.Join(sentences, "\n\n"), "<", "&lt;")
 		if isRefit || run.RefitsHead() {

@@ -15,8 +15,7 @@ import (
 	"github.com/metrixml/metrix/recipe"
 )
 
-// A Network is a pretrained model, or an export of metrix. Its method loadConfig reads the configuration files into n.spec, the
-// architecture, and n.pixels, the preprocessing. fetch downloads the weights. This file turns both into the keys of a recipe.
+// This file turns a model's architecture (n.spec) and preprocessing (n.pixels), which loadConfig reads, into the keys of a recipe.
 // A gap is a part of the configuration that metrix refuses. A recipe can still use the model if it sets the gap's keys itself.
 
 // Recipe returns a recipe for the pretrained model. Its pooled features are the embedding, unless it is an export with a head.
@@ -67,13 +66,13 @@ func overrides(settings map[string]string) (all []string) {
 func (n *Network) recipeOf(settings []string) (*recipe.Recipe, error) {
 	// model.parent records the hash of the initial weights.
 	settings = append(settings, "model.pretrained="+strconv.Quote(n.Name), "model.parent="+n.SHA256)
-	// The rule says how classes are predicted. The thresholds that users have found for pretrained models hold for the nearest image.
+	// A pretrained model predicts the class of the nearest image, because the thresholds that its users know assume that rule.
 	rule := "nearest"
 	if n.export != nil {
 		rule = n.export.recipe.Eval.Prediction
 	}
-	// ParseWith reads the minimal recipe below, and calls addSettings to complete it. Always replaces what the text says, and errors
-	// name From as its source.
+	// ParseWith reads the minimal recipe below, and calls addSettings to complete it. The settings in the field Always override
+	// the text, and errors name the field From as their source.
 	addSettings := func(*recipe.Recipe, func(string) bool) (recipe.Completion, error) {
 		return recipe.Completion{From: "the model in " + n.Name, Always: settings}, nil
 	}
@@ -81,8 +80,8 @@ func (n *Network) recipeOf(settings []string) (*recipe.Recipe, error) {
 	return recipe.ParseWith(addSettings, n.Name, []byte(text), nil) // n.Name stands for the file name, and there are no overrides.
 }
 
-// Describe returns what the network's files say: its architecture, and the preprocessing that it was trained with. Usually the
-// weights have been fetched by now. Those of a model on the Hub that has gaps are fetched only when the result's Hash is called.
+// Describe returns what the network's files say: its architecture, and the preprocessing that it was trained with. It needs the
+// weights only if no configuration names the architecture. The result's Hash fetches them if Find has not.
 func (n *Network) Describe(ctx context.Context) (*recipe.ModelFacts, error) {
 	if err := n.loadConfig(ctx); err != nil {
 		return nil, err
@@ -113,6 +112,9 @@ func (n *Network) Describe(ctx context.Context) (*recipe.ModelFacts, error) {
 			return nil, err
 		}
 		spec, err := n.recognise(ctx)
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
 		if err != nil {
 			facts.Gaps = append(facts.Gaps, recipe.ModelGap{Keys: []string{"model.arch"}, Err: err})
 		}

@@ -24,7 +24,7 @@ type comparisonPage struct {
 }
 
 // WritePage writes the page that compares the runs of a table: its verdict and scores, and below them the curves and details of runs.
-func (t *Table) WritePage(path string, runs []Ran) error {
+func (t *Table) WritePage(path string, runs []StoredRun) error {
 	page, err := newPage(nameKinds(runs)) // nameKinds tells apart the curves of runs that evaluate different images.
 	if err != nil {
 		return err

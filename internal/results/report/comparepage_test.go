@@ -19,7 +19,7 @@ import (
 
 // trained returns a run that validates after each third of its steps. Its best checkpoint is the first of these, and worse than the
 // initial model.
-func trained(t *testing.T, name string, steps run.Step, s scores) Ran {
+func trained(t *testing.T, name string, steps run.Step, s scores) StoredRun {
 	stored := scoredRow(t, name, onValidation, s).Runs[0]
 	stored.Recipe.Train.Steps = int64(steps)
 	result := stored.Result
@@ -36,7 +36,7 @@ func trained(t *testing.T, name string, steps run.Step, s scores) Ran {
 		log = fmt.Appendf(log, "%s\n", line)
 	}
 	require.NoError(t, os.WriteFile(filepath.Join(stored.Out, "steps.jsonl"), log, 0o644))
-	return Ran{Name: name, out: stored.Out, Recipe: stored.Recipe, result: result}
+	return StoredRun{Name: name, out: stored.Out, Recipe: stored.Recipe, result: result}
 }
 
 // pointAt moves the pointer to a share of the width of the chart of Recall@1, and returns what the page then says.
@@ -50,7 +50,7 @@ func pointAt(tab *browsertest.Tab, share float64) any {
 
 func TestTheComparisonInABrowser(t *testing.T) {
 	browser := browsertest.Find(t)
-	runs := []Ran{trained(t, awkward, 120, scores{4, 3, 6}), trained(t, "w", 7200, scores{7, 2, 5})}
+	runs := []StoredRun{trained(t, awkward, 120, scores{4, 3, 6}), trained(t, "w", 7200, scores{7, 2, 5})}
 	table := Tabulate(GroupSeeds(runs))
 	dir := t.TempDir()
 	require.NoError(t, table.WritePage(filepath.Join(dir, "index.html"), runs))

@@ -38,7 +38,7 @@ type document struct {
 }
 
 // writeReport writes the report of the last of runs to path. s is the summary of that run, and any other of runs is its twin.
-func writeReport(path string, s *summary.Run, runs []Ran) error {
+func writeReport(path string, s *summary.Run, runs []StoredRun) error {
 	page, err := render(s, runs)
 	if err != nil {
 		return err
@@ -46,7 +46,7 @@ func writeReport(path string, s *summary.Run, runs []Ran) error {
 	return disk.WriteFile(path, page)
 }
 
-func render(s *summary.Run, runs []Ran) ([]byte, error) {
+func render(s *summary.Run, runs []StoredRun) ([]byte, error) {
 	page, err := newPage(runs)
 	if err != nil {
 		return nil, err
@@ -81,7 +81,7 @@ func render(s *summary.Run, runs []Ran) ([]byte, error) {
 }
 
 // readAnalysis loads the run's error analysis, unless training has continued since it was written.
-func (d *document) readAnalysis(r Ran) {
+func (d *document) readAnalysis(r StoredRun) {
 	a, err := rundir.ReadAnalysis(r.out)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		d.Remarks = append(d.Remarks, "Left out of this report: "+err.Error())

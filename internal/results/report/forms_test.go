@@ -77,13 +77,13 @@ func TestOtherValidationSetsDoNotChoose(t *testing.T) {
 }
 
 func TestValidationChoosesOnlyAmongRunsOnOneDataset(t *testing.T) {
-	ran := func(name, data string, s scores) Ran {
+	ran := func(name, data string, s scores) StoredRun {
 		r := scoredRow(t, name, onValidation, s).Runs[0]
 		r.Recipe.Data.Path = name
-		return Ran{Name: name, Data: data, Recipe: r.Recipe, result: r.Result, out: r.Out}
+		return StoredRun{Name: name, Data: data, Recipe: r.Recipe, result: r.Result, out: r.Out}
 	}
 	for data, want := range map[string]string{"#1": onValidation, "#2": onTest} {
-		rows := GroupSeeds([]Ran{ran("small", "#1", scores{9, 9, 1}), ran("large", data, scores{5, 5, 9})})
+		rows := GroupSeeds([]StoredRun{ran("small", "#1", scores{9, 9, 1}), ran("large", data, scores{5, 5, 9})})
 		require.Equal(t, want, Tabulate(rows).BestBy)
 	}
 }

@@ -109,13 +109,13 @@ func TestValidationScoresDoNotStandBesideTestScores(t *testing.T) {
 }
 
 func TestOnlyOtherSeedsOnTheSameDataShareARow(t *testing.T) {
-	ran := func(name, data string, seed uint64) Ran {
+	ran := func(name, data string, seed uint64) StoredRun {
 		r := recipe.Default()
 		r.Seed = seed
-		return Ran{Name: name, Data: data, Recipe: r, result: &scoring.Result{Finished: true}}
+		return StoredRun{Name: name, Data: data, Recipe: r, result: &scoring.Result{Finished: true}}
 	}
 	var names []string
-	for _, row := range GroupSeeds([]Ran{ran("a", "#1", 1), ran("again", "#1", 1), ran("other", "#2", 3), ran("b", "#1", 2)}) {
+	for _, row := range GroupSeeds([]StoredRun{ran("a", "#1", 1), ran("again", "#1", 1), ran("other", "#2", 3), ran("b", "#1", 2)}) {
 		names = append(names, row.Name)
 	}
 	require.Equal(t, []string{"a, b", "again", "other"}, names)

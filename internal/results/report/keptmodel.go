@@ -6,7 +6,7 @@ import (
 )
 
 // keptModel returns the model that the run keeps so far, or nil if it has none.
-func (r *Ran) keptModel() *history.Kept {
+func (r *StoredRun) keptModel() *history.Kept {
 	_, e := summary.Delivered(r.Recipe, r.result, r.Validates)
 	if e == nil {
 		return nil

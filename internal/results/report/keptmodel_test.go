@@ -33,7 +33,7 @@ func TestEveryPageNamesTheKeptModelOnce(t *testing.T) {
 
 	r, err := Read(t.Context(), "a", out)
 	require.NoError(t, err)
-	p, err := newPage([]Ran{r})
+	p, err := newPage([]StoredRun{r})
 	require.NoError(t, err)
 	var comparison strings.Builder
 	require.NoError(t, p.Write(&comparison))

@@ -10,7 +10,7 @@ import (
 
 // Differences returns a table of the datasets, recipe keys and engines in which runs differ, or nil if they differ in none.
 // corner is the first cell of its header.
-func Differences(corner string, runs []Ran) [][]string {
+func Differences(corner string, runs []StoredRun) [][]string {
 	var recipes []*recipe.Recipe
 	header, data := []string{corner}, []string{"dataset"}
 	for _, r := range runs {
@@ -20,7 +20,7 @@ func Differences(corner string, runs []Ran) [][]string {
 	}
 	rows := append(recipe.Differences(recipes...), dataDifferences(runs)...)
 	rows = append(rows, engineDifference(runs)...)
-	if slices.ContainsFunc(runs, func(r Ran) bool { return r.Data != runs[0].Data }) {
+	if slices.ContainsFunc(runs, func(r StoredRun) bool { return r.Data != runs[0].Data }) {
 		rows = append([][]string{data}, rows...)
 	}
 	if rows == nil {
@@ -32,7 +32,7 @@ func Differences(corner string, runs []Ran) [][]string {
 // dataDifferences returns table rows for the keys that change the final model but not the recipe's hash: they decide the
 // labels, and whether a refit follows. The twin without mixup is never refitted, but the user has not chosen that, so it does
 // not count as a difference.
-func dataDifferences(runs []Ran) (rows [][]string) {
+func dataDifferences(runs []StoredRun) (rows [][]string) {
 	label := []string{"data.label"}
 	pattern := []string{"data.pattern"}
 	refit := []string{"data.refit"}
@@ -51,7 +51,7 @@ func dataDifferences(runs []Ran) (rows [][]string) {
 
 // engineDifference returns a table row of the engines that have computed the runs, if they differ. Each engine rounds in its
 // own way, and a recipe with engine.name auto does not say which was used. The engine of an unfinished run is unknown.
-func engineDifference(runs []Ran) [][]string {
+func engineDifference(runs []StoredRun) [][]string {
 	row := []string{"engine"}
 	known := map[string]bool{}
 	for _, r := range runs {
@@ -69,7 +69,7 @@ func engineDifference(runs []Ran) [][]string {
 }
 
 // refitOf returns data.refit of r, or of the run whose twin r is.
-func refitOf(r Ran, runs []Ran) string {
+func refitOf(r StoredRun, runs []StoredRun) string {
 	for _, own := range runs {
 		if rundir.Twin(own.out) == r.out {
 			return own.Recipe.Data.Refit

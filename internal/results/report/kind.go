@@ -16,8 +16,8 @@ const (
 )
 
 // kind returns the kind of images that a run evaluates while it trains.
-func (r *Run) kind() string { return summary.EvaluatedImages(r.Recipe, r.Result, r.Validates) }
-func (r Ran) kind() string  { return summary.EvaluatedImages(r.Recipe, r.result, r.Validates) }
+func (r *Run) kind() string      { return summary.EvaluatedImages(r.Recipe, r.Result, r.Validates) }
+func (r StoredRun) kind() string { return summary.EvaluatedImages(r.Recipe, r.result, r.Validates) }
 
 // kinds returns the kinds of images that the finished runs of a table evaluate.
 func kinds(rows []*Row) (all []string) {
@@ -63,8 +63,8 @@ func (v view) of(r *Run) viewedScores {
 
 // nameKinds adds to each run's name which images it evaluates, if the runs differ in that. A page needs this, because their
 // curves share a chart.
-func nameKinds(runs []Ran) []Ran {
-	if !slices.ContainsFunc(runs, func(r Ran) bool { return r.kind() != runs[0].kind() }) {
+func nameKinds(runs []StoredRun) []StoredRun {
+	if !slices.ContainsFunc(runs, func(r StoredRun) bool { return r.kind() != runs[0].kind() }) {
 		return runs
 	}
 	named := slices.Clone(runs)

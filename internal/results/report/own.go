@@ -25,8 +25,8 @@ import (
 
 // ReadOwn reads the run of an output folder and its twin, if any, and names them by how they train. folders has the twin first,
 // as OwnFolders returns them. If they are local copies of folders in an object store, mirror leads to that store. Otherwise it is nil.
-func ReadOwn(ctx context.Context, mirror *rundir.Mirror, folders []string) (runs []Ran, err error) {
-	runs = make([]Ran, len(folders))
+func ReadOwn(ctx context.Context, mirror *rundir.Mirror, folders []string) (runs []StoredRun, err error) {
+	runs = make([]StoredRun, len(folders))
 	for i, folder := range folders {
 		if runs[i], err = read(ctx, "", folder, mirror); err != nil { // The name stays "" until the recipe is known.
 			return nil, err
@@ -37,15 +37,15 @@ func ReadOwn(ctx context.Context, mirror *rundir.Mirror, folders []string) (runs
 }
 
 // Summarize returns the summary of the runs that ReadOwn has read.
-func Summarize(runs []Ran) *summary.Run { return summary.New(source(runs)) }
+func Summarize(runs []StoredRun) *summary.Run { return summary.New(source(runs)) }
 
 // ownSource returns what the summary of the run is derived from, without its twin.
-func (r Ran) ownSource() summary.Source {
+func (r StoredRun) ownSource() summary.Source {
 	return summary.Source{Folder: r.out, Recipe: r.Recipe, Result: r.result}
 }
 
 // source returns what the summary of the last run is derived from. A run before it is its twin.
-func source(runs []Ran) summary.Source {
+func source(runs []StoredRun) summary.Source {
 	from := runs[len(runs)-1].ownSource()
 	if len(runs) > 1 {
 		from.Twin = runs[0].result
@@ -70,7 +70,7 @@ func WriteOwn(ctx context.Context, mirror *rundir.Mirror, out string, folders []
 }
 
 // renderOwn returns the HTML of the report of the runs that ReadOwn has read, with its stamp.
-func renderOwn(runs []Ran) ([]byte, error) {
+func renderOwn(runs []StoredRun) ([]byte, error) {
 	page, err := render(Summarize(runs), runs)
 	return append(page, stamp(runs[len(runs)-1].result)...), err
 }
@@ -129,7 +129,7 @@ func Rewrite(ctx context.Context, checkpoint string) (string, error) {
 // WriteFailed is WriteOwn for a run that an error has ended, even before its first step. A finished run keeps its report, and
 // gives an error.
 func WriteFailed(ctx context.Context, out string, folders []string, failure error) (reportPath string, err error) {
-	var runs []Ran
+	var runs []StoredRun
 	for _, folder := range folders {
 		r, err := Read(ctx, "", folder)
 		if err != nil && !errors.Is(err, errNoStep) { // With errNoStep, r has its recipe but no result.
@@ -146,12 +146,12 @@ func WriteFailedAs(r *recipe.Recipe, out string, failure error) (reportPath stri
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
-	return writeFailed(out, []Ran{{Recipe: r, out: out, result: result}}, failure)
+	return writeFailed(out, []StoredRun{{Recipe: r, out: out, result: result}}, failure)
 }
 
 // writeFailed writes a report with the failure, and returns its path. A run without a result gets an empty one. The
 // report has no stamp, so IsWritten is false for it.
-func writeFailed(out string, runs []Ran, failure error) (reportPath string, err error) {
+func writeFailed(out string, runs []StoredRun, failure error) (reportPath string, err error) {
 	for i, r := range runs {
 		runs[i].Name = Title(r.Recipe)
 		runs[i].result = cmp.Or(r.result, new(scoring.Result))

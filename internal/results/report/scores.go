@@ -72,7 +72,7 @@ const fullRecall = 0.9995
 
 // ResultTable returns the scores of the runs in percent, below those of the untrained network. A run has a row for its
 // delivered model and, if that is of an earlier step, a row for its last model.
-func ResultTable(runs []Ran, terms output.Terms) (table ScoreTable) {
+func ResultTable(runs []StoredRun, terms output.Terms) (table ScoreTable) {
 	// add appends the rows of an evaluation, unless it is nil. The first evaluation decides the columns.
 	add := func(title string, e *scoring.Evaluation) {
 		if e == nil {
@@ -110,10 +110,10 @@ func ResultTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 }
 
 // initialModelName names the model of step 0: "untrained", "pretrained" or "earlier run".
-func (r Ran) initialModelName() string { return summary.Baseline(r.Recipe, r.result) }
+func (r StoredRun) initialModelName() string { return summary.Baseline(r.Recipe, r.result) }
 
 // TestTable is the test scores of the best models of the runs whose evaluations were for validation. It may have no rows.
-func TestTable(runs []Ran, terms output.Terms) (table ScoreTable) {
+func TestTable(runs []StoredRun, terms output.Terms) (table ScoreTable) {
 	for _, r := range runs {
 		// Tested is never nil if there are test scores.
 		if test := r.result.TestScores(); test != nil && r.result.Tested.Validated {
@@ -136,7 +136,7 @@ func TestTable(runs []Ran, terms output.Terms) (table ScoreTable) {
 }
 
 // AllScores returns ResultTable and TestTable as one table, and sentences that say which images were scored.
-func AllScores(runs []Ran, terms output.Terms) (table ScoreTable, sentences []string) {
+func AllScores(runs []StoredRun, terms output.Terms) (table ScoreTable, sentences []string) {
 	reported := runs[len(runs)-1]
 	table, test := ResultTable(runs, terms), TestTable(runs, terms)
 	tested := reported.result.Tested
@@ -169,7 +169,7 @@ func AllScores(runs []Ran, terms output.Terms) (table ScoreTable, sentences []st
 }
 
 // describeEvaluations says which images the evaluations during training have scored, and whether those scores are optimistic.
-func (r Ran) describeEvaluations() string {
+func (r StoredRun) describeEvaluations() string {
 	switch {
 	case r.Recipe.Data.Protocol == recipe.ProtocolAll:
 		return "These are scores of images that were trained on."

@@ -14,7 +14,7 @@ import (
 func TestScoresAreNamedAfterTheModelThatIsKept(t *testing.T) {
 	first, last := &scoring.Evaluation{Margin: 0.05}, &scoring.Evaluation{Step: 6}
 	result := &scoring.Result{Untrained: first, Best: first, Final: last, Test: &retrieval.Metrics{}, Tested: &scoring.Tested{Validated: true}}
-	runs := []Ran{{Name: "contrastive", Recipe: &recipe.Recipe{Model: recipe.Model{Pretrained: "runs/a"}}, result: result}}
+	runs := []StoredRun{{Name: "contrastive", Recipe: &recipe.Recipe{Model: recipe.Model{Pretrained: "runs/a"}}, result: result}}
 	require.Equal(t, "earlier run (best)", ResultTable(runs, output.ScriptTerms).Rows[0].Title)
 	require.Equal(t, "earlier run", TestTable(runs, output.ScriptTerms).Rows[0].Title)
 	first.Margin = 0

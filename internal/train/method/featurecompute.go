@@ -21,7 +21,7 @@ import (
 )
 
 // A frozenBackbone has the cached features of a run, as one featureRows for each split. An extractor x is the network that computes
-// them. x.blocks and t.blocks are the memory of the weights (engine.Blocks), and have nothing to do with the blocks of images.
+// them.
 //
 // In a featureRows, rows has the features and hashes the content hash of each image. blocks lists the images of each block, as indices
 // in the split, and done says which blocks this worker has. An engine.Part is here a range [Lo, Hi) of blocks. t.finishBlock stores the
@@ -108,7 +108,7 @@ func (t *frozenBackbone) computeByBlock(ctx context.Context, x extractor, split 
 			_ = e.Replica.Close() // all results have been read, so an error does not matter
 		}
 		// This frees the gradient sums that openReplica has allocated for a training replica.
-		x.blocks.Sums, x.blocks.Exact = nil, nil
+		x.params.Sums, x.params.Exact = nil, nil
 	}()
 	store := t.openBlockCache(x, e.Frozen) // A nil store finds nothing and saves nothing.
 	countDone := progress.BeginShare(ctx, "images with cached features", features.countImages(p))
@@ -161,14 +161,14 @@ func (t *frozenBackbone) computeByImage(ctx context.Context, x extractor, split 
 	lastTaken.Store(int64(len(devices) - 1))
 	var changed atomic.Bool
 	err := parallel.Each(ctx, len(devices), len(devices), func(device int) error {
-		replica, err := devices[device].Open(engine.Config{Network: x.network, Blocks: x.blocks, Threads: t.cfg.Threads})
+		replica, err := devices[device].Open(engine.Config{Network: x.network, Blocks: x.params, Threads: t.cfg.Threads})
 		if err != nil {
 			return err
 		}
 		defer replica.Close()
 		r := x.recipe
 		e := evaluate.Embedder{Replica: replica, Network: x.network, Transform: r.Data.Transform(), Threads: max(1, t.cfg.Threads/len(devices)), Features: true}
-		e.Cache = featurecache.OpenRows(t.cfg.Cache.Folder, r, x.network, x.blocks, t.cfg.Engine) // EmbedImages consults and fills it.
+		e.Cache = featurecache.OpenRows(t.cfg.Cache.Folder, r, x.network, x.params, t.cfg.Engine) // EmbedImages consults and fills it.
 		for call := device; call < len(calls); call = int(lastTaken.Add(1)) {
 			images := features.imagesOf(calls[call])
 			rows := make([]float32, len(images)*e.Width())
@@ -234,10 +234,10 @@ func (f *featureRows) recordedHashes(images []int) []string {
 
 // openReplica opens a replica that computes features. With frozen, it opens a training replica, since the mode engine.Frozen needs one.
 func (t *frozenBackbone) openReplica(x extractor, frozen bool) (engine.Replica, error) {
-	c := engine.Config{Network: x.network, Blocks: x.blocks, Threads: t.cfg.Threads}
+	c := engine.Config{Network: x.network, Blocks: x.params, Threads: t.cfg.Threads}
 	if frozen {
 		// Nothing is trained, so there is no optimizer, no extra sum, and the least number of shards.
-		x.blocks.Train(nil, 0) // This allocates the gradient sums, which computeByBlock frees.
+		x.params.Train(nil, 0) // This allocates the gradient sums, which computeByBlock frees.
 		c.Training = &engine.Training{Shards: 1}
 	}
 	return t.cfg.Engine.Open(c)
@@ -294,10 +294,10 @@ func (t *frozenBackbone) cacheKey(x extractor, frozen bool) []any {
 	// The hash covers the backbone's weights and batch norm statistics, the mode, the parameters' names and shapes, and the corrections:
 	// the fixes to the reading of images and to the engine that have changed features since the first release.
 	hash := sha256.New()
-	for _, values := range [][]float32{x.blocks.Backbone.Of(x.blocks.Weights), x.blocks.Buffers} {
+	for _, values := range [][]float32{x.params.Backbone.Of(x.params.Weights), x.params.Buffers} {
 		hash.Write(dtype.Bytes(values))
 	}
-	fmt.Fprintln(hash, frozen && len(t.blocks.Buffers) > 0) // without batch norm statistics there is nothing to freeze
+	fmt.Fprintln(hash, frozen && len(t.params.Buffers) > 0) // without batch norm statistics there is nothing to freeze
 	for _, p := range x.network.Params {
 		fmt.Fprintln(hash, p.Name, p.Shape, p.Stage)
 	}

@@ -18,11 +18,12 @@ import (
 // other ranks. Checkpoints have the whole network.
 //
 // A head search is such a run that fits several heads and selects one by validation. A broken image, one that cannot be read, has a
-// row of zeros.
+// row of zeros. An image's row in the pool is its index in the dataset (Data.Place). If a head search takes a sample, the pool has only
+// that, and Plan.FeatureRow gives the row.
 type frozenBackbone struct {
 	cfg        *Config
 	network    *model.Network // the whole network, backbone and head
-	blocks     *engine.Blocks // its weights and batch norm statistics; the head's are copied from the steps on demand
+	params     *engine.Blocks // its weights and batch norm statistics; the head's are copied from the steps on demand
 	inner      *innerModel    // the variant with inner blocks; nil unless a head search compares it with the plain model
 	pool       *dataset.Split // all images of the dataset, including held-out ones; or the sample of a head search
 	unlabelled *dataset.Split // the unlabelled images of a catalogue; nil for other data
@@ -36,8 +37,7 @@ type frozenBackbone struct {
 type featureRows struct {
 	rows   []float32 // one row of features for each image
 	hashes []string  // content hash of each image
-	// blocks lists the images of each batch in which features are computed (featurecompute.go). It is nil until the images have
-	// been hashed. These blocks are unrelated to engine.Blocks and to inner blocks.
+	// blocks lists the images whose features are computed together (featurecompute.go). It is nil until the images have been hashed.
 	blocks   [][]int
 	done     []bool              // for each block, whether this worker has its features
 	complete bool                // this worker has the features of all images
@@ -59,7 +59,7 @@ func newFrozenBackbone(cfg *Config) (*frozenBackbone, error) {
 		pool = pool.Select(cfg.Plan.Featured)
 	}
 	return &frozenBackbone{
-		cfg: cfg, inner: inner, network: n, blocks: engine.NewBlocks(n, 0), // The 0 leaves no room for proxies.
+		cfg: cfg, inner: inner, network: n, params: engine.NewBlocks(n, 0), // The 0 leaves no room for proxies.
 		pool: pool, unlabelled: split.Unlabelled(cfg.Data), bySplit: map[*dataset.Split]*featureRows{},
 	}, nil
 }
@@ -67,20 +67,23 @@ func newFrozenBackbone(cfg *Config) (*frozenBackbone, error) {
 // weights returns what no step trains, without copying it: the backbone's weights, the batch norm statistics (Buffers), and any head
 // for inner blocks.
 func (fb *frozenBackbone) weights() [][]float32 {
-	frozen := [][]float32{fb.blocks.Backbone.Of(fb.blocks.Weights), fb.blocks.Buffers}
+	frozen := [][]float32{fb.params.Backbone.Of(fb.params.Weights), fb.params.Buffers}
 	if fb.inner != nil {
 		frozen = append(frozen, fb.inner.head)
 	}
 	return frozen
 }
 
-// GatherFeatures gives all ranks the features of the training and the evaluation images, if features are cached.
+// GatherFeatures gives all ranks the features of Data.Train, and of Data.Test, which has the validation images if the run validates.
+// It does nothing unless features are cached.
 func (t *Training) GatherFeatures(ctx context.Context, g *Group) error {
 	if t.backbone == nil {
 		return nil
 	}
-	// A search on a catalogue (Guessed) or on a sample of the images (Featured) takes no step, so it needs only the pool.
-	if t.Plan != nil && (t.Plan.Guessed > 0 || t.Plan.Featured != nil) {
+	// A head search that guesses labels, or that takes a sample of the images, trains no step on batches, so it needs only the pool.
+	guessesLabels := t.Plan != nil && t.Plan.Guessed > 0
+	takesSample := t.Plan != nil && t.Plan.Featured != nil
+	if guessesLabels || takesSample {
 		return t.backbone.gatherPool(ctx, g)
 	}
 	if err := t.backbone.gatherSelection(ctx, g, t.Data.Test); err != nil {

@@ -34,7 +34,7 @@ type innerModel struct {
 	recipe  *recipe.Recipe // the run's recipe, with model.inner_blocks yes
 	network *model.Network
 	head    []float32      // the head's parameters; zeros unless the search has chosen this model
-	blocks  *engine.Blocks // the buffer that weightsFrom returns; nil before its first call
+	params  *engine.Blocks // the buffer that weightsFrom returns; nil before its first call
 }
 
 // newInnerModel returns nil unless the recipe leaves inner blocks to the search.
@@ -57,44 +57,44 @@ func (m *innerModel) isChosen() bool { return m != nil && !evaluate.IsZero(m.hea
 
 // weightsFrom assembles all weights of the inner model, from the plain model's backbone and m.head. The next call overwrites the result.
 func (m *innerModel) weightsFrom(plain *engine.Blocks) *engine.Blocks {
-	if m.blocks == nil {
-		m.blocks = engine.NewBlocks(m.network, 0) // 0 allocates no proxies.
+	if m.params == nil {
+		m.params = engine.NewBlocks(m.network, 0) // 0 allocates no proxies.
 	}
 	// Both networks begin with the same parameters. In a transformer, the inner model then has a layer norm for each inner block.
 	// Those norms lie behind the parameters that are copied here.
-	sharedEnd := copy(m.blocks.Weights, plain.Backbone.Of(plain.Weights))
+	sharedEnd := copy(m.params.Weights, plain.Backbone.Of(plain.Weights))
 	for _, p := range m.network.Params {
 		if p.Stage == model.Backbone && p.Offset >= sharedEnd {
 			m.copyFinalNorm(p)
 		}
 	}
-	copy(m.blocks.Head.Of(m.blocks.Weights), m.head)
-	copy(m.blocks.Buffers, plain.Buffers)
-	return m.blocks
+	copy(m.params.Head.Of(m.params.Weights), m.head)
+	copy(m.params.Buffers, plain.Buffers)
+	return m.params
 }
 
 // copyFinalNorm sets the weight or the bias of an inner block's layer norm to that of the backbone's final norm, which
-// a transformer calls "norm". The shared parameters must be in m.blocks already.
+// a transformer calls "norm". The shared parameters must be in m.params already.
 func (m *innerModel) copyFinalNorm(dst model.Param) {
 	suffix := dst.Name[strings.LastIndex(dst.Name, "."):] // ".weight" or ".bias"
 	i := slices.IndexFunc(m.network.Params, func(p model.Param) bool { return p.Name == "norm"+suffix })
 	src := m.network.Params[i]
-	copy(dst.Slice(m.blocks.Weights), src.Slice(m.blocks.Weights))
+	copy(dst.Slice(m.params.Weights), src.Slice(m.params.Weights))
 }
 
 // extractor is the network that computes the features, with its recipe and its weights.
 type extractor struct {
 	recipe  *recipe.Recipe
 	network *model.Network
-	blocks  *engine.Blocks
+	params  *engine.Blocks
 }
 
 // extractor returns the inner model if the run has one, and otherwise the plain model.
 func (t *frozenBackbone) extractor() extractor {
 	if t.inner == nil {
-		return extractor{t.cfg.Recipe, t.network, t.blocks}
+		return extractor{t.cfg.Recipe, t.network, t.params}
 	}
-	return extractor{t.inner.recipe, t.inner.network, t.inner.weightsFrom(t.blocks)}
+	return extractor{t.inner.recipe, t.inner.network, t.inner.weightsFrom(t.params)}
 }
 
 // extractorNetwork returns the extractor's network, without filling in its weights.
@@ -159,7 +159,7 @@ func storedHead(stored []checkpoint.Tensor) (head []float32) {
 // loadBackbone copies the stored tensors into the plain model, by name. It leaves the head as it is, and ignores tensors that the
 // plain model lacks, such as the norms of inner blocks.
 func (t *frozenBackbone) loadBackbone(stored []checkpoint.Tensor) {
-	for _, dst := range weights.Tensors(t.network, t.blocks.Weights, t.blocks.Buffers) { // The tensors are views.
+	for _, dst := range weights.Tensors(t.network, t.params.Weights, t.params.Buffers) { // The tensors are views.
 		i := slices.IndexFunc(stored, func(src checkpoint.Tensor) bool { return src.Name == dst.Name })
 		if i >= 0 && !strings.HasPrefix(dst.Name, headPrefix) {
 			copy(dst.Data, stored[i].Data)

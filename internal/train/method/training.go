@@ -140,7 +140,7 @@ func (t *Training) Initialize() error {
 	if backbone := t.backbone; backbone != nil {
 		// With cached features the steps have only the head, so the whole network is initialised here. Undrawn skips the random
 		// weights that a pretrained model will replace.
-		trained.Undrawn(t.Recipe, backbone.network).Init(backbone.blocks.Weights, backbone.blocks.Buffers, t.Recipe.Seed)
+		trained.Undrawn(t.Recipe, backbone.network).Init(backbone.params.Weights, backbone.params.Buffers, t.Recipe.Seed)
 		if backbone.inner != nil {
 			clear(backbone.inner.head) // A head of zeros means that the model with inner blocks is not chosen.
 		}
@@ -162,7 +162,7 @@ func (t *Training) Whole(now step.State) weights.Model {
 	if t.backbone == nil {
 		return weights.Model{Network: t.Network, Params: now.Params, Buffers: now.Buffers}
 	}
-	whole := t.backbone.blocks
+	whole := t.backbone.params
 	copy(whole.Head.Of(whole.Weights), now.Params) // Head.Of is the head's part of the weights.
 	// A head search may have chosen the model with inner blocks, which has its own head and the same backbone.
 	if inner := t.backbone.inner; inner.isChosen() {
@@ -175,7 +175,7 @@ func (t *Training) Whole(now step.State) weights.Model {
 // Written tells the steps that the caller has written to the network of Whole, or to the rest of the state.
 func (t *Training) Written(now step.State) {
 	if t.backbone != nil {
-		whole := t.backbone.blocks
+		whole := t.backbone.params
 		copy(now.Params, whole.Head.Of(whole.Weights))
 	}
 	t.Steps.Written()
