@@ -27,7 +27,7 @@ type Verification struct {
 	// without a match, so the two are not indexed alike.
 	Genuine, Impostor []float32
 
-	sameClassHistogram, otherClassHistogram []int64 // histograms of the same-class pairs and of the other pairs
+	same, other []int64 // histograms of the same-class pairs and of the other pairs
 }
 
 // OperatingPoint is a threshold with its true and false accept rates, in [0, 1].
@@ -48,14 +48,14 @@ func Verify(ctx context.Context, queries, gallery Rows, opt Options) (*Verificat
 	}
 	n, noScore := queries.Len(), float32(math.Inf(-1))
 	opt = opt.fill(n) // fill sets the defaults, such as the size of a block.
-	v := &Verification{sameClassHistogram: make([]int64, bins), otherClassHistogram: make([]int64, bins), Impostor: slices.Repeat([]float32{noScore}, n)}
+	v := &Verification{same: make([]int64, bins), other: make([]int64, bins), Impostor: slices.Repeat([]float32{noScore}, n)}
 	// nearestMatch has, for each query, the similarity of its nearest row of the same class.
 	nearestMatch := slices.Clone(v.Impostor)
 	var histogramLock sync.Mutex
 	// Blocks of queries run in parallel. Each writes only its own queries' elements, and counts in histograms of its own, which it
 	// adds to v's at its end.
 	err := opt.blocks(ctx, n, opt.queryBlock, func(lo, hi int) {
-		blockSame, blockOther := make([]int64, bins), make([]int64, bins)
+		same, other := make([]int64, bins), make([]int64, bins)
 		// sweep calls the function for each gallery row, with its similarities to the queries [lo, hi).
 		newScorer(opt, queries, consecutive(lo, hi)).sweep(ctx, gallery.X, func(row int, scores []float32) {
 			for k, s := range scores {
@@ -65,10 +65,10 @@ func Verify(ctx context.Context, queries, gallery Rows, opt Options) (*Verificat
 				}
 				if queries.Labels[q] == gallery.Labels[row] {
 					nearestMatch[q] = max(nearestMatch[q], s)
-					blockSame[bin]++
+					same[bin]++
 				} else {
 					v.Impostor[q] = max(v.Impostor[q], s)
-					blockOther[bin]++
+					other[bin]++
 				}
 			}
 		})
@@ -76,8 +76,8 @@ func Verify(ctx context.Context, queries, gallery Rows, opt Options) (*Verificat
 		histogramLock.Lock()
 		defer histogramLock.Unlock()
 		for bin := range bins {
-			v.sameClassHistogram[bin] += blockSame[bin]
-			v.otherClassHistogram[bin] += blockOther[bin]
+			v.same[bin] += same[bin]
+			v.other[bin] += other[bin]
 		}
 	})
 	if err != nil {
@@ -97,17 +97,17 @@ func Verify(ctx context.Context, queries, gallery Rows, opt Options) (*Verificat
 // PairsAt returns the lowest threshold, in steps of one bin, 1/8192, at which the FAR of pairs is at most maxFAR.
 func (v *Verification) PairsAt(maxFAR float64) OperatingPoint {
 	var samePairs, otherPairs float64
-	for bin := range v.sameClassHistogram {
-		samePairs += float64(v.sameClassHistogram[bin])
-		otherPairs += float64(v.otherClassHistogram[bin])
+	for bin := range v.same {
+		samePairs += float64(v.same[bin])
+		otherPairs += float64(v.other[bin])
 	}
 	// The threshold goes down bin by bin, as long as few enough pairs of other classes are accepted.
 	var trueAccepts, falseAccepts float64
-	bin := len(v.sameClassHistogram)
-	for bin > 0 && falseAccepts+float64(v.otherClassHistogram[bin-1]) <= maxFAR*otherPairs {
+	bin := len(v.same)
+	for bin > 0 && falseAccepts+float64(v.other[bin-1]) <= maxFAR*otherPairs {
 		bin--
-		trueAccepts += float64(v.sameClassHistogram[bin])
-		falseAccepts += float64(v.otherClassHistogram[bin])
+		trueAccepts += float64(v.same[bin])
+		falseAccepts += float64(v.other[bin])
 	}
 	// The threshold is the lower edge of the last accepted bin. Without pairs of a kind, its rate is 0.
 	return OperatingPoint{Threshold: float64(bin)/(bins/2) - 1, TAR: trueAccepts / max(samePairs, 1), FAR: falseAccepts / max(otherPairs, 1)}
