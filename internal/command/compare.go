@@ -52,7 +52,7 @@ that is clustered by class.`,
 			}
 			// GroupSeeds makes one row of the runs that differ only in their seed. It needs the Data that identifyData has set.
 			table := report.Tabulate(report.GroupSeeds(runs))
-			table.AddErrors() // These are error bars: a row with a single run gets the standard error over its queries.
+			table.AddErrorBars()
 			if out != "" {
 				if err := table.SaveDocuments(out); err != nil {
 					return cli.Usage(fmt.Errorf("%w; choose another folder with --out", err))

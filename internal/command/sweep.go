@@ -217,8 +217,8 @@ func (o *sweepOptions) printEstimate(cmd *cobra.Command, p sweepPlan, view *prin
 // prepareFolder makes the output folder, and copies the table of another sweep aside. Before its first run, a built-in sweep such as
 // paper/sop also decodes all images, to find a damaged download before days of training.
 func (o *sweepOptions) prepareFolder(cmd *cobra.Command, p sweepPlan) error {
-	builtIn := slices.IndexFunc(p.rows, func(r *report.Row) bool { return r.OfTable }) // the first row of a built-in sweep, or -1
-	if builtIn >= 0 && !rundir.Holds(p.rows[builtIn].Runs[0].Out) {                    // Its first run has not begun.
+	builtIn := slices.IndexFunc(p.rows, func(r *report.Row) bool { return r.InBuiltInSweep }) // the first row of a built-in sweep, or -1
+	if builtIn >= 0 && !rundir.Holds(p.rows[builtIn].Runs[0].Out) {                           // Its first run has not begun.
 		if err := o.Verify(watching(cmd), p.rows[builtIn]); err != nil {
 			return err
 		}
@@ -229,7 +229,7 @@ func (o *sweepOptions) prepareFolder(cmd *cobra.Command, p sweepPlan) error {
 	if p.otherTable == nil {
 		return nil
 	}
-	return p.otherTable.Keep(cmd.Context())
+	return p.otherTable.CopyAside(cmd.Context())
 }
 
 // trainRuns trains the unfinished runs of the rows, with a dashboard beside them, and prints the table.

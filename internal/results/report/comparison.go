@@ -19,7 +19,7 @@ type method struct {
 }
 
 // addMethods chooses the rows of the comparison, and describes their models. These are the rows with published scores, and
-// the rows of a built-in table that the sweep has named, such as paper/sop. A row of the Metrix paper joins them only if it has
+// the rows of a built-in sweep that the sweep has named, such as paper/sop. A row of the Metrix paper joins them only if it has
 // a Fidelity, which says how closely it follows its source. If only rows of that paper remain, there is no comparison.
 func (t *Table) addMethods() {
 	var comparedRows []int
@@ -27,7 +27,7 @@ func (t *Table) addMethods() {
 	// t.Rows[i] is the line of the table that was made from the sweep's row t.sources[i].
 	for i, row := range t.sources {
 		ofPaper := t.Rows[i].ofPaper
-		isCandidate := row.Published != nil || row.OfTable
+		isCandidate := row.Published != nil || row.InBuiltInSweep
 		showsOnlyGain := ofPaper && row.Fidelity == ""
 		if isCandidate && !showsOnlyGain {
 			comparedRows = append(comparedRows, i)

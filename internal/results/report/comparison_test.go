@@ -27,7 +27,7 @@ func TestMethodsStandBesideTheirPublishedScores(t *testing.T) {
 	require.Contains(t, table.Notes(), "a: the published scores are of other settings, since the sweep overrides train.steps")
 	require.Equal(t, []string{"79.55", "–"}, columnOf(table.Ranking().MainCells, "paper"))
 
-	rows[0].OfTable, rows[1].OfTable = true, true
+	rows[0].InBuiltInSweep, rows[1].InBuiltInSweep = true, true
 	ranking := Tabulate(rows).Ranking()
 	require.Equal(t, []string{"79.55", "–"}, columnOf(ranking.MainCells, "paper"))
 	require.Equal(t, []string{"b", "resnet50", "512", "224", "–"}, ranking.Models[2])
@@ -35,7 +35,7 @@ func TestMethodsStandBesideTheirPublishedScores(t *testing.T) {
 
 func TestThePapersRowsKeepTheirGainsOnOtherData(t *testing.T) {
 	rows := []*Row{scoredRow(t, "plain", onTest, scores{4, 3, 4}), scoredRow(t, "mixup", onTest, scores{7, 3, 7})}
-	rows[0].OfTable, rows[1].OfTable, rows[1].Baseline = true, true, rows[0]
+	rows[0].InBuiltInSweep, rows[1].InBuiltInSweep, rows[1].Baseline = true, true, rows[0]
 	table := Tabulate(rows)
 	require.Nil(t, columnOf(table.Cells(), "backbone"))
 	require.Nil(t, columnOf(table.Cells(), "published ΔR@1"))

@@ -86,7 +86,7 @@ func rowsLacking(text []byte, rows []*Row) (names []string) {
 	return names
 }
 
-// folder returns where Keep puts the table. The name is a hash of the content, so that all tasks of a job agree on it.
+// folder returns where CopyAside puts the table. The name is a hash of the content, so that all tasks of a job agree on it.
 // An example is table-3fa9c017.
 func (t *OtherTable) folder() string {
 	return filepath.Join(t.out, fmt.Sprintf("table-%.4x", sha256.Sum256(t.files[TableFile(t.out, "json")])))
@@ -103,9 +103,9 @@ func (t *OtherTable) Note() string {
 		"--out gives a sweep a folder of its own.", t.stored.Address(t.out), usertext.Line(names), t.stored.Address(t.folder()))
 }
 
-// Keep copies the table to a folder of its own. Files that are already there stay, because the task that copied them may have
+// CopyAside copies the table to a folder of its own. Files that are already there stay, because the task that copied them may have
 // replaced some of the originals since.
-func (t *OtherTable) Keep(ctx context.Context) error {
+func (t *OtherTable) CopyAside(ctx context.Context) error {
 	err := os.MkdirAll(t.folder(), 0o777)
 	for file, text := range t.files {
 		kept := filepath.Join(t.folder(), filepath.Base(file))

@@ -24,9 +24,9 @@ func TestATableThatWouldLoseARunIsKept(t *testing.T) {
 
 	other := find("c-s1")
 	require.Contains(t, other.Note(), "that it lacks, of a. That table moves to "+other.folder())
-	require.NoError(t, other.Keep(t.Context()))
+	require.NoError(t, other.CopyAside(t.Context()))
 	require.NoError(t, os.WriteFile(TableFile(out, "md"), []byte("c"), 0o666))
-	require.NoError(t, find("c-s1").Keep(t.Context()), "a second task")
+	require.NoError(t, find("c-s1").CopyAside(t.Context()), "a second task")
 	kept, err := os.ReadFile(TableFile(other.folder(), "md"))
 	require.NoError(t, err)
 	require.Equal(t, "a and b", string(kept))

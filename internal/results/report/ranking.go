@@ -34,7 +34,7 @@ func (t *Table) Ranking() Ranking {
 // isComparison reports whether all rows belong to a named table of published methods.
 func (t *Table) isComparison() bool {
 	for i, row := range t.sources {
-		if !row.OfTable || t.Rows[i].Method == nil {
+		if !row.InBuiltInSweep || t.Rows[i].Method == nil {
 			return false
 		}
 	}

@@ -66,6 +66,6 @@ func TestErrorsAreOfTheScoresThatARowShows(t *testing.T) {
 	run.Result.Tested = &scoring.Tested{Validated: true}
 	run.Result.Test = &retrieval.Metrics{Queries: 100, Recall: []retrieval.RecallAt{{K: 10, Value: 0.5}}}
 	table := Tabulate([]*Row{rowWith("testing", 0.5, 0.5), validating, madeUp("failed", -1)})
-	table.AddErrors()
+	table.AddErrorBars()
 	require.InDelta(t, 0.05, *table.Rows[1].Recall[0].Deviation, 1e-9)
 }

@@ -26,8 +26,16 @@ func (f *Follower) apply(ctx context.Context, manifests string, jobs []*Job) err
 	for _, match := range matches {
 		name := match[1]
 		i := slices.IndexFunc(jobs, func(j *Job) bool { return j.Name == name })
-		if i < 0 || !f.scale(ctx, jobs[i]) {
+		if i < 0 {
 			unscaledJobs = append(unscaledJobs, name)
+			continue
+		}
+		err := f.scale(ctx, jobs[i])
+		switch {
+		case patchDoesNotFit(err):
+			unscaledJobs = append(unscaledJobs, name)
+		case err != nil:
+			return fmt.Errorf("the number of workers of the Job %s could not be set: %w", name, err)
 		}
 	}
 	if len(unscaledJobs) == 0 {
@@ -37,11 +45,11 @@ func (f *Follower) apply(ctx context.Context, manifests string, jobs []*Job) err
 }
 
 // scale changes only the number of workers of a Job that was made with the same settings. Kueue adds tolerations to its pods, which
-// kubectl apply would take away.
-func (f *Follower) scale(ctx context.Context, j *Job) bool {
+// kubectl apply would take away. If the Job has other settings, the error satisfies patchDoesNotFit.
+func (f *Follower) scale(ctx context.Context, j *Job) error {
 	patch := fmt.Sprintf(`[{"op": "test", "path": "/metadata/annotations/metrix.dev~1settings", "value": %q},
 		{"op": "replace", "path": "/spec/parallelism", "value": %d}, {"op": "replace", "path": "/spec/completions", "value": %[2]d}]`, j.Settings(), j.Workers)
 	text, err := f.kubectl(ctx, "", "patch", "job", j.Name, "--type=json", "--patch", patch)
 	fmt.Fprint(f.Out, text)
-	return err == nil
+	return err
 }

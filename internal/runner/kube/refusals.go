@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"errors"
 	"regexp"
 	"strings"
 )
@@ -27,6 +28,16 @@ func commandFailed(err error) bool { return says(err, "command terminated with e
 
 // isForbidden reports whether the user's role lacks a right.
 func isForbidden(err error) bool { return says(err, "(Forbidden)") }
+
+// patchDoesNotFit reports whether the API server has rejected a JSON patch for what the object holds: a "test" operation has failed, or
+// a field is immutable. The server does not name the failed test, and only calls the request invalid.
+func patchDoesNotFit(err error) bool {
+	var refused refusal
+	if !errors.As(err, &refused) {
+		return false
+	}
+	return strings.Contains(string(refused), "The request is invalid") || immutable.MatchString(string(refused))
+}
 
 // deniesFileAccess reports whether a command in a pod may not use a file.
 func deniesFileAccess(err error) bool { return says(err, "permission denied") }

@@ -51,6 +51,19 @@ func FuzzStoreKeys(f *testing.F) {
 	})
 }
 
+func TestOnlyARejectedPatchMeansOtherSettings(t *testing.T) {
+	const refusedApply = `echo 'The Job "a" is invalid: spec.template: Invalid value: {}: field is immutable' >&2; exit 1`
+	for said, want := range map[string]string{
+		"The request is invalid: the server rejected our request due to an error in our request": "a Job with other settings",
+		"Error from server (Forbidden): cannot patch resource":                                   "could not be set: Error from server (Forbidden)",
+		"Unable to connect to the server: EOF":                                                   "could not be set: Unable to connect",
+	} {
+		scripted(t, `if [ "$1" = patch ]; then echo '`+said+"' >&2; exit 1; fi\n"+refusedApply)
+		f := Follower{Namespace: "team", Out: new(strings.Builder)}
+		require.ErrorContains(t, f.apply(t.Context(), "", []*Job{{Pods: &Pods{}, Name: "a"}}), want)
+	}
+}
+
 // kubectl quotes every Job that it cannot change. Those that only Kueue has changed get their number of workers.
 func TestJobsThatCannotBeChanged(t *testing.T) {
 	var said string

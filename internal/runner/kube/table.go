@@ -11,28 +11,28 @@ import (
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/runner/sweep"
+	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/retrieval"
 )
 
 // Row places a run in the table of its sweep. Unlike report.Row, it can be sent to a pod, as JSON. A sweep trains recipes at the
 // points of a grid of settings, with several seeds.
 type Row struct {
-	// Name is the recipe's name with the settings, and File the recipe's file. Baseline, if not empty, is the Name of the row with the
-	// same loss and without mixup.
-	Name, File, Baseline string
-	Point                []report.Setting     // the row's point of the grid
-	Published            []retrieval.RecallAt // the scores in the recipe's paper
-	Warnings             []string             // clauses about the row's data
-	Seed                 uint64
+	Name      string               // the recipe's name, followed by the settings
+	File      string               // the recipe's file
+	Baseline  string               // the Name of the row with the same loss and without mixup; may be empty
+	Point     []report.Setting     // the row's point of the grid
+	Published []retrieval.RecallAt // the scores in the recipe's paper
+	Warnings  []string             // clauses about the run's data
+	Seed      uint64               // the run's seed
 
-	// These are the fields of report.Row. OfTable says that a built-in table has named the recipe, and Fidelity how closely the recipe
-	// follows its paper. Overridden has the keys in which the row differs from its recipe, and Chosen the values that the user has stated.
-	OfTable    bool     `json:",omitempty"`
-	Fidelity   string   `json:",omitempty"`
-	Overridden []string `json:",omitempty"`
+	// The remaining fields are copies of those in report.Row, which explains how they relate.
 
-	Chosen map[string]string `json:",omitempty"`
-	Kept   []string          `json:",omitempty"` // the keys in which a stored run keeps other values than a new run would have
+	InBuiltInSweep bool              `json:"OfTable,omitempty"` // a built-in sweep, such as paper/sop, has named the recipe
+	Fidelity       string            `json:",omitempty"`        // how closely the recipe follows its paper
+	Overridden     []string          `json:",omitempty"`        // the keys in which the row departs from its recipe's file
+	Chosen         map[string]string `json:",omitempty"`        // the values that the user has stated, by key
+	Kept           []string          `json:",omitempty"`        // the keys in which a stored run keeps other values than a new run would get
 }
 
 // rowOf returns the Row of one seed's run. It first removes published scores from row that do not apply to the job's dataset.
@@ -40,7 +40,7 @@ func rowOf(j *job.Job, row *report.Row, seed uint64) *Row {
 	sweep.MatchPublished(row, j)
 	portable := &Row{
 		Name: row.Name, File: row.File, Point: row.Point, Published: row.Published, Seed: seed, Warnings: slices.Clone(row.Warnings),
-		OfTable: row.OfTable, Fidelity: row.Fidelity, Overridden: row.Overridden, Chosen: row.Chosen, Kept: row.Kept,
+		InBuiltInSweep: row.InBuiltInSweep, Fidelity: row.Fidelity, Overridden: row.Overridden, Chosen: row.Chosen, Kept: row.Kept,
 	}
 	if row.Baseline != nil {
 		portable.Baseline = row.Baseline.Name
@@ -65,18 +65,20 @@ func Table(ctx context.Context, out string, runs []Planned, events event.Sink) (
 	defer func() { err = errors.Join(err, mirror.Close(ctx)) }()
 	var rows []*report.Row
 	rowByName := map[string]*report.Row{}
-	precisions := map[string]bool{} // the precisions that the pods of finished runs have chosen
+	var chosenByPods []recipe.Engine // the engine settings of the finished runs whose pods have chosen the precision
 	for _, entry := range runs {
 		row := rowByName[entry.Row.Name]
 		if row == nil {
 			row = &report.Row{
 				Name: entry.Row.Name, File: entry.Row.File, Point: entry.Row.Point, Published: entry.Row.Published,
-				Baseline: rowByName[entry.Row.Baseline], Steps: entry.Outline.Steps, Warnings: slices.Clone(entry.Row.Warnings),
-				OfTable: entry.Row.OfTable, Fidelity: entry.Row.Fidelity, Overridden: entry.Row.Overridden, Chosen: entry.Row.Chosen,
+				Baseline: rowByName[entry.Row.Baseline], Steps: entry.Outline.Steps,
+				InBuiltInSweep: entry.Row.InBuiltInSweep, Fidelity: entry.Row.Fidelity, Overridden: entry.Row.Overridden,
+				Chosen: entry.Row.Chosen,
 			}
 			rowByName[row.Name] = row
 			rows = append(rows, row)
 		}
+		row.Warn(entry.Row.Warnings...)
 		loaded, err := entry.tableRun(ctx, filepath.Join(out, entry.Folder))
 		if err != nil {
 			return nil, err
@@ -94,25 +96,38 @@ func Table(ctx context.Context, out string, runs []Planned, events event.Sink) (
 		row.Keep(entry.Row.Kept...)
 		row.Keep(job.DifferingKeys(loaded.Recipe, plannedRecipe)...) // The planning may have missed a stored run that the pods saw.
 		if entry.AnyPrecision && loaded.State == report.Finished {
-			precisions[loaded.Recipe.Engine.Precision] = true
+			chosenByPods = append(chosenByPods, loaded.Recipe.Engine)
 		}
 	}
-	if len(precisions) > 1 {
+	if hardwareDiffered(chosenByPods) {
 		for _, row := range rows {
 			row.Warn("the runs had GPUs or processors of several kinds, so some trained in bf16 and others in f32")
 		}
 	}
-	// other is an earlier table in the folder with finished runs that the new table would lose. Keep copies it aside.
+	// other is an earlier table in the folder with finished runs that the new table would lose.
 	other, err := report.FindOtherTable(ctx, mirror, out, rows)
 	if other != nil {
 		events.Noticef("%s", other.Note())
-		err = other.Keep(ctx)
+		err = other.CopyAside(ctx)
 	}
 	if err != nil {
 		return nil, err
 	}
 	table := report.Tabulate(rows)
 	return table, table.Save(out)
+}
+
+// hardwareDiffered reports whether the precisions that pods have chosen show hardware of several kinds. It compares only runs with the
+// same engine.isa, since that key can change the choice on one processor: with AMX, auto gets f32 and avx512_core_bf16 gets bf16.
+func hardwareDiffered(chosenByPods []recipe.Engine) bool {
+	precisionByISA := map[string]string{}
+	for _, e := range chosenByPods {
+		if earlier, found := precisionByISA[e.ISA]; found && earlier != e.Precision {
+			return true
+		}
+		precisionByISA[e.ISA] = e.Precision
+	}
+	return false
 }
 
 // tableRun reads a run from out, its folder on this machine, which may be a copy of p.Out. If the run's Job has failed, nothing is read:

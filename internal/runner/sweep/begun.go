@@ -116,7 +116,7 @@ func (o Grid) resolveSeed(ctx context.Context, path string, point []report.Setti
 	}
 	request := o.requestAt(path, point)
 	request.Set = append(request.Set, "compare=none", fmt.Sprint("seed=", r.seed)) // A sweep compares rows, so no run has a twin without mixup.
-	// defaults are the overrides that a built-in table gives a new run, perhaps with batch.shards=1. The user's overrides take precedence.
+	// defaults are the overrides that a built-in sweep gives a new run, perhaps with batch.shards=1. The user's overrides take precedence.
 	defaults, err := o.withShards(ctx, request, point, mirror)
 	if err != nil {
 		return job.Resolved{}, err

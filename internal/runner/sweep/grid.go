@@ -1,7 +1,7 @@
 // Package sweep multiplies recipes by a grid of settings and by seeds, and trains the runs.
 //
 // A point is one combination of the grid's values. A row is one recipe at one point: it has a run for each seed, and becomes one line of
-// the sweep's table of scores. A built-in table, such as paper/sop, is a name for a list of recipes. Runs that train at the same time
+// the sweep's table of scores. A built-in sweep, such as paper/sop, is a name for a list of recipes. Runs that train at the same time
 // each have a slot, which is a share of the machine's GPUs and cores.
 package sweep
 
@@ -44,7 +44,7 @@ type Grid struct {
 	Elsewhere map[string]*recipe.Recipe // for job.Submit, the stored recipes of the runs that have begun, by their folders
 	OutOfJobs string                    // for job.Submit, the address of those folders; Out is then empty
 
-	defaults        []string // overrides that a built-in table gives its new runs; the user's take precedence
+	defaults        []string // overrides that a built-in sweep gives its new runs; the user's take precedence
 	mayTakeOneShard bool     // the recipe is one of the Metrix paper's, whose rows with live batch norm may take one shard; see withOneShard
 	keepsF32        bool     // new runs take f32, because a row has begun in it; see hasBegunInF32
 
@@ -65,16 +65,16 @@ func (o Grid) Rows(ctx context.Context, paths []string, stored *rundir.Mirror) (
 	if err := o.refuseIgnored(points[0]); err != nil { // All points have the same keys, and there is at least one.
 		return nil, err
 	}
-	paths, ofTable, err := o.expandTables(paths) // The name of a built-in table becomes its recipes.
+	paths, inBuiltInSweep, err := o.expandTables(paths) // The name of a built-in sweep becomes its recipes.
 	if err != nil {
 		return nil, err
 	}
-	rows, err := o.rowsOfFiles(ctx, paths, points, ofTable, stored)
+	rows, err := o.rowsOfFiles(ctx, paths, points, inBuiltInSweep, stored)
 	// A row that has begun may keep the precision f32, although a new run would not take it. All rows are then resolved again, so that
 	// the new ones take f32 too and stay comparable. Their events have been sent already.
 	if err == nil && hasBegunInF32(rows) {
 		o.keepsF32 = true
-		rows, err = o.silent().rowsOfFiles(ctx, paths, points, ofTable, stored)
+		rows, err = o.silent().rowsOfFiles(ctx, paths, points, inBuiltInSweep, stored)
 	}
 	if err != nil {
 		return nil, err
@@ -102,12 +102,12 @@ func (o Grid) requestAt(path string, point []report.Setting) job.Request {
 	return q
 }
 
-// rowsOfFiles returns the rows of all recipe files. ofTable marks the paths that a built-in table has named.
+// rowsOfFiles returns the rows of all recipe files. inBuiltInSweep marks the paths that a built-in sweep has named.
 func (o Grid) rowsOfFiles(
-	ctx context.Context, paths []string, points [][]report.Setting, ofTable map[string]bool, stored *rundir.Mirror,
+	ctx context.Context, paths []string, points [][]report.Setting, inBuiltInSweep map[string]bool, stored *rundir.Mirror,
 ) (rows []*report.Row, err error) {
 	for _, path := range paths {
-		ofFile, err := o.rowsOfOneFile(ctx, path, points, ofTable[path], stored)
+		ofFile, err := o.rowsOfOneFile(ctx, path, points, inBuiltInSweep[path], stored)
 		if err != nil {
 			return nil, err
 		}
@@ -116,13 +116,13 @@ func (o Grid) rowsOfFiles(
 	return rows, nil
 }
 
-// rowsOfOneFile returns the rows of a recipe file, one for each point. ofTable says that a built-in table has named the file. The grid
-// then adds the defaults that fit the recipe to the user's model, and that prepare and batch the images as the recipe's authors did.
+// rowsOfOneFile returns the rows of a recipe file, one for each point. inBuiltInSweep says that a built-in sweep has named the file. The
+// grid then adds the defaults that fit the recipe to the user's model, and that prepare and batch the images as the recipe's authors did.
 func (o Grid) rowsOfOneFile(
-	ctx context.Context, path string, points [][]report.Setting, ofTable bool, stored *rundir.Mirror,
+	ctx context.Context, path string, points [][]report.Setting, inBuiltInSweep bool, stored *rundir.Mirror,
 ) (rows []*report.Row, err error) {
 	var modelWarning, pixelWarning string
-	if ofTable {
+	if inBuiltInSweep {
 		o, modelWarning = o.withFittingModel(path)
 		o, pixelWarning = o.withAuthorsPixels(ctx, path)
 		o = o.withOneShard(path)
@@ -133,7 +133,7 @@ func (o Grid) rowsOfOneFile(
 			return nil, err
 		}
 		row.Warn(modelWarning, pixelWarning) // Empty warnings are ignored.
-		row.OfTable = ofTable
+		row.InBuiltInSweep = inBuiltInSweep
 		row.Chosen = o.requestAt(path, point).Chosen(ctx) // These are the values that the user has stated, by key.
 		rows = append(rows, row)
 	}

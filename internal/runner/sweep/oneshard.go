@@ -13,7 +13,7 @@ import (
 )
 
 // The Metrix paper's authors trained on one GPU, so their batch norm saw the whole batch. The built-in recipes of the paper have several
-// shards, so that they can run on several workers. A built-in table gives each run one device, so there the rows with live batch norm
+// shards, so that they can run on several workers. A built-in sweep gives each run one device, so there the rows with live batch norm
 // take one shard. That does not apply to a batch larger than the authors', or with the gradient cache, because one shard has all its
 // activations in memory at once.
 //

@@ -31,7 +31,7 @@ func TestThePapersLiveRowsTakeOneShardInATable(t *testing.T) {
 		alone, err := recipe.Load(row.File)
 		require.NoError(t, err)
 		want := alone.Batch.Shards
-		if row.OfTable && r.Model.BatchNorm == "live" {
+		if row.InBuiltInSweep && r.Model.BatchNorm == "live" {
 			want = 1
 			live++
 		}

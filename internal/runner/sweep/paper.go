@@ -16,7 +16,7 @@ import (
 	"github.com/metrixml/metrix/recipes"
 )
 
-// This file has the built-in tables: paper/BENCHMARK for the Metrix paper, and published/sop for other methods. A path is a recipe's
+// This file has the built-in sweeps: paper/BENCHMARK for the Metrix paper, and published/sop for other methods. A path is a recipe's
 // file or built-in name. The receiver o is a copy of the Grid, so a method returns the grid that it has changed. o.Set has the user's
 // overrides, and o.defaults those that a table gives its new runs, over which the user's take precedence.
 
@@ -41,7 +41,7 @@ func paperRows(benchmark string) (names []string) {
 	return names
 }
 
-// IsTable reports whether an argument of sweep names a built-in table, such as paper/sop or published/sop. data is the value of --data.
+// IsTable reports whether an argument of sweep names a built-in sweep, such as paper/sop or published/sop. data is the value of --data.
 // If a file has that name, the argument means the file. If a folder has it, paper/NAME still means the table, but published/NAME means
 // the images in that folder, unless data names the images.
 func IsTable(path, data string) bool {
@@ -60,15 +60,15 @@ func IsTable(path, data string) bool {
 	return false
 }
 
-// HasTable reports whether any of the arguments names a built-in table.
+// HasTable reports whether any of the arguments names a built-in sweep.
 func HasTable(paths []string, data string) bool {
 	return slices.ContainsFunc(paths, func(path string) bool { return IsTable(path, data) })
 }
 
-// expandTables replaces the name of each table by the built-in recipes of its rows. ofTable marks those recipes. A row that
+// expandTables replaces the name of each table by the built-in recipes of its rows. inBuiltInSweep marks those recipes. A row that
 // several tables share is listed once.
-func (o Grid) expandTables(args []string) (paths []string, ofTable map[string]bool, err error) {
-	ofTable = map[string]bool{}
+func (o Grid) expandTables(args []string) (paths []string, inBuiltInSweep map[string]bool, err error) {
+	inBuiltInSweep = map[string]bool{}
 	for _, arg := range args {
 		if !IsTable(arg, o.Data) {
 			paths = append(paths, arg)
@@ -83,13 +83,13 @@ func (o Grid) expandTables(args []string) (paths []string, ofTable map[string]bo
 			if _, _, ok := recipes.Find(name); !ok {
 				return nil, nil, fmt.Errorf("there is no table %s; the tables are paper/sop, paper/cub, paper/cars, paper/inshop and %s", arg, publishedTable)
 			}
-			if !ofTable[name] {
+			if !inBuiltInSweep[name] {
 				paths = append(paths, name)
 			}
-			ofTable[name] = true
+			inBuiltInSweep[name] = true
 		}
 	}
-	return paths, ofTable, nil
+	return paths, inBuiltInSweep, nil
 }
 
 // addBaselines gives the paper's rows with mixup their baseline: the row that has the same loss, at the same point of the grid.
@@ -97,7 +97,7 @@ func addBaselines(rows []*report.Row) {
 	for _, row := range rows {
 		// For example, the baseline of sop/contrastive_metrix_embed is sop/contrastive_baseline.
 		benchmarkAndLoss, _, hasMixup := strings.Cut(row.File, "_metrix_")
-		if !row.OfTable || !hasMixup {
+		if !row.InBuiltInSweep || !hasMixup {
 			continue
 		}
 		for _, other := range rows {

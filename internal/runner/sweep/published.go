@@ -50,18 +50,18 @@ func MatchPublished(row *report.Row, j *job.Job) {
 	if err == nil && testsOnBenchmark(row, j, benchmark) {
 		return
 	}
-	if row.OfTable {
+	if row.InBuiltInSweep {
 		row.Warn(fmt.Sprintf("the published scores are left out, since the runs are not tested on the split of %s", benchmark.Name))
 	}
 	row.Published = nil
 }
 
 // testsOnBenchmark reports whether a row's scores can stand beside those of a benchmark. They can if the dataset has its own split,
-// with the benchmark's counts of images and classes. A row of a built-in table (OfTable) gets the benefit of the doubt in two more cases:
+// with the benchmark's counts of images and classes. A row of a built-in sweep gets the benefit of the doubt in two more cases:
 // its dataset is not available here, or it is a copy of the benchmark with other counts, about which the row warns.
 func testsOnBenchmark(row *report.Row, j *job.Job, benchmark dataset.Published) bool {
 	if j.Split == nil { // The dataset is not available here.
-		return row.OfTable
+		return row.InBuiltInSweep
 	}
 	if !j.Split.Given { // metrix has drawn the split, and not the dataset's authors.
 		return false
@@ -69,5 +69,5 @@ func testsOnBenchmark(row *report.Row, j *job.Job, benchmark dataset.Published) 
 	set, _ := j.Split.Source()
 	isCopy := set.Layout == benchmark.Layout || (set.Layout == dataset.LayoutPack && set.IsBenchmark())
 	hasSameCounts := len(benchmark.Differences(set)) == 0
-	return hasSameCounts || (row.OfTable && isCopy)
+	return hasSameCounts || (row.InBuiltInSweep && isCopy)
 }

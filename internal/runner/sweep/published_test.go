@@ -79,25 +79,25 @@ func TestPublishedScoresAreShownOnlyOnTheirDataset(t *testing.T) {
 	const builtIn = "cub/contrastive_baseline"
 	cub, damaged := jobOn(t, dataset.LayoutCUB, 0), jobOn(t, dataset.LayoutCUB, 1)
 	for name, c := range map[string]struct {
-		recipe         string
-		job            *job.Job
-		ofTable, shown bool
+		recipe                string
+		job                   *job.Job
+		inBuiltInSweep, shown bool
 	}{
 		"the benchmark":               {recipe: builtIn, job: cub, shown: true},
 		"a user's recipe":             {recipe: own, job: cub, shown: true},
 		"its splits in a table":       {recipe: builtIn, job: jobOn(t, dataset.LayoutTable, 0), shown: true},
-		"a damaged copy for a table":  {recipe: builtIn, job: damaged, ofTable: true, shown: true},
+		"a damaged copy for a table":  {recipe: builtIn, job: damaged, inBuiltInSweep: true, shown: true},
 		"a damaged copy":              {recipe: builtIn, job: damaged},
 		"an extension":                {recipe: extension, job: cub},
 		"a score of another dataset":  {recipe: "oml", job: cub},
-		"another dataset for a table": {recipe: "sop/contrastive_baseline", job: cub, ofTable: true},
+		"another dataset for a table": {recipe: "sop/contrastive_baseline", job: cub, inBuiltInSweep: true},
 		"another split":               {recipe: builtIn, job: jobOn(t, dataset.LayoutTable, 0, "data.protocol=known")},
 	} {
-		row := &report.Row{OfTable: c.ofTable}
+		row := &report.Row{InBuiltInSweep: c.inBuiltInSweep}
 		addPublished([]*report.Row{row}, c.recipe, nil)
 		MatchPublished(row, c.job)
 		require.Equal(t, c.shown, row.Published != nil, name)
-		require.Equal(t, c.ofTable && !c.shown, row.Warnings != nil, name)
+		require.Equal(t, c.inBuiltInSweep && !c.shown, row.Warnings != nil, name)
 	}
 }
 

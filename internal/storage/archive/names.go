@@ -7,6 +7,8 @@ import (
 	"hash/crc32"
 	"strings"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding/japanese"
 )
 
 // Some archivers on Windows separate folders by backslashes, and many write names in the system's code page without saying
@@ -46,8 +48,21 @@ func isAmbiguous(name string) bool {
 	if utf8.ValidString(name) || strings.Contains(name, "/") {
 		return false
 	}
+	return hasBackslashInBytePair(name) || hasBackslashInShiftJISCharacter(name)
+}
+
+// hasBackslashInShiftJISCharacter reports whether a name is valid Shift JIS in which a backslash is the second byte of a character.
+// Shift JIS pairs bytes differently from GBK and Big5, since its half-width katakana (0xA1 to 0xDF) are single bytes.
+func hasBackslashInShiftJISCharacter(name string) bool {
+	decoded, err := japanese.ShiftJIS.NewDecoder().String(name)
+	isValid := err == nil && !strings.ContainsRune(decoded, utf8.RuneError)
+	return isValid && strings.Count(decoded, `\`) < strings.Count(name, `\`)
+}
+
+// hasBackslashInBytePair reports whether a backslash is the second byte of a character if every byte above 0x80 begins a character of
+// two bytes, as in GBK and Big5.
+func hasBackslashInBytePair(name string) bool {
 	for i := 0; i+1 < len(name); i++ {
-		// A byte above 0x80 is taken to begin a character of two bytes.
 		if name[i] > 0x80 {
 			i++
 			if name[i] == '\\' {

@@ -30,7 +30,7 @@ func zipFiles(names ...string) (files []*zip.File) {
 }
 
 func TestANameWithTwoReadingsIsRefused(t *testing.T) {
-	for _, name := range []string{"\x83\\_1.jpg", "\x83\\\x83t\\1.jpg", "caf\x82\\1.jpg"} {
+	for _, name := range []string{"\x83\\_1.jpg", "\x83\\\x83t\\1.jpg", "caf\x82\\1.jpg", "\xb1\x95\\_1.jpg"} {
 		files := zipFiles(`a\1.jpg`, name)
 		_, err := new(Tree).zipNames(files)
 		require.ErrorContains(t, err, "can be read in two ways: it is not in UTF-8")
