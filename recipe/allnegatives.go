@@ -37,7 +37,7 @@ func allNegativesCanBeMixed(r *Recipe) *problem {
 	if err != nil {
 		return refuse("model.arch", "%v", err)
 	}
-	switch mixes := r.rows() * r.negatives(); {
+	switch mixes := r.batchSize() * r.negatives(); {
 	case mixes == 0:
 		return because("mix.partners batch.shards", "has nothing to mix, since each shard has one class; lower batch.shards, or set mix.partners to batch")
 	case !engine.MayHave(r.Engine.Name, engine.PooledRows):

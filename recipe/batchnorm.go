@@ -21,8 +21,8 @@ func (r *Recipe) hasLiveBatchNorm() bool {
 	return r.Model.Norm == "batch" && r.Model.BatchNorm == "live"
 }
 
-// normalisesLess reports whether live batch norm has less to normalise over than want, and fewer shards would help.
-func (r *Recipe) normalisesLess(want shardMinimum) bool {
+// batchNormFallsShortOf reports whether live batch norm has less to normalise over than want, and fewer shards would help.
+func (r *Recipe) batchNormFallsShortOf(want shardMinimum) bool {
 	b := r.Batch
 	if !r.hasLiveBatchNorm() || b.Shards <= 1 {
 		return false
@@ -34,7 +34,7 @@ func (r *Recipe) normalisesLess(want shardMinimum) bool {
 // shardsToNormalise is the largest number of shards, up to the present number, that gives live batch norm the minimum want.
 func (r *Recipe) shardsToNormalise(want shardMinimum) int {
 	fewer := *r
-	for fewer.normalisesLess(want) || !fewer.divides(fewer.Batch.Shards) {
+	for fewer.batchNormFallsShortOf(want) || !fewer.divides(fewer.Batch.Shards) {
 		fewer.Batch.Shards--
 	}
 	return fewer.Batch.Shards
@@ -47,7 +47,7 @@ func (r *Recipe) Advice() []string {
 
 // smallShardAdvice warns of shards that are too small for live batch norm.
 func (r *Recipe) smallShardAdvice() []string {
-	if !r.normalisesLess(leastShard) || r.KeepsFeatures() { // Steps on cached features do not run the backbone.
+	if !r.batchNormFallsShortOf(leastShard) || r.KeepsFeatures() { // Steps on cached features do not run the backbone.
 		return nil
 	}
 	classes := r.Batch.Classes / r.Batch.Shards
@@ -64,7 +64,7 @@ func (r *Recipe) smallShardAdvice() []string {
 	betterShards := r.shardsToNormalise(usualShard)
 	key, value := "batch.shards", betterShards
 	if r.Batch.Micro > 0 { // batch.micro then decides the shards.
-		key, value = "batch.micro", r.rows()/betterShards
+		key, value = "batch.micro", r.batchSize()/betterShards
 	}
 	return []string{fmt.Sprintf("batch norm normalises over each shard, here %d images of %d %s, which %s Recall@K; set %s to %d, or model.batchnorm to frozen if the weights are pretrained",
 		images, classes, noun, effect, key, value)}

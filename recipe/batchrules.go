@@ -15,8 +15,8 @@ import (
 // s.trainingClasses() is the number of classes that a batch can draw from, or 0 if that is unknown. Batch.SuperClasses, if not 0, is the
 // number of super classes in a batch, and must divide Batch.Classes. KeepsFeatures means a run on cached features.
 
-// rows is the number of rows of the global batch.
-func (r *Recipe) rows() int { return r.Batch.Classes*r.Batch.Images + r.Semi.Unlabelled }
+// batchSize is the number of images in the global batch, including unlabelled ones.
+func (r *Recipe) batchSize() int { return r.Batch.Classes*r.Batch.Images + r.Semi.Unlabelled }
 
 // cachedShards is the default number of shards of a batch of cached features. Each shard has its own forward pass, whose
 // overhead is larger than the work on its rows, so there are few. But each worker needs at least one shard.
@@ -87,9 +87,9 @@ func smallerBatch(b Batch, available int) Batch {
 	return b
 }
 
-// baseRows is the number of rows for which the learning rate was chosen: those of the base batch, before batch.gpus enlarges it
+// baseBatchSize is the number of images for which the learning rate was chosen: those of the base batch, before batch.gpus enlarges it
 // and after it is fitted to the data.
-func (s *resolution) baseRows() int {
+func (s *resolution) baseBatchSize() int {
 	b := s.fitToData(s.unsizedBatch())
 	return b.Classes*b.Images + s.base.Semi.Unlabelled
 }
@@ -160,7 +160,7 @@ func (r *Recipe) divides(shards int) bool {
 
 // microFits reports whether batch.micro is set, and cuts the batch into equal shards.
 func (r *Recipe) microFits() bool {
-	return r.Batch.Micro > 0 && r.rows()%r.Batch.Micro == 0 && r.divides(r.rows()/r.Batch.Micro)
+	return r.Batch.Micro > 0 && r.batchSize()%r.Batch.Micro == 0 && r.divides(r.batchSize()/r.Batch.Micro)
 }
 
 // microDoesNotFit is the condition of fitMicro.
@@ -172,8 +172,8 @@ func (s *resolution) microDoesNotFit(string) bool {
 // stays, and validation refuses it.
 func (s *resolution) fitMicro(string) {
 	for shards := 1; shards <= s.Batch.Classes; shards++ {
-		if s.divides(shards) && s.rows()/shards <= s.Batch.Micro {
-			s.Batch.Micro = s.rows() / shards
+		if s.divides(shards) && s.batchSize()/shards <= s.Batch.Micro {
+			s.Batch.Micro = s.batchSize() / shards
 			return
 		}
 	}
@@ -283,14 +283,14 @@ func (s *resolution) shardsForHardware() (shards int, why string) {
 	// The first case that holds decides. A micro-batch that divides the batch fixes the shards. Live batch norm needs large ones.
 	// The gradient cache is there to save memory, so it gets the smallest. GPUs need shards that keep them busy.
 	switch {
-	case b.Micro > 0 && s.rows()%b.Micro == 0:
-		return s.rows() / b.Micro, "the batch size divided by batch.micro"
+	case b.Micro > 0 && s.batchSize()%b.Micro == 0:
+		return s.batchSize() / b.Micro, "the batch size divided by batch.micro"
 	case s.hasLiveBatchNorm():
 		// From one shard for each class, the number is lowered until it divides the classes, and each shard has the 8 classes and
-		// 32 images of usualShard. normalisesLess is false for a single shard, so the loop ends there at the latest.
+		// 32 images of usualShard. batchNormFallsShortOf is false for a single shard, so the loop ends there at the latest.
 		trial := *s.Recipe
 		trial.Batch.Shards = b.Classes
-		for trial.normalisesLess(usualShard) {
+		for trial.batchNormFallsShortOf(usualShard) {
 			trial.Batch.Shards--
 		}
 		return trial.Batch.Shards, "at least 8 classes and 32 images each, for live batch norm"
@@ -320,7 +320,7 @@ func (s *resolution) leastShardRowsOnCPU() int {
 // shardsOf is the largest number of shards, up to mostShards, that divides the batch into shards of at least leastRows rows, or else 1.
 func (r *Recipe) shardsOf(mostShards, leastRows int) int {
 	shards := mostShards
-	for shards > 1 && (!r.divides(shards) || r.rows()/shards < leastRows) {
+	for shards > 1 && (!r.divides(shards) || r.batchSize()/shards < leastRows) {
 		shards--
 	}
 	return shards

@@ -1,26 +1,30 @@
 package recipe
 
-// This file has the rows of the table of rules (rules.go) that concern the batch and the length of the run.
+// This file has the rules (rules.go) that concern the batch and the length of the run. The fields of a rule are:
 //
-// A row calls set for its key if applies holds; value and when say the same in words, for the reference. A row changes only
-// open keys, unless replaces also allows a value of the base recipe (baseValue) or any stated value (anyValue). change and
-// because then tell the user what has happened, and source names where a default comes from. Rows are applied in order, so a
-// row sees what the rows above have set. A row without applies always applies. Of several rows for one key, the last that applies
-// wins. Nothing checks that a row's texts agree with its functions, so change them together.
+//	key              the recipe's key that the rule decides
+//	applies, set     the condition, which always holds if it is nil, and the action
+//	when, value      the same condition and action in words, for the reference
+//	replaces         the stated values that the rule may change: none by default, the base recipe's (baseValue), or all (anyValue)
+//	change, because  the texts that tell the user what has happened to a stated value, and why
+//	source           the origin of a default
 //
-// The constants whose names begin with "when" are texts that rows share. The actions take the row's key, so one action can serve
+// Rules are applied in order, so a rule sees what those above it have set. Of several rules for one key, the last that applies wins.
+// Nothing checks that a rule's texts agree with its functions, so change them together.
+//
+// The constants whose names begin with "when" are texts that rules share. The actions take the rule's key, so one action can serve
 // several keys, as fitBase does for batch.classes, batch.micro and batch.shards. Three kinds of change recur:
 //
 //	fittedToData   the data has too few classes for the batch, which is made smaller
 //	scaledToBatch  the batch has another size than the base batch, and a key follows that size
 //	sized          batch.gpus chooses the key for a number of GPUs (gpurules.go)
 
-// batchSizeRules choose the sampler and the size of the batch. The last row records the size for which the learning rate was chosen.
-// Later rules scale their keys by the ratio of the two sizes, which their texts call the growth.
+// batchSizeRules choose the sampler and the size of the batch. The last rule records the size for which the learning rate was chosen.
+// Later rules scale a key by the final batch size divided by the size for which that key was chosen. Their texts call this the growth.
 func (s *resolution) batchSizeRules() []rule {
 	return []rule{
 		// batch.by_size, batch.independent, batch.super_classes and batch.sampler each choose how the classes of a batch are drawn.
-		// The first two rows turn off a built-in recipe's choice if it conflicts with another of these keys.
+		// The first two rules turn off a built-in recipe's choice if it conflicts with another of these keys.
 		{
 			key: "batch.by_size", value: "`no`",
 			when: "a built-in recipe states it, and `batch.super_classes`, `batch.sampler` or `batch.independent` is set",
@@ -57,8 +61,8 @@ func (s *resolution) batchSizeRules() []rule {
 			applies: s.tunesOnPairs, set: func(string) { s.Batch.Classes = pairClasses },
 		},
 
-		// The batch is first fitted to the data, and then sized for the GPUs. The first row fits a value that is still the base
-		// recipe's, and shardRules fit batch.micro and batch.shards to match. The second row lowers any value that is still too large.
+		// The batch is first fitted to the data, and then sized for the GPUs. The first rule fits a value that is still the base
+		// recipe's, and shardRules fit batch.micro and batch.shards to match. The second rule lowers any value that is still too large.
 		{
 			key: "batch.classes", value: "as many as there are, rounded down to fill the shards", when: whenFewClasses,
 			applies: s.baseIsTooLarge, set: s.fitBase, source: s.dataOrigin,
@@ -79,17 +83,17 @@ func (s *resolution) batchSizeRules() []rule {
 			applies: s.imagesFollowGPUs, set: s.sizeImages,
 			replaces: anyValue, change: sized,
 		},
-		// rows is the number of images in the batch. baseRows is that of the base batch, fitted to the data but not sized for GPUs.
+		// baseBatchSize is the number of images in the base batch, fitted to the data but not sized for GPUs.
 		{
 			key: "optimizer.lr_batch_size", value: "the batch size of the base recipe, as it fits the data",
 			when:    "the batch size differs from that, and the head is not searched",
-			applies: func(string) bool { return s.rows() != s.baseRows() && !s.Searches() },
-			set:     func(string) { s.Optimizer.LRBatchSize = s.baseRows() },
+			applies: func(string) bool { return s.batchSize() != s.baseBatchSize() && !s.Searches() },
+			set:     func(string) { s.Optimizer.LRBatchSize = s.baseBatchSize() },
 		},
 	}
 }
 
-// lengthRules decide the length of the run. Counts of steps follow the batch size. The key of a row may be several keys, separated
+// lengthRules decide the length of the run. Counts of steps follow the batch size. The key of a rule may be several keys, separated
 // by spaces.
 func (s *resolution) lengthRules() []rule {
 	return []rule{
@@ -136,7 +140,7 @@ func (s *resolution) shardRules() []rule {
 			key: "batch.gradient_cache", value: "`on`", when: whenMicro,
 			applies: func(string) bool { return s.Batch.Micro > 0 }, set: s.setTo("on"),
 		},
-		// This row gives batch.shards its default. The next ones adapt a stated value to the data, the batch size and the GPUs.
+		// This rule gives batch.shards its default. The next ones adapt a stated value to the data, the batch size and the GPUs.
 		{
 			key: "batch.shards", value: "[as few as keep the hardware busy](../guides/recipes.md#the-default-shards)",
 			when: always,
@@ -157,7 +161,7 @@ func (s *resolution) shardRules() []rule {
 		{
 			key: "batch.shards", value: "the batch size divided by `batch.micro`",
 			when:    "`batch.micro` differs from that of the base recipe",
-			applies: s.hasOwnMicro, set: func(string) { s.Batch.Shards = s.rows() / s.Batch.Micro },
+			applies: s.hasOwnMicro, set: func(string) { s.Batch.Shards = s.batchSize() / s.Batch.Micro },
 			replaces: baseValue, change: "replaced by batch.micro",
 		},
 		{
@@ -165,7 +169,7 @@ func (s *resolution) shardRules() []rule {
 			applies: s.shardsDoNotFit, set: s.fitShards,
 			replaces: anyValue, change: "lowered to divide the batch", because: s.whyDivide,
 		},
-		// Live batch norm takes its statistics from one shard. It starves if the rows above have made the shards too small.
+		// Live batch norm takes its statistics from one shard. It starves if the rules above have made the shards too small.
 		{
 			key: "batch.shards", value: "as few as give live batch norm 4 classes and 16 images",
 			when:    whenResized + ", and a row above has changed the value",

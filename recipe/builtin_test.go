@@ -58,12 +58,12 @@ func TestWordingChangesNothingThatARecipeTrains(t *testing.T) {
 	_, text, _ := recipes.Find(name)
 	want, err := Load(name, "batch.gpus=8")
 	require.NoError(t, err)
-	require.Equal(t, 512, want.rows())
+	require.Equal(t, 512, want.batchSize())
 	copied := reworded(t, name, text)
 	require.Contains(t, copied, "1e-4")
 	for _, other := range []string{copied, strings.Replace(copied, "1e-4", "0.0001", 1), copied + "version: 12"} {
 		require.Equal(t, want, loadText(t, other, "batch.gpus=8"))
 	}
 	own := loadText(t, strings.Replace(copied, "1e-4", "2e-4", 1), "batch.gpus=8")
-	require.Equal(t, 64, own.rows(), "with another value, it is the user's extension")
+	require.Equal(t, 64, own.batchSize(), "with another value, it is the user's extension")
 }

@@ -5,7 +5,7 @@ package recipe
 //
 // A batch has Classes classes with Images images each, and is cut into Shards shards. Micro, if not 0, is the rows of a shard.
 // SuperClasses, if not 0, is the number of super classes (groups of classes) from which a batch draws equally many classes.
-// A Recipe's rows counts the rows of its batch, with the unlabelled ones. Its divides(n) reports whether n divides both the classes
+// A Recipe's batchSize counts the images of its batch, with the unlabelled ones. Its divides(n) reports whether n divides both the classes
 // and the unlabelled rows, so that the batch can be cut into n shards.
 
 // batchRequest is a batch that is to be sized for GPUs. The embedded Batch is the recipe's batch so far, which sizeBatch changes key by
@@ -165,8 +165,8 @@ func (q batchRequest) recipe() *Recipe {
 func (q batchRequest) microFor(gpus int) int {
 	r := q.recipe()
 	for shards := gpus; shards <= q.Classes; shards += gpus {
-		if r.divides(shards) && r.rows()/shards <= q.Micro {
-			return r.rows() / shards
+		if r.divides(shards) && r.batchSize()/shards <= q.Micro {
+			return r.batchSize() / shards
 		}
 	}
 	return q.Micro
@@ -176,11 +176,11 @@ func (q batchRequest) microFor(gpus int) int {
 func (q batchRequest) shardsFor(gpus int) int {
 	r := q.recipe()
 	if r.microFits() { // batch.micro is set and cuts the batch into equal shards, so it decides their number.
-		return r.rows() / q.Micro
+		return r.batchSize() / q.Micro
 	}
 	// mostShards is the largest number of shards that are still large enough. The loop looks for a multiple of gpus, up to that,
 	// which divides the batch. Failing that, the result is the largest number up to gpus that does.
-	mostShards := min(q.Classes, r.rows()/q.shardRows())
+	mostShards := min(q.Classes, r.batchSize()/q.shardRows())
 	if q.liveBatchNorm {
 		mostShards = min(mostShards, q.Classes/usualShard.classes)
 	}

@@ -19,7 +19,7 @@ import (
 // cannot know, such as the data. The methods at the end of the file count the data for these rules.
 
 // maxGPUs is the largest batch.gpus: the number of default shards that fill the largest batch.
-const maxGPUs = maxShards / gpuShardRows
+const maxGPUs = maxBatchSize / gpuShardRows
 
 // These texts are for the table of rules: when the rules of this file apply, and how they have changed a key.
 const (
@@ -103,8 +103,7 @@ func (s *resolution) searchBatch(request batchRequest) {
 	if s.isForOtherGPUs("batch.micro") {
 		request.Micro = request.base.Micro
 	}
-	// s.limits returns the check that tells the search which limit, if any, a candidate batch exceeds.
-	found := batchSearch{request, s.batchData(), s.Batch.GPUs, s.limits()}.find()
+	found := batchSearch{request, s.batchData(), s.Batch.GPUs, s.batchLimitCheck()}.find()
 	s.sizing = &found
 	if found.limit == "" { // All GPUs get equally many shards.
 		return

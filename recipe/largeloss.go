@@ -31,7 +31,7 @@ func (r *Recipe) costlyLoss() bool {
 }
 
 // largeLossShards returns how many shards of at least lossShardRows anchors the batch fills, but at least one.
-func (r *Recipe) largeLossShards() int { return max(1, r.rows()/lossShardRows) }
+func (r *Recipe) largeLossShards() int { return max(1, r.batchSize()/lossShardRows) }
 
 // LossShards is the number of parts in which the loss is evaluated.
 func (r *Recipe) LossShards() int {

@@ -96,9 +96,9 @@ func course(t *testing.T, r *Recipe, train *dataset.Split) (images map[string]fl
 	}
 	images = map[string]float64{}
 	for phase, at := range steps {
-		images[phase] = float64(at) * float64(r.rows())
+		images[phase] = float64(at) * float64(r.batchSize())
 	}
-	return images, float64(r.rows())
+	return images, float64(r.batchSize())
 }
 
 func TestScalingKeepsTheImagesAndThePhasesOfPublishedRecipes(t *testing.T) {

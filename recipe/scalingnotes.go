@@ -12,7 +12,7 @@ import (
 //	the recipe file sets batch.shards to 4, so each shard grows with the batch; --set batch.shards=16 changes that
 //
 // The notes ask the resolution where a value comes from: statedBy names the kind of the last layer that has set it, inBase means the
-// first file, and isOfBuiltIn a built-in recipe. isReplaced means that a rule has decided the value. The batch size is rows().
+// first file, and isOfBuiltIn a built-in recipe. isReplaced means that a rule has decided the value.
 // baseIsResolved means that the first file sets every key. A run is scaled if its batch size differs from optimizer.lr_batch_size,
 // and scaledUp if it is larger.
 
@@ -26,7 +26,7 @@ type scalingNotes struct {
 func (s *resolution) notesOnScaling() map[string]string {
 	n := scalingNotes{s, map[string]string{}}
 	// A head search is never scaled, and a resolved recipe needs no notes at its own size.
-	isResolvedAtOwnSize := s.baseIsResolved() && s.rows() == s.base.rows()
+	isResolvedAtOwnSize := s.baseIsResolved() && s.batchSize() == s.base.batchSize()
 	if s.Searches() || isResolvedAtOwnSize {
 		return n.noteOfKey
 	}
@@ -57,14 +57,16 @@ func (n scalingNotes) noteIfInFile(key, consequence, remedy string) {
 }
 
 // rowsWhenStated is the batch size after the layer that has set a key, or the run's if no layer has.
-func (n scalingNotes) rowsWhenStated(key string) int { return cmp.Or(n.statements[key].rows, n.rows()) }
+func (n scalingNotes) rowsWhenStated(key string) int {
+	return cmp.Or(n.statements[key].rows, n.batchSize())
+}
 
 // isForOtherSize reports whether the batch size has changed since a key was stated.
-func (n scalingNotes) isForOtherSize(key string) bool { return n.rowsWhenStated(key) != n.rows() }
+func (n scalingNotes) isForOtherSize(key string) bool { return n.rowsWhenStated(key) != n.batchSize() }
 
 // growthSinceStated is the batch size as a multiple of the one for which a key was stated.
 func (n scalingNotes) growthSinceStated(key string) float64 {
-	return float64(n.rows()) / float64(n.rowsWhenStated(key))
+	return float64(n.batchSize()) / float64(n.rowsWhenStated(key))
 }
 
 // isUnscaled reports whether the rules take a key to be meant for the run's batch, and so leave it as it is.
@@ -95,14 +97,14 @@ func (n scalingNotes) noteLearningRate() {
 	knowsOfScaling := n.stated(scalingKey) || n.statedBy(fromOverride, baseSizeKey)
 	if isUsersRate && !knowsOfScaling {
 		n.noteOfKey[rateKey] = fmt.Sprintf("optimizer.lr is the rate for a batch of %d, and is scaled to %.3g for %d; --set optimizer.lr_scaling=none uses it as it is",
-			o.LRBatchSize, n.peakLR(), n.rows())
+			o.LRBatchSize, n.peakLR(), n.batchSize())
 	}
 	// A first file that gives batch.gpus, the classes and the rate together has probably chosen the rate for that batch.
 	// baseIsSized says that the file has the same batch.gpus as the run.
 	seemsChosenForBatch := n.baseIsSized() && n.inBase(rateKey) && n.inBase("batch.classes")
 	if seemsChosenForBatch && !n.stated(baseSizeKey) {
 		n.noteOfKey[rateKey] = fmt.Sprintf("the recipe file has batch.gpus, so optimizer.lr is the rate for the default batch of %d, and is scaled to %.3g for %d; "+
-			"if it was chosen for that batch, add --set optimizer.lr_batch_size=%[3]d", o.LRBatchSize, n.peakLR(), n.rows())
+			"if it was chosen for that batch, add --set optimizer.lr_batch_size=%[3]d", o.LRBatchSize, n.peakLR(), n.batchSize())
 	}
 }
 
@@ -124,7 +126,7 @@ func (n scalingNotes) noteStepCounts() {
 		n.adviseCount("schedule.warmup_steps", "the warm-up takes another number of images than with its own batch")
 	}
 	if key := "train.steps"; n.hasCountForOtherSize(key) {
-		stepsForSameImages := max(1, n.Train.Steps*int64(n.rowsWhenStated(key))/int64(n.rows()))
+		stepsForSameImages := max(1, n.Train.Steps*int64(n.rowsWhenStated(key))/int64(n.batchSize()))
 		n.noteIfInFile(key, fmt.Sprintf("the run sees %.3g times as many images as with its own batch", n.growthSinceStated(key)), fmt.Sprint(key, "=", stepsForSameImages))
 	}
 }
@@ -180,7 +182,7 @@ func (n scalingNotes) noteBetas() {
 	const key = "optimizer.betas"
 	o := n.Optimizer
 	// scaledBetas lowers the betas, so that Adam averages over about as many images as with the base batch.
-	advised := scaledBetas(Default().Optimizer.Betas, float64(n.rows())/float64(o.LRBatchSize))
+	advised := scaledBetas(Default().Optimizer.Betas, float64(n.batchSize())/float64(o.LRBatchSize))
 	if n.isUnscaled(key) && n.usesBetas() && (o.Betas[0] > advised[0] || o.Betas[1] > advised[1]) {
 		n.noteIfInFile(key, "Adam adapts too slowly for the fewer steps of this batch", fmt.Sprintf("optimizer.betas=[%s,%s]", number(advised[0]), number(advised[1])))
 	}

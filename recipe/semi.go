@@ -23,7 +23,7 @@ func (s *Semi) fields() []field {
 	return []field{
 		numberField("labelled", &s.Labelled, 1e-6, 1).initially(1),
 		intField("least", &s.Least, 1, 4096).initially(2),
-		intField("unlabelled", &s.Unlabelled, 0, maxShards),
+		intField("unlabelled", &s.Unlabelled, 0, maxBatchSize),
 		numberField("weight", &s.Weight, 0, 1000).initially(1),
 		intField("neighbors", &s.Neighbors, 2, 4096).initially(c.Neighbors),
 		belowOneField("damping", &s.Damping).initially(c.Damping),

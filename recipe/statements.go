@@ -59,7 +59,7 @@ func (s *resolution) apply(l layer, from layerKind) error {
 		maps.DeleteFunc(s.statements, func(key string, _ statement) bool { return !s.stated(key) })
 	}
 	for _, key := range s.layerKeys {
-		s.statements[key] = statement{source: from, layer: s.layerCount, rows: s.rows(), classes: s.Batch.Classes}
+		s.statements[key] = statement{source: from, layer: s.layerCount, rows: s.batchSize(), classes: s.Batch.Classes}
 	}
 	// Every stated number of classes is remembered, also one that a later layer replaces.
 	if slices.Contains(s.layerKeys, "batch.classes") {

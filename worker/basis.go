@@ -19,12 +19,16 @@ import (
 // basis returns everything besides the recipe that determines this worker's results bit for bit. A run's first member fixes its basis,
 // and the coordinator refuses a worker that joins with another.
 func (c *Config) basis() *api.Basis {
-	// numerics is the version of what all workers compute, and the revisions are later changes that concern only some runs.
-	parts := append([]string{fmt.Sprint("numerics ", numerics)}, c.revisions()...)
+	// The build identifies the program's numerical behaviour. The number numerics rises with each change that alters the results of
+	// all runs, and a revision names a change that alters only some. buildSuffix is fixed text that the builds of stored runs end with.
+	build := append([]string{fmt.Sprint("numerics ", numerics)}, c.revisions()...)
+	build = append(build, buildSuffix)
 	return &api.Basis{
-		Data: c.Data.Digest(), Engine: shorten(c.Engine.Description()), Arithmetic: arithmetic(),
-		// releasedFrames is a constant that runs of version 0.1.0 have at the end of their build. Frames is the ring's present protocol.
-		Build: shorten(strings.Join(append(parts, releasedFrames), ", ")), Frames: allreduce.Version,
+		Data:       c.Data.Digest(),
+		Engine:     shorten(c.Engine.Description()),
+		Arithmetic: arithmetic(),
+		Build:      shorten(strings.Join(build, ", ")),
+		Frames:     allreduce.Version, // This is the version of the ring's protocol.
 	}
 }
 
@@ -40,7 +44,8 @@ func (c *Config) basisOfRun(own api.Basis, err error) *api.Basis {
 	switch {
 	case refusal.Part == "engine" && slices.ContainsFunc(engine.Descriptions(c.Engine), matchesRun):
 		own.Engine = refusal.Want
-	// A run whose recipe has the rules of an earlier release may have recorded that release's build.
+	// A run that an earlier release began may have recorded that release's build. Such a run is allowed to end under this release's
+	// code, with no promise of the same bits (package earlier), so the worker adopts the recorded build in order to be admitted.
 	case refusal.Part == "build" && earlier.AdmitsThisBuild(c.Recipe):
 		own.Build = refusal.Want
 	default:
@@ -58,8 +63,9 @@ func shorten(text string) string {
 	return fmt.Sprintf("%s... %08x", text[:api.MaxName-suffixLen], crc32.ChecksumIEEE([]byte(text)))
 }
 
-// arithmetic is a fingerprint of functions of the standard library, and of a sum of products: depending on the
-// processor and on how the program was built, they round once or twice.
+// arithmetic returns a fingerprint of the floating-point results of some functions of package math, and of a sum of products. Their last
+// bits depend on the processor and on how the program was built: a fused multiply-add rounds a*b + c once, whereas separate
+// instructions round both the product and the sum.
 func arithmetic() string {
 	var sum uint32
 	var b [8]byte

@@ -16,9 +16,9 @@ import (
 // numerics is raised with every change of the program that alters the results of all runs.
 const numerics = 4
 
-// releasedFrames ends the description of every build. Version 0.1.0 wrote the version of its ring protocol there, and its runs must
+// buildSuffix ends the description of every build. Version 0.1.0 wrote the version of its ring protocol there, and its runs must
 // still match. Today's version of that protocol is in Basis.Frames.
-const releasedFrames = "frames 7"
+const buildSuffix = "frames 7"
 
 // recipeRevisions lists the revisions that follow from the recipe and the engine's name. The names are stored with the runs, and must
 // not be reworded.

@@ -9,9 +9,9 @@ import (
 	"github.com/metrixml/metrix/model"
 )
 
-// plain is a backbone made of metrix's layers, which every engine computes: three convolutions, each with half
-// the pixels and twice the channels of the one before. The head (pooling, linear layer, unit length) is
-// metrix's own.
+// plain is a backbone made of metrix's layers, which every engine computes: three convolutions, each of which halves
+// the height and the width, and has twice the channels of the one before. Least, the smallest side of an image, is
+// 8 pixels, which three halvings reduce to one. The head (pooling, linear layer, unit length) is metrix's own.
 func plain() model.Architecture {
 	return model.Architecture{Name: "plain", Least: 8, Width: 16, Layers: func(s model.Spec) (backbone []model.Layer, channels int) {
 		in, out := 3, s.Width

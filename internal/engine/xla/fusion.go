@@ -46,9 +46,9 @@ func (a accelerator) newFusion(s mixpool.Step) *fusion {
 	f.checksLater = s.Gather == nil
 	f.Batch.Proxies = f.blocks.Proxies.Of(f.blocks.Weights) // The proxies are a range of the host's weights.
 	// These vectors are copied to or from the devices in every step, so they stay page-locked. The names are keys for
-	// keepLocked, and must be those that the loss uses outside a fused step (lossrun.go).
-	keepLocked(f.gradients, "rows", s.Batch.Embeddings)
-	keepLocked(f.gradients, "gradients", s.Rows)
+	// keepPinned, and must be those that the loss uses outside a fused step (lossrun.go).
+	keepPinned(f.gradients, "rows", s.Batch.Embeddings)
+	keepPinned(f.gradients, "gradients", s.Rows)
 	return f
 }
 

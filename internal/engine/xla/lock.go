@@ -110,8 +110,8 @@ func (a accelerator) LockImages(x engine.Input) {
 // the batch that drops out of the list. A listed batch whose unlock is nil has been seen only once, and is not locked.
 func lockIfRecent[E element](r *replica, x []E) {
 	// A batch is recognised by the address of its first element.
-	batch := lockedVector{at: unsafe.SliceData(x)}
-	if i := slices.IndexFunc(r.recentBatches, func(other lockedVector) bool { return other.at == batch.at }); i >= 0 {
+	batch := pinnedVector{at: unsafe.SliceData(x)}
+	if i := slices.IndexFunc(r.recentBatches, func(other pinnedVector) bool { return other.at == batch.at }); i >= 0 {
 		batch = r.recentBatches[i]
 		r.recentBatches = slices.Delete(r.recentBatches, i, i+1)
 		if batch.unlock == nil {

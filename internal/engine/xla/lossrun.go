@@ -111,8 +111,8 @@ func (r *replica) compareOnHost(c engine.Comparison) ([]engine.Value, error) {
 // evaluate has each device evaluate the loss of its own shards. The devices sum the gradients.
 func (x *comparison) evaluate() ([]engine.Value, error) {
 	// These vectors are copied to or from the devices in every step, so they stay page-locked. The names identify them across steps.
-	keepLocked(x.replica.gradients, "rows", x.Batch.Embeddings)
-	keepLocked(x.replica.gradients, "gradients", x.Rows)
+	keepPinned(x.replica.gradients, "rows", x.Batch.Embeddings)
+	keepPinned(x.replica.gradients, "gradients", x.Rows)
 	comparisons := x.copyToDevices()
 	defer func() {
 		for _, c := range comparisons {

@@ -20,7 +20,7 @@ import (
 // The caller owns the state on the host, engine.Blocks, and increments its Version after writing to it. uploadWeights then copies it
 // to the device. Updates happen on the device, and Blocks is stale until Fetch copies them back.
 type replica struct {
-	// gradients (sums.go) provides client, blocks, training (nil if the replica only embeds), sums, isFollower, lockedVectors,
+	// gradients (sums.go) provides client, blocks, training (nil if the replica only embeds), sums, isFollower, pinnedVectors,
 	// imageSlots and lateDownloads. Its client provides free and memoryFigure.
 	*gradients
 	precision engine.Precision
@@ -31,7 +31,7 @@ type replica struct {
 	stages        map[stageKey]*stage
 	scripts       map[outline]*script
 	updates       map[updateOutline]*updateScript
-	recentBatches []lockedVector // the page-locked images of recent batches; see LockImages
+	recentBatches []pinnedVector // the page-locked images of recent batches; see LockImages
 
 	leader *engine.Blocks // if not nil, the moments are uploaded from these blocks and not from the replica's own
 
@@ -67,7 +67,7 @@ func (d *device) Open(c engine.Config) (engine.Replica, error) {
 		}
 	}
 	r := &replica{
-		gradients: &gradients{client: d.client, blocks: c.Blocks, training: c.Training, lockedVectors: map[string]lockedVector{}, imageSlots: map[imageSlot][]handle{}},
+		gradients: &gradients{client: d.client, blocks: c.Blocks, training: c.Training, pinnedVectors: map[string]pinnedVector{}, imageSlots: map[imageSlot][]handle{}},
 		precision: d.precision, network: c.Network, threads: c.Threads, loss: newLoss(c.Training), stages: map[stageKey]*stage{},
 		scripts: map[outline]*script{}, updates: map[updateOutline]*updateScript{},
 	}
@@ -105,13 +105,13 @@ func (r *replica) uploadWeights() (err error) {
 	r.freeWeights()
 	momentsFrom := cmp.Or(r.leader, b)
 	if r.training != nil { // The weights go back and forth throughout a run, so they are page-locked.
-		keepLocked(r.gradients, "weights", b.Weights)
+		keepPinned(r.gradients, "weights", b.Weights)
 	}
 	// If the trained weights are one range, moments and averages are transferred straight from their arrays, which are therefore
 	// page-locked too. With several ranges, packed copies are transferred instead.
 	if len(r.trainedParts) == 1 {
-		keepLocked(r.gradients, "moments", host.Moments(momentsFrom))
-		keepLocked(r.gradients, "averages", b.Averages)
+		keepPinned(r.gradients, "moments", host.Moments(momentsFrom))
+		keepPinned(r.gradients, "averages", b.Averages)
 	}
 	// sendPacked uploads the parts p of x. It does nothing after the first error, which stays in err.
 	sendPacked := func(p packing, x []float32) (sent handle) {
@@ -180,7 +180,7 @@ func (r *replica) Close() error {
 	r.freeWeights()
 	r.freeStep()         // It frees the sums of the gradients.
 	_ = r.checkEarlier() // This waits for the pending downloads. Their result no longer matters.
-	for _, x := range r.lockedVectors {
+	for _, x := range r.pinnedVectors {
 		x.unlock()
 	}
 	r.forgetOlderBatches(0) // It unlocks all of recentBatches.

@@ -40,7 +40,7 @@ type gradients struct {
 	imageSlots map[imageSlot][]handle // the permanent buffers for images (copies.go)
 
 	pendingUploads []pendingUpload         // uploads that may still be running
-	lockedVectors  map[string]lockedVector // page-locked vectors of the host, by name
+	pinnedVectors  map[string]pinnedVector // page-locked vectors of the host, by name
 
 	allDevices  []*replica // first device only: the devices that sum among themselves
 	joined      bool       // this device is one of the devices that sum among themselves

@@ -4,34 +4,30 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math"
-	"slices"
-	"unsafe"
 
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/host"
-	"github.com/metrixml/metrix/internal/numeric/exact"
 )
 
-// Gradients are downloaded only if the host asks for them. Sums that are complete by then are downloaded at once, and the others as soon
+// Gradients are downloaded only if the host asks for them. Those that are complete by then are downloaded at once, and the others as soon
 // as they are complete. The device copies them while it computes the next ones.
 //
 // The receiver g holds the gradients of a step on one device, and an exactSum those that become complete together (sums.go). A part is
 // a range of the host's vector Blocks.Sums, which begins with the gradients of the backbone, the head and the proxies, in this order.
-// The statistics and the caller's sums follow them. Training.Short rounds each shard's gradients to about 15 bits.
+// The statistics and the caller's figures follow them. Training.Short rounds each shard's gradients to about 15 bits.
 //
 // An exactSum has the gradients of the shard in progress as floats (shardFloats), and those of finished shards as integers. A device
 // with a single shard may never make integers. If some weights are frozen, the device's vector is packed: it has only trainedParts.
-// A summand is in range if it is finite, and small enough that the integers cannot overflow.
+// A sum in this file is an exactSum, unless the name Blocks.Sums is given. rangecheck.go checks the range of the summands.
 
-// Reduce implements engine.Replica. sum is the all-reduce over the workers, and is nil for a worker without peers. Such a worker
-// leaves its gradients on the device, if the device updates the weights and the gradients are not scaled (package gradscale).
-// Otherwise the part is downloaded, and package host reduces it into Blocks.Sums.
-func (g *gradients) Reduce(part engine.Part, sum func(engine.Summands) error) error {
+// Reduce implements engine.Replica. allReduce adds the other workers' summands, and is nil for a worker without peers. If the part has
+// gradients, Reduce first decides whether they stay on the device in this step. What does not stay is downloaded, and package host
+// reduces it into Blocks.Sums.
+func (g *gradients) Reduce(part engine.Part, allReduce func(engine.Summands) error) error {
 	blocks, training := g.blocks, g.training
 	if hasGradients := part.Lo < blocks.Proxies.Hi; hasGradients {
-		deviceUpdates := host.Moves(training) // This is false for updates that only the host implements.
-		g.staysOnDevice = sum == nil && deviceUpdates && !training.Scaled
+		hasPeers := allReduce != nil
+		g.setStaysOnDevice(hasPeers)
 	}
 	if g.staysOnDevice { // Only what follows the device's gradients is left to reduce.
 		part.Lo = max(part.Lo, g.deviceGradientsEnd())
@@ -54,25 +50,32 @@ func (g *gradients) Reduce(part engine.Part, sum func(engine.Summands) error) er
 	// then floats, of which either may be nil.
 	switch {
 	case part.Lo >= blocks.Backbone.Hi:
-		return host.Reduce(blocks, training, part, blocks.ExactOf(part), nil, sum)
+		return host.Reduce(blocks, training, part, blocks.ExactOf(part), nil, allReduce)
 	case g.hasSingleShard():
-		return g.reduceFloats(part, sum)
+		return g.reduceFloats(part, allReduce)
 	}
-	return host.Reduce(blocks, training, part, g.hostBackboneSums[part.Lo:part.Hi], nil, sum)
+	return host.Reduce(blocks, training, part, g.hostBackboneSums[part.Lo:part.Hi], nil, allReduce)
+}
+
+// setStaysOnDevice records, for the range check and the update, whether the step's gradients stay on the device. They do unless the
+// host needs them: to send them to peers, for an update that only the host implements, or to scale them (package gradscale).
+func (g *gradients) setStaysOnDevice(hasPeers bool) {
+	deviceUpdates := host.Moves(g.training)
+	g.staysOnDevice = !hasPeers && deviceUpdates && !g.training.Scaled
 }
 
 // reduceFloats is Reduce for the floats of a single shard. With Training.Short, the device has rounded them, and the host must not
 // round again: gradients are rounded in groups, and the host's groups begin at other offsets than those of a leg.
-func (g *gradients) reduceFloats(part engine.Part, sum func(engine.Summands) error) error {
+func (g *gradients) reduceFloats(part engine.Part, allReduce func(engine.Summands) error) error {
 	b, unrounded := g.blocks, *g.training
 	unrounded.Short = false
-	if sum == nil || !g.training.Short {
-		return host.Reduce(b, &unrounded, part, nil, part.Of(b.Sums), sum)
+	if allReduce == nil || !g.training.Short {
+		return host.Reduce(b, &unrounded, part, nil, part.Of(b.Sums), allReduce)
 	}
 	return host.Reduce(b, &unrounded, part, nil, part.Of(b.Sums), func(own engine.Summands) error {
 		// The wrapper has only the methods of engine.Summands, and so hides that own is floats. The summands then travel as integers,
 		// which take fewer bytes once they are rounded.
-		return sum(struct{ engine.Summands }{own})
+		return allReduce(struct{ engine.Summands }{own})
 	})
 }
 
@@ -87,8 +90,8 @@ func (g *gradients) fetchSums(part engine.Part) (err error) {
 	var needed []*exactSum
 	g.mu.Lock()
 	g.hostAsked = true // From now on, the other sums of the step are downloaded as soon as they are complete.
-	keepLocked(g, "sums", g.blocks.Sums)
-	keepLocked(g, "exact sums", g.blocks.Exact)
+	keepPinned(g, "sums", g.blocks.Sums)
+	keepPinned(g, "exact sums", g.blocks.Exact)
 	// The sums with trained weights in the part are waited for. The download of any other sum starts too, if that sum is complete.
 	for i := range g.sums {
 		x := &g.sums[i]
@@ -197,7 +200,7 @@ func (g *gradients) hostSums(part engine.Part) []int64 {
 	}
 	if g.hostBackboneSums == nil {
 		g.hostBackboneSums = make([]int64, g.blocks.Backbone.Len())
-		keepLocked(g, "trunk", g.hostBackboneSums)
+		keepPinned(g, "trunk", g.hostBackboneSums)
 	}
 	return g.hostBackboneSums[part.Lo:part.Hi]
 }
@@ -237,110 +240,4 @@ func (x *exactSum) awaitDownloads() error {
 		x.afterDownload = nil
 	}
 	return err
-}
-
-// checkRange returns exact.ErrRange if a downloaded sum had summands out of range. hostLargest has the bits of their largest
-// magnitude, and exact.Max is the limit for that many shards. A NaN fails the comparison too. A download of floats has no hostLargest,
-// and is checked when the host converts it.
-func (g *gradients) checkRange(x *exactSum) error {
-	if x.hostLargest == nil || math.Float32frombits(uint32(x.hostLargest[0])) <= float32(exact.Max(g.training.Shards)) {
-		return nil
-	}
-	return exact.ErrRange
-}
-
-// checkOnDevice checks, before the update, the range of the sums that stay on a single device. It does nothing for joined devices,
-// which Spread checks, or with a link. The gradients of a single shard remain floats, which the update converts.
-func (g *gradients) checkOnDevice() error {
-	if !g.staysOnDevice || g.joined || g.link != nil {
-		return nil
-	}
-	var floats []handle
-	var sizes []int
-	for i := range g.sums {
-		x := &g.sums[i]
-		if x.shardFloats == nil {
-			continue
-		}
-		if x.integers == nil { // the floats of a single shard
-			floats = append(floats, x.shardFloats)
-			sizes = append(sizes, x.part.Len())
-			continue
-		}
-		// The floats of the last of several shards are not yet in the integers.
-		if err := g.accumulate(x, g.rounds(x.part)); err != nil {
-			return err
-		}
-	}
-	return g.checkAllRanges(floats, sizes)
-}
-
-// checkAllRanges returns exact.ErrRange if the step's sums, or the given float vectors, have summands out of range. sizes are
-// the lengths of those vectors. With checksLater, it only starts the check, and a later step reports the error (late.go).
-func (g *gradients) checkAllRanges(floats []handle, sizes []int) error {
-	inputs := slices.Clone(floats)
-	for _, x := range g.sums {
-		if x.largestBits != nil {
-			inputs = append(inputs, x.largestBits)
-		}
-	}
-	if len(inputs) == 0 {
-		return nil
-	}
-	largest := inputs[0]
-	// One program reduces several magnitudes to one, since each download would take as long as a launch.
-	sumCount := len(inputs) - len(floats) // the number of sums, whose largest magnitudes the device has found already
-	if sumCount > 1 || len(floats) > 0 {
-		var err error
-		g.free(g.latestLargest) // The result of the last check has been kept until now.
-		p := g.programFor(programKey{name: "largest", more: fmt.Sprint(sizes, sumCount)},
-			func() program { return largestProgram(sizes, sumCount) })
-		g.latestLargest, err = g.runSingle(p, inputs...)
-		if err != nil {
-			return err
-		}
-		largest = g.latestLargest
-	}
-	if g.checksLater {
-		return g.checkLater(largest)
-	}
-	// This sum only carries the magnitude to checkRange.
-	x := &exactSum{hostLargest: make([]int32, 1)}
-	return errors.Join(download(g.client, x.hostLargest, largest), g.checkRange(x))
-}
-
-// The rest of this file keeps host memory fit for copies that run in the background.
-
-// lockedVector is a page-locked vector of the host, which devices can copy without the host's help.
-type lockedVector struct {
-	at     any // pointer to the first element
-	unlock func()
-}
-
-// keepLocked page-locks a vector that callers use again in every step. The name is only a key in g.lockedVectors. If another vector
-// had that name before, it is unlocked.
-func keepLocked[E element](g *gradients, name string, x []E) {
-	previous, at := g.lockedVectors[name], unsafe.SliceData(x)
-	if previous.at == at {
-		return
-	}
-	if previous.unlock != nil {
-		previous.unlock()
-	}
-	g.lockedVectors[name] = lockedVector{at, lock(g.client, x)}
-}
-
-// pendingUpload is an upload that may still be running. It refers to the values that it reads, so that the garbage collector keeps
-// them.
-type pendingUpload struct {
-	deviceEvent
-	values any
-}
-
-// uploadForStep starts to upload values to a device, and does not wait. It returns the buffer, which the caller frees. The values must
-// not change until the next step begins, which waits for the upload.
-func uploadForStep[E element](g *gradients, to *client, values []E) (handle, error) {
-	sent, done, err := startUpload(to, values)
-	g.pendingUploads = append(g.pendingUploads, pendingUpload{deviceEvent{to, done}, values})
-	return sent, err
 }

@@ -40,7 +40,7 @@ func (p *Plan) CheckDecodingOfTest(ctx context.Context, limit int) error {
 	if p.hasBegun || limit == 0 || !p.ChecksNearTraining() {
 		return nil
 	}
-	return p.checkWorkload(ctx, workloadOf(classesOutsideGallery(p.Pool, p.Test)), limit)
+	return p.checkWorkload(ctx, workloadOf(trainingAndQueriesByClass(p.Pool, p.Test)), limit)
 }
 
 // checkWorkload refuses a workload of more than limit images, unless a pack has their thumbnails. A limit of 0 means no limit.

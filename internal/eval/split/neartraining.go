@@ -19,19 +19,23 @@ func (p *Plan) ChecksNearTraining() bool {
 // NearTraining returns the queries of a fold of a pool that have a near-duplicate among its training images. It decodes nothing if the
 // gallery has training images, or if the queries are of new classes.
 func NearTraining(ctx context.Context, pool *dataset.Split, f Fold) (queries []int, err error) {
-	pairs, err := compareWithin(ctx, pool, classesOutsideGallery(pool, f))
-	// Each pair begins with the first image of its group, which is a training image if the group has one.
+	pairs, err := compareWithin(ctx, pool, trainingAndQueriesByClass(pool, f))
+	if err != nil {
+		return nil, err
+	}
+	// Images that are linked by near-duplicates form a group, and each pair has the first image of such a group and another of its
+	// images. A class lists its training images first, so that first image is a training image if the group has any.
 	for _, pair := range slices.Concat(pairs...) {
 		if f.trainsOn(pair[0]) && !f.trainsOn(pair[1]) {
 			queries = append(queries, pair[1])
 		}
 	}
-	return queries, err
+	return queries, nil
 }
 
-// classesOutsideGallery lists the images of each class that has both training images and queries, with the training images first. It is
+// trainingAndQueriesByClass lists the images of each class that has both training images and queries, with the training images first. It is
 // empty if the gallery has training images.
-func classesOutsideGallery(pool *dataset.Split, f Fold) [][]int {
+func trainingAndQueriesByClass(pool *dataset.Split, f Fold) [][]int {
 	if slices.ContainsFunc(f.Gallery, f.trainsOn) {
 		return nil
 	}

@@ -12,11 +12,11 @@ const (
 
 // profile is a thumbnail with the statistics that each comparison needs.
 //
-// Brightnesses are compared in a fine unit, of which a grey level has level (16). A thumbnail stores the brightness of a cell (luma) as a
-// number of steps above its least brightness, and step returns the size of its steps in the fine unit.
+// Brightnesses are compared in fine units, and one grey level is unitsPerGreyLevel (16) of them. A thumbnail stores the brightness of a
+// cell (luma) as a number of steps above its least brightness. Thumbnail.step returns the size of one step in fine units.
 type profile struct {
 	*Thumbnail
-	mean int64 // mean is the mean brightness above the least brightness, in the fine unit.
+	mean int64 // mean is the mean brightness above the least brightness, in fine units.
 	// patternLimit and colourLimit bound the sums of squared differences of brightness and of chroma.
 	patternLimit, colourLimit int64
 }
@@ -49,13 +49,13 @@ func squaredContrast(plane []uint8, n int) (sum int64) {
 	return sum * int64(n) / int64(2*(n-1))
 }
 
-// pattern returns the brightness of a cell less the mean, in the fine unit.
+// pattern returns the brightness of a cell less the mean, in fine units.
 func (p *profile) pattern(cell int) int64 { return int64(p.luma()[cell])*p.step() - p.mean }
 
 // alike reports whether two images are near-duplicates.
 func alike(a, b *profile) bool {
 	brightnessGap := a.minBrightness() + a.mean - b.minBrightness() - b.mean
-	if max(brightnessGap, -brightnessGap) > maxBrightnessGap*level {
+	if max(brightnessGap, -brightnessGap) > maxBrightnessGap*unitsPerGreyLevel {
 		return false
 	}
 	// Each cell spends its squared difference from a budget. The images differ once that is used up.

@@ -140,13 +140,12 @@ func lineThrough(a, b *profile) (l line) {
 		l.sum += l.pattern[cell]
 	}
 	for cell := range l.chroma {
-		l.chroma[cell] = (int64(a.chroma()[cell]) - int64(b.chroma()[cell])) * level
+		l.chroma[cell] = (int64(a.chroma()[cell]) - int64(b.chroma()[cell])) * unitsPerGreyLevel
 	}
 	return l
 }
 
-// project returns the dot product of the line with the pattern and the chroma of m, both in 1/level of a grey level. The
-// constant level is the unit of this package's fixed-point brightness, and has nothing to do with the levels of a tree.
+// project returns the dot product of the line with the pattern and the chroma of m, both in fine units (unitsPerGreyLevel).
 func (l *line) project(m *profile) int64 {
 	var luma, chroma int64
 	for cell, value := range m.luma() {
@@ -156,5 +155,5 @@ func (l *line) project(m *profile) int64 {
 		chroma += l.chroma[cell] * int64(value)
 	}
 	// A cell's pattern is its stored value times the step, less the mean. The mean is taken out of the sum over the cells.
-	return luma*m.step() - l.sum*m.mean + chroma*level
+	return luma*m.step() - l.sum*m.mean + chroma*unitsPerGreyLevel
 }

@@ -20,23 +20,23 @@ const (
 	side        = 16 // cells of brightness along each side of a thumbnail
 	cells       = side * side
 	colourCells = cells / 4 // a cell of colour covers 2 x 2 cells of brightness
-	// level is the value of one grey level in the computation, which so has a resolution of 1/16 of a grey level. Pale textures have
-	// less contrast than one grey level.
-	level = 16
+	// unitsPerGreyLevel is the number of fine units in a grey level. The computation uses these fixed-point units, because pale
+	// textures have less contrast than one grey level.
+	unitsPerGreyLevel = 16
 )
 
 // Thumbnail has the same layout in memory and in a pack. Its zero value stands for an image that cannot be decoded, and matches no other.
 //
-//	1 byte     the step of the brightness, in 1/level of a grey level, from 1 to level
+//	1 byte     the step of the brightness, in fine units, from 1 to unitsPerGreyLevel
 //	1 byte     the least brightness, in grey levels
 //	256 bytes  the brightness above that, in steps
 //	128 bytes  the chroma: Cb, then Cr
 type Thumbnail [2 + cells + 2*colourCells]uint8
 
-// step and minBrightness are both in 1/level of a grey level. The brightness of a cell is minBrightness + step * luma[cell].
+// step and minBrightness are both in fine units. The brightness of a cell is minBrightness + step * luma[cell].
 
 func (t *Thumbnail) step() int64                     { return int64(t[0]) }
-func (t *Thumbnail) minBrightness() int64            { return int64(t[1]) * level }
+func (t *Thumbnail) minBrightness() int64            { return int64(t[1]) * unitsPerGreyLevel }
 func (t *Thumbnail) luma() *[cells]uint8             { return (*[cells]uint8)(t[2:]) }
 func (t *Thumbnail) chroma() *[2 * colourCells]uint8 { return (*[2 * colourCells]uint8)(t[2+cells:]) }
 
@@ -55,20 +55,20 @@ func Of(img *image.RGBA, scale int, region image.Rectangle) (t Thumbnail) {
 		chroma[colourCells+coarse] += 128*r - 107*g - 21*b
 	}
 	// Store the least brightness, and the smallest step with which the range above it fits into a byte.
-	t[1] = uint8(slices.Min(luma[:]) / level)
+	t[1] = uint8(slices.Min(luma[:]) / unitsPerGreyLevel)
 	t[0] = uint8(max(1, (slices.Max(luma[:])-t.minBrightness()+254)/255))
 	for cell, value := range luma {
 		t.luma()[cell] = uint8((value - t.minBrightness() + t.step()/2) / t.step())
 	}
-	// A sum of chroma covers 4 cells, has weights times 256, and is in 1/level of a grey level. 128 is the chroma of grey.
-	const unit = 4 * 256 * level
+	// A sum of chroma covers 4 cells, has weights times 256, and is in fine units. 128 is the chroma of grey.
+	const unit = 4 * 256 * unitsPerGreyLevel
 	for cell, sum := range chroma {
 		t.chroma()[cell] = uint8(min((sum+128*unit+unit/2)/unit, 255))
 	}
 	return t
 }
 
-// shrink returns the red, green and blue of each cell, in 1/level of a grey level. For each row of cells, it first filters
+// shrink returns the red, green and blue of each cell, in fine units. For each row of cells, it first filters
 // the image vertically into one row of pixels, and then that row horizontally.
 func shrink(img *image.RGBA, scale int, region image.Rectangle) (out [cells][3]int64) {
 	columns := filters(region.Min.X, region.Max.X, scale)
@@ -94,7 +94,7 @@ func shrink(img *image.RGBA, scale int, region image.Rectangle) (out [cells][3]i
 			}
 			total := vertical.total * horizontal.total
 			for c, sum := range sums {
-				out[y*side+x][c] = (sum*level + total/2) / total
+				out[y*side+x][c] = (sum*unitsPerGreyLevel + total/2) / total
 			}
 		}
 	}

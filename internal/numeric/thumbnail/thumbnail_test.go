@@ -90,7 +90,7 @@ func crowd(pairs int) []Thumbnail {
 	}
 	all := make([]Thumbnail, 4*pairs)
 	for k := range pairs + 1 {
-		t := Thumbnail{level}
+		t := Thumbnail{unitsPerGreyLevel}
 		for _, way := range ways {
 			weight := r.IntN(101) - 50
 			for cell, value := range way.luma() {

@@ -17,15 +17,18 @@ import (
 // head, whose inputs are these features. Each rank computes the features of a part of the images, and receives the rest from the
 // other ranks. Checkpoints have the whole network.
 //
-// A head search is such a run that fits several heads and selects one by validation. A broken image, one that cannot be read, has a
-// row of zeros. An image's row in the pool is its index in the dataset (Data.Place). If a head search takes a sample, the pool has only
-// that, and Plan.FeatureRow gives the row.
+// The pool is one split with all labelled images of the dataset: training, held-out and test images. Their features are computed once,
+// and the training, validation and test splits copy their rows from there. An image's row in the pool is Data.Place. A broken image,
+// one that cannot be read, has a row of zeros.
+//
+// A head search is a run on cached features that fits several heads and selects one by validation. If it takes a sample of the images
+// (Plan.Featured), the pool has only that sample, and Plan.FeatureRow gives an image's row.
 type frozenBackbone struct {
 	cfg        *Config
 	network    *model.Network // the whole network, backbone and head
 	params     *engine.Blocks // its weights and batch norm statistics; the head's are copied from the steps on demand
 	inner      *innerModel    // the variant with inner blocks; nil unless a head search compares it with the plain model
-	pool       *dataset.Split // all images of the dataset, including held-out ones; or the sample of a head search
+	pool       *dataset.Split // the images whose features are computed; see above
 	unlabelled *dataset.Split // the unlabelled images of a catalogue; nil for other data
 
 	// bySplit has the features that are at hand. Those of pool and unlabelled are computed (gather). Those of any other split are
@@ -64,9 +67,9 @@ func newFrozenBackbone(cfg *Config) (*frozenBackbone, error) {
 	}, nil
 }
 
-// weights returns what no step trains, without copying it: the backbone's weights, the batch norm statistics (Buffers), and any head
-// for inner blocks.
-func (fb *frozenBackbone) weights() [][]float32 {
+// frozenState returns what no step trains, without copying it: the backbone's weights, the batch norm statistics (Buffers), and any
+// head for inner blocks.
+func (fb *frozenBackbone) frozenState() [][]float32 {
 	frozen := [][]float32{fb.params.Backbone.Of(fb.params.Weights), fb.params.Buffers}
 	if fb.inner != nil {
 		frozen = append(frozen, fb.inner.head)
@@ -74,21 +77,23 @@ func (fb *frozenBackbone) weights() [][]float32 {
 	return frozen
 }
 
-// GatherFeatures gives all ranks the features of Data.Train, and of Data.Test, which has the validation images if the run validates.
-// It does nothing unless features are cached.
+// GatherFeatures gives all ranks the features of the pool. It does nothing unless features are cached.
+//
+// A head search that guesses labels or takes a sample trains no step on batches. It gets only the pool and any unlabelled images. Every
+// other run also gets the rows of Data.Train, for its batches, and of Data.Test, which has the validation images if the run validates.
 func (t *Training) GatherFeatures(ctx context.Context, g *Group) error {
 	if t.backbone == nil {
 		return nil
 	}
-	// A head search that guesses labels, or that takes a sample of the images, trains no step on batches, so it needs only the pool.
 	guessesLabels := t.Plan != nil && t.Plan.Guessed > 0
 	takesSample := t.Plan != nil && t.Plan.Featured != nil
 	if guessesLabels || takesSample {
-		return t.backbone.gatherPool(ctx, g)
+		return t.backbone.gatherPoolAndUnlabelled(ctx, g)
 	}
-	if err := t.backbone.gatherSelection(ctx, g, t.Data.Test); err != nil {
-		return err
+	if err := t.backbone.gather(ctx, g, t.backbone.pool); err != nil {
+		return fmt.Errorf("features: %w", err)
 	}
+	t.backbone.selectRows(t.Data.Test, keepBroken)
 	t.backbone.selectRows(t.Data.Train, replaceBroken)
 	// The batches now consist of features in place of images. t.Network is only the head, so its input is one row of features.
 	t.Batches.Features = t.backbone.bySplit[t.Data.Train].rows
@@ -96,8 +101,8 @@ func (t *Training) GatherFeatures(ctx context.Context, g *Group) error {
 	return nil
 }
 
-// gatherPool gives all ranks the features of the pool, and of a catalogue's unlabelled images.
-func (fb *frozenBackbone) gatherPool(ctx context.Context, g *Group) error {
+// gatherPoolAndUnlabelled gives all ranks the features of the pool, and of a catalogue's unlabelled images.
+func (fb *frozenBackbone) gatherPoolAndUnlabelled(ctx context.Context, g *Group) error {
 	for _, images := range []*dataset.Split{fb.pool, fb.unlabelled} {
 		if images == nil {
 			continue
@@ -117,12 +122,17 @@ func (t *Training) UnlabelledFeatures() []float32 {
 	return t.backbone.bySplit[t.backbone.unlabelled].rows
 }
 
-// GatherFeaturesOf gives all ranks the features of a split, which Embed needs, if features are cached.
+// GatherFeaturesOf gives all ranks the features of a split, which Embed needs, if features are cached. It is for fine-tuning, whose
+// pool is complete. A head search, whose pool may be a sample, reads PoolFeatures instead.
 func (t *Training) GatherFeaturesOf(ctx context.Context, g *Group, split *dataset.Split) error {
 	if t.backbone == nil {
 		return nil
 	}
-	return t.backbone.gatherSelection(ctx, g, split)
+	if err := t.backbone.gather(ctx, g, t.backbone.pool); err != nil {
+		return fmt.Errorf("features: %w", err)
+	}
+	t.backbone.selectRows(split, keepBroken)
+	return nil
 }
 
 // Extractor is the network that computes the cached features, with inner blocks if the run may use them.
@@ -130,15 +140,6 @@ func (t *Training) Extractor() *model.Network { return t.backbone.extractorNetwo
 
 // PoolFeatures returns the cached features of the pool, after GatherFeatures. Plan.FeatureRow gives the row of an image.
 func (t *Training) PoolFeatures() []float32 { return t.backbone.bySplit[t.backbone.pool].rows }
-
-// gatherSelection gives all workers the features of a split that is to be embedded. They are copied from those of the pool.
-func (fb *frozenBackbone) gatherSelection(ctx context.Context, g *Group, split *dataset.Split) error {
-	if err := fb.gather(ctx, g, fb.pool); err != nil {
-		return fmt.Errorf("features: %w", err)
-	}
-	fb.selectRows(split, keepBroken)
-	return nil
-}
 
 // brokenRows says what becomes of the row of a broken image.
 type brokenRows int
@@ -148,7 +149,8 @@ const (
 	replaceBroken                   // it gets the features of another image of its class, for training
 )
 
-// selectRows copies the features of a split from the pool, unless the split has them already. The pool must have been gathered.
+// selectRows copies the features of a split from the pool, unless the split has them already. The pool must have been gathered, and
+// must not be a sample. Since the first copy is kept, all calls for a split must agree on broken: only Data.Train has replaceBroken.
 func (fb *frozenBackbone) selectRows(split *dataset.Split, broken brokenRows) {
 	if fb.bySplit[split] == nil {
 		fb.bySplit[split] = &featureRows{rows: fb.fromPool(split, broken)}
@@ -162,7 +164,7 @@ func (fb *frozenBackbone) fromPool(split *dataset.Split, broken brokenRows) (row
 	stride := fb.featureWidth()      // This is the length of a row of the pool.
 	intactRow := map[int][]float32{} // features of an intact image of each class
 	for i, im := range split.Images {
-		// Place is the image's index in the pool. A broken image has a row of zeros there.
+		// Place is the image's index in the complete pool. A broken image has a row of zeros there.
 		row := pool[fb.cfg.Data.Place(split, i)*stride:][:width]
 		rows = append(rows, row...)
 		if !evaluate.IsZero(row) {

@@ -186,7 +186,7 @@ func (t *Training) Blocks(now step.State) [][]float32 {
 	if t.backbone == nil {
 		return now.Blocks()
 	}
-	return append(now.Blocks(), t.backbone.weights()...)
+	return append(now.Blocks(), t.backbone.frozenState()...)
 }
 
 // IsEvaluated reports whether a recipe asks for an evaluation after a step: before the first, after the last, and at its interval.

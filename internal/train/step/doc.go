@@ -2,7 +2,8 @@
 //
 // # Use
 //
-// Package worker calls [New] and [Trainer.Initialize] once, [NewPlace] for each set of workers, and [Trainer.Step] for each batch.
+// A caller uses [New] and [Trainer.Initialize] once, [NewPlace] for each set of workers, and [Trainer.Step] for each batch. In a run,
+// package method creates the Trainer, package worker the Place, and package finetune calls Step. Package headsearch has its own Trainers.
 // The network is one of package model. For a model of your own, use the packages metrix, sampler and allreduce, as examples/distributed does.
 //
 // # Vocabulary
@@ -43,17 +44,24 @@
 // How mixup runs is decided once for each step, by choosePath (mixing.go). An anchor's mixes are made either with all its negatives or
 // only with the hardest ones.
 //
-// On accelerators, own images and feature maps stay in device memory from the upload to the backward pass (residence.go), and only
-// the partners of mixes that are on another device or worker are sent (devicemixing.go). With all negatives, the accelerators fuse
-// the stages from gather to scatter with the head, and never wait for the host (fusedhead.go). Gradients out of range are then
-// noticed late: the next call of [Trainer.Step], [Trainer.State] or [Trainer.Averaged] fails. With a fabric, the accelerators of all
-// workers sum such a step among themselves (fabric.go).
+// # Accelerators
+//
+// Own images and feature maps stay in device memory from the upload to the backward pass (residence.go). The partner of a mix is
+// transferred only if it is on another device or worker (devicemixing.go).
+//
+// In a fused step, the accelerators compute the head and the stages from gather to scatter without waiting for the host (fusedhead.go).
+// The table below says which steps are fused.
+//
+// A fused step may also return before it has checked that its gradients are in the range of exact sums. If they were not, the next
+// call of [Trainer.Step], [Trainer.State] or [Trainer.Averaged] fails.
+//
+// With a fabric, the accelerators of all workers sum the gradients of a fused step directly, with NCCL (fabric.go).
 //
 // # The paths through the loss
 //
 // choosePath fills the function fields of a path. After the forward pass, forwardAndLoss calls path.loss, which is one of three functions:
 //
-//	the step mixes                  where                          path.loss     read on in
+//	What is mixed                   Hardware                       path.loss     Files
 //	nothing, or embeddings          on GPUs that fuse the loss     fuseLoss      fusedhead.go
 //	                                otherwise                      lossGradient  step.go
 //	feature maps, all negatives     on GPUs that fuse this mixup   fuseMixup     fusedhead.go
@@ -69,7 +77,8 @@
 // maps, and backwardBackbone propagates it. Otherwise backwardShard goes through the head and the backbone in one pass.
 //
 // In feature mixup of the hardest negatives, the partner's owner sends its feature map point to point and receives the gradient.
-// Gradients are added in the order of the mixes, and mix.wire also rounds local maps, so ownership does not affect the result.
+// Gradients are added in the order of the mixes. The recipe's key mix.wire is the format in which maps are sent: float32 or bfloat16.
+// Maps that are not sent are rounded to that format too, so the result does not depend on which worker owns a partner.
 //
 // # The schedules of the all-reduce
 //
@@ -77,25 +86,29 @@
 // are summed over the workers. The sums are exact, so the schedule changes no result. A bucket is a range of gradients that one collective
 // sums. The first row that applies is taken:
 //
-//	if                                       the gradients are summed                         by
+//	Condition                                Schedule                                         Function
 //	the workers have agreed on NCCL          from GPU to GPU, during the backward pass        gradientOverFabric
 //	only the head trains                     after the backward pass                          reduceRest
-//	the model is small and uncompressed      after the backward pass, in one all-reduce       reduceAll
+//	few gradients, and train.wire: exact     after the backward pass, in one all-reduce       reduceAll
 //	several workers, and engine.NestsReduce  in buckets that need not wait for each other     sumInPipeline
 //	otherwise                                in buckets, one after the other                  overlap.sum
+//
+// Gradients are few if Blocks.Sums has at most fewFloats values (smallnetwork.go). That row also requires several workers.
 //
 // An overlap (overlap.go) sums the buckets on a goroutine of its own while the backward pass goes on, and the engine announces each finished
 // range of gradients to it. buckets.go fixes the buckets and their order, so all ranks run the same collectives. Afterwards, reduceRest sums
 // whatever the buckets have left out.
 //
-// While GPUs run the backward pass, the host reads the loss and uploads the next batch. gradient passes that work to backward as a hostWork.
-// With NCCL, gradientOverFabric does that work itself. The loss and the batch statistics are still summed through the hosts.
+// While GPUs run the backward pass, the host reads the loss and uploads the next batch. The method step.gradient wraps these tasks in a
+// hostWork, and step.backward runs them before it waits for the all-reduce. With NCCL, gradientOverFabric runs them itself, and the loss
+// and the batch statistics are still summed through the hosts.
 //
 // # Compressed gradients
 //
 // With train.wire: short, each block of 256 gradients of a shard is rounded to multiples of 2^-15 times the power of two above its largest
-// value (exact.AddRounded). Sums remain exact. They take 2 to 3 bytes, because a block's common trailing zeros are not sent, and return as
-// bfloat16. Package gradscale explains train.wire: byte.
+// value (exact.AddRounded). The rounded values are then added exactly, so their order still does not matter. A partial sum travels in 2 to
+// 3 bytes, because a block's common trailing zeros are not sent. Each finished sum is rounded once more, to bfloat16, and all workers get
+// that same value. Package gradscale explains train.wire: byte.
 //
 // # Further state
 //
@@ -109,6 +122,7 @@
 //
 //   - The result does not depend on the number of workers: random numbers are functions of (seed, step), each
 //     shard is computed separately, and the contributions of shards are summed exactly.
-//   - The update is the last stage, so a step that fails has changed nothing.
+//   - The update is the last stage, so a step that fails before it has changed nothing. A fused step whose range check comes late is
+//     different: it updates the weights and succeeds. If a later call then reports gradients out of range, those weights are unusable.
 //   - After the reduction all workers have the same gradients, to the last bit.
 package step

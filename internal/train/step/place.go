@@ -62,13 +62,15 @@ func NewPlace(ring Ring, rank run.Rank, members []run.Shards, shardRows int) *Pl
 // Rows returns the own rows [lo, hi) of the global batch.
 func (p *Place) Rows() (lo, hi int) { return p.lo, p.hi }
 
-// sumGradients leaves the sums of x over all ranks in sums, on every rank.
-func (p *Place) sumGradients(ctx context.Context, step run.Step, x allreduce.Integers, sums []float32, wire allreduce.Wire) error {
+// sumGradients leaves the sums of own over all ranks in sums, on every rank. sums must be the range of Blocks.Sums for which
+// Replica.Reduce has supplied own, because own.Finish writes its totals there.
+func (p *Place) sumGradients(ctx context.Context, step run.Step, own allreduce.Integers, sums []float32, wire allreduce.Wire) error {
 	parts := p.evenParts(len(sums))
 	if ring, ok := p.Ring.(allReducer); ok {
-		return ring.AllReduce(ctx, step, gradientsPhase, x, sums, parts, wire)
+		return ring.AllReduce(ctx, step, gradientsPhase, own, sums, parts, wire)
 	}
-	if err := p.Ring.ReduceScatterIntegers(ctx, step, gradientsPhase, x, parts); err != nil {
+	// The reduce-scatter calls own.Finish, which fills this rank's part of sums. The all-gather brings the other ranks' parts.
+	if err := p.Ring.ReduceScatterIntegers(ctx, step, gradientsPhase, own, parts); err != nil {
 		return err
 	}
 	return p.Ring.AllGatherAs(ctx, step, gradientsPhase, sums, parts, wire)

@@ -20,23 +20,27 @@ func (b *builder) sumsToGradients(part engine.Part, clip float32) {
 
 // optimizerStep emits the optimizer's update of the active part of the weights.
 func (b *builder) optimizerStep(t *engine.Training, blocks *engine.Blocks, lr float64, active engine.Part) error {
-	first, moves, err := host.NextMoves(blocks, t, lr, active)
+	// A move has the scalars of one parameter group's update: its learning rate, its weight decay, and the count of its updates,
+	// including this one. NextMoves advances those counts, and returns a move for each active group, from firstGroup on.
+	firstGroup, moves, err := host.NextMoves(blocks, t, lr, active)
 	if err != nil {
 		return err
 	}
-	for i, m := range moves {
-		if m.Count == 0 {
+	for i, move := range moves {
+		if isFrozen := move.Count == 0; isFrozen {
 			continue
 		}
-		g := t.Groups[first+i]
+		g := t.Groups[firstGroup+i]
 		n, at := int64(g.Hi-g.Lo), floatBytes*int64(g.Lo)
 		params, grads, moment := place{space: ofParams, offset: at}, place{space: ofGrads, offset: at}, place{space: ofMoments, offset: at}
 		if t.Optimizer.Name == "sgd" {
-			b.launch("sgd", kernels.Each(n), params, moment, grads, float32(m.Rate), float32(m.Decay), float32(t.Optimizer.Momentum), n)
+			b.launch("sgd", kernels.Each(n), params, moment, grads, float32(move.Rate), float32(move.Decay), float32(t.Optimizer.Momentum), n)
 			continue
 		}
-		square := place{space: ofMoments, offset: at + floatBytes*int64(len(blocks.Weights))}
-		b.launch("adam", kernels.Each(n), params, moment, square, grads, optim.AdamConstantsOf(t.Optimizer, m, t.Optimizer.Name == "adamw"), n)
+		// Adam's second moments, the moving averages of the squared gradients, follow the first moments of all weights.
+		secondMoment := place{space: ofMoments, offset: at + floatBytes*int64(len(blocks.Weights))}
+		constants := optim.AdamConstantsOf(t.Optimizer, move, t.Optimizer.Name == "adamw")
+		b.launch("adam", kernels.Each(n), params, moment, secondMoment, grads, constants, n)
 	}
 	return nil
 }
