@@ -35,7 +35,7 @@ type comparison struct {
 	slotOf         []int32         // each row's position in the table of groups, if the negatives are grouped
 	firstRowCount  int             // number of first rows of an anchor's mixed pairs, or of its listed positives
 	numbers        []float32       // the scalar arguments of the programs; see setFactors
-	needsCounts    bool            // the terms above zero must be counted first, because the factors depend on them
+	needsCounts    bool            // the summands above zero must be counted first, because the factors depend on them
 	classMixes     metrix.Operator // makes the enlarged batch, if it includes mixes within a class
 	enlargedStarts []int           // for each original row, the index of its first row in the enlarged batch
 

@@ -41,7 +41,7 @@
 //   - A lowering is a builder for layers (layers.go). Its methods return a layer's output, and a backwardFunc that
 //     writes the backward pass. An invocation is a builder that also collects the buffers of the arguments (invocation.go).
 //   - A comparison is the batch as one term of the loss sees it, with a copy for each device (comparison.go). A shardLoss writes the
-//     program for the anchors of one shard (lossprogram.go), and the type terms has their similarities and labels (loss.go).
+//     program for the anchors of one shard (lossprogram.go), and the type pairTable has their similarities and labels (loss.go).
 //   - The clean loss is the loss without mixup. A mix is lambda times its first row, plus 1 - lambda times a partner.
 //   - An exactSum (sums.go) comes with the largest magnitude among its summands, from which the
 //     host learns whether they were in range.

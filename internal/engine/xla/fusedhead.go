@@ -26,7 +26,7 @@ import (
 // Batch, Mix, Rows, Pairs, ClassRows and WithinShards are fields of that Step.
 //
 // The loss may be a sum of several losses, which are its terms. Only the first term sees mixes. The summands that stage 3 counts are
-// the parts of that one term, such as its pairs; termKinds is the number of kinds of summand.
+// the parts of that one term, such as its pairs; summandKinds is the number of kinds of summand.
 
 // mixupResult is what stage 4 gives for one shard. All buffers are on the shard's device.
 type mixupResult struct {
@@ -185,7 +185,7 @@ func (f *fusion) backwardHeads(maps []handle, mixups []mixupResult) ([]engine.De
 	return dMaps, err
 }
 
-// countSummands launches stage 3, and returns the counts of all shards [N, termKinds], by device. launchShard runs the program that only
+// countSummands launches stage 3, and returns the counts of all shards [N, summandKinds], by device. launchShard runs the program that only
 // counts as long as comparison.needsCounts is set, which countSummands then clears.
 func (f *fusion) countSummands(launchShard func(i int, c *comparison) ([]handle, error)) ([]handle, error) {
 	shardCounts, err := f.eachShard(launchShard)
@@ -195,7 +195,7 @@ func (f *fusion) countSummands(launchShard func(i int, c *comparison) ([]handle,
 	for _, c := range f.comparisons {
 		c.needsCounts = false
 	}
-	return f.gatherBatch("term counts", column(shardCounts, 0), termKinds, nil)
+	return f.gatherBatch("term counts", column(shardCounts, 0), summandKinds, nil)
 }
 
 // crossesShards reports whether an image can be mixed with partners from other shards.

@@ -22,7 +22,7 @@ func (a accelerator) FusesLoss(c engine.Comparison) bool {
 
 // fuseLoss is Fuse for a step that mixes no images or feature maps. It queues the head of each shard, the loss, the sum of the gradients
 // with respect to the embeddings, and the heads' backward passes. It returns the gradient with respect to each shard's feature maps.
-// The caller releases these. finish waits for the shards' losses, and returns them.
+// The caller releases these, also after an error. finish waits for the shards' losses, and returns them.
 func (a accelerator) fuseLoss(s mixpool.Step) (dMaps []engine.DeviceRows, finish func() ([]engine.Value, error), err error) {
 	f := a.newFusion(s)
 	const withPartners = false // no feature maps are mixed
@@ -100,9 +100,9 @@ func (f *fusion) compareEmbeddings(shardEmbeddings []handle) (values []shardValu
 	if err != nil {
 		return nil, err
 	}
-	// A loss that is a mean over its non-zero terms must count them first. countFurtherTerms does the same for the further losses of a sum.
+	// A loss that is a mean over its non-zero summands must count them first. countFurtherTerms does the same for the further losses of a sum.
 	if first := f.comparisons[0]; first.needsCounts {
-		if err := first.countNonZeroTerms(f.comparisons); err != nil {
+		if err := first.countNonZeroSummands(f.comparisons); err != nil {
 			return nil, err
 		}
 	}

@@ -17,8 +17,8 @@ import (
 // this order: embed, mixAndCompare and backwardHead. Each of these methods first declares the arguments, through a shardLoss s, and
 // then passes runHeadProgram a function that writes the operations, through a lowering l.
 //
-// A loss may be a mean over its non-zero terms. mixAndCompare then runs twice: first only to count them (c.needsCounts), and then with
-// the counts of all shards. termKinds is the number of such counts.
+// A loss may be a mean over its non-zero summands. mixAndCompare then runs twice: first only to count them (c.needsCounts), and then with
+// the counts of all shards. summandKinds is the number of such counts.
 //
 // A mix has a first row, which is of the shard, and a partner. Mixes cross shards if the partners are the whole batch, and not the shard
 // alone. If the rows of a class are not adjacent, comparison.order sorts them by class. A shard then mixes the rows at its positions in
@@ -71,7 +71,7 @@ type headOutline struct {
 const withoutCounts = false
 
 // runHeadProgram launches one of the programs of a shard. write is called only the first time, and may set the error of s. takesCounts says
-// that the program takes the counts of non-zero terms as an argument.
+// that the program takes the counts of non-zero summands as an argument.
 func (f *fusion) runHeadProgram(s *shardLoss, name string, takesCounts bool, write func() []tensor) ([]handle, error) {
 	return s.runScript(headOutline{name, f.ClassRows, f.crossesShards(), f.BFloat16, takesCounts}, write)
 }
@@ -95,13 +95,13 @@ type mixupArguments struct {
 	maps     tensor // [n, F]: the shard's feature maps
 	first    tensor // the index of the shard's first row in the batch
 	partners tensor // [N, F]: the feature maps of the batch, if mixes cross shards
-	counts   tensor // [N, termKinds]: all shards' counts of non-zero terms, if they have been counted
+	counts   tensor // [N, summandKinds]: all shards' counts of non-zero summands, if they have been counted
 }
 
 // mixAndCompare starts mixup and loss of a shard, and their backward pass. The buffers are described in mixupArguments, and counts may
 // be nil. It adds the gradients with respect to the whole batch to the sums of c. It returns the loss, the gradient with respect to
 // the shard's feature maps from its own mixes, and the gradient of the head's parameters if there are any. With c.needsCounts, it only
-// returns termKinds values for each row of the shard: the counts in the first row, and zeros in the others.
+// returns summandKinds values for each row of the shard: the counts in the first row, and zeros in the others.
 func (f *fusion) mixAndCompare(c *comparison, shard int, maps, partners, counts handle) ([]handle, error) {
 	l, s := f.newHeadProgram(c, shard)
 	mapFloats, batchRows := f.network.Features.Size(), f.Batch.Size()
@@ -110,7 +110,7 @@ func (f *fusion) mixAndCompare(c *comparison, shard int, maps, partners, counts 
 		in.partners = s.argument("f32", batchRows*mapFloats, partners)
 	}
 	if counts != nil {
-		in.counts = s.argument("f32", batchRows*termKinds, counts)
+		in.counts = s.argument("f32", batchRows*summandKinds, counts)
 	}
 	out, err := f.runHeadProgram(s, "mixup", counts != nil, func() []tensor { return f.writeMixup(l, s, in) })
 	if err != nil || c.needsCounts {
@@ -125,7 +125,7 @@ func (f *fusion) writeMixup(l *lowering, s *shardLoss, in mixupArguments) []tens
 	w.readMaps(in)
 	if in.counts.exists() {
 		// The sum over the rows is that over the shards.
-		s.totalCounts = l.sum(l.convert("f64", l.reshape(in.counts, f.Batch.Size(), termKinds)), 0)
+		s.totalCounts = l.sum(l.convert("f64", l.reshape(in.counts, f.Batch.Size(), summandKinds)), 0)
 	}
 	s.writeMixes = w.compareMixes
 	l.precision = highestPrecision
@@ -134,9 +134,9 @@ func (f *fusion) writeMixup(l *lowering, s *shardLoss, in mixupArguments) []tens
 	case s.err != nil:
 		return nil
 	case s.comparison.needsCounts:
-		// The counts are padded to termKinds values for each row, so that they can be gathered as rows are.
+		// The counts are padded to summandKinds values for each row, so that they can be gathered as rows are.
 		counts := l.convert("f32", results[0])
-		before, after, between := []int{0}, []int{(f.shardRows - 1) * termKinds}, []int{0}
+		before, after, between := []int{0}, []int{(f.shardRows - 1) * summandKinds}, []int{0}
 		return []tensor{l.pad(counts, l.constant(tensor{dtype: "f32"}, 0), before, after, between)}
 	}
 	return w.appendGradients(results)

@@ -13,7 +13,7 @@ func minusPoincareDistance(c, r float64) similarityMap {
 	// q is kept below 1, where the distance would be infinite.
 	q := min(math.Pow(math.Tanh(root*r), 2), 1-2e-3)
 	stretch := 2 * q / (1 - q) / (1 - q)
-	return func(t terms) (tensor, backwardFunc) {
+	return func(t pairTable) (tensor, backwardFunc) {
 		one, zero := t.constant(t.s, 1), t.constant(t.s, 0)
 		oneMinusS := t.do("subtract", one, t.s)
 		// Rows that nearly coincide get the distance 0 and no gradient, since the root has no derivative there.
@@ -33,15 +33,15 @@ func minusPoincareDistance(c, r float64) similarityMap {
 // mapSimilarities returns a form that applies f to the similarities, and then inner to the result.
 func mapSimilarities(f similarityMap, inner form) form {
 	return form{
-		formula: func(t terms, factors [2]tensor) (tensor, backwardFunc) {
+		formula: func(t pairTable, factors [2]tensor) (tensor, backwardFunc) {
 			mapped, backwardOfMap := f(t)
 			t.s = mapped
 			y, backwardOfInner := inner.formula(t, factors)
 			return y, func(d tensor) tensor { return backwardOfMap(backwardOfInner(d)) }
 		},
-		nonZeroTerms: func(t terms) (positive, negative tensor) {
+		nonZeroSummands: func(t pairTable) (positive, negative tensor) {
 			t.s, _ = f(t)
-			return inner.nonZeroTerms(t)
+			return inner.nonZeroSummands(t)
 		},
 	}
 }

@@ -14,7 +14,7 @@ package xla
 
 // listedPositives returns the similarities of the listed positives, [anchors][positives], with 0 for padding. cube is no value, but only
 // the shape [anchors][positives][candidates]. toTerms maps a gradient with respect to these similarities to one with respect to t.s.
-func (t terms) listedPositives() (similarities, cube tensor, toTerms backwardFunc) {
+func (t pairTable) listedPositives() (similarities, cube tensor, toTerms backwardFunc) {
 	cube = tensor{dims: []int{t.s.dims[0], t.positiveColumns.dims[1], t.s.dims[1]}}
 	// isItsColumn marks, for each positive, the one candidate that is this positive.
 	isItsColumn := t.compare("EQ", t.broadcast(t.positiveColumns, cube, 0, 1), t.iota(cube, 2))
@@ -28,7 +28,7 @@ func (t terms) listedPositives() (similarities, cube tensor, toTerms backwardFun
 // smoothRanks returns the smooth rank of each positive p, 1 + SUM_{x != p} w_x sigma((s_x - s_p)/temperature), as [anchors][positives].
 // It does so once for each tensor of weights w, [anchors][candidates], which must be 1 for positives. back takes the gradients with
 // respect to the ranks, which must be 0 where t.positiveColumns lists nothing, and returns the gradient with respect to t.s.
-func (t terms) smoothRanks(temperature float64, weights ...tensor) (ranks []tensor, back func(d ...tensor) tensor) {
+func (t pairTable) smoothRanks(temperature float64, weights ...tensor) (ranks []tensor, back func(d ...tensor) tensor) {
 	positives, cube, toTerms := t.listedPositives()
 	forEachPositive := func(x tensor) tensor { return t.broadcast(x, cube, 0, 2) }
 	gap := t.do("subtract", forEachPositive(t.s), t.broadcast(positives, cube, 0, 1)) // s_x - s_p
@@ -58,13 +58,13 @@ func (t terms) smoothRanks(temperature float64, weights ...tensor) (ranks []tens
 
 // countPositives returns the number of each anchor's positives, and a mask, [anchors][positives], that is 1 where t.positiveColumns
 // lists a positive and 0 where it has padding. Both are f64.
-func (t terms) countPositives() (count, listed tensor) {
+func (t pairTable) countPositives() (count, listed tensor) {
 	return t.sumPerAnchor(t.label), t.convert("f64", t.compare("GE", t.positiveColumns, t.literal(t.positiveColumns, "0")))
 }
 
 // smoothPrecision is the loss Smooth-AP: 1 - (1/|P|) SUM_p r+_p / r_p, with the ranks r+ among the positives P and r among all candidates.
 func smoothPrecision(temperature float64) formula {
-	return func(t terms, factors [2]tensor) (tensor, backwardFunc) {
+	return func(t pairTable, factors [2]tensor) (tensor, backwardFunc) {
 		count, listed := t.countPositives()
 		ranks, toTerms := t.smoothRanks(temperature, t.label, t.member)
 		amongPositives, amongAll := ranks[0], ranks[1] // [anchors][positives]
@@ -86,7 +86,7 @@ func smoothPrecision(temperature float64) formula {
 // boundedPrecision is SupAP, 1 - (1/|P|) SUM_p r+_p / (r+_p + SUM_n H(s_n - s_p)), where r+_p is the rank of p among the positives, n a
 // negative, and H is stepFromAbove. c has the loss's constants.
 func boundedPrecision(c map[string]float64) formula {
-	return func(t terms, factors [2]tensor) (tensor, backwardFunc) {
+	return func(t pairTable, factors [2]tensor) (tensor, backwardFunc) {
 		count, listed := t.countPositives()
 		positives, cube, toTerms := t.listedPositives()
 		forEachPositive := func(x tensor) tensor { return t.broadcast(x, cube, 0, 2) }
@@ -113,7 +113,7 @@ func boundedPrecision(c map[string]float64) formula {
 // stepFromAbove is the function H of SupAP, with its derivative. H is a smooth upper bound of the step function: a logistic function,
 // raised by a half above 0, and a line with the slope rho beyond delta, where it begins at the value offset. c has these constants
 // and the temperature.
-func (t terms) stepFromAbove(x tensor, c map[string]float64) (y, slope tensor) {
+func (t pairTable) stepFromAbove(x tensor, c map[string]float64) (y, slope tensor) {
 	zero, delta := t.constant(x, 0), t.constant(x, c["delta"])
 	y = t.do("logistic", t.scale(x, 1/c["temperature"]))
 	slope = t.scale(t.do("multiply", y, t.do("subtract", t.constant(x, 1), y)), 1/c["temperature"])
@@ -127,7 +127,7 @@ func (t terms) stepFromAbove(x tensor, c map[string]float64) (y, slope tensor) {
 // ranks. rankTemperature smooths the test whether a rank is within k, and is multiplied by k if byK is set. With countsQuery,
 // the anchor itself counts in the ranks.
 func smoothRecall(rankTemperature float64, byK bool, similarityTemperature float64, countsQuery bool) formula {
-	return func(t terms, factors [2]tensor) (tensor, backwardFunc) {
+	return func(t pairTable, factors [2]tensor) (tensor, backwardFunc) {
 		count, listed := t.countPositives()
 		candidates := t.member
 		if countsQuery {

@@ -6,7 +6,7 @@ import (
 	"github.com/metrixml/metrix/metrix"
 )
 
-// The functions of this file compute nothing: they write the operations of a program, through the builder that terms embeds.
+// The functions of this file compute nothing: they write the operations of a program, through the builder that pairTable embeds.
 // t.do("add", a, b) writes an element-wise operation, t.constant(x, v) a tensor like x that is filled with v, and t.broadcast(x, like, 0)
 // repeats a value for each anchor over the shape of like. A backwardFunc writes the backward pass: it takes the gradient with respect
 // to a function's result, and returns that with respect to the similarities.
@@ -14,10 +14,10 @@ import (
 // t.scale(x, v) multiplies by a number, t.compare("GT", a, b) writes the mask of a > b, and t.do("select", mask, a, b) takes a where the
 // mask holds and b elsewhere. Values for each candidate are f32. Values for each anchor, such as the loss and its factors, are f64.
 
-// terms has the candidates that anchors are compared with. Tensors are [anchors][candidates]. Those of mixed embeddings are
+// pairTable has the candidates that anchors are compared with. Tensors are [anchors][candidates]. Those of mixed embeddings are
 // [anchors][first rows][candidates], since a mix is identified by its first row and its partner. label never exceeds member, and
 // member - label is the weight of a candidate as a negative.
-type terms struct {
+type pairTable struct {
 	*builder
 	s      tensor // the similarities
 	label  tensor // 1 for positives, lambda for mixes, and otherwise 0
@@ -31,7 +31,7 @@ type terms struct {
 
 // formula writes the loss of each anchor, and the backward pass to the similarities. The two factors multiply the positive and the
 // negative part of the loss, in this order. They turn sums into the means that the loss asks for (metrix.Loss.Factors).
-type formula func(t terms, factors [2]tensor) (tensor, backwardFunc)
+type formula func(t pairTable, factors [2]tensor) (tensor, backwardFunc)
 
 // pairLossFormula returns the formula of a loss that is given as data:
 //
@@ -39,7 +39,7 @@ type formula func(t terms, factors [2]tensor) (tensor, backwardFunc)
 //
 // f.Outer is a hinge, a softplus, or else the identity. With allInDenominator, the second sum takes all members, including the positives.
 func pairLossFormula(f metrix.PairLoss, allInDenominator bool) formula {
-	return func(t terms, factors [2]tensor) (tensor, backwardFunc) {
+	return func(t pairTable, factors [2]tensor) (tensor, backwardFunc) {
 		negativeWeights := t.member
 		if !allInDenominator {
 			negativeWeights = t.do("subtract", t.member, t.label)
@@ -71,7 +71,7 @@ func pairLossFormula(f metrix.PairLoss, allInDenominator bool) formula {
 // pairSum writes f.Scale f.Aggregate(SUM w rho(f.Slope (s - f.Shift))) for each anchor, in double precision. w has the weight of each
 // candidate. rho is f.Term: the identity, a hinge or an exponential. With TermDistanceHinge, the distance takes the place of s. The
 // greatest exponent is factored out of sums of exponentials, which keeps them in range.
-func (t terms) pairSum(f metrix.PairSum, w tensor) (tensor, backwardFunc) {
+func (t pairTable) pairSum(f metrix.PairSum, w tensor) (tensor, backwardFunc) {
 	s, distanceDerivative := t.s, t.constant(t.s, 1)
 	if f.Term == metrix.TermDistanceHinge {
 		s, distanceDerivative = t.distance(s)
@@ -106,7 +106,7 @@ func (t terms) pairSum(f metrix.PairSum, w tensor) (tensor, backwardFunc) {
 const coincident = 1e-9
 
 // distance writes sqrt(2 - 2s) of unit rows, with its derivative. Both are 0 for rows that are nearly equal.
-func (t terms) distance(s tensor) (d, derivative tensor) {
+func (t pairTable) distance(s tensor) (d, derivative tensor) {
 	squared := t.scale(t.do("subtract", t.constant(s, 1), s), 2)
 	apart := t.compare("GE", squared, t.constant(s, coincident))
 	d = t.do("sqrt", t.do("select", apart, squared, t.constant(s, 1))) // The 1 keeps the root and the division finite.
@@ -115,9 +115,9 @@ func (t terms) distance(s tensor) (d, derivative tensor) {
 }
 
 // nonZeroPairTerms returns a function that writes the masks of the positive and the negative pairs whose hinge is above zero. A loss
-// that averages over its non-zero terms counts them.
-func nonZeroPairTerms(f metrix.PairLoss) func(t terms) (positive, negative tensor) {
-	maskOf := func(t terms, part metrix.PairSum, w tensor) tensor {
+// that averages over its non-zero summands counts them.
+func nonZeroPairTerms(f metrix.PairLoss) func(t pairTable) (positive, negative tensor) {
+	maskOf := func(t pairTable, part metrix.PairSum, w tensor) tensor {
 		s := t.s
 		if part.Term == metrix.TermDistanceHinge {
 			s, _ = t.distance(s)
@@ -125,14 +125,14 @@ func nonZeroPairTerms(f metrix.PairLoss) func(t terms) (positive, negative tenso
 		x, zero := t.scale(t.do("subtract", s, t.constant(s, part.Shift)), part.Slope), t.constant(s, 0)
 		return t.do("and", t.compare("GT", x, zero), t.compare("GT", w, zero))
 	}
-	return func(t terms) (positive, negative tensor) {
+	return func(t pairTable) (positive, negative tensor) {
 		return maskOf(t, f.Positive, t.label), maskOf(t, f.Negative, t.do("subtract", t.member, t.label))
 	}
 }
 
 // applyAggregate writes y = f.Scale f.Aggregate(x) for x = sum e^top, where top is the exponent that was factored out of the sum.
 // f.Aggregate is log x, log(1 + x), or else x itself, and an f.Scale of 0 means 1. dy is the derivative of y with respect to sum.
-func (t terms) applyAggregate(f metrix.PairSum, sum, top tensor) (y, dy tensor) {
+func (t pairTable) applyAggregate(f metrix.PairSum, sum, top tensor) (y, dy tensor) {
 	scale, zero := t.constant(sum, cmp.Or(f.Scale, 1)), t.constant(sum, 0)
 	switch f.Aggregate {
 	case metrix.AggregateLog:
@@ -153,21 +153,21 @@ func (t terms) applyAggregate(f metrix.PairSum, sum, top tensor) (y, dy tensor) 
 func innerDims(x tensor) []int { return []int{1, 2}[:len(x.dims)-1] }
 
 // sumPerAnchor adds up what belongs to each anchor, in double precision.
-func (t terms) sumPerAnchor(x tensor) tensor { return t.sum(t.convert("f64", x), innerDims(x)...) }
+func (t pairTable) sumPerAnchor(x tensor) tensor { return t.sum(t.convert("f64", x), innerDims(x)...) }
 
 // similarityMap writes a function of similarities, with the backward pass.
-type similarityMap func(t terms) (tensor, backwardFunc)
+type similarityMap func(t pairTable) (tensor, backwardFunc)
 
 // identityMap is the similarityMap that leaves the similarities unchanged.
-func identityMap(t terms) (tensor, backwardFunc) { return t.s, func(d tensor) tensor { return d } }
+func identityMap(t pairTable) (tensor, backwardFunc) { return t.s, func(d tensor) tensor { return d } }
 
 // softmaxOfPositives is SUM_p y_p log(1 + SUM_n (1 - y_n) e^{(s_n - withMargin(s_p))/temperature}). It is the loss of NT-Xent, CosFace
 // and ArcFace, which differ in the margin that they apply to the similarities of the positives. y is the label. The form that it
-// returns has the formula, and a function that writes the masks of the terms above zero.
+// returns has the formula, and a function that writes the masks of the summands above zero.
 func softmaxOfPositives(temperature float64, withMargin similarityMap) form {
 	// The loss is SUM_p y softplus(x), with x = log SUM_n (1 - y_n) e^{s_n/temperature} - withMargin(s_p)/temperature. exponents
 	// writes x and y for every candidate p, and the backward pass from x to the similarities.
-	exponents := func(t terms) (x, y tensor, backward backwardFunc) {
+	exponents := func(t pairTable) (x, y tensor, backward backwardFunc) {
 		negatives := t.do("subtract", t.member, t.label)
 		logSumExp, logSumExpBackward := t.pairSum(exponentials(temperature), negatives)
 		withMargins, marginBackward := withMargin(t)
@@ -180,7 +180,7 @@ func softmaxOfPositives(temperature float64, withMargin similarityMap) form {
 		}
 	}
 	return form{
-		formula: func(t terms, factors [2]tensor) (tensor, backwardFunc) {
+		formula: func(t pairTable, factors [2]tensor) (tensor, backwardFunc) {
 			x, y, backward := exponents(t)
 			value := t.do("multiply", t.sumPerAnchor(t.do("multiply", y, t.softplus(x))), factors[0])
 			return value, func(d tensor) tensor {
@@ -188,7 +188,7 @@ func softmaxOfPositives(temperature float64, withMargin similarityMap) form {
 				return backward(t.do("multiply", d, t.do("multiply", y, t.do("logistic", x))))
 			}
 		},
-		nonZeroTerms: func(t terms) (positive, negative tensor) {
+		nonZeroSummands: func(t pairTable) (positive, negative tensor) {
 			x, y, _ := exponents(t)
 			positive = t.do("and", t.softplusAbove(x), t.compare("GT", y, t.constant(y, 0)))
 			return positive, t.literal(positive, "false") // This loss has no negative part.
@@ -197,12 +197,12 @@ func softmaxOfPositives(temperature float64, withMargin similarityMap) form {
 }
 
 // softplus is log(1 + e^x).
-func (t terms) softplus(x tensor) tensor {
+func (t pairTable) softplus(x tensor) tensor {
 	return t.do("add", t.do("maximum", x, t.constant(x, 0)), t.do("log_plus_one", t.do("exponential", t.do("negate", t.do("abs", x)))))
 }
 
 // softplusAbove says where the host's softplus, which is in double precision, is above zero. e^x underflows to 0 near x = -745.
-func (t terms) softplusAbove(x tensor) tensor { return t.compare("GT", x, t.constant(x, -745)) }
+func (t pairTable) softplusAbove(x tensor) tensor { return t.compare("GT", x, t.constant(x, -745)) }
 
 // exponentials is log SUM w e^{s/temperature}.
 func exponentials(temperature float64) metrix.PairSum {
@@ -212,7 +212,7 @@ func exponentials(temperature float64) metrix.PairSum {
 // supervisedContrast is the mean over positives of log SUM_x e^{s_x/temperature} - s_p/temperature, where x runs over all members.
 // The loss has no negative part, so only factors[0] counts. An anchor without positives has no loss.
 func supervisedContrast(temperature float64) formula {
-	return func(t terms, factors [2]tensor) (tensor, backwardFunc) {
+	return func(t pairTable, factors [2]tensor) (tensor, backwardFunc) {
 		logSumExp, logSumExpBackward := t.pairSum(exponentials(temperature), t.member)
 		positiveCount := t.sumPerAnchor(t.label)
 		zero := t.constant(positiveCount, 0)

@@ -8,12 +8,12 @@ import (
 // form describes how programs compute a loss.
 type form struct {
 	formula formula
-	// nonZeroTerms says which terms of the positive and of the negative part are above zero, for a mean over the non-zero terms.
-	nonZeroTerms func(t terms) (positive, negative tensor)
-	usesMiner    bool // clean pairs are chosen by the multi-similarity miner
+	// nonZeroSummands says which summands of the positive and of the negative part are above zero, for a mean over the non-zero summands.
+	nonZeroSummands func(t pairTable) (positive, negative tensor)
+	usesMiner       bool // clean pairs are chosen by the multi-similarity miner
 	// epsilon is the margin of that miner.
 	epsilon          float64
-	listsPositives   bool // the formula needs terms.positiveColumns, the list of each anchor's positives
+	listsPositives   bool // the formula needs pairTable.positiveColumns, the list of each anchor's positives
 	refusesMixes     bool // the loss is not defined for mixes, although it needs no such list
 	anchorIsPositive bool // the anchor is one of its positives, with similarity 1
 }
@@ -21,7 +21,7 @@ type form struct {
 // formOf returns the form of a loss. Its formula is nil if there is no program for the loss.
 func formOf(f metrix.Form) form {
 	if l, ok := f.PairLoss(); ok {
-		return form{formula: pairLossFormula(l, f.AllInDenominator), nonZeroTerms: nonZeroPairTerms(l), usesMiner: l.Mine, epsilon: l.Epsilon}
+		return form{formula: pairLossFormula(l, f.AllInDenominator), nonZeroSummands: nonZeroPairTerms(l), usesMiner: l.Mine, epsilon: l.Epsilon}
 	}
 	if !mixpool.HasProgram(f) {
 		return form{}

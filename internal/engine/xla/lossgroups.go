@@ -8,7 +8,7 @@ import (
 )
 
 // Grouped negatives (metrix.Form.GroupClasses). The classes of a batch are divided into groups, and an anchor's loss is the mean of its
-// losses against the negatives of each group. Each pair of an anchor and a group becomes a row of terms: the anchor's positives, and
+// losses against the negatives of each group. Each pair of an anchor and a group becomes a row of the pairTable: the anchor's positives, and
 // then the columns of that group. The program therefore holds each negative once, and only the positives once for each group.
 
 // groupShape is the dimensions of a table with a slot for each row of the batch. It is zero if the negatives are one group.
@@ -96,7 +96,7 @@ func (s *shardLoss) compareGroups() (value, dh tensor) {
 	isPositive := s.do("and", s.do("and", filled, same), s.compare("NE", rows, s.broadcast(s.anchorIndices, byClass, 0)))
 	isNegative := s.do("and", filled, s.do("not", same))
 
-	// The terms have a row for each anchor and group: g.rows columns for the positives, and then the slots of the group.
+	// The pairTable has a row for each anchor and group: g.rows columns for the positives, and then the slots of the group.
 	zero, positiveRows := s.constant(h, 0), tensor{dims: []int{n * g.groups, g.rows}}
 	// inEachGroup takes the values of an anchor's positives, and repeats them for each group. Only one class has positives, so a sum
 	// over the classes selects them.
@@ -116,7 +116,7 @@ func (s *shardLoss) compareGroups() (value, dh tensor) {
 	if s.comparison.loss.usesMiner {
 		positive, negative = s.mine(similar, positive, negative)
 	}
-	t := terms{builder: s.builder, s: similar, label: s.convert("f32", positive), member: s.convert("f32", s.do("or", positive, negative))}
+	t := pairTable{builder: s.builder, s: similar, label: s.convert("f32", positive), member: s.convert("f32", s.do("or", positive, negative))}
 	value, d := s.evaluate(t, cleanPart)
 
 	// The gradient returns to the order of the batch by the inverse gather, because a scatter has no fixed order.

@@ -15,7 +15,7 @@ import (
 // a type. do("select", mask, x, y) takes x where mask is set, and y elsewhere. indexSelect(x, indices) takes rows of x.
 //
 // A program serves all steps, so shardArgument, batchArgument and perAnchor take functions that compute an argument for each step.
-// evaluate applies the loss to terms, and returns its value and the gradient of the similarities. In terms, s has the similarities, member
+// evaluate applies the loss to a pairTable, and returns its value and the gradient of the similarities. In the table, s has the similarities, member
 // is 1 for the mixes that count for an anchor, and label says to which degree each is a positive. A mix's first row is the anchor itself
 // or one of its positives, according to the pair type. mixesAnchors says that it is always the anchor, and pairTypesDiffer that this
 // depends on the class.
@@ -88,7 +88,8 @@ func (s *shardLoss) compareEmbeddingMixes() {
 	mixable := s.broadcast(s.mixableNegatives(m), g, 0, 2)
 	member := s.convert("f32", s.do("and", mixable, s.compare("GE", firstIndices, s.literal(firstIndices, "0"))))
 	var dSimilarities tensor
-	s.mixedLoss, dSimilarities = s.evaluate(terms{builder: s.builder, s: e.similarities, label: s.do("multiply", member, lambda), member: member}, mixedPart)
+	t := pairTable{builder: s.builder, s: e.similarities, label: s.do("multiply", member, lambda), member: member}
+	s.mixedLoss, dSimilarities = s.evaluate(t, mixedPart)
 	s.backwardEmbeddingMixes(e, dSimilarities)
 }
 
@@ -143,7 +144,7 @@ func (s *shardLoss) lambdas(g tensor) tensor {
 }
 
 // squaredLengths returns the squared length of the mixes, from the similarities g of their partners. For nearly opposite rows, g gives
-// the length only roughly, which could change whether terms are above zero. So for a mean over the non-zero terms, it is computed from the rows.
+// the length only roughly, which could change whether summands are above zero. So for a mean over the non-zero summands, it is computed from the rows.
 // The formula is lambda^2 |first|^2 + (1 - lambda)^2 |second|^2 + 2 lambda (1 - lambda) g. The rough path takes both lengths as 1.
 func (s *shardLoss) squaredLengths(lambda, g, firsts, columns tensor) tensor {
 	rest := s.do("subtract", s.constant(lambda, 1), lambda)
@@ -233,7 +234,7 @@ func (s *shardLoss) compareMixedRows(m mixedRows) {
 	}
 	member, lambda := s.convert("f32", used), s.broadcast(m.lambda, similar, 1)
 	var dSimilar tensor
-	s.mixedLoss, dSimilar = s.evaluate(terms{builder: s.builder, s: similar, label: s.do("multiply", member, lambda), member: member}, mixedPart)
+	s.mixedLoss, dSimilar = s.evaluate(pairTable{builder: s.builder, s: similar, label: s.do("multiply", member, lambda), member: member}, mixedPart)
 	s.dAnchors = s.matmul(dSimilar, m.rows, 1, 0)
 	s.dMixed = s.matmul(dSimilar, s.anchors.rows, 0, 0)
 }
@@ -246,7 +247,7 @@ func (s *shardLoss) compareWithOwnClasses(m mixedRows, classes tensor) {
 		return
 	}
 	// A copy of s, whose anchors are the proxies of the classes, writes into the same program. Its results are then copied back.
-	// allAnchors has all proxies, and a side is rows with their classes. counts is set only in a program that counts the non-zero terms.
+	// allAnchors has all proxies, and a side is rows with their classes. counts is set only in a program that counts the non-zero summands.
 	ofClasses := *s
 	ofClasses.anchorCount, ofClasses.anchors = classes.size(), side{s.indexSelect(s.allAnchors, classes), classes}
 	ofClasses.compareMixedRows(m)

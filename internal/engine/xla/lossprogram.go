@@ -23,7 +23,7 @@ import (
 // declares any argument, shardArgument a vector of this shard, and batchArgument a named vector that is uploaded once for all shards of
 // the device (script.go). Later steps call their callbacks again, which must therefore take their data from their parameter alone.
 //
-// Some losses are means over their non-zero terms. If comparison.needsCounts is set, the program only counts these terms, so that a
+// Some losses are means over their non-zero summands. If comparison.needsCounts is set, the program only counts these, so that a
 // second program can divide by the counts of all shards.
 //
 // write calls the stages in their order, and each leaves its tensors in the fields below.
@@ -60,7 +60,7 @@ type shardLoss struct {
 	writeMixes              func(labels tensor)
 	allAnchors, dAllAnchors tensor // the anchors of all shards, and what writeMixes adds to their gradient
 
-	counts      []tensor // numbers of terms above zero, if the program only counts
+	counts      []tensor // numbers of summands above zero, if the program only counts
 	totalCounts tensor   // the counts of all shards, if the program computes the factors from them
 }
 
@@ -81,8 +81,8 @@ const (
 	mixedPart
 )
 
-// termKinds is the number of counts of non-zero terms: positive and negative, each clean and mixed.
-const termKinds = 4
+// summandKinds is the number of counts of non-zero summands: positive and negative, each clean and mixed.
+const summandKinds = 4
 
 // side is one side of a comparison: rows [count][Dim] with their classes [count].
 type side struct{ rows, labels tensor }
@@ -91,7 +91,7 @@ type side struct{ rows, labels tensor }
 const noClass = math.MinInt32
 
 // write writes the program. Its results are the clean and the mixed loss in one vector, the gradient with respect to the rows, and those
-// with respect to proxies and mixed rows if there are any. A program that only counts returns the termKinds counts instead.
+// with respect to proxies and mixed rows if there are any. A program that only counts returns the summandKinds counts instead.
 func (s *shardLoss) write() []tensor {
 	s.readNumbers()
 	s.firstAnchorTensor = s.reshape(s.recordArgument(func(s *shardLoss) tensor { return s.scalarArgument(s.firstAnchor) }))
@@ -116,15 +116,15 @@ func (s *shardLoss) write() []tensor {
 	return s.writeBackward(rowsBackward, proxiesBackward)
 }
 
-// readNumbers sets s.numbers. For a mean over the non-zero terms, the program may compute the factors itself. Each is then the number of
-// anchors over the count of its terms, or 0 without terms.
+// readNumbers sets s.numbers. For a mean over the non-zero summands, the program may compute the factors itself. Each is then the number of
+// anchors over the count of its summands, or 0 without any.
 func (s *shardLoss) readNumbers() {
 	// Each term of a sum of losses has its own numbers, so termKey adds the term to the vector's name.
 	s.numbers = batchArgument(s, s.comparison.termKey("numbers"), func(x *comparison) []float32 { return x.numbers })
 	if counts := s.totalCounts; counts.exists() {
-		hasTerms := s.compare("GT", counts, s.constant(counts, 0))
+		hasSummands := s.compare("GT", counts, s.constant(counts, 0))
 		quotients := s.do("divide", s.constant(counts, float64(s.comparison.anchorCount)), counts)
-		factors := s.do("select", hasTerms, quotients, counts) // Without terms, the count itself is the 0.
+		factors := s.do("select", hasSummands, quotients, counts) // Without summands, the count itself is the 0.
 		// The four computed factors replace the uploaded ones, and follow lambda and the mixed weight.
 		beforeFactors := s.part(s.numbers, engine.Part{Hi: cleanFactorsIndex})
 		s.numbers = s.concat(0, beforeFactors, s.convert("f32", factors))
@@ -141,9 +141,9 @@ func (s *shardLoss) setSides(anchors, candidates side) {
 	s.dCandidates = s.constant(candidates.rows, 0)
 }
 
-// joinCounts returns the termKinds counts of non-zero terms as one vector.
+// joinCounts returns the summandKinds counts of non-zero summands as one vector.
 func (s *shardLoss) joinCounts() tensor {
-	const perPart = termKinds / 2
+	const perPart = summandKinds / 2
 	if len(s.counts) == perPart { // nothing is mixed
 		s.counts = append(s.counts, s.literal(tensor{dtype: "i32", dims: []int{perPart}}, "0"))
 	}
@@ -152,11 +152,11 @@ func (s *shardLoss) joinCounts() tensor {
 
 // writeBackward writes the backward pass from the similarities to the rows and the proxies, and returns the flat results of write.
 func (s *shardLoss) writeBackward(rowsBackward, proxiesBackward backwardFunc) []tensor {
-	compared := s.comparison
+	x := s.comparison
 	// h is anchors times columns transposed, so the gradient of each side is dh times the other side.
 	s.dAnchors = s.do("add", s.dAnchors, s.matmul(s.dh, s.columns.rows, 1, 0))
 	// The last columns of dh belong to the cross-batch memory, which gets no gradient.
-	s.dCandidates = s.do("add", s.dCandidates, s.matmul(s.leading(compared.candidateCount(), s.dh, 1), s.anchors.rows, 0, 0))
+	s.dCandidates = s.do("add", s.dCandidates, s.matmul(s.leading(x.candidateCount(), s.dh, 1), s.anchors.rows, 0, 0))
 
 	// The gradient of the shard's anchors is placed among zeros for the other anchors, at the row of the first anchor and column 0.
 	zeros := s.constant(s.allAnchors, 0)
@@ -167,14 +167,14 @@ func (s *shardLoss) writeBackward(rowsBackward, proxiesBackward backwardFunc) []
 	results := []tensor{s.concat(0, s.reshape(s.cleanLoss, 1), s.reshape(s.mixedLoss, 1))}
 	// The gradient of each side goes back to what stands there, as in write.
 	switch {
-	case !compared.hasProxies():
+	case !x.hasProxies():
 		results = append(results, rowsBackward(s.do("add", s.dCandidates, dAnchorSide)))
-	case compared.loss.Anchors == metrix.Proxy:
+	case x.loss.Anchors == metrix.Proxy:
 		results = append(results, rowsBackward(s.dCandidates), proxiesBackward(dAnchorSide))
 	default:
 		results = append(results, rowsBackward(dAnchorSide), proxiesBackward(s.dCandidates))
 	}
-	if compared.Mix.Rows != nil && s.writeMixes == nil { // the host has given the embeddings of the mixes
+	if x.Mix.Rows != nil && s.writeMixes == nil { // the host has given the embeddings of the mixes
 		results = append(results, s.dMixed)
 	}
 	for i, r := range results {
@@ -186,26 +186,27 @@ func (s *shardLoss) writeBackward(rowsBackward, proxiesBackward backwardFunc) []
 // rowsOfBatch returns the rows of the batch, with the backward pass. If the batch is enlarged by mixes within a class, classMixes lists
 // each of its rows as a mix of two embeddings. A matrix product then makes them, because the backward pass would otherwise be a scatter.
 func (s *shardLoss) rowsOfBatch() (tensor, backwardFunc) {
-	x, b := s.comparison, s.comparison.Batch
-	rows := s.reshape(batchArgument(s, "rows", func(x *comparison) []float32 { return x.Batch.Embeddings }), len(b.Embeddings)/b.Dim, b.Dim)
+	x := s.comparison
+	embeddingCount := len(x.Batch.Embeddings) / x.Batch.Dim
+	embeddings := s.reshape(batchArgument(s, "rows", func(x *comparison) []float32 { return x.Batch.Embeddings }), embeddingCount, x.Batch.Dim)
 	// With an order, the program takes the rows class by class, and their gradients go back to the order of the batch.
 	if x.order != nil {
 		order, positions := s.orderOfRows()
-		return s.indexSelect(rows, order), func(d tensor) tensor { return s.indexSelect(d, positions) }
+		return s.indexSelect(embeddings, order), func(d tensor) tensor { return s.indexSelect(d, positions) }
 	}
 	if x.classMixes == nil {
-		return rows, func(d tensor) tensor { return d }
+		return embeddings, func(d tensor) tensor { return d }
 	}
-	first := s.partnerWeights("first", rows.dims[0], func(p metrix.Pair) (int32, float32) { return p.I, p.Lambda })
-	second := s.partnerWeights("second", rows.dims[0], func(p metrix.Pair) (int32, float32) { return p.J, 1 - p.Lambda })
+	first := s.partnerWeights("first", embeddingCount, func(p metrix.Pair) (int32, float32) { return p.I, p.Lambda })
+	second := s.partnerWeights("second", embeddingCount, func(p metrix.Pair) (int32, float32) { return p.J, 1 - p.Lambda })
 	mix := s.do("add", first, second)
-	return s.matmul(mix, rows, 1, 0), func(d tensor) tensor { return s.matmul(mix, d, 0, 0) }
+	return s.matmul(mix, embeddings, 1, 0), func(d tensor) tensor { return s.matmul(mix, d, 0, 0) }
 }
 
-// partnerWeights returns a matrix [mixes][rows] for the mixes within classes. Each mix has the weight of one of its two partners in that
-// partner's column, and zeros elsewhere. partner selects which of the two, and name distinguishes their uploads.
-func (s *shardLoss) partnerWeights(name string, rows int, partner func(p metrix.Pair) (row int32, weight float32)) tensor {
-	matrix := tensor{dims: []int{len(s.comparison.classMixes), rows}}
+// partnerWeights returns a matrix [mixes][embeddings] for the mixes within classes. Each mix has the weight of one of its two partners in
+// that partner's column, and zeros elsewhere. partner selects which of the two, and name distinguishes their uploads.
+func (s *shardLoss) partnerWeights(name string, embeddingCount int, partner func(p metrix.Pair) (index int32, weight float32)) tensor {
+	matrix := tensor{dims: []int{len(s.comparison.classMixes), embeddingCount}}
 	weight := s.broadcast(batchArgument(s, name+" shares", func(x *comparison) []float32 {
 		weights := make([]float32, len(x.classMixes))
 		for i, p := range x.classMixes {
@@ -226,11 +227,11 @@ func (s *shardLoss) partnerWeights(name string, rows int, partner func(p metrix.
 // proxies returns the proxies among the weights, normalised to unit rows, with the backward pass.
 func (s *shardLoss) proxies() (side, backwardFunc) {
 	// The proxies are the range Proxies of the flat block of weights, whose copy on the device is comparison.weights.
-	b := s.comparison.blocks
-	weights := s.recordArgument(func(s *shardLoss) tensor { return s.argument("f32", len(b.Weights), s.comparison.weights) })
-	raw := s.part(weights, b.Proxies)
+	blocks, dim := s.comparison.blocks, s.comparison.Batch.Dim
+	weights := s.recordArgument(func(s *shardLoss) tensor { return s.argument("f32", len(blocks.Weights), s.comparison.weights) })
+	raw := s.part(weights, blocks.Proxies)
 	// l2Norm is a layer, and so takes the proxies as feature maps of one pixel.
-	unit, toRaw := s.l2Norm(s.reshape(raw, b.Proxies.Len()/s.comparison.Batch.Dim, s.comparison.Batch.Dim, 1, 1))
+	unit, toRaw := s.l2Norm(s.reshape(raw, blocks.Proxies.Len()/dim, dim, 1, 1))
 	rows := s.reshape(unit, unit.dims[:2]...)
 	classes := s.iota(tensor{dims: rows.dims[:1]}, 0)
 	// A class may have several proxies (Centers), which are consecutive.
@@ -244,8 +245,8 @@ func (s *shardLoss) proxies() (side, backwardFunc) {
 func (s *shardLoss) labels() tensor {
 	// Classes that are numbered in order and equally large need no upload.
 	if rowsPerClass := s.comparison.rowsPerClass; rowsPerClass > 0 {
-		rows := s.iota(tensor{dims: []int{s.comparison.Batch.Size()}}, 0)
-		return s.do("divide", rows, s.literal(rows, fmt.Sprint(rowsPerClass)))
+		indices := s.iota(tensor{dims: []int{s.comparison.Batch.Size()}}, 0)
+		return s.do("divide", indices, s.literal(indices, fmt.Sprint(rowsPerClass)))
 	}
 	return batchArgument(s, s.comparison.termKey("labels"), func(x *comparison) []int32 { return x.Batch.Labels })
 }
@@ -253,8 +254,8 @@ func (s *shardLoss) labels() tensor {
 // withMemory appends the rows of the cross-batch memory to the candidates. The memory is padded to paddedMemory rows, so that
 // its growth needs few programs. The rows of the padding have the label noClass.
 func (s *shardLoss) withMemory(candidates side) side {
-	b, n := s.comparison.Batch, s.comparison.paddedMemory
-	if n == 0 {
+	memorySize, dim := s.comparison.paddedMemory, s.comparison.Batch.Dim
+	if memorySize == 0 {
 		return candidates
 	}
 	rows := s.recordArgument(func(s *shardLoss) tensor {
@@ -267,14 +268,14 @@ func (s *shardLoss) withMemory(candidates side) side {
 		labels := x.Batch.MemoryLabels
 		return slices.Concat(labels, slices.Repeat([]int32{noClass}, x.paddedMemory-len(labels)))
 	})
-	return side{s.concat(0, candidates.rows, s.reshape(rows, n, b.Dim)), s.concat(0, candidates.labels, labels)}
+	return side{s.concat(0, candidates.rows, s.reshape(rows, memorySize, dim)), s.concat(0, candidates.labels, labels)}
 }
 
-// evaluate returns the loss of some terms, and the gradient with respect to their similarities. A program that only counts records the
-// numbers of non-zero terms instead, and gets zeros.
-func (s *shardLoss) evaluate(t terms, part lossPart) (value, ds tensor) {
+// evaluate returns the loss of a table of pairs, and the gradient with respect to their similarities. A program that only counts records the
+// numbers of non-zero summands instead, and gets zeros.
+func (s *shardLoss) evaluate(t pairTable, part lossPart) (value, ds tensor) {
 	if s.comparison.needsCounts {
-		positive, negative := s.comparison.loss.nonZeroTerms(t)
+		positive, negative := s.comparison.loss.nonZeroSummands(t)
 		s.counts = append(s.counts, s.countTrue(positive), s.countTrue(negative))
 		return s.constant(tensor{dtype: "f64"}, 0), s.constant(t.s, 0)
 	}
@@ -334,20 +335,20 @@ func (s *shardLoss) compareClean() {
 		h = s.do("select", itself, s.constant(h, 1), h)
 		positive = s.do("or", positive, itself)
 	}
-	// A row that equals the anchor must not count as a term through float32 rounding. Such a row has the same similarity as the
+	// A row that equals the anchor must not count as a summand through float32 rounding. Such a row has the same similarity as the
 	// anchor has with itself (self), which then becomes exactly 1. Listwise losses are exempt.
 	if s.comparison.needsCounts && !s.comparison.hasProxies() && s.comparison.loss.Listwise == nil {
 		self := s.sum(s.do("select", itself, h, s.constant(h, 0)), 1)
 		h = s.do("select", s.compare("EQ", h, s.broadcast(self, h, 0)), s.constant(h, 1), h)
 	}
 	// label is 1 for a positive, and member is 1 for every pair that takes part in the loss.
-	t := terms{builder: s.builder, s: h, label: s.convert("f32", positive), member: s.convert("f32", s.do("or", positive, negative))}
+	t := pairTable{builder: s.builder, s: h, label: s.convert("f32", positive), member: s.convert("f32", s.do("or", positive, negative))}
 	// A loss that ranks the positives gets a list of their columns. It comes in the table that otherwise has the first rows of mixes.
 	if s.comparison.loss.listsPositives {
 		t.isAnchor = itself
 		t.positiveColumns = s.reshape(shardArgument(s, (*shardLoss).firstRowTable), s.anchorCount, s.comparison.firstRowCount)
 	}
-	// A loss with a margin for each class gets them as a vector.
+	// A loss with a margin for each class gets them as a vector. It has proxies, so it is the first term and needs no termKey.
 	if s.comparison.loss.Margin != nil {
 		t.margin = batchArgument(s, "margins", (*comparison).margins)
 	}

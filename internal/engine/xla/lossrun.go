@@ -14,8 +14,8 @@ import (
 // This file evaluates the loss of a step that is not fused. It launches the program of each shard (lossprogram.go) on that shard's device,
 // and collects the values and the gradients. comparison.go describes the batch to these programs.
 //
-// "Term" has two meanings here. The training loss is a sum of a first term and further terms, each of which is a loss of its own. Within
-// one such loss, the non-zero terms are its summands above zero, of which there are termKinds kinds: positive and negative, clean and mixed.
+// The training loss is a sum of a first term and further terms, each of which is a loss of its own. The summands of one such loss, such
+// as those of its pairs, are of summandKinds kinds: positive and negative, clean and mixed.
 //
 // In the methods of comparison, x is the comparison of the step, and comparisons has its copy for each device (copyToDevices). Only the
 // copies have uploads and sums. A comparison embeds its device's replica, which provides blocks (the host's weights and sums), client,
@@ -122,9 +122,9 @@ func (x *comparison) evaluate() ([]engine.Value, error) {
 	if err := x.uploadEmbeddings(comparisons); err != nil {
 		return nil, err
 	}
-	// A loss that is a mean over its non-zero terms needs their number first. countFurtherTerms counts them for the further losses.
+	// A loss that is a mean over its non-zero summands needs their number first. countFurtherTerms counts them for the further losses.
 	if x.needsCounts {
-		if err := x.countNonZeroTerms(comparisons); err != nil {
+		if err := x.countNonZeroSummands(comparisons); err != nil {
 			return nil, err
 		}
 	}
@@ -234,18 +234,18 @@ func onEachDevice(comparisons []*comparison, do func(device int, c *comparison) 
 	return errors.Join(errs...)
 }
 
-// countNonZeroTerms counts the terms above zero of all anchors, including other workers' anchors. It then sets the factors that make the
-// loss a mean over these terms.
-func (x *comparison) countNonZeroTerms(comparisons []*comparison) error {
-	counts := make([][termKinds]int64, len(comparisons))
+// countNonZeroSummands counts the summands above zero of all anchors, including other workers' anchors. It then sets the factors that make the
+// loss a mean over these summands.
+func (x *comparison) countNonZeroSummands(comparisons []*comparison) error {
+	counts := make([][summandKinds]int64, len(comparisons))
 	err := onEachDevice(comparisons, func(d int, c *comparison) (err error) {
 		for shard := d; shard < x.shards && err == nil; shard += len(comparisons) {
 			err = c.addShardCounts(&counts[d], shard)
 		}
 		return err
 	})
-	// The loss is otherwise a mean over the anchors, so each factor replaces their number by that of the terms.
-	var factors [termKinds]float64
+	// The loss is otherwise a mean over the anchors, so each factor replaces their number by that of the summands.
+	var factors [summandKinds]float64
 	for kind := range factors {
 		var n int64
 		for _, ofDevice := range counts {
@@ -265,14 +265,14 @@ func (x *comparison) countNonZeroTerms(comparisons []*comparison) error {
 	return err
 }
 
-// addShardCounts runs the counting program of a shard, and adds its numbers of non-zero terms to dst. x.needsCounts must be set.
-func (x *comparison) addShardCounts(dst *[termKinds]int64, shard int) error {
+// addShardCounts runs the counting program of a shard, and adds its numbers of non-zero summands to dst. x.needsCounts must be set.
+func (x *comparison) addShardCounts(dst *[summandKinds]int64, shard int) error {
 	results, err := x.launchShard(shard)
 	if err != nil || results == nil {
 		return err
 	}
 	defer x.free(results...)
-	counts := make([]int32, termKinds)
+	counts := make([]int32, summandKinds)
 	if err := download(x.client, counts, results[0]); err != nil {
 		return err
 	}
@@ -348,7 +348,7 @@ func (x *comparison) addShardLoss(shard int) (value handle, err error) {
 }
 
 // launchShard starts the program of a shard, if it has anchors. Otherwise it returns nil. The results belong to the caller.
-// While x.needsCounts is set, the program only counts the non-zero terms.
+// While x.needsCounts is set, the program only counts the non-zero summands.
 func (x *comparison) launchShard(shard int) ([]handle, error) {
 	// The anchors are cut into equal parts, usually one for each shard. With loss.shards, several shards share a part, and only the first
 	// of them evaluates it.

@@ -74,7 +74,7 @@ func (x *comparison) termKey(name string) string {
 	return [1 + engine.MostTerms]string{"", "second ", "third "}[x.loss.term] + name
 }
 
-// countFurtherTerms calls comparison.countNonZeroTerms for each further term that is a mean over its non-zero summands. That counts
+// countFurtherTerms calls comparison.countNonZeroSummands for each further term that is a mean over its non-zero summands. That counts
 // these summands, and sets the factors from them. comparisons has each device's copy of the first term's comparison.
 func countFurtherTerms(comparisons []*comparison) error {
 	for i, term := range comparisons[0].furtherTerms {
@@ -85,7 +85,7 @@ func countFurtherTerms(comparisons []*comparison) error {
 		for d, c := range comparisons {
 			byDevice[d] = c.furtherTerms[i]
 		}
-		if err := term.countNonZeroTerms(byDevice); err != nil {
+		if err := term.countNonZeroSummands(byDevice); err != nil {
 			return err
 		}
 	}

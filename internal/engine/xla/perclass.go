@@ -18,7 +18,7 @@ import (
 // their vector, and take no upload of their own. For a batch of n rows, that vector has scalarCount scalars, n lambdas and n pair types.
 
 // scalarCount is how many of the numbers of a step come before the draws: lambda, the weight of the mixed part, and the loss's factors.
-const scalarCount = cleanFactorsIndex + termKinds
+const scalarCount = cleanFactorsIndex + summandKinds
 
 // appendDraws appends the lambdas of all rows, and then their pair types.
 func appendDraws(numbers []float32, draws []metrix.Draw) []float32 {

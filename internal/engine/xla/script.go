@@ -28,7 +28,7 @@ type outline struct {
 	memory, classRows        int        // padded rows of the cross-batch memory; rows of each class if they are in order, or else 0
 	firsts, enlarged         int        // first rows of an anchor's mixed pairs; rows of the batch with its mixes within classes
 	term                     int        // which term of the loss this is
-	counting                 bool       // the terms above zero must be counted first
+	counting                 bool       // the summands above zero must be counted first
 	ordered, listsBlocks     bool       // the rows are reordered; a list gives the block of each row
 	grouped                  groupShape // the groups of negatives
 

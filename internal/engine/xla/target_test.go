@@ -104,7 +104,7 @@ func TestCompilesForNVIDIA(t *testing.T) {
 	parallel.For(runtime.GOMAXPROCS(0), len(texts), func(_, i int) { assert.NoError(t, card.compile(texts[i]), texts[i]) })
 }
 
-// lossPrograms evaluate every loss of 4 anchors, and find its terms above zero.
+// lossPrograms evaluate every loss of 4 anchors, and find its summands above zero.
 func lossPrograms(t *testing.T) (texts []string) {
 	for _, name := range metrix.Forms() {
 		f, err := metrix.NewForm(name, nil)
@@ -112,11 +112,11 @@ func lossPrograms(t *testing.T) (texts []string) {
 		loss, b := formOf(f), &builder{function: &function{}, precision: "HIGHEST"}
 		in := func() tensor { return b.input("f32", 4, 12) }
 		factor := b.input("f64", 4)
-		of := terms{builder: b, s: in(), label: in(), member: in(), positiveColumns: b.input("i32", 4, 2), margin: b.input("f32", 12)}
+		of := pairTable{builder: b, s: in(), label: in(), member: in(), positiveColumns: b.input("i32", 4, 2), margin: b.input("f32", 12)}
 		y, back := loss.formula(of, [2]tensor{factor, factor})
 		results := []tensor{y, back(factor)}
-		if loss.nonZeroTerms != nil {
-			positive, negative := loss.nonZeroTerms(of)
+		if loss.nonZeroSummands != nil {
+			positive, negative := loss.nonZeroSummands(of)
 			results = append(results, positive, negative)
 		}
 		texts = append(texts, b.program(results...).text.Value())

@@ -1,27 +1,27 @@
 package xla
 
-// This file writes the triplet loss as a form (lossforms.go). Its functions take the type terms, whose tensors are [anchors][candidates]:
+// This file writes the triplet loss as a form (lossforms.go). Its functions take the type pairTable, whose tensors are [anchors][candidates]:
 // t.s has the similarities, t.label is 1 for the positives, and t.member is 1 for the candidates that take part. So member - label is 1
 // for the negatives. c has the constants of the loss, in which a switch is on if it is not 0.
 
 // tripletMargins writes x = d(a,p) - d(a,n) + m for the triplets of each anchor a, with a positive p, a negative n and the margin m.
 // kept is a mask of the triplets that the loss adds up: those that exist and that mining has chosen. toTerms maps a gradient with
 // respect to x to the similarities.
-type tripletMargins func(t terms) (x, kept tensor, toTerms backwardFunc)
+type tripletMargins func(t pairTable) (x, kept tensor, toTerms backwardFunc)
 
 // tripletDistance returns the distance d of the triplet loss as a function of the similarity s, with its derivative. d is -s with the
 // switch cosine, and otherwise the Euclidean distance.
-func tripletDistance(c map[string]float64) func(t terms, s tensor) (d, slope tensor) {
+func tripletDistance(c map[string]float64) func(t pairTable, s tensor) (d, slope tensor) {
 	if c["cosine"] != 0 {
-		return func(t terms, s tensor) (d, slope tensor) { return t.do("negate", s), t.constant(s, -1) }
+		return func(t pairTable, s tensor) (d, slope tensor) { return t.do("negate", s), t.constant(s, -1) }
 	}
-	return terms.distance
+	return pairTable.distance
 }
 
 // triplets is the margin loss over triplets of an anchor, see package metrix. Its margins are [anchors][positives][candidates].
 func triplets(c map[string]float64) form {
 	distance := tripletDistance(c)
-	margins := func(t terms) (x, kept tensor, toTerms backwardFunc) {
+	margins := func(t pairTable) (x, kept tensor, toTerms backwardFunc) {
 		// positives has the similarities of each anchor's positives, [anchors][positives]. Their columns in t.s are t.positiveColumns,
 		// in which -1 is padding. cube has no value, only the shape of the margins.
 		positives, cube, positivesBackward := t.listedPositives()
@@ -54,7 +54,7 @@ func triplets(c map[string]float64) form {
 // hardestTriplets is triplets with batch-hard mining. It mines first, so its margins are [anchors][1].
 func hardestTriplets(c map[string]float64) form {
 	distance := tripletDistance(c)
-	f := overTriplets(c, func(t terms) (x, kept tensor, toTerms backwardFunc) {
+	f := overTriplets(c, func(t pairTable) (x, kept tensor, toTerms backwardFunc) {
 		zero := t.constant(t.s, 0)
 		// choose finds the first candidate with the largest key among those whose weight is positive, for each anchor. It returns that
 		// candidate's similarity and whether there is one, both [anchors][1], and the mask here, which marks it in t.s.
@@ -88,7 +88,7 @@ func hardestTriplets(c map[string]float64) form {
 // A form has a positive and a negative part, each with a factor. Triplets count as the positive part, so only factors[0] is used.
 func overTriplets(c map[string]float64, margins tripletMargins) form {
 	return form{
-		formula: func(t terms, factors [2]tensor) (tensor, backwardFunc) {
+		formula: func(t pairTable, factors [2]tensor) (tensor, backwardFunc) {
 			x, kept, toTerms := margins(t)
 			zero := t.constant(x, 0)
 			y, slope := t.do("maximum", x, zero), t.convert("f32", t.compare("GT", x, zero))
@@ -100,8 +100,8 @@ func overTriplets(c map[string]float64, margins tripletMargins) form {
 				return toTerms(t.do("select", kept, t.do("multiply", d, slope), zero))
 			}
 		},
-		// nonZeroTerms marks the triplets that a mean over the non-zero terms counts. The negative part has none.
-		nonZeroTerms: func(t terms) (positive, negative tensor) {
+		// nonZeroSummands marks the triplets that a mean over the non-zero summands counts. The negative part has none.
+		nonZeroSummands: func(t pairTable) (positive, negative tensor) {
 			x, kept, _ := margins(t)
 			above := t.compare("GT", x, t.constant(x, 0))
 			if c["smooth"] != 0 {
