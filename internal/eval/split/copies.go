@@ -33,6 +33,10 @@ func refuseOtherCopy(ctx context.Context, s *splitfile.File, set *dataset.Set, m
 	if more == 0 || s.Copy == 0 || !isDrawnBy(s, r) || s.Copy == copyMark(ctx, set) || from.IsNew == nil || !from.IsNew() {
 		return nil
 	}
+	// An interrupt leaves this copy without a mark. Otherwise the lack of one means other files, such as those of a pack.
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	host, _ := os.Hostname()
 	return event.OtherRun.Mark(fmt.Errorf("the copies of %s differ: that on host %s has %d images, and that with which the run in %s began has %d; "+
 		"give all nodes the same images, and start a new run with another --out", from.Data, host, len(s.Images)+more, from.Stored, len(s.Images)))

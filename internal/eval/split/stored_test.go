@@ -2,6 +2,7 @@ package split
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -66,6 +67,22 @@ func TestANewRunRefusesALargerCopy(t *testing.T) {
 	require.Regexp(t, "copies of .* differ: .* has 40 images, .* has 32", err)
 	isNew = false
 	open(t, from, r) // a run with a checkpoint may move
+}
+
+func TestAnInterruptIsNotTakenForAnotherCopy(t *testing.T) {
+	dir, out, r := t.TempDir(), t.TempDir(), recipe.Default()
+	photos(t, dir, 8, "b", "c", "d", "e")
+	_, plan := open(t, Source{Data: dir}, r)
+	require.NoError(t, Store(out, plan))
+	stored, err := splitfile.Read(t.Context(), out)
+	require.NoError(t, err)
+
+	const added = 8
+	from := Source{Data: dir, Stored: out, IsNew: func() bool { return true }}
+	require.NoError(t, refuseOtherCopy(t.Context(), stored, plan.set, added, from, r))
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	require.ErrorIs(t, refuseOtherCopy(ctx, stored, plan.set, added, from, r), context.Canceled)
 }
 
 func TestARecordCarriesTheSplitToMoreImagesAndAnotherSeed(t *testing.T) {
