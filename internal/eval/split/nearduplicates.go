@@ -168,7 +168,7 @@ func (p *Plan) withThumbnails(find finder) (*Plan, error) {
 		return redrawn, nil
 	}
 	// The sample of a head search belongs to the old split. chooseDivision draws a new one.
-	redrawn.Featured, redrawn.fitted = nil, nil
+	redrawn.Featured, redrawn.searchSample = nil, nil
 	if err := redrawn.checkScorableWithGroups(); err != nil {
 		return nil, err
 	}
@@ -230,7 +230,7 @@ func (p Plan) withMoved(pairs [][2]int, roles []Role) *Plan {
 	}
 	// The sample of a head search belongs to the old roles, and is drawn again.
 	if p.Featured != nil {
-		p.Featured, p.fitted = nil, nil
+		p.Featured, p.searchSample = nil, nil
 		p.sampleForSearch()
 	}
 	return &p

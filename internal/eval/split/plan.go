@@ -63,18 +63,18 @@ type Plan struct {
 	// Parent is the run from which this one starts, whether or not its split is inherited. It is nil if that is unknown.
 	Parent *Parent
 
-	set         *dataset.Set // the undivided dataset
-	recipe      *recipe.Recipe
-	reading     splitfile.Reading // how the dataset was read, for split.json
-	readHashes  []uint64          // content hashes that a worker has read; see NoteSums
-	imageSums   []uint64          // ImageSums of the pool; nil unless identical files are left out of the scores of its given splits
-	seenQueries []int             // images that the initial model was fitted on, and that could be queries; in ascending order
-	answers     answers           // near-duplicates that thumbnails have shown for this draw
-	copyMark    uint64            // result of the function copyMark for the files from which the plan was drawn
-	fitted      []int             // images among Featured on which the head is fitted; see Fitted
-	unlabelled  []splitfile.Image // unlabelled images of a catalogue
-	indexGroups bool              // the index shows related images, or groups must decide the validation classes for another reason
-	division    division          // division is empty until Divide has chosen it.
+	set          *dataset.Set // the undivided dataset
+	recipe       *recipe.Recipe
+	reading      splitfile.Reading // how the dataset was read, for split.json
+	readHashes   []uint64          // content hashes that a worker has read; see NoteSums
+	imageSums    []uint64          // ImageSums of the pool; nil unless identical files are left out of the scores of its given splits
+	seenQueries  []int             // images that the initial model was fitted on, and that could be queries; in ascending order
+	answers      answers           // near-duplicates that thumbnails have shown for this draw
+	copyMark     uint64            // result of the function copyMark for the files from which the plan was drawn
+	searchSample []int             // images among Featured on which the head is fitted; see Fitted
+	unlabelled   []splitfile.Image // unlabelled images of a catalogue
+	indexGroups  bool              // the index shows related images, or groups must decide the validation classes for another reason
+	division     division          // division is empty until Divide has chosen it.
 
 	// drawWorkload is the largest search for near-duplicates that this draw has needed, or would need if it were not only estimated.
 	drawWorkload workload

@@ -195,7 +195,7 @@ func (p *Plan) loadFolds(f *splitfile.File, groups []int32) bool {
 	p.Grouped, p.Ungrouped = f.Grouped, f.Ungrouped // These texts say what was grouped, and what could not be.
 	p.Protocol, p.Given, p.OwnValidation, p.Folded, p.Bare = folds.Protocol, folds.Given, folds.OwnValidation, folds.Folded, folds.Bare
 	p.division, p.stages, p.storedRefit = folds.Division, folds.Stages, folds.Refit
-	p.Test, p.Final, p.Featured, p.fitted = fold(folds.Test), decode(folds.Final), decode(folds.Featured), decode(folds.Fitted)
+	p.Test, p.Final, p.Featured, p.searchSample = fold(folds.Test), decode(folds.Final), decode(folds.Featured), decode(folds.Fitted)
 	p.seenQueries = decode(folds.SeenQueries)
 	for _, stored := range folds.Validation {
 		p.Validation = append(p.Validation, fold(stored))
@@ -237,7 +237,7 @@ func (p *Plan) isConsistent() bool {
 // drawMissingFolds makes the folds for a stored split that lacks this run's folds, or whose roles were edited. Stored images keep their
 // groups. If the file is the run's own, they also keep their roles. The result is a new Plan, which is later stored in turn.
 func (p *Plan) drawMissingFolds(f *splitfile.File, groups []int32, roles []Role, drawing earlier.Drawing) (*Plan, error) {
-	p.Featured, p.fitted = nil, nil // chooseDivision draws the sample of a head search again.
+	p.Featured, p.searchSample = nil, nil // chooseDivision draws the sample of a head search again.
 	p.groupByIndex()
 	// A file that lists its images has their groups. Otherwise the groups are those of the index, or there are none if the earlier
 	// release that began the run did not group images (drawing.Ungrouped).

@@ -103,7 +103,7 @@ func (p *Plan) folds() *splitfile.Folds {
 		// Refit is the data.refit for which Stages were planned. SeenQueries are queries that the initial model was fitted on.
 		Stages: Stages(p.recipe, p), Refit: p.recipe.Data.Refit, SeenQueries: splitfile.PlacesOf(p.seenQueries),
 		// Final trains the delivered model. A head search computes the features of Featured, and fits its head on Fitted.
-		Test: p.Test.stored(), Final: splitfile.PlacesOf(p.Final), Featured: splitfile.PlacesOf(p.Featured), Fitted: splitfile.PlacesOf(p.fitted),
+		Test: p.Test.stored(), Final: splitfile.PlacesOf(p.Final), Featured: splitfile.PlacesOf(p.Featured), Fitted: splitfile.PlacesOf(p.searchSample),
 	}
 	for _, f := range p.Validation {
 		folds.Validation = append(folds.Validation, f.stored())
