@@ -104,7 +104,7 @@ var abouts = map[string]about{
 			"margin": "margin m | `margin`", "cosine": "1 takes -s for d | `distance=CosineSimilarity()`", "smooth": "1 takes the softplus for the hinge | `smooth_loss`",
 			"swap":     "1 takes the smaller of d(a, n) and d(p, n) for d_n | `swap`",
 			"hard":     "1 keeps only the farthest positive and the nearest negative (batch-hard mining) | `BatchHardMiner`",
-			"semihard": "1 keeps only negatives that are farther than the positive, by at most m | `TripletMarginMiner(type_of_triplets=\"semihard\")`",
+			"semihard": "1 keeps only negatives that are farther than the positive, by at most m; ignored if `hard` is 1 | `TripletMarginMiner(type_of_triplets=\"semihard\")`",
 		},
 	},
 	"nt_xent": {

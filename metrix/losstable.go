@@ -165,7 +165,7 @@ func proxyNCA() Row {
 
 // triplet is the margin loss over all triplets of an anchor, its hardest one or its semi-hard ones, on Euclidean distance
 // or, with cosine = 1, on minus the similarity. smooth replaces the hinge by softplus. swap measures a negative's distance from
-// the positive instead of the anchor where that is smaller.
+// the positive instead of the anchor where that is smaller. hard takes precedence over semihard.
 func triplet() Row {
 	return Row{
 		Name:       "triplet",

@@ -42,7 +42,7 @@ func (r *Recipe) shardsToNormalise(want shardMinimum) int {
 
 // Advice names settings with which a run works, but worse than it could.
 func (r *Recipe) Advice() []string {
-	return slices.Concat(r.smallShardAdvice(), r.leakAdvice(), lossAdvice(r.Loss), r.mixAdvice())
+	return slices.Concat(r.smallShardAdvice(), r.leakAdvice(), lossAdvice(r.Loss), minerAdvice(r.Loss), r.mixAdvice())
 }
 
 // smallShardAdvice warns of shards that are too small for live batch norm.

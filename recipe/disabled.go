@@ -63,7 +63,7 @@ func (s *resolution) disabledInSchedule() (found disabledList) {
 	schedule, train := s.Schedule, s.Train
 	found.add(schedule.Name != "step", "schedule.every_epochs", "schedule.name", "schedule.name is %s, not step", schedule.Name)
 	found.add(schedule.Name != "step" && schedule.Name != "multistep", "schedule.factor", "schedule.name",
-		"schedule.name is %s, not step", schedule.Name)
+		"schedule.name is %s, not step or multistep", schedule.Name)
 	found.add(schedule.Name != "multistep", "schedule.milestones schedule.milestone_steps", "schedule.name",
 		"schedule.name is %s, not multistep", schedule.Name)
 	found.add(schedule.Name != "cosine", "schedule.min_lr", "schedule.name", "schedule.name is %s, not cosine", schedule.Name)

@@ -66,7 +66,21 @@ func TestKeysWithoutEffectAreNamed(t *testing.T) {
 		require.Len(t, found, 1, c)
 		require.True(t, strings.HasPrefix(found[0], key+" has no effect, since "), found[0])
 	}
-	require.Equal(t, []string{"schedule.factor has no effect, since schedule.name is cosine, not step"}, notesOf(t, "schedule: {name: cosine, factor: 0.5}"))
+	require.Equal(t, []string{"schedule.factor has no effect, since schedule.name is cosine, not step or multistep"},
+		notesOf(t, "schedule: {name: cosine, factor: 0.5}"))
+}
+
+func TestSemihardMiningBesideHardMiningIsNamed(t *testing.T) {
+	advice := func(text string) []string {
+		r, err := Parse("r.yaml", []byte(text), nil)
+		require.NoError(t, err)
+		return r.Advice()
+	}
+	require.Contains(t, advice("loss: {form: triplet, params: {hard: 1, semihard: 1}}"),
+		"loss.params.semihard has no effect, since loss.params.hard is 1")
+	require.Contains(t, advice("loss: {second: {form: triplet, params: {hard: 1, semihard: 1}}}"),
+		"loss.second.params.semihard has no effect, since loss.second.params.hard is 1")
+	require.NotContains(t, strings.Join(advice("loss: {form: triplet, params: {semihard: 1}}"), ""), "semihard")
 }
 
 func TestKeysThatWereTurnedOffOnPurposeAreNotNamed(t *testing.T) {
