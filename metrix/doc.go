@@ -119,10 +119,10 @@
 //	                 Gram form          materialised
 //	products         2 B^2 d            P N d per anchor
 //	scalar work      B^2 K              B^2 K
-//	memory           6 B^2 + 5 B d      B^2 K d
+//	memory           4 B^2 + 2 B d      B^2 K d
 //
 // for B examples of dimension d, K per class. At B = 1024, d = 512, K = 5 all 4.2 million mixed
-// pairs take 22 MB, 26 with a lambda per pair, and 4 more with one proxy per class.
+// pairs take 21 MB, 26 with a lambda per pair, and 2 more with one proxy per class.
 //
 // # Grouped negatives
 //
