@@ -70,7 +70,8 @@ func budgeted(p *xla.Plugin, demand *gpumemory.Demand, gpus ...int) (*xla.Plugin
 // isForNVIDIA reports whether a plugin computes with NVIDIA's driver.
 func isForNVIDIA(p *xla.Plugin) bool { return strings.Contains(filepath.Base(p.Path), "cuda") }
 
-// HasBF16 reports whether the GPUs here have tensor cores for bf16, which NVIDIA's lack before compute capability 8.
+// HasBF16 reports whether the GPUs here have tensor cores for bf16, which NVIDIA's lack before compute capability 8. It is true
+// without a GPU, since a dry run may plan here for the GPUs of another machine, and takes those to be recent.
 func HasBF16() bool { return !olderThan(8) }
 
 // olderThan reports whether an NVIDIA GPU here has a compute capability below least.

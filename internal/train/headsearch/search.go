@@ -12,7 +12,7 @@
 // The work is a fixed list of fits. A fit makes or scores heads for one fold. Each is a function of the features and the seed, and
 // runs on one worker, so the result has the same bits for any number of workers.
 //
-// [Whiten] is the whitening without a search, with which full fine-tuning begins.
+// [Whiten] is the whitening without a search, with which full fine-tuning begins and ends.
 package headsearch
 
 import (
