@@ -131,14 +131,21 @@ func (w *Writer) rebuildBestFromCheckpoint(step int64) error {
 	if err != nil {
 		return err
 	}
-	lost := bestLost(w.Address(w.out), step)
 	if path == "" {
-		return lost
+		return bestLost(w.Address(w.out), step)
 	}
+	return w.saveCheckpointAsBest(path, step)
+}
+
+// saveCheckpointAsBest stores the checkpoint at path as the best model of its step. The error is ErrBestLost if it cannot stand for one.
+func (w *Writer) saveCheckpointAsBest(path string, step int64) error {
 	manifest, files, err := checkpoint.Load(path)
+	if errors.As(err, new(*fs.PathError)) { // A checkpoint that cannot be read may be intact.
+		return err
+	}
 	// A checkpoint without the scores of an evaluation (Metrics) cannot stand for a best model.
 	if err != nil || manifest.Metrics == nil {
-		return lost
+		return bestLost(w.Address(w.out), step)
 	}
 	// A best model is a checkpoint without the log's excerpt, the optimiser's state and the hashes of the images.
 	delete(manifest.Extra, excerptKey)

@@ -1,6 +1,8 @@
 package rundir
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -40,4 +42,21 @@ func TestACheckpointStandsForADeferredBestModel(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, stepFolders(Checkpoints(out))[step], found)
 	}
+}
+
+// ErrBestLost ends a run, whereas a write with any other error is retried.
+func TestAnUnreadableCheckpointIsNoLostBestModel(t *testing.T) {
+	out := t.TempDir()
+	w := NewWriter(t.Context(), out, nil, "")
+	c := evaluated(4, nil).Checkpoint
+	path, err := checkpoint.Save(Checkpoints(out), c.Manifest, c.Files, 1)
+	require.NoError(t, err)
+	model := filepath.Join(path, "model.safetensors")
+	require.NoError(t, os.Remove(model))
+	require.ErrorIs(t, w.saveCheckpointAsBest(path, 4), ErrBestLost)
+
+	require.NoError(t, os.Mkdir(model, 0o755))
+	err = w.saveCheckpointAsBest(path, 4)
+	require.ErrorContains(t, err, "cannot be read")
+	require.NotErrorIs(t, err, ErrBestLost)
 }

@@ -82,7 +82,7 @@ func (e entry) read(r io.Reader, dst []float32) (Tensor, error) {
 	for part := range slices.Chunk(t.Data, partLen) {
 		b := buf[:len(part)*width]
 		if _, err := io.ReadFull(r, b); err != nil {
-			return Tensor{}, fmt.Errorf("tensor %q: the file ends inside its values", e.name)
+			return Tensor{}, explainEOF(err, fmt.Sprintf("tensor %q: the file ends inside its values", e.name))
 		}
 		if e.DType == "F32" { // Save writes F32, as do nearly all other writers.
 			copy(dtype.Bytes(part), b)

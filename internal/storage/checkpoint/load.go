@@ -70,7 +70,11 @@ func (want File) read(path string, take func(r io.Reader) error) error {
 		return fmt.Errorf("is incomplete: it has %d bytes where the manifest says %d", size, want.Bytes)
 	}
 	hash := sha256.New()
-	if err := take(io.TeeReader(progress.Reading(f, filepath.Base(path), size), hash)); err != nil {
+	err = take(io.TeeReader(progress.Reading(f, filepath.Base(path), size), hash))
+	if errors.As(err, new(*fs.PathError)) { // A file that cannot be read may be intact.
+		return err
+	}
+	if err != nil {
 		return fmt.Errorf("is corrupt: %w", err)
 	}
 	if got := hex.EncodeToString(hash.Sum(nil)); got != want.SHA256 {
@@ -87,6 +91,9 @@ func ReadFile(path string) ([]Tensor, error) {
 	}
 	defer f.Close() //nolint:errcheck // nothing was written
 	tensors, err := ReadTensors(f, size)
+	if errors.As(err, new(*fs.PathError)) {
+		return nil, fmt.Errorf("checkpoint: %s %w", path, asPredicate(err))
+	}
 	if err != nil {
 		return nil, fmt.Errorf("checkpoint: %s is not a usable safetensors file: %w", path, err)
 	}

@@ -1,10 +1,15 @@
 package checkpoint
 
 import (
+	"bytes"
 	"encoding/json"
+	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
+	"testing/iotest"
 
 	"github.com/stretchr/testify/require"
 )
@@ -152,4 +157,20 @@ func TestStepsSortAsNumbers(t *testing.T) {
 func TestLoadOfNothing(t *testing.T) {
 	_, _, err := Load(filepath.Join(t.TempDir(), "missing"))
 	require.ErrorContains(t, err, "is missing")
+}
+
+func TestAFailedReadIsNoDamage(t *testing.T) {
+	path := filepath.Join(save(t, t.TempDir(), 7, 1), "model.safetensors")
+	content, err := os.ReadFile(path)
+	require.NoError(t, err)
+	size := int64(len(content))
+	fault := &fs.PathError{Op: "read", Path: path, Err: syscall.EIO}
+	// The read fails in the header's length, in the header, in the values, and at the end.
+	for _, readable := range []int64{0, 9, size - 1, size} {
+		err := File{Bytes: size}.read(path, func(io.Reader) error {
+			_, err := ReadTensors(io.MultiReader(bytes.NewReader(content[:readable]), iotest.ErrReader(fault)), size)
+			return err
+		})
+		require.EqualError(t, asPredicate(err), "cannot be read: "+fault.Error(), "after %d bytes", readable)
+	}
 }

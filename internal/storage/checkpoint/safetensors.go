@@ -127,10 +127,22 @@ func readTensorsInto(r io.Reader, size int64, dst map[string][]float32) ([]Tenso
 			return nil, err
 		}
 	}
-	if _, err := b.ReadByte(); err != io.EOF {
+	_, err = b.ReadByte()
+	if err == nil {
 		return nil, fmt.Errorf("the file is longer than the %d bytes expected", size)
 	}
+	if err != io.EOF {
+		return nil, err
+	}
 	return tensors, nil
+}
+
+// explainEOF replaces the error of a read that has met the end of the file. Any other error says nothing about the content, and is kept.
+func explainEOF(err error, explanation string) error {
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return errors.New(explanation)
+	}
+	return err
 }
 
 // readHeader reads the header of a file of size bytes, and returns an entry (a name with its span) for each tensor, in the order of
@@ -138,14 +150,14 @@ func readTensorsInto(r io.Reader, size int64, dst map[string][]float32) ([]Tenso
 func readHeader(r io.Reader, size int64) ([]entry, error) {
 	var headerBytes uint64
 	if err := binary.Read(r, binary.LittleEndian, &headerBytes); err != nil {
-		return nil, fmt.Errorf("the file is shorter than the 8 bytes of a safetensors length")
+		return nil, explainEOF(err, "the file is shorter than the 8 bytes of a safetensors length")
 	}
 	if headerBytes > maxHeaderBytes {
 		return nil, errors.New("it does not begin like one")
 	}
 	header := make([]byte, headerBytes)
 	if _, err := io.ReadFull(r, header); err != nil {
-		return nil, fmt.Errorf("the file ends inside its header")
+		return nil, explainEOF(err, "the file ends inside its header")
 	}
 	return decodeHeader(header, size-8-int64(headerBytes))
 }
