@@ -8,6 +8,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"strings"
 
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
@@ -42,7 +43,7 @@ func FindCheckpoint(folder string) (local string, err error) {
 func fetchCheckpoint(address string) (local string, err error) {
 	ctx, folder := context.Background(), address
 	first, last := int64(0), int64(math.MaxInt64) // the range of steps that may be fetched
-	parent, name := path.Split(address)
+	parent, name := path.Split(strings.TrimRight(address, "/"))
 	if step, ok := checkpoint.StepOf(name); ok {
 		folder, first, last = parent, step, step
 	}
@@ -86,8 +87,8 @@ func Checkpoint(folder string) (path string, m checkpoint.Manifest, r *recipe.Re
 	return path, m, r, err
 }
 
-// StoredRecipe returns the recipe of the run in an output folder from the run's own checkpoints, not from those of its refit. out itself
-// is tried last, since it stands for the refit if there is one. If no place gives a recipe, the error is that of out.
+// StoredRecipe returns the recipe of the run in an output folder from the run's own checkpoints. Only if none of them can be read
+// does it try out itself, which gives the refit's recipe if there is a refit. If no place gives a recipe, the error is that of out.
 func StoredRecipe(out string) (r *recipe.Recipe, err error) {
 	for _, folder := range []string{vfs.Join(out, bestName), vfs.Join(out, checkpointsName), out} {
 		if _, _, r, err = Checkpoint(folder); err == nil {
