@@ -44,16 +44,20 @@ func NewObserver(folder *Folder) *Observer { return &Observer{folder, map[string
 func (o *Observer) All(ctx context.Context) (all []Seen, err error) {
 	names, err := o.folder.list(ctx)
 	for _, name := range names {
-		if s, ok := o.One(ctx, name); ok {
+		s, ok := o.One(ctx, name)
+		switch {
+		case ok:
 			all = append(all, s)
-			continue
+		case s.Name == "": // The claim was absent, and its holder may have written it again since.
+		default:
+			_ = o.folder.remove(ctx, name) // an expired claim counts for nothing either way
 		}
-		_ = o.folder.remove(ctx, name) // it counts for nothing either way
 	}
 	return all, err
 }
 
-// One returns a claim, if it is there and has not expired. A claim that cannot be read or parsed counts as unchanged.
+// One returns a claim, or the zero value if it is absent. ok says that it is there and has not expired. A claim that cannot be read or
+// parsed counts as unchanged.
 func (o *Observer) One(ctx context.Context, name string) (_ Seen, ok bool) {
 	text, readErr := o.folder.read(ctx, name)
 	if errors.Is(readErr, fs.ErrNotExist) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io/fs"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -70,4 +71,24 @@ func TestAfterAStallOnlyTheLaterHolderContinues(t *testing.T) {
 			require.NoError(t, later.Err(), name)
 		})
 	}
+}
+
+// missedByReads is a folder whose claims are absent when they are read, and written again right afterwards.
+type missedByReads struct{ vfs.Folder }
+
+func (missedByReads) ReadFile(context.Context, string, int64) ([]byte, string, error) {
+	return nil, "", fs.ErrNotExist
+}
+
+func TestAClaimThatWasAbsentForAMomentIsNotRemoved(t *testing.T) {
+	both(t, func(t *testing.T, f *Folder) {
+		plant(t, f, Holder{})
+		f.files = missedByReads{f.files}
+		all, err := NewObserver(f).All(t.Context())
+		require.NoError(t, err)
+		require.Empty(t, all)
+		names, err := f.list(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, []string{"other"}, names)
+	})
 }
