@@ -189,8 +189,12 @@ func (s *Submission) findOnClaim(ctx context.Context, folders []string) error {
 		return err
 	}
 	defer endTurn()
+	current, err := getClaim(ctx, s.Namespace, name)
+	if err != nil {
+		return err
+	}
 	// If the claim has gone during the wait, the command whose turn it was has fetched the runs to this machine.
-	if current, _ := getClaim(ctx, s.Namespace, name); current == nil {
+	if current == nil {
 		s.Order.learn(s.Order.FindRecipes(ctx, folders))
 		return nil
 	}

@@ -126,3 +126,15 @@ func TestAFinishedRehearsalDoesNotPassForTheRealRun(t *testing.T) {
 		require.ErrorContains(t, err, "train.steps is 0 instead of 2")
 	}
 }
+
+func TestAClaimThatCannotBeLookedUpHasNotBeenFetched(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	scripted(t, `
+[ "$1 $2" = "get pvc" ] || exit 0
+if [ -e asked ]; then echo "etcdserver: leader changed" >&2; exit 1; fi
+touch asked
+echo '{"status": {"phase": "Bound"}}'`)
+	s := Submission{Order: Order{Out: "runs"}}
+	require.ErrorContains(t, s.findOnClaim(t.Context(), []string{"demo"}), "leader changed")
+}
