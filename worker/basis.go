@@ -60,7 +60,8 @@ func shorten(text string) string {
 		return text
 	}
 	const suffixLen = len("... 01234567")
-	return fmt.Sprintf("%s... %08x", text[:api.MaxName-suffixLen], crc32.ChecksumIEEE([]byte(text)))
+	start := strings.ToValidUTF8(text[:api.MaxName-suffixLen], "") // The coordinator refuses a part of a character.
+	return fmt.Sprintf("%s... %08x", start, crc32.ChecksumIEEE([]byte(text)))
 }
 
 // arithmetic returns a fingerprint of the floating-point results of some functions of package math, and of a sum of products. Their last

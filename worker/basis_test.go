@@ -3,6 +3,7 @@ package worker
 import (
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/stretchr/testify/require"
 
@@ -81,4 +82,5 @@ func TestABasisIsShort(t *testing.T) {
 	require.Len(t, shorten(long), api.MaxName)
 	require.NotEqual(t, shorten(long+"x"), shorten(long+"y"))
 	require.Equal(t, "numerics 4", shorten("numerics 4"))
+	require.True(t, utf8.ValidString(shorten("x"+strings.Repeat("é", api.MaxName))))
 }
