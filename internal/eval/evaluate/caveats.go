@@ -107,10 +107,10 @@ func fewGroups(plan *split.Plan) []caveat {
 	if len(queries) < len(plan.Test.Queries) {
 		which += " of seen classes"
 	}
+	groups := usertext.Count(len(sizes), "group", fmt.Sprintf("groups, which weigh as much as %d of equal size", effectiveGroups))
 	return []caveat{{
-		code: "few_groups",
-		clause: fmt.Sprintf("the %s are of %d groups, which weigh as much as %d of equal size, so new recordings can differ by more than two standard errors",
-			which, len(sizes), effectiveGroups),
+		code:   "few_groups",
+		clause: fmt.Sprintf("the %s are of %s, so new recordings can differ by more than two standard errors", which, groups),
 		remedy: "Add images from other recordings.",
 	}}
 }
@@ -135,9 +135,10 @@ func imbalance(plan *split.Plan, scores *scoring.Evaluation) (all []caveat) {
 			})
 		}
 		if m != nil && kind == recipe.ProtocolNew && m.Classes < fewClassesOrGroups {
+			heldOut := usertext.Count(m.Classes, "unseen class was held out", "unseen classes were held out")
 			all = append(all, caveat{
 				code:   "few_unseen_classes",
-				clause: fmt.Sprintf("only %d unseen classes were held out, so with other classes the scores can differ by more than two standard errors", m.Classes),
+				clause: fmt.Sprintf("only %s, so with other classes the scores can differ by more than two standard errors", heldOut),
 				remedy: "Add classes, or compare several seeds.",
 			})
 		}
@@ -179,9 +180,10 @@ func thresholdCaveats(e *scoring.Effect) (all []caveat) {
 			remedy: remedy,
 		})
 	} else if e.Accepted.Of > 0 && e.Accepted.Classes < fewClassesOrGroups { // Of is the number of impostors.
+		classes := usertext.Count(e.Accepted.Classes, "class", "classes")
 		all = append(all, caveat{
 			code:   scoring.FewImpostorClasses,
-			clause: fmt.Sprintf("the impostors are of only %d classes, so the threshold's rates can differ by more than two standard errors", e.Accepted.Classes),
+			clause: fmt.Sprintf("the impostors are of only %s, so the threshold's rates can differ by more than two standard errors", classes),
 			detail: "; impostors that resemble a known class are accepted far more often",
 			remedy: "Test it on images of other classes.",
 		})

@@ -1,6 +1,7 @@
 package usertext
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 )
@@ -24,4 +25,12 @@ func Sentence(clause string) string {
 		clause += "."
 	}
 	return Capital(clause)
+}
+
+// Count writes a number with the singular or the plural of a phrase.
+func Count(n int, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprint(n, " ", many)
 }

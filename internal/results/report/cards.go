@@ -3,6 +3,7 @@ package report
 import (
 	"fmt"
 
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/summary"
 )
@@ -40,7 +41,7 @@ func (d *document) Cards() (all []card) {
 
 // card makes the card of one metric, which pick takes from a score. gain decides the colour of the change, and may be nil.
 func (d *document) card(metric string, c summary.QueryScores, gain *scoring.Comparison, pick func(*summary.Score) (value, standardError float64)) card {
-	out := card{Metric: metric, Of: count(c.Queries, "query", "queries"), Tone: "soft"}
+	out := card{Metric: metric, Of: usertext.Count(c.Queries, "query", "queries"), Tone: "soft"}
 	if c.Classes != "" {
 		out.Metric += ", " + c.Classes + " classes"
 	}

@@ -69,7 +69,7 @@ func render(s *summary.Run, runs []StoredRun) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.Funcs(template.FuncMap{"percent": Percent, "count": count, "spans": spans, "jpeg": jpegURL, "tint": tint})
+	t.Funcs(template.FuncMap{"percent": Percent, "count": usertext.Count, "spans": spans, "jpeg": jpegURL, "tint": tint})
 	if _, err := t.ParseFS(files, "*"); err != nil {
 		return nil, err
 	}
@@ -136,14 +136,6 @@ func (d *document) ClassTable() [][]string {
 		rows = append(rows, []string{c.Class, strconv.Itoa(c.Queries), Percent(c.RecallAt1), Percent(c.MAPAtR)})
 	}
 	return rows
-}
-
-// count writes a number with its noun.
-func count(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprint(n, " ", many)
 }
 
 // span is a part of a sentence.

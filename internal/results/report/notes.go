@@ -204,7 +204,7 @@ func scoreWarnings(row *Row, images string) (all []string) {
 			continue
 		}
 		if !r.Result.Ended() {
-			all = append(all, fmt.Sprintf("the run is not finished; its scores are those so far, after %s", count(int(r.Result.Steps), "step", "steps")))
+			all = append(all, "the run is not finished; its scores are those so far, after "+usertext.Count(int(r.Result.Steps), "step", "steps"))
 		}
 		if r.Result.IsTestSeen() && !slices.Contains(all, scoring.TestSeenClause) {
 			all = append(all, scoring.TestSeenClause)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/metrixml/metrix/internal/message/output"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/watch"
 )
@@ -72,17 +73,19 @@ func (r *StoredRun) facts() (facts []string) {
 		return append(facts, fmt.Sprintf("Not finished: the %s is pending.", result.Pending))
 	}
 	if refit := result.Refit; refit != nil {
-		facts = append(facts, fmt.Sprintf("Refitted in %d steps, with the parameter hash %s", refit.Steps, refit.ParameterHash))
+		steps := usertext.Count(int(refit.Steps), "step", "steps")
+		facts = append(facts, fmt.Sprintf("Refitted in %s, with the parameter hash %s", steps, refit.ParameterHash))
 	}
 	if !result.Finished {
-		return append(facts, fmt.Sprintf("Not finished: %s done.", count(int(result.Steps), "step was", "steps were")))
+		return append(facts, fmt.Sprintf("Not finished: %s done.", usertext.Count(int(result.Steps), "step was", "steps were")))
 	}
-	work := fmt.Sprintf("%s in %s at %.0f images/s", count(int(result.Steps), "step", "steps"), count(result.Epochs, "epoch", "epochs"), result.ImagesPerSecond)
+	steps, epochs := usertext.Count(int(result.Steps), "step", "steps"), usertext.Count(result.Epochs, "epoch", "epochs")
+	work := fmt.Sprintf("%s in %s at %.0f images/s", steps, epochs, result.ImagesPerSecond)
 	if r.Recipe.Searches() {
 		work = "Head search on cached features"
 	}
 	return append(facts,
-		fmt.Sprintf("%s, on %s, with %s at the end", work, result.Engine, count(result.World, "worker", "workers")),
+		fmt.Sprintf("%s, on %s, with %s at the end", work, result.Engine, usertext.Count(result.World, "worker", "workers")),
 		"Last checkpoint "+result.Checkpoint,
 		"Parameter hash "+result.ParameterHash+", of the last checkpoint",
 	)

@@ -3,6 +3,7 @@ package scoring
 import (
 	"fmt"
 
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/run"
 )
 
@@ -69,7 +70,8 @@ func (e *Effect) String() string {
 	if e.Accepted.Of == 0 {
 		return text + " No classes were held out, so it is not known how many impostors it accepts."
 	}
-	return text + fmt.Sprintf(" It accepts %v impostors, from %d held-out classes. A larger gallery rejects fewer and accepts more.", e.Accepted, e.Accepted.Classes)
+	classes := usertext.Count(e.Accepted.Classes, "held-out class", "held-out classes")
+	return text + fmt.Sprintf(" It accepts %v impostors, from %s. A larger gallery rejects fewer and accepts more.", e.Accepted, classes)
 }
 
 // Sentences puts t into words, to follow Description.
