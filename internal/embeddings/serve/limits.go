@@ -69,14 +69,14 @@ func (s *Server) limit(next http.Handler) http.Handler {
 		}
 		limited := *r // Copy the request, since the HTTP server inspects the body of the original.
 		limited.Body = x
+		declaredBytes := requestBytes + max(0, r.ContentLength) // An unknown length is -1.
 		switch {
 		case isProbe(r): // A liveness or readiness probe is never refused here, since a busy server is still healthy.
 			next.ServeHTTP(x, &limited)
 		case r.ContentLength > MaxBody:
 			fail(x, errTooLarge)
 		// A declared length that cannot fit is refused at once. It is not reserved: Read counts the bytes as they arrive.
-		// An unknown length is -1.
-		case !fits(r.ContentLength, s.inFlight.Load()+r.ContentLength):
+		case !fits(declaredBytes, s.inFlight.Load()+declaredBytes):
 			fail(x, errBusy)
 		default:
 			if reserved := x.reserve(requestBytes); !reserved {
@@ -107,6 +107,18 @@ func (x *exchange) reserve(n int) bool {
 	return true
 }
 
+// reserveResponse counts a response of n bytes as in flight. It returns errBusy only if the response would fit on an idle server.
+func (x *exchange) reserveResponse(n int) error {
+	exchangeBytes := x.heldBytes + int64(n)
+	if !fits(exchangeBytes, exchangeBytes) {
+		return badRequest{fmt.Errorf("the request and its answer have %d MB, which is too much; send fewer images, or lower top", exchangeBytes>>20)}
+	}
+	if !x.reserve(n) {
+		return errBusy
+	}
+	return nil
+}
+
 // Read reads the body of the request. Bytes count when they arrive, so a client cannot reserve what it does not send.
 func (x *exchange) Read(p []byte) (int, error) {
 	_ = x.control.SetReadDeadline(x.upload.deadline())
@@ -115,7 +127,7 @@ func (x *exchange) Read(p []byte) (int, error) {
 	if err == io.EOF { // Otherwise the deadline would cancel the request while its answer is computed.
 		_ = x.control.SetReadDeadline(time.Time{})
 	}
-	reserved := x.reserve(n)
+	reserved := n == 0 || x.reserve(n)
 	switch {
 	case !reserved:
 		return n, errBusy
@@ -147,11 +159,13 @@ func (x *exchange) Write(p []byte) (written int, err error) {
 }
 
 // send responds with a complete body, so that a slow client holds only those bytes and no other resource. If w is an exchange and
-// the body does not fit among the bytes in flight, the response is errBusy instead.
+// the body does not fit among the bytes in flight, the response is an error instead.
 func send(w http.ResponseWriter, contentType string, body []byte) {
-	if x, ok := w.(*exchange); ok && !x.reserve(len(body)) {
-		fail(w, errBusy)
-		return
+	if x, ok := w.(*exchange); ok {
+		if err := x.reserveResponse(len(body)); err != nil {
+			fail(w, err)
+			return
+		}
 	}
 	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))

@@ -4,8 +4,11 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -104,5 +107,36 @@ func TestAnUploadNeedsAMinimumRate(t *testing.T) {
 			}()
 			require.Equal(t, want, status(t, c))
 		})
+	}
+}
+
+func TestTheEarlyRefusalCountsWhatARequestIsCharged(t *testing.T) {
+	limited(t, func(t *testing.T, s *Server, post func(int, int) net.Conn) {
+		const others = maxInFlight - 1<<20 - requestBytes + 1
+		s.inFlight.Add(others)
+		defer s.inFlight.Add(-others)
+		require.Equal(t, http.StatusServiceUnavailable, status(t, post(1<<20, 0)))
+	})
+}
+
+func TestALargeUploadMayEndOnABusyServer(t *testing.T) {
+	w := httptest.NewRecorder()
+	x := &exchange{ResponseWriter: w, control: http.NewResponseController(w), body: http.NoBody, inFlight: new(atomic.Int64)}
+	require.True(t, x.reserve(2*largeBytes))
+	x.inFlight.Store(maxInFlight) // Small requests have taken the rest.
+	_, err := x.Read(make([]byte, 1))
+	require.Equal(t, io.EOF, err)
+}
+
+func TestOnlyAResponseThatCanFitIsWorthARetry(t *testing.T) {
+	const held = maxInFlight/4*3 - 10
+	for size, want := range map[int]int{10: http.StatusServiceUnavailable, 11: http.StatusBadRequest} {
+		w := httptest.NewRecorder()
+		x := &exchange{ResponseWriter: w, control: http.NewResponseController(w), inFlight: new(atomic.Int64)}
+		require.True(t, x.reserve(held))
+		x.inFlight.Add(1) // another request
+		send(x, "application/json", make([]byte, size))
+		require.Equal(t, want, w.Code)
+		require.Equal(t, want == http.StatusServiceUnavailable, w.Header().Get("Retry-After") != "")
 	}
 }
