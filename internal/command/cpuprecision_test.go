@@ -29,6 +29,11 @@ func withBF16(t *testing.T) {
 		t.Skip("needs a processor with AVX-512 and bf16, and oneDNN")
 	}
 	tiled(t, "photos/%d/%d.png", 0, 8, 0, 7)
+	writePretrainedNet(t)
+}
+
+// writePretrainedNet makes the pretrained model net in the working directory.
+func writePretrainedNet(t *testing.T) {
 	r, err := recipe.Parse("net", []byte("{model: {arch: resnet18, head: none}, data: {size: 32}}"), nil)
 	require.NoError(t, err)
 	network, err := r.NewNetwork()

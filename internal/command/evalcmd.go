@@ -16,6 +16,7 @@ import (
 	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -228,11 +229,11 @@ func (o *evalOptions) measureDataset(ctx context.Context, cmd *cobra.Command) er
 			return err
 		}
 	}
-	return o.printReport(cmd, view, report)
+	return o.printReport(cmd, view, network, report)
 }
 
 // printReport prints the report on a dataset, as JSON or with the command that would come next.
-func (o *evalOptions) printReport(cmd *cobra.Command, view *printer, report evalReport) error {
+func (o *evalOptions) printReport(cmd *cobra.Command, view *printer, network *trained.Network, report evalReport) error {
 	if o.json {
 		// finishForJSON does the slow clustering of --nmi, which measure has put off. It first writes the recall to standard error.
 		if err := report.finishForJSON(cmd.ErrOrStderr()); err != nil {
@@ -241,8 +242,7 @@ func (o *evalOptions) printReport(cmd *cobra.Command, view *printer, report eval
 		return printJSON(cmd.OutOrStdout(), report)
 	}
 	next := []string{"embed", o.checkpoint, o.data, "--out", job.RunName(o.data) + ".npy"}
-	// A model of step 0 has not been trained here, so the suggestion is to train it.
-	if report.Step == 0 {
+	if network.HasNoRun() {
 		next = []string{"train", o.data}
 	}
 	return report.show(view, view.next(next...))

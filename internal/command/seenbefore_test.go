@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -94,6 +95,17 @@ func TestARunThatKeepsARefitPassesOnItsSplit(t *testing.T) {
 		require.Contains(t, e.Note, "from before the refit", out)
 	}
 	require.Equal(t, direct.ParameterHash, train("last", append(further, "--from=third")...).ParameterHash)
+}
+
+func TestEvalSuggestsTrainingOnlyForAPretrainedModel(t *testing.T) {
+	inFolder(t)
+	writePretrainedNet(t)
+	tiled(t, "photos/c%02d/%d.png", 0, 12, 0, 6)
+	searchedHead(t, "photos", "run")
+	says(t, "export", "run", "--out=model.safetensors")
+	for model, next := range map[string]string{"net": "train", "run": "embed", "model.safetensors": "embed"} {
+		assert.Regexp(t, `\nnext +metrix `+next, says(t, "eval", model, "photos", "--split=all"), model)
+	}
 }
 
 func TestAnExportIsNotScoredOnItsTrainingImages(t *testing.T) {
