@@ -96,7 +96,7 @@ func (p *printer) stage(ctx context.Context, name string) (_ context.Context, en
 	}
 	p.live(progress.Status{Stage: name})
 	oldLogger, oldFlags, oldWriter := slog.Default(), log.Flags(), log.Writer()
-	// Display passes the records of progress to Show, and all others to Handler. p.out keeps those apart from the live line.
+	// progress.Logged finds Show in the default logger, and calls it instead of logging. p.out keeps the log apart from the live line.
 	slog.SetDefault(slog.New(progress.Display{Handler: slog.NewTextHandler(p.out, nil), Show: c.show}))
 	return c.watch(ctx), func() {
 		slog.SetDefault(oldLogger) // This alone would leave package log redirected.
@@ -106,8 +106,8 @@ func (p *printer) stage(ctx context.Context, name string) (_ context.Context, en
 	}
 }
 
-// Line shows a message of the indexer as a detail, which a terminal's summary leaves out. It implements indexer.Progress.
-// usertext.Line, here and below, escapes the control characters in a text.
+// Line shows a message of the indexer, which may be a warning. It implements indexer.Progress. The message is a detail, so c.view must
+// show all details, as it does without fitToScreen. usertext.Line, here and below, escapes the control characters in a text.
 func (c *counter) Line(format string, args ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
