@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/csv"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -31,22 +32,26 @@ func openTable(dir string) (*dataset.Set, error) {
 	defer file.Close()
 	r := csv.NewReader(file)
 	r.FieldsPerRecord = 3
-	lines, err := r.ReadAll()
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file.Name(), err)
-	}
 	splits := map[string]*dataset.Split{"train": {Root: dir}, "test": {Root: dir}}
-	for i, line := range lines {
-		split, ok := splits[line[0]]
-		if !ok {
-			return nil, fmt.Errorf("%s:%d: the split is %q; it must be train or test", file.Name(), i+1, line[0])
+	for {
+		record, err := r.Read()
+		if err == io.EOF {
+			break
 		}
-		class := slices.Index(split.Classes, line[1])
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", file.Name(), err)
+		}
+		split, ok := splits[record[0]]
+		if !ok {
+			line, _ := r.FieldPos(0)
+			return nil, fmt.Errorf("%s:%d: the split is %q; it must be train or test", file.Name(), line, record[0])
+		}
+		class := slices.Index(split.Classes, record[1])
 		if class < 0 {
 			class = len(split.Classes)
-			split.Classes = append(split.Classes, line[1])
+			split.Classes = append(split.Classes, record[1])
 		}
-		split.Images = append(split.Images, dataset.Image{Class: class, Path: line[2]})
+		split.Images = append(split.Images, dataset.Image{Class: class, Path: record[2]})
 	}
 	return &dataset.Set{Name: filepath.Base(dir), Root: dir, Layout: "csv", Train: splits["train"], Test: splits["test"]}, nil
 }
