@@ -58,7 +58,8 @@ func (c Columns) ParseBox(fields []string) (image.Rectangle, error) {
 	if strings.Join(cells, "") == "" {
 		return image.Rectangle{}, nil
 	}
-	errInvalid := fmt.Errorf("the bounding box is %s; it must be four numbers of pixels that enclose an area, or be empty; rename the columns to ignore boxes", phrase.Clip(strings.Join(cells, " ")))
+	errInvalid := fmt.Errorf("the bounding box is %s; it must be four numbers of pixels that make it more than one pixel wide and high, "+
+		"or be empty; rename the columns to ignore boxes", phrase.Clip(strings.Join(cells, " ")))
 	if len(cells) != len(numbers) {
 		return image.Rectangle{}, errInvalid
 	}
