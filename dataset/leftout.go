@@ -6,7 +6,8 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/columns"
 )
 
-// Rows with yes in the column left_out are neither trained on nor scored. Open leaves them out, but OpenImages and an index have them.
+// Rows with yes in the column left_out are neither trained on nor scored. Open leaves them out. OpenImages keeps them, so they
+// are embedded.
 
 // LeavesOut reports whether column is the column left_out and any of an image's cells in it says yes.
 func LeavesOut(column string, cells ...string) bool {
@@ -31,12 +32,13 @@ func (s *Set) WithoutLeftOut() *Set {
 
 func isLeftOutColumn(name string) bool { return columns.Key(name) == columns.LeftOut }
 
-// isLeftOut reports whether a line of the row has yes in the column left_out.
+// isLeftOut reports whether the image has yes in the column left_out. A table may list an image on several lines, and one yes suffices.
 func (r imageRef) isLeftOut() bool {
 	cells := r.cells()
 	if cells == nil {
 		return false
 	}
-	at := slices.IndexFunc(cells.Names, isLeftOutColumn)
-	return at >= 0 && slices.ContainsFunc(cells.Lines(), func(line []string) bool { return columns.IsTrue(line[at]) })
+	column := slices.IndexFunc(cells.Names, isLeftOutColumn)
+	saysYes := func(tableLine []string) bool { return columns.IsTrue(tableLine[column]) }
+	return column >= 0 && slices.ContainsFunc(cells.Lines(), saysYes)
 }

@@ -96,9 +96,9 @@ func noteDoubtful(splits rows.Splits, pathsByName map[string][]string, someLackS
 	}
 	for _, name := range names {
 		switch {
-		// The shards are left out. PartMeant is the part that their name suggests by itself.
+		// The shards are left out. SuggestedPart is the part that their name suggests by itself.
 		case splits[name] == rows.PartOther && !rows.IsCertain(name):
-			notes.Doubt(name+" may be a further split", ", and these shards are left out: %s; rename them if they belong to %s", phrase.FirstOf(pathsByName[name]), rows.PartMeant(name))
+			notes.Doubt(name+" may be a further split", ", and these shards are left out: %s; rename them if they belong to %s", phrase.FirstOf(pathsByName[name]), rows.SuggestedPart(name))
 		// The shards are used, but perhaps wrongly.
 		case slices.Contains(doubtful, name):
 			notes.Doubt(name+" may be the split "+splits[name], ", and these shards are read as that: %s; move them away if they are not", phrase.FirstOf(pathsByName[name]))

@@ -121,7 +121,7 @@ func (c hubConfig) listedShards(shards []Shard) []Shard {
 		if len(names) > 0 {
 			// A file can also be listed in a split named "all", which must not take it away from train or test. So the first name that
 			// means a part (train, val, test, query or gallery) wins. If none does, IndexFunc gives -1, and the first name is taken.
-			firstWithPart := slices.IndexFunc(names, func(name string) bool { return rows.PartOfFolder(name) != "" })
+			firstWithPart := slices.IndexFunc(names, func(name string) bool { return rows.PlainPart(name) != "" })
 			chosen = append(chosen, Shard{Path: s.Path, Split: names[max(0, firstWithPart)]})
 		}
 	}

@@ -133,7 +133,7 @@ func (all *AllRows) labelOf(root, image string) string {
 	case len(labels) == 1:
 		return labels[0]
 	// No label is guessed if the folder's rows disagree, or if the folder is the root, an archive, a split or that of unlabelled images.
-	case len(labels) > 1, folder == ".", archive.Is(name), rows.PartOfFolder(name) != "", rows.IsUnlabelledFolder(name):
+	case len(labels) > 1, folder == ".", archive.Is(name), rows.PlainPart(name) != "", rows.IsUnlabelledFolder(name):
 		return ""
 	case all.labelsArePaths:
 		return all.nestedLabel(folder)

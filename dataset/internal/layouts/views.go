@@ -36,8 +36,8 @@ type View struct {
 	Partless       int // number of rows without a split, which end Test
 	Trainable      int // number of rows that begin Rest, and that a run may train on without a label
 
-	Unlabelled int          // Unlabelled counts the rows of Rest without a label, except those that a note in Aside covers.
-	Aside      phrase.Notes // Aside has the notes on the parts that a run leaves out.
+	Unlabelled int          // Unlabelled counts the rows of Rest without a label, except those that a note in AsideNotes covers.
+	AsideNotes phrase.Notes // AsideNotes has the notes on the parts that a run leaves out.
 }
 
 // Group is a list of rows whose paths are relative to the folder Root.
@@ -93,7 +93,7 @@ func (d *Survey) ForEmbedding() (*View, error) {
 	indexPolicy.KeepsLoneSplit = d.OneTable
 	v := d.divide(indexPolicy)
 	v.Embeds = true
-	v.Aside = nil // An index leaves nothing out.
+	v.AsideNotes = nil // An index leaves nothing out.
 	v.arrangeRestForIndex()
 	return v, nil
 }
@@ -128,7 +128,7 @@ func (d *Survey) divide(policy roles.Policy) *View {
 	// assigned.Halved says that the rows are divided by halving their classes. With policy.Halves, that is a benchmark's own split, and
 	// so does not count as a missing test split in View.Halved.
 	v := &View{Survey: d, Halved: assigned.Halved && !policy.Halves, Undrawable: d.undrawable(assigned)}
-	assigned.Explain(counts, d.partSources, &v.Aside) // partSources names the file or folder of each part.
+	assigned.Explain(counts, d.partSources, &v.AsideNotes) // partSources names the file or folder of each part.
 	rowsOfRole, unlabelled := d.orderRows(&assigned)
 	v.Unlabelled = unlabelled
 	// Unlabelled and Aside are the last roles, so their rows end the sorted list. used has all others, which become Train and Test.

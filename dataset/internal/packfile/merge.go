@@ -25,7 +25,7 @@ import (
 // A spill is a list in a temporary file. One with a comparison merges the sorted batches that AddSorted gives it, and All iterates in
 // order. A spill keeps its first error to itself, so the caller must check merger.err.
 type merger struct {
-	// Merging has what was settled for the whole dataset. It provides Assignment, Flat, Partless, Refusal, Sharing, spellings, roleOf,
+	// Merging has what was settled for the whole dataset. It provides Assignment, Flat, AsideJoinsTest, Refusal, Sharing, spellings, roleOf,
 	// SplitName and noteRows.
 	*Merging
 	header  Header     // the pack's header, which the merger completes
@@ -82,13 +82,12 @@ func newMerger(plan *Merging, header Header) *merger {
 	return m
 }
 
-// splitOf returns which of the pack's three splits has the rows of a role. Partless says that the rows which are set aside name no
-// split, and the test split then takes them too.
+// splitOf returns which of the pack's three splits has the rows of a role.
 func (m *merger) splitOf(r roles.Role) int {
 	switch {
 	case r <= roles.Val:
 		return trainSplit
-	case r <= roles.Test, m.Partless:
+	case r <= roles.Test, m.AsideJoinsTest:
 		return testSplit
 	}
 	return restSplit

@@ -18,8 +18,8 @@ import (
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
-// This file ends the merge of a pack's parts, and writes the pack's index. A Merging is the plan of the merge, and a merger (merge.go)
-// carries it out. The merger divides the rows among the roles, which make the pack's three splits in this order:
+// This file has the merger's steps from the sorted runs of a pack's parts to the files of its index. The merger divides the rows among
+// the roles, which make the pack's three splits in this order:
 //
 //	trainSplit   Train, Val
 //	testSplit    Query, Gallery, Test
@@ -29,63 +29,48 @@ import (
 //
 // A merger embeds its Merging, which embeds the layouts.Plan of the dataset. That provides Root, the notes, and these fields:
 //
-//	Refusal      why a run cannot use the dataset; it can still be embedded
-//	Undrawable   why no test split may be drawn from it
-//	Flat         the rows have no splits at all
-//	Partless     the rows of the role Aside name no split, and follow the test split
+//	Refusal          why training cannot use the dataset; it can still be embedded
+//	Undrawable       why no test split may be drawn from it
+//	Flat             the rows have no splits at all
+//	AsideJoinsTest   the rows of the role Aside name no split, and end the test split
 
-// Merge writes the index, and passes its notes to tell. If images cannot be decoded, it calls unusable with the first of them, and with
-// the number of those that a run needs. unusable returns nil to leave them out, or an error, which fails Merge if that number is not 0.
-func (m *Merging) Merge(ctx context.Context, tell func(...string), unusable func(first string, why error, images int) error) error {
-	if m.CountRows() > MaxImages {
-		return TooManyImages(m.Root, m.CountRows())
-	}
-	// The three versions are those of the file format, of the resizing, and of the rules that turn files into rows. Source is a hash of
-	// the data and the options.
-	header := Header{Version: RecordsVersion, Name: m.Name, Layout: m.Layout, Resampling: StoreVersion, Source: m.finished.Source, Rules: Rules}
-	header.Parts = m.PartBytes() // the bytes of each part's images
-	header.Undrawable = UndrawableText(m.Undrawable)
-	header.TestRows = layouts.MarksTestRows(m.Undrawable) // Undrawable may be due to training rows that are marked for testing.
-	for _, shard := range m.runs {
-		// An earlier release wrote its parts without sorted runs. The note concerns Parquet shards, which are not Samples.
-		if shard.lacksRun && !m.Samples {
-			m.Notes.Add("parts that an earlier release has written keep its texts of dates, UUIDs and lists; if the files have such columns, pack them into another folder")
-		}
-	}
-	// starts has the offset of each part's images in the whole pack.
-	starts := []int64{0}
-	for k, bytes := range header.Parts {
-		starts = append(starts, starts[k]+bytes)
-	}
-	builder := newMerger(m, header)
-	defer builder.close()
-	err := m.eachRun(ctx, "parts indexed", func(k int, run *sortedRun) { builder.add(run, starts[m.runs[k].part]) })
-	if err != nil {
+// merge divides the rows of all parts, reports on them, and writes the index. Its arguments are those of Merging.Merge.
+func (m *merger) merge(ctx context.Context, tell func(...string), unusable func(first string, why error, images int) error) error {
+	if err := m.addParts(ctx); err != nil {
 		return err
 	}
-	builder.divide(ctx)                          // This fills byRole, and numbers the classes.
-	builder.header.Warnings = m.Warnings(m.Root) // The pack repeats these notes when it is opened.
+	m.divide(ctx)                          // This fills byRole, and numbers the classes.
+	m.header.Warnings = m.Warnings(m.Root) // The pack repeats these notes when it is opened.
 	// The notes on the dataset come before any error about its images.
-	notes := slices.Concat(m.Remarks(), m.Aside) // m.Aside has the notes on the splits that are left out.
+	notes := slices.Concat(m.Remarks(), m.AsideNotes)
 	notes.Tally(len(m.Unread), layouts.UnreadImage, layouts.UnreadImages, " ("+phrase.FirstOf(m.Unread)+")")
 	tell(notes.Texts()...)
 	tell(NoteUndrawable(m.Undrawable))
-	if err := cmp.Or(builder.err(), builder.reportUnusable(tell, unusable)); err != nil {
+	if err := cmp.Or(m.err(), m.reportUnusable(tell, unusable)); err != nil {
 		return err
 	}
-	copiesNote, err := builder.copies.Note(ctx) // The note counts identical images, and is empty without any.
+	copiesNote, err := m.copies.Note(ctx) // The note counts identical images, and is empty without any.
 	if err != nil {
 		return err
 	}
 	tell(copiesNote)
-	builder.header.Copies = copiesNote
-	return builder.write(ctx, m.finished.Put(ctx)) // Put writes each file beside the parts, whole or not at all.
+	m.header.Copies = copiesNote
+	return m.write(ctx, m.finished.Put(ctx)) // Put writes each file beside the parts, whole or not at all.
 }
 
-// reportUnusable reports the images that are left out. It fails if a run needs them and unusable returns an error.
+// addParts adds the sorted rows of each part.
+func (m *merger) addParts(ctx context.Context) error {
+	starts := []int64{0} // the offset of each part's images in the whole pack
+	for k, bytes := range m.header.Parts {
+		starts = append(starts, starts[k]+bytes)
+	}
+	return m.eachRun(ctx, "parts indexed", func(k int, run *sortedRun) { m.add(run, starts[m.runs[k].part]) })
+}
+
+// reportUnusable reports the images that are left out. It fails if training needs them and unusable returns an error.
 func (m *merger) reportUnusable(tell func(...string), unusable func(first string, why error, images int) error) error {
 	var first *sortedRow // the first unusable row, in the order of the roles
-	// needed counts the unusable images that a run would train on or score. There are none if a run refuses the dataset anyway.
+	// needed counts the unusable images that would be trained on or scored. There are none if training refuses the dataset anyway.
 	needed := 0
 	for r, list := range m.byRole {
 		first = cmp.Or(first, list.firstFault)
@@ -96,7 +81,8 @@ func (m *merger) reportUnusable(tell func(...string), unusable func(first string
 	if first == nil {
 		return nil
 	}
-	file := filepath.Join(m.Root, m.roots[trainSplit], first.Path) // roots has the folder that each split's paths start from.
+	// An error names the file only if its path starts from the root of the training split, which the test split shares.
+	file := filepath.Join(m.Root, m.roots[trainSplit], first.Path)
 	if err := unusable(file, errors.New(first.fault), needed); err != nil && needed > 0 {
 		return err
 	}
@@ -109,7 +95,7 @@ func (m *merger) reportUnusable(tell func(...string), unusable func(first string
 	return nil
 }
 
-// NoteUndrawable returns the warning that a run will draw no test split from a pack. It returns "" if why is nil.
+// NoteUndrawable returns the warning that training will draw no test split from a pack. It returns "" if why is nil.
 func NoteUndrawable(why error) string {
 	if why == nil {
 		return ""
@@ -195,20 +181,19 @@ func (m *merger) withCellNames(sorted *sortedRow) Row {
 
 // splits returns the rows of Train, Test and Rest.
 func (m *merger) splits(ctx context.Context) [3]SplitRows {
-	// With Partless, the rows that are set aside name no split, and form the end of the test split.
 	lastTested := roles.Test
-	if m.Partless {
+	if m.AsideJoinsTest {
 		lastTested = roles.Aside
 	}
 	splits := [3]SplitRows{
 		m.rowsOfRoles(ctx, roles.Train, roles.Val),
 		m.rowsOfRoles(ctx, roles.Query, lastTested),
-		m.rowsOfRoles(ctx, lastTested+1, roles.Aside), // With Partless, no role is left for the rest.
+		m.rowsOfRoles(ctx, lastTested+1, roles.Aside), // With AsideJoinsTest, no role is left for the rest.
 	}
-	if m.Partless {
+	if m.AsideJoinsTest {
 		splits[testSplit].Partless = m.byRole[roles.Aside].usableCount
 	}
-	// The validation classes are the last classes of their split. The queries, and the unlabelled rows that a run may train on, are
+	// The validation classes are the last classes of their split. The queries, and the unlabelled rows that may be trained on, are
 	// the first rows of theirs.
 	splits[trainSplit].Validation = m.classes[roles.Val].count
 	splits[testSplit].Queries = m.byRole[roles.Query].usableCount

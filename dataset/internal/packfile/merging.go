@@ -104,6 +104,33 @@ func (f *ShardFolder) Prepare(ctx context.Context, finished FinishedParts, purpo
 	return m, m.findSpellings(ctx)
 }
 
+// Merge writes the index, and passes its notes to tell. If images cannot be decoded, it calls unusable with the first of them, and with
+// the number of those that training needs. unusable returns nil to leave them out, or an error, which fails Merge if that number is not 0.
+func (m *Merging) Merge(ctx context.Context, tell func(...string), unusable func(first string, why error, images int) error) error {
+	if m.CountRows() > MaxImages {
+		return TooManyImages(m.Root, m.CountRows())
+	}
+	hasEarlierParts := slices.ContainsFunc(m.runs, func(r shardRun) bool { return r.lacksRun })
+	if hasEarlierParts && !m.Samples { // The note concerns Parquet shards, which are not Samples.
+		m.Notes.Add("parts that an earlier release has written keep its texts of dates, UUIDs and lists; " +
+			"if the files have such columns, pack them into another folder")
+	}
+	merger := newMerger(m, m.newHeader())
+	defer merger.close()
+	return merger.merge(ctx, tell, unusable)
+}
+
+// newHeader returns the pack's header, as far as it is known before the rows are merged.
+func (m *Merging) newHeader() Header {
+	// The three versions are those of the file format, of the resizing, and of the rules that turn files into rows. Source is a hash of
+	// the data and the options.
+	header := Header{Version: RecordsVersion, Name: m.Name, Layout: m.Layout, Resampling: StoreVersion, Source: m.finished.Source, Rules: Rules}
+	header.Parts = m.PartBytes()
+	header.Undrawable = UndrawableText(m.Undrawable)
+	header.TestRows = layouts.MarksTestRows(m.Undrawable) // Undrawable may be due to training rows that are marked for testing.
+	return header
+}
+
 // findSpellings finds the labels that are different spellings of one class. It reads rows only if a label is not in canonical form.
 func (m *Merging) findSpellings(ctx context.Context) error {
 	m.spellings = map[string][]string{}

@@ -95,7 +95,7 @@ func isDummy(label string) bool {
 		return false
 	}
 	return rows.IsPlaceholder(label) ||
-		rows.PartOfFolder(label) != "" || // The label is the name of a split, such as test or test_images.
+		rows.PlainPart(label) != "" || // The label is the name of a split, such as test or test_images.
 		slices.Contains([]string{"images", "imgs", "img", "data", "all"}, strings.ToLower(label))
 }
 

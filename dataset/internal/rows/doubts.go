@@ -7,20 +7,20 @@ import (
 )
 
 // A word in a name only suggests a split: test_results is not a split, and train_batch2 is not a split apart from train.
-// This file decides how far such names are trusted. It builds on two functions. PartOf knows only the plain names of a part, such as
+// This file decides how far such names are trusted. It builds on two functions. ExactPart knows only the exact names of a part, such as
 // Training or valid, and returns "" for all others. SplitsOf also takes a word in a name as a hint, and gives each part to its plainest
 // names. The remaining names are further splits, with the part PartOther.
 
-// IsCertain reports whether a name certainly means the split that SplitsOf takes it for. That holds for the plain names of parts,
+// IsCertain reports whether a name certainly means the split that SplitsOf takes it for. That holds for the exact names of parts,
 // and for a few usual ones. The list has those that docs/reference/formats.md shows, and must not grow.
 func IsCertain(name string) bool {
 	documented := []string{"trainval", "test_images", "test_seen", "test_unseen", "train_extra", "test_blurred", "image_query", "image_test"}
-	return PartOf(name) != "" || slices.Contains(documented, strings.NewReplacer("-", "_", " ", "_").Replace(strings.ToLower(name)))
+	return ExactPart(name) != "" || slices.Contains(documented, strings.NewReplacer("-", "_", " ", "_").Replace(strings.ToLower(name)))
 }
 
 // OtherWords returns the words of a name that mean no part, such as seg in seg_train.
 func OtherWords(name string) []string {
-	return slices.DeleteFunc(strings.Split(WordsOf(name), "_"), func(word string) bool { return PartOf(word) != "" })
+	return slices.DeleteFunc(strings.Split(WordsOf(name), "_"), func(word string) bool { return ExactPart(word) != "" })
 }
 
 // Doubtful returns the names that only suggest a split, provided that a run has its splits without them. Among train, test and
@@ -90,7 +90,7 @@ func CountNaming(byValue map[string]int) (withSplit, all int) {
 		first, _, _ := strings.Cut(WordsOf(value), "_")
 		// A value with a part counts. A further split counts too if its name begins with that of a part, as test_blurred does, or
 		// joins train and val.
-		if splits[value] != PartOther || PartOf(first) != "" || TrainAndVal.MatchString(value) {
+		if splits[value] != PartOther || ExactPart(first) != "" || TrainAndVal.MatchString(value) {
 			withSplit += n
 		}
 		all += n
@@ -108,7 +108,7 @@ func SetsTestApart(byValue map[string]int, usualKey bool) bool {
 	areSplits := AreSplits(slices.Collect(maps.Keys(byValue)), usualKey)
 	tests, others := 0, 0
 	for value, n := range byValue {
-		part := PartOf(value)
+		part := ExactPart(value)
 		isForTesting := part == PartTest || part == PartQuery || part == PartGallery
 		if (usualKey && part == PartTest) || (areSplits && isForTesting) {
 			tests += n

@@ -29,8 +29,8 @@ func PartWithin(ofFile, ofRow string) string {
 	return cmp.Or(ofRow, ofFile)
 }
 
-// PartOf returns the part that people and programs mean by a name, such as Training, valid or test_set; "" for other names.
-func PartOf(name string) string {
+// ExactPart returns the part that people and programs mean by a name, such as Training, valid or test_set; "" for other names.
+func ExactPart(name string) string {
 	name = strings.TrimRight(strings.TrimSuffix(strings.ToLower(name), "set"), " _-")
 	switch name {
 	case "train", "training":
@@ -48,12 +48,12 @@ func PartOf(name string) string {
 // splitFolder matches the names of folders that put a word or a number beside that of a part: train_images, image_query, test1.
 var splitFolder = regexp.MustCompile(`(?i)^(?:(?:images?|imgs?|data|bounding_box)[ _-])?([a-z]+?)(?:[ _-]?(?:images?|imgs?|data|\d+))?$`)
 
-// PartOfFolder is PartOf that also accepts the names that splitFolder matches.
-func PartOfFolder(name string) string {
+// PlainPart is ExactPart that also accepts the names that splitFolder matches.
+func PlainPart(name string) string {
 	if found := splitFolder.FindStringSubmatch(name); found != nil {
-		return PartOf(found[1])
+		return ExactPart(found[1])
 	}
-	return PartOf(name)
+	return ExactPart(name)
 }
 
 var letters = regexp.MustCompile(`\pL+`)
@@ -67,7 +67,7 @@ func PartIn(name string) (part string) {
 		return PartTrain
 	}
 	for _, word := range letters.FindAllString(name, -1) {
-		part = cmp.Or(PartOf(word), part)
+		part = cmp.Or(ExactPart(word), part)
 	}
 	return part
 }

@@ -29,18 +29,18 @@ const (
 // meaningOf returns the part that a name suggests, and how plainly. It returns "" and 0 if the name suggests none.
 func meaningOf(name string) (part string, plainness int) {
 	switch {
-	case PartOf(name) != "":
-		return PartOf(name), exactly
-	case PartOfFolder(name) != "":
-		return PartOfFolder(name), withNoun
+	case ExactPart(name) != "":
+		return ExactPart(name), exactly
+	case PlainPart(name) != "":
+		return PlainPart(name), withNoun
 	case PartIn(name) != "":
 		return PartIn(name), inWords
 	}
 	return "", 0
 }
 
-// PartMeant returns the part that a name suggests by itself, or "".
-func PartMeant(name string) string {
+// SuggestedPart returns the part that a name suggests by itself, or "".
+func SuggestedPart(name string) string {
 	part, _ := meaningOf(name)
 	return part
 }
@@ -97,7 +97,7 @@ func haveTheSameParts(names []string) bool {
 	for _, name := range names {
 		partsInName := ""
 		for word := range strings.SplitSeq(WordsOf(name), "_") {
-			partsInName += PartOf(word) // This adds nothing for a word that means no part, so test_a and test_b both give "test".
+			partsInName += ExactPart(word) // This adds nothing for a word that means no part, so test_a and test_b both give "test".
 		}
 		combinations[partsInName] = true
 	}
