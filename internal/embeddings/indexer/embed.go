@@ -202,8 +202,8 @@ func (w *indexing) leaveOut(i int, err error, isDenied bool) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	// While a shard is scanned, it is not yet known whether the image is a row of the dataset, so its error is only recorded.
-	if isScanning := w.broken != nil; isScanning {
-		w.broken[i] = cmp.Or(errors.Unwrap(err), err) // the cause alone, if the error wraps one
+	if isScanning := w.failures.inScan != nil; isScanning {
+		w.failures.inScan[i] = cmp.Or(errors.Unwrap(err), err) // the cause alone, if the error wraps one
 		return nil
 	}
 	w.show.Line("  skipped: %v", err)
@@ -212,12 +212,12 @@ func (w *indexing) leaveOut(i int, err error, isDenied bool) error {
 	if dataset.Unusable(err) {
 		return nil
 	}
-	w.unreadableNow = append(w.unreadableNow, i)
+	w.failures.unreadableNow = append(w.failures.unreadableNow, i)
 	if !isDenied {
-		w.faults++
+		w.failures.diskFaults++
 	}
-	if w.faults > maxFaults {
-		return fmt.Errorf("%w, as for %d other files; check the disk or the share, and repeat the command to continue", err, w.faults-1)
+	if w.failures.diskFaults > maxFaults {
+		return fmt.Errorf("%w, as for %d other files; check the disk or the share, and repeat the command to continue", err, w.failures.diskFaults-1)
 	}
 	return nil
 }

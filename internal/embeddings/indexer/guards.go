@@ -47,16 +47,16 @@ func (w *indexing) guardKeys() error {
 // embeddings, and files in unsupported formats. If no row is left, --skip-broken would not help, so it is left to the writing
 // of the index to fail.
 func (w *indexing) checkReadable(withoutVector, rows int) error {
-	unreadable := withoutVector + w.keptUnreadable + len(w.unsupported)
-	all := rows + len(w.unsupported)
+	unreadable := withoutVector + w.failures.keptRows + len(w.failures.unsupported)
+	all := rows + len(w.failures.unsupported)
 	noRowLeft := withoutVector == rows
 	tolerable := unreadable <= fewUnreadable || 10*unreadable <= all
 	if w.skipBroken || noRowLeft || tolerable {
 		return nil
 	}
 	remedy := "repair them"
-	if len(w.unsupported) > 0 {
-		remedy = fmt.Sprintf("convert those in unsupported formats, such as %q, to JPEG or PNG", w.unsupported[0])
+	if len(w.failures.unsupported) > 0 {
+		remedy = fmt.Sprintf("convert those in unsupported formats, such as %q, to JPEG or PNG", w.failures.unsupported[0])
 	}
 	return usererror.Mark(fmt.Errorf("%d of %d images cannot be read, so %s is not written; %s, or add --skip-broken to go on without them",
 		unreadable, all, w.target.Address, remedy))

@@ -28,41 +28,48 @@ type Progress interface {
 // An Update describes the index that exists already, whose table is Update.Old. It either keeps that index's vectors, or it is a rebuild
 // (Update.Replaces), which embeds all images anew. This file calls the methods of update and scans even if they are nil.
 type indexing struct {
-	show               Progress
-	encoder            *encoder.Encoder
-	set                *dataset.Set
-	target             *vectors.Target // where the index is written
-	update             *Update         // may be nil
-	images             []setImage
-	table              vectors.Table    // rows of the index; a key is zero if the image has not been read yet, or cannot be read
-	partial            *vectors.Partial // the vectors that are known so far, by key
-	threads            int
-	inRemotePack       bool // the images are in a pack in a bucket
-	inRawPack          bool // the images are in a raw pack, so reading a key reads the pixels
-	joinableByPosition bool // the images are the rows of a table or of shards, so a user may join the embeddings to them by position
+	show          Progress
+	encoder       *encoder.Encoder
+	set           *dataset.Set
+	target        *vectors.Target // where the index is written
+	update        *Update         // may be nil
+	images        []setImage
+	table         vectors.Table    // rows of the index; a key is zero if the image has not been read yet, or cannot be read
+	partial       *vectors.Partial // the vectors that are known so far, by key
+	threads       int
+	inRemotePack  bool // the images are in a pack in a bucket
+	inRawPack     bool // the images are in a raw pack, so reading a key reads the pixels
+	hasKnownOrder bool // the images are the rows of a table or of shards, so a user may join the embeddings to them by position
+	skipBroken    bool // the flag --skip-broken: any number of images may be unreadable
 
 	pieces *Pieces // nil unless the images are read one piece at a time
 	scans  *scans  // nil unless the scans of shards have the vectors of all images
 
 	start      time.Time
-	embedded   int      // number of images that this task has given to the network
-	reembedded int      // number of images that are embedded again, since an earlier release read them as blank
-	missing    []string // paths of the images that this task has left out
+	embedded   int // number of images that this task has given to the network
+	reembedded int // number of images that are embedded again, since an earlier release read them as blank
 
 	warnedOfLabels bool // checkTable has warned of lost labels
 
-	skipBroken     bool     // the flag --skip-broken: any number of images may be unreadable
-	unsupported    []string // files that get no row because of their format
-	keptUnreadable int      // number of rows of an update that cannot be read now, and keep their vectors
+	mu       sync.Mutex // guards show and the following fields while images are read
+	failures readFailures
+	faint    map[string]faintImages // faint images, by the reason that dataset.Split.Faint gives
+}
 
-	mu            sync.Mutex             // guards show and the following fields
-	unreadableNow []int                  // images that exist but cannot be read now
-	faults        int                    // number of those images that failed for another reason than permission
-	vanished      map[string]bool        // files that existed at the start and are gone
-	faint         map[string]faintImages // faint images, by the reason that dataset.Split.Faint gives
-	// broken collects the errors of broken images while a shard is scanned, when it is not yet known whether they are rows of
-	// the dataset. It is nil if broken images are reported at once.
-	broken map[int]error
+// readFailures records the images that a task cannot read.
+type readFailures struct {
+	// Known from the listing:
+	unsupported []string // files that get no row because of their format
+
+	// Found while the images are read:
+	unreadableNow []int           // images that exist but cannot be read now
+	diskFaults    int             // number of those images that failed for another reason than permission
+	vanished      map[string]bool // files that existed at the start and are gone
+	inScan        map[int]error   // errors of the images of the shard that is being scanned, which may be no rows; nil outside a scan
+
+	// What has become of the rows:
+	keptRows int      // number of rows that keep their vectors from the old index
+	leftOut  []string // paths of the rows that are not in the index
 }
 
 // faintImages counts the images that are almost blank after decoding, and has the path of one.
@@ -96,8 +103,8 @@ func (w *indexing) useSource(source Source) (err error) {
 	w.set = source.Set
 	w.inRemotePack = bucket.Is(source.Data) && source.Layout == dataset.LayoutPack
 	_, w.inRawPack = source.Packed()
-	w.broken = nil
-	w.vanished = map[string]bool{}
+	w.failures.inScan = nil
+	w.failures.vanished = map[string]bool{}
 	return err
 }
 
@@ -115,7 +122,7 @@ func (w *indexing) write(ctx context.Context, source Source) error {
 		return err
 	}
 	// Unread has the files in unsupported formats. One that has a converted copy, such as a.jpg for a.heic, does not count.
-	w.unsupported = withoutConverted(source.Unread, w.table.Paths)
+	w.failures.unsupported = withoutConverted(source.Unread, w.table.Paths)
 	// No image has been read yet, so this refuses only a source with too many unsupported files.
 	// The arguments are the number of unreadable rows, and that of all rows.
 	if err := w.checkReadable(0, w.table.Len()); err != nil {
@@ -136,8 +143,9 @@ func (w *indexing) write(ctx context.Context, source Source) error {
 	if err != nil {
 		return err
 	}
-	// Order is nil unless the rows have an order that the user knows. That matters only if rows are missing.
-	w.joinableByPosition = len(w.missing) > 0 && source.Order() != nil
+	if len(w.failures.leftOut) > 0 { // Only the report on these rows needs the order, which Order would have to compute.
+		w.hasKnownOrder = source.Order() != nil
+	}
 	w.reportLeftOut()
 	return nil
 }
@@ -145,10 +153,11 @@ func (w *indexing) write(ctx context.Context, source Source) error {
 // reportLeftOut reports the images that are missing, faint or embedded again.
 func (w *indexing) reportLeftOut() {
 	show := w.show
-	if len(w.missing) > 0 {
-		show.Line("%d images cannot be read and are left out, such as %s", len(w.missing), w.missing[0])
+	leftOut := w.failures.leftOut
+	if len(leftOut) > 0 {
+		show.Line("%d images cannot be read and are left out, such as %s", len(leftOut), leftOut[0])
 	}
-	if len(w.missing) > 0 && w.joinableByPosition {
+	if len(leftOut) > 0 && w.hasKnownOrder {
 		show.Line("The rows of the skipped images are dropped, so join the embeddings to the table by path and not by position.")
 	}
 	if w.reembedded > 0 {
@@ -171,11 +180,11 @@ func (w *indexing) writeFile(ctx context.Context) (err error) {
 		return errors.Join(err, w.partial.Close())
 	}
 	// Finish writes the index, and closes and removes the partial file. It returns the paths of the images without a vector.
-	w.missing, err = w.partial.Finish(w.table)
+	w.failures.leftOut, err = w.partial.Finish(w.table)
 	if err != nil {
 		return err
 	}
-	w.reportWritten(w.table.Len()-len(w.missing), &w.table)
+	w.reportWritten(w.table.Len()-len(w.failures.leftOut), &w.table)
 	return nil
 }
 
@@ -194,10 +203,7 @@ func (w *indexing) rate() float64 { return float64(w.embedded) / time.Since(w.st
 // embedAll fills the partial file and the keys of the table.
 func (w *indexing) embedAll(ctx context.Context) error {
 	todo := w.readingOrder() // the rows that are yet to be embedded
-	// Keys are needed first if vectors can be reused, which are found by key, or if a rebuild seems to remove too many images.
-	// Otherwise they are read together with the images.
-	resumes := w.partial.Len() > 0
-	if w.reusesVectors() || resumes || w.rebuildSeemsToRemoveMany() {
+	if w.needsKeysFirst() {
 		if err := w.readKeys(ctx, todo); err != nil {
 			return err
 		}
@@ -206,17 +212,9 @@ func (w *indexing) embedAll(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := w.addOld(ctx); err != nil {
+	todo, err := w.reuseVectors(ctx, todo)
+	if err != nil {
 		return err
-	}
-	// Releases up to 0.7.0 embedded some transparent images as blank. Their vectors are dropped, so they are embedded again.
-	if err := w.forgetOutdated(ctx, todo); err != nil {
-		return err
-	}
-	readableCount := len(todo)
-	todo = slices.DeleteFunc(todo, w.hasVector)
-	if len(todo) < readableCount && w.scans == nil {
-		w.show.Line("%d of %d images are embedded already.", readableCount-len(todo), len(w.images))
 	}
 	if err := w.embedRows(ctx, todo, progress.Begin(ctx, "images embedded", len(todo))); err != nil {
 		return err
@@ -226,6 +224,29 @@ func (w *indexing) embedAll(ctx context.Context) error {
 	return w.guardKeys()
 }
 
+// needsKeysFirst reports whether all keys must be read before any image is embedded. That is so if vectors can be reused, which are
+// found by key, or if a rebuild seems to remove too many images. Otherwise the keys are read together with the images.
+func (w *indexing) needsKeysFirst() bool {
+	resumes := w.partial.Len() > 0
+	return resumes || w.reusesVectors() || w.rebuildSeemsToRemoveMany()
+}
+
+// reuseVectors gives rows the vectors that exist already, and returns the rows that are still without one. It overwrites rows.
+func (w *indexing) reuseVectors(ctx context.Context, rows []int) (todo []int, err error) {
+	if err := w.addReusedVectors(ctx); err != nil {
+		return nil, err
+	}
+	// Releases up to 0.7.0 embedded some transparent images as blank. Their vectors are dropped, so they are embedded again.
+	if err := w.forgetOutdated(ctx, rows); err != nil {
+		return nil, err
+	}
+	todo = slices.DeleteFunc(rows, w.hasVector)
+	if len(todo) < len(rows) && w.scans == nil {
+		w.show.Line("%d of %d images are embedded already.", len(rows)-len(todo), len(w.images))
+	}
+	return todo, nil
+}
+
 // lacksKey and hasVector test a row by its key, which table.Contents has.
 func (w *indexing) lacksKey(row int) bool  { return w.table.Contents[row] == vectors.Key{} }
 func (w *indexing) hasVector(row int) bool { return w.partial.Has(w.table.Contents[row]) }
@@ -233,9 +254,9 @@ func (w *indexing) hasVector(row int) bool { return w.partial.Has(w.table.Conten
 // completeAndCheckUpdate completes the table, whose keys were read, with the rows that an update keeps. These are the images that exist
 // but cannot be read now, which get their old keys. It refuses an update that looks like an accident.
 func (w *indexing) completeAndCheckUpdate() error {
-	w.keptUnreadable = w.update.keepUnreadable(&w.table, w.unreadableNow, w.set)
-	if w.keptUnreadable > 0 {
-		w.show.Line("%d images cannot be read now and keep their embeddings.", w.keptUnreadable)
+	w.failures.keptRows = w.update.keepUnreadable(&w.table, w.failures.unreadableNow, w.set)
+	if w.failures.keptRows > 0 {
+		w.show.Line("%d images cannot be read now and keep their embeddings.", w.failures.keptRows)
 		// BlackGrounds says that no vector stems from a transparent image that was read as blank. The kept vectors could not be checked, so
 		// the old value stays, and the next update checks them.
 		w.table.BlackGrounds = w.update.Old.BlackGrounds
@@ -243,11 +264,11 @@ func (w *indexing) completeAndCheckUpdate() error {
 	return w.guardKeys()
 }
 
-// reusesVectors reports whether vectors come from the old index or from the scans of shards, so that addOld has some to add.
+// reusesVectors reports whether vectors come from the old index or from the scans of shards, so that addReusedVectors has some to add.
 func (w *indexing) reusesVectors() bool { return w.update.keepsVectors() || w.scans != nil }
 
-// addOld adds the vectors of the scans, and those that an update keeps, to the partial file.
-func (w *indexing) addOld(ctx context.Context) error {
+// addReusedVectors adds the vectors of the scans, and those that an update keeps, to the partial file.
+func (w *indexing) addReusedVectors(ctx context.Context) error {
 	if err := w.scans.addTo(ctx, w.partial); err != nil {
 		return err
 	}

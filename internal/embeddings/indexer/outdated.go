@@ -49,12 +49,12 @@ func (w *indexing) forgetOutdated(ctx context.Context, rows []int) error {
 	if !w.hasOutdated() || w.scans != nil || w.inRawPack {
 		return nil
 	}
-	slices.Sort(w.unreadableNow)
+	slices.Sort(w.failures.unreadableNow)
 	// Only an image that has a vector and can be read now needs a look.
 	var reusedRows []int
 	for _, row := range rows {
 		hasImage := row < len(w.images) // An update may append rows without an image.
-		_, isUnreadable := slices.BinarySearch(w.unreadableNow, row)
+		_, isUnreadable := slices.BinarySearch(w.failures.unreadableNow, row)
 		if hasImage && w.hasVector(row) && !isUnreadable {
 			reusedRows = append(reusedRows, row)
 		}

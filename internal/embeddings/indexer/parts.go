@@ -22,7 +22,7 @@ import (
 // takes, and one task calls finish when all are there.
 //
 // A row's key is the hash of its image's contents. w.partial has the vectors that are known so far, by key. w.table.Plan is the hash of
-// the model and the list of images. w.update.Old is the table of the existing index, and w.missing has the paths of the images left out.
+// the model and the list of images. w.update.Old is the table of the existing index, and w.failures.leftOut has the paths of the images left out.
 
 // inParts is an indexing while it writes its parts. p.indexing and p are the same task, so their fields are shared.
 type inParts struct {
@@ -114,16 +114,15 @@ func (p *inParts) run(ctx context.Context, id string) (err error) {
 		return usererror.Mark(err)
 	}
 	defer w.partial.Close()
-	// addOld adds the vectors of the scans, and those that an update keeps.
-	if err := w.addOld(ctx); err != nil {
+	if err := w.addReusedVectors(ctx); err != nil {
 		return err
 	}
 	outcome, err := p.do(ctx, id)
 	// If this task could read none of its images, another task may have discarded its empty parts, which explains the error.
 	// embedded also counts the images that have turned out to be missing.
-	readNone := len(w.missing) > 0 && len(w.missing) >= w.embedded
+	readNone := len(w.failures.leftOut) > 0 && len(w.failures.leftOut) >= w.embedded
 	if err != nil && !usererror.Is(err) && readNone {
-		err = fmt.Errorf("%w; the images of this task cannot be read, such as %s", err, w.missing[0])
+		err = fmt.Errorf("%w; the images of this task cannot be read, such as %s", err, w.failures.leftOut[0])
 	}
 	if err != nil {
 		return explainOthers(err)
@@ -136,7 +135,7 @@ func (p *inParts) run(ctx context.Context, id string) (err error) {
 func (p *inParts) report(outcome parts.Outcome) {
 	if p.finished {
 		p.reportWritten(p.finalRows, p.finalTable)
-		if lost := p.totalRows - p.finalRows; lost > len(p.missing) { // Other tasks have left out images, too.
+		if lost := p.totalRows - p.finalRows; lost > len(p.failures.leftOut) { // Other tasks have left out images, too.
 			p.show.Line("In all parts, %d images could not be read and are left out; --update tries them again.", lost)
 		}
 	}
@@ -305,7 +304,7 @@ func (p *inParts) writePart(ctx context.Context, part int, f *os.File) error {
 	}
 	for _, row := range rows {
 		if !p.hasVector(row) {
-			p.missing = append(p.missing, p.table.Paths[row])
+			p.failures.leftOut = append(p.failures.leftOut, p.table.Paths[row])
 		}
 	}
 	return p.partial.WritePart(f, &p.table, rows, positions)

@@ -120,7 +120,7 @@ func (w *indexing) embedScanned(ctx context.Context, images *dataset.Set, oldKey
 	if err := w.takePiece(images); err != nil { // The shard's images become w.images and w.table.
 		return nil, err
 	}
-	w.broken = map[int]error{} // While this is not nil, broken images are collected, since they may turn out to be no rows.
+	w.failures.inScan = map[int]error{} // While this is not nil, broken images are collected, since they may turn out to be no rows.
 	rows := w.readingOrder()
 	if err := w.readKeys(ctx, rows); err != nil { // This fills w.table.Contents.
 		return nil, err
@@ -145,7 +145,7 @@ func (w *indexing) embedScanned(ctx context.Context, images *dataset.Set, oldKey
 		return nil, err
 	}
 	// The vectors move from the partial file into the scan.
-	return w.broken, w.partial.Drain(out)
+	return w.failures.inScan, w.partial.Drain(out)
 }
 
 // joinScans opens the dataset from the scans of all shards, and writes the index.
@@ -164,7 +164,7 @@ func (w *indexing) joinScans(ctx context.Context, shards *dataset.ShardPieces, s
 		w.show.Line("%s", text)
 	}
 	w.scans = stored // Writing then takes the vectors from the scans (addTo), and embeds nothing.
-	w.unsupported = source.Unread
+	w.failures.unsupported = source.Unread
 	if scanned.Read == nil { // scanned.Set has all rows.
 		return w.write(ctx, source)
 	}

@@ -57,14 +57,14 @@ func (w *indexing) checkVanished(i int) error {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	maps.Copy(w.vanished, gone)
+	maps.Copy(w.failures.vanished, gone)
 	// The image counts as deleted if few files have vanished, both among its neighbours and in the whole task. Few is a tenth
 	// of the neighbours, but from 2 to maxFaults; and a hundredth of all images, but at least maxFaults.
 	allowedNearby := max(2, min(maxFaults, len(near)/10))
 	allowedInTask := max(maxFaults, len(w.images)/100)
-	if len(gone) <= allowedNearby && len(w.vanished) <= allowedInTask {
+	if len(gone) <= allowedNearby && len(w.failures.vanished) <= allowedInTask {
 		return nil
 	}
 	return fmt.Errorf("at least %d images have vanished since the command began, such as %s; check the disk or the share, and repeat the command",
-		len(w.vanished), w.images[i].split.File(w.images[i].at))
+		len(w.failures.vanished), w.images[i].split.File(w.images[i].at))
 }
