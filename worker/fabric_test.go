@@ -178,7 +178,7 @@ func TestWorkersAgreeOnNCCL(t *testing.T) {
 func TestSocketsGetAWarningBetweenMachines(t *testing.T) {
 	all := []gpulink.Trial{{Library: "NCCL 2.29.7", Network: "IB", Bandwidth: 41.26e9}, {Network: "Socket"}}
 	for _, networked := range []bool{false, true} {
-		var h fabricHistory
+		var h ncclHistory
 		var log bytes.Buffer
 		for range 2 {
 			h.sayConnected(slog.New(slog.NewTextHandler(&log, nil)), all, networked)

@@ -134,8 +134,8 @@ func (t *trainer) watchNetwork(ctx context.Context, g *generation) error {
 	}
 	waitedBefore := g.traffic.waited
 	due := g.traffic.observe(t.phases, g.ring.Stats())
-	if g.fabric != nil { // The fabric is NCCL's direct connection between the workers' GPUs.
-		g.traffic.addNCCLTally(g.fabric.Total(), g.traffic.waited-waitedBefore)
+	if g.ncclRing != nil {
+		g.traffic.addNCCLTally(g.ncclRing.Total(), g.traffic.waited-waitedBefore)
 	}
 	g.traffic.discountWork(idletime.Now)
 	if !due {
@@ -150,7 +150,7 @@ func (t *trainer) watchNetwork(ctx context.Context, g *generation) error {
 		canScale := engine.ReplicaHas(t.steps.Replica(), engine.ScalesGradients)
 		remedy := networkRemedy(t.cfg, len(t.cfg.Data.Train.Classes), canScale, s)
 		if s.nccl {
-			remedy = ncclRemedy(t.fabric.noGPUDirect)
+			remedy = ncclRemedy(t.ncclHistory.noGPUDirect)
 		}
 		t.slowNetwork.judge(t.log, s, remedy)
 		t.report() // The heartbeats then carry any warning to the coordinator.

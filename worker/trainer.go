@@ -32,11 +32,11 @@ type trainer struct {
 	standing standing
 	// finds out whether this worker could write the output folder in place of rank 0
 	probe       writeProbe
-	collapse    collapse      // watches for a model that maps all images to one point
-	activity    activity      // what the worker is doing now, for the run's status
-	fabric      fabricHistory // what the worker remembers of NCCL between generations
-	instruments *instruments  // metrics and traces
-	progress    progress      // the counters that the watchdog reads
+	collapse    collapse     // watches for a model that maps all images to one point
+	activity    activity     // what the worker is doing now, for the run's status
+	ncclHistory ncclHistory  // what the worker remembers of NCCL between generations
+	instruments *instruments // metrics and traces
+	progress    progress     // the counters that the watchdog reads
 	onProgress  func(api.Progress)
 
 	// worksAtStart says that the method does its work as a generation starts. A joining worker would make all workers repeat that work,

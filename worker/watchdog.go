@@ -68,7 +68,7 @@ func (c progressContext) Err() error {
 type progress struct {
 	done      atomic.Int64                   // pieces of work, such as images loaded and checks of the context
 	ring      atomic.Pointer[allreduce.Ring] // ring of the latest generation
-	fabric    atomic.Pointer[fabric.Ring]    // NCCL connection of the latest generation that had one
+	ncclRing  atomic.Pointer[fabric.Ring]    // NCCL connection of the latest generation that had one
 	hangCount int                            // how often the worker has left because it hung
 }
 
@@ -106,7 +106,7 @@ func (w *watch) workCount() int64 { return w.progress.done.Load() + w.images.has
 // are no progress.
 func (w *watch) discountNCCLPolls(now time.Time, silence time.Duration, waits bool) (time.Duration, bool) {
 	var isPolling, waitsForOthers bool
-	if nccl := w.progress.fabric.Load(); nccl != nil {
+	if nccl := w.progress.ncclRing.Load(); nccl != nil {
 		isPolling, waitsForOthers = nccl.Watched() // The second result says that this worker has done its part.
 	}
 	count := w.workCount()

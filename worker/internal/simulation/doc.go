@@ -13,8 +13,8 @@
 //	longest pause when rank 0 is replaced, with checkpoints of 30 s   4 s
 //	control traffic that 256 workers receive when all stop            7 MB
 //
-// Left out are shared memory, TLS, NATS clusters, the launcher, the head search and the test stage, which make chaos covers in part
-// in real time. The faults of an output folder strike between groups of accesses, and it has no caches.
+// The simulation leaves out shared memory, TLS, NATS clusters, the launcher, the head search and the test stage. Other tests of
+// "make chaos" cover some of these in real time. A simulated output folder has no caches, and fails only between groups of accesses.
 //
 // A failure prints its seed and the end of its trace. To repeat seed 17 five times, and keep the whole traces of failures:
 //
