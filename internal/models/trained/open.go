@@ -19,12 +19,18 @@ import (
 
 // find locates a published model, an export, or the checkpoint of a run. progress may be nil.
 func find(ctx context.Context, name string, progress hub.Progress) (*Network, error) {
-	files, err := pretrained.Find(ctx, name, progress)
-	if err != nil {
-		return nil, err
+	n, err := findPublished(ctx, name, progress)
+	if n != nil || err != nil {
+		return n, err
 	}
-	if files == nil {
-		return findRun(name)
+	return findRun(name)
+}
+
+// findPublished is the part of find that fetches no run. It returns nil if name stands for no published or exported model.
+func findPublished(ctx context.Context, name string, progress hub.Progress) (*Network, error) {
+	files, err := pretrained.Find(ctx, name, progress)
+	if files == nil || err != nil {
+		return nil, err
 	}
 	return &Network{Path: files.Name, Published: true, files: files}, nil
 }

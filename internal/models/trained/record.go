@@ -36,17 +36,17 @@ func (n *Network) LacksRecord() bool { return n.FromExport && n.Record == nil }
 // ExportedRecord returns the record of the export that a name stands for, or nil for any other model. It fails only if a server does
 // not deliver the model; loading it reports all other faults. progress may be nil.
 func ExportedRecord(ctx context.Context, name string, progress hub.Progress) (*split.Record, error) {
-	files, err := pretrained.Find(ctx, name, progress)
-	if files != nil && err == nil {
-		_, err = files.Describe(ctx)
+	n, err := findPublished(ctx, name, progress)
+	if n != nil {
+		_, err = n.files.Describe(ctx)
 	}
 	if IsUndelivered(err) {
 		return nil, err
 	}
-	if files == nil || err != nil {
+	if n == nil || err != nil {
 		return nil, ctx.Err()
 	}
-	return recordOf(files.Export()), nil
+	return recordOf(n.files.Export()), nil
 }
 
 // IsUndelivered reports whether an error says that the Hub or a bucket cannot be reached, or that the bucket denies access. Another

@@ -48,7 +48,7 @@ func TestOneFunctionOfWorkerSelectsTheMethod(t *testing.T) {
 }
 
 func TestAModelIsOpenedInOnePlace(t *testing.T) {
-	assert.Equal(t, []string{"find", "findRun"}, callers(t, "internal/models/trained", "Find", "FindCheckpoint"))
+	assert.Equal(t, []string{"findPublished", "findRun"}, callers(t, "internal/models/trained", "Find", "FindCheckpoint"))
 	assert.Empty(t, callers(t, "internal/train/method/finetune", "Describe", "FindParent"), "openParent opens the earlier run")
 }
 
@@ -59,7 +59,8 @@ func TestTrainingKnowsScoresButNotTheOutputFolder(t *testing.T) {
 			assert.NotContains(t, p.imports, "internal/results/rundir", name)
 		}
 	}
-	assert.ElementsMatch(t, []string{"internal/message/storedtext", "recipe", "retrieval", "run", "gonum.org/v1/gonum/stat"}, all["internal/results/scoring"].imports)
+	withoutIO := []string{"internal/message/storedtext", "internal/message/usertext", "recipe", "retrieval", "run", "gonum.org/v1/gonum/stat"}
+	assert.ElementsMatch(t, withoutIO, all["internal/results/scoring"].imports)
 	for _, s := range sources(t) {
 		for _, imported := range s.tree.Imports {
 			if !s.test && path.Dir(s.path) == "internal/results/scoring" {
