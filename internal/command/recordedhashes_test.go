@@ -19,17 +19,18 @@ import (
 )
 
 // recordedWith is the result of roundingProbe on Debian 12, where the hashes were recorded.
-const recordedWith = "oneDNN 2.6.3, gcc 12.2, glibc 2.36, Go arithmetic 54364348"
+const recordedWith = "oneDNN 2.6.3, glibc 2.36, Go arithmetic 54364348"
 
 // roundingProbe identifies all that decides the rounding apart from metrix. It runs no code of metrix, so a regression cannot change it.
-// The processor is not part of it, since the runs are held to AVX2 and one thread.
+// The processor is not part of it, since the runs are held to AVX2 and one thread. Nor is the compiler of the shim: a run admits workers
+// with the shims of any compiler, so these must round alike.
 func roundingProbe(t *testing.T) string {
 	t.Helper()
 	if !cpu.X86.HasAVX2 || !cpu.X86.HasFMA {
 		t.Skip("the hashes were recorded with AVX2, which this processor lacks")
 	}
 	gcc := exec.Command("gcc", "-E", "-P", "-include", "features.h", "-include", "dnnl_version.h", "-")
-	gcc.Stdin = strings.NewReader("oneDNN DNNL_VERSION_MAJOR:DNNL_VERSION_MINOR:DNNL_VERSION_PATCH, gcc __GNUC__:__GNUC_MINOR__, glibc __GLIBC__:__GLIBC_MINOR__")
+	gcc.Stdin = strings.NewReader("oneDNN DNNL_VERSION_MAJOR:DNNL_VERSION_MINOR:DNNL_VERSION_PATCH, glibc __GLIBC__:__GLIBC_MINOR__")
 	expanded, err := gcc.Output()
 	if err != nil {
 		t.Skipf("the hashes were recorded with oneDNN, whose headers gcc does not find: %v", err)

@@ -15,7 +15,10 @@ cc=${CC:-gcc}
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 
-flags="-O3 -fPIC -std=gnu11 -Wall -Wextra -Wno-psabi -Wno-unused-function -fno-math-errno -ffp-contract=fast -fopenmp -fvisibility=default $*"
+# gnu2x is C23, by the name that Debian 12's gcc knows too. That compiler builds the images and the release for arm64.
+# By default, gcc 16 leaves chains of multiply-adds unfused and gcc 12 fuses them. With avoid-fma-max-bits, both round alike.
+flags="-O3 -fPIC -std=gnu2x -Wall -Wextra -Wno-psabi -Wno-unused-function -fopenmp -fvisibility=default"
+flags="$flags -fno-math-errno -ffp-contract=fast --param=avoid-fma-max-bits=0 $*"
 
 # The kernels take a minute, so a library of one line shows first whether the build can succeed.
 case $($cc -dumpmachine) in
