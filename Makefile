@@ -75,7 +75,7 @@ check: ## check formatting, vet and staticcheck
 	@scripts/check.sh
 
 python-check: setup ## check the Python files of CHECKED_PYTHON with ruff and mypy
-	@[ -x bin/python/bin/ruff ] || python3 -m pip install -q --disable-pip-version-check --no-compile --target bin/python ruff==0.17.8 mypy==2.5.0
+	@[ -x bin/python/bin/ruff ] || python3 -m pip install -q --disable-pip-version-check --no-compile --target bin/python ruff==0.17.9 mypy==2.5.0
 	bin/python/bin/ruff check --no-cache --line-length 120 $(CHECKED_PYTHON) examples/quickstart.ipynb
 	PYTHONPATH=bin/python python3 -m mypy --cache-dir bin/python/cache --disallow-untyped-defs --ignore-missing-imports --exclude deploy/wheel/tests $(CHECKED_PYTHON)
 

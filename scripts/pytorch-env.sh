@@ -6,5 +6,5 @@
 #   scripts/pytorch-env.sh DIR
 set -eu
 rm -rf "$1"
-timeout 900 micromamba create -q -y -p "$1" --override-channels -c conda-forge --no-pyc python=3.12 pip 'pytorch=2.13=cpu_generic*' 'torchvision=*=cpu*'
+timeout 900 micromamba create -q -y -p "$1" --override-channels -c conda-forge --no-pyc python=3.14 pip 'pytorch=2.13=cpu_generic*' 'torchvision=*=cpu*'
 timeout 900 "$1/bin/python" -m pip install -q --disable-pip-version-check --root-user-action=ignore --no-compile timm==1.0.16 'transformers>=5' 'sentence-transformers>=6.3' onnxruntime 'pillow<13'

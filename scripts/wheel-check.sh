@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests the newest wheel of bin/release outside the checkout, without Go or a compiler: its platform tag, its commands and the manual's first example
-# in a fresh virtual environment of Python 3.9, training on glibc 2.28, and the Python package (deploy/wheel/tests, with the arguments as pytest's).
+# in a fresh virtual environment of Python 3.14, training on glibc 2.28, and the Python package (deploy/wheel/tests, with the arguments as pytest's).
 # It downloads DINOv2-S, 88 MB. EXTRA=cuda12 or cuda13 also installs that extra, about 4 GB, and checks that metrix finds its plugin.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -16,7 +16,7 @@ fail() { echo "wheel-check: $*" >&2; exit 1; }
 bare() { env -i HOME="$work" PATH=/nowhere "$@"; }
 
 # old is the oldest supported Python, with a libstdc++ that runs on glibc 2.28. venv has only the wheel, and tests also what the tests need.
-timeout 900 micromamba create -q -y -p "$work/old" --override-channels -c conda-forge --no-pyc python=3.9 pip libstdcxx
+timeout 900 micromamba create -q -y -p "$work/old" --override-channels -c conda-forge --no-pyc python=3.14 pip libstdcxx
 old/bin/python -m venv --without-pip venv
 old/bin/pip --python venv install -q --no-compile "$wheel"
 "${PYTHON:-python3}" -m venv --without-pip tests

@@ -45,7 +45,7 @@ def metadata(version: str, readme: str) -> str:
         f"Version: {version}",
         "Summary: Distributed deep metric learning: the programs of metrix, with oneDNN, and their Python API",
         "License: Apache-2.0",
-        "Requires-Python: >=3.9",
+        "Requires-Python: >=3.14",
         "Requires-Dist: numpy>=1.21",
         "Description-Content-Type: text/markdown",
     ]

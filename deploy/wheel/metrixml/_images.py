@@ -1,13 +1,11 @@
 """Images as the files that metrix decodes."""
 
-from __future__ import annotations
-
 import io
 import os
 import struct
 import zlib
 from collections.abc import Iterable, Iterator
-from typing import Any, Protocol, Union
+from typing import Any, Protocol
 
 EXIF_ORIENTATION = 0x0112
 BATCH_IMAGES = 128
@@ -34,7 +32,7 @@ class ArrayImage(Protocol):
     def tobytes(self) -> bytes: ...
 
 
-Image = Union[str, "os.PathLike[str]", bytes, PillowImage, ArrayImage]
+type Image = str | os.PathLike[str] | bytes | PillowImage | ArrayImage
 
 
 def _is_array(value: object) -> bool:

@@ -1,7 +1,5 @@
 """Inference: embed, index, search and export."""
 
-from __future__ import annotations
-
 import base64
 import collections
 import json
@@ -12,7 +10,7 @@ import weakref
 from collections.abc import Iterable, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypedDict
+from typing import TYPE_CHECKING, Any, NotRequired, Self, TypedDict
 
 from ._images import Image, batches, encode, is_image
 from ._process import MetrixError, call, flags
@@ -23,21 +21,19 @@ from ._weights import Weights
 if TYPE_CHECKING:
     import numpy
     from numpy.typing import NDArray
-    from typing_extensions import Self
+
+type Embeddings = NDArray[numpy.float32]  # evaluated lazily, so that signatures can be shown without NumPy
 
 IN_FLIGHT = 2  # requests, so that the server never waits for the next
 
 
-class _OptionalHit(TypedDict, total=False):
-    box: list[int]  # xmin, ymin, xmax and ymax, if the row has a box
-    columns: dict[str, str]  # the other columns of the indexed table, as text
-
-
-class Hit(_OptionalHit):
+class Hit(TypedDict):
     path: str  # relative to the indexed folder
     label: str
     similarity: float  # cosine
     image: int  # row of the index
+    box: NotRequired[list[int]]  # xmin, ymin, xmax and ymax, if the row has a box
+    columns: NotRequired[dict[str, str]]  # the other columns of the indexed table, as text
 
 
 class Hits(list[Hit]):
@@ -109,13 +105,13 @@ class Model:
             self._server, self._index = self._start(wanted[0] if wanted else ""), wanted
         return self._server
 
-    def embed(self, images: Iterable[Image]) -> NDArray[numpy.float32]:
+    def embed(self, images: Iterable[Image]) -> Embeddings:
         """Returns the L2-normalised embeddings of paths, bytes, PIL images or uint8 arrays, as an array of N x dim."""
         import numpy  # here, so that the console scripts start without it
 
         if is_image(images):
             raise TypeError("embed takes a list of images: write [image] for one, and use Model.index for a folder")
-        rows: list[NDArray[numpy.float32]] = []
+        rows: list[Embeddings] = []
         pending: collections.deque[Future[Any]] = collections.deque()
 
         def collect(leave: int) -> None:

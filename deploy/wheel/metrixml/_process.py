@@ -5,8 +5,6 @@ which the kernel does however the interpreter ends (internal/cli/driven.go). In 
 pseudo-terminal, so it draws its own progress bars.
 """
 
-from __future__ import annotations
-
 import codecs
 import contextlib
 import fcntl

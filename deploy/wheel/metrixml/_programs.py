@@ -1,7 +1,5 @@
 """The programs of metrix, which are in this package's folder bin together with oneDNN."""
 
-from __future__ import annotations
-
 import importlib.util
 import os
 import signal

@@ -1,7 +1,5 @@
 """The output folder of a run, as plain data."""
 
-from __future__ import annotations
-
 import html
 import json
 import os

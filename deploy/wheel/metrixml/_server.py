@@ -1,7 +1,5 @@
 """A private `metrix serve` process and its client."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import json

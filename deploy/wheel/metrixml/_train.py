@@ -1,7 +1,5 @@
 """`metrix train` as a function."""
 
-from __future__ import annotations
-
 import csv
 import hashlib
 import io

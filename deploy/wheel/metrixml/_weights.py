@@ -1,7 +1,5 @@
 """The weights that a model was loaded with."""
 
-from __future__ import annotations
-
 import contextlib
 import tempfile
 from collections.abc import Iterator
