@@ -91,7 +91,7 @@ func TestSentences(t *testing.T) {
 		{"model: {cut: conv3}\nschedule: {head_only_epochs: 1}", "model.cut is conv3; it conflicts with schedule.head_only_epochs, which is 1"},
 		{"schedule: {min_lr: 1}", "schedule.min_lr is 1; it must be at most optimizer.lr, which is 0.001"},
 		// YAML
-		{"a: [1", "r.yaml:1: the recipe is not valid YAML"},
+		{"a: [1\nb: 2", "r.yaml:2: the recipe is not valid YAML: did not find expected ',' or ']' while parsing a flow sequence that begins in line 1"},
 		{"seed: 1\n\tname: x", "r.yaml:2: the recipe is not valid YAML"},
 		{"seed: &a 1", "r.yaml:1: recipes do not use YAML's anchors, aliases and tags; write the value out"},
 		{"seed: 1\nworkers: *a", "the recipe is not valid YAML: unknown anchor 'a' referenced"},

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 const overridePrefix = "--set "
@@ -25,7 +25,7 @@ func override(set string) (layer, error) {
 		return layer{}, fmt.Errorf("%s: an override is written key.path=value, such as optimizer.lr=1e-3", where)
 	}
 	text = strings.TrimSpace(text)
-	value := &yaml.Node{Kind: yaml.ScalarNode, Value: text}
+	value := plainScalar(text)
 	// An empty text, null and ~ are text here. This case also keeps an empty text from the test of its first character.
 	if value.ShortTag() == "!!null" {
 		value.Tag = "!!str"

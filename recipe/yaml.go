@@ -6,7 +6,7 @@ import (
 	"io"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/metrixml/metrix/internal/storage/textfile"
 )
@@ -47,6 +47,21 @@ func parseYAML(file string, src []byte) (*yaml.Node, error) {
 	return root, refuseYAMLFeatures(file, root)
 }
 
+// plainScalar returns text as a scalar, with the type that YAML gives it without quotes. Text that YAML would not read whole as one
+// such scalar, as with a colon or a comment, is a string.
+func plainScalar(text string) *yaml.Node {
+	scalar := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text}
+	var document yaml.Node
+	err := yaml.Unmarshal([]byte(text), &document)
+	switch {
+	case text == "":
+		scalar.Tag = "!!null"
+	case err == nil && len(document.Content) == 1 && document.Content[0].Value == text:
+		scalar.Tag = document.Content[0].ShortTag()
+	}
+	return scalar
+}
+
 // tooLarge is the error for a source of more than maxSourceBytes.
 func tooLarge(file string, bytes int64) error {
 	return fmt.Errorf("%s: the recipe has %d bytes; at most %d are read", file, bytes, maxSourceBytes)
@@ -55,13 +70,16 @@ func tooLarge(file string, bytes int64) error {
 // syntaxError rewrites an error of the YAML library as "file:line: ...". It also names stray characters that editors and web pages
 // leave in a source, since the library does not.
 func syntaxError(file, source string, err error) error {
-	text := strings.TrimPrefix(err.Error(), "yaml: ")
-	// The library begins most errors with "line N: ". The line stays 0 for the others.
-	var line int
-	if _, err := fmt.Sscanf(text, "line %d:", &line); err == nil {
-		_, text, _ = strings.Cut(text, ": ")
+	problem, ok := errors.AsType[*yaml.LoadError](err)
+	if !ok {
+		problem = &yaml.LoadError{Message: err.Error()}
 	}
-	return fmt.Errorf("%s: the recipe is not valid YAML: %s", at(file, line), clip(text)+strayCharacters(source))
+	text := clip(problem.Message)
+	// An unclosed bracket or quote is noticed lines after it.
+	if start := problem.ContextMark.Line; start != 0 && start != problem.Mark.Line && !isOverride(file) {
+		text += fmt.Sprintf(" %s that begins in line %d", problem.ContextMsg, start)
+	}
+	return fmt.Errorf("%s: the recipe is not valid YAML: %s", at(file, problem.Mark.Line), text+strayCharacters(source))
 }
 
 // strayCharacters returns the remedy for the first line that has something which is hard to see and is no YAML, or "".

@@ -34,7 +34,7 @@ unpack() {
 
 if [ "$(cat "$place/stamp" 2>/dev/null)" != "$stamp" ]; then
     if ! grep -qsx VERSION_CODENAME=bookworm /etc/os-release || [ "$(uname -m)" != x86_64 ]; then
-        echo "release: cross-compiling for linux/arm64 needs Debian 12 on x86-64, such as the image golang:1.26-bookworm" >&2
+        echo "release: cross-compiling for linux/arm64 needs Debian 12 on x86-64, such as the image golang:1.27-bookworm" >&2
         exit 1
     fi
     rm -rf "$place"

@@ -7,7 +7,7 @@
 set -u
 
 if ! command -v go >/dev/null; then
-    echo "setup: Go is missing; install Go 1.26 or newer from https://go.dev/dl and run this again" >&2
+    echo "setup: Go is missing; install Go 1.27 or newer from https://go.dev/dl and run this again" >&2
     exit 1
 fi
 

@@ -26,7 +26,7 @@ jobs:
         stage: [test, wheel, race, gpu, demo, lint]
     runs-on: ubuntu-24.04
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init --shm-size=2g
     timeout-minutes: 60
     steps:
@@ -53,7 +53,7 @@ jobs:
     needs: stage
     runs-on: ubuntu-24.04
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
     timeout-minutes: 10
     steps:
       - uses: actions/checkout@v5

@@ -22,7 +22,7 @@ jobs:
   build:
     runs-on: ubuntu-24.04
     # The images have Debian 12's compiler too, which decides how the kernels round.
-    container: golang:1.26-bookworm
+    container: golang:1.27-bookworm
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5

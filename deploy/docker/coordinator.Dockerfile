@@ -1,6 +1,6 @@
 # The coordinator and the metrix command, with the C library, no shell. Build from the repository's root:
 #   DOCKER_BUILDKIT=1 docker build -f deploy/docker/coordinator.Dockerfile -t metrix-coordinator:dev .
-FROM --platform=$BUILDPLATFORM golang:1.26-bookworm AS build
+FROM --platform=$BUILDPLATFORM golang:1.27-bookworm AS build
 ARG TARGETARCH
 ARG LDFLAGS
 WORKDIR /src

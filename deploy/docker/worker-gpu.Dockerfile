@@ -2,20 +2,20 @@
 # from the node. Building needs no GPU. Build from the repository's root:
 #   DOCKER_BUILDKIT=1 docker build -f deploy/docker/worker-gpu.Dockerfile -t metrix-worker-gpu:dev .
 # A B200, GB200 or B300 needs --build-arg CUDA=13, because the cuBLAS of CUDA 12 can silently corrupt its results.
-FROM golang:1.26-bookworm AS build
+FROM golang:1.27-bookworm AS build
 ARG LDFLAGS
 WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
     CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags="-s $LDFLAGS" -o /out/ ./cmd/worker ./cmd/metrix
 
-FROM python:3.12-slim-bookworm AS onednn
+FROM python:3.14-slim-bookworm AS onednn
 RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev libdnnl-dev
 COPY scripts/fetch-onednn.sh scripts/image-onednn.sh scripts/release-onednn.txt /src/scripts/
 COPY internal/engine/onednn/shim /src/internal/engine/onednn/shim
 RUN /src/scripts/image-onednn.sh /out
 
-FROM python:3.12-slim-bookworm AS plugin
+FROM python:3.14-slim-bookworm AS plugin
 ARG CUDA=12
 COPY deploy/gpu-packages.txt .
 RUN sed -n "s/^cuda$CUDA //p" gpu-packages.txt >packages.txt \

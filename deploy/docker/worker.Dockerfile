@@ -2,7 +2,7 @@
 # (through its shim) and OpenBLAS are loaded at run time and need the C library. Build from the repository's
 # root:
 #   DOCKER_BUILDKIT=1 docker build -f deploy/docker/worker.Dockerfile -t metrix-worker:dev .
-FROM --platform=$BUILDPLATFORM golang:1.26-bookworm AS build
+FROM --platform=$BUILDPLATFORM golang:1.27-bookworm AS build
 ARG TARGETARCH
 ARG LDFLAGS
 WORKDIR /src
@@ -10,7 +10,7 @@ COPY . .
 RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
     CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -buildvcs=false -ldflags="-s $LDFLAGS" -o /out/ ./cmd/worker ./cmd/metrix
 
-FROM python:3.12-slim-bookworm AS onednn
+FROM python:3.14-slim-bookworm AS onednn
 RUN apt-get update && apt-get install -y --no-install-recommends gcc libc6-dev libdnnl-dev
 COPY scripts/fetch-onednn.sh scripts/image-onednn.sh scripts/release-onednn.txt /src/scripts/
 COPY internal/engine/onednn/shim /src/internal/engine/onednn/shim

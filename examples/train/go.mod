@@ -1,6 +1,6 @@
 module example.com/train
 
-go 1.26.0
+go 1.27.0
 
 require github.com/metrixml/metrix v0.0.0
 

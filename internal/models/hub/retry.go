@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/cenkalti/backoff/v7"
 
 	"github.com/metrixml/metrix/internal/message/event"
 )
@@ -33,7 +33,7 @@ func (e *busy) Unwrap() error {
 	if e.wait < 0 {
 		return nil
 	}
-	return &backoff.RetryAfterError{Duration: e.wait}
+	return backoff.RetryAfter(e.wait, nil)
 }
 
 // untilReset finds the seconds in the header RateLimit, such as "resolvers";r=0;t=55.
@@ -79,5 +79,5 @@ func (c *Client) retry(ctx context.Context, do func() error) error {
 	doubling := &backoff.ExponentialBackOff{InitialInterval: c.backoff, Multiplier: 2, MaxInterval: longestWait}
 	_, err := backoff.Retry(ctx, attempt,
 		backoff.WithBackOff(doubling), backoff.WithMaxTries(1+retries), backoff.WithMaxElapsedTime(0), backoff.WithNotify(announce))
-	return err
+	return backoff.LastError(err)
 }
