@@ -17,5 +17,5 @@ configMapGenerator:
 # Build and push your own (docs/guides/kubernetes.md), then pin what you pushed by its digest:
 #   kustomize edit set image metrix-coordinator=REGISTRY/metrix-coordinator@sha256:...
 images:
-  - {name: nats, newTag: 2.15.2-alpine}
+  - {name: nats, newTag: 2.15.4-alpine}
   - {name: metrix-coordinator, newTag: dev}
