@@ -143,8 +143,8 @@ func TestFailuresOfCopiesEndWithTheirCause(t *testing.T) {
 		`echo 'connection refused' >&2; exit 1`:                    {"connection refused); repeat the command", linkTries},
 		`echo 'command terminated with exit code 137' >&2; exit 1`: {"enough --memory", podTries},
 		`echo 'Error from server (Forbidden): no' >&2; exit 1`:     {"the role edit", podTries},
-		`touch volume; $POD`:                                       {"not a directory", 1},
-		`echo Usage:; cat >/dev/null`:                              {"an image of this version", 1},
+		`touch volume; $POD`:          {"not a directory", 1},
+		`echo Usage:; cat >/dev/null`: {"an image of this version", 1},
 	} {
 		err := linked(t, script).put(t.Context(), source, "volume/copy")
 		require.ErrorContains(t, err, want.says)
