@@ -237,12 +237,12 @@ static void sheets_back(float *sheets, const float *w, int64_t ins, int64_t taps
 }
 
 /* line_of_g writes line y of Winograd's matrix G. */
-static void line_of_g(V line[TAPS], int y) {
+static void line_of_g(float line[TAPS], int y) {
     for (int k = 0; k < TAPS; k++) {
         V unit[TAPS] = {0}, column[SIDE];
         unit[k] += 1;
         kernel_points(column, 1, unit, 1);
-        line[k] = column[y];
+        line[k] = column[y][0];
     }
 }
 
@@ -250,13 +250,14 @@ static void line_of_g(V line[TAPS], int y) {
 static void sheets_of_points(float *points, const float *sheets, int y, int back, int64_t depth) {
     const int64_t apart = back ? -SHEET : SHEET;
     const float *corner = sheets + (back ? (TAPS * TAPS - 1) * SHEET : 0);
-    V g[TAPS];
+    float g[TAPS];
     line_of_g(g, y);
     for (int64_t e = 0; e < depth * PANEL; e += BLOCK) {
         V line[TAPS];
         UNROLLED for (int x = 0; x < TAPS; x++) {
             const float *w = corner + x * apart + e;
-            line[x] = g[0] * load_f32(w) + g[1] * load_f32(w + TAPS * apart) + g[2] * load_f32(w + 2 * TAPS * apart);
+            const V first_two = two_products(FUSE_FIRST, g[0], load_f32(w), g[1], load_f32(w + TAPS * apart));
+            line[x] = fused(g[2], load_f32(w + 2 * TAPS * apart), first_two);
         }
         kernel_points((V *)(points + e), SHEET / BLOCK, line, 1);
     }
@@ -415,14 +416,14 @@ static __attribute__((noinline)) void paired_gradient(float *sheet, const void *
 
 /* add_line_of_points adds what line y of Winograd's points contributes to the sheets of the taps. The first line replaces them. */
 static void add_line_of_points(float *sheets, const float *points, int y, int64_t depth) {
-    V g[TAPS];
+    float g[TAPS];
     line_of_g(g, y);
     for (int64_t e = 0; e < depth * PANEL; e += BLOCK) {
         V line[TAPS];
         kernel_of(line, 1, (const V *)(points + e), SHEET / BLOCK);
         UNROLLED for (int k = 0; k < TAPS * TAPS; k++) {
             float *to = sheets + k * SHEET + e;
-            store_f32(to, g[k / TAPS] * line[k % TAPS] + (y ? load_f32(to) : (V){0}));
+            store_f32(to, rounded(g[k / TAPS] * line[k % TAPS]) + (y ? load_f32(to) : (V){0}));
         }
     }
 }

@@ -5,6 +5,7 @@
 #include "shim.h"
 
 #include <math.h>
+#include <stdbool.h>
 #include <string.h>
 
 typedef float V __attribute__((vector_size(4 * BLOCK)));
@@ -103,6 +104,7 @@ static inline void turn(V v[BLOCK]) {
     }
 }
 
+#include "fusing.h"
 #include "pairs.h"
 #include "winograd.h"
 #if defined __AVX2__ && BLOCK == 8

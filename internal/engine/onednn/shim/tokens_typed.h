@@ -284,9 +284,10 @@ static void NAME(turn_heads)(void *const *p, const int64_t *n, float way) {
                         STORE(y + b + i, sine * u + cosine * v);
                         continue;
                     }
-                    const float u = WIDEN(x[a + i]), v = WIDEN(x[b + i]), cosine = cosines[at + i], sine = sines[at + i] * way;
-                    y[a + i] = NARROW(cosine * u - sine * v);
-                    y[b + i] = NARROW(sine * u + cosine * v);
+                    const V u = {WIDEN(x[a + i])}, v = {WIDEN(x[b + i])}; /* Only the first lane counts. */
+                    const float cosine = cosines[at + i], sine = sines[at + i] * way;
+                    y[a + i] = NARROW(two_products(FUSE_FIRST, cosine, u, -sine, v)[0]);
+                    y[b + i] = NARROW(two_products(FUSE_FIRST, sine, u, cosine, v)[0]);
                 }
             }
 }

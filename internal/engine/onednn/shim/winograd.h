@@ -30,33 +30,41 @@ enum { TAPS = 3, STEP = 4, SIDE = STEP + TAPS - 1, POINTS = SIDE * SIDE };
 
 /*
  * The transforms of one dimension: vectors s apart to vectors t apart.
+ *
+ * A tile is transformed along its lines, and then along its columns. Which products are fused depends on that pass, and on whether
+ * the tile lies inside the image. Any choice is as accurate, but another one changes the parameters of every run (fusing.h).
  */
 
 /* B' x: six values to six. */
-static inline void input_points(V *y, int t, const V *x, int s) {
+static inline __attribute__((always_inline)) void input_points(V *y, int t, const V *x, int s, bool along_line, bool inside) {
+    const bool inner = along_line && inside, outer = !along_line || inside;
+    const fusing ends = inside ? FUSE_FIRST : FUSE_SECOND;
     const V x1 = x[s], x2 = x[2 * s], x3 = x[3 * s], x4 = x[4 * s];
-    const V ep = x4 - Q2 * x2, op = P1 * (x3 - Q2 * x1), eq = x4 - P2 * x2, oq = Q1 * (x3 - P2 * x1);
-    y[0] = (P2 * Q2) * x[0] - (P2 + Q2) * x2 + x4;
-    y[t] = ep + op;
-    y[2 * t] = ep - op;
-    y[3 * t] = eq + oq;
-    y[4 * t] = eq - oq;
-    y[5 * t] = (P2 * Q2) * x1 - (P2 + Q2) * x3 + x[5 * s];
+    const V ep = multiply_add(inner, -Q2, x2, x4), op = multiply_add(inner, -Q2, x1, x3);
+    const V eq = multiply_add(inner, -P2, x2, x4), oq = multiply_add(inner, -P2, x1, x3);
+    y[0] = two_products(ends, P2 * Q2, x[0], -(P2 + Q2), x2) + x4;
+    y[t] = multiply_add(outer, P1, op, ep);
+    y[2 * t] = multiply_add(outer, -P1, op, ep);
+    y[3 * t] = multiply_add(outer, Q1, oq, eq);
+    y[4 * t] = multiply_add(outer, -Q1, oq, eq);
+    y[5 * t] = two_products(ends, P2 * Q2, x1, -(P2 + Q2), x3) + x[5 * s];
 }
 
 /* A' m: six values to four. */
 static inline void outputs_of(V *y, int t, const V *m, int s) {
     const V sp = m[s] + m[2 * s], dp = m[s] - m[2 * s], sq = m[3 * s] + m[4 * s], dq = m[3 * s] - m[4 * s];
     y[0] = m[0] + sp + sq;
-    y[t] = P1 * dp + Q1 * dq;
-    y[2 * t] = P2 * sp + Q2 * sq;
-    y[3 * t] = P3 * dp + Q3 * dq + m[5 * s];
+    y[t] = two_products(FUSE_SECOND, P1, dp, Q1, dq);
+    y[2 * t] = two_products(FUSE_SECOND, P2, sp, Q2, sq);
+    y[3 * t] = two_products(FUSE_SECOND, P3, dp, Q3, dq) + m[5 * s];
 }
 
 /* A y: four values to six. */
-static inline void output_points(V *m, int t, const V *y, int s) {
+static inline __attribute__((always_inline)) void output_points(V *m, int t, const V *y, int s, bool along_line, bool inside) {
+    const fusing odd = !along_line ? FUSE_NEITHER : inside ? FUSE_FIRST : FUSE_SECOND;
     const V y0 = y[0], y1 = y[s], y2 = y[2 * s], y3 = y[3 * s];
-    const V ep = y0 + P2 * y2, op = P1 * y1 + P3 * y3, eq = y0 + Q2 * y2, oq = Q1 * y1 + Q3 * y3;
+    const V ep = multiply_add(along_line, P2, y2, y0), op = two_products(odd, P1, y1, P3, y3);
+    const V eq = multiply_add(along_line, Q2, y2, y0), oq = two_products(odd, Q1, y1, Q3, y3);
     m[0] = y0;
     m[t] = ep + op;
     m[2 * t] = ep - op;
@@ -67,23 +75,22 @@ static inline void output_points(V *m, int t, const V *y, int s) {
 
 /* G g: three values to six. */
 static inline void kernel_points(V *u, int t, const V *g, int s) {
-    const V ep = AT_P * (g[0] + P2 * g[2 * s]), op = (AT_P * P1) * g[s];
-    const V eq = AT_Q * (g[0] + Q2 * g[2 * s]), oq = (AT_Q * Q1) * g[s];
-    u[0] = AT_0 * g[0];
-    u[t] = ep + op;
-    u[2 * t] = ep - op;
-    u[3 * t] = eq + oq;
-    u[4 * t] = eq - oq;
+    const V ep = fused(P2, g[2 * s], g[0]), op = rounded((AT_P * P1) * g[s]);
+    const V eq = fused(Q2, g[2 * s], g[0]), oq = rounded((AT_Q * Q1) * g[s]);
+    u[0] = rounded(AT_0 * g[0]);
+    u[t] = fused(AT_P, ep, op);
+    u[2 * t] = fused(AT_P, ep, -op);
+    u[3 * t] = fused(AT_Q, eq, oq);
+    u[4 * t] = fused(AT_Q, eq, -oq);
     u[5 * t] = g[2 * s];
 }
 
 /* G' u: six values to three. */
 static inline void kernel_of(V *g, int t, const V *u, int s) {
-    const V sp = AT_P * (u[s] + u[2 * s]), dp = (AT_P * P1) * (u[s] - u[2 * s]);
-    const V sq = AT_Q * (u[3 * s] + u[4 * s]), dq = (AT_Q * Q1) * (u[3 * s] - u[4 * s]);
-    g[0] = AT_0 * u[0] + sp + sq;
-    g[t] = dp + dq;
-    g[2 * t] = P2 * sp + Q2 * sq + u[5 * s];
+    const V sp = rounded(AT_P * (u[s] + u[2 * s])), sq = rounded(AT_Q * (u[3 * s] + u[4 * s]));
+    g[0] = fused(AT_0, u[0], sp) + sq;
+    g[t] = two_products(FUSE_FIRST, AT_P * P1, u[s] - u[2 * s], AT_Q * Q1, u[3 * s] - u[4 * s]);
+    g[2 * t] = two_products(FUSE_FIRST, P2, sp, Q2, sq) + u[5 * s];
 }
 
 /*
@@ -133,7 +140,7 @@ typedef struct {
     int64_t point, block;
 } points;
 
-typedef void transform(V *to, int t, const V *from, int s);
+typedef void transform(V *to, int t, const V *from, int s, bool along_line, bool inside);
 
 /* some reads a block of channels, as many as there are up to n; the others are zero. */
 static inline V some(const float *p, int64_t first, int64_t n) {

@@ -4,11 +4,10 @@
 #define LOAD NAME(load)
 #define STORE NAME(store)
 
-/* prefetch_lines prefetches STEP pixels of a block in each of some lines. It must be called before a block's arithmetic: in its midst,
- * it changes which multiplications GCC fuses, and with them the bits. */
+/* prefetch_lines prefetches STEP pixels of a block in each of some lines. */
 static inline __attribute__((always_inline)) void NAME(prefetch_lines)(const T *x, int64_t width, int lines) {
 #ifndef __AVX2__
-    lines = 0; /* The gain and the bits were compared only on x86. */
+    lines = 0; /* The gain was measured only on x86. */
 #endif
 #pragma GCC unroll 6
     for (int i = 0; i < lines; i++)
@@ -16,33 +15,36 @@ static inline __attribute__((always_inline)) void NAME(prefetch_lines)(const T *
         for (int j = 0; j < STEP * BLOCK; j += 64 / sizeof(T)) __builtin_prefetch(x + i * width * BLOCK + j, 0, 2);
 }
 
+/* block_points is points_of for one block. inside says that the image has all its pixels. */
+static inline __attribute__((always_inline)) void NAME(block_points)(transform *one, int side, points to, const T *from,
+        int64_t height, int64_t width, int64_t top, int64_t left, bool inside) {
+    V line[SIDE], half[SIDE * SIDE], whole[SIDE];
+#pragma GCC unroll 6
+    for (int i = 0; i < side; i++) {
+        const int64_t y = top + i;
+        const T *first = from + (y * width + left) * BLOCK;
+#pragma GCC unroll 6
+        for (int j = 0; j < side; j++)
+            line[j] = inside || (y >= 0 && y < height && left + j >= 0 && left + j < width) ? LOAD(first + j * BLOCK) : (V){0};
+        one(half + i * SIDE, 1, line, 1, true, inside);
+    }
+#pragma GCC unroll 6
+    for (int x = 0; x < SIDE; x++) {
+        one(whole, 1, half + x, SIDE, false, inside);
+#pragma GCC unroll 6
+        for (int y = 0; y < SIDE; y++) store_f32(to.at + (y * SIDE + x) * to.point, whole[y]);
+    }
+}
+
 /* points_of brings side x side pixels of every block of an image, from (top, left) on, to their points; there
  * are zeros around an image. It prefetches the pixels from upcoming on. */
 static inline __attribute__((always_inline)) void NAME(points_of)(transform *one, int side, points to, const T *from, int64_t blocks,
         int64_t height, int64_t width, int64_t top, int64_t left, const T *upcoming) {
-    const int inside = top >= 0 && left >= 0 && top + side <= height && left + side <= width;
+    const bool inside = top >= 0 && left >= 0 && top + side <= height && left + side <= width;
     for (int64_t b = 0; b < blocks; b++, from += height * width * BLOCK, to.at += to.block) {
         NAME(prefetch_lines)(upcoming + b * height * width * BLOCK, width, side);
-        V line[SIDE], half[SIDE * SIDE], whole[SIDE];
-#pragma GCC unroll 6
-        for (int i = 0; i < side; i++) {
-            const int64_t y = top + i;
-            const T *first = from + (y * width + left) * BLOCK;
-            if (inside)
-#pragma GCC unroll 6
-                for (int j = 0; j < side; j++) line[j] = LOAD(first + j * BLOCK);
-            else
-#pragma GCC unroll 6
-                for (int j = 0; j < side; j++)
-                    line[j] = y >= 0 && y < height && left + j >= 0 && left + j < width ? LOAD(first + j * BLOCK) : (V){0};
-            one(half + i * SIDE, 1, line, 1);
-        }
-#pragma GCC unroll 6
-        for (int x = 0; x < SIDE; x++) {
-            one(whole, 1, half + x, SIDE);
-#pragma GCC unroll 6
-            for (int y = 0; y < SIDE; y++) store_f32(to.at + (y * SIDE + x) * to.point, whole[y]);
-        }
+        if (inside) NAME(block_points)(one, side, to, from, height, width, top, left, true);
+        else NAME(block_points)(one, side, to, from, height, width, top, left, false);
     }
 }
 
