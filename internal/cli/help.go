@@ -12,8 +12,12 @@ import (
 	"github.com/metrixml/metrix/internal/message/console"
 )
 
-// WriteHelp writes a help text. It wraps the text on a terminal, and otherwise leaves it unchanged for programs that search it.
+// switchValues is what pflag writes after every flag that needs no value.
+const switchValues = "[=true|false]"
+
+// WriteHelp writes a help text. It wraps the text on a terminal, and otherwise keeps its lines for programs that search it.
 func WriteHelp(out io.Writer, text string) error {
+	text = strings.ReplaceAll(text, switchValues, strings.Repeat(" ", len(switchValues))) // The blanks keep the columns.
 	if screen := console.Open(out); screen != nil {
 		return screen.Help(text)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/command/coordinatorcmd"
 )
 
@@ -25,10 +26,11 @@ const (
 
 // helpOf returns what --help prints for a command.
 func helpOf(t *testing.T, cmd *cobra.Command) string {
-	var text strings.Builder
+	var ofCobra, text strings.Builder
 	cmd.InitDefaultHelpFlag()
-	cmd.SetOut(&text)
+	cmd.SetOut(&ofCobra)
 	require.NoError(t, cmd.Help())
+	require.NoError(t, cli.WriteHelp(&text, ofCobra.String()))
 	return strings.TrimSpace(text.String())
 }
 
