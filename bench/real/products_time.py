@@ -7,7 +7,7 @@ import sys
 import time
 from pathlib import Path
 
-from accuracy import PATIENCE_SECONDS, BACKBONES, Bench, Curve, evaluations, percent, row, run_peer
+from accuracy import BACKBONES, PATIENCE_SECONDS, Bench, Curve, evaluations, percent, row, run_peer
 
 PIXELS = 42
 PROGRAMS = {"metrix": "metrix, defaults", "peer": "timm + pytorch-metric-learning"}
