@@ -163,15 +163,17 @@ func TestAMalformedVariableGivesAWarningThatNamesIt(t *testing.T) {
 	}
 }
 
-func TestAMalformedSwitchDoesNotTurnOffEncryption(t *testing.T) {
+func TestNoSpanIsSentInTheClearAgainstTheSwitch(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("spans have arrived unencrypted") }))
 	defer server.Close()
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", server.URL)
 	t.Setenv("OTEL_TRACES_SAMPLER", "always_on")
-	t.Setenv("OTEL_EXPORTER_OTLP_INSECURE", "no")
-	warnings := traceStep(t)
-	require.Len(t, warnings, 2, "the second says that the collector does not take them")
-	require.Contains(t, warnings[0], "OTEL_EXPORTER_OTLP_INSECURE counts as false")
+	for _, value := range []string{"false", "no"} {
+		t.Setenv("OTEL_EXPORTER_OTLP_INSECURE", value)
+		warnings := traceStep(t)
+		require.Len(t, warnings, 1)
+		require.Contains(t, warnings[0], "tracing is off, because OTEL_EXPORTER_OTLP_INSECURE is not true")
+	}
 }
 
 func FuzzResourceAttributes(f *testing.F) {

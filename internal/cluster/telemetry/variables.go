@@ -83,6 +83,17 @@ func collectorProblem() string {
 			return fmt.Sprintf("%s must be %s", name, r.requirement)
 		}
 	}
+	return encryptionProblem()
+}
+
+// encryptionProblem describes variables that disagree on encryption, or returns "". The exporter would follow the endpoint's scheme.
+func encryptionProblem() string {
+	endpointName, endpoint := firstSet(endpoints())
+	switchName, insecure := firstSet(exporterVariables("OTEL_EXPORTER_OTLP_INSECURE"))
+	asksForEncryption := switchName != "" && !strings.EqualFold(insecure, "true")
+	if asksForEncryption && strings.HasPrefix(strings.ToLower(endpoint), "http://") {
+		return fmt.Sprintf("%s is not true, but %s is not encrypted; begin it with https://, or unset %[1]s", switchName, endpointName)
+	}
 	return ""
 }
 
