@@ -4,7 +4,7 @@
 # WEED=PROGRAM takes SeaweedFS as the server.
 set -eu
 cd "$(dirname "$0")/.."
-version=v1.8.0
+version=v1.12.0
 export AWS_ACCESS_KEY_ID=tests AWS_SECRET_ACCESS_KEY=tests-secret AWS_ENDPOINT_URL=http://127.0.0.1:${S3_PORT:-7070}
 
 export AWS_EC2_METADATA_DISABLED=true
