@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/aws-sdk-go-v2/config"
 )
 
@@ -65,13 +66,11 @@ func (r renewing) IsErrorRetryable(err error) bool {
 	if untrusted(err) { // A retry cannot make the store's certificate acceptable.
 		return false
 	}
-	if r.RetryerV2.IsErrorRetryable(err) || transient(statusOf(err)) {
+	// This comes first, since the SDK would retry an expired token with the same keys.
+	if refusesKeys(err) && r.keys.reload() {
 		return true
 	}
-	if !refusesKeys(err) {
-		return false
-	}
-	return r.keys.reload()
+	return r.RetryerV2.IsErrorRetryable(err) || transient(statusOf(err))
 }
 
 // GetRetryToken implements aws.Retryer without the SDK's quota of retries, which a throttled batch of image requests would use up at once.
@@ -80,11 +79,12 @@ func (renewing) GetRetryToken(context.Context, error) (func(error) error, error)
 }
 
 // RetryDelay implements aws.Retryer. A refused request is retried almost at once, since the new credentials are already loaded.
+// Other pauses double from about a second. The SDK's own begin at 50 ms, and would use up all tries while a store restarts.
 func (r renewing) RetryDelay(attempt int, err error) (time.Duration, error) {
 	if refusesKeys(err) {
 		return 100 * time.Millisecond, nil
 	}
-	delay, failure := r.RetryerV2.RetryDelay(attempt, err)
+	delay, failure := retry.NewExponentialJitterBackoff(retry.DefaultMaxBackoff).BackoffDelay(attempt, err)
 	if statusOf(err) == http.StatusTooManyRequests { // Google Cloud Storage and R2 take one write per second to a name
 		delay = max(delay, time.Second)
 	}

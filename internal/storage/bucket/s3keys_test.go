@@ -8,8 +8,11 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/stretchr/testify/require"
 )
 
@@ -77,4 +80,18 @@ func TestWrongKeysAreTriedOnce(t *testing.T) {
 	_, err = f.Look(t.Context(), "log")
 	require.ErrorIs(t, err, ErrRefused)
 	require.Equal(t, 2, requests)
+}
+
+func TestRetriesOutlastARestartOfTheStore(t *testing.T) {
+	const requests = 1000
+	retryer := renewing{RetryerV2: retry.NewStandard()}
+	var waited time.Duration
+	for range requests {
+		for attempt := 1; attempt < Tries; attempt++ {
+			delay, err := retryer.RetryDelay(attempt, syscall.ECONNREFUSED)
+			require.NoError(t, err)
+			waited += delay
+		}
+	}
+	require.Greater(t, waited/requests, 10*time.Second)
 }
