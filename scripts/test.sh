@@ -118,6 +118,8 @@ race() {
     local module computes flags failed=0 unwatched='-race=false -dwarf=false' unoptimised='-N -l -dwarf=false'
     # By default, every process waits a second before it exits, and large allocations fault their shadow memory in again.
     local -x GORACE="atexit_sleep_ms=0 clear_shadow_mmap_threshold=$((16 << 20))"
+    # Without this, unwatched packages allocate behind the detector's back, and it takes reused memory for a race.
+    local -x GOEXPERIMENT=nosizespecializedmalloc
     module=$(go list -m)
     computes="\\#^$module/(metrix|optim|internal/engine/gorgonia)\$#"
     flags=(-race -short -gcflags={gorgonia.org/{tensor/...,vecf32},golang.org/x/image/draw,image/{jpeg,png,internal/imageutil},compress/flate,internal/filepathlite,math}="$unwatched")

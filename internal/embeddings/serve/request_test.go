@@ -15,6 +15,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/internal/storage/archive"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 func ask(routeParameters []string, query, body string) (*question, error) {
@@ -73,6 +74,9 @@ func allocatedBy(do func()) int {
 }
 
 func TestABodyTakesMemoryInProportionToItsSize(t *testing.T) {
+	if testenv.UnderRace {
+		t.Skip("under the race detector, sync.Pool drops the decoders of encoding/json")
+	}
 	const size = 2 << 20
 	many := func(part string) string { return strings.Repeat(part, size/len(part)) }
 	for _, c := range []struct{ members, want string }{
