@@ -13,7 +13,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/config v1.34.9
 	github.com/aws/aws-sdk-go-v2/service/s3 v1.119.8
 	github.com/aws/smithy-go v1.35.0
-	github.com/bep/imagemeta v1.2.1
+	github.com/bep/imagemeta v1.1.1 // 1.2 rotates some photographs that stored runs and indexes have unrotated
 	github.com/cenkalti/backoff/v7 v7.1.5
 	github.com/charmbracelet/x/ansi v0.12.4
 	github.com/chewxy/hm v1.0.0
@@ -21,7 +21,7 @@ require (
 	github.com/ebitengine/purego v0.11.3
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.8.0
-	github.com/hashicorp/raft-boltdb/v2 v2.3.0
+	github.com/hashicorp/raft-boltdb/v2 v2.3.0 // 2.3.1 imports a package that Raft's go-metrics no longer has
 	github.com/klauspost/compress v1.21.1
 	github.com/nats-io/nats-server/v2 v2.15.4
 	github.com/nats-io/nats.go v1.56.0

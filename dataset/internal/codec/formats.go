@@ -14,7 +14,6 @@ import (
 	"strings"
 
 	"github.com/bep/imagemeta"
-	"golang.org/x/image/bmp"
 	"golang.org/x/image/tiff"
 	"golang.org/x/image/webp"
 
@@ -39,7 +38,7 @@ var formats = [...]format{
 	{"PNG", []string{".png"}, []string{"\x89PNG\r\n\x1a\n"}, png.DecodeConfig, png.Decode, imagemeta.PNG},
 	{"WebP", []string{".webp"}, []string{"RIFF????WEBP"}, webp.DecodeConfig, DecodeWebP, imagemeta.WebP},
 	{"GIF", []string{".gif"}, []string{"GIF87a", "GIF89a"}, gif.DecodeConfig, gif.Decode, 0}, // the first frame
-	{"BMP", []string{".bmp"}, []string{"BM????\x00\x00\x00\x00"}, bmp.DecodeConfig, bmp.Decode, 0},
+	{"BMP", []string{".bmp"}, []string{"BM????\x00\x00\x00\x00"}, bmpConfig, decodeBMP, 0},
 	{"TIFF", []string{".tif", ".tiff"}, []string{"II*\x00", "MM\x00*"}, tiff.DecodeConfig, decodeTIFF, imagemeta.TIFF},
 	{"PGM", []string{".pgm"}, []string{"P2\n", "P2 ", "P5\n", "P5 "}, pnmConfig, decodePNM, 0},
 	{"PPM", []string{".ppm", ".pnm"}, []string{"P3\n", "P3 ", "P6\n", "P6 "}, pnmConfig, decodePNM, 0},
