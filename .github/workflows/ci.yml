@@ -39,7 +39,11 @@ jobs:
           key: go-${{ matrix.stage }}-${{ hashFiles('go.sum', 'Makefile') }}
           restore-keys: go-${{ matrix.stage }}-
       - uses: mamba-org/setup-micromamba@v3
-        if: matrix.stage == 'wheel'
+        with:
+          micromamba-root-path: /opt/mamba
+          environment-name: python
+          create-args: python=3.14 pip
+      - run: echo /opt/mamba/envs/python/bin >>"$GITHUB_PATH" # Debian 12's Python is too old.
       - run: .ci/run ${{ matrix.stage }}
       - uses: actions/upload-artifact@v6
         with:

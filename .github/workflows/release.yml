@@ -21,7 +21,7 @@ jobs:
 
   build:
     runs-on: ubuntu-24.04
-    # The images have Debian 12's compiler too, which decides how the kernels round.
+    # The release for arm64 is built from Debian 12's packages.
     container: golang:1.27-bookworm
     timeout-minutes: 60
     steps:
@@ -29,6 +29,11 @@ jobs:
         with:
           fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v3
+        with:
+          micromamba-root-path: /opt/mamba
+          environment-name: python
+          create-args: python=3.14 pip
+      - run: echo /opt/mamba/envs/python/bin >>"$GITHUB_PATH" # Debian 12's Python is too old.
       - run: make release-all
       - uses: actions/upload-artifact@v6
         with:
