@@ -15,7 +15,7 @@ import (
 func datasetsAt(t *testing.T, sets map[string]string) string {
 	dir := t.TempDir()
 	for name, paths := range sets {
-		for _, file := range strings.Fields(paths) {
+		for file := range strings.FieldsSeq(paths) {
 			put(t, dir, name+"/"+file+".ppm", tinyImage(name+file))
 		}
 	}
@@ -111,7 +111,7 @@ func TestWhatMayBeSeveralDatasetsIsNamed(t *testing.T) {
 		"train/000.tar train/001.tar test/0.tar":     "",
 	} {
 		dir := t.TempDir()
-		for _, name := range strings.Fields(archives) {
+		for name := range strings.FieldsSeq(archives) {
 			writeTar(t, filepath.Join(dir, name), labelled(name))
 		}
 		notes := strings.ReplaceAll(opened(t, Reading{}.Open, dir).LeftOut(), dir, "DIR")

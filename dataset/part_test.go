@@ -84,7 +84,7 @@ func TestWhatOneShouldKnowOfAFolder(t *testing.T) {
 			"the innermost folders give 3 classes such as animals/camel, animals/koala (--layout nested)"},
 	} {
 		dir := t.TempDir()
-		for _, file := range strings.Fields(c.files) {
+		for file := range strings.FieldsSeq(c.files) {
 			write(t, dir, file, "")
 		}
 		set, err := Open(dir, LayoutAuto)

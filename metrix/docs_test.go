@@ -29,7 +29,7 @@ func TestMethodPageNamesWhatExists(t *testing.T) {
 		}
 	}
 	for _, quoted := range regexp.MustCompile("`([A-Za-z_.]+)`").FindAllStringSubmatch(string(page), -1) {
-		for _, word := range strings.Split(quoted[1], ".") {
+		for word := range strings.SplitSeq(quoted[1], ".") {
 			require.True(t, strings.Contains(sources.String(), word), "README.md names %s", quoted[1])
 		}
 	}

@@ -43,8 +43,7 @@ func (f imageFailure) Unwrap() error { return f.error }
 func (c *Config) nameImageFirst(err error) error {
 	image := imageError(err)
 	cause, doing := image.Err, "read"
-	var path *fs.PathError
-	if errors.As(cause, &path) {
+	if path, ok := errors.AsType[*fs.PathError](cause); ok {
 		cause = path.Err // without the file's name again
 	}
 	if image.Broken { // The file was read, but is no valid image.

@@ -142,7 +142,7 @@ func put[T metav1.Object](m *manifests, into map[string]T, doc []byte, object T)
 // documents splits a YAML stream, leaving out documents that hold comments only.
 func documents(text []byte) [][]byte {
 	var docs [][]byte
-	for _, doc := range bytes.Split(text, []byte("\n---\n")) {
+	for doc := range bytes.SplitSeq(text, []byte("\n---\n")) {
 		var content any
 		if yaml.Unmarshal(doc, &content) != nil || content != nil {
 			docs = append(docs, doc)

@@ -74,8 +74,7 @@ func (n *connectionLog) forgetReasons() {
 // its addresses, because the local port differs each time.
 func (n *connectionLog) isNewReason(err error) bool {
 	text := strings.ToLower(strings.TrimPrefix(err.Error(), "nats: "))
-	var op *net.OpError
-	if errors.As(err, &op) {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
 		text = op.Op + op.Err.Error()
 	}
 	n.mu.Lock()

@@ -29,8 +29,7 @@ import (
 func suggestFlags(cmd *cobra.Command) {
 	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		hint := ""
-		var unknown *pflag.NotExistError
-		if errors.As(err, &unknown) {
+		if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
 			// pflag's error lacks the flag's value, so that is taken from os.Args.
 			hint = flagHint(c, unknown.GetSpecifiedName(), typedValue(os.Args, unknown.GetSpecifiedName()))
 		}

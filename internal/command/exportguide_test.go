@@ -167,7 +167,7 @@ func TestTheCodeOfTheExportGuide(t *testing.T) {
 	require.NoError(t, json.Unmarshal(text, &differences))
 	require.Len(t, differences, len(models))
 	for i, c := range models {
-		for _, section := range strings.Fields(c.sections) {
+		for section := range strings.FieldsSeq(c.sections) {
 			require.NotEmpty(t, differences[i][section], "%s: %s", c.model, section)
 			t.Logf("%s: %s: %.1e", c.model, section, differences[i][section])
 			for block, difference := range differences[i][section] {

@@ -44,7 +44,7 @@ func TestHelpPrintsThePagesOfReleases(t *testing.T) {
 	list, err := os.ReadFile("testdata/released-pages.txt")
 	require.NoError(t, err)
 	require.NotEmpty(t, list)
-	for _, page := range strings.Fields(string(list)) {
+	for page := range strings.FieldsSeq(string(list)) {
 		got, err := askHelp(page)
 		require.NoError(t, err)
 		require.True(t, strings.HasPrefix(got, "# "), "%s is no single page", page)

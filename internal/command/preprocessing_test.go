@@ -22,7 +22,7 @@ type plane [][][3]float64
 // follow preprocesses an image by following the description that comes with an exported model, step by step.
 func follow(t *testing.T, text string, file []byte) plane {
 	var p plane
-	for _, step := range strings.Split(text, "; ") {
+	for step := range strings.SplitSeq(text, "; ") {
 		var a, b int
 		scan := func(format string) bool {
 			n, _ := fmt.Sscanf(step, format, &a, &b)

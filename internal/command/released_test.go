@@ -47,7 +47,7 @@ func interfaces() (all []string) {
 		for _, key := range section.Keys {
 			all = append(all, "recipe "+key.Path)
 			if values, ok := strings.CutPrefix(key.Values, "one of "); ok {
-				for _, value := range strings.Split(values, ", ") {
+				for value := range strings.SplitSeq(values, ", ") {
 					all = append(all, "recipe "+key.Path+"="+value)
 				}
 			}
@@ -62,7 +62,7 @@ func TestReleasedNamesStay(t *testing.T) {
 	for commit := range releases {
 		text, err := os.ReadFile(filepath.Join("testdata", commit, "names.txt"))
 		require.NoError(t, err)
-		for _, name := range strings.Split(strings.TrimSpace(string(text)), "\n") {
+		for name := range strings.SplitSeq(strings.TrimSpace(string(text)), "\n") {
 			if setting, ok := strings.CutPrefix(name, "recipe "); ok && !slices.Contains(now, name) { // the reference shows its usual name
 				if key, _, hasValue := strings.Cut(setting, "="); hasValue {
 					_, err = recipe.Parse("r.yaml", []byte("seed: 1"), []string{setting})

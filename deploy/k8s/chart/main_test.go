@@ -73,7 +73,7 @@ func (c contents) Get(name string) string { return string(c[name]) }
 // read takes the objects of a YAML stream, by kind and name.
 func read(t *testing.T, text string, into map[string]object) {
 	t.Helper()
-	for _, document := range strings.Split("\n"+text, "\n---\n") {
+	for document := range strings.SplitSeq("\n"+text, "\n---\n") {
 		var o object
 		require.NoError(t, yaml.UnmarshalStrict([]byte(document), &o))
 		if o == nil {

@@ -15,7 +15,7 @@ import (
 // variables reads NAME=VALUE, separated by spaces; the last of a name counts.
 func variables(text string) func(string) string {
 	all := map[string]string{}
-	for _, pair := range strings.Fields(text) {
+	for pair := range strings.FieldsSeq(text) {
 		name, value, _ := strings.Cut(pair, "=")
 		all[name] = value
 	}

@@ -31,7 +31,7 @@ func TestTaskOfEachLauncher(t *testing.T) {
 		"JOB_COMPLETION_INDEX=x":                             {},
 	} {
 		values := map[string]string{}
-		for _, variable := range strings.Fields(variables) {
+		for variable := range strings.FieldsSeq(variables) {
 			name, value, _ := strings.Cut(variable, "=")
 			values[name] = value
 		}

@@ -37,7 +37,7 @@ const runSteps = 20
 // evaluations.
 func (c *checker) trainAndReadLog(ctx context.Context, name string, n int64, overrides string) ([]scoring.StepRecord, error) {
 	var flags []string
-	for _, setting := range strings.Fields(overrides) {
+	for setting := range strings.FieldsSeq(overrides) {
 		flags = append(flags, "--set="+setting)
 	}
 	if _, err := c.train(ctx, name, n, nil, flags...); err != nil {

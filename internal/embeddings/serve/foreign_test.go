@@ -13,12 +13,12 @@ import (
 func TestForeignParametersAreNamedAndNearMissesRefused(t *testing.T) {
 	s := newShop(t)
 	s.serve(s.dir, nil)
-	for _, name := range strings.Fields("request_id v t ts lang app token trace-id utm_source") {
+	for name := range strings.FieldsSeq("request_id v t ts lang app token trace-id utm_source") {
 		var answer map[string]any
 		require.Equal(t, http.StatusOK, s.call("POST", "/v1/search?"+name+"=1", &answer), name)
 		require.Equal(t, []any{name}, answer["ignored_parameters"])
 	}
-	for _, name := range strings.Fields("Top top_k topK tpo k limit class[] clas filters treshold score_threshold groupBy large") {
+	for name := range strings.FieldsSeq("Top top_k topK tpo k limit class[] clas filters treshold score_threshold groupBy large") {
 		require.Equal(t, http.StatusBadRequest, s.call("POST", "/v1/search?"+name+"=1", new(any)), name)
 	}
 	require.Equal(t, "v", respond(s.server, "GET", "http://localhost/images/0?v=2").Header().Get(ignoredHeader))

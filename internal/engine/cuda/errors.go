@@ -34,8 +34,7 @@ func (e *Error) Error() string { return "cuda: " + e.Sentence }
 
 // FailureOf returns the kind of failure of an error, or 0 if the error is not an Error of this engine.
 func FailureOf(err error) Failure {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Failure
 	}
 	return 0

@@ -30,7 +30,7 @@ func drawnBy(r *recipe.Recipe) []string {
 // isDrawnBy reports whether a recipe has the settings that a file states. A key that the file lacks makes no difference.
 func isDrawnBy(f *splitfile.File, r *recipe.Recipe) bool {
 	own := drawnBy(r)
-	for _, setting := range strings.Fields(f.DrawnBy) {
+	for setting := range strings.FieldsSeq(f.DrawnBy) {
 		if !slices.Contains(own, setting) {
 			return false
 		}

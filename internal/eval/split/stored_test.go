@@ -111,7 +111,7 @@ func TestRelabelledImagesKeepTheirSplit(t *testing.T) {
 	photos(t, dir, 8, strings.Split("bcdefghijk", "")...)
 	_, plan := open(t, Source{Data: dir}, r)
 	record := NewRecord(r, plan, nil, nil)
-	for _, class := range strings.Split("bcdefgh", "") {
+	for class := range strings.SplitSeq("bcdefgh", "") {
 		require.NoError(t, os.Rename(filepath.Join(dir, class), filepath.Join(dir, "z"+class)))
 	}
 	known := splitfile.Identify(plan.Pool, plan.Test.Queries[0]) // it moves to a new class, whose other images must still train

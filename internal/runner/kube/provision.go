@@ -45,9 +45,8 @@ func (s *Submission) provideClaim(ctx context.Context) (created bool, err error)
 	}
 	hasEmptyClaim := found != nil
 	err = s.provision(ctx, hasEmptyClaim)
-	var why notSharedError
 	// If the class cannot share a volume among nodes, the command falls back to ReadWriteOnce.
-	if errors.As(err, &why) {
+	if why, ok := errors.AsType[notSharedError](err); ok {
 		s.Events.Noticef("the storage class %s gives no ReadWriteMany volume: %s", s.StorageClass, why)
 		own := s.volumeOf(ownMount)
 		own.OneNode = true   // createClaim takes the access mode from here. This also changes the Jobs, which share the slice of volumes.

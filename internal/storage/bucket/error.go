@@ -53,12 +53,11 @@ func (f *Folder) explain(doing, name string, err error) error {
 
 // diagnose says why a request has failed, with a remedy if one is known. kind is ErrRefused, ErrAway, or nil if the error is neither.
 func diagnose(err error) (reason string, kind error) {
-	var answer smithy.APIError
 	var request *url.Error
 	var timeout net.Error
 	text := err.Error()
 	storeMessage := "" // the store's own code and message, if it has answered
-	if errors.As(err, &answer) {
+	if answer, ok := errors.AsType[smithy.APIError](err); ok {
 		storeMessage = strings.TrimRight(answer.ErrorCode()+": "+answer.ErrorMessage(), ": ")
 	}
 	status := statusOf(err)

@@ -34,7 +34,7 @@ func signatures() map[string][]parameter {
 // parameters splits a list, with the type of activations in place of T.
 func parameters(list, activation string) []parameter {
 	var all []parameter
-	for _, p := range strings.Split(list, ", ") {
+	for p := range strings.SplitSeq(list, ", ") {
 		p = strings.TrimPrefix(p, "const ")
 		i := strings.LastIndexByte(p, ' ')
 		kind := p[:i]
