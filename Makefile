@@ -14,7 +14,7 @@ CHECKED_PYTHON = bench/link.py bench/peers/link_ddp.py bench/peers/finetune_pml.
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build install install-gpu demo quick test compile check python-check fuzz chaos bench gpu gpu-test gpu-pack gpu-check xla-check onednn-check onnx-check export-check huggingface-check tensorboard-check store-check slurm-test kube-check kube-test upgrade-check images release wheel-check clean
-.PHONY: modules unrun-check release-libraries pgvector-check site workflow-check release-all arm-check release-check runner-space publish
+.PHONY: modules unrun-check release-libraries pgvector-check site workflow-check release-all arm-check release-check runner-space runner-python publish
 
 help: ## list the targets
 	@echo "metrix: train embedding networks with Metrix mixup on many workers"
@@ -195,6 +195,9 @@ release-check: huggingface-check onednn-check upgrade-check arm-check ## run wha
 
 runner-space: ## on a runner that GitHub hosts, delete unused SDKs to make room for the GPU image; elsewhere, do nothing
 	@if [ "$${RUNNER_ENVIRONMENT:-}" = github-hosted ]; then sudo rm -rf /usr/local/lib/android /usr/share/dotnet /opt/ghc; fi
+
+runner-python: ## in a GitHub workflow, give the later steps the Python of setup-micromamba, since Debian 12's is too old
+	@echo /opt/mamba/envs/python/bin >>"$${GITHUB_PATH:?is set only in a workflow}"
 
 publish: ## push the images and the chart of a tag to REGISTRY, and the files of release-all to GitHub
 	@scripts/publish.sh

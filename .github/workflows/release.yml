@@ -33,7 +33,7 @@ jobs:
           micromamba-root-path: /opt/mamba
           environment-name: python
           create-args: python=3.14 pip
-      - run: echo /opt/mamba/envs/python/bin >>"$GITHUB_PATH" # Debian 12's Python is too old.
+      - run: make runner-python
       - run: make release-all
       - uses: actions/upload-artifact@v6
         with:
