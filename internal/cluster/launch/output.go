@@ -52,7 +52,7 @@ func (t *tailWriter) flush() {
 	case event.CacheFreed:
 		t.relay(event.About("cache", e.Text))
 	// These events stay in the log together with their codes.
-	case event.PeakGPUMemory, event.KeepsActivations, event.BrokenSums:
+	case event.PeakGPUMemory, event.KeepsActivations, event.BrokenSums, event.AbortedSums:
 		_, _ = io.WriteString(t.to, e.Tagged()+"\n") // A full disk must not end the process.
 	case event.Unsaved:
 		t.unsavedStep, _ = strconv.ParseInt(e.Subject, 10, 64)

@@ -1,6 +1,7 @@
 package selfcheck
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,7 +50,7 @@ func (c *checker) nccl(ctx context.Context) (string, error) {
 // repeatedStep returns the first failure of NCCL within a step that a worker has logged. The workers repeat such a step, so the hash
 // of the parameters does not show it.
 func repeatedStep(log []byte) error {
-	failure := loggedMessage(log, event.BrokenSums)
+	failure := cmp.Or(loggedMessage(log, event.BrokenSums), loggedMessage(log, event.AbortedSums)) // The first has the real cause.
 	if failure == "" {
 		return nil
 	}

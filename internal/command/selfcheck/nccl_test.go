@@ -27,6 +27,8 @@ func FuzzLogged(f *testing.F) {
 		log.Info(message, event.Bandwidth.Attr(""))
 		require.Equal(t, message, loggedMessage(text.Bytes(), event.Bandwidth))
 		require.NoError(t, repeatedStep(text.Bytes()))
+		log.Info("a peer has left", event.AbortedSums.Attr(""))
+		require.EqualError(t, repeatedStep(text.Bytes()), "a step was repeated, because a peer has left")
 		log.Info(message, event.BrokenSums.Attr(""))
 		require.EqualError(t, repeatedStep(text.Bytes()), "a step was repeated, because "+message)
 	})

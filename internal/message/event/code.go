@@ -72,6 +72,7 @@ const (
 	PeakGPUMemory    Code = "peak_gpu_memory"   // Subject is the number of bytes
 	KeepsActivations Code = "keeps_activations" // the worker skips the gradient cache
 	BrokenSums       Code = "broken_sums"       // the sums from GPU to GPU have failed within a step, which is repeated
+	AbortedSums      Code = "aborted_sums"      // a worker has given those sums up, as when they have failed on another
 )
 
 // figureSeparator divides the Text of a Progress event. Pods of other releases write it too, so it must stay.

@@ -34,6 +34,9 @@ func (e *BrokenError) Error() string { return fmt.Sprintf("%v: %v", ErrBroken, e
 
 func (e *BrokenError) Unwrap() []error { return []error{ErrBroken, e.cause} }
 
+// IsConsequence reports whether the link was only aborted, as after a failure on another worker, which then has the real cause.
+func (e *BrokenError) IsConsequence() bool { return errors.As(e.cause, new(externalCause)) }
+
 // Config describes one worker's part in a fabric, and has the callbacks by which the worker learns what happens to it.
 type Config struct {
 	Rank  run.Rank
@@ -172,10 +175,11 @@ func (r *Ring) End(err error) error {
 	}
 	// An abort because the step's context has ended is not the fabric's fault. History.Ended reads r.failure, to decide whether later
 	// generations give the fabric up.
-	if !errors.As(linkErr, new(externalCause)) {
+	broken := &BrokenError{linkErr}
+	if !broken.IsConsequence() {
 		r.failure = linkErr
 	}
-	return &BrokenError{linkErr}
+	return broken
 }
 
 // Release closes the link. An error says that the devices hang.
