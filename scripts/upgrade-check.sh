@@ -17,6 +17,8 @@ for from in $commits; do
     mkdir -p "$tmp/$from"
     git archive "$from" | tar -x -C "$tmp/$from"
     go build -C "$tmp/$from" -o bin/ ./cmd/metrix ./cmd/coordinator
+    # With this flag, the release's shim rounds the small model of these commands as it did with gcc 12.
+    sh "$(find "$tmp/$from" -path '*/onednn/shim/build.sh')" "$tmp/$from/bin/libmetrix_onednn.so" --param=avoid-fma-max-bits=0
     BUCKET=s3://tests PATH=$tmp/bin:$PATH scripts/store-check.sh -- scripts/upgrade-commands.sh "$tmp/$from/bin/metrix" "$tmp/bin/metrix"
 done
 go build -C "$tmp/$from" -o bin/ ./cmd/worker
