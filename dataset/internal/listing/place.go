@@ -3,6 +3,7 @@ package listing
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"os"
@@ -39,6 +40,9 @@ type File struct {
 	Name string
 	bucket.Object
 }
+
+// String is part of what identifies stored packs and indexes of shards, so its text for a given File never changes.
+func (f File) String() string { return fmt.Sprintf("{%s {%d %s }}", f.Name, f.Size, f.Version) }
 
 // Open opens the folder or the shard at an address. It lists a bucket, and does not touch a disk. The caller closes the Place.
 func Open(ctx context.Context, address string) (*Place, error) {
