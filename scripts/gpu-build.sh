@@ -16,7 +16,7 @@ if [ "${1:-}" != tests ]; then
     exit
 fi
 mkdir -p bin/gpu-tests
-for package in internal/engine/enginetest internal/engine/cuda internal/engine/cuda/kernels internal/engine/xla internal/command; do
+for package in internal/engine/enginetest internal/engine/cuda internal/engine/cuda/kernels internal/engine/xla internal/train/step internal/command; do
     scripts/gpu-go.sh test -c -ldflags=-s -o "bin/gpu-tests/$(basename "$package").test" "./$package"
 done
 # The tests of whole runs start themselves as metrix, and so does this: a program less to carry.

@@ -4,6 +4,7 @@
 #   scripts/gpu-check.sh [PART [FOLDER]]      default: all parts, bench/out/gpu-check
 #
 #   first    xla: images/s beside PyTorch, a whole run, the tests that all engines must pass
+#   steps    xla: every loss beside the CPU, the recipes beside PyTorch's recorded steps, and the GPU's bits beside the host's
 #   nccl     xla: two workers with --transport nccl beside one, and its bandwidth
 #   more     xla: what deterministic algorithms cost; two workers beside one; images/s when feature maps are mixed
 #   recipe   xla: images/s of the paper's recipe for SOP; all GPUs of one worker (--devices) beside one GPU
@@ -19,7 +20,7 @@
 # For a rehearsal without a GPU: DEVICE=cpu SIDE=32 BATCHES=8 STEPS=4 EPOCHS=2 MINUTES=60 MODES=eager GPUS=2, and the plugin for CPUs; for
 # cuda and memory, the emulator's folder in LD_LIBRARY_PATH and METRIX_CUDA_LIBS, and METRIX_CUDA_EMULATED=1.
 set -u -o pipefail
-root=$(cd "$(dirname "$0")/.." && pwd) python=${PYTHON:-python3} parts=${1:-first nccl more recipe cuda memory} minutes=${MINUTES:-8}
+root=$(cd "$(dirname "$0")/.." && pwd) python=${PYTHON:-python3} parts=${1:-first steps nccl more recipe cuda memory} minutes=${MINUTES:-8}
 out=${2:-$root/bench/out/gpu-check}
 mkdir -p "$out" && out=$(cd "$out" && pwd) && cd "$root" || exit 2
 export PYTHON=$python METRIX=$root/bin/gpu-tests/metrix
@@ -93,6 +94,15 @@ first() {
     tests bf16 internal/engine/enginetest '^TestXLAInBF16$' &
     tests engine internal/engine/xla . &
     tests suite internal/engine/enginetest '^TestXLA$'
+    wait
+}
+
+steps() {
+    tests losses internal/train/step '^TestRandomRecipesOnAGPU$' &
+    tests pytorch internal/train/step '^TestRecipesTakePyTorchsStepsOnXLA$' &
+    tests mixup internal/train/step '^Test(Accelerators|AllNegativesOnSeveralDevices|CrossBatchMemoryOnTheDevice)' &
+    tests fused internal/train/step '^TestAFused(LossOnXLA|StepDiverges)' &
+    tests update internal/train/step '^Test(FrozenWeights|ScaledGradients|LiveHeadOnlySteps)OnXLA' &
     wait
 }
 
@@ -199,7 +209,7 @@ elif [ ! -x bin/gpu-tests/metrix ]; then
 fi
 card=$(nvidia-smi --query-gpu=name,driver_version --format=csv,noheader 2>/dev/null | head -n 1)
 for part in $parts; do
-    [[ " first nccl more recipe cuda memory attention " == *" $part "* ]] || { echo "gpu-check: there is no part $part, but first, nccl, more, recipe, cuda, memory and attention" >&2; exit 2; }
+    [[ " first steps nccl more recipe cuda memory attention " == *" $part "* ]] || { echo "gpu-check: there is no part $part, but first, steps, nccl, more, recipe, cuda, memory and attention" >&2; exit 2; }
     began=$SECONDS summary=$out/$part.txt
     echo "$(date -u +%Y-%m-%d), commit $(cat bin/gpu-tests/commit), ${card:-no GPU that nvidia-smi sees}" | tee "$summary"
     "$METRIX" doctor --precision bf16 >"$out/$part-doctor.txt" 2>&1 || true

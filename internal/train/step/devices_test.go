@@ -11,13 +11,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/gpudriver"
 	"github.com/metrixml/metrix/internal/engine/xla"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/run"
 )
 
-// onXLA opens so many devices of XLA's plugin for CPUs.
+// onXLA opens so many devices of XLA's plugin for CPUs. If METRIX_XLA_PLUGIN names NVIDIA's plugin, it opens at most the GPUs that exist.
 func onXLA(t *testing.T, devices int) engine.Engine {
 	if os.Getenv(xla.EnvPlugin) == "" {
 		const folder = "../../../.gpu/xla"
@@ -28,6 +29,9 @@ func onXLA(t *testing.T, devices int) engine.Engine {
 	}
 	plugin, err := xla.Look()
 	require.NoError(t, err)
+	if plugin.Accelerates() {
+		devices = min(devices, gpudriver.Count())
+	}
 	numbers := make([]int, devices)
 	for i := range numbers {
 		numbers[i] = i
