@@ -280,8 +280,8 @@ static void NAME(turn_heads)(void *const *p, const int64_t *n, float way) {
                 for (int64_t i = 0; i < patches * BLOCK; i += BLOCK) {
                     if (half % BLOCK == 0) {
                         const V u = LOAD(x + a + i), v = LOAD(x + b + i), cosine = get(cosines + at + i), sine = get(sines + at + i) * way;
-                        STORE(y + a + i, cosine * u - sine * v);
-                        STORE(y + b + i, sine * u + cosine * v);
+                        STORE(y + a + i, difference_of_products(cosine, u, sine, v));
+                        STORE(y + b + i, fused_lanes(sine, u, rounded(cosine * v)));
                         continue;
                     }
                     const V u = {WIDEN(x[a + i])}, v = {WIDEN(x[b + i])}; /* Only the first lane counts. */
