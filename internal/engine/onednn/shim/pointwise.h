@@ -188,6 +188,12 @@ INLINE void tile_of(float *sums, const float *x, const float *dy, const chain *c
     }
 }
 
+/* full_tile_of is tile_of for INS blocks, whose loop needs all 16 registers. Inlined into add_chains, gcc 16 keeps one of its sums in
+ * memory, which halves the speed. */
+static __attribute__((noinline)) void full_tile_of(float *sums, const float *x, const float *dy, const chain *c, const chain *end) {
+    tile_of(sums, x, dy, c, end, INS);
+}
+
 /* tile_of_vectors is tile_of for rows of one pixel, as in a head, and INS blocks. Each product is then a chain, so a piece's sums
  * can stay in registers. A product is rounded before it is added, which the assembly keeps the compiler from fusing. */
 static __attribute__((noinline)) void tile_of_vectors(float *sums, const float *x, const float *dy, const chain *c, const chain *end) {
@@ -262,7 +268,7 @@ static __attribute__((noinline)) void add_chains(desk d, const chain *c, const c
             for (int k = 0; k < (1 + closes) * TILE_FLOATS; k += LINE) __builtin_prefetch(d.tiles + 2 * TILE_FLOATS + k);
             const float *by = d.dy + (o - o % BLOCK) * pixels + o % BLOCK;
             if (blocks == 3 && area == 1) tile_of_vectors(d.tiles, d.x, by, c, end);
-            else if (blocks == 3) tile_of(d.tiles, d.x, by, c, end, 3);
+            else if (blocks == 3) full_tile_of(d.tiles, d.x, by, c, end);
             else if (blocks == 2) tile_of(d.tiles, d.x, by, c, end, 2);
             else tile_of(d.tiles, d.x, by, c, end, 1);
         }
