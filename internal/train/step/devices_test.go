@@ -29,8 +29,8 @@ func onXLA(t *testing.T, devices int) engine.Engine {
 	}
 	plugin, err := xla.Look()
 	require.NoError(t, err)
-	if plugin.Accelerates() {
-		devices = min(devices, gpudriver.Count())
+	if gpus := gpudriver.Count(); plugin.Accelerates() && gpus > 0 {
+		devices = min(devices, gpus)
 	}
 	numbers := make([]int, devices)
 	for i := range numbers {
