@@ -88,7 +88,10 @@ func (p *preparation) checkAndTellStart() error {
 	}
 	// initialModel may be an earlier state of the model that the recipe names, such as the one before its refit, which has not seen the
 	// held-out images.
-	initialModel, _ := split.Start(r, p.Split, p.Images.HeldOut)
+	initialModel, _, err := split.Start(r, p.Split, p.Images.HeldOut)
+	if err != nil {
+		return p.markUserError(err)
+	}
 	loaded, err := tryPretrained(r, initialModel)
 	if errors.Is(err, hub.ErrAway) { // The model's server is away. That is no error of the user's, so a Kubernetes Job may retry.
 		return err

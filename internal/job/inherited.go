@@ -30,7 +30,10 @@ func (p *preparation) inheritedWarnings(ctx context.Context) []event.Event {
 		return nil
 	}
 	// head names an earlier head of the initial model that the run takes, or is empty for the model's own head.
-	start, head := split.Start(r, p.Split, p.Images.HeldOut)
+	start, head, err := split.Start(r, p.Split, p.Images.HeldOut)
+	if err != nil { // Whoever loads the weights reports the error.
+		return nil
+	}
 	initial, err := trained.Open(ctx, start.Pretrained, nil)
 	if err != nil { // Whoever loads the weights reports the error.
 		return nil

@@ -86,3 +86,28 @@ func TestRecipesGetTheNetworkOfARun(t *testing.T) {
 	require.NoError(t, err, "another architecture is refused only with its weights")
 	assert.Equal(t, []any{64, 128, 64}, []any{r.Model.Width, r.Model.Dim, r.Data.Size})
 }
+
+// A new run would otherwise draw its own split, and be tested on the parent's training images.
+func TestOnlyABegunRunDoesWithoutAnUnreadableParent(t *testing.T) {
+	r := recipe.Default()
+	m := checkpoint.Manifest{Recipe: string(r.Canonical()), Step: 7}
+	path, err := checkpoint.Save(t.TempDir(), m, map[string][]checkpoint.Tensor{"model": nil}, 1)
+	require.NoError(t, err)
+	// Unlike a lack of permission, a loop of links also stops root.
+	file := filepath.Join(path, "model.safetensors")
+	require.NoError(t, os.Remove(file))
+	require.NoError(t, os.Symlink(file, file))
+
+	p := newPreparation(Request{From: path})
+	_, err = p.source(t.Context(), r).Parent()
+	require.ErrorIs(t, err, checkpoint.ErrUnreadable)
+	_, err = p.parentForKeys(r)
+	require.ErrorIs(t, err, checkpoint.ErrUnreadable)
+
+	p.Begun = r
+	_, err = p.parentForKeys(r)
+	require.NoError(t, err)
+	begun := &initialModel{ctx: t.Context(), begun: r, parent: new(split.Parent)}
+	_, err = begun.recognisesParent(path, nil)
+	require.NoError(t, err)
+}

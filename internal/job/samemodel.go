@@ -131,6 +131,9 @@ func (m *initialModel) recognisesParent(name string, errOtherRun error) (bool, e
 		return false, nil
 	}
 	namedRun, err := trained.FindParent(name)
+	if errors.Is(err, checkpoint.ErrUnreadable) { // A run that has begun can go on without its parent.
+		return false, nil
+	}
 	if namedRun == nil {
 		return false, err
 	}

@@ -149,7 +149,10 @@ func (t *Run) lostSteps(ctx context.Context, lastStep int64) string {
 	}
 	// After returns the address of the newest checkpoint that is later than a step, on the disk or in the store. Its name has its step.
 	const anyStep = -1
-	newest, _ := t.Stored.After(ctx, t.Out, anyStep)     // a checkpoint that cannot be read counts as missing
+	newest, err := t.Stored.After(ctx, t.Out, anyStep)
+	if err != nil { // A checkpoint that cannot be read may hold all steps.
+		return ""
+	}
 	savedStep, _ := checkpoint.StepOf(path.Base(newest)) // 0 without a checkpoint
 	switch {
 	case lastStep <= savedStep:

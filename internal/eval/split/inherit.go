@@ -20,20 +20,33 @@ import (
 //   - HeadBeforeValidation if the split is inherited. That head has seen neither the validation nor the test images.
 //   - HeadBeforeRefit if the new run holds out other validation images (holdsOut). That head has not seen the parent's test images.
 //   - "" otherwise, for the final head.
-func Start(r *recipe.Recipe, plan *Plan, holdsOut bool) (m recipe.Model, head string) {
+//
+// It is an error if the split is inherited, and the earlier run's checkpoints cannot be read now.
+func Start(r *recipe.Recipe, plan *Plan, holdsOut bool) (m recipe.Model, head string, err error) {
 	m = r.Model
-	switch {
-	case plan != nil && plan.Inherited:
+	if plan != nil && plan.Inherited {
 		// If the earlier run has refitted in a stage of its own, its checkpoint from before that is taken. m.Parent is the hash of
 		// the refitted weights, which no longer applies.
-		if tested := rundir.BeforeRefit(m.Pretrained); tested != m.Pretrained {
+		tested, err := rundir.BeforeRefit(m.Pretrained)
+		if err != nil {
+			return recipe.Model{}, "", err
+		}
+		if tested != m.Pretrained {
 			m.Pretrained, m.Parent = tested, ""
 		}
-		return m, HeadBeforeValidation
-	case holdsOut:
-		return m, HeadBeforeRefit
 	}
-	return m, ""
+	return m, startHead(plan, holdsOut), nil
+}
+
+// startHead returns the name of the head that Start returns.
+func startHead(plan *Plan, holdsOut bool) string {
+	switch {
+	case plan != nil && plan.Inherited:
+		return HeadBeforeValidation
+	case holdsOut:
+		return HeadBeforeRefit
+	}
+	return ""
 }
 
 // TestedHead returns the name of the head with which a run that validates tests the model that Start returns.

@@ -27,7 +27,7 @@ func (p Plan) withoutSeenQueries(initial, beforeRefit *Record) (*Plan, error) {
 	if p.Inherited {
 		start = beforeRefit
 	}
-	_, head := Start(p.recipe, &p, p.division != undivided)
+	head := startHead(&p, p.division != undivided)
 	p.seenQueries = union(p.seenInValidation(start.SeenAtStart(p.recipe, head)), p.seenInTest(initial, start))
 	if len(p.seenQueries) == 0 {
 		return &p, nil

@@ -231,7 +231,10 @@ func (o *Opener) drawFromIndex(ctx context.Context, from Source, r *recipe.Recip
 		return nil, nil, err
 	}
 	// With the protocol of halves, the classes stay in the halves that they had in the earlier run.
-	set = o.halvedAsParent(ctx, set, from.Data, r)
+	set, err = o.halvedAsParent(ctx, set, from.Data, r)
+	if err != nil {
+		return nil, nil, err
+	}
 	plan, err := draw(set, r)
 	if err != nil {
 		return nil, nil, err

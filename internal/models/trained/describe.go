@@ -2,7 +2,6 @@ package trained
 
 import (
 	"context"
-	"errors"
 	"sync"
 
 	"github.com/metrixml/metrix/internal/models/hub"
@@ -39,7 +38,11 @@ func FindParent(name string) (*Network, error) {
 	if name == "" {
 		return nil, nil
 	}
-	return FindInitial(rundir.BeforeRefit(name))
+	tested, err := rundir.BeforeRefit(name)
+	if err != nil {
+		return nil, err
+	}
+	return FindInitial(tested)
 }
 
 // FindInitial is like FindParent, but returns the model as it is named, which may be that of a refit.
@@ -51,7 +54,7 @@ func FindInitial(name string) (*Network, error) {
 	if err == nil {
 		parent.address, err = rundir.CheckpointAddress(context.Background(), name, parent.Path)
 	}
-	if errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused) {
+	if rundir.IsUnavailable(err) {
 		return nil, err
 	}
 	if err != nil { // a pretrained model, or a fault that loading it will report

@@ -24,9 +24,9 @@ func (n *Network) BeforeRefit(ctx context.Context, record *split.Record) (*Netwo
 		}
 		return &tested, &testedRecord, nil
 	}
-	name := rundir.BeforeRefit(n.Address())
-	if name == n.Address() {
-		return nil, nil, nil
+	name, err := rundir.BeforeRefit(n.Address())
+	if err != nil || name == n.Address() {
+		return nil, nil, err
 	}
 	tested, err := Open(ctx, name, nil)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
@@ -49,24 +50,29 @@ func (w *Writer) saveBest(model *Contents) error {
 	}
 	// An attempt that was killed before its next checkpoint may have had other images or other hardware. The model that it has left
 	// for the same step is then replaced.
-	if old := stepFolders(Best(w.out))[model.Manifest.Step]; old != "" && holdsOtherModel(old, model.Files[ModelFile]) {
-		if err := disk.Discard(old); err != nil {
-			return err
-		}
+	old := filepath.Join(w.out, stepName(bestName, model.Manifest.Step))
+	if err := discardOtherModel(old, model.Files[ModelFile]); err != nil {
+		return err
 	}
 	_, err := checkpoint.Save(Best(w.out), model.Manifest, model.Files, keepAllModels)
 	return err
 }
 
-// holdsOtherModel reports whether a folder is a valid checkpoint whose weights differ from model. It hashes model as it
+// discardOtherModel deletes a folder if it is a valid checkpoint whose weights differ from model. It hashes model as it
 // would be written, and compares that with the hash in the manifest.
-func holdsOtherModel(folder string, model []checkpoint.Tensor) bool {
-	manifest, err := checkpoint.Verify(folder)
+func discardOtherModel(folder string, model []checkpoint.Tensor) error {
+	manifest, err := checkpoint.Verify(disk.Fresh(folder))
+	if errors.Is(err, checkpoint.ErrUnreadable) {
+		return err
+	}
 	sum := sha256.New()
 	if err != nil || checkpoint.WriteTensors(sum, model) != nil { // checkpoint.Save deals with both errors
-		return false
+		return nil
 	}
-	return manifest.Files[ModelFile+".safetensors"].SHA256 != hex.EncodeToString(sum.Sum(nil))
+	if manifest.Files[ModelFile+".safetensors"].SHA256 == hex.EncodeToString(sum.Sum(nil)) {
+		return nil
+	}
+	return disk.Discard(folder)
 }
 
 // FindBest returns the path of the best network of a step, and verifies it. It fetches it from the store if this worker lacks it.
@@ -83,7 +89,10 @@ func (w *Writer) FindBest(step int64) (path string, err error) {
 // thus stop waiting for a disk that hangs. reachDisk fails only in simulations.
 func (w *Writer) HasBest(step int64) <-chan bool {
 	answer := make(chan bool, 1)
-	go func() { answer <- w.reachDisk() == nil && stepFolders(Best(w.out))[step] != "" }()
+	go func() {
+		folders, _ := stepFolders(Best(w.out)) // A worker that cannot list the folder cannot hand the model on either.
+		answer <- w.reachDisk() == nil && folders[step] != ""
+	}()
 	return answer
 }
 
@@ -140,7 +149,7 @@ func (w *Writer) rebuildBestFromCheckpoint(step int64) error {
 // saveCheckpointAsBest stores the checkpoint at path as the best model of its step. The error is ErrBestLost if it cannot stand for one.
 func (w *Writer) saveCheckpointAsBest(path string, step int64) error {
 	manifest, files, err := checkpoint.Load(path)
-	if errors.As(err, new(*fs.PathError)) { // A checkpoint that cannot be read may be intact.
+	if errors.Is(err, checkpoint.ErrUnreadable) {
 		return err
 	}
 	// A checkpoint without the scores of an evaluation (Metrics) cannot stand for a best model.
@@ -176,7 +185,11 @@ func CheckDelivery(ctx context.Context, address string, r *scoring.Result) error
 
 // dropBest deletes the best models of the selected steps from the local folder.
 func (w *Writer) dropBest(selects func(step int64) bool) error {
-	for step, folder := range stepFolders(Best(w.out)) {
+	folders, err := stepFolders(Best(w.out))
+	if err != nil {
+		return err
+	}
+	for step, folder := range folders {
 		if !selects(step) {
 			continue
 		}
@@ -218,7 +231,7 @@ func manifestsFirst(objects []string) []string {
 }
 
 // listSteps lists the steps of the checkpoints or best models in a folder of the output, by their names alone. A checkpoint is whole once a
-// disk lists its folder, or a bucket its manifest. A folder on a disk that cannot be read has none.
+// disk lists its folder, or a bucket its manifest. A dir that is missing, or is no folder, has none.
 func listSteps(ctx context.Context, out vfs.Folder, dir string) (steps []int64, err error) {
 	entries, err := out.List(ctx, dir)
 	onDisk := out.Store() == nil
@@ -229,8 +242,8 @@ func listSteps(ctx context.Context, out vfs.Folder, dir string) (steps []int64, 
 			steps = append(steps, step)
 		}
 	}
-	if onDisk {
-		return steps, nil
+	if errors.Is(err, syscall.ENOTDIR) {
+		return nil, nil
 	}
 	return steps, err
 }
@@ -240,14 +253,17 @@ func stepOfObject(object string) (step int64, ok bool) {
 	return checkpoint.StepOf(path.Base(path.Dir(object)))
 }
 
-// stepFolders returns the paths of the checkpoints in a folder by their steps. A folder that cannot be read has none.
-func stepFolders(dir string) map[int64]string {
-	entries, _ := os.ReadDir(disk.Fresh(dir))
+// stepFolders returns the paths of the checkpoints in a folder by their steps. A missing folder has none.
+func stepFolders(dir string) (map[int64]string, error) {
+	entries, err := os.ReadDir(disk.Fresh(dir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
 	folders := map[int64]string{}
 	for _, e := range entries {
 		if step, ok := checkpoint.StepOf(e.Name()); ok {
 			folders[step] = filepath.Join(dir, e.Name())
 		}
 	}
-	return folders
+	return folders, nil
 }

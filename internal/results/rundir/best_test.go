@@ -40,7 +40,7 @@ func TestACheckpointStandsForADeferredBestModel(t *testing.T) {
 		require.NoError(t, receipt.Warning)
 		found, err := FindCheckpoint(out)
 		require.NoError(t, err)
-		require.Equal(t, stepFolders(Checkpoints(out))[step], found)
+		require.Equal(t, filepath.Join(out, stepName(checkpointsName, step)), found)
 	}
 }
 
@@ -55,7 +55,7 @@ func TestAnUnreadableCheckpointIsNoLostBestModel(t *testing.T) {
 	require.NoError(t, os.Remove(model))
 	require.ErrorIs(t, w.saveCheckpointAsBest(path, 4), ErrBestLost)
 
-	require.NoError(t, os.Mkdir(model, 0o755))
+	require.NoError(t, os.Symlink(model, model))
 	err = w.saveCheckpointAsBest(path, 4)
 	require.ErrorContains(t, err, "cannot be read")
 	require.NotErrorIs(t, err, ErrBestLost)

@@ -136,7 +136,8 @@ func (m *Mirror) After(ctx context.Context, out string, step int64) (address str
 }
 
 // ResumeFrom returns the address of the newest checkpoint that can be used, or "" if the run has no checkpoint. skipped has the newer
-// ones, which are damaged. Resuming from an older checkpoint leads to the same result. It is an error if all are unusable.
+// ones, which are damaged. Resuming from an older checkpoint leads to the same result. It is an error if all are damaged,
+// or if the one to resume from cannot be read.
 func (m *Mirror) ResumeFrom(ctx context.Context, out string) (address string, skipped []checkpoint.Skipped, err error) {
 	// With a mirror, the local folder has no checkpoints. The newest in the store counts instead, and is not verified here.
 	address, skipped, err = checkpoint.Find(Checkpoints(out))
@@ -146,6 +147,8 @@ func (m *Mirror) ResumeFrom(ctx context.Context, out string) (address string, sk
 	switch {
 	case err == nil, errors.Is(err, checkpoint.ErrNone):
 		return address, skipped, nil
+	case IsUnavailable(err):
+		return "", nil, err
 	case errors.Is(err, checkpoint.ErrNewer): // A newer release has continued the run.
 		return "", nil, fmt.Errorf("%w to continue this run; this version can restart it in another folder, with --out", err)
 	}

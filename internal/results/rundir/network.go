@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
+	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -25,6 +27,12 @@ import (
 // ModelFile is the file of a checkpoint that has the network.
 const ModelFile = "model"
 
+// IsUnavailable reports whether an error says that a checkpoint or its store cannot be read now. That shows neither that the
+// checkpoint is missing nor that it is damaged, so no caller may go on with another model or without one.
+func IsUnavailable(err error) bool {
+	return errors.Is(err, checkpoint.ErrUnreadable) || errors.Is(err, bucket.ErrAway) || errors.Is(err, bucket.ErrRefused)
+}
+
 // FindCheckpoint returns the checkpoint that a folder stands for: the folder itself, or the newest checkpoint in it. For a run's
 // output folder it is the refitted model, the best model, or else the newest checkpoint. It never falls back to an older
 // checkpoint if that one is damaged. For an address in an object store it returns the path of a local copy.
@@ -32,9 +40,16 @@ func FindCheckpoint(folder string) (local string, err error) {
 	if bucket.Is(folder) {
 		return fetchCheckpoint(folder)
 	}
+	// In a working directory that may not be entered, the name of a published model gives this error too. So it is not ErrUnreadable.
+	if _, err := os.Stat(folder); errors.Is(err, fs.ErrPermission) {
+		return "", err
+	}
 	// Hash succeeds only if the folder is itself a checkpoint.
-	if _, err := checkpoint.Hash(folder); err == nil {
+	switch _, err := checkpoint.Hash(folder); {
+	case err == nil:
 		return folder, nil
+	case IsUnavailable(err):
+		return "", err
 	}
 	return firstCheckpointIn(folder, []string{folder, Best(Refit(folder)), Best(folder), Checkpoints(folder)}, checkpoint.Find)
 }
@@ -99,8 +114,8 @@ func StoredRecipe(out string) (r *recipe.Recipe, err error) {
 }
 
 // BeforeRefit takes a name that stands for a refitted model, and returns the name of the model that was tested before the refit.
-// Any other name is returned unchanged.
-func BeforeRefit(name string) string {
+// Any other name is returned unchanged. For every error, IsUnavailable holds.
+func BeforeRefit(name string) (string, error) {
 	if bucket.Is(name) {
 		return beforeRefitInStore(name)
 	}
@@ -108,30 +123,41 @@ func BeforeRefit(name string) string {
 }
 
 // beforeRefitInStore is BeforeRefit for an object store. The name is replaced if its run has both a refit and a best model.
-func beforeRefitInStore(name string) string {
+func beforeRefitInStore(name string) (string, error) {
 	runFolder := inRefit.ReplaceAllString(name, "")
 	for _, subfolder := range []string{refitName, bestName} {
-		if _, err := FindCheckpoint(vfs.Join(runFolder, subfolder)); err != nil {
-			return name
+		_, err := FindCheckpoint(vfs.Join(runFolder, subfolder))
+		if IsUnavailable(err) {
+			return "", err
+		}
+		if err != nil {
+			return name, nil
 		}
 	}
-	return vfs.Join(runFolder, bestName)
+	return vfs.Join(runFolder, bestName), nil
 }
 
 // beforeRefitOnDisk is BeforeRefit for a disk. The name is replaced if the checkpoint that it stands for lies in a refit.
-func beforeRefitOnDisk(name string) string {
-	found, _ := FindCheckpoint(name) // found is empty after an error
+func beforeRefitOnDisk(name string) (string, error) {
+	found, err := FindCheckpoint(name) // found is empty after an error
+	if IsUnavailable(err) {
+		return "", err
+	}
 	resolved, err := filepath.EvalSymlinks(found)
 	isRefitted := found != "" && err == nil && inRefit.MatchString(vfs.Abs(resolved))
 	if !isRefitted {
-		return name
+		return name, nil
 	}
 	// resolved is like RUN/refit/best/STEP, and the tested model is RUN/best.
 	tested := Best(filepath.Join(resolved, "..", "..", ".."))
-	if Vacant(tested) { // The folder is missing or empty.
-		return name
+	entries, err := contents(tested)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", fmt.Errorf("the folder %s %w: %w", tested, checkpoint.ErrUnreadable, err)
 	}
-	return tested
+	if len(entries) == 0 {
+		return name, nil
+	}
+	return tested, nil
 }
 
 // inRefit matches the end of an address from the refit's folder on, such as /refit, /refit/best or /refit/checkpoints/STEP.

@@ -125,22 +125,23 @@ func (w *Writer) Probe() error {
 // find returns the path of the checkpoint or best model of a step, which it may fetch from the store; "" if there is none that can be used.
 // dir is the name of the subfolder that has the checkpoints, or the best models.
 func (w *Writer) find(dir string, step int64) (path string, err error) {
-	if path := stepFolders(filepath.Join(w.out, dir))[step]; path != "" {
+	folders, err := stepFolders(filepath.Join(w.out, dir))
+	if err != nil {
+		return "", err
+	}
+	if path := folders[step]; path != "" {
 		_, err := checkpoint.Verify(path)
 		if err == nil {
 			return path, nil
 		}
 		// A checkpoint that cannot be read may be intact, so that is an error. A damaged one counts as missing.
-		if errors.As(err, new(*fs.PathError)) {
+		if errors.Is(err, checkpoint.ErrUnreadable) {
 			return "", err
 		}
 	}
 	// On a disk there is nowhere else to look. An unreachable network share must be an error, and not a lost checkpoint, so the
-	// checkpoint counts as missing only if its folder can be listed or is absent, and the step log is there.
+	// checkpoint counts as missing only if the step log is there.
 	if w.remote == nil {
-		if _, err := os.ReadDir(filepath.Join(w.out, dir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return "", err
-		}
 		_, err := os.Stat(currentLog(JournalFile(w.out)))
 		return "", err
 	}

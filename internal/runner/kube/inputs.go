@@ -159,7 +159,11 @@ func (in *input) findModel(m recipe.Model) error {
 		return err
 	}
 	in.files = tree{root: filepath.Dir(source), names: []string{filepath.Base(source)}}
-	if beforeRefit := rundir.BeforeRefit(source); beforeRefit != source {
+	beforeRefit, err := rundir.BeforeRefit(source)
+	if err != nil {
+		return err
+	}
+	if beforeRefit != source {
 		// The source is a refitted model. A run that inherits the split starts from the model before the refit, so both are copied, with
 		// their paths below the folder that has the earlier one.
 		runFolder := filepath.Dir(beforeRefit)

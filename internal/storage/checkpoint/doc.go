@@ -12,6 +12,11 @@
 // Save removes. An old checkpoint is deleted in the reverse order: it is first renamed to a
 // temporary name.
 //
+// # Damaged or unreadable
+//
+// A checkpoint is damaged if a file is missing, or differs from the manifest. Find skips it, and Save replaces it. If a read fails,
+// nothing is known of the checkpoint, and the error is ErrUnreadable.
+//
 // # Trust
 //
 // A checkpoint may come from anywhere. Reading checks everything before it believes it: sizes

@@ -18,7 +18,7 @@ import (
 // ErrNone is returned by Find for a folder without any checkpoint: a fresh start.
 var ErrNone = errors.New("there is no checkpoint")
 
-// Skipped is a checkpoint that Find has passed over because it cannot be used, with the reason.
+// Skipped is a checkpoint that Find has passed over because it is damaged, with the reason.
 type Skipped struct {
 	Path   string
 	Reason error
@@ -54,7 +54,7 @@ func listStepFolders(dir string) ([]stepFolder, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("checkpoint: list %s: %w", dir, err)
+		return nil, fmt.Errorf("checkpoint: the folder %s %w: %w", dir, ErrUnreadable, err)
 	}
 	var found []stepFolder
 	for _, e := range entries {
@@ -67,9 +67,9 @@ func listStepFolders(dir string) ([]stepFolder, error) {
 }
 
 // Find returns the newest checkpoint of dir whose files are all there with the right hashes, and
-// the newer ones that it skipped. The error is ErrNone if dir holds no checkpoint at all, and ErrNewer
-// if a newer release has continued the run there; an older checkpoint is then not taken.
-// Find also fails if all checkpoints are unusable.
+// the newer ones that it skipped, which are damaged. The error is ErrNone if dir holds no checkpoint at all.
+// It is ErrNewer if a newer release has continued the run there, and ErrUnreadable if a checkpoint cannot be read;
+// an older checkpoint is then not taken. Find also fails if all checkpoints are damaged.
 func Find(dir string) (path string, skipped []Skipped, err error) {
 	found, err := listStepFolders(dir)
 	if err != nil {
@@ -80,7 +80,7 @@ func Find(dir string) (path string, skipped []Skipped, err error) {
 		if err == nil {
 			return folder.path, skipped, nil
 		}
-		if errors.Is(err, ErrNewer) {
+		if mayBeIntact(err) {
 			return "", nil, err
 		}
 		skipped = append(skipped, Skipped{folder.path, err})
@@ -93,21 +93,33 @@ func Find(dir string) (path string, skipped []Skipped, err error) {
 
 // After returns the newest checkpoint of dir that is later than step and whose files are all there with
 // the right hashes, or else "". It reads only the checkpoints whose folder names have a later step. Unlike
-// Find, it skips unusable ones silently, also those of a newer release, and fails only if dir cannot be listed.
+// Find, it skips damaged ones silently, and those of a newer release too. Its only error is ErrUnreadable.
 func After(dir string, step int64) (path string, err error) {
 	found, err := listStepFolders(dir)
 	for _, folder := range found {
-		if folder.step > step && folder.verify() == nil {
+		if folder.step <= step {
+			break
+		}
+		switch err := folder.verify(); {
+		case err == nil:
 			return folder.path, nil
+		case errors.Is(err, ErrUnreadable):
+			return "", err
 		}
 	}
 	return "", err
 }
 
+// mayBeIntact reports whether an error of Verify leaves open that the checkpoint is whole. Any other error shows damage.
+func mayBeIntact(err error) bool { return errors.Is(err, ErrNewer) || errors.Is(err, ErrUnreadable) }
+
 // verify reads all files of the checkpoint and compares them with its manifest (Verify). It also checks that the manifest has
 // the step in the folder's name.
 func (s stepFolder) verify() error {
 	m, err := Verify(s.path)
+	if errors.Is(err, ErrUnreadable) {
+		return fmt.Errorf("%w; try again when it can be read, or move it away if it is lost", err)
+	}
 	if err == nil && m.Step != s.step {
 		err = fmt.Errorf("checkpoint: %s cannot be used: its manifest says step %d", s.path, m.Step)
 	}

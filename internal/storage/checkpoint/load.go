@@ -9,14 +9,19 @@ import (
 	"io/fs"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
+// ErrUnreadable says that the system has refused or failed a read, as without permission or after an I/O error. That says nothing
+// about the content, so such a checkpoint may be intact. This package neither skips, replaces nor deletes it.
+var ErrUnreadable = errors.New("cannot be read")
+
 // Load reads the checkpoint in the folder and verifies every file's size and hash. The tensors are
 // by group, as they were given to Save. An error is one sentence that names the folder and says
-// what is wrong with it.
+// what is wrong with it. It is ErrUnreadable if the checkpoint may be intact.
 func Load(folder string) (Manifest, map[string][]Tensor, error) { return LoadInto(folder, nil) }
 
 // LoadInto is like Load, but avoids a second copy of large tensors: a tensor with the name and length of a slice in dst is read
@@ -114,5 +119,15 @@ func asPredicate(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%sis missing: %w", subject, fs.ErrNotExist)
 	}
+	if isFailedRead(err) {
+		return fmt.Errorf("%s%w: %w", subject, ErrUnreadable, err)
+	}
 	return fmt.Errorf("%scannot be read: %w", subject, err)
+}
+
+// isFailedRead reports whether err is an error of the system that leaves open what is stored. The other errors of the system show that
+// a file is missing, or is of the wrong kind.
+func isFailedRead(err error) bool {
+	code, ok := errors.AsType[syscall.Errno](err)
+	return ok && code != syscall.ENOENT && code != syscall.ENOTDIR && code != syscall.EISDIR && code != syscall.ENAMETOOLONG
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -173,4 +174,51 @@ func TestAFailedReadIsNoDamage(t *testing.T) {
 		})
 		require.EqualError(t, asPredicate(err), "cannot be read: "+fault.Error(), "after %d bytes", readable)
 	}
+}
+
+// makeUnreadable lets every read of a file fail until restore is called. Unlike a lack of permission, a loop of links also stops root.
+func makeUnreadable(t *testing.T, path string) (restore func()) {
+	t.Helper()
+	aside := filepath.Join(t.TempDir(), "aside")
+	require.NoError(t, os.Rename(path, aside))
+	require.NoError(t, os.Symlink(path, path))
+	return func() { require.NoError(t, os.Rename(aside, path)) }
+}
+
+func TestAnUnreadableCheckpointIsNeitherSkippedNorReplaced(t *testing.T) {
+	for _, file := range []string{manifestName, "model.safetensors"} {
+		t.Run(file, func(t *testing.T) {
+			dir := t.TempDir()
+			save(t, dir, 7, 3)
+			newest := save(t, dir, 8, 3)
+			restore := makeUnreadable(t, filepath.Join(newest, file))
+
+			_, skipped, err := Find(dir)
+			assert.ErrorIs(t, err, ErrUnreadable, "Find")
+			assert.Empty(t, skipped)
+			_, err = After(dir, 7)
+			assert.ErrorIs(t, err, ErrUnreadable, "After")
+			other := manifest(8)
+			other.RecipeHash = "def"
+			_, err = Save(dir, other, tensors(9), 1)
+			assert.ErrorIs(t, err, ErrUnreadable, "Save")
+
+			restore()
+			require.Equal(t, []string{"step-00000007", "step-00000008"}, names(t, dir))
+			_, stored, err := Load(newest)
+			require.NoError(t, err)
+			require.Equal(t, tensors(8), stored)
+		})
+	}
+}
+
+// The manifest may be that of a newer release.
+func TestAnOldCheckpointStaysWhileItsManifestCannotBeRead(t *testing.T) {
+	dir := t.TempDir()
+	restore := makeUnreadable(t, filepath.Join(save(t, dir, 7, 1), manifestName))
+	save(t, dir, 8, 1)
+	require.Equal(t, []string{"step-00000007", "step-00000008"}, names(t, dir))
+	restore()
+	save(t, dir, 9, 1)
+	require.Equal(t, []string{"step-00000009"}, names(t, dir))
 }

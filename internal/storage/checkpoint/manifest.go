@@ -140,6 +140,9 @@ func readBounded(path string, maxBytes int64) ([]byte, error) {
 // holds the hashes of everything else.
 func Hash(folder string) (string, error) {
 	src, err := readBounded(filepath.Join(folder, manifestName), maxManifestBytes)
+	if isFailedRead(err) {
+		return "", fmt.Errorf("checkpoint: %s cannot be used: %w", folder, asPredicate(err))
+	}
 	if err != nil {
 		return "", fmt.Errorf("checkpoint: hash %s: %w", folder, err)
 	}

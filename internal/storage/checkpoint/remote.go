@@ -98,36 +98,55 @@ func Newest(ctx context.Context, store *bucket.Folder, dir string, step int64) (
 
 // Fetch downloads a checkpoint from the folder dir of a store to the same folder below localRoot, and returns its path
 // there. It takes the newest checkpoint of the steps first to last whose files have the right hashes; the path is "" if there is
-// none. It also returns the damaged checkpoints of later steps that it skipped. Nothing is left of a download that it does not take.
+// none. It also returns the damaged checkpoints of later steps that it skipped. A checkpoint that cannot be downloaded, or whose copy
+// cannot be read, is an error. Of a checkpoint that Fetch does not take, only a whole copy stays, such as that of an earlier call.
 func Fetch(ctx context.Context, store *bucket.Folder, dir, localRoot string, first, last int64) (folder string, skipped []Skipped, err error) {
-	// An error of the listing stays in err. It is treated with those of the first download, or returned at the end if there is none.
 	steps, objects, err := listPublished(ctx, store, dir)
+	if err != nil {
+		return "", nil, err
+	}
 	for _, step := range steps {
 		if step < first || step > last {
 			continue
 		}
 		name := path.Join(dir, folderName(step))
 		folder := filepath.Join(localRoot, filepath.FromSlash(name))
-		for _, object := range slices.Backward(objects) { // The manifest is downloaded last.
-			if stepOfObject(object) == step {
-				err = errors.Join(err, store.Get(ctx, object, filepath.Join(folder, path.Base(object))))
-			}
+		if err := download(ctx, store, objects, step, folder); err != nil {
+			return "", skipped, errors.Join(err, removeUnlessWhole(folder))
 		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // A missing file is left to Verify.
-			return "", skipped, errors.Join(err, os.RemoveAll(folder))
-		}
-		err = nil
-		_, verifyErr := Verify(folder) // Verify checks the files against the manifest's sizes and hashes.
-		if verifyErr == nil {
+		_, err := Verify(folder) // Verify checks the files against the manifest's sizes and hashes.
+		if err == nil {
 			return folder, skipped, nil
 		}
-		if errors.Is(verifyErr, ErrNewer) { // A newer release has written the checkpoint, so it is not damaged and must not be skipped.
-			return "", nil, errors.Join(fmt.Errorf("%s: %w", store.Address(name), verifyErr), os.RemoveAll(folder))
+		if mayBeIntact(err) {
+			return "", nil, errors.Join(fmt.Errorf("%s: %w", store.Address(name), err), os.RemoveAll(folder))
 		}
-		skipped = append(skipped, Skipped{store.Address(name), verifyErr})
+		skipped = append(skipped, Skipped{store.Address(name), err})
 		if err := os.RemoveAll(folder); err != nil {
 			return "", skipped, err
 		}
 	}
-	return "", skipped, err
+	return "", skipped, nil
+}
+
+// download copies the objects of a step to a folder. objects is the list of listPublished, so the manifest is downloaded last.
+// An object that is gone is no error, since Verify tells whether the checkpoint needs it.
+func download(ctx context.Context, store *bucket.Folder, objects []string, step int64, folder string) error {
+	for _, object := range slices.Backward(objects) {
+		if stepOfObject(object) != step {
+			continue
+		}
+		if err := store.Get(ctx, object, filepath.Join(folder, path.Base(object))); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeUnlessWhole deletes the copy of a checkpoint, unless it is whole. An index knows its model by the path of that copy.
+func removeUnlessWhole(folder string) error {
+	if _, err := Verify(folder); err == nil {
+		return nil
+	}
+	return os.RemoveAll(folder)
 }

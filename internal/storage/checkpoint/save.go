@@ -35,8 +35,8 @@ const (
 // error with a path says that the checkpoint was saved, but an old one could not be deleted. If dir
 // already has a valid checkpoint of the same step and recipe, that one stays and is returned: the
 // state after a step is a function of recipe and step. A damaged checkpoint of the step is replaced.
-// A checkpoint of another recipe is an error, unless m.Continues accepts that recipe. Only one
-// process at a time may save to dir.
+// One that cannot be read is an error, and so is one of another recipe, unless m.Continues accepts that
+// recipe. Only one process at a time may save to dir.
 func Save(dir string, m Manifest, files map[string][]Tensor, keep int) (path string, err error) {
 	// If the disk is full, WithRoom frees space in the cache and saves once more.
 	err = scratch.WithRoom(dir, func() (err error) {
@@ -105,15 +105,15 @@ func makeFolder(dir string) error {
 }
 
 // alreadyThere reports whether the folder final holds the checkpoint that m describes. A damaged one, or one whose manifest has
-// another step, is deleted. It is an error if the folder has a checkpoint that must stay but is another one.
+// another step, is deleted. It is an error if the folder has a checkpoint that must stay, but is another one or cannot be verified.
 func alreadyThere(final string, m Manifest) (bool, error) {
 	if _, err := os.Lstat(final); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	} else if err != nil {
 		return false, err
 	}
-	old, err := Verify(final)     // This reads all files, and checks their hashes.
-	if errors.Is(err, ErrNewer) { // A checkpoint of a newer release is not damaged, and must stay.
+	old, err := Verify(final) // This reads all files, and checks their hashes.
+	if mayBeIntact(err) {
 		return false, err
 	}
 	if err != nil || old.Step != m.Step {
@@ -201,14 +201,14 @@ func prune(dir string, step int64, keep int) error {
 		if folder.step >= step {
 			continue
 		}
-		// Everything stays until keep-1 whole checkpoints were seen. Of the older ones, only those of a newer release stay.
+		// Everything stays until keep-1 whole checkpoints were seen. Of the older ones, only those that may be of a newer release stay.
 		if toKeep > 0 {
 			if looksComplete(folder) { // This checks the manifest and the sizes of the files, but reads no data.
 				toKeep--
 			}
 			continue
 		}
-		if _, err := readManifest(folder.path); errors.Is(err, ErrNewer) {
+		if _, err := readManifest(folder.path); errors.Is(err, ErrNewer) || isFailedRead(err) {
 			continue
 		}
 		if err := disk.Discard(folder.path); err != nil {

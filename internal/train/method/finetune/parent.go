@@ -76,7 +76,10 @@ func (f *fineTuning) loadParent() (method.ParentModel, error) {
 		return parentModel, nil
 	}
 	// With an inherited split, initialWeights names the parent's checkpoint from before its refit, if there is such a checkpoint.
-	initial := f.initialWeights()
+	initial, err := f.initialWeights()
+	if err != nil {
+		return method.ParentModel{}, err
+	}
 	hasCheckpointBeforeRefit := initial.Pretrained != f.Recipe.Model.Pretrained
 	if !hasCheckpointBeforeRefit && !record.HasModelBeforeRefit {
 		return parentModel, nil

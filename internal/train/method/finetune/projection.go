@@ -49,7 +49,11 @@ func (f *fineTuning) fitProjection(ctx context.Context, g *method.Group, options
 	if options.initialHead && r.Model.Pretrained != "" {
 		// Start returns the initial model, and which of its stored heads to load. If the run holds out validation images (HeldOut),
 		// that is a head which was not fitted on the parent's held-out images.
-		if err := full.load(split.Start(r, f.Plan, f.Data.HeldOut)); err != nil {
+		initial, head, err := split.Start(r, f.Plan, f.Data.HeldOut)
+		if err != nil {
+			return nil, err
+		}
+		if err := full.load(initial, head); err != nil {
 			return nil, err
 		}
 	}

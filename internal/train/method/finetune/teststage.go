@@ -1,6 +1,7 @@
 package finetune
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -103,10 +104,10 @@ func swap(a, b []float32) {
 
 // initialWeights returns the recipe's section model, which names the weights with which the run begins. split.Start also chooses one of
 // the heads that are stored with them. That choice is dropped, since a test always needs the head from before the earlier run's refit.
-func (f *fineTuning) initialWeights() recipe.Model {
+func (f *fineTuning) initialWeights() (recipe.Model, error) {
 	const holdsImagesOut = true
-	start, _ := split.Start(f.Recipe, f.Plan, holdsImagesOut)
-	return start
+	start, _, err := split.Start(f.Recipe, f.Plan, holdsImagesOut)
+	return start, err
 }
 
 // loadBest loads the best model, that of the step at, for the test. At step 0 that may be the earlier run's model. It then gets the head
@@ -115,7 +116,11 @@ func (f *fineTuning) loadBest(ctx context.Context, at run.Step, n *model.Network
 	// A run that has inherited its split takes the model of step 0 from the earlier run's files.
 	if f.inherits() && at == 0 {
 		if parent, _ := f.openParent(ctx); parent != nil { // otherwise the run's own checkpoint has the model
-			_, err := trained.BeginRun(f.Recipe, f.initialWeights(), n, params, buffers, f.Plan.TestedHead())
+			initial, err := f.initialWeights()
+			if err != nil {
+				return err
+			}
+			_, err = trained.BeginRun(f.Recipe, initial, n, params, buffers, f.Plan.TestedHead())
 			return err
 		}
 	}
@@ -138,9 +143,11 @@ func (f *fineTuning) testInitial(ctx context.Context, g *method.Group, test meth
 	if parent, _ := f.openParent(ctx); parent == nil {
 		r = headsearch.FullSize(r)
 	}
+	initial, findErr := f.initialWeights()
 	m, loadErr := newOtherModel(r)
+	loadErr = cmp.Or(findErr, loadErr)
 	if loadErr == nil {
-		loadErr = m.load(f.initialWeights(), f.Plan.TestedHead())
+		loadErr = m.load(initial, f.Plan.TestedHead())
 	}
 	has, err := g.WhoHas(ctx, loadErr == nil)
 	if err != nil {
