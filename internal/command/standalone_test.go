@@ -112,6 +112,7 @@ func TestAnExtendedStandaloneRunThatStopsLosesItsResult(t *testing.T) {
 
 			longer := c.worker("long", scheme+out, append(flags, "--run", name+"-longer", "--set", endless, "--checkpoint-every=1s")...)
 			waitForStep(t, out, 5)
+			require.NoFileExists(t, rundir.ResultFile(out), "a kill would leave it")
 			require.NoError(t, longer.Process.Signal(os.Interrupt))
 			require.Error(t, longer.Wait())
 			require.NoFileExists(t, rundir.ResultFile(out))

@@ -177,10 +177,6 @@ func (p *Process) reportEarly(ctx context.Context, q job.Request, engine string,
 		return "", err
 	}
 	defer func() { err = errors.Join(err, mirror.Discard(ctx)) }()
-	// A run that was extended may still have the result of its earlier end, which must not pass for that of this run.
-	if err := mirror.RemoveOutdatedResult(ctx, out, newestStep); err != nil {
-		return "", err
-	}
 	if result, err := rundir.ReadResult(out); err == nil && result.Finished {
 		return "", nil
 	}

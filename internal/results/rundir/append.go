@@ -122,6 +122,9 @@ func (w *Writer) writeAdditions(progress Progress, receipt *Receipt) (err error)
 	if err := w.reachDisk(); err != nil {
 		return err
 	}
+	if err := w.dropOutdatedResult(progress.Step); err != nil {
+		return err
+	}
 	pending := w.backlog.peek()
 	if pending.Split != nil {
 		if err := WriteSplit(w.out, pending.Split); err != nil {

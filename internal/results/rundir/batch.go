@@ -11,11 +11,12 @@ import (
 )
 
 // A batch is here a set of writes, not of images. Any worker may store one at any time, also a former rank 0, and may be lost after
-// any write. Three rules make that safe:
+// any write. Four rules make that safe:
 //
 //   - Each write follows those that it relies on: the step log, the small files, the best model, the checkpoint, the result.
 //   - Nothing is replaced by something of an earlier step. A writer that is behind the newest checkpoint only adds missing log lines.
 //   - A checkpoint or best model is deleted only after a later checkpoint, which does not need it, is stored.
+//   - A result is deleted before anything of a later step is stored.
 
 // Contents has the manifest and the tensor files of a checkpoint.
 type Contents struct {

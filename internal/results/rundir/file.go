@@ -3,7 +3,9 @@ package rundir
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 
@@ -11,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
+	"github.com/metrixml/metrix/run"
 )
 
 // File is a small file of the output that describes one step. Several workers may write it, so the Writer first reads the stored
@@ -61,6 +64,49 @@ func (w *Writer) writeResult(r *scoring.Result) error {
 		var other scoring.Result
 		return storedMeanwhile && json.Unmarshal(stored, &other) == nil && sameModel(&other, r)
 	})
+}
+
+// noResult stands for the step of a result that is missing or damaged. No run passes it.
+const noResult run.Step = math.MaxInt64
+
+// stepOfResult returns the number of steps in the text of a result, or noResult.
+func stepOfResult(text []byte) run.Step {
+	var r scoring.Result
+	if json.Unmarshal(text, &r) != nil {
+		return noResult
+	}
+	return r.Steps
+}
+
+// dropOutdatedResult deletes the result of a finished run once that is extended, and has reached a later step. It precedes every write
+// of such a step, so that the folder does not pass for that of a finished run wherever the workers are killed. It must be called
+// inside withLog.
+func (w *Writer) dropOutdatedResult(reached run.Step) error {
+	if reached <= w.resultStep {
+		return nil
+	}
+	text, _, err := w.read(resultName) // Other workers may have finished the longer run meanwhile.
+	storedStep := stepOfResult(text)
+	if err == nil && reached > storedStep {
+		storedStep = noResult
+		err = w.deleteResult()
+	}
+	if err != nil {
+		return fmt.Errorf("the result of the shorter run cannot be removed: %w", err)
+	}
+	w.resultStep = storedStep
+	return nil
+}
+
+// deleteResult deletes the result from the output. A missing one is no error.
+func (w *Writer) deleteResult() error {
+	if w.remote != nil {
+		return w.remote.Delete(w.remote.ctx, resultName)
+	}
+	if err := os.Remove(ResultFile(w.out)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return disk.Sync(w.out)
 }
 
 // sameModel reports whether two results are of the same weights after the same number of steps.

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/metrixml/metrix/internal/results/claim"
-	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/storage/scratch"
@@ -158,22 +157,6 @@ func (m *Mirror) ResumeFrom(ctx context.Context, out string) (address string, sk
 // RemoveResult deletes the result of a run that is being continued.
 func (m *Mirror) RemoveResult(ctx context.Context, out string) error {
 	return m.remove(ctx, ResultFile(out))
-}
-
-// RemoveOutdatedResult deletes the result of a run that has been extended and has trained on since, as its step log or its newest
-// checkpoint shows. newestCheckpoint is that checkpoint's step. No worker may be training the run.
-func (m *Mirror) RemoveOutdatedResult(ctx context.Context, out string, newestCheckpoint int64) error {
-	result, err := ReadResult(out)
-	if err != nil { // Callers meet the same error when they read the result.
-		return nil
-	}
-	lastStep := newestCheckpoint
-	// eachRecord goes through the step log. If that cannot be read, the checkpoint decides.
-	_ = eachRecord(out, func(rec *scoring.StepRecord) { lastStep = max(lastStep, int64(rec.Step)) })
-	if lastStep <= int64(result.Steps) {
-		return nil
-	}
-	return m.RemoveResult(ctx, out)
 }
 
 // remove deletes a file locally and in the store.

@@ -40,6 +40,8 @@ type Writer struct {
 
 	damagedSteps  sync.Map // has the steps of the checkpoints that could not be loaded
 	earlierResult string   // text of result.json when this worker started
+	// resultStep is the step of the stored result, as this writer has last seen it. logInUse guards it; see dropOutdatedResult.
+	resultStep run.Step
 }
 
 type diskFaultsKey struct{}
@@ -55,6 +57,7 @@ func WithDiskFaults(ctx context.Context, faults func() error) context.Context {
 func NewWriter(ctx context.Context, out string, store *bucket.Folder, worker string) *Writer {
 	w := &Writer{out: out, events: tfevents.New(out), logInUse: make(chan struct{}, 1), closed: make(chan struct{})}
 	w.output, w.ctx = vfs.OnDisk(out), ctx
+	w.resultStep = noResult
 	w.reachDisk = func() error { return nil }
 	if faults, ok := ctx.Value(diskFaultsKey{}).(func() error); ok {
 		w.reachDisk = faults
@@ -105,8 +108,12 @@ func (w *Writer) Check() error {
 	if err := w.Probe(); err != nil {
 		return err
 	}
-	result, _, _ := w.read(resultName) // an unreadable result is reported when it is replaced
+	result, _, err := w.read(resultName)
 	w.earlierResult = string(result)
+	w.resultStep = stepOfResult(result)
+	if err != nil { // The first step reads the result again, and reports the error.
+		w.resultStep = 0
+	}
 	return checkLog(w.out)
 }
 

@@ -133,3 +133,24 @@ func TestALostBestModelIsTakenFromItsCheckpoint(t *testing.T) {
 		require.NoError(t, err)
 	})
 }
+
+// The workers of an extended run may be killed after any write, and the folder must then not pass for that of a finished run.
+func TestAResultGoesWithTheFirstLaterStep(t *testing.T) {
+	finished := func(step run.Step) Batch {
+		b := evaluated(step, logged(t, 1, step))
+		b.Final, b.Result = true, &scoring.Result{Steps: step}
+		return b
+	}
+	onDiskAndInBucket(t, func(t *testing.T, out string, open func() *Writer) {
+		store(t, open(), finished(4))
+		w, late := open(), open()
+		store(t, w, evaluated(4, logged(t, 1, 4)))
+		require.FileExists(t, ResultFile(out), "no step was added")
+		store(t, w, Batch{Progress: Progress{Step: 5, Lines: logged(t, 1, 4, 5)}, BestAt: -1})
+		require.NoFileExists(t, ResultFile(out))
+
+		store(t, w, finished(8))
+		store(t, late, Batch{Progress: Progress{Step: 6, Lines: logged(t, 1, 5, 6)}, BestAt: -1})
+		require.FileExists(t, ResultFile(out), "a late writer leaves the new result")
+	})
+}
