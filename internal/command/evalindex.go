@@ -55,8 +55,6 @@ func (o *evalOptions) checkIndexFlags() error {
 		return errors.New("--geometry and --nmi describe one dataset, and no search in an index: leave them out, or --index")
 	case o.calibrate && len(o.far) > 0:
 		return errors.New("--calibrate chooses the threshold that rejects a tenth of the correct matches: leave out --far; --calibrate --threshold X stores any other")
-	case o.calibrate && o.threshold != nil && *o.threshold == 0:
-		return errors.New("a model cannot store the threshold 0, which stands for none: give a value near it, such as 0.0001")
 	}
 	return nil
 }

@@ -68,6 +68,13 @@ func TestAThresholdHasOneSource(t *testing.T) {
 			require.Equal(t, "nearest", answers[indexReport](t, append(eval, "--calibrate", "--threshold=0.75")...).Prediction)
 			everywhere(new(0.75), scoring.FromCalibration)
 
+			says(t, append(eval, "--calibrate", "--threshold=0")...)
+			everywhere(new(0.0), scoring.FromCalibration)
+			says(t, "export", run, "--out", "model.safetensors")
+			exported, err := trained.Open(t.Context(), "model.safetensors", nil)
+			require.NoError(t, err)
+			require.Equal(t, new(0.0), exported.Threshold())
+
 			after, err := os.ReadFile(rundir.ResultFile(folder))
 			require.NoError(t, err)
 			require.Equal(t, string(result), string(after), "no worker has searched again")

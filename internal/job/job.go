@@ -120,14 +120,12 @@ func Execute(ctx context.Context, j *Job, train Trainer) ([]Run, error) {
 		}
 	}
 	own := &runs[len(runs)-1]
-	// refuted says that the test images have refuted the threshold of validation, which the best checkpoint still has.
-	refuted := own.Result.Tested != nil && own.Result.Tested.Refuted != nil
 	if err := j.refit(ctx, own, train); err != nil {
 		return runs, err
 	}
 	// deliverEval brings the eval settings of the delivered model up to date. A new run has stored the right ones already, unless
-	// its threshold was refuted.
-	if j.Resume || refuted {
+	// its checkpoint lacks the run's threshold.
+	if j.Resume || own.Result.NeedsAmendment() {
 		return runs, j.deliverEval(ctx, *own, wasCalibrated)
 	}
 	return runs, nil

@@ -9,6 +9,7 @@ import (
 	"html/template"
 	"io"
 	"maps"
+	"math"
 	"net/http"
 	"slices"
 	"strconv"
@@ -98,7 +99,7 @@ func (s *Server) overview(r *http.Request) overview {
 	if reason := s.shelf.stale.Load(); reason != nil {
 		o.Stale = *reason
 	}
-	threshold := cmp.Or(live.model.Threshold, new(float64)) // 0 if the model has none
+	threshold := cmp.Or(live.model.Threshold, new(math.Inf(-1))) // Without a threshold, no similarity is too low.
 	// The version is a hash (KeyOf) of the index's rows, the model's name, its threshold for "unknown", and the reason for being stale.
 	o.Version = fmt.Sprintf("%x", vectors.KeyOf(fmt.Appendln(nil, index.digest(), live.model.Name, *threshold, o.Stale)))
 	return o

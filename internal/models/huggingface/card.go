@@ -9,6 +9,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"text/template"
 
@@ -35,7 +36,7 @@ func card(ctx context.Context, n *trained.Network, t *timmModel) ([]byte, error)
 	facts := map[string]any{
 		"Network": n, "Architecture": t.architecture, "Timm": t.minVersion, "Notes": differences(r),
 		"Processor": r.Data.Fit == dataset.FitCropDown, "Rotates": r.Data.ExifRotation != dataset.RotationOff, "Preprocessing": trained.Preprocessing(&r.Data),
-		"Classes": len(trained.ClassesOf(n.Manifest)), "Base": "", "Threshold": 0.0,
+		"Classes": len(trained.ClassesOf(n.Manifest)), "Base": "", "Threshold": "",
 	}
 	// The head also takes the means of inner blocks, so the folder has model code, and timm's architecture is only the backbone.
 	if t.innerFeatures > 0 {
@@ -47,7 +48,7 @@ func card(ctx context.Context, n *trained.Network, t *timmModel) ([]byte, error)
 		facts["Base"] = name.Repo
 	}
 	if threshold := n.Threshold(); threshold != nil {
-		facts["Threshold"] = *threshold
+		facts["Threshold"] = strconv.FormatFloat(*threshold, 'f', 3, 64)
 	}
 	if !n.Published { // The model is a run's checkpoint, and neither a pretrained model nor an export.
 		hash, err := parameterHash(n)

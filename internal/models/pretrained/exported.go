@@ -38,9 +38,9 @@ func OriginalsFiles() []string { return []string{OriginalsFile, FlatOriginalsFil
 
 // Export is the description of a model that every export of metrix carries: in config.json of a folder, or in the metadata of a file.
 type Export struct {
-	Format    int     `json:"format"`
-	Recipe    string  `json:"recipe"`              // the run's recipe as text, with the architecture, the head and the preprocessing
-	Threshold float64 `json:"threshold,omitempty"` // the similarity below which a search answers "unknown"
+	Format    int      `json:"format"`
+	Recipe    string   `json:"recipe"`              // the run's recipe as text, with the architecture, the head and the preprocessing
+	Threshold *float64 `json:"threshold,omitempty"` // the similarity below which a search answers "unknown"; nil for none
 	// Classes has the classes that the model was trained on, encoded as in a checkpoint's manifest; nil if they are unknown.
 	Classes *string `json:"class_hashes,omitempty"`
 	// Images has the content hashes of the files that the model was fitted on, as package trained encodes them; nil if they are unknown.
@@ -181,7 +181,10 @@ func (n *Network) exportedRecipe() (*recipe.Recipe, error) {
 			settings = append(settings, "data.filter="+dataset.FilterExact)
 		}
 	}
-	return n.recipeOf(append(settings, fmt.Sprint("eval.threshold=", n.export.Threshold)))
+	if n.export.Threshold != nil {
+		settings = append(settings, fmt.Sprint("eval.threshold=", *n.export.Threshold))
+	}
+	return n.recipeOf(settings)
 }
 
 // embeddingKeys returns the recipe keys that decide a model's embeddings: its architecture, its head and its preprocessing.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
+	"github.com/metrixml/metrix/retrieval"
 )
 
 // A checkpoint's manifest never changes. Settings that a model gets later, such as the similarity threshold below which a search
@@ -51,9 +52,10 @@ func (n *Network) apply(a scoring.Amendment) {
 	n.amendment = a
 	// The amendment's threshold replaces both the one calibrated in validation and the recipe's, even if it is nil.
 	delete(n.Manifest.Extra, thresholdKey)
-	n.Recipe.Eval.Threshold = 0 // In a recipe, 0 means no threshold.
+	n.Recipe.Eval.Threshold = 0 // In a recipe, 0 states no threshold, so only the manifest can have the threshold 0.
 	if a.Threshold != nil {
 		n.Recipe.Eval.Threshold = max(-1, min(*a.Threshold, 1)) // A cosine similarity lies in [-1, 1].
+		WriteThreshold(&n.Manifest, &retrieval.OperatingPoint{Threshold: n.Recipe.Eval.Threshold})
 	}
 	if len(a.Recall) > 0 {
 		n.Recipe.Eval.Recall = a.Recall

@@ -61,10 +61,17 @@ func ClassesOf(m checkpoint.Manifest) Classes {
 
 // provenanceOf returns the entries of Manifest.Extra that an export has kept about its training, or nil.
 func provenanceOf(e *pretrained.Export) map[string]string {
-	if e == nil || e.Classes == nil {
+	if e == nil {
 		return nil
 	}
-	return map[string]string{classesKey: *e.Classes}
+	m := checkpoint.Manifest{Extra: map[string]string{}}
+	if e.Classes != nil {
+		m.Extra[classesKey] = *e.Classes
+	}
+	if e.Threshold != nil { // A recipe cannot state the threshold 0.
+		WriteThreshold(&m, &retrieval.OperatingPoint{Threshold: *e.Threshold})
+	}
+	return m.Extra
 }
 
 // Description returns the description of the network in an export that metrix reads back. exported is the result of n.Exported:
@@ -80,9 +87,7 @@ func (n *Network) briefDescription(exported weights.Model) pretrained.Export {
 	e := pretrained.Export{Format: pretrained.ExportFormat, Recipe: string(n.Recipe.Canonical()), Origin: n.originOf(exported)}
 	e.Exact = true                       // The export is computed as its recipe says, and so gives the bits of its run.
 	e.Unmerged = len(exported.Extra) > 0 // The extra tensors are those from before LoRA was merged into the weights.
-	if threshold := n.Threshold(); threshold != nil {
-		e.Threshold = *threshold
-	}
+	e.Threshold = n.Threshold()
 	if classes, known := n.Manifest.Extra[classesKey]; known {
 		e.Classes = &classes
 	}
@@ -137,6 +142,9 @@ func digest(s *dataset.Split) string {
 // validation has measured at it.
 func WriteThreshold(m *checkpoint.Manifest, point *retrieval.OperatingPoint) {
 	if text, err := json.Marshal(point); point != nil && err == nil {
+		if m.Extra == nil {
+			m.Extra = map[string]string{}
+		}
 		m.Extra[thresholdKey] = string(text)
 	}
 }

@@ -81,6 +81,17 @@ func CalibratedThreshold(r *Result) *float64 {
 	return &r.Best.Threshold.Threshold
 }
 
+// NeedsAmendment reports whether the checkpoint that a run delivers was written without the threshold that the run has calibrated.
+// That is so if the test has refuted validation's threshold. It is also so for a refit with the threshold 0, since a refit takes its
+// threshold from eval.threshold, where 0 states none.
+func (r *Result) NeedsAmendment() bool {
+	if r.Tested != nil && r.Tested.Refuted != nil {
+		return true
+	}
+	threshold := CalibratedThreshold(r)
+	return r.Refit != nil && threshold != nil && *threshold == 0
+}
+
 // Amended returns a copy of a result with the threshold that its model has now, given the model's amendment, which may be nil.
 // Test measurements of another threshold or prediction rule are left out.
 func Amended(r *Result, a *Amendment) *Result {
