@@ -20,11 +20,22 @@ func (s *Set) noteNotComparable(format string, args ...any) {
 	s.notes.AddWith(event.NotComparable, "%s%s", storedtext.NotComparable, fmt.Sprintf(format, args...))
 }
 
-// noteDifferences warns of a copy of a benchmark that has other counts or was resized, in whichever format it is stored.
+// noteDifferences warns of a copy of a benchmark that has other counts or was resized, in whichever format it is stored. A generated
+// stand-in is no copy, and gets a note of its own. noteDifferences also sets s.generated for files.
 func (s *Set) noteDifferences() {
 	layout := cmp.Or(s.packedLayout, s.Layout)
 	published, err := PublishedCounts(layout)
-	if err != nil || s.onlyBorrows(layout) {
+	if err != nil {
+		return
+	}
+	if s.Layout != LayoutPack {
+		s.generated = s.readGenerated()
+	}
+	if s.onlyBorrows(layout) {
+		return
+	}
+	if s.generated != "" {
+		s.noteNotComparable("the images are generated, and are not those of %s", published.Name)
 		return
 	}
 	differences := published.Differences(s)
@@ -74,10 +85,17 @@ func (s *Set) onlyBorrows(layout string) bool {
 	if layout == LayoutMarket {
 		return !strings.Contains(strings.ToLower(s.Name), "market")
 	}
-	// Synth leaves a manifest in the sets that it generates, which says what kind of images they show.
-	var generated manifest
+	return s.generated == SynthCharacters
+}
+
+// readGenerated returns the SynthConfig.Kind of a set's files, from the manifest that Synth leaves. It is "" for any other files.
+func (s *Set) readGenerated() string {
+	var m manifest
 	text, err := s.tree.ReadFile(filepath.Join(s.Root, synthManifest), rows.MaxTableLine)
-	return err == nil && json.Unmarshal(text, &generated) == nil && generated.Config.Kind == SynthCharacters
+	if err != nil || json.Unmarshal(text, &m) != nil || m.Generator != synthGenerator {
+		return ""
+	}
+	return cmp.Or(m.Config.Kind, SynthProducts)
 }
 
 // commonShorterSide returns the shorter side that all images of a sample have, or 0 if they differ or cannot be read.

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/dataset/internal/layouts"
@@ -16,6 +17,7 @@ func TestAWrongCopyOfABenchmarkIsNotComparableInAnyFormat(t *testing.T) {
 		dir := t.TempDir()
 		folder := filepath.Join(dir, "set")
 		require.NoError(t, Synth(t.Context(), folder, SynthConfig{Classes: 2, Images: 4, Side: 16, Layout: layout}))
+		require.NoError(t, os.Remove(filepath.Join(folder, synthManifest)))
 		writeZip(t, filepath.Join(dir, "set.zip"), filesIn(t, folder))
 		set := opened(t, Reading{}.Open, folder)
 		require.NoError(t, Pack(t.Context(), filepath.Join(dir, "pack"), set, PackOptions{Encoded: true}))
@@ -32,10 +34,21 @@ func TestAWrongCopyOfABenchmarkIsNotComparableInAnyFormat(t *testing.T) {
 	}
 }
 
+func TestGeneratedImagesAreNoCopyInAnyFormat(t *testing.T) {
+	standIn := storedtext.NotComparable + "the images are generated, and are not those of Stanford Online Products"
+	for kind, want := range map[string][]string{SynthProducts: {standIn}, SynthCharacters: nil} {
+		dir := t.TempDir()
+		require.NoError(t, Synth(t.Context(), filepath.Join(dir, "set"), SynthConfig{Kind: kind, Classes: 2, Images: 2, Side: 16}))
+		require.NoError(t, Pack(t.Context(), filepath.Join(dir, "pack"), opened(t, Reading{}.Open, dir, "set"), PackOptions{Encoded: true}))
+		require.NoError(t, Pack(t.Context(), filepath.Join(dir, "raw"), opened(t, Reading{}.Open, dir, "pack"), PackOptions{Delivery: Delivery{Store: 16}}))
+		for _, form := range []string{"set", "pack", "raw"} {
+			assert.ElementsMatch(t, want, opened(t, Reading{}.Open, dir, form).Notes(), "%s as %s", kind, form)
+		}
+	}
+}
+
 func TestADatasetThatBorrowsALayoutIsNoCopy(t *testing.T) {
 	dir := t.TempDir()
-	require.NoError(t, Synth(t.Context(), filepath.Join(dir, "demo"), SynthConfig{Kind: SynthCharacters, Classes: 2, Images: 2, Side: 16}))
-	require.Empty(t, opened(t, Reading{}.Open, dir, "demo").Notes())
 	for _, folder := range []string{layouts.MarketTrain, layouts.MarketQuery, layouts.MarketGallery} {
 		put(t, dir, "DukeMTMC-reID/"+folder+"/0001_c1_f1.jpg", "")
 	}

@@ -122,6 +122,7 @@ type Set struct {
 
 	tree         fileTree     // file tree in which the set was found
 	packedLayout string       // for a pack, the layout of the files that it was made from
+	generated    string       // for generated images in the layout of a benchmark, their SynthConfig.Kind
 	pattern      string       // pattern that took the classes from the file names; see Origin
 	corrections  []string     // what is read differently than in the first release; see Corrections
 	notes        phrase.Notes // remarks for the user; see Notes

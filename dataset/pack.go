@@ -199,7 +199,7 @@ func (x *packIndex) newSet(path string) *Set {
 	set := &Set{
 		Name: x.Name, Root: path, Layout: LayoutPack, Halved: x.Halved, packedLayout: x.Layout, corrections: x.Corrections,
 		warnings: x.Warnings, packedFolders: x.Folders, datasets: x.Datasets,
-		packedPrefixes: x.Prefixes(), pattern: x.Pattern,
+		packedPrefixes: x.Prefixes(), pattern: x.Pattern, generated: x.Generated,
 	}
 	if x.Untrainable {
 		set.refusal = errprefix.Dataset.Errorf("%s was packed from images without the labels or splits that training needs, so it can only be embedded", path)

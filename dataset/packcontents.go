@@ -177,7 +177,7 @@ func (c packContents) header() packfile.Header {
 		Version: packfile.EncodedVersion, Name: set.Name, Digest: set.Digest(), Layout: cmp.Or(set.packedLayout, set.Layout),
 		Resampling: packfile.StoreVersion, Corrections: c.corrections, Halved: set.Halved, Untrainable: !set.isTrainable(),
 		Datasets: set.datasets, Parts: c.partBytes, Source: c.sourceHash, Rules: packfile.Rules, Warnings: set.warnings,
-		Undrawable: packfile.UndrawableText(set.drawRefusal), TestRows: set.MarksTestRows(), Pattern: set.pattern,
+		Undrawable: packfile.UndrawableText(set.drawRefusal), TestRows: set.MarksTestRows(), Pattern: set.pattern, Generated: set.generated,
 	}
 	if !c.Encoded {
 		d := c.withDefaults(h.Layout) // the Delivery with which the pixels were decoded

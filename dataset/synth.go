@@ -66,6 +66,9 @@ func (c SynthConfig) Validate() error {
 // synthVersion must be raised whenever the same config would give other images. Synth then refuses a folder of an earlier version.
 const synthVersion = 1
 
+// synthGenerator names the generator in a manifest.
+const synthGenerator = "metrix data synth"
+
 // synthManifest is the name of the file with the manifest.
 const synthManifest = "synth.json"
 
@@ -105,7 +108,7 @@ func Synth(ctx context.Context, dir string, cfg SynthConfig) error {
 	if cfg.Kind == SynthProducts {
 		cfg.Kind = ""
 	}
-	wanted := manifest{Generator: "metrix data synth", Version: synthVersion, Config: cfg}
+	wanted := manifest{Generator: synthGenerator, Version: synthVersion, Config: cfg}
 	if exists, err := holdsSynth(dir, wanted); exists || err != nil {
 		return err
 	}

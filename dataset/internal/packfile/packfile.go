@@ -98,6 +98,7 @@ type Header struct {
 	Rules       int       `json:",omitempty"` // the constant Rules when the pack was made; earlier releases did not record it
 	Warnings    []string  `json:",omitempty"` // notes on the original dataset, which are repeated when the pack is opened
 	Copies      string    `json:",omitempty"` // a note on identical images
+	Generated   string    `json:",omitempty"` // the kind of images, if dataset.Synth has made them in the layout of a benchmark
 }
 
 // UndrawableText converts the error of Set.CheckDraw, which may be nil, to the text for Header.Undrawable. The text lacks the prefix
