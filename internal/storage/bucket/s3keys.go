@@ -2,6 +2,7 @@ package bucket
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"sync"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/smithy-go"
 )
 
 // keys provides the credentials of a store. Amazon's client renews the credentials of a role before they expire. But it reads keys
@@ -55,6 +57,14 @@ func (k *keys) reload() bool {
 	return time.Since(k.renewedAt) < justRenewed
 }
 
+// renewThemselves reports whether the credentials have an expiry, so that Amazon's client may have new ones for a retry.
+func (k *keys) renewThemselves() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), justRenewed)
+	defer cancel()
+	current, err := k.Retrieve(ctx)
+	return err != nil || current.CanExpire // Fixed keys cannot fail to be retrieved.
+}
+
 // renewing is a retryer that also retries throttled requests, and refused requests if there are new credentials.
 type renewing struct {
 	aws.RetryerV2
@@ -69,6 +79,9 @@ func (r renewing) IsErrorRetryable(err error) bool {
 	// This comes first, since the SDK would retry an expired token with the same keys.
 	if refusesKeys(err) && r.keys.reload() {
 		return true
+	}
+	if hasExpiredToken(err) && !r.keys.renewThemselves() {
+		return false
 	}
 	return r.RetryerV2.IsErrorRetryable(err) || transient(statusOf(err))
 }
@@ -96,4 +109,10 @@ func (r renewing) RetryDelay(attempt int, err error) (time.Duration, error) {
 func refusesKeys(err error) bool {
 	code := statusOf(err)
 	return code == http.StatusBadRequest || code == http.StatusUnauthorized || code == http.StatusForbidden
+}
+
+// hasExpiredToken reports whether a store has answered that the token of the credentials has expired.
+func hasExpiredToken(err error) bool {
+	answer, ok := errors.AsType[smithy.APIError](err)
+	return ok && answer.ErrorCode() == "ExpiredToken"
 }

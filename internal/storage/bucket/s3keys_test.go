@@ -95,3 +95,23 @@ func TestRetriesOutlastARestartOfTheStore(t *testing.T) {
 	}
 	require.Greater(t, waited/requests, 10*time.Second)
 }
+
+func TestAnExpiredTokenThatNobodyRenewsIsTriedOnce(t *testing.T) {
+	var requests atomic.Int64
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		requests.Add(1)
+		w.WriteHeader(http.StatusBadRequest)
+		_, _ = fmt.Fprint(w, "<Error><Code>ExpiredToken</Code><Message>The provided token has expired.</Message></Error>")
+	}))
+	defer server.Close()
+	t.Setenv("AWS_ENDPOINT_URL", server.URL)
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	t.Setenv("AWS_ACCESS_KEY_ID", "key")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	t.Setenv("AWS_SESSION_TOKEN", "token")
+	f, err := Open(t.Context(), "s3://bucket/run")
+	require.NoError(t, err)
+	_, err = f.List(t.Context(), "")
+	require.ErrorIs(t, err, ErrRefused)
+	require.EqualValues(t, 1, requests.Load())
+}
