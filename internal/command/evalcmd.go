@@ -32,7 +32,8 @@ type evalReport struct {
 	Geometry   *retrieval.Geometry `json:"geometry,omitempty"`
 	scores                         // the metrics, and Gallery, which says in words what was searched
 
-	notes []event.Event // notes are the lines of Note.
+	notes     []event.Event // notes are the lines of Note.
+	published bool          // The model is a pretrained one or an export, and so has no Step.
 }
 
 // evalOptions are the flags of metrix eval. The embedded encoding has the flags of all commands that embed images: engine, precision,
@@ -204,7 +205,7 @@ func (o *evalOptions) measureDataset(ctx context.Context, cmd *cobra.Command) er
 	o.mAP = o.mAP || choice.HasCameras()                         // Cameras mean re-identification, which is scored by mAP.
 	report := evalReport{
 		Checkpoint: network.Path, Step: network.Manifest.Step, Data: choice.Root, Split: choice.Name, Images: choice.Count(), Classes: countClasses(embedded),
-		Note: noteText(choice.Notes), notes: choice.Notes,
+		Note: noteText(choice.Notes), notes: choice.Notes, published: network.Published,
 	}
 	threshold, source := o.thresholdOf(network) // --threshold, or else the model's; nil if there is neither
 	// all and seed are for the clustering of --nmi. datasetOf divides the scores of a combined set, and rule predicts a query's class.

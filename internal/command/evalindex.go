@@ -90,7 +90,7 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	}
 	r := indexReport{Strangers: input.queries.Len() - input.indexedQueries, evalReport: evalReport{
 		Checkpoint: network.Path, Step: network.Manifest.Step, Data: q.Root, Split: q.Name,
-		Images: input.queries.Len(), Classes: countClasses(input.queries), Note: noteText(q.Notes), notes: q.Notes,
+		Images: input.queries.Len(), Classes: countClasses(input.queries), Note: noteText(q.Notes), notes: q.Notes, published: network.Published,
 	}}
 	// A calibration comes before the scores, so that they are measured with the new threshold.
 	var refusal error // why --calibrate stores nothing; returned after the scores, which explain it

@@ -40,7 +40,12 @@ func (e evalReport) heading() (lines output.Report) {
 	if e.Split != evalset.SplitAll {
 		part = e.Split + " split"
 	}
-	model := func(path string) string { return fmt.Sprintf("%s (step %d)", path, e.Step) }
+	model := func(path string) string {
+		if e.published {
+			return path
+		}
+		return fmt.Sprintf("%s (step %d)", path, e.Step)
+	}
 	data := func(path string) string {
 		return fmt.Sprintf("%d images of %d classes, %s of %s", e.Images, e.Classes, part, path)
 	}

@@ -71,3 +71,12 @@ func TestExportUsage(t *testing.T) {
 	}
 	require.NoFileExists(t, out)
 }
+
+func TestEvalNamesTheStepOnlyOfACheckpoint(t *testing.T) {
+	inFolder(t)
+	dir, _ := savedNetwork(t)
+	tiled(t, "photos/c%d/%d.png", 0, 3, 0, 3)
+	says(t, "export", dir, "--out", "model.safetensors")
+	require.Contains(t, says(t, "eval", dir, "photos", "--split=all"), "(step 7)")
+	require.NotContains(t, says(t, "eval", "model.safetensors", "photos", "--split=all"), "(step")
+}
