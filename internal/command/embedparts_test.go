@@ -172,6 +172,15 @@ func TestPartsOfChangedImagesAreRefused(t *testing.T) {
 	requireSameIndex(t, filepath.Join(dir, "one.npy"), out)
 }
 
+// The job that scans the shards ends with the job that writes the index, and both see the error.
+func TestTheRemedyForOtherPartsIsGivenOnce(t *testing.T) {
+	out := filepath.Join(t.TempDir(), "v.parquet")
+	newShop(t).stopped(t, out, out)
+	_, err := newShardedShop(t).embed(out)
+	require.ErrorIs(t, err, parts.ErrOther)
+	require.Equal(t, 1, strings.Count(err.Error(), "--force"), err)
+}
+
 func TestATaskWithItsOwnOutputWritesAFile(t *testing.T) {
 	s := shop{images: album(t)} // it has one part, so task 0 need not wait
 	s.network, _ = savedNetwork(t)

@@ -246,16 +246,27 @@ func (w *indexing) deletesOthers() bool {
 }
 
 // explainOthers adds the remedy to an error about another job: that it has parts in the folder (ErrOther), or that it has published its
-// index first (ErrOvertaken).
+// index first (ErrOvertaken). An error that has its remedy stays as it is, since the job of the index may run within that of the scans.
 func explainOthers(err error) error {
-	if errors.Is(err, parts.ErrOther) {
-		return usererror.Mark(fmt.Errorf("%w; all tasks must see the same model and images, and --force deletes those parts", err))
-	}
-	if errors.Is(err, parts.ErrOvertaken) {
-		return fmt.Errorf("%w; that index is whole, and --update brings it up to date", err)
+	switch {
+	case errors.As(err, new(withRemedy)):
+		return err
+	case errors.Is(err, parts.ErrOther):
+		return usererror.Mark(withRemedy{err, "all tasks must see the same model and images, and --force deletes those parts"})
+	case errors.Is(err, parts.ErrOvertaken):
+		return withRemedy{err, "that index is whole, and --update brings it up to date"}
 	}
 	return err
 }
+
+// withRemedy is an error to which explainOthers has added a remedy.
+type withRemedy struct {
+	cause  error
+	remedy string
+}
+
+func (e withRemedy) Error() string { return e.cause.Error() + "; " + e.remedy }
+func (e withRemedy) Unwrap() error { return e.cause }
 
 // countParts returns a Job.Progress callback that counts only the parts which were missing at its first call.
 func countParts(ctx context.Context, what string) func(finished, total int) {
