@@ -39,7 +39,7 @@ func embedded(t *testing.T) (network, photos, index string) {
 	out, _, _, err := execute(NewMetrix(), "embed", network, photos, "--out", index)
 	require.NoError(t, err)
 	require.Contains(t, out, "6 vectors of 8 values")
-	require.Contains(t, out, "1 images cannot be read and are left out, such as cats/broken.jpg")
+	require.Contains(t, out, "1 image cannot be read and is left out, such as cats/broken.jpg")
 	return network, photos, index
 }
 

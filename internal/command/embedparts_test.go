@@ -191,7 +191,7 @@ func TestATaskWithItsOwnOutputWritesAFile(t *testing.T) {
 	for _, name := range []string{"own.npy", "own.parquet"} {
 		said, err := s.embed(filepath.Join(dir, name))
 		require.NoError(t, err)
-		require.Contains(t, said, "1 images cannot be read and are left out")
+		require.Contains(t, said, "1 image cannot be read and is left out")
 		require.FileExists(t, filepath.Join(dir, name))
 		requireSameIndex(t, filepath.Join(dir, "one.npy"), filepath.Join(dir, name))
 	}

@@ -118,7 +118,8 @@ func (o *evalOptions) measureIndex(ctx context.Context, cmd *cobra.Command) erro
 	if err := o.writePredictions(ctx, cmd, input, q.Names(&index.Table)); err != nil {
 		return err
 	}
-	r.Gallery = fmt.Sprintf("the index %s, with %d labelled images of %d classes", o.index, input.gallery.Len(), countClasses(input.gallery))
+	r.Gallery = fmt.Sprintf("the index %s, with %s of %s", o.index,
+		usertext.Count(input.gallery.Len(), "labelled image", "labelled images"), usertext.Count(countClasses(input.gallery), "class", "classes"))
 	r.addThresholdErrors(input)
 	return cmp.Or(o.printIndexReport(cmd, &r), cli.Usage(refusal))
 }
@@ -193,7 +194,8 @@ func (o *evalOptions) openQueries(ctx context.Context, cmd *cobra.Command, netwo
 	if excluded == 0 {
 		return queries, nil
 	}
-	stderrEvents(cmd).Noticef("%d images of the index are queries, and the calibration does not search them.", excluded)
+	stderrEvents(cmd).Noticef("%s.", usertext.Count(excluded, "image of the index is a query, and the calibration does not search it",
+		"images of the index are queries, and the calibration does not search them"))
 	_ = queries.Set.Close() // Nothing was written, so the error does not matter.
 	return evalset.OpenQueries(ctx, network, index, o.data, o.split, readings)
 }

@@ -47,7 +47,7 @@ func (e evalReport) heading() (lines output.Report) {
 		return fmt.Sprintf("%s (step %d)", path, e.Step)
 	}
 	data := func(path string) string {
-		return fmt.Sprintf("%d images of %d classes, %s of %s", e.Images, e.Classes, part, path)
+		return fmt.Sprintf("%s of %s, %s of %s", usertext.Count(e.Images, "image", "images"), usertext.Count(e.Classes, "class", "classes"), part, path)
 	}
 	// relative shortens a path below the working directory.
 	lines.Add(

@@ -10,6 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/job/dryrun"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/output"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -51,7 +52,7 @@ func (o *jobOptions) previewReport(name string, r *recipe.Recipe, plan *dryrun.P
 		return output.Report{
 			output.Field("dry run", name+": its steps and its time are unknown, since its dataset cannot be read from here; metrix train --dry-run gives them where it can be"),
 			output.Field("model", fmt.Sprintf("%s, %d px, %d dimensions", r.Model.Arch, r.Data.Size, r.Model.Dim)),
-			output.Field("batch", fmt.Sprintf("%d classes x %d images, in %d shard(s)", r.Batch.Classes, r.Batch.Images, r.Batch.Shards)),
+			output.Field("batch", fmt.Sprintf("%d classes x %s, in %d shard(s)", r.Batch.Classes, usertext.Count(r.Batch.Images, "image", "images"), r.Batch.Shards)),
 		}
 	}
 	if o.Order.Sweeps() {

@@ -51,7 +51,7 @@ func searchReport(r serve.Results, columns []string, q serve.Query) []output.Rep
 	preferred := slices.Concat(named, others)
 	visibleColumns := preferred[:min(len(preferred), shownColumns)]
 
-	parts := []output.Report{{{Label: "index", Text: fmt.Sprintf("%d images in %s", r.Images, r.Root)}}}
+	parts := []output.Report{{{Label: "index", Text: fmt.Sprintf("%s in %s", usertext.Count(r.Images, "image", "images"), r.Root)}}}
 	// Each result belongs to one query image, which its Picture names.
 	for _, result := range r.Results {
 		lines := output.Report{output.Gap(output.Facts), {Label: "query", Text: result.Picture, Audience: output.Summary}}

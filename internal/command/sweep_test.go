@@ -204,7 +204,7 @@ func TestSweepOfThePaper(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, os.Rename(files[0], files[0]+".away"))
 	_, _, _, err = execute(NewMetrix(), paper...)
-	require.ErrorContains(t, err, "1 images are missing or damaged")
+	require.ErrorContains(t, err, "1 image is missing or damaged")
 	require.NoDirExists(t, "runs")
 
 	require.NoError(t, os.Rename(files[0]+".away", files[0]))

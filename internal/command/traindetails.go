@@ -2,6 +2,7 @@ package command
 
 import (
 	"github.com/metrixml/metrix/internal/message/output"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/internal/results/summary"
@@ -121,7 +122,7 @@ func (o *runOutcome) trainingDetails() (lines output.Report) {
 	lines.Detailf("\n%d steps, %.0f images/s; the last checkpoint has the parameters %.16s", r.Steps, r.ImagesPerSecond, r.ParameterHash)
 	// Replaced counts the images that took the place of corrupt ones.
 	if r.Replaced > 0 {
-		lines.Detailf("%d images in the batches replaced corrupt ones; the logs name the files", r.Replaced)
+		lines.Detailf("%s; the logs name the files", usertext.Count(r.Replaced, "image in the batches replaced a corrupt one", "images in the batches replaced corrupt ones"))
 	}
 	return lines
 }

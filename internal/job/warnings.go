@@ -9,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
@@ -120,7 +121,8 @@ func repeatedImages(images int, train *dataset.Split) string {
 	if images <= largest {
 		return ""
 	}
-	return fmt.Sprintf("batch.images is %d, but no class has more than %d training images, so every batch contains some images more than once.", images, largest)
+	return fmt.Sprintf("batch.images is %d, but no class has more than %s, so every batch contains some images more than once.",
+		images, usertext.Count(largest, "training image", "training images"))
 }
 
 // differencesFromInitial says in what the run differs from the model that it starts from.

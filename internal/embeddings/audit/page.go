@@ -12,6 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/embeddings/serve"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
@@ -45,6 +46,7 @@ func (r *Report) WritePage(path string, index *vectors.Set, images *serve.Images
 	}
 	data.ID = fmt.Sprintf("%.16x", id.Sum(nil))
 	page := template.Must(template.New("audit").Funcs(template.FuncMap{
+		"count":   usertext.Count,
 		"dataURL": func(i int) template.URL { return serve.DataURL(images.Image(i)) },
 		"path":    func(i int) string { return index.Paths[i] },
 		"file":    func(i int) string { return disk.Text(index.File(i)) },

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/parts"
 )
@@ -41,7 +42,7 @@ func (p *inParts) finish(ctx context.Context, folder *parts.Folder, m *parts.Man
 	var refusal error
 	switch {
 	case errors.Is(err, vectors.ErrNoRows), err == nil && p.finalRows == 0:
-		refusal = fmt.Errorf("none of the %d images can be read", p.totalRows)
+		refusal = fmt.Errorf("none of the %s can be read", usertext.Count(p.totalRows, "image", "images"))
 	case err != nil:
 		return err
 	default:

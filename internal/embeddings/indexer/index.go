@@ -13,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/message/usererror"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
@@ -155,16 +156,18 @@ func (w *indexing) reportLeftOut() {
 	show := w.show
 	leftOut := w.failures.leftOut
 	if len(leftOut) > 0 {
-		show.Line("%d images cannot be read and are left out, such as %s", len(leftOut), leftOut[0])
+		show.Line("%s left out, such as %s", usertext.Count(len(leftOut), "image cannot be read and is", "images cannot be read and are"), leftOut[0])
 	}
 	if len(leftOut) > 0 && w.hasKnownOrder {
 		show.Line("The rows of the skipped images are dropped, so join the embeddings to the table by path and not by position.")
 	}
 	if w.reembedded > 0 {
-		show.Line("%d images that an earlier release read as blank are embedded again, on a black ground.", w.reembedded)
+		show.Line("%s embedded again, on a black ground.",
+			usertext.Count(w.reembedded, "image that an earlier release read as blank is", "images that an earlier release read as blank are"))
 	}
 	for _, why := range slices.Sorted(maps.Keys(w.faint)) {
-		show.Line("%d images, such as %s, are read as %s", w.faint[why].count, w.faint[why].example, why)
+		example := w.faint[why].example
+		show.Line("%s read as %s", usertext.Count(w.faint[why].count, "image, "+example+", is", "images, such as "+example+", are"), why)
 	}
 }
 
@@ -256,7 +259,7 @@ func (w *indexing) hasVector(row int) bool { return w.partial.Has(w.table.Conten
 func (w *indexing) completeAndCheckUpdate() error {
 	w.failures.keptRows = w.update.keepUnreadable(&w.table, w.failures.unreadableNow, w.set)
 	if w.failures.keptRows > 0 {
-		w.show.Line("%d images cannot be read now and keep their embeddings.", w.failures.keptRows)
+		w.show.Line("%s.", usertext.Count(w.failures.keptRows, "image cannot be read now and keeps its embedding", "images cannot be read now and keep their embeddings"))
 		// BlackGrounds says that no vector stems from a transparent image that was read as blank. The kept vectors could not be checked, so
 		// the old value stays, and the next update checks them.
 		w.table.BlackGrounds = w.update.Old.BlackGrounds

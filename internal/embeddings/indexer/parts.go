@@ -10,6 +10,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/message/usererror"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
@@ -136,7 +137,8 @@ func (p *inParts) report(outcome parts.Outcome) {
 	if p.finished {
 		p.reportWritten(p.finalRows, p.finalTable)
 		if lost := p.totalRows - p.finalRows; lost > len(p.failures.leftOut) { // Other tasks have left out images, too.
-			p.show.Line("In all parts, %d images could not be read and are left out; --update tries them again.", lost)
+			p.show.Line("In all parts, %s again.", usertext.Count(lost,
+				"image could not be read and is left out; --update tries it", "images could not be read and are left out; --update tries them"))
 		}
 	}
 	if !p.finished || outcome.Written < p.count {

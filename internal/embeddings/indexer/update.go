@@ -11,6 +11,7 @@ import (
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/message/usererror"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
@@ -113,8 +114,8 @@ func (u *Update) reportChanges(show Progress, t *vectors.Table) {
 	// Match gives, for each old row i, the row of t that it has become, or -1. The first relabelled one serves as the example.
 	for i, row := range vectors.Match(u.Old, t) {
 		if row >= 0 && !dataset.SameLabel(u.Old.Labels[i], t.Labels[row]) {
-			show.Line("%d images are relabelled, such as %s from %q to %q; --layout, --pattern and --label say how labels are read.",
-				changes.Relabelled, t.Paths[row], u.Old.Labels[i], t.Labels[row])
+			show.Line("%s relabelled, such as %s from %q to %q; --layout, --pattern and --label say how labels are read.",
+				usertext.Count(changes.Relabelled, "image is", "images are"), t.Paths[row], u.Old.Labels[i], t.Labels[row])
 			return
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/storage/archive"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
@@ -56,6 +57,7 @@ func (r Results) WritePage(path string, index *vectors.Set) error {
 	}
 	defer images.Close()
 	page := template.Must(template.New("search").Funcs(template.FuncMap{
+		"count": usertext.Count,
 		"query": func(file string) template.URL {
 			data, err := ReadQuery(file)
 			if err != nil {

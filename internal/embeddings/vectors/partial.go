@@ -16,6 +16,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/numeric/dtype"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/scratch"
@@ -293,7 +294,7 @@ func (p *Partial) Finish(t Table) (missing []string, err error) {
 	err = disk.WriteOutput(p.indexPath, func(f *os.File) (err error) {
 		missing, err = p.writeEmbedded(f, t)
 		if err == nil && len(missing) == t.Len() {
-			err = fmt.Errorf("none of the %d images can be read", t.Len())
+			err = fmt.Errorf("none of the %s can be read", usertext.Count(t.Len(), "image", "images"))
 		}
 		return errors.Join(err, f.Sync())
 	})

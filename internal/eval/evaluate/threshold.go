@@ -9,6 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/message/progress"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/retrieval"
 )
@@ -170,7 +171,8 @@ func (s *Searches) Calibrate(classes int) (point *retrieval.OperatingPoint, whyN
 	case !s.HasStrangers() && classes < 3:
 		return nil, "there are too few classes to hold any out as impostors"
 	case !enough:
-		return nil, fmt.Sprintf("only %d validation images were recognised correctly, too few to calibrate it", s.Accuracy().Count)
+		return nil, fmt.Sprintf("only %s recognised correctly, too few to calibrate it",
+			usertext.Count(s.Accuracy().Count, "validation image was", "validation images were"))
 	}
 	// e.Accepted counts only real impostors, so accepted is measured separately, on the stand-ins if necessary.
 	e, accepted := s.Effect(threshold), acceptanceRate(s.impostorsOrStandIns(), threshold)

@@ -37,10 +37,10 @@ func (p *Plan) String() string {
 	}
 	var kinds []string
 	if known := f.Queries[:f.Known]; len(known) > 0 {
-		kinds = append(kinds, fmt.Sprintf("%d new images of %d known classes", len(known), classes(known)))
+		kinds = append(kinds, fmt.Sprintf("%s of %d known classes", usertext.Count(len(known), "new image", "new images"), classes(known)))
 	}
 	if novel := f.Queries[f.Known:]; len(novel) > 0 {
-		kinds = append(kinds, fmt.Sprintf("%d images of %d new classes", len(novel), classes(novel)))
+		kinds = append(kinds, fmt.Sprintf("%s of %d new classes", usertext.Count(len(novel), "image", "images"), classes(novel)))
 	}
 	from := "held out by the seed"
 	switch {

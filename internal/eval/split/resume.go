@@ -7,6 +7,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/earlier"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/numeric/unionfind"
 	"github.com/metrixml/metrix/internal/results/splitfile"
 	"github.com/metrixml/metrix/recipe"
@@ -47,7 +48,7 @@ func (o *Opener) resume(ctx context.Context, f *splitfile.File, from Source, r *
 		return nil, err
 	}
 	if from.Note != nil && added > 0 {
-		from.Note(fmt.Sprintf("%d images were added since the run began, and are left out of it", added))
+		from.Note(usertext.Count(added, "image was added since the run began, and is left out of it", "images were added since the run began, and are left out of it"))
 	}
 	if from.Note != nil && found.readsDifferently {
 		from.Note(fmt.Sprintf("the run keeps the images and labels with which it began, although %s now gives others", from.Data))

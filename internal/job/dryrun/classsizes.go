@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/dataset"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/numeric/classorder"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -28,7 +29,8 @@ func droppedClasses(r *recipe.Recipe, classes [][]int) []string {
 	if r.Batch.BySize != "drop" || images == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("batch.by_size is drop, so the run does not train on the %d images of the %d classes that have fewer than %d", images, smallClasses, r.Batch.Images)}
+	return []string{fmt.Sprintf("batch.by_size is drop, so the run does not train on the %s of the %s fewer than %d",
+		usertext.Count(images, "image", "images"), usertext.Count(smallClasses, "class that has", "classes that have"), r.Batch.Images)}
 }
 
 // hardNegatives advises against multi-similarity where it has lost accuracy in docs/reference/results.md: with a large batch of small

@@ -9,6 +9,7 @@ import (
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/train/headsearch"
 	"github.com/metrixml/metrix/model"
 	"github.com/metrixml/metrix/recipe"
@@ -221,7 +222,7 @@ func countTrainable(r *recipe.Recipe, n *model.Network) (count int, err error) {
 // from photos".
 func (d Data) String() string {
 	part := func(c dataset.Count, use string) string {
-		return fmt.Sprintf("%d images of %d classes for %s", c.Images, c.Classes, use)
+		return fmt.Sprintf("%s of %s for %s", usertext.Count(c.Images, "image", "images"), usertext.Count(c.Classes, "class", "classes"), use)
 	}
 	text := part(d.Train, "training")
 	if d.crossValidation.Images > 0 {

@@ -73,7 +73,7 @@ func (d *Plan) trainingLines(terms output.Terms) (lines output.Report) {
 		lines.Add(output.Aligned("steps", "a head search on cached features; validation selects the head and its number of steps"))
 	} else {
 		b := d.Batch
-		shape := fmt.Sprintf("%d classes x %d images", b.Classes, b.Images)
+		shape := fmt.Sprintf("%d classes x %s", b.Classes, usertext.Count(b.Images, "image", "images"))
 		batch := output.Aligned("batch", "%s = %d rows, in %d shards; a worker owns at most %d", shape, b.Rows, b.Shards, b.Own)
 		lines.Add(batch.Abridged(fmt.Sprintf("%s, in %d shard(s)", shape, b.Shards)))
 		if d.Loss != "" {

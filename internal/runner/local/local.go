@@ -19,6 +19,7 @@ import (
 	"github.com/metrixml/metrix/internal/eval/featurecache"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
@@ -295,8 +296,8 @@ func recordEngine(ctx context.Context, launched *launch.Run, result *scoring.Res
 // sayRunSummary prints the model, the batch and the workers of a run that begins.
 func sayRunSummary(launched *launch.Run, imageSize string, workers int, show Screen) {
 	r := launched.Recipe
-	event.Sink(show.Send).Detailf("  %s, %s px, %d-d; batch %d classes x %d images in %d shards; %d worker processes; images from %s",
-		r.Model.Arch, imageSize, r.Model.Dim, r.Batch.Classes, r.Batch.Images, r.Batch.Shards, workers, launched.Data)
+	event.Sink(show.Send).Detailf("  %s, %s px, %d-d; batch %d classes x %s in %d shards; %d worker processes; images from %s",
+		r.Model.Arch, imageSize, r.Model.Dim, r.Batch.Classes, usertext.Count(r.Batch.Images, "image", "images"), r.Batch.Shards, workers, launched.Data)
 	if r.KeepsFeatures() {
 		event.Sink(show.Send).Detailf("  extracting features, which are cached for later runs")
 	}

@@ -136,8 +136,8 @@ func (o Grid) Verify(ctx context.Context, row *report.Row) error {
 	}
 	badImages := len(found.Train.Missing) + len(found.Train.Unreadable) + len(found.Test.Missing) + len(found.Test.Unreadable)
 	if badImages > 0 && j.Recipe.Data.Broken != "replace" {
-		return usererror.Mark(fmt.Errorf("%d images are missing or damaged; `metrix data verify %s` lists them. Download them again, or add --set data.broken=replace",
-			badImages, usertext.Quote(j.Data)))
+		return usererror.Mark(fmt.Errorf("%s missing or damaged; `metrix data verify %s` lists them. Download them again, or add --set data.broken=replace",
+			usertext.Count(badImages, "image is", "images are"), usertext.Quote(j.Data)))
 	}
 	o.Events.Detailf("verified    %d images, of which %d are missing or damaged", len(j.Split.Pool.Images), badImages)
 	return nil
