@@ -3,6 +3,8 @@ package command
 import (
 	"os"
 	"path/filepath"
+	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/onednn"
 	"github.com/metrixml/metrix/internal/eval/featurecache"
 	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/models/weights"
@@ -181,6 +184,24 @@ func TestARunInBF16NeedsItsProcessor(t *testing.T) {
 	computesIn(t, "f32", onlyAVX2, lower...)
 	output, err := onProcessor(t, hasBF16, lower...)
 	require.NoError(t, err, "the same command on another processor: %s", output)
+}
+
+// The recipe.yaml of a run states its precision, so a lower engine.isa alone does not give f32.
+func TestTheRemedyForAProcessorWithoutBF16Works(t *testing.T) {
+	trains(t)
+	if _, err := onednn.Find(engine.F32); err != nil || runtime.GOARCH != "amd64" {
+		t.Skip("needs a processor with AVX2, and oneDNN")
+	}
+	w := newWorkspace(t)
+	inBF16, err := recipe.Parse("tiny", []byte(tinyRecipe), []string{"engine.name=onednn", "engine.precision=bf16", "engine.isa=avx512_core_bf16"})
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(w.recipe, inBF16.Canonical(), 0o644))
+	train := []string{"train", w.recipe, "--data", w.data, "--out", filepath.Join(w.dir, "run"), "--workers=1", "--set=train.steps=1"}
+	refusal, err := onProcessor(t, onlyAVX2, train...)
+	require.Error(t, err)
+	require.Contains(t, refusal, "Use machines with avx512_bf16")
+	remedy := strings.Join(regexp.MustCompile(`--set engine\.\w+=\w+`).FindAllString(refusal, -1), " ")
+	computesIn(t, "f32", onlyAVX2, slices.Concat(train, strings.Fields(remedy))...)
 }
 
 func TestTheNewRowsOfASweepInF32TakeF32(t *testing.T) {

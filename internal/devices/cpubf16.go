@@ -41,7 +41,7 @@ type NoBF16 struct {
 
 func (e *NoBF16) Error() string {
 	return fmt.Sprintf("the run computes in bf16 with the instruction set %s, and this machine has only %s. "+
-		"Use machines with avx512_bf16 (metrix job --node-selector), or start a new run with --set engine.isa=%[2]s, whose default precision is f32. "+
+		"Use machines with avx512_bf16 (metrix job --node-selector), or start a new run with --set engine.isa=%[2]s --set engine.precision=f32. "+
 		"A new run with --from keeps what this one has learned", isaBF16, e.Level)
 }
 
