@@ -186,6 +186,16 @@ func TestARunInBF16NeedsItsProcessor(t *testing.T) {
 	require.NoError(t, err, "the same command on another processor: %s", output)
 }
 
+func TestOnlyAModelWithoutARunTakesTheDefaultPrecision(t *testing.T) {
+	withBF16(t)
+	computesIn(t, "f32", hasBF16, "train", "photos", "--model", "net", "--out", "run", "--set=model.search=whitening", "--set=engine.precision=f32")
+	output, err := onProcessor(t, hasBF16, "export", "run", "--format", "huggingface", "--out", "exported")
+	require.NoError(t, err, output)
+	for model, precision := range map[string]string{"net": "bf16", "run": "f32", "exported": "f32"} {
+		computesIn(t, precision, hasBF16, "embed", model, "photos", "--out", model+".npy")
+	}
+}
+
 // The recipe.yaml of a run states its precision, so a lower engine.isa alone does not give f32.
 func TestTheRemedyForAProcessorWithoutBF16Works(t *testing.T) {
 	trains(t)
