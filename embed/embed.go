@@ -56,6 +56,9 @@ func Open(ctx context.Context, network string) (*Embedder, error) {
 	if note := placement.Note(); note != "" {
 		openNotes.Note(note)
 	}
+	if placement.WhyF32 != "" {
+		openNotes.Note(placement.String())
+	}
 	e := &Embedder{network: opened, engines: engines, notes: openNotes, idleToken: make(chan struct{}, 1)}
 	e.idleToken <- struct{}{}
 	e.encoder, err = opened.Encoder(engines, threads)

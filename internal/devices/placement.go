@@ -24,6 +24,8 @@ type Placement struct {
 	GPUs              []int // indices among the visible GPUs; empty on the CPU
 	// Unused says why GPUs are not used, and what to do. It is empty if they are used, or if there are none.
 	Unused string
+	// WhyF32 says why inference takes f32 in place of the model's precision. It is empty if that precision is kept.
+	WhyF32 string
 }
 
 // Note returns the warning to show beside the device, or "".
@@ -63,9 +65,13 @@ func GPUsText(numbers []int) string {
 	return "GPUs " + list
 }
 
-// String returns a clause such as "computing on the CPU with onednn in f32".
+// String returns a clause such as "computing on the CPU with onednn in f32", followed by WhyF32.
 func (p Placement) String() string {
-	return fmt.Sprintf("computing on %s with %s in %s", p.Device(), p.Engine, p.Precision)
+	text := fmt.Sprintf("computing on %s with %s in %s", p.Device(), p.Engine, p.Precision)
+	if p.WhyF32 != "" {
+		text += "; " + p.WhyF32
+	}
+	return text
 }
 
 // Log writes the placement, and its Note if there is one, to a worker's log. Attr marks each record as an event, which a

@@ -133,6 +133,6 @@ func OpenToEmbed(r *recipe.Recipe, name string, log *slog.Logger) (engine.Engine
 	if fallbackErr != nil {
 		return eng, at, err
 	}
-	log.Info(whyF32 + "; computing in f32")
+	fallbackAt.WhyF32 = whyF32
 	return fallback, fallbackAt, nil
 }

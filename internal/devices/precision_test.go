@@ -54,7 +54,7 @@ func TestInferenceTakesF32WhereThePrecisionIsUnavailable(t *testing.T) {
 	eng, at, err := OpenToEmbed(r, "gorgonia", slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
 	require.Equal(t, "gorgonia", eng.Name())
-	require.Equal(t, "f32", at.Precision)
+	require.Equal(t, "computing on the CPU with gorgonia in f32; bf16 is not available here", at.String())
 	require.Equal(t, "bf16", r.Engine.Precision)
 }
 
