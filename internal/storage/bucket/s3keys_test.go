@@ -57,9 +57,22 @@ func TestKeysInAFileAreReadAgain(t *testing.T) {
 }
 
 // Where there are no other keys, a refusal counts at once.
+// openWithFixedKeys opens a folder of a store that gives the answers of a handler, with keys from the environment.
+func openWithFixedKeys(t *testing.T, answer http.HandlerFunc) *Folder {
+	server := httptest.NewServer(answer)
+	t.Cleanup(server.Close)
+	t.Setenv("AWS_ENDPOINT_URL", server.URL)
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	t.Setenv("AWS_ACCESS_KEY_ID", "key")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	f, err := Open(t.Context(), "s3://bucket/run")
+	require.NoError(t, err)
+	return f
+}
+
 func TestWrongKeysAreTriedOnce(t *testing.T) {
 	requests := 0
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	f := openWithFixedKeys(t, func(w http.ResponseWriter, r *http.Request) {
 		requests++
 		if r.Method == http.MethodHead {
 			w.WriteHeader(http.StatusBadRequest) // as Amazon does for expired session credentials
@@ -67,14 +80,8 @@ func TestWrongKeysAreTriedOnce(t *testing.T) {
 		}
 		w.WriteHeader(http.StatusForbidden)
 		_, _ = fmt.Fprint(w, "<Error><Code>InvalidAccessKeyId</Code><Message>no</Message></Error>")
-	}))
-	defer server.Close()
-	t.Setenv("AWS_ENDPOINT_URL", server.URL)
-	t.Setenv("AWS_ACCESS_KEY_ID", "key")
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
-	f, err := Open(t.Context(), "s3://bucket/run")
-	require.NoError(t, err)
-	_, err = f.List(t.Context(), "")
+	})
+	_, err := f.List(t.Context(), "")
 	require.ErrorIs(t, err, ErrRefused)
 	require.ErrorContains(t, err, "the store refuses the credentials (InvalidAccessKeyId: no)")
 	_, err = f.Look(t.Context(), "log")
@@ -98,20 +105,13 @@ func TestRetriesOutlastARestartOfTheStore(t *testing.T) {
 
 func TestAnExpiredTokenThatNobodyRenewsIsTriedOnce(t *testing.T) {
 	var requests atomic.Int64
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	t.Setenv("AWS_SESSION_TOKEN", "token")
+	f := openWithFixedKeys(t, func(w http.ResponseWriter, _ *http.Request) {
 		requests.Add(1)
 		w.WriteHeader(http.StatusBadRequest)
 		_, _ = fmt.Fprint(w, "<Error><Code>ExpiredToken</Code><Message>The provided token has expired.</Message></Error>")
-	}))
-	defer server.Close()
-	t.Setenv("AWS_ENDPOINT_URL", server.URL)
-	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
-	t.Setenv("AWS_ACCESS_KEY_ID", "key")
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
-	t.Setenv("AWS_SESSION_TOKEN", "token")
-	f, err := Open(t.Context(), "s3://bucket/run")
-	require.NoError(t, err)
-	_, err = f.List(t.Context(), "")
+	})
+	_, err := f.List(t.Context(), "")
 	require.ErrorIs(t, err, ErrRefused)
 	require.EqualValues(t, 1, requests.Load())
 }
