@@ -11,12 +11,15 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/embed"
+	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/engine/onednn"
 	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/model"
@@ -49,9 +52,9 @@ func Example() {
 	fmt.Println(len(vectors), "vectors of", e.Dim(), "values")
 }
 
-// run writes a checkpoint of a small network.
-func run(t *testing.T) string {
-	r, err := recipe.Parse("small", []byte("{model: {arch: conv4, width: 8, dim: 6}, data: {size: 32}}"), nil)
+// run writes a checkpoint of a small network. set overrides keys of its recipe.
+func run(t *testing.T, set ...string) string {
+	r, err := recipe.Parse("small", []byte("{model: {arch: conv4, width: 8, dim: 6}, data: {size: 32}}"), set)
 	require.NoError(t, err)
 	n, err := r.NewNetwork()
 	require.NoError(t, err)
@@ -126,17 +129,49 @@ func TestOpenSaysWhatIsMissing(t *testing.T) {
 	assert.ErrorContains(t, err, "holds no checkpoint")
 }
 
-func TestNotesSayWhatWasGuessed(t *testing.T) {
+// bareWeights writes a pretrained model that has neither a run nor a configuration.
+func bareWeights(t *testing.T) string {
 	n, err := model.Build(model.Spec{Arch: "conv4", Side: 16, Dim: 2})
 	require.NoError(t, err)
 	file := filepath.Join(t.TempDir(), "bare.safetensors")
 	var content bytes.Buffer
 	require.NoError(t, checkpoint.WriteTensors(&content, weights.Tensors(n, make([]float32, n.NumParams()), make([]float32, n.NumBuffers()))))
 	require.NoError(t, os.WriteFile(file, content.Bytes(), 0o600))
-	e, err := embed.Open(t.Context(), file)
+	return file
+}
+
+func TestNotesSayWhatWasGuessed(t *testing.T) {
+	e, err := embed.Open(t.Context(), bareWeights(t))
 	require.NoError(t, err)
 	require.Len(t, e.Notes(), 2)
 	assert.Contains(t, e.Notes()[0], "guessing as for ImageNet")
 	assert.Contains(t, e.Notes()[1], "the head is not used")
 	require.NoError(t, e.Close())
+}
+
+func TestNotesSayWhyAModelInBF16ComputesInF32(t *testing.T) {
+	onednn.ISA() // This starts oneDNN, so that the limit below does not outlast the test.
+	t.Setenv("ONEDNN_MAX_CPU_ISA", "AVX512_CORE")
+	t.Setenv("CUDA_VISIBLE_DEVICES", "-1")
+	for precision, notes := range map[string]string{"f32": "^$", "bf16": `^computing on the CPU with \w+ in f32; bf16 is [^\n]+$`} {
+		e, err := embed.Open(t.Context(), run(t, "engine.precision="+precision))
+		require.NoError(t, err)
+		assert.Regexp(t, notes, strings.Join(e.Notes(), "\n"))
+		require.NoError(t, e.Close())
+	}
+}
+
+func TestOnlyAModelWithoutARunTakesTheDefaultPrecision(t *testing.T) {
+	t.Setenv("CUDA_VISIBLE_DEVICES", "-1")
+	ofPretrained := "f32"
+	if devices.FastBF16(recipe.Default(), "") {
+		ofPretrained = "bf16"
+	}
+	pretrained := bareWeights(t)
+	for network, precision := range map[string]string{run(t, "model.pretrained="+pretrained): "f32", pretrained: ofPretrained} {
+		e, err := embed.Open(t.Context(), network)
+		require.NoError(t, err)
+		assert.Equal(t, precision == "bf16", strings.Contains(embed.EngineOf(e), ", bf16"), embed.EngineOf(e))
+		require.NoError(t, e.Close())
+	}
 }
