@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/engine"
@@ -196,22 +197,44 @@ func TestOnlyAModelWithoutARunTakesTheDefaultPrecision(t *testing.T) {
 	}
 }
 
-// The recipe.yaml of a run states its precision, so a lower engine.isa alone does not give f32.
-func TestTheRemedyForAProcessorWithoutBF16Works(t *testing.T) {
+// workspaceInBF16 has the recipe.yaml of a run that began on a processor with bf16. It skips a test unless oneDNN can compute with AVX2.
+func workspaceInBF16(t *testing.T) workspace {
 	trains(t)
 	if _, err := onednn.Find(engine.F32); err != nil || runtime.GOARCH != "amd64" {
 		t.Skip("needs a processor with AVX2, and oneDNN")
 	}
 	w := newWorkspace(t)
-	inBF16, err := recipe.Parse("tiny", []byte(tinyRecipe), []string{"engine.name=onednn", "engine.precision=bf16", "engine.isa=avx512_core_bf16"})
+	inBF16, err := recipe.Parse("tiny", []byte(tinyRecipe),
+		[]string{"engine.name=onednn", "engine.used=onednn", "engine.precision=bf16", "engine.isa=avx512_core_bf16"})
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(w.recipe, inBF16.Canonical(), 0o644))
-	train := []string{"train", w.recipe, "--data", w.data, "--out", filepath.Join(w.dir, "run"), "--workers=1", "--set=train.steps=1"}
-	refusal, err := onProcessor(t, onlyAVX2, train...)
+	return w
+}
+
+// The recipe.yaml of a run states its precision, so a lower engine.isa alone does not give f32.
+func TestTheRemedyForAProcessorWithoutBF16Works(t *testing.T) {
+	w := workspaceInBF16(t)
+	for isa, cause := range map[string]string{"avx512_core_bf16": "this machine has only avx2", "avx2": "which engine.isa=avx2 does not have"} {
+		train := []string{"train", w.recipe, "--data", w.data, "--out", filepath.Join(w.dir, isa), "--workers=1", "--set=train.steps=1", "--set=engine.isa=" + isa}
+		refusal, err := onProcessor(t, onlyAVX2, train...)
+		require.Error(t, err)
+		require.Contains(t, refusal, cause)
+		_, advice, _ := strings.Cut(refusal, "or start a new run")
+		remedy := strings.Join(regexp.MustCompile(`--set engine\.\w+=\w+`).FindAllString(advice, -1), " ")
+		computesIn(t, "f32", onlyAVX2, slices.Concat(train, strings.Fields(remedy))...)
+	}
+}
+
+// A replacement on another machine may be admitted, so the worker must not end with a usage error.
+func TestAStandaloneWorkerWithoutBF16NamesTheRemedy(t *testing.T) {
+	w := workspaceInBF16(t)
+	c := startByHand(t, w, 1)
+	worker := program(t, "worker", "--nats", c.url, "--recipe", w.recipe, "--data", w.data, "--out", filepath.Join(w.dir, "run"))
+	worker.Env = append(worker.Env, "ONEDNN_MAX_CPU_ISA="+onlyAVX2)
+	refusal, err := worker.CombinedOutput()
 	require.Error(t, err)
-	require.Contains(t, refusal, "Use machines with avx512_bf16")
-	remedy := strings.Join(regexp.MustCompile(`--set engine\.\w+=\w+`).FindAllString(refusal, -1), " ")
-	computesIn(t, "f32", onlyAVX2, slices.Concat(train, strings.Fields(remedy))...)
+	require.Contains(t, string(refusal), "--set engine.isa=avx2 --set engine.precision=f32")
+	require.Equal(t, cli.ExitFailure, worker.ProcessState.ExitCode())
 }
 
 func TestTheNewRowsOfASweepInF32TakeF32(t *testing.T) {

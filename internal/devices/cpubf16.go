@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/engine/onednn"
+	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -45,13 +46,23 @@ func (e *NoBF16) Error() string {
 		"A new run with --from keeps what this one has learned", isaBF16, e.Level)
 }
 
-// CheckBF16 returns a *NoBF16 if this machine's CPU cannot compute a run that was begun with avx512_bf16. name is as for FastBF16.
+// CheckBF16 refuses a run in bf16 that this machine's CPU cannot compute. The error is a *NoBF16 if the run was begun with avx512_bf16,
+// and a user error if its engine.isa has no bf16. name is as for FastBF16.
 func CheckBF16(r *recipe.Recipe, name string) error {
 	e, level := r.Engine, isaForBF16()
-	// A run with the paired kernels multiplies with the bf16 instructions themselves. level is "auto" on processors other than x86.
-	needs := e.Precision == "bf16" && e.ISA == isaBF16 && e.Kernels == pairedKernels
 	forCPUs := e.Used == "" || e.Used == "onednn"
-	if needs && forCPUs && level != isaBF16 && level != isaAMX && level != "auto" && mayTakeOneDNN(r, name) {
+	if e.Precision != "bf16" || !forCPUs || !mayTakeOneDNN(r, name) {
+		return nil
+	}
+	// A run without a recorded engine may be meant for GPUs. The error of Find then says what they lack.
+	if e.Used == "onednn" && (e.ISA == "sse41" || e.ISA == "avx2") {
+		return usererror.Mark(fmt.Errorf("engine.precision is bf16, which engine.isa=%s does not have. "+
+			"Use --set engine.isa=auto on a machine with avx512_bf16, or start a new run with --set engine.precision=f32. "+
+			"A new run with --from keeps what this one has learned", e.ISA))
+	}
+	// A run with the paired kernels multiplies with the bf16 instructions themselves. level is "auto" on processors other than x86.
+	needs := e.ISA == isaBF16 && e.Kernels == pairedKernels
+	if needs && level != isaBF16 && level != isaAMX && level != "auto" {
 		return &NoBF16{level}
 	}
 	return nil
