@@ -150,9 +150,11 @@ func TestNotesSayWhatWasGuessed(t *testing.T) {
 }
 
 func TestNotesSayWhyAModelInBF16ComputesInF32(t *testing.T) {
+	if devices.CanUseGPUs() || devices.Visible() > 0 {
+		t.Skip("needs a machine without GPUs and their engines")
+	}
 	onednn.ISA() // This starts oneDNN, so that the limit below does not outlast the test.
 	t.Setenv("ONEDNN_MAX_CPU_ISA", "AVX512_CORE")
-	t.Setenv("CUDA_VISIBLE_DEVICES", "-1")
 	for precision, notes := range map[string]string{"f32": "^$", "bf16": `^computing on the CPU with \w+ in f32; bf16 is [^\n]+$`} {
 		e, err := embed.Open(t.Context(), run(t, "engine.precision="+precision))
 		require.NoError(t, err)
@@ -162,7 +164,6 @@ func TestNotesSayWhyAModelInBF16ComputesInF32(t *testing.T) {
 }
 
 func TestOnlyAModelWithoutARunTakesTheDefaultPrecision(t *testing.T) {
-	t.Setenv("CUDA_VISIBLE_DEVICES", "-1")
 	ofPretrained := "f32"
 	if devices.FastBF16(recipe.Default(), "") {
 		ofPretrained = "bf16"

@@ -225,6 +225,19 @@ func TestTheRemedyForAProcessorWithoutBF16Works(t *testing.T) {
 	}
 }
 
+// A login node has the plugin for GPUs, but sees none.
+func TestAPlanForGPUsIgnoresTheProcessorOfItsRecipe(t *testing.T) {
+	w := workspaceInBF16(t)
+	plugin := filepath.Join(w.dir, "xla_cuda_plugin.so")
+	require.NoError(t, os.WriteFile(plugin, nil, 0o644))
+	t.Setenv("METRIX_XLA_PLUGIN", plugin)
+	for _, flags := range []string{"--devices=4", "--devices=4 --set=engine.isa=avx2", "--set=engine.isa=avx2"} {
+		plan := []string{"train", w.recipe, "--data", w.data, "--out", filepath.Join(w.dir, "run"), "--dry-run", "--set=engine.name=auto"}
+		output, err := onProcessor(t, onlyAVX2, slices.Concat(plan, strings.Fields(flags))...)
+		require.NoError(t, err, "%s: %s", flags, output)
+	}
+}
+
 // A replacement on another machine may be admitted, so the worker must not end with a usage error.
 func TestAStandaloneWorkerWithoutBF16NamesTheRemedy(t *testing.T) {
 	w := workspaceInBF16(t)

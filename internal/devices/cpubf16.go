@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"slices"
@@ -54,8 +55,9 @@ func CheckBF16(r *recipe.Recipe, name string) error {
 	if e.Precision != "bf16" || !forCPUs || !mayTakeOneDNN(r, name) {
 		return nil
 	}
-	// A run without a recorded engine may be meant for GPUs. The error of Find then says what they lack.
-	if e.Used == "onednn" && (e.ISA == "sse41" || e.ISA == "avx2") {
+	// bf16 may be meant for GPUs, even in the recipe of a run on CPUs. Opening their engine then succeeds, or says what they lack.
+	onlyCPUs := cmp.Or(name, e.Name) == "onednn" || !CanUseGPUs() && Visible() == 0
+	if e.Used == "onednn" && onlyCPUs && (e.ISA == "sse41" || e.ISA == "avx2") {
 		return usererror.Mark(fmt.Errorf("engine.precision is bf16, which engine.isa=%s does not have. "+
 			"Use --set engine.isa=auto on a machine with avx512_bf16, or start a new run with --set engine.precision=f32. "+
 			"A new run with --from keeps what this one has learned", e.ISA))

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/message/output"
@@ -128,6 +129,10 @@ func (p *preparation) useISA(context.Context) error {
 func (p *preparation) checkEngine() error {
 	workersHaveGPUs, _ := p.Target(p.Recipe)
 	if workersHaveGPUs && !devices.Accelerated() { // This machine has no plugin for GPUs.
+		return nil
+	}
+	// On the workers, auto takes the plugin. This machine may see no GPU, but its processor does not matter.
+	if settings, err := devices.Of(p.Recipe, ""); workersHaveGPUs && err == nil && settings.Name == engine.Auto {
 		return nil
 	}
 	return devices.Check(p.Recipe)
