@@ -246,4 +246,5 @@ func TestXLAInBF16(t *testing.T) {
 	conformSmoothly(t, e, 2e-2)
 	conformExactly(t, e)
 	testReference(t, e, transformers(t)[0], tolerance{Output: 2e-2, Gradient: 5e-2})
+	testBatchInvariance(t, e, []*model.Network{smooth(t), transformers(t)[0]})
 }

@@ -6,12 +6,14 @@ import (
 	"math"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/metrixml/metrix/internal/engine"
+	"github.com/metrixml/metrix/internal/engine/xla"
 	"github.com/metrixml/metrix/internal/numeric/exact"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/model"
@@ -407,6 +409,12 @@ func testVersion(t *testing.T, e engine.Engine, m *model.Network) {
 	}
 }
 
+// compilesForGPU reports whether e is the engine xla with a plugin for GPUs.
+func compilesForGPU(e engine.Engine) bool {
+	plugin, err := xla.Look()
+	return e.Name() == "xla" && err == nil && plugin.Accelerates()
+}
+
 // testRows checks that a row does not depend on the rows beside it, nor on whether it comes as bytes.
 func testRows(t *testing.T, e engine.Engine, networks []*model.Network) {
 	const n = 3
@@ -422,10 +430,15 @@ func testRows(t *testing.T, e engine.Engine, networks []*model.Network) {
 				bytes.Write(x.Floats, m.Input.W)
 				assert.Equal(t, b.embed(t, x, n, mode), b.embed(t, bytes, n, mode), "%s: bytes", m.Name)
 			}
+			// A GPU has other kernels for another number of rows, which bfloat16 makes visible. Only xla's Eval mode pads the rows.
+			most := 1e-5
+			if mode == engine.Frozen && compilesForGPU(e) && strings.Contains(e.Description(), "bf16") {
+				most = 2e-3
+			}
 			all := b.embed(t, x, n, mode)
 			for i := range n {
 				one := b.embed(t, x.Slice(i, i+1, m.Input.Size()), 1, mode)
-				assert.InDeltaSlice(t, all[i*m.Dim:][:m.Dim], one, 1e-5, "%s, row %d", m.Name, i)
+				assert.InDeltaSlice(t, all[i*m.Dim:][:m.Dim], one, most, "%s, %v, row %d", m.Name, mode, i)
 			}
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/enginetest"
+	"github.com/metrixml/metrix/internal/engine/gpudriver"
 	"github.com/metrixml/metrix/internal/engine/multidevice"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
@@ -27,7 +28,11 @@ func TestGradientsLeaveDuringTheWayBack(t *testing.T) {
 	require.NoError(t, err)
 	m, err := model.Build(model.Spec{Arch: "conv4", Side: 16, Dim: 4, Width: 48}) // 0.55 million parameters, cut once
 	require.NoError(t, err)
-	for devices := 1; devices <= 2; devices++ {
+	most := 2
+	if gpus := gpudriver.Count(); found.Accelerates() && gpus > 0 {
+		most = min(most, gpus)
+	}
+	for devices := 1; devices <= most; devices++ {
 		clients, err := openClients(found, []int{0, 1}[:devices])
 		require.NoError(t, err)
 		defer func() { require.NoError(t, clients[0].Close()) }()
