@@ -72,14 +72,14 @@ speed() {
         sed 's/^/         figure: /' | tee -a "$summary"
 }
 
-# demo trains a recipe whose scores on a CPU are known (recipes/demo.yaml).
+# demo trains a recipe that a CPU trains in a few minutes, so that their scores can be compared.
 demo() {
     local log=$out/$part-run.log code=0 work
     work=$(mktemp -d)
     within 400 "$METRIX" train recipes/demo.yaml --out "$work/run" --set engine.name=xla --set engine.precision=bf16 \
         ${EPOCHS:+--set train.epochs=$EPOCHS} >"$log" 2>&1 || code=$?
     if [ $code -eq 0 ]; then
-        note run "holds: recipes/demo.yaml trains in bf16; compare with the scores that it names"
+        note run "holds: recipes/demo.yaml trains in bf16; compare with the scores of 'metrix train demo' on a CPU"
         grep -E -A 3 '^ +R@1 ' "$log" | sed 's/^    /         figure: /' | tee -a "$summary"
     else
         note run "$(why $code "$log")"

@@ -1,4 +1,4 @@
-"""Hours of the SOP tables on H100s, and the share in which the GPUs compute. An estimate: nothing has run on a GPU.
+"""Hours of the SOP tables on H100s, and the share in which the GPUs compute. An estimate: these tables have not run on a GPU.
 
     python3 bench/ranking/budget.py
 
