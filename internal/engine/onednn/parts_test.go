@@ -91,10 +91,13 @@ func TestConvolutionsInBF16AreDivided(t *testing.T) {
 		t.Skip("the processor does not multiply pairs")
 	}
 	net := opened(t, e.Paired(), beginning(t, model.Spec{Arch: "resnet18", Side: 64}, 5), 2)
-	require.True(t, slices.ContainsFunc(evalProgram(t, net, 1).graph.ops, func(o node) bool {
-		conv, ok := o.op.(*convOp)
-		return ok && len(conv.parts) == 2
-	}))
+	var parts []int
+	for _, o := range evalProgram(t, net, 1).graph.ops {
+		if conv, ok := o.op.(*convOp); ok {
+			parts = append(parts, len(conv.parts))
+		}
+	}
+	require.Equal(t, []int{2, 2, 2}, parts) // The first has three input channels, which oneDNN pads.
 }
 
 // The probe tells another order of summation from the same one, although an output in bfloat16 hides that on noise.

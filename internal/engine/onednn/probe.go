@@ -61,6 +61,9 @@ func (c *convolution) probe(compute convPart, rows int, cancelling bool) bool {
 		clear(want)
 		clear(got)
 	}
+	if c.base.plainInput != 0 && c.base.bf16 != 0 {
+		c.clearPadding(w, weights)
+	}
 	var biasAt uintptr // 0 means no bias
 	if c.base.bias != 0 {
 		biasAt = addressOf(bias)
@@ -72,6 +75,19 @@ func (c *convolution) probe(compute convPart, rows int, cancelling bool) bool {
 	compute(w, addressOf(x), addressOf(weights), biasAt, addressOf(got))
 	runtime.KeepAlive([][]uint16{x, weights, bias}) // Their addresses are integers, which the garbage collector does not follow.
 	return w.err == nil && slices.Equal(want, got)
+}
+
+// clearPadding sets those packed weights in bfloat16 to zero that belong to no input channel. oneDNN pads the three channels of an image
+// to two pairs. Its results are defined only if the weights of that padding are zero, as they are once packed.
+func (c *convolution) clearPadding(w *worker, weights []uint16) {
+	plain, packed := probeValues(4*c.weightCount, 5), probeValues(2*int64(len(weights)), 5)
+	w.run(c.lib.pack, [10]uintptr{c.firstPrimitive[forward], addressOf(plain), addressOf(packed)}, [8]int64{})
+	runtime.KeepAlive(plain)
+	for i, word := range packed { // Noise is never zero, so a zero is padding.
+		if word == 0 {
+			weights[i] = 0
+		}
+	}
 }
 
 // makeTermsCancel changes x and weights so that the large terms of each sum add up to zero. All weights become equal. In each pixel,
