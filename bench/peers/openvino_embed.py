@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """Compares metrix with OpenVINO on the same model: the latency of one query, and the throughput of `metrix embed`.
 
-    python3 bench/peers/openvino_embed.py FOLDER [--model facebook/dinov2-small] [--precision f32] [--threads 2] [--python]
+    python3 bench/peers/openvino_embed.py FOLDER [--model facebook/dinov2-small] [--precision f32] [--threads 2] [--python] [--decode]
 
 FOLDER holds a few hundred JPEG files. metrix gets each query by HTTP and decodes its images, while OpenVINO only runs forward passes.
+With --decode, OpenVINO gets the same files through Pillow.
 On a processor with bf16, that is the best precision of both. Prints the medians of alternating rounds.
-Needs openvino and numpy, and with --python the installed wheel.
+Needs openvino, numpy and Pillow, and with --python the installed wheel.
 """
 
 import argparse
@@ -25,6 +26,8 @@ from pathlib import Path
 
 import numpy as np
 import openvino
+from openvino.preprocess import PrePostProcessor
+from PIL import Image, ImageOps
 
 METRIX = os.environ.get("METRIX", str(Path(__file__).resolve().parents[2] / "bin/metrix"))
 HF_HOME = os.environ.get("HF_HOME", os.path.join(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"), "huggingface"))
@@ -74,13 +77,28 @@ def rate(embed: Callable[[list[Path]], object], photos: list[Path]) -> float:
     return len(photos) / (time.perf_counter() - began)
 
 
-def peer_throughput(model: openvino.CompiledModel, image: np.ndarray) -> float:
+def decoded(photo: Path) -> np.ndarray:
+    """Returns the bytes of a photograph's central square, at the model's size."""
+    with Image.open(photo) as image:
+        return np.asarray(ImageOps.fit(image, SHAPE[2:], Image.Resampling.BICUBIC))[None]
+
+
+def taking_bytes(model: openvino.Model) -> openvino.Model:
+    """Moves the normalisation into the model, which is faster than NumPy."""
+    steps = PrePostProcessor(model)
+    steps.input().tensor().set_element_type(openvino.Type.u8).set_layout(openvino.Layout("NHWC"))
+    steps.input().model().set_layout(openvino.Layout("NCHW"))
+    steps.input().preprocess().convert_element_type(openvino.Type.f32).mean([124, 116, 104]).scale([58, 57, 57])
+    return steps.build()
+
+
+def peer_throughput(model: openvino.CompiledModel, load: Callable[[Path], np.ndarray], photos: list[Path]) -> float:
     """Returns the images per second of as many parallel requests as OpenVINO prefers, after a warm-up."""
     queue = openvino.AsyncInferQueue(model)
     for images in (len(queue), IMAGES):
         began = time.perf_counter()
-        for _ in range(images):
-            queue.start_async([image])
+        for photo in photos[:images]:
+            queue.start_async([load(photo)])
         queue.wait_all()
     return IMAGES / (time.perf_counter() - began)
 
@@ -101,10 +119,17 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--only", choices=["latency", "throughput"])
     parser.add_argument("--python", action="store_true", help="time the Python package too")
+    parser.add_argument("--decode", action="store_true", help="let OpenVINO's side decode and resize the files too")
     options = parser.parse_args()
     flags = [options.model, f"--precision={options.precision}", f"--threads={options.threads}"]
-    photo = min(options.folder.rglob("*.jpg"), default=None) or sys.exit(f"{options.folder} has no .jpg file")
-    image = np.random.default_rng(0).standard_normal(SHAPE, np.float32)
+    photos = sorted(options.folder.rglob("*.jpg"))[: 2 * IMAGES]
+    if len(photos) < IMAGES:
+        sys.exit(f"{options.folder} has fewer than {IMAGES} .jpg files")
+    photo, noise = photos[0], np.random.default_rng(0).standard_normal(SHAPE, np.float32)
+
+    def load(photo: Path) -> np.ndarray:
+        return decoded(photo) if options.decode else noise
+
     with tempfile.TemporaryDirectory() as work:
         onnx = f"{work}/model.onnx"
         subprocess.run([METRIX, "export", options.model, "--format=onnx", f"--out={onnx}"], check=True, capture_output=True)
@@ -115,23 +140,22 @@ def main() -> None:
             model.reshape(list(SHAPE))
             config = {"PERFORMANCE_HINT": hint, "INFERENCE_PRECISION_HINT": options.precision}
             config |= {"INFERENCE_NUM_THREADS": options.threads, "ENABLE_HYPER_THREADING": True}
-            return core.compile_model(model, "CPU", config)
+            return core.compile_model(taking_bytes(model) if options.decode else model, "CPU", config)
 
         if options.only != "throughput":
             request = compiled("LATENCY").create_infer_request()
             with serving(flags, photo) as query:
-                report("one query, ms", options.rounds, lambda: latency(query), lambda: latency(lambda: request.infer([image])))
+                report("one query, ms", options.rounds, lambda: latency(query), lambda: latency(lambda: request.infer([load(photo)])))
         if options.only != "latency":
             model, out = compiled("THROUGHPUT"), Path(work) / "vectors.npy"
-            report("images/s", options.rounds, lambda: our_throughput(flags, options.folder, out), lambda: peer_throughput(model, image))
+            report("images/s", options.rounds, lambda: our_throughput(flags, options.folder, out), lambda: peer_throughput(model, load, photos))
         if options.python:
             import metrixml
 
             request, model = compiled("LATENCY").create_infer_request(), compiled("THROUGHPUT")
-            photos = sorted(options.folder.rglob("*.jpg"))[: 2 * IMAGES]
             with metrixml.load(options.model, threads=options.threads, precision=options.precision, progress=False) as ours:
-                report("Python, one query, ms", options.rounds, lambda: latency(lambda: ours.embed([photo])), lambda: latency(lambda: request.infer([image])))
-                report("Python, images/s", options.rounds, lambda: rate(ours.embed, photos), lambda: peer_throughput(model, image))
+                report("Python, one query, ms", options.rounds, lambda: latency(lambda: ours.embed([photo])), lambda: latency(lambda: request.infer([load(photo)])))
+                report("Python, images/s", options.rounds, lambda: rate(ours.embed, photos), lambda: peer_throughput(model, load, photos))
 
 
 if __name__ == "__main__":

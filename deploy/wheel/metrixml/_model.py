@@ -112,19 +112,26 @@ class Model:
         if is_image(images):
             raise TypeError("embed takes a list of images: write [image] for one, and use Model.index for a folder")
         rows: list[Embeddings] = []
-        pending: collections.deque[Future[Any]] = collections.deque()
+        pending: collections.deque[Future[list[Embeddings]]] = collections.deque()
+        is_one_image = isinstance(images, (list, tuple)) and len(images) == 1
+
+        def request(batch: list[tuple[str, bytes]]) -> list[Embeddings]:
+            answer = server.post("/v1/embeddings", batch, [("encoding_format", "base64")])
+            return [numpy.frombuffer(base64.b64decode(row["embedding"]), "<f4") for row in answer["data"]]
 
         def collect(leave: int) -> None:
             while len(pending) > leave:
-                answer = pending.popleft().result()
-                rows.extend(numpy.frombuffer(base64.b64decode(row["embedding"]), "<f4") for row in answer["data"])
+                rows.extend(pending.popleft().result())
 
         with self._lock:
             server = self._serving()
             pool = ThreadPoolExecutor(IN_FLIGHT)
             try:
                 for batch in batches(images):
-                    pending.append(pool.submit(server.post, "/v1/embeddings", batch, [("encoding_format", "base64")]))
+                    if is_one_image:  # A new thread would add a millisecond.
+                        rows.extend(request(batch))
+                    else:
+                        pending.append(pool.submit(request, batch))
                     collect(IN_FLIGHT)
                 collect(0)
             except KeyboardInterrupt:
