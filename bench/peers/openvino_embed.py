@@ -80,7 +80,7 @@ def rate(embed: Callable[[list[Path]], object], photos: list[Path]) -> float:
 def decoded(photo: Path) -> np.ndarray:
     """Returns the bytes of a photograph's central square, at the model's size."""
     with Image.open(photo) as image:
-        return np.asarray(ImageOps.fit(image, SHAPE[2:], Image.Resampling.BICUBIC))[None]
+        return np.asarray(ImageOps.fit(image, SHAPE[2:], Image.Resampling.BICUBIC).convert("RGB"))[None]
 
 
 def taking_bytes(model: openvino.Model) -> openvino.Model:
@@ -100,7 +100,7 @@ def peer_throughput(model: openvino.CompiledModel, load: Callable[[Path], np.nda
         for photo in photos[:images]:
             queue.start_async([load(photo)])
         queue.wait_all()
-    return IMAGES / (time.perf_counter() - began)
+    return len(photos[:IMAGES]) / (time.perf_counter() - began)
 
 
 def report(title: str, rounds: int, ours: Callable[[], float], theirs: Callable[[], float]) -> None:
@@ -123,8 +123,8 @@ def main() -> None:
     options = parser.parse_args()
     flags = [options.model, f"--precision={options.precision}", f"--threads={options.threads}"]
     photos = sorted(options.folder.rglob("*.jpg"))[: 2 * IMAGES]
-    if len(photos) < IMAGES:
-        sys.exit(f"{options.folder} has fewer than {IMAGES} .jpg files")
+    if not photos:
+        sys.exit(f"{options.folder} has no .jpg file")
     photo, noise = photos[0], np.random.default_rng(0).standard_normal(SHAPE, np.float32)
 
     def load(photo: Path) -> np.ndarray:
