@@ -6,7 +6,10 @@ import (
 	"errors"
 	"slices"
 
-	"gonum.org/v1/gonum/mat"
+	"gonum.org/v1/gonum/blas"
+	"gonum.org/v1/gonum/blas/blas64"
+	"gonum.org/v1/gonum/lapack"
+	"gonum.org/v1/gonum/lapack/lapack64"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/eval/evaluate"
@@ -45,7 +48,10 @@ func IsShort(r *recipe.Recipe) bool {
 // of an embedding have the largest mean squares. The rotation is a square Head, and does not include h.
 func PrincipalAxes(ctx context.Context, h Head, x []float32, dim int) (Head, error) {
 	const block = 1024 // rows whose products are summed in float32
-	moments, products := make([]float64, dim*dim), make([]float32, dim*dim)
+	// The eigendecomposition walks down columns. With an even stride such as 2048, their values would compete for a few sets of the
+	// cache, which makes it several times slower. The stride changes no bit of the result.
+	stride := dim | 1
+	moments, products := make([]float64, dim*stride), make([]float32, dim*dim)
 	for rows := range slices.Chunk(x, block*h.Inputs(dim)) {
 		y, err := h.Apply(ctx, rows, dim)
 		if err != nil {
@@ -59,23 +65,29 @@ func PrincipalAxes(ctx context.Context, h Head, x []float32, dim int) (Head, err
 			return nil, err
 		}
 		for i, v := range products {
-			moments[i] += float64(v)
+			moments[i/dim*stride+i%dim] += float64(v)
 		}
 	}
-	var eigen mat.EigenSym
-	if !eigen.Factorize(mat.NewSymDense(dim, moments), true) { // true asks for the eigenvectors too.
+	if !toEigenvectors(blas64.Symmetric{N: dim, Stride: stride, Uplo: blas.Upper, Data: moments}) {
 		return nil, errors.New("the principal axes of the embeddings cannot be computed; the features may have diverged")
 	}
-	var vectors mat.Dense // a column for each eigenvalue, the smallest first
-	eigen.VectorsTo(&vectors)
 	// Row i of W is the eigenvector of the i-th largest eigenvalue, and b stays 0.
 	axes := make(Head, dim*dim+dim)
 	for i := range dim {
 		for j := range dim {
-			axes[i*dim+j] = float32(vectors.At(j, dim-1-i))
+			axes[i*dim+j] = float32(moments[j*stride+dim-1-i])
 		}
 	}
 	return axes, nil
+}
+
+// toEigenvectors replaces a symmetric matrix by its eigenvectors: a column for each eigenvalue, the smallest first. It reports whether
+// they have converged.
+func toEigenvectors(a blas64.Symmetric) bool {
+	values, workSize := make([]float64, a.N), []float64{0}
+	lapack64.Syev(lapack.EVCompute, a, values, workSize, -1) // This only asks for the size of the workspace.
+	work := make([]float64, int(workSize[0]))
+	return lapack64.Syev(lapack.EVCompute, a, values, work, len(work))
 }
 
 // rotated returns h followed by the rotation onto its principal axes on the rows x. It gives the same similarities as h.
