@@ -10,7 +10,12 @@ import (
 
 // Features that span three directions keep their dot products in three dimensions, through a head that is not the identity.
 func TestTheProjectionKeepsTheSubspaceOfTheImages(t *testing.T) {
-	const dim, rank, images = 12, 3, 40
+	t.Run("even", func(t *testing.T) { testProjection(t, 12) })
+	t.Run("odd", func(t *testing.T) { testProjection(t, 13) })
+}
+
+func testProjection(t *testing.T, dim int) {
+	const rank, images = 3, 40
 	draw := random.Of(1, random.Init)
 	normal := func(n int, scale float64) []float32 {
 		x := make([]float32, n)
