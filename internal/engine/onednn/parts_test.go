@@ -88,7 +88,7 @@ func TestPartsOfARowHaveTheBitsOfABatch(t *testing.T) {
 func TestConvolutionsInBF16AreDivided(t *testing.T) {
 	e := available(t, engine.BF16).(*opener)
 	if e.lib.isa != pairedISA {
-		t.Skip("the processor does not multiply pairs")
+		t.Skip("needs a processor with AVX-512 and its bf16, but without AMX")
 	}
 	net := opened(t, e.Paired(), beginning(t, model.Spec{Arch: "resnet18", Side: 64}, 5), 2)
 	var parts []int
