@@ -14,7 +14,6 @@ import (
 	"github.com/metrixml/metrix/internal/message/usererror"
 	"github.com/metrixml/metrix/internal/models/hub"
 	"github.com/metrixml/metrix/internal/models/trained"
-	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
 )
 
@@ -108,21 +107,6 @@ func (p *preparation) checkAndTellStart() error {
 	}
 	p.Events.Detailf("Starting from %s: %s%s", initialModel.Pretrained, loaded.Report, proxiesClause)
 	return nil
-}
-
-// useISA limits the compute libraries of a training process to the run's instruction set (engine.isa). It must run before
-// a later step of Prepare initialises the libraries.
-func (p *preparation) useISA(context.Context) error {
-	if !p.TrainsHere { // The workers are other processes.
-		return nil
-	}
-	level := p.Recipe.Engine.ISA
-	storedRecipe, _ := rundir.Begun(p.Out) // chooseOutput has refused a damaged recipe.
-	// A resumed run keeps the instruction set with which it began.
-	if storedRecipe != nil && level == "auto" {
-		level = storedRecipe.Engine.ISA
-	}
-	return devices.UseISAInProgram(p.Recipe, level)
 }
 
 // checkEngine refuses an engine that this machine lacks, unless the plan is for GPUs elsewhere.

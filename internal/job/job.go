@@ -73,6 +73,7 @@ func Prepare(ctx context.Context, q Request) (*Job, error) {
 		p.openOutput,     // mirrors an output folder that is in an object store
 		p.resolve,        // resolves the recipe
 		p.chooseOutput,   // chooses the output folder, and checks it against the recipe
+		p.keepISA,        // keeps the instruction set of a resumed run
 		p.useISA,         // limits the libraries to the run's instruction set
 		p.findData,       // finds or generates the dataset
 		p.split,          // opens the dataset, and decides its split
