@@ -138,7 +138,7 @@ func (n *Network) findOriginals(ctx context.Context) (path string, err error) {
 		return "", err
 	}
 	// hash returns "" for a missing file. That matches an export without originals, whose recorded hash is empty too.
-	if sum, _ := hash(path); n.SHA256 != n.export.Weights || sum != n.export.Originals {
+	if sum, _ := n.hash(path); n.SHA256 != n.export.Weights || sum != n.export.Originals {
 		return "", fmt.Errorf("the weights in %s have changed since metrix exported them, or %s is missing; export the run again, "+
 			"or remove the key %s from config.json to load the backbone without its head", n.Name, name, ExportKey)
 	}

@@ -31,6 +31,7 @@ type Network struct {
 	client    *hub.Client  // nil unless the model is on the Hub
 	namedFile string       // the file of weights, if the user has named one
 	shards    []string     // local paths of the weights files, of which a large model has several; set by fetch
+	hashed    []hashedFile // the weights files and an export's originals, as they were when hashed
 	fetchErr  error        // why a better file of weights, if there is one, was not taken
 	progress  hub.Progress // reports downloads; may be nil
 

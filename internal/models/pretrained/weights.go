@@ -3,12 +3,9 @@ package pretrained
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"regexp"
@@ -17,7 +14,6 @@ import (
 
 	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
-	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // This file fetches and reads the weights of a Network (find.go). The weights are in one file, or divided among several, the shards.
@@ -45,30 +41,13 @@ func (n *Network) fetch(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	sum, err := hashShards(paths)
+	sum, err := n.hashShards(paths)
 	if err != nil {
 		return err
 	}
 	n.shards = paths
 	n.SHA256 = sum
 	return nil
-}
-
-// hashShards returns the SHA-256 of a single file, or for several files that of their joined hexadecimal hashes.
-func hashShards(paths []string) (string, error) {
-	if len(paths) == 1 {
-		return hash(paths[0])
-	}
-	var joinedHashes string
-	for _, path := range paths {
-		sum, err := hash(path)
-		if err != nil {
-			return "", err
-		}
-		joinedHashes += sum
-	}
-	sum := sha256.Sum256([]byte(joinedHashes))
-	return hex.EncodeToString(sum[:]), nil
 }
 
 // findWeights returns the local paths of the best weights that are available: one file, or its shards.
@@ -143,18 +122,6 @@ func shardNames(text []byte) ([]string, error) {
 		}
 	}
 	return names, nil
-}
-
-// hash returns the SHA-256 of a file, in hexadecimal.
-func hash(path string) (string, error) {
-	f, _, err := disk.Open(path)
-	if err != nil {
-		return "", err
-	}
-	defer f.Close() //nolint:errcheck // nothing was written
-	sum := sha256.New()
-	_, err = io.Copy(sum, f)
-	return hex.EncodeToString(sum.Sum(nil)), err
 }
 
 // Tensors reads the weights. If wantSHA256 is not empty, the weights must have that hash.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/eval/split"
+	"github.com/metrixml/metrix/internal/models/pretrained"
 	"github.com/metrixml/metrix/internal/models/weights"
 	"github.com/metrixml/metrix/internal/numeric/bulk"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
@@ -15,19 +16,11 @@ import (
 )
 
 // This file loads stored weights into a network. A model.Network has only the architecture, so the caller supplies two flat blocks
-// that are filled in place: params for the parameters, and buffers for the statistics of batch norm. Begin and LoadPretrained load
-// the initial model of a run, and adapt it to the network. LoadNetwork needs a checkpoint of exactly that network.
+// that are filled in place: params for the parameters, and buffers for the statistics of batch norm. Begin loads
+// the initial model of a run, and adapts it to the network. LoadNetwork needs a checkpoint of exactly that network.
 
 // ErrPretrained says that no worker can use the weights that a recipe names.
 var ErrPretrained = errors.New("model.pretrained cannot be used")
-
-// LoadPretrained fills the parameters and statistics of a network from the model that model.pretrained names: a pretrained
-// model (package pretrained), or a folder that rundir.FindCheckpoint accepts. Its error is an ErrPretrained, unless a server
-// does not deliver the weights: other workers may have them, and this worker may get them later.
-func LoadPretrained(m recipe.Model, n *model.Network, params, buffers []float32) (weights.Report, error) {
-	start, err := Begin(m, n, params, buffers, "")
-	return start.Report, err
-}
 
 // Loaded is the outcome of loading a model's weights into a network.
 type Loaded struct {
@@ -71,11 +64,20 @@ func (loaded *Loaded) Proxies(r *recipe.Recipe, trainSplit *dataset.Split, size 
 	return loaded.proxies
 }
 
-// Begin loads the initial model of a run as LoadPretrained does, and also returns its source, proxies and earlier heads. headName is
-// empty for the final head. If it names an earlier head that the checkpoint has, that head replaces the final one.
-func Begin(m recipe.Model, n *model.Network, params, buffers []float32, headName string) (loaded Loaded, err error) {
+// Begin fills the parameters and statistics of a network from the model that model.pretrained names: a pretrained
+// model (package pretrained), or a folder that rundir.FindCheckpoint accepts. It returns that source, its proxies and its earlier heads.
+// headName is empty for the final head. If it names an earlier head that the checkpoint has, that head replaces the final one.
+//
+// The error is an ErrPretrained, unless a server does not deliver the weights: other workers may have them, and this worker may get
+// them later.
+func Begin(m recipe.Model, n *model.Network, params, buffers []float32, headName string) (Loaded, error) {
+	return begin(m, nil, n, params, buffers, headName)
+}
+
+// begin is Begin for a model that may have been found already; see loadInitial.
+func begin(m recipe.Model, found *pretrained.Network, n *model.Network, params, buffers []float32, headName string) (loaded Loaded, err error) {
 	path := m.Pretrained
-	from, tensors, err := loadInitial(m, headName)
+	from, tensors, err := loadInitial(m, found, headName)
 	if IsUndelivered(err) { // That is no ErrPretrained, since another worker or a later attempt may succeed.
 		return loaded, fmt.Errorf("model.pretrained: %w", err)
 	}

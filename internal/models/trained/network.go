@@ -118,7 +118,7 @@ func (n *Network) Fill(network *model.Network, params, buffers []float32) error 
 	if n.Recipe.Model.LoRA > 0 { // The model is an export that has kept its LoRA adapters apart from the weights.
 		return n.fillUnmerged(network, params, buffers)
 	}
-	if _, err := LoadPretrained(n.Recipe.Model, network, params, buffers); err != nil {
+	if _, err := begin(n.Recipe.Model, n.files, network, params, buffers, ""); err != nil {
 		return err
 	}
 	// An export whose tensors were changed afterwards loses its origin. The nil says that there are no unmerged LoRA tensors.

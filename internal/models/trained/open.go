@@ -32,7 +32,12 @@ func findPublished(ctx context.Context, name string, progress hub.Progress) (*Ne
 	if files == nil || err != nil {
 		return nil, err
 	}
-	return &Network{Path: files.Name, Published: true, files: files}, nil
+	return published(files), nil
+}
+
+// published returns the Network of a published or exported model, before anything is read from its files.
+func published(files *pretrained.Network) *Network {
+	return &Network{Path: files.Name, Published: true, files: files}
 }
 
 // findRun is the part of find that fetches no published model.
@@ -104,13 +109,15 @@ func tensorsFor(files map[string][]checkpoint.Tensor, head string) []checkpoint.
 	return files[rundir.ModelFile]
 }
 
-// loadInitial returns the initial model of a recipe, with its tensors. head is as in tensorsFor.
-func loadInitial(m recipe.Model, head string) (*Network, []checkpoint.Tensor, error) {
+// loadInitial returns the initial model of a recipe, with its tensors. head is as in tensorsFor. found is that model if the caller has
+// found it already, or nil. Its weights are then hashed again only if their files have changed.
+func loadInitial(m recipe.Model, found *pretrained.Network, head string) (n *Network, tensors []checkpoint.Tensor, err error) {
 	ctx := context.Background()
-	n, err := find(ctx, m.Pretrained, nil)
-	if err != nil {
+	if found != nil && found.IsUnchanged() {
+		n = published(found)
+	} else if n, err = find(ctx, m.Pretrained, nil); err != nil {
 		return nil, nil, err
 	}
-	tensors, err := n.readWeights(ctx, m.Parent, head)
+	tensors, err = n.readWeights(ctx, m.Parent, head)
 	return n, tensors, err
 }

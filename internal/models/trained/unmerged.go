@@ -54,7 +54,7 @@ func (n *Network) fillUnmerged(network *model.Network, params, buffers []float32
 		return err
 	}
 	merged := make([]float32, plain.NumParams())
-	loaded, err := Begin(n.Recipe.Model, plain, merged, buffers, "")
+	loaded, err := begin(n.Recipe.Model, n.files, plain, merged, buffers, "")
 	if err != nil {
 		return err
 	}

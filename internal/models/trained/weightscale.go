@@ -11,7 +11,7 @@ import (
 // WeightScale measures recipe.Facts.WeightScale, the typical size of the initial model's convolution weights (see medianRMS). It is 0
 // for weights that cannot be read: Begin says why, before any training.
 func WeightScale(m recipe.Model) float64 {
-	_, tensors, err := loadInitial(m, "")
+	_, tensors, err := loadInitial(m, nil, "")
 	if err != nil {
 		return 0
 	}
