@@ -78,7 +78,7 @@ func (m *model) checkUnchanged() error {
 	if m.Published {
 		return nil
 	}
-	now, err := checkpoint.Verify(m.Path)
+	now, err := checkpoint.VerifyCached(m.Path)
 	if err == nil && !maps.Equal(now.Files, m.Network.Manifest.Files) {
 		return fmt.Errorf("%s was replaced while it was read; try again", m.Path)
 	}

@@ -51,7 +51,7 @@ func FindCheckpoint(folder string) (local string, err error) {
 	case IsUnavailable(err):
 		return "", err
 	}
-	return firstCheckpointIn(folder, []string{folder, Best(Refit(folder)), Best(folder), Checkpoints(folder)}, checkpoint.Find)
+	return firstCheckpointIn(folder, []string{folder, Best(Refit(folder)), Best(folder), Checkpoints(folder)}, checkpoint.FindCached)
 }
 
 // fetchCheckpoint is FindCheckpoint for an object store. An address that ends in the folder of a step restricts it to that step.
@@ -95,7 +95,7 @@ func Checkpoint(folder string) (path string, m checkpoint.Manifest, r *recipe.Re
 	if path, err = FindCheckpoint(folder); err != nil {
 		return "", m, nil, err
 	}
-	if m, err = checkpoint.Verify(path); err != nil {
+	if m, err = checkpoint.VerifyCached(path); err != nil {
 		return "", m, nil, err
 	}
 	r, err = recipe.ParseStored("recipe in checkpoint "+path, []byte(m.Recipe))

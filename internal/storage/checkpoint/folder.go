@@ -70,13 +70,16 @@ func listStepFolders(dir string) ([]stepFolder, error) {
 // the newer ones that it skipped, which are damaged. The error is ErrNone if dir holds no checkpoint at all.
 // It is ErrNewer if a newer release has continued the run there, and ErrUnreadable if a checkpoint cannot be read;
 // an older checkpoint is then not taken. Find also fails if all checkpoints are damaged.
-func Find(dir string) (path string, skipped []Skipped, err error) {
+func Find(dir string) (path string, skipped []Skipped, err error) { return find(dir, Verify) }
+
+// find is Find with Verify or VerifyCached.
+func find(dir string, verify func(folder string) (Manifest, error)) (path string, skipped []Skipped, err error) {
 	found, err := listStepFolders(dir)
 	if err != nil {
 		return "", nil, err
 	}
 	for _, folder := range found {
-		err = folder.verify()
+		err = folder.check(verify)
 		if err == nil {
 			return folder.path, skipped, nil
 		}
@@ -100,7 +103,7 @@ func After(dir string, step int64) (path string, err error) {
 		if folder.step <= step {
 			break
 		}
-		switch err := folder.verify(); {
+		switch err := folder.check(Verify); {
 		case err == nil:
 			return folder.path, nil
 		case errors.Is(err, ErrUnreadable):
@@ -113,10 +116,10 @@ func After(dir string, step int64) (path string, err error) {
 // mayBeIntact reports whether an error of Verify leaves open that the checkpoint is whole. Any other error shows damage.
 func mayBeIntact(err error) bool { return errors.Is(err, ErrNewer) || errors.Is(err, ErrUnreadable) }
 
-// verify reads all files of the checkpoint and compares them with its manifest (Verify). It also checks that the manifest has
+// check compares all files of the checkpoint with its manifest, by Verify or VerifyCached. It also checks that the manifest has
 // the step in the folder's name.
-func (s stepFolder) verify() error {
-	m, err := Verify(s.path)
+func (s stepFolder) check(verify func(folder string) (Manifest, error)) error {
+	m, err := verify(s.path)
 	if errors.Is(err, ErrUnreadable) {
 		return fmt.Errorf("%w; try again when it can be read, or move it away if it is lost", err)
 	}
@@ -127,7 +130,7 @@ func (s stepFolder) verify() error {
 }
 
 // looksComplete reports whether a checkpoint has a valid manifest, and its files have their sizes. It serves the deletion of old
-// checkpoints (save.go). Unlike verify, it reads no data, so that saving stays cheap.
+// checkpoints (save.go). Unlike check, it reads no data, so that saving stays cheap.
 func looksComplete(s stepFolder) bool {
 	manifest, err := readManifest(s.path)
 	if err != nil || manifest.Step != s.step {

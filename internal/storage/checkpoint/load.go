@@ -28,9 +28,12 @@ func Load(folder string) (Manifest, map[string][]Tensor, error) { return LoadInt
 // into that slice. After an error the contents of dst are undefined.
 func LoadInto(folder string, dst map[string][]float32) (Manifest, map[string][]Tensor, error) {
 	groups := map[string][]Tensor{}
-	m, err := read(folder, func(group string, r io.Reader, size int64) (err error) {
-		groups[group], err = readTensorsInto(r, size, dst)
-		return err
+	m, err := read(folder, func(want File, path string) error {
+		group := strings.TrimSuffix(filepath.Base(path), extension)
+		return want.read(path, func(r io.Reader) (err error) {
+			groups[group], err = readTensorsInto(r, want.Bytes, dst)
+			return err
+		})
 	})
 	if err != nil {
 		return Manifest{}, nil, err
@@ -40,28 +43,28 @@ func LoadInto(folder string, dst map[string][]float32) (Manifest, map[string][]T
 
 // Verify checks the checkpoint in the folder as Load does, except that tensors are not kept: it
 // needs no memory for them.
-func Verify(folder string) (Manifest, error) {
-	return read(folder, func(_ string, r io.Reader, _ int64) error {
-		_, err := io.Copy(io.Discard, r)
-		return err
-	})
-}
+func Verify(folder string) (Manifest, error) { return read(folder, File.verify) }
 
-// read gives the content of every file to take, and verifies sizes and hashes.
-func read(folder string, take func(group string, r io.Reader, size int64) error) (Manifest, error) {
+// read returns the manifest of a checkpoint, after it has called check for every file that the manifest lists.
+func read(folder string, check func(want File, path string) error) (Manifest, error) {
 	m, err := readManifest(folder)
 	if err != nil {
 		return Manifest{}, fmt.Errorf("checkpoint: %s cannot be used: %w", folder, asPredicate(err))
 	}
 	for name, want := range m.Files {
-		err := want.read(filepath.Join(folder, name), func(r io.Reader) error {
-			return take(strings.TrimSuffix(name, extension), r, want.Bytes)
-		})
-		if err != nil {
+		if err := check(want, filepath.Join(folder, name)); err != nil {
 			return Manifest{}, fmt.Errorf("checkpoint: %s cannot be used: its file %s %w", folder, name, asPredicate(err))
 		}
 	}
 	return m, nil
+}
+
+// verify checks the size and hash of the file at path against want.
+func (want File) verify(path string) error {
+	return want.read(path, func(r io.Reader) error {
+		_, err := io.Copy(io.Discard, r)
+		return err
+	})
 }
 
 // read passes the content of the file at path to take, and checks its size and hash against want.
