@@ -124,9 +124,12 @@ func TestConcurrentWritersLoseNoLine(t *testing.T) {
 	const writers, steps = 3, 300
 	out := t.TempDir()
 	written := make([][]run.Step, writers)
+	var opened []*Writer // A first write must succeed, so all come before the race.
+	for range writers {
+		opened = append(opened, writeLog(t, out, 0, nil))
+	}
 	var all sync.WaitGroup
-	for i := range writers {
-		w := writeLog(t, out, 0, nil)
+	for i, w := range opened {
 		all.Go(func() {
 			for s := run.Step(i); s < steps; s += writers {
 				if w.log.write(Progress{Step: s, Lines: logged(t, 1, s)}) == nil {
