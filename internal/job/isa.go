@@ -11,27 +11,40 @@ import (
 
 // engine.isa is the CPU instruction set of a run. It decides how sums round, so a resumed run keeps the one with which it began.
 
-// storedISA returns the instruction set of the run in the output folder. It is auto if no run has fixed one.
-func (p *preparation) storedISA() string {
-	storedRecipe, _ := rundir.Begun(p.Out) // chooseOutput has refused a damaged recipe.
+// storedISA returns the instruction set of the run in a folder. It is auto if no run has fixed one.
+func storedISA(out string) string {
+	storedRecipe, _ := rundir.Begun(out) // Whoever continues the run refuses a damaged recipe.
 	if storedRecipe == nil {
 		return "auto"
 	}
 	return storedRecipe.Engine.ISA
 }
 
-// keepISA resets engine.isa to the stored value if a resume states another, so that the stored recipe still says how the run was trained.
-func (p *preparation) keepISA(context.Context) error {
+// keepISA resets engine.isa to the stored value if a resume states another. A run that starts from the beginning may change it, as after
+// one of its machines was refused.
+func (p *preparation) keepISA(ctx context.Context) error {
 	asked := p.Recipe.Engine.ISA
 	if p.Purpose != Train || !p.Resume || asked == "auto" {
 		return nil
 	}
-	used := p.storedISA()
-	if used == "auto" || used == asked {
-		return nil
+	for _, out := range []string{p.Out, rundir.Twin(p.Out)} { // The twin may train first.
+		used := storedISA(out)
+		if used == asked {
+			break
+		}
+		if used == "auto" {
+			continue
+		}
+		checkpoint, err := p.Stored.After(ctx, out, 0)
+		if err != nil {
+			return p.markUserError(err)
+		}
+		if checkpoint != "" || rundir.Finished(out) {
+			p.send(event.Note(""), fmt.Sprintf("engine.isa stays %s, with which the run began. For %s, start a new run in another folder with --out.", used, asked))
+			p.Recipe.Engine.ISA = used
+			break
+		}
 	}
-	p.send(event.Note(""), fmt.Sprintf("engine.isa stays %s, with which the run began. For %s, start a new run in another folder with --out.", used, asked))
-	p.Recipe.Engine.ISA = used
 	return nil
 }
 
@@ -43,7 +56,7 @@ func (p *preparation) useISA(context.Context) error {
 	}
 	level := p.Recipe.Engine.ISA
 	if level == "auto" {
-		level = p.storedISA()
+		level = storedISA(p.Out)
 	}
 	return devices.UseISAInProgram(p.Recipe, level)
 }
