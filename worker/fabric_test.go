@@ -150,7 +150,8 @@ func TestWorkersAgreeOnNCCL(t *testing.T) {
 	}
 	t.Run("a worker that hangs in a step leaves, although it answers the others", func(t *testing.T) {
 		log := train(t, func(first, second *Config) {
-			first.patience = patience{hangs: 3 * time.Second, ncclSum: time.Second, lostFrames: time.Minute}
+			// The hang must outlast ncclSum, which a healthy sum must not reach on a loaded machine.
+			first.patience = patience{hangs: 8 * time.Second, ncclSum: 6 * time.Second, lostFrames: time.Minute}
 			second.patience = first.patience
 			var due atomic.Bool
 			hang := func(mode engine.Mode) {
