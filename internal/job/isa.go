@@ -20,8 +20,8 @@ func storedISA(out string) string {
 	return storedRecipe.Engine.ISA
 }
 
-// keepISA resets engine.isa to the stored value if a resume states another. A run that starts from the beginning may change it, as after
-// one of its machines was refused.
+// keepISA resets engine.isa to the stored value if a resume states another. It leaves a run without a checkpoint alone, as after
+// one of its machines was refused. A coordinator that still has such a run imposes its own level (runspec.CreateRun).
 func (p *preparation) keepISA(ctx context.Context) error {
 	asked := p.Recipe.Engine.ISA
 	if p.Purpose != Train || !p.Resume || asked == "auto" {

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"io"
-	"os"
 
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
@@ -49,7 +48,7 @@ func (n *Network) hash(path string) (string, error) {
 // IsUnchanged reports whether no file that the network has hashed was written, replaced or deleted since.
 func (n *Network) IsUnchanged() bool {
 	for _, f := range n.hashed {
-		if info, err := os.Stat(f.path); err != nil || disk.Stamp(info) != f.stamp {
+		if info, err := disk.StatReadable(f.path); err != nil || disk.Stamp(info) != f.stamp {
 			return false
 		}
 	}

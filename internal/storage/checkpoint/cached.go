@@ -7,7 +7,7 @@ import (
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
-// A command looks at its model several times before it loads the weights, and hashing them takes most of its start. The functions of this
+// A command looks at its model several times before it loads the weights, and hashing them is a large part of its start. The functions of this
 // file hash each file once in a process. They miss later damage that leaves a file's size and time as they were. So they must not
 // decide where a run resumes, or what is deleted. Load always hashes what it reads.
 
@@ -32,12 +32,7 @@ func FindCached(dir string) (path string, skipped []Skipped, err error) {
 }
 
 func (want File) verifyCached(path string) error {
-	f, _, err := disk.Open(path) // Unlike a stat, this fails without permission, and makes NFS ask its server.
-	if err != nil {
-		return err
-	}
-	defer f.Close() //nolint:errcheck // nothing was written
-	info, err := f.Stat()
+	info, err := disk.StatReadable(path)
 	if err != nil {
 		return err
 	}
