@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -34,6 +35,8 @@ func exportSmall(t *testing.T, path string, seed uint64) []float32 {
 func TestAnOpenedModelIsFoundAgainOnlyIfItsFileChanges(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "small.safetensors")
 	want := exportSmall(t, path, 1)
+	old := time.Now().Add(-time.Hour) // The stamp of a young file is not trusted.
+	require.NoError(t, os.Chtimes(path, old, old))
 	n, err := Open(t.Context(), path, nil)
 	require.NoError(t, err)
 	network, err := n.Recipe.NewNetwork()
@@ -52,4 +55,19 @@ func TestAnOpenedModelIsFoundAgainOnlyIfItsFileChanges(t *testing.T) {
 	require.ErrorContains(t, fill(), "are not those with which the run began")
 	require.NoError(t, os.WriteFile(path, content, 0o644))
 	require.NoError(t, fill(), "the same weights in another file")
+}
+
+func TestAWriteWithinOneTickOfTheClockIsNoticed(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "small.safetensors")
+	params := exportSmall(t, path, 1)
+	unsettled := time.Now().Add(time.Hour)
+	require.NoError(t, os.Chtimes(path, unsettled, unsettled))
+	n, err := Open(t.Context(), path, nil)
+	require.NoError(t, err)
+	network, err := n.Recipe.NewNetwork()
+	require.NoError(t, err)
+
+	exportSmall(t, path, 2)
+	require.NoError(t, os.Chtimes(path, unsettled, unsettled))
+	require.ErrorContains(t, n.Fill(network, params, make([]float32, network.NumBuffers())), "are not those with which the run began")
 }

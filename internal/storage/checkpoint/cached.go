@@ -2,26 +2,22 @@ package checkpoint
 
 import (
 	"sync"
-	"time"
 
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // A command looks at its model several times before it loads the weights, and hashing them is a large part of its start. The functions of this
-// file hash each file once in a process. They miss later damage that leaves a file's size and time as they were. So they must not
+// file hash each file once in a process. They miss later damage that leaves a file's size and times as they were. So they must not
 // decide where a run resumes, or what is deleted. Load always hashes what it reads.
 
 // verifiedFiles has a verifiedFile for each path.
 var verifiedFiles sync.Map
 
-// verifiedFile is the content that a file had while it had a disk.Stamp.
+// verifiedFile is the content that a file had while it had a disk.ContentStamp.
 type verifiedFile struct {
 	content File
 	stamp   string
 }
-
-// coarsestTick is the resolution of the times on FAT. A younger file can be written again without getting another stamp.
-const coarsestTick = 2 * time.Second
 
 // VerifyCached is Verify, but does not read a file again that it has found intact, unless that was written or replaced since.
 func VerifyCached(folder string) (Manifest, error) { return read(folder, File.verifyCached) }
@@ -32,17 +28,16 @@ func FindCached(dir string) (path string, skipped []Skipped, err error) {
 }
 
 func (want File) verifyCached(path string) error {
-	info, err := disk.StatReadable(path)
+	stamp, err := disk.ContentStamp(path)
 	if err != nil {
 		return err
 	}
-	intact := verifiedFile{want, disk.Stamp(info)}
+	intact := verifiedFile{want, stamp}
 	if known, _ := verifiedFiles.Load(path); known == intact {
 		return nil
 	}
-	isSettled := time.Since(info.ModTime()) > coarsestTick
 	err = want.verify(path)
-	if err == nil && isSettled {
+	if err == nil && stamp != "" {
 		verifiedFiles.Store(path, intact)
 	}
 	return err

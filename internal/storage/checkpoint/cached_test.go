@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
 // savedAt saves a checkpoint whose model has a modification time. damage changes a byte of that file in place, and sets its time.
@@ -45,6 +47,12 @@ func TestOnlyTheCachedFunctionsTrustAStamp(t *testing.T) {
 	_, err := VerifyCached(folder)
 	require.NoError(t, err)
 	damage(old)
+	// Damage on the medium itself leaves the stamp as it was, which a write cannot imitate.
+	path := filepath.Join(folder, "model"+extension)
+	known, _ := verifiedFiles.Load(path)
+	stamp, err := disk.ContentStamp(path)
+	require.NoError(t, err)
+	verifiedFiles.Store(path, verifiedFile{known.(verifiedFile).content, stamp})
 
 	found, _, err := FindCached(filepath.Dir(folder))
 	require.NoError(t, err, "the file is not read again")

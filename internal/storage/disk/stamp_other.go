@@ -2,7 +2,13 @@
 
 package disk
 
-import "io/fs"
+import (
+	"io/fs"
+	"os"
+)
 
 // inodeOf returns 0, since this system has no inodes.
 func inodeOf(fs.FileInfo) uint64 { return 0 }
+
+// changeTimeOf returns 0, since this system has no ctime.
+func changeTimeOf(*os.File) (int64, error) { return 0, nil }

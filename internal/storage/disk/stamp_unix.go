@@ -4,7 +4,10 @@ package disk
 
 import (
 	"io/fs"
+	"os"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // inodeOf returns the number of a file's inode, or 0 if it has none.
@@ -14,4 +17,11 @@ func inodeOf(info fs.FileInfo) uint64 {
 		return 0
 	}
 	return stat.Ino
+}
+
+// changeTimeOf returns a file's ctime in nanoseconds. Unlike the modification time, no program can set it.
+func changeTimeOf(f *os.File) (int64, error) {
+	var stat unix.Stat_t
+	err := unix.Fstat(int(f.Fd()), &stat)
+	return stat.Ctim.Nano(), err
 }
