@@ -62,44 +62,22 @@ func (o *batchedOp) tiles() int64 {
 	return tiles
 }
 
-// derivesWeights reports whether the forward pass reads a copy of the weights: with a batch norm folded in, or packed.
-func (c *convolution) derivesWeights() bool { return c.fold != nil || c.base.packed != 0 }
-
-// refreshBatched updates the copy of the weights that derivesWeights describes, if the parameters have changed. Without such a copy,
-// weights are read in place. An error is left in w.err.
+// refreshBatched folds a batch norm into a copy of the weights, if the parameters have changed. Without one, weights are read in place.
 func (c *convolution) refreshBatched(w *worker, net *network) {
-	if !c.derivesWeights() || c.isCurrent(net, forward) {
+	if c.fold == nil || c.isCurrent(net, forward) {
 		return
 	}
-	if c.fold != nil {
-		c.refold(w, net) // This writes the folded weights to c.scaled.
-	}
-	if c.base.packed != 0 {
-		// Packed weights are bfloat16, of 2 bytes each. The 0 of find selects the kernel for single precision, in which it reads them.
-		w.err = c.reserve(forward, 2*c.weightCount)
-		if w.err != nil {
-			return
-		}
-		w.run(c.lib.find("matmul_pack", 0), [10]uintptr{c.plainWeights(net), c.packed[forward].Address}, [8]int64{c.base.out, c.base.in})
-	}
+	c.refold(w, net) // This writes the folded weights to c.scaled.
 	// isCurrent holds from now on, until the version of the parameters changes.
 	c.fresh[forward], c.version[forward] = true, *net.mem.Version
 }
 
-// plainWeights is the address of the weights in the network's layout, with the folded layer applied if there is one.
-func (c *convolution) plainWeights(net *network) uintptr {
+// batchedWeights is the address of the weights that the tasks read, with the folded layer applied if there is one.
+func (c *convolution) batchedWeights(net *network) uintptr {
 	if c.fold != nil {
 		return floats(c.scaled)
 	}
 	return floats(net.param(c.w))
-}
-
-// batchedWeights is the address of the weights that the tasks read.
-func (c *convolution) batchedWeights(net *network) uintptr {
-	if c.base.packed != 0 {
-		return c.packed[forward].Address
-	}
-	return c.plainWeights(net)
 }
 
 // forward emits the input's transform, if any, in the current section, and the tasks that compute the output in a new one.

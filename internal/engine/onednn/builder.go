@@ -288,8 +288,7 @@ func rowsPerCall(c *convolution, direction, n int, rowBytes int64) int {
 	if c.base.channelsLast != 0 {
 		least = max(enoughPixels/(c.base.outHeight*c.base.outWidth), 1)
 	}
-	// convWeights is the bytes of the weights in the layout of a primitive. firstPrimitive is the primitive for one row.
-	asLargeAsWeights := c.lib.convWeights(c.firstPrimitive[direction]) / rowBytes
+	asLargeAsWeights := c.weightBytes(direction) / rowBytes
 	most := max(int64(n)/pieces, 1)
 	return int(min(max(asLargeAsWeights, least), most))
 }
@@ -350,6 +349,9 @@ func (b *builder) cutIntoSpans(s *section) error {
 
 // preparePrimitive makes the primitive of a convolution for the number of rows of a span, and raises b.scratch to what it needs.
 func (b *builder) preparePrimitive(c *convolution, direction int, s span) error {
+	if c.base.packed != 0 { // The layer has no primitives.
+		return nil
+	}
 	err := c.prepare(direction, s.hi-s.lo)
 	b.scratch = max(b.scratch, c.scratch[direction])
 	if err == nil && b.g.mode != engine.Eval { // Eval mode takes one row at a time.

@@ -34,7 +34,7 @@ type geometry struct {
 	gelu                      int64 // flag: a GELU is fused
 	wholeOut                  int64 // if the convolution is a range of a layer's output channels, the number of all
 	paired                    int64 // flag: products are in bfloat16
-	packed                    int64 // flag: matmul_pack has packed the weights
+	packed                    int64 // flag: the kernels of shim/packed.h compute it
 }
 
 // isProduct says whether the convolution is a product of matrices, whose rows are its pixels.
@@ -144,9 +144,9 @@ func (c *convolution) isCurrent(net *network, d int) bool {
 // isFresh reports whether refresh has nothing to do. directions is 1 for the forward pass alone, or 2 to include backwardData.
 func (c *convolution) isFresh(net *network, directions int) bool {
 	for d := range directions {
-		// A primitive reads packed weights. A batched layer has none, but its forward pass may read a copy of the weights, too.
+		// A primitive reads packed weights. A layer without one reads a copy, too, if it is packed or has a norm folded in.
 		hasPrimitive := c.firstPrimitive[d] != 0
-		needsCopy := hasPrimitive || (d == forward && c.derivesWeights())
+		needsCopy := hasPrimitive || (d == forward && (c.fold != nil || c.base.packed != 0))
 		if needsCopy && !c.isCurrent(net, d) {
 			return false
 		}
@@ -157,12 +157,9 @@ func (c *convolution) isFresh(net *network, directions int) bool {
 // refresh brings the packed weights of direction d up to date with the parameters. It leaves an error in w.err.
 // d is forward or backwardData, and w is the thread that does the work.
 func (c *convolution) refresh(w *worker, net *network, d int) {
-	// With a folded layer, the scaled weights go to a buffer that the worker lends, if no kernel reads them once they are packed.
-	readsScaledInPlace := c.batched && c.base.packed == 0
-	if c.fold != nil && !readsScaledInPlace {
-		w.scaled = slices.Grow(w.scaled[:0], int(c.weightCount))
-		c.scaled = w.scaled[:c.weightCount]
-		defer func() { c.scaled = nil }()
+	if c.base.packed != 0 {
+		c.packWeights(w, net)
+		return
 	}
 	if c.batched {
 		c.refreshBatched(w, net)
@@ -177,6 +174,10 @@ func (c *convolution) refresh(w *worker, net *network, d int) {
 	}
 	unpacked := floats(net.param(c.w)) // floats returns the address of a slice.
 	if c.fold != nil {
+		// The scaled weights go to a buffer that the worker lends, since no kernel reads them once they are packed.
+		w.scaled = slices.Grow(w.scaled[:0], int(c.weightCount))
+		c.scaled = w.scaled[:c.weightCount]
+		defer func() { c.scaled = nil }()
 		c.refold(w, net)
 		unpacked = floats(c.scaled)
 	}
@@ -187,6 +188,14 @@ func (c *convolution) refresh(w *worker, net *network, d int) {
 		return
 	}
 	c.fresh[d], c.version[d] = true, *net.mem.Version
+}
+
+// weightBytes returns the size of the packed weights of direction d. A layer with primitives must have prepared one.
+func (c *convolution) weightBytes(d int) int64 {
+	if c.base.packed != 0 {
+		return c.weightCount * 4 >> c.base.paired
+	}
+	return c.lib.convWeights(c.firstPrimitive[d])
 }
 
 // reserve allocates the memory of the packed weights of direction d, unless that has been done.
@@ -204,12 +213,20 @@ func (c *convolution) reserve(d int, bytes int64) error {
 // refold folds c.fold, a batch norm with running statistics or a layer scale, into the convolution. It computes the scaled
 // weights and the new bias.
 func (c *convolution) refold(w *worker, net *network) {
+	c.foldFactors(net)
+	if c.scaled == nil {
+		c.scaled = make([]float32, c.weightCount)
+	}
+	// The kernel scale takes the addresses of the result, the weights and the factors. Its numbers are the output channels, and the weights
+	// of each.
+	w.run(c.lib.find("scale", 0), [10]uintptr{floats(c.scaled), floats(net.param(c.w)), floats(c.factor)}, [8]int64{c.base.out, c.weightCount / c.base.out})
+}
+
+// foldFactors computes the factors of the weights, and the bias, with c.fold folded in.
+func (c *convolution) foldFactors(net *network) {
 	if c.factor == nil {
 		c.factor = make([]float32, c.base.out)
 		c.offset = make([]float32, c.base.out)
-	}
-	if c.scaled == nil {
-		c.scaled = make([]float32, c.weightCount)
 	}
 	// The folded layer computes scale y + shift from each output channel y.
 	scale, shift := net.factors(c.fold)
@@ -219,9 +236,6 @@ func (c *convolution) refold(w *worker, net *network) {
 			c.offset[o] += float32(scale[o]) * net.param(c.b)[o]
 		}
 	}
-	// The kernel scale takes the addresses of the result, the weights and the factors. Its numbers are the output channels, and the weights
-	// of each.
-	w.run(c.lib.find("scale", 0), [10]uintptr{floats(c.scaled), floats(net.param(c.w)), floats(c.factor)}, [8]int64{c.base.out, c.weightCount / c.base.out})
 }
 
 // bias returns the address of the bias for the forward pass, or 0 if there is none. With a folded layer, refresh must have run.

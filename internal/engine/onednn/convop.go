@@ -68,7 +68,7 @@ func (g *graph) geometry(x, y *value) geometry {
 // convolution adds the op of a convolution or a linear layer from x to y. It tries channels last first, and otherwise takes the blocked
 // layout. fold is the layer that is folded into the weights, or nil.
 func (g *graph) convolution(name string, w, bias model.Ref, fold model.Layer, base geometry, x, y *value) (err error) {
-	base = g.forInference(base)                                  // In Eval mode, a paired layer may keep its weights packed, or go to oneDNN.
+	base = g.forInference(base, fold != nil)                     // In Eval mode, a layer may take other kernels.
 	c := g.channelsLastConvolution(name, w, bias, fold, base, x) // c is nil if that layout does not apply.
 	y.channelsLast = c != nil
 	x = g.inLayout(x, y.channelsLast) // This adds an op that reorders x, if x has the other layout.
@@ -85,8 +85,11 @@ func (g *graph) convolution(name string, w, bias model.Ref, fold model.Layer, ba
 	}
 	g.convs = append(g.convs, c) // These are the layers whose packed weights must follow the parameters.
 	var o op = &convOp{c: c, x: x, y: y}
-	if c.batched { // Our own kernels take many rows of this layer together (batched.go).
+	switch {
+	case c.batched: // Our own kernels take many rows of this layer together (batched.go).
 		o = &batchedOp{c: c, x: x, y: y}
+	case c.base.packed != 0:
+		o = &packedOp{c: c, x: x, y: y}
 	}
 	g.add(o, y, []model.Ref{w, bias}, x)
 	return nil

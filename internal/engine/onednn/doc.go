@@ -18,7 +18,9 @@
 //
 // In bfloat16, these kernels and attention take two terms at a time, if the engine is paired (shim/pairs.h).
 // The matrix products then also compute the weight gradients of large layers of one pixel that are narrow or strided (matmul.go).
-// In Eval mode, the kernels keep their weights packed, and leave convolutions of large maps to oneDNN (paired.go).
+//
+// In Eval mode, most paired layers take kernels that pack their weights once and also add a residual branch (packed.go, shim/packed.h).
+// In single precision, they replace the matrix products of layers with a batch norm, and give the same bits.
 //
 // Attention is computed head by head (shim/tokens.h). With AVX-512, its products have their own tiles (shim/attention_tiles.h).
 //

@@ -92,7 +92,8 @@ func (net *network) newGraph(stage model.Stage, mode engine.Mode, classTokenOnly
 	g.out = g.inLayout(out, false) // false asks for the blocked layout, and true for channels last.
 	g.add(&exportOp{g.out}, nil, nil, g.out)
 	if mode == engine.Eval {
-		g.fuse() // This merges further ops into convolutions with channels last (fuse.go).
+		g.fuse()     // This merges further ops into convolutions with channels last (fuse.go).
+		g.fuseSums() // This does so for packed convolutions (packed.go).
 	}
 	g.markFrozen()
 	return g, nil

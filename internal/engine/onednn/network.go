@@ -81,7 +81,7 @@ func (net *network) layer(name string, w, bias model.Ref, fold model.Layer, base
 	}
 	// A batched layer takes many rows together with our own kernels, perhaps as a matrix product. These round differently, so the
 	// model must allow them, unless the products are in bfloat16. They exist only for the blocked layout.
-	if (net.model.BatchedKernels || base.paired != 0) && base.channelsLast == 0 {
+	if (net.model.BatchedKernels || base.paired != 0) && base.channelsLast == 0 && base.packed == 0 {
 		c.matmul = net.lib.suitsMatmul(base)
 		c.batched = c.matmul || suitsBatched(base)
 	}
@@ -92,7 +92,7 @@ func (net *network) layer(name string, w, bias model.Ref, fold model.Layer, base
 // convolution is like layer, for the blocked layout, but also makes the primitives for one row, in all directions that can be needed.
 func (net *network) convolution(name string, w, bias model.Ref, fold model.Layer, base geometry) (*convolution, error) {
 	c := net.layer(name, w, bias, fold, base)
-	if c.batched { // A batched layer needs no primitives.
+	if c.batched || base.packed != 0 { // Such a layer needs no primitives.
 		return c, nil
 	}
 	directions := []int{forward, backwardData, backwardWeights}

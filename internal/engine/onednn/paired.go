@@ -20,20 +20,3 @@ func (e *opener) HasOneSetOfKernels() bool { return e.paired }
 
 // paired is 1 if the products of this graph are paired, and otherwise 0.
 func (g *graph) paired() int64 { return int64(asInt(g.net.paired) * g.net.precision(g.stage)) }
-
-// leastEvalPixels is the size of the smallest map whose pixels alone pay for reading the weights of a convolution.
-const leastEvalPixels = 7 * 7
-
-// forInference adapts a paired layer to Eval mode, in which a call often has one row and the weights do not change. Packing the weights
-// for each call would then take longer than the products. So a matrix product keeps its weights packed, and other layers with large
-// maps go to oneDNN, which does the same.
-func (g *graph) forInference(base geometry) geometry {
-	switch {
-	case g.mode != engine.Eval || base.paired == 0:
-	case g.net.lib.suitsMatmul(base):
-		base.packed = 1
-	case base.outHeight*base.outWidth >= leastEvalPixels:
-		base.paired = 0
-	}
-	return base
-}

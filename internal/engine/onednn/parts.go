@@ -26,6 +26,8 @@ const (
 	byChannels = 1 + iota
 	byPixels
 	byHeads
+	byTiles  // the pixels of a packedOp, which are not contiguous in the blocked layout
+	byPanels // the channels of a packedOp, and perhaps its pixels too
 )
 
 // divides reports whether the partition cuts a row at all.
@@ -98,16 +100,21 @@ func (p partition) bounds(part, parts int) (lo, hi int64) {
 	// A part is a whole number of units. For channels, a unit is what a task of the batched kernels writes (taskChannels), if those
 	// divide evenly among the parts.
 	unit := int64(1)
-	if p.cutAxis == byChannels {
+	switch p.cutAxis {
+	case byChannels:
 		unit = partChannels
 		if p.count%(taskChannels*int64(parts)) == 0 {
 			unit = taskChannels
 		}
+	case byTiles:
+		unit = tilePixels / 2
+	case byPanels:
+		unit = tileChannels
 	}
-	units := p.count / unit
+	units := (p.count + unit - 1) / unit // The last one may be short.
 	firstUnit := units * int64(part) / int64(parts)
 	endUnit := units * int64(part+1) / int64(parts)
-	return firstUnit * unit, endUnit * unit
+	return firstUnit * unit, min(endUnit*unit, p.count)
 }
 
 // portion is one part's share of a row of a value. It is contiguous in memory.

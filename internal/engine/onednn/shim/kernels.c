@@ -160,6 +160,7 @@ static void direct_pack(void *const *p, const int64_t *n) {
 #if defined __AVX512F__ && BLOCK == 16
 #define MATMUL
 #include "matmul.h"
+#include "packed.h"
 #define VECTORS
 #include "vectors.h"
 #endif
@@ -261,7 +262,7 @@ static const entry entries[] = {
     BOTH(layernorm_back_last), BOTH(attention_last), BOTH(attention_back_last),
     ANY(batched), BOTH(batched_transform), ANY(batched_weights), BOTH(batched_bias), ANY(batched_scratch),
 #ifdef MATMUL
-    ANY(matmul), ANY(matmul_pack), ANY(matmul_weights), ANY(matmul_scratch),
+    ANY(matmul), ANY(matmul_weights), ANY(matmul_scratch), ANY(packed), ANY(packed_weights), ANY(packed_scratch),
 #endif
 #ifdef VECTORS
     ANY(vectors), ANY(vectors_weights),

@@ -19,7 +19,6 @@ enum {
     MOST_CHANNELS = 384, /* steps of a chain of the forward pass and of the gradient by the input */
     MOST_PIXELS = 256,   /* steps of a chain of the weight gradient */
     MOST_WRITTEN = 384,  /* channels whose panels are packed at a time */
-    PACKED = 2 * BLOCK,  /* output channels that lie side by side in weights that were packed beforehand */
     FETCHED = 2,         /* lines of the next strip that are prefetched in BLOCK steps; see multiply_tile */
     LEAD = 8,            /* steps by which a panel is prefetched */
 };
@@ -185,26 +184,6 @@ INLINE void pack_weights(float *panels, const float *w, int64_t ins, int back, i
     }
 }
 
-/* matmul_pack rounds and transposes the plain weights p[0] of a paired forward pass once, to p[1], [out / PACKED][step][PACKED].
- * n = output channels, input channels. */
-static void matmul_pack(void *const *p, const int64_t *n) {
-    const int64_t steps = n[1] / 2;
-    for (int64_t c = 0; c < n[0]; c += PACKED) pack_weights((float *)p[1] + c * steps, p[0], n[1], 0, 0, steps, c, c + PACKED, 1);
-}
-
-/* copy_packed is pack_weights for weights that matmul_pack has written. w begins with the chain's first step, of all that a sum has. */
-static void copy_packed(float *panels, const float *w, int64_t all, int64_t steps, int64_t lo, int64_t hi) {
-    for (int64_t c = lo, width; c < hi; c += width) {
-        width = vectors_of((hi - c) / BLOCK) * BLOCK;
-        for (int64_t k = 0; k < steps; k++)
-            for (int64_t j = c; j < c + width; j += BLOCK, panels += BLOCK) {
-                const float *from = w + j / PACKED * PACKED * all + k * PACKED + j % PACKED;
-                __builtin_prefetch(from + 2 * LEAD * PACKED);
-                store_f32(panels, load_f32(from));
-            }
-    }
-}
-
 /* A chain of channels at work on the pixels of a strip. */
 typedef struct {
     const float *strip;
@@ -246,12 +225,18 @@ INLINE void list_pixels(strip_lines *s, const void *x, cursor *at, int64_t left,
     for (int64_t k = group; k < s->count; k++) s->line[k] = (const float *)s->line[k - group] + at->area * BLOCK;
 }
 
+/* chain_blocks is the length of the chains of a sum over so many blocks of steps. They are as even as possible. */
+static inline int64_t chain_blocks(int64_t blocks) {
+    const int64_t chains = (blocks * BLOCK + MOST_CHANNELS - 1) / MOST_CHANNELS;
+    return (blocks + chains - 1) / chains;
+}
+
 INLINE void data_product(void *const *p, const int64_t *n, const int paired) {
     const geometry *g = p[5];
     const int back = n[1] == BACKWARD_DATA;
     const int64_t area = g->height * g->width, pixels = n[0] * area, lo = n[3], hi = n[4];
     const int64_t reads = back ? g->out : g->in, writes = back ? g->in : g->out, steps = reads >> paired;
-    const int64_t chains = (steps + MOST_CHANNELS - 1) / MOST_CHANNELS, chain = (steps / BLOCK + chains - 1) / chains * BLOCK;
+    const int64_t chain = chain_blocks(steps / BLOCK) * BLOCK;
     float *strip = p[4], *panels = strip + MOST_PIXELS * BLOCK;
     strip_lines next;
     for (int64_t step = 0; step < steps; step += chain) {
@@ -261,8 +246,7 @@ INLINE void data_product(void *const *p, const int64_t *n, const int paired) {
         float *spare = panels + MOST_WRITTEN * MOST_CHANNELS;
         strip_job s = {strip, at_most(steps - step, chain), area * BLOCK, .first = r == 0, .last = step + chain >= steps, .relu = g->relu};
         cursor from = {0, 0, area, reads}, to = {0, 0, area, writes};
-        if (paired && g->packed) copy_packed(panels, (const float *)p[1] + step * PACKED, steps, s.steps, lo, hi);
-        else pack_weights(panels, p[1], g->in, back, r, s.steps, lo, hi, paired);
+        pack_weights(panels, p[1], g->in, back, r, s.steps, lo, hi, paired);
         list_pixels(&next, x, &from, pixels, s.steps, paired);
         for (int64_t left = pixels; left > 0; left -= STRIP) {
             pack_strip(strip, &next, paired);
@@ -274,7 +258,7 @@ INLINE void data_product(void *const *p, const int64_t *n, const int paired) {
                 vectors = vectors_of((hi - c) / BLOCK);
                 if (vectors == 2) data_tile(&s, y, spare, panel, bias ? bias + c : NULL, &next, 2, paired);
                 else data_tile(&s, y, spare, panel, bias ? bias + c : NULL, &next, TILE_VECTORS, paired);
-                if (paired && chains > 1) spare += STRIP * vectors * BLOCK; /* The next chain adds to this tile. */
+                if (paired && chain < steps) spare += STRIP * vectors * BLOCK; /* The next chain adds to this tile. */
             }
         }
     }

@@ -14,6 +14,13 @@ enum { HAS_PAIRS = 1 };
         else __asm__("vfmadd231ps %2, %1, %0" : "+v"(sum) : "v"(a), "v"(b)); \
     } while (0)
 
+/* ACCUMULATE_FROM is ACCUMULATE with a float in memory as the factor of all lanes. */
+#define ACCUMULATE_FROM(sum, a, b, paired) \
+    do { \
+        if (paired) __asm__("vdpbf16ps %1%{1to16%}, %2, %0" : "+v"(sum) : "m"(a), "v"(b)); \
+        else __asm__("vfmadd231ps %1%{1to16%}, %2, %0" : "+v"(sum) : "m"(a), "v"(b)); \
+    } while (0)
+
 /* round_two rounds two vectors to bfloat16, and puts the second behind the first. */
 static inline V round_two(V first, V second) {
     V v;

@@ -25,7 +25,7 @@ typedef struct {
     int64_t sum, gelu; /* with last: the output is added to what is there; a GELU follows */
     int64_t whole_out; /* if this is a range of a layer's output channels, the number of all */
     int64_t paired;    /* with bf16: our own kernels multiply in that precision, see pairs.h */
-    int64_t packed;    /* the weights of a paired product are those that matmul_pack has written */
+    int64_t packed;    /* the kernels of packed.h compute it */
 } geometry;
 
 typedef void kernel(void *const *p, const int64_t *n);
