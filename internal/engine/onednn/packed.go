@@ -20,6 +20,8 @@ const (
 	tileChannels = 32 // TILE_CHANNELS of the shim
 	packedTaps   = 9  // MOST_TAPS of the shim
 
+	chunkPixels = 16 * tilePixels // the most pixels for which the kernel reads the weights once
+
 	leastEvalPixels  = 7 * 7     // the smallest map whose pixels alone pay for reading the weights of a convolution
 	winogradChannels = 128 * 128 // the most pairs of channels with which Winograd's method is faster than paired products
 )
@@ -92,39 +94,47 @@ func (g *graph) fuseSums() {
 	}
 }
 
-// channelRanges returns the number of ranges into which the parts of a row cut the channels. They share the pixels of each range.
+// channelRanges returns the number of ranges into which some parts cut the channels of some rows. They share the pixels of each range.
 // A part reads the weights of its channels and the windows of its pixels, so the two numbers should be alike.
-func (o *packedOp) channelRanges(parts int) int64 {
-	reads := func(ranges int64) int64 { return o.c.base.out/ranges + pixels(o.y)*ranges/int64(parts) }
-	best := int64(1)
-	for ranges := int64(2); ranges <= min(int64(parts), o.c.base.out/tileChannels); ranges++ {
-		if int64(parts)%ranges == 0 && reads(ranges) < reads(best) {
+func (o *packedOp) channelRanges(rows, parts int) int {
+	channels, all := o.y.shape.C, rows*int(pixels(o.y))
+	reads := func(ranges int) int { return channels/ranges + all*ranges/parts }
+	best := 1
+	for ranges := 2; ranges <= min(parts, channels/tileChannels); ranges++ {
+		if parts%ranges == 0 && reads(ranges) < reads(best) {
 			best = ranges
 		}
 	}
 	return best
 }
 
-func (o *packedOp) division(b *builder) division {
-	d := division{
-		partition:     partition{byTiles, pixels(o.y)},
-		worthASection: o.c.weightCount*pixels(o.y) >= int64(b.parts)*leastProducts,
+// shares returns the kernel's numbers for each part of some rows: its pixels, which may be none, and its channels.
+func (o *packedOp) shares(rows, parts int) (list [][8]int64) {
+	ranges := o.channelRanges(rows, parts)
+	for part := range parts {
+		first, end := partition{byTiles, int64(rows) * pixels(o.y)}.bounds(part/ranges, parts/ranges)
+		lo, hi := partition{byPanels, int64(o.y.shape.C)}.bounds(part%ranges, ranges)
+		list = append(list, [8]int64{first, end, lo, hi})
 	}
-	if o.channelRanges(b.parts) > 1 {
-		d.partition = partition{byPanels, o.c.base.out}
-		return d
-	}
-	// A part of a matrix product reads only its own pixels.
-	d.needsNoBarrier = o.c.base.isProduct()
-	return d
+	return list
 }
 
-// share returns the kernel's numbers for a part of a row: its pixels and its channels.
-func (o *packedOp) share(part, parts int) [8]int64 {
-	ranges := int(o.channelRanges(parts))
-	first, end := partition{byTiles, pixels(o.y)}.bounds(part/ranges, parts/ranges)
-	lo, hi := partition{byPanels, o.c.base.out}.bounds(part%ranges, ranges)
-	return [8]int64{first, end, lo, hi}
+// takesAllRows reports whether a span would have too few pixels to pay for reading the weights. The layer then takes a section of its
+// own, whose tasks share the pixels of all rows.
+func (o *packedOp) takesAllRows(b *builder) bool {
+	return b.n > 1 && int64(b.spanRows(&section{maxRows: max(b.n/pieces, 1)}))*pixels(o.y) < chunkPixels
+}
+
+func (o *packedOp) division(b *builder) division {
+	worthASection := o.c.weightCount*pixels(o.y) >= int64(b.parts)*leastProducts
+	switch {
+	case o.takesAllRows(b):
+		return division{}
+	case o.channelRanges(1, b.parts) > 1:
+		return division{partition: partition{byPanels, int64(o.y.shape.C)}, worthASection: worthASection}
+	}
+	// A part of a matrix product reads only its own pixels.
+	return division{partition: partition{byTiles, pixels(o.y)}, needsNoBarrier: o.c.base.isProduct(), worthASection: worthASection}
 }
 
 // output returns the buffers of the output and of the other branch, which may be nil. x is that of the input. The output replaces the
@@ -142,25 +152,43 @@ func (o *packedOp) output(b *builder, x *buffer) (y, other *buffer) {
 	return other, other
 }
 
-func (o *packedOp) forward(b *builder) {
-	c, kernel := o.c, b.kernel("packed")
-	if b.section().parts == 1 {
-		b.convolve(c, forward, o.x, o.y) // This fits the section's spans to the convolution.
-	}
-	x := b.read(o.x)
+// prepare returns a function that computes a share of the rows from a span's first one on, in the current section.
+func (o *packedOp) prepare(b *builder) func(r *execution, w *worker, s span, share [8]int64) {
+	c, kernel, x := o.c, b.kernel("packed"), b.read(o.x)
 	y, other := o.output(b, x)
 	b.scratch = max(b.scratch, b.lib.scratchOf("packed", [8]int64{int64(c.geometryAddress())}))
-	shares := make([][8]int64, b.section().parts)
-	for part := range shares {
-		shares[part] = o.share(part, len(shares))
-	}
-	b.step(func(r *execution, w *worker, s span) {
-		numbers := shares[w.part]
-		numbers[1] += (s.rows() - 1) * pixels(o.y) // A span of several rows is not divided.
+	return func(r *execution, w *worker, s span, share [8]int64) {
 		w.run(kernel, [10]uintptr{
 			r.at(w, x, s), c.packed[forward].Address, c.bias(r.net), r.at(w, y, s), w.scratch.Address, c.geometryAddress(), r.at(w, other, s),
-		}, numbers)
-	})
+		}, share)
+	}
+}
+
+func (o *packedOp) forward(b *builder) {
+	switch parts := b.section().parts; {
+	case o.takesAllRows(b):
+		o.forwardInTasks(b)
+	case parts > 1:
+		compute, shares := o.prepare(b), o.shares(1, parts)
+		b.step(func(r *execution, w *worker, s span) { compute(r, w, s, shares[w.part]) })
+	default:
+		b.convolve(o.c, forward, o.x, o.y) // This fits the section's spans to the convolution.
+		compute := o.prepare(b)
+		b.step(func(r *execution, w *worker, s span) {
+			compute(r, w, s, [8]int64{0, s.rows() * pixels(o.y), 0, o.c.base.out})
+		})
+	}
+}
+
+// forwardInTasks emits a section with two tasks for each of several workers, so that a faster one can take more.
+func (o *packedOp) forwardInTasks(b *builder) {
+	b.inPieces() // The section that ends may have no convolution, so its rows are split for the workers here.
+	b.newSection()
+	compute := o.prepare(b)
+	for _, share := range o.shares(b.n, b.workers*min(b.workers, 2)) {
+		b.task(func(r *execution, w *worker) { compute(r, w, span{}, share) })
+	}
+	b.newSectionInPieces()
 }
 
 // backward is never called, since Eval mode has no backward pass.

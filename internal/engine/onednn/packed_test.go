@@ -198,15 +198,36 @@ func TestFusedSumsHaveTheBitsOfABatch(t *testing.T) {
 	}
 }
 
-// The parts of a row cover each pixel and each channel once.
-func TestSharesOfAPackedLayerCoverARow(t *testing.T) {
+// Rows with few pixels share one pass over the weights.
+func TestPackedLayersTakeSmallRowsTogether(t *testing.T) {
+	e := withPackedKernels(t)
+	const channels, rows = 192, 9
+	for side, tasks := range map[int]int{2: 4, 15: 0} {
+		m := backboneOf(t, model.Shape{C: channels, H: side, W: side}, &model.Residual{Main: []model.Layer{
+			&model.Conv{Name: "conv", In: channels, Out: channels, Kernel: 1, Stride: 1}, &model.BatchNorm{Name: "bn", Channels: channels},
+		}})
+		net, x := opened(t, e, m, 2), noise(rows*m.Input.Size())
+		count := 0
+		for _, s := range evalProgram(t, net, rows).forward.sections {
+			count += len(s.extra)
+		}
+		require.Equal(t, tasks, count, "%d pixels", side)
+		var apart []float32
+		for row := range slices.Chunk(x, m.Input.Size()) {
+			apart = append(apart, features(t, net, row)...)
+		}
+		require.True(t, slices.Equal(apart, features(t, net, x)), "%d pixels", side)
+	}
+}
+
+// The parts of some rows cover each pixel and each channel once.
+func TestSharesOfAPackedLayerCoverItsRows(t *testing.T) {
 	for _, shape := range []model.Shape{{C: 32, H: 1, W: 1}, {C: 64, H: 56, W: 56}, {C: 384, H: 257, W: 1}, {C: 2048, H: 7, W: 7}} {
-		o := &packedOp{c: &convolution{base: geometry{out: int64(shape.C)}}, y: &value{shape: shape}}
+		o := &packedOp{y: &value{shape: shape}}
 		for parts := 1; parts <= 64; parts++ {
-			panels := int64(shape.C / tileChannels)
-			covered := make([]int, pixels(o.y)*panels)
-			for part := range parts {
-				share := o.share(part, parts)
+			rows, panels := 1+parts%3, int64(shape.C/tileChannels)
+			covered := make([]int, int64(rows)*pixels(o.y)*panels)
+			for _, share := range o.shares(rows, parts) {
 				for pixel := share[0]; pixel < share[1]; pixel++ {
 					for channel := share[2]; channel < share[3]; channel += tileChannels {
 						covered[pixel*panels+channel/tileChannels]++
