@@ -43,7 +43,7 @@ func (l *library) sameKernel(primitive, other uintptr) bool {
 }
 
 // abi is METRIX_ABI of shim.h.
-const abi = 12
+const abi = 13
 
 // load opens the shim at path and starts oneDNN.
 func load(path string) (l *library, err error) {

@@ -81,7 +81,7 @@ func (g *graph) fuseSums() {
 			continue
 		}
 		last, ok := g.ops[at].op.(*packedOp)
-		if !ok || last.other != nil || last.c.base.relu != 0 {
+		if !ok || last.c.base.relu != 0 {
 			continue
 		}
 		c, base := last.c, last.c.base
@@ -126,7 +126,8 @@ func (o *packedOp) takesAllRows(b *builder) bool {
 }
 
 func (o *packedOp) division(b *builder) division {
-	worthASection := o.c.weightCount*pixels(o.y) >= int64(b.parts)*leastProducts
+	// Work for two parts is enough. With many workers, small parts are still faster than one worker for the whole layer.
+	worthASection := o.c.weightCount*pixels(o.y) >= 2*leastProducts
 	switch {
 	case o.takesAllRows(b):
 		return division{}

@@ -3,6 +3,7 @@ package onednn
 import (
 	"fmt"
 	"math"
+	"runtime"
 	"slices"
 	"testing"
 	"unsafe"
@@ -164,6 +165,8 @@ func TestFusedSumsHaveTheBitsOfABatch(t *testing.T) {
 	if e.lib.isa == pairedISA {
 		engines = append(engines, available(t, engine.BF16).(*opener).Paired().(*opener))
 	}
+	// With one processor, the parts of a row run one after the other. An early write then always precedes the read that it spoils.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	const channels = 192
 	count := 0
 	conv := func(side int) []model.Layer {
@@ -176,6 +179,7 @@ func TestFusedSumsHaveTheBitsOfABatch(t *testing.T) {
 	m := backboneOf(t, model.Shape{C: channels, H: 15, W: 15},
 		&model.Residual{Main: conv(3)}, // The other branch is the input.
 		&model.Residual{Main: conv(1)},
+		&model.Residual{Main: append(conv(1), &model.ReLU{})},                                                 // This ReLU comes before the sum.
 		&model.Residual{Main: slices.Concat(conv(3), conv(1))},                                                // A window reads it in the same section.
 		&model.Residual{Main: slices.Concat(conv(1), conv(1)), Shortcut: conv(1)},                             // It is written in the same section.
 		&model.Residual{Main: []model.Layer{&model.Residual{Main: slices.Concat(conv(1), conv(3), conv(1))}}}, // It is read afterwards.
@@ -198,14 +202,54 @@ func TestFusedSumsHaveTheBitsOfABatch(t *testing.T) {
 	}
 }
 
-// Rows with few pixels share one pass over the weights.
+// productWithNorm is a network whose backbone is one layer for the packed kernels.
+func productWithNorm(t *testing.T, side int) *model.Network {
+	const channels = 384
+	return backboneOf(t, model.Shape{C: channels, H: side, W: side},
+		&model.Conv{Name: "conv", In: channels, Out: channels, Kernel: 1, Stride: 1}, &model.BatchNorm{Name: "bn", Channels: channels})
+}
+
+func TestPackedWeightsFollowTheParameters(t *testing.T) {
+	e, m := withPackedKernels(t), productWithNorm(t, 3)
+	used, fresh, x := opened(t, e, m, 1), opened(t, e, m, 1), noise(m.Input.Size())
+	before := features(t, used, x)
+	for _, net := range []*network{used, fresh} {
+		slices.Reverse(net.mem.Params)
+		*net.mem.Version++
+	}
+	require.NotEqual(t, before, features(t, used, x))
+	require.Equal(t, features(t, fresh, x), features(t, used, x))
+}
+
+// A layer that the matrix products would not compute keeps its kernel, and with it its bits.
+func TestOnlyMatrixProductsArePackedInSinglePrecision(t *testing.T) {
+	e, m := withPackedKernels(t), productWithNorm(t, 3)
+	require.Len(t, packedOps(t, opened(t, e, m, 1)), 1)
+	require.Empty(t, packedOps(t, opened(t, e.ChannelsLast(), m, 1)))
+	m.BatchedKernels = false
+	require.Empty(t, packedOps(t, opened(t, e, m, 1)))
+}
+
+func TestPackedKernelsTakeWholeBlocksAndSmallWindows(t *testing.T) {
+	require.True(t, suitsPacked(geometry{in: 16, out: 32, kernelHeight: 3, kernelWidth: 3}))
+	require.False(t, suitsPacked(geometry{in: 24, out: 32, kernelHeight: 3, kernelWidth: 3}))
+	require.False(t, suitsPacked(geometry{in: 16, out: 48, kernelHeight: 3, kernelWidth: 3}))
+	require.False(t, suitsPacked(geometry{in: 16, out: 32, kernelHeight: 4, kernelWidth: 4}))
+}
+
+// More threads never leave a layer to one of them.
+func TestManyThreadsShareAPackedLayer(t *testing.T) {
+	const threads = 64
+	net := opened(t, withPackedKernels(t), productWithNorm(t, 15), threads)
+	require.True(t, slices.ContainsFunc(evalProgram(t, net, 1).forward.sections, func(s *section) bool { return s.parts == threads }))
+}
+
+// Rows with few pixels share one pass over the weights. Larger ones go in spans.
 func TestPackedLayersTakeSmallRowsTogether(t *testing.T) {
 	e := withPackedKernels(t)
-	const channels, rows = 192, 9
-	for side, tasks := range map[int]int{2: 4, 15: 0} {
-		m := backboneOf(t, model.Shape{C: channels, H: side, W: side}, &model.Residual{Main: []model.Layer{
-			&model.Conv{Name: "conv", In: channels, Out: channels, Kernel: 1, Stride: 1}, &model.BatchNorm{Name: "bn", Channels: channels},
-		}})
+	const rows = 24
+	for side, tasks := range map[int]int{2: 4, 9: 0} {
+		m := productWithNorm(t, side)
 		net, x := opened(t, e, m, 2), noise(rows*m.Input.Size())
 		count := 0
 		for _, s := range evalProgram(t, net, rows).forward.sections {

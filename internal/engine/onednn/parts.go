@@ -1,6 +1,6 @@
 package onednn
 
-// A forward pass in Eval mode with fewer rows than workers divides each row into parts: by channels, or with channels last by pixels.
+// A forward pass in Eval mode with fewer rows than workers divides each row into parts, mostly by channels or by pixels.
 // Every output is still computed by one thread in the order of a batch, so an image has the same embedding either way.
 //
 // A partition is the axis along which a row is cut, and all steps of a section have the same one. A division is the partition that an
@@ -17,7 +17,7 @@ const (
 
 // partition says how the steps of a section divide a row. The zero value leaves it whole.
 type partition struct {
-	cutAxis int   // byChannels, byPixels or byHeads; 0 for whole rows
+	cutAxis int   // one of the axes below; 0 for whole rows
 	count   int64 // number of channels, pixels or heads
 }
 

@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 /* The number of this interface: raise it, here and in library.go, when a function changes its meaning. */
-#define METRIX_ABI 12
+#define METRIX_ABI 13
 
 enum direction { FORWARD, BACKWARD_DATA, BACKWARD_WEIGHTS };
 
