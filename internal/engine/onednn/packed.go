@@ -20,7 +20,7 @@ const (
 	tileChannels = 32 // TILE_CHANNELS of the shim
 	packedTaps   = 9  // MOST_TAPS of the shim
 
-	chunkPixels = 16 * tilePixels // the most pixels for which the kernel reads the weights once
+	chunkPixels = 16 * tilePixels // MOST_TILES of the shim, in pixels: one pass over the weights serves at most so many
 
 	leastEvalPixels  = 7 * 7     // the smallest map whose pixels alone pay for reading the weights of a convolution
 	winogradChannels = 128 * 128 // the most pairs of channels with which Winograd's method is faster than paired products
@@ -94,7 +94,7 @@ func (g *graph) fuseSums() {
 	}
 }
 
-// channelRanges returns the number of ranges into which some parts cut the channels of some rows. They share the pixels of each range.
+// channelRanges returns the number of ranges of channels, which divides parts. The parts of a range share the pixels of all rows.
 // A part reads the weights of its channels and the windows of its pixels, so the two numbers should be alike.
 func (o *packedOp) channelRanges(rows, parts int) int {
 	channels, all := o.y.shape.C, rows*int(pixels(o.y))

@@ -264,6 +264,15 @@ func TestPackedLayersTakeSmallRowsTogether(t *testing.T) {
 	}
 }
 
+// The tasks of small maps share the channels, so none may overwrite the input that another still reads.
+func TestTasksOfAFusedSumKeepTheirInput(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	plain := productWithNorm(t, 2)
+	m := backboneOf(t, plain.Input, &model.Residual{Main: plain.Backbone})
+	e, x := withPackedKernels(t), noise(3*m.Input.Size())
+	require.True(t, slices.Equal(features(t, opened(t, e, m, 1), x), features(t, opened(t, e, m, 3), x)))
+}
+
 // The parts of some rows cover each pixel and each channel once.
 func TestSharesOfAPackedLayerCoverItsRows(t *testing.T) {
 	for _, shape := range []model.Shape{{C: 32, H: 1, W: 1}, {C: 64, H: 56, W: 56}, {C: 384, H: 257, W: 1}, {C: 2048, H: 7, W: 7}} {
