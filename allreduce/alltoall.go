@@ -3,8 +3,9 @@ package allreduce
 import (
 	"context"
 	"fmt"
-	"runtime"
 	"sync"
+
+	"github.com/metrixml/metrix/internal/numeric/processors"
 )
 
 // Ranks that are all on separate machines do not pass long vectors around the ring: every rank sends each other rank what it
@@ -55,7 +56,7 @@ func sendSummands(ctx context.Context, l *peerLinks, c *call, sentSignals []chan
 // which then calls onSummed with the chunk's index and range of elements. The sums are complete only after tasks.wait.
 func receiveSummands(ctx context.Context, l *peerLinks, c *call, tasks *tasks, onSummed func(k int, x span)) error {
 	chunks := c.numChunks(int(l.cfg.Rank))
-	coresPerChunk := runtime.GOMAXPROCS(0) / chunks // The chunks are summed concurrently. This may be 0, which counts as 1.
+	coresPerChunk := processors.Cores() / chunks // The chunks are summed concurrently. This may be 0, which counts as 1.
 	for k := range chunks {
 		x, _ := c.chunkAt(int(l.cfg.Rank), k)
 		messages := make([]message, l.cfg.World-1) // messages[i] is from the peer i+1 ranks after this one
@@ -162,7 +163,7 @@ const maxPackers = 8
 // store them in fewer bytes (packed.go). Later chunks are packed on other cores meanwhile, because one core packs less than a fast
 // network carries.
 func packAndSend(ctx context.Context, l *peerLinks, to *peer, c *call, segment int, onSent func()) error {
-	packers := max(1, min(maxPackers, runtime.GOMAXPROCS(0)/(l.cfg.World-1)))
+	packers := max(1, min(maxPackers, processors.Cores()/(l.cfg.World-1)))
 	pack := func(k int) ([]byte, error) {
 		x, _ := c.chunkAt(segment, k)
 		frame := l.pool.take(headerBytes + c.payloadBytes(x.len())) // The header is filled in when the frame is sent.

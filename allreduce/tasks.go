@@ -2,8 +2,9 @@ package allreduce
 
 import (
 	"context"
-	"runtime"
 	"sync"
+
+	"github.com/metrixml/metrix/internal/numeric/processors"
 )
 
 // mostComputing bounds the chunks that are summed at a time, each of which holds a frame of every peer.
@@ -21,7 +22,7 @@ type tasks struct {
 }
 
 func newTasks(ctx context.Context) *tasks {
-	t := &tasks{cores: make(chan struct{}, min(mostComputing, runtime.GOMAXPROCS(0)))}
+	t := &tasks{cores: make(chan struct{}, min(mostComputing, processors.Cores()))}
 	t.ctx, t.cancel = context.WithCancelCause(ctx)
 	return t
 }

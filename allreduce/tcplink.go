@@ -7,8 +7,9 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"runtime"
 	"sync/atomic"
+
+	"github.com/metrixml/metrix/internal/numeric/processors"
 )
 
 // link is the TCP connections between two ranks on different machines. The first connection carries headers and short frames. A long
@@ -35,7 +36,7 @@ func (config *Links) connections(world int) int {
 	case config.connectionsPerPeer > 0:
 		return config.connectionsPerPeer
 	}
-	return ConnectionsPerPeer(world, runtime.GOMAXPROCS(0))
+	return ConnectionsPerPeer(world, processors.Cores())
 }
 
 // eachStripe calls do for the stripes of a payload, at the same time. An error breaks the link, which ends the other calls.

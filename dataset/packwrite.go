@@ -12,7 +12,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -23,6 +22,7 @@ import (
 	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/message/usertext"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/internal/numeric/thumbnail"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/disk"
@@ -62,7 +62,7 @@ func (opt PackOptions) tell(notes ...string) {
 }
 
 // threads returns the number of images that are decoded at a time.
-func (opt PackOptions) threads() int { return cmp.Or(max(0, opt.Threads), runtime.GOMAXPROCS(0)) }
+func (opt PackOptions) threads() int { return cmp.Or(max(0, opt.Threads), processors.Cores()) }
 
 // delivery says how the images are decoded. An encoded pack ignores opt.Delivery. It decodes only to check the files, and for
 // their sizes and thumbnails.

@@ -11,7 +11,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strconv"
 
@@ -21,6 +20,7 @@ import (
 	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/internal/storage/parts"
 )
 
@@ -91,7 +91,7 @@ func (s *ShardPieces) Scan(ctx context.Context, shard int, f *os.File, visit Sca
 // visitBatch passes some image files of a shard to visit, which writes to out. It adds their hashes and faults to index.
 func (s *ShardPieces) visitBatch(shard int, index *packfile.PartIndex, names []string, files [][]byte, out io.Writer, visit ScanVisitor) error {
 	source := &memorySource{files: files, hashes: make([][sha256.Size]byte, len(files))}
-	parallel.For(runtime.GOMAXPROCS(0), len(files), func(_, i int) { source.hashes[i] = sha256.Sum256(files[i]) })
+	parallel.For(processors.Cores(), len(files), func(_, i int) { source.hashes[i] = sha256.Sum256(files[i]) })
 	images := &Split{Root: s.Address, Classes: []string{""}, origin: source} // All images are of one nameless class.
 	for i, name := range names {
 		// An image without a name is called by its number in the shard.

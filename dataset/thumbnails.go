@@ -3,10 +3,10 @@ package dataset
 import (
 	"context"
 	"image"
-	"runtime"
 	"slices"
 
 	"github.com/metrixml/metrix/dataset/internal/codec"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/internal/numeric/thumbnail"
 )
 
@@ -108,7 +108,7 @@ func (s *Split) Thumbnails(ctx context.Context, images []int, done func()) ([]th
 	isFound := func(k int) bool { return found[k] != thumbnail.Thumbnail{} }
 	missing := slices.DeleteFunc(span(len(all)), isFound) // indices into all and found
 	toDecode := pass(pick(all, missing))
-	err := toDecode.readEach(ctx, runtime.GOMAXPROCS(0), wantBytes, func(n int) error {
+	err := toDecode.readEach(ctx, processors.Cores(), wantBytes, func(n int) error {
 		defer done()
 		k := missing[n] // n is an index into toDecode.
 		// Persistently retries a failed read. Unusable then says that the file is missing or broken.

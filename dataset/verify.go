@@ -9,7 +9,6 @@ import (
 	"image"
 	"io/fs"
 	"maps"
-	"runtime"
 	"slices"
 	"strings"
 
@@ -19,6 +18,7 @@ import (
 	"github.com/metrixml/metrix/internal/message/errprefix"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/message/storedtext"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/internal/storage/disk"
 )
 
@@ -204,7 +204,7 @@ func checkImages(ctx context.Context, images pass) ([]fileCheck, error) {
 	checks := make([]fileCheck, len(images))
 	addProgress := progress.Begin(ctx, "images checked", len(images))
 	// readEach calls the function for all images in parallel, and prefetches their bytes (wantBytes) and not just their hashes.
-	err := images.readEach(ctx, runtime.GOMAXPROCS(0), wantBytes, func(k int) error {
+	err := images.readEach(ctx, processors.Cores(), wantBytes, func(k int) error {
 		defer addProgress(1)
 		checks[k] = images[k].split.check(images[k].index)
 		return nil

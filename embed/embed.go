@@ -13,13 +13,13 @@ import (
 	"errors"
 	"fmt"
 	"image"
-	"runtime"
 	"slices"
 
 	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/eval/evaluate"
 	"github.com/metrixml/metrix/internal/models/trained"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -46,7 +46,7 @@ func Open(ctx context.Context, network string) (*Embedder, error) {
 	if opened.HasNoRun() {
 		devices.UseDefaultPrecision(opened.Recipe, "")
 	}
-	threads := runtime.GOMAXPROCS(0)
+	threads := processors.Cores()
 	// The name "auto" asks for the fastest engine that works here.
 	engines, placement, err := devices.OpenAll(opened.Recipe, "auto", threads)
 	if err != nil {

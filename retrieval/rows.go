@@ -3,10 +3,10 @@ package retrieval
 import (
 	"context"
 	"fmt"
-	"runtime"
 	"slices"
 
 	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 )
 
 // Rows is a set of embeddings.
@@ -94,7 +94,7 @@ type Options struct {
 // a time. They are sized so that both and their scores fit into a core's L2 cache, for embeddings of 512 dimensions.
 func (o Options) fill(queries int) Options {
 	if o.Threads < 1 {
-		o.Threads = runtime.GOMAXPROCS(0)
+		o.Threads = processors.Cores()
 	}
 	if o.queryBlock == 0 {
 		// Each thread should get a block, of whole panels and at most 128 queries. A panel is the lanes queries that the kernel takes at once.

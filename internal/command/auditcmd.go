@@ -16,6 +16,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/indexer"
 	"github.com/metrixml/metrix/internal/embeddings/serve"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/disk"
 	"github.com/metrixml/metrix/internal/storage/parts"
@@ -119,6 +120,7 @@ func (o *auditOptions) audit(cmd *cobra.Command, data string) (err error) {
 	if set.Layout == dataset.LayoutPack {
 		return cli.Usage(fmt.Errorf("%s is a pack, and clean.csv could not name its images; give the folder that it was made from", data))
 	}
+	defer processors.Spare(o.threads)()
 	e, err := o.open(ctx, cmd, o.checkpoint, nil) // e is the model, ready to embed. nil says that no index decides its settings.
 	if err != nil {
 		return err

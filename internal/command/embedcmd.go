@@ -16,6 +16,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/encoder"
 	"github.com/metrixml/metrix/internal/embeddings/indexer"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/parts"
 	"github.com/metrixml/metrix/internal/storage/vfs"
@@ -147,7 +148,7 @@ func (o *embedOptions) write(cmd *cobra.Command, model, images string) error {
 		return err
 	}
 	// Until write returns, Go's scheduler has one processor more than the threads that compute, so that it does not interrupt them.
-	defer cli.SpareProcessor(o.threads)()
+	defer processors.Spare(o.threads)()
 	e, err := o.open(ctx, cmd, model, settingsIndex)
 	if err != nil {
 		return err

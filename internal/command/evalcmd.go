@@ -17,6 +17,7 @@ import (
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/models/trained"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -159,6 +160,7 @@ func (o *evalOptions) evaluate(cmd *cobra.Command) error {
 	if o.embeddings != "" {
 		return o.measureEmbeddings(ctx, cmd)
 	}
+	defer processors.Spare(o.threads)()
 	if o.index != "" {
 		return o.measureIndex(ctx, cmd)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -17,6 +16,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/models/trained"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -108,7 +108,7 @@ type encoding struct {
 
 // flags adds --engine, --precision and --threads to a command, and sets their defaults.
 func (o *encoding) flags(f *pflag.FlagSet) {
-	o.threads = runtime.GOMAXPROCS(0)
+	o.threads = processors.Cores()
 	f.StringVar(&o.engine, "engine", "auto", devices.Usage)
 	f.Func("precision", "`type` to compute in: f32, tf32 or bf16; f32 is used where another is unavailable or slower (default: the index's, or else the model's)", o.parsePrecision)
 	f.Func("threads", "`number` of cores to use, at most 1024 (default: all)", cli.Threads(&o.threads, 1))

@@ -20,6 +20,7 @@ import (
 	"github.com/metrixml/metrix/internal/embeddings/serve"
 	"github.com/metrixml/metrix/internal/embeddings/vectors"
 	"github.com/metrixml/metrix/internal/machine/access"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 )
 
@@ -83,7 +84,7 @@ func (o *serveOptions) serve(cmd *cobra.Command, modelName string) error {
 		return err
 	}
 	// Until serve returns, Go's scheduler has one processor more than the threads that compute, so that it does not interrupt them.
-	defer cli.SpareProcessor(o.threads)()
+	defer processors.Spare(o.threads)()
 	host, _ := os.Hostname() // The name only tells replicas apart, so an error is ignored.
 	instruments := telemetry.Install(ctx, "serve", host, func(text string) { slog.Warn(text) })
 	defer instruments.Shutdown()

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime"
 	"sync/atomic"
 
 	"github.com/spf13/cobra"
@@ -17,6 +16,7 @@ import (
 	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/recipe"
@@ -152,7 +152,7 @@ func (o *trainOptions) takeShare(launcherJob rendezvous.Job, aside *printer) {
 	o.Separate = launcherJob.Beside != ""
 	o.Planned.TaskCores = launcherJob.CPUs
 	o.takeGPUs(max(1, o.Workers))
-	o.Cores = launcherJob.Cores(runtime.GOMAXPROCS(0))
+	o.Cores = launcherJob.Cores(processors.Cores())
 	// Confined means that mpirun leaves the task at most half of its share of the cores. Only a node's first task says so.
 	if launcherJob.Confined() && launcherJob.LocalRank == 0 {
 		aside.Send(event.Advice(fmt.Sprintf("mpirun has bound this task to %d core(s), so much of the node is idle; start it with --bind-to none.", o.Cores)))

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/metrixml/metrix/internal/numeric/processors"
 )
 
 // Machine describes the processor and the memory of a computer.
@@ -28,7 +30,7 @@ var wantedVectors = [...]string{"avx2", "avx512f", "avx512_bf16", "amx_bf16", "a
 
 // ReadMachine reads Linux's files below root, which is "/" except in tests. A field whose file is missing stays zero.
 func ReadMachine(root fs.FS) Machine {
-	m := Machine{Vectors: []string{}, Cores: runtime.NumCPU(), Usable: runtime.GOMAXPROCS(0)}
+	m := Machine{Vectors: []string{}, Cores: runtime.NumCPU(), Usable: processors.Cores()}
 	processor, memory := colonLines(root, "proc/cpuinfo"), colonLines(root, "proc/meminfo")
 	m.Processor = processor["model name"]
 	has := strings.Fields(processor["flags"] + " " + processor["Features"])

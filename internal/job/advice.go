@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"os"
-	"runtime"
 
 	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/recipe"
@@ -109,7 +109,7 @@ func (j *Job) adviceOnWaitingGPUs(ctx context.Context, machine Machine) (warning
 	if visible != 0 {
 		fedGPUs = min(fedGPUs, visible)
 	}
-	cores := cmp.Or(machine.Cores, runtime.GOMAXPROCS(0))
+	cores := cmp.Or(machine.Cores, processors.Cores())
 	if j.Purpose == DryRun && visible == 0 { // the plan is for another machine
 		cores = dryrun.UnknownCores
 	}

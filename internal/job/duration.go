@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"runtime"
 	"runtime/debug"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/eval/split"
 	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/internal/train/loader"
 	"github.com/metrixml/metrix/internal/train/pace"
 	"github.com/metrixml/metrix/model"
@@ -47,7 +47,7 @@ func (j *Job) duration(ctx context.Context, on Machine, findPace func(*dryrun.Sp
 	if err != nil {
 		return nil
 	}
-	speed := dryrun.Speed{Cores: cmp.Or(on.Cores, runtime.GOMAXPROCS(0))}
+	speed := dryrun.Speed{Cores: cmp.Or(on.Cores, processors.Cores())}
 	if r.Engine.Threads > 0 {
 		speed.Cores = min(speed.Cores, r.Engine.Threads*j.workersOfAllTasks())
 	}

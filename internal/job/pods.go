@@ -4,10 +4,10 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 
 	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 )
 
 // This file has what a job needs for the pods of Kubernetes. A plan here is what a dry run prints, and Job.Needs holds it.
@@ -39,7 +39,7 @@ func (j *Job) PlanForPods(ctx context.Context, pods int, cores float64, timed bo
 		layout := dryrun.Layout{Nodes: pods, Workers: 1, GPUs: gpus, Cores: cores, NCCL: p.Planned.UsesNCCL(), NATS: p.Planned.UsesNATS()}
 		plan.Time = p.Estimate(layout, p.Loading()).Duration()
 		plan.Nodes = p.Nodes(layout, p.Loading())
-	} else if timed && int(cores) <= runtime.GOMAXPROCS(0) {
+	} else if timed && int(cores) <= processors.Cores() {
 		plan.Time = p.Duration(ctx, Machine{Cores: max(1, int(cores))})
 	}
 	return plan, nil

@@ -5,7 +5,6 @@ import (
 	"context"
 	"iter"
 	"maps"
-	"runtime"
 	"slices"
 	"sort"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"github.com/metrixml/metrix/dataset/internal/schema"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/internal/storage/record"
 )
 
@@ -70,7 +70,7 @@ func (f *ShardFolder) Prepare(ctx context.Context, finished FinishedParts, purpo
 	}
 	// The parts are read concurrently. Each call of countDescribed advances the progress display.
 	countDescribed := progress.Begin(ctx, "parts described", len(summaries))
-	err := parallel.Each(ctx, min(16, runtime.GOMAXPROCS(0)), len(summaries), func(k int) error {
+	err := parallel.Each(ctx, min(16, processors.Cores()), len(summaries), func(k int) error {
 		defer countDescribed(1)
 		// The plan has the shards in the order in which they were chosen, but the parts are numbered in the order of their names.
 		// f.Files.Shards has the first order, and f.Shards has the second.

@@ -9,11 +9,11 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"runtime"
 	"slices"
 
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/internal/storage/archive"
 	"github.com/metrixml/metrix/internal/storage/parts"
 	"github.com/metrixml/metrix/internal/storage/record"
@@ -174,7 +174,7 @@ func (p FinishedParts) readPartIndex(ctx context.Context, part int) (x *PartInde
 func (p FinishedParts) ReadAll(ctx context.Context) ([]*PartIndex, []int64, error) {
 	all := make([]*PartIndex, len(p.Names))
 	countDone := progress.Begin(ctx, "parts indexed", len(all))
-	err := parallel.Each(ctx, min(16, 2*runtime.GOMAXPROCS(0)), len(all), func(i int) (err error) {
+	err := parallel.Each(ctx, min(16, 2*processors.Cores()), len(all), func(i int) (err error) {
 		defer countDone(1)
 		all[i], err = p.readPartIndex(ctx, i)
 		return err

@@ -8,12 +8,12 @@ import (
 	"image/jpeg"
 	"os"
 	"path/filepath"
-	"runtime"
 
 	"github.com/metrixml/metrix/dataset/internal/synth/product"
 	"github.com/metrixml/metrix/dataset/internal/synth/script"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/storage/scratch"
 )
@@ -54,7 +54,7 @@ func Write(ctx context.Context, root string, cfg Config) error {
 		})
 	}
 	generated := progress.Begin(ctx, "images generated", len(images))
-	err = parallel.Each(ctx, runtime.GOMAXPROCS(0), len(images), func(i int) error {
+	err = parallel.Each(ctx, processors.Cores(), len(images), func(i int) error {
 		defer generated(1)
 		im := images[i]
 		b, err := photograph(subjects[im.Class-1], im, cfg)

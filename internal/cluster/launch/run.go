@@ -3,7 +3,6 @@ package launch
 import (
 	"context"
 	"errors"
-	"runtime"
 	"sync"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/telemetry"
 	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/message/event"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
 	"github.com/metrixml/metrix/recipe"
@@ -69,7 +69,7 @@ func (s Settings) cores() int {
 	if s.Cores > 0 {
 		return s.Cores
 	}
-	return runtime.GOMAXPROCS(0)
+	return processors.Cores()
 }
 
 // Run is one run of a Cluster.

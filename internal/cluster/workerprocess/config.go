@@ -7,7 +7,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"runtime"
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
@@ -16,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/eval/featurecache"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/internal/storage/bucket"
 	"github.com/metrixml/metrix/internal/storage/scratch"
 	"github.com/metrixml/metrix/worker"
@@ -51,7 +51,7 @@ func (p *Process) config(j *job.Job, client *api.Client) (*worker.Config, error)
 		p.log.Warn(slow)
 	}
 	if p.Threads <= 0 {
-		p.Threads = cmp.Or(r.Engine.Threads, runtime.GOMAXPROCS(0))
+		p.Threads = cmp.Or(r.Engine.Threads, processors.Cores())
 	}
 	return &worker.Config{
 		Run: j.ID, Name: p.Name, Weight: p.Weight, Recipe: r, Data: set, Plan: plan, Engine: eng, Threads: p.Threads,

@@ -41,6 +41,7 @@ import (
 	"github.com/metrixml/metrix/internal/message/progress/counters"
 	"github.com/metrixml/metrix/internal/models/hub"
 	"github.com/metrixml/metrix/internal/models/trained"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/internal/results/scoring"
@@ -295,6 +296,9 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	// An engine may check its GPUs before the first step. The timeout and a request to stop apply to that check too.
 	boundGPUCheck(cfg.Engine, p.Timeout, waiting.Done())
 	log.Info("worker ready", "run", cfg.Run, "name", cfg.Name, "engine", cfg.Engine.Description(), "threads", cfg.Threads)
+	if !p.inHostProgram {
+		defer processors.Spare(cfg.Threads)()
+	}
 	// If a GPU fails, worker.Run may hang in a call to another. untilGPUFails then abandons it, and returns that GPU's error.
 	result, err := untilGPUFails(cfg.Engine, func() (*scoring.Result, error) { return worker.Run(claimCtx, *cfg) })
 	if err == nil {

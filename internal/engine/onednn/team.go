@@ -1,10 +1,11 @@
 package onednn
 
 import (
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/metrixml/metrix/internal/numeric/processors"
 )
 
 // spinTime is how long a worker polls for the next section before it sleeps. Most waits are shorter.
@@ -37,7 +38,7 @@ func (r *execution) runAsTeam(sections []*section) error {
 		mostTasks = max(mostTasks, s.taskCount())
 	}
 	workers := r.p.freeWorkers()
-	workers = workers[:min(len(workers), mostTasks, runtime.GOMAXPROCS(0))] // A worker that polls must not keep another from computing.
+	workers = workers[:min(len(workers), mostTasks, processors.Cores())] // A worker that polls must not keep another from computing.
 	t.open(0)
 	var others sync.WaitGroup
 	for i := 1; i < len(workers); i++ {

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"math"
-	"runtime"
 	"slices"
 	"sync"
 
 	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/retrieval"
 )
 
@@ -205,7 +205,7 @@ func (c *Classifier) classify(ctx context.Context, dst []search, queries retriev
 	if err != nil {
 		return err
 	}
-	return parallel.Each(ctx, cmp.Or(opt.Threads, runtime.GOMAXPROCS(0)), len(near), func(q int) error {
+	return parallel.Each(ctx, cmp.Or(opt.Threads, processors.Cores()), len(near), func(q int) error {
 		leftOut := func(row int32) bool { return retrieval.Excluded(&queries, &g, int32(q), row) }
 		// A query lacks a match if the gallery has no image of its class that it may find.
 		dst[q].lacksMatch = !slices.ContainsFunc(c.rowsOfClass[queries.Labels[q]], func(row int32) bool { return !leftOut(row) })

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"image"
-	"runtime"
 	"slices"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 )
 
 // muchCropped is the factor between the aspect ratios of an image and of the input from which a centre crop discards much. For a
@@ -61,7 +61,7 @@ func sampleSizes(ctx context.Context, splits []*dataset.Split) []image.Point {
 		images += len(s.Images)
 	}
 	sizes := make([]image.Point, min(sample, images))
-	_ = parallel.Each(ctx, runtime.GOMAXPROCS(0), len(sizes), func(k int) error { // An interrupted command reports that itself.
+	_ = parallel.Each(ctx, processors.Cores(), len(sizes), func(k int) error { // An interrupted command reports that itself.
 		// i counts the images of all splits together, and is reduced to an index in one of them.
 		i, rest := k*images/len(sizes), splits
 		for i >= len(rest[0].Images) {

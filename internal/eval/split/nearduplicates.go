@@ -2,12 +2,12 @@ package split
 
 import (
 	"context"
-	"runtime"
 	"slices"
 
 	"github.com/metrixml/metrix/dataset"
 	"github.com/metrixml/metrix/internal/message/progress"
 	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/internal/numeric/thumbnail"
 )
 
@@ -340,7 +340,7 @@ func compareWithin(ctx context.Context, pool *dataset.Split, classes [][]int) (p
 		if err != nil {
 			return nil, err
 		}
-		err = parallel.Each(ctx, runtime.GOMAXPROCS(0), len(starts), func(k int) error {
+		err = parallel.Each(ctx, processors.Cores(), len(starts), func(k int) error {
 			class := classes[first+k]
 			// Join returns pairs of positions within the class, which are converted to images of the pool.
 			found, err := thumbnail.Join(ctx, thumbnails[starts[k]:][:len(class)])

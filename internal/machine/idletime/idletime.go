@@ -4,10 +4,11 @@ package idletime
 import (
 	"io/fs"
 	"os"
-	"runtime"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/metrixml/metrix/internal/numeric/processors"
 )
 
 // Clock is a reading of a process's times. Without Linux's /proc, all of its time counts as idle.
@@ -57,7 +58,7 @@ func count(text string) time.Duration {
 }
 
 // Since returns how long the cores that the process may use were idle since an earlier reading, on average.
-func (c Clock) Since(earlier Clock) time.Duration { return c.since(earlier, runtime.GOMAXPROCS(0)) }
+func (c Clock) Since(earlier Clock) time.Duration { return c.since(earlier, processors.Cores()) }
 
 // since subtracts from the elapsed time how long an average core was wanted, or how long the cgroup was throttled if that is longer.
 func (c Clock) since(earlier Clock, cores int) time.Duration {

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"math/bits"
-	"runtime"
 	"slices"
 
 	"github.com/metrixml/metrix/internal/numeric/parallel"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/internal/numeric/random"
 	"github.com/metrixml/metrix/internal/numeric/unionfind"
 )
@@ -37,7 +37,7 @@ func Join(ctx context.Context, all []Thumbnail) (pairs [][2]int, err error) {
 		forest = forest[:1]
 		size = len(all)
 	}
-	err = parallel.Each(ctx, runtime.GOMAXPROCS(0), len(forest), func(k int) error {
+	err = parallel.Each(ctx, processors.Cores(), len(forest), func(k int) error {
 		forest[k] = tree{images: images, groups: unionfind.New(len(all)), draw: random.Of(0, random.ProjectionTree, uint64(k)), leafSize: size}
 		members := make([]member, len(all))
 		for position, image := range forest[k].draw.Perm(len(all)) {

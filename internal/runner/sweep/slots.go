@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"runtime"
 	"slices"
 
 	"github.com/metrixml/metrix/internal/cluster/launch"
 	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/job"
 	"github.com/metrixml/metrix/internal/job/dryrun"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/internal/results/report"
 	"github.com/metrixml/metrix/recipe"
 )
@@ -90,7 +90,7 @@ func (o Grid) slots(task launch.Settings, runs []pending, machine machineGPUs) [
 			slots[i].Beside = true
 			slots[i].FirstRank = task.FirstRank + i*workers
 			// Adding i spreads the remainder of the division over the slots.
-			slots[i].Cores = max(1, (cmp.Or(task.Cores, runtime.GOMAXPROCS(0))+i)/slotCount)
+			slots[i].Cores = max(1, (cmp.Or(task.Cores, processors.Cores())+i)/slotCount)
 		}
 	}
 	return slots
@@ -109,7 +109,7 @@ func coresOf(r *recipe.Recipe, slot launch.Settings, ofTask int) int {
 // taskCores returns the number of cores of this process, or 0 for all that it may use. One of several tasks gets a share.
 func (o Grid) taskCores(settings launch.Settings) int {
 	if o.Tasks.Size > 1 {
-		return o.Tasks.Cores(runtime.GOMAXPROCS(0))
+		return o.Tasks.Cores(processors.Cores())
 	}
 	return settings.Cores
 }
@@ -186,6 +186,6 @@ func (o Grid) loaderAdvice(ctx context.Context, rows []*report.Row, jobs []*job.
 	for _, row := range schedule.peak(func(row *report.Row) float64 { return demands[row].Cores() }) {
 		together = append(together, demands[row])
 	}
-	cores := cmp.Or(o.taskCores(launch.Settings{}), runtime.GOMAXPROCS(0))
+	cores := cmp.Or(o.taskCores(launch.Settings{}), processors.Cores())
 	return dryrun.LoaderAdvice(cores, together...)
 }

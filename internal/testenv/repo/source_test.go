@@ -80,6 +80,18 @@ func TestLibrariesDoNotEndTheProcess(t *testing.T) {
 	}
 }
 
+// runtime.GOMAXPROCS counts the scheduler's spare processor, and processors.Cores does not.
+func TestOnePackageCountsTheCores(t *testing.T) {
+	for _, s := range sources(t) {
+		if s.test || strings.HasPrefix(s.path, "bench/") || path.Dir(s.path) == "internal/numeric/processors" || path.Dir(s.path) == "internal/testenv/simnet" {
+			continue
+		}
+		calls(s, func(call *ast.CallExpr, qualifier, name string) {
+			assert.False(t, qualifier == "runtime" && name == "GOMAXPROCS", "%s: use processors.Cores", s.set.Position(call.Pos()))
+		})
+	}
+}
+
 func TestNoInit(t *testing.T) {
 	for _, s := range sources(t) {
 		for _, decl := range s.tree.Decls {

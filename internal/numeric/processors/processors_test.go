@@ -1,4 +1,4 @@
-package cli
+package processors
 
 import (
 	"runtime"
@@ -13,12 +13,19 @@ func TestASpareProcessorIsAddedOnlyIfAllCompute(t *testing.T) {
 	runtime.SetDefaultGOMAXPROCS()
 	cores := runtime.GOMAXPROCS(0)
 	during := func(threads int) int {
-		defer SpareProcessor(threads)()
+		defer Spare(threads)()
+		require.Equal(t, cores, Cores())
 		return runtime.GOMAXPROCS(0)
 	}
 	require.Equal(t, cores+1, during(cores))
 	require.Equal(t, cores, runtime.GOMAXPROCS(0))
 	require.Equal(t, cores, during(cores-1))
+
+	restore := Spare(cores)
+	require.Equal(t, cores+1, during(cores+1), "a second call adds none")
+	require.Equal(t, cores+1, runtime.GOMAXPROCS(0), "a second call takes none away")
+	restore()
+
 	t.Setenv("GOMAXPROCS", "1")
 	require.Equal(t, cores, during(cores))
 }
