@@ -33,7 +33,7 @@ func Spare(threads int) (restore func()) {
 	return func() {
 		mutex.Lock()
 		defer mutex.Unlock()
-		runtime.SetDefaultGOMAXPROCS()
+		runtime.GOMAXPROCS(threads)
 		spare = 0
 	}
 }

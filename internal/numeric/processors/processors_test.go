@@ -29,3 +29,11 @@ func TestASpareProcessorIsAddedOnlyIfAllCompute(t *testing.T) {
 	t.Setenv("GOMAXPROCS", "1")
 	require.Equal(t, cores, during(cores))
 }
+
+func TestAProgramKeepsItsOwnNumberOfProcessors(t *testing.T) {
+	t.Setenv("GOMAXPROCS", "")
+	own := runtime.NumCPU() + 3
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(own))
+	Spare(own)()
+	require.Equal(t, own, runtime.GOMAXPROCS(0))
+}
