@@ -48,7 +48,7 @@ const (
 	mostRows   = 1 << 16        // most rows that are read from one file
 	// revision is part of each cache's name. It must be raised whenever a change to decoding, preprocessing or an engine alters the bits
 	// of features, since nothing else would tell the old rows from new ones.
-	revision = "rows 2"
+	revision = "rows 3"
 )
 
 // CanJoin reports whether a pretrained model that is used without a run may share the cache of runs on an engine. It may if the engine
