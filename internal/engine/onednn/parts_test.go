@@ -9,6 +9,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/host"
+	"github.com/metrixml/metrix/internal/numeric/processors"
 	"github.com/metrixml/metrix/model"
 )
 
@@ -163,6 +164,7 @@ func BenchmarkSingleImage(b *testing.B) {
 		for way, open := range ways {
 			for _, threads := range []int{1, 2} {
 				b.Run(fmt.Sprintf("%s/%s/threads=%d", arch, way, threads), func(b *testing.B) {
+					defer processors.Spare(threads)() // as in metrix serve
 					m, err := model.Build(model.Spec{Arch: arch, Side: 224, Dim: 8})
 					require.NoError(b, err)
 					net, x := opened(b, open(b), m, threads), noise(m.Input.Size())
