@@ -21,7 +21,7 @@ func Cores() int {
 
 // Spare gives Go's scheduler one processor more than the threads that compute, until restore is called. Without an idle
 // processor, the scheduler wakes another thread for each call of a C kernel, which interrupts those that compute.
-// A GOMAXPROCS in the environment takes precedence.
+// A GOMAXPROCS in the environment takes precedence. Once it has added one, the runtime no longer follows changes of the process's cores.
 func Spare(threads int) (restore func()) {
 	mutex.Lock()
 	defer mutex.Unlock()
