@@ -430,9 +430,11 @@ func testRows(t *testing.T, e engine.Engine, networks []*model.Network) {
 				bytes.Write(x.Floats, m.Input.W)
 				assert.Equal(t, b.embed(t, x, n, mode), b.embed(t, bytes, n, mode), "%s: bytes", m.Name)
 			}
-			// A GPU has other kernels for another number of rows, which bfloat16 makes visible. Only xla's Eval mode pads the rows.
+			// A GPU has other kernels for another number of rows, which a coarse precision makes visible. Only xla's Eval mode pads the rows.
 			most := 1e-5
-			if mode == engine.Frozen && compilesForGPU(e) && strings.Contains(e.Description(), "bf16") {
+			xlaInBF16 := compilesForGPU(e) && strings.Contains(e.Description(), "bf16")
+			cudaInTF32 := e.Name() == "cuda" && strings.Contains(e.Description(), "tf32")
+			if mode == engine.Frozen && xlaInBF16 || cudaInTF32 {
 				most = 2e-3
 			}
 			all := b.embed(t, x, n, mode)

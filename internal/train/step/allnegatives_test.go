@@ -12,6 +12,7 @@ import (
 
 	"github.com/metrixml/metrix/internal/engine"
 	"github.com/metrixml/metrix/internal/engine/onednn"
+	"github.com/metrixml/metrix/internal/engine/xla"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/metrix"
 	"github.com/metrixml/metrix/model"
@@ -161,6 +162,12 @@ func onOneDNN(t testing.TB) engine.Engine {
 func TestAllNegativesOnSeveralDevicesOfXLA(t *testing.T) {
 	testenv.Long(t)
 	one, two := onXLA(t, 1), onXLA(t, 2)
+	plugin, err := xla.Look()
+	require.NoError(t, err)
+	most := 1e-4
+	if plugin.Accelerates() {
+		most = 2e-3 // A GPU rounds differently. With proxy anchor, changing the images by a millionth moves weights by up to 7e-4.
+	}
 	for name, edit := range map[string]func(*Config){
 		"pairs": func(c *Config) {
 			c.Schedule.HeadOnlyEpochs, c.Average, c.GradientCache, c.Scratch = 0.2, 0.9, true, t.TempDir()
@@ -192,7 +199,7 @@ func TestAllNegativesOnSeveralDevicesOfXLA(t *testing.T) {
 			}
 			onHost, done := cluster{testConfig(t, metrix.LevelNone).Engine, 0, []int{n}}.train(t, c)
 			require.Zero(t, done.fused.Load())
-			require.InDeltaSlice(t, onHost, want, 1e-4)
+			require.InDeltaSlice(t, onHost, want, most)
 		})
 	}
 }
