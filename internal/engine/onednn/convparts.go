@@ -9,6 +9,9 @@ package onednn
 // output y, of the packed weights, and of the bias, which is 0 if there is none.
 type convPart func(w *worker, x, weights, bias, y uintptr)
 
+// emptyPart keeps the place of a part without outputs, since workers find their part by its index.
+func emptyPart(*worker, uintptr, uintptr, uintptr, uintptr) {}
+
 // division prepares o.parts, and says how they divide a row. It returns the zero division, which leaves rows whole, if the convolution
 // cannot be divided, or if it is too small to be worth it and the current section is not already divided in the same way.
 // A convOp is a convolution or a linear layer in the graph, from the value o.x to o.y. o.c has its shape, its primitives and its
@@ -21,8 +24,8 @@ func (o *convOp) division(b *builder) division {
 		partition: cut,
 		// With channels last, a part reads only its own pixels of the input, so it needs no barrier before it.
 		needsNoBarrier: g.channelsLast != 0,
-		// A part is worth a section if it has at least leastProducts multiplications. Each weight takes one for each pixel.
-		worthASection: o.c.weightCount*pixels(o.y) >= int64(b.parts)*leastProducts,
+		// Each weight takes one multiplication for each pixel.
+		worthASection: o.c.weightCount*pixels(o.y) >= leastProducts,
 	}
 	if !cut.divides() {
 		return division{}
@@ -48,6 +51,11 @@ func (o *convOp) pointwiseParts(b *builder, cut partition) (parts []convPart) {
 	g, kernel := o.c.base, b.kernel("pointwise_part")
 	for i := range b.parts {
 		lo, hi := cut.bounds(i, b.parts) // These are the output channels of part i.
+		// The kernel would copy the whole input even for no channels.
+		if lo == hi {
+			parts = append(parts, emptyPart)
+			continue
+		}
 		// The kernel (shim/pointwise.h) takes addresses and integers. g.in and g.out count channels, and g.relu fuses a ReLU.
 		parts = append(parts, func(w *worker, x, weights, bias, y uintptr) {
 			w.run(kernel, [10]uintptr{x, weights, bias, y, w.scratch.Address}, [8]int64{g.in, g.out, pixels(o.y), g.relu, lo, hi})
@@ -62,9 +70,8 @@ func (o *convOp) libraryParts(b *builder, cut partition) (parts []convPart) {
 	c := o.c
 	weightBytes := c.lib.convWeights(c.firstPrimitive[forward]) // firstPrimitive computes one whole row, and fixes the weights' layout.
 	for _, p := range b.portions(o.y, cut) {
-		// A part may be empty. It keeps its place, since workers find their part by its index.
 		if p.values == 0 {
-			parts = append(parts, func(*worker, uintptr, uintptr, uintptr, uintptr) {})
+			parts = append(parts, emptyPart)
 			continue
 		}
 		primitive := c.partPrimitive(p)

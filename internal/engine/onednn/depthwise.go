@@ -63,7 +63,7 @@ func (o *depthwiseOp) convolve(b *builder, to, from *buffer, table []float32) {
 // division says how threads can share one row. A part reads only its own channels, so it needs no barrier before it.
 func (o *depthwiseOp) division(b *builder) division {
 	products := o.y.shape.Size() * o.l.Kernel * o.l.Kernel
-	return division{partition: partitionOf(o.y), needsNoBarrier: true, worthASection: products >= b.parts*leastProducts}
+	return division{partition: partitionOf(o.y), needsNoBarrier: true, worthASection: products >= leastProducts}
 }
 
 func (o *depthwiseOp) forward(b *builder) {

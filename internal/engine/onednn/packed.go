@@ -126,8 +126,7 @@ func (o *packedOp) takesAllRows(b *builder) bool {
 }
 
 func (o *packedOp) division(b *builder) division {
-	// Work for two parts is enough. With many workers, small parts are still faster than one worker for the whole layer.
-	worthASection := o.c.weightCount*pixels(o.y) >= 2*leastProducts
+	worthASection := o.c.weightCount*pixels(o.y) >= leastProducts
 	switch {
 	case o.takesAllRows(b):
 		return division{}

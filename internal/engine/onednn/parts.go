@@ -9,10 +9,11 @@ package onednn
 // A section is the work between two barriers, at which all workers wait for each other. The builder b collects its steps, and b.parts
 // is the number of parts that a row may be cut into. A value is a tensor of the graph. Heads are those of an attention layer.
 
-// The least work of a part. A smaller part costs more in waiting than it saves.
+// The least work of an op that gets a divided section. A smaller op costs more in waiting than it saves. The limits do not grow with
+// the number of parts: many small parts are still faster than one worker for the whole op.
 const (
-	leastProducts = 1 << 20 // multiplications of a convolution or an attention
-	leastValues   = 1 << 15 // values of an op that passes once over its input
+	leastProducts = 1 << 21 // multiplications of a convolution or an attention
+	leastValues   = 1 << 16 // values of an op that passes once over its input
 )
 
 // partition says how the steps of a section divide a row. The zero value leaves it whole.
@@ -88,7 +89,7 @@ func partitionOf(v *value) partition {
 
 // elementwise returns the division of an op that computes each element of y from the inputs' elements at the same index.
 func (b *builder) elementwise(y *value) division {
-	return division{partition: partitionOf(y), needsNoBarrier: true, worthASection: y.shape.Size() >= b.parts*leastValues}
+	return division{partition: partitionOf(y), needsNoBarrier: true, worthASection: y.shape.Size() >= leastValues}
 }
 
 // A part has a multiple of partChannels channels. It thus has whole blocks, which are the 8 or 16 channels that lie side by side in

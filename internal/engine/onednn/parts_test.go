@@ -71,7 +71,7 @@ func TestPartsOfARowHaveTheBitsOfABatch(t *testing.T) {
 			const rows = 3
 			x := noise(rows * m.Input.Size())
 			want := features(t, opened(t, e, m, 1), x)
-			for _, threads := range []int{2, 5} {
+			for _, threads := range []int{2, 5, 64} {
 				name := fmt.Sprintf("%s on %s, %d threads", m.Name, e.Description(), threads)
 				net := opened(t, e.(*opener).Sharing(threads), m, 1)
 				for _, n := range []int{1, rows} {

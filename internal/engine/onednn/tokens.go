@@ -67,8 +67,8 @@ func (o *attentionOp) division(b *builder) division {
 	}
 	// Each pair of tokens costs two products for each channel: one for its score, and one for the weighted sum of the values.
 	products := 2 * width * pixels(o.y) * pixels(o.y)
-	// Each part gets some of the heads. Dividing is worth a section of its own if each part has at least leastProducts.
-	return division{partition: partition{byHeads, o.heads}, worthASection: products >= int64(b.parts)*leastProducts}
+	// Each part gets some of the heads.
+	return division{partition: partition{byHeads, o.heads}, worthASection: products >= leastProducts}
 }
 
 func (o *attentionOp) forward(b *builder) {
