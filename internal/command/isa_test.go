@@ -127,3 +127,48 @@ func TestAPodOnAnotherProcessorEndsAlone(t *testing.T) {
 		k.ends(cli.ExitInterrupted)
 	}
 }
+
+// The recipe.yaml of a run repeats it, also if the run could not take the instruction set that it was given.
+func TestARunsRecipeHasTheInstructionSetInUse(t *testing.T) {
+	trains(t)
+	if !strings.HasPrefix(onednn.ISA(), "avx") {
+		t.Skip("this needs oneDNN and a processor with AVX2")
+	}
+	w := newWorkspace(t)
+	first, repeated := filepath.Join(w.dir, "first"), filepath.Join(w.dir, "repeated")
+	train := func(file, out, limit string, set ...string) string {
+		cmd := program(t, "metrix", append([]string{"train", file, "--data", w.data, "--out", out, "--workers=1"}, set...)...)
+		cmd.Env = append(cmd.Env, "ONEDNN_MAX_CPU_ISA="+limit)
+		text, err := cmd.CombinedOutput()
+		require.NoError(t, err, string(text))
+		return string(text)
+	}
+	said := train(w.recipe, first, "SSE41", "--set=engine.name=onednn", "--set=engine.isa=avx2", "--set=train.steps=2")
+	require.Equal(t, 1, strings.Count(said, "a run that begins here has engine.isa=sse41"), said)
+	require.NotContains(t, train(rundir.RecipeFile(first), repeated, ""), "engine.isa")
+	requireSameParameters(t, first, repeated)
+}
+
+// A standalone worker creates the run with the instruction set that it uses, so that workers on newer processors can join it.
+func TestAWorkerCreatesTheRunWithTheInstructionSetInUse(t *testing.T) {
+	trains(t)
+	if !strings.HasPrefix(onednn.ISA(), "avx") {
+		t.Skip("this needs oneDNN and a processor with AVX2")
+	}
+	w := newWorkspace(t)
+	c := startByHand(t, w, 1)
+	out := filepath.Join(w.dir, "run")
+	flags := []string{"--run=mixed", "--engine=onednn", "--min-workers=2", "--set=engine.isa=avx2", "--set=train.steps=2"}
+	t.Setenv("ONEDNN_MAX_CPU_ISA", "SSE41")
+	older := c.worker("older", out, flags...)
+	require.Eventually(t, func() bool {
+		_, err := c.client.Describe(t.Context(), "mixed")
+		return err == nil
+	}, time.Minute, 10*time.Millisecond)
+	t.Setenv("ONEDNN_MAX_CPU_ISA", "")
+	require.NoError(t, c.worker("newer", out, flags...).Wait())
+	require.NoError(t, older.Wait())
+	r, err := rundir.ReadRecipe(out)
+	require.NoError(t, err)
+	require.Equal(t, "sse41", r.Engine.ISA)
+}

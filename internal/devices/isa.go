@@ -95,7 +95,8 @@ func FixISA(e *recipe.Engine) {
 }
 
 // UseISA limits the libraries of this process to the ISA level of a run, unless the user has set their variables. The libraries must
-// not have started yet. UseISA does nothing for auto, or if the processor lacks the level: such a worker is refused when it joins the run.
+// not have started yet. UseISA does nothing for auto, or if the processor lacks the level. Such a worker is refused when it joins the run,
+// and a run that begins on it takes another level (SettleISA).
 func UseISA(name string) error {
 	level, supported := supportedLevel(name)
 	if !supported {

@@ -50,3 +50,40 @@ func TestALimitThatComesTooLateIsNotRecorded(t *testing.T) {
 	level := isaLevel{name: onednn.ISA(), processor: "Nehalem"}
 	require.Equal(t, "OpenBLAS's kernels for "+kernels, otherISAInUse(r, level))
 }
+
+func TestSettleISA(t *testing.T) {
+	if !strings.HasPrefix(onednn.ISA(), "avx") {
+		t.Skip("this needs oneDNN and a processor with AVX2")
+	}
+	type example struct{ engine, precision, stated, limit, want, cause string }
+	highest := highestISA("f32", "")
+	examples := []example{
+		{"onednn", "f32", "avx2", "", "avx2", ""},
+		{"onednn", "f32", "sse41", "", "sse41", ""},
+		{"onednn", "f32", "auto", "SSE41", "auto", ""},
+		{"onednn", "f32", "avx2", "AVX2", "avx2", ""},
+		{"onednn", "f32", "avx2", "SSE41", "sse41", isaOneDNN},
+		{"onednn", "f32", "sse41", "AVX2", "avx2", isaOneDNN},
+		{"onednn", "f32", "sse41", "ALL", highest, isaOneDNN},
+		{"onednn", "f32", "avx2", "AVX2_VNNI", "avx2", ""},
+		{"gorgonia", "f32", "avx2", "SSE41", "avx2", ""},
+		{"xla", "f32", "avx2", "SSE41", "avx2", ""},
+		{"onednn", "bf16", isaBF16, "AVX2", isaBF16, ""},
+	}
+	for _, l := range isaLevels() {
+		if !l.supported {
+			examples = append(examples, example{"onednn", "f32", l.name, "", highest, "lacks it"},
+				example{"gorgonia", "f32", l.name, "", highest, "lacks it"}, example{"xla", "f32", l.name, "", l.name, ""})
+		}
+	}
+	for _, c := range examples {
+		r := recipeFor(t, c.engine)
+		r.Engine.Precision = c.precision
+		r.Engine.ISA = c.stated
+		t.Setenv(isaOneDNN, c.limit)
+		warning := SettleISA(r, "")
+		require.Equal(t, c.want, r.Engine.ISA, c)
+		require.Equal(t, c.cause == "", warning == "", c)
+		require.Contains(t, warning, c.cause, c)
+	}
+}

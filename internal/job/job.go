@@ -75,6 +75,7 @@ func Prepare(ctx context.Context, q Request) (*Job, error) {
 		p.chooseOutput,   // chooses the output folder, and checks it against the recipe
 		p.keepISA,        // keeps the instruction set of a resumed run
 		p.useISA,         // limits the libraries to the run's instruction set
+		p.settleISA,      // gives a new job the instruction set with which this machine computes
 		p.findData,       // finds or generates the dataset
 		p.split,          // opens the dataset, and decides its split
 		p.keepValidation, // adapts the patience of a resumed run to its split
@@ -138,6 +139,11 @@ func (j *Job) trainRun(ctx context.Context, r Run, train Trainer) (*scoring.Resu
 	isWorker := j.Purpose == Work
 	if !isWorker && !HasBegun(r.Out) {
 		if err := split.Store(r.Out, j.Split); err != nil {
+			return nil, err
+		}
+	}
+	if !isWorker && j.Resume {
+		if err := j.resumeISA(ctx, r); err != nil {
 			return nil, err
 		}
 	}

@@ -47,6 +47,7 @@ func (p *preparation) planWarnings(ctx context.Context) {
 func (p *preparation) warningsBesidePlan(ctx context.Context) []event.Event {
 	r := p.Recipe
 	all := event.Warn("").Each(slices.Concat(p.highBackboneRate(), p.idlePatience())...)
+	all = append(all, event.Advice("").Each(p.isaWarning)...)
 	// A catalogue, whose run guesses the labels of unlabelled images, has no batches.
 	if p.Images != nil && p.Split.Guessed == 0 {
 		repeated := event.Advice("")

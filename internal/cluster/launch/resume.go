@@ -9,13 +9,10 @@ import (
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
-// replace prepares a resume. It gives the recipe the instruction set (engine.isa) with which the run began. If the run began with
-// another recipe, the coordinator is made to accept the new one, and the result of the earlier, shorter run is removed.
+// replace prepares a resume. If the run began with another recipe, the coordinator is made to accept the new one, and the result
+// of the earlier, shorter run is removed.
 func (t *Run) replace(ctx context.Context, client *api.Client, spec *api.Spec) error {
 	old, err := rundir.Begun(t.Out)
-	if old != nil && t.Recipe.Engine.ISA == "auto" {
-		t.Recipe.Engine.ISA = old.Engine.ISA
-	}
 	if err != nil {
 		return err
 	}

@@ -115,7 +115,7 @@ var ErrStopped = errors.New("the run was stopped")
 func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show Screen) (*scoring.Result, error) {
 	// c.job is the tasks that supervise the workers: those of a launcher, or this process alone (oneTask).
 	spec := api.Spec{Run: t.ID, Resume: t.Resume}
-	// A resume keeps the instruction set with which the run began, and may replace its recipe by one that continues it.
+	// A resume may replace the run's recipe by one that continues it.
 	if t.Resume {
 		if err := t.replace(ctx, c.Client, &spec); err != nil {
 			return nil, err

@@ -275,9 +275,6 @@ func finishedResult(ctx context.Context, launched *launch.Run) (*scoring.Result,
 	if storedRecipe == nil || len(launched.Recipe.Changes(storedRecipe)) > 0 || !rundir.Finished(launched.Out) {
 		return nil, nil
 	}
-	if launched.Recipe.Engine.ISA == "auto" { // The stored recipe keeps the instruction set with which the run was trained.
-		launched.Recipe.Engine.ISA = storedRecipe.Engine.ISA
-	}
 	if err := errors.Join(rundir.WriteRecipe(launched.Out, launched.Recipe), launched.Stored.Push(ctx)); err != nil {
 		return nil, err
 	}
