@@ -19,6 +19,7 @@ import (
 	"github.com/metrixml/metrix/internal/engine/gorgonia"
 	"github.com/metrixml/metrix/internal/engine/onednn"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
 	"github.com/metrixml/metrix/run"
@@ -130,34 +131,25 @@ func TestAPodOnAnotherProcessorEndsAlone(t *testing.T) {
 
 // The recipe.yaml of a run repeats it, also if the run could not take the instruction set that it was given.
 func TestARunsRecipeHasTheInstructionSetInUse(t *testing.T) {
-	trains(t)
-	if !strings.HasPrefix(onednn.ISA(), "avx") {
-		t.Skip("this needs oneDNN and a processor with AVX2")
-	}
-	w := newWorkspace(t)
-	first, repeated := filepath.Join(w.dir, "first"), filepath.Join(w.dir, "repeated")
-	train := func(file, out, limit string, set ...string) string {
-		cmd := program(t, "metrix", append([]string{"train", file, "--data", w.data, "--out", out, "--workers=1"}, set...)...)
-		cmd.Env = append(cmd.Env, "ONEDNN_MAX_CPU_ISA="+limit)
-		text, err := cmd.CombinedOutput()
-		require.NoError(t, err, string(text))
-		return string(text)
-	}
-	said := train(w.recipe, first, "SSE41", "--set=engine.name=onednn", "--set=engine.isa=avx2", "--set=train.steps=2")
+	w, out, train := inOneDNN(t)
+	said, err := train("SSE41", "--set=engine.isa=avx2")
+	require.NoError(t, err, said)
 	require.Equal(t, 1, strings.Count(said, "a run that begins here has engine.isa=sse41"), said)
-	require.NotContains(t, train(rundir.RecipeFile(first), repeated, ""), "engine.isa")
-	requireSameParameters(t, first, repeated)
+	said, err = train("SSE41", "--set=engine.isa=avx2", "--resume")
+	require.NoError(t, err, said)
+	require.NotContains(t, said, "engine.isa", "a new run would have the same level")
+
+	repeated := filepath.Join(w.dir, "repeated")
+	said, err = onProcessor(t, "", "train", rundir.RecipeFile(out), "--data", w.data, "--out", repeated)
+	require.NoError(t, err, said)
+	require.NotContains(t, said, "engine.isa")
+	requireSameParameters(t, out, repeated)
 }
 
 // A standalone worker creates the run with the instruction set that it uses, so that workers on newer processors can join it.
 func TestAWorkerCreatesTheRunWithTheInstructionSetInUse(t *testing.T) {
-	trains(t)
-	if !strings.HasPrefix(onednn.ISA(), "avx") {
-		t.Skip("this needs oneDNN and a processor with AVX2")
-	}
-	w := newWorkspace(t)
+	w, out, _ := inOneDNN(t)
 	c := startByHand(t, w, 1)
-	out := filepath.Join(w.dir, "run")
 	flags := []string{"--run=mixed", "--engine=onednn", "--min-workers=2", "--set=engine.isa=avx2", "--set=train.steps=2"}
 	t.Setenv("ONEDNN_MAX_CPU_ISA", "SSE41")
 	older := c.worker("older", out, flags...)
@@ -171,4 +163,78 @@ func TestAWorkerCreatesTheRunWithTheInstructionSetInUse(t *testing.T) {
 	r, err := rundir.ReadRecipe(out)
 	require.NoError(t, err)
 	require.Equal(t, "sse41", r.Engine.ISA)
+}
+
+// inOneDNN returns a workspace, and a function that trains its recipe in the folder out with a limit for oneDNN.
+func inOneDNN(t *testing.T) (w workspace, out string, train func(limit string, flags ...string) (string, error)) {
+	trains(t)
+	if !strings.HasPrefix(onednn.ISA(), "avx") {
+		t.Skip("this needs oneDNN and a processor with AVX2")
+	}
+	w = newWorkspace(t)
+	out = filepath.Join(w.dir, "run")
+	return w, out, func(limit string, flags ...string) (string, error) {
+		return onProcessor(t, limit, append([]string{"train", w.recipe, "--data", w.data, "--out", out, "--workers=1",
+			"--set=engine.name=onednn", "--set=train.steps=2", "--set=data.refit=no"}, flags...)...)
+	}
+}
+
+// A job under Slurm keeps no log of its coordinator, so only the checkpoint can tell that the next node rounds differently.
+func TestACheckpointNeedsItsInstructionSet(t *testing.T) {
+	_, out, train := inOneDNN(t)
+	said, err := train("AVX2")
+	require.NoError(t, err, said)
+	want, err := rundir.ReadResult(out)
+	require.NoError(t, err)
+
+	require.NoError(t, os.RemoveAll(rundir.Coordinator(out)))
+	said, err = train("SSE41", "--resume", "--set=train.steps=3")
+	require.Error(t, err)
+	require.Contains(t, said, "to continue, set ONEDNN_MAX_CPU_ISA=AVX2")
+	got, err := rundir.ReadResult(out)
+	require.NoError(t, err)
+	require.Equal(t, want, got)
+
+	require.NoError(t, os.RemoveAll(rundir.Coordinator(out)))
+	said, err = train("SSE41", "--resume")
+	require.NoError(t, err, "a finished run trains no step: %s", said)
+
+	require.NoError(t, os.RemoveAll(rundir.Coordinator(out)))
+	said, err = train("AVX2", "--resume", "--set=train.steps=3")
+	require.NoError(t, err, said)
+}
+
+// The coordinator still has the run, with the level of its first start.
+func TestARunWithoutACheckpointBeginsAgainWithAnotherInstructionSet(t *testing.T) {
+	w, out, train := inOneDNN(t)
+	first := program(t, "metrix", "train", w.recipe, "--data", w.data, "--out", out, "--workers=1",
+		"--set=engine.name=onednn", "--set=data.refit=no", "--set", endless, "--set=train.eval_every_epochs=0", "--set=train.checkpoint_every_steps=0")
+	first.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	require.NoError(t, first.Start())
+	waitForStep(t, out, 1)
+	require.NoError(t, syscall.Kill(-first.Process.Pid, syscall.SIGKILL))
+	require.Error(t, first.Wait())
+	require.NoDirExists(t, rundir.Checkpoints(out))
+
+	said, err := train("SSE41", "--resume", "--set=train.eval_every_epochs=0", "--set=train.checkpoint_every_steps=0")
+	require.NoError(t, err, said)
+	require.Contains(t, said, "a run that begins here has engine.isa=sse41")
+	repeated := filepath.Join(w.dir, "repeated")
+	said, err = onProcessor(t, "", "train", rundir.RecipeFile(out), "--data", w.data, "--out", repeated)
+	require.NoError(t, err, said)
+	requireSameParameters(t, out, repeated)
+}
+
+// The pods of a Job state the same level at each start, also if the run has taken another, and the coordinators have lost it.
+func TestAWorkerKeepsTheInstructionSetOfACheckpoint(t *testing.T) {
+	w, out, train := inOneDNN(t)
+	said, err := train("SSE41", "--set=engine.isa=avx2")
+	require.NoError(t, err, said)
+	c := startByHand(t, w, 1)
+	require.NoError(t, c.worker("w", out, "--min-workers=1", "--set=engine.name=onednn", "--set=engine.isa=avx2", "--set=train.steps=3").Wait())
+	m, err := rundir.NewestManifest(t.Context(), out)
+	require.NoError(t, err)
+	require.EqualValues(t, 3, m.Step)
+	require.Contains(t, m.Recipe, "isa: sse41")
+	require.Contains(t, m.Extra[checkpoint.Engine], ", sse41,")
 }

@@ -18,6 +18,30 @@ var kernelParsers = map[string]func(description string) engine.Kernels{isaOpenBL
 // IsEarlierXLA reports whether an earlier revision of the engine xla has computed a checkpoint with this description.
 func IsEarlierXLA(description string) bool { return xla.IsEarlier(description) }
 
+// RoundsAtOtherLevel reports whether two descriptions are of one CPU engine with instruction sets that round differently in a precision.
+func RoundsAtOtherLevel(got, want, precision string) bool {
+	for _, parse := range kernelParsers {
+		here, there := parse(got).ISA, parse(want).ISA
+		if here != "" && there != "" && roundingLevel(here, precision) != roundingLevel(there, precision) {
+			return true
+		}
+	}
+	return false
+}
+
+// roundingLevel returns the level that stands for a library's name of an instruction set. A library without a limit may name a variant
+// of the run's level, as within another program (UseISAInProgram).
+func roundingLevel(name, precision string) string {
+	switch {
+	case name == "Haswell", name == "Zen":
+		return "avx2"
+	// The levels of AVX-512 differ only in bf16.
+	case name == "SkylakeX", name == "Cooperlake", name == "SapphireRapids", strings.HasPrefix(name, "avx512") && precision != "bf16":
+		return "avx512_core"
+	}
+	return name
+}
+
 // Remedy tells the user how to get the engine with the description want on this machine, which now has got. It returns "" if that
 // needs other hardware.
 func Remedy(got, want string) string {

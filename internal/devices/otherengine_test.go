@@ -27,3 +27,24 @@ func TestTheRemedyForAnotherEngineNamesItsCause(t *testing.T) {
 		}
 	}
 }
+
+func TestRoundsAtOtherLevel(t *testing.T) {
+	dnn := func(isa string) string { return "onednn: fast CPU engine on oneDNN 3.2.0, " + isa + ", f32" }
+	blas := func(processor string) string { return "gorgonia: products by OpenBLAS 0.3.21 for " + processor }
+	for _, c := range []struct {
+		got, want, precision string
+		differs              bool
+	}{
+		{dnn("avx2"), dnn("avx2"), "f32", false},
+		{dnn("avx2"), dnn("avx512_core"), "f32", true},
+		{dnn("avx512_core_amx"), dnn("avx512_core"), "f32", false},
+		{dnn("avx512_core_amx"), dnn("avx512_core_bf16"), "bf16", true},
+		{blas("Zen"), blas("Haswell"), "f32", false},
+		{blas("Cooperlake"), blas("SkylakeX"), "f32", false},
+		{blas("Zen"), blas("SkylakeX"), "f32", true},
+		{dnn("avx2"), blas("SkylakeX"), "f32", false},
+		{dnn("avx2"), "", "f32", false},
+	} {
+		assert.Equal(t, c.differs, RoundsAtOtherLevel(c.got, c.want, c.precision), c)
+	}
+}

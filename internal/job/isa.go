@@ -7,6 +7,7 @@ import (
 	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/recipe"
 )
 
 // engine.isa is the CPU instruction set of a run. It decides how sums round, so a resumed run keeps the one with which it began,
@@ -27,8 +28,22 @@ func (j *Job) hasTrained(ctx context.Context, out string) (bool, error) {
 	return checkpoint != "" || rundir.Finished(out), err
 }
 
+// KeepISA gives a recipe the instruction set with which its run has trained. It returns a note if a new run would have another.
+func KeepISA(r *recipe.Recipe, used string) []event.Event {
+	asked, fresh := r.Engine.ISA, *r
+	if used == "auto" || used == asked {
+		return nil
+	}
+	devices.SettleISA(&fresh, "")
+	r.Engine.ISA = used
+	if asked == "auto" || fresh.Engine.ISA == used {
+		return nil
+	}
+	return event.Note("").Each(fmt.Sprintf("engine.isa stays %s, with which the run began. For %s, start a new run in another folder with --out.", used, asked))
+}
+
 // keepISA resets engine.isa to the stored value if a resume states another. It leaves a run without a checkpoint alone, as after
-// one of its machines was refused. A coordinator that still has such a run imposes its own level (runspec.CreateRun).
+// one of its machines was refused.
 func (p *preparation) keepISA(ctx context.Context) error {
 	asked := p.Recipe.Engine.ISA
 	if p.Purpose != Train || !p.Resume || asked == "auto" {
@@ -47,8 +62,7 @@ func (p *preparation) keepISA(ctx context.Context) error {
 			return p.markUserError(err)
 		}
 		if trained {
-			p.send(event.Note(""), fmt.Sprintf("engine.isa stays %s, with which the run began. For %s, start a new run in another folder with --out.", used, asked))
-			p.Recipe.Engine.ISA = used
+			p.Events.Send(KeepISA(p.Recipe, used)...)
 			break
 		}
 	}

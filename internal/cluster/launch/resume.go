@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/cluster/runspec"
+	"github.com/metrixml/metrix/internal/devices"
 	"github.com/metrixml/metrix/internal/results/rundir"
 )
 
@@ -31,10 +33,40 @@ func (t *Run) vacate(ctx context.Context, client *api.Client) (hash string, err 
 	if i < 0 {
 		return "", err
 	}
-	for _, m := range s.Runs[i].Members { // these died with the process that began the run, or this process could not run
-		if err := client.Leave(ctx, t.ID, m.Worker, ""); err != nil && !errors.Is(err, api.ErrRunOver) {
-			return "", err
+	return s.Runs[i].Hash, dismissMembers(ctx, client, &s.Runs[i])
+}
+
+// dismissMembers removes the members of a run. They died with the process that began the run, or this process could not run.
+func dismissMembers(ctx context.Context, client *api.Client, s *api.RunStatus) error {
+	for _, m := range s.Members {
+		if err := client.Leave(ctx, s.Run, m.Worker, ""); err != nil && !errors.Is(err, api.ErrRunOver) {
+			return err
 		}
 	}
-	return s.Runs[i].Hash, nil
+	return nil
+}
+
+// forgetOtherISA makes the coordinator forget a run without a checkpoint that is to begin again with another instruction set.
+// The coordinator would otherwise impose its own (runspec.CreateRun).
+func (t *Run) forgetOtherISA(ctx context.Context, c *Cluster) error {
+	status, err := c.Client.Status(ctx)
+	i := slices.IndexFunc(status.Runs, func(r api.RunStatus) bool { return r.Run == t.ID })
+	if i < 0 {
+		return err
+	}
+	s := &status.Runs[i]
+	hasTrained := s.Checkpoint != nil && s.Checkpoint.Step > 0 || s.Phase == api.Finished
+	if hasTrained || c.Inherits(t.ID) {
+		return nil
+	}
+	begun, _, err := runspec.Describe(ctx, c.Client, t.ID)
+	wanted := t.Recipe.Engine
+	devices.FixISA(&wanted)
+	if err != nil || begun.Engine.ISA == wanted.ISA {
+		return err
+	}
+	if err := dismissMembers(ctx, c.Client, s); err != nil {
+		return err
+	}
+	return c.Client.Remove(ctx, t.ID, "it begins again with another instruction set")
 }

@@ -117,6 +117,9 @@ func (t *Run) Train(ctx context.Context, stop <-chan struct{}, c *Cluster, show 
 	spec := api.Spec{Run: t.ID, Resume: t.Resume}
 	// A resume may replace the run's recipe by one that continues it.
 	if t.Resume {
+		if err := t.forgetOtherISA(ctx, c); err != nil {
+			return nil, err
+		}
 		if err := t.replace(ctx, c.Client, &spec); err != nil {
 			return nil, err
 		}

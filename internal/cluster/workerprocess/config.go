@@ -60,15 +60,6 @@ func (p *Process) config(j *job.Job, client *api.Client) (*worker.Config, error)
 	}, nil
 }
 
-// useISA is devices.UseISA, except inside another program. There, job.Prepare has limited the libraries already, as far as it could.
-// A further limit would only mislead the program's later runs about the instruction set in use.
-func (p *Process) useISA(level string) error {
-	if p.inHostProgram {
-		return nil
-	}
-	return devices.UseISA(level)
-}
-
 // closeEngine frees the GPU memory of a stage that has succeeded, so that the next stage can use it.
 func (p *Process) closeEngine() {
 	if err := devices.Close(p.engine); err != nil {

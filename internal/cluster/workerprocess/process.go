@@ -243,6 +243,9 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 
 	// Open the engine, and configure the worker.
 	cfg, err := p.config(j, client)
+	if err == nil {
+		err = p.checkISA(waiting, cfg)
+	}
 	switch {
 	case waiting.Err() != nil:
 		return cli.ErrInterrupted

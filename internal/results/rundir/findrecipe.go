@@ -41,15 +41,41 @@ func findRecipe(ctx context.Context, address string) (*recipe.Recipe, error) {
 		}
 		slices.Sort(steps)
 		for _, step := range slices.Backward(steps) {
-			text, err := textAt(ctx, address, path.Join(stepName(dir, step), manifestName))
-			var m checkpoint.Manifest
-			_ = json.Unmarshal(text, &m) // a damaged manifest has no recipe
+			m, err := manifestAt(ctx, address, dir, step)
 			if r := parseResolved([]byte(m.Recipe)); r != nil || err != nil {
 				return r, err
 			}
 		}
 	}
 	return nil, nil
+}
+
+// NewestManifest returns the newest intact manifest among the checkpoints of the run at an address, or nil if there is none after
+// step 0. No weights are read.
+func NewestManifest(ctx context.Context, address string) (*checkpoint.Manifest, error) {
+	ctx = bucket.ShareClients(ctx)
+	steps, err := stepsAt(ctx, address, checkpointsName)
+	if err != nil {
+		return nil, err
+	}
+	slices.Sort(steps)
+	for _, step := range slices.Backward(steps) {
+		m, err := manifestAt(ctx, address, checkpointsName, step)
+		if err != nil {
+			return nil, err
+		}
+		if m.Step > 0 {
+			return &m, nil
+		}
+	}
+	return nil, nil
+}
+
+// manifestAt returns the manifest of a step in the subfolder dir of the output at an address. A missing or damaged one is empty.
+func manifestAt(ctx context.Context, address, dir string, step int64) (m checkpoint.Manifest, err error) {
+	text, err := textAt(ctx, address, path.Join(stepName(dir, step), manifestName))
+	_ = json.Unmarshal(text, &m)
+	return m, err
 }
 
 // parseResolved parses a resolved recipe, which a run has written with all keys. It returns nil for any other text, such as a

@@ -53,10 +53,10 @@ type Manifest struct {
 // dataset.Split.ClassDigest.
 const TrainedOn = "classes"
 
-// These constants serve to notice that the compute engine xla has changed since it computed a checkpoint.
+// These constants serve to notice that the compute engine has changed since it computed a checkpoint.
 const (
-	// Engine is the key in Manifest.Extra for the description of xla: its version, hardware and libraries. Checkpoints of other engines
-	// lack it, and so do those of version 0.1.0.
+	// Engine is the key in Manifest.Extra for the description of the engine: its version, hardware and libraries. Up to version 0.7.0
+	// only checkpoints of xla have it, and those of 0.1.0 never do.
 	Engine = "engine"
 	// OtherEngine is the message for when xla resumes from a checkpoint with another description, or none.
 	OtherEngine = "the checkpoint is of an earlier version of the engine xla, or of other hardware or libraries; training resumes from it, but rounds differently from here on"
