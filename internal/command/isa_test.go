@@ -19,6 +19,7 @@ import (
 	"github.com/metrixml/metrix/internal/engine/gorgonia"
 	"github.com/metrixml/metrix/internal/engine/onednn"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/bucket/buckettest"
 	"github.com/metrixml/metrix/internal/storage/checkpoint"
 	"github.com/metrixml/metrix/internal/testenv"
 	"github.com/metrixml/metrix/recipe"
@@ -199,8 +200,7 @@ func TestACheckpointNeedsItsInstructionSet(t *testing.T) {
 	said, err = train("SSE41", "--resume")
 	require.NoError(t, err, "a finished run trains no step: %s", said)
 
-	require.NoError(t, os.RemoveAll(rundir.Coordinator(out)))
-	said, err = train("AVX2", "--resume", "--set=train.steps=3")
+	said, err = train("AVX2", "--resume", "--set=train.steps=3") // The other processor has left no trace in the coordinator's log.
 	require.NoError(t, err, said)
 }
 
@@ -237,4 +237,17 @@ func TestAWorkerKeepsTheInstructionSetOfACheckpoint(t *testing.T) {
 	require.EqualValues(t, 3, m.Step)
 	require.Contains(t, m.Recipe, "isa: sse41")
 	require.Contains(t, m.Extra[checkpoint.Engine], ", sse41,")
+}
+
+// A pod whose output folder is in a bucket trains alone. Its replacement may get a node that fits, so its error is no usage error.
+func TestAPodOnAnotherProcessorDoesNotFailItsJob(t *testing.T) {
+	w, _, _ := inOneDNN(t)
+	buckettest.StrictStore(t)
+	pod := func(limit, steps string) task {
+		return w.startTask(t, []string{"ONEDNN_MAX_CPU_ISA=" + limit}, "s3://runs/job", "--in-pod", "--address=lo", "--workers=1",
+			"--set=engine.name=onednn", "--set=data.refit=no", "--set=train.steps="+steps)
+	}
+	pod("AVX2", "2").ends(cli.ExitOK)
+	require.Contains(t, pod("SSE41", "3").ends(cli.ExitFailure), "set ONEDNN_MAX_CPU_ISA=AVX2")
+	pod("AVX2", "3").ends(cli.ExitOK)
 }

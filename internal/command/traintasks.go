@@ -38,6 +38,7 @@ func (o *trainOptions) launched(cmd *cobra.Command, arg string) error {
 	}
 	// inPod means a pod that metrix job has made. It serves its progress over HTTP while it has no workers to do so.
 	if o.inPod {
+		o.Replaceable = true
 		stopServing, err := o.ServeMetrics(cmd.Context())
 		if err != nil {
 			return err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 
+	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/message/event"
 	"github.com/metrixml/metrix/internal/results/claim"
 	"github.com/metrixml/metrix/internal/results/rundir"
@@ -76,6 +77,9 @@ func (j *oneTask) dismiss(ctx context.Context, t *Run, why error, show Screen) e
 	}
 	if text := t.lostSteps(ctx, w.unsavedStep); text != "" {
 		show.Note(event.About("stopped", text))
+	}
+	if t.Replaceable && w.hardwareMismatch != "" { // The replacement may fit, so the error must not fail the Job.
+		return runspec.Misplaced(w.hardwareMismatch, nil)
 	}
 	return outcome
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/metrixml/metrix/internal/cluster/runspec"
 	"github.com/metrixml/metrix/internal/results/rundir"
 	"github.com/metrixml/metrix/recipe"
+	"github.com/metrixml/metrix/run"
 )
 
 // The folder has the recipe with 10 steps. A resume for 20 was killed after it had told the coordinator.
@@ -48,4 +49,25 @@ func TestARunStartsWithoutALogThatCannotBeRepaired(t *testing.T) {
 	defer func() { require.NoError(t, c.Close()) }()
 	run := &Run{ID: "tiny", Recipe: recipe.Default(), Out: dir}
 	require.NoError(t, run.create(t.Context(), c, api.Spec{Run: run.ID}))
+}
+
+func TestOnlyARunThatHasNotTrainedTakesAnotherInstructionSet(t *testing.T) {
+	c, err := Start(t.Context(), Options{Out: t.TempDir()})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, c.Close()) }()
+	for name, want := range map[string]string{"waiting": "sse41", "saved": "avx2", "finished": "avx2"} {
+		r := &Run{ID: run.ID(name), Recipe: recipe.Default(), Out: t.TempDir()}
+		r.Recipe.Engine.ISA = "avx2"
+		require.NoError(t, r.create(t.Context(), c, api.Spec{Run: r.ID}))
+		switch name {
+		case "saved":
+			require.NoError(t, c.Client.Commit(t.Context(), r.ID, api.Checkpoint{Step: 1, Path: "step-00000001", Hash: "ab"}))
+		case "finished":
+			require.NoError(t, c.Client.Finish(t.Context(), r.ID, 1))
+		}
+		r.Recipe.Engine.ISA = "sse41"
+		require.NoError(t, r.forgetOtherISA(t.Context(), c))
+		require.NoError(t, r.create(t.Context(), c, api.Spec{Run: r.ID, Resume: true}))
+		require.Equal(t, want, r.Recipe.Engine.ISA, name)
+	}
 }

@@ -52,6 +52,7 @@ type Settings struct {
 	Shown []string
 
 	InJob         bool // a launcher or scheduler has started this process
+	Replaceable   bool // this process is a pod, which its Job may replace on another machine
 	GPUs          int  // GPUs that this task adds to its job's count
 	GPUsPerWorker int  // also each worker's weight, so that workers get shards in proportion to their GPUs
 	NodeGPUs      int  // GPUs that the launcher gives all tasks of this node; 0 if it does not say

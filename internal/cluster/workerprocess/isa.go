@@ -54,10 +54,6 @@ func (p *Process) checkISA(ctx context.Context, cfg *worker.Config) error {
 	if !devices.RoundsAtOtherLevel(own, ofRun, cfg.Recipe.Engine.Precision) {
 		return nil
 	}
-	// The workers of a run that has ended train no step.
-	if result, err := rundir.FetchResult(ctx, p.Out); err == nil && result.Ended() && newest.RecipeHash == cfg.Recipe.Hash() {
-		return nil
-	}
 	return (&api.Basis{Engine: own}).Admit(p.Name, &api.Basis{Engine: ofRun})
 }
 
