@@ -34,17 +34,14 @@ func findRecipe(ctx context.Context, address string) (*recipe.Recipe, error) {
 	if r := parseResolved(text); r != nil || err != nil {
 		return r, err
 	}
+	var r *recipe.Recipe
+	hasRecipe := func(m checkpoint.Manifest) bool {
+		r = parseResolved([]byte(m.Recipe))
+		return r != nil
+	}
 	for _, dir := range []string{checkpointsName, bestName} {
-		steps, err := stepsAt(ctx, address, dir)
-		if err != nil {
-			return nil, err
-		}
-		slices.Sort(steps)
-		for _, step := range slices.Backward(steps) {
-			m, err := manifestAt(ctx, address, dir, step)
-			if r := parseResolved([]byte(m.Recipe)); r != nil || err != nil {
-				return r, err
-			}
+		if m, err := findManifest(ctx, address, dir, hasRecipe); m != nil || err != nil {
+			return r, err
 		}
 	}
 	return nil, nil
@@ -53,29 +50,28 @@ func findRecipe(ctx context.Context, address string) (*recipe.Recipe, error) {
 // NewestManifest returns the newest intact manifest among the checkpoints of the run at an address, or nil if there is none after
 // step 0. No weights are read.
 func NewestManifest(ctx context.Context, address string) (*checkpoint.Manifest, error) {
-	ctx = bucket.ShareClients(ctx)
-	steps, err := stepsAt(ctx, address, checkpointsName)
+	return findManifest(bucket.ShareClients(ctx), address, checkpointsName, func(m checkpoint.Manifest) bool { return m.Step > 0 })
+}
+
+// findManifest returns the newest manifest that suits, in the subfolder dir of the output at an address, or nil.
+func findManifest(ctx context.Context, address, dir string, suits func(checkpoint.Manifest) bool) (*checkpoint.Manifest, error) {
+	steps, err := stepsAt(ctx, address, dir)
 	if err != nil {
 		return nil, err
 	}
 	slices.Sort(steps)
 	for _, step := range slices.Backward(steps) {
-		m, err := manifestAt(ctx, address, checkpointsName, step)
+		text, err := textAt(ctx, address, path.Join(stepName(dir, step), manifestName))
 		if err != nil {
 			return nil, err
 		}
-		if m.Step > 0 {
+		var m checkpoint.Manifest
+		_ = json.Unmarshal(text, &m) // A missing or damaged manifest stays empty.
+		if suits(m) {
 			return &m, nil
 		}
 	}
 	return nil, nil
-}
-
-// manifestAt returns the manifest of a step in the subfolder dir of the output at an address. A missing or damaged one is empty.
-func manifestAt(ctx context.Context, address, dir string, step int64) (m checkpoint.Manifest, err error) {
-	text, err := textAt(ctx, address, path.Join(stepName(dir, step), manifestName))
-	_ = json.Unmarshal(text, &m)
-	return m, err
 }
 
 // parseResolved parses a resolved recipe, which a run has written with all keys. It returns nil for any other text, such as a
