@@ -92,7 +92,7 @@ exit 1
 		return verdicts["nccl"]
 	}
 	require.Regexp(t, `^passed: .* same parameter hash.*; NCCL's bus bandwidth is \S+ GB/s$`, verdict(""))
-	require.Regexp(t, `^warning: a step was repeated, .* network error.*; leave out --transport nccl$`, verdict("transfer 20"))
+	require.Regexp(t, `^warning: a step was repeated, .* network error.*; leave out --transport nccl$`, verdict("transfer-on-0 20"))
 }
 
 // The stand-in driver computes nothing, so the check of the first sum fails. Until then, NVIDIA's plugin lends its streams and buffers.

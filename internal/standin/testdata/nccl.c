@@ -8,6 +8,7 @@
 // standinFault(NAME, N), or STANDIN_NCCL_FAULT="NAME N", makes the Nth of something fail. NAME is a function without "nccl", or:
 //   connection, launch   which fails in the background
 //   transfer             a kernel never ends, and the communicator has an error
+//   transfer-on-0        the same on rank 0 alone; a rank that is aborted before its own fault would meet that in its next communicator
 //   sum                  a kernel is wrong in one bit
 //   hang                 a kernel never ends, and nothing has an error
 //   kill-connecting, kill-summing   the process is killed
@@ -245,7 +246,7 @@ static void runKernel(void *argument) {
         while (!c->aborted) usleep(1000);
     }
     for (int left = lastingFault("slow"); left > 0 && !c->aborted; left--) usleep(1000);
-    if (fails("transfer") | (++c->transfers == lastingFault("flap"))) {
+    if (fails("transfer") | (c->rank == 0 && fails("transfer-on-0")) | (++c->transfers == lastingFault("flap"))) {
         logFailedTransfer();
         while (!c->aborted) {
             c->state = REMOTE_ERROR;
