@@ -26,7 +26,7 @@ func (c *Config) basis() *api.Basis {
 	return &api.Basis{
 		Data:       c.Data.Digest(),
 		Engine:     shorten(c.Engine.Description()),
-		Arithmetic: arithmetic(),
+		Arithmetic: Arithmetic(),
 		Build:      shorten(strings.Join(build, ", ")),
 		Frames:     allreduce.Version, // This is the version of the ring's protocol.
 	}
@@ -64,10 +64,10 @@ func shorten(text string) string {
 	return fmt.Sprintf("%s... %08x", start, crc32.ChecksumIEEE([]byte(text)))
 }
 
-// arithmetic returns a fingerprint of the floating-point results of some functions of package math, and of a sum of products. Their last
+// Arithmetic returns a fingerprint of the floating-point results of some functions of package math, and of a sum of products. Their last
 // bits depend on the processor and on how the program was built: a fused multiply-add rounds a*b + c once, whereas separate
 // instructions round both the product and the sum.
-func arithmetic() string {
+func Arithmetic() string {
 	var sum uint32
 	var b [8]byte
 	dot := 0.0

@@ -92,9 +92,7 @@ func TestTheLibraryKeepsToTheInstructionSet(t *testing.T) {
 		require.NoError(t, train(flag.Arg(1), "library"))
 		return
 	}
-	if !strings.HasPrefix(onednn.ISA(), "avx") {
-		t.Skip("this needs oneDNN and a processor with AVX2")
-	}
+	needOneDNNWithAVX2(t)
 	w := newWorkspace(t)
 	said, err := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "inside", w.dir).CombinedOutput()
 	require.NoError(t, err, string(said))
@@ -166,12 +164,16 @@ func TestAWorkerCreatesTheRunWithTheInstructionSetInUse(t *testing.T) {
 	require.Equal(t, "sse41", r.Engine.ISA)
 }
 
-// inOneDNN returns a workspace, and a function that trains its recipe in the folder out with a limit for oneDNN.
-func inOneDNN(t *testing.T) (w workspace, out string, train func(limit string, flags ...string) (string, error)) {
-	trains(t)
+func needOneDNNWithAVX2(t *testing.T) {
 	if !strings.HasPrefix(onednn.ISA(), "avx") {
 		t.Skip("this needs oneDNN and a processor with AVX2")
 	}
+}
+
+// inOneDNN returns a workspace, and a function that trains its recipe in the folder out with a limit for oneDNN.
+func inOneDNN(t *testing.T) (w workspace, out string, train func(limit string, flags ...string) (string, error)) {
+	trains(t)
+	needOneDNNWithAVX2(t)
 	w = newWorkspace(t)
 	out = filepath.Join(w.dir, "run")
 	return w, out, func(limit string, flags ...string) (string, error) {

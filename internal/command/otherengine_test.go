@@ -1,7 +1,10 @@
 package command
 
 import (
+	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strconv"
 	"testing"
 
@@ -65,4 +68,57 @@ func TestAnIndexServesEitherPrecision(t *testing.T) {
 	require.Contains(t, hits, filepath.Base(queries[0]))
 	_, _, _, err = execute(NewMetrix(), "search", out, "--index", index, queries[0], "--precision=fp16")
 	require.ErrorContains(t, err, "must be f32, tf32 or bf16")
+}
+
+// A job under Slurm keeps no log of its coordinator, so only the checkpoint can tell that the next node rounds differently.
+func TestACheckpointNeedsItsEngineAndArithmetic(t *testing.T) {
+	trains(t)
+	for _, c := range []struct {
+		name, engine, otherNode, cause string
+		need                           func(*testing.T)
+	}{
+		{"engine", "auto", "METRIX_ONEDNN_SHIM=/dev/null", "The run needs the engine onednn", needOneDNNWithAVX2},
+		{"arithmetic", "onednn", "GODEBUG=cpu.fma=off", "its arithmetic is amd64", needOneDNNWithAVX2},
+		{"xla", "xla", "XLA_FLAGS=--xla_backend_optimization_level=1", "its engine is xla", onXLA},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			c.need(t)
+			w := newWorkspace(t)
+			out := filepath.Join(w.dir, "run")
+			requeue := func(environment []string, flags ...string) (string, error) {
+				require.NoError(t, os.RemoveAll(rundir.Coordinator(out)))
+				args := []string{"train", w.recipe, "--data", w.data, "--out", out, "--workers=1", "--set=engine.name=" + c.engine, "--set=data.refit=no"}
+				cmd := program(t, "metrix", append(args, flags...)...)
+				cmd.Env = slices.Concat(cmd.Env, []string{"CUDA_VISIBLE_DEVICES=-1"}, environment)
+				text, err := cmd.CombinedOutput()
+				return string(text), err
+			}
+			said, err := requeue(nil, "--set=train.steps=1")
+			require.NoError(t, err, said)
+
+			said, err = requeue([]string{c.otherNode}, "--resume", "--set=train.steps=2")
+			require.Error(t, err, said)
+			require.Contains(t, said, c.cause)
+			newest, err := rundir.NewestManifest(t.Context(), out)
+			require.NoError(t, err)
+			require.EqualValues(t, 1, newest.Step)
+
+			said, err = requeue(nil, "--resume", "--set=train.steps=2")
+			require.NoError(t, err, said)
+		})
+	}
+}
+
+// A later release need not give the bits of 0.7.0, whose checkpoints have no arithmetic, but it must continue them.
+func TestAnEarlierReleasesCheckpointContinuesOnAnyMachine(t *testing.T) {
+	_, out, train := inOneDNN(t)
+	said, err := train("AVX2")
+	require.NoError(t, err, said)
+	require.NoError(t, os.RemoveAll(rundir.Coordinator(out)))
+	path := filepath.Join(rundir.Checkpoints(out), "step-00000002", "manifest.json")
+	manifest, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(path, regexp.MustCompile(`"arithmetic": "[^"]*",`).ReplaceAll(manifest, nil), 0o644))
+	said, err = train("SSE41", "--resume", "--set=train.steps=3")
+	require.NoError(t, err, said)
 }

@@ -76,7 +76,7 @@ func TestXLAResumesAnEarlierCheckpoint(t *testing.T) {
 	path := filepath.Join(rundir.Checkpoints(out), "step-00000002", "manifest.json")
 	manifest, err := os.ReadFile(path)
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(path, regexp.MustCompile(`"engine": "[^"]*",`).ReplaceAll(manifest, nil), 0o644))
+	require.NoError(t, os.WriteFile(path, regexp.MustCompile(`"(engine|arithmetic)": "[^"]*",`).ReplaceAll(manifest, nil), 0o644))
 	require.Equal(t, 1, strings.Count(train("--resume", "--set=train.steps=3"), checkpoint.OtherEngine))
 	path = strings.Replace(path, "step-00000002", "step-00000003", 1)
 	manifest, err = os.ReadFile(path)

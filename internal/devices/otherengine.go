@@ -18,15 +18,20 @@ var kernelParsers = map[string]func(description string) engine.Kernels{isaOpenBL
 // IsEarlierXLA reports whether an earlier revision of the engine xla has computed a checkpoint with this description.
 func IsEarlierXLA(description string) bool { return xla.IsEarlier(description) }
 
-// RoundsAtOtherLevel reports whether two descriptions are of one CPU engine with instruction sets that round differently in a precision.
-func RoundsAtOtherLevel(got, want, precision string) bool {
+// RoundsAs reports whether an engine may continue a run in a precision, given the description of the engine that computed it.
+func RoundsAs(e engine.Engine, stored, precision string) bool {
+	want := withRoundingLevel(stored, precision)
+	return slices.ContainsFunc(engine.Descriptions(e), func(own string) bool { return withRoundingLevel(own, precision) == want })
+}
+
+// withRoundingLevel replaces the instruction set in the description of a CPU engine by its roundingLevel.
+func withRoundingLevel(description, precision string) string {
 	for _, parse := range kernelParsers {
-		here, there := parse(got).ISA, parse(want).ISA
-		if here != "" && there != "" && roundingLevel(here, precision) != roundingLevel(there, precision) {
-			return true
+		if name := parse(description).ISA; name != "" {
+			return strings.Replace(description, " "+name, " "+roundingLevel(name, precision), 1)
 		}
 	}
-	return false
+	return description
 }
 
 // roundingLevel returns the level that stands for a library's name of an instruction set. A library without a limit may name a variant

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/metrixml/metrix/internal/engine"
 )
 
 func TestTheRemedyForAnotherEngineNamesItsCause(t *testing.T) {
@@ -28,23 +30,38 @@ func TestTheRemedyForAnotherEngineNamesItsCause(t *testing.T) {
 	}
 }
 
-func TestRoundsAtOtherLevel(t *testing.T) {
-	dnn := func(isa string) string { return "onednn: fast CPU engine on oneDNN 3.2.0, " + isa + ", f32" }
+// described is an engine with a description, and then its earlier ones.
+type described struct {
+	engine.Engine
+	all []string
+}
+
+func (e described) Description() string           { return e.all[0] }
+func (e described) EarlierDescriptions() []string { return e.all[1:] }
+
+func TestRoundsAs(t *testing.T) {
+	dnn := func(version, isa string) string {
+		return "onednn: fast CPU engine on oneDNN " + version + ", " + isa + ", f32"
+	}
 	blas := func(processor string) string { return "gorgonia: products by OpenBLAS 0.3.21 for " + processor }
 	for _, c := range []struct {
-		got, want, precision string
-		differs              bool
+		own               []string
+		stored, precision string
+		alike             bool
 	}{
-		{dnn("avx2"), dnn("avx2"), "f32", false},
-		{dnn("avx2"), dnn("avx512_core"), "f32", true},
-		{dnn("avx512_core_amx"), dnn("avx512_core"), "f32", false},
-		{dnn("avx512_core_amx"), dnn("avx512_core_bf16"), "bf16", true},
-		{blas("Zen"), blas("Haswell"), "f32", false},
-		{blas("Cooperlake"), blas("SkylakeX"), "f32", false},
-		{blas("Zen"), blas("SkylakeX"), "f32", true},
-		{dnn("avx2"), blas("SkylakeX"), "f32", false},
-		{dnn("avx2"), "", "f32", false},
+		{[]string{dnn("3.2.0", "avx2")}, dnn("3.2.0", "avx2"), "f32", true},
+		{[]string{dnn("3.2.0", "avx2")}, dnn("3.2.0", "avx512_core"), "f32", false},
+		{[]string{dnn("3.2.0", "avx512_core_amx")}, dnn("3.2.0", "avx512_core"), "f32", true},
+		{[]string{dnn("3.2.0", "avx512_core_amx")}, dnn("3.2.0", "avx512_core_bf16"), "bf16", false},
+		{[]string{dnn("3.2.0", "avx2")}, dnn("3.9.0", "avx2"), "f32", false},
+		{[]string{dnn("3.2.0", "avx512_core_vnni"), dnn("2.6.3", "avx512_core_vnni")}, dnn("2.6.3", "avx512_core"), "f32", true},
+		{[]string{blas("Zen")}, blas("Haswell"), "f32", true},
+		{[]string{blas("Cooperlake")}, blas("SkylakeX"), "f32", true},
+		{[]string{blas("Zen")}, blas("SkylakeX"), "f32", false},
+		{[]string{dnn("3.2.0", "avx2")}, blas("Haswell"), "f32", false},
+		{[]string{"xla: H100"}, "xla: H100", "bf16", true},
+		{[]string{"xla: H100"}, "xla: A100", "bf16", false},
 	} {
-		assert.Equal(t, c.differs, RoundsAtOtherLevel(c.got, c.want, c.precision), c)
+		assert.Equal(t, c.alike, RoundsAs(described{all: c.own}, c.stored, c.precision), c)
 	}
 }

@@ -21,7 +21,7 @@ func OtherHardware(err error) string {
 	if !errors.As(err, &refusal) || refusal.Code != api.CodeUnfit {
 		return ""
 	}
-	remedy := "Use machines of one kind (metrix job --node-selector)"
+	remedy := "Use machines of one kind (metrix job --node-selector, or sbatch --constraint)"
 	switch refusal.Part {
 	case "engine":
 		remedy = cmp.Or(devices.Remedy(refusal.Got, refusal.Want), remedy+", or for CPUs start a new run with --set engine.isa=avx2")

@@ -38,7 +38,7 @@ type Manifest struct {
 	Seed       uint64            `json:"seed"`
 	Metrics    json.RawMessage   `json:"metrics,omitempty"` // scores of the evaluation at this step
 	Files      map[string]File   `json:"files"`             // Files is indexed by file name, such as "model.safetensors".
-	Extra      map[string]string `json:"extra,omitempty"`   // entries of other packages, which this one only stores; see TrainedOn and Engine
+	Extra      map[string]string `json:"extra,omitempty"`   // entries of other packages, which this one only stores; see the constants below
 
 	// The following fields are options of Save, and are not stored.
 
@@ -53,12 +53,15 @@ type Manifest struct {
 // dataset.Split.ClassDigest.
 const TrainedOn = "classes"
 
-// These constants serve to notice that the compute engine has changed since it computed a checkpoint.
+// These constants serve to notice that a machine rounds differently from the one that computed a checkpoint.
 const (
 	// Engine is the key in Manifest.Extra for the description of the engine: its version, hardware and libraries. Up to version 0.7.0
 	// only checkpoints of xla have it, and those of 0.1.0 never do.
 	Engine = "engine"
-	// OtherEngine is the message for when xla resumes from a checkpoint with another description, or none.
+	// Arithmetic is the key in Manifest.Extra for the fingerprint of the processor's rounding (worker.Arithmetic). Checkpoints up to
+	// version 0.7.0 lack it.
+	Arithmetic = "arithmetic"
+	// OtherEngine is the message for when xla resumes from an earlier release's checkpoint with another description, or none.
 	OtherEngine = "the checkpoint is of an earlier version of the engine xla, or of other hardware or libraries; training resumes from it, but rounds differently from here on"
 )
 

@@ -1,0 +1,47 @@
+package workerprocess
+
+import (
+	"context"
+	"errors"
+
+	"github.com/metrixml/metrix/coordinator/api"
+	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/storage/bucket"
+	"github.com/metrixml/metrix/internal/storage/checkpoint"
+	"github.com/metrixml/metrix/worker"
+)
+
+// The coordinators refuse a worker whose basis (api.Basis) differs from that of the run's first member. They may have lost the run, as
+// after a requeue by Slurm. So checkpoints store the parts of the basis that depend on the machine, and this file compares those.
+
+// checkStoredBasis refuses a worker that rounds differently from the one that computed the newest checkpoint, as the coordinators
+// would. It must precede the join, by which the worker could become the first member.
+func (p *Process) checkStoredBasis(ctx context.Context, cfg *worker.Config) error {
+	newest, err := newestManifest(ctx, p.Out)
+	if newest == nil {
+		return err
+	}
+	ofRun := &api.Basis{Engine: newest.Extra[checkpoint.Engine], Arithmetic: newest.Extra[checkpoint.Arithmetic]}
+	if ofRun.Arithmetic == "" { // The checkpoint is of an earlier release, whose bits this one need not give.
+		return nil
+	}
+	own := &api.Basis{Engine: cfg.Engine.Description(), Arithmetic: worker.Arithmetic()}
+	if devices.RoundsAs(cfg.Engine, ofRun.Engine, cfg.Recipe.Engine.Precision) {
+		own.Engine = ofRun.Engine
+	}
+	if refusal := own.Admit(p.Name, ofRun); refusal != nil {
+		return refusal
+	}
+	return nil
+}
+
+// newestManifest is rundir.NewestManifest, where only an unreachable object store is an error. Whoever loads the checkpoint reports
+// other faults.
+func newestManifest(ctx context.Context, out string) (*checkpoint.Manifest, error) {
+	m, err := rundir.NewestManifest(ctx, out)
+	if errors.Is(err, bucket.ErrAway) {
+		return nil, err
+	}
+	return m, nil
+}
