@@ -51,5 +51,12 @@ func (p *Plugin) hasOption(name string) bool {
 	return err == nil && bytes.Contains(constants, []byte(name))
 }
 
-// userFlags returns XLA_FLAGS without a trailing withoutVMM, which the user may have set in place of chooseAllocator.
-func userFlags() string { return strings.TrimSuffix(os.Getenv(xlaflags.Env), " "+withoutVMM) }
+// userFlags returns the flags in XLA_FLAGS or in its file, without a trailing withoutVMM, which the user may have set in place of
+// chooseAllocator.
+func userFlags() (string, error) {
+	flags, err := xlaflags.Read()
+	return strings.TrimSpace(strings.TrimSuffix(flags, withoutVMM)), err
+}
+
+// earlierFlags returns what releases up to 0.7.0 took for userFlags in a description. For a file, that is its name.
+func earlierFlags() string { return strings.TrimSuffix(os.Getenv(xlaflags.Env), " "+withoutVMM) }

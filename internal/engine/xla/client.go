@@ -29,6 +29,7 @@ type client struct {
 	gpuName        string // the number and name of a GPU, for errors; empty for other devices
 	ordinal        int    // the number of the GPU
 	version        string // pluginVersion, with the versions of the libraries beside the plugin and a checksum of XLA_FLAGS
+	earlierVersion string // version, as runs of releases up to 0.7.0 have stored it
 	pluginVersion  string // the part of version that the plugin itself reports
 	options        []byte // options with which programs are compiled
 	deviceCount    int    // number of the plugin's devices that are in use; all run the same programs
@@ -230,7 +231,12 @@ func (c *client) describe(index, ordinal int, pluginFile *Plugin) (_ uint64, err
 	}
 	// Line breaks and runs of blanks in the plugin's version become single spaces.
 	c.pluginVersion = strings.Join(strings.Fields(ask(platformVersion, c.client).text()), " ")
-	c.version = pluginFile.version(c.pluginVersion)
+	flags, flagsErr := userFlags()
+	if flagsErr != nil {
+		return 0, flagsErr
+	}
+	c.version = pluginFile.version(c.pluginVersion, flags)
+	c.earlierVersion = pluginFile.version(c.pluginVersion, earlierFlags())
 	c.platform = ask(platformName, c.client).text()
 	// With several devices, a program is compiled for none in particular, so that all of them can run it.
 	compiledFor := []uint64{uint64(id)}

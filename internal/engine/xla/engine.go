@@ -33,10 +33,11 @@ func (d *device) Description() string {
 	return fmt.Sprintf("%s [revision %d]", d.description(d.version), revision)
 }
 
-// EarlierDescriptions implements engine.Redescribed. It lists revision 2, then revision 1, which wrote no number, and then the form of
-// release 0.1.0, which did not name the versions of the libraries beside the plugin either.
+// EarlierDescriptions implements engine.Redescribed. It lists the form of release 0.7.0, then revision 2, then revision 1, which wrote
+// no number, and then the form of release 0.1.0, which did not name the versions of the libraries beside the plugin either.
 func (d *device) EarlierDescriptions() []string {
-	return []string{d.description(d.version) + secondRevision, d.description(d.version), d.description(d.pluginVersion)}
+	earlier := d.description(d.earlierVersion)
+	return []string{earlier + " [revision 3]", earlier + secondRevision, earlier, d.description(d.pluginVersion)}
 }
 
 const secondRevision = " [revision 2]"

@@ -176,7 +176,7 @@ func BenchmarkHostOfThePaper(b *testing.B) {
 		}
 		cmd := exec.Command("python3", "../../../bench/peers/jax_host.py", "100")
 		cmd.Env = append(os.Environ(), "PYTHONPATH="+os.Getenv(EnvPlugin), "JAX_SKIP_CUDA_CONSTRAINTS_CHECK=1", "XLA_PYTHON_CLIENT_PREALLOCATE=false",
-			xlaflags.Env+"="+userFlags()+" --xla_gpu_deterministic_ops --xla_gpu_enable_triton_gemm=false")
+			xlaflags.Env+"="+os.Getenv(xlaflags.Env)+" --xla_gpu_deterministic_ops --xla_gpu_enable_triton_gemm=false")
 		cmd.Stderr = os.Stderr
 		output, err := cmd.Output()
 		require.NoError(b, err)

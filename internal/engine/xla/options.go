@@ -87,8 +87,8 @@ func placementOptions(devices []uint64) []byte {
 var libraries = regexp.MustCompile(`^(?:jax|nvidia)_(?:\w+_)?(pjrt|cublas|nvcc|cudnn)(?:_cu\d+)?-(.+)\.dist-info$`)
 
 // version extends the version that a plugin reports with the versions of the libraries beside it, and with a checksum of the user's
-// XLA_FLAGS. Workers compare the result, and compiled programs are cached under it.
-func (p *Plugin) version(version string) string {
+// flags for XLA. Workers compare the result, and compiled programs are cached under it.
+func (p *Plugin) version(version, flags string) string {
 	version = strings.Join(strings.Fields(version), " ")
 	var parts []string
 	packages, _ := os.ReadDir(p.root)
@@ -97,7 +97,7 @@ func (p *Plugin) version(version string) string {
 			parts = append(parts, m[1]+" "+m[2])
 		}
 	}
-	if flags := userFlags(); flags != "" {
+	if flags != "" {
 		parts = append(parts, fmt.Sprintf("XLA_FLAGS %08x", crc32.ChecksumIEEE([]byte(flags))))
 	}
 	if len(parts) > 0 {
