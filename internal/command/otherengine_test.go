@@ -1,6 +1,7 @@
 package command
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -14,6 +15,7 @@ import (
 	"github.com/metrixml/metrix/internal/engine/onednn"
 	"github.com/metrixml/metrix/internal/models/trained"
 	"github.com/metrixml/metrix/internal/results/rundir"
+	"github.com/metrixml/metrix/internal/testenv"
 )
 
 // A finished run takes a threshold on a machine whose engine rounds differently, or is missing. It trains no further step there.
@@ -79,7 +81,7 @@ func TestACheckpointNeedsItsEngineAndArithmetic(t *testing.T) {
 	}{
 		{"engine", "auto", "METRIX_ONEDNN_SHIM=/dev/null", "The run needs the engine onednn", needOneDNNWithAVX2},
 		{"arithmetic", "onednn", "GODEBUG=cpu.fma=off", "its arithmetic is amd64", needOneDNNWithAVX2},
-		{"xla", "xla", "XLA_FLAGS=--xla_backend_optimization_level=1", "its engine is xla", onXLA},
+		{"xla", "xla", "XLA_FLAGS=--xla_backend_optimization_level=1", "the XLA_FLAGS with which the run began", onXLA},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.need(t)
@@ -121,4 +123,44 @@ func TestAnEarlierReleasesCheckpointContinuesOnAnyMachine(t *testing.T) {
 	require.NoError(t, os.WriteFile(path, regexp.MustCompile(`"arithmetic": "[^"]*",`).ReplaceAll(manifest, nil), 0o644))
 	said, err = train("SSE41", "--resume", "--set=train.steps=3")
 	require.NoError(t, err, said)
+}
+
+// The training and its refit may be of different kinds of machine. No worker could finish the run if it had to fit both.
+func TestAWorkerContinuesARefitOfAnotherMachine(t *testing.T) {
+	testenv.Long(t)
+	w := newWorkspace(t)
+	inFolder(t)
+	w.data = filepath.Join(w.dir, "photos")
+	tiled(t, filepath.Join(w.data, "c%02d", "%d.png"), 0, 20, 0, 6)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	out := filepath.Join(w.dir, "run")
+	l := Library{Recipe: w.recipe, Data: w.data, Out: out, Log: stopAt{"refit on all", cancel}}
+	_, err := l.Train(ctx)
+	require.ErrorIs(t, err, context.Canceled)
+	pending, err := os.ReadFile(rundir.ResultFile(out))
+	require.NoError(t, err)
+	l.Resume = true
+	want, err := l.Train(t.Context())
+	require.NoError(t, err)
+
+	// The folder becomes that of a run which was trained on Arm, and killed after the last checkpoint of its refit.
+	require.NoError(t, os.WriteFile(rundir.ResultFile(out), pending, 0o600))
+	require.NoError(t, os.Remove(rundir.ResultFile(rundir.Refit(out))))
+	path := filepath.Join(rundir.Checkpoints(out), "step-00000020", "manifest.json")
+	manifest, err := os.ReadFile(path)
+	require.NoError(t, err)
+	onArm := regexp.MustCompile(`"arithmetic": "[^"]*"`).ReplaceAll(manifest, []byte(`"arithmetic": "arm64 0"`))
+	require.NoError(t, os.WriteFile(path, onArm, 0o600))
+
+	c := startByHand(t, w, 1)
+	aside := filepath.Join(w.dir, "aside")
+	require.NoError(t, os.Rename(rundir.Refit(out), aside))
+	require.Error(t, c.worker("early", out, "--min-workers=1").Wait(), "a refit begins on the training's kind of machine")
+	require.NoError(t, os.Rename(aside, rundir.Refit(out)))
+	require.NoError(t, c.worker("late", out, "--min-workers=1").Wait())
+	got, err := rundir.ReadResult(out)
+	require.NoError(t, err)
+	require.True(t, got.Finished)
+	require.Equal(t, want.Refit.ParameterHash, got.Refit.ParameterHash)
 }

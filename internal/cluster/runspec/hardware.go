@@ -10,6 +10,7 @@ import (
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/cli"
 	"github.com/metrixml/metrix/internal/devices"
+	"github.com/metrixml/metrix/internal/engine"
 )
 
 // OtherHardware explains the refusal of a worker whose CPU, GPU or library rounds differently from those of the run. It is empty for other errors.
@@ -24,7 +25,12 @@ func OtherHardware(err error) string {
 	remedy := "Use machines of one kind (metrix job --node-selector, or sbatch --constraint)"
 	switch refusal.Part {
 	case "engine":
-		remedy = cmp.Or(devices.Remedy(refusal.Got, refusal.Want), remedy+", or for CPUs start a new run with --set engine.isa=avx2")
+		if engine.Has(engine.ParseDescription(refusal.Want).Name, engine.GPU) {
+			remedy += ", with the libraries and the XLA_FLAGS with which the run began"
+		} else {
+			remedy += ", or for CPUs start a new run with --set engine.isa=avx2"
+		}
+		remedy = cmp.Or(devices.Remedy(refusal.Got, refusal.Want), remedy)
 	case "arithmetic": // no instruction set bridges two architectures
 	default:
 		return ""
