@@ -144,9 +144,8 @@ func TestAWorkerContinuesARefitOfAnotherMachine(t *testing.T) {
 	want, err := l.Train(t.Context())
 	require.NoError(t, err)
 
-	// The folder becomes that of a run which was trained on Arm, and killed after the last checkpoint of its refit.
+	// The folder becomes that of a run which was trained on Arm, and whose refit is pending.
 	require.NoError(t, os.WriteFile(rundir.ResultFile(out), pending, 0o600))
-	require.NoError(t, os.Remove(rundir.ResultFile(rundir.Refit(out))))
 	path := filepath.Join(rundir.Checkpoints(out), "step-00000020", "manifest.json")
 	manifest, err := os.ReadFile(path)
 	require.NoError(t, err)
@@ -158,6 +157,8 @@ func TestAWorkerContinuesARefitOfAnotherMachine(t *testing.T) {
 	require.NoError(t, os.Rename(rundir.Refit(out), aside))
 	require.Error(t, c.worker("early", out, "--min-workers=1").Wait(), "a refit begins on the training's kind of machine")
 	require.NoError(t, os.Rename(aside, rundir.Refit(out)))
+	require.Error(t, c.worker("stale", out, "--min-workers=1").Wait(), "a finished refit may be discarded, so it pins nothing")
+	require.NoError(t, os.Remove(rundir.ResultFile(rundir.Refit(out))))
 	require.NoError(t, c.worker("late", out, "--min-workers=1").Wait())
 	got, err := rundir.ReadResult(out)
 	require.NoError(t, err)

@@ -3,6 +3,7 @@ package workerprocess
 import (
 	"context"
 	"errors"
+	"io/fs"
 
 	"github.com/metrixml/metrix/coordinator/api"
 	"github.com/metrixml/metrix/internal/devices"
@@ -22,7 +23,7 @@ func (p *Process) checkStoredBasis(ctx context.Context, cfg *worker.Config) erro
 	if newest == nil {
 		return err
 	}
-	ofRun := &api.Basis{Engine: newest.Extra[checkpoint.Engine], Arithmetic: newest.Extra[checkpoint.Arithmetic]}
+	ofRun := storedBasis(newest)
 	if ofRun.Arithmetic == "" { // The checkpoint is of an earlier release, whose bits this one need not give.
 		return nil
 	}
@@ -34,6 +35,23 @@ func (p *Process) checkStoredBasis(ctx context.Context, cfg *worker.Config) erro
 		return refusal
 	}
 	return nil
+}
+
+// storedBasis returns the parts of a basis that a checkpoint has.
+func storedBasis(m *checkpoint.Manifest) *api.Basis {
+	return &api.Basis{Engine: m.Extra[checkpoint.Engine], Arithmetic: m.Extra[checkpoint.Arithmetic]}
+}
+
+// refitHasMoved reports whether the run in out has an unfinished refit, with a checkpoint of another kind of machine than the
+// training's. In doubt it returns false.
+func refitHasMoved(ctx context.Context, out string) bool {
+	ofTraining, _ := rundir.NewestManifest(ctx, out)
+	ofRefit, _ := rundir.NewestManifest(ctx, rundir.Refit(out))
+	if ofTraining == nil || ofRefit == nil || *storedBasis(ofTraining) == *storedBasis(ofRefit) {
+		return false
+	}
+	_, err := rundir.FetchResult(ctx, rundir.Refit(out)) // A finished refit may be that of an earlier, shorter run.
+	return errors.Is(err, fs.ErrNotExist)
 }
 
 // newestManifest is rundir.NewestManifest, where only an unreachable object store is an error. Whoever loads the checkpoint reports
