@@ -154,9 +154,10 @@ func TestNVIDIAGPUsAreKnownByTheirUUIDs(t *testing.T) {
 func TestNVIDIAUnderWSL(t *testing.T) {
 	cmd := program(t, "metrix", "doctor", "--engine=xla")
 	cmd.Env = slices.Concat(cmd.Env, standin.NewFaulty(t).Env, []string{"WSL_INTEROP=/run/WSL/1_interop"})
-	flags := filepath.Join(t.TempDir(), "flags")
-	require.NoError(t, os.WriteFile(flags, []byte("--xla_backend_optimization_level=0\n# no kernel runs\n"), 0o644))
-	cmd.Env = append(cmd.Env, "XLA_FLAGS="+flags)
+	const flags = "--xla_backend_optimization_level=0"
+	file := filepath.Join(t.TempDir(), "flags")
+	require.NoError(t, os.WriteFile(file, []byte(flags+"\n# no kernel runs\n"), 0o644))
+	cmd.Env = append(cmd.Env, "XLA_FLAGS="+file)
 	said, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", said)
 	require.Contains(t, string(said), fmt.Sprintf("XLA_FLAGS %08x", crc32.ChecksumIEEE([]byte(flags))), "the engine is the same as without WSL")
