@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -164,4 +165,32 @@ func TestAWorkerContinuesARefitOfAnotherMachine(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, got.Finished)
 	require.Equal(t, want.Refit.ParameterHash, got.Refit.ParameterHash)
+}
+
+// metrix train goes on to the refit if the workers of the finished training are refused for their machine. They still check the images.
+func TestARefitOnAnotherMachineNeedsTheSameImages(t *testing.T) {
+	testenv.Long(t)
+	needOneDNNWithAVX2(t) // Such a processor has the fused multiply-add, which the other machine lacks.
+	w := newWorkspace(t)
+	inFolder(t)
+	const photo = "photos/c%02d/%d.png"
+	tiled(t, photo, 0, 20, 0, 6)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	_, err := Library{Recipe: w.recipe, Data: "photos", Out: "run", Log: stopAt{"refit on all", cancel}}.Train(ctx)
+	require.ErrorIs(t, err, context.Canceled)
+	require.NoError(t, os.RemoveAll(rundir.Refit("run")))
+	for class := range 20 {
+		tiles(t, fmt.Sprintf(photo, class, 0), class, 7)
+	}
+
+	t.Setenv("GODEBUG", "cpu.fma=off")
+	resume := []string{"train", w.recipe, "--data=photos", "--out=run", "--workers=1", "--resume"}
+	said, err := onProcessor(t, "", resume...)
+	require.Error(t, err, said)
+	require.Contains(t, said, "is not the run's image")
+	tiled(t, photo, 0, 20, 0, 1)
+	said, err = onProcessor(t, "", resume...)
+	require.NoError(t, err, said)
+	require.FileExists(t, rundir.ResultFile(rundir.Refit("run")))
 }

@@ -244,7 +244,7 @@ func (p *Process) train(ctx context.Context, j *job.Job, client *api.Client, sto
 	// Open the engine, and configure the worker.
 	cfg, err := p.config(j, client)
 	if err == nil {
-		err = p.checkStoredBasis(waiting, cfg)
+		cfg.Refusal, err = p.checkStoredBasis(waiting, cfg)
 	}
 	switch {
 	case waiting.Err() != nil:

@@ -16,25 +16,22 @@ import (
 // The coordinators refuse a worker whose basis (api.Basis) differs from that of the run's first member. They may have lost the run, as
 // after a requeue by Slurm. So checkpoints store the parts of the basis that depend on the machine, and this file compares those.
 
-// checkStoredBasis refuses a worker that rounds differently from the one that computed the newest checkpoint, as the coordinators
-// would. It must precede the join, by which the worker could become the first member.
-func (p *Process) checkStoredBasis(ctx context.Context, cfg *worker.Config) error {
+// checkStoredBasis returns the refusal that the coordinators would give, if this worker rounds differently from the one that computed
+// the newest checkpoint.
+func (p *Process) checkStoredBasis(ctx context.Context, cfg *worker.Config) (refusal *api.Error, err error) {
 	newest, err := newestManifest(ctx, p.Out)
 	if newest == nil {
-		return err
+		return nil, err
 	}
 	ofRun := storedBasis(newest)
 	if ofRun.Arithmetic == "" { // The checkpoint is of an earlier release, whose bits this one need not give.
-		return nil
+		return nil, nil
 	}
 	own := &api.Basis{Engine: cfg.Engine.Description(), Arithmetic: worker.Arithmetic()}
 	if devices.RoundsAs(cfg.Engine, ofRun.Engine, cfg.Recipe.Engine.Precision) {
 		own.Engine = ofRun.Engine
 	}
-	if refusal := own.Admit(p.Name, ofRun); refusal != nil {
-		return refusal
-	}
-	return nil
+	return own.Admit(p.Name, ofRun), nil
 }
 
 // storedBasis returns the parts of a basis that a checkpoint has.
